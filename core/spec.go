@@ -79,3 +79,39 @@ type ConfigRef struct {
 
 // RefOf is the configuration reference of a spec.
 func RefOf(s RunSpec) ConfigRef { return ConfigRef{s.SpecID(), s.Stamps().LastConfigChangeAt} }
+
+// Images are those of the containers of a spec.
+func Images(spec RunSpec) (images []string) {
+	switch s := spec.(type) {
+	case *App:
+		if s.Container != nil && s.Container.Docker != nil {
+			images = append(images, s.Container.Docker.Image)
+		}
+	case *Pod:
+		for n := range s.Containers {
+			if image := s.Containers[n].Image; image != nil {
+				images = append(images, image.ID)
+			}
+		}
+	}
+	return images
+}
+
+// Needs is what one instance of a spec asks for, without its volumes; of a pod with its executor.
+func Needs(spec RunSpec) (sum Amount) {
+	add := func(cpus, mem, disk Num, gpus int) {
+		sum = Amount{sum.CPUs + float64(cpus), sum.Mem + float64(mem), sum.Disk + float64(disk),
+			sum.GPUs + float64(gpus)}
+	}
+	switch s := spec.(type) {
+	case *App:
+		add(s.CPUs, s.Mem, s.Disk, s.GPUs)
+	case *Pod:
+		add(s.ExecutorResources.CPUs, s.ExecutorResources.Mem, s.ExecutorResources.Disk, 0)
+		for n := range s.Containers {
+			r := &s.Containers[n].Resources
+			add(r.CPUs, r.Mem, r.Disk, r.GPUs)
+		}
+	}
+	return sum
+}

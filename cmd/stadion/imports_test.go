@@ -14,9 +14,11 @@ import (
 var mayImport = map[string][]string{
 	"core":                   {},
 	"core/state":             {"core"},
+	"core/words":             {"core"},
+	"marathonapi/status":     {"core", "core/state", "core/explain", "core/words", "deployments", "offers"},
 	"core/observed":          {"core", "core/state", "offers", "deployments"},
 	"core/machine":           {"core", "core/state", "core/observed", "offers", "deployments"},
-	"core/explain":           {"core", "core/state", "core/observed", "offers", "deployments"},
+	"core/explain":           {"core", "core/words", "core/state", "core/observed", "offers", "deployments"},
 	"core/store":             {"core", "core/state"},
 	"core/store/etcdtest":    {},
 	"core/loop":              {"core", "core/state", "core/machine", "offers"},
