@@ -16,6 +16,7 @@ type Change struct {
 	Rollback     bool         // revert of a deployment: always admitted (D-29), implies Force
 	BackTo       Timestamp    // version of the tree whose definitions are put back; 0 for none
 	GroupID      PathID       // groupId of the group_change_* events: parent of the edited spec, or the root
+	By           Author       // of the versions and the deployment that it makes
 	NoPlan       bool         // PATCH of enforceRole: store the groups without a deployment
 }
 

@@ -1,5 +1,7 @@
 package core
 
+import "fmt"
+
 // Goal is what we want of an instance. Allowed moves: Running ⇄ Stopped → Decommissioned, and Running →
 // Decommissioned; nothing leaves Decommissioned (behaviour.md E.1, 5).
 type Goal int8
@@ -64,6 +66,18 @@ func ParseCondition(s string) (Condition, bool) {
 		}
 	}
 	return 0, false
+}
+
+// MarshalText writes the text form.
+func (c Condition) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
+// UnmarshalText reads the text form.
+func (c *Condition) UnmarshalText(text []byte) error {
+	var ok bool
+	if *c, ok = ParseCondition(string(text)); !ok {
+		return fmt.Errorf("%q is no condition", text)
+	}
+	return nil
 }
 
 type conditionSet uint32

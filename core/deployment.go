@@ -56,6 +56,7 @@ type Deployment struct {
 	Specs     []SpecChange  `json:"specs,omitempty"`
 	Groups    []GroupChange `json:"groups,omitempty"`
 	Sentenced []InstanceID  `json:"sentenced,omitempty"` // instances a kill-and-scale request named
+	By        Author        `json:"by,omitzero"`
 	StartedAt Timestamp     `json:"startedAt"`
 	StepAt    Timestamp     `json:"stepAt,omitzero"`   // when the current step began
 	Settings  *Rollout      `json:"rollout,omitempty"` // extension settings, nil without
@@ -67,6 +68,9 @@ type Rollout struct {
 	Promoted int  `json:"promoted,omitempty"` // step up to which canaries are promoted
 	Failures int  `json:"failures,omitempty"` // new instances that failed since it began
 	Revert   bool `json:"revert,omitempty"`   // it takes back another one, so nothing takes it back by itself
+
+	PausedBy Author    `json:"pausedBy,omitzero"`
+	PausedAt Timestamp `json:"pausedAt,omitzero"`
 }
 
 // Affects reports whether any action touches the spec.

@@ -3,7 +3,7 @@ package core
 import "slices"
 
 // VersionInfo is the pair of stamps beside a spec's version (behaviour.md 1.3), and what tells which instances run the
-// spec's configuration already. The latter is stored and not shown.
+// spec's configuration already, and who made the version. Only the stamps are shown.
 type VersionInfo struct {
 	LastScalingAt      Timestamp `json:"lastScalingAt"`
 	LastConfigChangeAt Timestamp `json:"lastConfigChangeAt"`
@@ -12,6 +12,7 @@ type VersionInfo struct {
 	// SameAs are the earlier versions that instances ran when this configuration came and that do not differ from it: a
 	// rollback, or a definition that was there before.
 	SameAs []Timestamp `json:"-"`
+	By     Author      `json:"-"`
 }
 
 // UpToDate reports whether an instance of some version of the spec runs the present configuration, so that there is no

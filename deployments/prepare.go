@@ -168,7 +168,7 @@ func (p *preparer) applySpecs() error {
 		if s.SpecVersion() == p.stamp {
 			continue
 		}
-		p.tree.specs[id] = s.WithVersion(p.stamp,
+		p.tree.specs[id] = p.stamped(s,
 			core.VersionInfo{LastScalingAt: s.Stamps().LastScalingAt, LastConfigChangeAt: p.stamp,
 				RestartedAt: p.stamp})
 	}
@@ -190,7 +190,7 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 	old, had := p.now.Spec(id)
 	if !had {
 		info := core.VersionInfo{LastScalingAt: p.stamp, LastConfigChangeAt: p.stamp, SameAs: p.sameAs(s, 0)}
-		p.tree.specs[id] = s.WithVersion(p.stamp, info)
+		p.tree.specs[id] = p.stamped(s, info)
 		p.ensureParents(id)
 		return nil
 	}
@@ -204,8 +204,14 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 		p.unchanged[id] = old
 		return nil
 	}
-	p.tree.specs[id] = s.WithVersion(p.stamp, info)
+	p.tree.specs[id] = p.stamped(s, info)
 	return nil
+}
+
+// stamped is a definition as a version of this change.
+func (p *preparer) stamped(s core.RunSpec, info core.VersionInfo) core.RunSpec {
+	info.By = p.change.By
+	return s.WithVersion(p.stamp, info)
 }
 
 // stampsFor decides the stamps of a definition that replaces old (behaviour.md 1.3). A change that restarts nothing

@@ -158,7 +158,8 @@ func (s *Server) cancelDeployment(r *request) error {
 		return s.dryCancel(r, force)
 	}
 	r.recordRevert(force)
-	res, err := submit[machine.UpdateResult](s, r, machine.CancelDeployment{ID: r.vars["id"], Force: force})
+	res, err := submit[machine.UpdateResult](s, r,
+		machine.CancelDeployment{ID: r.vars["id"], Force: force, By: r.author()})
 	if err != nil {
 		return err
 	}
@@ -176,7 +177,7 @@ func control(action string) func(*Server, *request) error {
 		if err := r.mayControl(id, false); err != nil {
 			return err
 		}
-		if _, err := submit[any](s, r, machine.ControlDeployment{ID: id, Action: action}); err != nil {
+		if _, err := submit[any](s, r, machine.ControlDeployment{ID: id, Action: action, By: r.author()}); err != nil {
 			return err
 		}
 		d, runs := r.snap.Deployment(id)

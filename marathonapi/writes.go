@@ -22,13 +22,13 @@ type build func(core.Tree) (core.Change, error)
 // update computes a change on the snapshot and submits it; deployments.Prepare checks the tree it makes. On success
 // r.snap is a snapshot that shows the change. With dryRun=true it answers itself and stores nothing.
 func (s *Server) update(r *request, force bool, origin *machine.Origin, make build) (machine.UpdateResult, error) {
-	base := r.snap
+	base, by := r.snap, r.author()
 	checked := func(tree core.Tree) (core.Change, error) {
 		ch, err := make(tree)
 		if err != nil {
 			return ch, err
 		}
-		ch.Force = force
+		ch.Force, ch.By = force, by
 		if tree == core.Tree(base) {
 			r.recordChange(tree, ch)
 		}

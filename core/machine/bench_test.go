@@ -88,6 +88,27 @@ func BenchmarkLaunch(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/10_000, "µs/instance")
 }
 
+// BenchmarkMassKill is the end of an instance among 10,000 that end, in batches of 500: its time, and the rows it writes.
+func BenchmarkMassKill(b *testing.B) {
+	const instances = 10_000
+	rows := 0
+	for range b.N {
+		b.StopTimer()
+		m, refs := fill(b, instances)
+		b.StartTimer()
+		for part := range slices.Chunk(refs, 500) {
+			batch := &Batch{}
+			for _, r := range part {
+				m.Step(m.now, EngineEvent{Event: offers.StatusUpdate{TaskID: r.TaskID, AgentID: r.AgentID,
+					State: "TASK_KILLED", Timestamp: m.now}}, batch)
+			}
+			rows += len(m.st.Flush())
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/instances, "µs/instance")
+	b.ReportMetric(float64(rows)/float64(b.N)/instances, "rows/instance")
+}
+
 // BenchmarkTakeOver is what a new leader of 100,000 running tasks does: begin, ask the master for all tasks, take in
 // the answers (P28). The longest turn of the loop, a batch of at most so many events, is what everybody else waits for.
 func BenchmarkTakeOver(b *testing.B) {

@@ -30,6 +30,11 @@ func (m *Machine) controlDeployment(id uint64, c ControlDeployment) {
 			Message: fmt.Sprintf("unknown action %q of a deployment", c.Action)})
 		return
 	}
+	if !r.Paused {
+		r.PausedBy, r.PausedAt = core.Author{}, 0
+	} else if !d.Paused() {
+		r.PausedBy, r.PausedAt = c.By, m.now
+	}
 	n.Settings = &r
 	m.st.PutDeployment(&n)
 	if d.Paused() != r.Paused {

@@ -223,6 +223,7 @@ func (m *Machine) advance(id string) {
 	}
 	m.st.RemoveDeployment(id)
 	m.forgetDeployment(d)
+	m.recordEndedDeployment(d, ending{result: core.ResultDone})
 	m.publishDeployment("deployment_success", d, core.DeploymentEnd{ID: id, Plan: core.PlanOf(d)})
 	for _, a := range d.AffectedSpecs() {
 		m.markDirty(a.Spec)

@@ -105,6 +105,7 @@ type KillResult struct{ Instances []*core.Instance }
 type CancelDeployment struct {
 	ID    string
 	Force bool
+	By    core.Author
 }
 
 // ResetDelay forgets the backoff of a waiting spec (behaviour.md 4.3). No result.
@@ -114,6 +115,7 @@ type ResetDelay struct{ Spec core.PathID }
 type ControlDeployment struct {
 	ID     string
 	Action string // pause, resume, promote
+	By     core.Author
 }
 
 // LeaveSafeMode ends the safe mode (extension): what the master does not know is lost, and launched anew.

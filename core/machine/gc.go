@@ -36,12 +36,19 @@ func (m *Machine) collectVersions() {
 	m.timers.ensure(timerGC, "", m.now+gcPauseMs)
 }
 
-// collectSpec drops the versions of one spec that may go; false when the batch is full before all are gone.
+// collectSpec drops the versions of one spec that may go, and the ended instances of a deleted one; false when the
+// batch is full before all are gone.
 func (m *Machine) collectSpec(id core.PathID) bool {
 	now, present := m.st.Spec(id)
 	all, keep := m.st.SpecVersions(id), m.cfg.MaxVersions
 	if !present {
 		keep = 0
+		for range m.st.EndedInstances(id) {
+			if !m.batchHasRoom() {
+				return false
+			}
+			m.st.DropEndedInstance(id)
+		}
 	}
 	for _, s := range all[:max(len(all)-keep, 0)] {
 		v := s.SpecVersion()

@@ -49,7 +49,7 @@ func TestRetention(t *testing.T) {
 			t.Errorf("version %d: %v, want %v", n, has("/pinned", v), want)
 		}
 	}
-	if n := len(r.m.st.SpecVersions("/gone")); n != 0 {
+	if n := len(r.m.st.SpecVersions("/gone")); n != 1 { // to restore it (U-24)
 		t.Errorf("%d versions of a removed spec", n)
 	}
 	if has("/still", kept.Version) {

@@ -272,7 +272,7 @@ func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 	}
 	m.publish("unhealthy_instance_kill_event", i.Spec, ev)
 	m.st.PutFailure(f)
-	m.killToRestart(i, "FailedHealthChecks")
+	m.killToRestart(i, core.KilledUnhealthy)
 }
 
 // followHealth books what an executor-run check reported in a status: only transitions count (D-27).

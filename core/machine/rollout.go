@@ -64,7 +64,7 @@ func (m *Machine) countFailure(c *core.Instance) {
 
 // takeBack reverts a deployment as a client could (behaviour.md 2.5).
 func (m *Machine) takeBack(d *core.Deployment, why string) {
-	if _, err := m.revert(d); err != nil {
+	if _, err := m.revert(d, core.Author{Client: core.ClientServer}, why); err != nil {
 		m.log(true, "", "deployment %s cannot be taken back, although %s: %v", d.ID, why, err)
 		return
 	}

@@ -223,6 +223,9 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 	m.publishStatus(old, c, k, u)
 	if broke {
 		m.recordFailure(old, c, k, u)
+		if !neverLeft(old.Tasks[k], u) {
+			m.recordEndedInstance(c)
+		}
 		m.countFailure(c)
 	}
 	m.followHealth(old, c, k, u)

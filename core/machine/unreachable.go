@@ -133,7 +133,7 @@ func (m *Machine) killOverdue() {
 		}
 		if m.now >= i.Tasks[0].StagedAt+core.Timestamp(limit) && !m.connectionOf(i).doubt.unconfirmed {
 			m.overdue++
-			m.killToRestart(i, "Overdue")
+			m.killToRestart(i, core.KilledOverdue)
 		}
 	}
 	m.timers.set(timerOverdue, "", m.now+overdueEveryMs)

@@ -21,12 +21,15 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 		}
 		ch = fresh
 	}
-	res, err := m.apply(ch, c.Origin)
+	res, err := m.apply(ch, c.Origin, rollback{})
 	m.reply(id, res, err)
 }
 
+// rollback names the deployment that a change takes back, and why where nobody asked; it is zero for other changes.
+type rollback struct{ of, reason string }
+
 // apply makes a change of the tree: all of it in one batch, or nothing (D-21).
-func (m *Machine) apply(ch core.Change, origin *Origin) (UpdateResult, error) {
+func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateResult, error) {
 	stamp := max(m.now, m.st.RootStamp()+1) // D-20
 	groupID := ch.GroupID
 	if groupID == "" {
@@ -38,7 +41,7 @@ func (m *Machine) apply(ch core.Change, origin *Origin) (UpdateResult, error) {
 		return UpdateResult{}, err
 	}
 	d := &core.Deployment{ID: m.uuid(), Version: u.Stamp, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
-		Sentenced: ch.Sentenced, StartedAt: m.now}
+		Sentenced: ch.Sentenced, StartedAt: m.now, By: ch.By}
 	if ch.Rollback {
 		d.Settings = &core.Rollout{Revert: true}
 	}
@@ -47,8 +50,9 @@ func (m *Machine) apply(ch core.Change, origin *Origin) (UpdateResult, error) {
 		m.publish("group_change_failed", "", core.GroupChanged{GroupID: groupID, Version: stamp, Reason: err.Error()})
 		return UpdateResult{}, err
 	}
+	m.abandon(back.of, ending{core.ResultRolledBack, ch.By, d.ID, back.reason})
 	for _, other := range conflicts {
-		m.abandon(other)
+		m.abandon(other, ending{result: core.ResultReplaced, by: ch.By, successor: d.ID})
 	}
 	created := len(ch.Put)+len(ch.PutGroups) > 0
 	for _, c := range u.Changes {
@@ -130,6 +134,7 @@ func (m *Machine) publishOrigin(o *Origin, u *deployments.Update) {
 // launchPlan stores a plan and begins its first step; an empty plan succeeds at once (behaviour.md 2.6.5).
 func (m *Machine) launchPlan(d *core.Deployment) {
 	if len(d.Steps) == 0 {
+		m.recordEndedDeployment(d, ending{result: core.ResultDone})
 		m.publishDeployment("deployment_success", d, core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d)})
 		return
 	}
@@ -138,13 +143,14 @@ func (m *Machine) launchPlan(d *core.Deployment) {
 }
 
 // abandon ends a deployment without a new one: goals already set stay as they are (behaviour.md 2.4).
-func (m *Machine) abandon(id string) {
+func (m *Machine) abandon(id string, how ending) {
 	d, ok := m.st.Deployment(id)
 	if !ok {
 		return
 	}
 	m.st.RemoveDeployment(id)
 	m.forgetDeployment(d)
+	m.recordEndedDeployment(d, how)
 	m.publishDeployment("deployment_failed", d,
 		core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: cancelledReason})
 	for _, a := range d.AffectedSpecs() {
@@ -161,27 +167,22 @@ func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 		return
 	}
 	if c.Force {
-		m.abandon(c.ID)
+		m.abandon(c.ID, ending{result: core.ResultStopped, by: c.By})
 		m.reply(id, UpdateResult{}, nil)
 		return
 	}
-	res, err := m.revert(d)
+	res, err := m.revert(d, c.By, "")
 	m.reply(id, res, err)
 }
 
 // revert takes a deployment back by a forced one (behaviour.md 2.5).
-func (m *Machine) revert(d *core.Deployment) (UpdateResult, error) {
+func (m *Machine) revert(d *core.Deployment, by core.Author, reason string) (UpdateResult, error) {
 	ch, err := observed.Revert(&m.st.View, d)
 	if err != nil {
 		return UpdateResult{}, err
 	}
-	ch.Rollback, ch.Force = true, true
-	res, err := m.apply(ch, nil)
-	if err != nil {
-		return UpdateResult{}, err
-	}
-	m.abandon(d.ID) // where the new one did not conflict with it
-	return res, nil
+	ch.Rollback, ch.Force, ch.By = true, true, by
+	return m.apply(ch, nil, rollback{d.ID, reason})
 }
 
 func (m *Machine) publishDeployment(kind string, d *core.Deployment, body any) {

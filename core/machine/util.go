@@ -94,6 +94,9 @@ func (m *Machine) index(old, i *core.Instance) {
 
 // expunge forgets an instance for good.
 func (m *Machine) expunge(i *core.Instance) {
+	if i.Launched() && !i.Condition.Terminal() { // given up: no status will tell of its end
+		m.recordEndedInstance(i)
+	}
 	m.stopProbes(i, false)
 	m.st.RemoveInstance(i.ID)
 	m.queue.follow(m, nil, i)

@@ -12,8 +12,9 @@ type versionRef struct {
 	version core.Timestamp
 }
 
-// use counts who needs a version of a spec beside the present tree: instances, deployments and stored roots. When the
-// last one lets go of it, the spec is to be looked at again by whoever drops old versions.
+// use counts who needs a version of a spec beside the present tree: instances, deployments, stored roots and the ended
+// deployment that removed it. When the last one lets go of it, the spec is to be looked at again by whoever drops old
+// versions.
 func (s *State) use(spec core.PathID, v core.Timestamp, by int) {
 	k := versionRef{spec, v}
 	if n := s.uses[k] + by; n > 0 {

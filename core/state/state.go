@@ -37,6 +37,7 @@ type View struct {
 	portsFrom   int                              // from here on
 	portsTo     int                              // up to here, excluded, every service port is used
 	revisions   btree.Map[core.PathID, uint64]
+	ended       history
 	rootStamp   core.Timestamp
 	connections []Connection // never changed, but replaced
 	gauges      Gauges
@@ -85,7 +86,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.counts, v.health, v.lastAlive = *s.counts.Copy(), *s.health.Copy(), *s.lastAlive.Copy()
 	v.delays, v.stats, v.readiness = *s.delays.Copy(), *s.stats.Copy(), *s.readiness.Copy()
 	v.classStats, v.penalties, v.doubts = *s.classStats.Copy(), *s.penalties.Copy(), *s.doubts.Copy()
-	v.outdated = *s.outdated.Copy()
+	v.outdated, v.ended = *s.outdated.Copy(), s.ended.copy()
 	v.stalls, v.ports, v.connections = *s.stalls.Copy(), *s.ports.Copy(), s.connections
 	v.revisions, v.portsFrom, v.portsTo = *s.revisions.Copy(), s.portsFrom, s.portsTo
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges

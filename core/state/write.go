@@ -22,6 +22,9 @@ const (
 	TableFailure    Table = "failures"    // *core.TaskFailure
 	TableFramework  Table = "framework"   // string
 	TableHealth     Table = "health"      // bool: last alive (D-45)
+
+	TableEndedDeployment Table = "ended-deployments" // *core.EndedDeployment
+	TableEndedInstance   Table = "ended-instances"   // *core.EndedInstance
 )
 
 // Write is one row to store; a nil Value deletes it.
@@ -110,6 +113,10 @@ func (s *State) Load(w Write) error {
 	case *core.TaskFailure:
 		s.failures.Set(core.PathID(w.Key), v)
 		s.markChanged(core.PathID(w.Key))
+	case *core.EndedDeployment:
+		s.setEndedDeployment(v)
+	case *core.EndedInstance:
+		s.setEndedInstance(v)
 	case string:
 		s.connection(core.ParseEngine(w.Key)).FrameworkID = v
 	case bool:
@@ -434,7 +441,7 @@ func (s *State) DropReadiness(t core.TaskID) {
 
 // Durable lists every durable row as it stands: what a new leader would load.
 func (v *View) Durable() []Write {
-	var out []Write
+	out := v.ended.rows()
 	add := func(t Table, key string, value any) { out = append(out, Write{t, key, value}) }
 	v.versions.Scan(func(k string, r core.RunSpec) bool { add(TableVersion, k, r); return true })
 	v.specs.Scan(func(k core.PathID, r core.RunSpec) bool { add(TableSpec, string(k), r.SpecVersion()); return true })

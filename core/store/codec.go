@@ -33,17 +33,21 @@ type appRow struct {
 	configRow
 }
 
-// configRow are the parts of core.VersionInfo that tell which instances are up to date.
+// configRow are the parts of core.VersionInfo that the API does not show.
 type configRow struct {
 	RestartedAt core.Timestamp   `json:"restartedAt,omitzero"`
 	SameAs      []core.Timestamp `json:"sameConfigAs,omitempty"`
+	By          core.Author      `json:"by,omitzero"`
 }
 
-func configOf(s core.RunSpec) configRow { return configRow{s.Stamps().RestartedAt, s.Stamps().SameAs} }
+func configOf(s core.RunSpec) configRow {
+	v := s.Stamps()
+	return configRow{v.RestartedAt, v.SameAs, v.By}
+}
 
 // with puts them beside the stamps that are shown.
 func (c configRow) with(v core.VersionInfo) core.VersionInfo {
-	v.RestartedAt, v.SameAs = c.RestartedAt, c.SameAs
+	v.RestartedAt, v.SameAs, v.By = c.RestartedAt, c.SameAs, c.By
 	return v
 }
 
@@ -69,7 +73,8 @@ func encodeJSON(w state.Write) ([]byte, error) {
 		return marshal(appRow{v, configOf(v)})
 	case *core.Instance:
 		return marshal(instanceToRow(v))
-	case *core.Group, *core.RootVersion, *core.Deployment, *core.TaskFailure, string, bool:
+	case *core.Group, *core.RootVersion, *core.Deployment, *core.TaskFailure, *core.EndedDeployment,
+		*core.EndedInstance, string, bool:
 		return marshal(v)
 	}
 	return nil, fmt.Errorf("table %s, key %s: value of type %T", w.Table, w.Key, w.Value)

@@ -65,11 +65,12 @@ func fillAll(v reflect.Value) {
 func TestNoFieldIsLost(t *testing.T) {
 	app, pod, group, root := &core.App{}, &core.Pod{}, &core.Group{}, &core.RootVersion{}
 	d, f, i := &core.Deployment{}, &core.TaskFailure{}, &core.Instance{}
-	for _, v := range []any{app, pod, group, root, d, f, i} {
+	endedD, endedI := &core.EndedDeployment{}, &core.EndedInstance{}
+	for _, v := range []any{app, pod, group, root, d, f, i, endedD, endedI} {
 		fillAll(reflect.ValueOf(v).Elem())
 	}
 	app.ID, pod.ID, group.ID, f.AppID = "/a", "/p", "/g", "/a"
-	i.ID, i.Spec = "a.instance-1", "/a"
+	i.ID, i.Spec, endedI.Spec = "a.instance-1", "/a", "/g/a"
 	i.Tasks[0].ID = "a.instance-1.text.1"
 	i.Tasks[0].Status.State = "TASK_FAILED"
 	for _, w := range []state.Write{
@@ -78,6 +79,8 @@ func TestNoFieldIsLost(t *testing.T) {
 		{Table: state.TableGroup, Key: "/g", Value: group}, {Table: state.TableRoot, Key: stamp.String(), Value: root},
 		{Table: state.TableDeployment, Key: d.ID, Value: d}, {Table: state.TableFailure, Key: "/a", Value: f},
 		{Table: state.TableInstance, Key: string(i.ID), Value: i},
+		{Table: state.TableEndedDeployment, Key: "3", Value: endedD},
+		{Table: state.TableEndedInstance, Key: "g_a/3", Value: endedI},
 	} {
 		raw, err := encodeRow(w, nil)
 		if err != nil {

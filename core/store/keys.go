@@ -27,6 +27,9 @@ const (
 	dirHealth      = "health/"
 	dirParts       = "parts/"
 	dirRedo        = "redo/"
+
+	dirEndedDeployments = "ended/deployments/"
+	dirEndedInstances   = "ended/instances/"
 )
 
 // reserved are names that hold no row.

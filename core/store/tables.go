@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -50,6 +51,21 @@ var tables = []table{
 		func(name string, raw []byte) (state.Write, unknownFields, error) {
 			v, _, err := decoded[bool](raw)
 			return state.Write{Table: state.TableHealth, Key: instanceID(name), Value: *v}, nil, err
+		}},
+	{state.TableEndedDeployment, dirEndedDeployments, asItIs, nil,
+		func(name string, raw []byte) (state.Write, unknownFields, error) {
+			v, _, err := decoded[core.EndedDeployment](raw) // never written again: the next row of this key is another one
+			return state.Write{Table: state.TableEndedDeployment, Key: name, Value: v}, nil,
+				same(err, state.EndedDeploymentKey(v), name)
+		}},
+	{state.TableEndedInstance, dirEndedInstances, asItIs, nil,
+		func(name string, raw []byte) (state.Write, unknownFields, error) {
+			v, _, err := decoded[core.EndedInstance](raw)
+			if err == nil && len(v.Tasks) == 0 {
+				err = errors.New("an ended instance without tasks")
+			}
+			return state.Write{Table: state.TableEndedInstance, Key: name, Value: v}, nil,
+				same(err, state.EndedInstanceKey(v), name)
 		}},
 	{state.TableFramework, keyFramework, engineKey, nil,
 		func(name string, raw []byte) (state.Write, unknownFields, error) {

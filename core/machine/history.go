@@ -1,0 +1,93 @@
+package machine
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/core"
+)
+
+const (
+	// maxEndMessage bounds what is remembered of an engine's message, in bytes.
+	maxEndMessage = 1024
+	// failureWindow is how long after its longest launch delay a failure still continues a row of failures.
+	failureWindow = 10 * time.Minute
+)
+
+// ending is how a deployment ends; see core.EndedDeployment.
+type ending struct {
+	result    core.Result
+	by        core.Author
+	successor string
+	reason    string
+}
+
+// recordEndedDeployment remembers a deployment (U-24). One that touches no spec is left out: clients that put the same
+// definitions every minute would push out all that happened.
+func (m *Machine) recordEndedDeployment(d *core.Deployment, e ending) {
+	if len(d.Specs) == 0 {
+		return
+	}
+	m.st.AddEndedDeployment(&core.EndedDeployment{ID: d.ID, Version: d.Version, By: d.By, StartedAt: d.StartedAt,
+		EndedAt: m.now, Result: e.result, EndedBy: e.by, Successor: e.successor, Reason: e.reason, Revert: reverts(d),
+		Step: d.Current, Steps: len(d.Steps), Specs: d.Specs})
+}
+
+// recordEndedInstance remembers the end of a launch (U-24), unless its spec was deleted.
+func (m *Machine) recordEndedInstance(i *core.Instance) {
+	if _, present := m.st.Spec(i.Spec); !present || len(i.Tasks) == 0 || i.Agent == nil {
+		return
+	}
+	spec, _ := m.specFor(i)
+	cause := max(0, slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Condition == i.Condition }))
+	e := &core.EndedInstance{ID: i.ID, Spec: i.Spec, Version: i.Version, Configuration: spec.Stamps().LastConfigChangeAt,
+		Engine: i.Agent.Engine, AgentID: i.Agent.ID, Host: i.Agent.Host, StagedAt: i.Tasks[cause].StagedAt,
+		StartedAt: i.ActiveSince, EndedAt: m.now, Condition: i.Condition, KillReason: i.KillReason}
+	for n := range i.Tasks {
+		e.Tasks = append(e.Tasks, i.Tasks[n].ID)
+	}
+	e.Tasks[0], e.Tasks[cause] = e.Tasks[cause], e.Tasks[0]
+	if s := i.Tasks[cause].Status; s != nil {
+		e.Reason, e.Message = s.Reason, shortened(s.Message)
+	}
+	if failed(i) {
+		m.countInRow(e, spec.BackoffPolicy())
+	}
+	m.st.AddEndedInstance(e)
+}
+
+// shortened takes the middle out of a long message: engines say first what they tried and last why it failed.
+func shortened(message string) string {
+	const gap = " … "
+	if half := (maxEndMessage - len(gap)) / 2; len(message) > maxEndMessage {
+		message = message[:half] + gap + message[len(message)-half:]
+	}
+	return strings.ToValidUTF8(message, "")
+}
+
+// failed tells whether the end of an instance is its own fault. That of its agent is not.
+func failed(i *core.Instance) bool {
+	switch {
+	case i.KillReason != "":
+		return i.KillReason == core.KilledUnhealthy || i.KillReason == core.KilledOverdue
+	case i.Condition == core.Killed: // by the engine, whose health check it may have failed
+		return slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
+			return t.Status != nil && t.Status.Healthy == core.Unhealthy
+		})
+	}
+	return i.Condition.IncreasesBackoff() && i.Condition != core.Gone
+}
+
+// countInRow makes a failure the next one of its configuration, or the first after a quiet time.
+func (m *Machine) countInRow(e *core.EndedInstance, backoff core.Backoff) {
+	e.Failures, e.FailingSince = 1, m.now
+	for _, last := range m.st.EndedInstances(e.Spec) {
+		if last.Failed() && last.Configuration == e.Configuration {
+			if (m.now.Sub(last.EndedAt) - failureWindow).Seconds() <= backoff.MaxLaunchDelaySec {
+				e.Failures, e.FailingSince = last.Failures+1, last.FailingSince
+			}
+			return
+		}
+	}
+}

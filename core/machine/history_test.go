@@ -1,0 +1,159 @@
+package machine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+var (
+	ben  = core.Author{User: "ben", Address: "10.0.0.1", Client: core.ClientCommand}
+	olga = core.Author{User: "olga", Address: "10.0.0.2", Client: core.ClientBrowser}
+)
+
+func (r *rig) putBy(by core.Author, text string) string {
+	res, _ := r.change(core.Change{Put: []core.RunSpec{testApp(r.t, text)}, Force: true, By: by})
+	return res.Deployment
+}
+
+func (r *rig) command(c Command) {
+	r.t.Helper()
+	if _, _, err := r.request(c); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// U-24: each way in which a deployment ends is remembered with who began and who ended it, also by the next leader.
+func TestEndedDeployments(t *testing.T) {
+	r := newRig(t)
+	r.putBy(ben, `{"id":"/web"}`)
+	r.up("/web", "a")
+	r.putBy(olga, `{"id":"/web"}`) // changes nothing
+	r.putBy(olga, `{"id":"/web-2","instances":0}`)
+	r.command(CancelDeployment{ID: r.putBy(ben, `{"id":"/web","cmd":"v2"}`), By: olga})
+	replaced := r.putBy(ben, `{"id":"/web","cmd":"v3"}`)
+	stopped := r.putBy(olga, `{"id":"/web","cmd":"v4"}`)
+	r.command(CancelDeployment{ID: stopped, Force: true, By: ben})
+	r.crash()
+	var got []string
+	for d := range r.m.st.EndedDeploymentsOf("/web") {
+		got = append(got, fmt.Sprintf("%s,%s,%s,%v", d.By.Name(), d.Result, d.EndedBy.Name(), d.Revert))
+		c, _ := d.ChangeOf("/web")
+		if version, _ := r.m.st.SpecAt("/web", c.To); version.Stamps().By != d.By {
+			t.Errorf("the version of %+v is by %+v", d, version.Stamps().By)
+		}
+	}
+	if want := []string{"olga,Stopped,ben,false", "ben,Replaced,olga,false", "olga,Done,,true",
+		"ben,Rolled back,olga,false", "ben,Done,,false"}; !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+	if d, _ := r.m.st.EndedDeployment(replaced); d.Successor != stopped {
+		t.Errorf("%+v", d)
+	}
+}
+
+// U-24: the first to pause is named, and the server where nobody asked for a rollback.
+func TestWhoPausedAndRolledBack(t *testing.T) {
+	r := newRig(t)
+	id, at := r.putBy(ben, `{"id":"/web"}`), r.now
+	r.command(ControlDeployment{ID: id, Action: "pause", By: olga})
+	r.wait(time.Minute)
+	r.command(ControlDeployment{ID: id, Action: "pause", By: ben})
+	if d, _ := r.m.st.Deployment(id); d.Settings.PausedBy != olga || d.Settings.PausedAt != at {
+		t.Errorf("paused: %+v", d.Settings)
+	}
+	r.command(ControlDeployment{ID: id, Action: "resume", By: ben})
+	if d, _ := r.m.st.Deployment(id); *d.Settings != (core.Rollout{}) {
+		t.Errorf("resumed: %+v", d.Settings)
+	}
+	r.m.deadlinePassed(id)
+	if d, _ := r.m.st.EndedDeployment(id); d.EndedBy.Name() != "Stadion" || d.Reason != "its deadline has passed" {
+		t.Errorf("%+v", d)
+	}
+}
+
+// U-24: a deleted app can be read until its deployment is forgotten; then nothing of it is left.
+func TestDeletedSpecIsKeptWithinTheBound(t *testing.T) {
+	r := newRig(t, func(c *Config) { c.MaxVersions = 3 })
+	r.status(r.running(`{"id":"/old","cmd":"last words"}`)[0], "TASK_FAILED")
+	r.change(core.Change{Remove: []core.PathID{"/old"}, By: ben})
+	for n := range state.MaxEndedDeployments - 1 {
+		r.put(fmt.Sprintf(`{"id":"/busy","instances":0,"cmd":"v%d"}`, n))
+	}
+	r.crash()
+	r.wait(6 * time.Minute)
+	if last, d, ok := r.m.st.Deleted("/old"); !ok || d.By != ben || last.SpecID() != "/old" {
+		t.Fatalf("%+v %+v", last, d)
+	}
+	r.put(`{"id":"/busy","instances":0}`)
+	r.wait(6 * time.Minute)
+	for _, w := range r.m.st.Durable() {
+		if strings.Contains(w.Key, "old") {
+			t.Errorf("left: %+v", w)
+		}
+	}
+	if n := len(slices.Collect(r.m.st.EndedDeployments())); n != state.MaxEndedDeployments {
+		t.Errorf("%d ended deployments", n)
+	}
+}
+
+// U-24: failures are counted beyond the instances that are kept, across leaders, and anew after a quiet time.
+func TestFailuresInARow(t *testing.T) {
+	r := newRig(t)
+	id := r.running(`{"id":"/web"}`)[0]
+	first := r.now
+	end := func(taskState string) *core.EndedInstance {
+		r.status(id, taskState, message("begin"+strings.Repeat("ä", maxEndMessage)+"end"))
+		r.wait(time.Minute)
+		r.up("/web", "a")
+		return r.m.st.EndedInstances("/web")[0]
+	}
+	for range 24 {
+		end("TASK_FAILED")
+	}
+	r.crash()
+	r.command(KillInstances{IDs: []core.InstanceID{id}})
+	if e := end("TASK_KILLED"); e.Failed() || !e.Requested() {
+		t.Errorf("killed on request: %+v", e)
+	}
+	e := end("TASK_FAILED")
+	if e.Failures != 25 || e.FailingSince != first || e.Requested() || e.Host == "" || e.StartedAt == 0 ||
+		len(e.Message) > maxEndMessage || !strings.HasSuffix(e.Message, "äend") {
+		t.Errorf("%+v", e)
+	}
+	for launch, kept := range map[int]bool{26: true, 27 - state.MaxEndedInstances: true, 6: false, 27: false} {
+		if _, ok := r.m.st.EndedTask(id.Task(core.AppContainer, launch)); ok != kept {
+			t.Errorf("launch %d is known as ended: %v", launch, ok)
+		}
+	}
+	if e := end("TASK_GONE"); e.Failed() {
+		t.Errorf("gone with its agent: %+v", e)
+	}
+	r.wait(2 * time.Hour)
+	if e := end("TASK_FAILED"); e.Failures != 1 {
+		t.Errorf("after two hours: %+v", e)
+	}
+}
+
+// U-24: a pod ends once, by the container that failed; an instance that is given up ends without a status.
+func TestEndsOfPodsAndLostInstances(t *testing.T) {
+	r := newRig(t)
+	id := r.pod(twoContainers)
+	r.podStatus(id, "two", "TASK_FAILED", message("code 3"))
+	r.podStatus(id, "one", "TASK_KILLED")
+	if list := r.m.st.EndedInstances("/pod"); len(list) != 1 || list[0].Message != "code 3" ||
+		!slices.Equal(list[0].Tasks, []core.TaskID{id.Task("two", 1), id.Task("one", 1)}) {
+		t.Errorf("%+v", list)
+	}
+	id = r.running(`{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":1,"expungeAfterSeconds":2}}`)[0]
+	r.status(id, "TASK_UNREACHABLE")
+	r.wait(time.Minute)
+	if list := r.m.st.EndedInstances("/web"); len(list) != 1 || list[0].Condition != core.UnreachableInactive {
+		t.Errorf("%+v", list)
+	}
+}

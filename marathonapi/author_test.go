@@ -1,0 +1,37 @@
+package marathonapi
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"stadion/core"
+)
+
+// U-24: address and kind of the client are kept with a version, and Marathon's answers do not show them.
+func TestAuthor(t *testing.T) {
+	r := newRig(t, Config{}, nil)
+	for n, c := range []struct {
+		header  []string
+		address string
+		client  core.Client
+	}{
+		{[]string{"User-Agent", "stadion/1.0"}, "127.0.0.1", core.ClientCommand},
+		{[]string{"User-Agent", "Mozilla/5.0 (X11)"}, "127.0.0.1", core.ClientBrowser},
+		{[]string{"X-Forwarded-For", "10.0.0.1"}, "127.0.0.1", core.ClientOther},
+		{[]string{"X-Forwarded-For", "10.0.0.1, 10.0.0.2", headerVia, "1.1 b:8080"}, "10.0.0.2", core.ClientOther},
+		{[]string{"X-Forwarded-For", "olga", headerVia, "1.1 b:8080"}, "127.0.0.1", core.ClientOther},
+	} {
+		r.must(http.StatusOK, "PUT", "/v2/apps?force=true", fmt.Sprintf(`[{"id":"/web","cmd":"v%d"}]`, n), c.header...)
+		spec, _ := r.loop.Snapshot().Spec("/web")
+		if got := spec.Stamps().By; got != (core.Author{Address: c.address, Client: c.client}) {
+			t.Errorf("%q: %+v", c.header, got)
+		}
+	}
+	for _, path := range []string{"/v2/apps/web", "/v2/deployments", "/v2/groups"} {
+		if body := r.must(http.StatusOK, "GET", path, "").body; strings.Contains(body, `"by"`) {
+			t.Errorf("%s: %s", path, body)
+		}
+	}
+}
