@@ -59,6 +59,8 @@ type SpecView struct {
 	Healthy, Ready func(*core.Instance) bool
 	// Sentenced tells which instances a kill-and-scale request named; nil for none. It is asked once per instance.
 	Sentenced func(core.InstanceID) bool
+	// Leaving makes a Restart the move off drained agents (U-25): it tells the old instances, whatever their version.
+	Leaving func(*core.Instance) bool
 	// ConstraintKills picks up to n of live, which stand in the kill order, whose end keeps GROUP_BY even (behaviour.md
 	// 5.5.4); nil for none. It is asked only when something has to be stopped.
 	ConstraintKills func(live []*core.Instance, n int) []core.InstanceID

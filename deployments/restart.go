@@ -66,6 +66,8 @@ func nextRestart(v *SpecView) Decision {
 type rolloutCounts struct {
 	n, minHealthy, maxCap, canaries int
 
+	leaving func(*core.Instance) bool
+
 	stamps            core.VersionInfo // of the target: they tell which instances are old
 	old               int              // old ones to be stopped yet
 	oldHealthy        int
@@ -88,6 +90,9 @@ func countRollout(v *SpecView) *rolloutCounts {
 		maxCap:     int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity)))),
 		stamps:     v.Target.Stamps(),
 	}
+	if r.leaving = v.Leaving; r.leaving != nil && up.MaximumOverCapacity > 0 {
+		r.minHealthy = n // a move costs no capacity, unless the spec forbids more instances than it wants
+	}
 	if v.Canaries > 0 && v.Canaries < n {
 		r.canaries = v.Canaries
 	}
@@ -101,9 +106,14 @@ func countRollout(v *SpecView) *rolloutCounts {
 	return r
 }
 
-// isOld: runs another configuration than the target's. Versions made by scaling or by changes that restart nothing
-// belong to the configuration before them (behaviour.md 1.3, D-05).
-func (r *rolloutCounts) isOld(i *core.Instance) bool { return !r.stamps.UpToDate(i.Version) }
+// isOld: runs another configuration than the target's, or is to leave its agent. Versions made by scaling or by changes
+// that restart nothing belong to the configuration before them (behaviour.md 1.3, D-05).
+func (r *rolloutCounts) isOld(i *core.Instance) bool {
+	if r.leaving != nil {
+		return r.leaving(i)
+	}
+	return !r.stamps.UpToDate(i.Version)
+}
 
 func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 	switch {

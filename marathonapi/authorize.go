@@ -40,6 +40,7 @@ var (
 	needDelete  = Permission{auth.Delete, ofID}
 	needGroup   = Permission{auth.Create | auth.Update | auth.Delete, ofTree}
 	needSystem  = Permission{auth.System, ofServer}
+	needDrain   = Permission{auth.Drain, ofServer}
 	needLeader  = Permission{auth.Leader, ofServer}
 	needLogging = Permission{auth.Logging, ofServer}
 )

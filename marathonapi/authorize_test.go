@@ -105,6 +105,16 @@ func askAs(h http.Handler, user, method, path, body string) *httptest.ResponseRe
 
 // routeRights says who may use a route for what belongs to /team and for what belongs to /other; all others get a 403.
 var routeRights = map[string][2]string{
+	// Tasks that may not be seen do not exist: TestSandboxRights.
+	"GET /v2/tasks/{task}/logs":          {"vwoa", "vwoa"},
+	"GET /v2/tasks/{task}/files":         {"vwoa", "vwoa"},
+	"GET /v2/tasks/{task}/files/{path+}": {"vwoa", "vwoa"},
+	"GET /v2/agents":                     {"vwoa", "vwoa"},
+	"GET /v2/agents/{agent}":             {"vwoa", "vwoa"},
+	"GET /v2/tasks/{task}/exec":          {"a", "wa"},
+	"POST /v2/agents/{agent}/drain":      {"a", "a"},
+	"DELETE /v2/agents/{agent}/drain":    {"a", "a"},
+
 	"GET /":                    {"nvwoa", "nvwoa"},
 	"GET /ui":                  {"nvwoa", "nvwoa"},
 	"GET /help":                {"nvwoa", "nvwoa"},
@@ -243,7 +253,7 @@ func routePath(r *Route, team string) string {
 		task = "team_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000001._app.1"
 	}
 	return strings.NewReplacer("{id+}", spec, "{id}", "d"+team, "{task}", task, "{version}", start.String(), "{file+}",
-		"x", "{path+}", "x",
+		"x", "{path+}", "x", "{agent}", "4f1f-S0",
 		"{instance}", team+"_pod.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000009").Replace(r.Pattern)
 }
 
@@ -285,6 +295,9 @@ func TestRouteRights(t *testing.T) {
 
 // expected are the refusals that the state of the test explains.
 func expected(route string, status int) bool {
+	if strings.HasPrefix(route, "GET /v2/tasks/{task}/") { // with an engine: TestSandboxRights
+		return true
+	}
 	switch {
 	case strings.Contains(route, "/plugins/"), strings.Contains(route, "{file+}"):
 		return status == http.StatusNotFound

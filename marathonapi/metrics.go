@@ -53,6 +53,8 @@ func (h *httpStats) count(c echo.Context, took time.Duration) {
 	size := int(c.Response().Size)
 	if c.Path() == eventsPath || c.Request().URL.Path == eventsPath {
 		h.to.Count("http.responses.event-stream.size.counter.bytes", size)
+	}
+	if isStream(c.Request()) {
 		return // a stream's age is no duration of a request
 	}
 	name := "http.responses.size.counter.bytes"

@@ -20,18 +20,23 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	if !s.cfg.NoCompression {
 		chain = append(chain, middleware.GzipWithConfig(middleware.GzipConfig{
 			Level: 1, MinLength: compressionMinLength,
-			Skipper: func(c echo.Context) bool { return strings.HasPrefix(c.Request().URL.Path, eventsPath) },
+			Skipper: func(c echo.Context) bool { return isStream(c.Request()) },
 		}))
 	}
 	return chain
 }
 
-// limitConcurrency bounds the requests at work. Streams of events do not count, as they stay: they have a bound of
+// isStream tells the requests whose answers go on for as long as their clients like.
+func isStream(r *http.Request) bool {
+	return strings.HasPrefix(r.URL.Path, eventsPath) || taskStreamPath.MatchString(r.URL.Path)
+}
+
+// limitConcurrency bounds the requests at work. Streams do not count, as they stay: they have a bound of
 // their own.
 func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	limit := int64(s.cfg.MaxConcurrent)
 	return func(c echo.Context) error {
-		if c.Request().URL.Path == eventsPath {
+		if isStream(c.Request()) {
 			return next(c)
 		}
 		defer s.inflight.Add(-1)

@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/marathonapi/client"
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }
@@ -44,6 +45,8 @@ var names = map[string]reflect.Type{
 	"QueueItem": reflect.TypeFor[queueItem](), "Info": reflect.TypeFor[infoShape](),
 	"Error":  reflect.TypeFor[errorShape](),
 	"DryRun": reflect.TypeFor[preview](), "DeploymentID": reflect.TypeFor[deploymentID](),
+	"Agent": reflect.TypeFor[client.Agent](), "AgentList": reflect.TypeFor[client.AgentList](),
+	"DrainResult": reflect.TypeFor[client.DrainResult](), "Directory": reflect.TypeFor[client.Directory](),
 	"Explanation": reflect.TypeFor[explain.Explanation](),
 	"Volume":      reflect.TypeFor[volumeInfo](), "SafeMode": reflect.TypeFor[safeMode](),
 }

@@ -213,7 +213,11 @@ func (p *Proxy) pass(w http.ResponseWriter, r *http.Request, leader string) (aga
 		http.Error(w, textNotConnected, http.StatusBadGateway)
 		return false
 	}
-	defer func() { <-p.slots }()
+	release := sync.OnceFunc(func() { <-p.slots })
+	defer release()
+	if isStream(r) { // the leader bounds them, and they must not keep requests waiting
+		release()
+	}
 	if p.follows(leader) {
 		return true
 	}
@@ -300,7 +304,7 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 // mark adds this server to the answer and watches over its body.
 func (p *Proxy) mark(res *http.Response) error {
 	res.Header.Add(headerVia, p.via)
-	if on, ok := res.Request.Context().Value(passingKey{}).(*passing); ok &&
+	if on, ok := res.Request.Context().Value(passingKey{}).(*passing); ok && !isStream(res.Request) &&
 		res.StatusCode != http.StatusSwitchingProtocols {
 		res.Body = &impatientBody{ReadCloser: res.Body, limit: p.cfg.ReadTimeout,
 			timer: time.AfterFunc(p.cfg.ReadTimeout, func() { on.cancel(errSilent) })}

@@ -33,7 +33,8 @@ var asJSON = []string{typeJSON}
 // and is not Final, the next one is asked: DELETE /v2/apps/a/restart deletes the app /a/restart (http-api.md 4.1).
 func Routes() []Route {
 	var all []Route
-	for _, part := range [][]Route{systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes} {
+	for _, part := range [][]Route{systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes,
+		sandboxRoutes, agentRoutes} {
 		all = append(all, part...)
 	}
 	return all

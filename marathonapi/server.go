@@ -3,6 +3,7 @@ package marathonapi
 import (
 	"context"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/metrics"
 	"stadion/offers"
+	"stadion/offers/inspect"
 )
 
 // Bounds of what clients can make the server hold, used where Config leaves them zero.
@@ -76,6 +78,7 @@ type Config struct {
 	Version         string   // of the server, 1.11.x
 	BuildRef        string
 	Flags           map[string]any // values of the command line flags by name, for /v2/info and /config
+	Exec            bool           // --task_exec: clients may run commands in tasks
 	NoPrometheus    bool           // --disable_metrics_prometheus
 	UI              http.Handler   // serves /ui/, /api-console/ and /public/; nil: a built-in page at /ui/ and 404
 }
@@ -86,8 +89,10 @@ type Deps struct {
 	Leadership Leadership
 	Logging    Logging           // nil: /logging answers 501
 	Metrics    *metrics.Registry // of the process; nil: one of its own
-	Log        *zap.Logger
-	Now        func() time.Time
+	// Engines are those of the present term; nil: there are none.
+	Engines func() map[core.Engine]inspect.Engine
+	Log     *zap.Logger
+	Now     func() time.Time
 }
 
 // Server is the HTTP API of one process. It serves as leader; a standby puts a Proxy in front of it.
@@ -103,6 +108,9 @@ type Server struct {
 	router      *router
 	caches      *caches
 	streams     *events.Hub
+	inspectors  func() map[core.Engine]inspect.Engine
+	agents      sync.Map // *agentCache by engine
+	taskStreams streamSet
 	stats       httpStats
 	inflight    atomic.Int64
 	handler     http.Handler
@@ -123,6 +131,9 @@ func New(cfg Config, deps Deps) *Server {
 	}
 	if s.now == nil {
 		s.now = time.Now
+	}
+	if s.inspectors = deps.Engines; s.inspectors == nil {
+		s.inspectors = func() map[core.Engine]inspect.Engine { return nil }
 	}
 	s.started = s.now()
 	s.router = newRouter(Routes())
@@ -150,10 +161,17 @@ func (c *Config) fill() {
 func (s *Server) Handler() http.Handler { return s.handler }
 
 // Close cuts all event streams; new ones are refused with 503.
-func (s *Server) Close() { s.streams.Close("server is shutting down") }
+func (s *Server) Close() {
+	const reason = "server is shutting down"
+	s.streams.Close(reason)
+	s.taskStreams.cut(reason)
+}
 
 // EndTerm cuts all event streams because the leadership ended; clients find the new leader (http-api.md 11.1).
-func (s *Server) EndTerm() { s.streams.Cut("leadership ended") }
+func (s *Server) EndTerm() { s.CutStreams("leadership ended") }
 
-// CutStreams ends all event streams and tells them why; their clients come back.
-func (s *Server) CutStreams(reason string) { s.streams.Cut(reason) }
+// CutStreams ends all event streams, logs and commands and tells them why; their clients come back.
+func (s *Server) CutStreams(reason string) {
+	s.streams.Cut(reason)
+	s.taskStreams.cut(reason)
+}

@@ -93,12 +93,23 @@ func (t *attempt) launchApp(m *Match, got pieces, ports, volumes []Resource, hos
 	if custom == "" {
 		task.Command, task.Container = appCommand(a, env), container
 	} else {
-		task.Executor = &ExecutorInfo{ID: "marathon-" + string(id), Command: pathCommand(a, custom, env),
+		task.Executor = &ExecutorInfo{ID: customExecutorID(id), Command: pathCommand(a, custom, env),
 			Resources: executorRes, Container: container}
 	}
 	m.Operations = []Operation{{Launch: task, Spec: a}}
 	m.TaskIDs = []core.TaskID{id}
 	m.HostPorts = map[string][]int{core.AppContainer: host}
+}
+
+func customExecutorID(id core.TaskID) string { return "marathon-" + string(id) }
+
+// ExecutorsOf are the ids that the executor of a task may have, the likelier first, and whether it runs a group.
+func ExecutorsOf(id core.TaskID) (ids []string, group bool) {
+	if name, err := core.ParseTaskID(id); err == nil && name.Container != core.AppContainer {
+		// Marathon, whose tasks may have been taken over, gives all launches of an instance the id of the first.
+		return []string{executorID(name.Instance, name.Incarnation), executorID(name.Instance, 1)}, true
+	}
+	return []string{string(id), customExecutorID(id)}, false
 }
 
 // customExecutor is the path of the app's own executor, empty for the command executor (behaviour.md 6.3).

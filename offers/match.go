@@ -19,6 +19,7 @@ type Config struct {
 	AcceptedRolesDefault string // any, reserved, unreserved
 	GPUBehavior          string // restricted, unrestricted
 	MaintenanceMode      bool
+	IgnoreDrains         bool // to find out what would fit without them
 	DrainingSeconds      int
 	HomeRegion           string
 	MaxInstancesPerOffer int
@@ -231,8 +232,11 @@ func (t *attempt) wanted() int {
 	return t.c.spec.InstanceCount()
 }
 
-// inMaintenance is the rule of behaviour.md 5.5.5.
+// inMaintenance is the rule of behaviour.md 5.5.5, and that of drains: residents go on where their volumes are (U-25).
 func (t *attempt) inMaintenance() bool {
+	if t.offer.Drained && !t.cfg.IgnoreDrains && t.inst.Reservation == nil {
+		return true
+	}
 	u := t.offer.Unavailability
 	if u == nil || !t.cfg.MaintenanceMode {
 		return false

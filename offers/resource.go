@@ -86,6 +86,7 @@ type Offer struct {
 	Role           string          // allocation role
 	Resources      []Resource
 	Unavailability *Unavailability
+	Drained        bool // its agent takes nothing new (U-25)
 	ReceivedAt     core.Timestamp
 	ExecutorIDs    []string
 	// of the agent, with their types, for those who want to see them; shared, not to be changed

@@ -46,7 +46,7 @@ const (
 // this user, so nobody else's machine does; with a principal tasks can have persistent volumes.
 var devDefaults = map[string]string{"http_address": loopback, "https_address": loopback, "hostname": loopback,
 	"mesos_authentication_principal": "stadion", "etcd_lease_ttl": strconv.Itoa(devLease),
-	"etcd_max_txn_ops": strconv.Itoa(devTxnOps)}
+	"etcd_max_txn_ops": strconv.Itoa(devTxnOps), "task_exec": "true"}
 
 const loopback = "127.0.0.1"
 
@@ -73,6 +73,11 @@ func runDev(ctx context.Context, f *flagSet) error {
 	}
 	if err := f.fill(devDefaults); err != nil {
 		return err
+	}
+	if f.text("kubeconfig") != "" { // who names a cluster wants to see apps there; Mesos stays, to try a move
+		if err := f.fill(map[string]string{"default_engine": "kubernetes"}); err != nil {
+			return err
+		}
 	}
 	l, err := server.Listen(httpOptions(f))
 	if err != nil {

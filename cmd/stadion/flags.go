@@ -162,6 +162,7 @@ var flagTable = []flagRow{
 	{"ssl_client_ca_file", "", text, kept, "http",
 		"clients on the TLS port must show a certificate of one of these authorities (PEM)"},
 	{"http_realm", "Mesosphere", text, kept, "http", "realm of basic authentication"},
+	{"task_exec", "false", toggle, kept, "http", "let users with the right exec run commands in tasks; on in stadion dev"},
 	{"http_compression", "true", toggle, kept, "http", "gzip answers"},
 	{"http_max_concurrent_requests", "0", number, kept, "http", "503 beyond this number; 0: no bound"},
 	{"http_max_connections", "20000", number, kept, "http", "open connections; further ones wait; 0: no bound"},

@@ -25,14 +25,16 @@ var mayImport = map[string][]string{
 	"core/probe":             {"core", "core/machine"},
 	"core/simulation":        {},
 	"offers":                 {"core"},
-	"offers/kubernetes":      {"core", "offers"},
-	"offers/mesos":           {"core", "offers"},
+	"offers/inspect":         {"core"},
+	"offers/kubernetes":      {"core", "offers", "offers/inspect"},
+	"offers/mesos":           {"core", "offers", "offers/inspect"},
 	"offers/minimesos":       {"offers/minimesos/agent"},
 	"offers/minimesos/agent": {},
 	"deployments":            {"core"},
 	"leader":                 {},
 	"marathonapi": {"core", "core/state", "core/machine", "core/observed", "core/explain",
 		"core/loop", "marathonapi/definitions", "marathonapi/events", "marathonapi/metrics", "marathonapi/auth",
+		"marathonapi/client", "offers/inspect", "core/words",
 		"deployments", "offers"},
 	"marathonapi/auth":             {"core"},
 	"marathonapi/client":           {"core"},
@@ -44,7 +46,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/cli":              {"core", "marathonapi/client", "offers"},
 	"cmd/stadion/pkitest":          {},
 	"cmd/stadion/server": {"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store",
-		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers"},
+		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 }
 
 // onlyIn says where each dependency may be used (design.md 2.11).
@@ -56,6 +58,7 @@ var onlyIn = map[string][]string{
 	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "core/store/etcdtest"},
 	"github.com/mesos/mesos-go":       {"offers/mesos", "offers/minimesos", "offers/minimesos/agent"},
 	"github.com/docker":               {"offers/minimesos/agent", "offers/kubernetes"},
+	"github.com/coder/websocket":      {"marathonapi", "marathonapi/client"},
 	"k8s.io":                          {"offers/kubernetes"},
 	"google.golang.org/grpc":          {"leader"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"cmd/stadion", "cmd/stadion/server", "core/loop", "core/store", "core/probe",

@@ -408,6 +408,7 @@ func apiConfig(f *flagSet, m machine.Config) marathonapi.Config {
 		OrphanRetention: f.duration("orphaned_volume_retention"),
 		HTTPPort:        f.int("http_port"),
 		HTTPSPort:       f.int("https_port"),
+		Exec:            f.on("task_exec"),
 		NoCompression:   !f.on("http_compression"),
 		AllowOrigins:    f.list("access_control_allow_origin"),
 		MaxConcurrent:   f.int("http_max_concurrent_requests"),

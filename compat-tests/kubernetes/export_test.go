@@ -12,7 +12,7 @@ import (
 
 // K-23: the exported manifests are taken by the API server as they are, and what they describe runs.
 func TestExport(t *testing.T) {
-	s := dev(t)
+	s := dev(t, "--default_engine", "mesos")
 	s.Must("PUT", "/v2/groups", object{"id": "/shop", "apps": []any{
 		object{"id": "/shop/web", "cmd": "echo ok > index.html; exec httpd -f -p $PORT0", "cpus": 0.01, "mem": 16,
 			"instances":    1,

@@ -24,7 +24,7 @@ const (
 	moveLimit = 5 * time.Minute
 )
 
-// dev is a server with both engines; apps that say nothing run on Mesos, unless flags say otherwise.
+// dev is a server with both engines; apps that say nothing run on Kubernetes, unless flags say otherwise.
 func dev(t *testing.T, flags ...string) *harness.Server {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
@@ -56,7 +56,7 @@ func webService(dir string) object {
 // K-21: an app moves from Mesos to Kubernetes and back while a client behind a proxy asks it without a pause, and no
 // request fails.
 func TestMove(t *testing.T) {
-	s := dev(t)
+	s := dev(t, "--default_engine", "mesos")
 	dir := t.TempDir()
 	harness.WriteWebService(t, filepath.Join(dir, "web.py"))
 	s.Must("POST", "/v2/apps", webService(dir), 201)

@@ -32,7 +32,7 @@ func disks(t *testing.T, n int) (dir string) {
 
 // K-12: an app with a persistent volume finds its files again each time it is started again.
 func TestResident(t *testing.T) {
-	s := dev(t, "--default_engine", "kubernetes")
+	s := dev(t)
 	dir := disks(t, 1)
 	const app = "/v2/apps/team/db"
 	s.Must("POST", "/v2/apps", object{"id": "/team/db", "role": "team", "cmd": "date >> data/starts; exec sleep 1000",

@@ -293,7 +293,7 @@ func (s *situation) waits() {
 	cfg.Engines = nil // of the others no offer is looked at
 	x := explainer{cfg: &cfg, now: s.now, inst: i, spec: spec, waiting: s.Waiting, view: s.v, sees: s.sees}
 	for p := range s.v.InstancesOf(i.Spec) {
-		if p.Placed() && p.ID != i.ID {
+		if s.v.Placed(p) && p.ID != i.ID {
 			x.placed = append(x.placed, offers.Placed{Instance: p.ID, Version: p.Version, Agent: p.Agent})
 		}
 	}

@@ -93,7 +93,10 @@ func (x *explainer) relax(
 		return fits(cfg, anyRole(spec), "accept resources of any role", sizeRole)
 	case offers.AgentMaintenance:
 		calm := *cfg
-		calm.MaintenanceMode = false
+		calm.MaintenanceMode, calm.IgnoreDrains = false, true
+		if o.Drained {
+			return fits(&calm, spec, "end its drain", sizeMaintenance)
+		}
 		return fits(&calm, spec, "end its maintenance", sizeMaintenance)
 	case offers.UnfulfilledConstraint:
 		return x.relaxConstraints(o, cfg, spec, fits)

@@ -84,6 +84,7 @@ func (m *Machine) settleSpec(id core.PathID) {
 		m.scaleCheck(id)
 		return
 	}
+	m.endMove(id)
 	if a, ok := d.CurrentActionOn(id); ok {
 		m.workOn(d, a)
 		m.advance(d.ID)
@@ -157,6 +158,9 @@ func (m *Machine) scaleCheck(id core.PathID) {
 	spec, ok := m.st.Spec(id)
 	if !ok {
 		m.orphans(id)
+		return
+	}
+	if m.moveOffDrained(spec) {
 		return
 	}
 	c := m.st.Counts(id)

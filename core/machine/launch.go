@@ -17,7 +17,7 @@ const (
 func (m *Machine) receive(c *connection, list []offers.Offer) {
 	for n := range list {
 		o := list[n]
-		o.ReceivedAt = m.now
+		o.ReceivedAt, o.Drained = m.now, m.st.Drain(o.Agent.ID) != nil
 		m.discover(&o)
 		c.doubt.offers(o.Agent.ID)
 		if len(m.queue.held) >= maxHeldOffers {

@@ -31,6 +31,7 @@ type Machine struct {
 	queue         launchQueue
 	connections   []*connection        // one for each engine
 	unreviewed    map[core.PathID]bool // specs whose configurations are to be compared; see review
+	moving        map[core.PathID]bool // specs that leave drained agents; see moveOffDrained
 	limiter       replacementLimiter
 	safe          safeMode
 	penalties     map[penaltyKey]*agentPenalty
@@ -64,7 +65,7 @@ func New(cfg Config, st *state.State) *Machine {
 		loggedTaskIDs: make(map[core.TaskID]bool), unreviewed: make(map[core.PathID]bool),
 		probes: make(map[probeKey]bool), penalties: make(map[penaltyKey]*agentPenalty),
 		renamed: make(map[string][]core.InstanceID), orphaned: make(map[core.InstanceID]int),
-		bares: make(map[string]core.Timestamp)}
+		moving: make(map[core.PathID]bool), bares: make(map[string]core.Timestamp)}
 	for _, e := range cfg.Offers.Engines {
 		m.connection(e.Name)
 	}
@@ -252,6 +253,11 @@ func (m *Machine) request(r Request) {
 		m.controlDeployment(r.ID, c)
 	case FreeVolume:
 		m.freeVolume(r.ID, c)
+	case BeginDrain:
+		m.reply(r.ID, nil, m.beginDrain(c.Drain))
+	case EndDrain:
+		m.endDrain(c.AgentID)
+		m.reply(r.ID, nil, nil)
 	case LeaveSafeMode:
 		m.endSafeMode(r.ID)
 	default:

@@ -92,7 +92,7 @@ func (q *launchQueue) follow(m *Machine, old, i *core.Instance) {
 			m.requestOffers(i.Spec)
 		}
 	}
-	d.recount(i)
+	d.recount(i, m.st.Placed(i))
 }
 
 // remove ends a launch attempt. What is known of it stays to be seen for a while (D-12).
@@ -107,10 +107,10 @@ func (q *launchQueue) remove(m *Machine, d *pendingSpec) {
 }
 
 // recount brings the tallies for constraints in line with an instance that changed.
-func (d *pendingSpec) recount(i *core.Instance) {
+func (d *pendingSpec) recount(i *core.Instance, placed bool) {
 	for _, c := range d.counts {
 		c.Remove(i.ID)
-		if i.Placed() {
+		if placed {
 			c.Add(offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent})
 		} else {
 			d.scoredUpTo = 0 // a place that was taken may be free now
@@ -225,7 +225,7 @@ func (m *Machine) tally(d *pendingSpec, version core.Timestamp, n *offers.Need) 
 	n.Counts = offers.NewCounts(n.Compiled, nil)
 	d.counts[version] = n.Counts
 	for i := range m.st.InstancesOf(d.spec) {
-		if !i.Placed() {
+		if !m.st.Placed(i) {
 			continue
 		}
 		n.Counts.Add(offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent})

@@ -22,6 +22,7 @@ type View struct {
 	deployments btree.Map[string, *core.Deployment]
 	locks       btree.Map[core.PathID, string]
 	failures    btree.Map[core.PathID, *core.TaskFailure]
+	drains      btree.Map[string, *core.Drain] // by agent id
 	counts      btree.Map[core.PathID, Counts]
 	health      btree.Map[core.InstanceID, *HealthResults]
 	lastAlive   btree.Map[core.InstanceID, bool]
@@ -90,7 +91,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.stalls, v.ports, v.connections = *s.stalls.Copy(), *s.ports.Copy(), s.connections
 	v.revisions, v.portsFrom, v.portsTo = *s.revisions.Copy(), s.portsFrom, s.portsTo
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges
-	v.safe = s.safe
+	v.safe, v.drains = s.safe, *s.drains.Copy()
 	v.staged, v.running = s.staged, s.running
 	return n
 }

@@ -20,6 +20,7 @@ const (
 	TableInstance   Table = "instances"   // *core.Instance
 	TableDeployment Table = "deployments" // *core.Deployment
 	TableFailure    Table = "failures"    // *core.TaskFailure
+	TableDrain      Table = "drains"      // key: agent id; value: *core.Drain
 	TableFramework  Table = "framework"   // string
 	TableHealth     Table = "health"      // bool: last alive (D-45)
 
@@ -117,6 +118,8 @@ func (s *State) Load(w Write) error {
 		s.setEndedDeployment(v)
 	case *core.EndedInstance:
 		s.setEndedInstance(v)
+	case *core.Drain:
+		s.drains.Set(w.Key, v)
 	case string:
 		s.connection(core.ParseEngine(w.Key)).FrameworkID = v
 	case bool:
@@ -455,6 +458,7 @@ func (v *View) Durable() []Write {
 	})
 	v.deployments.Scan(func(k string, d *core.Deployment) bool { add(TableDeployment, k, d); return true })
 	v.failures.Scan(func(k core.PathID, f *core.TaskFailure) bool { add(TableFailure, string(k), f); return true })
+	v.drains.Scan(func(k string, d *core.Drain) bool { add(TableDrain, k, d); return true })
 	v.lastAlive.Scan(func(k core.InstanceID, alive bool) bool { add(TableHealth, string(k), alive); return true })
 	for _, c := range v.connections {
 		if c.FrameworkID != "" {

@@ -23,6 +23,7 @@ const (
 	dirRoots       = "root/versions/"
 	dirInstances   = "instances/"
 	dirDeployments = "deployments/"
+	dirDrains      = "drains/"
 	dirFailures    = "failures/"
 	dirHealth      = "health/"
 	dirParts       = "parts/"

@@ -47,6 +47,10 @@ var tables = []table{
 		v, ex, err := decoded[core.TaskFailure](raw)
 		return state.Write{Table: state.TableFailure, Key: string(fromSafe(name)), Value: v}, ex, err
 	}},
+	{state.TableDrain, dirDrains, asItIs, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
+		v, ex, err := decoded[core.Drain](raw)
+		return state.Write{Table: state.TableDrain, Key: name, Value: v}, ex, same(err, v.AgentID, name)
+	}},
 	{state.TableHealth, dirHealth, plain(instanceName), nil,
 		func(name string, raw []byte) (state.Write, unknownFields, error) {
 			v, _, err := decoded[bool](raw)

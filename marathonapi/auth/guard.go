@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"go.uber.org/zap"
 )
@@ -47,13 +48,18 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		user = name
 	}
 	actor := g.Rules().Of(user)
-	if !changes(r.Method) || !g.Leads() {
+	if !Upgrades(r) && (!changes(r.Method) || !g.Leads()) { // a standby may come to lead before it has passed one on
 		g.Next.ServeHTTP(w, r.WithContext(With(r.Context(), actor, nil)))
 		return
 	}
 	record := &AuditRecord{mask: g.Mask}
 	a := &statusWriter{ResponseWriter: w}
-	defer func() { g.note(r, user, a.code(), w.Header().Get("Marathon-Deployment-Id"), record) }()
+	a.note = sync.OnceFunc(func() {
+		if !Upgrades(r) || g.Leads() || a.status == http.StatusSwitchingProtocols {
+			g.note(r, user, a.code(), w.Header().Get("Marathon-Deployment-Id"), record)
+		}
+	})
+	defer a.note()
 	g.Next.ServeHTTP(a, r.WithContext(With(r.Context(), actor, record)))
 	if w.Header().Get("Content-Length") != "" { // without a length a flush would change how the answer is framed
 		_ = http.NewResponseController(w).Flush() // the client need not wait for the entry; recorders in tests cannot
@@ -65,8 +71,13 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // talks plain HTTP to a name it says so in Origin alone, which then has to name the host that it asked. Behind a proxy
 // that is the one of X-Forwarded-Host, a header that pages of other sites cannot send.
 func (g *Guard) foreign(r *http.Request) bool {
-	if g.sites.Check(r) == nil || slices.Contains(g.Origins, "*") ||
-		slices.Contains(g.Origins, r.Header.Get("Origin")) {
+	if Upgrades(r) { // browsers open them from any page, and no origin is trusted with a shell
+		r = r.Clone(r.Context())
+		r.Method = http.MethodPost
+	} else if slices.Contains(g.Origins, "*") || slices.Contains(g.Origins, r.Header.Get("Origin")) {
+		return false
+	}
+	if g.sites.Check(r) == nil {
 		return false
 	}
 	asked, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",")
@@ -85,7 +96,7 @@ func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, name string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusUnauthorized)
 	_, _ = fmt.Fprint(w, `{"message":"Unauthorized"}`)
-	if changes(r.Method) {
+	if changes(r.Method) || Upgrades(r) {
 		g.note(r, name, http.StatusUnauthorized, "", &AuditRecord{})
 	}
 }
@@ -113,6 +124,11 @@ func (g *Guard) note(r *http.Request, user string, status int, deployment string
 	g.Audit.Info("change", fields...)
 }
 
+// Upgrades tells a request for a WebSocket. It is a GET, and may do more than any change (U-21).
+func Upgrades(r *http.Request) bool {
+	return strings.Contains(strings.ToLower(r.Header.Get("Upgrade")), "websocket")
+}
+
 // changes tells whether a method may change anything.
 func changes(method string) bool {
 	return method != http.MethodGet && method != http.MethodHead && method != http.MethodOptions
@@ -122,11 +138,16 @@ func changes(method string) bool {
 type statusWriter struct {
 	http.ResponseWriter
 	status int
+	note   func() // writes the entry, once
 }
 
 func (w *statusWriter) WriteHeader(status int) {
 	if w.status == 0 && status >= http.StatusOK {
 		w.status = status
+	}
+	if status == http.StatusSwitchingProtocols { // a shell may outlive the server that would note its end
+		w.status = status
+		w.note()
 	}
 	w.ResponseWriter.WriteHeader(status)
 }

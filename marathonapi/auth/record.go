@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"stadion/core"
@@ -22,9 +23,10 @@ const DefaultMask = `(?i)(pass|secret|token|credential|private|api_?key|access_?
 // Entry is what a request did, or wanted to do, to one app, pod or group.
 type Entry struct {
 	ID        core.PathID       `json:"id"`
-	Change    string            `json:"change"` // create, update, restart, remove, kill, group or remove-group
+	Change    string            `json:"change"` // create, update, restart, remove, kill, exec, group or remove-group
 	Diff      map[string]Change `json:"diff,omitempty"`
 	Instances []string          `json:"instances,omitempty"`
+	Command   []string          `json:"command,omitempty"`
 }
 
 // Change is the values of one field.
@@ -75,6 +77,7 @@ func (r *AuditRecord) Add(e Entry) {
 	for name, c := range e.Diff {
 		e.Diff[name] = Change{r.shown(c.From), r.shown(c.To)}
 	}
+	e.Command = r.shownCommand(e.Command)
 	if len(e.Instances) > maxEntries {
 		e.Instances = append(slices.Clone(e.Instances[:maxEntries]), "…")
 	}
@@ -161,4 +164,20 @@ func (r *AuditRecord) hidePair(x map[string]any) {
 	if text, ok := x["value"].(string); ok && r.mask.MatchString(text) {
 		x["value"] = masked
 	}
+}
+
+var assignment = regexp.MustCompile(`[\w-]+=[^\s;&|]+`)
+
+// shownCommand is a command without the values in NAME=value and --name=value whose names look like secrets. It is not
+// cut, or its end could be hidden; the length of a request's head bounds it.
+func (r *AuditRecord) shownCommand(command []string) (out []string) {
+	for _, arg := range command {
+		out = append(out, assignment.ReplaceAllStringFunc(arg, func(pair string) string {
+			if name, _, _ := strings.Cut(pair, "="); r.mask != nil && r.mask.MatchString(name) {
+				return name + "=" + masked
+			}
+			return pair
+		}))
+	}
+	return out
 }

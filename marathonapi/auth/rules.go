@@ -14,23 +14,25 @@ import (
 // Right is a set of things a user may do.
 type Right uint16
 
-// The rights. The first five are about apps, pods and groups and hold below an id; the others are about the server.
+// The rights. The first six are about apps, pods and groups and hold below an id; the others are about the server.
 const (
 	View    Right = 1 << iota
 	Create        // new apps, pods and groups
 	Update        // change, scale, restart, kill tasks, steer deployments, reset delays
 	Delete        // remove
 	Force         // override a running deployment
+	Exec          // run commands in tasks
+	Drain         // drain agents
 	System        // /config, /metrics and GET /logging
 	Leader        // make the leader resign, with backup and restore
 	Logging       // change log levels
 
-	OfTree = View | Create | Update | Delete | Force
-	All    = OfTree | System | Leader | Logging
+	OfTree = View | Create | Update | Delete | Force | Exec
+	All    = OfTree | Drain | System | Leader | Logging
 )
 
 var rightNames = map[string]Right{"view": View, "create": Create, "update": Update, "delete": Delete, "force": Force,
-	"system": System, "leader": Leader, "logging": Logging, "*": All}
+	"exec": Exec, "drain": Drain, "system": System, "leader": Leader, "logging": Logging, "*": All}
 
 // rule gives rights on an id and everything below it.
 type rule struct {
@@ -80,7 +82,7 @@ func (rs *Rules) line(line string) error {
 	for name := range strings.SplitSeq(f[1], ",") {
 		right, ok := rightNames[name]
 		if !ok {
-			return fmt.Errorf("%q is no right: known are view, create, update, delete, force, system, leader, logging and *", name)
+			return fmt.Errorf("%q is no right: known are view, create, update, delete, force, exec, drain, system, leader, logging and *", name)
 		}
 		r.rights |= right
 	}
@@ -99,7 +101,7 @@ func (rs *Rules) line(line string) error {
 	if id != core.Root && f[1] == "*" {
 		r.rights = OfTree // of one part of the tree, not of the server
 	} else if id != core.Root && r.rights&^OfTree != 0 {
-		return fmt.Errorf("%s: system, leader and logging are rights on the server: give them without an id", f[1])
+		return fmt.Errorf("%s: drain, system, leader and logging are rights on the server: give them without an id", f[1])
 	}
 	rs.rules = append(rs.rules, r)
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/rest"
 
 	"stadion/offers"
 )
@@ -26,6 +27,7 @@ type Driver struct {
 	cfg    Config
 	sink   func(offers.Event)
 	api    kubernetes.Interface
+	rest   *rest.Config
 	ctx    context.Context
 	cancel context.CancelFunc
 	done   chan struct{} // closed when everything has ended
@@ -42,7 +44,6 @@ type Driver struct {
 	// of run alone
 	writer  *writer
 	objects *objects
-	url     string    // of the API server
 	heard   time.Time // when it last answered
 	known   bool      // all that there was at the start
 	failed  error     // why the framework cannot go on
@@ -178,7 +179,7 @@ func (d *Driver) run(running *sync.WaitGroup) error {
 	if d.api, err = kubernetes.NewForConfig(rest); err != nil {
 		return fmt.Errorf("client of Kubernetes: %w", err)
 	}
-	d.url = rest.Host
+	d.rest = rest
 	lease := &registration{d: d}
 	if err := d.register(lease); err != nil {
 		return err
@@ -268,8 +269,8 @@ func (d *Driver) call(c offers.Call) {
 func (d *Driver) begin() {
 	d.heard, d.known = time.Now(), true
 	d.online.Store(true)
-	d.cfg.Log.Info("connected to Kubernetes", zap.String("server", d.url), zap.String("framework", d.framework))
-	d.subscribed(d.url)
+	d.cfg.Log.Info("connected to Kubernetes", zap.String("server", d.rest.Host), zap.String("framework", d.framework))
+	d.subscribed(d.rest.Host)
 }
 
 // renewed takes the outcome of a heartbeat: an API server that is silent for long ends the connection, its next answer

@@ -24,6 +24,7 @@ type node struct {
 	labels      map[string]string
 	allocatable amounts
 	role        string    // that the node is reserved for; empty: none
+	selected    bool      // the operator lets apps run there
 	open        bool      // takes new pods
 	ready       bool      // its kubelet answers
 	readySince  time.Time // when its kubelet first answered, as far as we have seen
@@ -67,7 +68,8 @@ func (n *node) refuse(role string, now time.Time, seconds float64) {
 // read takes in the node's object.
 func (n *node) read(c *Config, o *corev1.Node) {
 	n.known, n.allocatable = true, c.amountsOf(o.Status.Allocatable)
-	n.open, n.role = !o.Spec.Unschedulable && c.selects(o), ""
+	n.selected = c.selects(o)
+	n.open, n.role = !o.Spec.Unschedulable && n.selected, ""
 	for i := range o.Spec.Taints {
 		t := &o.Spec.Taints[i]
 		switch {

@@ -26,6 +26,7 @@ type client struct {
 	tls           *tls.Config
 	dialer        *net.Dialer
 	streams       *http.Client
+	operator      *http.Client // for what people ask of masters and agents
 	timeout       time.Duration
 }
 
@@ -43,11 +44,15 @@ func newClient(c *Config) *client {
 		// HTTP/2 would need other handling of lost streams; Mesos speaks 1.1.
 		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 	}}
+	out.operator = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
+		DialContext: out.dialer.DialContext, TLSClientConfig: c.TLS.Clone(), TLSHandshakeTimeout: dialTimeout,
+		ResponseHeaderTimeout: c.CallTimeout, IdleConnTimeout: idleBeforeTest, MaxIdleConnsPerHost: idleOperatorConnections}}
 	return out
 }
 
 func (c *client) close() {
 	c.streams.CloseIdleConnections()
+	c.operator.CloseIdleConnections()
 }
 
 func (c *client) request(ctx context.Context, to *url.URL, body []byte) (*http.Request, error) {

@@ -35,6 +35,8 @@ const (
 	callWindow = 32
 	// maxUnreadWrite bounds what is written before answers are read; the buffers of a connection hold more.
 	maxUnreadWrite = 32 << 10
+	// idleOperatorConnections stay open to one agent, for those who follow logs there.
+	idleOperatorConnections = 64
 	// maxInterned bounds the agents remembered for sharing their values.
 	maxInterned = 1 << 17
 	// maxMessage bounds the message of a status update, in characters (behaviour 7.2).

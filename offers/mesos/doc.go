@@ -11,6 +11,9 @@
 //	             |          (calls are pipelined, in windows)                   |
 //	             +--------------------------------------------------------------+
 //
+// Beside the stream it answers people (inspect.Engine) from the operator APIs of master and agents, with the
+// credentials of the framework: operator.go, sandbox.go, exec.go.
+//
 // Rules:
 //
 //   - The sink is called by one goroutine at a time, in the order of the stream. While it blocks, the stream is not

@@ -4,17 +4,24 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"syscall"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	api "github.com/mesos/mesos-go/api/v1/lib/agent"
 )
 
-// handleV1 is POST /api/v1 of an agent, for health, version and the files of sandboxes.
+// handleV1 is POST /api/v1 of an agent, for health, version, the files of sandboxes and sessions.
 func (n *node) handleV1(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Content-Type") == typeRecordIO {
+		n.attachInput(w, r)
+		return
+	}
 	call := &api.Call{}
 	if !readCall(w, r, call) {
+		return
+	}
+	if call.Type == api.Call_LAUNCH_NESTED_CONTAINER_SESSION {
+		n.launchSession(w, r, call.LaunchNestedContainerSession)
 		return
 	}
 	asJSON, ok := acceptedCodec(w, r)
@@ -59,6 +66,11 @@ func (n *node) operate(call *api.Call) (*api.Response, answer) {
 			return nil, bad("Failed to validate agent::Call: Expecting 'read_file' to be present")
 		}
 		return n.readFile(call.ReadFile)
+	case api.Call_WAIT_NESTED_CONTAINER:
+		return n.waitSession(call.WaitNestedContainer.GetContainerID())
+	case api.Call_REMOVE_NESTED_CONTAINER:
+		n.sessions.Delete(call.RemoveNestedContainer.GetContainerID().Value)
+		return nil, answer{status: http.StatusOK}
 	}
 	return nil, answer{http.StatusNotImplemented, "The call " + call.Type.String() + " is not supported"}
 }
@@ -100,7 +112,7 @@ func (n *node) readFile(call *api.Call_ReadFile) (*api.Response, answer) {
 		return nil, bad("%s", err.Error())
 	}
 	return &api.Response{Type: api.Response_READ_FILE, ReadFile: &api.Response_ReadFile{Size_: uint64(size),
-		Data: slices.Concat([]byte{}, data)}}, answer{}
+		Data: append([]byte{}, data...)}}, answer{}
 }
 
 // handleStatistics is /monitor/statistics with the limits of running tasks. Usage is not measured.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -68,17 +69,22 @@ func (c *Cluster) sandboxPath(path string) string {
 	return ""
 }
 
-// inside reports whether p exists below root after links are resolved: a link in a sandbox must not show other files.
+// runDirectory is the part of a path below slaves that names the sandbox of an executor.
+var runDirectory = regexp.MustCompile(`^/[^/]+/frameworks/[^/]+/executors/[^/]+/runs/[^/]+`)
+
+// inside reports whether p exists in a sandbox below root, and stays in that one when links are resolved: a link must
+// show neither the files of the machine nor those of other tasks.
 func inside(root, p string) bool {
-	if !strings.HasPrefix(p, root+"/") {
+	rest, below := strings.CutPrefix(p, root)
+	if !below || !runDirectory.MatchString(rest) {
 		return false
 	}
-	resolvedRoot, err := filepath.EvalSymlinks(root)
+	sandbox, err := filepath.EvalSymlinks(root + runDirectory.FindString(rest))
 	if err != nil {
 		return false
 	}
 	resolved, err := filepath.EvalSymlinks(p)
-	return err == nil && strings.HasPrefix(resolved, resolvedRoot+"/")
+	return err == nil && strings.HasPrefix(resolved+"/", sandbox+"/")
 }
 
 // readFile is /files/read: without offset, or with -1, only the size.
@@ -125,7 +131,7 @@ func readFile(w http.ResponseWriter, r *http.Request, _, path string) {
 
 // readPiece reads length bytes (-1: as many as allowed) at offset, and the size.
 func readPiece(path string, offset, length int64) ([]byte, int64, error) {
-	f, err := os.Open(path)
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe would wait for a writer
 	if err != nil {
 		return nil, 0, fmt.Errorf("open %s: %w", path, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -39,6 +40,8 @@ type node struct {
 	runner  runner
 	server  *http.Server // nil for simulated agents, as is updates
 	updates *updateLog
+
+	sessions sync.Map // *session by the id of its container
 
 	id                      string // given by the first master; a new one after the agent was marked gone
 	disconnected            bool   // from the master: the agent is stopped or cut off

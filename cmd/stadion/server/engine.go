@@ -13,6 +13,7 @@ import (
 	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/offers"
+	"stadion/offers/inspect"
 )
 
 // Engine is a cluster manager that runs tasks for this server.
@@ -51,6 +52,7 @@ type Leadership struct {
 // Driver is the adapter to an engine.
 type Driver interface {
 	loop.Caller
+	inspect.Engine
 	// Start connects with the stored framework id and goes on until Stop.
 	Start(frameworkID string, roles, suppressed []string)
 	// StopReconnecting makes the present connection the last one; false: there is none.
@@ -81,6 +83,17 @@ func (d drivers) stop() {
 	for _, driver := range d {
 		driver.Stop(true)
 	}
+}
+
+// engines are those of the present term, for what people ask of them.
+func (c *currentTerm) engines() map[core.Engine]inspect.Engine {
+	all := make(map[core.Engine]inspect.Engine)
+	if t := c.term.Load(); t != nil {
+		for name, driver := range t.drivers {
+			all[name] = driver
+		}
+	}
+	return all
 }
 
 // connectEngines makes the adapters of a term and what the loop calls them through.

@@ -200,16 +200,21 @@ func (t *task) commandProbe(cmd *mesos.CommandInfo) probe {
 		if r, ok := t.runner.(*dockerRunner); ok {
 			return r.exec(ctx, cmd)
 		}
-		base, err := withVariables(t.baseEnvironment(), t.info.GetCommand().GetEnvironment())
-		if err != nil {
-			return 0, false
-		}
-		spec, err := t.inContainer(commandSpec(cmd, t.sandbox, base, t.user))
+		spec, err := t.nestedSpec(cmd)
 		if err != nil {
 			return 0, false
 		}
 		return t.runCheck(ctx, spec)
 	}
+}
+
+// nestedSpec is a further process beside that of the task.
+func (t *task) nestedSpec(cmd *mesos.CommandInfo) (processSpec, error) {
+	base, err := withVariables(t.baseEnvironment(), t.info.GetCommand().GetEnvironment())
+	if err != nil {
+		return processSpec{}, err
+	}
+	return t.inContainer(commandSpec(cmd, t.sandbox, base, t.user))
 }
 
 // runCheck runs the process of a check until it or the context ends.

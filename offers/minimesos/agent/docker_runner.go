@@ -247,21 +247,26 @@ func (r *dockerRunner) initFailure() string {
 	return strings.TrimSpace(why)
 }
 
-// exec runs the command of a check in the container and gives its exit code.
-func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code int, answered bool) {
-	docker := r.task.agent.docker
-	env, err := withVariables(nil, cmd.GetEnvironment())
-	if err != nil {
-		return 0, false
-	}
+// execOptions are a command as docker exec takes it.
+func execOptions(cmd *mesos.CommandInfo) (container.ExecOptions, error) {
 	argv := []string{"/bin/sh", "-c", cmd.GetValue()}
 	if !cmd.GetShell() {
 		if argv = []string{cmd.GetValue()}; len(cmd.Arguments) > 1 {
 			argv = append(argv, cmd.Arguments[1:]...)
 		}
 	}
-	id, err := docker.ContainerExecCreate(ctx, r.name, container.ExecOptions{Cmd: argv, Env: env, AttachStdout: true,
-		AttachStderr: true})
+	env, err := withVariables(nil, cmd.GetEnvironment())
+	return container.ExecOptions{Cmd: argv, Env: env, AttachStdout: true, AttachStderr: true}, err
+}
+
+// exec runs the command of a check in the container and gives its exit code.
+func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code int, answered bool) {
+	docker := r.task.agent.docker
+	o, err := execOptions(cmd)
+	if err != nil {
+		return 0, false
+	}
+	id, err := docker.ContainerExecCreate(ctx, r.name, o)
 	if err != nil {
 		return 0, false
 	}

@@ -55,16 +55,7 @@ type processID struct {
 // startProcess starts the process of spec as leader of a new session. The
 // process is a child and has to be reaped by whoever calls this.
 func startProcess(spec processSpec) (processID, error) {
-	cmd := &exec.Cmd{
-		Path:        spec.Path,
-		Args:        spec.Args,
-		Env:         spec.Env,
-		Dir:         spec.Dir,
-		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
-	}
-	if spec.Switch {
-		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: spec.UID, Gid: spec.GID, Groups: spec.Groups}
-	}
+	cmd := spec.command()
 	stdout, err := openOutput(spec.Stdout)
 	if err != nil {
 		return processID{}, err
@@ -76,12 +67,31 @@ func startProcess(spec processSpec) (processID, error) {
 	}
 	defer func() { _ = stderr.Close() }()
 	cmd.Stdout, cmd.Stderr = stdout, stderr
+	return spec.start(cmd)
+}
+
+// command is the process without input and output.
+func (spec processSpec) command() *exec.Cmd {
+	cmd := &exec.Cmd{
+		Path:        spec.Path,
+		Args:        spec.Args,
+		Env:         spec.Env,
+		Dir:         spec.Dir,
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
+	}
+	if spec.Switch {
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: spec.UID, Gid: spec.GID, Groups: spec.Groups}
+	}
+	return cmd
+}
+
+func (spec processSpec) start(cmd *exec.Cmd) (processID, error) {
 	start := cmd.Start
 	if len(spec.Mounts) > 0 {
 		start = func() error { return withMounts(spec.Mounts, cmd.Start) }
 	}
 	if err := start(); err != nil {
-		_, _ = fmt.Fprintf(stderr, "Failed to execute command: %v\n", err)
+		_, _ = fmt.Fprintf(cmd.Stderr, "Failed to execute command: %v\n", err)
 		return processID{}, fmt.Errorf("starting %s: %w", spec.Path, err)
 	}
 	pid := cmd.Process.Pid

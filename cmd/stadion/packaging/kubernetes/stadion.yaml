@@ -51,6 +51,12 @@ rules:
     resources: [pods, podtemplates]
     verbs: [get, list, watch, create, delete]
   - apiGroups: [""]
+    resources: [pods/log]
+    verbs: [get]
+  - apiGroups: [""]
+    resources: [pods/exec] # only to show the files of tasks, and for --task_exec
+    verbs: [get, create]
+  - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]

@@ -1,0 +1,116 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"stadion/compat-tests/harness"
+	"stadion/core"
+	"stadion/marathonapi/client"
+)
+
+// leaderAndStandby starts two servers on a Mesos with two agents, and returns the leader and the API of the standby.
+func leaderAndStandby(t *testing.T, flags ...string) (*harness.Process, *harness.API) {
+	dir, ports := t.TempDir(), harness.NewPorts(t)
+	harness.KillLeftovers(t, dir)
+	_, master := harness.Minimesos(t, dir, "--agents", "2")
+	etcd := harness.StartEtcd(t, ports)
+	start := func() (*harness.Process, *harness.API) {
+		port := strconv.Itoa(ports.Next(t))
+		p := harness.Start(t, append([]string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint,
+			"--http_address", "127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port}, flags...)...)
+		api := harness.NewAPI(t, "http://127.0.0.1:"+port)
+		harness.Await(t, harness.ReadyTimeout, "the agents are listed", func() (bool, string) {
+			list, err := api.Client().Agents(t.Context(), client.AgentQuery{})
+			return list.States[client.AgentReady] == 2, fmt.Sprint(list, err)
+		})
+		return p, api
+	}
+	leader, _ := start()
+	_, standby := start()
+	return leader, standby
+}
+
+// U-20, U-21: logs, files and commands of processes on Mesos, through a standby whose one connection for requests no
+// stream may take.
+func TestSandboxThroughStandby(t *testing.T) {
+	audit := filepath.Join(t.TempDir(), "audit")
+	leader, s := leaderAndStandby(t, "--task_exec", "--audit_log_file", audit, "--access_control_allow_origin", "*",
+		"--leader_proxy_max_open_connections", "1")
+	c := s.Client()
+	s.Must("POST", "/v2/apps", map[string]any{"id": "/a", "cpus": 0.1, "mem": 32, "cmd": harness.SandboxScript})
+	first := s.RunningTasks(t, "/a", 1)[0]
+	harness.CheckHangUp(t, c, first)
+	harness.CheckSandbox(t, c, first)
+	harness.CheckPodSandbox(t, s)
+	second := s.RunningTasks(t, "/a", 1)[0]
+	if log := harness.ReadAll(c.Logs(t.Context(), first, client.LogOptions{Tail: 1})); log != "last words\ncomplaint\n" {
+		t.Errorf("of a task that was replaced: %q", log)
+	}
+	for origin, want := range map[string]int{s.URL: 101, "http://elsewhere.example": 403, "null": 403} {
+		conn, res, err := websocket.Dial(t.Context(), s.URL+"/v2/tasks/"+second.ID+"/exec?command=env&command=TOKEN=x"+
+			"&command=cat", &websocket.DialOptions{HTTPHeader: http.Header{"Origin": {origin}}})
+		if res == nil || res.StatusCode != want {
+			t.Fatalf("from a page of %s: %v, want %d", origin, err, want)
+		} else if conn != nil {
+			defer conn.CloseNow()
+		}
+	}
+	if text, err := os.ReadFile(audit); strings.Count(string(text), `["env","TOKEN=xxxxxxxx","cat"]`) != 1 {
+		t.Errorf("the audit log, while the command runs: %s, %v", text, err)
+	}
+	log, err := c.Logs(t.Context(), second, client.LogOptions{Follow: true, Tail: -1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	leader.Stop()
+	if _, err := io.ReadAll(log); err == nil {
+		t.Error("a log that broke off looks complete")
+	}
+}
+
+// U-25: a drain moves what runs on an agent, and goes on under the next leader.
+func TestDrainOverFailover(t *testing.T) {
+	leader, s := leaderAndStandby(t)
+	c, ctx := s.Client(), t.Context()
+	s.Must("POST", "/v2/apps", map[string]any{"id": "/a", "cpus": 0.1, "mem": 32, "cmd": "exec sleep 1000",
+		"instances": 2, "portDefinitions": []any{}})
+	task := s.RunningTasks(t, "/a", 2)[0]
+	if _, err := c.Exec(ctx, task, core.Process{}); !strings.Contains(fmt.Sprint(err), "--task_exec") {
+		t.Errorf("commands are off unless asked for (U-21): %v", err)
+	}
+	list, err := c.Agents(ctx, client.AgentQuery{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	from, to := list.Agents[0], list.Agents[1]
+	if from.Instances == 0 {
+		from, to = to, from
+	}
+	for _, a := range []client.Agent{to, from} { // both, so that the move has to wait for the next leader
+		if _, err := c.Drain(ctx, a.ID, false); err != nil {
+			t.Fatal(err)
+		}
+	}
+	leader.Kill()
+	harness.Await(t, 2*time.Minute, "the next leader ends one drain", func() (bool, string) {
+		_, err := c.EndDrain(ctx, to.ID, false)
+		return err == nil, fmt.Sprint(err)
+	})
+	harness.Await(t, 2*time.Minute, "all has moved", func() (bool, string) {
+		list, err := c.Agents(ctx, client.AgentQuery{})
+		a := list.Agents
+		return len(a) == 2 && a[0].ID == from.ID && a[0].State == client.AgentDrained && a[0].Used.CPUs == 0 &&
+			a[1].Instances == 2 && a[1].Used.CPUs == 0.2, fmt.Sprint(list, err)
+	})
+}

@@ -1,0 +1,34 @@
+package kubernetes
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"stadion/compat-tests/harness"
+	"stadion/marathonapi/client"
+)
+
+// U-20, U-21, U-25 on Kubernetes, where stadion dev runs what says nothing once it has a cluster.
+func TestSandbox(t *testing.T) {
+	s := dev(t)
+	s.Must("POST", "/v2/apps", object{"id": "/a", "cpus": 0.25, "mem": 64, "cmd": harness.SandboxScript})
+	task := s.RunningTasks(t, "/a", 1)[0]
+	list, err := s.Client().Agents(t.Context(), client.AgentQuery{Search: "engine:kubernetes os:linux"})
+	if a := list.Agents; err != nil || len(a) != 1 || a[0].Instances != 1 || a[0].Total.CPUs != 16 ||
+		a[0].Used.CPUs < 0.25 {
+		t.Errorf("%+v, %v", list, err)
+	}
+	harness.CheckSandbox(t, s.Client(), task)
+	harness.CheckPodSandbox(t, s.API)
+
+	kubectl(t, "cordon", "node1")
+	defer kubectl(t, "uncordon", "node1")
+	harness.Await(t, quietLimit, "a drain by others is shown", func() (bool, string) {
+		a, err := s.Client().Agent(t.Context(), "node1")
+		return a.Drain != nil && a.Drain.External, fmt.Sprint(a, err)
+	})
+	if _, err := s.Client().EndDrain(t.Context(), "node1", false); !strings.Contains(fmt.Sprint(err), "only there") {
+		t.Errorf("ending it: %v", err)
+	}
+}

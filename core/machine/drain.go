@@ -1,0 +1,110 @@
+package machine
+
+import (
+	"fmt"
+
+	"stadion/core"
+	"stadion/deployments"
+)
+
+// maxDrains bounds the stored drains: that of an agent which never comes back stays until somebody ends it.
+const maxDrains = 10000
+
+// BeginDrain keeps new instances off an agent and moves those that run there (U-25). An earlier drain of it goes on.
+type BeginDrain struct{ Drain core.Drain }
+
+// EndDrain lets an agent take instances again.
+type EndDrain struct{ AgentID string }
+
+func (BeginDrain) command() {}
+func (EndDrain) command()   {}
+
+func (m *Machine) beginDrain(d core.Drain) error {
+	if m.st.Drain(d.AgentID) != nil {
+		return nil
+	}
+	if m.st.DrainCount() >= maxDrains {
+		return &core.Error{Kind: core.Conflict, Message: fmt.Sprintf("%d agents are drained already. End the drains "+
+			"of those that are gone: GET /v2/agents?q=is:unreachable", maxDrains)}
+	}
+	d.Since = m.now
+	m.st.PutDrain(&d)
+	m.drainChanged(d.AgentID)
+	return nil
+}
+
+func (m *Machine) endDrain(agentID string) {
+	m.st.RemoveDrain(agentID)
+	m.drainChanged(agentID)
+	for _, id := range m.queue.waiting.Keys() { // they have refused its offers for a while
+		m.requestOffers(id)
+	}
+}
+
+// drainChanged marks the offers that are held of an agent, and has the specs looked at that run there.
+func (m *Machine) drainChanged(agentID string) {
+	for _, s := range m.queue.held {
+		if s.offer.Agent.ID == agentID {
+			o := *s.offer // snapshots may show the old one
+			o.Drained = m.st.Drain(agentID) != nil
+			s.offer = &o
+		}
+	}
+	for i := range m.st.Instances() {
+		if i.Agent != nil && i.Agent.ID == agentID {
+			m.markDirty(i.Spec)
+			if d, waits := m.queue.waiting.Get(i.Spec); waits {
+				d.recount(i, m.st.Placed(i))
+			}
+		}
+	}
+}
+
+// moveOffDrained replaces the instances of a spec that run on drained agents, and reports whether there are any. It is
+// an upgrade in which these are the old ones, but no deployment: it locks nothing, and waits while one runs.
+func (m *Machine) moveOffDrained(spec core.RunSpec) bool {
+	id := spec.SpecID()
+	since, leaving := m.drainedSince(id)
+	if !leaving {
+		m.endMove(id)
+		return false
+	}
+	m.moving[id] = true
+	a := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	v := m.view(a, nil)
+	v.Leaving = func(i *core.Instance) bool { return m.st.Leaving(i) != nil }
+	ready := v.Ready // only replacements are asked
+	v.Ready = func(i *core.Instance) bool { return i.ActiveSince < since || !a.BringsIn(spec, i) || ready(i) }
+	dec := deployments.Next(a, v)
+	if m.stopAll(id, dec.Stop, "Draining", false) && dec.Start > 0 {
+		m.schedule(spec, dec.Start)
+	}
+	m.watchReadiness(a, v)
+	if dec.Again != 0 {
+		m.timers.ensure(timerSpec, string(id), dec.Again)
+	}
+	return true
+}
+
+// drainedSince is the begin of the oldest drain that moves an instance of a spec. Nothing moves in safe mode, where
+// nothing could replace it.
+func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool) {
+	if _, safe := m.st.SafeMode(); safe || m.st.DrainCount() == 0 {
+		return 0, false
+	}
+	m.effort += m.st.Counts(id).Instances / viewedAtOnce
+	for i := range m.st.InstancesOf(id) {
+		if d := m.st.Leaving(i); d != nil && (!found || d.Since < since) {
+			since, found = d.Since, true
+		}
+	}
+	return since, found
+}
+
+// endMove ends the readiness checks that moveOffDrained began.
+func (m *Machine) endMove(id core.PathID) {
+	if m.moving[id] {
+		delete(m.moving, id)
+		m.stopReadiness(id)
+	}
+}

@@ -1,0 +1,119 @@
+package machine
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+func (r *rig) drain(agent string) *Batch {
+	r.t.Helper()
+	_, b, err := r.request(BeginDrain{core.Drain{AgentID: r.agent(agent).ID, Host: agent}})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return b
+}
+
+// replacement is the one instance that an offer of an agent launches.
+func (r *rig) replacement(agent string) core.InstanceID {
+	r.t.Helper()
+	tasks := launches(r.offer(agent))
+	if len(tasks) != 1 {
+		r.t.Fatalf("launched on %s: %v, want one", agent, tasks)
+	}
+	id, _ := tasks[0].Instance()
+	return id
+}
+
+// U-25: nothing new goes to a drained agent, and an old instance goes when its replacement is healthy, whatever
+// minimumHealthCapacity would allow and whoever leads.
+func TestDrainStartsFirst(t *testing.T) {
+	r := newRig(t)
+	old := r.running(`{"id":"/web","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0.1},
+		"healthChecks":[{"protocol":"COMMAND","command":{"value":"true"}}]}`)[0]
+	r.status(old, "TASK_RUNNING", health(core.Healthy))
+	r.drain("a")
+	r.crash()
+	r.status(old, "TASK_RUNNING", health(core.Healthy))
+	if b := r.offer("a"); len(launches(b)) > 0 {
+		t.Fatal("launched on the drained agent")
+	}
+	next := r.replacement("b")
+	r.status(next, "TASK_RUNNING")
+	if r.wait(10 * time.Minute); r.get(old).Goal != core.GoalRunning || r.get(next).Goal != core.GoalRunning {
+		t.Fatal("one was stopped before the replacement was healthy")
+	}
+	if b := r.status(next, "TASK_RUNNING", health(core.Healthy)); len(kills(b)) != 1 ||
+		r.get(old).KillReason != "Draining" {
+		t.Fatalf("kills: %v", kills(b))
+	}
+	if r.status(old, "TASK_KILLED"); len(r.ids("/web")) != 1 || len(r.m.moving) > 0 {
+		t.Errorf("left: %v, %v", r.ids("/web"), r.m.moving)
+	}
+}
+
+// What must never run twice in an upgrade does not in a drain.
+func TestDrainOfSingleton(t *testing.T) {
+	r := newRig(t)
+	old := r.running(`{"id":"/one","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)[0]
+	if b := r.drain("a"); len(kills(b)) != 1 || len(launches(r.offer("b"))) > 0 {
+		t.Fatalf("kills %v, instances %v", kills(b), r.ids("/one"))
+	}
+	r.status(old, "TASK_KILLED")
+	r.replacement("b")
+}
+
+func TestDrainAwaitsReadiness(t *testing.T) {
+	r := newRig(t)
+	ready := func(id core.InstanceID) *Batch {
+		return r.do(ReadinessReport{Instance: id, Task: r.get(id).Tasks[0].ID, Ready: true})
+	}
+	old := r.running(`{"id":"/web","portDefinitions":[{"name":"http"}],"readinessChecks":[{"portName":"http"}]}`)[0]
+	ready(old)
+	r.wait(time.Second)
+	r.drain("a")
+	next := r.replacement("b")
+	if b := r.status(next, "TASK_RUNNING"); len(kills(b)) > 0 || len(kills(ready(next))) != 1 {
+		t.Errorf("before it is ready: %v; after: %v", kills(b), r.get(old).Goal)
+	}
+}
+
+// An instance that leaves does not keep its replacement out of its rack.
+func TestDrainAndConstraints(t *testing.T) {
+	r := newRig(t)
+	for _, name := range []string{"a", "b"} {
+		r.agent(name).Attributes = []core.Attribute{{Name: "rack", Value: "1"}}
+	}
+	r.running(`{"id":"/web","constraints":[["rack","UNIQUE"]]}`)
+	r.drain("a")
+	r.replacement("b")
+}
+
+// The end of a drain takes back replacements that wait, and asks for the offers that were refused.
+func TestDrainEnds(t *testing.T) {
+	r := newRig(t)
+	before := fmt.Sprint(r.running(`{"id":"/web","instances":3}`))
+	r.drain("a")
+	r.put(`{"id":"/new"}`)
+	r.wait(time.Minute)
+	r.offer("a")
+	_, b, _ := r.request(EndDrain{r.agent("a").ID})
+	if b.add(r.wait(10 * time.Second)); len(kills(b)) > 0 || len(calls[offers.Revive](b)) == 0 ||
+		fmt.Sprint(r.ids("/web")) != before {
+		t.Errorf("calls %v, instances %v", b.Calls, r.ids("/web"))
+	}
+	r.replacement("a")
+}
+
+func TestDrainsAreBounded(t *testing.T) {
+	r := newRig(t)
+	for n := range maxDrains + 1 {
+		if err := r.m.beginDrain(core.Drain{AgentID: fmt.Sprint(n)}); (err != nil) != (n == maxDrains) {
+			t.Fatalf("drain %d: %v", n, err)
+		}
+	}
+}

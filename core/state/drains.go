@@ -1,0 +1,52 @@
+package state
+
+import (
+	"iter"
+
+	"stadion/core"
+)
+
+// Drain is that of an agent, nil without.
+func (v *View) Drain(agentID string) *core.Drain {
+	d, _ := v.drains.Get(agentID)
+	return d
+}
+
+// Drains iterates over all drains, in order of their agents' ids.
+func (v *View) Drains() iter.Seq[*core.Drain] { return values(&v.drains, "") }
+
+// DrainCount is their number.
+func (v *View) DrainCount() int { return v.drains.Len() }
+
+// Movable reports whether a drain of its agent would have to wait for an instance to go. Residents stay with their
+// volumes, and what is no app or pod runs to its end.
+func (v *View) Movable(i *core.Instance) bool {
+	_, service := v.Spec(i.Spec)
+	return service && i.Reservation == nil && (i.Goal == core.GoalRunning && i.Launched() || i.Ending())
+}
+
+// Leaving is the drain that moves an instance, nil without.
+func (v *View) Leaving(i *core.Instance) *core.Drain {
+	if i.Agent != nil {
+		if d := v.Drain(i.Agent.ID); d != nil && v.Movable(i) {
+			return d
+		}
+	}
+	return nil
+}
+
+// Placed tells whether an instance counts for constraints. As in an upgrade, one that is being replaced does not.
+func (v *View) Placed(i *core.Instance) bool { return i.Placed() && v.Leaving(i) == nil }
+
+// PutDrain stores a drain.
+func (s *State) PutDrain(d *core.Drain) {
+	s.drains.Set(d.AgentID, d)
+	s.record(TableDrain, d.AgentID, d)
+}
+
+// RemoveDrain forgets the drain of an agent.
+func (s *State) RemoveDrain(agentID string) {
+	if _, had := s.drains.Delete(agentID); had {
+		s.record(TableDrain, agentID, nil)
+	}
+}

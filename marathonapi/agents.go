@@ -1,0 +1,313 @@
+package marathonapi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+	"stadion/offers/inspect"
+)
+
+const (
+	agentsPerPage, maxAgentsPerPage = 50, 1000
+	appsPerListedAgent              = 16
+	maxAgentSearch                  = 16 // words
+)
+
+var agentRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/agents", Query: []string{"q", "offset", "limit"}, Produces: asJSON, Section: "18",
+		Summary: "agents of all engines, and their room (extension)", Answer: ref("AgentList"), Needs: needAny,
+		handle: (*Server).listAgents,
+	},
+	{
+		Method: "GET", Pattern: "/v2/agents/{agent}", Produces: asJSON, Section: "18",
+		Summary: "one agent, by id or host (extension)", Answer: ref("Agent"), Needs: needAny,
+		handle: (*Server).getAgent,
+	},
+	{
+		Method: "POST", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: asJSON, Section: "18",
+		Summary: "move instances off an agent and place none there (extension)", Answer: ref("DrainResult"),
+		Needs: needDrain, handle: (*Server).setDrain,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: asJSON,
+		Section: "18", Summary: "end the drain of an agent (extension)", Answer: ref("DrainResult"),
+		Needs: needDrain, handle: (*Server).setDrain,
+	},
+}
+
+// agentRow is what the engine and the state say of one agent.
+type agentRow struct {
+	inspect.Agent
+	instances []*core.Instance
+	drain     *client.Drain
+}
+
+// agentRows are the agents that engines list, and those that they do not though instances or drains name them: those
+// that are not ready first, then by host.
+func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []string) {
+	byID := make(map[string]*agentRow)
+	add := func(a inspect.Agent) *agentRow {
+		row := byID[a.ID]
+		if row == nil {
+			row = &agentRow{Agent: a}
+			byID[a.ID], rows = row, append(rows, row)
+		}
+		return row
+	}
+	engines := s.inspectors()
+	for _, name := range slices.Sorted(maps.Keys(engines)) {
+		cache, _ := s.agents.LoadOrStore(name, &agentCache{})
+		list, err := cache.(*agentCache).get(engines[name], s.now)
+		if err != nil {
+			problems = append(problems, words.Sentence(fmt.Sprintf("%s does not list its agents: %v", name, err)))
+		}
+		for _, a := range list {
+			add(a).Unreachable = a.Unreachable || err != nil
+		}
+	}
+	for i := range snap.Instances() {
+		if i.Agent != nil && i.Launched() {
+			row := add(inspect.Agent{AgentInfo: i.Agent, Unreachable: true})
+			row.instances = append(row.instances, i)
+		}
+	}
+	for d := range snap.Drains() {
+		add(inspect.Agent{AgentInfo: &core.AgentInfo{Engine: d.Engine, ID: d.AgentID, Host: d.Host}, Unreachable: true})
+	}
+	for _, row := range rows {
+		row.setDrain(snap, snap.Drain(row.ID))
+	}
+	slices.SortFunc(rows, func(a, b *agentRow) int {
+		return cmp.Or(trueFirst(!a.ready(), !b.ready()), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
+	})
+	return rows, problems
+}
+
+// setDrain notes how far a drain has come: ours, or without it one that was ordered at the engine.
+func (a *agentRow) setDrain(snap *state.Snapshot, ours *core.Drain) {
+	switch {
+	case ours != nil:
+		a.drain = &client.Drain{Since: ours.Since, By: ours.By.Name()}
+	case a.Closed:
+		a.drain = &client.Drain{Since: a.ClosedSince, External: true}
+	default:
+		a.drain = nil
+		return
+	}
+	for _, i := range a.instances {
+		if snap.Movable(i) {
+			a.drain.Moving++
+		} else if i.Goal == core.GoalRunning {
+			a.drain.Staying++
+		}
+	}
+}
+
+func (a *agentRow) ready() bool { return !a.Unreachable && a.drain == nil }
+
+func (a *agentRow) state() string {
+	switch {
+	case a.ready():
+		return client.AgentReady
+	case a.Unreachable:
+		return client.AgentUnreachable
+	case a.drain.Moving > 0:
+		return client.AgentDraining
+	}
+	return client.AgentDrained
+}
+
+func (a *agentRow) free() core.Amount {
+	return core.Amount{CPUs: max(0, a.Total.CPUs-a.Used.CPUs), Mem: max(0, a.Total.Mem-a.Used.Mem),
+		Disk: max(0, a.Total.Disk-a.Used.Disk), GPUs: max(0, a.Total.GPUs-a.Used.GPUs)}
+}
+
+// addResources keeps to the three decimals that engines count in.
+func addResources(to *client.Resources, a core.Amount) {
+	sum := func(x, y float64) float64 { return math.Round((x+y)*1000) / 1000 }
+	*to = client.Resources{CPUs: sum(to.CPUs, a.CPUs), Mem: sum(to.Mem, a.Mem), Disk: sum(to.Disk, a.Disk),
+		GPUs: sum(to.GPUs, a.GPUs)}
+}
+
+func (a *agentRow) matches(word string) bool {
+	switch name, value, named := strings.Cut(word, ":"); {
+	case !named:
+		return strings.Contains(strings.ToLower(a.Host+" "+a.ID), strings.ToLower(word))
+	case name == "is":
+		return strings.EqualFold(value, a.state())
+	case name == "engine":
+		return strings.EqualFold(value, a.Engine.String())
+	default:
+		return slices.Contains(a.Attributes, core.Attribute{Name: name, Value: value})
+	}
+}
+
+// shownAgent is an agent with the first apps that the client may see.
+func (r *request) shownAgent(a *agentRow, apps int) client.Agent {
+	out := client.Agent{ID: a.ID, Host: a.Host, Engine: a.Engine.String(), State: a.state(), Region: a.Region,
+		Zone: a.Zone, Attributes: map[string]string{}, Instances: len(a.instances), Apps: []client.AgentApp{},
+		Drain: a.drain}
+	addResources(&out.Total, a.Total)
+	addResources(&out.Used, a.Used)
+	addResources(&out.Free, a.free())
+	for _, attribute := range a.Attributes {
+		out.Attributes[attribute.Name] = attribute.Value
+	}
+	for _, i := range a.instances { // those of one app follow each other
+		if !r.mayView(i.Spec) {
+			continue
+		}
+		if len(out.Apps) == 0 || out.Apps[len(out.Apps)-1].ID != i.Spec {
+			out.Apps = append(out.Apps, client.AgentApp{ID: i.Spec})
+		}
+		app := &out.Apps[len(out.Apps)-1]
+		app.Instances = append(app.Instances, i.ID)
+		app.Stays = app.Stays || i.Goal == core.GoalRunning && !r.snap.Movable(i)
+		if spec, ok := r.snap.SpecOf(i); ok {
+			addResources(&app.Used, core.Needs(spec))
+		}
+	}
+	slices.SortStableFunc(out.Apps, func(a, b client.AgentApp) int { return cmp.Compare(b.Used.Mem, a.Used.Mem) })
+	out.Apps = out.Apps[:min(len(out.Apps), apps)]
+	return out
+}
+
+// listAgents is GET /v2/agents (U-25).
+func (s *Server) listAgents(r *request) error {
+	offset, badOffset := r.wholeNumber("offset", 0, math.MaxInt32)
+	limit, badLimit := r.wholeNumber("limit", 0, maxAgentsPerPage)
+	if err := cmp.Or(badOffset, badLimit); err != nil {
+		return err
+	}
+	search := strings.Fields(r.QueryParam("q"))
+	if len(search) > maxAgentSearch {
+		return badRequest(fmt.Sprintf("The query parameter q may have %d words.", maxAgentSearch))
+	}
+	rows, problems := s.agentRows(r.snap)
+	list := client.AgentList{Room: roomSentence(rows), States: map[string]int{}, Agents: []client.Agent{},
+		Problems: problems}
+	for _, a := range rows {
+		list.States[a.state()]++
+		addResources(&list.Total, a.Total)
+		if addResources(&list.Used, a.Used); a.ready() {
+			addResources(&list.Free, a.free())
+		}
+		if slices.ContainsFunc(search, func(word string) bool { return !a.matches(word) }) {
+			continue
+		}
+		if list.Matches++; list.Matches > offset && len(list.Agents) < cmp.Or(limit, agentsPerPage) {
+			list.Agents = append(list.Agents, r.shownAgent(a, appsPerListedAgent))
+		}
+	}
+	return r.answer(http.StatusOK, list)
+}
+
+// roomSentence names the agent with most room (U-56): by the product of CPUs and memory, as an instance needs both.
+func roomSentence(rows []*agentRow) string {
+	var most core.Amount
+	var host string
+	for _, a := range rows {
+		if free := a.free(); a.ready() && free.CPUs >= 0.001 && free.CPUs*free.Mem > most.CPUs*most.Mem {
+			most, host = free, a.Host
+		}
+	}
+	switch {
+	case len(rows) == 0:
+		return "There are no agents, so nothing can run."
+	case host == "":
+		return "No agent has room for another instance."
+	case most.Mem > 1024: // what is promised is rounded down
+		most.Mem = math.Floor(most.Mem/1024*10) / 10 * 1024
+	}
+	return fmt.Sprintf("The largest instance that fits has %s and %s (%s).", words.Count(most.CPUs, "CPU"),
+		words.Size(most.Mem), host)
+}
+
+// theAgent finds the agent of the path. A host that was set up anew has a new id, so one that answers wins.
+func theAgent(rows []*agentRow, name string) (*agentRow, error) {
+	var found []*agentRow
+	for _, a := range rows {
+		if a.ID == name {
+			return a, nil
+		} else if a.Host == name {
+			found = append(found, a)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b *agentRow) int { return trueFirst(!a.Unreachable, !b.Unreachable) })
+	switch {
+	case len(found) == 0:
+		return nil, missing("Agent", name)
+	case len(found) > 1 && found[0].Unreachable == found[1].Unreachable:
+		return nil, inspect.Errorf(core.Conflict, "%d agents have the host %s. Name one by its id, such as %s or %s.",
+			len(found), name, found[0].ID, found[1].ID)
+	}
+	return found[0], nil
+}
+
+// getAgent is GET /v2/agents/{id} (U-25).
+func (s *Server) getAgent(r *request) error {
+	rows, _ := s.agentRows(r.snap)
+	a, err := theAgent(rows, r.vars["agent"])
+	if err != nil {
+		return err
+	}
+	return r.answer(http.StatusOK, r.shownAgent(a, math.MaxInt))
+}
+
+// setDrain is POST and DELETE /v2/agents/{id}/drain (U-25). Both may be repeated.
+func (s *Server) setDrain(r *request) error {
+	rows, _ := s.agentRows(r.snap)
+	a, err := theAgent(rows, r.vars["agent"])
+	if err != nil {
+		return err
+	}
+	var drain *core.Drain
+	var command machine.Command = machine.EndDrain{AgentID: a.ID}
+	if r.Request().Method == http.MethodPost {
+		drain = cmp.Or(r.snap.Drain(a.ID),
+			&core.Drain{AgentID: a.ID, Host: a.Host, Engine: a.Engine, By: r.author(), Since: core.At(s.now())})
+		command = machine.BeginDrain{Drain: *drain}
+	} else if a.drain != nil && a.drain.External {
+		return inspect.Errorf(core.Conflict, "%s", drainSentence(a, rows))
+	}
+	if !r.dry {
+		if _, err := submit[any](s, r, command); err != nil {
+			return err
+		}
+	}
+	a.setDrain(r.snap, drain)
+	return r.answer(http.StatusOK,
+		client.DrainResult{DryRun: r.dry, Sentence: drainSentence(a, rows), Agent: r.shownAgent(a, math.MaxInt)})
+}
+
+// drainSentence says what follows from the drain that an agent has now, or from having none.
+func drainSentence(a *agentRow, all []*agentRow) string {
+	switch {
+	case a.drain == nil:
+		return a.Host + " takes new instances again. None moves back."
+	case a.drain.External:
+		return fmt.Sprintf("%s was closed to new instances in %s, and can be opened only there.", a.Host, a.Engine)
+	}
+	text := a.Host + " takes nothing new."
+	if n := a.drain.Moving; n > 0 {
+		text += fmt.Sprintf(" %s %s as in an upgrade.", words.Count(n, "instance"), words.Verb(n, "move"))
+		if !slices.ContainsFunc(all, func(b *agentRow) bool { return b.ready() && b.Engine == a.Engine }) {
+			text += " No other agent is ready, so replacements will wait."
+		}
+	}
+	if n := a.drain.Staying; n > 0 {
+		text += fmt.Sprintf(" %s with persistent volumes or of jobs %s.", words.Count(n, "instance"), words.Verb(n, "stay"))
+	}
+	return text
+}

@@ -1,0 +1,151 @@
+package marathonapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/coder/websocket/wsjson"
+
+	"stadion/core"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/client"
+	"stadion/offers/inspect"
+)
+
+const (
+	execKeepAlive     = 20 * time.Second // proxies end connections that are silent
+	execResultTimeout = 10 * time.Second
+	endOfTransmission = "\x04" // how the input of a terminal ends
+)
+
+var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
+
+// taskExec is GET /v2/tasks/{id}/exec (U-21); the protocol is in http-api.md 18. The guard treats it as a change: it
+// refuses pages of other origins, knowing of proxies, and writes the audit entry before the command starts.
+func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
+	p, err := r.theProcess()
+	auth.AuditRecordOf(ctx).Add(auth.Entry{ID: b.spec, Change: "exec", Instances: []string{string(b.ID)},
+		Command: p.Command})
+	switch now := s.condition(b); {
+	case err != nil:
+		return err
+	case !s.cfg.Exec:
+		return inspect.Errorf(core.Forbidden, "Running commands in tasks is off. Start the servers with --task_exec.")
+	case !auth.Upgrades(r.Request()):
+		return badRequest("This is a WebSocket: use stadion exec, and have proxies pass on the header Upgrade.")
+	case now != core.Running && now != core.Killing:
+		return inspect.Errorf(core.Conflict, "The task %s does not run. Its log may tell why.", b.ID)
+	}
+	conn, err := websocket.Accept(r.Response(), r.Request(), &websocket.AcceptOptions{InsecureSkipVerify: true})
+	if err != nil {
+		return errAnswered
+	}
+	var result client.ExecResult
+	if code, err := runProcess(ctx, conn, b, p); err != nil {
+		result.Error = b.failure(ctx, err).Error()
+	} else {
+		result.ExitCode = &code
+	}
+	last, cancel := context.WithTimeout(context.Background(), execResultTimeout)
+	defer cancel()
+	_ = wsjson.Write(last, conn, result) // a client that is gone cannot be told
+	_ = conn.Close(websocket.StatusNormalClosure, "")
+	return nil
+}
+
+func (r *request) theProcess() (core.Process, error) {
+	p := core.Process{Command: r.QueryParams()["command"], TTY: r.flag("tty")}
+	if len(p.Command) == 0 {
+		p.Command = defaultShell
+	}
+	rows, badRows := r.wholeNumber("rows", 0, math.MaxUint16)
+	columns, badColumns := r.wholeNumber("columns", 0, math.MaxUint16)
+	p.Size = core.TerminalSize{Rows: uint16(cmp.Or(rows, 24)), Columns: uint16(cmp.Or(columns, 80))}
+	return p, cmp.Or(badRows, badColumns)
+}
+
+// runProcess connects a process to a client until one of them ends.
+func runProcess(ctx context.Context, conn *websocket.Conn, b sandbox, p core.Process) (int, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stdin, input := io.Pipe()
+	defer stdin.Close()
+	sizes := make(chan core.TerminalSize)
+	p.Stdin, p.Resize = stdin, sizes
+	p.Stdout, p.Stderr = execOutput{ctx, conn, client.ExecStdout}, execOutput{ctx, conn, client.ExecStderr}
+	go func() {
+		defer cancel()
+		receiveInput(ctx, conn, p.TTY, input, sizes)
+	}()
+	go func() {
+		defer cancel()
+		keepAlive(ctx, conn)
+	}()
+	return b.engine.Exec(ctx, b.Task, p)
+}
+
+// receiveInput reads until the connection ends. It does not read with ctx, whose end would close the connection before
+// the result is sent.
+func receiveInput(ctx context.Context, conn *websocket.Conn, tty bool, input io.WriteCloser,
+	sizes chan<- core.TerminalSize) {
+	conn.SetReadLimit(client.MaxExecMessage)
+	for {
+		var control client.ExecControl
+		kind, data, err := conn.Read(context.Background())
+		switch {
+		case err != nil:
+			return
+		case len(data) == 0:
+		case kind == websocket.MessageBinary:
+			_, _ = input.Write(data) // input after its end is dropped
+		case json.Unmarshal(data, &control) != nil:
+			_ = conn.Close(websocket.StatusUnsupportedData, "Text messages are JSON; send input in binary ones.")
+		case control.EOF && tty:
+			_, _ = io.WriteString(input, endOfTransmission)
+		case control.EOF:
+			_ = input.Close()
+		case tty && control.Rows > 0 && control.Columns > 0:
+			select {
+			case sizes <- control.TerminalSize:
+			case <-ctx.Done():
+			}
+		}
+	}
+}
+
+// keepAlive sends empty output until that fails. A ping would not do: its answer waits behind input that the process
+// does not read.
+func keepAlive(ctx context.Context, conn *websocket.Conn) {
+	for {
+		select {
+		case <-time.After(execKeepAlive):
+		case <-ctx.Done():
+			return
+		}
+		if conn.Write(context.Background(), websocket.MessageBinary, []byte{client.ExecStdout}) != nil {
+			return
+		}
+	}
+}
+
+// execOutput is stdout or stderr of a process. A client that does not read holds the process up.
+type execOutput struct {
+	ctx    context.Context
+	conn   *websocket.Conn
+	stream byte
+}
+
+func (o execOutput) Write(data []byte) (int, error) {
+	for piece := range slices.Chunk(data, client.MaxExecMessage-1) {
+		if err := o.conn.Write(o.ctx, websocket.MessageBinary, append([]byte{o.stream}, piece...)); err != nil {
+			return 0, err
+		}
+	}
+	return len(data), nil
+}

@@ -1,0 +1,183 @@
+package marathonapi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/offers/inspect"
+)
+
+// maxTaskStreams bounds the logs, listings, downloads and commands that are under way at once. Each holds a connection
+// to an agent and a buffer.
+const maxTaskStreams = 512
+
+// taskStreamPath matches their paths. They last long and may be silent, so the bounds of requests are not theirs.
+var taskStreamPath = regexp.MustCompile(`^/v2/tasks/+[^/]+/(logs|files|exec)(/|$)`)
+
+var sandboxRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/tasks/{task}/logs", Query: []string{"container", "stream", "tail", "follow"},
+		Section: "18", Summary: "what a task has written, as plain text (extension)", Needs: needAny,
+		handle: inSandbox(auth.View, (*Server).taskLog),
+	},
+	{
+		Method: "GET", Pattern: "/v2/tasks/{task}/files", Query: []string{"container", "path"}, Produces: asJSON,
+		Section: "18", Summary: "a directory of a task's sandbox (extension)", Answer: ref("Directory"),
+		Needs: needAny, handle: inSandbox(auth.View, (*Server).taskFiles),
+	},
+	{
+		Method: "GET", Pattern: "/v2/tasks/{task}/files/{path+}", Query: []string{"container"}, Section: "18",
+		Summary: "download a file of a task's sandbox (extension)", Needs: needAny,
+		handle: inSandbox(auth.View, (*Server).taskDownload),
+	},
+	{
+		Method: "GET", Pattern: "/v2/tasks/{task}/exec", Section: "18",
+		Query:   []string{"container", "command", "tty", "rows", "columns"},
+		Summary: "run a command in a task's container, by WebSocket (extension)", Success: []int{101},
+		Needs: needAny, handle: inSandbox(auth.Exec, (*Server).taskExec),
+	},
+}
+
+// sandbox is the task that a request is about, and who can be asked about it.
+type sandbox struct {
+	inspect.Task
+	instance core.InstanceID
+	spec     core.PathID
+	agent    core.AgentInfo
+	engine   inspect.Engine
+}
+
+// inSandbox makes a handler that finds the task of the path, asks for a right on its app and takes one of
+// maxTaskStreams. The context ends with the request, and when streams are cut.
+func inSandbox(right auth.Right,
+	handle func(*Server, context.Context, *request, sandbox) error) func(*Server, *request) error {
+	return func(s *Server, r *request) error {
+		b, err := r.theSandbox()
+		if err != nil {
+			return err
+		}
+		if !r.actor.Allowed(right, b.spec) {
+			return inspect.Errorf(core.Forbidden, "Running commands in %s needs the right exec on it.", b.spec)
+		}
+		if b.engine = s.inspectors()[b.agent.Engine]; b.engine == nil {
+			return inspect.Errorf(core.Unavailable, "This server is not connected to %s.", b.agent.Engine)
+		}
+		ctx, end, err := s.taskStreams.begin(r.Request().Context())
+		if err != nil {
+			return err
+		}
+		defer end()
+		return handle(s, ctx, r, b)
+	}
+}
+
+// theSandbox finds a task by its id or that of its instance. One that may not be seen looks like none.
+func (r *request) theSandbox() (sandbox, error) {
+	id, container := r.vars["task"], r.QueryParam("container")
+	b, tasks := findLaunch(r.snap, id)
+	if len(tasks) == 0 || !r.mayView(b.spec) {
+		return b, missingText(fmt.Sprintf("Task '%s' does not exist, was not launched yet, or ended too long ago", id))
+	}
+	var names []string
+	for _, task := range tasks {
+		name, _ := core.ParseTaskID(task)
+		if container == name.Container || container == "" && (id == string(task) || id == string(b.instance)) {
+			b.ID, b.AgentID = task, b.agent.ID
+			return b, nil
+		}
+		names = append(names, name.Container)
+	}
+	return b, missingText(fmt.Sprintf("%s has no container %q, but: %s", b.spec, container, strings.Join(names, ", ")))
+}
+
+// findLaunch is the launch of a task, or the last one of an instance, with all its tasks: one that failed first.
+func findLaunch(snap *state.Snapshot, id string) (b sandbox, tasks []core.TaskID) {
+	instance, whole := core.ParseInstanceID(id)
+	if !whole {
+		name, _ := core.ParseTaskID(core.TaskID(id))
+		instance = name.Instance
+	}
+	if i, ok := snap.Instance(instance); ok && i.Agent != nil {
+		for _, t := range i.Tasks {
+			if t.Condition == core.Failed {
+				tasks = slices.Insert(tasks, 0, t.ID)
+			} else {
+				tasks = append(tasks, t.ID)
+			}
+		}
+		if whole && len(tasks) > 0 || slices.Contains(tasks, core.TaskID(id)) {
+			return sandbox{instance: i.ID, spec: i.Spec, agent: *i.Agent}, tasks
+		}
+	}
+	for _, e := range snap.EndedInstances(instance.Spec()) {
+		if e.ID == instance && (whole || slices.Contains(e.Tasks, core.TaskID(id))) {
+			agent := core.AgentInfo{Engine: e.Engine, ID: e.AgentID, Host: e.Host}
+			return sandbox{instance: e.ID, spec: e.Spec, agent: agent}, e.Tasks
+		}
+	}
+	return b, nil
+}
+
+// condition is that of the task now; one that is no longer known has ended.
+func (s *Server) condition(b sandbox) core.Condition {
+	if i, ok := s.loop.Snapshot().Instance(b.instance); ok {
+		for _, t := range i.Tasks {
+			if t.ID == b.ID {
+				return t.Condition
+			}
+		}
+	}
+	return core.Finished
+}
+
+// failure is an error of the engine as the client is told it.
+func (b sandbox) failure(ctx context.Context, err error) error {
+	err = cmp.Or(context.Cause(ctx), err)
+	if _, known := errors.AsType[*core.Error](err); known {
+		return err
+	}
+	return inspect.Errorf(core.Unavailable, "The task on %s cannot be reached: %v", b.agent.Host, err)
+}
+
+// streamSet are streams that can be ended all at once.
+type streamSet struct {
+	mu   sync.Mutex
+	open map[context.Context]context.CancelCauseFunc
+}
+
+func (set *streamSet) begin(ctx context.Context) (_ context.Context, end func(), _ error) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if len(set.open) >= maxTaskStreams {
+		return nil, nil, inspect.Errorf(core.Unavailable,
+			"%d logs, downloads and commands are open already. Close one, or try again later.", maxTaskStreams)
+	}
+	if set.open == nil {
+		set.open = make(map[context.Context]context.CancelCauseFunc)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	set.open[ctx] = cancel
+	return ctx, func() {
+		cancel(nil)
+		set.mu.Lock()
+		defer set.mu.Unlock()
+		delete(set.open, ctx)
+	}, nil
+}
+
+func (set *streamSet) cut(reason string) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	for _, cancel := range set.open {
+		cancel(inspect.Errorf(core.Unavailable, "The server broke off: %s. Try again.", reason))
+	}
+}

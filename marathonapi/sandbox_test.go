@@ -1,0 +1,211 @@
+package marathonapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/client"
+	"stadion/offers/inspect"
+)
+
+// playedEngine has agents, and tasks that are hostile: they write markup, fall silent and have too many files. Real
+// engines are asked in compat-tests.
+type playedEngine struct {
+	inspect.Engine
+	agents []inspect.Agent
+	away   error
+	asked  atomic.Int64
+}
+
+func (e *playedEngine) Agents(context.Context) ([]inspect.Agent, error) {
+	e.asked.Add(1)
+	return e.agents, e.away
+}
+
+func (e *playedEngine) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, w io.Writer) error {
+	if err := e.Download(ctx, t, "", w); o.Follow == nil {
+		return err
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func (e *playedEngine) Download(_ context.Context, _ inspect.Task, _ string, w io.Writer) error {
+	_, err := io.WriteString(w, "<html>")
+	return err
+}
+
+func (e *playedEngine) Files(context.Context, inspect.Task, string) ([]core.File, error) {
+	return make([]core.File, maxFiles+1), e.away
+}
+
+// readOnlyLoop shows one state and refuses every change.
+type readOnlyLoop struct{ snap *state.Snapshot }
+
+func (l readOnlyLoop) Snapshot() *state.Snapshot { return l.snap }
+func (readOnlyLoop) Submit(context.Context, machine.Command) (any, error) {
+	return nil, errors.New("a change")
+}
+
+func serverWith(st *state.State, e *playedEngine) *Server {
+	return New(Config{Exec: true, MaxConcurrent: 2}, Deps{Loop: readOnlyLoop{st.Snapshot(1, 1, start)},
+		Leadership: alwaysLeader{}, Now: core.Timestamp(start).Time,
+		Engines: func() map[core.Engine]inspect.Engine { return map[core.Engine]inspect.Engine{core.Mesos: e} }})
+}
+
+var otherTask = string(running(testApp("/other/web", 2), 0).Tasks[0].ID)
+
+// U-20, U-21: the rights are those on the app, and what may not be seen looks as if it did not exist.
+func TestSandboxRights(t *testing.T) {
+	h := guardedServer(t, serverWith(twoTeams(), &playedEngine{}))
+	for request, want := range map[string]int{
+		"viewer logs": 200, "viewer files": 200, "viewer files/a": 200, "viewer exec": 403, "operator exec": 403,
+		"owner logs": 404, "owner files": 404, "owner files/a": 404, "owner exec": 404, "admin exec": 400,
+		"viewer logs?tail=-1": 400, "viewer logs?stream=../x": 400, "viewer logs?container=x": 404,
+	} {
+		user, what, _ := strings.Cut(request, " ")
+		if got := askAs(h, user, "GET", "/v2/tasks/"+otherTask+"/"+what, ""); got.Code != want {
+			t.Errorf("%s: %d %.200s, want %d", request, got.Code, got.Body, want)
+		}
+	}
+}
+
+func TestSandboxIsHarmless(t *testing.T) {
+	h := serverWith(twoTeams(), &playedEngine{}).Handler()
+	for what, want := range map[string]string{"logs": "text/plain; charset=utf-8 ",
+		"files/a%22%0D.html": "application/octet-stream attachment; filename*=utf-8''a%22%0D.html"} {
+		got := askAs(h, "", "GET", "/v2/tasks/"+otherTask+"/"+what, "").Header()
+		if got.Get("Content-Type")+" "+got.Get("Content-Disposition") != want ||
+			got.Get("X-Content-Type-Options") != "nosniff" ||
+			!strings.Contains(got.Get("Content-Security-Policy"), "sandbox") {
+			t.Errorf("%s: %v", what, got)
+		}
+	}
+	dir := answerOf[client.Directory](t, h, "", "GET", "/v2/tasks/"+otherTask+"/files")
+	if len(dir.Files) != maxFiles || dir.Total != maxFiles+1 {
+		t.Errorf("%d of %d files", len(dir.Files), dir.Total)
+	}
+}
+
+func answerOf[T any](t *testing.T, h http.Handler, user, method, path string) (answer T) {
+	t.Helper()
+	got := askAs(h, user, method, path, "")
+	if err := json.Unmarshal(got.Body.Bytes(), &answer); err != nil || got.Code != http.StatusOK {
+		t.Fatalf("%s %s: %d %.300s, %v", method, path, got.Code, got.Body, err)
+	}
+	conform(t, method, path, "", reply{got.Result(), got.Body.String()})
+	return answer
+}
+
+// Logs that are followed have a bound of their own, keep no request out, and are told why they are cut.
+func TestTaskStreamsAreBounded(t *testing.T) {
+	s := serverWith(twoTeams(), &playedEngine{})
+	web := httptest.NewServer(s.Handler())
+	defer web.Close()
+	defer s.Close()
+	c, _ := client.New([]string{web.URL}, client.Options{})
+	var logs []io.ReadCloser
+	for n := range maxTaskStreams + 1 {
+		log, err := c.Logs(t.Context(), client.TaskRef{ID: otherTask}, client.LogOptions{Follow: true})
+		if (err != nil) != (n == maxTaskStreams) {
+			t.Fatalf("log %d: %v", n, err)
+		}
+		logs = append(logs, log)
+	}
+	if err := c.Get(t.Context(), "/v2/apps", nil); err != nil {
+		t.Error(err)
+	}
+	s.CutStreams("the rights have changed")
+	for _, log := range logs[:maxTaskStreams] {
+		if text, err := io.ReadAll(log); string(text) != "<html>" || !strings.Contains(fmt.Sprint(err), "rights") {
+			t.Fatalf("%q, %v", text, err)
+		}
+	}
+	if _, err := c.Files(t.Context(), client.TaskRef{ID: otherTask}, ""); err != nil {
+		t.Error(err)
+	}
+}
+
+// agentsWithApps are so many agents, node-0 and on, each with instances of as many apps of /other as given. The higher
+// its number, the more memory is free.
+func agentsWithApps(agents, apps int) (*state.State, *playedEngine) {
+	st, e := state.New(), &playedEngine{}
+	for n := range agents {
+		info := &core.AgentInfo{ID: fmt.Sprint("S", n), Host: fmt.Sprint("node-", n),
+			Attributes: []core.Attribute{{Name: "rack", Value: fmt.Sprint(n % 2)}}}
+		e.agents = append(e.agents, inspect.Agent{AgentInfo: info, Used: core.Amount{CPUs: 4, Mem: 1024},
+			Total: core.Amount{CPUs: 8, Mem: float64(n+8) * 1024}})
+		for k := range apps {
+			app := testApp(core.PathID(fmt.Sprint("/other/a", n/10*apps+k)), 10)
+			st.PutSpec(app)
+			i := running(app, n%10)
+			i.Agent = info
+			st.PutInstance(i)
+		}
+	}
+	return st, e
+}
+
+// U-25, U-56: what engine and state say of agents, in one list.
+func TestAgents(t *testing.T) {
+	st, e := agentsWithApps(6, 20)
+	st.PutDrain(&core.Drain{AgentID: "S3", Host: "node-3", Since: start})
+	e.agents[4].Closed, e.agents = true, e.agents[:5]
+	s := serverWith(st, e)
+	h := guardedServer(t, s)
+	for query, want := range map[string]string{
+		"limit=4":                         "6: node-3 Draining node-4 Draining node-5 Unreachable node-0 Ready",
+		"offset=5":                        "6: node-2 Ready",
+		"q=is:ready+rack:0+NODE&offset=1": "2: node-2 Ready",
+		"q=engine:kubernetes":             "0:",
+	} {
+		list := answerOf[client.AgentList](t, h, "viewer", "GET", "/v2/agents?"+query)
+		got := fmt.Sprint(list.Matches, ":")
+		for _, a := range list.Agents {
+			if got += " " + a.Host + " " + a.State; a.Instances != 20 || len(a.Apps) != appsPerListedAgent {
+				t.Errorf("%+v", a)
+			}
+		}
+		room := strings.Join(strings.Fields(list.Room), " ")
+		if got != want || list.Free.CPUs != 12 || room != "The largest instance that fits has 4 CPUs and 9 GiB (node-2)." {
+			t.Errorf("%s: %s, %+v, %s", query, got, list.Capacity, room)
+		}
+	}
+	if a := answerOf[client.Agent](t, h, "owner", "GET", "/v2/agents/node-1"); a.ID != "S1" || len(a.Apps) > 0 {
+		t.Errorf("for who may not see its apps: %+v", a)
+	}
+	tried := answerOf[client.DrainResult](t, h, "admin", "POST", "/v2/agents/S1/drain?dryRun=true")
+	if tried.Agent.Drain.Moving != 20 || !strings.HasSuffix(tried.Sentence, "instances move as in an upgrade.") {
+		t.Errorf("a dry run: %+v", tried)
+	}
+	if n := e.asked.Load(); n != 1 {
+		t.Errorf("the engine was asked %d times in one moment", n)
+	}
+	e.away, s.now = errors.New("away"), core.Timestamp(start).Add(time.Hour).Time
+	if list := answerOf[client.AgentList](t, h, "viewer", "GET", "/v2/agents"); len(list.Problems) != 1 ||
+		list.States[client.AgentUnreachable] != 6 {
+		t.Errorf("without the engine: %v, %v", list.Problems, list.States)
+	}
+}
+
+// BenchmarkAgents is a page of 5,000 agents with 100,000 instances.
+func BenchmarkAgents(b *testing.B) {
+	h := serverWith(agentsWithApps(5000, 20)).Handler()
+	for b.Loop() {
+		if got := askAs(h, "", "GET", "/v2/agents?offset=2000", ""); got.Code != http.StatusOK {
+			b.Fatal(got.Body)
+		}
+	}
+}

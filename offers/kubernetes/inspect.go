@@ -1,0 +1,207 @@
+package kubernetes
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"path"
+	"strings"
+	"syscall"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/client-go/tools/remotecommand"
+	"k8s.io/client-go/util/exec"
+
+	"stadion/core"
+	"stadion/offers/inspect"
+)
+
+var errOffline = errors.New("there is no connection to the API server")
+
+// Agents are the nodes that the operator lets apps run on (U-25). A cordon or a taint of others closes one.
+func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
+	if !d.online.Load() {
+		return nil, errOffline
+	}
+	answer := make(chan []inspect.Agent, 1)
+	d.do(func() { answer <- d.agents() })
+	select {
+	case all := <-answer:
+		return all, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func (c *cluster) agents() (all []inspect.Agent) {
+	for _, n := range c.nodes {
+		if n.known && (n.selected || len(n.ours) > 0) {
+			all = append(all, inspect.Agent{AgentInfo: n.agent, Total: n.allocatable.amount(),
+				Used: n.allocatable.minus(n.room()).amount(), Unreachable: !n.ready, Closed: n.ready && !n.open})
+		}
+	}
+	return all
+}
+
+func (a amounts) amount() core.Amount {
+	return core.Amount{CPUs: float64(a.cpus) / 1000, Mem: float64(a.memory / mebibyte),
+		Disk: float64(a.disk / mebibyte), GPUs: float64(a.gpus)}
+}
+
+// containerOf finds the container of a task.
+func (d *Driver) containerOf(ctx context.Context, t inspect.Task) (*corev1.ContainerStatus, error) {
+	if !d.online.Load() {
+		return nil, errOffline
+	}
+	p, err := d.api.CoreV1().Pods(d.cfg.Namespace).Get(ctx, podName(t.ID), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil, inspect.Errorf(core.NotFound, "Kubernetes has no pod of this task: one that is stopped goes at once "+
+			"with its log, and of those that end by themselves the last %d of an app stay.", keptOfApp)
+	} else if err != nil {
+		return nil, err
+	}
+	for _, c := range p.Status.ContainerStatuses {
+		if p.Annotations[annotationTask+c.Name] == string(t.ID) && c.State.Waiting == nil {
+			return &c, nil
+		}
+	}
+	return nil, inspect.Errorf(core.NotFound, "The container of this task has not started.")
+}
+
+// Log copies the log of the task's container, in which Kubernetes does not keep stdout and stderr apart (U-20).
+func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, w io.Writer) error {
+	c, err := d.containerOf(ctx, t)
+	if err != nil {
+		return err
+	}
+	options := &corev1.PodLogOptions{Container: c.Name, Follow: o.Follow != nil}
+	if o.Tail != inspect.AllLines {
+		options.TailLines = new(int64(o.Tail))
+	}
+	log, err := d.api.CoreV1().Pods(d.cfg.Namespace).GetLogs(podName(t.ID), options).Stream(ctx)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	if _, err = w.Write(nil); err == nil {
+		_, err = io.Copy(w, log)
+	}
+	return err
+}
+
+// Exec runs a process in the container of a task (U-21). One that ctx ends loses its input and output: Kubernetes has
+// no way to kill it.
+func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
+	ctx, cancel := context.WithCancel(d.cfg.logged(ctx))
+	defer cancel()
+	c, err := d.containerOf(ctx, t)
+	if err != nil {
+		return 0, err
+	}
+	if c.State.Running == nil {
+		return 0, inspect.Errorf(core.NotFound, "The container has ended, and Kubernetes keeps nothing but its log.")
+	}
+	to := d.api.CoreV1().RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(podName(t.ID)).
+		SubResource("exec").VersionedParams(&corev1.PodExecOptions{Container: c.Name, Command: p.Command,
+		Stdin: p.Stdin != nil, Stdout: true, Stderr: !p.TTY, TTY: p.TTY}, scheme.ParameterCodec).URL()
+	executor, err := remotecommand.NewWebSocketExecutor(d.rest, http.MethodGet, to.String())
+	if err != nil {
+		return 0, err
+	}
+	err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdin: p.Stdin, Stdout: p.Stdout,
+		Stderr: p.Stderr, Tty: p.TTY, TerminalSizeQueue: &terminalSizes{ctx.Done(), &p.Size, p.Resize}})
+	if exit, ok := errors.AsType[exec.CodeExitError](err); ok {
+		return exit.Code, nil
+	}
+	return 0, err
+}
+
+type terminalSizes struct {
+	done  <-chan struct{}
+	first *core.TerminalSize
+	later <-chan core.TerminalSize
+}
+
+func (q *terminalSizes) Next() *remotecommand.TerminalSize {
+	size := q.first
+	if q.first = nil; size == nil {
+		select {
+		case next := <-q.later:
+			size = &next
+		case <-q.done:
+			return nil
+		}
+	}
+	return &remotecommand.TerminalSize{Width: size.Columns, Height: size.Rows}
+}
+
+// Kubernetes has no API for files, so a shell in the container reads them, as for kubectl cp. The path is an argument
+// and never a part of the script.
+const (
+	noSuchFile    = 66
+	resolveScript = `command -v readlink >/dev/null || exit 127; f=$(readlink -f "$1") || exit 66; ` +
+		`case $f/ in ` + sandbox + `/*) ;; *) exit 66; esac; `
+	listScript     = `cd "$f" || exit 66; find . -mindepth 1 -maxdepth 1 -exec stat -c '%f %s %Y %n//' {} +`
+	downloadScript = `[ -f "$f" ] || exit 66; cat "$f"`
+	maxListing     = 16 << 20 // bytes
+)
+
+func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, what, name string, w io.Writer) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// The executor may still write when it has returned, and w must not be written to then.
+	output, pipe := io.Pipe()
+	defer output.Close()
+	go func() {
+		code, err := d.Exec(ctx, t, core.Process{Stdout: pipe, Stderr: io.Discard,
+			Command: []string{"sh", "-c", resolveScript + script, "sh", path.Join(sandbox, name)}})
+		switch {
+		case code == noSuchFile:
+			err = inspect.NoFile(what, name)
+		case code != 0:
+			err = inspect.Errorf(core.Conflict, "Reading %s in the container ended with code %d. Its user needs the "+
+				"right to, and its image sh, readlink, find, stat and cat.", name, code)
+		}
+		_ = pipe.CloseWithError(err)
+	}()
+	_, err := io.Copy(w, output)
+	return err
+}
+
+// Download copies a file of the sandbox of a task that runs (U-20).
+func (d *Driver) Download(ctx context.Context, t inspect.Task, file string, w io.Writer) error {
+	return d.readSandbox(ctx, t, downloadScript, "file", file, w)
+}
+
+// Files lists a directory of the sandbox of a task that runs (U-20).
+func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) (files []core.File, err error) {
+	var out listing
+	if err := d.readSandbox(ctx, t, listScript, "directory", dir, &out); err != nil {
+		return nil, err
+	}
+	for entry := range strings.SplitSeq(out.text.String(), "//\n") { // a name may hold anything but a slash
+		numbers, name, _ := strings.Cut(entry, " ./")
+		var mode, size, seconds int64
+		if _, err := fmt.Sscanf(numbers, "%x %d %d", &mode, &size, &seconds); err == nil {
+			files = append(files, core.File{Name: name, Dir: mode&syscall.S_IFMT == syscall.S_IFDIR, Size: size,
+				Modified: core.Timestamp(seconds * 1000)})
+		}
+	}
+	return files, nil
+}
+
+// listing takes no more than maxListing: the programs that write it are the app's.
+type listing struct{ text bytes.Buffer }
+
+func (l *listing) Write(data []byte) (int, error) {
+	if l.text.Len()+len(data) > maxListing {
+		return 0, inspect.Errorf(core.Conflict, "The directory has too many entries to be listed.")
+	}
+	return l.text.Write(data)
+}

@@ -1,0 +1,209 @@
+package mesos
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"syscall"
+
+	"github.com/google/uuid"
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	"github.com/mesos/mesos-go/api/v1/lib/agent"
+
+	"stadion/core"
+	"stadion/offers/inspect"
+)
+
+const (
+	recordIO       = "application/recordio"
+	signalExitBase = 128     // as shells tell of a signal
+	maxOutputFrame = 1 << 20 // bytes
+)
+
+// nestedSession is a container inside that of a task. The agent ends it with the connection that launched it.
+type nestedSession struct {
+	agent endpoint
+	id    mesos.ContainerID
+	user  string
+}
+
+// Exec runs a process in a nested container (U-21). Apache Mesos has none for tasks of its Docker containerizer.
+func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s, err := d.nestIn(ctx, t)
+	if err != nil {
+		return 0, err
+	}
+	output, err := s.launch(ctx, p)
+	if hasStatus(err, http.StatusBadRequest) {
+		return 0, inspect.Errorf(core.Conflict, "%v. (Apache Mesos runs no commands in containers of type DOCKER.)", err)
+	} else if err != nil {
+		return 0, err
+	}
+	defer output.Close()
+	go s.attachInput(ctx, p)
+	if err := copyOutput(output, p); err != nil {
+		return 0, err
+	}
+	return s.wait(ctx)
+}
+
+// nestIn asks the master for the container and the user of a task. Without its user a process would be its executor's,
+// which is root where the task has an image.
+func (d *Driver) nestIn(ctx context.Context, t inspect.Task) (s nestedSession, err error) {
+	m, framework, err := d.leadingMaster()
+	if err != nil {
+		return s, err
+	}
+	var list struct {
+		Tasks []struct {
+			User     string
+			Statuses []struct {
+				Container struct {
+					ID *mesos.ContainerID `json:"container_id"`
+				} `json:"container_status"`
+			}
+		}
+	}
+	query := url.Values{"framework_id": {framework}, "task_id": {string(t.ID)}}
+	if err := m.get(ctx, "/tasks", query, &list); err != nil {
+		return s, err
+	}
+	s.id.Value = uuid.NewString()
+	for _, task := range list.Tasks {
+		s.user = cmp.Or(task.User, d.cfg.Framework.User)
+		for _, status := range task.Statuses {
+			s.id.Parent = cmp.Or(status.Container.ID, s.id.Parent)
+		}
+	}
+	if s.id.Parent == nil {
+		return s, inspect.Errorf(core.NotFound, "Mesos knows no container of this task.")
+	}
+	s.agent, err = m.agent(ctx, t.AgentID)
+	return s, err
+}
+
+func (s nestedSession) launch(ctx context.Context, p core.Process) (io.ReadCloser, error) {
+	launch := &agent.Call_LaunchNestedContainerSession{ContainerID: s.id,
+		Command: &mesos.CommandInfo{Shell: new(false), Value: &p.Command[0], Arguments: p.Command}}
+	if s.user != "" {
+		launch.Command.User = &s.user
+	}
+	if p.TTY {
+		launch.Container = &mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum(), TTYInfo: ttyInfo(p.Size)}
+		launch.Command.Environment = &mesos.Environment{
+			Variables: []mesos.Environment_Variable{{Name: "TERM", Value: new("xterm")}}}
+	}
+	call := agent.Call{Type: agent.Call_LAUNCH_NESTED_CONTAINER_SESSION, LaunchNestedContainerSession: launch}
+	data, err := call.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	header := http.Header{"Content-Type": {protobuf}, "Accept": {recordIO}, "Message-Accept": {protobuf}}
+	return s.agent.open(ctx, http.MethodPost, operatorPath, header, bytes.NewReader(data))
+}
+
+func ttyInfo(size core.TerminalSize) *mesos.TTYInfo {
+	return &mesos.TTYInfo{WindowSize: &mesos.TTYInfo_WindowSize{Rows: uint32(size.Rows), Columns: uint32(size.Columns)}}
+}
+
+func copyOutput(output io.Reader, p core.Process) error {
+	for records := newRecordReader(output, maxOutputFrame); ; {
+		var m agent.ProcessIO
+		record, err := records.next()
+		if err == io.EOF {
+			return nil
+		} else if err == nil {
+			err = m.Unmarshal(record)
+		}
+		switch m.Data.GetType() {
+		case agent.ProcessIO_Data_STDOUT:
+			_, err = p.Stdout.Write(m.Data.Data)
+		case agent.ProcessIO_Data_STDERR:
+			_, err = p.Stderr.Write(m.Data.Data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// attachInput sends input and sizes in one request that lasts as long as the process. It fails for a process that has
+// ended already, which is no fault; only a missing right is worth telling.
+func (s nestedSession) attachInput(ctx context.Context, p core.Process) {
+	body, pipe := io.Pipe()
+	context.AfterFunc(ctx, func() { _ = pipe.Close() })
+	go inputStream{pipe}.run(ctx, &s.id, p)
+	header := http.Header{"Content-Type": {recordIO}, "Message-Content-Type": {protobuf}, "Accept": {protobuf}}
+	answer, err := s.agent.open(ctx, http.MethodPost, operatorPath, header, body)
+	if err == nil {
+		_ = answer.Close()
+	} else if hasStatus(err, http.StatusForbidden) {
+		_, _ = fmt.Fprintf(p.Stderr, "The command gets no input: %v\r\n", err)
+	}
+}
+
+// inputStream is the body of ATTACH_CONTAINER_INPUT. The pipe keeps the records of several writers apart.
+type inputStream struct{ pipe *io.PipeWriter }
+
+func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Process) {
+	err := in.send(agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID, ContainerID: id})
+	go func() {
+		if _, err := io.Copy(in, p.Stdin); err == nil {
+			_, _ = in.Write([]byte{}) // the end of the input
+		}
+	}()
+	for err == nil {
+		select {
+		case size := <-p.Resize:
+			err = in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_CONTROL,
+				Control: &agent.ProcessIO_Control{Type: agent.ProcessIO_Control_TTY_INFO, TTYInfo: ttyInfo(size)}})
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (in inputStream) Write(data []byte) (int, error) {
+	return len(data), in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_DATA,
+		Data: &agent.ProcessIO_Data{Type: agent.ProcessIO_Data_STDIN, Data: data}})
+}
+
+func (in inputStream) sendIO(m agent.ProcessIO) error {
+	return in.send(agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_PROCESS_IO, ProcessIO: &m})
+}
+
+func (in inputStream) send(m agent.Call_AttachContainerInput) error {
+	data, err := (&agent.Call{Type: agent.Call_ATTACH_CONTAINER_INPUT, AttachContainerInput: &m}).Marshal()
+	if err == nil {
+		_, err = fmt.Fprintf(in.pipe, "%d\n%s", len(data), data)
+	}
+	return err
+}
+
+// wait is the exit code of the process, whose output has ended.
+func (s nestedSession) wait(ctx context.Context) (int, error) {
+	var answer agent.Response
+	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_WAIT_NESTED_CONTAINER,
+		WaitNestedContainer: &agent.Call_WaitNestedContainer{ContainerID: s.id}}, &answer)
+	if err != nil {
+		return 0, err
+	}
+	// Where this fails, its directories go with those of the task.
+	_ = s.agent.call(ctx, &agent.Call{Type: agent.Call_REMOVE_NESTED_CONTAINER,
+		RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerID: s.id}}, &agent.Response{})
+	if answer.WaitNestedContainer == nil || answer.WaitNestedContainer.ExitStatus == nil {
+		return 0, errors.New("the agent does not know how the command ended")
+	}
+	status := syscall.WaitStatus(*answer.WaitNestedContainer.ExitStatus)
+	if status.Signaled() {
+		return signalExitBase + int(status.Signal()), nil
+	}
+	return status.ExitStatus(), nil
+}

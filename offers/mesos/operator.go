@@ -1,0 +1,168 @@
+package mesos
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	operator "github.com/mesos/mesos-go/api/v1/lib/master"
+
+	"stadion/core"
+	"stadion/offers/inspect"
+)
+
+const operatorPath = "/api/v1"
+
+// endpoint is the HTTP API of a master or an agent.
+type endpoint struct {
+	client *client
+	url    url.URL // scheme and host
+}
+
+// statusError is an answer of an endpoint that is no success.
+type statusError struct {
+	host, text string
+	status     int
+}
+
+func (e *statusError) Error() string {
+	text := e.text
+	if e.status == http.StatusUnauthorized || e.status == http.StatusForbidden {
+		text = "its credentials and ACLs must let --mesos_authentication_principal do this"
+	}
+	return fmt.Sprintf("Mesos at %s answers %d %s: %s", e.host, e.status, http.StatusText(e.status), text)
+}
+
+func hasStatus(err error, status int) bool {
+	e, ok := errors.AsType[*statusError](err)
+	return ok && e.status == status
+}
+
+// open sends a request and returns the body of a success, which the caller closes.
+func (e endpoint) open(ctx context.Context, method, path string, h http.Header, body io.Reader) (io.ReadCloser, error) {
+	req, err := http.NewRequestWithContext(ctx, method, e.url.String()+path, body)
+	if err != nil {
+		return nil, err
+	}
+	if req.Header = h; e.client.authorization != "" {
+		h.Set("Authorization", e.client.authorization)
+	}
+	resp, err := e.client.operator.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		return nil, &statusError{e.url.Host, errorText(resp), resp.StatusCode}
+	}
+	return resp.Body, nil
+}
+
+// read is a whole answer, within bounds of time and size.
+func (e endpoint) read(ctx context.Context, method, path string, h http.Header, body string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.client.timeout)
+	defer cancel()
+	answer, err := e.open(ctx, method, path, h, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	defer answer.Close()
+	return io.ReadAll(http.MaxBytesReader(nil, answer, maxFrame))
+}
+
+// get decodes one of the unversioned endpoints; only they can be asked for a single agent or task.
+func (e endpoint) get(ctx context.Context, path string, query url.Values, out any) error {
+	text, err := e.read(ctx, http.MethodGet, path+"?"+query.Encode(), http.Header{}, "")
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, out)
+}
+
+type protoMessage interface {
+	Marshal() ([]byte, error)
+	Unmarshal([]byte) error
+}
+
+// call makes a call of the operator API.
+func (e endpoint) call(ctx context.Context, call, answer protoMessage) error {
+	data, err := call.Marshal()
+	if err != nil {
+		return err
+	}
+	header := http.Header{"Content-Type": {protobuf}, "Accept": {protobuf}}
+	if data, err = e.read(ctx, http.MethodPost, operatorPath, header, string(data)); err != nil {
+		return err
+	}
+	return answer.Unmarshal(data)
+}
+
+// leadingMaster is the master that the framework is subscribed at, and the framework's id.
+func (d *Driver) leadingMaster() (e endpoint, frameworkID string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.session == nil {
+		return e, "", errors.New("there is no connection to a master")
+	}
+	return endpoint{d.client, url.URL{Scheme: d.session.to.Scheme, Host: d.session.to.Host}}, d.subscription.id, nil
+}
+
+// agent asks a master where an agent listens.
+func (e endpoint) agent(ctx context.Context, id string) (endpoint, error) {
+	var list struct {
+		Slaves []struct{ ID, Hostname, PID string }
+	}
+	if err := e.get(ctx, "/slaves", url.Values{"slave_id": {id}}, &list); err != nil {
+		return e, err
+	}
+	for _, a := range list.Slaves {
+		if a.ID != id {
+			continue
+		}
+		_, e.url.Host, _ = strings.Cut(a.PID, "@")
+		if e.url.Scheme == "https" { // certificates name hosts
+			e.url.Host = net.JoinHostPort(a.Hostname, e.url.Port())
+		}
+		return e, nil
+	}
+	return e, inspect.Errorf(core.NotFound, "The agent %s is not registered at Mesos: it is unreachable or gone.", id)
+}
+
+// Agents are those that are registered at the master (U-25).
+func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
+	m, _, err := d.leadingMaster()
+	if err != nil {
+		return nil, err
+	}
+	var answer operator.Response
+	if err := m.call(ctx, &operator.Call{Type: operator.Call_GET_AGENTS}, &answer); err != nil {
+		return nil, err
+	}
+	var out []inspect.Agent
+	for _, a := range answer.GetAgents.GetAgents() {
+		info := &core.AgentInfo{Host: a.AgentInfo.Hostname, ID: a.AgentInfo.ID.GetValue(),
+			Attributes: attributes(a.AgentInfo.Attributes)}
+		info.Region, info.Zone = faultDomain(a.AgentInfo.Domain)
+		closed := a.GetDeactivated() || a.DrainInfo != nil
+		out = append(out, inspect.Agent{AgentInfo: info, Total: amountOf(a.TotalResources),
+			Used: amountOf(a.AllocatedResources), Unreachable: !a.Active && !closed, Closed: closed,
+			ClosedSince: core.Timestamp(a.EstimatedDrainStartTime.GetNanoseconds() / 1e6)})
+	}
+	return out, nil
+}
+
+func amountOf(resources []mesos.Resource) (sum core.Amount) {
+	parts := map[string]*float64{"cpus": &sum.CPUs, "mem": &sum.Mem, "disk": &sum.Disk, "gpus": &sum.GPUs}
+	for i := range resources {
+		if r := &resources[i]; parts[r.Name] != nil && r.Revocable == nil {
+			*parts[r.Name] += r.Scalar.GetValue()
+		}
+	}
+	return sum
+}

@@ -1,0 +1,198 @@
+package mesos
+
+import (
+	"context"
+	"io"
+	"math"
+	"net/http"
+	"path"
+	"syscall"
+	"time"
+
+	"github.com/mesos/mesos-go/api/v1/lib/agent"
+
+	"stadion/core"
+	"stadion/offers"
+	"stadion/offers/inspect"
+)
+
+const (
+	filePiece    = 64 << 10               // bytes that an agent reads at once, at most
+	maxTail      = 4 << 20                // bytes at the end of a log in which its last lines are looked for
+	pollInterval = 250 * time.Millisecond // agents do not tell when a file grows
+)
+
+// sandbox is the directory of a task on its agent.
+type sandbox struct {
+	agent endpoint
+	dir   string
+}
+
+// sandbox finds it by the name under which agents serve the last run of an executor until they remove it. Their lists
+// of executors forget it much earlier.
+func (d *Driver) sandbox(ctx context.Context, t inspect.Task) (s sandbox, err error) {
+	m, framework, err := d.leadingMaster()
+	if err != nil {
+		return s, err
+	}
+	if s.agent, err = m.agent(ctx, t.AgentID); err != nil {
+		return s, err
+	}
+	executors, grouped := offers.ExecutorsOf(t.ID)
+	for _, id := range executors {
+		if s.dir = path.Join("/frameworks", framework, "executors", id, "runs/latest"); grouped {
+			s.dir = path.Join(s.dir, "tasks", string(t.ID))
+		}
+		// A directory that is there is refused as one; listing it would cost by its entries.
+		if _, _, err := s.read(ctx, "/", 0, 0); hasStatus(err, http.StatusBadRequest) {
+			return s, nil
+		} else if !hasStatus(err, http.StatusNotFound) {
+			return s, err
+		}
+	}
+	return s, inspect.Errorf(core.NotFound, "The agent has no sandbox of this task: it has not started, or it was removed.")
+}
+
+// read is a piece of a file and the size of the whole.
+func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([]byte, int64, error) {
+	var answer agent.Response
+	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: &agent.Call_ReadFile{
+		Path: path.Join(s.dir, file), Offset: uint64(offset), Length: new(uint64(length))}}, &answer)
+	return answer.ReadFile.GetData(), int64(answer.ReadFile.GetSize_()), err
+}
+
+// copy writes a file from an offset up to the size that it has when this begins, and returns where to go on. A file
+// that has shrunk was rotated, and goes on at its begin.
+func (s sandbox) copy(ctx context.Context, w io.Writer, file string, offset int64) (int64, error) {
+	for end := int64(math.MaxInt64); offset < end; {
+		data, size, err := s.read(ctx, file, offset, min(filePiece, end-offset))
+		if err == nil && size < offset {
+			return 0, nil
+		}
+		if err != nil || len(data) == 0 {
+			return offset, err
+		}
+		if _, err := w.Write(data); err != nil {
+			return offset, err
+		}
+		offset, end = offset+int64(len(data)), min(end, size)
+	}
+	return offset, nil
+}
+
+// tail is the offset of the last lines of a file.
+func (s sandbox) tail(ctx context.Context, file string, lines int) (int64, error) {
+	_, size, err := s.read(ctx, file, 0, 0)
+	if err != nil || lines == inspect.AllLines {
+		return 0, err
+	}
+	if lines == 0 {
+		return size, nil
+	}
+	first := max(0, size-maxTail)
+	for end := size - 1; end > first; end -= filePiece { // the last byte begins no line, whatever it is
+		begin := max(first, end-filePiece)
+		data, _, err := s.read(ctx, file, begin, end-begin)
+		if err != nil {
+			return 0, err
+		}
+		for i := len(data) - 1; i >= 0; i-- {
+			if data[i] == '\n' {
+				if lines--; lines == 0 {
+					return begin + int64(i) + 1, nil
+				}
+			}
+		}
+	}
+	return first, nil
+}
+
+// Log copies the files stdout and stderr of the sandbox, in which Docker's output ends up, too (U-20). They have no
+// times, so what is there of one comes before what is there of the other.
+func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, w io.Writer) error {
+	s, err := d.sandbox(ctx, t)
+	if err != nil {
+		return err
+	}
+	offsets := make([]int64, len(o.Streams))
+	for i, file := range o.Streams {
+		if offsets[i], err = s.tail(ctx, file, o.Tail); err != nil {
+			return noFile(err, "file", "/"+file)
+		}
+	}
+	if _, err := w.Write(nil); err != nil {
+		return err
+	}
+	for out := (&mergedLog{to: w}); ; {
+		more := o.Follow != nil && o.Follow() // asked first, or the last words could be missed
+		for i, file := range o.Streams {
+			out.file = file
+			offsets[i], err = s.copy(ctx, out, file, offsets[i])
+			if err != nil && !hasStatus(err, http.StatusNotFound) { // missing while it is rotated
+				return err
+			}
+		}
+		if !more {
+			return nil
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// mergedLog keeps the output of two files out of one line.
+type mergedLog struct {
+	to         io.Writer
+	file       string // that is being copied
+	unfinished string // the file that began the present line; empty: none
+}
+
+func (m *mergedLog) Write(data []byte) (int, error) {
+	if m.unfinished != "" && m.unfinished != m.file {
+		if _, err := io.WriteString(m.to, "\n"); err != nil {
+			return 0, err
+		}
+	}
+	if m.unfinished = m.file; data[len(data)-1] == '\n' {
+		m.unfinished = ""
+	}
+	return m.to.Write(data)
+}
+
+// noFile turns an agent's refusal of a path into words. It calls a link out of the sandbox a bad request.
+func noFile(err error, what, path string) error {
+	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusBadRequest) {
+		return inspect.NoFile(what, path)
+	}
+	return err
+}
+
+// Files lists a directory of a sandbox (U-20).
+func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) ([]core.File, error) {
+	s, err := d.sandbox(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	var answer agent.Response
+	err = s.agent.call(ctx, &agent.Call{Type: agent.Call_LIST_FILES,
+		ListFiles: &agent.Call_ListFiles{Path: path.Join(s.dir, dir)}}, &answer)
+	var out []core.File
+	for _, f := range answer.ListFiles.GetFileInfos() {
+		out = append(out, core.File{Name: path.Base(f.Path), Dir: f.GetMode()&syscall.S_IFMT == syscall.S_IFDIR,
+			Size: int64(f.GetSize_()), Modified: core.Timestamp(f.Mtime.GetNanoseconds() / 1e6)})
+	}
+	return out, noFile(err, "directory", dir)
+}
+
+// Download copies a file of a sandbox (U-20).
+func (d *Driver) Download(ctx context.Context, t inspect.Task, file string, w io.Writer) error {
+	s, err := d.sandbox(ctx, t)
+	if err != nil {
+		return err
+	}
+	_, err = s.copy(ctx, w, file, 0)
+	return noFile(err, "file", file)
+}

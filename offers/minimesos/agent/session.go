@@ -1,0 +1,189 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/creack/pty"
+	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/pkg/stdcopy"
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+)
+
+// lastOutputTimeout is how long output is awaited of processes that have left a session and outlive it.
+const lastOutputTimeout = 5 * time.Second
+
+// Session is a further process in the container of a task, as LAUNCH_NESTED_CONTAINER_SESSION starts it.
+type Session struct {
+	Stdin      io.Writer
+	CloseStdin func() error                   // not for one with a terminal
+	Resize     func(mesos.TTYInfo_WindowSize) // only for one with a terminal
+	// Wait copies the output until the process has ended, and returns its raw wait status. It must be called once.
+	Wait func(stdout, stderr io.Writer) (int, error)
+}
+
+// StartSession runs a command with the user, the environment and the files of the running task that has this container.
+// With a size it gets a terminal. It is killed when ctx or the task ends.
+func (a *Agent) StartSession(ctx context.Context, containerID string, cmd *mesos.CommandInfo,
+	size *mesos.TTYInfo_WindowSize) (*Session, error) {
+	for _, t := range a.liveTasks() {
+		if t.containerID != containerID {
+			continue
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		go func() {
+			defer cancel()
+			select {
+			case <-t.done:
+			case <-ctx.Done():
+			}
+		}()
+		if t.inDocker() {
+			return t.dockerSession(ctx, cmd, size)
+		}
+		return t.processSession(ctx, cmd, size)
+	}
+	return nil, errors.New("the parent container does not exist")
+}
+
+func (t *task) processSession(ctx context.Context, cmd *mesos.CommandInfo, size *mesos.TTYInfo_WindowSize) (
+	*Session, error) {
+	spec, err := t.nestedSpec(cmd)
+	if err != nil {
+		return nil, err
+	}
+	ours, theirs, err := openStdio(size)
+	defer theirs.close()
+	var id processID
+	if err == nil {
+		c := spec.command()
+		c.Stdin, c.Stdout, c.Stderr, c.SysProcAttr.Setctty = theirs[0], theirs[1], theirs[2], size != nil
+		id, err = spec.start(c)
+	}
+	if err != nil {
+		ours.close()
+		return nil, err
+	}
+	wait := func(stdout, stderr io.Writer) (int, error) {
+		defer ours.close()
+		var copies sync.WaitGroup
+		ended := make(chan struct{})
+		copies.Go(func() { copyOutput(stdout, ours[1], ended) })
+		copies.Go(func() { copyOutput(stderr, ours[2], ended) })
+		_ = id.awaitEnd(ctx)
+		err := errors.Join(id.sweep(), id.awaitEnd(context.Background()))
+		status, _ := reap(id.PID)
+		close(ended)
+		copies.Wait()
+		return status, err
+	}
+	return &Session{Stdin: ours[0], CloseStdin: ours[0].Close, Wait: wait,
+		Resize: func(s mesos.TTYInfo_WindowSize) { _ = resize(ours[0], s) }}, nil
+}
+
+// copyOutput copies until the file ends, or is silent after the end of its process.
+func copyOutput(to io.Writer, from *os.File, ended <-chan struct{}) {
+	for {
+		_ = from.SetReadDeadline(time.Now().Add(lastOutputTimeout))
+		n, err := io.Copy(to, from)
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return
+		}
+		select {
+		case <-ended:
+			if n == 0 {
+				return
+			}
+		default:
+		}
+	}
+}
+
+// stdio are one side's ends of stdin, stdout and stderr. A terminal has no stderr on the agent's side.
+type stdio [3]*os.File
+
+func (s stdio) close() {
+	for _, f := range s {
+		_ = f.Close()
+	}
+}
+
+func openStdio(size *mesos.TTYInfo_WindowSize) (ours, theirs stdio, err error) {
+	if size != nil {
+		master, tty, err := pty.Open()
+		if err == nil {
+			err = resize(master, *size)
+		}
+		return stdio{master, master}, stdio{tty, tty, tty}, err
+	}
+	theirs[0], ours[0], err = os.Pipe()
+	for i := 1; i < len(ours) && err == nil; i++ {
+		ours[i], theirs[i], err = os.Pipe()
+	}
+	return ours, theirs, err
+}
+
+func resize(terminal *os.File, s mesos.TTYInfo_WindowSize) error {
+	return pty.Setsize(terminal, &pty.Winsize{Rows: uint16(s.Rows), Cols: uint16(s.Columns)})
+}
+
+func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *mesos.TTYInfo_WindowSize) (
+	*Session, error) {
+	docker := t.agent.docker
+	o, err := execOptions(cmd)
+	if err != nil {
+		return nil, err
+	}
+	if o.AttachStdin = true; size != nil {
+		o.Tty, o.ConsoleSize = true, &[2]uint{uint(size.Rows), uint(size.Columns)}
+	}
+	exec, err := docker.ContainerExecCreate(ctx, containerName(t.containerID), o)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := docker.ContainerExecAttach(ctx, exec.ID, container.ExecAttachOptions{Tty: o.Tty})
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, conn.Close)
+	resize := func(s mesos.TTYInfo_WindowSize) {
+		_ = docker.ContainerExecResize(ctx, exec.ID, container.ResizeOptions{Height: uint(s.Rows), Width: uint(s.Columns)})
+	}
+	if o.Tty {
+		resize(*size) // daemons before 23 know no size at the start
+	}
+	wait := func(stdout, stderr io.Writer) (int, error) {
+		if o.Tty {
+			_, _ = io.Copy(stdout, conn.Reader)
+		} else {
+			_, _ = stdcopy.StdCopy(stdout, stderr, conn.Reader)
+		}
+		return t.awaitExec(ctx, exec.ID)
+	}
+	return &Session{Stdin: conn.Conn, CloseStdin: conn.CloseWrite, Resize: resize, Wait: wait}, nil
+}
+
+// awaitExec is the raw wait status of a process in a container. When ctx ends it is killed, for which Docker has no
+// call; its cgroup tells that the daemon's pid means the same process here.
+func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
+	for ; ; pause(ctx, pollPause) {
+		state, err := t.agent.docker.ContainerExecInspect(t.agent.ctx, id)
+		if err != nil || !state.Running {
+			return state.ExitCode << 8, err
+		}
+		if ctx.Err() == nil {
+			continue
+		}
+		cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", state.Pid))
+		if st, err := readStat(state.Pid); err == nil && strings.Contains(string(cgroup), state.ContainerID) {
+			_ = processID{PID: st.pid, Start: st.start, Boot: bootID()}.sweep()
+		}
+		return 0, ctx.Err()
+	}
+}

@@ -1,0 +1,150 @@
+package minimesos
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	api "github.com/mesos/mesos-go/api/v1/lib/agent"
+
+	processes "stadion/offers/minimesos/agent"
+)
+
+const (
+	typeRecordIO   = "application/recordio"
+	maxInputRecord = 4 << 20     // bytes
+	sessionKept    = time.Minute // after its end, for whoever asks how it ended
+)
+
+// session is a nested container that lives as long as the request that launched it. Other than Apache Mesos, minimesos
+// has them for tasks of the Docker containerizer, too, and only in protobuf.
+type session struct {
+	*processes.Session
+	tty    bool
+	ended  chan struct{}
+	status *int32 // raw wait status, once it has ended; nil: not known
+}
+
+// launchSession is LAUNCH_NESTED_CONTAINER_SESSION.
+func (n *node) launchSession(w http.ResponseWriter, r *http.Request, call *api.Call_LaunchNestedContainerSession) {
+	if r.Header.Get("Accept") != typeRecordIO || r.Header.Get("Message-Accept") != typeProtobuf {
+		writeText(w, http.StatusNotAcceptable, "Expecting 'Accept' of "+typeRecordIO+" with messages in protobuf")
+		return
+	}
+	parent := call.GetContainerID().Parent
+	agent := n.agentRunning(parent)
+	if agent == nil {
+		bad("Parent container %s does not exist", parent.GetValue()).write(w)
+		return
+	}
+	size := call.Container.GetTTYInfo().GetWindowSize()
+	started, err := agent.StartSession(r.Context(), parent.Value, call.Command, size)
+	if err != nil {
+		bad("%s", err.Error()).write(w)
+		return
+	}
+	s := &session{Session: started, tty: size != nil, ended: make(chan struct{})}
+	n.sessions.Store(call.ContainerID.Value, s)
+	w.Header().Set("Content-Type", typeRecordIO)
+	w.Header().Set("Message-Content-Type", typeProtobuf)
+	_ = http.NewResponseController(w).Flush()
+	var mu sync.Mutex
+	status, err := s.Wait(output{w, &mu, api.ProcessIO_Data_STDOUT}, output{w, &mu, api.ProcessIO_Data_STDERR})
+	if err == nil {
+		s.status = new(int32(status))
+	}
+	close(s.ended)
+	time.AfterFunc(sessionKept, func() { n.sessions.Delete(call.ContainerID.Value) })
+}
+
+// agentRunning is what runs the processes of this node, if a task in that container runs.
+func (n *node) agentRunning(container *mesos.ContainerID) *processes.Agent {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	runner, real := n.runner.(*processRunner)
+	for _, t := range n.tasks {
+		if real && container != nil && container.Equal(t.last.GetContainerStatus().GetContainerID()) &&
+			(t.state == mesos.TASK_RUNNING || t.state == mesos.TASK_KILLING) {
+			return runner.agent
+		}
+	}
+	return nil
+}
+
+// output is one of the outputs of a session.
+type output struct {
+	to   http.ResponseWriter
+	mu   *sync.Mutex
+	kind api.ProcessIO_Data_Type
+}
+
+func (o output) Write(data []byte) (int, error) {
+	m := api.ProcessIO{Type: api.ProcessIO_DATA, Data: &api.ProcessIO_Data{Type: o.kind, Data: data}}
+	record, err := m.Marshal()
+	if err != nil {
+		return 0, err
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	_, _ = fmt.Fprintf(o.to, "%d\n%s", len(record), record) // the flush tells
+	return len(data), http.NewResponseController(o.to).Flush()
+}
+
+func (n *node) session(id string) *session {
+	found, _ := n.sessions.Load(id)
+	s, _ := found.(*session)
+	return s
+}
+
+// attachInput is ATTACH_CONTAINER_INPUT, the only call that comes as a stream.
+func (n *node) attachInput(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Message-Content-Type") != typeProtobuf {
+		writeText(w, http.StatusUnsupportedMediaType, "Expecting 'Message-Content-Type' of "+typeProtobuf)
+		return
+	}
+	in := bufio.NewReader(r.Body)
+	s := n.session(nextInput(in).GetContainerID().GetValue())
+	if s == nil {
+		notFound(w, r)
+		return
+	}
+	for m := nextInput(in); m != nil; m = nextInput(in) {
+		switch data, size := m.ProcessIO.GetData(), m.ProcessIO.GetControl().GetTTYInfo().GetWindowSize(); {
+		case size != nil && s.tty:
+			s.Resize(*size)
+		case len(data.GetData()) > 0:
+			_, _ = s.Stdin.Write(data.Data) // a process need not read
+		case data != nil && !s.tty:
+			_ = s.CloseStdin()
+		}
+	}
+}
+
+// nextInput is the next record of such a stream; nil at its end, or where it makes no sense.
+func nextInput(in *bufio.Reader) *api.Call_AttachContainerInput {
+	var length uint
+	if _, err := fmt.Fscanln(in, &length); err != nil || length > maxInputRecord {
+		return nil
+	}
+	var call api.Call
+	record := make([]byte, length)
+	if _, err := io.ReadFull(in, record); err != nil || call.Unmarshal(record) != nil {
+		return nil
+	}
+	return call.AttachContainerInput
+}
+
+// waitSession is WAIT_NESTED_CONTAINER.
+func (n *node) waitSession(id mesos.ContainerID) (*api.Response, answer) {
+	s := n.session(id.Value)
+	if s == nil {
+		return nil, answer{http.StatusNotFound, "Container " + id.Value + " cannot be found"}
+	}
+	<-s.ended
+	return &api.Response{Type: api.Response_WAIT_NESTED_CONTAINER,
+		WaitNestedContainer: &api.Response_WaitNestedContainer{ExitStatus: s.status}}, answer{}
+}
