@@ -82,15 +82,29 @@ type rolloutCounts struct {
 	progress          progress
 }
 
-func countRollout(v *SpecView) *rolloutCounts {
-	n, up := v.Target.InstanceCount(), v.Target.Upgrade()
-	r := &rolloutCounts{
-		n:          n,
-		minHealthy: int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity))),
-		maxCap:     int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity)))),
-		stamps:     v.Target.Stamps(),
+// capacities are the fractions of the upgrade strategy in instances.
+func capacities(spec core.RunSpec) (minHealthy, maxCap int) {
+	n, up := float64(spec.InstanceCount()), spec.Upgrade()
+	return int(math.Ceil(n * float64(up.MinimumHealthCapacity))), int(n * (1 + float64(up.MaximumOverCapacity)))
+}
+
+// Bounds are how many instances a rolling upgrade keeps healthy at least, and how many run at most. Where the strategy
+// leaves no room, one of the two gives way by one.
+func Bounds(spec core.RunSpec) (least, most int) {
+	switch least, most = capacities(spec); {
+	case least < most:
+		return least, most
+	case spec.Resident():
+		return max(0, least-1), most
 	}
-	if r.leaving = v.Leaving; r.leaving != nil && up.MaximumOverCapacity > 0 {
+	return least, most + 1
+}
+
+func countRollout(v *SpecView) *rolloutCounts {
+	n := v.Target.InstanceCount()
+	r := &rolloutCounts{n: n, stamps: v.Target.Stamps()}
+	r.minHealthy, r.maxCap = capacities(v.Target)
+	if r.leaving = v.Leaving; r.leaving != nil && v.Target.Upgrade().MaximumOverCapacity > 0 {
 		r.minHealthy = n // a move costs no capacity, unless the spec forbids more instances than it wants
 	}
 	if v.Canaries > 0 && v.Canaries < n {

@@ -354,6 +354,19 @@ func (t *Term) revoke(ctx context.Context) {
 	_, _ = t.e.c.Revoke(req, t.session.Load().Lease())
 }
 
+// Standbys are the identities of the candidates behind the leader, the next one first; none while etcd does not answer
+// within a second.
+func (e *Election) Standbys(ctx context.Context) (identities []string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	all, err := e.get(ctx, e.dir, clientv3.WithPrefix(),
+		clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
+	for n := 1; err == nil && n < len(all.Kvs); n++ {
+		identities = append(identities, string(all.Kvs[n].Value))
+	}
+	return identities
+}
+
 // listenSuffix ends the keys of all processes that have listened where we do. It is part of the name and not of the
 // value, which servers of older versions read as an identity (U1).
 func (e *Election) listenSuffix() string {

@@ -117,8 +117,9 @@ var routeRights = map[string][2]string{
 
 	"GET /":                    {"nvwoa", "nvwoa"},
 	"GET /ui":                  {"nvwoa", "nvwoa"},
+	"POST /ui/{file+}":         {"vwoa", "vwoa"}, // each form is a request to the API
 	"GET /help":                {"nvwoa", "nvwoa"},
-	"GET /ui/{file+}":          {"nvwoa", "nvwoa"},
+	"GET /ui/{file+}":          {"vwoa", "vwoa"},
 	"GET /api-console/{file+}": {"nvwoa", "nvwoa"},
 	"GET /public/{file+}":      {"nvwoa", "nvwoa"},
 	"GET /ping":                {"nvwoa", "nvwoa"},
@@ -127,6 +128,18 @@ var routeRights = map[string][2]string{
 	"GET /logging":             {"oa", "oa"},
 	"POST /logging":            {"oa", "oa"},
 	"GET /config":              {"oa", "oa"},
+
+	"GET /v2/status":                      {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/apps":                 {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/apps/{id+}":           {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/instances":            {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/instances/{instance}": {"vwoa", "voa"},
+	"GET /v2/status/history":              {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/history/{id+}":        {"vwoa", "voa"},
+	"GET /v2/status/deployments":          {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/deployments/{id}":     {"vwoa", "voa"},
+	"GET /v2/status/diff":                 {"vwoa", "voa"},
+	"POST /v2/changes":                    {"woa", "oa"},
 
 	"GET /v2/apps":                                {"nvwoa", "nvwoa"}, // filtered
 	"POST /v2/apps":                               {"wa", "a"},
@@ -234,6 +247,8 @@ func routeBody(route, team string) string {
 		return pod
 	case "DELETE /v2/pods/{id+}::instances":
 		return `["` + team + `_pod.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000009"]`
+	case "POST /v2/changes":
+		return `{"verb": "restart", "ids": ["/` + team + `/web"]}`
 	case "POST /v2/tasks/delete":
 		return `{"ids": ["` + task + `"]}`
 	}
@@ -247,6 +262,10 @@ func routePath(r *Route, team string) string {
 		spec = team
 	case strings.HasPrefix(r.Pattern, "/v2/pods"):
 		spec = team + "/pod"
+	case r.Pattern == "/ui/{file+}":
+		return "/ui/apps"
+	case r.Pattern == "/v2/status/diff":
+		return r.Pattern + "?a=/team/web&b=/" + spec
 	}
 	task := "other_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000000._app.1"
 	if team == "team" {
@@ -276,7 +295,9 @@ func TestRouteRights(t *testing.T) {
 						Leadership: alwaysLeader{make(chan string, 1)},
 						Now:        func() time.Time { return (start + 13000).Time() }})
 				w := askAs(guardedServer(t, s), user, r.Method, routePath(r, team), routeBody(key, team))
-				if got := w.Code != http.StatusForbidden; got != (strings.IndexByte(want[n], letter) >= 0) {
+				// What may not be seen looks as if it did not exist (U-18).
+				hidden := w.Code == http.StatusNotFound && strings.HasPrefix(r.Pattern, "/v2/status")
+				if got := w.Code != http.StatusForbidden && !hidden; got != (strings.IndexByte(want[n], letter) >= 0) {
 					t.Errorf("%s %s by %s: %d %s", r.Method, routePath(r, team), user, w.Code,
 						strings.TrimSpace(w.Body.String()))
 				} else if got && w.Code >= 400 && !expected(key, w.Code) {

@@ -135,6 +135,9 @@ func (e *encoder) stall(snap *state.Snapshot, st *state.Stall, why *explain.Expl
 	e.field(`,"spec":`, string(st.Spec))
 	e.field(`,"waitingFor":`, string(why.WaitingFor))
 	e.field(`,"text":`, why.Text)
+	if why.Answer != nil {
+		e.field(`,"sentence":`, why.Answer.Sentence)
+	}
 	e.count(`,"missing":`, st.Missing)
 	if f, ok := snap.Failure(st.Spec); ok {
 		e.raw(`,"lastTaskFailure":`)

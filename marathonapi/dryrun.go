@@ -18,6 +18,7 @@ import (
 	"stadion/core/observed"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/marathonapi/status"
 	"stadion/offers"
 )
 
@@ -28,6 +29,7 @@ type preview struct {
 	Changes []specPreview   `json:"changes,omitzero"`
 	// Locks are the running deployments that hold a spec of the change: without force the change would be refused.
 	Locks []deploymentID `json:"lockedBy,omitzero"`
+	Plan  *status.Plan   `json:"plan,omitempty"` // all of it in words, with embed=plan
 }
 
 // specPreview is what a change does to one app or pod.
@@ -94,10 +96,7 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 	if r.marathonsOwnDryRun() {
 		out.Changes, out.Locks = nil, nil
 	}
-	if err := r.answer(http.StatusOK, out); err != nil {
-		return err
-	}
-	return errAnswered
+	return s.answerDry(r, out, u.Target)
 }
 
 // unsupported says why new instances of a definition can run on no engine; empty: one takes them.
@@ -162,6 +161,24 @@ func (s *Server) dryKill(r *request, victims []*core.Instance, wipe bool) error 
 	for n := range out.Changes {
 		slices.Sort(out.Changes[n].Stopped)
 	}
+	return s.answerDry(r, out, r.snap)
+}
+
+// answerDry ends a dry run of a change that would lead to the tree target.
+func (s *Server) answerDry(r *request, out preview, target core.Tree) error {
+	if r.embeds("plan") {
+		var effects []status.Effect
+		for _, c := range out.Changes {
+			to, _ := target.Spec(c.ID)
+			effects = append(effects, status.Effect{ID: c.ID, To: to, Rolling: c.Restart, Start: c.Start,
+				Stopped: c.Stopped, Destroyed: len(c.Destroyed), Unsupported: c.Unsupported})
+		}
+		var locks []string
+		for _, l := range out.Locks {
+			locks = append(locks, l.ID)
+		}
+		out.Plan = s.reader(r).Plan(effects, locks)
+	}
 	if err := r.answer(http.StatusOK, out); err != nil {
 		return err
 	}
@@ -189,7 +206,7 @@ func (s *Server) dryCancel(r *request, force bool) error {
 func (r *request) marathonsOwnDryRun() bool {
 	req := r.Request()
 	return req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups") &&
-		!r.embeds("changes")
+		!r.embeds("changes") && !r.embeds("plan")
 }
 
 func previewOf(snap *state.Snapshot, target core.Tree, p *deployments.SpecPreview) (specPreview, error) {

@@ -16,6 +16,7 @@ func (s *Server) Publish(seq uint64, batch []core.Event) {
 	term := int64(0)
 	if snap := s.loop.Snapshot(); snap != nil {
 		term = snap.Term
+		s.samples.note(snap, core.At(s.now()))
 	}
 	if err := s.streams.Publish(term, seq, batch); err != nil {
 		s.log.Error("events lost", zap.Error(err))

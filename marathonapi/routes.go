@@ -34,7 +34,7 @@ var asJSON = []string{typeJSON}
 func Routes() []Route {
 	var all []Route
 	for _, part := range [][]Route{systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes,
-		sandboxRoutes, agentRoutes} {
+		sandboxRoutes, agentRoutes, statusRoutes} {
 		all = append(all, part...)
 	}
 	return all
@@ -49,12 +49,11 @@ var (
 var systemRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/", Section: "3.1", Summary: "redirect to the web UI", Success: []int{302},
-		Needs: needNothing, handle: redirectTo("/ui/"),
+		Needs: needNothing, handle: toUI,
 	},
 	{
 		Method: "GET", Pattern: "/ui", Section: "3.1", Summary: "/ui redirects to the web UI, /ui/",
-		Differs: "/ui/ is a small built-in page", Success: []int{200, 302}, Needs: needNothing,
-		handle: (*Server).uiRoot,
+		Success: []int{302, 303}, Needs: needNothing, handle: (*Server).page,
 	},
 	{
 		Method: "GET", Pattern: "/help", Section: "3.1", Summary: "redirect to the API console",
@@ -62,16 +61,20 @@ var systemRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/ui/{file+}", Section: "3.1", Summary: "web UI",
-		Differs: "the built-in page is one file", Needs: needNothing, handle: (*Server).uiFile,
+		Differs: "pages of its own; Marathon's addresses lead to them", Needs: needNothing, handle: (*Server).page,
+	},
+	{
+		Method: "POST", Pattern: "/ui/{file+}", Section: "3.1", Summary: "forms of the web UI (extension)",
+		Success: []int{200, 303}, Needs: needAny, handle: (*Server).page,
 	},
 	{
 		Method: "GET", Pattern: "/api-console/{file+}", Section: "3.1", Summary: "API console",
-		Differs: "404: there is no console, see /v2/openapi.json", Needs: needNothing, handle: (*Server).static,
+		Differs: "404: there is no console, see /v2/openapi.json", Needs: needNothing, handle: noFile,
 	},
 	{
 		Method: "GET", Pattern: "/public/{file+}", Section: "3.1", Summary: "descriptions of the API",
 		Differs: "404: there are no RAML files, see /v2/openapi.json", Needs: needNothing,
-		handle: (*Server).static,
+		handle: noFile,
 	},
 	{
 		Method: "GET", Pattern: "/ping", Section: "3.2", Summary: "is a leader there", Success: []int{200, 204},

@@ -3,6 +3,7 @@ package marathonapi
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,10 +78,11 @@ type Config struct {
 	EventBacklog    int      // --event_stream_max_outstanding_messages; 0: 1024
 	Version         string   // of the server, 1.11.x
 	BuildRef        string
+	ClusterName     string         // --cluster_name
+	Secret          *regexp.Regexp // names of variables and labels whose values pages and commands hide
 	Flags           map[string]any // values of the command line flags by name, for /v2/info and /config
 	Exec            bool           // --task_exec: clients may run commands in tasks
 	NoPrometheus    bool           // --disable_metrics_prometheus
-	UI              http.Handler   // serves /ui/, /api-console/ and /public/; nil: a built-in page at /ui/ and 404
 }
 
 // Deps are the parts the server talks to. Loop and Leadership are required.
@@ -90,9 +92,10 @@ type Deps struct {
 	Logging    Logging           // nil: /logging answers 501
 	Metrics    *metrics.Registry // of the process; nil: one of its own
 	// Engines are those of the present term; nil: there are none.
-	Engines func() map[core.Engine]inspect.Engine
-	Log     *zap.Logger
-	Now     func() time.Time
+	Engines  func() map[core.Engine]inspect.Engine
+	Standbys func(context.Context) []string // host:port of the other servers; nil: not known
+	Log      *zap.Logger
+	Now      func() time.Time
 }
 
 // Server is the HTTP API of one process. It serves as leader; a standby puts a Proxy in front of it.
@@ -112,15 +115,18 @@ type Server struct {
 	agents      sync.Map // *agentCache by engine
 	taskStreams streamSet
 	stats       httpStats
+	samples     samples
+	standbys    func(context.Context) []string
 	inflight    atomic.Int64
 	handler     http.Handler
+	ui          http.Handler
 }
 
 // New makes a server. It starts no goroutine of its own.
 func New(cfg Config, deps Deps) *Server {
 	cfg.fill()
 	s := &Server{cfg: cfg, definitions: cfg.Definitions, loop: deps.Loop, leader: deps.Leadership,
-		logging: deps.Logging, log: deps.Log, now: deps.Now}
+		logging: deps.Logging, log: deps.Log, now: deps.Now, standbys: deps.Standbys}
 	s.stats.to = deps.Metrics
 	if s.stats.to == nil {
 		s.stats.to = metrics.New("")
@@ -144,7 +150,7 @@ func New(cfg Config, deps Deps) *Server {
 	e.HTTPErrorHandler = s.onError
 	e.Use(s.middleware()...)
 	e.Any("/*", s.dispatch)
-	s.handler = e
+	s.handler, s.ui = e, s.newUI()
 	return s
 }
 

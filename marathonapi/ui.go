@@ -1,46 +1,42 @@
 package marathonapi
 
 import (
-	_ "embed" // of the page
+	"crypto/rand"
 	"net/http"
-	"strings"
+
+	"github.com/labstack/echo/v4"
+	"go.uber.org/zap"
+
+	"stadion/marathonapi/ui"
 )
 
-// builtinUI is the page of /ui/: one file that needs nothing else.
-//
-//go:embed ui/index.html
-var builtinUI []byte
-
-// uiPolicy lets the page run what stands in it and talk to this server, and nothing else.
-const uiPolicy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; img-src 'self'; base-uri 'none'; frame-ancestors 'none'"
-
-// uiRoot is GET /ui, which redirects to GET /ui/, the page (http-api.md 3.1).
-func (s *Server) uiRoot(r *request) error {
-	if !strings.HasSuffix(r.Request().URL.Path, "/") {
-		return redirectTo("/ui/")(s, r)
-	}
-	return s.uiFile(r)
+// newUI makes the web UI, a client of the routes.
+func (s *Server) newUI() http.Handler {
+	api := echo.New()
+	api.HTTPErrorHandler = s.onError
+	api.Any("/*", s.dispatch)
+	return &ui.Handler{API: api, Secret: s.cfg.Secret, Exec: s.cfg.Exec, Failed: s.pageFailed}
 }
 
-// uiFile serves the configured UI; without one, the built-in page.
-func (s *Server) uiFile(r *request) error {
-	if s.cfg.UI != nil {
-		return s.static(r)
+// pageFailed gives an error that is not the user's an id, by which an operator finds it in the log (U-18).
+func (s *Server) pageFailed(r *http.Request, err error) (code int, id string) {
+	if code, _ = toHTTP(err); code >= http.StatusInternalServerError && r.Context().Err() == nil {
+		id = rand.Text()[:8]
+		s.log.Warn("page failed", zap.String("request", id), zap.String("path", r.URL.Path), zap.Error(err))
 	}
-	switch r.vars["file"] {
-	case "", "index.html":
-	default:
-		return notFound("URI not found")
-	}
-	r.Response().Header().Set("Content-Security-Policy", uiPolicy)
-	return r.Blob(http.StatusOK, typeHTML+"; charset=utf-8", builtinUI)
+	return code, id
 }
 
-// static serves the files of the configured UI.
-func (s *Server) static(r *request) error {
-	if s.cfg.UI == nil {
-		return notFound("URI not found")
+// toUI is relative, for proxies with a prefix (U-07).
+var toUI = redirectTo("./ui/")
+
+// page is everything below /ui (http-api.md 3.1).
+func (s *Server) page(r *request) error {
+	if r.Request().URL.Path == "/ui" {
+		return toUI(s, r)
 	}
-	s.cfg.UI.ServeHTTP(r.Response(), r.Request())
+	s.ui.ServeHTTP(r.Response(), r.Request())
 	return nil
 }
+
+func noFile(*Server, *request) error { return notFound("URI not found") }

@@ -1,66 +1,139 @@
 package marathonapi
 
 import (
-	"io"
+	"html"
 	"net/http"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
 )
 
-// TestBuiltinUI: / and /ui end at a page over HTTP, not in a loop (http-api.md 3.1); what is not there is a 404.
-func TestBuiltinUI(t *testing.T) {
-	r := newRig(t, Config{}, nil)
+func uiRig(t *testing.T) *rig {
+	cfg := fixtureConfig(map[string]string{"mesos_role": "*"})
+	cfg.ClusterName, cfg.Secret = "production", regexp.MustCompile("PASS")
+	return newRig(t, cfg, nil)
+}
+
+func (r *rig) submit(status int, path string, form url.Values) reply {
+	r.Helper()
+	return r.must(status, "POST", path, "&"+form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+}
+
+func (a reply) says(t *testing.T, texts ...string) reply {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(html.UnescapeString(a.body), text) {
+			t.Errorf("%s lacks %q:\n%s", a.Request.URL, text, a.body)
+		}
+	}
+	return a
+}
+
+var hiddenInput = regexp.MustCompile(`type="hidden" name="(ends|planned|stamp)" value="([^"]*)"`)
+
+// form is what a browser without the script would send, with the given names and values.
+func (a reply) form(pairs ...string) url.Values {
+	form := url.Values{}
+	for _, m := range hiddenInput.FindAllStringSubmatch(a.body, -1) {
+		form.Add(m[1], html.UnescapeString(m[2]))
+	}
+	for n := 0; n < len(pairs); n += 2 {
+		form.Set(pairs[n], pairs[n+1])
+	}
+	return form
+}
+
+// TestWaysToTheUI: / and /ui end at the apps (http-api.md 3.1); what is not there is a 404.
+func TestWaysToTheUI(t *testing.T) {
+	r := uiRig(t)
 	for _, path := range []string{"/", "/ui", "/ui/", "/ui/index.html"} {
-		res, err := r.web.Client().Get(r.web.URL + path)
+		res, err := http.Get(r.web.URL + path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		body, err := io.ReadAll(res.Body)
-		res.Body.Close()
-		if err != nil || res.StatusCode != 200 || !strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") ||
-			!strings.Contains(string(body), "<title>Stadion</title>") {
-			t.Errorf("%s: %d %v %v", path, res.StatusCode, res.Header, err)
+		if _ = res.Body.Close(); res.StatusCode != 200 || res.Request.URL.Path != "/ui/apps" {
+			t.Errorf("%s: %d at %s", path, res.StatusCode, res.Request.URL)
 		}
 	}
-	if res := r.do("GET", "/ui", ""); res.StatusCode != 302 || res.Header.Get("Location") != "/ui/" {
-		t.Errorf("/ui: %d %v", res.StatusCode, res.Header)
-	}
-	for _, path := range []string{"/ui/x.js", "/api-console/index.html", "/public/api/v2/apps.raml"} {
-		if res := r.do("GET", path, ""); res.StatusCode != 404 {
-			t.Errorf("%s: %d", path, res.StatusCode)
-		}
+	for _, path := range []string{"/ui/x.js", "/ui/static/../templates/app.html", "/api-console/index.html",
+		"/public/api/v2/apps.raml"} {
+		r.must(404, "GET", path, "")
 	}
 }
 
-// TestBuiltinUIAsksWhatIs: the page loads nothing from elsewhere, and every path it asks for is a route.
-func TestBuiltinUIAsksWhatIs(t *testing.T) {
-	page := string(builtinUI)
-	if m := regexp.MustCompile(`(src|href)\s*=|https?://|@import|innerHTML`).FindString(
-		strings.ReplaceAll(page, "location.href", "")); m != "" {
-		t.Errorf("the page has %q", m)
+// TestEveryLink follows all links from the first page. Each is relative (U-07) and leads to a page under the policy
+// that shows no markup of a user, and no secret unless it shows JSON (U-01, U-02). None changes anything.
+func TestEveryLink(t *testing.T) {
+	r := uiRig(t)
+	const markup = `\"'></textarea><evil href=\"/ui/`
+	for _, version := range []string{"1", "2"} {
+		r.do("PUT", "/v2/apps/shop/web?force=true", `{"cmd":"`+markup+version+`","env":{"PASS":"hunter`+version+
+			`"},"labels":{"STADION_VERSION":"`+markup+`","x":"`+markup+`"}}`)
 	}
-	paths := regexp.MustCompile(`"(v2/[^"?]+)`).FindAllStringSubmatch(page, -1)
-	if len(paths) < 5 {
-		t.Fatalf("paths %v", paths)
-	}
-	rt := newRouter(Routes())
-	for _, p := range paths {
-		if route, _, _ := rt.find("GET", "/"+p[1]); route == nil {
-			t.Errorf("%s is no route", p[1])
+	before := r.loop.Snapshot().RootStamp()
+	links, forbidden := regexp.MustCompile(` (?:href|src)="([^"#]+)"`), regexp.MustCompile(`<evil| style=|ZgotmplZ`)
+	seen := map[string]bool{}
+	for todo := []string{"/ui/apps"}; len(todo) > 0; todo = todo[1:] {
+		got := r.do("GET", todo[0], "")
+		if !strings.HasPrefix(got.Header.Get("Content-Type"), typeHTML) && got.StatusCode < 400 {
+			continue
 		}
+		raw := regexp.MustCompile(`json|/edit|/new`).MatchString(todo[0])
+		if got.StatusCode != 200 && !strings.Contains(got.body, "no earlier version") || forbidden.MatchString(got.body) ||
+			!raw && strings.Contains(got.body, "hunter") ||
+			!strings.HasPrefix(got.Header.Get("Content-Security-Policy"), "default-src 'none'; style-src 'self';") {
+			t.Fatalf("%s: %d\n%s", todo[0], got.StatusCode, got.body)
+		}
+		for _, m := range links.FindAllStringSubmatch(got.body, -1) {
+			to, err := got.Request.URL.Parse(html.UnescapeString(m[1]))
+			if err != nil || m[1][0] == '/' || to.Host != got.Request.URL.Host {
+				t.Fatalf("%s links to %s", todo[0], m[1])
+			}
+			if link := to.RequestURI(); !seen[link] && !strings.Contains(todo[0], "sort=") {
+				seen[link], todo = true, append(todo, link)
+			}
+		}
+	}
+	if len(seen) < 50 || r.loop.Snapshot().RootStamp() != before {
+		t.Errorf("%d links; the tree went from %s to %s", len(seen), before, r.loop.Snapshot().RootStamp())
 	}
 }
 
-// TestOwnUI: a configured UI takes the built-in one's place, also at /ui/.
-func TestOwnUI(t *testing.T) {
-	own := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, "own "+r.URL.Path)
-	})
-	r := newRig(t, Config{UI: own}, nil)
-	for _, path := range []string{"/ui/", "/ui/a/b.js", "/public/x", "/api-console/index.html"} {
-		if res := r.must(200, "GET", path, ""); res.body != "own "+path {
-			t.Errorf("%s: %s", path, res.body)
-		}
-	}
+// TestQuestionsWithoutTheScript: nothing is done that the question did not say (U-08, U-16, U-22).
+func TestQuestionsWithoutTheScript(t *testing.T) {
+	r := uiRig(t)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"a","instances":3}`)
+	const scale, remove = "/ui/apps/web?ask=scale&id=/web", "/ui/apps/web?ask=delete&id=/web"
+	r.submit(422, scale, url.Values{"value": {"many"}}).says(t, "write 30, +5", `value="many"`, "Nothing was changed.")
+	asked := r.must(200, "GET", scale+"&value=2", "").says(t, "Scales /web from 3 to 2.", "Stops 1 instance",
+		"is deploying /web", "stadion scale /web 2", "Scale in production")
+	asked = r.submit(200, scale, asked.form("value", "1")).says(t, "from 3 to 1")
+	r.must(200, "PUT", "/v2/apps/web?force=true", `{"cmd":"b"}`)
+	asked = r.submit(200, scale, asked.form("value", "1")).says(t, "A deployment has begun meanwhile.", "from 3 to 1")
+	r.submit(303, scale, asked.form("value", "1"))
+	r.must(200, "GET", "/v2/apps/web", "").says(t, `"instances":1`)
+
+	asked = r.submit(200, remove, r.must(200, "GET", remove, "").form("typed", "we")).says(t, "Type web to go on.")
+	r.submit(303, remove, asked.form("typed", "web"))
+	r.must(404, "GET", "/ui/apps/web", "").says(t, "Deleted", "by 127.0.0.1", "Restore…") // U-11
+	r.submit(303, "/ui/apps/web?ask=restore&id=/web", nil)
+	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"b"`)
+}
+
+// TestEditorWithoutTheScript: a new app never replaces one, and nobody's change is overwritten unseen (U-54, U-03).
+func TestEditorWithoutTheScript(t *testing.T) {
+	r := uiRig(t)
+	form := url.Values{"json": {`{"instances":0}`}, "id": {"/web"}, "cmd": {"a"}, "mem": {"-1"}, "deploy": {""}}
+	r.submit(422, "/ui/new", form).says(t, `id="error-mem">Is too small.`)
+	form.Set("mem", "64")
+	r.submit(303, "/ui/new", form)
+	r.submit(422, "/ui/new", form).says(t, "/web exists")
+
+	form = r.must(200, "GET", "/ui/edit/web", "").form("json", `{"id":"/web","cmd":"mine"}`, "deploy", "")
+	r.must(200, "PUT", "/v2/apps/web", `{"mem":96}`)
+	r.submit(200, "/ui/edit/web", form).says(t, "while you were editing", "96 MiB", `"mine"`)
+	form.Set("over", r.loop.Snapshot().RootStamp().String())
+	r.submit(303, "/ui/edit/web", form)
+	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"mine"`)
 }

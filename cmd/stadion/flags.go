@@ -157,6 +157,8 @@ var flagTable = []flagRow{
 		"who may do what: lines user right[,right] [/id]; see rights.md; default: whoever may enter may do everything"},
 	{"http_open_ping", "false", toggle, kept, "http", "answer /ping without a password"},
 	{"audit_log_file", "", text, kept, "http", "append one line of JSON per change to this file instead of the log"},
+	{"cluster_name", "", text, kept, "http",
+		"what people call this cluster, such as production: pages and commands say it before they stop anything"},
 	{"audit_mask", auth.DefaultMask, text, kept, "http",
 		"keys of environments and labels whose values stay out of the audit log (regular expression)"},
 	{"ssl_client_ca_file", "", text, kept, "http",

@@ -406,6 +406,7 @@ func apiConfig(f *flagSet, m machine.Config) marathonapi.Config {
 		Offers:          m.Offers,
 		Engine:          m.Offers.Engines[0].Name,
 		OrphanRetention: f.duration("orphaned_volume_retention"),
+		ClusterName:     f.text("cluster_name"),
 		HTTPPort:        f.int("http_port"),
 		HTTPSPort:       f.int("https_port"),
 		Exec:            f.on("task_exec"),

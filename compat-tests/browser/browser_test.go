@@ -170,7 +170,7 @@ func TestForeignPagesChangeNothing(t *testing.T) { // S10
 				p.visit(target + "/ui/")
 				harness.Await(t, limit, "the page of the server over "+way, func() (bool, string) {
 					text := p.run("document.body.innerText")
-					return strings.Contains(text, "/victim"), text
+					return strings.Contains(text, "victim"), text
 				})
 				u, err := url.Parse(target)
 				if err != nil {

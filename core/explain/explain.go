@@ -24,7 +24,9 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 // Explanation tells why a spec does not run as wanted (GET /v2/apps/{id}/explain). It is made from what readers see.
 type Explanation struct {
 	Spec      core.PathID `json:"id"`
-	Instances int         `json:"instances"` // wanted
+	Status    Status      `json:"status,omitempty"`
+	Answer    *Answer     `json:"answer,omitempty"` // for people; none where all is well
+	Instances int         `json:"instances"`        // wanted
 	Running   int         `json:"running"`
 	Waiting   int         `json:"waiting"`
 	Connected bool        `json:"connected"` // to the engines that it needs
@@ -46,6 +48,8 @@ type Explanation struct {
 	LastFailure *core.TaskFailure  `json:"lastTaskFailure,omitempty"`
 	// persistence ids of volumes that are kept for nobody
 	Orphaned []string `json:"orphanedVolumes,omitempty"`
+
+	misses []*NearMiss // the nearest ones, at most NearestAgents
 }
 
 // Blocker is the deployment that holds a spec and where it stands.
@@ -91,12 +95,18 @@ func explain(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Times
 	}
 	s := look(v, cfg, spec, now, sees, brief)
 	s.summarise()
+	s.answer()
 	return s.Explanation
 }
 
-// ExplainStall explains the spec that a deployment waits for, also one that is being removed. Briefly it believes that
-// offers rejected earlier still do not fit, which is a thousand times cheaper where there are as many agents, and names
-// no nearest miss.
+// Briefly is Explain for long lists. It believes that offers rejected earlier still do not fit, which is a thousand times
+// cheaper where there are as many agents, and names no nearest miss.
+func Briefly(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp,
+	sees func(core.PathID) bool) *Explanation {
+	return explain(v, cfg, spec, now, sees, true)
+}
+
+// ExplainStall explains the spec that a deployment waits for, also one that is being removed. For brief see Briefly.
 func ExplainStall(v *state.View, cfg offers.Config, stall state.Stall, now core.Timestamp, sees func(core.PathID) bool,
 	brief bool) *Explanation {
 	spec, ok := v.Spec(stall.Spec)
@@ -127,6 +137,8 @@ type situation struct {
 	deployment *core.Deployment     // that holds it, nil without
 	turn       bool                 // the running step is about the spec, which is not done yet
 	next       deployments.Decision // for that
+
+	blocker *situation // of another spec, that the running step waits for
 
 	first     *core.Instance // that waits for an offer
 	need      core.RunSpec   // what it is to run
@@ -308,8 +320,16 @@ func (s *situation) waits() {
 		s.away = len(list) == 0
 	}
 	if s.Agents = len(list); s.brief {
+		var funnel offers.Funnel
+		for _, last := range stats.Last() {
+			if o, ok := last.Offer.(*offers.Offer); ok && !held && s.runsOn(o.Agent.Engine) {
+				funnel[last.Reasons[0]]++
+			}
+		}
+		s.Funnel = funnel.Rows(len(list))
 		return
 	}
+	slices.SortFunc(list, func(a, b *offers.Offer) int { return strings.Compare(a.Agent.ID, b.Agent.ID) })
 	x.look(list, s.Explanation)
 	s.problem = cmp.Or(s.problem, x.problem)
 }
@@ -361,32 +381,33 @@ func (x *explainer) look(list []*offers.Offer, e *Explanation) {
 		if miss.Change != "" {
 			kinds[miss.kind]++
 		}
-		if e.Nearest == nil || miss.closerThan(e.Nearest) {
-			e.Nearest = miss
+		at := slices.IndexFunc(e.misses, miss.closerThan)
+		if at < 0 {
+			at = len(e.misses)
 		}
+		e.misses = slices.Insert(e.misses, at, miss)[:min(len(e.misses)+1, NearestAgents)]
+		e.Nearest = e.misses[0]
 	}
 	e.Funnel = funnel.Rows(len(list))
-	switch n := e.Nearest; {
-	case n == nil:
-	case n.Change == "":
-		n.allFixes = x.allFixes(n.offer)
-	default:
-		n.Agents = kinds[n.kind]
-		n.Places = x.capacityWith(n, list)
-		if n.kind == anyPorts {
-			n.Change = x.otherPorts(n.offer)
+	if n := e.Nearest; n != nil && n.Change != "" {
+		n.Agents, n.Places = kinds[n.kind], x.capacityWith(n, list)
+	}
+	for _, m := range e.misses {
+		if m.Change == "" {
+			m.allFixes = x.allFixes(m.offer)
+		} else if m.kind == anyPorts {
+			m.Change = x.otherPorts(m.offer)
 		}
 	}
 }
 
-// offersOf are the remembered offers in order of the agents' ids.
+// offersOf are the remembered offers, in no order.
 func offersOf(stats *state.QueueStats) (out []*offers.Offer) {
 	for _, last := range stats.Last() {
 		if o, ok := last.Offer.(*offers.Offer); ok {
 			out = append(out, o)
 		}
 	}
-	slices.SortFunc(out, func(a, b *offers.Offer) int { return strings.Compare(a.Agent.ID, b.Agent.ID) })
 	return out
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"stadion/core"
 	"stadion/deployments"
-	"stadion/offers"
 )
 
 // WaitingFor names what something waits for, in GET /v2/apps/{id}/explain, in the stalls of GET /v2/deployments and in
@@ -259,10 +258,8 @@ func (s *situation) notStarted() string {
 	if i.Condition == core.Provisioned {
 		return text + ": the agent has not answered" + s.lastAttempt()
 	}
-	for _, t := range i.Tasks {
-		if t.Status != nil && t.Status.Reason == offers.LaunchFailed {
-			return text + ": " + t.Status.Message
-		}
+	if why := launchError(i); why != "" {
+		return text + ": " + why
 	}
 	return text + ": it may be fetching its image or files" + s.lastAttempt()
 }
@@ -359,6 +356,7 @@ func (s *situation) othersFirst() string {
 		}
 		if o := look(s.v, s.cfg, spec, s.now, s.sees, s.brief); o.turn {
 			o.summarise()
+			s.blocker = o
 			return text + fmt.Sprintf("; %s waits for %s: %s", id, o.WaitingFor, o.Text)
 		}
 	}

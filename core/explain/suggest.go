@@ -231,22 +231,8 @@ func withSmallerVolume(
 
 // wantOf is how much of a scalar one instance asks for.
 func wantOf(spec core.RunSpec, name string) float64 {
-	pick := func(cpus, mem, disk core.Num, gpus int) float64 {
-		return map[string]float64{"cpus": float64(cpus), "mem": float64(mem), "disk": float64(disk),
-			"gpus": float64(gpus)}[name]
-	}
-	switch s := spec.(type) {
-	case *core.App:
-		return pick(s.CPUs, s.Mem, s.Disk, s.GPUs)
-	case *core.Pod:
-		sum := pick(s.ExecutorResources.CPUs, s.ExecutorResources.Mem, s.ExecutorResources.Disk, 0)
-		for n := range s.Containers {
-			r := &s.Containers[n].Resources
-			sum += pick(r.CPUs, r.Mem, r.Disk, r.GPUs)
-		}
-		return sum
-	}
-	return 0
+	n := core.Needs(spec)
+	return map[string]float64{"cpus": n.CPUs, "mem": n.Mem, "disk": n.Disk, "gpus": n.GPUs}[name]
 }
 
 // scaled is the spec with so much less of one scalar.

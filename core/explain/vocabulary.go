@@ -33,6 +33,9 @@ func (s Status) NeedsAttention() bool {
 	return s == Failing || s == Unhealthy || s == Waiting || s == Paused
 }
 
+// Serves: an instance is healthy, or runs where nothing is checked.
+func (s Status) Serves() bool { return s == Running || s == Healthy }
+
 // Tally counts instances as cells draw them (U-13). Those that stop are in none of the numbers.
 type Tally struct {
 	Serving  int `json:"serving"` // healthy, or running where nothing is checked

@@ -387,6 +387,9 @@ func TestReasons(t *testing.T) {
 			if e.WaitingFor != c.want || !strings.Contains(e.Text, c.text) {
 				t.Errorf("explain: %q: %s", e.WaitingFor, e.Text)
 			}
+			if c.want != "" && (e.Answer == nil || e.Answer.Sentence == "") {
+				t.Errorf("no sentence (U-15): %+v", e.Answer)
+			}
 			want := []string(nil)
 			if e.WaitingFor != "" {
 				want = []string{fmt.Sprintf("%s waits for %s: %s", id, e.WaitingFor, e.Text)}

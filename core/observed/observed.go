@@ -56,6 +56,12 @@ func Spec(st *state.View, id core.PathID, target core.RunSpec, sentenced []core.
 	return v
 }
 
+// Healthy tells of instances whether they run and pass the health checks that they have.
+func Healthy(st *state.View) func(*core.Instance) bool {
+	own := definitions(st)
+	return func(i *core.Instance) bool { return consideredHealthy(st, own, i) }
+}
+
 // definitions is SpecOf for the instances of one spec in a row, which nearly all have the same version.
 func definitions(st *state.View) func(*core.Instance) (core.RunSpec, bool) {
 	var last *core.Instance

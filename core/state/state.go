@@ -393,6 +393,11 @@ func (v *View) Connected() bool {
 	return slices.ContainsFunc(v.connections, func(c Connection) bool { return c.Connected })
 }
 
+// AllConnected reports whether no engine is lost.
+func (v *View) AllConnected() bool {
+	return !slices.ContainsFunc(v.connections, func(c Connection) bool { return !c.Connected })
+}
+
 // Gauges are sizes inside the machine.
 func (v *View) Gauges() Gauges { return v.gauges }
 

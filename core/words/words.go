@@ -134,3 +134,24 @@ func Version(spec core.RunSpec) string {
 
 // Time is a moment as the name of a version, in UTC.
 func Time(t core.Timestamp) string { return t.Time().Format("2 Jan 15:04:05") }
+
+// Versions names two versions so that they can be told apart: where both have the same tag, with their times.
+func Versions(a, b core.RunSpec) (string, string) {
+	x, y := Version(a), Version(b)
+	timeA, timeB := Time(a.Stamps().LastConfigChangeAt), Time(b.Stamps().LastConfigChangeAt)
+	if x != y || timeA == timeB {
+		return x, y
+	}
+	return x + " of " + timeA, y + " of " + timeB
+}
+
+// violations are Marathon's keys of mistakes in a definition, which the API has to keep.
+var violations = strings.NewReplacer("error.expected.jsarray", "must be a list", "error.expected.jsobject",
+	"must be an object", "error.expected.jsboolean", "must be true or false", "error.expected.jsnumber",
+	"must be a number", "error.expected.jsstring", "must be a text", "error.expected.int", "must be a whole number",
+	"error.expected.long", "must be a whole number", "error.maxLength", "is too long", "error.minLength", "is too short",
+	"error.max", "is too large", "error.min", "is too small", "error.pattern", "has characters that it must not have",
+	"error.path.missing", "is missing", "error.unknown.enum.literal", "is none of the values that it can have")
+
+// Violation is what the API says of a field, with words for Marathon's keys.
+func Violation(text string) string { return violations.Replace(text) }

@@ -111,6 +111,9 @@ func (g *Guard) note(r *http.Request, user string, status int, deployment string
 	if deployment != "" {
 		fields = append(fields, zap.String("deployment", deployment))
 	}
+	if record.call != "" {
+		fields = append(fields, zap.String("call", record.call))
+	}
 	if record.dry {
 		fields = append(fields, zap.Bool("dryRun", true))
 	}

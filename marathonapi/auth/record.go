@@ -39,7 +39,8 @@ type Change struct {
 type AuditRecord struct {
 	mask *regexp.Regexp
 
-	dry bool // nothing was changed
+	dry  bool   // nothing was changed
+	call string // of the API, that the form of a page stands for
 
 	mu      sync.Mutex
 	entries []Entry
@@ -94,6 +95,13 @@ func (r *AuditRecord) Add(e Entry) {
 func (r *AuditRecord) DryRun() {
 	if r != nil {
 		r.dry = true
+	}
+}
+
+// Calls notes which request to the API a page has made.
+func (r *AuditRecord) Calls(method, path string) {
+	if r != nil {
+		r.call = method + " " + path
 	}
 }
 

@@ -34,6 +34,9 @@ const (
 var rightNames = map[string]Right{"view": View, "create": Create, "update": Update, "delete": Delete, "force": Force,
 	"exec": Exec, "drain": Drain, "system": System, "leader": Leader, "logging": Logging, "*": All}
 
+// RightNamed is the right that has a name in the file of permissions; none for another name.
+func RightNamed(name string) Right { return rightNames[name] }
+
 // rule gives rights on an id and everything below it.
 type rule struct {
 	who    string
@@ -132,7 +135,20 @@ type Actor struct {
 // Bound reports whether there is anything the actor may not do.
 func (a *Actor) Restricted() bool { return a != nil && a.bound }
 
-// Known reports whether the actor has any right at all.
+// Home is the one part of the tree that the actor may view; the root where there are several.
+func (a *Actor) Home() core.PathID {
+	if a.Restricted() {
+		for _, r := range a.rules {
+			outside := func(o rule) bool { return o.rights&View != 0 && !o.below.Within(r.below) }
+			if r.rights&View != 0 && !slices.ContainsFunc(a.rules, outside) {
+				return r.below
+			}
+		}
+	}
+	return core.Root
+}
+
+// HasAny reports whether the actor has any right at all.
 func (a *Actor) HasAny() bool { return !a.Restricted() || len(a.rules) > 0 }
 
 // May reports whether the actor has one of these rights on an id.

@@ -82,8 +82,9 @@ type Instance struct {
 	ID       core.InstanceID `json:"id"`
 	Spec     core.PathID     `json:"spec"`
 	Status   explain.Status  `json:"status"`
-	Note     string          `json:"note,omitempty"`   // "exited with code 1 after 2 s"
-	Failed   bool            `json:"failed,omitempty"` // it has ended, and nobody wanted that
+	Note     string          `json:"note,omitempty"`     // "exited with code 1 after 2 s"
+	Failed   bool            `json:"failed,omitempty"`   // it has ended, and nobody wanted that
+	Failures int             `json:"failures,omitempty"` // which one in a row that was
 	Version  string          `json:"version"`
 	Stamp    core.Timestamp  `json:"stamp"`
 	Outdated bool            `json:"outdated,omitempty"` // it does not run the present configuration
@@ -107,12 +108,13 @@ type Instances struct {
 // Event is a line of a history.
 type Event struct {
 	Changed
-	Text    string         `json:"text"` // "scaled from 3 to 9"
-	Version string         `json:"version,omitempty"`
-	Stamp   core.Timestamp `json:"stamp,omitzero"` // of the version that it made
-	Before  core.Timestamp `json:"before,omitzero"`
-	Fields  []Field        `json:"fields,omitempty"`
-	Task    core.TaskID    `json:"task,omitempty"` // that failed last
+	Text       string         `json:"text"` // "scaled from 3 to 9"
+	Version    string         `json:"version,omitempty"`
+	Stamp      core.Timestamp `json:"stamp,omitzero"` // of the version that it made
+	Before     core.Timestamp `json:"before,omitzero"`
+	Fields     []Field        `json:"fields,omitempty"`
+	Task       core.TaskID    `json:"task,omitempty"` // that failed last
+	Deployment string         `json:"deployment,omitempty"`
 }
 
 // History is GET /v2/status/history/{id}, newest first.
@@ -146,6 +148,7 @@ type Diff struct {
 type Deployment struct {
 	ID      string          `json:"id"`
 	Title   core.PathID     `json:"title"` // the one app or pod, or the group around all
+	Text    string          `json:"text"`  // "2.7.4 → 2.8.0", "3 apps"
 	Apps    int             `json:"apps"`
 	Status  explain.Status  `json:"status"`
 	Started Changed         `json:"started"`
@@ -221,10 +224,11 @@ type Change struct {
 
 // Plan is what a change would do, in words: "plan" in the answer to any dry run with embed=plan (U-08).
 type Plan struct {
-	Title       string       `json:"title"`   // "/shop/web 2.41.0 → 2.42.0", "3 apps in /shop"
-	Summary     string       `json:"summary"` // "Replaces 10 instances. Changes image, mem."
-	Will        []string     `json:"will"`    // all of it, a sentence each
-	Stops       int          `json:"stops"`   // instances
+	Title       string       `json:"title"`    // "/shop/web 2.41.0 → 2.42.0", "3 apps in /shop"
+	Summary     string       `json:"summary"`  // "Replaces 10 instances. Changes image, mem."
+	Will        []string     `json:"will"`     // all of it, a sentence each
+	Stops       int          `json:"stops"`    // instances
+	Destroys    int          `json:"destroys"` // persistent volumes
 	Differences []Difference `json:"differences,omitempty"`
 	Conflicts   []Conflict   `json:"conflicts,omitempty"`
 }

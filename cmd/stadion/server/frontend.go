@@ -30,8 +30,9 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 	f.metrics.Gauge("debug.root-group.updates.active.gauge",
 		func() float64 { return float64(f.current.submits.Load()) })
 	f.metrics.Gauge("stadion.files.refused.gauge", func() float64 { return float64(f.refusedFiles.Load()) })
-	o.API.HostPort, o.API.Scheme = identity, l.scheme
-	f.api = marathonapi.New(o.API, marathonapi.Deps{Loop: f.current, Leadership: f.current, Engines: f.current.engines,
+	o.API.HostPort, o.API.Scheme, o.API.Secret = identity, l.scheme, o.Access.AuditMask
+	f.api = marathonapi.New(o.API, marathonapi.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
+		Engines: f.current.engines,
 		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics})
 	// Streams are judged when they begin: those of users who may have lost their rights begin anew.
 	a.users.after = func() { f.api.CutStreams("the users have changed") }

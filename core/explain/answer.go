@@ -1,0 +1,185 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"stadion/core"
+	"stadion/core/words"
+)
+
+// answer puts the situation into the words of U-15. What is broken comes before what waits.
+func (s *situation) answer() {
+	var tally Tally
+	s.Status, tally = StatusOf(s.v, s.spec, s.now)
+	if s.WaitingFor == "" && !s.Status.NeedsAttention() {
+		return
+	}
+	c := Classify(s.v, s.Spec, s.now)
+	first, old := map[Status]*core.Instance{}, 0
+	for i := range s.v.InstancesOf(s.Spec) {
+		status := c.Status(i)
+		first[status] = cmp.Or(first[status], i)
+		if status.Serves() && !s.spec.Stamps().UpToDate(i.Version) {
+			old++
+		}
+	}
+	var a Answer
+	switch {
+	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode":
+		a = s.waitAnswer()
+	case first[Failing] != nil:
+		a = s.failureAnswer(c, first[Failing])
+	case first[Unreachable] != nil:
+		a = s.unreachableAnswer(first[Unreachable])
+	case first[Unhealthy] != nil:
+		a = s.healthAnswer(first[Unhealthy])
+	default:
+		a = s.waitAnswer()
+	}
+	a.Headline = s.headline(tally.Serving, old)
+	if i := first[Unreachable]; i != nil && !s.v.Connection(i.Agent.Engine).Connected {
+		a.Headline = "Whether it serves is not known."
+	}
+	s.Answer = &a
+}
+
+// headline says whether anybody notices.
+func (s *situation) headline(serving, old int) string {
+	_, wanted := s.v.Spec(s.Spec)
+	switch {
+	case !wanted:
+		return "It is being deleted."
+	case s.Instances == 0:
+		return "It is being suspended."
+	case old >= s.Instances && s.Status == Failing:
+		return "The new version does not start. The old one still serves."
+	case old >= s.Instances && old == serving:
+		return "The new version does not serve yet. The old one still does."
+	case serving == 0 && s.Status == Deploying:
+		return "Nothing serves yet."
+	case serving == 0:
+		return "Nothing serves."
+	case serving < s.Instances:
+		return fmt.Sprintf("%d of %d instances %s.", serving, s.Instances, words.Verb(serving, "serve"))
+	}
+	return "As many instances serve as are wanted."
+}
+
+func (s *situation) since(t core.Timestamp) string { return words.Duration(s.now.Sub(t)) }
+
+func (s *situation) advice(label string, verb Verb, value string) Advice {
+	return Advice{Label: label, Verb: verb, Target: string(s.Spec), Value: value}
+}
+
+// waitAnswer tells of the row of reasons that holds. Rows whose text is for operators anyway are told as they are.
+func (s *situation) waitAnswer() Answer {
+	plain := func(a ...Advice) Answer { return Answer{Sentence: words.Sentence(s.Text), Advice: a} }
+	switch name := s.WaitingFor; {
+	case name == "connection", name == "safe-mode":
+		return plain(Advice{Label: "Show cluster", Verb: ShowCluster})
+	case name == "role":
+		return plain(s.advice("Edit role", Edit, "role"))
+	case name == "definition":
+		return plain(s.advice("Edit", Edit, ""))
+	case name == "resources":
+		return s.placementAnswer()
+	case name == "offers" && s.Status == Deploying:
+		return Answer{Sentence: "Looks for agents for " + words.Count(s.Waiting, "instance") + "."}
+	case name == "offers":
+		return plain(Advice{Label: "Show agents", Verb: ShowAgent})
+	case name == "agent" && s.away:
+		return Answer{Sentence: fmt.Sprintf("Its volumes are on %s, which offers nothing, for %s.", s.WaitsFor,
+			s.since(s.first.QueuedAt)), Outlook: "It starts by itself as soon as that agent is back and has room.",
+			Advice: []Advice{{Label: "Show " + s.WaitsFor, Verb: ShowAgent, Target: s.WaitsFor},
+				{Label: "Give its data up", Verb: Wipe, Target: string(s.first.ID)}}}
+	case name == "start" && s.starting.n > 0:
+		i := s.starting.first
+		return Answer{Sentence: fmt.Sprintf("Starts %s; %s on %s for %s.", words.Count(s.starting.n, "instance"),
+			words.Short(i.ID), i.Agent.Host, s.since(i.Since)), Advice: showLog(i)}
+	case name == "health" && s.unhealthy.n > 0:
+		return s.healthAnswer(s.unhealthy.first)
+	case name == "readiness":
+		return s.readinessAnswer(s.unready.first)
+	case name == "kill":
+		i := s.ending.first
+		return Answer{Sentence: fmt.Sprintf("Instance %s on %s was asked to stop and still runs.", words.Short(i.ID),
+			i.Agent.Host), Outlook: "Its agent ends it when its grace period is over.",
+			Advice: append([]Advice{{Label: "Kill now", Verb: Kill, Target: string(i.ID)}}, showLog(i)...)}
+	case name == "update":
+		n := s.v.Outdated(s.Spec)
+		return Answer{Sentence: fmt.Sprintf("%s %s an older version, and no deployment replaces that.",
+			words.Count(n, "instance"), words.Verb(n, "run")),
+			Advice: append([]Advice{s.advice("Restart", Restart, "")}, s.rollback()...)}
+	case name == "resume", name == "promotion", s.blocker != nil:
+		return s.deploymentAnswer()
+	}
+	return plain(s.advice("Show history", ShowHistory, ""))
+}
+
+// deploymentAnswer: the deployment waits for a person, or for another spec.
+func (s *situation) deploymentAnswer() Answer {
+	d := s.deployment
+	if d.Paused() {
+		return Answer{Sentence: fmt.Sprintf("Paused by %s %s.", cmp.Or(d.Settings.PausedBy.Name(), "somebody"),
+			words.Ago(cmp.Or(d.Settings.PausedAt, d.StartedAt), s.now)),
+			Advice: []Advice{{Label: "Resume", Verb: Resume, Target: d.ID}}}
+	}
+	if o := s.blocker; o != nil {
+		o.answer()
+		a := Answer{Sentence: fmt.Sprintf("Waits for %s.", o.Spec),
+			Advice: []Advice{o.advice("Show "+string(o.Spec), Show, "")}}
+		if o.Answer != nil {
+			a.Sentence = fmt.Sprintf("Waits for %s: %s", o.Spec, o.Answer.Sentence)
+		}
+		return a
+	}
+	n := s.Instances - s.next.Missing
+	return Answer{Sentence: fmt.Sprintf("%s %s and %s for you.", words.Count(n, "new instance"), words.Verb(n, "run"),
+		words.Verb(n, "wait")), Advice: append([]Advice{{Label: "Promote", Verb: Promote, Target: d.ID}}, s.rollback()...)}
+}
+
+// rollback advises the last version that was well, if there is one.
+func (s *situation) rollback() []Advice {
+	good, ok := LastGood(s.v, s.spec)
+	if !ok {
+		return nil
+	}
+	name, _ := words.Versions(good, s.spec)
+	return []Advice{s.advice("Roll back to "+name, Rollback, good.SpecVersion().String())}
+}
+
+func showLog(i *core.Instance) []Advice {
+	if len(i.Tasks) == 0 {
+		return nil
+	}
+	return []Advice{{Label: "Show log", Verb: ShowLog, Target: string(i.Tasks[0].ID)}}
+}
+
+func (s *situation) unreachableAnswer(i *core.Instance) Answer {
+	if engine := i.Agent.Engine; !s.v.Connection(engine).Connected {
+		return Answer{Sentence: "There is no connection to " + engine.String() + ".",
+			Outlook: "Its instances most likely run on. Nothing starts or stops there until it is back.",
+			Advice:  []Advice{{Label: "Show cluster", Verb: ShowCluster}}}
+	}
+	a := Answer{Sentence: fmt.Sprintf("%s has not answered for %s.", i.Agent.Host, s.since(i.UnreachableSince())),
+		Advice: []Advice{{Label: "Show " + i.Agent.Host, Verb: ShowAgent, Target: i.Agent.Host}}}
+	strategy := s.spec.Unreachable()
+	left := i.UnreachableSince().Add(time.Duration(strategy.InactiveAfterSeconds) * time.Second).Sub(s.now)
+	switch {
+	case i.Condition == core.UnreachableInactive:
+		a.Sentence += " What ran there has been given up."
+		return a
+	case strategy.Disabled:
+		a.Sentence += " What runs there is waited for, as unreachableStrategy says."
+	case left > 0:
+		a.Sentence += " What runs there is replaced in " + words.Duration(left) + "."
+	default:
+		a.Sentence += " What runs there is replaced later: too much is unreachable at once."
+	}
+	if i.Reservation == nil { // losing data is never the main way out
+		a.Advice = append([]Advice{{Label: "Replace now", Verb: Wipe, Target: string(i.ID)}}, a.Advice...)
+	}
+	return a
+}

@@ -1,0 +1,171 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/core/words"
+	"stadion/offers"
+)
+
+// Engines tell of exit codes, signals and images in their messages alone.
+var (
+	exitCode   = regexp.MustCompile(`^(?:Command|Container) exited with status (\d+)`)
+	exitSignal = regexp.MustCompile(`^(?:Command|Container) terminated with signal (.+)`)
+	pullFailed = regexp.MustCompile(`(?i)pull|manifest|no such image|image ?name|invalid reference|/v2/"`)
+	wrapping   = strings.NewReplacer("Failed to launch container: ", "", "Error response from daemon: ", "")
+)
+
+const (
+	outOfMemory = "CONTAINER_LIMITATION_MEMORY"
+	maxMessage  = 300 // characters of an engine's words in a sentence
+)
+
+func quoted(message string) string {
+	return words.Cut(strings.TrimRight(strings.Join(strings.Fields(wrapping.Replace(message)), " "), "."), maxMessage)
+}
+
+// HowItEnded tells of a launch that is over: "exited with code 1 after 2 s".
+func HowItEnded(e *core.EndedInstance) string {
+	after := " after " + words.Duration(runTime(e))
+	code, signal := exitCode.FindStringSubmatch(e.Message), exitSignal.FindStringSubmatch(e.Message)
+	switch {
+	case killedByCheck(e):
+		return "was killed for failing its health check" + after
+	case !e.Failed():
+		return "was stopped" + after
+	case e.Reason == outOfMemory:
+		return "was killed for using too much memory" + after
+	case code != nil:
+		return "exited with code " + code[1] + after
+	case signal != nil:
+		return "was ended by a signal (" + quoted(signal[1]) + ")" + after
+	case e.StartedAt == 0:
+		return "could not be started: " + cmp.Or(quoted(e.Message), e.KillReason, e.Condition.String())
+	}
+	return "ended" + after + ": " + cmp.Or(quoted(e.Message), e.Condition.String())
+}
+
+// failureAnswer tells why an instance is Failing.
+func (s *situation) failureAnswer(c *Classifier, i *core.Instance) Answer {
+	e := c.Failure(i)
+	if e == nil {
+		e = &core.EndedInstance{Message: launchError(i), Failures: 1}
+	}
+	spec, _ := s.v.SpecOf(i)
+	spec = cmp.Or(spec, s.spec)
+	a := Answer{Advice: append(s.rollback(), s.advice("Edit", Edit, ""))}
+	if len(e.Tasks) > 0 {
+		a.Task = e.Tasks[0]
+	}
+	text := strings.NewReplacer("exited with code", "exits with code", "could not be", "cannot be").Replace(HowItEnded(e))
+	if images := core.Images(spec); e.StartedAt == 0 && len(images) > 0 && pullFailed.MatchString(e.Message) {
+		text = fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "), quoted(e.Message))
+		a.Task, a.Advice = "", append([]Advice{s.advice("Edit image", Edit, "image")}, s.rollback()...)
+	}
+	if app, ok := spec.(*core.App); ok && e.Reason == outOfMemory {
+		text = "killed for using more than its " + words.Size(float64(app.Mem))
+		a.Advice = append([]Advice{s.set("mem", 2*float64(app.Mem))}, s.rollback()...)
+	}
+	if e.Failures > 1 {
+		text += fmt.Sprintf(", %d times in %s", e.Failures, s.since(e.FailingSince))
+	}
+	a.Sentence = words.Sentence(text)
+	if e.Condition == core.Finished {
+		a.Outlook = "An app has to keep running. What is meant to end is a job."
+	}
+	if s.DelayLeftMs > 0 {
+		a.Sentence += " Next try in " + words.Duration(ms(max(s.DelayLeftMs, 1000))) + "."
+		a.Advice = append(a.Advice, s.advice("Try now", Retry, ""))
+	}
+	return a
+}
+
+// set advises another amount of a resource.
+func (s *situation) set(field string, amount float64) Advice {
+	label := "Set CPUs to " + words.Number(amount)
+	if field == "mem" {
+		label = "Set memory to " + words.Size(amount)
+	}
+	return s.advice(label, Set, field+"="+offers.FormatScalar(amount))
+}
+
+// CheckName is what a health check does: "GET /health".
+func CheckName(h core.HealthCheck) string {
+	switch {
+	case h.Command != nil:
+		return "the command " + words.Cut(h.Command.Value, 60)
+	case strings.HasSuffix(h.Protocol, "TCP"):
+		return "a TCP connection"
+	case h.Path != nil:
+		return "GET " + words.Cut(*h.Path, 60)
+	}
+	return "GET /"
+}
+
+// FailingCheck tells which health check an instance has not passed, and since when: "GET /health answers 503".
+func FailingCheck(v *state.View, i *core.Instance) (text string, since core.Timestamp) {
+	since = cmp.Or(i.ActiveSince, i.Since)
+	spec, _ := v.SpecOf(i)
+	app, isApp := spec.(*core.App)
+	if health := v.Health(i.ID); isApp && health != nil {
+		for n, r := range health.Results {
+			if !r.Alive && n < len(app.HealthChecks) {
+				return CheckName(app.HealthChecks[n]) + " " + outcome(r), max(since, r.LastSuccess)
+			}
+		}
+	}
+	for _, t := range i.Tasks {
+		if !isApp && t.Status != nil && t.Status.Healthy == core.Unhealthy {
+			return "the health check of " + t.Container + " fails", i.Since
+		}
+	}
+	return "its health check has not passed yet", since
+}
+
+func outcome(r state.HealthResult) string {
+	switch cause := cmp.Or(r.GraceCause, r.LastFailureCause); {
+	case cause == "" && r.LastFailure == 0:
+		return "has not passed yet"
+	case cause == "":
+		return "fails"
+	case len(cause) >= 3 && '1' <= cause[0] && cause[0] <= '9':
+		return "answers " + cause[:3]
+	case strings.Contains(cause, "connection refused"):
+		return "finds nothing listening on its port"
+	case strings.Contains(cause, "deadline exceeded"), strings.Contains(cause, "timeout"):
+		return "gets no answer in time"
+	default:
+		return "fails: " + quoted(cause)
+	}
+}
+
+func (s *situation) healthAnswer(i *core.Instance) Answer {
+	text, since := FailingCheck(s.v, i)
+	a := s.runsBut(i, text, since)
+	a.Advice = append(a.Advice, s.advice("Edit health check", Edit, "healthChecks"))
+	return a
+}
+
+func (s *situation) readinessAnswer(i *core.Instance) Answer {
+	text := "its readiness check has not passed"
+	if r, ok := s.v.Readiness(i.Tasks[0].ID); ok && r.LastStatus != 0 {
+		text = fmt.Sprintf("its readiness check answers %d", r.LastStatus)
+	}
+	return s.runsBut(i, text, cmp.Or(i.ActiveSince, i.Since))
+}
+
+func (s *situation) runsBut(i *core.Instance, text string, since core.Timestamp) Answer {
+	a := Answer{Sentence: fmt.Sprintf("Runs, but %s, for %s.", text, s.since(since)), Advice: showLog(i)}
+	if len(i.Tasks) > 0 {
+		a.Task = i.Tasks[0].ID
+	}
+	if s.deployment != nil {
+		a.Advice = append(a.Advice, s.rollback()...)
+	}
+	return a
+}

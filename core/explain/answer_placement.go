@@ -1,0 +1,124 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/offers"
+)
+
+// NearestAgents is how many of the agents that nearly fit are named (U-23).
+const NearestAgents = 3
+
+// placementAnswer tells why no agent fits: by the requirement at which the last ones drop out.
+func (s *situation) placementAnswer() Answer {
+	a := Answer{Sentence: fmt.Sprintf("None of %s fits", words.Count(s.Agents, "agent")),
+		Outlook: "It starts by itself as soon as an agent fits.", Funnel: []Fit{{"all agents", s.Agents}}}
+	edit := s.advice("Edit placement", Edit, "constraints")
+	for n, row := range s.Funnel {
+		if row.Declined == 0 {
+			continue
+		}
+		what := s.requirement(offers.Reason(n))
+		a.Funnel = append(a.Funnel, Fit{"with " + what, row.Processed - row.Declined})
+		resource, scalar := amounts[offers.Reason(n)]
+		switch {
+		case row.Processed < s.Agents:
+			a.Sentence = "No agent that fits otherwise has " + what
+		case scalar || s.Agents == 1:
+			a.Sentence = "No agent has " + what
+		default:
+			a.Sentence = fmt.Sprintf("None of %d agents has %s", s.Agents, what)
+		}
+		if scalar {
+			edit = s.advice("Edit", Edit, resource.name)
+		} else if offers.Reason(n) == offers.InsufficientPorts {
+			edit = s.advice("Edit ports", Edit, "ports")
+		}
+	}
+	a.Sentence += ", for " + s.since(s.first.QueuedAt) + "."
+	a.Advice = []Advice{edit}
+	for _, m := range s.misses {
+		a.Nearest = append(a.Nearest, Near{m.Host, m.inWords()})
+	}
+	if m := s.Nearest; m != nil && m.Lacks > 0 {
+		a.Sentence += fmt.Sprintf(" Nearest: %s %s.", m.Host, m.inWords())
+		// Half of what is asked for is another app, not a way out.
+		less := wantOf(s.need, m.kind) - m.Lacks
+		if m.kind == "mem" {
+			less = math.Floor(less)
+		}
+		if !s.need.IsPod() && !s.need.Resident() && (m.kind == "mem" || m.kind == "cpus") && less > m.Lacks {
+			a.Advice = []Advice{s.set(m.kind, less)}
+		}
+		a.Advice = append(a.Advice, Advice{Label: "See what runs on " + m.Host, Verb: ShowAgent, Target: m.Host})
+	}
+	if s.deployment != nil && s.need.Stamps().LastConfigChangeAt == s.need.SpecVersion() {
+		a.Advice = append(a.Advice, s.rollback()...)
+	}
+	return a
+}
+
+// requirement is what an agent has that is not rejected for a reason.
+func (s *situation) requirement(r offers.Reason) string {
+	need := core.Needs(s.need)
+	switch r {
+	case offers.UnfulfilledRole:
+		return "resources of the roles that it accepts"
+	case offers.UnfulfilledConstraint:
+		return constraintsInWords(s.need.PlacementConstraints())
+	case offers.NoCorrespondingReservationFound:
+		return "its reservation"
+	case offers.AgentMaintenance:
+		return "time before maintenance"
+	case offers.InsufficientCpus:
+		return words.Count(need.CPUs, "free CPU")
+	case offers.InsufficientMemory:
+		return words.Size(need.Mem) + " of free memory"
+	case offers.InsufficientDisk:
+		if s.need.Resident() {
+			return "a disk for its volumes"
+		}
+		return words.Size(need.Disk) + " of free disk"
+	case offers.InsufficientGpus:
+		return words.Count(need.GPUs, "free GPU")
+	case offers.InsufficientPorts:
+		if fixed := fixedPorts(s.need); len(fixed) == 1 {
+			return "port " + strconv.Itoa(fixed[0]) + " free"
+		}
+		return "its ports free"
+	}
+	return "room that is not kept for users of GPUs"
+}
+
+func constraintsInWords(all []core.Constraint) string {
+	var texts []string
+	for _, c := range all {
+		switch {
+		case c.Operator == "UNIQUE":
+			texts = append(texts, "a "+c.Field+" that no other instance has")
+		case c.HasValue && (c.Operator == "IS" || c.Operator == "CLUSTER" || c.Operator == core.Like):
+			texts = append(texts, c.Field+" "+c.Value)
+		default:
+			texts = append(texts, "a place by "+nameOf(c))
+		}
+	}
+	return cmp.Or(words.Cut(strings.Join(texts, " and "), maxMessage), "the home region")
+}
+
+// inWords goes behind the name of the agent.
+func (m *NearMiss) inWords() string {
+	switch {
+	case m.Lacks == 0:
+		return words.Cut(strings.ReplaceAll(cmp.Or(m.Change, m.allFixes), "drop the constraint", "does not meet"),
+			maxMessage)
+	case m.kind == "mem" || m.kind == "disk":
+		return "lacks " + words.Size(m.Lacks)
+	}
+	return "lacks " + words.Number(m.Lacks)
+}

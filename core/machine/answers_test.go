@@ -1,0 +1,134 @@
+package machine
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/offers"
+)
+
+// failOnce lets the instance of /web that waits run for 2 s and end.
+func (r *rig) failOnce(more ...func(*offers.StatusUpdate)) {
+	id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
+	r.offer("a")
+	r.status(id, "TASK_RUNNING")
+	r.wait(2 * time.Second)
+	r.status(id, "TASK_FAILED", more...)
+}
+
+var exit1 = message("Command exited with status 1")
+
+func named(version string) string {
+	return `{"id":"/web","backoffSeconds":20,"backoffFactor":1,"labels":{"STADION_VERSION":"` + version + `"}}`
+}
+
+func situationNamed(name string) func(*rig) {
+	all := slices.Concat(inConnection, inDeployments, inLaunching)
+	return all[slices.IndexFunc(all, func(c situationCase) bool { return c.name == name })].prepare
+}
+
+// TestAnswers holds status, sentence and buttons of the rows of U-15 (U-09, U-19), two seconds after they begin (U-23).
+func TestAnswers(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		prepare func(*rig)
+		want    string
+	}{
+		{"a new version fails", func(r *rig) {
+			r.running(named("1"))
+			r.put(named("2"))
+			r.failOnce(exit1)
+			r.wait(21 * time.Second)
+			r.failOnce(exit1)
+		}, "Failing: The new version does not start. The old one still serves. Exits with code 1 after 2 s, " +
+			"2 times in 25 s. Next try in 18 s. [Roll back to 1] [Edit] [Try now]"},
+		{"the version before failed too", func(r *rig) {
+			r.running(named("1"))
+			r.put(named("2"))
+			r.failOnce(exit1)
+			r.force(named("3"))
+			r.failOnce(exit1)
+		}, "[Roll back to 1]"},
+		{"no version was ever well, though the deployment of the first was done", func(r *rig) {
+			r.put(named("1"))
+			r.failOnce(exit1)
+			r.force(named("2"))
+			r.failOnce(exit1)
+		}, "Failing: Nothing serves. Exits with code 1 after 2 s. Next try in 18 s. [Edit] [Try now]"},
+		{"memory", func(r *rig) {
+			r.put(`{"id":"/web","mem":512}`)
+			r.failOnce(reason("CONTAINER_LIMITATION_MEMORY"))
+		}, "Killed for using more than its 512 MiB. [Set memory to 1 GiB]"},
+		{"image", func(r *rig) {
+			r.put(`{"id":"/web","container":{"type":"DOCKER","docker":{"image":"shop/web:9"}}}`)
+			r.offer("a")
+			r.status(r.ids("/web")[0], "TASK_FAILED", message("Failed to launch container: manifest unknown"))
+		}, "The image shop/web:9 cannot be pulled: manifest unknown. [Edit image]"},
+		{"no room", situationNamed("too little memory"), "Waiting: Nothing serves. No agent has 512 MiB of free memory, " +
+			"for 2 s. Nearest: medium lacks 128 MiB. [Set memory to 384 MiB] [See what runs on medium] " +
+			"[{all agents 2} {with 512 MiB of free memory 0}] [{medium lacks 128 MiB} {small lacks 448 MiB}]"},
+		{"constraint", func(r *rig) {
+			r.put(`{"id":"/web","constraints":[["rack","IS","r1"]]}`)
+			for _, agent := range []string{"a", "b", "c", "d"} {
+				r.offer(agent)
+			}
+		}, "None of 4 agents has rack r1, for 2 s. [Edit placement] [{all agents 4} {with rack r1 0}] " +
+			"[{a does not meet rack IS r1} {b does not meet rack IS r1} {c does not meet rack IS r1}]"},
+		{"port", situationNamed("a port that no agent has"), "No agent has port 80 free, for 2 s. [Edit ports]"},
+		{"health", situationNamed("health after a success"), "Unhealthy: Nothing serves. Runs, but GET /"},
+		{"grace", situationNamed("health within the grace period"), "Deploying: Nothing serves yet."},
+		{"readiness", situationNamed("readiness that says why"), "its readiness check answers 503, for 2 s. [Show log]"},
+		{"canary", situationNamed("a canary"), "1 new instance runs and waits for you. [Promote]"},
+		{"pause", situationNamed("paused"), "Paused by somebody 2 s ago. [Resume]"},
+		{"another one", situationNamed("an earlier step"), "Waits for /db: No offers have come"},
+		{"will not die", situationNamed("a task that does not end, upgraded"), "asked to stop and still runs. [Kill now]"},
+		{"agent lost", func(r *rig) { r.status(r.running(`{"id":"/web",` + waitLong + `}`)[0], "TASK_UNREACHABLE") },
+			"Unhealthy: Nothing serves. a has not answered for 2 s. What runs there is replaced in 9 min. [Replace now]"},
+		{"engine lost", func(r *rig) {
+			r.running(`{"id":"/web"}`)
+			r.do(EngineEvent{Event: offers.Disconnected{}})
+		}, "Unhealthy: Whether it serves is not known. There is no connection to mesos. [Show cluster]"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRig(t)
+			c.prepare(r)
+			r.wait(2 * time.Second)
+			e := r.explain("/web")
+			got := fmt.Sprintf("%s: %s %s", e.Status, e.Answer.Headline, e.Answer.Sentence)
+			for _, a := range e.Answer.Advice {
+				got += " [" + a.Label + "]"
+			}
+			if got += fmt.Sprint(" ", e.Answer.Funnel, e.Answer.Nearest); !strings.Contains(got, c.want) {
+				t.Errorf("got  %s\nwant %s", got, c.want)
+			}
+		})
+	}
+}
+
+// TestStatusInACrashLoop: it stays Failing while the next attempt runs, until that has outlived the last one (U-19).
+func TestStatusInACrashLoop(t *testing.T) {
+	r := newRig(t)
+	is := func(want explain.Status) {
+		t.Helper()
+		if e := r.explain(core.PathID("/web")); e.Status != want || (e.Answer == nil) != (want == explain.Running) {
+			t.Fatalf("%s with %+v, want %s", e.Status, e.Answer, want)
+		}
+	}
+	r.put(named("1"))
+	is(explain.Deploying)
+	for range 2 {
+		r.failOnce(exit1)
+		r.wait(21 * time.Second)
+		is(explain.Failing)
+	}
+	r.up("/web", "a")
+	r.wait(3 * time.Second)
+	is(explain.Failing)
+	r.wait(5 * time.Second)
+	is(explain.Running)
+}

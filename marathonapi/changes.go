@@ -1,0 +1,307 @@
+package marathonapi
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/machine"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/status"
+	"stadion/offers"
+)
+
+// change is POST /v2/changes (extension): what pages and commands do, to any number of apps, pods and groups, as one
+// deployment. Marathon's routes take either apps or one pod, and cannot restart a pod or a group.
+func (s *Server) change(r *request) error {
+	body, err := r.body()
+	if err != nil {
+		return err
+	}
+	c := &changer{s: s, r: r}
+	if err := decodeBody(body, &c.Change); err != nil {
+		return err
+	}
+	if c.Verb != "deploy" && (len(c.IDs) == 0 || len(c.IDs) > status.MaxLimit) {
+		return invalid("/ids", fmt.Sprintf("must name between 1 and %d things", status.MaxLimit))
+	}
+	if c.Verb == "kill" || c.Verb == "kill-scale" || c.Verb == "wipe" {
+		return c.kill()
+	}
+	verb := map[string]build{"deploy": c.deploy, "restart": c.restart, "delete": c.remove, "rollback": c.rollback,
+		"scale": c.each(c.scaled), "move": c.each(c.moved), "set": c.each(c.set)}[c.Verb]
+	if verb == nil {
+		return invalid("/verb", "must be deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe")
+	}
+	res, err := s.update(r, r.flag("force"), c.origin(), verb)
+	if err != nil {
+		return err
+	}
+	return r.deployed(http.StatusOK, res)
+}
+
+// changer makes the change of one request, on any tree.
+type changer struct {
+	status.Change
+	s *Server
+	r *request
+}
+
+func invalid(path, text string) error {
+	return core.Violations{{Path: path, Errors: []string{text}}}.Err("Object is not valid")
+}
+
+// origin: load balancers learn of a changed app by api_post_event, as if it had been PUT.
+func (c *changer) origin() *machine.Origin {
+	if len(c.IDs)+len(c.Definitions) != 1 || c.Verb == "delete" || c.Verb == "restart" {
+		return nil
+	}
+	if c.Verb == "deploy" && len(c.Definitions) == 1 && !isPod(c.Definitions[0]) {
+		id, _ := core.ParsePath(gjson.GetBytes(c.Definitions[0], "id").Str, core.Root)
+		return c.r.origin(apiPost, id)
+	}
+	if ids, err := c.ids(auth.Update); err == nil && len(ids) == 1 {
+		if _, err := existing(c.r.snap, ids[0]); err == nil {
+			return c.r.origin(apiPost, ids[0])
+		}
+	}
+	return nil
+}
+
+// ids are those of the request, without what lies in a group that is named too. Rights come first, so that a refusal
+// does not tell what exists.
+func (c *changer) ids(right auth.Right) (ids []core.PathID, err error) {
+	for n, text := range c.IDs {
+		id, err := core.ParsePath(text, core.Root)
+		if err != nil || id == core.Root && text != "/" { // as from a script's variable that is not set
+			return nil, invalid(fmt.Sprintf("/ids(%d)", n), "is no id of an app, pod or group")
+		}
+		if !c.r.actor.Allowed(right, id) {
+			return nil, errForbidden
+		}
+		if !slices.ContainsFunc(ids, id.Within) {
+			ids = append(slices.DeleteFunc(ids, func(inner core.PathID) bool { return inner.Below(id) }), id)
+		}
+	}
+	return ids, nil
+}
+
+// specs are the apps and pods that the request names, itself or by their groups.
+func (c *changer) specs(tree core.Tree) (all []core.RunSpec, err error) {
+	ids, err := c.ids(auth.Update)
+	for _, id := range ids {
+		if spec, ok := tree.Spec(id); ok {
+			all = append(all, spec)
+		} else if _, ok := tree.Group(id); ok {
+			all = slices.AppendSeq(all, tree.SpecsBelow(id))
+		} else {
+			return nil, notFound("There is no app, pod or group " + string(id) + ".")
+		}
+	}
+	return all, err
+}
+
+// each puts what a function makes of every spec.
+func (c *changer) each(edit func(core.Tree, core.RunSpec) (core.RunSpec, error)) build {
+	return func(tree core.Tree) (core.Change, error) {
+		specs, err := c.specs(tree)
+		for n := 0; n < len(specs) && err == nil; n++ {
+			specs[n], err = edit(tree, specs[n])
+		}
+		if err != nil {
+			return core.Change{}, err
+		}
+		return c.s.definitions.SpecChange(tree, specs...), nil
+	}
+}
+
+// edited is a spec with another value in one field, checked as any definition is.
+func (c *changer) edited(tree core.Tree, spec core.RunSpec, field string, value any) (core.RunSpec, error) {
+	fields := map[string]json.RawMessage{}
+	if spec.IsPod() { // there are no partial updates of pods
+		if err := json.Unmarshal(status.Definition(spec), &fields); err != nil {
+			return nil, err
+		}
+	}
+	fields[field] = textOf(value)
+	if spec.IsPod() {
+		pod, _, err := c.s.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
+		return pod, err
+	}
+	return c.s.definitions.PatchApp(spec.SpecID(), textOf(fields), tree)
+}
+
+func (c *changer) withInstances(tree core.Tree, spec core.RunSpec, n int) (core.RunSpec, error) {
+	if n == spec.InstanceCount() {
+		return spec, nil
+	}
+	// Some definitions allow one instance only. The checked one is not taken: it might differ in defaults.
+	field, value := "instances", any(n)
+	if pod, ok := spec.WithInstances(n).(*core.Pod); ok {
+		field, value = "scaling", pod.Scaling
+	}
+	_, err := c.edited(tree, spec, field, value)
+	return spec.WithInstances(n), err
+}
+
+func (c *changer) scaled(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
+	n, err := status.Scaled(spec.InstanceCount(), c.Value)
+	if err != nil {
+		return nil, invalid("/value", err.Error())
+	}
+	return c.withInstances(tree, spec, n)
+}
+
+func (c *changer) moved(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
+	if spec.Resident() {
+		return nil, invalid("/ids", string(spec.SpecID())+" has persistent volumes, and their data does not move")
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, spec.SpecLabels())
+	labels[offers.LabelEngine] = c.Value
+	return c.edited(tree, spec, "labels", labels)
+}
+
+func (c *changer) set(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
+	field, text, _ := strings.Cut(c.Value, "=")
+	if !slices.Contains([]string{"cpus", "mem", "disk", "gpus"}, field) || !gjson.Valid(text) || spec.IsPod() {
+		return nil, invalid("/value", "must set cpus, mem, disk or gpus of an app, as in mem=1024")
+	}
+	return c.edited(tree, spec, field, json.RawMessage(text))
+}
+
+func (c *changer) restart(tree core.Tree) (core.Change, error) {
+	specs, err := c.specs(tree)
+	ch := core.Change{GroupID: core.Root}
+	for _, spec := range specs {
+		ch.Restart = append(ch.Restart, spec.SpecID())
+	}
+	return ch, err
+}
+
+func (c *changer) remove(tree core.Tree) (core.Change, error) {
+	ids, err := c.ids(auth.Delete)
+	ch := core.Change{GroupID: core.Root}
+	for _, id := range ids {
+		part := core.Change{Remove: []core.PathID{id}}
+		if _, ok := tree.Spec(id); !ok {
+			if part, err = c.s.definitions.RemoveGroup(id, tree); err != nil {
+				return ch, notFound("There is no app, pod or group " + string(id) + ".")
+			}
+		}
+		ch.Remove, ch.RemoveGroups = append(ch.Remove, part.Remove...), append(ch.RemoveGroups, part.RemoveGroups...)
+	}
+	return ch, err
+}
+
+// rollback puts earlier versions back, also of what was deleted. The number of instances stays as it is now.
+func (c *changer) rollback(tree core.Tree) (core.Change, error) {
+	ids, err := c.ids(auth.Update | auth.Create)
+	var specs []core.RunSpec
+	for _, id := range ids {
+		now, exists := tree.Spec(id)
+		old, err := c.earlier(id, now)
+		if err != nil {
+			return core.Change{}, err
+		}
+		if exists {
+			old = old.WithInstances(now.InstanceCount())
+		}
+		specs = append(specs, old)
+	}
+	return c.s.definitions.SpecChange(tree, specs...), err
+}
+
+func (c *changer) earlier(id core.PathID, now core.RunSpec) (core.RunSpec, error) {
+	view := &c.r.snap.View
+	versions := view.SpecVersions(id)
+	switch {
+	case len(versions) == 0:
+		return nil, notFound("There is no app or pod " + string(id) + ". Of a group, name the apps to roll back.")
+	case c.Value != "":
+		return status.FindVersion(view, id, c.Value)
+	case now == nil:
+		return versions[len(versions)-1], nil
+	}
+	if good, ok := explain.LastGood(view, now); ok {
+		return good, nil
+	}
+	return nil, notFound(string(id) + " has no earlier version that was well. Name one of its history.")
+}
+
+func isPod(definition []byte) bool { return gjson.GetBytes(definition, "containers").Exists() }
+
+func (c *changer) deploy(tree core.Tree) (core.Change, error) {
+	if len(c.Definitions) == 0 {
+		return core.Change{}, invalid("/definitions", "must hold an app or a pod")
+	}
+	specs, named := make([]core.RunSpec, len(c.Definitions)), map[core.PathID]bool{}
+	for n, text := range c.Definitions {
+		spec, err := c.read(tree, text)
+		if err == nil && named[spec.SpecID()] {
+			err = invalid("/id", "is given twice")
+		}
+		if e, ok := errors.AsType[*core.Error](err); ok && len(specs) > 1 {
+			which := *e
+			which.Message = fmt.Sprintf("Definition %d (%s): %s", n+1, gjson.GetBytes(text, "id").Str, e.Message)
+			err = &which
+		}
+		if err != nil {
+			return core.Change{}, err
+		}
+		specs[n], named[spec.SpecID()] = spec, true
+	}
+	return c.s.definitions.SpecChange(tree, specs...), nil
+}
+
+// read makes a spec of a whole definition. One that names no number of instances keeps the present one (U-35).
+func (c *changer) read(tree core.Tree, text []byte) (spec core.RunSpec, err error) {
+	id, err := core.ParsePath(gjson.GetBytes(text, "id").Str, core.Root)
+	if err != nil || id == core.Root {
+		return nil, invalid("/id", "must be names of small letters, digits, hyphens and dots, as in /shop/web")
+	}
+	if !c.r.actor.Allowed(auth.Create|auth.Update, id) {
+		return nil, errForbidden
+	}
+	count := "instances"
+	if isPod(text) {
+		count = "scaling.instances"
+		spec, _, err = c.s.definitions.PutPod(id, text, tree)
+	} else {
+		spec, _, err = c.s.definitions.PutApp(id, text, false, tree)
+	}
+	now, exists := tree.Spec(id)
+	if err != nil || !exists || gjson.GetBytes(text, count).Type != gjson.Null {
+		return spec, err
+	}
+	return c.read(tree, status.Definition(spec.WithInstances(now.InstanceCount())))
+}
+
+func (c *changer) kill() error {
+	reader := c.s.reader(c.r)
+	var victims []*core.Instance
+	for _, id := range c.IDs {
+		i, ok := reader.Find(id)
+		if !ok {
+			return notFound("There is no instance " + id + " any more, or more than one.")
+		}
+		if !slices.Contains(victims, i) {
+			victims = append(victims, i)
+		}
+	}
+	if err := c.r.mayKill(victims); err != nil {
+		return err
+	}
+	if c.Verb == "kill-scale" {
+		return c.s.killAndScale(c.r, victims)
+	}
+	return c.s.killAndList(c.r, victims, c.Verb == "wipe")
+}

@@ -1,0 +1,178 @@
+package marathonapi
+
+import (
+	"cmp"
+	"math"
+	"net/http"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/core/words"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/status"
+)
+
+// statusRoutes are what the web UI and the command line stand on (ui.md).
+var statusRoutes = []Route{
+	statusRoute("", "how the cluster is", (*Server).cluster, "embed"),
+	statusRoute("/apps", "apps, pods and groups with their statuses, searched and in pages",
+		func(_ *Server, r *request, in *status.Reader) (*status.List, error) {
+			group, err := r.idParam("group")
+			if err != nil {
+				return nil, err
+			}
+			return in.List(status.Query{Group: cmp.Or(group, core.Root), Search: r.QueryParam("q"),
+				Sort: r.QueryParam("sort"), Flat: r.flag("flat")})
+		}, "group", "q", "sort", "flat", "offset", "limit"),
+	statusRoute("/apps/{id+}", "whatever has an id: how it is, why, and the way out",
+		func(_ *Server, r *request, in *status.Reader) (*status.Detail, error) {
+			id, _ := r.id()
+			return in.Detail(id, r.QueryParam("version"))
+		}, "version"),
+	statusRoute("/instances", "instances, worst first, and those that have ended",
+		func(_ *Server, r *request, in *status.Reader) (*status.Instances, error) {
+			id, err := r.idParam("app")
+			if err != nil {
+				return nil, err
+			}
+			return in.Instances(id, r.QueryParam("host")), nil
+		}, "app", "host", "offset", "limit"),
+	statusRoute("/instances/{instance}", "one instance and its life",
+		func(_ *Server, r *request, in *status.Reader) (*status.Instance, error) {
+			return in.Instance(r.vars["instance"])
+		}),
+	statusRoute("/history", "who changed what", history, "offset", "limit"),
+	statusRoute("/history/{id+}", "who changed an app, pod or group", history, "offset", "limit"),
+	statusRoute("/deployments", "deployments that run or have ended",
+		func(_ *Server, _ *request, in *status.Reader) (*status.Deployments, error) {
+			return in.Deployments(), nil
+		},
+		"offset", "limit"),
+	statusRoute("/deployments/{id}", "one deployment: its steps, what it waits for",
+		func(_ *Server, r *request, in *status.Reader) (*status.Deployment, error) {
+			return in.Deployment(r.vars["id"])
+		}),
+	statusRoute("/diff", "how two versions, apps or groups differ",
+		func(_ *Server, r *request, in *status.Reader) (*status.Diff, error) {
+			return in.Diff(r.QueryParam("a"), r.QueryParam("b"))
+		}, "a", "b", "offset", "limit"),
+	{
+		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed"}, Consumes: typeJSON,
+		Produces: asJSON, Section: "18", Summary: "one verb for any apps, pods and groups, as one deployment (extension)",
+		Body:   schemaOf(reflect.TypeFor[status.Change](), false),
+		Answer: oneOf(wrap("tasks", listOf(ref("Task"))), ref("DeploymentResult"), ref("DryRun")), Needs: needGroup,
+		handle: (*Server).change,
+	},
+}
+
+// statusRoute is the row of a read below /v2/status.
+func statusRoute[T any](path, summary string, read func(*Server, *request, *status.Reader) (*T, error),
+	query ...string) Route {
+	return Route{Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: asJSON, Section: "18",
+		Summary: summary + " (extension)", Answer: schemaOf(reflect.TypeFor[T](), true), Needs: needAny,
+		handle: func(s *Server, r *request) (err error) {
+			in := s.reader(r)
+			if in.Offset, in.Limit, err = r.page(); err != nil {
+				return err
+			}
+			answer, err := read(s, r, in)
+			if err != nil {
+				return err
+			}
+			return r.answer(http.StatusOK, answer)
+		}}
+}
+
+func (s *Server) reader(r *request) *status.Reader {
+	return &status.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.At(s.now()), Secret: s.cfg.Secret,
+		Sees: r.mayView, SeesBelow: func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) }}
+}
+
+// page reads which part of a list is asked for.
+func (r *request) page() (offset, limit int, err error) {
+	if offset, err = r.wholeNumber("offset", 0, math.MaxInt32); err == nil {
+		limit, err = r.wholeNumber("limit", 0, status.MaxLimit)
+	}
+	return offset, cmp.Or(limit, status.DefaultLimit), err
+}
+
+// idParam is the id in a parameter; empty without one.
+func (r *request) idParam(name string) (core.PathID, error) {
+	if r.QueryParam(name) == "" {
+		return "", nil
+	}
+	id, err := core.ParsePath(r.QueryParam(name), core.Root)
+	if err != nil {
+		return "", badRequest(name + " must be an id: " + err.Error())
+	}
+	return id, nil
+}
+
+func history(_ *Server, r *request, in *status.Reader) (*status.History, error) {
+	id, _ := r.id()
+	return in.History(id)
+}
+
+// cluster is what stands at the top of every page, and with details the page of the cluster (U-58).
+func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error) {
+	c := &status.Cluster{Name: s.cfg.ClusterName, Now: in.Now, Version: s.cfg.BuildRef}
+	c.Leader, _ = s.leader.Leader()
+	if r.actor != nil {
+		c.User = r.actor.Name
+	}
+	for d := range r.snap.Deployments() {
+		if r.sees(d) {
+			c.Deployments++
+		}
+	}
+	for _, e := range s.cfg.Offers.Engines {
+		link := r.snap.Connection(e.Name)
+		c.Engines = append(c.Engines, status.Engine{Name: e.Name.String(), Connected: link.Connected, URL: link.MasterURL})
+		if !link.Connected {
+			c.Problems = append(c.Problems, "There is no connection to "+e.Name.String()+": nothing starts or stops there.")
+		}
+	}
+	if mode, on := r.snap.SafeMode(); on {
+		c.SafeMode = true
+		c.Problems = append(c.Problems, words.Sentence("safe mode, nothing is launched or given up: "+mode.Reason))
+	}
+	if r.embeds("details") && r.actor.AllowedOnServer(auth.System) {
+		c.Samples = s.samples.lastHour(r.snap, in.Now)
+		if s.standbys != nil {
+			c.Standbys = s.standbys(r.Request().Context())
+		}
+	}
+	return c, nil
+}
+
+// samples keeps the size of the cluster for plots: the last one of each minute in which something happened.
+type samples struct {
+	mu   sync.Mutex
+	list []status.Sample
+}
+
+const maxSamples = 61
+
+func (s *samples) note(snap *state.Snapshot, now core.Timestamp) {
+	_, running := snap.Totals()
+	sample := status.Sample{At: now, Running: running, Waiting: snap.WaitingCount(), Deployments: snap.DeploymentCount()}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	minute := func(t core.Timestamp) time.Time { return t.Time().Truncate(time.Minute) }
+	if n := len(s.list); n > 0 && minute(s.list[n-1].At).Equal(minute(now)) {
+		s.list[n-1] = sample
+	} else {
+		s.list = append(s.list[max(0, n+1-maxSamples):], sample)
+	}
+}
+
+func (s *samples) lastHour(snap *state.Snapshot, now core.Timestamp) []status.Sample {
+	s.note(snap, now)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.list)
+}

@@ -1,0 +1,291 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/deployments"
+)
+
+// MaxSteps is of how many apps and pods of a deployment it is told what happens to them.
+const MaxSteps = 30
+
+// deployment is one that runs or one that has ended, as far as the client may see it.
+type deployment struct {
+	Deployment
+	changes []core.SpecChange
+	running *core.Deployment
+	ended   *core.EndedDeployment
+}
+
+// seen is false for a deployment of which the client sees nothing in a group.
+func (r *Reader) seen(d *deployment, changes []core.SpecChange, group core.PathID) bool {
+	hidden := func(c core.SpecChange) bool { return !c.ID.Within(group) || !r.Sees(c.ID) }
+	if d.changes = changes; slices.ContainsFunc(changes, hidden) {
+		d.changes = slices.DeleteFunc(slices.Clone(changes), hidden)
+	}
+	for _, c := range d.changes {
+		d.Title = around(d.Title, c.ID)
+	}
+	d.Apps = len(d.changes)
+	return d.Apps > 0
+}
+
+// around is the smallest part of the tree that holds both; a may be empty.
+func around(a, b core.PathID) core.PathID {
+	for a = cmp.Or(a, b); !b.Within(a); {
+		a = a.Parent()
+	}
+	return a
+}
+
+func (r *Reader) running(d *core.Deployment, group core.PathID) (*deployment, bool) {
+	out := &deployment{running: d, Deployment: Deployment{ID: d.ID, Started: changed(d.StartedAt, d.By)}}
+	return out, r.seen(out, d.Specs, group)
+}
+
+func (r *Reader) over(d *core.EndedDeployment, group core.PathID) (*deployment, bool) {
+	out := &deployment{ended: d, Deployment: Deployment{ID: d.ID, Started: changed(d.StartedAt, d.By),
+		Status: explain.Status(d.Result), Ended: d.EndedAt}}
+	return out, r.seen(out, d.Specs, group)
+}
+
+// deploymentsIn are all that touch a group, the newest first.
+func (r *Reader) deploymentsIn(group core.PathID) (all []*deployment) {
+	for d := range r.View.Deployments() {
+		if out, ok := r.running(d, group); ok {
+			all = append(all, out)
+		}
+	}
+	for d := range r.View.EndedDeployments() {
+		if out, ok := r.over(d, group); ok {
+			all = append(all, out)
+		}
+	}
+	slices.SortFunc(all, func(a, b *deployment) int {
+		return cmp.Or(cmp.Compare(b.Started.At, a.Started.At), cmp.Compare(a.ID, b.ID))
+	})
+	return all
+}
+
+// Deployments is a page of all (U-55).
+func (r *Reader) Deployments() *Deployments {
+	var stuck, moving, ended []*deployment
+	for _, d := range r.deploymentsIn(core.Root) {
+		switch r.judge(d); {
+		case d.ended != nil:
+			ended = append(ended, d)
+		case d.Status.NeedsAttention():
+			stuck = append(stuck, d)
+		default:
+			moving = append(moving, d)
+		}
+	}
+	found, p := page(r, slices.Concat(stuck, moving, ended))
+	list := &Deployments{Page: p, Rows: []Deployment{}, Running: len(stuck) + len(moving)}
+	for _, d := range found {
+		r.progress(d)
+		list.Rows = append(list.Rows, d.Deployment)
+	}
+	return list
+}
+
+// Deployment tells all about the one that has an id, or the only one whose id begins so.
+func (r *Reader) Deployment(id string) (*Deployment, error) {
+	found := slices.DeleteFunc(r.deploymentsIn(core.Root), func(d *deployment) bool {
+		return !strings.HasPrefix(d.ID, id)
+	})
+	if len(found) != 1 {
+		return nil, notFound("There is no deployment " + id + ", or more than one. Of those that have ended " +
+			"the last ones are remembered.")
+	}
+	d := found[0]
+	r.judge(d)
+	r.progress(d)
+	d.Steps = r.steps(d)
+	d.Events = r.events(d)
+	return &d.Deployment, nil
+}
+
+// lastKnown is the present definition of an app or pod, or the last one of one that is being deleted.
+func (r *Reader) lastKnown(id core.PathID) (core.RunSpec, bool) {
+	if spec, ok := r.View.Spec(id); ok {
+		return spec, true
+	}
+	if versions := r.View.SpecVersions(id); len(versions) > 0 {
+		return versions[len(versions)-1], true
+	}
+	return nil, false
+}
+
+// judge gives a running deployment its status, by the worst of the specs that it works on now.
+func (r *Reader) judge(d *deployment) {
+	if d.running == nil {
+		return
+	}
+	worst, lacking := explain.Status(""), 0
+	for _, a := range d.running.CurrentActions() {
+		if spec, ok := r.lastKnown(a.Spec); ok && r.Sees(a.Spec) {
+			status, tally := explain.StatusOf(r.View, spec, r.Now)
+			if n := tally.Total() - tally.Serving; cmp.Or(severity(status)-severity(worst), lacking-n) < 0 {
+				worst, lacking, d.WaitsOn = status, n, a.Spec
+			}
+		}
+	}
+	if stall, ok := r.View.Stall(d.ID); ok && lacking == 0 && r.Sees(stall.Spec) {
+		d.WaitsOn = stall.Spec
+	}
+	switch {
+	case d.running.Paused():
+		d.Status = explain.Paused
+	case worst.NeedsAttention():
+		d.Status = explain.Waiting
+	default:
+		d.Status = explain.Deploying
+	}
+}
+
+// progress adds what it does, how far it has come and what it waits for.
+func (r *Reader) progress(d *deployment) {
+	if d.Text = words.Count(d.Apps, "app"); d.Apps == 1 {
+		d.Text = r.what(d.changes[0])
+	}
+	if d.running == nil {
+		return
+	}
+	for _, c := range d.changes {
+		s := r.counted(c)
+		d.Ready, d.Wanted = d.Ready+min(s.New.Serving, s.Wanted), d.Wanted+s.Wanted
+	}
+	if spec, ok := r.lastKnown(d.WaitsOn); ok {
+		d.Answer = r.answer(spec)
+	}
+}
+
+// counted is a step with its numbers.
+func (r *Reader) counted(c core.SpecChange) Step {
+	s := Step{Spec: c.ID}
+	to, stays := r.View.SpecAt(c.ID, c.To)
+	if stays {
+		s.Wanted = to.InstanceCount()
+	}
+	classifier := explain.Classify(r.View, c.ID, r.Now)
+	for i := range r.View.InstancesOf(c.ID) {
+		if stays && to.Stamps().UpToDate(i.Version) {
+			s.New.Count(classifier.Status(i))
+		} else {
+			s.Old.Count(classifier.Status(i))
+		}
+	}
+	return s
+}
+
+// what a change does, in a few words.
+func (r *Reader) what(c core.SpecChange) string {
+	from, had := r.View.SpecAt(c.ID, c.From)
+	to, has := r.View.SpecAt(c.ID, c.To)
+	if c.To != 0 && (!has || c.From != 0 && !had) {
+		return "changed" // its versions are not kept any more
+	}
+	return transition(from, to)
+}
+
+// transition tells how one definition follows another; nil is none.
+func transition(from, to core.RunSpec) string {
+	switch {
+	case to == nil:
+		return "delete"
+	case from == nil:
+		return "create"
+	case !from.SameConfig(to):
+		a, b := words.Versions(from, to)
+		return a + " → " + b
+	case from.InstanceCount() != to.InstanceCount():
+		return fmt.Sprintf("%d → %s", from.InstanceCount(), words.Count(to.InstanceCount(), "instance"))
+	case from.Stamps().RestartedAt != to.Stamps().RestartedAt:
+		return "restart"
+	}
+	return words.Version(to)
+}
+
+// describe is a deployment as a line of a history.
+func (r *Reader) describe(d *deployment) string {
+	text := fmt.Sprintf("deployed %s in %s", words.Count(d.Apps, "app"), d.Title)
+	if d.Apps == 1 {
+		text = fmt.Sprintf("deployed %s: %s", d.Title, r.what(d.changes[0]))
+	}
+	if d.ended != nil && d.ended.Result != core.ResultDone {
+		text += " (" + strings.ToLower(string(d.ended.Result)) + ")"
+	}
+	return text
+}
+
+// steps tells of each spec once, at the last step that is about it.
+func (r *Reader) steps(d *deployment) (steps []Step) {
+	number, current := map[core.PathID]int{}, 0
+	if d.running != nil {
+		current = d.running.Current
+		for n, step := range d.running.Steps {
+			for _, a := range step.Actions {
+				number[a.Spec] = n + 1
+			}
+		}
+	}
+	changes := slices.SortedStableFunc(slices.Values(d.changes), func(a, b core.SpecChange) int {
+		return number[a.ID] - number[b.ID]
+	})
+	middle := slices.IndexFunc(changes, func(c core.SpecChange) bool { return c.ID == d.WaitsOn })
+	first := max(0, min(middle-MaxSteps/2, len(changes)-MaxSteps))
+	for _, c := range changes[first:min(len(changes), first+MaxSteps)] {
+		s := r.counted(c)
+		s.Text, s.State = r.what(c), string(d.Status)
+		if d.running != nil {
+			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(number[c.ID], current)+1]
+		}
+		from, had := r.View.SpecAt(c.ID, c.From)
+		if to, has := r.View.SpecAt(c.ID, c.To); had && has {
+			s.Fields = r.fields(from, to)
+			if least, most := deployments.Bounds(to); s.Old.Total() > 0 {
+				s.Bounds = fmt.Sprintf("Never fewer than %d serve, never more than %d run.", least, most)
+			}
+		}
+		steps = append(steps, s)
+	}
+	return steps
+}
+
+// events are what is still known of the time of a deployment.
+func (r *Reader) events(d *deployment) (events []Event) {
+	during := func(t core.Timestamp) bool { return d.Started.At <= t && (d.Ended == 0 || t <= d.Ended) }
+	if d.ended != nil {
+		events = append(events, endOf(d.ended))
+	} else if s := d.running.Settings; d.running.Paused() {
+		events = append(events, Event{Changed: changed(s.PausedAt, s.PausedBy), Text: "paused the deployment"})
+	}
+	for _, s := range d.Steps {
+		for _, e := range r.View.EndedInstances(s.Spec) {
+			if during(e.EndedAt) {
+				events = append(events, endEvent(e))
+			}
+		}
+		for i := range r.View.InstancesOf(s.Spec) {
+			if i.Condition == core.Running && during(i.ActiveSince) {
+				events = append(events, at(i.ActiveSince, words.Short(i.ID)+" began to run on "+i.Agent.Host))
+			}
+		}
+	}
+	return append(newestFirst(events)[:min(len(events), DefaultLimit)], Event{Changed: d.Started, Text: r.describe(d)})
+}
+
+func endOf(d *core.EndedDeployment) Event {
+	if d.Result == core.ResultDone {
+		return at(d.EndedAt, "done after "+words.Duration(d.EndedAt.Sub(d.StartedAt)))
+	}
+	return Event{Changed: changed(d.EndedAt, d.EndedBy),
+		Text: strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+d.Reason, ": ")}
+}

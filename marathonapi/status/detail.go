@@ -1,0 +1,69 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/core/words"
+)
+
+// Detail tells of whatever an id stands for (U-11). With a version, definition and facts are those of that version; that
+// there is none of that name is the only error.
+func (r *Reader) Detail(id core.PathID, version string) (*Detail, error) {
+	spec, ok := r.spec(id)
+	if !ok {
+		return r.groupOrNothing(id), nil
+	}
+	d := &Detail{Row: r.row(spec), Answer: r.answer(spec), Resident: spec.Resident()}
+	d.Version = words.Version(spec)
+	if d.Answer != nil {
+		d.Sentence, d.Cause = d.Answer.Sentence, r.cause(spec)
+	}
+	if held, ok := r.View.DeploymentOf(id); ok {
+		d.Deployment = held.ID
+	}
+	if version != "" {
+		var err error
+		if spec, err = FindVersion(r.View, id, version); err != nil {
+			return nil, err
+		}
+	}
+	d.Facts, d.Stamp, d.Definition = facts(spec), spec.SpecVersion(), Definition(spec)
+	return d, nil
+}
+
+func (r *Reader) groupOrNothing(id core.PathID) *Detail {
+	if r.hasGroup(id) {
+		d := &Detail{Row: Row{ID: id, Kind: Group}}
+		for _, spec := range r.specsBelow(id) {
+			d.add(new(r.row(spec)))
+		}
+		return d
+	}
+	d := &Detail{Row: Row{ID: id, Kind: Nothing}, Similar: r.similar(id.Name())}
+	if !r.Sees(id) {
+		return d
+	}
+	if held, ok := r.View.DeploymentOf(id); ok {
+		d.Deployment, d.Deleted = held.ID, new(changed(held.StartedAt, held.By))
+	} else if last, by, ok := r.View.Deleted(id); ok {
+		d.Deleted, d.Stamp, d.Definition = new(changed(by.StartedAt, by.By)), last.SpecVersion(), Definition(last)
+	}
+	return d
+}
+
+// FindVersion is the newest stored version of an app or pod that has a stamp or a name (U-12).
+func FindVersion(v *state.View, id core.PathID, text string) (core.RunSpec, error) {
+	stamp, _ := core.ParseTimestamp(text)
+	var names []string
+	for _, spec := range slices.Backward(v.SpecVersions(id)) {
+		name := words.Version(spec)
+		if spec.SpecVersion() == stamp || name == text {
+			return spec, nil
+		}
+		names = append(names, name)
+	}
+	return nil, notFound(fmt.Sprintf("%s has no version %s. It has: %s.", id, text, words.List(slices.Compact(names), 5)))
+}

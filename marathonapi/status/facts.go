@@ -1,0 +1,74 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+)
+
+// maxText is how many characters of a value are shown.
+const maxText = 300
+
+// facts are the parts of a definition that people ask for first, without those that it does not have.
+func facts(spec core.RunSpec) []Fact {
+	need := core.Needs(spec)
+	each := []string{words.Count(need.CPUs, "CPU"), words.Size(need.Mem)}
+	if need.Disk > 0 {
+		each = append(each, words.Size(need.Disk)+" of disk")
+	}
+	if need.GPUs > 0 {
+		each = append(each, words.Count(need.GPUs, "GPU"))
+	}
+	all := []Fact{{"Version", words.Version(spec)}, fact("Image", core.Images(spec))}
+	switch s := spec.(type) {
+	case *core.App:
+		all = append(all, appFacts(s)...)
+	case *core.Pod:
+		all = append(all, factOf("Containers", s.Containers, func(c core.PodContainer) string { return c.Name }))
+	}
+	all = append(all, fact("Each has", each),
+		factOf("Placement", spec.PlacementConstraints(), func(c core.Constraint) string {
+			return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
+		}),
+		factOf("Depends on", spec.DependsOn(), func(id core.PathID) string { return string(id) }))
+	return slices.DeleteFunc(all, func(f Fact) bool { return f.Text == "" })
+}
+
+func appFacts(a *core.App) []Fact {
+	command := strings.Join(a.Args, " ")
+	if a.Cmd != nil {
+		command = *a.Cmd
+	}
+	all := []Fact{{"Command", words.Cut(command, maxText)},
+		factOf("Service port", a.PortDefinitions, func(p core.PortDefinition) string { return strconv.Itoa(p.Port) })}
+	if c := a.Container; c != nil {
+		all = append(all, factOf("Service port", c.PortMappings, func(p core.PortMapping) string {
+			return fmt.Sprintf("%d → %d", p.ServicePort, p.ContainerPort)
+		}), factOf("Volumes", c.Volumes, func(v core.AppVolume) string {
+			if v.Persistent != nil {
+				return v.ContainerPath + " (" + words.Size(float64(v.Persistent.Size)) + ")"
+			}
+			return v.ContainerPath
+		}))
+	}
+	return append(all, factOf("Health", a.HealthChecks, func(h core.HealthCheck) string {
+		return fmt.Sprintf("%s every %d s", explain.CheckName(h), h.IntervalSeconds)
+	}))
+}
+
+func fact(name string, texts []string) Fact {
+	return Fact{name, words.Cut(words.List(texts, 5), maxText)}
+}
+
+func factOf[T any](name string, list []T, text func(T) string) Fact {
+	texts := make([]string, len(list))
+	for n := range list {
+		texts[n] = text(list[n])
+	}
+	return fact(name, texts)
+}

@@ -1,0 +1,134 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+)
+
+// History tells who changed what of an app or pod, and what failed; of a group, its deployments and last failures.
+func (r *Reader) History(id core.PathID) (*History, error) {
+	h := &History{}
+	if r.hasGroup(id) {
+		var events []Event
+		for _, d := range r.deploymentsIn(id) {
+			events = append(events, Event{Changed: d.Started, Text: r.describe(d), Deployment: d.ID})
+		}
+		h.Events, h.Page = page(r, newestFirst(append(events, r.lastFailures(id)...)))
+		return h, nil
+	}
+	versions := r.View.SpecVersions(id)
+	if len(versions) == 0 || !r.Sees(id) {
+		return nil, notFound("There is no app, pod or group " + string(id) + ".")
+	}
+	events := r.failures(id)
+	for n, spec := range versions {
+		e := Event{Changed: changed(spec.SpecVersion(), spec.Stamps().By), Text: "deployed it",
+			Version: words.Version(spec), Stamp: spec.SpecVersion()}
+		if n > 0 {
+			e = r.change(versions[n-1], spec)
+		}
+		events = append(events, e)
+	}
+	for d := range r.View.EndedDeploymentsOf(id) {
+		if c, _ := d.ChangeOf(id); c.To == 0 {
+			events = append(events, Event{Changed: changed(d.StartedAt, d.By), Text: "deleted it"})
+		}
+		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped {
+			events = append(events, endOf(d))
+		}
+	}
+	h.Events, h.Page = page(r, newestFirst(events))
+	return h, nil
+}
+
+func newestFirst(events []Event) []Event {
+	slices.SortStableFunc(events, func(a, b Event) int { return cmp.Compare(b.At, a.At) })
+	return events
+}
+
+// change tells what a version did.
+func (r *Reader) change(from, to core.RunSpec) Event {
+	e := Event{Changed: changed(to.SpecVersion(), to.Stamps().By), Version: words.Version(to),
+		Stamp: to.SpecVersion(), Before: from.SpecVersion(), Fields: r.fields(from, to)}
+	switch {
+	case len(e.Fields) == 0 && to.Stamps().RestartedAt == to.SpecVersion():
+		e.Text = "restarted it"
+	case len(e.Fields) == 0:
+		e.Text = "deployed it again"
+	case len(e.Fields) == 1 && from.InstanceCount() != to.InstanceCount():
+		e.Text = fmt.Sprintf("scaled from %d to %d", from.InstanceCount(), to.InstanceCount())
+	default:
+		e.Text = "changed " + fieldNames(e.Fields)
+	}
+	return e
+}
+
+func fieldNames(fields []Field) string {
+	var names []string
+	for _, f := range fields {
+		if f.From+f.To != "" && !slices.Contains(names, f.Name) {
+			names = append(names, f.Name)
+		}
+	}
+	return words.List(names, 4)
+}
+
+// cause is the change that made the present configuration; nil for the first.
+func (r *Reader) cause(spec core.RunSpec) *Event {
+	versions := r.View.SpecVersions(spec.SpecID())
+	for n := len(versions) - 1; n > 0; n-- {
+		if !versions[n-1].SameConfig(versions[n]) {
+			return new(r.change(versions[n-1], versions[n]))
+		}
+	}
+	return nil
+}
+
+// failures are those of an app or pod; all in a row are one event.
+func (r *Reader) failures(id core.PathID) (events []Event) {
+	told := map[core.Timestamp]bool{}
+	for _, e := range r.View.EndedInstances(id) {
+		if !e.Failed() || told[e.FailingSince] {
+			continue
+		}
+		told[e.FailingSince] = true
+		event := endEvent(e)
+		if e.Failures > 1 {
+			event.Text += fmt.Sprintf("; %d failures in %s", e.Failures, words.Duration(e.EndedAt.Sub(e.FailingSince)))
+		}
+		events = append(events, event)
+	}
+	return events
+}
+
+// lastFailures are the newest failure of each app and pod of a group, of those that failed last.
+func (r *Reader) lastFailures(group core.PathID) (events []Event) {
+	var last []*core.EndedInstance
+	for _, spec := range r.specsBelow(group) {
+		ended := r.View.EndedInstances(spec.SpecID())
+		if n := slices.IndexFunc(ended, (*core.EndedInstance).Failed); n >= 0 {
+			last = append(last, ended[n])
+		}
+	}
+	slices.SortStableFunc(last, func(a, b *core.EndedInstance) int { return cmp.Compare(b.EndedAt, a.EndedAt) })
+	for _, e := range last[:min(len(last), MaxAttention)] {
+		event := endEvent(e)
+		event.Text = string(e.Spec) + ": " + event.Text
+		events = append(events, event)
+	}
+	return events
+}
+
+func endEvent(e *core.EndedInstance) Event {
+	event := Event{Changed: Changed{At: e.EndedAt},
+		Text: fmt.Sprintf("%s on %s %s", words.Short(e.ID), e.Host, explain.HowItEnded(e))}
+	if len(e.Tasks) > 0 {
+		event.Task = e.Tasks[0]
+	}
+	return event
+}

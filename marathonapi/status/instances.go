@@ -1,0 +1,203 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+)
+
+// maxVariables is how much of its environment is shown of an instance.
+const maxVariables = 200
+
+var worstFirst = []explain.Status{explain.Failing, explain.Unreachable, explain.Unhealthy, explain.Waiting,
+	explain.Starting, explain.Stopping, explain.Running, explain.Healthy, explain.Ended}
+
+// Instances is a page of those of an app or pod, of those on a host, or of both; empty stands for any.
+func (r *Reader) Instances(id core.PathID, host string) *Instances {
+	all := r.View.Instances()
+	if id != "" {
+		all = r.View.InstancesOf(id)
+	}
+	byStatus := make([][]*core.Instance, len(worstFirst))
+	var c *explain.Classifier
+	var of core.PathID
+	for i := range all {
+		if host != "" && (i.Agent == nil || i.Agent.Host != host || !i.Launched()) || i.Expunged() || !r.Sees(i.Spec) {
+			continue
+		}
+		if of != i.Spec {
+			of, c = i.Spec, explain.Classify(r.View, i.Spec, r.Now)
+		}
+		n := slices.Index(worstFirst, c.Status(i))
+		byStatus[n] = append(byStatus[n], i)
+	}
+	found, p := page(r, slices.Concat(byStatus...))
+	list := &Instances{Page: p, Rows: []Instance{}}
+	for _, i := range found {
+		list.Rows = append(list.Rows, r.instance(i))
+	}
+	if id != "" && r.Sees(id) {
+		for _, e := range r.View.EndedInstances(id) {
+			list.Ended = append(list.Ended, r.ended(e))
+		}
+	}
+	return list
+}
+
+// versioned begins what is told of an instance.
+func (r *Reader) versioned(id core.InstanceID, of core.PathID, version core.Timestamp) Instance {
+	out := Instance{ID: id, Spec: of, Stamp: version, Version: words.Time(version)}
+	if own, ok := r.View.SpecAt(of, version); ok {
+		out.Version = words.Version(own)
+	}
+	if now, ok := r.View.Spec(of); ok {
+		out.Outdated = !now.Stamps().UpToDate(version)
+	}
+	return out
+}
+
+func (r *Reader) instance(i *core.Instance) Instance {
+	c := explain.Classify(r.View, i.Spec, r.Now)
+	out := r.versioned(i.ID, i.Spec, i.Version)
+	out.Status, out.Since = c.Status(i), cmp.Or(i.ActiveSince, i.Since)
+	if i.Scheduled() {
+		out.Since = i.QueuedAt
+	}
+	if i.Agent != nil && (i.Launched() || i.Reservation != nil) {
+		out.Host, out.Engine = i.Agent.Host, i.Agent.Engine.String()
+	}
+	for _, t := range i.Tasks {
+		out.Tasks = append(out.Tasks, t.ID)
+		for _, port := range t.HostPorts {
+			if port != 0 && i.Launched() {
+				out.Ports = append(out.Ports, port)
+			}
+		}
+	}
+	switch failure := c.Failure(i); {
+	case out.Status == explain.Ended:
+		out.Note = "its volumes are kept"
+	case out.Status == explain.Failing && failure != nil:
+		out.Note = explain.HowItEnded(failure)
+	case out.Status == explain.Unhealthy, out.Status == explain.Starting && i.Condition == core.Running:
+		out.Note, _ = explain.FailingCheck(r.View, i)
+	}
+	return out
+}
+
+func (r *Reader) ended(e *core.EndedInstance) Instance {
+	out := r.versioned(e.ID, e.Spec, e.Version)
+	out.Status, out.Note, out.Failed, out.Failures = explain.Ended, explain.HowItEnded(e), e.Failed(), e.Failures
+	out.Host, out.Engine, out.Since, out.Tasks = e.Host, e.Engine.String(), e.EndedAt, e.Tasks
+	return out
+}
+
+// Find is the instance of an id: its own, that of a task that it has now, or its short name if no other one has that.
+func (r *Reader) Find(text string) (*core.Instance, bool) {
+	i, ok := r.View.Instance(core.InstanceID(text))
+	if name, err := core.ParseTaskID(core.TaskID(text)); !ok && err == nil {
+		i, ok = r.View.Instance(name.Instance)
+		ok = ok && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return string(t.ID) == text })
+	}
+	if !ok && text == words.Short(text) {
+		for other := range r.View.Instances() {
+			if words.Short(other.ID) == text && r.Sees(other.Spec) {
+				if ok {
+					return nil, false
+				}
+				i, ok = other, true
+			}
+		}
+	}
+	return i, ok && !i.Expunged() && r.Sees(i.Spec)
+}
+
+// Instance tells all about one instance, or about a launch that has ended (U-52).
+func (r *Reader) Instance(text string) (*Instance, error) {
+	e, over := r.View.EndedTask(core.TaskID(text))
+	i, runs := r.Find(text)
+	if !over && !runs {
+		list := r.View.EndedInstances(core.InstanceID(text).Spec())
+		if n := slices.IndexFunc(list, func(e *core.EndedInstance) bool { return string(e.ID) == text }); n >= 0 {
+			e, over = list[n], true
+		}
+	}
+	var out Instance
+	switch {
+	case over && r.Sees(e.Spec):
+		out = r.ended(e)
+		out.Life = []Event{at(e.EndedAt, out.Note), at(e.StartedAt, "began to run"),
+			at(e.StagedAt, "was placed on "+e.Host)}
+	case runs:
+		out = r.instance(i)
+		out.Life, out.Volumes = r.life(i), volumes(i)
+	default:
+		return nil, notFound("There is no instance " + text + ", or more than one. Of those that have ended " +
+			"the last ones of each app are remembered.")
+	}
+	out.Life = newestFirst(slices.DeleteFunc(out.Life, func(e Event) bool { return e.At == 0 }))
+	if spec, ok := r.View.SpecAt(out.Spec, out.Stamp); ok {
+		out.Env = r.environment(spec)
+	}
+	return &out, nil
+}
+
+func at(t core.Timestamp, text string) Event { return Event{Changed: Changed{At: t}, Text: text} }
+
+// life is what has happened to an instance, in no order.
+func (r *Reader) life(i *core.Instance) (events []Event) {
+	if health := r.View.Health(i.ID); health != nil {
+		for _, result := range health.Results {
+			events = append(events, at(result.FirstSuccess, "passed its health check"),
+				at(result.LastFailure, strings.TrimSuffix("failed its health check: "+result.LastFailureCause, ": ")))
+		}
+	}
+	if i.Launched() && len(i.Tasks) > 0 && i.Agent != nil {
+		events = append(events, at(i.ActiveSince, "began to run"),
+			at(i.Tasks[0].StagedAt, "was placed on "+i.Agent.Host))
+	}
+	events = append(events, at(i.QueuedAt, "began to wait for an agent"))
+	for _, e := range r.View.EndedInstances(i.Spec) {
+		if e.ID == i.ID {
+			events = append(events, endEvent(e))
+		}
+	}
+	return events
+}
+
+func volumes(i *core.Instance) (all []Fact) {
+	if i.Reservation != nil {
+		for _, v := range i.Reservation.Volumes {
+			all = append(all, Fact{v.ContainerPath, v.ID})
+		}
+	}
+	return all
+}
+
+// environment is what the definition sets.
+func (r *Reader) environment(spec core.RunSpec) (all []Fact) {
+	add := func(prefix string, env map[string]core.EnvValue) {
+		for _, name := range slices.Sorted(maps.Keys(env)) {
+			text := Shown(r.Secret, name, env[name].Value)
+			if env[name].Secret != "" {
+				text = "the secret " + env[name].Secret
+			}
+			all = append(all, Fact{prefix + name, text})
+		}
+	}
+	switch s := spec.(type) {
+	case *core.App:
+		add("", s.Env)
+	case *core.Pod:
+		add("", s.Environment)
+		for _, c := range s.Containers {
+			add(c.Name+": ", c.Environment)
+		}
+	}
+	return all[:min(len(all), maxVariables)]
+}

@@ -1,0 +1,164 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+)
+
+// MaxAttention is how many of the apps that need attention stand above a list (U-50).
+const MaxAttention = 10
+
+// Query says what a list is to hold.
+type Query struct {
+	Group  core.PathID
+	Search string // U-65
+	Sort   string // a column; with "-" before it the other way round
+	Flat   bool   // all apps and pods below the group instead of its children, as in every search
+}
+
+// entry is a row before its words are made, which only those of the page get.
+type entry struct {
+	Row
+	spec core.RunSpec // nil for a group
+	rank int
+}
+
+func severity(s explain.Status) int {
+	if n := slices.Index(explain.Statuses, s); n >= 0 {
+		return n
+	}
+	return len(explain.Statuses)
+}
+
+// orders put first what people look for when they sort by a column.
+var orders = map[string]func(a, b *entry) int{
+	"name":      func(a, b *entry) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.ID, b.ID)) },
+	"status":    func(a, b *entry) int { return severity(a.Status) - severity(b.Status) },
+	"instances": func(a, b *entry) int { return b.Wanted - a.Wanted },
+	"cpus":      func(a, b *entry) int { return cmp.Compare(b.CPUs, a.CPUs) },
+	"mem":       func(a, b *entry) int { return cmp.Compare(b.Mem, a.Mem) },
+	"changed":   func(a, b *entry) int { return cmp.Compare(b.Changed.At, a.Changed.At) },
+}
+
+// List is a page of what is in a group, or matches a search there (U-50).
+func (r *Reader) List(q Query) (*List, error) {
+	wanted, err := parseSearch(q.Search)
+	if err != nil {
+		return nil, err
+	}
+	column, reverse := strings.CutPrefix(cmp.Or(q.Sort, "name"), "-")
+	order := orders[column]
+	if order == nil {
+		return nil, badRequest("sort must be one of " + strings.Join(slices.Sorted(maps.Keys(orders)), ", ") + ".")
+	}
+	list := &List{Sum: Row{ID: q.Group, Kind: Group}, Counts: map[explain.Status]int{}, Rows: []Row{}}
+	var found []*entry
+	for _, spec := range r.specsBelow(q.Group) {
+		if rank, ok := r.rank(wanted, spec); ok {
+			e := &entry{r.row(spec), spec, rank}
+			list.Sum.add(&e.Row)
+			list.Counts[e.Status]++
+			if len(wanted.statuses) == 0 || slices.Contains(wanted.statuses, e.Status) {
+				found = append(found, e)
+			}
+		}
+	}
+	if !q.Flat && strings.TrimSpace(q.Search) == "" {
+		list.Attention, found = r.attention(found), r.children(q.Group, found)
+	}
+	slices.SortFunc(found, func(a, b *entry) int { return cmp.Or(order(a, b), cmp.Compare(a.ID, b.ID)) })
+	if reverse {
+		slices.Reverse(found)
+	}
+	found, list.Page = page(r, found)
+	for _, e := range found {
+		list.Rows = append(list.Rows, r.inWords(e))
+	}
+	if list.Sum.Apps == 0 && len(wanted.words) > 0 {
+		list.Similar = r.similar(core.PathID(wanted.words[0]).Name())
+	}
+	return list, nil
+}
+
+func kindOf(spec core.RunSpec) Kind {
+	if spec.IsPod() {
+		return Pod
+	}
+	return App
+}
+
+func (r *Reader) row(spec core.RunSpec) Row {
+	status, tally := explain.StatusOf(r.View, spec, r.Now)
+	n, each := spec.InstanceCount(), core.Needs(spec)
+	return Row{ID: spec.SpecID(), Kind: kindOf(spec), Status: status, Apps: 1, Serving: min(tally.Serving, n),
+		Wanted: n, Tally: tally, CPUs: each.CPUs * float64(n), Mem: each.Mem * float64(n),
+		Changed: changed(spec.SpecVersion(), spec.Stamps().By)}
+}
+
+func (r *Reader) inWords(e *entry) Row {
+	if e.spec == nil || e.Version != "" {
+		return e.Row
+	}
+	e.Version = words.Version(e.spec)
+	if e.Status.NeedsAttention() {
+		e.Sentence = r.answer(e.spec).Sentence
+	}
+	return e.Row
+}
+
+// add counts a row into that of its group.
+func (sum *Row) add(row *Row) {
+	sum.Apps += row.Apps
+	sum.Serving += row.Serving
+	sum.Wanted += row.Wanted
+	sum.CPUs += row.CPUs
+	sum.Mem += row.Mem
+	sum.Tally = sum.Tally.Plus(row.Tally)
+	if severity(row.Status) < severity(sum.Status) {
+		sum.Status = row.Status
+	}
+	if row.Changed.At > sum.Changed.At {
+		sum.Changed = row.Changed
+	}
+}
+
+// attention are the worst of the entries.
+func (r *Reader) attention(all []*entry) (rows []Row) {
+	for _, status := range explain.Statuses {
+		for _, e := range all {
+			if e.Status == status && status.NeedsAttention() && len(rows) < MaxAttention {
+				rows = append(rows, r.inWords(e))
+			}
+		}
+	}
+	return rows
+}
+
+// children sums up what lies in the groups of a group.
+func (r *Reader) children(group core.PathID, all []*entry) (children []*entry) {
+	groups := map[core.PathID]*entry{}
+	for g := range r.View.GroupsBelow(group) {
+		if g.ID.Parent() == group && r.SeesBelow(g.ID) {
+			groups[g.ID] = &entry{Row: Row{ID: g.ID, Kind: Group}, rank: -1}
+			children = append(children, groups[g.ID])
+		}
+	}
+	for _, e := range all {
+		child := e.ID
+		for child.Parent() != group {
+			child = child.Parent()
+		}
+		if sum := groups[child]; sum != nil {
+			sum.add(&e.Row)
+		} else {
+			children = append(children, e)
+		}
+	}
+	return children
+}

@@ -1,0 +1,172 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/deployments"
+)
+
+// Effect is what a dry run has found for one app or pod.
+type Effect struct {
+	ID          core.PathID
+	To          core.RunSpec // nil: it is deleted
+	Rolling     bool         // instances are replaced within the bounds of the upgrade strategy
+	Start       int
+	Stopped     []core.InstanceID
+	Destroyed   int // persistent volumes
+	Unsupported string
+}
+
+// totals are the effects of a change, summed up.
+type totals struct {
+	created, deleted, rescaled, unsupported []string
+	replaced, started, stopped, kept        int
+	serving                                 int // of those that stop with nothing ready in their place
+	least                                   int // that serve all the time while others are replaced
+	destroyed                               int
+	fields                                  []Field
+}
+
+// Plan puts the effects of a change, and the ids of the deployments in its way, into words (U-08).
+func (r *Reader) Plan(effects []Effect, locks []string) *Plan {
+	p := &Plan{}
+	var t totals
+	var title core.PathID
+	touched := map[core.PathID]bool{}
+	for _, e := range effects {
+		touched[e.ID], title = true, around(title, e.ID)
+		from, had := r.View.Spec(e.ID)
+		p.Title = string(e.ID)
+		if had && e.To != nil && r.Sees(e.ID) && len(p.Differences) < MaxSteps {
+			if fields := r.fields(from, e.To); len(fields) > 0 {
+				p.Title += " " + transition(from, e.To)
+				p.Differences = append(p.Differences, Difference{e.ID, e.ID, fields})
+				t.fields = append(t.fields, fields...)
+			}
+		}
+		r.sum(&t, e, from)
+	}
+	if len(effects) > 1 {
+		p.Title = fmt.Sprintf("%s in %s", words.Count(len(effects), "app"), title)
+	}
+	p.Will, p.Stops, p.Destroys = t.sentences(), t.replaced+t.stopped, t.destroyed
+	p.Summary = strings.Join(p.Will, " ")
+	if t.kept > 0 && (p.Stops > 0 || len(t.fields) > 0) {
+		p.Will = append(p.Will, "Leaves "+words.Count(t.kept, "instance")+" untouched.")
+	}
+	for _, id := range locks {
+		if d, ok := r.View.Deployment(id); ok {
+			p.Conflicts = append(p.Conflicts, r.conflict(d, touched))
+		}
+	}
+	return p
+}
+
+func (r *Reader) sum(t *totals, e Effect, from core.RunSpec) {
+	switch {
+	case from == nil && e.To != nil:
+		t.created = append(t.created, string(e.ID))
+	case from != nil && e.To == nil:
+		t.deleted = append(t.deleted, string(e.ID))
+	case from != nil && from.InstanceCount() != e.To.InstanceCount():
+		t.rescaled = append(t.rescaled,
+			fmt.Sprintf("%s from %d to %d", e.ID, from.InstanceCount(), e.To.InstanceCount()))
+	}
+	if e.Unsupported != "" {
+		t.unsupported = append(t.unsupported, fmt.Sprintf("%s (%s)", e.ID, e.Unsupported))
+	}
+	c := explain.Classify(r.View, e.ID, r.Now)
+	serving, kept := 0, 0
+	for i := range r.View.InstancesOf(e.ID) {
+		if _, stops := slices.BinarySearch(e.Stopped, i.ID); c.Status(i).Serves() && stops {
+			serving++
+		} else if c.Status(i).Serves() {
+			kept++
+		}
+	}
+	replaced := 0
+	if e.Rolling {
+		least, _ := deployments.Bounds(e.To)
+		replaced, t.least = min(e.Start, len(e.Stopped)), t.least+min(least, serving+kept)
+	}
+	t.replaced += replaced
+	t.started += e.Start - replaced
+	t.stopped += len(e.Stopped) - replaced
+	t.serving += max(0, serving-replaced)
+	t.kept += kept
+	t.destroyed += e.Destroyed
+}
+
+func (t *totals) sentences() (all []string) {
+	say := func(n int, format string, args ...any) {
+		if n > 0 {
+			all = append(all, fmt.Sprintf(format, args...))
+		}
+	}
+	const few = 3
+	least, serving := "", "nothing of that serves now"
+	if t.least > 0 {
+		least = fmt.Sprintf(", never fewer than %d %s", t.least, words.Verb(t.least, "serve"))
+	}
+	if t.serving > 0 {
+		serving = fmt.Sprintf("%d %s now", t.serving, words.Verb(t.serving, "serve"))
+	}
+	fields := slices.DeleteFunc(slices.Clone(t.fields), func(f Field) bool {
+		return f.Name == "instances" || f.Name == "scaling.instances"
+	})
+	say(len(t.rescaled), "Scales %s.", words.List(t.rescaled, few))
+	say(len(t.created), "Creates %s.", words.List(t.created, few))
+	say(len(t.deleted), "Deletes %s.", words.List(t.deleted, few))
+	say(t.replaced, "Replaces %s%s.", words.Count(t.replaced, "instance"), least)
+	say(t.stopped, "Stops %s; %s.", words.Count(t.stopped, "instance"), serving)
+	say(t.started, "Starts %s.", words.Count(t.started, "instance"))
+	say(len(fields), "Changes %s.", fieldNames(fields))
+	say(t.destroyed, "Destroys %s with all data, for good.", words.Count(t.destroyed, "persistent volume"))
+	say(len(t.unsupported), "Cannot run: %s.", words.List(t.unsupported, few))
+	if len(all) == 0 {
+		return []string{"Changes nothing."}
+	}
+	return all
+}
+
+func (r *Reader) conflict(held *core.Deployment, touched map[core.PathID]bool) Conflict {
+	d, seen := r.running(held, core.Root)
+	if !seen {
+		return Conflict{Deployment: held.ID, Sentence: "Another deployment is under way."}
+	}
+	r.judge(d)
+	r.progress(d)
+	return Conflict{Deployment: d.ID,
+		Sentence: fmt.Sprintf("%s is deploying %s, %d of %d.", cmp.Or(d.Started.By, "Somebody"), d.Title, d.Ready,
+			d.Wanted),
+		Replaceable: d.Status.NeedsAttention() &&
+			!slices.ContainsFunc(held.AffectedSpecs(), func(a core.Action) bool { return !touched[a.Spec] })}
+}
+
+var scaleForm = regexp.MustCompile(`^(?:([+-]?)(\d{1,7})|(\d{1,4}(?:\.\d{1,6})?)[x×])$`)
+
+// Scaled is the number of instances that a text asks for where there are so many now: "30", "+5", "-2", or "3x", which
+// is rounded up as Marathon's scaleBy is.
+func Scaled(now int, text string) (int, error) {
+	m := scaleForm.FindStringSubmatch(strings.TrimSpace(text))
+	if m == nil {
+		return 0, fmt.Errorf("%q is no number of instances: write 30, +5, -2 or 3x", words.Cut(text, 20))
+	}
+	n, _ := strconv.ParseFloat(m[1]+m[2]+m[3], 64)
+	switch {
+	case m[3] != "":
+		return int(math.Ceil(math.Round(float64(now)*n*1e6) / 1e6)), nil // 10 × 1.1 is not above 11
+	case m[1] != "":
+		return max(0, now+int(n)), nil
+	}
+	return int(n), nil
+}

@@ -1,0 +1,255 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/status"
+)
+
+// action is something that a button does. Each has a question with an address of its own (U-08); the buttons of those
+// that stop and start nothing send its form at once.
+type action struct {
+	label   string // the verb
+	right   string
+	command string // the same in a terminal; ID and VALUE stand for themselves
+	input   string // what the value is called, where people give it
+	// do fills the question in a dry run, and else does what it says.
+	do func(p *page, q *question, dry bool) error
+}
+
+var actions = map[string]action{
+	"scale":      {"Scale", "update", "scale ID VALUE", "Instances", change("scale", "")},
+	"suspend":    {"Suspend", "update", "suspend ID", "", change("scale", "0")},
+	"restart":    {"Restart", "update", "restart ID", "", change("restart", "")},
+	"rollback":   {"Roll back", "update", "rollback ID VALUE", "", change("rollback", "")},
+	"restore":    {"Restore", "create", "rollback ID", "", change("rollback", "")},
+	"move":       {"Move", "update", "move ID --to VALUE", "Engine", change("move", "")},
+	"set":        {"Change", "update", "", "", change("set", "")},
+	"delete":     {"Delete", "delete", "delete ID", "", change("delete", "")},
+	"kill":       {"Kill", "update", "task kill ID", "", change("kill", "")},
+	"kill-scale": {"Kill and scale down", "update", "task kill ID --scale", "", change("kill-scale", "")},
+	"wipe":       {"Kill and wipe", "update", "task kill ID --wipe", "", change("wipe", "")},
+	"group":      {"Create group", "create", "", "Name", createGroup},
+	"retry":      {"Try now", "update", "", "", call("DELETE", "/v2/queue/ID/delay", "Ends the delay of the next try.")},
+	"pause": {"Pause", "update", "deployment pause ID", "",
+		call("POST", "/v2/deployments/ID/pause", "Starts and stops nothing more until it is resumed.")},
+	"resume": {"Resume", "update", "deployment resume ID", "",
+		call("POST", "/v2/deployments/ID/resume", "Goes on where it was paused.")},
+	"promote": {"Promote", "update", "deployment promote ID", "",
+		steer("POST", "/v2/deployments/ID/promote", "Keeps %d new and replaces %d old instances.")},
+	"stop": {"Stop", "force", "deployment stop ID", "",
+		steer("DELETE", "/v2/deployments/ID?force=true", "Leaves %d new and %d old instances as they are.")},
+	"revert":    {"Roll back", "update", "deployment rollback ID", "", revert},
+	"drain":     {"Drain", "drain", "agent drain ID", "", drain(true)},
+	"end-drain": {"End drain", "drain", "agent drain ID --end", "", drain(false)},
+	"safe-mode": {"End safe mode", "system", "", "", call("DELETE", "/v2/safemode",
+		"Launches anew all that seems lost. If it still runs somewhere, it runs twice then.")},
+}
+
+// question is an action that was asked for, with what it would do.
+type question struct {
+	status.Plan
+	Verb, Label, Input, Value string
+	IDs                       []string
+	Heading                   string
+	Command                   string
+	Type                      string // what has to be typed, where something is lost for good
+	Problem                   *problem
+	Refused                   bool   // asking again will not help
+	next                      string // where to go afterwards; empty: back to the page
+}
+
+// ask makes the question of the address, and in a POST does what it says. done: the request is answered.
+func (p *page) ask() (done bool, err error) {
+	a, known := actions[p.Query.Get("ask")]
+	ids := slices.Compact(slices.Sorted(slices.Values(p.Query["id"])))
+	if !known || len(ids) == 0 {
+		return false, &core.Error{Kind: core.BadRequest, Message: "Choose something, and what to do with it."}
+	}
+	q := &question{Verb: p.Query.Get("ask"), Label: a.label, Input: a.input, IDs: ids,
+		Value: strings.TrimSpace(p.r.Form.Get("value"))}
+	p.Question = q
+	q.describe(a)
+	if a.input != "" && q.Value == "" {
+		return false, nil
+	}
+	if err = a.do(p, q, true); err == nil && p.r.Method == http.MethodPost && p.confirmed(q) {
+		if err = a.do(p, q, false); err == nil {
+			return true, p.redirect(cmp.Or(q.next, strings.TrimPrefix(p.r.URL.EscapedPath(), "/ui/")+p.With()))
+		}
+	}
+	if err != nil {
+		q.Problem = p.problemOf(err)
+		q.Refused = a.input == "" && p.code < http.StatusInternalServerError
+		if strings.HasPrefix(q.Problem.Text, "Not Authorized") {
+			q.Problem.Text, q.Problem.Details = needs(a.right, q.Conflicts, q.names()), nil
+		}
+	}
+	return false, nil
+}
+
+// needs says which right is missing (U-18).
+func needs(right string, conflicts []status.Conflict, on string) string {
+	if len(conflicts) > 0 {
+		right = "force"
+	}
+	return fmt.Sprintf("This needs the right %s on %s.", right, on)
+}
+
+func (q *question) names() string {
+	names := slices.Clone(q.IDs)
+	for n, id := range names {
+		if of := core.InstanceID(id).Spec(); of != "" {
+			names[n] = words.Short(id) + " of " + string(of)
+		}
+	}
+	return words.List(names, 3)
+}
+
+func (q *question) describe(a action) {
+	q.Heading = a.label + " " + q.names() + "?"
+	if q.Verb == "group" {
+		q.Heading = "Create a group in " + q.names()
+	}
+	for _, id := range q.IDs[:min(len(q.IDs), status.DefaultLimit)] {
+		if a.command != "" && (a.input == "" || q.Value != "") {
+			line := strings.NewReplacer("ID", shellWord(id), "VALUE", shellWord(q.Value)).Replace(a.command)
+			q.Command += "stadion " + strings.TrimSpace(line) + "\n"
+		}
+	}
+}
+
+// shellWord quotes what a link of somebody else may have put into a command that people copy.
+func shellWord(text string) string {
+	if strings.Trim(strings.ToLower(text), "abcdefghijklmnopqrstuvwxyz0123456789/._:+-") == "" {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// confirmed: what would be done now is what the form was shown for. Otherwise the question is asked again.
+func (p *page) confirmed(q *question) bool {
+	switch {
+	case q.Type != "" && strings.TrimSpace(p.r.PostForm.Get("typed")) != q.Type:
+		q.Problem = &problem{Text: "Type " + q.Type + " to go on.", Advice: "Nothing was changed."}
+	case !p.mayEnd(q.Conflicts):
+		q.Problem = begunMeanwhile
+	default:
+		return q.Input == "" || q.Stops == 0 || p.r.PostForm.Get("planned") == q.Value
+	}
+	return false
+}
+
+var begunMeanwhile = &problem{Text: "A deployment has begun meanwhile.", Advice: "Nothing was changed."}
+
+// mayEnd: the user has seen each of the deployments that would be ended.
+func (p *page) mayEnd(conflicts []status.Conflict) bool {
+	return !slices.ContainsFunc(conflicts, func(c status.Conflict) bool {
+		return !slices.Contains(p.r.PostForm["ends"], c.Deployment)
+	})
+}
+
+// planned sends a request: as a dry run, which fills the plan, or for real, by force if the plan has conflicts.
+func (p *page) planned(method, path string, body any, plan *status.Plan, dry bool) error {
+	if dry {
+		return p.api.Do(p.r.Context(), method, path+"?dryRun=true&embed=plan", body, &struct{ Plan *status.Plan }{plan})
+	}
+	return p.api.Do(p.r.Context(), method, path+"?force="+strconv.FormatBool(len(plan.Conflicts) > 0), body, nil)
+}
+
+// change is a verb of /v2/changes, with a fixed value or with that of the question.
+func change(verb, value string) func(*page, *question, bool) error {
+	return func(p *page, q *question, dry bool) error {
+		err := p.planned("POST", "/v2/changes", status.Change{Verb: verb, IDs: q.IDs, Value: cmp.Or(value, q.Value)},
+			&q.Plan, dry)
+		first := core.PathID(q.IDs[0])
+		switch {
+		case (verb == "delete" || q.Destroys > 0) && len(q.IDs) > 1:
+			q.Type = fmt.Sprint(verb, " ", len(q.IDs))
+		case verb == "delete":
+			q.Type, q.next = cmp.Or(first.Name(), "everything"), "apps"+escaped(string(first.Parent()))
+		case q.Destroys > 0:
+			q.Type = words.Short(q.IDs[0])
+		case verb == "rollback" && err == nil:
+			q.Heading = q.Label + " " + cmp.Or(q.Title, q.names()) + "?"
+		}
+		return err
+	}
+}
+
+// call is a request without a dry run.
+func call(method, path, will string) func(*page, *question, bool) error {
+	return func(p *page, q *question, dry bool) error {
+		if q.Will = []string{will}; dry {
+			return nil
+		}
+		return p.api.Do(p.r.Context(), method, strings.Replace(path, "ID", url.PathEscape(q.IDs[0]), 1), nil, nil)
+	}
+}
+
+// theDeployment reads the one that a question is about, and names it.
+func (p *page) theDeployment(q *question) (d status.Deployment, err error) {
+	if err = p.get("/v2/status/deployments/"+q.IDs[0], &d); err == nil {
+		q.Heading, q.IDs = fmt.Sprintf("%s the deployment of %s?", q.Label, d.Title), []string{d.ID}
+	}
+	return d, err
+}
+
+// steer is a call about a deployment; will gets the numbers of its new and old instances.
+func steer(method, path, will string) func(*page, *question, bool) error {
+	return func(p *page, q *question, dry bool) error {
+		d, err := p.theDeployment(q)
+		if err != nil {
+			return err
+		}
+		updated, old := 0, 0
+		for _, s := range d.Steps {
+			updated, old = updated+s.New.Total(), old+s.Old.Total()
+		}
+		return call(method, path, fmt.Sprintf(will, updated, old))(p, q, dry)
+	}
+}
+
+func revert(p *page, q *question, dry bool) error {
+	d, err := p.theDeployment(q)
+	if err != nil {
+		return err
+	}
+	err = p.planned("DELETE", "/v2/deployments/"+d.ID, nil, &q.Plan, dry)
+	q.Conflicts = nil // the only one is the deployment itself, and with force it would be stopped instead
+	if q.Destroys > 0 {
+		q.Type = cmp.Or(d.Title.Name(), "everything")
+	}
+	return err
+}
+
+func drain(begin bool) func(*page, *question, bool) error {
+	return func(p *page, q *question, dry bool) error {
+		send := p.api.EndDrain
+		if begin {
+			send = p.api.Drain
+		}
+		result, err := send(p.r.Context(), q.IDs[0], dry)
+		if err == nil {
+			q.Heading, q.Will = q.Label+" "+result.Agent.Host+"?", []string{result.Sentence}
+		}
+		return err
+	}
+}
+
+func createGroup(p *page, q *question, dry bool) error {
+	id, err := core.ParsePath(q.Value, core.PathID(q.IDs[0]))
+	if err != nil {
+		return &core.Error{Kind: core.Invalid, Message: "A name has small letters, digits, hyphens and dots."}
+	}
+	q.Will, q.next = []string{"Creates the empty group " + string(id) + "."}, "apps"+string(id)
+	return p.planned("POST", "/v2/groups", map[string]any{"id": id}, &status.Plan{}, dry)
+}

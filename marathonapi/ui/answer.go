@@ -1,0 +1,72 @@
+package ui
+
+import (
+	"fmt"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+// answer is the panel at the top of a page where something is not as wanted (U-09).
+type answer struct {
+	*explain.Answer
+	Status  explain.Status
+	Lines   *excerpt
+	Cause   *status.Event
+	Buttons []button
+}
+
+// button is a link, or with Post a form that is sent at once.
+type button struct {
+	Label, URL string
+	Post       bool
+}
+
+// lastLines is how many lines of each stream are shown as evidence.
+const lastLines = 6
+
+func (p *page) answerOf(id core.PathID, how explain.Status, a *explain.Answer, cause *status.Event) *answer {
+	if a == nil {
+		return nil
+	}
+	out := &answer{Answer: a, Status: how}
+	if !how.NeedsAttention() {
+		return out
+	}
+	if out.Cause = cause; a.Task != "" {
+		out.Lines = p.excerpt(client.TaskRef{ID: string(a.Task)}, "", lastLines, "")
+	}
+	for _, advice := range a.Advice {
+		if b, changes := p.buttonOf(advice); !changes || p.May("update", id) {
+			out.Buttons = append(out.Buttons, b)
+		}
+	}
+	return out
+}
+
+func (p *page) buttonOf(a explain.Advice) (b button, changes bool) {
+	link := func(to string) button { return button{Label: a.Label, URL: "/ui/" + strings.TrimSuffix(to, "/")} }
+	switch target := escaped(a.Target); a.Verb {
+	case explain.Show:
+		return link("apps" + target), false
+	case explain.ShowHistory:
+		return link("apps" + target + "?tab=history"), false
+	case explain.ShowLog:
+		return link("instances/" + target + "/log"), false
+	case explain.ShowAgent:
+		return link("agents/" + target), false
+	case explain.ShowCluster:
+		return link("cluster"), false
+	case explain.Edit:
+		return link("edit" + target + "?focus=" + a.Value), true
+	case explain.Retry, explain.Resume:
+		return button{a.Label, p.Ask(string(a.Verb), a.Target), true}, true
+	}
+	return button{Label: a.Label + "…", URL: p.With("ask", string(a.Verb), "id", a.Target, "value", a.Value)}, true
+}
+
+// Ask is the address of a question on this page.
+func (p *page) Ask(verb string, id any) string { return p.With("ask", verb, "id", fmt.Sprint(id)) }

@@ -1,0 +1,70 @@
+package ui
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/client"
+)
+
+// maxAnswer bounds what a page takes of one answer of the API, in bytes.
+const maxAnswer = 64 << 20
+
+// client calls the API on behalf of a browser's request.
+func (h *Handler) client(w http.ResponseWriter, r *http.Request) *client.Client {
+	transport := inProcess{h.API, w, r}
+	c, _ := client.New([]string{"http://localhost"}, client.Options{HTTP: &http.Client{Transport: transport}})
+	return c
+}
+
+// inProcess hands requests to a handler as if the browser had sent them: its user, its address, its audit entry.
+type inProcess struct {
+	api     http.Handler
+	w       http.ResponseWriter
+	browser *http.Request
+}
+
+func (t inProcess) RoundTrip(req *http.Request) (*http.Response, error) {
+	ctx := req.Context()
+	if req.Method == http.MethodGet || req.URL.Query().Get("dryRun") == "true" {
+		ctx = auth.With(ctx, auth.ActorOf(ctx), nil)
+	} else {
+		auth.AuditRecordOf(ctx).Calls(req.Method, req.URL.Path)
+	}
+	inner := req.Clone(ctx)
+	inner.Host, inner.RemoteAddr, inner.Header = t.browser.Host, t.browser.RemoteAddr, t.browser.Header.Clone()
+	inner.Body = cmp.Or[io.ReadCloser](req.Body, http.NoBody)
+	for _, name := range []string{"Accept", "Content-Type", "If-None-Match"} {
+		inner.Header[name] = req.Header[name]
+	}
+	answer := &buffered{header: http.Header{}}
+	t.api.ServeHTTP(answer, inner)
+	if id := answer.header.Get("Marathon-Deployment-Id"); id != "" {
+		t.w.Header().Set("Marathon-Deployment-Id", id)
+	}
+	return &http.Response{StatusCode: cmp.Or(answer.code, http.StatusOK), Header: answer.header,
+		Trailer: maps.Clone(answer.header), Body: io.NopCloser(&answer.body), Request: req}, nil
+}
+
+// buffered keeps an answer in memory.
+type buffered struct {
+	header http.Header
+	code   int
+	body   bytes.Buffer
+}
+
+func (b *buffered) Header() http.Header  { return b.header }
+func (b *buffered) WriteHeader(code int) { b.code = cmp.Or(b.code, code) }
+func (b *buffered) Flush()               {}
+
+func (b *buffered) Write(p []byte) (int, error) {
+	if b.body.Len()+len(p) > maxAnswer {
+		return 0, errors.New("the answer is too large for a page")
+	}
+	return b.body.Write(p)
+}

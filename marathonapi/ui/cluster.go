@@ -1,0 +1,97 @@
+package ui
+
+import (
+	"fmt"
+	"html/template"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+// agents is U-56.
+func (p *page) agents(name string) error {
+	if name == "" {
+		list, err := p.api.Agents(p.r.Context(), client.AgentQuery{Search: p.Query.Get("find"), Offset: p.offset(),
+			Limit: status.DefaultLimit})
+		if err != nil {
+			return err
+		}
+		return p.render("agents", "Agents", list)
+	}
+	agent, err := p.api.Agent(p.r.Context(), name)
+	if err != nil {
+		return err
+	}
+	a := &agentPage{Agent: agent}
+	if err := p.getPage("/v2/status/instances", &a.Running, "host", agent.Host); err != nil {
+		return err
+	}
+	return p.render("agent", agent.Host, a)
+}
+
+type agentPage struct {
+	client.Agent
+	Running status.Instances
+}
+
+// Largest are the apps that take most of the agent's memory.
+func (a *agentPage) Largest() []client.AgentApp { return a.Apps[:min(len(a.Apps), 10)] }
+
+// plot is a number over the last hour.
+type plot struct {
+	Name      string
+	Now, Most int
+	Path      template.HTMLAttr // of an SVG that is a minute wide for each minute, and 20 high
+}
+
+func plotOf(name string, samples []status.Sample, now core.Timestamp, value func(status.Sample) int) plot {
+	out := plot{Name: name}
+	for _, s := range samples {
+		out.Now, out.Most = value(s), max(out.Most, value(s))
+	}
+	var path strings.Builder
+	for n, s := range samples {
+		x, y := max(0, (time.Hour-now.Sub(s.At)).Minutes()-1), 19-18*float64(value(s))/float64(max(1, out.Most))
+		if n == 0 {
+			fmt.Fprintf(&path, "M%.1f %.1f", x, y)
+		}
+		fmt.Fprintf(&path, "H%.1fV%.1f", x, y)
+	}
+	out.Path = template.HTMLAttr(`d="` + path.String() + `H60"`)
+	return out
+}
+
+// cluster is U-58.
+func (p *page) cluster(string) error {
+	var data struct {
+		Apps    status.List
+		History status.History
+		Plots   []plot
+		Broken  int
+	}
+	c := &p.Cluster
+	if err := p.get("/v2/status", c, "embed", "details"); err != nil {
+		return err
+	}
+	if err := p.get("/v2/status/apps", &data.Apps, "flat", "true", "limit", "1"); err != nil {
+		return err
+	}
+	if err := p.getPage("/v2/status/history", &data.History); err != nil {
+		return err
+	}
+	for how, n := range data.Apps.Counts {
+		if how.NeedsAttention() {
+			data.Broken += n
+		}
+	}
+	if len(c.Samples) > 0 {
+		data.Plots = []plot{
+			plotOf("Instances that run", c.Samples, c.Now, func(s status.Sample) int { return s.Running }),
+			plotOf("Instances that wait", c.Samples, c.Now, func(s status.Sample) int { return s.Waiting }),
+			plotOf("Deployments", c.Samples, c.Now, func(s status.Sample) int { return s.Deployments })}
+	}
+	return p.render("cluster", "Cluster", data)
+}

@@ -1,0 +1,254 @@
+package ui
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/status"
+)
+
+// editor is U-54. The JSON is the definition; a field whose text differs from what it was shown with is written into it.
+// So the two are in step after each round to the server, which the script makes while somebody types.
+type editor struct {
+	ID        core.PathID // of what is edited; empty for a new app
+	Stamp     string      // the version that the editing began with
+	JSON      string
+	Sections  []section // none for a pod
+	Plan      status.Plan
+	Problem   *problem
+	Meanwhile *status.Event // what somebody else has changed since
+	Source    string        // to start from
+	Notes     []string      // about that
+	Services  []string      // of a compose file
+}
+
+type section struct {
+	Title, Summary string
+	Folds, Open    bool
+	Inputs         []*input
+}
+
+type input struct {
+	field
+	Text, Was, Error string
+}
+
+// maxDefinition bounds the texts of the form, in bytes: twice what the API takes, for the blanks.
+const maxDefinition = 1 << 20
+
+func blank(id string) definition {
+	d := definition(`{"id":"","instances":1,"cpus":0.1,"mem":128}`)
+	d.set("id", id)
+	return d
+}
+
+// create is the form for a new app, empty or as a copy.
+func (p *page) create(string) error {
+	if !p.MayBelow("create", core.Root) {
+		return &core.Error{Kind: core.Forbidden, Message: needs("create", nil, "a group")}
+	}
+	group := strings.TrimSuffix(cmp.Or(p.Query.Get("group"), string(p.actor.Home())), "/") + "/"
+	e, d := &editor{}, blank(group)
+	if from := p.Query.Get("copy"); from != "" && p.r.Method != http.MethodPost {
+		original, err := p.existing(from)
+		if err != nil {
+			return err
+		}
+		d = copyOf(original)
+	}
+	if p.r.PostForm.Has("source") {
+		e.Source = p.r.PostForm.Get("source")
+		started, err := startFrom(e.Source, p.r.PostForm.Get("service"), group)
+		if e.Notes, e.Services = started.notes, started.services; err != nil {
+			e.Notes = []string{words.Sentence(err.Error())}
+		} else {
+			d = started.definition
+		}
+	}
+	return p.editing(e, d, "Create app")
+}
+
+// copyOf is a definition under another id and without its service ports, which belong to one app.
+func copyOf(original status.Detail) definition {
+	d := definition(original.Definition)
+	d.set("id", original.ID+"-copy")
+	d.set("container.portMappings.#.servicePort", 0)
+	if !d.get("requirePorts").Bool() {
+		d.set("portDefinitions.#.port", 0)
+	}
+	return d
+}
+
+func (p *page) existing(id string) (d status.Detail, err error) {
+	if err = p.get("/v2/status/apps/"+id, &d); err == nil && d.Definition == nil {
+		err = &core.Error{Kind: core.NotFound, Message: "There is no app or pod " + string(d.ID) + "."}
+	}
+	return d, err
+}
+
+func (p *page) edit(id string) error {
+	now, err := p.existing(id)
+	if err != nil && !p.r.PostForm.Has("json") { // what was typed is never lost
+		return err
+	}
+	if !p.May("update", now.ID) {
+		return &core.Error{Kind: core.Forbidden, Message: needs("update", nil, string(now.ID))}
+	}
+	e := &editor{ID: now.ID, Stamp: cmp.Or(p.r.PostForm.Get("over"), p.r.Form.Get("stamp"), now.Stamp.String())}
+	if e.Stamp != now.Stamp.String() && now.Kind != status.Nothing {
+		e.Meanwhile = &status.Event{Changed: now.Changed, Stamp: now.Stamp}
+		var diff status.Diff
+		if p.get("/v2/status/diff", &diff, "a", id+"@"+e.Stamp, "b", id) == nil && len(diff.Rows) > 0 {
+			e.Meanwhile.Fields = diff.Rows[0].Fields
+		}
+	}
+	p.Live = p.With("stamp", e.Stamp)
+	return p.editing(e, definition(now.Definition), "Edit "+string(now.ID))
+}
+
+// editing shows the form with what was sent, else with d, and deploys if that was asked for.
+func (p *page) editing(e *editor, d definition, title string) error {
+	p.Section = "apps"
+	form := p.r.PostForm
+	e.JSON = cmp.Or(p.posted("json"), indented([]byte(d)))
+	err := p.fill(e)
+	if err == nil && (p.r.Method == http.MethodPost || p.Query.Has("copy")) {
+		_, err = p.deploy(e, true)
+	}
+	deploy := err == nil && (form.Has("deploy") || form.Has("over")) && e.Meanwhile == nil
+	if deploy && p.mayEnd(e.Plan.Conflicts) {
+		var id core.PathID
+		if id, err = p.deploy(e, false); err == nil {
+			return p.redirect("apps" + string(id))
+		}
+	} else {
+		auth.AuditRecordOf(p.r.Context()).DryRun()
+		if deploy {
+			e.Problem = &problem{Text: "Another deployment is in the way.", Advice: "Deploy again to end it."}
+		}
+	}
+	if err != nil {
+		e.place(p.problemOf(err))
+	}
+	if !form.Has("deploy") && p.code < http.StatusInternalServerError {
+		p.code = http.StatusOK // a form that is not finished is no failure
+	}
+	return p.render("editor", title, e)
+}
+
+func (p *page) posted(name string) string {
+	return strings.ReplaceAll(p.r.PostForm.Get(name), "\r\n", "\n")
+}
+
+var errFields = &core.Error{Kind: core.Invalid, Message: "Mend what is marked."}
+
+// fill writes the fields that were changed into the JSON, and reads the others from it.
+func (p *page) fill(e *editor) error {
+	d, broken := definition(e.JSON), syntaxError(e.JSON)
+	if broken == nil && d.get("containers").Exists() {
+		return nil
+	}
+	err := broken
+	for n, s := range sections {
+		shown := section{Title: s.title, Folds: n > 1}
+		var values []string
+		for _, f := range s.fields {
+			in := &input{field: f, Text: p.posted(f.Name), Was: p.posted("was." + f.Name)}
+			if broken == nil && !in.exchange(&d) {
+				err = errFields
+			}
+			shown.Inputs = append(shown.Inputs, in)
+			shown.Open = shown.Open || in.Error != "" || f.Name == p.Query.Get("focus")
+			values = append(values, in.inWords()...)
+		}
+		shown.Summary = words.Cut(words.List(values, 3), 80)
+		e.Sections = append(e.Sections, shown)
+	}
+	if string(d) != e.JSON {
+		e.JSON = indented([]byte(d))
+	}
+	return err
+}
+
+// exchange brings an input and the definition into step; false where its text cannot be understood.
+func (in *input) exchange(d *definition) bool {
+	if in.Text == in.Was {
+		in.Text = strings.ReplaceAll(in.read(d), "\r", "")
+	} else if len(in.Text) > maxDefinition {
+		in.Error = "This is too long."
+	} else if err := in.write(d, strings.TrimSpace(in.Text)); err != nil {
+		in.Error = words.Sentence(err.Error())
+	}
+	if in.Error == "" {
+		in.Was = in.Text
+	}
+	return in.Error == ""
+}
+
+// inWords are the values of an input for the line of its folded section.
+func (in *input) inWords() (values []string) {
+	for _, line := range linesOf(in.Text) {
+		if name, _, _ := strings.Cut(line, "="); in.Lines {
+			values = append(values, name)
+		} else if line != "0" && line != "*" {
+			values = append(values, strings.ToLower(in.Label)+" "+line)
+		}
+	}
+	return values
+}
+
+func syntaxError(text string) error {
+	message := "The JSON has to be one object: one app or one pod."
+	err := json.Unmarshal([]byte(text), &map[string]json.RawMessage{})
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		message = fmt.Sprintf("The JSON is broken in line %d: %v.", 1+strings.Count(text[:syntax.Offset], "\n"), err)
+	}
+	if len(text) > maxDefinition {
+		message = "The JSON is larger than a definition may be."
+	} else if err == nil {
+		return nil
+	}
+	return &core.Error{Kind: core.Invalid, Message: message}
+}
+
+// deploy sends the definition, or only asks what that would do.
+func (p *page) deploy(e *editor, dry bool) (core.PathID, error) {
+	id, _ := core.ParsePath(new(definition(e.JSON)).get("id").Str, core.Root) // the API tells what is wrong with it
+	wrongID := func(text string) error { return core.Violations{{Path: "/id", Errors: []string{text}}}.Err("") }
+	var there status.Detail
+	switch {
+	case e.ID != "" && id != e.ID:
+		return id, wrongID("an id cannot change: use Copy as a new app in the menu of the app")
+	case e.ID == "" && p.get("/v2/status/apps"+string(id), &there) == nil && there.Apps > 0:
+		return id, wrongID(string(id) + " exists: choose another id")
+	case e.ID == "" && id != "" && id != core.Root && !p.May("create", id):
+		return id, wrongID(needs("create", nil, string(id)))
+	}
+	change := status.Change{Verb: "deploy", Definitions: []json.RawMessage{[]byte(e.JSON)}}
+	return id, p.planned("POST", "/v2/changes", change, &e.Plan, dry)
+}
+
+// place puts each error of the API under its field, besides into the foot.
+func (e *editor) place(problem *problem) {
+	if e.Problem = problem; len(problem.Details) > 0 {
+		problem.Text = "This cannot be deployed yet."
+	}
+	for _, detail := range problem.Details {
+		about := func(path string) bool { return strings.HasPrefix(detail.Path, path) }
+		for n, s := range e.Sections {
+			for _, in := range s.Inputs {
+				if slices.ContainsFunc(in.paths, about) {
+					in.Error, e.Sections[n].Open = words.Sentence(strings.Join(detail.Errors, "; ")), true
+				}
+			}
+		}
+	}
+}

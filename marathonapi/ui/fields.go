@@ -1,0 +1,324 @@
+package ui
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidwall/gjson"
+	"github.com/tidwall/sjson"
+
+	"stadion/core"
+)
+
+// definition is the JSON of an app as it is being edited. It keeps its order, and all that the form does not know.
+type definition string
+
+func (d *definition) get(path string) gjson.Result { return gjson.Get(string(*d), path) }
+
+// set gives a field a value; nil removes it. Where JSON of another shape is in the way it stays, and the API says so.
+func (d *definition) set(path string, value any) {
+	text, err := sjson.Delete(string(*d), path)
+	if raw, _ := core.EncodeJSON(value); string(raw) != "null" {
+		text, err = sjson.SetRaw(string(*d), path, string(raw))
+	}
+	if err == nil {
+		*d = definition(text)
+	}
+}
+
+// field is one of the form (U-54, U-63): a part of the definition as text, and back.
+type field struct {
+	Name, Label, Unit, Hint string
+	Lines                   bool
+	paths                   []string // beginnings of the paths of the API's errors about it
+	read                    func(*definition) string
+	write                   func(d *definition, text string) error
+}
+
+// sections are the form. The first two are open, and enough.
+var sections = []struct {
+	title  string
+	fields []field
+}{
+	{"What runs", []field{
+		textField("id", "Id", "/shop/web"),
+		{Name: "image", Label: "Image", Hint: "nginx:1.27", paths: []string{"/container/docker"},
+			read: reader("container.docker.image"), write: writeImage},
+		textField("cmd", "Command", "instead of an image, or in it")}},
+	{"How much", []field{numberField("instances", "Instances", ""), numberField("cpus", "CPUs", "each"),
+		numberField("mem", "Memory", "MiB")}},
+	{"Ports", []field{{Name: "ports", Label: "One a line, with a name if you like. With an image: the container's; " +
+		"else 0 for any, which the command finds in $PORT0", Hint: "8080 http", Lines: true,
+		paths: []string{"/portDefinitions", "/container/portMappings", "/networks"},
+		read:  func(d *definition) string { return portList(d).read(d) }, write: writePorts}}},
+	{"Health", []field{healthList.field("healthChecks", "One a line: a path, tcp, or $ and a command", "/health")}},
+	{"Environment", []field{mapField("env", "Variables, one a line", "MODE=production"),
+		mapField("labels", "Labels, one a line", "team=shop")}},
+	{"Volumes", []field{volumeList.field("volumes", "One a line: host path:path, or a name and MiB for a persistent one",
+		"/srv/files:/files:ro"), numberField("disk", "Disk", "MiB")}},
+	{"Placement", []field{constraintList.field("constraints", "Constraints, one a line", "hostname UNIQUE"),
+		textField("role", "Role", ""), numberField("gpus", "GPUs", "each")}},
+	{"Upgrade", []field{numberField("upgradeStrategy.minimumHealthCapacity", "Share that keeps serving", "0 to 1"),
+		numberField("upgradeStrategy.maximumOverCapacity", "Share that may run on top", "0 to 1")}},
+}
+
+func reader(path string) func(*definition) string {
+	return func(d *definition) string { return d.get(path).String() }
+}
+
+func errorPath(path string) []string { return []string{"/" + strings.ReplaceAll(path, ".", "/")} }
+
+func orNil(text string) any {
+	if text == "" {
+		return nil
+	}
+	return text
+}
+
+func textField(path, label, hint string) field {
+	return field{Name: path, Label: label, Hint: hint, Lines: path == "cmd", paths: errorPath(path), read: reader(path),
+		write: func(d *definition, text string) error { d.set(path, orNil(text)); return nil }}
+}
+
+func numberField(path, label, unit string) field {
+	return field{Name: path, Label: label, Unit: unit, paths: errorPath(path), read: reader(path),
+		write: func(d *definition, text string) error {
+			n, err := strconv.ParseFloat(text, 64)
+			switch {
+			case text == "":
+				d.set(path, nil)
+			case err != nil || strings.ContainsAny(text, "nN"): // NaN, Inf
+				return errors.New("write a number, such as 2 or 0.5")
+			default:
+				d.set(path, n)
+			}
+			return nil
+		}}
+}
+
+func writeImage(d *definition, image string) error {
+	if image == "" {
+		d.set("container.docker", nil)
+		d.set("container.type", "MESOS")
+		if len(d.get("container").Map()) == 1 {
+			d.set("container", nil)
+		}
+		return nil
+	}
+	if !d.get("container.docker").Exists() {
+		d.set("container.type", "DOCKER")
+	}
+	d.set("container.docker.image", image)
+	return nil
+}
+
+func linesOf(text string) (lines []string) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// mapField is an object as lines NAME=value. What a line cannot hold, such as a secret, stays as it is.
+func mapField(path, label, hint string) field {
+	fits := func(name string, v gjson.Result) bool {
+		line := name + "=" + v.Str
+		return v.Type == gjson.String && name != "" && !strings.Contains(name, "=") &&
+			!strings.ContainsAny(line, "\r\n") && line == strings.TrimSpace(line)
+	}
+	f := field{Name: path, Label: label, Hint: hint, Lines: true, paths: errorPath(path)}
+	f.read = func(d *definition) string {
+		var lines []string
+		for name, v := range d.get(path).ForEach {
+			if fits(name.Str, v) {
+				lines = append(lines, name.Str+"="+v.Str)
+			}
+		}
+		return strings.Join(lines, "\n")
+	}
+	f.write = func(d *definition, text string) error {
+		all := map[string]any{}
+		for name, v := range d.get(path).Map() {
+			if !fits(name, v) {
+				all[name] = json.RawMessage(v.Raw)
+			}
+		}
+		for _, line := range linesOf(text) {
+			name, value, ok := strings.Cut(line, "=")
+			if !ok || name == "" {
+				return fmt.Errorf("%q: write NAME=value", line)
+			}
+			all[name] = value
+		}
+		d.set(path, all)
+		return nil
+	}
+	return f
+}
+
+// list is an array with a line for each element. A line says less than its element, so one that stays keeps its element,
+// and one that changes begins with the element that stood in its place.
+type list struct {
+	path  string
+	line  func(gjson.Result) string
+	parse func(line string, element *definition) error
+}
+
+func (l list) field(name, label, hint string) field {
+	return field{Name: name, Label: label, Hint: hint, Lines: true, paths: errorPath(l.path), read: l.read, write: l.write}
+}
+
+func (l list) lines(d *definition) (lines []string) {
+	for _, element := range d.get(l.path).Array() {
+		lines = append(lines, strings.Join(linesOf(l.line(element)), " "))
+	}
+	return lines
+}
+
+func (l list) read(d *definition) string { return strings.Join(l.lines(d), "\n") }
+
+func (l list) write(d *definition, text string) error {
+	old, was, lines := d.get(l.path).Array(), l.lines(d), linesOf(text)
+	all := make([]json.RawMessage, len(lines))
+	for n, line := range lines {
+		if k := slices.Index(was, line); k >= 0 {
+			all[n], was[k] = json.RawMessage(old[k].Raw), ""
+		}
+	}
+	for n, line := range lines {
+		if all[n] != nil {
+			continue
+		}
+		element := definition("{}")
+		if n < len(old) && was[n] != "" {
+			element = definition(old[n].Raw)
+		}
+		if err := l.parse(line, &element); err != nil {
+			return fmt.Errorf("%q: %w", line, err)
+		}
+		all[n] = json.RawMessage(element)
+	}
+	if strings.HasPrefix(l.path, "container.") && !d.get("container").Exists() {
+		d.set("container.type", "MESOS")
+	}
+	d.set(l.path, all)
+	return nil
+}
+
+var portForm = regexp.MustCompile(`^(\d{1,5})(?:/([a-z,]+))?(?: +(\S+))?$`)
+
+// portList are the ports of the container where it has a network of its own, else those of the host.
+func portList(d *definition) list {
+	path, number := "portDefinitions", "port"
+	if strings.HasPrefix(d.get("networks.0.mode").Str, "container") {
+		path, number = "container.portMappings", "containerPort"
+	}
+	return list{path, func(p gjson.Result) string {
+		protocol := strings.TrimSuffix("/"+cmp.Or(p.Get("protocol").Str, "tcp"), "/tcp")
+		return fmt.Sprint(p.Get(number).Int(), protocol, " ", p.Get("name").Str)
+	}, func(line string, p *definition) error {
+		m := portForm.FindStringSubmatch(line)
+		if m == nil {
+			return errors.New("write a port as 8080, 53/udp or 8080 http")
+		}
+		port, _ := strconv.Atoi(m[1])
+		p.set(number, port)
+		p.set("protocol", orNil(m[2]))
+		p.set("name", orNil(m[3]))
+		return nil
+	}}
+}
+
+func writePorts(d *definition, text string) error {
+	if d.get("container.docker").Exists() && !d.get("networks").Exists() {
+		d.set("networks", []map[string]string{{"mode": "container/bridge"}})
+		d.set("portDefinitions", nil)
+	}
+	return portList(d).write(d, text)
+}
+
+var healthList = list{"healthChecks", func(h gjson.Result) string {
+	switch {
+	case h.Get("command").Exists():
+		return "$ " + h.Get("command.value").Str
+	case strings.HasSuffix(h.Get("protocol").Str, "TCP"):
+		return "tcp"
+	}
+	return "/" + strings.TrimPrefix(h.Get("path").Str, "/")
+}, func(line string, h *definition) error {
+	command, isCommand := strings.CutPrefix(line, "$")
+	protocol := "HTTP"
+	switch {
+	case isCommand:
+		protocol = "COMMAND"
+	case line == "tcp":
+		protocol = "TCP"
+	case line[0] != '/':
+		return errors.New("write /health, tcp or $ command")
+	}
+	if !strings.Contains(h.get("protocol").Str, protocol) {
+		*h = definition(`{"protocol":"` + protocol + `","intervalSeconds":10,"timeoutSeconds":5}`)
+	}
+	if isCommand {
+		h.set("command.value", strings.TrimSpace(command))
+	} else if line != "tcp" {
+		h.set("path", line)
+	}
+	return nil
+}}
+
+var (
+	hostVolume       = regexp.MustCompile(`^([^:]+):([^:]+)(?::(ro|rw))?$`)
+	persistentVolume = regexp.MustCompile(`^(\S+) +(\d{1,9})(?: *MiB)?$`)
+)
+
+var volumeList = list{"container.volumes", func(v gjson.Result) string {
+	switch path := v.Get("containerPath").Str; {
+	case v.Get("persistent").Exists():
+		return path + " " + v.Get("persistent.size").String() + " MiB"
+	case v.Get("hostPath").Exists():
+		return strings.TrimSuffix(v.Get("hostPath").Str+":"+path+":"+strings.ToLower(cmp.Or(v.Get("mode").Str, "RW")), ":rw")
+	default:
+		return path + " (see JSON)"
+	}
+}, func(line string, v *definition) error {
+	if m := hostVolume.FindStringSubmatch(line); m != nil {
+		*v = "{}"
+		v.set("hostPath", m[1])
+		v.set("containerPath", m[2])
+		v.set("mode", strings.ToUpper(cmp.Or(m[3], "rw")))
+		return nil
+	}
+	m := persistentVolume.FindStringSubmatch(line)
+	if m == nil {
+		return errors.New("write /on/host:/in/container, or data 512 MiB")
+	}
+	if !v.get("persistent").Exists() {
+		*v = `{"mode":"RW"}`
+	}
+	size, _ := strconv.Atoi(m[2])
+	v.set("containerPath", m[1])
+	v.set("persistent.size", size)
+	return nil
+}}
+
+var constraintList = list{"constraints", func(c gjson.Result) string {
+	return c.Get("0").String() + " " + c.Get("1").String() + " " + c.Get("2").String()
+}, func(line string, c *definition) error {
+	parts := strings.SplitN(line, " ", 3)
+	if len(parts) < 2 {
+		return errors.New("write a field, an operator and maybe a value, as in rack IS r1")
+	}
+	parts[1] = strings.ToUpper(parts[1])
+	text, err := core.EncodeJSON(parts)
+	*c = definition(text)
+	return err
+}}

@@ -1,0 +1,121 @@
+package ui
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"html/template"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+)
+
+// Bounds of a log on a page.
+const (
+	maxLine      = 2000            // characters of one line
+	bytesPerLine = 300             // of HTML, on average over the lines that were asked for
+	agentTimeout = 2 * time.Second // an agent that does not answer must not keep the rest of the page away
+)
+
+// excerpt is the end of a log.
+type excerpt struct {
+	Task    string
+	Lines   []line
+	Cut     bool   // there may be earlier ones
+	Problem string // why it cannot be read
+}
+
+// line is one of a log. Its number is not known, so its id is made of its text.
+type line struct {
+	ID   string
+	HTML template.HTML
+}
+
+// excerpt reads the last lines of a stream, or of both; with find, the last ones that hold it.
+func (p *page) excerpt(task client.TaskRef, stream string, lines int, find string) *excerpt {
+	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
+	defer cancel()
+	o := client.LogOptions{Stream: stream, Tail: lines}
+	if find != "" {
+		o.Tail = maxLogLines
+	}
+	var text []byte
+	body, err := p.api.Logs(ctx, task, o)
+	if err == nil {
+		defer body.Close()
+		text, err = io.ReadAll(body)
+	}
+	if stream == "" {
+		lines *= 2
+	}
+	e := excerptOf(string(text), lines, find)
+	if e.Task = task.ID; err != nil {
+		e.Problem = words.Sentence("the log cannot be read: " + err.Error())
+	}
+	return e
+}
+
+func excerptOf(text string, most int, find string) *excerpt {
+	e, room := &excerpt{}, most*bytesPerLine+maxLine
+	for _, l := range slices.Backward(slices.Collect(strings.Lines(strings.ToValidUTF8(text, "�")))) {
+		if l = strings.TrimRight(l, "\r\n"); strings.Contains(strings.ToLower(l), strings.ToLower(find)) {
+			html := coloured(words.Cut(l[strings.LastIndexByte(l, '\r')+1:], maxLine)) // progress bars write over themselves
+			e.Lines = append(e.Lines, line{fmt.Sprintf("L%x", crc32.ChecksumIEEE([]byte(l))), html})
+			room -= len(html)
+		}
+		if e.Cut = len(e.Lines) == most || room < 0; e.Cut {
+			break
+		}
+	}
+	slices.Reverse(e.Lines)
+	seen := map[string]int{}
+	for n, l := range e.Lines {
+		if seen[l.ID]++; seen[l.ID] > 1 {
+			e.Lines[n].ID += "-" + strconv.Itoa(seen[l.ID])
+		}
+	}
+	return e
+}
+
+// escapes are the control sequences of terminals (ECMA-48); the group holds the parameters of those that set a look.
+var escapes = regexp.MustCompile(`\x1b\[([0-9;]*)m|\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\a\x1b]*(?:\a|\x1b\\)|\x1b`)
+
+// coloured is a line with its eight colours as classes, which is all that the policy of pages allows.
+func coloured(text string) template.HTML {
+	var out strings.Builder
+	colour, from := "", 0
+	write := func(part string) {
+		if part = template.HTMLEscapeString(part); part != "" && colour != "" {
+			part = `<span class="c` + colour + `">` + part + `</span>`
+		}
+		out.WriteString(part)
+	}
+	for _, m := range escapes.FindAllStringSubmatchIndex(text, -1) {
+		write(text[from:m[0]])
+		if from = m[1]; m[2] >= 0 {
+			colour = nextColour(colour, text[m[2]:m[3]])
+		}
+	}
+	write(text[from:])
+	return template.HTML(out.String())
+}
+
+func nextColour(colour, parameters string) string {
+	for text := range strings.SplitSeq(parameters, ";") {
+		switch n, _ := strconv.Atoi(text); {
+		case n == 38, n == 48: // the rest names one of many colours
+			return colour
+		case n == 0, n == 39:
+			colour = ""
+		case n/10 == 3, n/10 == 9:
+			colour = strconv.Itoa(n % 10)
+		}
+	}
+	return colour
+}

@@ -1,0 +1,159 @@
+package ui
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"html/template"
+	"io/fs"
+	"net/http"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/marathonapi/status"
+)
+
+//go:embed templates static
+var files embed.FS
+
+// templates are parsed when the first page is asked for: the command line, which is the same binary, needs none.
+var templates = sync.OnceValue(func() map[string]*template.Template {
+	base := template.Must(template.New("layout.html").Funcs(functions).
+		ParseFS(files, "templates/layout.html", "templates/parts.html"))
+	all := map[string]*template.Template{}
+	names, _ := fs.Glob(files, "templates/*.html")
+	for _, name := range names {
+		all[strings.TrimSuffix(path.Base(name), ".html")] = template.Must(template.Must(base.Clone()).ParseFS(files, name))
+	}
+	return all
+})
+
+// staticVersion changes with the static files, which browsers may therefore keep.
+var staticVersion = sync.OnceValue(func() string {
+	sum := sha256.New()
+	names, _ := fs.Glob(files, "static/*")
+	for _, name := range names {
+		text, _ := files.ReadFile(name)
+		sum.Write(text)
+	}
+	return fmt.Sprintf("%.6x", sum.Sum(nil))
+})
+
+func serveStatic(w http.ResponseWriter, r *http.Request, name string) {
+	text, err := files.ReadFile("static/" + name)
+	if err != nil {
+		http.NotFound(w, r)
+		return
+	}
+	if r.URL.RawQuery == staticVersion() {
+		w.Header().Set("Cache-Control", "private, max-age=31536000, immutable")
+		w.Header().Del("Pragma")
+	}
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(text))
+}
+
+// render answers with a template.
+func (p *page) render(name, title string, data any) error {
+	p.Title, p.Data = title, data
+	var html strings.Builder
+	if err := templates()[name].Execute(&html, p); err != nil {
+		return err
+	}
+	p.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	p.w.WriteHeader(p.code)
+	var links []string // no text of users is among them: its quotes are escaped
+	for _, attribute := range []string{` href="`, ` src="`, `action="`, ` data-url="`} {
+		links = append(links, attribute+"/ui/", attribute+p.root(), attribute+"/v2/", attribute+p.root()+"../v2/")
+	}
+	_, _ = p.w.Write([]byte(strings.NewReplacer(links...).Replace(html.String()))) // the browser may have left
+	return nil
+}
+
+var unit = regexp.MustCompile(`(\d) (s|min|h|days|[MGT]iB|[CG]PUs?)\b`)
+
+var functions = template.FuncMap{
+	"static":   staticVersion,
+	"statuses": func() []explain.Status { return explain.Statuses },
+	"tone":     func(word any) string { return tones[fmt.Sprint(word)] },
+	"number":   words.Number,
+	"whole":    func(n int) string { return words.Number(float64(n)) },
+	"count":    words.Count[int],
+	"size":     words.Size,
+	"duration": words.Duration,
+	"short":    func(id any) string { return words.Short(fmt.Sprint(id)) },
+	"escape":   func(id any) string { return escaped(fmt.Sprint(id)) },
+	"text":     func(s string) string { return unit.ReplaceAllString(s, "$1\u00a0$2") }, // U-17
+	"exact":    exact,
+	"cells":    tallyCells,
+	"progress": progressCells,
+	"share":    shareCells,
+	"load":     loadCells,
+	"parents":  parents,
+}
+
+// tones are the classes that give a status its colour and shape (U-60).
+var tones = map[string]string{
+	"Failing": "bad", "Unhealthy": "bad", "Unreachable": "bad", "Failed": "bad", "Rolled back": "bad",
+	"Waiting": "wait", "Paused": "wait", "Drained": "wait",
+	"Deploying": "move", "Starting": "move", "Stopping": "move", "Now": "move", "Draining": "move",
+	"Running": "ok", "Healthy": "ok", "Done": "ok", "Ready": "ok", "Succeeded": "ok",
+}
+
+// exact is a time that the script puts into the reader's zone.
+func exact(t core.Timestamp) template.HTML {
+	return template.HTML(`<time class="exact" datetime="` + t.String() + `">` + words.Time(t) + ` UTC</time>`)
+}
+
+// Ago is "8 min ago", and exact under the pointer (U-17).
+func (p *page) Ago(t core.Timestamp) template.HTML {
+	if t == 0 {
+		return ""
+	}
+	return template.HTML(`<time datetime="` + t.String() + `">` + words.Ago(t, p.Cluster.Now) + `</time>`)
+}
+
+// parents are the groups around an id, from the outside in, without the root.
+func parents(id core.PathID) []core.PathID {
+	if id.Parent() == core.Root {
+		return nil
+	}
+	return append(parents(id.Parent()), id.Parent())
+}
+
+// part is what a template inside a page gets: the page, and the thing to show.
+type part struct {
+	*page
+	It any
+}
+
+// And makes a part.
+func (p *page) And(it any) part { return part{p, it} }
+
+type pager struct {
+	Text, Previous, Next string
+}
+
+// Pager is the foot of a list; nil where one page holds all.
+func (p *page) Pager(total int) *pager {
+	from := min(p.offset(), total)
+	to := min(from+status.DefaultLimit, total)
+	if to-from == total {
+		return nil
+	}
+	out := &pager{Text: fmt.Sprintf("%d to %d of %s", min(from+1, to), to, words.Number(float64(total)))}
+	if from > 0 {
+		out.Previous = p.With("offset", strconv.Itoa(max(0, from-status.DefaultLimit)))
+	}
+	if to < total {
+		out.Next = p.With("offset", strconv.Itoa(to))
+	}
+	return out
+}

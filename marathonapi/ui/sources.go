@@ -1,0 +1,161 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/go-units"
+	"github.com/mattn/go-shellwords"
+	"github.com/tidwall/gjson"
+	"sigs.k8s.io/yaml"
+)
+
+// maxSource bounds a text to start from, in bytes.
+const maxSource = 64 << 10
+
+// draft is a definition that was made of a docker run line or of a service of a compose file (U-54).
+type draft struct {
+	definition
+	group    string
+	notes    []string // what was left out
+	services []string
+}
+
+func startFrom(text, service, group string) (*draft, error) {
+	d := &draft{definition: blank(group), group: group}
+	if len(text) > maxSource {
+		return d, errors.New("this text is too long: paste one service")
+	}
+	if line := dockerRun.FindStringSubmatch(text); line != nil {
+		return d, d.fromRun(line[1])
+	}
+	return d, d.fromCompose(text, service)
+}
+
+var (
+	dockerRun = regexp.MustCompile(`(?s)^[\s$]*(?:sudo )?(?:docker|podman) (?:container )?run\s(.*)`)
+	noValue   = regexp.MustCompile(`^(-[ditP]+|--(detach|interactive|tty|rm|init|privileged|read-only|publish-all))$`)
+	notInID   = regexp.MustCompile(`[^a-z0-9]+`)
+)
+
+func (d *draft) fromRun(line string) error {
+	args, err := shellwords.Parse(strings.NewReplacer("\\\r\n", " ", "\\\n", " ").Replace(line))
+	if err != nil {
+		return fmt.Errorf("this line cannot be read: %w", err)
+	}
+	var options [][2]string
+	for ; len(args) > 0 && strings.HasPrefix(args[0], "-"); args = args[1:] {
+		name, value, joined := strings.Cut(args[0], "=")
+		switch {
+		case noValue.MatchString(name):
+			value = cmp.Or(value, "true")
+		case len(name) > 2 && name[1] != '-': // -p80:80
+			name, value = name[:2], args[0][2:]
+		case !joined && len(args) > 1:
+			args, value = args[1:], args[1]
+		}
+		options = append(options, [2]string{strings.TrimLeft(name, "-"), value})
+	}
+	if len(args) == 0 {
+		return errors.New("this line names no image")
+	}
+	d.apply(args[0], options)
+	if len(args) > 1 {
+		d.set("args", args[1:])
+	}
+	return nil
+}
+
+func (d *draft) fromCompose(text, name string) error {
+	converted, _ := yaml.YAMLToJSON([]byte(text))
+	services := gjson.GetBytes(converted, "services").Map()
+	if d.services = slices.Sorted(maps.Keys(services)); len(services) == 0 {
+		return errors.New("this is neither a line that begins with docker run nor a compose file with services")
+	}
+	if !services[name].Exists() {
+		name = d.services[0]
+	}
+	options := [][2]string{{"name", name}}
+	var add func(key string, v gjson.Result)
+	add = func(key string, v gjson.Result) {
+		for inner, value := range v.ForEach {
+			switch {
+			case key == "" || key == "deploy" || key == "resources" || key == "limits":
+				if inner.Str != "" {
+					add(inner.Str, value)
+				}
+			case v.IsObject():
+				options = append(options, [2]string{key, inner.Str + "=" + value.String()})
+			case key == "command" && v.IsArray():
+				options = append(options, [2]string{"argument", value.String()})
+			default:
+				options = append(options, [2]string{key, value.String()})
+			}
+		}
+	}
+	add("", services[name])
+	d.apply(services[name].Get("image").Str, options)
+	return nil
+}
+
+func (d *draft) apply(image string, options [][2]string) {
+	_ = writeImage(&d.definition, image)
+	name, _, _ := strings.Cut(path.Base(image), ":")
+	d.set("networks", []map[string]string{{"mode": "container/bridge"}})
+	for _, o := range append([][2]string{{"name", name}}, options...) {
+		if note := "Left out: " + o[0] + "."; d.option(o[0], o[1]) != nil && !slices.Contains(d.notes, note) {
+			d.notes = append(d.notes, note)
+		}
+	}
+}
+
+// option takes one, by its name at docker run or in a compose file.
+func (d *draft) option(name, value string) error {
+	appendTo := func(f field, line string) error { return f.write(&d.definition, f.read(&d.definition)+"\n"+line) }
+	switch name {
+	case "image", "d", "detach", "rm", "restart", "i", "t", "it", "dit", "itd": // as every app runs
+	case "name":
+		d.set("id", d.group+strings.Trim(notInID.ReplaceAllString(strings.ToLower(value), "-"), "-"))
+	case "e", "env", "environment":
+		return appendTo(mapField("env", "", ""), value)
+	case "l", "label", "labels":
+		return appendTo(mapField("labels", "", ""), value)
+	case "p", "publish", "ports", "expose": // the port of the host is the scheduler's to choose
+		return appendTo(portList(&d.definition).field("", "", ""), value[strings.LastIndex(value, ":")+1:])
+	case "v", "volume", "volumes":
+		if !strings.HasPrefix(value, "/") { // it would lie in the sandbox, and be lost with it
+			return errors.ErrUnsupported
+		}
+		return appendTo(volumeList.field("", "", ""), value)
+	case "cpus":
+		return numberField("cpus", "", "").write(&d.definition, value)
+	case "replicas", "scale":
+		return numberField("instances", "", "").write(&d.definition, value)
+	case "m", "memory", "mem_limit":
+		size, err := units.RAMInBytes(value)
+		if err == nil {
+			d.set("mem", size/units.MiB)
+		}
+		return err
+	case "privileged":
+		on, err := strconv.ParseBool(value)
+		d.set("container.docker.privileged", on)
+		return err
+	case "command":
+		args, err := shellwords.Parse(value)
+		d.set("args", args)
+		return err
+	case "argument":
+		d.set("args.-1", value)
+	default:
+		return errors.ErrUnsupported
+	}
+	return nil
+}

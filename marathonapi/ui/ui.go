@@ -1,0 +1,207 @@
+package ui
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+// policy lets pages use this server's files and nothing else (U-02).
+const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+
+// Handler serves everything below /ui/.
+type Handler struct {
+	API    http.Handler   // without compression and without a bound on requests: the page's request has passed those
+	Secret *regexp.Regexp // names of variables and labels whose values only JSON and the editor show
+	Exec   bool           // commands may be run in tasks
+	// Failed writes an error down, and gives its HTTP status and the id by which the log knows it.
+	Failed func(*http.Request, error) (code int, id string)
+}
+
+// pages are found by the first part of the path, and get the rest.
+var pages = map[string]func(p *page, rest string) error{
+	"": (*page).home, "index.html": (*page).home, "apps": (*page).apps, "instances": (*page).instance,
+	"new": (*page).create, "edit": (*page).edit, "diff": (*page).diff, "deployments": (*page).deployments,
+	"agents": (*page).agents, "cluster": (*page).cluster,
+}
+
+// page is one request. Templates get it, with what the page's function has found in Data.
+type page struct {
+	*Handler
+	w     http.ResponseWriter
+	r     *http.Request
+	api   *client.Client
+	actor *auth.Actor
+	code  int
+
+	Query    url.Values
+	Cluster  status.Cluster
+	Section  string // of the main navigation
+	Title    string
+	Live     string // the query by which the script asks again
+	AsOf     core.Timestamp
+	Question *question
+	Data     any
+}
+
+func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Security-Policy", policy)
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	section, rest, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/ui/"), "/")
+	if section == "static" {
+		serveStatic(w, r, rest)
+		return
+	}
+	p := &page{Handler: h, w: w, r: r, api: h.client(w, r), actor: auth.ActorOf(r.Context()), code: http.StatusOK,
+		Query: r.URL.Query(), Section: section}
+	p.Live = p.With()
+	if err := p.serve(strings.Trim(rest, "/")); err != nil {
+		p.fail(err)
+	}
+}
+
+func (p *page) serve(rest string) error {
+	if err := p.get("/v2/status", &p.Cluster); err != nil {
+		return err
+	}
+	if age, err := strconv.Atoi(p.w.Header().Get("Age")); err == nil { // the store is away (R13)
+		p.AsOf = p.Cluster.Now.Add(-time.Duration(age) * time.Second)
+	}
+	show := pages[p.Section]
+	if show == nil {
+		return &core.Error{Kind: core.NotFound, Message: "There is no such page."}
+	}
+	if err := p.r.ParseForm(); err != nil {
+		return &core.Error{Kind: core.BadRequest, Message: "The form cannot be read: " + err.Error()}
+	}
+	if p.Query.Has("ask") {
+		if done, err := p.ask(); done || err != nil {
+			return err
+		}
+	}
+	return show(p, rest)
+}
+
+// get reads from the API; params are names and values, of which empty ones are left out.
+func (p *page) get(path string, into any, params ...string) error {
+	return p.api.Get(p.r.Context(), escaped(path)+with(url.Values{}, params), into)
+}
+
+// getPage reads the part of a list that the address asks for.
+func (p *page) getPage(path string, into any, params ...string) error {
+	return p.get(path, into, append(params, "offset", strconv.Itoa(p.offset()))...)
+}
+
+func (p *page) offset() int {
+	n, _ := strconv.Atoi(p.Query.Get("offset"))
+	return max(0, n)
+}
+
+func escaped(path string) string { return (&url.URL{Path: path}).EscapedPath() }
+
+func with(q url.Values, params []string) string {
+	for n := 0; n+1 < len(params); n += 2 {
+		if q.Set(params[n], params[n+1]); params[n+1] == "" {
+			q.Del(params[n])
+		}
+	}
+	return "?" + strings.NewReplacer("%2F", "/", "%40", "@").Replace(q.Encode())
+}
+
+// Kept are the parameters of the address, without those of a question.
+func (p *page) Kept() url.Values {
+	q := p.r.URL.Query()
+	for _, name := range []string{"ask", "id", "value"} {
+		q.Del(name)
+	}
+	return q
+}
+
+// With is the address of this page with other parameters, as names and values (U-05).
+func (p *page) With(params ...string) string { return with(p.Kept(), params) }
+
+// May tells whether to show a button that needs a right on an id, or without one on the server (U-02).
+func (p *page) May(right string, id core.PathID) bool {
+	if id == "" {
+		return p.actor.AllowedOnServer(auth.RightNamed(right))
+	}
+	return p.actor.Allowed(auth.RightNamed(right), id)
+}
+
+// MayBelow is May for anything in a group.
+func (p *page) MayBelow(right string, id core.PathID) bool {
+	return p.actor.AllowedBelow(auth.RightNamed(right), id)
+}
+
+// In is what a button that stops something says behind its verb (U-07).
+func (p *page) In() string {
+	if p.Cluster.Name == "" {
+		return ""
+	}
+	return " in " + p.Cluster.Name
+}
+
+// root is the relative way from this page to /ui/.
+func (p *page) root() string {
+	return cmp.Or(strings.Repeat("../", max(0, strings.Count(p.r.URL.EscapedPath(), "/")-2)), "./")
+}
+
+// redirect sends the browser to an address below /ui/.
+func (p *page) redirect(to string) error {
+	p.w.Header().Set("Location", p.root()+strings.TrimSuffix(to, "?"))
+	p.w.WriteHeader(http.StatusSeeOther)
+	return nil
+}
+
+// problem is an error as people are told it (U-18).
+type problem struct {
+	Text    string
+	Details []core.Detail
+	Advice  string
+	Request string
+}
+
+func (p *page) problemOf(err error) *problem {
+	e, known := errors.AsType[*core.Error](err)
+	if !known {
+		e = &core.Error{Message: err.Error()}
+	}
+	out := &problem{Text: strings.TrimSuffix(e.Message+": "+e.DetailText, ": "), Details: e.Details}
+	for _, d := range out.Details {
+		for n, text := range d.Errors {
+			d.Errors[n] = words.Violation(text)
+		}
+	}
+	p.code, out.Request = p.Failed(p.r, err)
+	posted := p.r.Method == http.MethodPost
+	switch unsure := e.Kind == core.Unavailable || e.Kind == core.Internal; {
+	case unsure && posted:
+		out.Advice = "It may have been done all the same. Look at Deployments before you try again."
+	case unsure:
+		out.Advice = "Nothing was changed. Try again in a moment."
+	case e.Kind == core.Forbidden:
+		out.Advice = "Nothing was changed. Whoever runs this server gives rights."
+	case posted:
+		out.Advice = "Nothing was changed."
+	}
+	return out
+}
+
+func (p *page) fail(err error) {
+	problem := p.problemOf(err)
+	if err := p.render("error", http.StatusText(p.code), problem); err != nil {
+		http.Error(p.w, problem.Text, p.code)
+	}
+}
