@@ -10,7 +10,7 @@ import (
 )
 
 func uiRig(t *testing.T) *rig {
-	cfg := fixtureConfig(map[string]string{"mesos_role": "*"})
+	cfg := fixtureConfig(nil)
 	cfg.ClusterName, cfg.Secret = "production", regexp.MustCompile("PASS")
 	return newRig(t, cfg, nil)
 }
@@ -103,13 +103,13 @@ func TestEveryLink(t *testing.T) {
 // TestQuestionsWithoutTheScript: nothing is done that the question did not say (U-08, U-16, U-22).
 func TestQuestionsWithoutTheScript(t *testing.T) {
 	r := uiRig(t)
-	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"a","instances":3}`)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"one","instances":3}`)
 	const scale, remove = "/ui/apps/web?ask=scale&id=/web", "/ui/apps/web?ask=delete&id=/web"
 	r.submit(422, scale, url.Values{"value": {"many"}}).says(t, "write 30, +5", `value="many"`, "Nothing was changed.")
 	asked := r.must(200, "GET", scale+"&value=2", "").says(t, "Scales /web from 3 to 2.", "Stops 1 instance",
 		"is deploying /web", "stadion scale /web 2", "Scale in production")
 	asked = r.submit(200, scale, asked.form("value", "1")).says(t, "from 3 to 1")
-	r.must(200, "PUT", "/v2/apps/web?force=true", `{"cmd":"b"}`)
+	r.must(200, "PUT", "/v2/apps/web?force=true", `{"cmd":"two"}`)
 	asked = r.submit(200, scale, asked.form("value", "1")).says(t, "A deployment has begun meanwhile.", "from 3 to 1")
 	r.submit(303, scale, asked.form("value", "1"))
 	r.must(200, "GET", "/v2/apps/web", "").says(t, `"instances":1`)
@@ -118,13 +118,13 @@ func TestQuestionsWithoutTheScript(t *testing.T) {
 	r.submit(303, remove, asked.form("typed", "web"))
 	r.must(404, "GET", "/ui/apps/web", "").says(t, "Deleted", "by 127.0.0.1", "Restore…") // U-11
 	r.submit(303, "/ui/apps/web?ask=restore&id=/web", nil)
-	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"b"`)
+	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"two"`)
 }
 
 // TestEditorWithoutTheScript: a new app never replaces one, and nobody's change is overwritten unseen (U-54, U-03).
 func TestEditorWithoutTheScript(t *testing.T) {
 	r := uiRig(t)
-	form := url.Values{"json": {`{"instances":0}`}, "id": {"/web"}, "cmd": {"a"}, "mem": {"-1"}, "deploy": {""}}
+	form := url.Values{"json": {`{"instances":0}`}, "id": {"/web"}, "cmd": {"one"}, "mem": {"-1"}, "deploy": {""}}
 	r.submit(422, "/ui/new", form).says(t, `id="error-mem">Is too small.`)
 	form.Set("mem", "64")
 	r.submit(303, "/ui/new", form)
