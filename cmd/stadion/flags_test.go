@@ -17,12 +17,10 @@ import (
 // (behaviour 9.6).
 func TestCommandMistakes(t *testing.T) {
 	for line, names := range map[string]string{
-		"sever":             `unknown command "sever"; did you mean server? stadion --help`,
-		"frobnicate server": `unknown command "frobnicate"; stadion --help`,
-		"--master a:1":      "unknown flag: --master",
-		"version --long":    "unknown flag: --long",
-		"version 2":         `unexpected argument "2"`,
-		"backup":            "FILE",
+		"--master a:1":   "unknown flag: --master",
+		"version --long": "unknown flag: --long",
+		"version 2":      `unexpected argument "2"`,
+		"backup":         "FILE",
 	} {
 		root := rootCommand()
 		root.SetArgs(strings.Fields(line))

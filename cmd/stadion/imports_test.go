@@ -46,8 +46,9 @@ var mayImport = map[string][]string{
 	"marathonapi/metrics":          {},
 	"marathonapi/migrate":          {"core", "core/state", "marathonapi/definitions"},
 	"marathonapi/definitions":      {"core", "offers", "deployments"},
-	"cmd/stadion/cli":              {"core", "marathonapi/client", "offers"},
-	"cmd/stadion/pkitest":          {},
+	"cmd/stadion/cli": {"core", "core/explain", "core/state", "core/words", "marathonapi/client",
+		"marathonapi/auth", "marathonapi/definitions", "marathonapi/status", "offers"},
+	"cmd/stadion/pkitest": {},
 	"cmd/stadion/server": {"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store",
 		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,50 +30,37 @@ func main() {
 		os.Exit(hidden[os.Args[1]](os.Args[2:]))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := rootCommand().ExecuteContext(ctx)
+	root := rootCommand()
+	root.SetArgs(cli.Args(os.Args[1:]))
+	err := root.ExecuteContext(ctx)
 	stop()
-	if err != nil {
+	if e, ok := errors.AsType[*cli.Error](err); ok {
+		e.Print(os.Stderr)
+	} else if err != nil {
 		fmt.Fprintln(os.Stderr, "stadion:", err)
 	}
 	os.Exit(codeOf(err))
 }
 
-// rootCommand is the tree of sub-commands. Flags are parsed by our own table, so that their names, their environment
-// form and their errors are Marathon's.
+// rootCommand is the tree of sub-commands. The flags of servers are parsed by our own table, so that their names,
+// their environment form and their errors are Marathon's.
 func rootCommand() *cobra.Command {
-	root := &cobra.Command{Use: "stadion", Short: "a drop-in replacement for Marathon", SilenceUsage: true,
-		SilenceErrors:     true,
-		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}, SuggestionsMinimumDistance: 2,
-		Args: cobra.ArbitraryArgs, RunE: noCommand}
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
-		return exitWith(exitFlag, "invalid command line: %w", err)
-	})
-	root.AddCommand(
-		sub("server", "the server: schedules on Apache Mesos, keeps its state in etcd", serverRows(), runServer),
-		sub("dev", "everything on this machine: etcd, an emulated Mesos and the server",
+	root := cli.Root(
+		sub("server", "schedule on Mesos or Kubernetes, with state in etcd", serverRows(), runServer),
+		sub("dev", "etcd, an emulated Mesos and a server on this machine",
 			append(devRows(), serverRows()...), runDev),
 		sub("minimesos", "the emulated Mesos alone", minimesosRows(), runMinimesos),
 		sub("backup FILE", "write everything the servers store into a file", storeRows(), runBackup),
-		sub("import FILE", "make a backup out of a running Marathon, so that a server goes on with its tasks",
+		sub("import FILE", "a backup of a running Marathon, to take over from it",
 			importRows(), runImport),
 		sub("restore FILE", "replace what the servers store by a backup", storeRows(), runRestore),
-		cli.MoveCommand(),
 		exportCommand(),
 		versionCommand(),
 	)
+	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
+		return exitWith(exitFlag, "invalid command line: %w", err)
+	})
 	return root
-}
-
-// noCommand is stadion with a word that is no command, or with none.
-func noCommand(root *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return root.Help()
-	}
-	hint := ""
-	if near := root.SuggestionsFor(args[0]); len(near) > 0 {
-		hint = "; did you mean " + near[0] + "?"
-	}
-	return exitWith(exitFlag, "unknown command %q%s stadion --help lists all commands", args[0], cmp.Or(hint, ";"))
 }
 
 func versionCommand() *cobra.Command {

@@ -41,8 +41,8 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 	}
 	spec, _ := m.specFor(i)
 	cause := max(0, slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Condition == i.Condition }))
-	e := &core.EndedInstance{ID: i.ID, Spec: i.Spec, Version: i.Version, Configuration: spec.Stamps().LastConfigChangeAt,
-		Engine: i.Agent.Engine, AgentID: i.Agent.ID, Host: i.Agent.Host, StagedAt: i.Tasks[cause].StagedAt,
+	e := &core.EndedInstance{ID: i.ID, Spec: i.Spec, Version: i.Version, Engine: i.Agent.Engine, AgentID: i.Agent.ID,
+		Host: i.Agent.Host, Configuration: spec.Stamps().LastConfigChangeAt, StagedAt: i.Tasks[cause].StagedAt,
 		StartedAt: i.ActiveSince, EndedAt: m.now, Condition: i.Condition, KillReason: i.KillReason}
 	for n := range i.Tasks {
 		e.Tasks = append(e.Tasks, i.Tasks[n].ID)

@@ -27,6 +27,7 @@ const (
 type Options struct {
 	User, Password string       // default: those in the first URL
 	CAFile         string       // PEM file with authorities to trust besides those of the system
+	UserAgent      string       // default: Go's
 	HTTP           *http.Client // instead of one that waits a minute for an answer; CAFile is not used then
 }
 
@@ -35,6 +36,7 @@ type Client struct {
 	servers        []string      // URLs without a slash at the end
 	current        atomic.Uint32 // number of the server that is asked first, modulo their count
 	user, password string
+	userAgent      string
 	http           *http.Client
 	streams        *http.Client // the same without a limit of time
 	maxSilence     time.Duration
@@ -45,7 +47,7 @@ func New(urls []string, o Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no URL of a server")
 	}
-	c := &Client{user: o.User, password: o.Password, http: o.HTTP, maxSilence: maxSilence}
+	c := &Client{user: o.User, password: o.Password, userAgent: o.UserAgent, http: o.HTTP, maxSilence: maxSilence}
 	for _, text := range urls {
 		u, err := url.Parse(strings.TrimSuffix(text, "/"))
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -159,6 +161,9 @@ func (c *Client) send(ctx context.Context, by *http.Client, method, path string,
 			return nil, err
 		}
 		req.Header = header.Clone()
+		if c.userAgent != "" {
+			req.Header.Set("User-Agent", c.userAgent)
+		}
 		c.authenticate(req)
 		res, err := by.Do(req)
 		var failed *net.OpError

@@ -124,8 +124,10 @@ func (r *Reader) fields(from, to core.RunSpec) []Field {
 // assigned are fields in which any two apps differ.
 var assigned = regexp.MustCompile(`^portDefinitions\[\d+]\.port$|\.servicePort$`)
 
-// Compare pairs apps and pods by their ids below two roots, and tells how they differ and how many do not.
-func Compare(rootA core.PathID, a []core.RunSpec, rootB core.PathID, b []core.RunSpec) (all []Difference, same int) {
+// Compare pairs apps and pods by their ids below two roots, and tells how they differ and how many do not. With
+// twoClusters the same id is not the same app, so the ports that each was assigned do not count.
+func Compare(rootA core.PathID, a []core.RunSpec, rootB core.PathID, b []core.RunSpec, twoClusters bool) (
+	all []Difference, same int) {
 	pairs := map[string][2]core.RunSpec{}
 	for side, specs := range [][]core.RunSpec{a, b} {
 		root := strings.TrimSuffix(string([]core.PathID{rootA, rootB}[side]), "/")
@@ -137,14 +139,14 @@ func Compare(rootA core.PathID, a []core.RunSpec, rootB core.PathID, b []core.Ru
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(pairs)) {
-		if d := difference(pairs[name][0], pairs[name][1]); d.A == "" || d.B == "" || len(d.Fields) > 0 {
+		if d := difference(pairs[name][0], pairs[name][1], twoClusters); d.A == "" || d.B == "" || len(d.Fields) > 0 {
 			all = append(all, d)
 		}
 	}
 	return all, len(pairs) - len(all)
 }
 
-func difference(a, b core.RunSpec) Difference {
+func difference(a, b core.RunSpec, twoClusters bool) Difference {
 	switch {
 	case a == nil:
 		return Difference{B: b.SpecID()}
@@ -152,7 +154,7 @@ func difference(a, b core.RunSpec) Difference {
 		return Difference{A: a.SpecID()}
 	}
 	d := Difference{A: a.SpecID(), B: b.SpecID(), Fields: Fields(Definition(a), Definition(b))}
-	if app, ok := a.(*core.App); ok && d.A != d.B && !app.RequirePorts {
+	if app, ok := a.(*core.App); ok && (twoClusters || d.A != d.B) && !app.RequirePorts {
 		d.Fields = slices.DeleteFunc(d.Fields, func(f Field) bool { return assigned.MatchString(f.Name) })
 	}
 	return d
@@ -168,7 +170,7 @@ func (r *Reader) Diff(a, b string) (*Diff, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, same := Compare(rootA, specsA, rootB, specsB)
+	all, same := Compare(rootA, specsA, rootB, specsB, false)
 	d := &Diff{Same: same}
 	d.Rows, d.Page = page(r, all)
 	for n := range d.Rows {

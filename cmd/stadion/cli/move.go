@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,51 +9,33 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"stadion/core"
+	"stadion/core/words"
 	"stadion/marathonapi/client"
 	"stadion/offers"
 )
 
-// MoveCommand is stadion move: an app, a pod or all of a group runs on another engine afterwards (K-21, K-31).
-func MoveCommand() *cobra.Command {
-	m := &mover{out: os.Stdout, log: os.Stderr, look: time.Second}
-	var at servers
-	c := &cobra.Command{Use: "move ID --to ENGINE",
-		Short: "move an app, a pod or a group to another engine, by rolling upgrades",
-		Long: `Each app is moved by a rolling upgrade: new instances there, healthy, then the old ones here. Those that
-others depend on come first. An app whose new instances fail goes back. Apps with persistent volumes stay where
-their data is. What is there already is left alone, so a second run goes on where the first one ended.
-
-The move is the label STADION_ENGINE of the definition. Put it into your own files, too: a later deployment
-without it moves the app back, unless --engine_of_group or --default_engine of the server say the same.`,
-		Args: cobra.ExactArgs(1),
-		RunE: func(c *cobra.Command, args []string) error {
-			id, err := core.ParsePath(args[0], core.Root)
-			if err != nil {
-				return fail(exitUsage, "%w", err)
-			}
-			if m.to == "" || m.parallel < 1 || m.maxFailures < 1 {
-				return fail(exitUsage, "--to is required, --parallel and --max-failures are at least 1")
-			}
-			if m.api, err = at.connect(); err != nil {
-				return err
-			}
-			return m.run(c.Context(), id)
-		}}
-	at.register(c)
-	c.Flags().StringVar(&m.to, "to", "", "engine to run on: mesos or kubernetes")
-	c.Flags().BoolVar(&m.dry, "dry-run", false, "only tell what would move, and what cannot")
-	c.Flags().IntVar(&m.parallel, "parallel", 5, "apps that move at once")
-	c.Flags().IntVar(&m.maxFailures, "max-failures", 3, "begin no further move after so many have failed")
-	c.Flags().DurationVar(&m.patience, "timeout", 15*time.Minute, "take a move back that takes longer")
-	return c
+// move lets an app, a pod or all of a group run on another engine (K-21, K-31).
+func (c *call) move(args []string) error {
+	if c.to == "" || c.parallel < 1 || c.maxFailures < 1 {
+		return fail(exitUsage, "--to is required, --parallel and --max-failures are at least 1.")
+	}
+	d, err := c.exact(args[0])
+	if err != nil {
+		return err
+	}
+	if !c.dryRun {
+		if err := c.confirm(fmt.Sprintf("Move %s of %s to %s", words.Count(d.Wanted, "instance"), d.ID, c.to), ""); err != nil {
+			return err
+		}
+	}
+	m := &mover{api: c.api, out: c.out, log: c.log, to: c.to, dry: c.dryRun, parallel: c.parallel,
+		maxFailures: c.maxFailures, patience: cmp.Or(c.timeout, pipelineTimeout), look: time.Second}
+	return m.run(c.ctx, d.ID)
 }
 
 // failuresOfMove is how many failures of new instances end a move.
@@ -78,8 +61,8 @@ type plan struct {
 	there      bool   // nothing is to be done
 }
 
-// state is what a server tells of an app or pod (GET …/explain).
-type state struct {
+// explanation is what a server tells of an app or pod (GET …/explain).
+type explanation struct {
 	Engines []string       `json:"engines"`
 	RunsOn  map[string]int `json:"runsOn"`
 	Text    string         `json:"text"`
@@ -89,7 +72,7 @@ type state struct {
 	LastFailure *core.TaskFailure `json:"lastTaskFailure"`
 }
 
-func (m *mover) state(ctx context.Context, s core.RunSpec) (st state, err error) {
+func (m *mover) state(ctx context.Context, s core.RunSpec) (st explanation, err error) {
 	if s.IsPod() {
 		return st, m.api.Get(ctx, path("/v2/pods", s.SpecID())+"::explain", &st)
 	}
@@ -97,7 +80,7 @@ func (m *mover) state(ctx context.Context, s core.RunSpec) (st state, err error)
 }
 
 // on reports whether new instances run on the engine alone, and all that are there do.
-func (st *state) on(engine string) bool {
+func (st *explanation) on(engine string) bool {
 	elsewhere := false
 	for e, n := range st.RunsOn {
 		elsewhere = elsewhere || e != engine && n > 0
@@ -116,7 +99,7 @@ func (m *mover) run(ctx context.Context, id core.PathID) error {
 		p, err := m.plan(ctx, s)
 		switch {
 		case err != nil:
-			return fmt.Errorf("%s: %w", s.SpecID(), failed(err))
+			return failed(err).help("Look: stadion why %s", s.SpecID())
 		case p.there:
 			there++
 			fmt.Fprintf(m.out, "%s is on %s\n", p.SpecID(), m.to)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"stadion/core"
@@ -66,11 +65,6 @@ func find(ctx context.Context, c *client.Client, id core.PathID) ([]spec, error)
 	return inOrder(g.below(nil)), nil
 }
 
-func missing(err error) bool {
-	var answer *core.Error
-	return errors.As(err, &answer) && answer.Kind == core.NotFound
-}
-
 func (g *group) below(after []core.PathID) (all []spec) {
 	after = slices.Concat(after, g.Dependencies)
 	for _, a := range g.Apps {
@@ -100,6 +94,9 @@ func inOrder(all []spec) (out []spec) {
 		}
 		placed[s.SpecID()] = true
 		for _, other := range all {
+			if len(s.after) == 0 { // as mostly: a group of 10,000 apps must not cost their square
+				break
+			}
 			if s.dependsOn(other.SpecID()) {
 				place(other)
 			}

@@ -1,0 +1,194 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+// change is what a command wants to do.
+type change struct {
+	request
+	verb    string        // as the question says it: "Roll back"
+	ids     []core.PathID // of the apps, pods and groups that it names
+	forGood bool          // something is lost, so the name has to be typed
+	ends    string        // a deployment that it is meant to end
+}
+
+// preview is the answer to a dry run.
+type preview struct {
+	Plan    status.Plan `json:"plan"`
+	Changes []struct {
+		ID     core.PathID `json:"id"`
+		Change string      `json:"change"` // create, update, restart, remove, kill or none
+		Fields []string    `json:"fields"`
+	} `json:"changes"`
+	raw json.RawMessage
+}
+
+// send fails unless the answer is a success.
+func (c *call) send(r request, query string) (*client.Response, error) {
+	res, err := c.api.Send(c.ctx, r.method, strings.TrimSuffix(r.path+"?"+strings.Trim(r.query+"&"+query, "&"), "?"), r.body)
+	if err != nil {
+		return nil, err
+	}
+	return res, res.Err()
+}
+
+// preview asks what a change would do. Marathon is never asked: it ignores dryRun and does it.
+func (c *call) preview(ch change) (*preview, error) {
+	title := words.List(texts(ch.ids), 3)
+	if c.onMarathon() {
+		return &preview{Plan: status.Plan{Title: ch.verb + " " + title}}, nil
+	}
+	res, err := c.send(ch.request, "dryRun=true&embed=plan&embed=changes")
+	if err != nil {
+		return nil, err
+	}
+	p := &preview{raw: res.Body}
+	err = json.Unmarshal(res.Body, p)
+	p.Plan.Title = cmp.Or(p.Plan.Title, title)
+	p.Plan.Conflicts = slices.DeleteFunc(p.Plan.Conflicts,
+		func(o status.Conflict) bool { return o.Deployment == ch.ends })
+	return p, err
+}
+
+func (c *call) headline(p *preview) string {
+	if strings.Contains(p.Plan.Summary, " "+p.Plan.Title+".") { // "Creates /web."
+		return c.clusterName() + ": " + p.Plan.Summary
+	}
+	return sentences(c.clusterName()+": "+p.Plan.Title+".", p.Plan.Summary)
+}
+
+// printPlan tells all of a plan.
+func (c *call) printPlan(to *stream, p *preview) {
+	to.line("%s", c.headline(p))
+	for _, d := range p.Plan.Differences {
+		if len(p.Changes) > 1 {
+			to.line("%s", d.A)
+		}
+		to.table(fieldTable(d.Fields))
+	}
+	printConflicts(to, p)
+}
+
+func printConflicts(to *stream, p *preview) {
+	for _, other := range p.Plan.Conflicts {
+		to.line("%s This replaces that deployment, %s.", other.Sentence, short(other.Deployment))
+	}
+}
+
+// apply makes a change: plan, question, request, and what follows.
+func (c *call) apply(ch change) error {
+	if c.dryRun && c.onMarathon() {
+		return unsupported("--dry-run")
+	}
+	p, err := c.admitted(ch)
+	if err != nil {
+		return err
+	}
+	if c.dryRun && c.output != "" {
+		return c.print(p.raw, texts(ch.ids)...)
+	} else if c.dryRun {
+		c.printPlan(c.out, p)
+		return nil
+	}
+	asked, err := c.confirmPlan(ch, p)
+	if err == nil && asked && len(p.Plan.Conflicts) > 0 { // meanwhile another one may be in the way
+		p, err = c.admitted(ch)
+	}
+	if err != nil {
+		return err
+	}
+	w := c.newWatch(ch, p)
+	res, err := c.send(ch.request, fmt.Sprint("force=", ch.ends == "" && (c.force || len(p.Plan.Conflicts) > 0)))
+	if err != nil && failed(err).Code == exitNoServer {
+		return failed(err).help("It may have been changed all the same. Look: stadion deployment list")
+	} else if err != nil {
+		return err
+	}
+	w.started(res)
+	c.log.stamped = c.waits() && !c.log.ansi
+	if !asked {
+		printConflicts(c.log, p)
+		c.log.line("%s", sentences(c.headline(p), w.mention()))
+	} else if w.deployment != "" {
+		c.log.line("%s", w.mention())
+	}
+	if c.output != "" {
+		answer := json.RawMessage(cmp.Or(string(res.Body), "{}"))
+		if err := c.print(answer, strings.Fields(w.deployment)...); err != nil {
+			return err
+		}
+	}
+	return w.follow()
+}
+
+// admitted is the plan of a change that no deployment is in the way of (U-35).
+func (c *call) admitted(ch change) (*preview, error) {
+	p, err := c.preview(ch)
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range p.Plan.Conflicts {
+		if !other.Replaceable && !c.force {
+			return nil, fail(exitLocked, "%s Nothing was changed.", other.Sentence).
+				help("Wait for it: stadion deployment wait %s   Stop it: %s --force", short(other.Deployment), c.again())
+		}
+	}
+	return p, nil
+}
+
+// confirmPlan asks before instances stop (U-36), which on a Marathon any change may bring about.
+func (c *call) confirmPlan(ch change, p *preview) (asked bool, err error) {
+	name := ""
+	if ch.forGood || p.Plan.Destroys > 0 {
+		name = c.clusterName()
+		if len(ch.ids) == 1 {
+			name = string(ch.ids[0])
+		}
+	}
+	if c.yes || name == "" && (!c.interactive() || p.Plan.Stops == 0 && !c.onMarathon()) {
+		return false, nil
+	}
+	c.printPlan(c.log, p)
+	return true, c.confirm(ch.verb, name)
+}
+
+// confirm asks whoever is there. With a name something is lost for good: it must be typed, or --yes be given.
+func (c *call) confirm(verb, name string) error {
+	if c.yes || name == "" && !c.interactive() {
+		return nil
+	}
+	if !c.interactive() {
+		return fail(exitUsage, "Without a terminal this needs --yes. Nothing was changed.").
+			help("%s: %s --yes", verb, c.again())
+	}
+	question, right := "[y/N]", []string{"y", "Y", "yes"}
+	if name != "" {
+		question, right = "Type "+name+":", []string{name}
+	}
+	answer, err := c.ask(fmt.Sprintf("%s in %s? %s", verb, c.clusterName(), question))
+	if err == nil && slices.Contains(right, answer) {
+		return nil
+	}
+	declined := fail(exitFailed, "Nothing was changed.").help("Ask again: %s", c.again())
+	if err != nil {
+		declined.Code = exitInterrupt
+	}
+	return declined
+}
+
+// deploymentOf is the one that a request has made; empty without one.
+func deploymentOf(res *client.Response) string {
+	return cmp.Or(res.Header.Get("Marathon-Deployment-Id"), gjson.GetBytes(res.Body, "deploymentId").Str)
+}

@@ -1,0 +1,198 @@
+package cli
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"stadion/core/explain"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
+
+func golden(t *testing.T, name, got string) {
+	t.Helper()
+	file := filepath.Join("testdata", name)
+	if *rewrite {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want, _ := os.ReadFile(file); got != string(want) {
+		t.Errorf("%s differs; run with -rewrite and read the diff:\n%s", file, got)
+	}
+}
+
+// alone keeps a test from the contexts and servers of whoever runs it.
+func alone(t *testing.T) {
+	t.Setenv("STADION_CONFIG", filepath.Join(t.TempDir(), "new", "config.yaml"))
+	for _, name := range []string{"STADION_URL", "MARATHON_URL", "STADION_USER", "STADION_PASSWORD"} {
+		t.Setenv(name, "")
+	}
+}
+
+// run returns all that a command line prints, and its exit code.
+func run(t *testing.T, stdin string, args ...string) (string, int) {
+	var out strings.Builder
+	root := Root()
+	root.SetIn(strings.NewReader(stdin))
+	root.SetOut(&out)
+	root.SetErr(&out)
+	root.SetArgs(Args(args))
+	err := root.ExecuteContext(t.Context())
+	if e, ok := errors.AsType[*Error](err); ok {
+		e.Print(&out)
+		return out.String(), e.Code
+	} else if err != nil {
+		t.Fatalf("%q: %v has no exit code", args, err)
+	}
+	return out.String(), 0
+}
+
+// U-30: the help of every command, within 80 columns.
+func TestHelp(t *testing.T) {
+	var all strings.Builder
+	var walk func(c *cobra.Command)
+	walk = func(c *cobra.Command) {
+		text, _ := run(t, "", append(strings.Fields(c.CommandPath())[1:], "--help")...)
+		fmt.Fprintf(&all, "$ %s --help\n%s\n", c.CommandPath(), text)
+		for _, sub := range c.Commands() {
+			walk(sub)
+		}
+	}
+	walk(Root())
+	for line := range strings.SplitSeq(all.String(), "\n") {
+		if utf8.RuneCountInString(line) > helpColumns {
+			t.Errorf("too wide: %s", line)
+		}
+	}
+	golden(t, "help.txt", all.String())
+}
+
+// U-32, U-34: a wrong call or file is exit code 2 before any server is asked, and ends with the command that helps.
+func TestMistakes(t *testing.T) {
+	alone(t)
+	t.Setenv("STADION_URL", "http://127.0.0.1:1")
+	var all strings.Builder
+	for _, c := range [][2]string{{"lst"}, {"task kil"}, {"scale /web"}, {"why a b"}, {"delete "}, {"list --wide"},
+		{"list -o xml"}, {"list --context="}, {"list --context none"}, {"list --server nowhere"},
+		{"restart /a --timeout 1m"}, {"deploy none.json"}, {"deploy testdata"}, {"completion csh"}, {"init Web"},
+		{"deploy -", ""}, {"deploy -", "{\"id\": \"a\"}\n{\n\"id\": \"b\",\n}"}, {"deploy -", `{"id":`},
+		{"deploy -", "id: a\n---\nid: b\nid: c"}, {"deploy -", "[1]"},
+		{"validate -", "id: a\ncmd: run\n---\nid: b\ncmd: run\nmem: -1"},
+	} {
+		text, code := run(t, c[1], strings.Split(c[0], " ")...)
+		if code != exitUsage || !regexp.MustCompile(`: stadion .*\n$`).MatchString(text) {
+			t.Errorf("%q: exit code %d, %s", c, code, text)
+		}
+		fmt.Fprintf(&all, "$ stadion %s <<< %q\n%s\n", c[0], c[1], text)
+	}
+	golden(t, "mistakes.txt", all.String())
+}
+
+func TestExamplesAreValid(t *testing.T) {
+	for _, line := range []string{"init", "init /shop/web --image nginx:1 --port 8080"} {
+		example, _ := run(t, "", strings.Fields(line)...)
+		if text, code := run(t, example, "validate", "-"); code != 0 {
+			t.Errorf("%s\n%s", example, text)
+		}
+	}
+}
+
+// Which server a command goes to, and that a stored password goes to no other one and is shown to nobody.
+func TestContexts(t *testing.T) {
+	alone(t)
+	cfg, _ := readConfig()
+	a, b := endpoint{Server: "http://a", User: "ann", Password: "s3cret"}, endpoint{Server: "http://b"}
+	cfg.Current, cfg.Contexts = "a", map[string]endpoint{"a": a, "b": b}
+	if err := cfg.write(); err != nil {
+		t.Fatal(err)
+	}
+	if info, _ := os.Stat(cfg.file); info.Mode().Perm() != 0o600 {
+		t.Errorf("others can read the file: %v", info.Mode())
+	}
+	goes := func(flags servers, want endpoint) {
+		t.Helper()
+		if got, err := flags.resolve(); got != want || err != nil {
+			t.Errorf("%+v: %+v, %v; want %+v", flags, got, err, want)
+		}
+	}
+	goes(servers{}, a)
+	run(t, "", "context", "use", "b")
+	goes(servers{}, b)
+	run(t, "", "context", "delete", "b")
+	goes(servers{}, endpoint{Server: defaultServer})
+	t.Setenv("MARATHON_URL", "http://m")
+	goes(servers{}, endpoint{Server: "http://m"})
+	t.Setenv("STADION_URL", "http://u:p@s,http://t/")
+	goes(servers{}, endpoint{Server: "http://s,http://t", User: "u", Password: "p"})
+	goes(servers{context: "a"}, a)
+	goes(servers{urls: "http://a/"}, a)
+	goes(servers{urls: "http://a,http://x"}, endpoint{Server: "http://a,http://x"})
+	if text, _ := run(t, "", "context", "list", "-o", "json"); !strings.Contains(text, "ann") || strings.Contains(text, "s3cret") {
+		t.Error(text)
+	}
+}
+
+// U-32: what others have written cannot steer the terminal, and only the last column is cut.
+func TestTable(t *testing.T) {
+	var text strings.Builder
+	rows := &table{head: "APP STATUS WHY"}
+	rows.add("/a/rather/long/id", explain.Failing, "one\ntwo\x1b[2J and much more than fits")
+	(&stream{Writer: &text, columns: 20, ansi: true}).table(rows)
+	want := "APP                 STATUS    WHY\n/a/rather/long/id   \x1b[31mFailing\x1b[0m   one two [2J and…\n"
+	if text.String() != want {
+		t.Errorf("%q", text.String())
+	}
+	if got := cells(explain.Tally{Serving: 999, Bad: 1}, 1000); got != strings.Repeat("■", 15)+"✗" { // U-13
+		t.Error(got)
+	}
+}
+
+// exists fails for a command line whose command or flags do not.
+func exists(t *testing.T, line string) {
+	t.Helper()
+	c, rest, err := Root().Find(strings.Fields(line)[1:])
+	if err == nil {
+		err = c.ParseFlags(rest)
+	}
+	if err != nil || c.HasSubCommands() && c.Flags().NArg() > 0 {
+		t.Errorf("%s: no such command: %v", line, err)
+	}
+}
+
+// U-16: each button of the pages is a command.
+func TestAdviceIsCommands(t *testing.T) {
+	for verb := range adviceCommands {
+		exists(t, commandOf(explain.Advice{Verb: verb, Target: "/web"}))
+	}
+	if got := commandOf(explain.Advice{Verb: explain.Rollback, Target: "/a", Value: "it's; rm"}); got !=
+		`stadion rollback /a 'it'\''s; rm'` {
+		t.Error(got)
+	}
+}
+
+// U-33: the counterparts in the README exist, their words are counted right, and nowhere are there more.
+func TestCounterparts(t *testing.T) {
+	text, _ := os.ReadFile("README.md")
+	rows := regexp.MustCompile("(?m)^\\| `(dcos .*?)` \\| (\\d+) \\| `(stadion .*?)` \\| (\\d+) \\|").
+		FindAllStringSubmatch(string(text), -1)
+	if len(rows) == 0 || len(rows) != strings.Count(string(text), "\n| `dcos ") {
+		t.Fatalf("%d rows were read", len(rows))
+	}
+	for _, row := range rows {
+		there, here := len(strings.Fields(row[1])), len(strings.Fields(row[3]))
+		if fmt.Sprint(there, here) != row[2]+" "+row[4] || here > there {
+			t.Errorf("%s: %d and %d words", row[0], there, here)
+		}
+		exists(t, row[3])
+	}
+}

@@ -1,0 +1,319 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+	"sigs.k8s.io/yaml"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+)
+
+const (
+	defaultServer = "http://127.0.0.1:8080"
+	userAgent     = "stadion/cli" // by which the history tells commands from other clients (U-24)
+)
+
+// endpoint is a cluster and how to get in. A context is one with a name.
+type endpoint struct {
+	Server   string `json:"server"` // URLs without passwords, separated by commas
+	User     string `json:"user,omitempty"`
+	Password string `json:"password,omitempty"`
+	CAFile   string `json:"caFile,omitempty"`
+}
+
+func (e endpoint) client() (*client.Client, error) {
+	c, err := client.New(strings.Split(e.Server, ","),
+		client.Options{User: e.User, Password: e.Password, CAFile: e.CAFile, UserAgent: userAgent})
+	if err != nil {
+		return nil, fail(exitUsage, "%w", err)
+	}
+	return c, nil
+}
+
+// parseEndpoint takes user and password out of URLs, so that the rest can be shown.
+func parseEndpoint(urls string) (e endpoint, err error) {
+	list := strings.Split(urls, ",")
+	for n, text := range list {
+		u, err := url.Parse(strings.TrimSuffix(text, "/"))
+		if err != nil || u.Host == "" {
+			return e, fail(exitUsage, "The URL of a server has the form http(s)://host:port.")
+		}
+		if u.User != nil && e.User == "" {
+			e.User = u.User.Username()
+			e.Password, _ = u.User.Password()
+		}
+		u.User = nil
+		list[n] = u.String()
+	}
+	e.Server = strings.Join(list, ",")
+	return e, nil
+}
+
+// servers are the flags by which a command finds the server.
+type servers struct{ urls, context, caFile string }
+
+func (s *servers) register(c *cobra.Command) {
+	c.Flags().StringVar(&s.urls, "server", "", "`URL` of the server, or several with commas")
+	c.Flags().StringVar(&s.context, "context", "", "`NAME` of a context; see: stadion context --help")
+	c.Flags().StringVar(&s.caFile, "ca-file", "", "`FILE` with further authorities to trust (PEM)")
+	_ = c.RegisterFlagCompletionFunc("context", completion(&options{}, contextNames)) // the flag is there
+}
+
+// flags writes them again, without passwords and with a blank at the end.
+func (s servers) flags() (text string) {
+	if found, err := parseEndpoint(s.urls); err == nil {
+		text = "--server " + quoted(found.Server) + " "
+	} else if s.context != "" {
+		text = "--context " + quoted(s.context) + " "
+	}
+	if s.caFile != "" {
+		text += "--ca-file " + quoted(s.caFile) + " "
+	}
+	return text
+}
+
+func serverOfEnvironment() string { return cmp.Or(os.Getenv("STADION_URL"), os.Getenv("MARATHON_URL")) }
+
+// resolve takes the first of --server, --context, the environment, the current context and this machine. A stored
+// password goes to no other server than its own.
+func (s servers) resolve() (e endpoint, err error) {
+	cfg, err := readConfig()
+	if err != nil {
+		return e, err
+	}
+	switch urls := cmp.Or(s.urls, serverOfEnvironment()); {
+	case s.urls != "" && s.context != "":
+		err = fail(exitUsage, "Give either --server or --context.")
+	case s.context != "" || urls == "" && cfg.Current != "":
+		e, err = cfg.named(cmp.Or(s.context, cfg.Current))
+	default:
+		if e, err = parseEndpoint(cmp.Or(urls, defaultServer)); e.User == "" {
+			e.User, e.Password = os.Getenv("STADION_USER"), os.Getenv("STADION_PASSWORD")
+		}
+		if name := cfg.nameOf(e.Server); name != "" && e.User == "" {
+			e = cfg.Contexts[name]
+		}
+	}
+	e.CAFile = cmp.Or(s.caFile, e.CAFile)
+	return e, err
+}
+
+// Connect makes a client of the servers at urls, separated by commas; empty: those that the environment or the current
+// context names, else the one of this machine.
+func Connect(urls, caFile string) (*client.Client, error) {
+	e, err := servers{urls: urls, caFile: caFile}.resolve()
+	if err != nil {
+		return nil, err
+	}
+	return e.client()
+}
+
+// config is the file of contexts.
+type config struct {
+	Current  string              `json:"current,omitempty"`
+	Contexts map[string]endpoint `json:"contexts,omitempty"`
+	file     string              // empty for a user without a home
+}
+
+func readConfig() (*config, error) {
+	cfg := &config{file: os.Getenv("STADION_CONFIG")}
+	if dir, err := os.UserConfigDir(); cfg.file == "" && err == nil {
+		cfg.file = filepath.Join(dir, "stadion", "config.yaml")
+	}
+	text, err := os.ReadFile(cfg.file)
+	if err == nil {
+		err = yaml.Unmarshal(text, cfg)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fail(exitUsage, "The contexts in %s cannot be read: %w", cfg.file, err).
+			help("Mend that file, or remove it and begin anew: stadion login URL")
+	}
+	if cfg.Contexts == nil {
+		cfg.Contexts = map[string]endpoint{}
+	}
+	return cfg, nil
+}
+
+// write replaces the file in one step by one that only its owner can read.
+func (cfg *config) write() error {
+	if cfg.file == "" {
+		return fail(exitUsage, "There is no place for contexts: set HOME, or STADION_CONFIG to the name of a file.")
+	}
+	text, err := yaml.Marshal(cfg)
+	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(cfg.file), 0o700)); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(cfg.file), ".config-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(text)
+	if err = cmp.Or(err, f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), cfg.file)
+}
+
+func (cfg *config) names() []string { return slices.Sorted(maps.Keys(cfg.Contexts)) }
+
+func (cfg *config) named(name string) (endpoint, error) {
+	e, ok := cfg.Contexts[name]
+	if !ok {
+		return e, fail(exitUsage, "There is no context %s.", name).help("All that there are: stadion context list")
+	}
+	return e, nil
+}
+
+// nameOf is a context of a server, the current one first; empty without any.
+func (cfg *config) nameOf(server string) string {
+	for _, name := range append([]string{cfg.Current}, cfg.names()...) {
+		if cfg.Contexts[name].Server == server {
+			return name
+		}
+	}
+	return ""
+}
+
+func (c *call) login(args []string) (err error) {
+	at := c.servers
+	if at.urls = cmp.Or(arg(args, 0), at.urls); at.urls != "" {
+		at.context = "" // it is the name of the new one
+	}
+	if c.endpoint, err = at.resolve(); err != nil {
+		return err
+	}
+	if c.endpoint.CAFile != "" {
+		if c.endpoint.CAFile, err = filepath.Abs(c.endpoint.CAFile); err != nil {
+			return err
+		}
+	}
+	if c.user == "" {
+		err = c.identify()
+	}
+	if c.user != "" || isKind(err, core.Unauthorized) && c.interactive() {
+		if err = c.askCredentials(); err == nil {
+			err = c.identify()
+		}
+	}
+	if isKind(err, core.Unauthorized) {
+		return failed(err).help("The password is asked for, or read from stdin: stadion login URL --user NAME")
+	}
+	if err != nil {
+		return err
+	}
+	return c.saveContext()
+}
+
+func (c *call) askCredentials() (err error) {
+	if c.endpoint.User = c.user; c.user == "" {
+		if c.endpoint.User, err = c.ask("User:"); err != nil {
+			return err
+		}
+	}
+	password, err := c.readPassword()
+	c.endpoint.Password = strings.TrimRight(string(password), "\r\n")
+	return err
+}
+
+func (c *call) readPassword() ([]byte, error) {
+	fd, ok := terminal(c.in)
+	if !ok {
+		return c.readInput()
+	}
+	before, err := term.GetState(fd)
+	if err != nil {
+		return nil, err
+	}
+	defer term.Restore(fd, before) // also after Ctrl-C
+	fmt.Fprint(c.log, "Password: ")
+	defer fmt.Fprintln(c.log)
+	return interruptible(c.ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
+}
+
+func (c *call) saveContext() error {
+	cfg, err := readConfig()
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(c.servers.context, cfg.nameOf(c.endpoint.Server))
+	if name == "" {
+		name = cmp.Or(c.cluster.Name, "default")
+		if other, taken := cfg.Contexts[name]; taken {
+			return fail(exitUsage, "The context %s is that of %s.", name, other.Server).
+				help("Name this one: stadion login URL --context NAME")
+		}
+	}
+	cfg.Contexts[name] = c.endpoint
+	return c.makeCurrent(cfg, name)
+}
+
+func (c *call) makeCurrent(cfg *config, name string) error {
+	e, err := cfg.named(name)
+	if err != nil {
+		return err
+	}
+	cfg.Current = name
+	if err := cfg.write(); err != nil {
+		return err
+	}
+	c.log.line("The context is now %s: %s.", name, strings.TrimPrefix(e.User+" at "+e.Server, " at "))
+	c.warnOfEnvironment()
+	return nil
+}
+
+func (c *call) warnOfEnvironment() {
+	if serverOfEnvironment() != "" {
+		c.log.line("The environment names a server, which comes first. To end that: unset STADION_URL MARATHON_URL")
+	}
+}
+
+func (c *call) useContext(args []string) error {
+	cfg, err := readConfig()
+	if err != nil {
+		return err
+	}
+	return c.makeCurrent(cfg, args[0])
+}
+
+func (c *call) deleteContext(args []string) error {
+	cfg, err := readConfig()
+	if err == nil {
+		_, err = cfg.named(args[0])
+	}
+	if err != nil {
+		return err
+	}
+	if delete(cfg.Contexts, args[0]); cfg.Current == args[0] {
+		cfg.Current = ""
+	}
+	return cfg.write()
+}
+
+func (c *call) listContexts([]string) error {
+	cfg, err := readConfig()
+	if err != nil {
+		return err
+	}
+	t := &table{head: "CONTEXT CURRENT USER SERVER"}
+	for _, name := range cfg.names() {
+		e := cfg.Contexts[name]
+		e.Password = ""
+		cfg.Contexts[name] = e
+		t.add(name, map[bool]string{true: "*"}[name == cfg.Current], e.User, e.Server)
+	}
+	defer c.warnOfEnvironment()
+	return c.list(cfg, t, "There is no context yet. Make one: stadion login URL")
+}

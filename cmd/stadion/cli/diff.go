@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/status"
+)
+
+// secretName is for differences that are made here and not by a server, which hides by its own rule.
+var secretName = regexp.MustCompile(auth.DefaultMask)
+
+func masked(fields []status.Field) []status.Field {
+	for n, f := range fields {
+		fields[n].From, fields[n].To = status.Shown(secretName, f.Name, f.From), status.Shown(secretName, f.Name, f.To)
+	}
+	return fields
+}
+
+func transition(f status.Field) string {
+	if f.From+f.To == "" {
+		return ""
+	}
+	return cmp.Or(f.From, "(not set)") + " → " + cmp.Or(f.To, "(not set)")
+}
+
+func fieldTable(fields []status.Field) *table {
+	t := &table{}
+	for _, f := range fields {
+		t.add(f.Name, transition(f))
+	}
+	return t
+}
+
+// namesFile tells files from ids. A directory is written with a dot first: /data may be both.
+func namesFile(word string) bool {
+	info, err := os.Stat(word)
+	return word == "-" || strings.HasPrefix(word, ".") || slices.Contains(extensions, filepath.Ext(word)) ||
+		err == nil && !info.IsDir()
+}
+
+// diff ends with code 1 only where something differs (U-34).
+func (c *call) diff(args []string) error {
+	compare, sides := c.diffIDs, args
+	if len(args) != 2 || slices.ContainsFunc(args, namesFile) {
+		compare, sides = c.diffFiles, []string{"the cluster", "the files"}
+	}
+	d, err := compare(args)
+	if err != nil {
+		e := c.explained(err)
+		e.Code = max(e.Code, exitUsage)
+		return e
+	}
+	d.Rows, d.Total = append([]status.Difference{}, d.Rows...), len(d.Rows)
+	if err := c.printDiff(d, sides); err != nil || d.Total == 0 {
+		return err
+	}
+	return &Error{Code: exitFailed}
+}
+
+func (c *call) printDiff(d *status.Diff, sides []string) error {
+	if c.output != "" {
+		var names []string
+		for _, row := range d.Rows {
+			names = append(names, string(cmp.Or(row.B, row.A)))
+		}
+		return c.print(d, names...)
+	}
+	for _, row := range d.Rows {
+		switch {
+		case row.B == "":
+			c.out.line("%s is only in %s", row.A, sides[0])
+		case row.A == "":
+			c.out.line("%s is only in %s", row.B, sides[1])
+		default:
+			c.out.line("%s", strings.Join(slices.Compact([]string{string(row.A), string(row.B)}), " → "))
+			c.out.table(fieldTable(row.Fields))
+		}
+	}
+	if d.Total == 0 {
+		c.log.line("Nothing differs.")
+	} else if d.Same > 0 {
+		c.log.line("No difference in %s.", words.Count(d.Same, "other app"))
+	}
+	return nil
+}
+
+// diffFiles is what deploying them would change.
+func (c *call) diffFiles(files []string) (*status.Diff, error) {
+	all, err := c.readDocuments(files)
+	if err == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c.onMarathon() {
+		return nil, unsupported("diff FILE")
+	}
+	ch, err := c.deployOf(all)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.preview(ch)
+	if err != nil {
+		return nil, err
+	}
+	d := &status.Diff{}
+	for _, s := range p.Changes {
+		row := status.Difference{A: s.ID, B: s.ID}
+		switch n := slices.IndexFunc(p.Plan.Differences, func(o status.Difference) bool { return o.A == s.ID }); {
+		case n >= 0:
+			row = p.Plan.Differences[n]
+		case s.Change == "create":
+			row.A = ""
+		case s.Change == "remove":
+			row.B = ""
+		case s.Change == "update": // a plan tells the values of the first apps only
+			row.Fields = []status.Field{{Name: strings.Join(s.Fields, ", ")}}
+		default:
+			continue
+		}
+		d.Rows = append(d.Rows, row)
+	}
+	return d, nil
+}
+
+func (c *call) diffIDs(args []string) (*status.Diff, error) {
+	left, right := *c, *c
+	rootA, a, err := left.side(args[0])
+	if err != nil {
+		return nil, err
+	}
+	rootB, b, err := right.side(args[1])
+	if err != nil {
+		return nil, err
+	}
+	d := &status.Diff{}
+	d.Rows, d.Same = status.Compare(rootA, a, rootB, b, left.endpoint.Server != right.endpoint.Server)
+	for _, row := range d.Rows {
+		masked(row.Fields)
+	}
+	return d, nil
+}
+
+// side connects to the server of one side and reads ID, ID@VERSION, ID@CONTEXT or ID@VERSION@CONTEXT.
+func (c *call) side(text string) (core.PathID, []core.RunSpec, error) {
+	cfg, err := readConfig()
+	if err != nil {
+		return "", nil, err
+	}
+	if at := strings.LastIndex(text, "@"); at >= 0 && slices.Contains(cfg.names(), text[at+1:]) {
+		text, c.servers = text[:at], servers{context: text[at+1:]}
+	}
+	if err := c.connect(); err != nil {
+		return "", nil, err
+	}
+	d, err := c.present(text)
+	if err != nil {
+		return "", nil, err
+	}
+	if d.Kind != status.Group {
+		spec, err := decodeSpec(string(d.Definition), d.Kind == status.Pod)
+		return d.ID, []core.RunSpec{spec}, err
+	}
+	if _, name, named := strings.Cut(text, "@"); named { // groups have no versions with names
+		_, err := cfg.named(name)
+		return "", nil, err
+	}
+	specs, err := Find(c.ctx, c.api, d.ID)
+	return d.ID, specs, err
+}

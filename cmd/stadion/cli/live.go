@@ -1,0 +1,117 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+)
+
+// What an event is about and what it says, as paths of gjson: each event has some of them.
+const (
+	eventIDs   = "[appId,runSpecId,groupId,appDefinition.id,plan.steps.#.actions.#.app,plan.steps.#.actions.#.pod]"
+	eventFacts = "{taskStatus,condition,alive,healthy,host,message,reason}"
+)
+
+func (c *call) events(args []string) error {
+	d, err := c.lookUp(cmp.Or(arg(args, 0), "/"))
+	if err != nil {
+		return err
+	}
+	c.out.stamped = c.output == ""
+	live := true
+	for e, err := range c.api.Events(c.ctx, c.types...) {
+		if isKind(err, core.Unauthorized, core.Forbidden, core.BadRequest) {
+			return err
+		}
+		if err != nil && live {
+			c.log.line("Not live, trying again: %v", err)
+		}
+		if live = err == nil; live {
+			if err := c.printEvent(e, d.ID); err != nil {
+				return err
+			}
+		}
+	}
+	return &Error{Code: exitInterrupt}
+}
+
+func (c *call) printEvent(e client.Event, within core.PathID) error {
+	event := gjson.ParseBytes(e.Data)
+	var ids []string
+	for _, id := range event.Get(eventIDs + `.@flatten:{"deep":true}`).Array() {
+		if core.PathID(id.Str).Within(within) {
+			ids = append(ids, id.Str)
+		}
+	}
+	switch {
+	case len(ids) == 0 && within != core.Root:
+		return nil
+	case c.output == "json": // one a line
+		_, err := fmt.Fprintf(c.out, "%s\n", e.Data)
+		return err
+	case c.output != "":
+		return c.print([]any{e.Data}, e.Type)
+	}
+	slices.Sort(ids)
+	parts := []string{e.Type, words.List(slices.Compact(ids), 3), short(event.Get("plan.id").Str),
+		words.Short(event.Get("[taskId,instanceId].0").Str)}
+	for name, value := range event.Get(eventFacts).ForEach {
+		if value.IsBool() {
+			value.Str = name.Str + "=" + value.Raw
+		}
+		parts = append(parts, value.Str)
+	}
+	c.out.line("%s", sentences(parts...))
+	return nil
+}
+
+// top draws the apps anew each second, worst first. Where nothing can be drawn anew it prints them once.
+func (c *call) top(args []string) error {
+	if !c.out.ansi {
+		return c.printTop(c.out, args, 0)
+	}
+	for {
+		var frame strings.Builder
+		size := newStream(c.out.Writer)
+		c.out.columns, c.out.rows = size.columns, size.rows
+		err := c.printTop(&stream{Writer: &frame}, args, size.rows)
+		if err != nil && failed(err).Code == exitNoServer {
+			frame.WriteString("Not live, trying again: " + err.Error())
+		} else if err != nil {
+			return err
+		}
+		if c.out.redraw(strings.Split(strings.TrimSpace(frame.String()), "\n")...); c.pause(time.Second) != nil {
+			return &Error{Code: exitInterrupt}
+		}
+	}
+}
+
+func (c *call) printTop(to *stream, search []string, rows int) error {
+	list, err := c.backend.apps(strings.Join(search, " "), cmp.Or(c.sort, "status"), rows)
+	if err != nil {
+		return err
+	}
+	head := []string{c.clusterName()}
+	for _, s := range explain.Statuses {
+		if n := list.Counts[s]; n > 0 {
+			head = append(head, fmt.Sprint(n, " ", s))
+		}
+	}
+	to.line("%s   %s   %s", strings.Join(head, "   "), words.Count(list.Sum.CPUs, "CPU"), words.Size(list.Sum.Mem))
+	t := &table{head: "APP STATUS INSTANCES CPUS MEMORY WHY"}
+	for _, r := range list.Rows {
+		t.add(r.ID, r.Status, sentences(outOf(r.Serving, r.Wanted), cells(r.Tally, r.Wanted)), words.Number(r.CPUs),
+			words.Size(r.Mem), r.Sentence)
+	}
+	to.section(t)
+	return nil
+}

@@ -1,0 +1,193 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/term"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+const (
+	maxLogs         = 10       // instances whose logs are read together
+	maxLine         = 64 << 10 // bytes; a longer line is passed on in pieces
+	evidenceLines   = 5        // of each stream
+	evidenceTimeout = 5 * time.Second
+)
+
+// lastLines are the evidence of an answer. There are none where the log cannot be had: the answer stands without.
+func (c *call) lastLines(task core.TaskID) (lines []string) {
+	if task == "" || c.onMarathon() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, evidenceTimeout)
+	defer cancel()
+	log, err := c.api.Logs(ctx, client.TaskRef{ID: string(task)}, client.LogOptions{Tail: evidenceLines})
+	if err != nil {
+		return nil
+	}
+	defer log.Close()
+	for s := bufio.NewScanner(log); s.Scan(); {
+		lines = append(lines, "  | "+s.Text())
+	}
+	return lines
+}
+
+// logReader writes the logs of several tasks, line by line.
+type logReader struct {
+	*call
+	mu sync.Mutex
+}
+
+func (c *call) logs(args []string) error {
+	found, err := c.launches(args[0], maxLogs)
+	if err != nil {
+		return err
+	}
+	r := &logReader{call: c}
+	if c.following && !c.ended {
+		if d, err := c.present(args[0]); err == nil {
+			return r.followApp(d.ID, found)
+		}
+	}
+	for _, i := range found { // one agent that does not answer hides no other log
+		err = cmp.Or(r.copy(i, c.tail, len(found) > 1), err)
+	}
+	return err
+}
+
+// copy writes one log; named, with its instance before each line.
+func (r *logReader) copy(i status.Instance, tail int, named bool) error {
+	log, err := r.api.Logs(r.ctx, r.taskOf(i), client.LogOptions{Stream: r.stream, Tail: tail, Follow: r.following})
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	if !named {
+		_, err = io.Copy(r.out, log)
+		return err
+	}
+	for lines := bufio.NewReaderSize(log, maxLine); ; {
+		line, _, err := lines.ReadLine()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		r.mu.Lock()
+		fmt.Fprintf(r.out, "%s %s\n", shortName(i), line)
+		r.mu.Unlock()
+	}
+}
+
+// followApp follows until Ctrl-C: also the instances that come later, from their first line, and logs that broke off.
+func (r *logReader) followApp(id core.PathID, found []status.Instance) error {
+	type result struct {
+		status.Instance
+		err error
+	}
+	began, open, results := r.now(), 0, make(chan result, maxLogs)
+	taken, resumed := map[core.TaskID]bool{}, map[core.TaskID]bool{}
+	for {
+		for _, i := range found {
+			if task := slices.Min(i.Tasks); !taken[task] && open < maxLogs {
+				tail := r.tail
+				if resumed[task] {
+					tail = -1
+				} else if i.Since > began {
+					tail = 0
+				}
+				taken[task] = true
+				open++
+				go func() { results <- result{i, r.copy(i, tail, true)} }()
+			}
+		}
+		if r.pause(time.Second) != nil {
+			return &Error{Code: exitInterrupt}
+		}
+		for ; len(results) > 0; open-- {
+			res := <-results
+			switch task := slices.Min(res.Tasks); {
+			case isKind(res.err, core.Unauthorized, core.Forbidden, core.BadRequest, core.Invalid):
+				return res.err
+			case res.err != nil:
+				if !resumed[task] && !missing(res.err) { // one that has just been placed has no log yet
+					resumed[task] = true
+					r.log.line("The log of %s broke off, so lines may be missing: %v", shortName(res.Instance), res.err)
+				}
+				delete(taken, task)
+			}
+		}
+		found = r.launchedSince(id, began)
+	}
+}
+
+// launchedSince are the instances that run, and those that have ended since a moment; none while no server answers.
+func (r *logReader) launchedSince(id core.PathID, began core.Timestamp) []status.Instance {
+	list, err := r.backend.instances(id, "", status.MaxLimit)
+	if err != nil {
+		return nil
+	}
+	ended := slices.DeleteFunc(list.Ended, func(i status.Instance) bool { return i.Since < began })
+	return slices.DeleteFunc(append(list.Rows, ended...), func(i status.Instance) bool {
+		return i.Host == "" || len(i.Tasks) == 0
+	})
+}
+
+// exec ends with the exit code of the process.
+func (c *call) exec(args []string) error {
+	if d, err := c.present(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
+		return fail(exitUsage, "A last part is only enough to look.").help("Name all of it: stadion exec %s", d.ID)
+	}
+	found, err := c.launches(args[0], 1)
+	if err != nil {
+		return err
+	}
+	p := core.Process{Command: args[1:], Stdin: c.in, Stdout: c.out, Stderr: c.log}
+	if arg(args, 1) == "--" {
+		p.Command = args[2:]
+	}
+	if fd, ok := terminal(c.in); ok && c.out.columns > 0 {
+		before, err := term.MakeRaw(fd)
+		if err != nil {
+			return err
+		}
+		defer term.Restore(fd, before)
+		p.TTY, p.Size, p.Resize = true, sizeOf(fd), resizes(fd)
+	}
+	code, err := c.api.Exec(c.ctx, c.taskOf(found[0]), p)
+	if err == nil && code != 0 {
+		return &Error{Code: code}
+	}
+	return err
+}
+
+func sizeOf(fd int) core.TerminalSize {
+	columns, rows, _ := term.GetSize(fd) // no size leaves the choice to the server
+	return core.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
+}
+
+// resizes tells each new size of a terminal for as long as the program runs.
+func resizes(fd int) <-chan core.TerminalSize {
+	signals, sizes := make(chan os.Signal, 1), make(chan core.TerminalSize)
+	signal.Notify(signals, syscall.SIGWINCH)
+	go func() {
+		for range signals {
+			sizes <- sizeOf(fd)
+		}
+	}()
+	return sizes
+}

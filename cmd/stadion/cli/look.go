@@ -1,0 +1,307 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/marathonapi/status"
+)
+
+// How much show tells of an app; task list and history tell all.
+const (
+	shownInstances = 20
+	shownEvents    = 5
+)
+
+func outOf(n, all int) string { return fmt.Sprintf("%d of %d", n, all) }
+
+func (c *call) appTable(rows []status.Row) *table {
+	t := &table{head: "APP STATUS INSTANCES VERSION CHANGED WHY"}
+	for _, r := range rows {
+		t.add(r.ID, cmp.Or(r.Status, "-"), outOf(r.Serving, r.Wanted), r.Version, c.changed(r.Changed), r.Sentence)
+	}
+	return t
+}
+
+func (c *call) listApps(args []string) error {
+	search := strings.Join(args, " ")
+	list, err := c.backend.apps(search, c.sort, c.most)
+	if err != nil {
+		return err
+	}
+	none := "Nothing runs yet. Try: stadion init | stadion " + c.servers.flags() + "deploy -"
+	if search != "" {
+		none = sentences("No app matches "+search+".", didYouMean(list.Similar), "All that there are: stadion list")
+	}
+	for _, problem := range c.cluster.Problems {
+		c.log.line("%s", problem)
+	}
+	return c.list(list, c.appTable(list.Rows), none)
+}
+
+// appsIn are those below a group that match a search.
+func (c *call) appsIn(group core.PathID, search string) ([]status.Row, error) {
+	list, err := c.backend.apps(string(group)+" "+search, "", 0)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Rows, func(r status.Row) bool { return !r.ID.Below(group) }), nil
+}
+
+func (c *call) listGroups([]string) error {
+	var answer json.RawMessage
+	var root group
+	if err := c.api.Get(c.ctx, "/v2/groups", &answer); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(answer, &root); err != nil {
+		return err
+	}
+	t := &table{head: "GROUP APPS"}
+	var walk func(*group)
+	walk = func(g *group) {
+		for _, inner := range g.Groups {
+			t.add(inner.ID, len(inner.below(nil)))
+			walk(inner)
+		}
+	}
+	walk(&root)
+	return c.list(answer, t, "There is no group yet. Make one: stadion group create /shop")
+}
+
+func (c *call) printTitle(d *status.Detail) {
+	parts := []string{string(d.ID), string(d.Status), outOf(d.Serving, d.Wanted), d.Version}
+	c.out.line("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
+}
+
+// show tells what the page does, in its order (U-30).
+func (c *call) show(args []string) error {
+	d, err := c.lookUp(args[0])
+	switch {
+	case err != nil:
+		return err
+	case c.definition && d.Definition != nil:
+		return c.print(d.Definition, string(d.ID))
+	case d.Kind == status.Nothing:
+		return c.nothingThere(d)
+	case c.definition:
+		specs, err := Find(c.ctx, c.api, d.ID)
+		if err != nil {
+			return err
+		}
+		all := []json.RawMessage{}
+		for _, s := range specs {
+			all = append(all, status.Definition(s))
+		}
+		return c.print(all, string(d.ID))
+	case c.output != "":
+		return c.print(d, string(d.ID))
+	}
+	if c.printTitle(d); d.Kind == status.Group {
+		rows, err := c.appsIn(d.ID, "")
+		c.out.section(c.appTable(rows))
+		return err
+	}
+	c.printAnswer(d.Answer, d.Cause)
+	c.out.section(factTable(d.Facts))
+	list, err := c.backend.instances(d.ID, "", shownInstances)
+	if err != nil {
+		return err
+	}
+	c.out.section(c.instanceTable(append(list.Rows, first(list.Ended, shownEvents)...), shortName))
+	if more := list.Total - len(list.Rows); more > 0 {
+		c.suggest("and %d more: stadion task list %s", more, d.ID)
+	}
+	h, err := c.backend.history(d.ID, shownEvents)
+	if err == nil {
+		c.out.section(c.historyTable(h.Events))
+	}
+	return err
+}
+
+func factTable(facts []status.Fact) *table {
+	t := &table{}
+	for _, f := range facts {
+		t.add(f.Name, f.Text)
+	}
+	return t
+}
+
+func (c *call) why(args []string) error {
+	d, err := c.present(args[0])
+	switch {
+	case err != nil:
+		return err
+	case c.onMarathon():
+		return cmp.Or[error](c.printQueue(d), unsupported("why"))
+	case c.output != "":
+		return c.print(d, string(d.ID))
+	}
+	if c.printTitle(d); d.Kind == status.Group {
+		rows, err := c.appsIn(d.ID, "is:failing is:unhealthy is:waiting is:deploying")
+		c.out.section(c.appTable(rows))
+		return err
+	}
+	c.printAnswer(d.Answer, d.Cause)
+	return nil
+}
+
+// printQueue tells what a Marathon knows of why an app does not run.
+func (c *call) printQueue(d *status.Detail) error {
+	c.printTitle(d)
+	queue, err := getJSON(c.ctx, c.api, "/v2/queue")
+	t := &table{}
+	for _, item := range queue.Get("queue").Array() {
+		id := core.PathID(item.Get("[app.id,pod.id].0").Str)
+		if !id.Within(d.ID) {
+			continue
+		}
+		t.add(id, fmt.Sprintf("%s in the queue, delay %s s", item.Get("count"), item.Get("delay.timeLeftSeconds")))
+		for _, r := range item.Get("processedOffersSummary.rejectSummaryLastOffers.#(declined>0)#").Array() {
+			t.add("", fmt.Sprintf("%s: %s of %s offers", r.Get("reason"), r.Get("declined"), r.Get("processed")))
+		}
+	}
+	if list, err := c.backend.instances(d.ID, "", 1); err == nil && len(list.Ended) > 0 { // a group has none
+		t.add(c.ago(list.Ended[0].Since), list.Ended[0].Note)
+	}
+	c.out.table(t)
+	return err
+}
+
+// printAnswer tells sentence, evidence, cause and the ways out (U-09). Both may be nil.
+func (c *call) printAnswer(a *explain.Answer, cause *status.Event) {
+	if a == nil {
+		return
+	}
+	c.out.line("%s", sentences(a.Headline, a.Sentence))
+	for _, line := range c.lastLines(a.Task) {
+		c.out.line("%s", line)
+	}
+	evidence := &table{}
+	for _, f := range a.Funnel {
+		evidence.add(f.What, f.Agents, bar("■", f.Agents, a.Funnel[0].Agents))
+	}
+	c.out.table(evidence)
+	for _, n := range a.Nearest {
+		c.out.line("  %s %s", n.Host, n.Text)
+	}
+	if cause != nil {
+		c.out.line("%s", words.Sentence(sentences(c.ago(cause.At), cmp.Or(cause.By, "somebody"), cause.Text)))
+		c.out.table(fieldTable(cause.Fields))
+	}
+	if a.Outlook != "" {
+		c.out.line("%s", a.Outlook)
+	}
+	for _, advice := range a.Advice {
+		if line := commandOf(advice); line != "" {
+			c.out.line("%s", c.hint(advice.Label+": "+line))
+		}
+	}
+}
+
+// adviceCommands are what the buttons of the pages are here.
+var adviceCommands = map[explain.Verb]string{
+	explain.Rollback: "rollback TARGET VALUE", explain.Edit: "edit TARGET", explain.Set: "set TARGET VALUE",
+	explain.Retry: "retry TARGET", explain.Restart: "restart TARGET", explain.Show: "why TARGET",
+	explain.ShowHistory: "history TARGET", explain.ShowLog: "logs TARGET", explain.ShowAgent: "agent show TARGET",
+	explain.ShowCluster: "cluster", explain.Promote: "deployment promote TARGET",
+	explain.Resume: "deployment resume TARGET", explain.Kill: "task kill TARGET", explain.Wipe: "task kill TARGET --wipe",
+}
+
+// commandOf is empty for advice that only a later release knows.
+func commandOf(a explain.Advice) string {
+	form, known := adviceCommands[a.Verb]
+	switch {
+	case !known:
+		return ""
+	case a.Verb == explain.ShowAgent && a.Target == "":
+		form = "agent list"
+	case a.Value == "":
+		form = strings.TrimSuffix(form, " VALUE")
+	}
+	return "stadion " + strings.NewReplacer("TARGET", quoted(a.Target), "VALUE", quoted(a.Value)).Replace(form)
+}
+
+func (c *call) historyTable(events []status.Event) *table {
+	t := &table{head: "WHEN BY VERSION WHAT"}
+	for _, e := range events {
+		t.add(c.ago(e.At), strings.Trim(e.By+", "+e.With, ", "), e.Version, e.Text)
+		for _, f := range e.Fields {
+			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" { // a scaling is told by its text
+				t.add("", "", "", "  "+f.Name+" "+transition(f))
+			}
+		}
+	}
+	return t
+}
+
+func (c *call) history(args []string) error {
+	d, err := c.lookUp(cmp.Or(arg(args, 0), "/"))
+	if err != nil {
+		return err
+	}
+	h, err := c.backend.history(d.ID, c.most)
+	if err != nil {
+		return err
+	}
+	if c.output == "name" {
+		for _, e := range h.Events {
+			if e.Stamp != 0 {
+				c.out.line("%s", e.Stamp)
+			}
+		}
+		return nil
+	}
+	return c.list(h, c.historyTable(h.Events), "Nothing has happened there yet.")
+}
+
+func (c *call) showCluster([]string) error {
+	product := "Marathon "
+	if !c.onMarathon() {
+		product = "Stadion "
+		if err := c.api.Get(c.ctx, "/v2/status?embed=details", &c.cluster); err != nil {
+			return err
+		}
+	}
+	if c.output != "" {
+		return c.print(c.cluster, c.cluster.Name)
+	}
+	c.out.line("%s", strings.Join(append([]string{c.clusterName()}, c.cluster.Problems...), "\n"))
+	facts := []status.Fact{{Name: "server", Text: c.endpoint.Server}, {Name: "version", Text: product + c.cluster.Version},
+		{Name: "user", Text: c.endpoint.User}, {Name: "leader", Text: c.cluster.Leader},
+		{Name: "standbys", Text: strings.Join(c.cluster.Standbys, ", ")}}
+	for _, e := range c.cluster.Engines {
+		facts = append(facts, status.Fact{Name: e.Name, Text: e.URL})
+	}
+	c.out.table(factTable(slices.DeleteFunc(facts, func(f status.Fact) bool { return f.Text == "" })))
+	return nil
+}
+
+// open prints the address in any case: there may be no browser where the command runs.
+func (c *call) open(args []string) error {
+	d, err := c.lookUp(cmp.Or(arg(args, 0), "/"))
+	if err != nil {
+		return err
+	}
+	server, _, _ := strings.Cut(c.endpoint.Server, ",")
+	page := server + path("/ui/apps", d.ID)
+	if c.onMarathon() {
+		page = server + map[bool]string{true: "/ui/#/group/", false: "/ui/#/apps/"}[d.Kind == status.Group] +
+			url.PathEscape(string(d.ID))
+	}
+	if c.out.line("%s", page); c.out.columns > 0 {
+		browser := cmp.Or(os.Getenv("BROWSER"), map[string]string{"darwin": "open"}[runtime.GOOS], "xdg-open")
+		_ = exec.Command(browser, page).Start()
+	}
+	return nil
+}

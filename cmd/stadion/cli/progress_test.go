@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"stadion/core"
+	"stadion/core/words"
+)
+
+// U-31, U-32: without a terminal a wait ends after 15 minutes and has a line a minute, but none for a sentence that has
+// only become older. A server that stays away ends it sooner.
+func TestPollInPipeline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		c := &call{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &log}}
+		began := time.Now()
+		err := c.poll(c.limit(), "", func() (*progress, error) {
+			return &progress{text: "new 0 of 1", why: "No agent fits, for " + words.Duration(time.Since(began))}, nil
+		})
+		if lines := strings.Count(log.String(), "\n"); failed(err).Code != exitTimeout ||
+			time.Since(began) != 15*time.Minute || lines < 15 || lines > 30 {
+			t.Errorf("after %v and %d lines: %v", time.Since(began), lines, err)
+		}
+		began = time.Now()
+		err = c.poll(0, "", func() (*progress, error) { return nil, &core.Error{Kind: core.Unavailable} })
+		if failed(err).Code != exitNoServer || time.Since(began) != maxOutage {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}

@@ -1,0 +1,179 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// server is what a command needs before it runs.
+type server int
+
+const (
+	anyServer   server = iota // Stadion or Marathon
+	onlyStadion               // Marathon has nothing like it
+	connectsItself
+	noServer
+)
+
+// command is a row of the table of commands.
+type command struct {
+	use      string // its name and arguments: [optional] and repeated…, up to the first flag
+	short    string
+	long     string
+	flags    string // names, separated by blanks
+	needs    server
+	run      func(*call, []string) error
+	complete completer // of its first argument; nil: names of files
+	sub      []command
+}
+
+const helpColumns = 80
+
+// Root is the tree of all commands, with those that run and keep servers as its last section.
+func Root(servers ...*cobra.Command) *cobra.Command {
+	cobra.EnableCommandSorting = false
+	root := &cobra.Command{Use: "stadion", Short: "Stadion runs apps on a cluster. It is a drop-in replacement for Marathon.",
+		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
+		Args: cobra.ArbitraryArgs, RunE: noCommand}
+	root.SetHelpFunc(help)
+	o := &options{}
+	flags := o.all()
+	add := func(section string, c *cobra.Command) {
+		if !root.ContainsGroup(section) {
+			root.AddGroup(&cobra.Group{ID: section})
+		}
+		c.GroupID = section
+		root.AddCommand(c)
+	}
+	for _, section := range sections {
+		for _, row := range section.commands {
+			add(section.name, row.build(o, flags))
+		}
+	}
+	for _, c := range servers {
+		add("Server", c)
+	}
+	return root
+}
+
+var negative = regexp.MustCompile(`^-\d+$`)
+
+// Args are the arguments of the program as Root takes them: the -2 of "scale /web -2" is no flag.
+func Args(args []string) []string {
+	if n := slices.IndexFunc(args, negative.MatchString); n > 0 && slices.Contains(args[:n], "scale") &&
+		!slices.Contains(args, "--") && !slices.Contains(args[:n], "exec") {
+		return slices.Concat(args[:n], args[n+1:], []string{"--", args[n]})
+	}
+	return args
+}
+
+func (row command) build(o *options, flags *pflag.FlagSet) *cobra.Command {
+	c := &cobra.Command{Use: row.use, Short: row.short, Long: row.long, Args: cobra.ArbitraryArgs, RunE: noCommand}
+	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		return fail(exitUsage, "%w", err).help("See: %s --help", c.CommandPath())
+	})
+	for _, sub := range row.sub {
+		c.AddCommand(sub.build(o, flags))
+	}
+	if row.run == nil {
+		return c
+	}
+	register(c, flags, row.flags)
+	c.Flags().SetInterspersed(!strings.Contains(row.use, "COMMAND")) // its flags are its own
+	if row.needs != noServer {
+		o.servers.register(c)
+	}
+	if row.complete != nil {
+		c.ValidArgsFunction = firstArgument(completion(o, row.complete))
+	}
+	c.RunE = func(command *cobra.Command, args []string) error {
+		c := newCall(command, *o)
+		err := row.execute(c, args)
+		if err == nil {
+			return nil
+		}
+		e := c.explained(err)
+		return e.help("%s", c.hint(cmp.Or(e.Help, "See: "+command.CommandPath()+" --help")))
+	}
+	return c
+}
+
+func (row command) execute(c *call, args []string) error {
+	if err := cmp.Or(row.checkArguments(c, args), c.check(c.command.Flags())); err != nil {
+		return err
+	}
+	if row.needs <= onlyStadion {
+		if err := c.connect(); err != nil {
+			return err
+		}
+	}
+	if row.needs == onlyStadion && c.onMarathon() {
+		return unsupported(c.name())
+	}
+	return row.run(c, args)
+}
+
+// explained is any error of a command as people are told it.
+func (c *call) explained(err error) *Error {
+	if what, ok := errors.AsType[unsupported](err); ok {
+		return c.needsStadion(string(what))
+	}
+	if _, own := errors.AsType[*Error](err); !own && c.ctx.Err() != nil { // whatever a broken request made of it
+		err = c.ctx.Err()
+	}
+	return failed(err)
+}
+
+func (row command) checkArguments(c *call, args []string) error {
+	form, _, _ := strings.Cut(row.use, " --")
+	most := len(strings.Fields(form)) - 1
+	if len(args) < most-strings.Count(form, "[") || len(args) > most && !strings.Contains(form, "…") ||
+		slices.Contains(args, "") && (args[0] == "" || !strings.Contains(form, "COMMAND")) {
+		return fail(exitUsage, "The call is: %s %s", c.command.Parent().CommandPath(), row.use)
+	}
+	return nil
+}
+
+// noCommand is stadion, or a noun, with a word that is no command or with none.
+func noCommand(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return c.Help()
+	}
+	c.SuggestionsMinimumDistance = 2
+	return fail(exitUsage, "%s", sentences(fmt.Sprintf("There is no command %q.", args[0]),
+		didYouMean(c.SuggestionsFor(args[0])))).help("See: %s --help", c.CommandPath())
+}
+
+// help has one command a line, within 80 columns (U-30).
+func help(c *cobra.Command, _ []string) {
+	out := c.OutOrStdout()
+	if c.HasParent() {
+		fmt.Fprintf(out, "%s %s\n  ", c.Parent().CommandPath(), c.Use)
+	}
+	fmt.Fprintln(out, strings.TrimSpace(c.Short+"\n\n"+c.Long))
+	section := ""
+	for _, sub := range c.Commands() {
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		if name := cmp.Or(sub.GroupID, "Commands"); name != section {
+			section = name
+			fmt.Fprintf(out, "\n%s\n", section)
+		}
+		fmt.Fprintf(out, "  %-24s %s\n", sub.Use, sub.Short)
+	}
+	_ = c.Flags().MarkHidden("help") // where there is that flag
+	if flags := c.Flags().FlagUsagesWrapped(helpColumns); flags != "" {
+		fmt.Fprintf(out, "\nFlags\n%s", flags)
+	}
+	if c.HasAvailableSubCommands() {
+		fmt.Fprintf(out, "\nMore: %s COMMAND --help\n", c.CommandPath())
+	}
+}

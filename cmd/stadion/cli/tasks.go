@@ -1,0 +1,244 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+// shortName is what people call an instance; the tasks of an old Marathon have no such name.
+func shortName(i status.Instance) string {
+	if !strings.Contains(string(i.ID), ".instance-") {
+		return string(i.ID)
+	}
+	return words.Short(i.ID)
+}
+
+// taskName is the whole id: of the task where there is one alone.
+func taskName(i status.Instance) string {
+	if len(i.Tasks) == 1 || len(i.Tasks) > 0 && i.Status == explain.Ended {
+		return string(i.Tasks[0])
+	}
+	return string(i.ID)
+}
+
+func address(i status.Instance) string {
+	return strings.TrimSuffix(i.Host+":"+strings.ReplaceAll(strings.Trim(fmt.Sprint(i.Ports), "[]"), " ", ","), ":")
+}
+
+func (c *call) instanceTable(rows []status.Instance, name func(status.Instance) string) *table {
+	t := &table{head: "TASK STATUS VERSION ADDRESS SINCE NOTE"}
+	for _, i := range rows {
+		t.add(name(i), i.Status, i.Version, address(i), c.ago(i.Since), i.Note)
+	}
+	return t
+}
+
+// instancesOf are those of an app, pod or group, on the agent of --host.
+func (c *call) instancesOf(d *status.Detail) (*status.Instances, error) {
+	if d.Kind != status.Group {
+		return c.backend.instances(d.ID, c.host, 0)
+	}
+	list, err := c.backend.instances("", c.host, 0)
+	if err == nil {
+		list.Rows = slices.DeleteFunc(list.Rows, func(i status.Instance) bool { return !i.Spec.Below(d.ID) })
+		list.Total = len(list.Rows)
+	}
+	return list, err
+}
+
+func (c *call) listTasks(args []string) error {
+	d, err := c.present(cmp.Or(arg(args, 0), "/"))
+	if err != nil {
+		return err
+	}
+	if c.ended && d.Kind == status.Group {
+		return fail(exitUsage, "--ended needs an app or pod.")
+	}
+	list, err := c.instancesOf(d)
+	if err != nil {
+		return err
+	}
+	rows := list.Rows
+	if c.ended {
+		rows = list.Ended
+	}
+	return c.list(list, c.instanceTable(rows, taskName), "There is no such task. Look: stadion show "+string(d.ID))
+}
+
+func (c *call) findTask(id string) (*status.Instance, error) {
+	i, err := c.backend.instance(id)
+	if missing(err) {
+		return nil, failed(err).help("All that there are: stadion task list")
+	}
+	return i, err
+}
+
+func (c *call) showTask(args []string) error {
+	i, err := c.findTask(args[0])
+	if err != nil {
+		return err
+	}
+	if c.output != "" {
+		return c.print(i, taskName(*i))
+	}
+	c.out.table(c.instanceTable([]status.Instance{*i}, taskName))
+	if len(i.Tasks) > 0 {
+		for _, line := range c.lastLines(i.Tasks[0]) {
+			c.out.line("%s", line)
+		}
+	}
+	c.out.section(c.eventTable(i.Life))
+	c.out.section(factTable(append(i.Env, i.Volumes...)))
+	return nil
+}
+
+func (c *call) eventTable(events []status.Event) *table {
+	t := &table{}
+	for _, e := range events {
+		t.add(c.ago(e.At), sentences(e.By, e.Text))
+	}
+	return t
+}
+
+// victims are one task or, for an id with its slash, all of that on the agent of --host.
+func (c *call) victims(name string) ([]status.Instance, error) {
+	if !strings.HasPrefix(name, "/") {
+		i, err := c.findTask(name)
+		if err != nil || c.host != "" && i.Host != c.host {
+			return nil, err
+		}
+		return []status.Instance{*i}, nil
+	}
+	d, err := c.exact(name)
+	if err != nil {
+		return nil, err
+	}
+	list, err := c.instancesOf(d)
+	if err != nil {
+		return nil, err
+	}
+	return list.Rows, nil
+}
+
+func (c *call) killTasks(args []string) (err error) {
+	ch, body := change{verb: "Kill", forGood: c.wipe}, status.Change{Verb: "kill"}
+	switch {
+	case c.wipe && c.scaleDown:
+		return fail(exitUsage, "Give either --scale or --wipe.")
+	case c.wipe:
+		ch.verb, body.Verb = "Kill and wipe data", "wipe"
+	case c.scaleDown:
+		ch.verb, body.Verb = "Kill and scale down", "kill-scale"
+	}
+	for _, name := range args {
+		found, err := c.victims(name)
+		if err != nil {
+			return err
+		}
+		for _, i := range found {
+			body.IDs, ch.ids = append(body.IDs, taskName(i)), append(ch.ids, i.Spec)
+		}
+	}
+	if len(body.IDs) == 0 {
+		return fail(exitUsage, "There is no such task.").help("All that there are: stadion task list")
+	}
+	ch.ids = slices.Compact(slices.Sorted(slices.Values(ch.ids)))
+	if ch.request, err = c.backend.request(body); err != nil {
+		return err
+	}
+	return c.apply(ch)
+}
+
+// launches are what a name stands for: one task, or at most so many launched instances of an app or pod, worst first.
+// With --ended, or where none is launched, it is the one that failed last, else the one that ended last.
+func (c *call) launches(name string, most int) ([]status.Instance, error) {
+	d, err := c.present(name)
+	if err != nil && !strings.Contains(name, "/") {
+		if i, other := c.backend.instance(name); other == nil {
+			if slices.Contains(i.Tasks, core.TaskID(name)) {
+				i.Tasks = []core.TaskID{core.TaskID(name)}
+			}
+			return []status.Instance{*i}, nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if d.Kind == status.Group {
+		return nil, fail(exitUsage, "%s is a group; name an app or pod.", d.ID).help("What is in it: stadion show %s", d.ID)
+	}
+	list, err := c.backend.instances(d.ID, "", 0)
+	if err != nil {
+		return nil, err
+	}
+	launched := slices.DeleteFunc(list.Rows, func(i status.Instance) bool {
+		return i.Host == "" || len(i.Tasks) == 0 || slices.Contains([]explain.Status{explain.Ended, explain.Unreachable,
+			explain.Waiting}, i.Status)
+	})
+	switch {
+	case len(launched) > 0 && !c.ended:
+		if len(launched) > most {
+			c.suggest("This is %d of %d instances. All that there are: stadion task list %s", most, len(launched), d.ID)
+		}
+		return first(launched, most), nil
+	case len(list.Ended) > 0:
+		i := list.Ended[max(0, slices.IndexFunc(list.Ended, func(i status.Instance) bool { return i.Failed }))]
+		c.log.line("%s on %s %s, %s.", shortName(i), i.Host, i.Note, c.ago(i.Since))
+		return []status.Instance{i}, nil
+	case c.ended:
+		return nil, fail(exitFailed, "No instance of %s has ended.", d.ID).help("Look: stadion show %s", d.ID)
+	}
+	return nil, fail(exitFailed, "No instance of %s has run yet.", d.ID).help("What it waits for: stadion why %s", d.ID)
+}
+
+// taskOf is the one of --container, else the only one or the one that failed.
+func (c *call) taskOf(i status.Instance) client.TaskRef {
+	if c.container == "" {
+		return client.TaskRef{ID: taskName(i)}
+	}
+	for _, task := range i.Tasks {
+		if name, _ := core.ParseTaskID(task); name.Container == c.container {
+			return client.TaskRef{ID: string(task)}
+		}
+	}
+	return client.TaskRef{ID: string(i.ID), Container: c.container} // the server tells which there are
+}
+
+func (c *call) listFiles(args []string) error {
+	found, err := c.launches(args[0], 1)
+	if err != nil {
+		return err
+	}
+	dir, err := c.api.Files(c.ctx, c.taskOf(found[0]), arg(args, 1))
+	if err != nil {
+		return err
+	}
+	t := &table{head: "FILE BYTES CHANGED"}
+	for _, f := range dir.Files {
+		t.add(f.Name+map[bool]string{true: "/"}[f.Dir], f.Size, c.ago(f.Modified))
+	}
+	return c.list(dir, t, "The directory is empty.")
+}
+
+func (c *call) download(args []string) error {
+	found, err := c.launches(args[0], 1)
+	if err != nil {
+		return err
+	}
+	file, err := c.api.Download(c.ctx, c.taskOf(found[0]), args[1])
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = io.Copy(c.out, file)
+	return err
+}

@@ -1,0 +1,271 @@
+package cli
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"reflect"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/status"
+)
+
+// deployOf is the one change that makes documents true (U-35).
+func (c *call) deployOf(all []document) (ch change, err error) {
+	ch.verb = "Deploy"
+	body := status.Change{Verb: "deploy"}
+	for _, d := range all {
+		id := d.id(core.Root)
+		if id == "" {
+			return ch, fail(exitUsage, "%s: a definition needs an id of small letters, digits, hyphens and dots, "+
+				"as in /shop/web.", d.file).help("An example: stadion init")
+		}
+		if d.kind() == status.Group && len(all) > 1 {
+			return ch, fail(exitUsage, "%s: a group is deployed by itself, not together with other definitions.", d.file).
+				help("Begin with it: stadion deploy %s", quoted(d.file))
+		}
+		d.definition["id"] = string(id)
+		delete(d.definition, "version") // of a file that was saved from the API; it would ask for a rollback
+		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.json())
+	}
+	if g := all[0].definition; g.kind() == status.Group {
+		ch.request = request{method: http.MethodPut, path: path("/v2/groups", ch.ids[0]), body: g}
+		return ch, keepInstances(c.backend, []definition{g})
+	}
+	ch.request, err = c.backend.request(body)
+	return ch, err
+}
+
+func (c *call) deploy(args []string) error {
+	all, err := c.readDocuments(args)
+	if err == nil && c.api == nil {
+		err = c.connect()
+	}
+	if err != nil {
+		return err
+	}
+	ch, err := c.deployOf(all)
+	if err != nil {
+		return err
+	}
+	if err = c.apply(ch); isKind(err, core.Invalid, core.BadRequest) {
+		return failed(err).help("Nothing was changed. Mend it, then: %s", c.again())
+	}
+	return err
+}
+
+// applyVerb does one of the verbs of status.Change to what people have named.
+func (c *call) applyVerb(label, verb, value string, names []string) (err error) {
+	ch := change{verb: label, forGood: verb == "delete"}
+	for _, name := range names {
+		d, err := c.exact(name)
+		if restores := verb == "rollback" && d != nil && d.Deleted != nil; err != nil && !restores {
+			return err
+		}
+		ch.ids = append(ch.ids, d.ID)
+	}
+	if ch.request, err = c.backend.request(status.Change{Verb: verb, Value: value, IDs: texts(ch.ids)}); err != nil {
+		return err
+	}
+	return c.apply(ch)
+}
+
+func (c *call) restart(args []string) error { return c.applyVerb("Restart", "restart", "", args) }
+func (c *call) suspend(args []string) error { return c.applyVerb("Suspend", "scale", "0", args) }
+func (c *call) delete(args []string) error  { return c.applyVerb("Delete", "delete", "", args) }
+
+func (c *call) scale(args []string) error {
+	if _, err := status.Scaled(1, args[1]); err != nil {
+		return fail(exitUsage, "%w", err)
+	}
+	return c.applyVerb("Scale", "scale", args[1], args[:1])
+}
+
+func (c *call) rollback(args []string) error {
+	err := c.applyVerb("Roll back", "rollback", arg(args, 1), args[:1])
+	if missing(err) {
+		return failed(err).help("Its versions: stadion history %s", args[0])
+	}
+	return err
+}
+
+func (c *call) retry(args []string) error {
+	d, err := c.exact(args[0])
+	if err != nil {
+		return err
+	}
+	if err = c.api.Do(c.ctx, http.MethodDelete, path("/v2/queue", d.ID)+"/delay", nil, nil); missing(err) {
+		c.log.line("Nothing of %s waits to be launched.", d.ID)
+		return nil
+	} else if err == nil {
+		c.suggest("The delay of %s has ended. Look: stadion why %[1]s", d.ID)
+	}
+	return err
+}
+
+// definitionOf is the present one of an app or pod that is to be changed.
+func (c *call) definitionOf(name string) (*status.Detail, error) {
+	d, err := c.exact(name)
+	if err == nil && d.Kind == status.Group {
+		return nil, fail(exitUsage, "%s is a group; name an app or pod.", d.ID).help("What is in it: stadion show %s", d.ID)
+	}
+	return d, err
+}
+
+// set sends only the fields of an app that it changes, so that it undoes nothing that others do meanwhile.
+func (c *call) set(args []string) error {
+	d, err := c.definitionOf(args[0])
+	if err != nil {
+		return err
+	}
+	def, err := decodeDefinition(d.Definition)
+	if err != nil {
+		return err
+	}
+	touched := map[string]bool{}
+	for _, assignment := range args[1:] {
+		field, err := def.assign(assignment)
+		if err != nil {
+			return failed(err).help("Its fields: stadion show %s --definition", d.ID)
+		}
+		touched[field] = true
+	}
+	if d.Kind == status.App {
+		maps.DeleteFunc(def, func(field string, _ any) bool { return !touched[field] })
+	}
+	return c.apply(change{verb: "Deploy", ids: []core.PathID{d.ID},
+		request: request{method: http.MethodPut, path: path("/v2/"+string(d.Kind)+"s", d.ID), body: def}})
+}
+
+// assign does FIELD=VALUE and returns the outermost field. The server ignores fields that it does not know, so a
+// misspelt one is refused here.
+func (d definition) assign(assignment string) (field string, err error) {
+	name, text, ok := strings.Cut(assignment, "=")
+	if name == "image" {
+		name = "container.docker.image"
+	}
+	field, rest, nested := strings.Cut(name, ".")
+	shape := reflect.TypeFor[core.App]()
+	if d.kind() == status.Pod {
+		shape = reflect.TypeFor[core.Pod]()
+	}
+	fields := reflect.VisibleFields(shape)
+	n := slices.IndexFunc(fields, func(f reflect.StructField) bool {
+		return strings.HasPrefix(f.Tag.Get("json")+",", field+",")
+	})
+	if !ok || n < 0 || field == "" || field == "id" || field == "version" {
+		return "", fail(exitUsage, "%q sets no field: write mem=1024, image=shop/web:2 or env.COLOR=blue.", assignment)
+	}
+	steps, value := strings.Split(name, "."), any(text)
+	if nested && fields[n].Type.Kind() == reflect.Map && field != "secrets" { // of texts, whose names may have dots
+		steps = []string{field, rest}
+	} else if json.Valid([]byte(text)) && field != "cmd" {
+		value = json.RawMessage(text)
+	}
+	for _, step := range steps[:len(steps)-1] {
+		d = d.object(step)
+	}
+	d[steps[len(steps)-1]] = value
+	return field, nil
+}
+
+// edit keeps the file where it was not deployed, so that no typing is lost.
+func (c *call) edit(args []string) error {
+	d, err := c.definitionOf(args[0])
+	if err != nil {
+		return err
+	}
+	if !c.interactive() {
+		return fail(exitUsage, "An editor needs a terminal.").help("Without one: stadion set %s FIELD=VALUE", d.ID)
+	}
+	file, err := c.runEditor(d)
+	if err != nil || file == "" {
+		return err
+	}
+	now, err := c.backend.detail(d.ID, "")
+	if err == nil && now.Stamp != d.Stamp {
+		err = fail(exitFailed, "%s was changed meanwhile (%s).", d.ID, c.changed(now.Changed))
+	}
+	if err == nil {
+		err = c.deploy([]string{file})
+	}
+	if err != nil {
+		return failed(err).help("Your text is kept. Compare: stadion diff %s   Deploy: stadion deploy %[1]s", quoted(file))
+	}
+	return os.Remove(file)
+}
+
+// runEditor returns the file with the edited definition; none where it was left as it is.
+func (c *call) runEditor(d *status.Detail) (file string, err error) {
+	var before bytes.Buffer
+	f, err := os.CreateTemp("", d.ID.Name()+"-*.json")
+	if err = cmp.Or(err, writeJSON(&before, d.Definition)); err != nil {
+		return "", err
+	}
+	_, err = f.Write(before.Bytes())
+	if err = cmp.Or(err, f.Close()); err == nil {
+		editor := exec.Command("sh", "-c", cmp.Or(os.Getenv("VISUAL"), os.Getenv("EDITOR"), "vi")+` "$0"`, f.Name())
+		editor.Stdin, editor.Stdout, editor.Stderr = c.in, c.log.Writer, c.log.Writer
+		err = editor.Run()
+	}
+	if after, _ := os.ReadFile(f.Name()); err != nil || bytes.Equal(after, before.Bytes()) {
+		c.log.line("Nothing was changed.")
+		return "", cmp.Or(err, os.Remove(f.Name()))
+	}
+	return f.Name(), nil
+}
+
+func (c *call) createGroup(args []string) error {
+	id, err := parseID(args[0])
+	if err == nil {
+		err = c.api.Do(c.ctx, http.MethodPost, "/v2/groups", definition{"id": id}, nil)
+	}
+	if err == nil {
+		c.log.line("%s: created the group %s.", c.clusterName(), id)
+	}
+	return err
+}
+
+func (c *call) abdicate([]string) error {
+	err := c.confirm("Take the lead from "+c.cluster.Leader, "")
+	if err == nil {
+		err = c.api.Do(c.ctx, http.MethodDelete, "/v2/leader", nil, nil)
+	}
+	if err == nil {
+		c.suggest("%s gives up the lead. Who has it: stadion cluster", c.cluster.Leader)
+	}
+	return err
+}
+
+// callAPI is any request, with the server and user of the context.
+func (c *call) callAPI(args []string) (err error) {
+	if strings.HasPrefix(args[0], "/") {
+		args = slices.Insert(args, 0, http.MethodGet)
+	}
+	if !strings.HasPrefix(arg(args, 1), "/") {
+		return fail(exitUsage, "A path begins with a slash, as in /v2/info.")
+	}
+	var body any
+	if file := arg(args, 2); file != "" {
+		if body, err = c.readFile(file); err != nil {
+			return err
+		}
+	}
+	res, err := c.api.Send(c.ctx, strings.ToUpper(args[0]), args[1], body)
+	switch {
+	case err != nil:
+		return err
+	case res.Err() != nil:
+		return res.Err()
+	case json.Valid(res.Body):
+		return writeJSON(c.out, json.RawMessage(res.Body))
+	}
+	_, err = c.out.Write(res.Body)
+	return err
+}

@@ -1,0 +1,369 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/status"
+)
+
+const (
+	maxFailures = 3 // of one new instance (U-31)
+	// firstAddress is how long the address of a new app is waited for without --wait.
+	firstAddress = 8 * time.Second
+	maxAddresses = 10
+)
+
+// watch follows a change until it has come true (U-31). It polls: what is true now decides, so neither a new leader nor
+// a lost event matters.
+type watch struct {
+	*call
+	title      string
+	deployment string         // empty: the change needed none
+	version    core.Timestamp // that it made
+	since      core.Timestamp
+	created    bool // it makes one new app or pod
+	unchanged  bool
+
+	running bool // the deployment, when last looked at
+	specs   map[core.PathID]*watched
+	told    map[core.TaskID]bool // failures
+}
+
+// watched is an app or pod of the change, or a group that it names.
+type watched struct {
+	*status.Detail           // as last seen
+	serves         time.Time // since when all its instances have been seen serving; zero: they do not
+	failures       int
+}
+
+func (c *call) waits() bool { return c.wait || c.undo }
+
+func (c *call) newWatch(ch change, p *preview) *watch {
+	w := &watch{call: c, title: words.List(texts(ch.ids), 3), since: c.now(), specs: map[core.PathID]*watched{},
+		told: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
+	for _, id := range ch.ids { // also what stays as it is: a build that is run again must fail again
+		w.specs[id] = &watched{}
+	}
+	for _, s := range p.Changes {
+		w.specs[s.ID] = &watched{}
+		w.created = len(w.specs) == 1 && s.Change == "create"
+	}
+	return w
+}
+
+// started takes the answer to the change.
+func (w *watch) started(res *client.Response) {
+	if !w.unchanged {
+		w.deployment, w.version = deploymentOf(res), stampOf(gjson.GetBytes(res.Body, "version"))
+	}
+}
+
+func (w *watch) mention() string {
+	if w.deployment == "" {
+		return ""
+	}
+	return "Deployment " + short(w.deployment) + "."
+}
+
+// lookAgain is the command that goes on watching.
+func (w *watch) lookAgain() string {
+	if w.deployment == "" {
+		return "stadion show " + string(w.ids()[0])
+	}
+	return "stadion deployment wait " + short(w.deployment)
+}
+
+func (w *watch) ids() []core.PathID { return slices.Sorted(maps.Keys(w.specs)) }
+
+// follow does what the flags ask for once the change is made.
+func (w *watch) follow() error {
+	if w.waits() {
+		return w.await()
+	}
+	if w.deployment == "" {
+		return nil
+	}
+	if w.created && w.output == "" && !w.command.Flags().Changed("wait") {
+		w.steady = 0
+		if w.poll(firstAddress, "", w.look) == nil {
+			return w.succeeded()
+		}
+	}
+	w.suggest("Follow it: %s", w.lookAgain())
+	return nil
+}
+
+func (w *watch) await() error {
+	err := w.poll(w.limit(), w.lookAgain(), w.look)
+	if err == nil {
+		return w.succeeded()
+	}
+	if e := failed(err); w.undo && w.deployment != "" && (e.Code == exitFailed || e.Code == exitTimeout) {
+		return w.rollBack(e)
+	}
+	return err
+}
+
+// look tells how far the change has come; nil when it is there.
+func (w *watch) look() (now *progress, err error) {
+	ids := w.ids()
+	if w.deployment != "" {
+		d, err := w.backend.deployment(w.deployment)
+		if err != nil && !missing(err) { // one that is not remembered is judged by its apps
+			return nil, err
+		}
+		if w.running = err == nil && d.Ended == 0; w.running {
+			now, ids = progressOf(d), w.watchSteps(d)
+		} else if err == nil && d.Status != explain.Status(core.ResultDone) {
+			return nil, notDone(d)
+		}
+	}
+	for _, id := range ids {
+		if err := w.refresh(id); err != nil {
+			return nil, err
+		}
+	}
+	for _, id := range w.ids() {
+		if now == nil {
+			now = w.unsteady(w.specs[id])
+		}
+	}
+	return now, nil
+}
+
+// watchSteps returns the apps and pods that a deployment tells of, and watches them from now on.
+func (w *watch) watchSteps(d *status.Deployment) (ids []core.PathID) {
+	for _, s := range d.Steps {
+		w.specs[s.Spec] = cmp.Or(w.specs[s.Spec], &watched{})
+		ids = append(ids, s.Spec)
+	}
+	return ids
+}
+
+func notDone(d *status.Deployment) error {
+	why := "it was " + strings.ToLower(string(d.Status))
+	if n := slices.IndexFunc(d.Events, func(e status.Event) bool { return e.At == d.Ended && e.By != "" }); n >= 0 {
+		why = d.Events[n].By + " " + d.Events[n].Text
+	}
+	return fail(exitFailed, "Deployment %s of %s is not done: %s.", short(d.ID), d.Title, why).
+		help("More: stadion deployment show %s", short(d.ID))
+}
+
+func progressOf(d *status.Deployment) *progress {
+	p := &progress{text: d.Text}
+	if d.Wanted > 0 {
+		var fresh, old explain.Tally
+		wanted := 0
+		for _, s := range d.Steps {
+			fresh, old, wanted = fresh.Plus(s.New), old.Plus(s.Old), wanted+s.Wanted
+		}
+		p.text = fmt.Sprintf("new %d of %d", d.Ready, d.Wanted)
+		p.drawn = fmt.Sprintf("new %s %d of %d", cells(fresh, wanted), d.Ready, d.Wanted)
+		if serve := fmt.Sprint(old.Serving, " ", words.Verb(old.Serving, "serve")); old.Total() > 0 {
+			p.text, p.drawn = p.text+", old "+serve, p.drawn+"   old "+cells(old, 0)+" "+serve
+		}
+	}
+	if d.Answer != nil && d.Status.NeedsAttention() {
+		p.why = d.Answer.Sentence
+	}
+	return p
+}
+
+// refresh reads how an app or pod is, and fails where the change will not come true.
+func (w *watch) refresh(id core.PathID) error {
+	s := w.specs[id]
+	d, err := w.backend.detail(id, "")
+	if err != nil {
+		return err
+	}
+	if d.Kind == status.Group && d.Apps > 0 {
+		return w.watchMembers(id)
+	}
+	if s.Detail != nil && s.Version != d.Version {
+		if w.running { // the next look at the deployment tells more
+			return nil
+		}
+		return fail(exitFailed, "%s is no longer %s: it was changed meanwhile.", id, cmp.Or(s.Version, "deleted")).
+			help("By whom: stadion history %s", id)
+	}
+	s.Detail = d
+	if d.Serving < d.Wanted || d.Deployment != "" {
+		s.serves = time.Time{}
+	} else if s.serves.IsZero() {
+		s.serves = time.Now()
+	}
+	if d.Wanted == 0 {
+		return nil
+	}
+	return w.checkFailures(s)
+}
+
+// watchMembers puts the apps and pods of a group in its place.
+func (w *watch) watchMembers(group core.PathID) error {
+	rows, err := w.appsIn(group, "")
+	for _, row := range rows {
+		w.specs[row.ID] = cmp.Or(w.specs[row.ID], &watched{})
+		delete(w.specs, group)
+	}
+	return err
+}
+
+// checkFailures tells of each new one. Those from before the change count only while the app still fails.
+func (w *watch) checkFailures(s *watched) error {
+	list, err := w.backend.instances(s.ID, "", 1)
+	if err != nil {
+		return err
+	}
+	for n, i := range slices.Backward(list.Ended) {
+		past := i.Since < w.since && (n > 0 || s.Status != explain.Failing)
+		if !i.Failed || i.Outdated || past || w.told[i.Tasks[0]] {
+			continue
+		}
+		w.told[i.Tasks[0]], s.serves = true, time.Time{}
+		s.failures++
+		times := s.failures // all that is known of a Marathon
+		if task, err := core.ParseTaskID(i.Tasks[0]); err == nil && i.Failures > 0 {
+			times = min(task.Incarnation, i.Failures) // ten instances that fail once each are not one that does so thrice
+		}
+		text := fmt.Sprintf("%s on %s %s", shortName(i), i.Host, i.Note)
+		if times > 1 {
+			text += fmt.Sprintf(", %d times", times)
+		}
+		if w.log.line("%s", text); times >= maxFailures {
+			return w.doesNotStart(s.Detail, i)
+		}
+	}
+	return nil
+}
+
+func (w *watch) doesNotStart(d *status.Detail, last status.Instance) error {
+	if now, err := w.backend.detail(d.ID, ""); err == nil { // d may be from before the failure
+		d = now
+	}
+	text, undo := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note), ""
+	if a := d.Answer; a != nil {
+		text = sentences(string(d.ID)+":", a.Headline, a.Sentence)
+		if slices.ContainsFunc(a.Advice, func(a explain.Advice) bool { return a.Verb == explain.Rollback }) {
+			undo = "Undo: stadion rollback " + string(d.ID) + "   "
+		}
+	}
+	return fail(exitFailed, "%s", strings.Join(append([]string{text}, w.lastLines(last.Tasks[0])...), "\n")).
+		help("It is still being tried. %sMore: stadion why %s", undo, d.ID)
+}
+
+// unsteady is what an app or pod still lacks; nil where it has served for long enough.
+func (w *watch) unsteady(s *watched) *progress {
+	switch {
+	case s.Detail == nil:
+		return &progress{text: "looking at all of " + w.title}
+	case s.serves.IsZero():
+		return &progress{text: fmt.Sprintf("%s: %d of %d serve", s.ID, s.Serving, s.Wanted), why: s.Sentence}
+	case s.Wanted > 0 && time.Since(s.serves) < w.steady:
+		return &progress{text: "all serve; they have to stay up for " + words.Duration(w.steady)}
+	}
+	return nil
+}
+
+// succeeded says so, and prints where one app or pod answers.
+func (w *watch) succeeded() error {
+	serving := 0
+	for _, s := range w.specs {
+		serving += s.Serving
+	}
+	text := "Done after " + words.Duration(w.now().Sub(w.since))
+	if serving > 0 {
+		text += fmt.Sprintf(": %s of %s %s", words.Count(serving, "instance"), w.title, words.Verb(serving, "serve"))
+	}
+	if w.log.line("%s.", text); len(w.specs) != 1 || w.output != "" || serving == 0 {
+		return nil
+	}
+	s := w.specs[w.ids()[0]]
+	if list, err := w.backend.instances(s.ID, "", maxAddresses); err == nil { // it is deployed all the same
+		for _, i := range list.Rows {
+			if len(i.Ports) > 0 && !i.Outdated && i.Status != explain.Stopping {
+				w.out.line("%s%s", scheme(s.Definition), net.JoinHostPort(i.Host, strconv.Itoa(i.Ports[0])))
+			}
+		}
+	}
+	return nil
+}
+
+// scheme is that of an app's first port where a health check tells it.
+func scheme(definition []byte) string {
+	for _, check := range gjson.GetBytes(definition, "healthChecks").Array() {
+		protocol := strings.TrimPrefix(check.Get("protocol").Str, "MESOS_")
+		if strings.HasPrefix(protocol, "HTTP") && check.Get("portIndex").Int() == 0 && !check.Get("port").Exists() {
+			return strings.ToLower(protocol) + "://"
+		}
+	}
+	return ""
+}
+
+// rollBack undoes a change that has failed. That is a failure still (U-31).
+func (w *watch) rollBack(cause *Error) error {
+	cause.Code = exitFailed
+	res, err := w.send(request{method: http.MethodDelete, path: "/v2/deployments/" + w.deployment}, "")
+	if missing(err) {
+		res, err = w.deployPrevious()
+	}
+	if err == nil && res == nil {
+		w.log.line("There is nothing to roll back to.")
+		return cause
+	}
+	if err == nil {
+		back := w.newWatch(change{ids: w.ids()}, &preview{})
+		back.started(res)
+		w.log.line("Rolling back. %s", back.mention())
+		w.steady = 0
+		err = w.poll(max(w.limit(), pipelineTimeout), "", back.look)
+	}
+	if err != nil {
+		return cause.help("Rolling back has failed, too: %v\nLook: stadion deployment list", failed(err).Err)
+	}
+	return cause.help("It was rolled back. More: stadion history %s", w.ids()[0])
+}
+
+// deployPrevious puts back what a deployment that has ended has replaced, unless somebody has changed it since.
+func (w *watch) deployPrevious() (*client.Response, error) {
+	ch := status.Change{Verb: "deploy"}
+	for _, id := range w.ids() {
+		if s := w.specs[id]; s.Detail == nil || s.Definition == nil {
+			continue
+		}
+		h, err := w.backend.history(id, 0)
+		if err != nil {
+			return nil, err
+		}
+		n := slices.IndexFunc(h.Events, func(e status.Event) bool { return e.Stamp != 0 })
+		if n < 0 || h.Events[n].Stamp != w.version || h.Events[n].Before == 0 || w.created {
+			continue
+		}
+		before, err := w.backend.detail(id, h.Events[n].Before.String())
+		if err != nil {
+			return nil, err
+		}
+		ch.Definitions = append(ch.Definitions, before.Definition)
+	}
+	if len(ch.Definitions) == 0 {
+		return nil, nil
+	}
+	r, err := w.backend.request(ch)
+	if err != nil {
+		return nil, err
+	}
+	return w.send(r, "")
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"regexp"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+var extension = regexp.MustCompile(`^/v2/(status|changes|agents|jobs)|explain|/(logs|exec|files|pause|resume|promote)|dryRun`)
+
+// onlyMarathon hides all that Marathon does not have. To ask for any of it, but for the first look, fails the test: a
+// Marathon would take a dry run for real.
+func onlyMarathon(t *testing.T, server string) string {
+	target, _ := url.Parse(server)
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !extension.MatchString(r.RequestURI) {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+		if http.NotFound(w, r); r.RequestURI != "/v2/status" {
+			t.Errorf("%s %s went to a Marathon", r.Method, r.RequestURI)
+		}
+	}))
+	t.Cleanup(front.Close)
+	return front.URL
+}
+
+// U-33: what Marathon's API has works by that alone; the rest says what it needs.
+func TestMarathon(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, onlyMarathon(t, harness.Dev(t).URL))
+	s.write("web.json", app("/shop/web", `,"labels":{"STADION_VERSION":"v1"}`))
+	s.write("pod.yaml", pod)
+	s.run("stadion deploy web.json --dry-run", 1, "`--dry-run` needs Stadion, this is Marathon 1.11")
+	s.run("stadion deploy web.json"+wait+" && stadion scale /shop 2x"+wait, 0, `^127.0.0.1:\d+$`)
+	s.run("stadion deploy pod.yaml"+wait+" && stadion scale /shop/pod +1"+wait, 0)
+	s.run("stadion deploy web.json"+wait+" && stadion deploy pod.yaml"+wait+" && stadion list shop", 0,
+		`^/shop/pod +- +2 of 2`, `^/shop/web +- +2 of 2 +v1`)
+	s.run("stadion set /shop/web labels.STADION_VERSION=v2"+wait+" && stadion show web", 0, `TASK_RUNNING +v2`, `v1 → v2`)
+	s.run("stadion diff web@v1 web", 1, `v1 → v2`)
+	s.run("stadion rollback /shop/web", 2, `stadion history /shop/web`)
+	s.run("stadion rollback /shop/web v1"+wait+" && stadion restart /shop/web"+wait+" && stadion list web", 0, `2 of 2 +v1`)
+	s.until("stadion task list web -o name | wc -l", `^ *2$`)
+	s.run("stadion task kill --scale $(stadion task list web -o name | head -1)"+wait, 0, `1 instance of`)
+	s.run("stadion task kill /shop/pod && stadion cluster && stadion open web", 0, `Marathon 1.11`, `#/apps/%2Fshop%2Fweb`)
+
+	s.run("stadion set /shop/web mem=9999999 --wait --timeout 1s", 3, `step 1 of`)
+	s.until("stadion why web", `InsufficientMemory`)
+	s.run("stadion why web", 1, "`why` needs Stadion, this is Marathon 1.11")
+	s.run("stadion scale /shop/web 2", 5, `--force`)
+	s.run("stadion retry /shop/web && stadion deployment rollback $(stadion deployment list -o name)"+wait, 0)
+	s.run("stadion set /shop/web cmd=false --rollback --steady 1m", 1, `3 times`, `It was rolled back`)
+	for _, line := range []string{"logs web", "exec /shop/web", "agent list", "list is:failing", "move /shop --to x", "top"} {
+		s.run("stadion "+line, 1, `needs Stadion`)
+	}
+	s.run("stadion delete /shop/pod -y --wait && stadion delete /shop -y --wait && stadion list", 0, `Nothing runs`)
+}

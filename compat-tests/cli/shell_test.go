@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/creack/pty"
+
+	"stadion/compat-tests/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }
+
+// limit is for anything that is waited for.
+const limit = 2 * time.Minute
+
+// shell is somebody in an empty directory who has stadion in the path.
+type shell struct {
+	*testing.T
+	dir string
+	env []string
+}
+
+func newShell(t *testing.T, server string) *shell {
+	home := t.TempDir()
+	if err := os.Symlink(harness.Binary(t), filepath.Join(home, "stadion")); err != nil {
+		t.Fatal(err)
+	}
+	return &shell{t, t.TempDir(), []string{"PATH=" + home + ":" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
+		"TERM=xterm", "STADION_URL=" + server}}
+}
+
+// production is a shell with a server of its own, at which it is ben.
+func production(t *testing.T, flags ...string) (*shell, string) {
+	t.Parallel()
+	s := harness.Dev(t, append(flags, "--cluster_name", "production", "--http_credentials", "ben:s3cret")...)
+	return newShell(t, strings.Replace(s.URL, "//", "//ben:s3cret@", 1)), s.URL
+}
+
+func (s *shell) write(name, text string) {
+	if err := os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600); err != nil {
+		s.Fatal(err)
+	}
+}
+
+// output is what a process has written so far.
+type output struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(p)
+}
+
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
+}
+
+// process is a command line that runs.
+type process struct {
+	*testing.T
+	cmd         *exec.Cmd
+	line        string
+	stdout, all output
+	keyboard    io.Writer
+	ended       chan struct{}
+}
+
+func (s *shell) process(line string) *process {
+	ctx, cancel := context.WithTimeout(s.Context(), limit)
+	s.Cleanup(cancel)
+	p := &process{T: s.T, cmd: exec.CommandContext(ctx, "sh", "-c", line), line: line, ended: make(chan struct{})}
+	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = s.dir, s.env, &syscall.SysProcAttr{Setsid: true}
+	p.cmd.Cancel = func() error { return syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
+	return p
+}
+
+// start runs a line as a pipeline does: without a terminal.
+func (s *shell) start(line string) *process {
+	p := s.process(line)
+	p.cmd.Stdout, p.cmd.Stderr = io.MultiWriter(&p.stdout, &p.all), &p.all
+	if err := p.cmd.Start(); err != nil {
+		s.Fatal(err)
+	}
+	go func() {
+		_ = p.cmd.Wait()
+		close(p.ended)
+	}()
+	return p
+}
+
+const columns = 110
+
+// terminal runs a line on one.
+func (s *shell) terminal(line string) *process {
+	p := s.process(line)
+	tty, err := pty.StartWithSize(p.cmd, &pty.Winsize{Rows: 40, Cols: columns})
+	if err != nil {
+		s.Fatal(err)
+	}
+	p.keyboard = tty
+	go func() {
+		_, _ = io.Copy(&p.all, tty)
+		_ = p.cmd.Wait()
+		_ = tty.Close()
+		close(p.ended)
+	}()
+	return p
+}
+
+func (p *process) await(text string) *process {
+	p.Helper()
+	harness.Await(p.T, limit, p.line+" to say "+text, func() (bool, string) {
+		return strings.Contains(p.all.String(), text) || p.over(), p.all.String()
+	})
+	if !strings.Contains(p.all.String(), text) {
+		p.Fatalf("$ %s\n%s\nhas ended without %q", p.line, p.all.String(), text)
+	}
+	return p
+}
+
+func (p *process) over() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+const ctrlC = "\x03"
+
+func (p *process) press(keys string) *process {
+	_, _ = io.WriteString(p.keyboard, keys) // what it makes of them is checked
+	return p
+}
+
+// exits checks the exit code, and that the output matches each pattern; one with ! first, that it does not.
+func (p *process) exits(code int, patterns ...string) *process {
+	p.Helper()
+	<-p.ended
+	p.Logf("$ %s\n%s", p.line, p.screen())
+	if got := p.cmd.ProcessState.ExitCode(); got != code {
+		p.Fatalf("exit code %d, want %d", got, code)
+	}
+	for _, pattern := range append(patterns, "!s3cret") {
+		text, absent := strings.CutPrefix(pattern, "!")
+		if regexp.MustCompile("(?m)"+text).MatchString(p.all.String()) == absent {
+			p.Errorf("the output does not match %q", pattern)
+		}
+	}
+	return p
+}
+
+// run is start and exits. It returns stdout.
+func (s *shell) run(line string, code int, patterns ...string) string {
+	s.Helper()
+	return strings.TrimSpace(s.start(line).exits(code, append(patterns, "!\x1b")...).stdout.String())
+}
+
+// until repeats a line until its output matches.
+func (s *shell) until(line, pattern string) {
+	s.Helper()
+	harness.Await(s.T, limit, line+" to match "+pattern, func() (bool, string) {
+		p := s.start(line)
+		<-p.ended
+		return regexp.MustCompile("(?m)" + pattern).MatchString(p.all.String()), p.all.String()
+	})
+}
+
+var (
+	invisible = regexp.MustCompile("\x1b\\[\\d+m|\r")
+	erase     = regexp.MustCompile("^.*\x1b\\[(\\d+)A\x1b\\[J")
+)
+
+// screen is what stands on the terminal in the end.
+func (p *process) screen() string {
+	var lines []string
+	for line := range strings.Lines(invisible.ReplaceAllString(p.all.String(), "")) {
+		if m := erase.FindStringSubmatch(line); m != nil {
+			n, _ := strconv.Atoi(m[1])
+			lines, line = lines[:len(lines)-n], line[len(m[0]):]
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "")
+}

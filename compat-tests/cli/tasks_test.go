@@ -1,0 +1,163 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/compat-tests/harness"
+)
+
+const (
+	wait    = " --wait --steady 0s"
+	serves  = "https://pay.example.com"
+	crashes = ""
+)
+
+// checkout is an app that needs an address to start. It is tried three times within seconds, and then not for long.
+func checkout(version, payments string) string {
+	return fmt.Sprintf(`{"id":"/shop/checkout","cpus":0.01,"mem":32,"backoffSeconds":1,"backoffFactor":8,
+		"cmd":"echo loading 14 routes; [ $PAYMENTS_URL ] || { echo fatal: PAYMENTS_URL is not set >&2; exit 1; }; `+
+		`touch ready; exec sleep 1000",
+		"healthChecks":[{"protocol":"COMMAND","command":{"value":"test -e ready"},"intervalSeconds":1,"delaySeconds":0}],
+		"env":{"PAYMENTS_URL":%q},"labels":{"STADION_VERSION":%q,"team":"shop"}}`, payments, version)
+}
+
+// app is one that says who it is and sleeps; more are further fields, each with a comma first.
+func app(id, more string) string {
+	return `{"id":"` + id + `","cmd":"echo I am $MESOS_TASK_ID; exec sleep 1000","cpus":0.01,"mem":16` + more + `}`
+}
+
+const pod = `
+id: /shop/pod
+containers:
+- {name: one, resources: {cpus: 0.01, mem: 16}, exec: {command: {shell: "echo first; sleep 1000"}}}
+- {name: two, resources: {cpus: 0.01, mem: 16}, exec: {command: {shell: "echo second; sleep 1000"}}}
+`
+
+// U-18, U-40: from an empty directory to a page that answers. With -v it tells how long that took.
+func TestFirstApp(t *testing.T) {
+	harness.Program(t, "python3")
+	s, _ := production(t)
+	s.run("stadion list", 0, `Nothing runs yet.* stadion init \| stadion deploy -`)
+	began := time.Now()
+	p := s.start("stadion init | stadion deploy -").exits(0)
+	address := strings.TrimSpace(p.stdout.String())
+	if _, next, slow := strings.Cut(p.all.String(), "Follow it: "); slow && time.Since(began) >= 8*time.Second {
+		address = s.run(next, 0)
+	}
+	res, err := http.Get(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if page, _ := io.ReadAll(res.Body); string(page) != "Hello from /hello\n" {
+		t.Errorf("the page: %s", page)
+	}
+	t.Logf("the page answered after %v", time.Since(began))
+}
+
+// U-40: the ten tasks, each by one command. U-24, U-31, U-35 on the way.
+func TestTenTasks(t *testing.T) {
+	s, url := production(t, "--agents", "2")
+	s.write("checkout.json", checkout("2.7.4", serves))
+	s.write("web.json", app("/shop/web", `,"env":{"DB_PASSWORD":"s3cret"}`))
+	s.write("batch.json", `{"id":"/batch","instances":0,"container":{"type":"DOCKER","docker":{"image":"a/checkout:1.5"}}}`)
+	s.run("stadion deploy ."+wait, 0, `^\d\d:\d\d:\d\d production: 3 apps`)
+
+	s.write("checkout.json", checkout("2.8.0", crashes))
+	s.run("stadion deploy checkout.json --wait", 1, `2.7.4 → 2.8.0`, `exited with code 1 .*3 times`,
+		`\| fatal: PAYMENTS_URL`, `Undo: stadion rollback /shop/checkout`)
+	s.run("stadion deploy checkout.json --wait", 1, `fatal`) // a build that is run again
+	s.until("stadion why checkout", `Exits with code 1(?s:.*)fatal(?s:.*)ben changed(?s:.*)stadion rollback`)
+	s.run("stadion logs checkout --ended", 0, `^fatal: PAYMENTS_URL is not set`)
+	s.run("stadion rollback /shop/checkout"+wait, 0, `2.8.0 → 2.7.4`, `ben is deploying .* replaces that`)
+	s.run("stadion scale /shop/web 3x"+wait, 0, `3 instances of /shop/web serve`)
+	s.run("stadion history /shop/web", 0, `ben, command .*scaled from 1 to 3`)
+	s.run("stadion list image:checkout", 0, `^/batch +Suspended +0 of 0 +1.5`, `!/shop`)
+	s.run("stadion list team:shop -o name", 0, `\A/shop/checkout\n\z`)
+
+	host := s.run(`stadion task list web -o yaml | sed -n 's/.*host: //p' | head -1`, 0)
+	s.run("stadion agent drain "+host+" --wait", 0, `is drained`)
+	s.run("stadion agent show "+host, 0, `Drained`, `!/shop`)
+	s.run("stadion agent drain --end "+host+" && stadion agent list", 0, `Ready`, `!Drained`)
+
+	staging := harness.Dev(t, "--cluster_name", "staging", "--simulated")
+	s.env = append(s.env, "STADION_URL=")
+	s.run("echo s3cret | stadion login -u ben "+url+" && stadion login "+staging.URL, 0, `is now staging`)
+	s.write("web.json", app("/shop/web", `,"env":{"DB_PASSWORD":"other"}`))
+	s.run("stadion deploy web.json", 0, `^staging: `)
+	s.run("stadion diff /shop@staging /shop@production", 1, `/shop/checkout is only in /shop@production`,
+		`instances +1 → 3`, `DB_PASSWORD +\(hidden\)`, `!port`)
+	s.run("stadion diff /shop@staging /shop", 0)
+	s.run("stadion diff /shop@stagin /shop", 2, `no context stagin`)
+	s.run("stadion diff checkout@2.8.0@production checkout@production", 1, `2.8.0 → 2.7.4`)
+	s.run("stadion delete /shop --context production", 2, `stadion --context production delete /shop --yes$`)
+	s.run("stadion --context production delete /shop --yes --wait", 0, `production: .*Deletes`)
+}
+
+// U-11, U-35: the file is the truth, but for the number of instances; of apps, pods and groups.
+func TestFiles(t *testing.T) {
+	s, _ := production(t, "--simulated")
+	s.write("pod.yaml", pod)
+	s.write("web.json", app("/shop/web", `,"env":{"A":"1"}`))
+	s.run("stadion diff .", 1, `/shop/pod is only in the files`)
+	s.run("stadion deploy . --dry-run && stadion list", 0, `Creates`, `Nothing runs`)
+	s.run("stadion deploy ."+wait+" && stadion deployment list --ended | wc -l", 0, `^ *2$`)
+	s.run("stadion scale /shop +4"+wait+" && stadion scale /shop -2"+wait, 0, `6 instances of /shop serve`)
+	s.run("stadion diff . && stadion show /shop --definition | stadion diff -", 0)
+	s.write("web.json", app("/shop/web", ""))
+	s.run("stadion diff web.json", 1, `env.A +1 → \(not set\)`, `!instances`)
+	s.run("stadion deploy ."+wait+" && stadion show web --definition", 0, `"instances": 3`, `!"A"`)
+	s.write("web.json", app("/shop/web", `,"instances":2`))
+	s.run("stadion deploy web.json"+wait, 0, `Scales /shop/web from 3 to 2`)
+	s.run("stadion set /shop/web mem=24 env.a.b=7"+wait+" && stadion show web --definition -o yaml", 0,
+		`^mem: 24`, `a.b: "7"`)
+	s.run("stadion set /shop/pod labels.x=y"+wait+" && stadion list x:y", 0, `^/shop/pod +Running +3 of 3`)
+	s.run("stadion delete /shop/web -y --wait; stadion show /shop/web", 2, `deleted .* by ben`, `stadion rollback /shop/web$`)
+	s.run("stadion rollback /shop/web"+wait, 0, `2 instances of /shop/web serve`)
+
+	s.write("group", `{"id":"g","groups":[{"id":"in","apps":[`+app("a", "")+`,`+app("b", "")+`]}]}`)
+	s.run("stadion deploy group"+wait+" && stadion scale /g/in/a 4"+wait, 0)
+	s.write("group", `{"id":"g","groups":[{"id":"in","apps":[`+app("a", "")+`]}]}`)
+	s.run("stadion deploy group"+wait, 0, `Deletes /g/in/b`, `4 instances of /g serve`)
+	s.run("stadion deploy group web.json", 2, `by itself`)
+	s.run("stadion group create /empty && stadion group list", 0, `^/empty +0`, `^/g/in +1`)
+
+	var many strings.Builder
+	for n := range 1001 { // more than a page
+		many.WriteString(app(fmt.Sprint("/many/", n), `,"instances":0`))
+	}
+	s.write("many", many.String())
+	s.run("stadion deploy many && stadion list many -o name | sort -u | wc -l", 0, `^ *1001$`)
+}
+
+// U-20, U-21: logs, files and commands of apps, pods and tasks, and what goes with tasks.
+func TestTasks(t *testing.T) {
+	s, url := production(t)
+	s.write("pod.yaml", pod)
+	s.write("web.json", app("/shop/web", ""))
+	s.run("stadion deploy ."+wait, 0)
+	task := s.run("stadion task list web -o name", 0)
+	s.until("stadion logs pod -c two", `^second`)
+	s.until("stadion task show "+task, `\| I am `+task)
+	s.run("echo in | stadion exec /shop/web sh -c 'tee note; exit 7'", 7, `\Ain\n\z`)
+	s.run("stadion exec web true", 2, `stadion exec /shop/web`)
+	s.run("stadion task files "+task+" && stadion task download "+task+" note", 0, `^note +3 `, `^in$`)
+	s.terminal("stadion exec /shop/web").press("stty size\n").await("40 110").press("exit 3\n").exits(3)
+
+	logs := s.terminal("exec stadion logs web -f").await("I am " + task)
+	events := s.terminal("exec stadion events").await("event_stream_attached")
+	s.run("stadion task kill "+task+wait, 0)
+	logs.await("I am " + strings.TrimSuffix(task, "1") + "2").press(ctrlC).exits(130)
+	events.await("TASK_KILLED").press(ctrlC).exits(130, `status_update_event /shop/web \w{5} TASK_KILLED`)
+	s.run("stadion show web", 0, `Ended`, `deployed it`)
+	s.run("stadion task kill /shop/web --host elsewhere", 2, `no such task`)
+	s.run("stadion task kill /shop/web --scale"+wait+" && stadion top", 0, `1 Running +1 Suspended`)
+	s.run("stadion open web && stadion cluster && stadion api /v2/plugins", 0, "^"+url+"/ui/apps/shop/web$",
+		`user +ben`, `"plugins": \[\]`)
+	s.run("stadion __complete why /shop/w; stadion __complete agent drain ''", 0, `^/shop/web$`, `^127.0.0.1$`, `!pod`)
+}

@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"stadion/compat-tests/harness"
+)
+
+const nowhere = `,"constraints":[["rack","IS","none"]]`
+
+// U-31: an app without health checks that crashes after its deployment has ended is not deployed; --rollback undoes it,
+// as it does one whose time is up.
+func TestWaitSeesLateCrash(t *testing.T) {
+	s, _ := production(t)
+	s.write("web.json", app("/web", ""))
+	s.run("stadion deploy web.json --wait --steady 1s", 0)
+	s.run(`stadion set /web cmd='sleep 1; exit 9' --rollback --steady 1m`, 1, `exited with code 9`, `It was rolled back`)
+	s.run("stadion diff web.json", 0)
+	s.run(`stadion set /web mem=9999999 --rollback --timeout 1s`, 1, `Not done after 1 s`, `It was rolled back`)
+	s.run("stadion diff web.json", 0)
+}
+
+// U-31, U-34, U-35: each exit code, and what others do to a deployment that is waited for.
+func TestExitCodes(t *testing.T) {
+	s, url := production(t, "--simulated")
+	s.write("a.json", app("/shop/a", nowhere))
+	s.write("b.json", app("/shop/b", nowhere))
+	s.run("stadion deploy . --wait --timeout 1s", 3, `It goes on. Look again: stadion deployment wait \w{8}$`)
+	s.run("stadion scale /shop/a 3x", 5, `ben is deploying /shop, 0 of 2. Nothing was changed.`,
+		`Stop it: stadion scale /shop/a 3x --force$`)
+	s.run("stadion deployment pause /shop/a && stadion deployment show /shop/a", 0, `Paused by ben`)
+	s.run("stadion deployment resume /shop/a && stadion deployment list a", 0, `/shop `, `!Paused`)
+	for _, end := range [][2]string{{"scale /shop/a 3x --force", "replaced"}, {"deployment rollback /shop/a", "rolled back"},
+		{"deployment stop /shop/a", "stopped"}} {
+		waiting := s.start("stadion deployment wait /shop/a").await("new 0 of")
+		s.run("stadion "+end[0], 0)
+		waiting.exits(1, "not done: ben "+end[1])
+		s.run("stadion scale /shop/a +1 --force", 0)
+	}
+	s.terminal("exec stadion deployment wait /shop/a").await("Ctrl-C leaves").press(ctrlC).exits(130, `Look again`)
+	s.run("stadion deployment list -o json", 0, `"running": 1`)
+	s.run("stadion scale a 1", 2, `Did you mean /shop/a\?`)
+	s.run(`echo '{"id":"x","cmd":"x","mem":-1}' | stadion deploy -`, 2, `/mem: is too small`)
+	s.run("stadion list --server "+url, 4, `login`)
+	s.run("stadion list --server http://ben:s3cret@127.0.0.1:1", 6, `stadion dev`)
+
+	s.write("c.json", app("/c", `,"instances":3,"labels":{"STADION_CANARY":"1"}`))
+	s.run("stadion deploy c.json"+wait+" && stadion restart /c", 0)
+	s.until("stadion why c", `stadion deployment promote`)
+	s.run("stadion deployment promote /c"+wait, 0, `3 instances of /c serve`)
+}
+
+// U-32, U-36: on a terminal there are colours, tables that fit, and questions.
+func TestTerminal(t *testing.T) {
+	s, url := production(t, "--simulated")
+	long := "/" + strings.Repeat("long", 6)
+	s.write("long.json", app(long, nowhere))
+	s.write("web.json", app("/web", ""))
+	s.terminal("stadion deploy long.json --wait=false; stadion deploy web.json"+wait).exits(0, `!y/N`)
+	s.until("stadion list is:waiting", `rack`)
+	for line := range strings.Lines(s.terminal("stadion list").exits(0, "\x1b\\[33mWaiting", long, `…`).screen()) {
+		if utf8.RuneCountInString(line) > columns+1 {
+			t.Errorf("too wide: %s", line)
+		}
+	}
+	s.terminal("NO_COLOR=1 stadion list; TERM=dumb stadion top").exits(0, "!\x1b")
+	s.terminal("exec stadion top").await("\x1b[J").press(ctrlC).exits(130, `1 Waiting`)
+
+	s.terminal("stadion suspend /web").await("Suspend in production? [y/N]").press("\n").exits(1, `Stops 1 instance`)
+	s.terminal("exec stadion restart /web").await("[y/N]").press(ctrlC).exits(130)
+	s.terminal("stadion delete /web").await("Type /web:").press("y\n").exits(1, `Nothing was changed`)
+	s.run("stadion history web -o name | wc -l", 0, `^ *1$`)
+	s.terminal("sed s/16/17/ web.json | stadion deploy -"+wait).await("[y/N]").press("y\n").exits(0, `16 MiB → 17 MiB`)
+	s.terminal(`EDITOR='sed -i /mem/s/17/18/' stadion edit /web -y`+wait).exits(0, `Changes mem`)
+	s.terminal(`EDITOR='sed -i /mem/s/18/-1/' stadion edit /web`).exits(2, `Your text is kept`)
+	s.terminal("stadion delete /web --wait").await("Type /web:").press("/web\n").exits(0)
+
+	s.env = append(s.env, "STADION_URL=")
+	s.terminal("stadion login " + url).await("User:").press("ben\n").await("Password:").press("wrong\n").exits(4)
+	s.run("stadion context list", 0, `no context yet`)
+}
+
+// U-24, U-31: a wait through a standby outlasts the leader, and the next one knows who changed what; so does a backup.
+func TestLeaderDies(t *testing.T) {
+	t.Parallel()
+	ports := harness.NewPorts(t)
+	etcd := harness.StartEtcd(t, ports)
+	_, master := harness.Minimesos(t, t.TempDir(), "--simulated")
+	server := func(etcd *harness.Etcd) (*harness.Process, string) {
+		port := strconv.Itoa(ports.Next(t))
+		return harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--hostname", "127.0.0.1",
+			"--http_address", "127.0.0.1", "--http_port", port, "--etcd_lease_ttl", "5"), "http://127.0.0.1:" + port
+	}
+	leader, url := server(etcd)
+	newShell(t, url).until("stadion list", `Nothing runs`)
+	standby, url := server(etcd)
+	s := newShell(t, url)
+	s.until("stadion list", `Nothing runs`)
+	s.write("old.json", app("/old", ""))
+	s.write("web.json", app("/web", `,"instances":2,"labels":{"STADION_CANARY":"1"}`))
+	s.run("stadion deploy ."+wait+" && stadion delete /old -y --wait", 0)
+	waiting := s.start("stadion restart /web" + wait).await("new 1 of 2")
+	leader.Kill()
+	s.until("stadion deployment promote /web", `is promoted`)
+	waiting.exits(0, `2 instances of /web serve`)
+	s.until("stadion task list web --ended", `Ended`)
+
+	standby.Stop()
+	other := harness.StartEtcd(t, ports)
+	s.run("stadion backup --etcd_endpoints "+etcd.Endpoint+" b.tgz && stadion restore --etcd_endpoints "+other.Endpoint+" b.tgz", 0)
+	_, url = server(other)
+	s = newShell(t, url)
+	s.until("stadion history web", `127.0.0.1, command .*restarted it`)
+	s.run("stadion task list web --ended && stadion show old", 2, `Ended`, `deleted .* by 127.0.0.1`)
+}
