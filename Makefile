@@ -5,7 +5,7 @@ GO      ?= go
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.buildVersion=$(VERSION)
 # Packages with goroutines run under the race detector as well.
-RACY    := ./core/loop/... ./core/store/... ./core/probe/... ./leader/... ./marathonapi ./marathonapi/auth/... ./marathonapi/client ./marathonapi/events ./marathonapi/metrics/... ./offers/kubernetes ./offers/mesos/... ./offers/minimesos/...
+RACY    := ./core/loop/... ./core/store/... ./core/probe/... ./leader/... ./marathonapi ./marathonapi/auth/... ./marathonapi/chronos ./marathonapi/client ./marathonapi/events ./marathonapi/metrics/... ./offers/kubernetes ./offers/mesos/... ./offers/minimesos/...
 ARGS    ?=
 
 .PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes mutation fuzz clean compat compat-kubernetes soak-churn overload

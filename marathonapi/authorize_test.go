@@ -282,6 +282,9 @@ func TestRouteRights(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range table {
 		r := &table[i]
+		if strings.HasPrefix(r.Pattern, "/v2/jobs") {
+			continue // TestRightsOnJobs
+		}
 		key := r.Method + " " + r.Pattern
 		want, known := routeRights[key]
 		if seen[key] = true; !known {

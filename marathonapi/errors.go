@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strconv"
 
 	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
@@ -79,7 +80,7 @@ func (s *Server) onError(err error, c echo.Context) {
 		s.log.Debug("answer not taken", zap.String("path", c.Request().URL.Path), zap.Error(err))
 		return
 	}
-	status, body := toHTTP(err)
+	status, body := refusal(c.Request(), err)
 	if status >= http.StatusInternalServerError && status != http.StatusServiceUnavailable {
 		s.log.Error("request failed", zap.String("method", c.Request().Method),
 			zap.String("path", c.Request().URL.Path), zap.Error(err))
@@ -99,6 +100,7 @@ func (s *Server) onError(err error, c echo.Context) {
 		c.Response().Header().Set("Retry-After", "1")
 	}
 	c.Response().Header().Set(echo.HeaderContentType, typeJSON)
+	c.Response().Header().Set(echo.HeaderContentLength, strconv.Itoa(len(text)))
 	c.Response().WriteHeader(status)
 	if _, err := c.Response().Write(text); err != nil {
 		s.log.Debug("answer not taken", zap.Error(err))

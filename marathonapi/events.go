@@ -30,7 +30,11 @@ func (s *Server) events(r *request) error {
 	if !slices.Contains(req.Header.Values("Accept"), typeEvent) || req.Method == http.MethodHead {
 		return echo.NewHTTPError(http.StatusMethodNotAllowed)
 	}
+	types := r.QueryParams()["event_type"]
+	if len(types) == 0 && req.URL.Path == jobEventsPath {
+		types = core.JobEventTypes
+	}
 	return s.streams.Serve(req.Context(), r.Response(), events.Subscription{
-		Types: r.QueryParams()["event_type"], LastID: req.Header.Get("Last-Event-ID"), Actor: r.actor,
+		Types: types, LastID: req.Header.Get("Last-Event-ID"), Actor: r.actor,
 		Remote: clientIP(req), Term: r.snap.Term, Master: r.snap.Connection(s.cfg.Engine).MasterURL})
 }

@@ -20,6 +20,20 @@ func TestFixtures(t *testing.T) {
 	}
 }
 
+// TestJobFixtures does so with those of Metronome and Chronos (metronome.md 17). Among them are J-03, J-08, J-12, J-16,
+// J-18, J-51, J-54, J-64, J-65 and J-69.
+func TestJobFixtures(t *testing.T) {
+	for dir, least := range map[string]int{"metronome/testdata": 58, "chronos/testdata": 24} {
+		all, err := fixture.LoadFiles(dir, least)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, f := range all {
+			t.Run(name, func(t *testing.T) { runFixture(t, f) })
+		}
+	}
+}
+
 func runFixture(t *testing.T, f *fixture.Fixture) {
 	r := newRig(t, fixtureConfig(f.Config), func(c *machine.Config) {
 		if n, err := strconv.Atoi(f.Config["max_running_deployments"]); err == nil {

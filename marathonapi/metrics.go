@@ -51,7 +51,7 @@ func (h *httpStats) count(c echo.Context, took time.Duration) {
 		h.to.Mark(statusMeters[n])
 	}
 	size := int(c.Response().Size)
-	if c.Path() == eventsPath || c.Request().URL.Path == eventsPath {
+	if isEvents(c.Request().URL.Path) {
 		h.to.Count("http.responses.event-stream.size.counter.bytes", size)
 	}
 	if isStream(c.Request()) {
@@ -108,6 +108,14 @@ func (s *Server) setGauges() {
 		"debug.offer-matcher.tokens.gauge":       func(g state.Gauges) int { return g.Tokens },
 	} {
 		r.Gauge(name, func() float64 { return float64(value(s.loop.Snapshot().Gauges())) })
+	}
+	for name, value := range map[string]func(state.JobTotals) int{
+		"jobs.active.gauge":          func(t state.JobTotals) int { return t.Active },
+		"stadion.jobs.defined.gauge": func(t state.JobTotals) int { return t.Jobs },
+		"stadion.jobs.waiting.gauge": func(t state.JobTotals) int { return t.Waiting },
+		"stadion.jobs.history.gauge": func(t state.JobTotals) int { return t.History },
+	} {
+		r.Gauge(name, func() float64 { return float64(value(s.loop.Snapshot().JobTotals())) })
 	}
 	r.Gauge("uptime.gauge.seconds", func() float64 {
 		return s.now().Sub(s.started).Truncate(time.Millisecond).Seconds()

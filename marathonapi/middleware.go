@@ -20,7 +20,8 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	if !s.cfg.NoCompression {
 		chain = append(chain, middleware.GzipWithConfig(middleware.GzipConfig{
 			Level: 1, MinLength: compressionMinLength,
-			Skipper: func(c echo.Context) bool { return isStream(c.Request()) },
+			// go-metronome reads no compressed answer
+			Skipper: func(c echo.Context) bool { return isStream(c.Request()) || dialectOf(c.Request().URL.Path) != "" },
 		}))
 	}
 	return chain

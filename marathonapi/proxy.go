@@ -128,6 +128,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.local.ServeHTTP(w, r)
 	case p.passedOn(r): // elected, and no longer so
 		http.Error(w, textProxyLoop, http.StatusBadGateway)
+	case r.URL.Path == jobEventsPath:
+		http.Redirect(w, r, p.cfg.Scheme+"://"+leader+r.URL.RequestURI(), http.StatusFound)
 	case r.URL.Path == eventsPath || strings.HasPrefix(r.URL.Path, eventsPath+"/"):
 		u := url.URL{Scheme: p.cfg.Scheme, Host: leader, Path: eventsPath, RawQuery: r.URL.RawQuery}
 		http.Redirect(w, r, u.String(), http.StatusFound)

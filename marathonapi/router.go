@@ -159,10 +159,10 @@ func (r *router) find(method, path string) (route *Route, vars map[string]string
 // dispatch is the only handler echo knows; the path is taken as decoded once and never cleaned (1.7).
 func (s *Server) dispatch(c echo.Context) error {
 	req := c.Request()
-	route, vars, allowed := s.router.find(req.Method, req.URL.Path)
+	route, vars, allowed := s.findRoute(req)
 	if route == nil {
 		if len(allowed) == 0 {
-			return notFound("URI not found")
+			return errNoRoute
 		}
 		c.Response().Header().Set("Allow", strings.Join(allowed, ","))
 		if req.Method == http.MethodOptions {

@@ -34,7 +34,7 @@ var asJSON = []string{typeJSON}
 func Routes() []Route {
 	var all []Route
 	for _, part := range [][]Route{systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes,
-		sandboxRoutes, agentRoutes, statusRoutes} {
+		sandboxRoutes, agentRoutes, statusRoutes, jobRoutes} {
 		all = append(all, part...)
 	}
 	return all
@@ -473,5 +473,7 @@ var otherRoutes = []Route{
 }
 
 const eventsPath = "/v2/events"
+
+func isEvents(path string) bool { return path == eventsPath || path == jobEventsPath }
 
 var taskTypes = []string{typeJSON, typeText}

@@ -15,6 +15,7 @@ import (
 	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/marathonapi/chronos"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/metrics"
@@ -59,6 +60,7 @@ type Logging interface {
 // Config is what the command line says about the API.
 type Config struct {
 	Definitions definitions.Config
+	Chronos     chronos.Config
 	Plan        deployments.Flags // for dry runs
 	Offers      offers.Config     // of the machine, for explanations
 	// DryRuns ask engines whether they would take a definition; those that cannot be asked are missing.
@@ -109,6 +111,7 @@ type Server struct {
 	now         func() time.Time
 	started     time.Time
 	router      *router
+	dialects    *router // of the APIs of jobs
 	caches      *caches
 	streams     *events.Hub
 	inspectors  func() map[core.Engine]inspect.Engine
@@ -143,6 +146,7 @@ func New(cfg Config, deps Deps) *Server {
 	}
 	s.started = s.now()
 	s.router = newRouter(Routes())
+	s.dialects = newRouter(dialectRoutes(cfg.Chronos))
 	s.caches = newCaches()
 	s.streams = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
 	e := echo.New()

@@ -272,7 +272,8 @@ func instanceOfTask(snap *state.Snapshot, id core.TaskID) *core.Instance {
 		return nil
 	}
 	i, ok := snap.Instance(name.Instance)
-	if !ok || i.Expunged() || !slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == id }) {
+	if !ok || i.Expunged() || i.Spec.IsRun() ||
+		!slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == id }) {
 		return nil
 	}
 	return i

@@ -16,6 +16,7 @@ type TaskInfo struct {
 	Check           *CheckInfo
 	KillGraceMillis *int64 // kill_policy.grace_period
 	MaxCompletionMs *int64
+	Data            []byte `json:",omitempty"` // for a custom executor
 
 	// Ports are what the definition asked for, with what it got, in its order. Mesos is told of them by other fields.
 	Ports []TaskPort `json:"-"`

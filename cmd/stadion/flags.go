@@ -43,7 +43,7 @@ type flagRow struct {
 	help      string // for mapped and ignored flags: what to do instead
 }
 
-// flagTable holds every flag of the server (http-api.md 12, behaviour.md Appendix A).
+// flagTable holds the flags of the server beside jobFlags (http-api.md 12, behaviour.md Appendix A).
 var flagTable = []flagRow{
 	{"master", "", text, kept, "mesos", "Mesos masters: host:port[,host:port], http(s)://…, zk://…/mesos or file://PATH"},
 	{"mesos_leader_ui_url", "", text, kept, "mesos", "URL of the Mesos UI, shown in /v2/info"},
@@ -460,7 +460,8 @@ func (s *flagSet) list(name string) []string {
 // secretFlags never leave the process (S4).
 var secretFlags = map[string]bool{"mesos_authentication_secret": true, "http_credentials": true,
 	"ssl_keystore_password":   true,
-	"metrics_datadog_api_key": true}
+	"metrics_datadog_api_key": true, "mail_password": true, "slack_url": true, "mattermost_url": true,
+	"http_notification_url": true, "http_notification_credentials": true, "cassandra_password": true}
 
 // values are the values of all flags as /v2/info shows them.
 func (s *flagSet) values() map[string]any {
@@ -500,7 +501,7 @@ func (s *flagSet) fill(defaults map[string]string) error {
 // warnings say what becomes of flags that do not have Marathon's meaning.
 func (s *flagSet) warnings() []string {
 	var out []string
-	for _, r := range flagTable {
+	for _, r := range serverRows() {
 		if r.use == kept || s.fs.Lookup(r.name) == nil ||
 			!s.given(r.name) && (r.kind != toggle || !s.given("disable_"+r.name)) {
 			continue

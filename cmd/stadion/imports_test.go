@@ -12,7 +12,8 @@ import (
 
 // mayImport is who may import whom inside the module (design.md 3). "" stands for nothing of the module.
 var mayImport = map[string][]string{
-	"core":                   {},
+	"core":                   {"core/calendar"},
+	"core/calendar":          {},
 	"core/state":             {"core"},
 	"core/words":             {"core"},
 	"marathonapi/status":     {"core", "core/state", "core/explain", "core/words", "deployments", "offers"},
@@ -35,6 +36,8 @@ var mayImport = map[string][]string{
 	"marathonapi": {"core", "core/words", "marathonapi/status", "marathonapi/ui",
 		"core/state", "core/machine", "core/observed", "core/explain",
 		"core/loop", "marathonapi/definitions", "marathonapi/events", "marathonapi/metrics", "marathonapi/auth",
+		"marathonapi/jobs", "marathonapi/dialect", "marathonapi/metronome", "marathonapi/chronos",
+		"marathonapi/workflows",
 		"marathonapi/client", "offers/inspect", "core/words",
 		"deployments", "offers"},
 	"marathonapi/ui": {"core", "core/explain", "core/words", "marathonapi/auth", "marathonapi/client",
@@ -48,10 +51,19 @@ var mayImport = map[string][]string{
 	"marathonapi/definitions":      {"core", "offers", "deployments"},
 	"cmd/stadion/cli": {"core", "core/explain", "core/state", "core/words", "marathonapi/client",
 		"marathonapi/auth", "marathonapi/definitions", "marathonapi/status", "offers"},
-	"cmd/stadion/pkitest": {},
+	"marathonapi/jobs":      {"core", "core/state", "core/explain", "offers"},
+	"marathonapi/dialect":   ofDialects,
+	"marathonapi/metronome": ofDialects,
+	"marathonapi/chronos":   ofDialects,
+	"marathonapi/workflows": append([]string{"marathonapi/metronome"}, ofDialects...),
+	"cmd/stadion/pkitest":   {},
 	"cmd/stadion/server": {"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store",
+		"marathonapi/chronos", "marathonapi/workflows",
 		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 }
+
+var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
+	"marathonapi/definitions", "marathonapi/dialect", "marathonapi/jobs"}
 
 // onlyIn says where each dependency may be used (design.md 2.11).
 var onlyIn = map[string][]string{
@@ -63,6 +75,7 @@ var onlyIn = map[string][]string{
 	"github.com/mesos/mesos-go":       {"offers/mesos", "offers/minimesos", "offers/minimesos/agent"},
 	"github.com/docker":               {"offers/minimesos/agent", "offers/kubernetes", "marathonapi/ui"},
 	"github.com/coder/websocket":      {"marathonapi", "marathonapi/client"},
+	"github.com/netresearch/go-cron":  {"core/calendar"},
 	"k8s.io":                          {"offers/kubernetes"},
 	"google.golang.org/grpc":          {"leader"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"cmd/stadion", "cmd/stadion/server", "core/loop", "core/store", "core/probe",

@@ -9,6 +9,7 @@ import (
 	"os/user"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +34,7 @@ var features = map[string]bool{"vips": true, "task_killing": true, "external_vol
 	"gpu_resources": true}
 
 // serverRows are the flags of stadion server.
-func serverRows() []flagRow { return flagTable }
+func serverRows() []flagRow { return slices.Concat(flagTable, jobFlags) }
 
 // serverOptions turns flags into the options of a server. Every mistake names its flag and asks for exit code 112.
 func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
@@ -83,12 +84,13 @@ func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
 			o.API.DryRuns[e.Name] = e.DryRun
 		}
 	}
-	return o, nil
+	err = jobOptions(f, &o)
+	return o, err
 }
 
 // checkHTTP refuses values that no server could listen with.
 func checkHTTP(f *flagSet) error {
-	for _, name := range []string{"http_port", "https_port"} {
+	for _, name := range []string{"http_port", "https_port", "metronome_port", "chronos_port"} {
 		if f.int(name) > 65535 {
 			return exitWith(exitFlag, "invalid value %q of --%s: expected a port", f.text(name), name)
 		}
@@ -111,6 +113,7 @@ func httpOptions(f *flagSet) server.HTTP {
 	cert, key := certFiles(f)
 	return server.HTTP{Plain: f.on("http"), Address: f.text("http_address"), Port: f.int("http_port"),
 		Cert: cert, Key: key, TLSAddress: f.text("https_address"), TLSPort: f.int("https_port"),
+		MetronomePort: f.int("metronome_port"), ChronosPort: f.int("chronos_port"),
 		ClientCAs: f.text("ssl_client_ca_file"),
 		LeaderCAs: f.text("ssl_ca_file"), IgnoreLeaderName: f.on("leader_proxy_ssl_ignore_hostname"),
 		MaxConnections: f.int("http_max_connections"), MaxHeaderBytes: f.int("http_max_header_bytes"),
@@ -323,15 +326,9 @@ func mesosConfig(f *flagSet, host string, enabled map[string]bool) (mesos.Config
 	if enabled["gpu_resources"] {
 		capabilities = append(capabilities, "GPU_RESOURCES")
 	}
-	name := f.text("mesos_user")
-	if name == "" {
-		if u, err := user.Current(); err == nil {
-			name = u.Username
-		}
-	}
 	return mesos.Config{Master: f.text("master"), Secret: secret, Recover: f.on("recover_framework"),
 		HeartbeatFailures: f.int("mesos_heartbeat_failure_threshold"),
-		Framework: mesos.FrameworkInfo{Name: f.text("framework_name"), User: name, Hostname: host,
+		Framework: mesos.FrameworkInfo{Name: f.text("framework_name"), User: mesosUser(f), Hostname: host,
 			WebUIURL:  f.text("webui_url"),
 			Principal: f.text("mesos_authentication_principal"), FailoverTimeout: float64(f.int("failover_timeout")),
 			Checkpoint: f.on("checkpoint"), Capabilities: capabilities}}, nil
@@ -477,4 +474,12 @@ func secretFile(f *flagSet, name string) (string, error) {
 		return "", exitWith(exitFlag, "--%s: %w", name, err)
 	}
 	return strings.TrimRight(string(b), "\r\n"), nil
+}
+
+// mesosUser is the user of tasks that name none.
+func mesosUser(f *flagSet) string {
+	if u, err := user.Current(); err == nil && f.text("mesos_user") == "" {
+		return u.Username
+	}
+	return f.text("mesos_user")
 }

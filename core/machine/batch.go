@@ -70,6 +70,8 @@ const (
 	TaskHealthy                              // all health checks pass for the first time: since TASK_RUNNING
 	UnknownTaskKilled                        // a task of no instance is to be killed
 	GarbageCollected                         // old versions were looked for
+	RunFired                                 // a scheduled run is created: since its instant
+	RunRunning                               // its first task runs: since its creation
 )
 
 // Measurement is something that operators measure (behaviour.md 10.2).

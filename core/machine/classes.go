@@ -19,10 +19,11 @@ import (
 type schedulingClass struct {
 	key, name     string
 	role          string
-	scored        bool // they have a placement strategy
-	members       btree.Map[core.PathID, *pendingSpec]
-	rejection     *rejection // of the last offer that fits none of them
-	rejectedOffer uint64     // and its number
+	scored        bool                                 // they have a placement strategy
+	runs          bool                                 // they are runs, which take their turn together as if they were one spec
+	members       btree.Map[core.PathID, *pendingSpec] // by rank
+	rejection     *rejection                           // of the last offer that fits none of them
+	rejectedOffer uint64                               // and its number
 	stats         state.ClassStats
 	rejections    int // ever counted
 	dirty         bool
@@ -89,12 +90,15 @@ func (m *Machine) assignClass(d *pendingSpec) {
 	}
 	q.leaveClass(m, d)
 	key := classKey(d.roles[0], class, chooses)
+	if d.spec.IsRun() {
+		key += "\x00runs"
+	}
 	k, ok := q.classes.Get(key)
 	if !ok {
-		k = &schedulingClass{key: key, name: class, role: d.roles[0], scored: chooses}
+		k = &schedulingClass{key: key, name: class, role: d.roles[0], scored: chooses, runs: d.spec.IsRun()}
 		q.classes.Set(key, k)
 	}
-	k.members.Set(d.spec, d)
+	k.members.Set(d.rank, d)
 	d.class, d.stats.Class, d.stats.Base, d.stats.Since = k, key, k.stats.OfferTally, k.rejections
 	m.markStatsDirty(d)
 }
@@ -106,8 +110,8 @@ func (q *launchQueue) leaveClass(m *Machine, d *pendingSpec) {
 	if k == nil {
 		return
 	}
-	k.members.Delete(d.spec)
-	if k.rejections > d.stats.Since {
+	k.members.Delete(d.rank)
+	if k.rejections > d.stats.Since && !(k.runs && d.removed) {
 		d.stats.OfferTally = d.stats.Plus(k.stats.OfferTally, d.stats.Base)
 		for agent, o := range k.stats.LastOffers {
 			if _, known := d.stats.LastOffers[agent]; o.Number > d.stats.Since &&
@@ -198,6 +202,12 @@ func (t *turns) last() turn {
 
 // next moves on to the next member of the class; false when there is none.
 func (t *turn) next() bool {
+	if t.class.runs {
+		if t.spec >= firstRunRank {
+			t.round++
+		}
+		t.spec = ""
+	}
 	id, d := follower(&t.class.members, t.spec)
 	if d == nil {
 		t.round++

@@ -12,6 +12,7 @@ type Config struct {
 	Plan      deployments.Flags
 	MesosRole string
 	Features  map[string]bool
+	Jobs      JobConfig
 
 	MaxRows               int // rows one batch may change before Settle stops adding (one etcd transaction)
 	MaxRunningDeployments int
@@ -67,5 +68,7 @@ func DefaultConfig() Config {
 		LaunchConfirmMs: 300000, LaunchMs: 300000, ReconcileIntervalMs: 600000, UnknownGraceMs: 15000,
 		ScaleInitialMs: 15000, ScaleIntervalMs: 300000, StallMs: 300000,
 		OrphanRetentionMs: 7 * 24 * 3600 * 1000, MassLossMin: 20,
+		Jobs: JobConfig{MaxJobs: 200_000, MaxRuns: 100, HistoryCount: 1000, HistoryTotal: 200_000,
+			UnreachableMs: 900_000, ChronosRetryMs: 60_000},
 	}
 }

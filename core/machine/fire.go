@@ -75,6 +75,10 @@ func (m *Machine) onTimer(t timer) {
 		m.tellSafeMode()
 	case timerOrphan:
 		m.orphanDue(core.InstanceID(t.key))
+	case timerJob:
+		m.jobs.jobs.add(core.JobKey(t.key))
+	case timerRun:
+		m.jobs.runs.add(core.PathID(t.key))
 	case timerGC:
 		m.collectVersions()
 	case timerRevive:

@@ -258,6 +258,9 @@ func (m *Machine) match(d *pendingSpec, i *core.Instance, need *offers.Need, s *
 	m.markStatsDirty(d)
 	d.stats.Processed++
 	d.stats.LastUsed = m.now
+	if i.Spec.IsRun() {
+		m.asChronos(i.Spec, res.Operations[0].Launch)
+	}
 	s.ops = append(s.ops, res.Operations...)
 	s.free = offers.Subtract(s.free, res.Consumed)
 	m.queue.tokens = max(0, m.queue.tokens-1)

@@ -34,6 +34,7 @@ type Machine struct {
 	moving        map[core.PathID]bool // specs that leave drained agents; see moveOffDrained
 	limiter       replacementLimiter
 	safe          safeMode
+	jobs          jobWork
 	penalties     map[penaltyKey]*agentPenalty
 	lastOffers    btree.Map[string, *offers.Offer] // see noteAgent; by role and agent
 	began         core.Timestamp                   // of the term
@@ -110,6 +111,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.now, m.b, m.moreWork, m.created, m.effort = now, b, false, 0, 0
 	m.runTimers()
 	m.settleSpecs()
+	m.settleJobs()
 	for _, c := range m.connections {
 		m.settleKills(c)
 	}
@@ -119,6 +121,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 		m.settleReconciliation(c)
 	}
 	m.settleWipes()
+	m.settleHistory()
 	m.gauge()
 	b.Writes = append(b.Writes, m.st.Flush()...)
 }
@@ -174,6 +177,7 @@ func (m *Machine) begin(e Begin) {
 		m.markActionsDirty(d)
 		m.armDeadline(d)
 	}
+	m.beginJobs()
 	m.addRole(m.cfg.MesosRole)
 	m.timers.set(timerScale, "", m.now.Add(ms(m.cfg.ScaleInitialMs)))
 	m.timers.set(timerOverdue, "", m.now.Add(ms(overdueFirstMs)))
@@ -260,19 +264,31 @@ func (m *Machine) request(r Request) {
 		m.reply(r.ID, nil, nil)
 	case LeaveSafeMode:
 		m.endSafeMode(r.ID)
+	case jobCommand:
+		result, err := c.apply(m)
+		m.reply(r.ID, result, err)
 	default:
 		panic(fmt.Sprintf("command of type %T", r.Command))
 	}
 }
 
 // markDirty has Settle reconcile a spec.
-func (m *Machine) markDirty(spec core.PathID) { m.dirty.Insert(spec) }
+func (m *Machine) markDirty(spec core.PathID) {
+	if spec.IsRun() {
+		m.jobs.runs.add(spec)
+		return
+	}
+	m.dirty.Insert(spec)
+}
 
 func (m *Machine) reply(id uint64, result any, err error) {
 	m.b.Replies = append(m.b.Replies, Reply{ID: id, Result: result, Err: err})
 }
 
 func (m *Machine) publish(kind string, spec core.PathID, body any) {
+	if spec.IsRun() { // clients of Marathon must not hear of what they cannot find (JI-10)
+		return
+	}
 	m.b.Events = append(m.b.Events, core.Event{Type: kind, At: m.now, Body: body, Spec: spec})
 }
 

@@ -50,6 +50,9 @@ func (m *Machine) specsWithStrategy() (line []*pendingSpec, others bool) {
 	})
 	q.unclassed.Scan(func(_ core.PathID, d *pendingSpec) bool { add(d); return true })
 	slices.SortFunc(line, func(a, b *pendingSpec) int {
+		if a.spec.IsRun() || b.spec.IsRun() {
+			return cmp.Compare(a.rank, b.rank)
+		}
 		if after := a.spec > q.lastScored; after != (b.spec > q.lastScored) {
 			if after {
 				return -1

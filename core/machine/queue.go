@@ -33,6 +33,7 @@ type launchQueue struct {
 // pendingSpec is a spec with instances that wait for an offer.
 type pendingSpec struct {
 	spec         core.PathID
+	rank         core.PathID      // see Machine.rank
 	roles        []string         // of its waiting instances, in order of their appearance
 	removed      bool             // it waits no more
 	mixed        bool             // it waits in several versions
@@ -66,6 +67,7 @@ func (q *launchQueue) follow(m *Machine, old, i *core.Instance) {
 	switch {
 	case wants && !in:
 		d = newPendingSpec(i.Spec, m.strategy(i.Spec))
+		d.rank = m.rank(i.Spec)
 		q.waiting.Set(i.Spec, d)
 		m.dropStats(i.Spec) // D-12: a new attempt
 		m.timers.drop(timerStats, string(i.Spec))
@@ -98,8 +100,12 @@ func (q *launchQueue) follow(m *Machine, old, i *core.Instance) {
 // remove ends a launch attempt. What is known of it stays to be seen for a while (D-12).
 func (q *launchQueue) remove(m *Machine, d *pendingSpec) {
 	q.waiting.Delete(d.spec)
-	q.delay(m, d)
 	d.removed = true
+	q.delay(m, d)
+	if d.spec.IsRun() { // nobody can ask for them any more
+		m.dropStats(d.spec)
+		return
+	}
 	if d.dirty {
 		m.st.SetStats(d.spec, d.publish(m.now))
 	}
@@ -206,6 +212,9 @@ func (m *Machine) need(d *pendingSpec, i *core.Instance) (*offers.Need, bool) {
 		m.effort += n.Compiled.Spent()
 		d.needs[i.Version] = n
 		d.strategy, d.scoredUpTo = m.strategy(d.spec), 0
+		if d.spec.IsRun() {
+			d.strategy = offers.Strategy(&m.cfg.Offers, spec)
+		}
 		if len(spec.PlacementConstraints()) > 0 || d.strategy == offers.PlaceSpread {
 			m.tally(d, i.Version, n)
 		}

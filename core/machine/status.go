@@ -206,6 +206,10 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 	if c.Condition != old.Condition || c.Healthy != old.Healthy {
 		c.Since = m.now
 	}
+	if c.Spec.IsRun() {
+		m.attemptUpdate(old, c)
+		return
+	}
 	broke := c.Condition.Terminal() && !old.Condition.Terminal()
 	ended := !c.Launched() && old.Launched()
 	if ended && c.Goal == core.GoalRunning {

@@ -32,6 +32,8 @@ const (
 	timerLook                 // see what agents hold reserved; begins lookRound
 	timerSafeMode             // people are told of it, again
 	timerOrphan               // key: instance id; its volumes are kept for nobody until then
+	timerJob                  // key: job; its next instant
+	timerRun                  // key: path of a run; a pause, a deadline or a time limit is over
 )
 
 type timer struct {

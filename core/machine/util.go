@@ -10,7 +10,12 @@ import (
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 // specFor returns the definition an instance runs or will run: its own version, else the newest known (D-45).
-func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) { return m.st.SpecOf(i) }
+func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) {
+	if i.Spec.IsRun() {
+		return m.runSpec(i), true
+	}
+	return m.st.SpecOf(i)
+}
 
 // put stores an instance, keeps the machine's own indexes and marks its spec dirty.
 func (m *Machine) put(i *core.Instance) {
@@ -114,6 +119,9 @@ func (m *Machine) expunge(i *core.Instance) {
 		m.st.DropReadiness(t.ID)
 	}
 	m.markDirty(i.Spec)
+	if i.Spec.IsRun() {
+		m.launchEnded(i)
+	}
 }
 
 // announce publishes instance_changed_event.

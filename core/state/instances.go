@@ -132,8 +132,12 @@ func (s *State) recount(spec core.PathID, minus, plus Counts) {
 	c.Healthy += plus.Healthy - minus.Healthy
 	c.Unhealthy += plus.Unhealthy - minus.Unhealthy
 	c.Ending += plus.Ending - minus.Ending
-	s.staged += plus.Staged - minus.Staged
-	s.running += plus.Running - minus.Running
+	if spec.IsRun() {
+		s.jobs.totals.Waiting += plus.Waiting - minus.Waiting
+	} else {
+		s.staged += plus.Staged - minus.Staged
+		s.running += plus.Running - minus.Running
+	}
 	if c.Instances == 0 {
 		s.counts.Delete(spec)
 		return

@@ -16,6 +16,9 @@ type versionRef struct {
 // deployment that removed it. When the last one lets go of it, the spec is to be looked at again by whoever drops old
 // versions.
 func (s *State) use(spec core.PathID, v core.Timestamp, by int) {
+	if spec.IsRun() {
+		return
+	}
 	k := versionRef{spec, v}
 	if n := s.uses[k] + by; n > 0 {
 		s.uses[k] = n

@@ -39,6 +39,7 @@ type View struct {
 	portsTo     int                              // up to here, excluded, every service port is used
 	revisions   btree.Map[core.PathID, uint64]
 	ended       history
+	jobs        jobTables
 	rootStamp   core.Timestamp
 	connections []Connection // never changed, but replaced
 	gauges      Gauges
@@ -66,6 +67,9 @@ type State struct {
 	uses     map[versionRef]int       // of versions; see use
 	garbage  btree.Set[core.PathID]   // see Aged
 	revision uint64                   // of the last snapshot that showed a change
+
+	removedRuns btree.Set[string]           // see SweepRun
+	strayRuns   map[core.JobKey][]*core.Run // see finishJobs
 }
 
 // New returns an empty state: a root group and nothing else.
@@ -92,6 +96,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.revisions, v.portsFrom, v.portsTo = *s.revisions.Copy(), s.portsFrom, s.portsTo
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges
 	v.safe, v.drains = s.safe, *s.drains.Copy()
+	v.jobs = s.jobs.copy()
 	v.staged, v.running = s.staged, s.running
 	return n
 }
@@ -220,8 +225,8 @@ func (v *View) InstanceTotal() int { return v.instances.Len() }
 // Totals are the numbers of staged and running instances of all specs.
 func (v *View) Totals() (staged, running int) { return v.staged, v.running }
 
-// WaitingCount is the number of scheduled instances of all specs.
-func (v *View) WaitingCount() int { return v.waiting.Len() }
+// WaitingCount is the number of scheduled instances of all apps and pods.
+func (v *View) WaitingCount() int { return v.waiting.Len() - v.jobs.totals.Waiting }
 
 // WaitingOf iterates over the scheduled instances of a spec, in order of their ids.
 func (v *View) WaitingOf(spec core.PathID) iter.Seq[*core.Instance] {
@@ -405,6 +410,9 @@ func delayKey(ref core.ConfigRef) string { return versionKey(ref.Spec, ref.Confi
 
 // SpecOf is the definition an instance runs or will run: its own version, else the newest known (D-45).
 func (v *View) SpecOf(i *core.Instance) (core.RunSpec, bool) {
+	if i.Spec.IsRun() {
+		return v.AppOfRun(i), true
+	}
 	now, known := v.Spec(i.Spec)
 	if known && now.SpecVersion() == i.Version {
 		return now, true

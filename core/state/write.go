@@ -103,6 +103,8 @@ func (s *State) Load(w Write) error {
 		s.versions.Set(versionKey(v.SpecID(), v.SpecVersion()), v)
 	case core.Timestamp: // TableSpec; resolved by Finish
 		s.specs.Set(core.PathID(w.Key), pendingSpec{id: core.PathID(w.Key), version: v})
+	case *core.Job, *core.JobState, *core.Run, *core.StepRun:
+		s.loadJobRow(w)
 	case *core.Group:
 		s.groups.Set(v.ID, v)
 	case *core.RootVersion:
@@ -167,6 +169,7 @@ func (s *State) Finish() (broken []core.PathID) {
 		s.garbage.Insert(spec.SpecID())
 	}
 	s.roots.Reverse(func(v core.Timestamp, _ *core.RootVersion) bool { s.rootStamp = v; return false })
+	s.finishJobs()
 	return broken
 }
 
@@ -460,6 +463,7 @@ func (v *View) Durable() []Write {
 	v.failures.Scan(func(k core.PathID, f *core.TaskFailure) bool { add(TableFailure, string(k), f); return true })
 	v.drains.Scan(func(k string, d *core.Drain) bool { add(TableDrain, k, d); return true })
 	v.lastAlive.Scan(func(k core.InstanceID, alive bool) bool { add(TableHealth, string(k), alive); return true })
+	v.durableJobs(add)
 	for _, c := range v.connections {
 		if c.FrameworkID != "" {
 			add(TableFramework, c.Engine.String(), c.FrameworkID)

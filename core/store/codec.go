@@ -74,7 +74,7 @@ func encodeJSON(w state.Write) ([]byte, error) {
 	case *core.Instance:
 		return marshal(instanceToRow(v))
 	case *core.Group, *core.RootVersion, *core.Deployment, *core.TaskFailure, *core.EndedDeployment,
-		*core.EndedInstance, *core.Drain, string, bool:
+		*core.EndedInstance, *core.Drain, *core.Job, *core.JobState, *core.Run, *core.StepRun, string, bool:
 		return marshal(v)
 	}
 	return nil, fmt.Errorf("table %s, key %s: value of type %T", w.Table, w.Key, w.Value)

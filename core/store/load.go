@@ -248,7 +248,7 @@ func (l *loading) joinParts() {
 }
 
 func (s *Store) report(key string, err error) {
-	q := Quarantined{Key: s.root + key, Err: err}
+	q := Quarantined{Key: s.root + key, Err: err, Spec: pathOfRun(key)}
 	if name, ok := strings.CutPrefix(key, dirInstances); ok {
 		q.Instance = core.InstanceID(instanceID(name))
 	} else if name, ok := strings.CutPrefix(key, dirSpecs); ok {

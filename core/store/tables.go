@@ -26,6 +26,11 @@ var tables = []table{
 	{state.TableInstance, dirInstances, plain(instanceName), nil, decodeInstance},
 	{state.TableVersion, dirApps, versionName, is[*core.App], decodeApp},
 	{state.TableVersion, dirPods, versionName, is[*core.Pod], decodePod},
+	jobTable(state.TableRun, checkRun),
+	jobTable(state.TableJob, checkJob),
+	jobTable(state.TableJobVersion, checkJob),
+	jobTable[core.JobState](state.TableJobState, nil),
+	jobTable(state.TableStep, checkStep),
 	{state.TableSpec, dirSpecs, safeKey, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
 		v, ex, err := decoded[pointerRow](raw)
 		return state.Write{Table: state.TableSpec, Key: string(fromSafe(name)), Value: v.Version}, ex, err

@@ -27,6 +27,7 @@ type Entry struct {
 	Diff      map[string]Change `json:"diff,omitempty"`
 	Instances []string          `json:"instances,omitempty"`
 	Command   []string          `json:"command,omitempty"`
+	Run       string            `json:"run,omitempty"` // of a job; Change is start-run, stop-run and the like
 }
 
 // Change is the values of one field.
@@ -167,9 +168,11 @@ func (r *AuditRecord) hide(v any) any {
 	return v
 }
 
-// hidePair masks {"key": "env", "value": "PASSWORD=…"}, the form of docker parameters.
+// hidePair masks {"key": "env", "value": "PASSWORD=…"}, the form of docker parameters, and {"name": "PASSWORD",
+// "value": "…"}, that of Chronos' variables.
 func (r *AuditRecord) hidePair(x map[string]any) {
-	if text, ok := x["value"].(string); ok && r.mask.MatchString(text) {
+	name, _ := x["name"].(string)
+	if text, ok := x["value"].(string); ok && (r.mask.MatchString(text) || name != "" && r.mask.MatchString(name)) {
 		x["value"] = masked
 	}
 }

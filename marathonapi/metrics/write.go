@@ -8,7 +8,10 @@ import (
 )
 
 // JSON is the layout of /metrics: a version and five maps (http-api.md 3.3).
-func (r *Registry) JSON() map[string]any {
+func (r *Registry) JSON() map[string]any { return r.JSONAs(r.prefix) }
+
+// JSONAs is JSON with another prefix of the names.
+func (r *Registry) JSONAs(prefix string) map[string]any {
 	out := map[string]any{"version": "4.0.0"}
 	maps := map[Kind]map[string]any{}
 	for kind, name := range mapNames {
@@ -16,7 +19,7 @@ func (r *Registry) JSON() map[string]any {
 		out[name] = maps[kind]
 	}
 	for i, row := range r.rows {
-		maps[row.Kind][r.prefix+"."+row.Name] = r.entries[i].json()
+		maps[row.Kind][prefix+"."+row.Name] = r.entries[i].json()
 	}
 	return out
 }

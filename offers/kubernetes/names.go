@@ -39,7 +39,7 @@ func hash(s string) string {
 // hash of key.
 func objectName(app core.PathID, key string) string {
 	const longest = 63 - len("a-") - hashLength
-	head := strings.NewReplacer("/", "-", ".", "-").Replace(strings.Trim(string(app), "/"))
+	head := strings.NewReplacer("/", "-", ".", "-").Replace(strings.ToLower(strings.Trim(string(app), "/")))
 	if len(head) > longest {
 		head = strings.TrimLeft(head[len(head)-longest:], "-")
 	}

@@ -22,6 +22,7 @@ func (e *encoder) task(t *offers.TaskInfo) (mesos.TaskInfo, error) {
 		AgentID: mesos.AgentID{Value: t.AgentID},
 		Command: toCommand(t.Command),
 		Labels:  toLabels(t.Labels),
+		Data:    t.Data,
 	}
 	var err error
 	if out.Resources, err = toResources(t.Resources, e.refinement); err != nil {

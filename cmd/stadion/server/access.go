@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/workflows"
 )
 
 // access is who may use this server, and where their changes are written down.
@@ -63,7 +64,7 @@ func newAudit(file string, log *zap.Logger) (audit *zap.Logger, closeFile func()
 
 // guard lets only those pass to the frontend who may.
 func (a *access) guard(o Options, front *frontend) http.Handler {
-	open := map[string]bool{}
+	open := map[string]bool{workflows.OutputPath: true}
 	if o.Access.OpenPing {
 		open["/ping"] = true
 	}

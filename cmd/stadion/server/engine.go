@@ -116,10 +116,18 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 // noRoomAfter is how long an instance waits for offers until there seems to be no room for it.
 const noRoomAfter = 10 * time.Second
 
-// withoutRoom are the apps and pods whose instances would run on an engine and have found no room there for a while.
+// withoutRoom are the runs, apps and pods whose instances would run on an engine and have found no room there for a
+// while.
 func (t *term) withoutRoom(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 	return func(yield func(core.RunSpec, int) bool) {
 		snap, now := t.loop.Snapshot(), core.At(time.Now())
+		for r := range snap.LiveRunsBelow(core.Root) {
+			if i := snap.InstanceOfRun(r); i != nil && i.Scheduled() && now.Sub(i.QueuedAt) >= noRoomAfter {
+				if a := snap.AppOfRun(i); offers.Compile(&t.o.Machine.Offers, a).RunsOn(engine, i) && !yield(a, 1) {
+					return
+				}
+			}
+		}
 		if snap.WaitingCount() == 0 {
 			return
 		}

@@ -10,22 +10,27 @@ import (
 	"stadion/core"
 	"stadion/leader"
 	"stadion/marathonapi"
+	"stadion/marathonapi/chronos"
 	"stadion/marathonapi/metrics"
 )
 
 // frontend answers requests: with the API while this server leads, by way of the leader while it does not.
 type frontend struct {
-	current *currentTerm
-	api     *marathonapi.Server
-	standby http.Handler
-	metrics *metrics.Registry
-	log     *zap.Logger
+	current  *currentTerm
+	api      *marathonapi.Server
+	standby  http.Handler
+	notifier *chronos.Notifier
+	metrics  *metrics.Registry
+	log      *zap.Logger
 
 	refusedFiles atomic.Int64 // whose new contents cannot be used
 }
 
 func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a *access) *frontend {
 	f := &frontend{metrics: metrics.New(o.Metrics.Prefix, otherEngines(o.Engines)...), log: o.Log}
+	f.notifier = chronos.NewNotifier(o.Notifications, func(err error) {
+		o.Log.Warn("a notification is given up", zap.Error(err))
+	})
 	f.current = newCurrentTerm(identity, e, f.metrics)
 	f.metrics.Gauge("debug.root-group.updates.active.gauge",
 		func() float64 { return float64(f.current.submits.Load()) })
@@ -93,4 +98,5 @@ func (f *frontend) Publish(seq uint64, events []core.Event) {
 	f.api.Publish(seq, events)
 	meter{to: f.metrics}.published(events, time.Since(began))
 	debugLog{f.log}.published(events)
+	f.notifier.Publish(events)
 }

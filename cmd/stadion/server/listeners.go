@@ -10,6 +10,8 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
+
+	"stadion/marathonapi"
 )
 
 const (
@@ -24,6 +26,9 @@ type HTTP struct {
 	Plain   bool // listen without TLS
 	Address string
 	Port    int // 0: any
+
+	// Further ports that answer like the first, where clients of these two look for them; 0: none.
+	MetronomePort, ChronosPort int
 
 	Cert, Key  string // PEM files of this server; empty: do not listen with TLS
 	TLSAddress string
@@ -81,11 +86,30 @@ func Listen(o HTTP) (*Listeners, error) {
 	if err == nil && secure != nil {
 		err = l.listen("https_port", o.TLSAddress, o.TLSPort, secure)
 	}
+	if err == nil {
+		err = l.listenForJobs(secure)
+	}
 	if err != nil {
 		l.Close()
 		return nil, err
 	}
 	return l, nil
+}
+
+// listenForJobs takes the further ports, with TLS where the server has no plain one.
+func (l *Listeners) listenForJobs(secure *tls.Config) (err error) {
+	o := l.options
+	address := o.TLSAddress
+	if o.Plain {
+		address, secure = o.Address, nil
+	}
+	if o.MetronomePort != 0 {
+		err = l.listen("metronome_port", address, o.MetronomePort, secure)
+	}
+	if o.ChronosPort != 0 && err == nil {
+		err = l.listen("chronos_port", address, o.ChronosPort, secure)
+	}
+	return err
 }
 
 // listen takes one port, which a flag has named.
@@ -132,6 +156,9 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 	for _, one := range l.listeners {
 		s := &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout,
 			MaxHeaderBytes: l.options.MaxHeaderBytes, ErrorLog: quiet}
+		if one.Addr().(*net.TCPAddr).Port == l.options.ChronosPort {
+			s.Handler = marathonapi.AsChronos(h)
+		}
 		l.servers = append(l.servers, s)
 		go func() { l.served <- s.Serve(one) }()
 	}

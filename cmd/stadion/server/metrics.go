@@ -5,6 +5,7 @@ import (
 	"math"
 	"runtime/debug"
 	rmetrics "runtime/metrics"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -80,6 +81,8 @@ func (m meter) published(list []core.Event, took time.Duration) {
 		switch b := n.Body.(type) {
 		case *core.StatusUpdated:
 			m.to.Time("debug.publishing-task-status-update-duration.timer.seconds", took)
+		case *core.JobEvent:
+			m.jobEvent(n.Type, b)
 		case core.DeploymentStep:
 			if n.Type == "deployment_info" && len(b.Plan.Steps) > 0 && sameStep(b.CurrentStep, b.Plan.Steps[0]) {
 				m.to.Count("deployments.counter", 1)
@@ -89,6 +92,17 @@ func (m meter) published(list []core.Event, took time.Duration) {
 				m.to.Count("deployments.counter", 1)
 			}
 		}
+	}
+}
+
+func (m meter) jobEvent(kind string, e *core.JobEvent) {
+	switch kind {
+	case core.RunStarted:
+		m.to.Count("jobs.started.counter", 1)
+	case core.RunFailed:
+		m.to.Count("jobs.failed.counter", 1)
+	case core.RunSkipped:
+		m.to.Count("stadion.jobs.skipped."+strings.ReplaceAll(e.Reason, "_", "-")+".counter", e.Skipped.Count)
 	}
 }
 
@@ -111,6 +125,7 @@ func (c meteredCaller) Send(list []offers.Call) {
 var timerOf = map[machine.MeasurementKind]string{
 	machine.OfferMatched: "stadion.launch.queued-to-offer.timer.seconds",
 	machine.TaskRunning:  "stadion.launch.accept-to-running.timer.seconds",
+	machine.RunRunning:   "stadion.jobs.wait.timer.seconds",
 	machine.TaskHealthy:  "stadion.launch.running-to-healthy.timer.seconds",
 }
 
@@ -165,6 +180,9 @@ func (m meter) Released(b *machine.Batch, after time.Duration) {
 	for _, x := range b.Measurements {
 		if name := timerOf[x.Kind]; name != "" {
 			m.to.Time(name, time.Duration(x.Ms)*time.Millisecond)
+		}
+		if x.Kind == machine.RunFired {
+			m.to.Time("stadion.jobs.lag.timer.seconds", time.Duration(x.Ms)*time.Millisecond+after)
 		}
 		if x.Kind == machine.UnknownTaskKilled {
 			m.to.Time("debug.killing-unknown-task-duration.timer.seconds", after)

@@ -9,6 +9,7 @@ import (
 	"stadion/core/machine"
 	"stadion/leader"
 	"stadion/marathonapi"
+	"stadion/marathonapi/chronos"
 	"stadion/marathonapi/metrics"
 )
 
@@ -19,13 +20,14 @@ type Options struct {
 	Log      *zap.Logger
 	LogLevel zap.AtomicLevel // of Log; POST /logging changes it
 
-	Store   Store
-	Access  Access
-	Metrics Metrics
-	Machine machine.Config
-	Engines []Engine // that run tasks
-	API     marathonapi.Config
-	Proxy   marathonapi.ProxyConfig // to the leader, while this server is a standby
+	Store         Store
+	Access        Access
+	Metrics       Metrics
+	Machine       machine.Config
+	Engines       []Engine // that run tasks
+	API           marathonapi.Config
+	Notifications chronos.Notifications
+	Proxy         marathonapi.ProxyConfig // to the leader, while this server is a standby
 
 	MaxProbes      int           // health and readiness checks at once
 	PrepareTimeout time.Duration // longest time from the election to readiness

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/leader"
+	"stadion/marathonapi/workflows"
 )
 
 // Run runs one server until ctx ends or its leadership does: connect, campaign, lead. It closes the listeners. The
@@ -41,6 +43,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 		client.KV = failpointKV{client.KV, points}
 	}
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
+	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)
 	election := leader.New(client, electionOptions(o.Store, l))
 	front := newFrontend(o, identity, l, election, access)
 	processGauges(front.metrics)
@@ -49,6 +52,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	var watch sync.WaitGroup
 	watch.Go(func() { election.Observe(watching) })
 	watch.Go(func() { releaseMemory(watching) })
+	watch.Go(func() { front.notifier.Run(watching) })
 	watch.Go(func() {
 		watchFiles(watching, append(l.files, access.users, access.rights), o.Log, front.refusedFiles.Store)
 	})

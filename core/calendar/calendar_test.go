@@ -1,0 +1,178 @@
+package calendar
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+const short = "2006-01-02T15:04"
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// follows holds a calendar to a row of times in UTC: the first is where it begins, "-" is its end.
+func follows(t *testing.T, name string, c Calendar, row string) {
+	t.Helper()
+	times := strings.Fields(row)
+	at := must(time.Parse(short, times[0]))
+	for _, want := range times[1:] {
+		if at = c.Next(at); at.UTC().Format(short) != want && !(want == "-" && at.IsZero()) {
+			t.Errorf("%s: %s, want %s", name, at.UTC().Format(short), want)
+			return
+		}
+	}
+}
+
+func TestCronForms(t *testing.T) {
+	for text, row := range map[string]string{
+		"0 9 1-7 * 1":         "2024-01-01T09:00 2024-02-05T09:00 2024-03-04T09:00",
+		"0 0 L * *":           "2024-01-31T00:00 2024-02-29T00:00",
+		"0 0 LW * *":          "2024-03-01T00:00 2024-03-29T00:00",
+		"0 0 15W * *":         "2024-06-01T00:00 2024-06-14T00:00",
+		"0 0 * * friL":        "2024-01-01T00:00 2024-01-26T00:00 2024-02-23T00:00",
+		"0 0 * * 7L":          "2024-01-01T00:00 2024-01-28T00:00",
+		"0 0 * * 5#3":         "2024-01-01T00:00 2024-01-19T00:00",
+		"0 0 * 2 5#5":         "2024-01-01T00:00 2036-02-29T00:00",
+		"0 0 * * SAT-SUN":     "2024-01-01T00:00 2024-01-06T00:00 2024-01-07T00:00 2024-01-13T00:00",
+		"0 0 29 2 *":          "2096-03-01T00:00 2104-02-29T00:00",
+		"5/20  3 * * *":       "2024-01-01T03:05 2024-01-01T03:25 2024-01-01T03:45 2024-01-02T03:05",
+		"*/60 * * * *":        "2024-01-01T03:05 2024-01-01T04:00",
+		"0 0 1 1 * 2099":      "2024-01-01T00:00 2099-01-01T00:00 -",
+		"0 0 1 1 * */50":      "2024-01-01T00:00 2070-01-01T00:00 -",
+		"0 0 1 1 * 2019,2020": "2024-01-01T00:00 -",
+	} {
+		follows(t, text, must(ParseCron(text, time.UTC)), row)
+	}
+	if got := must(ParseCron(" */1 8-17 * jan-mar 7,MON-fri", time.UTC)).String(); got != "* 8-17 * 1-3 0,1-5" {
+		t.Errorf("normal form %q", got)
+	}
+	for _, text := range []string{"", "@daily", "* * * *", "0 0 0 * * * *", "0 0 12 * * 1", "60 * * * *", "0 0 ? * 1",
+		"0 0 30-31 2 *", "*/0 * * * *", "0 0 1 1 * 2100", "TZ=UTC * * * * *", ", * * * *", "* * * * 8",
+		strings.Repeat("1,", maxExpression) + "1 * * * *"} {
+		if _, err := ParseCron(text, time.UTC); err == nil {
+			t.Errorf("%.30q is taken", text)
+		}
+	}
+}
+
+// TestClockChanges is J-22, by cases that were worked out by hand.
+func TestClockChanges(t *testing.T) {
+	for _, c := range [][3]string{
+		{"Europe/Berlin", "30 2 * * *", "2024-03-30T01:30 2024-03-31T01:30 2024-04-01T00:30"},
+		{"Europe/Berlin", "30 2 * * *", "2024-10-26T00:30 2024-10-27T00:30 2024-10-28T01:30"},
+		{"Europe/Berlin", "30 * * * *", "2024-10-26T23:30 2024-10-27T00:30 2024-10-27T01:30 2024-10-27T02:30"},
+		{"Europe/Berlin", "0 12 * * *", "2040-12-30T11:00 2040-12-31T11:00 2041-01-01T11:00"},
+		{"Europe/Berlin", "0 12 1 7 * 2099", "2024-01-01T00:00 2099-07-01T10:00 -"},
+		{"Australia/Lord_Howe", "15 2 * * *", "2024-10-04T15:45 2024-10-05T15:45 2024-10-06T15:15"},
+		{"America/Sao_Paulo", "0 0 * * *", "2018-11-03T03:00 2018-11-04T03:00 2018-11-05T02:00"},
+	} {
+		follows(t, c[0]+" "+c[1], must(ParseCron(c[1], must(Zone(c[0])))), c[2])
+	}
+}
+
+// TestClockChangesMinuteByMinute is J-22 in 96 cases: both changes of a year in six zones, judged by looking at the
+// wall clock each minute.
+func TestClockChangesMinuteByMinute(t *testing.T) {
+	fits := map[string]func(h, m int) bool{
+		"30 2 * * *":     func(h, m int) bool { return h == 2 && m == 30 },
+		"0 0 * * *":      func(h, m int) bool { return h == 0 && m == 0 },
+		"45 1,23 * * *":  func(h, m int) bool { return (h == 1 || h == 23) && m == 45 },
+		"0 2,3 * * *":    func(h, m int) bool { return (h == 2 || h == 3) && m == 0 },
+		"*/20 0-3 * * *": func(h, m int) bool { return h <= 3 && m%20 == 0 },
+		"* 2 * * *":      func(h, _ int) bool { return h == 2 },
+		"*/15 * * * *":   func(_, m int) bool { return m%15 == 0 },
+		"10 * * * *":     func(_, m int) bool { return m == 10 },
+	}
+	for _, name := range []string{"Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "America/Sao_Paulo",
+		"Pacific/Chatham", "America/Havana"} {
+		change := time.Date(2018, 1, 1, 0, 0, 0, 0, must(Zone(name)))
+		for range 2 {
+			_, change = change.ZoneBounds()
+			for text, fit := range fits {
+				c, due := must(ParseCron(text, change.Location())), byTheWall(change, fit, strings.Fields(text)[1] == "*")
+				var want time.Time
+				for at := change.Add(2 * day); at.After(change.Add(-day)); at = at.Add(-time.Minute) {
+					if got := c.Next(at); !want.IsZero() && !got.Equal(want) {
+						t.Fatalf("%s %q after %s: %s, want %s", name, text, at, got, want)
+					}
+					if due[at.Unix()] {
+						want = at
+					}
+				}
+			}
+		}
+	}
+}
+
+func byTheWall(change time.Time, fit func(h, m int) bool, everyHour bool) map[int64]bool {
+	due := map[int64]bool{}
+	var seen time.Time
+	for at := change.Add(-day); !at.After(change.Add(2 * day)); at = at.Add(time.Minute) {
+		wall := must(time.Parse(short, at.Format(short)))
+		if fit(wall.Hour(), wall.Minute()) && (everyHour || wall.After(seen)) {
+			due[at.Unix()] = true
+		}
+		for n := time.Duration(0); !everyHour && !seen.IsZero() && seen.Add(n+time.Minute).Before(wall); n += time.Minute {
+			if lost := seen.Add(n + time.Minute); fit(lost.Hour(), lost.Minute()) {
+				due[at.Add(n).Unix()] = true
+			}
+		}
+		if wall.After(seen) {
+			seen = wall
+		}
+	}
+	return due
+}
+
+// TestIntervals: instants count from the start, by the calendar of the zone (J-66).
+func TestIntervals(t *testing.T) {
+	for _, c := range [][3]string{
+		{"", "R/2023-01-31T07:00:00Z/P1M", "2023-01-01T00:00 2023-01-31T07:00 2023-02-28T07:00 2023-03-31T07:00"},
+		{"", "R/1971-01-31/P1M", "2024-02-01T00:00 2024-02-29T00:00 2024-03-31T00:00"},
+		{"", "R/2024-02-29T00:00+02:00/P1Y", "2024-03-01T00:00 2025-02-27T22:00"},
+		{"", "R3/2024-01-01T00:00:00.000Z/P1W1DT1H1M", "2024-01-01T00:00 2024-01-09T01:01"},
+		{"", "R/2024-01-01T00:00:00Z/P", "2023-01-01T00:00 2024-01-01T00:00 -"},
+		{"", "R//PT1H", "2020-01-01T00:00 2024-05-05T05:05 2024-05-05T06:05"},
+		{"PST", "R/2024-03-09T18:32:00Z/P1D", "2024-03-01T00:00 2024-03-10T02:32 2024-03-11T01:32"},
+		{"PST", "R/2024-03-09T18:32:00Z/PT24H", "2024-03-10T02:32 2024-03-11T02:32"},
+		{"CET", "R/2024-03-31T02:30:00Z/P1D", "2024-03-01T00:00 2024-03-31T01:30 2024-04-01T00:30"},
+		{"CET", "R/2024-03-31T02:30:00Z/P1D", "2024-10-26T00:30 2024-10-27T00:30 2024-10-28T01:30"},
+		{"GMT+02:00", "R/2024-01-01T02:00:00/P1D", "2023-01-01T00:00 2024-01-01T00:00"},
+	} {
+		var zone *time.Location
+		if c[0] != "" {
+			zone = must(Zone(c[0]))
+		}
+		follows(t, c[0]+" "+c[1], must(ParseInterval(c[1], zone, must(time.Parse(short, "2024-05-05T05:05")))), c[2])
+	}
+	for _, text := range []string{"", "R/P1D", "R-1//P1D", "R/noon/P1D", "R//1D", "R//PT0.5S", "R//P999999999999Y"} {
+		if _, err := ParseInterval(text, nil, time.Time{}); err == nil {
+			t.Errorf("%q is taken", text)
+		}
+	}
+}
+
+func TestLast(t *testing.T) {
+	c, from := must(ParseCron("*/7 3 * * 1", time.UTC)), time.Unix(0, 0)
+	for until, want := range map[string]string{"2024-01-03T00:00": "2024-01-01T03:56",
+		"2024-01-01T03:07": "2024-01-01T03:07", "1970-01-02T00:00": "0001-01-01T00:00"} {
+		if got := Last(c, from, must(time.Parse(short, until))).Format(short); got != want {
+			t.Errorf("until %s: %s, want %s", until, got, want)
+		}
+	}
+}
+
+func TestCacheIsBounded(t *testing.T) {
+	for n := range maxCached + 1 {
+		must(ParseCron(fmt.Sprintf("%d %d %d * *", n%60, n/60%24, 1+n/1440), time.UTC))
+	}
+	if n := len(expressions.known); n > maxCached {
+		t.Errorf("%d expressions are kept", n)
+	}
+}

@@ -1,0 +1,147 @@
+package calendar
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	day       = 24 * time.Hour
+	month     = 2629746 * time.Second // on average
+	maxPeriod = 2400 * month
+	lastYear  = 9999 // that the API can write
+)
+
+// Period is a duration of ISO 8601. Months and days count by the calendar, the rest by elapsed time.
+type Period struct {
+	Months, Days int
+	Elapsed      time.Duration
+}
+
+var periodForm = regexp.MustCompile(
+	`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
+
+// ParsePeriod reads a duration such as P1DT12H, of at most 200 years. P alone is zero.
+func ParsePeriod(text string) (Period, error) {
+	m := periodForm.FindStringSubmatch(strings.ToUpper(text))
+	if m == nil {
+		return Period{}, fmt.Errorf("%q is no duration like PT30M or P1D", text)
+	}
+	var n [7]float64
+	for k := range n {
+		n[k], _ = strconv.ParseFloat(m[k+1], 64) // what is absent is zero, what is too large infinite
+	}
+	months, days, seconds := 12*n[0]+n[1], 7*n[2]+n[3], 3600*n[4]+60*n[5]+n[6]
+	if months*month.Seconds()+days*day.Seconds()+seconds > maxPeriod.Seconds() {
+		return Period{}, fmt.Errorf("%q is longer than 200 years", text)
+	}
+	return Period{int(months), int(days), time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)}, nil
+}
+
+// Duration is the length of the period with days and months of average length.
+func (p Period) Duration() time.Duration {
+	return time.Duration(p.Months)*month + time.Duration(p.Days)*day + p.Elapsed
+}
+
+// Forever is the count of an interval without an end.
+const Forever = -1
+
+// Interval is a repeating interval of ISO 8601: R<count>/<start>/<period>. Its instants do not end with Count, which
+// counts runs, not instants that were missed (chronos.md 4).
+type Interval struct {
+	Count  int
+	Start  time.Time // in the zone of the interval
+	wall   time.Time // the fields of the start as they were written, in UTC
+	period Period
+}
+
+var intervalForm = regexp.MustCompile(`^R(\d{0,9})/([^/]*)/([^/]*)$`)
+
+// ParseInterval reads a repeating interval. With a zone the fields of its start are a time on that zone's wall clock,
+// whatever offset they name; nil leaves them their offset. An empty start stands for now.
+func ParseInterval(text string, zone *time.Location, now time.Time) (*Interval, error) {
+	m := intervalForm.FindStringSubmatch(text)
+	if m == nil {
+		return nil, errors.New("write R<count>/<start>/<period>, like R/2030-01-05T07:00:00Z/PT1H")
+	}
+	i := &Interval{Count: Forever, Start: now.UTC()}
+	if n, err := strconv.Atoi(m[1]); err == nil {
+		i.Count = n
+	}
+	var err error
+	if i.period, err = ParsePeriod(m[3]); err != nil {
+		return nil, err
+	}
+	if d := i.period.Duration(); d > 0 && d < time.Second {
+		return nil, errors.New("the period must be at least a second")
+	}
+	if m[2] != "" {
+		if i.Start, err = parseStart(m[2]); err != nil {
+			return nil, err
+		}
+	} else if zone != nil {
+		i.Start = now.In(zone)
+	}
+	i.wall = i.Start.UTC().Add(offsetAt(i.Start))
+	if m[2] != "" && zone != nil {
+		i.Start = onWallClock(i.wall, zone)
+	}
+	return i, nil
+}
+
+func parseStart(text string) (time.Time, error) {
+	for _, clock := range []string{"T15:04:05", "T15:04", "T15", ""} {
+		for _, offset := range []string{"Z07:00", "Z0700", "Z07", ""} {
+			if t, err := time.ParseInLocation("2006-1-2"+clock+offset, text, time.UTC); err == nil {
+				return t.Truncate(time.Millisecond), nil
+			}
+		}
+	}
+	return time.Time{}, fmt.Errorf("%q is no start like 2030-01-05T07:00:00Z", text)
+}
+
+// onWallClock is when a zone's clock shows the fields of wall: the first time of two, and after a gap as much later.
+func onWallClock(wall time.Time, zone *time.Location) time.Time {
+	before, after := offsetAt(wall.Add(-day).In(zone)), offsetAt(wall.Add(day).In(zone))
+	old, changed := wall.Add(-before).In(zone), wall.Add(-after).In(zone)
+	if offsetAt(old) != before && offsetAt(changed) == after {
+		return changed
+	}
+	return old
+}
+
+// at is instant k, counted from the start and not from the instant before: 31 January, 28 February, 31 March (J-66).
+func (i *Interval) at(k int) time.Time {
+	t, p := i.Start, i.period
+	if k > 0 && p.Months+p.Days > 0 {
+		wall := i.wall.AddDate(0, k*p.Months, 0)
+		if wall.Day() != i.wall.Day() { // the month is too short
+			wall = wall.AddDate(0, 0, -wall.Day())
+		}
+		t = onWallClock(wall.AddDate(0, 0, k*p.Days), t.Location())
+	}
+	return time.UnixMilli(t.UnixMilli() + int64(k)*p.Elapsed.Milliseconds()).In(t.Location())
+}
+
+// Next finds the instant by division, and answers in the zone of the interval.
+func (i *Interval) Next(after time.Time) time.Time {
+	if after.Before(i.Start) {
+		return i.Start
+	}
+	length := i.period.Duration()
+	if length == 0 {
+		return time.Time{}
+	}
+	k := max(0, int(after.Sub(i.Start)/length)-1)
+	for !i.at(k).After(after) {
+		k++
+	}
+	if next := i.at(k); next.Year() <= lastYear {
+		return next
+	}
+	return time.Time{}
+}

@@ -1,0 +1,270 @@
+package machine
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// JobConfig holds the flags of jobs; durations are milliseconds.
+type JobConfig struct {
+	MaxJobs       int
+	MaxRuns       int   // live runs of a job from which it does not start by itself (J-24)
+	HistoryCount  int   // ended runs kept per job, of those that succeeded and of the others
+	HistoryTotal  int   // and over all jobs
+	UnreachableMs int64 // until an attempt out of reach has failed (J-09)
+
+	ChronosRetryMs      int64 // between attempts
+	ChronosDisableAfter int   // failed runs in a row that pause a job; 0: none do
+
+	OutputURL string // where tasks of workflows hand in outputs
+}
+
+const (
+	// MaxRunsByHand bounds the live runs of a job up to which users may start more.
+	MaxRunsByHand = 1000
+	historyFloor  = 10 // ended runs of a job and result that the bound over all jobs leaves
+	jobEffort     = 10 // to look at a job or a run; see maxEffort
+)
+
+// jobWork is what Settle has to look at. It is derived from the rows when a term begins.
+type jobWork struct {
+	jobs   workQueue[core.JobKey]
+	runs   workQueue[core.PathID]
+	oldest timers // of each job the end of the first run that the bound over all jobs may take
+	clock  uint64 // logical; see core.JobState.Started
+}
+
+// workQueue holds each key once, first in, first out.
+type workQueue[K comparable] struct {
+	line []K
+	in   map[K]bool
+}
+
+func (q *workQueue[K]) add(k K) {
+	if q.in == nil {
+		q.in = map[K]bool{}
+	}
+	if !q.in[k] {
+		q.in[k], q.line = true, append(q.line, k)
+	}
+}
+
+func (q *workQueue[K]) take() K {
+	k := q.line[0]
+	delete(q.in, k)
+	if q.line = q.line[1:]; len(q.line) == 0 {
+		*q = workQueue[K]{}
+	}
+	return k
+}
+
+func (w *jobWork) tick() uint64 {
+	w.clock++
+	return w.clock
+}
+
+// beginJobs has every job and run looked at.
+func (m *Machine) beginJobs() {
+	m.jobs.oldest = newTimers()
+	var stateless []core.JobKey
+	for e := range m.st.Jobs("") {
+		m.jobs.clock = max(m.jobs.clock, e.State.Started, e.State.Succeeded)
+		m.jobs.jobs.add(e.Key)
+		if e.State.Started == 0 {
+			stateless = append(stateless, e.Key)
+		}
+	}
+	for _, key := range stateless { // the row cannot be read, so what is past may have run (F14)
+		m.st.PutJobState(key, core.JobState{Decided: m.now, Started: m.jobs.tick()})
+	}
+	for r := range m.st.LiveRunsBelow(core.Root) {
+		m.jobs.runs.add(r.Path())
+	}
+	for _, id := range slices.Sorted(maps.Keys(m.cfg.UnreadableInstances)) { // its task may run: no second one (F14)
+		if r, ok := m.st.LiveRun(id.Spec()); ok && r.Ended == 0 {
+			if j, _ := m.st.TaskOf(r); j != nil {
+				m.endRun(*r, core.StateFailed, "the stored row of its task cannot be read, so its result is not known")
+			}
+		}
+	}
+}
+
+// settleJobs looks at runs before anything is launched, so that none is launched after its deadline; then at jobs.
+func (m *Machine) settleJobs() {
+	w := &m.jobs
+	for {
+		switch {
+		case len(w.runs.line) > 0 && m.batchHasRoom():
+			m.settleRun(w.runs.take())
+		case len(w.jobs.line) > 0 && m.jobsHaveRoom():
+			m.settleJob(w.jobs.take())
+		default:
+			return
+		}
+		m.effort += jobEffort
+	}
+}
+
+// jobsHaveRoom leaves a part of the batch to offers, so that a burst of runs holds no deployment up.
+func (m *Machine) jobsHaveRoom() bool {
+	if len(m.queue.held) > 0 && (m.st.Pending() > m.cfg.MaxRows*3/4 || m.effort > maxEffort*3/4) {
+		m.moreWork = true
+		return false
+	}
+	return m.batchHasRoom()
+}
+
+func (m *Machine) settleJob(key core.JobKey) {
+	if _, ok := m.st.Job(key); ok {
+		m.fire(key)
+		m.followParents(key)
+		m.trimHistory(key)
+	}
+}
+
+// job is the entry of a job that is known to exist, as it is now.
+func (m *Machine) job(key core.JobKey) *state.JobEntry {
+	e, _ := m.st.Job(key)
+	return e
+}
+
+func (m *Machine) updateJobState(key core.JobKey, change func(*core.JobState)) {
+	st := m.job(key).State
+	change(&st)
+	m.st.PutJobState(key, st)
+}
+
+// busy is why a job may not start by itself now; empty when it may.
+func (m *Machine) busy(e *state.JobEntry) string {
+	switch {
+	case e.Forbid && len(e.Live) > 0:
+		return core.SkipConcurrency
+	case len(e.Live) >= m.cfg.Jobs.MaxRuns:
+		return core.SkipLimit
+	}
+	return ""
+}
+
+// followParents starts a dependent job whose parents have all succeeded since it last started.
+func (m *Machine) followParents(key core.JobKey) {
+	if e := m.job(key); len(e.Parents) > 0 && !e.Paused && m.busy(e) == "" && len(m.st.MissingParents(e)) == 0 {
+		m.startRun(key, core.Run{Reason: core.ByParents})
+	}
+}
+
+// afterRun follows the end of a run. Children start in the same batch, before another run can void the success.
+func (m *Machine) afterRun(key core.JobKey) {
+	for _, child := range m.st.Children(key) {
+		m.followParents(child)
+	}
+	m.jobs.jobs.add(key)
+}
+
+// beyond are the ended runs of a job that are older than the newest keep of their result, oldest first.
+func beyond(e *state.JobEntry, keep int) (old []*core.Run) {
+	if len(e.History) <= keep {
+		return nil
+	}
+	var good, bad int
+	for _, r := range slices.Backward(e.History) {
+		seen := &bad
+		if r.Result == core.StateSucceeded {
+			seen = &good
+		}
+		if *seen++; *seen > keep && !r.Live() {
+			old = append(old, r)
+		}
+	}
+	slices.Reverse(old)
+	return old
+}
+
+// trimHistory holds the bound of one job (J-19).
+func (m *Machine) trimHistory(key core.JobKey) {
+	for _, r := range beyond(m.job(key), m.cfg.Jobs.HistoryCount) {
+		if !m.batchHasRoom() {
+			m.jobs.jobs.add(key)
+			break
+		}
+		m.st.RemoveRun(r)
+	}
+	if old := beyond(m.job(key), historyFloor); len(old) > 0 {
+		m.jobs.oldest.set(timerJob, string(key), old[0].Ended)
+	}
+}
+
+// settleHistory holds the bound over all jobs with what room a batch has left.
+func (m *Machine) settleHistory() {
+	for m.batchHasRoom() {
+		if m.st.SweepRun() {
+			continue
+		}
+		if m.st.JobTotals().History <= m.cfg.Jobs.HistoryTotal {
+			return
+		}
+		t, ok := m.jobs.oldest.pop(math.MaxInt64)
+		if !ok {
+			return
+		}
+		key := core.JobKey(t.key)
+		if old := beyond(m.job(key), historyFloor); len(old) > 0 {
+			m.st.RemoveRun(old[0])
+			m.trimHistory(key)
+		}
+	}
+}
+
+// count books the result of a run.
+func (m *Machine) count(key core.JobKey, id string, result core.RunState) {
+	e := m.job(key)
+	chronos := key.Dialect() == core.Chronos
+	if chronos && result == core.StateStopped {
+		return
+	}
+	st, good := e.State, result == core.StateSucceeded
+	if good {
+		st.Successes, st.InARow, st.LastSuccess = st.Successes+1, 0, m.now
+	} else {
+		st.Failures, st.InARow, st.LastFailure = st.Failures+1, st.InARow+1, m.now
+	}
+	if id == st.Latest && (good || e.SoftError) {
+		st.Succeeded = m.jobs.tick()
+	}
+	m.st.PutJobState(key, st)
+	switch limit := m.cfg.Jobs.ChronosDisableAfter; {
+	case !chronos || e.Paused:
+	case good && e.Schedule != nil && st.Fired > 0 && e.Schedule.Due(&st) == 0:
+		m.disable(e.Job, "its schedule has no runs left")
+	case limit > 0 && st.InARow >= limit:
+		m.disable(e.Job, fmt.Sprintf("%d runs in a row have failed", st.InARow))
+	}
+}
+
+func (m *Machine) disable(j *core.Job, why string) {
+	c := *j
+	c.Paused = true
+	m.st.PutJob(&c)
+	m.publishJob(core.JobDisabled, j.Key, core.JobEvent{Message: why})
+	m.log(false, j.Key.Path(), "job %s is disabled: %s", j.Key, why)
+}
+
+func (m *Machine) publishJob(kind string, key core.JobKey, body core.JobEvent) {
+	body.Dialect, body.JobID = key.Dialect(), key.Name()
+	if e, ok := m.st.Job(key); ok {
+		body.Job, body.Counters = e.Job, e.State.JobCounters
+	}
+	m.publish(kind, key.Path(), &body)
+}
+
+func (m *Machine) publishRun(kind string, r *core.Run, body core.JobEvent) {
+	body.RunID, body.Reason, body.Scheduled = r.ID, r.Reason, r.Scheduled
+	if r.Element != nil {
+		body.RunID, body.Step = r.Element.Run, r.Element.Step
+	}
+	m.publishJob(kind, r.Job, body)
+}

@@ -1,0 +1,237 @@
+package machine
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// jobCommand is a command about jobs.
+type jobCommand interface {
+	apply(m *Machine) (result any, err error)
+}
+
+// EditJobs changes definitions, all or nothing. It is called with the present state and time, so that changes never
+// overwrite each other (J-04), and must be a pure function. Result: the JobChange.
+type EditJobs func(v *state.View, now core.Timestamp) (JobChange, error)
+
+// JobChange is what an edit does.
+type JobChange struct {
+	Put      []*core.Job      // their stamps are ignored
+	Remove   *core.Job        // its runs are stopped
+	Counters core.JobCounters // with which new jobs begin (J-54)
+}
+
+// StartRun starts a run by hand. Result: the *core.Run; nil when Chronos' rules drop it (J-67).
+type StartRun struct {
+	Job            core.JobKey
+	Arguments      string
+	Scheduled      core.Timestamp
+	Parameters     map[string]core.Value
+	IdempotencyKey string // a run that has it is answered instead of a new one
+	UnlessBusy     bool   // not of a paused job, beside a run that waits, or against Forbid
+}
+
+// StopRun stops a run, or without an id all of a job. Result: the last *core.Run that was stopped.
+type StopRun struct {
+	Job core.JobKey
+	ID  string
+}
+
+// MarkSucceeded counts a success without a run. No result.
+type MarkSucceeded struct{ Job core.JobKey }
+
+// ImportHistory gives a job that has not run here what another scheduler knew of it, in place of what an earlier
+// import gave. No result.
+type ImportHistory struct {
+	Job      core.JobKey
+	Counters core.JobCounters
+	Runs     []*core.Run // ended
+}
+
+// ReportTask is what the latest task of a run tells of itself. No result.
+type ReportTask struct {
+	Task       core.TaskID
+	StatusCode *int                  // the result of an asynchronous job
+	Processed  int64                 // more elements
+	Outputs    map[string]core.Value // of an element; added to those it has
+}
+
+// MaxOutputBytes bounds the outputs of one task.
+const MaxOutputBytes = 4 << 10
+
+func (EditJobs) command()      {}
+func (StartRun) command()      {}
+func (StopRun) command()       {}
+func (MarkSucceeded) command() {}
+func (ImportHistory) command() {}
+func (ReportTask) command()    {}
+
+// The answers to whoever names what does not exist.
+var (
+	ErrNoJob = &core.Error{Kind: core.NotFound, Message: "Job not found"}
+	ErrNoRun = &core.Error{Kind: core.NotFound, Message: "Job Run not found"}
+)
+
+func conflict(format string, args ...any) error {
+	return &core.Error{Kind: core.Conflict, Message: fmt.Sprintf(format, args...)}
+}
+
+func (edit EditJobs) apply(m *Machine) (any, error) {
+	ch, err := edit(&m.st.View, m.now)
+	if err != nil {
+		return nil, err
+	}
+	for _, j := range ch.Put {
+		if _, ok := m.st.Job(j.Key); !ok && m.st.JobTotals().Jobs >= m.cfg.Jobs.MaxJobs {
+			return nil, conflict("There are %d jobs already: delete some, or raise --max_jobs.", m.cfg.Jobs.MaxJobs)
+		}
+	}
+	for _, j := range ch.Put {
+		m.putJob(*j, &ch)
+	}
+	if ch.Remove != nil {
+		m.removeJob(ch.Remove.Key)
+	}
+	return ch, nil
+}
+
+func (m *Machine) putJob(j core.Job, ch *JobChange) {
+	kind, old, st := core.JobCreated, &core.Job{Created: m.now}, core.JobState{JobCounters: ch.Counters}
+	if e, ok := m.st.Job(j.Key); ok {
+		m.fire(j.Key) // what is due belongs to the old definition
+		kind, old, st = core.JobUpdated, e.Job, m.job(j.Key).State
+	}
+	if j.Created, j.Version = old.Created, old.Version; reflect.DeepEqual(&j, old) {
+		return
+	}
+	j.Version = max(m.now, old.Version+1)
+	m.retrigger(old, &j, &st, ch.Remove == nil) // who inherits a schedule does not repeat its last instant
+	m.st.PutJob(&j)
+	m.st.PutJobState(j.Key, st)
+	m.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
+	m.jobs.jobs.add(j.Key)
+}
+
+// removeJob ends a job with all its runs in one batch (J-07, J-14, J-61).
+func (m *Machine) removeJob(key core.JobKey) {
+	e := m.job(key)
+	for _, r := range e.Active() {
+		m.endRun(*r, core.StateStopped, "the job was deleted")
+	}
+	m.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
+	m.st.RemoveJob(key)
+	m.timers.drop(timerJob, string(key))
+	m.jobs.oldest.drop(timerJob, string(key))
+}
+
+func (c StartRun) apply(m *Machine) (any, error) {
+	e, ok := m.st.Job(c.Job)
+	if !ok {
+		return nil, ErrNoJob
+	}
+	if c.IdempotencyKey != "" {
+		for _, r := range slices.Concat(e.Live, e.History) {
+			if r.IdempotencyKey == c.IdempotencyKey {
+				return r, nil
+			}
+		}
+	}
+	if c.UnlessBusy {
+		if why := m.dropsRun(e); why != "" {
+			m.noteSkip(c.Job, core.Skip{Reason: why, First: m.now, Last: m.now, Count: 1})
+			return nil, nil
+		}
+	}
+	if len(e.Live) >= MaxRunsByHand {
+		return nil, conflict("The job has %d runs already: stop some, or wait for their end.", len(e.Live))
+	}
+	return m.startRun(c.Job, core.Run{Reason: core.ByUser, Arguments: c.Arguments, Scheduled: c.Scheduled,
+		Parameters: c.Parameters, IdempotencyKey: c.IdempotencyKey}), nil
+}
+
+func (m *Machine) dropsRun(e *state.JobEntry) (why string) {
+	if e.Paused {
+		return core.SkipDisabled
+	}
+	if slices.ContainsFunc(e.Live, func(r *core.Run) bool { return len(m.st.Attempts(r)) == 0 }) {
+		return core.SkipConcurrency
+	}
+	return m.busy(e)
+}
+
+func (c StopRun) apply(m *Machine) (any, error) {
+	e, ok := m.st.Job(c.Job)
+	if !ok {
+		return nil, ErrNoJob
+	}
+	var stopped *core.Run
+	for _, r := range e.Active() {
+		if r.ID == cmp.Or(c.ID, r.ID) {
+			stopped = m.endRun(*r, core.StateStopped, "stopped by a user")
+		}
+	}
+	if stopped == nil && c.ID != "" {
+		return nil, ErrNoRun
+	}
+	return stopped, nil
+}
+
+func (c MarkSucceeded) apply(m *Machine) (any, error) {
+	e, ok := m.st.Job(c.Job)
+	if !ok {
+		return nil, ErrNoJob
+	}
+	m.count(c.Job, e.State.Latest, core.StateSucceeded)
+	m.afterRun(c.Job)
+	return nil, nil
+}
+
+func (c ImportHistory) apply(m *Machine) (any, error) {
+	e, ok := m.st.Job(c.Job)
+	if !ok {
+		return nil, ErrNoJob
+	}
+	if e.State.Latest != "" || e.Workflow != nil {
+		return nil, conflict("The job has a history of its own: only one that has not run here takes another.")
+	}
+	for _, r := range e.History {
+		m.st.RemoveRun(r)
+	}
+	for _, r := range c.Runs {
+		m.st.PutRun(r)
+	}
+	m.updateJobState(c.Job, func(st *core.JobState) { st.JobCounters = c.Counters })
+	m.jobs.jobs.add(c.Job)
+	return nil, nil
+}
+
+func (c ReportTask) apply(m *Machine) (any, error) {
+	found, task, ok := m.st.RunOfTask(c.Task)
+	if !ok || found.Ended != 0 || task.Ended != 0 && (!found.Awaiting || task != found.Tasks[len(found.Tasks)-1]) {
+		return nil, ErrNoRun
+	}
+	if j, _ := m.st.TaskOf(found); j == nil {
+		return nil, ErrNoJob
+	}
+	r := *found
+	r.Processed, r.Reported = r.Processed+c.Processed, cmp.Or(c.StatusCode, r.Reported)
+	if r.Element != nil {
+		element := *r.Element
+		element.Outputs = map[string]core.Value{}
+		maps.Copy(element.Outputs, r.Element.Outputs)
+		maps.Copy(element.Outputs, c.Outputs)
+		if text, err := core.EncodeJSON(element.Outputs); err != nil || len(text) > MaxOutputBytes {
+			return nil, &core.Error{Kind: core.TooLarge,
+				Message: fmt.Sprintf("The outputs of a task may have %d bytes in all.", MaxOutputBytes)}
+		}
+		r.Element = &element
+	}
+	m.putRun(r)
+	return nil, nil
+}

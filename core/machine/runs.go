@@ -1,0 +1,352 @@
+package machine
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+const (
+	maxMessage     = 512   // bytes that are kept of what an engine says of a task
+	relaunchStepMs = 1000  // each launch that came to nothing has the next one wait so much longer
+	maxRelaunchMs  = 30000 // up to this
+	failingFrom    = 10    // failures in a row that people are told of, and each power of it (J-11)
+)
+
+// Why tasks of runs are killed.
+const (
+	killStopped   = "RunStopped"
+	killTimeLimit = "TimeLimit"
+)
+
+// startRun stores a new run of a job; Settle gives it its instance.
+func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
+	e := m.job(key)
+	r.Job, r.Version, r.Created = key, e.Version, m.now
+	started := m.jobs.tick()
+	nonce := started
+	if r.Reason == core.BySchedule {
+		nonce = 0 // whichever leader decides an instant makes the same id
+	}
+	for taken := true; taken; nonce++ {
+		r.ID = core.NewRunID(e.Job, cmp.Or(r.Scheduled, r.Created), nonce)
+		if _, taken = e.Run(r.ID); !taken {
+			_, taken = m.st.LiveRun(r.Path())
+		}
+	}
+	m.updateJobState(key, func(st *core.JobState) { st.Latest, st.Started, st.Succeeded = r.ID, started, 0 })
+	m.publishRun(core.RunStarted, &r, core.JobEvent{})
+	if e.Workflow != nil {
+		m.pinTasks(e.Workflow, &r)
+	}
+	return m.putRun(r)
+}
+
+// putRun stores a run and has it looked at.
+func (m *Machine) putRun(r core.Run) *core.Run {
+	m.st.PutRun(&r)
+	m.jobs.runs.add(r.Path())
+	return &r
+}
+
+// settleRun does what a run needs now.
+func (m *Machine) settleRun(path core.PathID) {
+	m.timers.drop(timerRun, string(path))
+	r, ok := m.st.LiveRun(path)
+	if !ok {
+		m.orphans(path)
+		return
+	}
+	j, t := m.st.TaskOf(r)
+	switch i := m.st.InstanceOfRun(r); {
+	case j == nil:
+		if i != nil && !i.Launched() {
+			m.setGoal(i, core.GoalDecommissioned, killStopped)
+		}
+	case r.Ending:
+		m.settleEnding(r)
+	case t == nil:
+		m.settleWorkflow(j.Workflow, r)
+	case r.Awaiting:
+		m.settleReport(r, t)
+	case i != nil && i.Launched():
+		if t.TimeoutMs > 0 && i.Condition == core.Running && m.reached(r, i.ActiveSince.Add(ms(t.TimeoutMs))) {
+			m.killToRestart(i, killTimeLimit)
+		}
+	case r.Reason == core.BySchedule && r.Attempts == 0 && j.Schedule != nil && j.Schedule.DeadlineMs > 0 &&
+		m.reached(r, r.Scheduled.Add(ms(j.Schedule.DeadlineMs))):
+		m.endRun(*r, core.StateFailed,
+			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
+	case i == nil:
+		m.enqueue(r, t)
+	}
+}
+
+// reached reports whether a time has come; if not, the run is looked at then.
+func (m *Machine) reached(r *core.Run, at core.Timestamp) bool {
+	if m.now < at {
+		m.timers.ensure(timerRun, string(r.Path()), at)
+	}
+	return m.now >= at
+}
+
+// enqueue lets a run wait for an offer once its pause is over.
+func (m *Machine) enqueue(r *core.Run, t *core.JobTask) {
+	if latest := m.now.Add(ms(max(m.retryOf(r, t).MaxPauseMs, maxRelaunchMs))); r.RetryAt > latest {
+		c := *r
+		c.RetryAt = latest // the clock of the last leader was ahead (F4)
+		m.putRun(c)
+		return
+	}
+	if !m.reached(r, r.RetryAt) {
+		return
+	}
+	path := r.Path()
+	m.put(&core.Instance{ID: cmp.Or(r.Instance, core.NewInstanceID(path, m.uuid())), Spec: path, Version: r.Version,
+		Role: m.cfg.MesosRole, Incarnation: r.Launches, Since: m.now, QueuedAt: m.now})
+}
+
+// settleReport ends the attempt of an asynchronous job when its result was told, or not in time.
+func (m *Machine) settleReport(r *core.Run, t *core.JobTask) {
+	switch {
+	case r.Reported != nil && *r.Reported == 0:
+		m.endRun(*r, core.StateSucceeded, "")
+	case r.Reported != nil:
+		m.attemptFailed(*r, t, fmt.Sprintf("the task reported status %d", *r.Reported), false)
+	case t.TimeoutMs > 0 && m.reached(r, r.Tasks[len(r.Tasks)-1].Started.Add(ms(t.TimeoutMs))):
+		m.attemptFailed(*r, t, "the task reported no result within its time limit", false)
+	}
+}
+
+// runSpec is the definition of a run's instance, with what the server's flags add.
+func (m *Machine) runSpec(i *core.Instance) *core.App {
+	a := m.st.AppOfRun(i)
+	seconds := int(ms(m.cfg.Jobs.UnreachableMs).Seconds())
+	a.UnreachableStrategy = core.UnreachableStrategy{InactiveAfterSeconds: seconds, ExpungeAfterSeconds: seconds}
+	if r, ok := m.st.LiveRun(i.Spec); ok && r.Element != nil && a.Env != nil {
+		task := i.ID.Task(core.AppContainer, r.Launches+1)
+		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL, task,
+			m.job(r.Job).At(r.Version).Workflow.Token(task))}
+	}
+	return a
+}
+
+// asChronos gives the task of a Chronos job the name and the executor that it has there (chronos.md 3, 9).
+func (m *Machine) asChronos(path core.PathID, task *offers.TaskInfo) {
+	r, ok := m.st.LiveRun(path)
+	if !ok || r.Job.Dialect() != core.Chronos {
+		return
+	}
+	task.Name = "ChronosTask:" + r.Job.Name()
+	if _, t := m.st.TaskOf(r); t != nil && t.Executor != "" && task.Executor != nil {
+		task.Executor.Command.Value, task.Data = &t.Executor, []byte(t.Data)
+	}
+}
+
+// attemptUpdate is instanceUpdate for a run. An instance whose task has ended goes at once: it never stands in the
+// launch queue again unless its run wants that.
+func (m *Machine) attemptUpdate(old, c *core.Instance) {
+	status := c.Tasks[0].Status
+	r, known := m.st.LiveRun(c.Spec)
+	if known && c.Condition != old.Condition {
+		m.publishRun(core.RunUpdated, r, core.JobEvent{Attempt: r.Attempts + 1, TaskID: c.Tasks[0].ID,
+			State: status.State, Message: status.Message})
+	}
+	if c.Condition.Terminal() {
+		if c.Goal = core.GoalDecommissioned; notLaunched(old, status) {
+			c.Tasks[0].Condition = core.Scheduled
+		}
+		m.expunge(c)
+		return
+	}
+	if c.Condition == core.Running && old.ActiveSince == 0 {
+		m.returnToken()
+		if known && r.Attempts == 0 {
+			m.measure(RunRunning, r.Created)
+		}
+	}
+	m.put(c)
+	if c.Condition == core.Unreachable {
+		m.unreachable(c, m.runSpec(c))
+	}
+}
+
+// notLaunched: the task is known never to have begun, as when its offer was taken back or its leader died before the
+// ACCEPT. That is no attempt, or the run would be lost. An engine keeps the end of a task until it is acknowledged, so
+// one that ran while nobody led is told as it ended.
+func notLaunched(old *core.Instance, s *core.TaskStatus) bool {
+	switch s.State {
+	case "TASK_DROPPED":
+		return old.ActiveSince == 0
+	case "TASK_UNKNOWN", "TASK_GONE", "TASK_LOST":
+		return neverLeft(old.Tasks[0], offers.StatusUpdate{Reason: s.Reason})
+	}
+	return false
+}
+
+// launchEnded lets a run go on whose instance was forgotten, in the same batch. A task in condition Scheduled was not
+// launched.
+func (m *Machine) launchEnded(i *core.Instance) {
+	found, ok := m.st.LiveRun(i.Spec)
+	if !ok || len(i.Tasks) == 0 {
+		return
+	}
+	_, t := m.st.TaskOf(found)
+	if t == nil {
+		return
+	}
+	r, a := *found, m.endedAttempt(i, t)
+	r.Instance, r.Launches = i.ID, i.Incarnation
+	if i.Tasks[0].Condition == core.Scheduled {
+		if r.Ended == 0 {
+			r.Message = a.Message
+			r.RetryAt = m.now + core.Timestamp(min((r.Launches-r.Attempts-1)*relaunchStepMs, maxRelaunchMs))
+		}
+		m.putRun(r)
+		return
+	}
+	r.Attempts++
+	r.Tasks = slices.Concat(r.Tasks[max(0, len(r.Tasks)+1-core.MaxAttemptsKept):], []core.Attempt{a})
+	finished := a.State == "TASK_FINISHED" && i.KillReason != killTimeLimit
+	switch {
+	case r.Ended != 0:
+		m.putRun(r)
+	case t.Async && (finished || r.Reported != nil):
+		r.Awaiting = true
+		m.putRun(r)
+	case finished:
+		m.endRun(r, core.StateSucceeded, "")
+	default:
+		lost := conditionOf(offers.StatusUpdate{State: a.State}).Lost()
+		m.attemptFailed(r, t, cmp.Or(a.Message, a.State), lost)
+	}
+}
+
+func (m *Machine) endedAttempt(i *core.Instance, t *core.JobTask) core.Attempt {
+	a := core.AttemptOf(i)
+	a.Ended, a.Message = m.now, strings.ToValidUTF8(a.Message[:min(len(a.Message), maxMessage)], "")
+	switch {
+	case !i.Condition.Terminal():
+		a.Message = fmt.Sprintf("its agent was out of reach for %v", ms(m.cfg.Jobs.UnreachableMs))
+	case i.KillReason == killTimeLimit:
+		a.Message = fmt.Sprintf("it was killed at its time limit of %v", ms(t.TimeoutMs))
+	case i.KillReason == core.KilledOverdue:
+		a.Message = "it was killed as it did not begin to run in time (--task_launch_timeout)"
+	}
+	return a
+}
+
+func (m *Machine) retryOf(r *core.Run, t *core.JobTask) core.Retry {
+	p := t.Retry
+	if r.Job.Dialect() == core.Chronos {
+		p.PauseMs, p.MaxPauseMs = m.cfg.Jobs.ChronosRetryMs, m.cfg.Jobs.ChronosRetryMs
+	}
+	return p
+}
+
+// attemptFailed plans the next attempt or ends the run (J-10, J-58). lost: its agent is to blame, not the task.
+func (m *Machine) attemptFailed(r core.Run, t *core.JobTask, why string, lost bool) {
+	p := m.retryOf(&r, t)
+	r.RetryAt, r.Awaiting, r.Reported, r.Message = m.now, false, nil, why
+	if p.PauseMs > 0 && (!lost || r.Job.Dialect() == core.Chronos) {
+		pause := float64(p.PauseMs) * math.Pow(max(p.Factor, 1), float64(r.Failures))
+		r.RetryAt += core.Timestamp(min(pause, float64(p.MaxPauseMs)))
+	}
+	if !lost || r.Element == nil {
+		r.Failures++
+	}
+	if p.Attempts > 0 && r.Failures >= p.Attempts || p.WithinMs > 0 && r.RetryAt >= r.Created.Add(ms(p.WithinMs)) {
+		m.endRun(r, core.StateFailed, why)
+		return
+	}
+	for n := failingFrom; n <= r.Attempts; n *= failingFrom {
+		if n == r.Attempts {
+			m.publishRun(core.RunFailing, &r, core.JobEvent{Attempt: n, Message: why})
+			m.log(true, r.Job.Path(), "run %s of job %s has failed %d times in a row: %s", r.ID, r.Job, n, why)
+		}
+	}
+	if r.Element != nil {
+		element := *r.Element
+		element.Outputs, r.Element = nil, &element
+	}
+	m.putRun(r)
+}
+
+// endRun stores the result of a run and has what lives of it killed.
+func (m *Machine) endRun(r core.Run, result core.RunState, why string) *core.Run {
+	if i := m.st.InstanceOfRun(&r); i != nil {
+		m.setGoal(i, core.GoalDecommissioned, killStopped)
+	}
+	workflow := r.Element == nil && r.Job.Dialect() == core.Workflows
+	if workflow {
+		m.stopSteps(&r, why)
+	}
+	r.Ending = m.hasTasks(&r)
+	r.Ended, r.Result, r.Message = max(m.now, r.Created), result, why
+	r.Instance, r.RetryAt, r.Awaiting, r.Paused = "", 0, false, false
+	ended := m.putRun(r)
+	if r.Element != nil {
+		m.elementEnded(ended)
+		return ended
+	}
+	m.count(r.Job, r.ID, result)
+	kind, body := core.RunFailed, core.JobEvent{State: string(result), Attempt: r.Attempts, Message: why}
+	if result == core.StateSucceeded {
+		kind = core.RunFinished
+	}
+	if len(r.Tasks) > 0 {
+		body.TaskID = r.Tasks[len(r.Tasks)-1].TaskID
+	}
+	if workflow {
+		m.publishRun(core.WorkflowUpdated, ended, body)
+	}
+	m.publishRun(kind, ended, body)
+	m.afterRun(r.Job)
+	return ended
+}
+
+func (m *Machine) hasTasks(r *core.Run) bool {
+	for range m.st.LiveRunsBelow(r.Path()) {
+		return true
+	}
+	return m.st.InstanceOfRun(r) != nil
+}
+
+// settleEnding lets go of a stopped run when its last task has ended (J-13).
+func (m *Machine) settleEnding(r *core.Run) {
+	if m.hasTasks(r) {
+		return
+	}
+	c := *r
+	c.Ending, c.Instance = false, ""
+	m.st.PutRun(&c)
+	if r.Element != nil {
+		m.jobs.runs.add(r.Job.RunPath(r.Element.Run))
+	} else {
+		m.afterRun(r.Job)
+	}
+}
+
+// firstRunRank sorts behind all ids.
+const firstRunRank core.PathID = "~"
+
+// rank is the place of a spec in the order in which offers are served. Runs come behind apps and pods: those of high
+// priority first, then the oldest.
+func (m *Machine) rank(id core.PathID) core.PathID {
+	if !id.IsRun() {
+		return id
+	}
+	priority, since := 1, m.now
+	if r, ok := m.st.LiveRun(id); ok {
+		if j, _ := m.st.TaskOf(r); j != nil && j.HighPriority {
+			priority = 0
+		}
+		since = max(r.Created, r.RetryAt)
+	}
+	return core.PathID(fmt.Sprintf("%s%d%016d%s", firstRunRank, priority, since, id))
+}

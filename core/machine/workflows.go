@@ -1,0 +1,329 @@
+package machine
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
+
+// maxStepOutputs bounds the bytes of the outputs that the elements of a step hand on together.
+const maxStepOutputs = 64 << 10
+
+// PauseRun has the run of a workflow start nothing new, or go on. Result: the *core.Run.
+type PauseRun struct {
+	Job    core.JobKey
+	ID     string
+	Paused bool
+}
+
+// RetryRun takes an ended run of a workflow up again: what did not succeed, and anew the steps From with all after
+// them. Result: the *core.Run.
+type RetryRun struct {
+	Job  core.JobKey
+	ID   string
+	From []string
+}
+
+func (PauseRun) command() {}
+func (RetryRun) command() {}
+
+func (m *Machine) workflowRun(key core.JobKey, id string) (*core.Workflow, core.Run, error) {
+	e, ok := m.st.Job(key)
+	if !ok || e.Workflow == nil {
+		return nil, core.Run{}, ErrNoJob
+	}
+	r, ok := e.Run(id)
+	if !ok {
+		return nil, core.Run{}, ErrNoRun
+	}
+	return e.At(r.Version).Workflow, *r, nil
+}
+
+func (c PauseRun) apply(m *Machine) (any, error) {
+	_, r, err := m.workflowRun(c.Job, c.ID)
+	if err != nil {
+		return nil, err
+	}
+	if r.Ended != 0 {
+		return nil, conflict("The run has ended.")
+	}
+	state := core.StateRunning
+	if r.Paused = c.Paused; r.Paused {
+		state = core.StatePaused
+	}
+	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(state)})
+	return m.putRun(r), nil
+}
+
+func (c RetryRun) apply(m *Machine) (any, error) {
+	w, r, err := m.workflowRun(c.Job, c.ID)
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Live():
+		return nil, conflict("The run or a task of it has not ended: wait for that, or stop it.")
+	case r.Result == core.StateSucceeded && len(c.From) == 0:
+		return nil, conflict(`The run has succeeded: name the steps to run anew in "from".`)
+	case len(m.job(c.Job).Live) >= MaxRunsByHand:
+		return nil, conflict("The workflow has %d runs already: stop some, or wait for their end.", MaxRunsByHand)
+	}
+	anew := map[string]bool{}
+	for _, id := range c.From {
+		if anew[id] = true; w.Step(id) == nil {
+			return nil, core.Violations{{Path: "/from", Errors: []string{"the run has no step " + id}}}.Err(
+				"Object is not valid")
+		}
+	}
+	for _, step := range w.Steps {
+		anew[step.ID] = anew[step.ID] || slices.ContainsFunc(step.After, func(id string) bool { return anew[id] })
+		old := m.st.Step(&r, step.ID)
+		s := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task, Generation: old.Generation}
+		if anew[step.ID] {
+			s.Generation++
+		}
+		if anew[step.ID] || old.State != core.StateSucceeded {
+			m.st.PutStep(s)
+		}
+	}
+	r.Ended, r.Result, r.Message = 0, "", ""
+	m.pinTasks(w, &r)
+	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(core.StateRunning)})
+	return m.putRun(r), nil
+}
+
+// pinTasks gives the steps that name a job its task as it is now.
+func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
+	for _, step := range w.Steps {
+		if e, ok := m.st.Job(step.Job); ok {
+			s := *m.st.Step(r, step.ID)
+			s.Task = cmp.Or(s.Task, e.Task)
+			m.st.PutStep(&s)
+		}
+	}
+}
+
+// settleWorkflow derives from the rows of its steps what a run starts next, and whether it has ended.
+func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
+	free := w.Parallelism
+	for _, step := range w.Steps {
+		free -= m.st.Step(r, step.ID).Underway()
+	}
+	m.effort += len(w.Steps)
+	done, failed := true, []string(nil)
+	for n := range w.Steps {
+		step := &w.Steps[n]
+		old := m.st.Step(r, step.ID)
+		s := *old
+		if s.State == core.StateWaiting && !r.Paused {
+			m.openStep(w, r, step, &s)
+		}
+		if s.State == core.StateRunning && !r.Paused {
+			free -= m.startElements(w, r, step, &s, free)
+		}
+		if s.State == core.StateRunning && s.Succeeded+s.Failed == s.Total {
+			m.closeStep(step, &s)
+		}
+		if s.State != old.State {
+			m.moveStep(r, s)
+		} else if s.Next != old.Next {
+			m.st.PutStep(&s)
+		}
+		if done = done && s.Done(); s.State == core.StateFailed {
+			failed = append(failed, s.ID)
+		}
+	}
+	if done && len(failed) > 0 {
+		m.endRun(*r, core.StateFailed, "failed steps: "+strings.Join(failed, ", "))
+	} else if done {
+		m.endRun(*r, core.StateSucceeded, "")
+	}
+}
+
+// moveStep stores a step whose state has changed.
+func (m *Machine) moveStep(r *core.Run, s core.StepRun) {
+	if s.Done() {
+		s.Ended = m.now
+	}
+	m.st.PutStep(&s)
+	m.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
+}
+
+// triggered is the state that its parents give a step that waits.
+func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState {
+	n := map[core.RunState]int{}
+	for _, id := range step.After {
+		n[m.st.Step(r, id).State]++
+	}
+	succeeded, failed := n[core.StateSucceeded], n[core.StateFailed]+n[core.StateUpstreamFailed]
+	switch t := step.Trigger; {
+	case len(step.After) == 0, t == core.AnyFailed && failed > 0, t == core.AnySucceeded && succeeded > 0:
+		return core.StateRunning
+	case succeeded+failed+n[core.StateSkipped] < len(step.After):
+		return core.StateWaiting
+	case t == core.AllDone:
+		return core.StateRunning
+	case failed > 0:
+		return core.StateUpstreamFailed
+	case t == core.AnyFailed, succeeded == 0:
+		return core.StateSkipped
+	}
+	return core.StateRunning
+}
+
+// openStep lets a step begin whose trigger and condition hold.
+func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
+	if s.State = m.triggered(r, step); s.State != core.StateRunning {
+		return
+	}
+	if c := step.When; c != nil {
+		v, ok := m.operand(w, r, c.Reference, s)
+		if !ok {
+			return
+		}
+		each := []json.RawMessage{v.Raw}
+		if source, _, isOutput := strings.Cut(c.Reference, "."); isOutput && w.Step(source).ForEach != "" {
+			each = v.Items
+		}
+		if slices.ContainsFunc(each, func(x json.RawMessage) bool { return !c.Holds(core.Value{Raw: x}) }) {
+			s.State, s.Message = core.StateSkipped, "its condition on "+c.Reference+" does not hold"
+			return
+		}
+	}
+	total := 1
+	if step.ForEach != "" {
+		v, ok := m.operand(w, r, step.ForEach, s)
+		if !ok {
+			return
+		}
+		if total = len(v.Items); v.Items == nil || total > core.MaxElements {
+			s.State = core.StateFailed
+			s.Message = fmt.Sprintf("%s is no list of at most %d elements", step.ForEach, core.MaxElements)
+			return
+		}
+	}
+	if step.Task == nil && s.Task == nil {
+		s.State, s.Message = core.StateFailed, "there is no job "+step.Job.Name()
+		return
+	}
+	s.Started, s.Total = m.now, total
+}
+
+// operand is the value of a reference. Without one the step waits for its source, is skipped with it, or fails.
+func (m *Machine) operand(w *core.Workflow, r *core.Run, reference string, s *core.StepRun) (core.Value, bool) {
+	v, ok := m.st.Resolve(w, r, reference)
+	if ok {
+		return v, true
+	}
+	id, _, isOutput := strings.Cut(reference, ".")
+	switch source := m.st.Step(r, id); {
+	case isOutput && !source.Done():
+		s.State = core.StateWaiting
+	case source.State == core.StateSkipped, source.State == core.StateSucceeded && source.Total == 0:
+		s.State, s.Message = core.StateSkipped, "step "+id+" has not run"
+	default:
+		s.State, s.Message = core.StateFailed, "there is no output "+reference
+	}
+	return v, false
+}
+
+// startElements starts the next elements of a step, at most free. Those that succeeded before a retry are passed over.
+func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun,
+	free int) (started int) {
+	list, _ := m.st.Resolve(w, r, step.ForEach)
+	for ; s.Next < s.Total && started < free; s.Next++ {
+		if m.effort++; !m.batchHasRoom() {
+			m.jobs.runs.add(r.Path())
+			break
+		}
+		at := &core.Element{Run: r.ID, Step: s.ID, Index: s.Next, Generation: s.Generation}
+		if s.Next < len(list.Items) {
+			at.Item = list.Items[s.Next]
+		}
+		if old, ok := m.st.Element(s, s.Next); ok && old.Result == core.StateSucceeded &&
+			slices.Equal(old.Element.Item, at.Item) {
+			s.Succeeded++
+			continue
+		}
+		element := core.Run{Job: r.Job, Version: r.Version, Reason: core.ByWorkflow, Created: m.now,
+			Scheduled: cmp.Or(r.Scheduled, r.Created), Element: at}
+		for taken := true; taken; _, taken = m.st.LiveRun(element.Path()) {
+			element.ID = core.NewRunID(m.job(r.Job).Job, m.now, m.rnd.Uint64())
+		}
+		m.putRun(element)
+		started++
+	}
+	return started
+}
+
+// elementEnded counts the result of an element in its step.
+func (m *Machine) elementEnded(element *core.Run) {
+	r, _ := m.job(element.Job).Run(element.Element.Run)
+	s := *m.st.Step(r, element.Element.Step)
+	if element.Result == core.StateSucceeded {
+		s.Succeeded++
+	} else {
+		s.Failed, s.Message = s.Failed+1, element.Message
+	}
+	m.st.PutStep(&s)
+	m.jobs.runs.add(r.Path())
+}
+
+// closeStep ends a step whose elements have ended, and gathers the outputs of those that succeeded.
+func (m *Machine) closeStep(step *core.WorkflowStep, s *core.StepRun) {
+	bearable := step.MaxFailures
+	if bearable < 1 {
+		bearable *= float64(s.Total)
+	}
+	if s.State = core.StateSucceeded; float64(s.Failed) > bearable {
+		s.State = core.StateFailed
+	}
+	m.effort += s.Total / viewedAtOnce
+	lists, size := map[string][]core.Value{}, 0
+	for element := range m.st.Elements(s) {
+		for name, v := range element.Element.Outputs {
+			if name != core.ProgressOutput && element.Result == core.StateSucceeded {
+				lists[name], size = append(lists[name], v), size+len(name)+len(v.Raw)
+			}
+		}
+		if size > maxStepOutputs {
+			s.Message = fmt.Sprintf("its outputs have more than %d bytes and are not handed on", maxStepOutputs)
+			return
+		}
+	}
+	for name, list := range lists {
+		if s.Outputs == nil {
+			s.Outputs = map[string]core.Value{}
+		}
+		if s.Outputs[name] = list[0]; step.ForEach != "" {
+			s.Outputs[name] = listOf(list)
+		}
+	}
+}
+
+func listOf(values []core.Value) core.Value {
+	list := core.Value{Raw: []byte("[")}
+	for _, v := range values {
+		list.Items, list.Raw = append(list.Items, v.Raw), append(append(list.Raw, v.Raw...), ',')
+	}
+	list.Raw[len(list.Raw)-1] = ']'
+	return list
+}
+
+// stopSteps ends what has not ended of the run of a workflow.
+func (m *Machine) stopSteps(r *core.Run, why string) {
+	for _, element := range slices.Collect(m.st.LiveRunsBelow(r.Path())) {
+		if element.Ended == 0 {
+			m.endRun(*element, core.StateStopped, why)
+		}
+	}
+	for _, step := range m.job(r.Job).At(r.Version).Workflow.Steps {
+		if s := *m.st.Step(r, step.ID); !s.Done() {
+			s.State = core.StateStopped
+			m.moveStep(r, s)
+		}
+	}
+}

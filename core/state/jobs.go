@@ -1,0 +1,187 @@
+package state
+
+import (
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"stadion/core"
+)
+
+// JobEntry is a job with all that belongs to it. It is immutable once shared, its slices too.
+type JobEntry struct {
+	*core.Job
+	State    core.JobState
+	Versions []*core.Job // earlier ones that runs still need
+	Live     []*core.Run // oldest first; see core.Run.Live
+	History  []*core.Run // ended runs, in the order of their ends
+}
+
+// Active are the runs that have not ended, oldest first.
+func (e *JobEntry) Active() []*core.Run {
+	return slices.DeleteFunc(slices.Clone(e.Live), func(r *core.Run) bool { return r.Ended != 0 })
+}
+
+// Run finds a run, ended or not.
+func (e *JobEntry) Run(id string) (*core.Run, bool) {
+	for _, list := range [][]*core.Run{e.Live, e.History} {
+		if n := slices.IndexFunc(list, func(r *core.Run) bool { return r.ID == id }); n >= 0 {
+			return list[n], true
+		}
+	}
+	return nil, false
+}
+
+// At is the version that a run began with; the present one where that is not kept.
+func (e *JobEntry) At(version core.Timestamp) *core.Job {
+	if n := slices.IndexFunc(e.Versions, func(j *core.Job) bool { return j.Version == version }); n >= 0 {
+		return e.Versions[n]
+	}
+	return e.Job
+}
+
+// jobTables are kept apart from specs, so that nothing that lists apps has to leave jobs out.
+type jobTables struct {
+	entries  btree.Map[core.JobKey, *JobEntry]
+	children btree.Map[string, core.JobKey]    // by "<parent> <child>"
+	named    btree.Map[string, core.JobKey]    // by "<path> <key>"
+	live     btree.Map[core.PathID, *core.Run] // elements too
+	steps    btree.Map[string, *core.StepRun]
+	elements btree.Map[string, *core.Run]
+	totals   JobTotals
+}
+
+// JobTotals are sizes over all jobs.
+type JobTotals struct {
+	Jobs    int
+	Active  int // runs that have not ended
+	Waiting int // instances of runs that wait for an offer
+	History int // ended runs and elements; large ones count several times
+}
+
+func (t *jobTables) copy() jobTables {
+	return jobTables{*t.entries.Copy(), *t.children.Copy(), *t.named.Copy(), *t.live.Copy(), *t.steps.Copy(),
+		*t.elements.Copy(), t.totals}
+}
+
+// JobTotals are sizes over all jobs.
+func (v *View) JobTotals() JobTotals {
+	t := v.jobs.totals
+	t.Jobs = v.jobs.entries.Len()
+	return t
+}
+
+// Job returns one job.
+func (v *View) Job(key core.JobKey) (*JobEntry, bool) { return v.jobs.entries.Get(key) }
+
+// Jobs iterates over the jobs of a dialect, or with "" of all, in order of their keys.
+func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] { return values(&v.jobs.entries, string(d)) }
+
+// Children are the jobs that depend on one, in order of their keys.
+func (v *View) Children(parent core.JobKey) []core.JobKey {
+	return slices.Collect(values(&v.jobs.children, string(parent)+" "))
+}
+
+// MissingParents are those that keep a dependent job from starting: their latest run has not succeeded since its last
+// start, or a task of theirs is still being stopped (jobs.md 7).
+func (v *View) MissingParents(e *JobEntry) (missing []core.JobKey) {
+	for _, key := range e.Parents {
+		p, ok := v.Job(key)
+		if !ok || p.State.Succeeded <= e.State.Started ||
+			slices.ContainsFunc(p.Live, func(r *core.Run) bool { return r.Ending }) {
+			missing = append(missing, key)
+		}
+	}
+	return missing
+}
+
+// LiveRun finds a live run or element by its path.
+func (v *View) LiveRun(path core.PathID) (*core.Run, bool) { return v.jobs.live.Get(path) }
+
+// LiveRunsBelow iterates over the live runs and elements below a path.
+func (v *View) LiveRunsBelow(path core.PathID) iter.Seq[*core.Run] {
+	return values(&v.jobs.live, below(path))
+}
+
+// InstanceOfRun is the instance of a run's present launch; nil between two of them.
+func (v *View) InstanceOfRun(r *core.Run) *core.Instance {
+	if r.Live() {
+		for i := range v.InstancesOf(r.Path()) {
+			return i
+		}
+	}
+	return nil
+}
+
+// Attempts are the tasks of a run, the one that lives last.
+func (v *View) Attempts(r *core.Run) []core.Attempt {
+	if i := v.InstanceOfRun(r); i != nil && i.Launched() {
+		return append(slices.Clip(r.Tasks), core.AttemptOf(i))
+	}
+	return r.Tasks
+}
+
+// Step is where a step of the run of a workflow stands.
+func (v *View) Step(r *core.Run, id string) *core.StepRun {
+	if s, ok := v.jobs.steps.Get(r.Key() + "/" + id); ok {
+		return s
+	}
+	return &core.StepRun{Run: r.Key(), ID: id, State: core.StateWaiting}
+}
+
+// Element returns an element that a step has started.
+func (v *View) Element(s *core.StepRun, index int) (*core.Run, bool) {
+	r, ok := v.jobs.elements.Get(core.ElementKey(s.Key(), index))
+	return r, ok && r.Element.Generation == s.Generation
+}
+
+// Elements iterates over the elements that a step has started, by their index.
+func (v *View) Elements(s *core.StepRun) iter.Seq[*core.Run] {
+	return func(yield func(*core.Run) bool) {
+		for r := range values(&v.jobs.elements, s.Key()+"/") {
+			if r.Element.Generation == s.Generation && !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// RunOfTask finds the run or element that has or had a task, as long as history keeps it.
+func (v *View) RunOfTask(id core.TaskID) (*core.Run, core.Attempt, bool) {
+	instance, _ := id.Instance()
+	if path := instance.Spec(); path.IsRun() {
+		for _, r := range v.runsAt(path) {
+			for _, a := range v.Attempts(r) {
+				if a.TaskID == id {
+					return r, a, true
+				}
+			}
+		}
+	}
+	return nil, core.Attempt{}, false
+}
+
+// runsAt are those with a path. Jobs of different dialects may have the same.
+func (v *View) runsAt(path core.PathID) (found []*core.Run) {
+	if r, ok := v.LiveRun(path); ok {
+		return []*core.Run{r}
+	}
+	top := path
+	if workflow := path.Parent().Parent(); workflow.IsRun() {
+		top = workflow
+	}
+	for key := range values(&v.jobs.named, string(core.JobsRoot+top.Parent())+" ") {
+		e, _ := v.Job(key)
+		if r, ok := e.Run(path.Name()); ok {
+			found = append(found, r)
+		}
+		for r := range values(&v.jobs.elements, strings.Join([]string{string(key), top.Name(), ""}, "/")) {
+			if r.ID == path.Name() {
+				found = append(found, r)
+			}
+		}
+	}
+	return found
+}

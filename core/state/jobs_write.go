@@ -1,0 +1,308 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
+
+// The durable tables of jobs.
+const (
+	TableJob        Table = "jobs"         // *core.Job
+	TableJobVersion Table = "job-versions" // key: job@stamp; *core.Job
+	TableJobState   Table = "job-state"    // *core.JobState
+	TableRun        Table = "runs"         // *core.Run, elements too
+	TableStep       Table = "steps"        // *core.StepRun
+)
+
+// entry is a fresh copy of a job's entry, to be changed: snapshots keep the old one.
+func (s *State) entry(key core.JobKey) *JobEntry {
+	e := &JobEntry{}
+	if old, had := s.jobs.entries.Set(key, e); had {
+		*e = *old
+	}
+	return e
+}
+
+// PutJob stores a job. The version before is kept if a run needs it.
+func (s *State) PutJob(j *core.Job) {
+	for _, r := range s.strayRuns[j.Key] {
+		s.dropRun(r)
+	}
+	delete(s.strayRuns, j.Key)
+	e := s.entry(j.Key)
+	if old := e.Job; old != nil {
+		s.unlink(old)
+		if old.Version != j.Version && e.needs(old) {
+			e.Versions = append(slices.Clip(e.Versions), old)
+			s.record(TableJobVersion, JobVersionKey(old), old)
+		}
+	}
+	e.Job = j
+	s.link(j)
+	s.record(TableJob, string(j.Key), j)
+}
+
+// JobVersionKey names the row of an earlier version.
+func JobVersionKey(j *core.Job) string { return string(j.Key) + "@" + j.Version.String() }
+
+// needs: ended runs of workflows need their version too, to be shown and to be tried again.
+func (e *JobEntry) needs(j *core.Job) bool {
+	of := func(r *core.Run) bool { return r.Version == j.Version }
+	return slices.ContainsFunc(e.Live, of) || j.Workflow != nil && slices.ContainsFunc(e.History, of)
+}
+
+func (s *State) link(j *core.Job) {
+	s.jobs.named.Set(string(j.Key.Path())+" "+string(j.Key), j.Key)
+	for _, p := range j.Parents {
+		s.jobs.children.Set(string(p+" "+j.Key), j.Key)
+	}
+}
+
+func (s *State) unlink(j *core.Job) {
+	s.jobs.named.Delete(string(j.Key.Path()) + " " + string(j.Key))
+	for _, p := range j.Parents {
+		s.jobs.children.Delete(string(p + " " + j.Key))
+	}
+}
+
+// PutJobState stores the state of a job that exists.
+func (s *State) PutJobState(key core.JobKey, st core.JobState) {
+	s.entry(key).State = st
+	s.record(TableJobState, string(key), &st)
+}
+
+// RemoveJob forgets a job with its runs and versions. Steps and ended elements are left to SweepRun.
+func (s *State) RemoveJob(key core.JobKey) {
+	e, ok := s.jobs.entries.Delete(key)
+	if !ok {
+		return
+	}
+	for _, r := range append(e.Active(), e.History...) {
+		s.dropRun(r)
+	}
+	for _, j := range e.Versions {
+		s.record(TableJobVersion, JobVersionKey(j), nil)
+	}
+	s.unlink(e.Job)
+	s.record(TableJobState, string(key), nil)
+	s.record(TableJob, string(key), nil)
+}
+
+// PutRun stores a run or an element of a job that exists.
+func (s *State) PutRun(r *core.Run) {
+	var old *core.Run
+	if r.Element != nil {
+		old, _ = s.jobs.elements.Set(r.Key(), r)
+	} else {
+		e := s.entry(r.Job)
+		old, _ = e.Run(r.ID)
+		s.replaceRun(e, old, r)
+	}
+	if old != nil {
+		s.countRun(old, -1)
+	}
+	s.countRun(r, 1)
+	s.record(TableRun, r.Key(), r)
+}
+
+// RemoveRun takes an ended run out of the history.
+func (s *State) RemoveRun(r *core.Run) {
+	s.replaceRun(s.entry(r.Job), r, nil)
+	s.dropRun(r)
+}
+
+func (s *State) dropRun(r *core.Run) {
+	s.countRun(r, -1)
+	s.record(TableRun, r.Key(), nil)
+	switch {
+	case r.Element != nil:
+		s.jobs.elements.Delete(r.Key())
+	case r.Job.Dialect() == core.Workflows:
+		for _, element := range slices.Collect(s.LiveRunsBelow(r.Path())) {
+			s.dropRun(element)
+		}
+		s.removedRuns.Insert(r.Key())
+	}
+}
+
+func byCreation(a, b *core.Run) int {
+	return cmp.Or(cmp.Compare(a.Created, b.Created), strings.Compare(a.ID, b.ID))
+}
+
+func byEnd(a, b *core.Run) int { return cmp.Or(cmp.Compare(a.Ended, b.Ended), byCreation(a, b)) }
+
+// replaceRun changes the lists of an entry; either run may be nil.
+func (s *State) replaceRun(e *JobEntry, old, r *core.Run) {
+	e.Live, e.History = without(e.Live, old), without(e.History, old)
+	if r != nil && r.Live() {
+		e.Live = with(e.Live, r, byCreation)
+	}
+	if r != nil && r.Ended != 0 {
+		e.History = with(e.History, r, byEnd)
+	}
+	if old == nil {
+		return
+	}
+	if j := e.At(old.Version); j != e.Job && !e.needs(j) {
+		e.Versions = without(e.Versions, j)
+		s.record(TableJobVersion, JobVersionKey(j), nil)
+	}
+}
+
+func without[T comparable](list []T, x T) []T {
+	if n := slices.Index(list, x); n >= 0 {
+		return slices.Concat(list[:n], list[n+1:])
+	}
+	return list
+}
+
+func with(list []*core.Run, r *core.Run, order func(a, b *core.Run) int) []*core.Run {
+	n, _ := slices.BinarySearchFunc(list, r, order)
+	return slices.Concat(list[:n], []*core.Run{r}, list[n:])
+}
+
+// countRun adds a run to the index and the totals, or with -1 takes it out.
+func (s *State) countRun(r *core.Run, by int) {
+	if r.Live() && by > 0 {
+		s.jobs.live.Set(r.Path(), r)
+	} else if r.Live() {
+		s.jobs.live.Delete(r.Path())
+	}
+	if r.Ended != 0 {
+		s.jobs.totals.History += by * weight(r)
+	} else if r.Element == nil {
+		s.jobs.totals.Active += by
+	}
+}
+
+// runBytes is about what the row of a run with one task takes.
+const runBytes = 512
+
+// weight is for how many plain runs one counts, so that the bound of the history is one of its size.
+func weight(r *core.Run) int {
+	size, values := len(r.Arguments), r.Parameters
+	if r.Element != nil {
+		size, values = len(r.Element.Item), r.Element.Outputs
+	}
+	for name, v := range values {
+		size += len(name) + len(v.Raw)
+	}
+	return max(1, len(r.Tasks)) + size/runBytes
+}
+
+// PutStep stores where a step stands.
+func (s *State) PutStep(step *core.StepRun) {
+	s.jobs.steps.Set(step.Key(), step)
+	s.record(TableStep, step.Key(), step)
+}
+
+// SweepRun removes one row that a removed run of a workflow has left behind, which may be too many for one batch. It
+// reports whether there was any.
+func (s *State) SweepRun() bool {
+	for s.removedRuns.Len() > 0 {
+		key, _ := s.removedRuns.Min()
+		if r, ok := first(values(&s.jobs.elements, key+"/")); ok {
+			s.dropRun(r)
+			return true
+		}
+		if step, ok := first(values(&s.jobs.steps, key+"/")); ok {
+			s.jobs.steps.Delete(step.Key())
+			s.record(TableStep, step.Key(), nil)
+			return true
+		}
+		s.removedRuns.Delete(key)
+	}
+	return false
+}
+
+func first[T any](all func(func(T) bool)) (x T, ok bool) {
+	for x := range all {
+		return x, true
+	}
+	return x, false
+}
+
+// loadJobRow is Load for the tables of jobs. Nothing is shared yet, so entries are changed in place.
+func (s *State) loadJobRow(w Write) {
+	entry := func(key core.JobKey) *JobEntry {
+		if e, ok := s.Job(key); ok {
+			return e
+		}
+		return s.entry(key)
+	}
+	switch v := w.Value.(type) {
+	case *core.Job:
+		if e := entry(v.Key); w.Table == TableJobVersion {
+			e.Versions = append(e.Versions, v)
+		} else {
+			e.Job = v
+			s.link(v)
+		}
+	case *core.JobState:
+		entry(core.JobKey(w.Key)).State = *v
+	case *core.StepRun:
+		s.jobs.steps.Set(w.Key, v)
+	case *core.Run:
+		s.countRun(v, 1)
+		if v.Element != nil {
+			s.jobs.elements.Set(w.Key, v)
+			return
+		}
+		e := entry(v.Job)
+		if v.Live() {
+			e.Live = append(e.Live, v)
+		}
+		if v.Ended != 0 {
+			e.History = append(e.History, v)
+		}
+	}
+}
+
+// finishJobs completes loading. The runs of a job whose row cannot be read stay known by their paths alone, so that
+// their tasks are left alone (F14), until the job is made anew.
+func (s *State) finishJobs() {
+	runs := map[string]bool{}
+	s.strayRuns = map[core.JobKey][]*core.Run{}
+	keys, entries := s.jobs.entries.KeyValues()
+	for n, e := range entries {
+		slices.SortFunc(e.Live, byCreation)
+		slices.SortFunc(e.History, byEnd)
+		if e.Job == nil {
+			s.jobs.entries.Delete(keys[n])
+			s.strayRuns[keys[n]] = append(e.Active(), e.History...)
+		}
+		if keys[n].Dialect() == core.Workflows {
+			for _, r := range slices.Concat(e.Live, e.History) {
+				runs[r.Key()] = true
+			}
+		}
+	}
+	for step := range values(&s.jobs.steps, "") {
+		if !runs[step.Run] {
+			s.removedRuns.Insert(step.Run)
+		}
+	}
+}
+
+// durableJobs is Durable for the tables of jobs.
+func (v *View) durableJobs(add func(Table, string, any)) {
+	for e := range v.Jobs("") {
+		add(TableJob, string(e.Key), e.Job)
+		add(TableJobState, string(e.Key), &e.State)
+		for _, j := range e.Versions {
+			add(TableJobVersion, JobVersionKey(j), j)
+		}
+		for _, r := range append(e.Active(), e.History...) {
+			add(TableRun, r.Key(), r)
+		}
+	}
+	for key, step := range prefixed(&v.jobs.steps, "") {
+		add(TableStep, key, step)
+	}
+	for key, r := range prefixed(&v.jobs.elements, "") {
+		add(TableRun, key, r)
+	}
+}

@@ -1,0 +1,108 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+)
+
+// maxParameterInEnv bounds the bytes of a parameter that tasks find in their environment; longer ones are for forEach.
+const maxParameterInEnv = 4 << 10
+
+// TaskOf is what a live run or element launches, with the version of its job. The task is nil for the run of a
+// workflow, and both are where a row that they need cannot be read.
+func (v *View) TaskOf(r *core.Run) (*core.Job, *core.JobTask) {
+	e, ok := v.Job(r.Job)
+	if !ok {
+		return nil, nil
+	}
+	j := e.At(r.Version)
+	if r.Element == nil {
+		return j, j.Task
+	}
+	step := j.Workflow.Step(r.Element.Step)
+	parent, ok := e.Run(r.Element.Run)
+	if !ok || step == nil {
+		return nil, nil
+	}
+	base := cmp.Or(step.Task, v.Step(parent, step.ID).Task)
+	if base == nil {
+		return nil, nil
+	}
+	t := *base
+	t.Retry, t.TimeoutMs = *cmp.Or(step.Retry, &t.Retry), cmp.Or(step.TimeoutMs, t.TimeoutMs)
+	return j, &t
+}
+
+// AppOfRun is the definition of a run's instance. It is derived for each caller, who may change its Env, and never
+// stored. Of a run that is gone it is empty.
+func (v *View) AppOfRun(i *core.Instance) *core.App {
+	r, ok := v.LiveRun(i.Spec)
+	if !ok {
+		return &core.App{ID: i.Spec}
+	}
+	j, t := v.TaskOf(r)
+	if t == nil {
+		return &core.App{ID: i.Spec}
+	}
+	a := t.App(i.Spec)
+	a.Version, a.Role = i.Version, i.Role
+	set := func(name, value string) { a.Env[name] = core.EnvValue{Value: value} }
+	due := cmp.Or(r.Scheduled, r.Created)
+	set("STADION_JOB_ID", r.Job.Name())
+	set("STADION_RUN_ID", r.ID)
+	set("STADION_SCHEDULED_AT", due.String())
+	set("STADION_ATTEMPT", strconv.Itoa(r.Attempts+1))
+	if r.Job.Dialect() == core.Chronos {
+		set("mesos_task_id", string(i.ID.Task(core.AppContainer, r.Launches+1)))
+		set("CHRONOS_JOB_RUN_TIME", strconv.FormatInt(int64(due), 10))
+		set("CHRONOS_JOB_RUN_ATTEMPT", strconv.Itoa(r.Attempts))
+	}
+	if r.Element != nil {
+		v.elementEnv(j.Workflow, r, set)
+	}
+	if r.Arguments != "" && a.Cmd != nil {
+		a.Cmd = new(*a.Cmd + " " + r.Arguments)
+	} else if r.Arguments != "" {
+		a.Args = slices.Concat(a.Args, strings.Fields(r.Arguments))
+	}
+	return a
+}
+
+func (v *View) elementEnv(w *core.Workflow, r *core.Run, set func(name, value string)) {
+	at := r.Element
+	set("STADION_RUN_ID", at.Run)
+	set("STADION_STEP", at.Step)
+	if at.Item != nil {
+		set("ITEM", core.Value{Raw: at.Item}.Text())
+		set("ITEM_INDEX", strconv.Itoa(at.Index))
+	}
+	e, _ := v.Job(r.Job)
+	parent, _ := e.Run(at.Run)
+	for name := range w.Parameters {
+		if value, _ := v.Resolve(w, parent, name); len(value.Raw) <= maxParameterInEnv {
+			set("PARAM_"+name, value.Text())
+		}
+	}
+	ancestors := w.Ancestors(at.Step)
+	for n := range w.Steps {
+		if id := w.Steps[n].ID; ancestors[id] {
+			for name, value := range v.Step(parent, id).Outputs {
+				set("OUTPUT_"+strings.ReplaceAll(id, "-", "_")+"_"+name, value.Text())
+			}
+		}
+	}
+}
+
+// Resolve is the value of a parameter or of "<step>.<output>" in the run of a workflow.
+func (v *View) Resolve(w *core.Workflow, r *core.Run, reference string) (value core.Value, ok bool) {
+	if step, name, isOutput := strings.Cut(reference, "."); isOutput {
+		value, ok = v.Step(r, step).Outputs[name]
+	} else if value, ok = r.Parameters[reference]; !ok {
+		value, ok = w.Parameters[reference]
+	}
+	return value, ok
+}

@@ -1,0 +1,249 @@
+package chronos
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/calendar"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+)
+
+// standing are the fields of a job that the server changes.
+type standing struct {
+	Successes   int      `json:"successCount" min:"0"`
+	Errors      int      `json:"errorCount" min:"0"`
+	InARow      int      `json:"errorsSinceLastSuccess" min:"0"`
+	LastSuccess string   `json:"lastSuccess"`
+	LastError   string   `json:"lastError"`
+	Disabled    bool     `json:"disabled"`
+	Schedule    string   `json:"schedule,omitempty" max:"200"`
+	Zone        *string  `json:"scheduleTimeZone,omitempty" max:"100"`
+	Parents     []string `json:"parents,omitempty" max:"1000"`
+}
+
+// job is the whole job object.
+type job struct {
+	definition
+	standing
+}
+
+var nameForm = regexp.MustCompile(`^[\w.-]+$`)
+
+// ownPaths turns the paths of an app into those of a job.
+var ownPaths = strings.NewReplacer("/env", "/environmentVariables")
+
+func (cfg *Config) putScheduled(c *dialect.Call) error {
+	if c.Request.Header.Get("Content-Type") != "" && !dialect.SendsJSON(c.Request) {
+		return dialect.ErrMediaType
+	}
+	in := &job{}
+	if err := c.DecodeLoosely(in); err != nil {
+		return err
+	}
+	if len(in.Parents) > 0 {
+		return badRequest("a job with parents belongs to /v1/scheduler/dependency")
+	}
+	return cfg.put(c, in, func(v *state.View, now core.Timestamp, j *core.Job) (err error) {
+		old, _ := v.Job(j.Key)
+		j.Schedule, err = in.schedule(old, now)
+		return err
+	})
+}
+
+func (cfg *Config) putDependent(c *dialect.Call) error {
+	in := &job{}
+	if err := c.DecodeLoosely(in); err != nil {
+		return err
+	}
+	return cfg.put(c, in, func(v *state.View, _ core.Timestamp, j *core.Job) error {
+		for _, name := range in.Parents {
+			j.Parents = withParents(j.Parents, core.Chronos.Key(name))
+		}
+		switch unknown, cycle := c.CheckParents(v, j); {
+		case len(j.Parents) == 0:
+			return badRequest("Error, parent does not exist")
+		case len(unknown) > 0:
+			return badRequest("Error, parent does not exist: %s", strings.Join(unknown, ", "))
+		case cycle:
+			return badRequest("Job '%s' would depend on itself by way of its parents", in.Name)
+		}
+		return nil
+	})
+}
+
+func withParents(list []core.JobKey, more ...core.JobKey) []core.JobKey {
+	for _, key := range more {
+		if !slices.Contains(list, key) {
+			list = append(list, key)
+		}
+	}
+	return list
+}
+
+// put creates or replaces a job, to which trigger gives its schedule or its parents.
+func (cfg *Config) put(c *dialect.Call, in *job, trigger func(*state.View, core.Timestamp, *core.Job) error) error {
+	key := core.Chronos.Key(in.Name)
+	switch {
+	case !nameForm.MatchString(in.Name) || strings.Trim(in.Name, ".") == "":
+		return badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
+	case !c.May(auth.Create|auth.Update, key):
+		return dialect.ErrForbidden
+	case len(in.URIs) > 0 && slices.Equal(in.URIs, urisOf(in.Fetch)): // read from the list and sent back
+		in.URIs = []string{}
+	case len(in.URIs) > 0 && len(in.Fetch) > 0:
+		return badRequest("Tried to add both uri (deprecated) and fetch parameters on %s", in.Name)
+	}
+	var bad core.Violations
+	sent := core.Job{Key: key, Task: in.task(cfg, &bad), Paused: in.Disabled, Forbid: !in.Concurrent,
+		SoftError: in.SoftError, HighPriority: in.HighPriority}
+	for _, d := range c.Definitions.CheckTask(sent.Task) {
+		bad.Add(ownPaths.Replace(d.Path), d.Errors...)
+	}
+	counters := core.JobCounters{Successes: in.Successes, Failures: in.Errors, InARow: in.InARow,
+		LastSuccess: readTime(in.LastSuccess, "/lastSuccess", &bad), LastFailure: readTime(in.LastError, "/lastError", &bad)}
+	var err error
+	if sent.Definition, err = core.EncodeJSON(in.definition); err != nil || len(bad) > 0 {
+		return cmp.Or(err, bad.Err(dialect.NotValid))
+	}
+	_, err = c.Edit(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
+		j := sent
+		return machine.JobChange{Put: []*core.Job{&j}, Counters: counters}, trigger(v, now, &j)
+	})
+	return c.Empty(http.StatusNoContent, err)
+}
+
+func readTime(text, at string, bad *core.Violations) core.Timestamp {
+	t, err := core.ParseTimestamp(text)
+	if err != nil && text != "" {
+		bad.Add(at, "must be a time like 2024-01-05T07:00:04.120Z")
+	}
+	return t
+}
+
+// schedule reads the schedule of a job that replaces old, which may be nil. One that is sent again, as it was written
+// or as it is shown, stays where it is: tools that sync send all jobs each time.
+func (in *job) schedule(old *state.JobEntry, now core.Timestamp) (*core.Schedule, error) {
+	s := &core.Schedule{Timing: core.Timing{Interval: in.Schedule}}
+	if in.Schedule == "" {
+		s.Interval = "R1/" + now.String() + "/PT24H"
+	} else if in.Zone != nil {
+		s.Zone = *in.Zone
+	}
+	if strings.Contains(s.Interval, "//") {
+		s.Since = now
+	}
+	if old != nil && old.Schedule != nil && old.Schedule.Zone == s.Zone &&
+		(s.Interval == old.Schedule.Interval || s.Interval == shownSchedule(old)) &&
+		(s.Since == 0 || old.Schedule.Due(&old.State) != 0) { // "at once" that is used up is meant anew
+		s.Timing = old.Schedule.Timing
+	}
+	if err := s.Compile(); err != nil {
+		return nil, badRequest("Cannot parse schedule '%s': %v", in.Schedule, err)
+	}
+	if intervalOf(s).Start.Year() < 1970 {
+		return nil, badRequest("Scheduled start date '%s' is before 1970!", intervalOf(s).Start.Format(startLayout))
+	}
+	if in.Epsilon != "" {
+		p, err := calendar.ParsePeriod(in.Epsilon)
+		if err != nil {
+			return nil, badRequest("Cannot parse epsilon: %v", err)
+		}
+		s.DeadlineMs = p.Duration().Milliseconds()
+	}
+	return s, nil
+}
+
+// deleteJob hands a job's triggers on to its children (J-55).
+func deleteJob(c *dialect.Call, found *state.JobEntry) error {
+	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
+		e, ok := v.Job(found.Key)
+		if !ok {
+			return ch, machine.ErrNoJob
+		}
+		for _, key := range v.Children(e.Key) {
+			child, _ := v.Job(key)
+			j := *child.Job
+			others := slices.DeleteFunc(slices.Clone(j.Parents), func(k core.JobKey) bool { return k == e.Key })
+			if j.Parents = withParents(others, e.Parents...); len(j.Parents) == 0 {
+				s := *e.Schedule
+				if intervalOf(&s).Count != calendar.Forever {
+					s.Interval = shownSchedule(e)
+				}
+				j.Parents, j.Schedule, j.Paused = nil, &s, j.Paused || e.Paused
+				err = errors.Join(err, s.Compile())
+			}
+			ch.Put = append(ch.Put, &j)
+		}
+		ch.Remove = e.Job
+		return ch, err
+	})
+	return c.Empty(http.StatusNoContent, err)
+}
+
+func runJob(c *dialect.Call, e *state.JobEntry) error {
+	_, err := c.Do("start-run", e.Key, machine.StartRun{Job: e.Key, UnlessBusy: true,
+		Arguments: strings.ReplaceAll(c.Query("arguments"), ";", "")})
+	return c.Empty(http.StatusNoContent, err)
+}
+
+func killTasks(c *dialect.Call, e *state.JobEntry) error {
+	_, err := c.Do("stop-run", e.Key, machine.StopRun{Job: e.Key})
+	return c.Empty(http.StatusNoContent, err)
+}
+
+func markSuccess(c *dialect.Call) error {
+	key := core.Chronos.Key(c.Vars["name"])
+	_, err := c.Do("mark-success", key, machine.MarkSucceeded{Job: key})
+	if err != nil && !errors.Is(err, machine.ErrNoJob) {
+		return err
+	}
+	return c.Text(http.StatusOK, "application/json",
+		fmt.Appendf(nil, "marked job %s as successful: %t", key.Name(), err == nil))
+}
+
+// report passes on what the task of the path tells, if it is one of a job that takes that.
+func report(c *dialect.Call, cmd machine.ReportTask, takes func(*core.Job) bool, which string) error {
+	cmd.Task = core.TaskID(c.Vars["task"])
+	if r, _, ok := c.View.RunOfTask(cmd.Task); ok {
+		if j, _ := c.View.TaskOf(r); j != nil && j.Key.Dialect() == core.Chronos && takes(j) {
+			if _, err := c.Do("report", r.Job, cmd); !errors.Is(err, machine.ErrNoRun) {
+				return c.Empty(http.StatusNoContent, err)
+			}
+		}
+	}
+	return badRequest("Task '%s' is no active task of %s", cmd.Task, which)
+}
+
+func reportTask(c *dialect.Call) error {
+	var in struct {
+		StatusCode int `json:"statusCode" need:""`
+	}
+	if err := c.DecodeLoosely(&in); err != nil {
+		return err
+	}
+	return report(c, machine.ReportTask{StatusCode: &in.StatusCode}, func(j *core.Job) bool { return j.Task.Async },
+		"an async job")
+}
+
+func progress(c *dialect.Call, e *state.JobEntry) error {
+	var in struct {
+		More int `json:"numAdditionalElementsProcessed" need:"" min:"0" max:"1e15"`
+	}
+	if err := c.DecodeLoosely(&in); err != nil {
+		return err
+	}
+	if !definitionOf(e.Job).DataProcessing {
+		return badRequest("Job '%s' is not enabled to track data: set dataProcessingJobType", e.Key.Name())
+	}
+	return report(c, machine.ReportTask{Processed: int64(in.More)}, func(j *core.Job) bool { return j.Key == e.Key },
+		"this job")
+}

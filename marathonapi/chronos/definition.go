@@ -1,0 +1,230 @@
+package chronos
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+)
+
+// definition is what is kept of a job as it was sent (chronos.md 3).
+type definition struct {
+	Name              string     `json:"name" need:"" max:"170"`
+	Command           string     `json:"command"`
+	Shell             bool       `json:"shell" default:"true"`
+	Epsilon           string     `json:"epsilon,omitempty"`
+	Async             *bool      `json:"async,omitempty"`
+	Executor          string     `json:"executor"`
+	ExecutorFlags     string     `json:"executorFlags"`
+	TaskInfoData      string     `json:"taskInfoData"`
+	Retries           int        `json:"retries" default:"2" min:"0"`
+	Owner             string     `json:"owner" max:"4096"`
+	OwnerName         string     `json:"ownerName" max:"4096"`
+	Description       string     `json:"description" max:"65536"`
+	CPUs              core.Num   `json:"cpus" min:"0"`
+	Disk              core.Num   `json:"disk" min:"0"`
+	Mem               core.Num   `json:"mem" min:"0"`
+	SoftError         bool       `json:"softError"`
+	DataProcessing    bool       `json:"dataProcessingJobType"`
+	Fetch             []fetch    `json:"fetch"`
+	URIs              []string   `json:"uris"`
+	Env               []variable `json:"environmentVariables"`
+	Arguments         []string   `json:"arguments"`
+	HighPriority      bool       `json:"highPriority"`
+	RunAsUser         string     `json:"runAsUser"`
+	Concurrent        bool       `json:"concurrent"`
+	MaxCompletionTime int        `json:"maxCompletionTime" min:"0"`
+	Container         *container `json:"container,omitempty"`
+	Constraints       [][]string `json:"constraints"`
+}
+
+type fetch struct {
+	URI        string `json:"uri" need:""`
+	Executable bool   `json:"executable"`
+	Cache      bool   `json:"cache"`
+	Extract    bool   `json:"extract" default:"true"`
+	OutputFile string `json:"output_file,omitempty"`
+}
+
+type variable struct {
+	Name  string `json:"name" need:"" min:"1"`
+	Value string `json:"value"`
+}
+
+type container struct {
+	Type           string           `json:"type" default:"DOCKER"`
+	Image          string           `json:"image"`
+	Network        string           `json:"network" default:"HOST" enum:"BRIDGE|HOST|USER"`
+	NetworkName    string           `json:"networkName,omitempty"`
+	NetworkInfos   []networkInfo    `json:"networkInfos" max:"100"`
+	Volumes        []volume         `json:"volumes"`
+	ForcePullImage bool             `json:"forcePullImage"`
+	Parameters     []core.Parameter `json:"parameters"`
+}
+
+type networkInfo struct {
+	Name         string           `json:"name" need:""`
+	Protocol     string           `json:"protocol,omitempty" enum:"IPv4|IPv6"`
+	Labels       []core.Parameter `json:"labels"`
+	PortMappings []struct {
+		HostPort      int    `json:"hostPort,string" min:"0" max:"65535"`
+		ContainerPort int    `json:"containerPort,string" min:"0" max:"65535"`
+		Protocol      string `json:"protocol,omitempty"`
+	} `json:"portMappings"`
+}
+
+type volume struct {
+	HostPath      string `json:"hostPath,omitempty"`
+	ContainerPath string `json:"containerPath" need:"" min:"1"`
+	Mode          string `json:"mode,omitempty"`
+	External      *struct {
+		Name     string           `json:"name" need:""`
+		Provider string           `json:"provider" need:""`
+		Options  []core.Parameter `json:"options"`
+	} `json:"external,omitempty"`
+}
+
+// fetches are what is fetched, in whichever form it was named.
+func (d *definition) fetches() []fetch {
+	list := slices.Clone(d.Fetch)
+	for _, uri := range d.URIs {
+		list = append(list, fetch{URI: uri, Extract: true})
+	}
+	return list
+}
+
+// task fills in the defaults and translates. What is wrong goes to bad.
+func (d *definition) task(cfg *Config, bad *core.Violations) *core.JobTask {
+	d.CPUs, d.Mem, d.Disk = cmp.Or(d.CPUs, cfg.CPUs), cmp.Or(d.Mem, cfg.Mem), cmp.Or(d.Disk, cfg.Disk)
+	t := &core.JobTask{CPUs: d.CPUs, Mem: d.Mem, Disk: d.Disk, Env: d.environment(), Async: d.Async != nil && *d.Async,
+		Retry: core.Retry{Attempts: d.Retries + 1}, TimeoutMs: 1000 * int64(d.MaxCompletionTime)}
+	if d.RunAsUser = cmp.Or(d.RunAsUser, cfg.User); d.RunAsUser != cfg.User {
+		t.User = optional(d.RunAsUser)
+	}
+	for _, f := range d.fetches() {
+		t.Fetch = append(t.Fetch, core.Artifact{URI: f.URI, Executable: f.Executable, Cache: f.Cache, Extract: f.Extract,
+			DestPath: optional(f.OutputFile)})
+	}
+	for n, c := range d.Constraints {
+		if len(c) != 3 || !slices.Contains([]string{"EQUALS", core.Like, core.Unlike}, c[1]) {
+			bad.Add("/constraints/"+strconv.Itoa(n), "must be [attribute, EQUALS or LIKE or UNLIKE, value]")
+			continue
+		}
+		con := core.Constraint{Field: c[0], Operator: c[1], Value: c[2], HasValue: true}
+		if !con.HasPattern() { // IS takes only some texts
+			con.Operator, con.Value = core.Like, regexp.QuoteMeta(c[2])
+		}
+		t.Constraints = append(t.Constraints, con)
+	}
+	if d.Container != nil && d.Container.Image == "" {
+		d.Container = nil
+	}
+	if d.Container != nil {
+		d.Container.translate(t, bad)
+	}
+	if d.command(t); t.Cmd == nil && len(t.Args) == 0 && t.Container == nil && t.Executor == "" {
+		bad.Add("/command", "is needed where there is neither a container with an image nor an executor")
+	}
+	return t
+}
+
+func optional(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+var remoteCommand = regexp.MustCompile(`^(http|ftp)s?://`)
+
+// command is J-56.
+func (d *definition) command(t *core.JobTask) {
+	words := slices.Concat(d.Arguments)
+	if uri, rest, _ := strings.Cut(d.Command, " "); remoteCommand.MatchString(uri) {
+		file, _, _ := strings.Cut(uri, "?")
+		file = path.Base(file)
+		t.Fetch = append(t.Fetch, core.Artifact{URI: uri, Executable: true, DestPath: &file})
+		words = slices.Insert(words, 0, strings.TrimSpace("./"+file+" "+rest))
+	} else if d.Command != "" {
+		words = slices.Insert(words, 0, d.Command)
+	}
+	if d.Shell && d.Command != "" {
+		t.Cmd = new(strings.Join(words, " "))
+	} else {
+		t.Args = words
+	}
+	if d.Executor != "" {
+		t.Executor, t.Data = d.Executor, cmp.Or(d.TaskInfoData, d.ExecutorFlags+"|"+d.Command)
+	}
+}
+
+// environment is the part of chronos.md 9 that is the same for all runs.
+func (d *definition) environment() map[string]core.EnvValue {
+	env := map[string]core.EnvValue{}
+	for _, v := range slices.Concat(d.Env, []variable{{"CHRONOS_JOB_NAME", d.Name}, {"CHRONOS_JOB_OWNER", d.Owner},
+		{"CHRONOS_RESOURCE_CPU", text(d.CPUs)}, {"CHRONOS_RESOURCE_MEM", text(d.Mem)},
+		{"CHRONOS_RESOURCE_DISK", text(d.Disk)}}) {
+		if v.Name != "HOST" && v.Name != "MESOS_TASK_ID" { // those of the launch win
+			env[v.Name] = core.EnvValue{Value: v.Value}
+		}
+	}
+	return env
+}
+
+func text(n core.Num) string { return string(n.Append(nil)) }
+
+func (c *container) translate(t *core.JobTask, bad *core.Violations) {
+	t.Container = &core.Container{Type: strings.ToUpper(c.Type),
+		Docker: &core.Docker{Image: c.Image, ForcePullImage: c.ForcePullImage, Parameters: c.Parameters}}
+	if t.Container.Type != "DOCKER" && t.Container.Type != "MESOS" {
+		bad.Add("/container/type", "must be DOCKER or MESOS")
+	}
+	for n, v := range c.Volumes {
+		out := core.AppVolume{ContainerPath: v.ContainerPath, HostPath: optional(v.HostPath),
+			Mode: cmp.Or(strings.ToUpper(v.Mode), "RW")}
+		if out.Mode != "RO" && out.Mode != "RW" {
+			bad.Add(fmt.Sprintf("/container/volumes/%d/mode", n), "must be RO or RW")
+		}
+		if x := v.External; x != nil {
+			options := asMap(append(slices.Clip(x.Options), core.Parameter{Key: "dvdi/driver", Value: x.Provider}))
+			out.HostPath, out.External = nil, &core.ExternalVolume{Name: x.Name, Provider: core.ProviderDVDI,
+				Options: core.ExternalOption{DVDI: options}}
+		}
+		t.Container.Volumes = append(t.Container.Volumes, out)
+	}
+	infos := c.NetworkInfos
+	if len(infos) == 0 && c.NetworkName != "" {
+		infos = []networkInfo{{Name: c.NetworkName}}
+	}
+	for _, n := range infos {
+		t.Networks = append(t.Networks, core.Network{Name: &n.Name, Mode: core.NetworkContainer, Labels: asMap(n.Labels)})
+		for _, p := range n.PortMappings {
+			t.Container.PortMappings = append(t.Container.PortMappings, core.PortMapping{ContainerPort: p.ContainerPort,
+				HostPort: &p.HostPort, Protocol: cmp.Or(strings.ToLower(p.Protocol), "tcp"), NetworkNames: []string{n.Name}})
+		}
+	}
+	switch docker := t.Container.Type == "DOCKER"; {
+	case c.Network == "BRIDGE" && (docker || len(infos) == 0):
+		t.Networks = []core.Network{{Mode: core.NetworkBridge}}
+	case c.Network == "HOST" && docker:
+		t.Networks, t.Container.PortMappings = nil, nil
+	case c.Network == "USER" && len(infos) == 0:
+		bad.Add("/container/networkInfos", "must name the network when network is USER")
+	}
+}
+
+func asMap(list []core.Parameter) map[string]string {
+	if len(list) == 0 {
+		return nil
+	}
+	m := map[string]string{}
+	for _, p := range list {
+		m[p.Key] = p.Value
+	}
+	return m
+}

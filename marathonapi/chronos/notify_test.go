@@ -1,0 +1,90 @@
+package chronos
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/textproto"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"stadion/core"
+)
+
+func event(kind string, state core.RunState) core.Event {
+	return core.Event{Type: kind, Body: &core.JobEvent{Dialect: core.Chronos, JobID: "x", State: string(state),
+		Job:      &core.Job{Definition: []byte(`{"name":"x","owner":"a@example.org, b@example.org"}`)},
+		Counters: core.JobCounters{Failures: 3}}}
+}
+
+// serveMail takes mails until the listener is closed.
+func serveMail(l net.Listener, got chan<- string) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		c := textproto.NewConn(conn)
+		for answer, line := "220 here", ""; c.PrintfLine("%s", answer) == nil; answer = "250 ok" {
+			if line, err = c.ReadLine(); err != nil {
+				break
+			}
+			if line == "DATA" && c.PrintfLine("354 go on") == nil {
+				text, _ := c.ReadDotBytes()
+				got <- string(text)
+			}
+		}
+		c.Close()
+	}
+}
+
+func TestOwnersAreTold(t *testing.T) {
+	got := make(chan string, 10)
+	var down atomic.Bool
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !down.Swap(true) { // the first try fails
+			w.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		user, _, _ := r.BasicAuth()
+		body, _ := io.ReadAll(r.Body)
+		got <- user + string(body)
+	}))
+	defer web.Close()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go serveMail(l, got)
+	n := NewNotifier(Notifications{Cluster: "prod", URL: web.URL, Credentials: "me:pw", SlackURL: web.URL,
+		MailServer: l.Addr().String(), MailFrom: "jobs@example.org"}, func(err error) { got <- err.Error() })
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go n.Run(ctx)
+	n.Publish([]core.Event{event(core.RunFinished, core.StateSucceeded), event(core.RunFailed, core.StateStopped),
+		event(core.JobDeleted, "")})
+	all := ""
+	for range 5 {
+		all += <-got + "\n"
+	}
+	for part, times := range map[string]int{"[prod] [Chronos] Your job 'x' was deleted!": 5, "To: <a@example.org>": 1,
+		"To: <b@example.org>": 1, `"to":"b@example.org"`: 1, `me{`: 2, `"errorCount":"3"`: 2, `{"text"`: 1} {
+		if strings.Count(all, part) != times {
+			t.Errorf("%s is not %d times in\n%s", part, times, all)
+		}
+	}
+}
+
+func TestChannelThatIsDownHoldsNothingUp(t *testing.T) {
+	dropped := 0
+	n := NewNotifier(Notifications{URL: "http://127.0.0.1:1"}, func(error) { dropped++ })
+	n.Publish(slices.Repeat([]core.Event{event(core.RunFailed, core.StateFailed)}, MaxPending+2))
+	if dropped != 2 {
+		t.Errorf("%d are dropped", dropped)
+	}
+}

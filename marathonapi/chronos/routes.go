@@ -1,0 +1,82 @@
+package chronos
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+)
+
+// Config holds the flags of chronos.md 11 that shape definitions and answers; what is zero has Chronos' default.
+type Config struct {
+	CPUs, Mem, Disk core.Num // of jobs that name none; MiB
+	User            string   // of the framework
+	HistoryLimit    int      // tasks that the statistics of a job list
+}
+
+// Prefixes are where Chronos 3 and Chronos 2 have their routes.
+var Prefixes = []string{"/v1/scheduler", "/scheduler"}
+
+// Routes are those of chronos.md 2 below each prefix, but for what tells of the server itself.
+func Routes(cfg Config) (all []dialect.Route) {
+	cfg = Config{cmp.Or(cfg.CPUs, 0.1), cmp.Or(cfg.Mem, 128), cmp.Or(cfg.Disk, 256), cmp.Or(cfg.User, "root"),
+		cmp.Or(cfg.HistoryLimit, 5)}
+	dry := dialect.DryRun
+	for _, p := range Prefixes {
+		all = append(all, []dialect.Route{
+			{Method: "GET", Pattern: p + "/jobs", Handle: listJobs},
+			{Method: "GET", Pattern: p + "/jobs/search", Handle: search},
+			{Method: "GET", Pattern: p + "/jobs/summary", Handle: summary},
+			{Method: "POST", Pattern: p + "/iso8601", Query: dry, Handle: cfg.putScheduled},
+			{Method: "PUT", Pattern: p + "/iso8601", Query: dry, Handle: cfg.putScheduled},
+			{Method: "POST", Pattern: p + "/dependency", Query: dry, Handle: cfg.putDependent},
+			{Method: "PUT", Pattern: p + "/dependency", Query: dry, Handle: cfg.putDependent},
+			{Method: "GET", Pattern: p + "/job/{name}", Handle: onJob(auth.View, getJob)},
+			{Method: "PUT", Pattern: p + "/job/{name}", Query: []string{"arguments"}, Handle: onJob(auth.Update, runJob)},
+			{Method: "DELETE", Pattern: p + "/job/{name}", Query: dry, Handle: onJob(auth.Delete, deleteJob)},
+			{Method: "PUT", Pattern: p + "/job/success/{name}", Handle: markSuccess},
+			{Method: "GET", Pattern: p + "/job/stat/{name}", Handle: onJob(auth.View, cfg.jobStat)},
+			{Method: "GET", Pattern: p + "/job/{name}/explain", Handle: onJob(auth.View, explainJob)},
+			{Method: "POST", Pattern: p + "/job/{name}/task/{task}/progress", Handle: onJob(auth.Update, progress)},
+			{Method: "DELETE", Pattern: p + "/task/kill/{name}", Handle: onJob(auth.Update, killTasks)},
+			{Method: "PUT", Pattern: p + "/task/{task}", Handle: reportTask},
+			{Method: "GET", Pattern: p + "/stats/{percentile}", Handle: stats},
+			{Method: "GET", Pattern: p + "/graph/dot", Handle: graphDot},
+			{Method: "GET", Pattern: p + "/graph/csv", Handle: graphCSV},
+		}...)
+	}
+	return all
+}
+
+type object = map[string]any
+
+func badRequest(format string, args ...any) error {
+	return dialect.Errorf(core.BadRequest, format, args...)
+}
+
+// onJob finds the job of the path, on which the client needs a right.
+func onJob(right auth.Right, h func(*dialect.Call, *state.JobEntry) error) func(*dialect.Call) error {
+	return func(c *dialect.Call) error {
+		e, err := c.Job(right, core.Chronos.Key(c.Vars["name"]))
+		if err == nil {
+			err = h(c, e)
+		}
+		if errors.Is(err, machine.ErrNoJob) {
+			return badRequest("Job '%s' not found", c.Vars["name"])
+		}
+		return err
+	}
+}
+
+// Refuse is the answer to a request that has failed: one sentence (J-63), and 400 for whatever is wrong with it.
+func Refuse(_ *http.Request, status int, e *core.Error) (int, any) {
+	if status == http.StatusUnprocessableEntity || status == http.StatusConflict {
+		status = http.StatusBadRequest
+	}
+	return status, object{"message": e.Error(), "status": http.StatusText(status)}
+}

@@ -1,0 +1,119 @@
+package dialect
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/jobs"
+)
+
+// Edit changes definitions if the client has the right to all that the change touches. A dry run only says what it
+// would be.
+func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
+	judged := machine.EditJobs(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
+		ch, err := edit(v, now)
+		if err == nil && !c.mayChange(v, ch) {
+			err = ErrForbidden
+		}
+		return ch, err
+	})
+	if c.Dry {
+		return judged(c.View, c.Now)
+	}
+	before := c.View
+	result, err := c.Submit(judged)
+	ch, _ := result.(machine.JobChange)
+	record := auth.AuditRecordOf(c.Request.Context())
+	record.Later(func() { writeDown(record, before, ch) })
+	return ch, err
+}
+
+// Update is Edit for one job that exists: change gets a copy of it.
+func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) error) (*core.Job, error) {
+	if !c.May(auth.Update, key) {
+		return nil, ErrForbidden
+	}
+	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+		e, ok := v.Job(key)
+		if !ok {
+			return machine.JobChange{}, machine.ErrNoJob
+		}
+		j := *e.Job
+		return machine.JobChange{Put: []*core.Job{&j}}, change(v, &j)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return ch.Put[0], nil
+}
+
+func (c *Call) mayChange(v *state.View, ch machine.JobChange) bool {
+	for _, j := range ch.Put {
+		right := auth.Create
+		if _, exists := v.Job(j.Key); exists {
+			right = auth.Update
+		}
+		if !c.May(right, j.Key) {
+			return false
+		}
+	}
+	return ch.Remove == nil || c.May(auth.Delete, ch.Remove.Key)
+}
+
+func writeDown(record *auth.AuditRecord, before *state.View, ch machine.JobChange) {
+	if ch.Remove != nil {
+		record.Add(auth.Entry{ID: ch.Remove.Key.Path(), Change: "remove"})
+	}
+	for _, j := range ch.Put {
+		entry := auth.Entry{ID: j.Key.Path(), Change: "create", Diff: map[string]auth.Change{}}
+		var from map[string]json.RawMessage
+		if old, ok := before.Job(j.Key); ok {
+			entry.Change, from = "update", fieldsOf(old.Job)
+		}
+		to := fieldsOf(j)
+		for _, fields := range []map[string]json.RawMessage{from, to} {
+			for name := range fields {
+				if !bytes.Equal(from[name], to[name]) {
+					entry.Diff[name] = auth.Change{From: from[name], To: to[name]}
+				}
+			}
+		}
+		record.Add(entry)
+	}
+}
+
+func fieldsOf(j *core.Job) (fields map[string]json.RawMessage) {
+	text, err := Extended{j.Definition, struct {
+		Schedule *core.Schedule `json:"schedule,omitempty"`
+		Parents  []string       `json:"parents,omitempty"`
+		Paused   bool           `json:"paused"`
+		Forbid   bool           `json:"forbidConcurrency"`
+	}{j.Schedule, jobs.Names(j.Parents), j.Paused, j.Forbid}}.MarshalJSON()
+	if err != nil || json.Unmarshal(text, &fields) != nil {
+		return nil
+	}
+	return fields
+}
+
+// CheckParents names the parents of a job that do not exist, or are new to it and hidden from the client, and reports
+// whether the job would be its own ancestor.
+func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle bool) {
+	old, exists := v.Job(j.Key)
+	for _, key := range j.Parents {
+		if _, ok := v.Job(key); !ok || !c.May(auth.View, key) && !(exists && slices.Contains(old.Parents, key)) {
+			unknown = append(unknown, key.Name())
+		}
+	}
+	seen := map[core.JobKey]bool{}
+	for open := slices.Clone(j.Parents); exists && len(open) > 0; open = open[1:] {
+		if e, ok := v.Job(open[0]); ok && !seen[e.Key] {
+			seen[e.Key], open = true, append(open, e.Parents...)
+		}
+	}
+	return unknown, seen[j.Key]
+}

@@ -1,0 +1,156 @@
+package marathonapi
+
+import (
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+	"stadion/marathonapi/jobs"
+)
+
+const jobPattern = "/v2/jobs/{dialect}/{name}"
+
+var (
+	jobSchema = schemaOf(reflect.TypeFor[jobs.Summary](), true)
+	runSchema = schemaOf(reflect.TypeFor[jobs.Run](), true)
+)
+
+// jobRoutes show and steer the jobs of all dialects alike; definitions are changed in their own APIs.
+var jobRoutes = []Route{
+	{
+		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "offset", "limit"}, Produces: asJSON,
+		Section: "18", Summary: "jobs of all dialects, failed ones first",
+		Answer: schemaOf(reflect.TypeFor[jobs.List](), true), Needs: needFilter, handle: asCall(listJobs),
+	},
+	{
+		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: asJSON, Section: "18",
+		Summary: "a job with its runs", Answer: schemaOf(reflect.TypeFor[jobs.Detail](), true), Needs: needAny,
+		handle: onJob(auth.View, getJob),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/pause", Query: dialect.DryRun, Produces: asJSON, Section: "18",
+		Summary: "keep a job from starting by itself", Answer: jobSchema, Needs: needAny,
+		handle: onJob(auth.Update, pauseJob(true)),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/resume", Query: dialect.DryRun, Produces: asJSON, Section: "18",
+		Summary: "let it start again, without what it has missed", Answer: jobSchema, Needs: needAny,
+		handle: onJob(auth.Update, pauseJob(false)),
+	},
+	{
+		Method: "PUT", Pattern: jobPattern + "/history", Consumes: typeJSON, Section: "18",
+		Summary: "take over counters and runs from another scheduler", Success: []int{204},
+		Body: schemaOf(reflect.TypeFor[jobs.History](), false), Needs: needAny, handle: onJob(auth.Update, importRuns),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/runs", Produces: asJSON, Section: "18", Summary: "run a job now",
+		Answer: runSchema, Success: []int{201}, Needs: needAny, handle: onJob(auth.Update, startRun),
+	},
+	{
+		Method: "GET", Pattern: jobPattern + "/runs/{run}", Query: []string{"offset", "limit"}, Produces: asJSON,
+		Section: "18", Summary: "a run with its tasks or steps", Answer: runSchema, Needs: needAny,
+		handle: onJob(auth.View, getRun),
+	},
+	{
+		Method: "POST", Pattern: jobPattern + "/runs/{run}/stop", Produces: asJSON, Section: "18",
+		Summary: "stop a run", Answer: runSchema, Needs: needAny, handle: onJob(auth.Update, stopRun),
+	},
+}
+
+type jobHandler func(*dialect.Call, *state.JobEntry, jobs.Page) error
+
+// onJob finds the job of the path, on which the client needs a right.
+func onJob(right auth.Right, h jobHandler) func(*Server, *request) error {
+	return asCall(func(c *dialect.Call) error {
+		e, err := c.Job(right, core.Dialect(c.Vars["dialect"]).Key(c.Vars["name"]))
+		if err != nil {
+			return err
+		}
+		page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
+		if err != nil {
+			return err
+		}
+		return h(c, e, page)
+	})
+}
+
+func listJobs(c *dialect.Call) error {
+	page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
+	if err != nil {
+		return err
+	}
+	d := core.Dialect(c.Query("dialect"))
+	if !slices.Contains([]core.Dialect{"", core.Metronome, core.Chronos, core.Workflows}, d) {
+		return badRequest("The query parameter dialect must be metronome, chronos or workflow.")
+	}
+	return c.JSON(http.StatusOK, c.List(d, c.Query("q"), page))
+}
+
+func getJob(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	return c.JSON(http.StatusOK, c.Detail(e, page))
+}
+
+func pauseJob(paused bool) jobHandler {
+	return func(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
+		j, err := c.Update(e.Key, func(_ *state.View, j *core.Job) error {
+			j.Paused = paused
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		after := *e
+		after.Job, after.State.Decided = j, max(e.State.Decided, c.Now)
+		return c.JSON(http.StatusOK, c.Summary(&after))
+	}
+}
+
+func importRuns(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
+	body, err := c.Body()
+	if err != nil {
+		return err
+	}
+	var h jobs.History
+	if err := json.Unmarshal(body, &h); err != nil {
+		return badRequest("Invalid JSON: " + err.Error())
+	}
+	rows, err := h.Rows(e.Key)
+	if err == nil {
+		_, err = c.Do("import-history", e.Key, machine.ImportHistory{Job: e.Key, Counters: h.JobCounters, Runs: rows})
+	}
+	return c.Empty(http.StatusNoContent, err)
+}
+
+func startRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	r, err := c.Do("start-run", e.Key, machine.StartRun{Job: e.Key, UnlessBusy: e.Key.Dialect() == core.Chronos})
+	if err != nil {
+		return err
+	}
+	if r == nil {
+		return dialect.Errorf(core.Conflict,
+			"A job of Chronos does not start while it is paused, while a run waits or, unless it is concurrent, runs.")
+	}
+	return c.JSON(http.StatusCreated, c.Run(r, page))
+}
+
+func getRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	r, ok := e.Run(c.Vars["run"])
+	if !ok {
+		return machine.ErrNoRun
+	}
+	return c.JSON(http.StatusOK, c.Run(r, page))
+}
+
+func stopRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+	r, err := c.Do("stop-run", e.Key, machine.StopRun{Job: e.Key, ID: c.Vars["run"]})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, c.Run(r, page))
+}

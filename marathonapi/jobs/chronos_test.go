@@ -1,0 +1,190 @@
+package jobs_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/machine"
+)
+
+const never = `,"schedule":"R0//P1D"`
+
+// chronos creates or replaces a job with further fields, each after a comma. Without any it runs once, now.
+func (r *rig) chronos(name, fields string) {
+	r.Helper()
+	path := "iso8601"
+	if strings.Contains(fields, "parents") {
+		path = "dependency"
+	}
+	r.must(204, "POST /v1/scheduler/"+path, `{"name":"`+name+`","command":"work"`+fields+`}`)
+}
+
+// TestFiniteSchedule: one late run, then exactly the rest (J-59), however often a tool sends the job again.
+func TestFiniteSchedule(t *testing.T) {
+	r := newRig(t)
+	const schedule = `,"schedule":"R3/2014-03-08T20:00:00Z/PT1H","scheduleTimeZone":"CET"`
+	r.chronos("A_b", schedule)
+	for n := range 3 {
+		task := r.launch(1)[0]
+		r.equal(task.Name+" "+env(task, "CHRONOS_JOB_RUN_TIME", "CHRONOS_JOB_RUN_ATTEMPT", "mesos_task_id"),
+			fmt.Sprint("ChronosTask:A_b ", 1704438000000+n*3600000, " 0 ", task.TaskID))
+		r.shows("/scheduler/job/A_b", "schedule", fmt.Sprintf("R%d/2024-01-05T%02d:00:00.000+01:00/PT1H", 2-n, 9+n))
+		r.failOver(0)
+		before := r.writes
+		r.chronos("A_b", schedule)
+		r.must(204, "POST /scheduler/iso8601", r.must(200, "GET /scheduler/jobs", "").Get("0").Raw)
+		r.equal(r.writes, before)
+		r.tell("FINISHED", task)
+		r.wait(time.Hour)
+	}
+	r.launch(0)
+	r.shows("/scheduler/job/A_b", "[disabled,successCount]", "[true,3]")
+	r.equal(len(r.told(core.JobDisabled))+len(r.skipped()), 1)
+	r.shows("/scheduler/job/stat/A_b", "[histogram.median,histogram.count,taskStatHistory.0.status]",
+		`[30000.0,3,"Success"]`)
+	r.shows("/scheduler/stats/mean", "@this", `[{"jobNameLabel":"A_b","time":30.0}]`)
+	r.shows("/scheduler/stats/count", "#", "0")
+}
+
+func TestOnceNowCanBeRepeated(t *testing.T) {
+	for _, fields := range []string{"", `,"schedule":"R1//PT1H"`, `,"schedule":"R//P"`} {
+		r := newRig(t)
+		for range 2 {
+			r.chronos("a", fields)
+			r.finish("FINISHED")
+		}
+		r.failOver(48 * time.Hour)
+		r.launch(0)
+	}
+}
+
+// TestEpsilon is J-70.
+func TestEpsilon(t *testing.T) {
+	r := newRig(t)
+	r.chronos("patient", `,"schedule":"R/2024-01-06/P1D"`)
+	r.chronos("strict", `,"schedule":"R/2024-01-06/P1D","epsilon":"PT30M"`)
+	r.failOver(72 * time.Hour)
+	r.equal(env(r.launch(1)[0], "CHRONOS_JOB_NAME"), "patient")
+}
+
+// TestNotConcurrent holds over failovers (J-50); what is dropped is told (J-67), and only a user enables (J-57).
+func TestNotConcurrent(t *testing.T) {
+	r := newRig(t)
+	r.chronos("a", `,"schedule":"R//PT1M","retries":0`)
+	r.shows("/scheduler/jobs/summary", "jobs.0.state", "queued")
+	task := r.launch(1)[0]
+	r.failOver(time.Minute)
+	r.must(204, "PUT /scheduler/job/a", "")
+	r.must(409, "POST /v2/jobs/chronos/a/runs", "")
+	r.shows("/scheduler/jobs/summary", "jobs.0.state", "1 running")
+	r.chronos("a", `,"schedule":"R//PT1M","disabled":true`)
+	r.tell("FAILED", task)
+	r.must(204, "PUT /scheduler/job/a", "")
+	r.wait(time.Hour)
+	r.launch(0)
+	r.equal(r.skipped(), "map[concurrency:3 disabled:1]")
+}
+
+// TestRetries: each run has its own (J-58), whatever ended the task (J-62).
+func TestRetries(t *testing.T) {
+	r := newRig(t, func(c *machine.JobConfig) { c.ChronosDisableAfter = 2 })
+	r.chronos("a", never+`,"softError":true`)
+	r.chronos("child", `,"parents":["a"]`)
+	for run := range 2 {
+		r.must(204, "PUT /scheduler/job/a", "")
+		for _, end := range []string{"ERROR", "GONE"} {
+			r.finish(end)
+			r.wait(59 * time.Second)
+			r.launch(0)
+			r.wait(time.Second)
+		}
+		r.equal(env(r.finish("DROPPED"), "CHRONOS_JOB_RUN_ATTEMPT"), 2)
+		r.shows("/scheduler/job/a", "[errorsSinceLastSuccess,disabled]", fmt.Sprintf("[%d,%t]", run+1, run == 1))
+		r.equal(env(r.finish("FINISHED"), "CHRONOS_JOB_NAME"), "child")
+	}
+	r.equal(r.send("GET /scheduler/graph/csv", "").Body, "node,a,failure,idle\nnode,child,success,idle\nlink,a,child\n")
+	r.holds(r.send("GET /scheduler/graph/dot", "").Body, `"a" -> "child"`)
+	r.equal(r.send("PUT /scheduler/job/success/a", "").Body, "marked job a as successful: true")
+	task := r.launch(1)[0]
+	r.must(204, "DELETE /scheduler/task/kill/child", "")
+	r.tell("KILLED", task)
+	r.wait(time.Hour)
+	r.launch(0)
+	r.shows("/scheduler/job/child", "[successCount,errorCount]", "[2,0]")
+}
+
+// TestCommands is J-56.
+func TestCommands(t *testing.T) {
+	for fields, want := range map[string]string{
+		``:               `true "work a b/c d" []`,
+		`,"shell":false`: `false "work" [work a b/c d]`,
+		`,"command":"http://files.example.org/x.sh"`:            `true "./x.sh a b/c d" []`,
+		`,"shell":false,"command":"","container":{"image":"i"}`: `false "" [a b/c d]`,
+	} {
+		r := newRig(t)
+		r.chronos("a", never+`,"arguments":["a"],"constraints":[["hostname","EQUALS","host"]]`+fields)
+		r.must(204, "PUT /scheduler/job/a?arguments=b/c;+d", "")
+		c, value := r.launch(1)[0].Command, ""
+		if c.Value != nil {
+			value = *c.Value
+		}
+		r.equal(fmt.Sprintf("%t %q %v", c.Shell, value, c.Arguments), want)
+	}
+	r := newRig(t)
+	r.chronos("a", `,"executor":"/bin/own -v","executorFlags":"-x"`)
+	task := r.launch(1)[0]
+	r.equal(*task.Executor.Command.Value+" "+string(task.Data), "/bin/own -v -x|work")
+}
+
+func TestTasksThatReport(t *testing.T) {
+	r := newRig(t)
+	r.chronos("a", `,"async":true,"dataProcessingJobType":true`)
+	first := r.finish("FINISHED").TaskID
+	r.failOver(time.Hour)
+	r.launch(0)
+	r.must(204, "PUT /scheduler/task/"+first, `{"statusCode":3}`)
+	r.wait(time.Minute)
+	second := r.launch(1)[0]
+	r.must(400, "PUT /scheduler/task/"+first, `{"statusCode":0}`)
+	r.must(204, "POST /scheduler/job/a/task/"+second.TaskID+"/progress", `{"numAdditionalElementsProcessed":5}`)
+	r.must(204, "PUT /scheduler/task/"+second.TaskID, `{"statusCode":0}`)
+	r.tell("FINISHED", second)
+	r.shows("/scheduler/job/stat/a", "taskStatHistory.#.[status,numElementsProcessed]", `[["Success",5],["Fail"]]`)
+}
+
+// TestDeletedParents is J-55.
+func TestDeletedParents(t *testing.T) {
+	r := newRig(t)
+	r.chronos("a", `,"schedule":"R/2024-01-01/P1D"`)
+	r.finish("FINISHED")
+	r.chronos("b", never)
+	r.chronos("middle", `,"parents":["a"]`)
+	r.chronos("last", `,"parents":["middle","b"]`)
+	for _, c := range [][2]string{{"middle", `[["b","a"]]`}, {"b", `[["a"]]`}, {"a", `["R/2024-01-01/P1D"]`}} {
+		r.must(204, "DELETE /scheduler/job/"+c[0], "")
+		r.shows("/scheduler/job/last", "[parents,schedule]", c[1])
+		r.launch(0)
+	}
+	r.failOver(24 * time.Hour)
+	r.launch(1)
+	r.equal(r.must(400, "DELETE /scheduler/job/a", "").Get("message"), "Job 'a' not found") // J-63
+}
+
+// TestCostOfAChange is J-68: it allocates about the same among many jobs.
+func TestCostOfAChange(t *testing.T) {
+	r, n := newRig(t), 0
+	create := func() {
+		n++
+		r.chronos(fmt.Sprint("job", n), never)
+	}
+	few := testing.AllocsPerRun(20, create)
+	for range 1000 {
+		create()
+	}
+	if many := testing.AllocsPerRun(20, create); many > 1.5*few {
+		t.Errorf("%v allocations among many, %v among few", many, few)
+	}
+}

@@ -1,0 +1,113 @@
+package jobs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/state"
+)
+
+// maxExplained bounds the waiting runs of one answer that are matched with the last offers of all agents.
+const maxExplained = 5
+
+// Explain tells why a job runs or not (J-60).
+func (r *Reader) Explain(e *state.JobEntry) Explanation {
+	x := Explanation{ID: e.Key.Name(), Text: r.nextStart(e), NextRunAt: nextRun(e), DecidedUntil: e.State.Decided,
+		LastSkip: e.State.LastSkip, MissingParents: Names(r.View.MissingParents(e)), Runs: r.Runs(e.Active())}
+	for _, run := range e.Active() {
+		if i := r.View.InstanceOfRun(run); i != nil && i.Scheduled() {
+			x.Offers = r.offers(i)
+			break
+		}
+	}
+	if n := slices.IndexFunc(x.Runs, func(run Run) bool { return run.WaitsFor != "" }); n >= 0 {
+		x.Text = fmt.Sprintf("Run %s: %s. %s", x.Runs[n].ID, strings.TrimSuffix(x.Runs[n].WaitsFor, "."), x.Text)
+	}
+	if s := x.LastSkip; s != nil {
+		x.Text += fmt.Sprintf(" It last left out the run of %s: %s.", s.Last, skipTexts[s.Reason])
+	}
+	return x
+}
+
+var skipTexts = map[string]string{
+	core.SkipConcurrency: "another run had not ended",
+	core.SkipDeadline:    "its starting deadline had passed",
+	core.SkipLimit:       "too many runs were due or had not ended",
+	core.SkipDisabled:    "the job was disabled",
+	core.SkipNoLeader:    "no server led at that time",
+}
+
+func (r *Reader) nextStart(e *state.JobEntry) string {
+	switch missing := r.View.MissingParents(e); {
+	case e.Schedule != nil && e.Schedule.Due(&e.State) == 0:
+		return "Its schedule has no further time."
+	case e.Paused:
+		return "It is paused: it does not start by itself."
+	case e.Schedule != nil && e.Forbid && len(e.Live) > 0:
+		return fmt.Sprintf("It starts next at %s, if run %s has ended.", nextRun(e), e.Live[0].ID)
+	case e.Schedule != nil:
+		return fmt.Sprintf("It starts next at %s.", nextRun(e))
+	case len(missing) > 0:
+		return "It starts after the next success of " + strings.Join(Names(missing), " and ") + "."
+	case len(e.Parents) > 0:
+		return "Its parents have succeeded: it starts when a run of its own has ended."
+	}
+	return "It has neither a schedule nor parents: it starts by hand only."
+}
+
+// waitsFor says what keeps a run from running, or from its end (JI-5).
+func (r *Reader) waitsFor(run *core.Run) string {
+	switch i := r.View.InstanceOfRun(run); {
+	case run.Ending:
+		return "a task of it is still being killed"
+	case run.Awaiting:
+		return "its task has ended and has not reported its result"
+	case i == nil && run.RetryAt != 0:
+		return "the next attempt follows at " + run.RetryAt.String()
+	case i == nil:
+	case i.Condition == core.Unreachable:
+		return fmt.Sprintf("agent %s is out of reach since %s; the task may still run", i.Agent.Host,
+			i.UnreachableSince())
+	case i.Condition.Launching():
+		return "its task is being started on " + i.Agent.Host
+	case i.Scheduled():
+		if x := r.offers(i); x != nil {
+			return x.Text
+		}
+		return "it waits for an offer"
+	}
+	return ""
+}
+
+// offers explains an instance that waits; nil when this answer has explained enough.
+func (r *Reader) offers(i *core.Instance) *explain.Explanation {
+	if r.explained == nil {
+		r.explained = map[*core.Instance]*explain.Explanation{}
+	}
+	if r.explained[i] == nil && len(r.explained) < maxExplained {
+		r.explained[i] = explain.Explain(r.View, r.Offers, r.View.AppOfRun(i), r.Now, r.Sees)
+	}
+	return r.explained[i]
+}
+
+func (r *Reader) stepWaitsFor(w *core.Workflow, run *core.Run, s *core.StepRun) string {
+	switch {
+	case s.Done(), s.State == core.StateRunning && s.Next == s.Total:
+		return ""
+	case run.Paused:
+		return "the run is paused"
+	case s.State == core.StateRunning:
+		return fmt.Sprintf("%d elements wait for their turn: the parallelism is %d", s.Total-s.Next, w.Parallelism)
+	}
+	var open []string
+	before := w.Ancestors(s.ID)
+	for _, other := range w.Steps {
+		if before[other.ID] && !r.View.Step(run, other.ID).Done() {
+			open = append(open, other.ID)
+		}
+	}
+	return "it waits for the end of " + strings.Join(open, ", ")
+}

@@ -1,0 +1,51 @@
+package jobs
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+
+	"stadion/core"
+)
+
+const (
+	// MaxImportedRuns bounds the runs of a History: as many as Metronome keeps.
+	MaxImportedRuns = 2000
+	maxImportedText = 2048 // bytes of the texts of a run, and of each of its tasks
+)
+
+var runID = regexp.MustCompile(`^[\w.:-]{1,200}$`)
+
+// Rows are the runs as those of a job. The error names all that cannot be kept.
+func (h *History) Rows(key core.JobKey) ([]*core.Run, error) {
+	var bad core.Violations
+	if len(h.Runs) > MaxImportedRuns {
+		bad.Add("/runs", fmt.Sprintf("may have at most %d entries", MaxImportedRuns))
+	}
+	if min(h.Successes, h.Failures, h.InARow) < 0 {
+		bad.Add("/", "counters must not be negative")
+	}
+	long := func(a core.Attempt) bool {
+		return len(a.TaskID)+len(a.State)+len(a.Engine)+len(a.AgentID)+len(a.Host)+len(a.Message) > maxImportedText
+	}
+	var rows []*core.Run
+	for n, r := range h.Runs {
+		at := fmt.Sprintf("/runs/%d", n)
+		if !runID.MatchString(r.ID) {
+			bad.Add(at+"/id", "must match "+runID.String())
+		}
+		if !slices.Contains([]core.RunState{core.StateSucceeded, core.StateFailed, core.StateStopped}, r.State) {
+			bad.Add(at+"/state", "must be SUCCEEDED, FAILED or STOPPED")
+		}
+		if r.CreatedAt <= 0 || r.EndedAt < r.CreatedAt {
+			bad.Add(at, "needs createdAt and, not before it, endedAt")
+		}
+		if len(r.Message) > maxImportedText || slices.ContainsFunc(r.Tasks, long) {
+			bad.Add(at, fmt.Sprintf("its message and each task may have %d bytes", maxImportedText))
+		}
+		rows = append(rows, &core.Run{ID: r.ID, Job: key, Reason: core.ByImport, Created: r.CreatedAt, Ended: r.EndedAt,
+			Result: r.State, Message: r.Message, Attempts: len(r.Tasks),
+			Tasks: slices.Concat(r.Tasks[max(0, len(r.Tasks)-core.MaxAttemptsKept):])})
+	}
+	return rows, bad.Err("Object is not valid")
+}

@@ -1,0 +1,188 @@
+package jobs
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// Reader makes the answers to one request.
+type Reader struct {
+	View   *state.View
+	Offers offers.Config
+	Now    core.Timestamp
+	Sees   func(core.PathID) bool
+
+	explained map[*core.Instance]*explain.Explanation
+}
+
+// Page is a part of a list.
+type Page struct{ Offset, Limit int }
+
+// Cut is the part of a list that a page shows.
+func Cut[T any](list []T, p Page) []T {
+	list = list[min(p.Offset, len(list)):]
+	return list[:min(p.Limit, len(list))]
+}
+
+// List shows the jobs of a dialect, or with "" of all, whose names hold all the words.
+func (r *Reader) List(d core.Dialect, words string, p Page) List {
+	var failed, others []*state.JobEntry
+	wanted := strings.Fields(strings.ToLower(words))
+	for e := range r.View.Jobs(d) {
+		lacks := func(word string) bool { return !strings.Contains(strings.ToLower(e.Key.Name()), word) }
+		switch {
+		case slices.ContainsFunc(wanted, lacks) || !r.Sees(e.Key.Path()):
+		case LastResult(e) == core.StateFailed:
+			failed = append(failed, e)
+		default:
+			others = append(others, e)
+		}
+	}
+	for _, part := range [][]*state.JobEntry{failed, others} {
+		slices.SortStableFunc(part, func(a, b *state.JobEntry) int { return cmp.Compare(a.Key.Name(), b.Key.Name()) })
+	}
+	list := List{Total: len(failed) + len(others), Failed: len(failed), Jobs: []Summary{}}
+	for _, e := range Cut(append(failed, others...), p) {
+		list.Jobs = append(list.Jobs, r.Summary(e))
+	}
+	return list
+}
+
+// LastResult is how a job last ended, also where only its counters tell; empty before the first end.
+func LastResult(e *state.JobEntry) core.RunState {
+	switch n, c := len(e.History), e.State.JobCounters; {
+	case n > 0 && e.History[n-1].Ended >= max(c.LastSuccess, c.LastFailure):
+		return e.History[n-1].Result
+	case c.LastFailure > c.LastSuccess:
+		return core.StateFailed
+	case c.LastSuccess != 0:
+		return core.StateSucceeded
+	}
+	return ""
+}
+
+// Summary shows a job as in lists.
+func (r *Reader) Summary(e *state.JobEntry) Summary {
+	var told struct{ Description string }
+	_ = json.Unmarshal(e.Definition, &told) // without one there is none to show
+	s := Summary{Dialect: e.Key.Dialect(), Name: e.Key.Name(), Path: e.Key.Path(), Description: told.Description,
+		Parents: Names(e.Parents), Paused: e.Paused, NextRunAt: nextRun(e), Active: len(e.Active()),
+		LastResult: LastResult(e), JobCounters: e.State.JobCounters, Recent: []Brief{}}
+	if t := e.Schedule; t != nil {
+		s.Schedule, s.TimeZone = cmp.Or(t.Cron, t.Interval), t.Zone
+	}
+	if n := len(e.History); n > 0 && e.History[n-1].Result == s.LastResult {
+		s.LastMessage = e.History[n-1].Message
+	}
+	for _, run := range Cut(NewestFirst(e), Page{Limit: RecentRuns}) {
+		s.Recent = append(s.Recent, r.Brief(run))
+	}
+	return s
+}
+
+func nextRun(e *state.JobEntry) core.Timestamp {
+	if e.Schedule == nil || e.Paused {
+		return 0
+	}
+	return e.Schedule.Due(&e.State)
+}
+
+// Names are the names of jobs, never nil.
+func Names(keys []core.JobKey) []string {
+	names := make([]string, len(keys))
+	for n, k := range keys {
+		names[n] = k.Name()
+	}
+	return names
+}
+
+// NewestFirst are all runs of a job: active ones, then ended ones.
+func NewestFirst(e *state.JobEntry) []*core.Run {
+	all := slices.Concat(e.History, e.Active())
+	slices.Reverse(all)
+	return all
+}
+
+// Detail shows a job with a page of its runs.
+func (r *Reader) Detail(e *state.JobEntry, p Page) Detail {
+	all := NewestFirst(e)
+	children := slices.DeleteFunc(r.View.Children(e.Key), func(k core.JobKey) bool { return !r.Sees(k.Path()) })
+	return Detail{Summary: r.Summary(e), Text: r.nextStart(e), Definition: e.Definition, Children: Names(children),
+		LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Cut(all, p))}
+}
+
+// Brief shows a run in few words.
+func (r *Reader) Brief(run *core.Run) Brief {
+	b := Brief{ID: run.ID, State: core.StateWaiting, CreatedAt: run.Created, EndedAt: run.Ended}
+	switch i := r.View.InstanceOfRun(run); {
+	case run.Ended != 0:
+		b.State = run.Result
+	case run.Paused:
+		b.State = core.StatePaused
+	case i != nil && i.Launched(), run.Awaiting, run.Element == nil && run.Job.Dialect() == core.Workflows:
+		b.State = core.StateRunning
+	}
+	return b
+}
+
+// Runs shows runs without their steps.
+func (r *Reader) Runs(list []*core.Run) []Run {
+	out := make([]Run, len(list))
+	for n, run := range list {
+		out[n] = r.plain(run)
+	}
+	return out
+}
+
+func (r *Reader) plain(run *core.Run) Run {
+	tasks := append([]core.Attempt{}, r.View.Attempts(run)...)
+	return Run{Brief: r.Brief(run), Reason: run.Reason, ScheduledAt: run.Scheduled, Message: run.Message,
+		WaitsFor: r.waitsFor(run), Attempts: run.Attempts + len(tasks) - len(run.Tasks), Tasks: tasks}
+}
+
+// Run shows one run as the view has it, else as it is given; of each step of a workflow a page of its elements.
+func (r *Reader) Run(run *core.Run, p Page) Run {
+	e, ok := r.View.Job(run.Job)
+	if !ok {
+		return r.plain(run)
+	}
+	if now, ok := e.Run(run.ID); ok {
+		run = now
+	}
+	out := r.plain(run)
+	if w := e.At(run.Version).Workflow; w != nil {
+		out.Parameters = map[string]core.Value{}
+		maps.Copy(out.Parameters, w.Parameters)
+		maps.Copy(out.Parameters, run.Parameters)
+		for n := range w.Steps {
+			out.Steps = append(out.Steps, r.step(w, run, &w.Steps[n], p))
+		}
+	}
+	return out
+}
+
+func (r *Reader) step(w *core.Workflow, run *core.Run, step *core.WorkflowStep, p Page) Step {
+	s := r.View.Step(run, step.ID)
+	out := Step{ID: s.ID, After: step.After, State: s.State, WaitsFor: r.stepWaitsFor(w, run, s), Message: s.Message,
+		StartedAt: s.Started, EndedAt: s.Ended, Total: s.Total, Succeeded: s.Succeeded, Failed: s.Failed,
+		Outputs: s.Outputs, Elements: []Element{}}
+	by := map[core.RunState][]*core.Run{}
+	for element := range r.View.Elements(s) {
+		by[element.Result] = append(by[element.Result], element)
+	}
+	for _, element := range Cut(slices.Concat(by[core.StateFailed], by[""], by[core.StateStopped],
+		by[core.StateSucceeded]), p) {
+		shown, at := r.plain(element), element.Element
+		out.Elements = append(out.Elements, Element{Brief: shown.Brief, Index: at.Index, Item: at.Item,
+			Message: shown.Message, WaitsFor: shown.WaitsFor, Outputs: at.Outputs, Tasks: shown.Tasks})
+	}
+	return out
+}

@@ -1,0 +1,255 @@
+package jobs_test
+
+import (
+	"context"
+	"fmt"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/core/store"
+	"stadion/marathonapi"
+	"stadion/marathonapi/auth"
+	"stadion/offers"
+)
+
+// rig is the real API, machine and store in one goroutine. The test is their clock and their cluster.
+type rig struct {
+	testing.TB
+	api   *marathonapi.Server
+	cfg   machine.Config
+	disk  *store.Memory
+	store *store.Store
+	m     *machine.Machine
+	snap  *state.Snapshot
+	now   core.Timestamp
+
+	actor    *auth.Actor
+	audit    *auth.AuditRecord // of the last request
+	launched []*offers.TaskInfo
+	killed   []core.TaskID
+	events   []core.Event
+	writes   int
+}
+
+func newRig(t testing.TB, settings ...func(*machine.JobConfig)) *rig {
+	r := &rig{TB: t, cfg: machine.DefaultConfig(), disk: store.NewMemory(),
+		now: core.At(time.Date(2024, 1, 5, 7, 0, 30, 0, time.UTC))}
+	r.cfg.Jobs.OutputURL = "/v1/workflow-outputs"
+	for _, set := range settings {
+		set(&r.cfg.Jobs)
+	}
+	r.api = marathonapi.New(marathonapi.Config{Offers: r.cfg.Offers},
+		marathonapi.Deps{Loop: r, Now: func() time.Time { return r.now.Time() }})
+	r.failOver(0)
+	return r
+}
+
+func (r *rig) check(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+// failOver lets a new leader begin after some time without one.
+func (r *rig) failOver(down time.Duration) {
+	r.now, r.store = r.now.Add(down), r.disk.Open(store.Options{})
+	st, err := r.store.Load(context.Background())
+	r.check(err)
+	r.cfg.UnreadableSpecs, r.cfg.UnreadableInstances = map[core.PathID]bool{}, map[core.InstanceID]bool{}
+	for _, q := range r.store.Quarantined() {
+		r.cfg.UnreadableSpecs[q.Spec], r.cfg.UnreadableInstances[q.Instance] = true, true
+	}
+	r.m = machine.New(r.cfg, st)
+	r.step(machine.Begin{Seed: uint64(r.store.Term())})
+	r.step(machine.EngineEvent{Event: offers.Subscribed{FrameworkID: "fw"}})
+}
+
+func (r *rig) step(ev machine.Input) (replies []machine.Reply) {
+	b := &machine.Batch{}
+	r.m.Step(r.now, ev, b)
+	for more := true; more; more, b = r.m.Pending(), new(machine.Batch) {
+		r.m.Settle(r.now, b)
+		r.check(r.store.Commit(context.Background(), r.store.Seq()+1, b.Writes))
+		replies, r.events, r.writes = append(replies, b.Replies...), append(r.events, b.Events...), r.writes+len(b.Writes)
+		for c := range b.AllCalls() {
+			switch c := c.(type) {
+			case offers.Kill:
+				r.killed = append(r.killed, c.TaskID)
+			case offers.Accept:
+				for _, op := range c.Operations {
+					r.launched = append(r.launched, op.Launch)
+				}
+			}
+		}
+	}
+	r.snap = r.m.State().Snapshot(r.store.Seq(), r.store.Term(), r.now)
+	return replies
+}
+
+func (r *rig) Submit(_ context.Context, cmd machine.Command) (any, error) {
+	reply := r.step(machine.Request{Command: cmd})[0]
+	return reply.Result, reply.Err
+}
+
+func (r *rig) Snapshot() *state.Snapshot { return r.snap }
+
+// wait lets time pass, each timer at its time.
+func (r *rig) wait(d time.Duration) {
+	end := r.now.Add(d)
+	for due, _ := r.m.NextTimer(); due <= end; due, _ = r.m.NextTimer() {
+		r.now = max(r.now, due)
+		r.step(machine.Tick{})
+	}
+	r.now = end
+}
+
+// offer is what an agent with so many cpus gets to run.
+func (r *rig) offer(cpus float64) []*offers.TaskInfo {
+	r.launched = nil
+	r.step(machine.EngineEvent{Event: offers.Received{Offers: []offers.Offer{{ID: "o", FrameworkID: "fw", Role: "*",
+		Agent: &core.AgentInfo{ID: "agent", Host: "host"}, Resources: []offers.Resource{{Name: "cpus", Value: cpus},
+			{Name: "mem", Value: 1e6}, {Name: "disk", Value: 1e6}}}}}})
+	return r.launched
+}
+
+// launch expects so many tasks to wait, and lets them run.
+func (r *rig) launch(want int) []*offers.TaskInfo {
+	r.Helper()
+	tasks := r.offer(1000)
+	if len(tasks) != want {
+		r.Fatalf("%d tasks are launched at %s, want %d", len(tasks), r.now, want)
+	}
+	r.tell("RUNNING", tasks...)
+	return tasks
+}
+
+// tell reports a state of tasks, behind which a reason may stand.
+func (r *rig) tell(what string, tasks ...*offers.TaskInfo) {
+	word, reason, _ := strings.Cut(what, " ")
+	for _, t := range tasks {
+		r.step(machine.EngineEvent{Event: offers.StatusUpdate{TaskID: core.TaskID(t.TaskID), AgentID: t.AgentID,
+			State: "TASK_" + word, Reason: reason, Message: "it is " + word, Timestamp: r.now}})
+	}
+}
+
+// finish lets the one task that waits run for a second and end in a state.
+func (r *rig) finish(how string) *offers.TaskInfo {
+	r.Helper()
+	t := r.launch(1)[0]
+	r.wait(time.Second)
+	r.tell(how, t)
+	return t
+}
+
+func env(t *offers.TaskInfo, names ...string) string {
+	var values []string
+	for _, name := range names {
+		if n := slices.IndexFunc(t.Command.Env, func(v offers.EnvVar) bool { return v.Name == name }); n >= 0 {
+			values = append(values, t.Command.Env[n].Value)
+		}
+	}
+	return strings.Join(values, " ")
+}
+
+// send makes a request, "METHOD path".
+func (r *rig) send(request, body string, header ...string) *httptest.ResponseRecorder {
+	method, path, _ := strings.Cut(request, " ")
+	req, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
+	req.Header.Set("Content-Type", "application/json")
+	for pair := range slices.Chunk(header, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	r.audit = &auth.AuditRecord{}
+	r.api.Handler().ServeHTTP(w, req.WithContext(auth.With(req.Context(), r.actor, r.audit)))
+	return w
+}
+
+func (r *rig) must(status int, request, body string, header ...string) gjson.Result {
+	r.Helper()
+	w := r.send(request, body, header...)
+	if w.Code != status {
+		r.Fatalf("%s: %d %.600s, want %d", request, w.Code, w.Body, status)
+	}
+	return gjson.Parse(w.Body.String())
+}
+
+// shows compares a part of an answer, as gjson selects it.
+func (r *rig) shows(path, selector, want string) {
+	r.Helper()
+	if all := r.must(200, "GET "+path, ""); all.Get(selector).String() != want {
+		r.Fatalf("%s of %s is %s, want %s: %.1500s", selector, path, all.Get(selector), want, all)
+	}
+}
+
+func (r *rig) equal(got, want any) {
+	r.Helper()
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		r.Fatalf("got %v, want %v", got, want)
+	}
+}
+
+func (r *rig) holds(got any, part string) {
+	r.Helper()
+	if !strings.Contains(fmt.Sprint(got), part) {
+		r.Fatalf("%q is not in %.1000v", part, got)
+	}
+}
+
+// told are the events of a type so far.
+func (r *rig) told(kind string) (bodies []*core.JobEvent) {
+	for _, e := range r.events {
+		if e.Type == kind {
+			bodies = append(bodies, e.Body.(*core.JobEvent))
+		}
+	}
+	return bodies
+}
+
+func (r *rig) skipped() map[string]int {
+	n := map[string]int{}
+	for _, e := range r.told(core.RunSkipped) {
+		n[e.Reason] += e.Skipped.Count
+	}
+	return n
+}
+
+// stored counts the keys of the store that hold a text.
+func (r *rig) stored(part string) (n int) {
+	for key := range r.disk.Keys() {
+		if strings.Contains(key, part) {
+			n++
+		}
+	}
+	return n
+}
+
+const small = `"cpus":1,"mem":32,"disk":0,"cmd":"work"`
+
+// job is a job of Metronome with further fields, of itself and of its run; each begins with a comma.
+func job(id, fields, run string) string {
+	return `{"id":"` + id + `","run":{` + small + run + `}` + fields + `}`
+}
+
+func eachMinute(fields string) string {
+	return `,"schedules":[{"id":"s1","cron":"* * * * *"` + fields + `}]`
+}
+
+func (r *rig) create(id, fields, run string) {
+	r.Helper()
+	r.must(201, "POST /v1/jobs", job(id, fields, run))
+}
+
+// start starts a run by hand and returns its path.
+func (r *rig) start(id string) string {
+	r.Helper()
+	return "/v1/jobs/" + id + "/runs/" + r.must(201, "POST /v1/jobs/"+id+"/runs", "").Get("id").String()
+}

@@ -1,0 +1,114 @@
+package jobs_test
+
+import (
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/machine"
+)
+
+// TestStartsAtItsInstant is J-01; a leader whose clock is behind repeats nothing, and waiting writes nothing.
+func TestStartsAtItsInstant(t *testing.T) {
+	r := newRig(t)
+	r.create("a", eachMinute(""), "")
+	r.wait(30*time.Second - time.Millisecond)
+	r.launch(0)
+	r.wait(time.Millisecond)
+	r.equal(env(r.finish("FINISHED"), "STADION_SCHEDULED_AT"), "2024-01-05T07:01:00.000Z")
+	before := r.writes
+	r.failOver(-time.Hour)
+	r.wait(time.Hour + 58*time.Second)
+	r.equal(r.writes, before)
+	r.wait(time.Second)
+	r.launch(1)
+}
+
+// TestCatchUp is J-02.
+func TestCatchUp(t *testing.T) {
+	for _, c := range []struct {
+		label, fields, first, skipped string
+		runs                          int
+	}{
+		{"latest", "", "09:00", "map[deadline:100 no_leader:14]", 1},
+		{"none", "", "", "map[deadline:100 no_leader:15]", 0},
+		{"all", "", "08:46", "map[deadline:100]", 15},
+		{"all", `,"startingDeadlineSeconds":86400`, "07:21", "map[limit:20]", 100},
+		{"all", `,"concurrencyPolicy":"FORBID"`, "08:46", "map[deadline:100]", 1},
+	} {
+		r := newRig(t)
+		r.create("a", eachMinute(c.fields)+`,"labels":{"STADION_JOB_CATCH_UP":"`+c.label+`"}`, "")
+		r.failOver(2 * time.Hour)
+		r.equal(r.skipped(), c.skipped)
+		tasks := r.launch(c.runs)
+		if c.runs > 0 {
+			r.holds(env(tasks[0], "STADION_SCHEDULED_AT"), c.first)
+		}
+		if r.tell("FINISHED", tasks...); c.label == "all" && c.runs == 1 {
+			r.holds(env(r.launch(1)[0], "STADION_SCHEDULED_AT"), "08:47")
+		}
+		r.launch(0)
+	}
+}
+
+// TestRunsThatFindNoRoom fail at their starting deadline, and do not pile up (J-24).
+func TestRunsThatFindNoRoom(t *testing.T) {
+	r := newRig(t, func(c *machine.JobConfig) { c.MaxRuns = 3 })
+	r.create("a", eachMinute(`,"startingDeadlineSeconds":260`), "")
+	r.wait(5 * time.Minute)
+	r.equal(r.skipped(), "map[limit:2]")
+	r.shows("/v2/jobs", "jobs.0.recent.#.state", `["WAITING","WAITING","FAILED"]`)
+	r.holds(r.told(core.RunFailed)[0].Message, "starting deadline")
+}
+
+func TestPausedJobDoesNotCatchUp(t *testing.T) {
+	r := newRig(t)
+	r.create("a", eachMinute(""), "")
+	r.must(200, "POST /v2/jobs/metronome/a/pause", "")
+	r.must(200, "PUT /v1/jobs/a", job("a", `,"description":"new"`, ""))
+	r.shows("/v1/jobs/a/schedules//s1", "enabled", "false")
+	r.wait(5 * time.Minute)
+	r.equal(r.must(200, "POST /v2/jobs/metronome/a/resume", "").Get("nextRunAt"), "2024-01-05T07:06:00.000Z")
+	r.launch(0)
+	r.wait(30 * time.Second)
+	r.launch(1)
+}
+
+// TestScheduleThatIsOver is J-23.
+func TestScheduleThatIsOver(t *testing.T) {
+	r := newRig(t)
+	r.create("a", `,"schedules":[{"id":"once","cron":"1 7 5 1 * 2024"}]`, "")
+	r.wait(time.Minute)
+	r.shows("/v1/jobs", "0.schedules.0.[nextRunAt]", "[null]")
+	r.must(200, "PUT /v0/scheduled-jobs/a", r.must(200, "GET /v1/jobs/a", "").Raw)
+	r.launch(1)
+}
+
+// TestDependencies: once a round, over failovers and clocks that go back (J-06, J-52), also after a failure of the
+// child (J-05) or of a parent (J-53), and never when it is deleted (J-07). A refused change leaves nothing (J-04).
+func TestDependencies(t *testing.T) {
+	r := newRig(t)
+	const after = `,"dependencies":[{"id":"a"},{"id":"b"}]`
+	round := func(steps ...string) {
+		for _, s := range steps {
+			r.start(s[:1])
+			r.finish(s[2:])
+			r.failOver(-time.Minute)
+		}
+	}
+	r.create("a", "", "")
+	r.create("b", "", "")
+	round("a FINISHED", "b FINISHED")
+	r.create("c", after, "")
+	r.must(422, "PUT /v1/jobs/a", job("a", `,"dependencies":[{"id":"c"}]`, ""))
+	round("a FINISHED")
+	r.shows("/v1/jobs/c/explain", "missingParents", `["b"]`)
+	r.must(200, "PUT /v1/jobs/c", job("c", after, `,"user":"other"`))
+	round("b FINISHED")
+	r.equal(env(r.finish("FAILED"), "STADION_JOB_ID"), "c")
+	round("a FINISHED", "a FAILED", "b FINISHED", "b FINISHED", "a FINISHED")
+	r.equal(env(r.finish("FINISHED"), "STADION_JOB_ID"), "c")
+	r.must(200, "DELETE /v1/jobs/c", "")
+	round("a FINISHED", "b FINISHED")
+	r.launch(0)
+}

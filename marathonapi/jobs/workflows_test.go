@@ -1,0 +1,186 @@
+package jobs_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+func step(id, fields string) string { return job(id, fields, "") }
+
+func workflow(fields string, steps ...string) string {
+	return `{"id":"w","steps":[` + strings.Join(steps, ",") + `]` + fields + `}`
+}
+
+// flow creates the workflow w, starts it and returns the path of the run.
+func (r *rig) flow(fields string, steps ...string) string {
+	r.Helper()
+	r.must(201, "POST /v1/workflows", workflow(fields, steps...))
+	return "/v1/workflows/w/runs/" + r.must(201, "POST /v1/workflows/w/runs", "").Get("id").String()
+}
+
+func (r *rig) output(status int, t *offers.TaskInfo, body string) {
+	r.Helper()
+	r.must(status, "PUT "+env(t, "STADION_OUTPUT_URL"), body)
+}
+
+func list(n int) string { return "[" + strings.Repeat("0,", n-1) + "0]" }
+
+func TestOutputsSteerLaterSteps(t *testing.T) {
+	r := newRig(t)
+	run := r.flow(`,"parallelism":2,"parameters":{"id":12345678901234567890}`,
+		step("publish", `,"after":["train"],"when":{"output":"train.score","op":">=","value":0.9}`),
+		step("praise", `,"after":["train"],"when":{"output":"train.score","op":"in","value":[1]}`),
+		step("train", `,"after":["get-all"],"forEach":"get-all.regions"`), step("get-all", ""))
+	first := r.launch(1)[0]
+	r.must(403, "PUT "+env(first, "STADION_OUTPUT_URL")+"0", `{}`)
+	r.output(422, first, `{"a b":1}`)
+	r.output(204, first, `{"regions":["eu","us","asia"],"x":`+list(1500)+`}`)
+	r.output(413, first, `{"y":`+list(1500)+`}`)
+	r.output(204, first, `{"progress":0.4}`)
+	r.shows(run, "[steps.0.elements.0.outputs.progress,steps.1.waitsFor]", `[0.4,"it waits for the end of get-all"]`)
+	r.tell("FINISHED", first)
+	r.output(403, first, `{}`)
+	for _, n := range []int{2, 1} {
+		for _, task := range r.launch(n) {
+			r.failOver(time.Second)
+			r.output(204, task, `{"score":`+map[string]string{"eu": "1", "us": "0.9", "asia": "0.95"}[env(task, "ITEM")]+`}`)
+			r.tell("FINISHED", task)
+		}
+	}
+	r.equal(env(r.finish("FINISHED"), "STADION_STEP", "PARAM_id", "OUTPUT_train_score", "OUTPUT_get_all_regions"),
+		`publish 12345678901234567890 [1,0.9,0.95] ["eu","us","asia"]`)
+	r.shows(run, "[state,steps.3.state]", `["SUCCEEDED","SKIPPED"]`)
+	r.shows(run+"/graph", "[nodes.3.state,edges.#]", `["SKIPPED",3]`)
+	r.holds(r.send("GET /v1/workflows/w/graph?format=dot", "").Body, `"train" -> "publish"`)
+	_, _, found := r.snap.RunOfTask(core.TaskID(first.TaskID))
+	r.equal(found, true)
+}
+
+func TestTriggers(t *testing.T) {
+	for after, want := range map[string]string{ // allSucceeded, allDone, anyFailed, anySucceeded
+		`"good","skipped"`: "RUNNING RUNNING SKIPPED RUNNING",
+		`"skipped"`:        "SKIPPED RUNNING SKIPPED SKIPPED",
+		`"good","bad"`:     "UPSTREAM_FAILED RUNNING RUNNING RUNNING",
+		`"bad"`:            "UPSTREAM_FAILED RUNNING RUNNING UPSTREAM_FAILED",
+		`"bad","slow"`:     "WAITING WAITING RUNNING WAITING",
+		`"good","slow"`:    "WAITING WAITING WAITING RUNNING",
+	} {
+		for n, trigger := range []string{core.AllSucceeded, core.AllDone, core.AnyFailed, core.AnySucceeded} {
+			r := newRig(t)
+			run := r.flow(`,"parameters":{"p":"a"}`, step("good", ""), step("bad", ""), step("slow", ""),
+				step("skipped", `,"when":{"parameter":"p","op":"!=","value":"a"}`),
+				step("x", `,"after":[`+after+`],"trigger":"`+trigger+`"`))
+			for _, task := range r.offer(9) {
+				if end := map[string]string{"good": "FINISHED", "bad": "FAILED"}[env(task, "STADION_STEP")]; end != "" {
+					r.tell(end, task)
+				}
+			}
+			r.shows(run, "steps.4.state", strings.Fields(want)[n])
+		}
+	}
+}
+
+// TestRetryOfARun: what has succeeded runs again only if a user asks for it (JI-9).
+func TestRetryOfARun(t *testing.T) {
+	r := newRig(t)
+	r.create("j", "", "")
+	run := r.flow(`,"parameters":{"l":[1,2,3,4]}`, step("a", `,"forEach":"l","maxFailures":0.25`),
+		`{"id":"b","after":["a"],"job":"j","retry":{"attempts":2,"pauseSeconds":30}}`)
+	r.must(200, "DELETE /v1/jobs/j", "")
+	r.must(200, "PUT /v1/workflows/w", workflow("", step("other", "")))
+	r.must(409, "POST "+run+"/actions/retry", "")
+	tasks := r.launch(4)
+	r.tell("FINISHED", tasks[:2]...)
+	r.tell("FAILED", tasks[2:]...)
+	r.shows(run, "[state,steps.#.state]", `["FAILED",["FAILED","UPSTREAM_FAILED"]]`)
+	r.failOver(time.Second)
+	r.must(200, "POST "+run+"/actions/retry", "")
+	tasks = r.launch(2)
+	r.tell("FINISHED", tasks[0])
+	r.tell("FAILED", tasks[1])
+	r.finish("GONE") // uses no attempt
+	r.finish("FAILED")
+	r.wait(30 * time.Second)
+	r.finish("FINISHED")
+	r.shows("/v1/workflows/w/runs?state=SUCCEEDED", "#", "1")
+	r.must(422, "POST "+run+"/actions/retry", `{"from":["other"]}`)
+	r.must(200, "POST "+run+"/actions/retry", `{"from":["a"]}`)
+	r.tell("FINISHED", r.launch(4)...)
+	r.launch(1)
+}
+
+func TestPauseStopAndDeleteARun(t *testing.T) {
+	r := newRig(t)
+	run := r.flow(`,"schedule":{"cron":"* * * * *","concurrencyPolicy":"FORBID"},"parameters":{"l":`+list(300)+`}`,
+		step("a", `,"forEach":"l"`))
+	r.must(200, "PUT /v1/workflows/w", r.must(200, "GET /v1/workflows/w", "").Raw)
+	tasks := r.launch(100)
+	r.must(200, "POST "+run+"/actions/pause", "")
+	r.tell("FINISHED", tasks...)
+	r.launch(0)
+	r.must(200, "POST "+run+"/actions/resume", "")
+	tasks = r.offer(2)
+	r.equal(r.must(200, "POST "+run+"/actions/stop", "").Get("[state,steps.0.state]"), `["STOPPED","STOPPED"]`)
+	r.equal(len(r.killed), 2)
+	r.wait(time.Minute)
+	r.tell("KILLED", tasks...)
+	r.launch(0)
+	r.wait(time.Minute)
+	tasks = r.offer(1)
+	r.must(409, "DELETE /v1/workflows/w", "")
+	r.must(200, "DELETE /v1/workflows/w?stopCurrentJobRuns=true", "")
+	r.tell("KILLED", tasks...)
+	r.equal(r.stored("workflow")+r.stored("instances/"), 0)
+	r.equal(r.snap.JobTotals(), "{0 0 0 0}")
+}
+
+func TestBackfill(t *testing.T) {
+	r := newRig(t)
+	r.must(201, "POST /v1/workflows", workflow(`,"parameters":{"p":1}`, step("a", "")))
+	r.must(422, "POST /v1/workflows/w/runs", `{"parameters":{"q":2}}`)
+	for range 2 {
+		r.must(201, "POST /v1/workflows/w/runs", `{"parameters":{"p":2},"scheduledFor":"2023-05-01T02:00:00Z"}`,
+			"Idempotency-Key", "k")
+		r.failOver(time.Second)
+	}
+	r.equal(env(r.finish("FINISHED"), "PARAM_p", "STADION_SCHEDULED_AT"), "2 2023-05-01T02:00:00.000Z")
+	later := r.must(201, "POST /v1/workflows/w/runs", "").Get("id").String()
+	r.shows("/v1/workflows/w/runs?before="+later, "#.state", `["SUCCEEDED"]`)
+}
+
+func TestOutputsOfAStepAreBounded(t *testing.T) {
+	r := newRig(t)
+	run := r.flow(`,"parameters":{"l":`+list(20)+`}`, step("a", `,"forEach":"l"`),
+		step("b", `,"after":["a"],"forEach":"a.x"`))
+	for _, task := range r.launch(20) {
+		r.output(204, task, `{"x":`+list(2000)+`}`)
+		r.tell("FINISHED", task)
+	}
+	r.shows(run, "steps.#.message",
+		`["its outputs have more than 65536 bytes and are not handed on","there is no output a.x"]`)
+}
+
+func TestInvalidWorkflows(t *testing.T) {
+	r := newRig(t)
+	for _, c := range [][2]string{
+		{"/steps", workflow("")},
+		{"/steps", workflow("", strings.Repeat(step("a", "")+",", 200)+step("a", ""))},
+		{"/steps", workflow("", step("a", `,"after":["b"]`), step("b", `,"after":["a"]`))},
+		{"/steps/1/id", workflow("", step("a", ""), step("a", ""))},
+		{"/steps/0/after", workflow("", step("a", `,"after":["b"]`))},
+		{"/steps/1/forEach", workflow("", step("a", ""), step("b", `,"forEach":"a.x"`))},
+		{"/steps/0/when", workflow("", step("a", `,"when":{"parameter":"p","op":"<","value":1}`))},
+		{"/steps/0/job", workflow("", `{"id":"a","job":"j"}`)},
+		{"/steps/0", workflow("", `{"id":"a"}`)},
+		{"/schedule/cron", workflow(`,"schedule":{"cron":"daily"}`, step("a", ""))},
+		{"/parallelism", workflow(`,"parallelism":1001`, step("a", ""))},
+		{"/parameters/l", workflow(`,"parameters":{"l":`+list(core.MaxElements+1)+`}`, step("a", `,"forEach":"l"`))},
+	} {
+		r.equal(r.must(422, "POST /v1/workflows", c[1]).Get("details.#.path"), fmt.Sprintf("[%q]", c[0]))
+	}
+}

@@ -1,0 +1,234 @@
+package metronome
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+	"stadion/marathonapi/jobs"
+)
+
+// definition is what is kept of a job as it was sent. The id leaves room for those of run and task in the name of a
+// directory.
+type definition struct {
+	ID          ID                `json:"id" need:"" max:"170"`
+	Description *string           `json:"description,omitempty" max:"65536"`
+	Labels      map[string]string `json:"labels"`
+	Run         RunSpec           `json:"run" need:""`
+}
+
+type dependency struct {
+	ID ID `json:"id" need:""`
+}
+
+const textBothTriggers = "Jobs may not have both dependencies and schedules specified"
+
+// readJob reads a body. The id of the path, where there is one, counts.
+func readJob(c *dialect.Call, withSchedules bool) (*core.Job, error) {
+	var in struct {
+		definition
+		Dependencies []dependency       `json:"dependencies" max:"1000"`
+		Schedules    []scheduleBody[ID] `json:"schedules" max:"1"`
+	}
+	err := c.Decode(&in)
+	if err != nil {
+		return nil, err
+	}
+	if id := c.Vars["id"]; id != "" {
+		in.ID = ID(id)
+	}
+	var bad core.Violations
+	j := &core.Job{Key: core.Metronome.Key(string(in.ID)), Task: in.Run.Task(c.Definitions, in.Labels, "/run", &bad),
+		CatchUp: CatchUp(in.Labels, &bad)}
+	for _, d := range in.Dependencies {
+		j.Parents = append(j.Parents, core.Metronome.Key(string(d.ID)))
+	}
+	if len(slices.Compact(slices.Sorted(slices.Values(j.Parents)))) < len(j.Parents) {
+		bad.Add("/dependencies", "has double entries")
+	}
+	if withSchedules && len(in.Schedules) > 0 {
+		s := &in.Schedules[0]
+		s.Compile(c, j.Key, string(s.ID), "/schedules(0)", &bad).Set(j)
+	}
+	if j.Definition, err = core.EncodeJSON(in.definition); err != nil {
+		return nil, err
+	}
+	return j, bad.Err(dialect.NotValid)
+}
+
+func checkTriggers(c *dialect.Call, v *state.View, j *core.Job) error {
+	switch unknown, cycle := c.CheckParents(v, j); {
+	case j.Schedule != nil && len(j.Parents) > 0:
+		return core.Violations{{Path: "/", Errors: []string{textBothTriggers}}}.Err(dialect.NotValid)
+	case len(unknown) > 0:
+		return dialect.Errorf(core.Invalid, "Dependencies contain unknown jobs. unknown=[%s]", strings.Join(unknown, ", "))
+	case cycle:
+		return dialect.Errorf(core.Invalid, "Dependencies have a cycle.")
+	}
+	return nil
+}
+
+// Create stores a job whose key is free.
+func Create(c *dialect.Call, j *core.Job) error {
+	if !c.May(auth.Create, j.Key) {
+		return dialect.ErrForbidden
+	}
+	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+		if _, taken := v.Job(j.Key); taken {
+			return machine.JobChange{}, dialect.Errorf(core.Conflict, "Job with this id already exists")
+		}
+		return machine.JobChange{Put: []*core.Job{j}}, checkTriggers(c, v, j)
+	})
+	return err
+}
+
+func createJob(c *dialect.Call) error {
+	j, err := readJob(c, true)
+	if err == nil {
+		err = Create(c, j)
+	}
+	return answerJob(c, http.StatusCreated, j, err)
+}
+
+func putJob(withSchedules bool) handler {
+	return func(c *dialect.Call, key core.JobKey) error {
+		sent, err := readJob(c, withSchedules)
+		if err != nil {
+			return err
+		}
+		j, err := c.Update(key, func(v *state.View, j *core.Job) error {
+			kept := Trigger{j.Schedule, j.Forbid, j.Paused}
+			if *j = *sent; !withSchedules {
+				kept.Set(j)
+			}
+			return checkTriggers(c, v, j)
+		})
+		return answerJob(c, http.StatusOK, j, err)
+	}
+}
+
+const paramStop = "stopCurrentJobRuns"
+
+// DeleteQuery are the parameters of Delete.
+var DeleteQuery = append([]string{paramStop}, dialect.DryRun...)
+
+// Delete removes a job that no other depends on and, unless the query has them stopped, that has no active runs.
+func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
+	stop, err := flag(c, paramStop)
+	if err != nil {
+		return nil, err
+	}
+	if !c.May(auth.Delete, key) {
+		return nil, dialect.ErrForbidden
+	}
+	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
+		e, ok := v.Job(key)
+		switch children := v.Children(key); {
+		case !ok:
+			return ch, machine.ErrNoJob
+		case len(children) > 0:
+			children = slices.DeleteFunc(children, func(k core.JobKey) bool { return !c.May(auth.View, k) })
+			return ch, dialect.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]", key.Name(),
+				strings.Join(jobs.Names(children), ", "))
+		case !stop && len(e.Active()) > 0:
+			return ch, dialect.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStop)
+		}
+		return machine.JobChange{Remove: e.Job}, nil
+	})
+	return ch.Remove, err
+}
+
+func deleteJob(c *dialect.Call, key core.JobKey) error {
+	j, err := Delete(c, key)
+	return answerJob(c, http.StatusOK, j, err)
+}
+
+func answerJob(c *dialect.Call, status int, j *core.Job, err error) error {
+	if err != nil {
+		return err
+	}
+	return c.JSON(status, show(c, &state.JobEntry{Job: j}, embeds{}))
+}
+
+// embeds are the parts of an answer that are there on request.
+type embeds struct{ activeRuns, history, summary bool }
+
+func embedsOf(c *dialect.Call) (e embeds, err error) {
+	for word := range strings.SplitSeq(strings.Join(c.Request.URL.Query()["embed"], ","), ",") {
+		switch word {
+		case "activeRuns":
+			e.activeRuns = true
+		case "history":
+			e.history = true
+		case "historySummary":
+			e.summary = true
+		case "schedules", "":
+		default:
+			return e, dialect.Errorf(core.BadRequest,
+				"Unknown embed options. Valid options are: activeRuns, schedules, history, historySummary")
+		}
+	}
+	return e, nil
+}
+
+func show(c *dialect.Call, e *state.JobEntry, with embeds) dialect.Extended {
+	more := struct {
+		Dependencies []dependency    `json:"dependencies"`
+		Schedules    []ShownSchedule `json:"schedules"`
+		ActiveRuns   []run           `json:"activeRuns,omitzero"`
+		Summary      *summary        `json:"historySummary,omitempty"`
+		History      *history        `json:"history,omitempty"`
+	}{Dependencies: []dependency{}, Schedules: Schedules(c, e.Job)}
+	for _, p := range e.Parents {
+		more.Dependencies = append(more.Dependencies, dependency{ID(p.Name())})
+	}
+	if with.activeRuns {
+		more.ActiveRuns = activeRuns(c, e)
+	}
+	if with.summary {
+		more.Summary = summaryOf(e)
+	}
+	if with.history {
+		more.History = historyOf(c, e)
+	}
+	return dialect.Extended{Definition: e.Definition, More: more}
+}
+
+func listJobs(c *dialect.Call) error {
+	asked, err := embedsOf(c)
+	if err != nil {
+		return err
+	}
+	list := []dialect.Extended{}
+	for _, e := range c.Jobs(core.Metronome) {
+		with := asked // the command line of DC/OS calls a job running that has the key at all
+		with.activeRuns = asked.activeRuns && len(e.Active()) > 0
+		list = append(list, show(c, e, with))
+	}
+	return c.JSON(http.StatusOK, list)
+}
+
+func getJob(c *dialect.Call, key core.JobKey) error {
+	with, err := embedsOf(c)
+	if err != nil {
+		return err
+	}
+	e, err := c.Job(auth.View, key)
+	if err != nil {
+		return machine.ErrNoJob // also of what is hidden
+	}
+	return c.JSON(http.StatusOK, show(c, e, with))
+}
+
+func explainJob(c *dialect.Call, key core.JobKey) error {
+	e, err := c.Job(auth.View, key)
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, c.Explain(e))
+}

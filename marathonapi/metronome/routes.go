@@ -1,0 +1,113 @@
+package metronome
+
+import (
+	"errors"
+	"net/http"
+	"regexp"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/marathonapi/dialect"
+)
+
+// Routes are those of metronome.md 2, but for what tells of the server itself.
+func Routes() []dialect.Route {
+	const job, schedule, run = "/v1/jobs/{id}", "/v1/jobs/{id}/schedules/{schedule}", "/v1/jobs/{id}/runs/{run}"
+	dry := dialect.DryRun
+	return []dialect.Route{
+		{Method: "GET", Pattern: "/v1/jobs", Handle: listJobs},
+		{Method: "POST", Pattern: "/v1/jobs", Query: dry, Handle: createJob},
+		{Method: "GET", Pattern: job, Handle: onJob(getJob)},
+		{Method: "PUT", Pattern: job, Query: dry, Handle: onJob(putJob(false))},
+		{Method: "DELETE", Pattern: job, Query: DeleteQuery, Handle: onJob(deleteJob)},
+		{Method: "GET", Pattern: job + "/explain", Handle: onJob(explainJob)},
+		{Method: "GET", Pattern: job + "/schedules", Handle: onJob(getSchedules)},
+		{Method: "POST", Pattern: job + "/schedules", Query: dry, Handle: onJob(createSchedule)},
+		{Method: "GET", Pattern: schedule, Handle: onJob(getSchedule)},
+		{Method: "PUT", Pattern: schedule, Query: dry, Handle: onJob(putSchedule)},
+		{Method: "DELETE", Pattern: schedule, Query: dry, Handle: onJob(deleteSchedule)},
+		{Method: "POST", Pattern: job + "/runs", Handle: onJob(startRun)},
+		{Method: "GET", Pattern: job + "/runs", Handle: onJob(listRuns)},
+		{Method: "GET", Pattern: run, Handle: onJob(getRun)},
+		{Method: "POST", Pattern: run + "/actions/stop", Handle: onJob(stopRun)},
+		{Method: "POST", Pattern: run + "/action/stop", Handle: onJob(stopRun)}, // as metronome-client spells it
+		{Method: "GET", Pattern: "/v1/queue", Handle: queue},
+		{Method: "POST", Pattern: "/v0/scheduled-jobs", Query: dry, Handle: createJob},
+		{Method: "PUT", Pattern: "/v0/scheduled-jobs/{id}", Query: dry, Handle: onJob(putJob(true))},
+		{Method: "GET", Pattern: "/info", Handle: info},
+		{Method: "GET", Pattern: "/v1/info", Handle: info},
+	}
+}
+
+// ID is the id of a job.
+type ID string
+
+var idForm = regexp.MustCompile(`^([a-z0-9]+(\-+[a-z0-9]+)*)(\.([a-z0-9]+(\-+[a-z0-9]+)*))*$`)
+
+// Pattern is what ids must match.
+func (ID) Pattern() *regexp.Regexp { return idForm }
+
+type handler func(*dialect.Call, core.JobKey) error
+
+type object = map[string]any
+
+// onJob reads the id of the path and gives what is not found Metronome's bodies.
+func onJob(h handler) func(*dialect.Call) error {
+	return func(c *dialect.Call) error {
+		id := c.Vars["id"]
+		if !idForm.MatchString(id) {
+			return dialect.Errorf(core.BadRequest, "Not a valid id: %s", id)
+		}
+		var body object
+		switch err := h(c, core.Metronome.Key(id)); {
+		case errors.Is(err, machine.ErrNoJob):
+			body = object{"id": id, "message": err.Error()}
+		case errors.Is(err, errNoSchedule):
+			body = object{"id": c.Vars["schedule"], "message": err.Error()}
+		case errors.Is(err, machine.ErrNoRun):
+			body = object{"jobSpec": id, "id": c.Vars["run"], "message": err.Error()}
+		default:
+			return err
+		}
+		return &dialect.Refusal{Status: http.StatusNotFound, Body: body}
+	}
+}
+
+var escapeHTML = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&quot;", "'", "&#x27;")
+
+// Refuse is the answer to a request that has failed (metronome.md 1.4).
+func Refuse(r *http.Request, status int, e *core.Error) (int, any) {
+	switch {
+	case len(e.Details) > 0:
+		return status, object{"message": e.Message, "details": e.Details}
+	case status == http.StatusConflict, status == http.StatusUnprocessableEntity:
+		return status, object{"message": e.Message}
+	}
+	return status, object{"message": escapeHTML.Replace(e.Message), "requestPath": escapeHTML.Replace(r.URL.Path)}
+}
+
+func flag(c *dialect.Call, name string) (bool, error) {
+	switch c.Query(name) {
+	case "true", "1":
+		return true, nil
+	case "false", "0", "":
+		return false, nil
+	}
+	return false, dialect.Errorf(core.BadRequest, "Cannot parse parameter %s as Boolean: should be true, false, 0 or 1",
+		name)
+}
+
+func info(c *dialect.Call) error {
+	return c.JSON(http.StatusOK, object{"version": "0.6.48", "libVersion": "1.7.202", "config": object{}})
+}
+
+// stamp is a time as the command line of DC/OS parses it; null when unset.
+type stamp core.Timestamp
+
+func (t stamp) MarshalJSON() ([]byte, error) {
+	if t == 0 {
+		return []byte("null"), nil
+	}
+	return core.Timestamp(t).Time().AppendFormat(nil, `"2006-01-02T15:04:05.000-0700"`), nil
+}

@@ -1,0 +1,178 @@
+package metronome
+
+import (
+	"errors"
+	"net/http"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+)
+
+// run is a run as metronome.md 6 shows it. Messages and agents are there with ended=true alone (J-21).
+type run struct {
+	ID          string `json:"id"`
+	JobID       string `json:"jobId"`
+	Status      string `json:"status"`
+	CreatedAt   stamp  `json:"createdAt"`
+	CompletedAt stamp  `json:"completedAt"`
+	Tasks       []task `json:"tasks"`
+	Message     string `json:"message,omitempty"`
+}
+
+type task struct {
+	ID          core.TaskID `json:"id"`
+	Status      string      `json:"status"`
+	StartedAt   stamp       `json:"startedAt"`
+	CompletedAt stamp       `json:"completedAt,omitzero"`
+	Message     string      `json:"message,omitempty"`
+	AgentID     string      `json:"agentId,omitempty"`
+	Host        string      `json:"host,omitempty"`
+}
+
+// taskStatus is one of the words that Metronome has.
+func taskStatus(a core.Attempt) string {
+	switch a.State {
+	case "TASK_CREATED", "TASK_STAGING", "TASK_STARTING", "TASK_FINISHED", "TASK_KILLED":
+		return a.State
+	}
+	if a.Ended == 0 {
+		return "TASK_RUNNING"
+	}
+	return "TASK_FAILED"
+}
+
+func showRun(r *core.Run, attempts []core.Attempt, whole bool) run {
+	out := run{ID: r.ID, JobID: r.Job.Name(), Status: "STARTING", CreatedAt: stamp(r.Created),
+		CompletedAt: stamp(r.Ended), Tasks: []task{}}
+	for _, a := range attempts {
+		t := task{ID: a.TaskID, Status: taskStatus(a), StartedAt: stamp(a.Started), CompletedAt: stamp(a.Ended)}
+		if whole {
+			t.Message, t.AgentID, t.Host = a.Message, a.AgentID, a.Host
+		}
+		if out.Tasks = append(out.Tasks, t); t.Status != "TASK_CREATED" {
+			out.Status = "ACTIVE"
+		}
+	}
+	if whole {
+		out.Message = r.Message
+	}
+	if r.Result == core.StateSucceeded {
+		out.Status = "SUCCESS"
+	} else if r.Ended != 0 {
+		out.Status = "FAILED"
+	}
+	return out
+}
+
+func activeRuns(c *dialect.Call, e *state.JobEntry) []run {
+	list := []run{}
+	for _, r := range e.Active() {
+		list = append(list, showRun(r, c.View.Attempts(r), false))
+	}
+	return list
+}
+
+type summary struct {
+	Successes   int   `json:"successCount"`
+	Failures    int   `json:"failureCount"`
+	LastSuccess stamp `json:"lastSuccessAt"`
+	LastFailure stamp `json:"lastFailureAt"`
+}
+
+type history struct {
+	*summary
+	Successful []finishedRun `json:"successfulFinishedRuns"`
+	Failed     []finishedRun `json:"failedFinishedRuns"`
+}
+
+type finishedRun struct {
+	ID         string        `json:"id"`
+	CreatedAt  stamp         `json:"createdAt"`
+	FinishedAt stamp         `json:"finishedAt"`
+	Tasks      []core.TaskID `json:"tasks"`
+}
+
+func summaryOf(e *state.JobEntry) *summary {
+	return &summary{e.State.Successes, e.State.Failures, stamp(e.State.LastSuccess), stamp(e.State.LastFailure)}
+}
+
+func historyOf(c *dialect.Call, e *state.JobEntry) *history {
+	h := &history{summaryOf(e), []finishedRun{}, []finishedRun{}}
+	for _, r := range slices.Backward(e.History) {
+		shown := finishedRun{r.ID, stamp(r.Created), stamp(r.Ended), []core.TaskID{}}
+		for _, a := range c.View.Attempts(r) {
+			shown.Tasks = append(shown.Tasks, a.TaskID)
+		}
+		if r.Result == core.StateSucceeded {
+			h.Successful = append(h.Successful, shown)
+		} else {
+			h.Failed = append(h.Failed, shown)
+		}
+	}
+	return h
+}
+
+func startRun(c *dialect.Call, key core.JobKey) error {
+	r, err := c.Do("start-run", key, machine.StartRun{Job: key})
+	if err != nil {
+		return err
+	}
+	shown := showRun(r, nil, false)
+	shown.Status = "INITIAL"
+	return c.JSON(http.StatusCreated, shown)
+}
+
+func stopRun(c *dialect.Call, key core.JobKey) error {
+	r, err := c.Do("stop-run", key, machine.StopRun{Job: key, ID: c.Vars["run"]})
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, showRun(r, c.View.Attempts(r), false))
+}
+
+func listRuns(c *dialect.Call, key core.JobKey) error {
+	e, err := c.Job(auth.View, key)
+	if errors.Is(err, dialect.ErrForbidden) {
+		return c.JSON(http.StatusOK, []run{})
+	}
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, activeRuns(c, e))
+}
+
+func getRun(c *dialect.Call, key core.JobKey) error {
+	ended, err := flag(c, "ended")
+	if err != nil {
+		return err
+	}
+	e, err := c.Job(auth.View, key)
+	if err != nil {
+		return err
+	}
+	r, ok := e.Run(c.Vars["run"])
+	if !ok || r.Ended != 0 && !ended {
+		return machine.ErrNoRun
+	}
+	return c.JSON(http.StatusOK, showRun(r, c.View.Attempts(r), ended))
+}
+
+func queue(c *dialect.Call) error {
+	list := []object{}
+	for _, e := range c.Jobs(core.Metronome) {
+		var runs []object
+		for _, r := range e.Live {
+			if c.Brief(r).State == core.StateWaiting {
+				runs = append(runs, object{"runId": r.ID})
+			}
+		}
+		if runs != nil {
+			list = append(list, object{"jobId": e.Key.Name(), "runs": runs})
+		}
+	}
+	return c.JSON(http.StatusOK, list)
+}

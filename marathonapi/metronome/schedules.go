@@ -1,0 +1,167 @@
+package metronome
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"regexp"
+
+	"stadion/core"
+	"stadion/core/calendar"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+)
+
+// Schedule is a schedule without its id (metronome.md 5).
+type Schedule struct {
+	Cron     string `json:"cron" need:""`
+	Zone     string `json:"timezone" max:"100"`
+	CLIZone  string `json:"timeZone,omitempty" max:"100"` // J-16
+	Deadline int    `json:"startingDeadlineSeconds" default:"900"`
+	Policy   string `json:"concurrencyPolicy" default:"ALLOW" enum:"ALLOW|FORBID"`
+	Enabled  bool   `json:"enabled" default:"true"`
+}
+
+// scheduleBody is a schedule in a request; what its id may be depends on where it stands.
+type scheduleBody[T ID | scheduleID] struct {
+	dialect.Open
+	ID T `json:"id" need:"" max:"200"`
+	Schedule
+}
+
+type scheduleID string
+
+var scheduleIDForm = regexp.MustCompile(`^([a-z0-9][a-z0-9\-]*[a-z0-9]+)$`)
+
+func (scheduleID) Pattern() *regexp.Regexp { return scheduleIDForm }
+
+// ShownSchedule is a schedule in an answer.
+type ShownSchedule struct {
+	ID string `json:"id,omitempty"`
+	Schedule
+	NextRunAt stamp `json:"nextRunAt"`
+}
+
+// Trigger is what a schedule says of its job.
+type Trigger struct {
+	schedule       *core.Schedule
+	forbid, paused bool
+}
+
+// Set gives it to a job.
+func (t Trigger) Set(j *core.Job) { j.Schedule, j.Forbid, j.Paused = t.schedule, t.forbid, t.paused }
+
+const minDeadlineSeconds = 60
+
+var errNoSchedule = dialect.Errorf(core.NotFound, "Schedule not found")
+
+// Compile translates the schedule of a job. What is wrong goes to bad, below the path at. An expression without a next
+// time is wrong unless the job has it already (J-23).
+func (s *Schedule) Compile(c *dialect.Call, key core.JobKey, id, at string, bad *core.Violations) Trigger {
+	out := &core.Schedule{ID: id, Timing: core.Timing{Cron: s.Cron, Zone: cmp.Or(s.Zone, s.CLIZone, "UTC")},
+		DeadlineMs: 1000 * int64(s.Deadline)}
+	if _, err := calendar.Zone(out.Zone); err != nil {
+		bad.Add(at+"/timezone", fmt.Sprintf("No time zone found with this id: %q", out.Zone))
+		out.Zone = ""
+	}
+	old, exists := c.View.Job(key)
+	if err := out.Compile(); err != nil {
+		bad.Add(at+"/cron", fmt.Sprintf("Can not read cron expression %.100q: %v", s.Cron, err))
+	} else if out.Next(c.Now) == 0 && !(exists && old.Schedule != nil && old.Schedule.Timing == out.Timing) {
+		bad.Add(at+"/cron", fmt.Sprintf("Can not read cron expression %q: it has no next time", s.Cron))
+	}
+	if s.Deadline < minDeadlineSeconds {
+		bad.Add(at+"/startingDeadlineSeconds", fmt.Sprintf("got %d seconds, expected 1 minute or more", s.Deadline))
+	}
+	return Trigger{out, s.Policy == "FORBID", !s.Enabled}
+}
+
+// Schedules are those of a job: one or none.
+func Schedules(c *dialect.Call, j *core.Job) []ShownSchedule {
+	s := j.Schedule
+	if s == nil {
+		return []ShownSchedule{}
+	}
+	shown := Schedule{Cron: s.Cron, Zone: s.Zone, Deadline: int(s.DeadlineMs / 1000), Policy: "ALLOW", Enabled: !j.Paused}
+	if j.Forbid {
+		shown.Policy = "FORBID"
+	}
+	return []ShownSchedule{{s.ID, shown, stamp(s.Next(c.Now))}}
+}
+
+// hasSchedule finds out whether a job has the schedule of the path.
+func hasSchedule(c *dialect.Call, j *core.Job) error {
+	if j.Schedule == nil || j.Schedule.ID != c.Vars["schedule"] {
+		return errNoSchedule
+	}
+	return nil
+}
+
+func getSchedules(c *dialect.Call, key core.JobKey) error {
+	e, err := c.Job(auth.View, key)
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, Schedules(c, e.Job))
+}
+
+func getSchedule(c *dialect.Call, key core.JobKey) error {
+	e, err := c.Job(auth.View, key)
+	if err == nil {
+		err = hasSchedule(c, e.Job)
+	}
+	if err != nil {
+		return err
+	}
+	return c.JSON(http.StatusOK, Schedules(c, e.Job)[0])
+}
+
+// setSchedule gives the schedule of the body to a job, if that takes one of this id.
+func setSchedule(c *dialect.Call, key core.JobKey, status int, takes func(j *core.Job, id string) error) error {
+	var in scheduleBody[scheduleID]
+	if err := c.Decode(&in); err != nil {
+		return err
+	}
+	var bad core.Violations
+	t := in.Compile(c, key, cmp.Or(c.Vars["schedule"], string(in.ID)), "", &bad)
+	if len(bad) > 0 {
+		return bad.Err(dialect.NotValid)
+	}
+	j, err := c.Update(key, func(_ *state.View, j *core.Job) error {
+		err := takes(j, t.schedule.ID)
+		t.Set(j)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return c.JSON(status, Schedules(c, j)[0])
+}
+
+func createSchedule(c *dialect.Call, key core.JobKey) error {
+	return setSchedule(c, key, http.StatusCreated, func(j *core.Job, id string) error {
+		switch {
+		case len(j.Parents) > 0:
+			return dialect.Errorf(core.Conflict, textBothTriggers)
+		case j.Schedule == nil:
+			return nil
+		case j.Schedule.ID == id:
+			return dialect.Errorf(core.Conflict, "A schedule with id %s already exists", id)
+		}
+		return dialect.Errorf(core.Conflict, "Only one schedule supported at the moment")
+	})
+}
+
+func putSchedule(c *dialect.Call, key core.JobKey) error {
+	return setSchedule(c, key, http.StatusOK, func(j *core.Job, _ string) error { return hasSchedule(c, j) })
+}
+
+func deleteSchedule(c *dialect.Call, key core.JobKey) error {
+	_, err := c.Update(key, func(_ *state.View, j *core.Job) error {
+		err := hasSchedule(c, j)
+		Trigger{}.Set(j)
+		return err
+	})
+	return c.Empty(http.StatusOK, err)
+}

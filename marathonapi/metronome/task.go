@@ -1,0 +1,291 @@
+package metronome
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/definitions"
+)
+
+// RunSpec is the "run" of a job, and of a step of a workflow (metronome.md 4.2).
+type RunSpec struct {
+	CPUs           float64             `json:"cpus" need:"" min:"0.01"`
+	Mem            float64             `json:"mem" need:"" min:"32"`
+	Disk           float64             `json:"disk" need:"" min:"0"`
+	GPUs           int                 `json:"gpus" min:"0"`
+	Cmd            string              `json:"cmd,omitempty"`
+	Args           []string            `json:"args,omitzero"`
+	User           string              `json:"user,omitempty"`
+	Env            map[string]envValue `json:"env"`
+	Placement      *placement          `json:"placement"`
+	Artifacts      []artifact          `json:"artifacts"`
+	MaxLaunchDelay int                 `json:"maxLaunchDelay" default:"3600" min:"1"`
+	Docker         *docker             `json:"docker,omitempty"`
+	UCR            *ucr                `json:"ucr,omitempty"`
+	Volumes        []volume            `json:"volumes"`
+	Restart        *restart            `json:"restart"`
+	GraceSeconds   *float64            `json:"taskKillGracePeriodSeconds,omitempty" min:"0"`
+	Secrets        map[string]secret   `json:"secrets"`
+	Networks       []network           `json:"networks" max:"100"`
+}
+
+type envValue struct{ core.EnvValue }
+
+func (v *envValue) UnmarshalJSON(b []byte) error {
+	if v.EnvValue.UnmarshalJSON(b) != nil || b[0] != '"' && v.Secret == "" {
+		return errors.New(`must be a string or {"secret": "name"}`)
+	}
+	return nil
+}
+
+type placement struct {
+	Constraints []constraint `json:"constraints"`
+}
+
+type constraint struct {
+	Attribute string  `json:"attribute" need:""`
+	Operator  string  `json:"operator" need:"" enum:"IS|EQ|LIKE|UNLIKE"`
+	Value     *string `json:"value,omitempty"`
+}
+
+type artifact struct {
+	URI        string `json:"uri" need:""`
+	Extract    bool   `json:"extract" default:"true"`
+	Executable bool   `json:"executable"`
+	Cache      bool   `json:"cache"`
+}
+
+type docker struct {
+	Image          string           `json:"image" need:"" min:"1"`
+	ForcePullImage bool             `json:"forcePullImage"`
+	Privileged     bool             `json:"privileged"`
+	Parameters     []core.Parameter `json:"parameters"`
+}
+
+type ucr struct {
+	Image struct {
+		ID        string `json:"id" need:"" min:"1"`
+		Kind      string `json:"kind" default:"docker" enum:"docker|appc"`
+		ForcePull bool   `json:"forcePull"`
+	} `json:"image" need:""`
+	Privileged bool `json:"privileged"`
+}
+
+type volume struct {
+	ContainerPath string `json:"containerPath" need:"" min:"1"`
+	HostPath      string `json:"hostPath,omitempty"`
+	Mode          string `json:"mode,omitempty" enum:"RO|RW"`
+	Secret        string `json:"secret,omitempty"`
+}
+
+type restart struct {
+	Policy   string `json:"policy" need:"" enum:"NEVER|ON_FAILURE"`
+	Deadline *int   `json:"activeDeadlineSeconds,omitempty" min:"0"`
+}
+
+type secret struct {
+	Source string `json:"source" need:"" min:"1"`
+}
+
+type network struct {
+	Name   string            `json:"name,omitempty"`
+	Mode   string            `json:"mode" need:"" enum:"host|container/bridge|container"`
+	Labels map[string]string `json:"labels,omitempty"`
+}
+
+// The labels that steer (metronome.md 16).
+const (
+	labelAttempts = "STADION_JOB_MAX_ATTEMPTS"
+	labelTimeout  = "STADION_JOB_TIMEOUT_SECONDS"
+	labelCatchUp  = "STADION_JOB_CATCH_UP"
+)
+
+const maxPauseSeconds = 300 // between attempts (J-10)
+
+// Task brings the spec into the form that is answered and translates it. What is wrong goes to bad, below the path at.
+func (r *RunSpec) Task(cfg *definitions.Config, labels map[string]string, at string,
+	bad *core.Violations) *core.JobTask {
+	r.Placement = cmp.Or(r.Placement, &placement{Constraints: []constraint{}})
+	r.Restart = cmp.Or(r.Restart, &restart{Policy: "NEVER"})
+	r.check(at, bad)
+	t := &core.JobTask{Cmd: optional(r.Cmd), Args: slices.Concat(r.Args), User: optional(r.User), CPUs: core.Num(r.CPUs),
+		Mem: core.Num(r.Mem), Disk: core.Num(r.Disk), GPUs: r.GPUs, Container: r.container(),
+		Env:     mapped(r.Env, func(v envValue) core.EnvValue { return v.EnvValue }),
+		Secrets: mapped(r.Secrets, func(s secret) core.Secret { return core.Secret(s) }),
+		Labels:  mapped(labels, strings.Clone),
+		Retry:   r.retry(setting(labels, labelAttempts, bad)), TimeoutMs: 1000 * int64(setting(labels, labelTimeout, bad))}
+	for n := range r.Placement.Constraints {
+		c := &r.Placement.Constraints[n]
+		if c.Operator == "EQ" {
+			c.Operator = "IS"
+		}
+		if c.Value != nil {
+			t.Constraints = append(t.Constraints,
+				core.Constraint{Field: c.Attribute, Operator: c.Operator, Value: *c.Value, HasValue: true})
+		}
+	}
+	for _, a := range r.Artifacts {
+		t.Fetch = append(t.Fetch, core.Artifact{URI: a.URI, Extract: a.Extract, Executable: a.Executable, Cache: a.Cache})
+	}
+	for _, n := range r.Networks {
+		t.Networks = append(t.Networks,
+			core.Network{Name: optional(n.Name), Mode: n.Mode, Labels: mapped(n.Labels, strings.Clone)})
+	}
+	if r.GraceSeconds != nil && *r.GraceSeconds >= 1 { // the command line of DC/OS sends 0 for none (J-17)
+		t.GraceSeconds = new(int(*r.GraceSeconds))
+	}
+	for _, d := range cfg.CheckTask(t) {
+		if !strings.HasPrefix(d.Path, "/labels") {
+			d.Path = at + strings.TrimSuffix(ownPaths.Replace(d.Path), "/")
+		}
+		bad.Add(d.Path, d.Errors...)
+	}
+	return t
+}
+
+// ownPaths turns the paths of an app into those of a RunSpec (J-18).
+var ownPaths = strings.NewReplacer("/constraints", "/placement/constraints", "/fetch", "/artifacts", "/container", "")
+
+func optional(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+// mapped converts the values of a map; nil for an empty one, as it comes from the store.
+func mapped[A, B any](in map[string]A, f func(A) B) map[string]B {
+	if len(in) == 0 {
+		return nil
+	}
+	out := make(map[string]B, len(in))
+	for k, v := range in {
+		out[k] = f(v)
+	}
+	return out
+}
+
+func setting(labels map[string]string, name string, bad *core.Violations) int {
+	n, err := strconv.ParseUint(cmp.Or(labels[name], "0"), 10, 31)
+	if err != nil {
+		bad.Add("/labels/"+name, "must be a whole number, 0 for off")
+	}
+	return int(n)
+}
+
+// CatchUp reads from the labels of a job which missed instants run.
+func CatchUp(labels map[string]string, bad *core.Violations) core.CatchUp {
+	switch c := core.CatchUp(labels[labelCatchUp]); c {
+	case core.CatchUpNone, core.CatchUpAll:
+		return c
+	case core.CatchUpLatest, "latest":
+	default:
+		bad.Add("/labels/"+labelCatchUp, "must be one of latest, none, all")
+	}
+	return core.CatchUpLatest
+}
+
+func (r *RunSpec) retry(attempts int) core.Retry {
+	deadline := r.Restart.Deadline
+	if r.Restart.Policy == "NEVER" || deadline != nil && *deadline == 0 {
+		return core.Retry{Attempts: 1}
+	}
+	p := core.Retry{Attempts: attempts, PauseMs: 1000, Factor: 2,
+		MaxPauseMs: 1000 * int64(min(r.MaxLaunchDelay, maxPauseSeconds))}
+	if deadline != nil {
+		p.WithinMs = 1000 * int64(*deadline)
+	}
+	return p
+}
+
+func (r *RunSpec) container() *core.Container {
+	c := &core.Container{Type: "MESOS"}
+	for _, v := range r.Volumes {
+		c.Volumes = append(c.Volumes, core.AppVolume{ContainerPath: v.ContainerPath, HostPath: optional(v.HostPath),
+			Mode: v.Mode, Secret: optional(v.Secret)})
+	}
+	switch d := r.Docker; {
+	case d != nil:
+		c.Type, c.Docker = "DOCKER", &core.Docker{Image: d.Image, ForcePullImage: d.ForcePullImage,
+			Privileged: d.Privileged, Parameters: d.Parameters}
+	case r.UCR != nil:
+		c.Docker = &core.Docker{Image: r.UCR.Image.ID, ForcePullImage: r.UCR.Image.ForcePull}
+	case len(c.Volumes) == 0:
+		return nil
+	}
+	return c
+}
+
+// check holds the rules of metronome.md 8.2 and 8.3.
+func (r *RunSpec) check(at string, bad *core.Violations) {
+	refuse := func(broken bool, path, text string) {
+		if broken {
+			bad.Add(at+path, text)
+		}
+	}
+	image := r.Docker != nil || r.UCR != nil
+	refuse(r.Cmd == "" && !image, "", "Cmd, Docker or UCR image must be specified")
+	refuse(r.Docker != nil && r.UCR != nil, "", "Either Docker or UCR should be provided, but not both")
+	refuse(r.UCR != nil && r.UCR.Image.Kind == "appc", "/ucr/image/kind", "Only images of kind docker can be run")
+	text := r.unmatchedSecrets()
+	refuse(text != "", "", text)
+	refuse(r.GPUs > 0 && r.Docker != nil, "/gpus", "GPUs are not supported with Docker")
+	refuse(r.Docker != nil && slices.ContainsFunc(r.Volumes, func(v volume) bool { return v.Secret != "" }),
+		"/volumes", "File based secrets are only supported by UCR")
+	for n, v := range r.Volumes {
+		if ofHost := v.Secret == ""; ofHost != (v.HostPath != "") || ofHost != (v.Mode != "") {
+			got, _ := json.Marshal(v) // of strings
+			bad.Add(fmt.Sprintf("%s/volumes(%d)", at, n), "expected HostVolume or SecretVolume object but got "+string(got))
+		}
+	}
+	modes, names := map[string]int{}, map[string]bool{}
+	for n, net := range r.Networks {
+		path := fmt.Sprintf("/networks(%d)/", n)
+		refuse(net.Mode == core.NetworkHost && net.Name != "", path+"name", "must be empty for host network")
+		refuse(net.Mode == core.NetworkHost && len(net.Labels) > 0, path+"labels", "must be empty for host network")
+		refuse(net.Mode == core.NetworkBridge && net.Name != "", path+"name", "must be empty for container/bridge networks")
+		refuse(net.Mode == core.NetworkContainer && net.Name == "", path+"name", "must not be empty for container networks")
+		refuse(net.Name != "" && names[net.Name], "/networks", "network names must be unique")
+		modes[net.Mode]++
+		names[net.Name] = true
+	}
+	refuse(len(modes) > 1, "/networks",
+		"You may not mix host, container, or container/bridge networking. Only define one kind of network.")
+	refuse(modes[core.NetworkHost] > 1 || modes[core.NetworkBridge] > 1, "/networks",
+		"Only one host or container/bridge network modes are allowed")
+	refuse(r.Docker != nil && len(r.Networks) > 1, "/networks", "Docker does not allow specification of multiple networks")
+	refuse(!image && len(r.Networks) > modes[core.NetworkHost], "/networks",
+		"Only containers may join container or bridge networks")
+}
+
+func (r *RunSpec) unmatchedSecrets() (text string) {
+	used := map[string]secret{}
+	for _, v := range r.Env {
+		used[v.Secret] = secret{}
+	}
+	for _, v := range r.Volumes {
+		used[v.Secret] = secret{}
+	}
+	delete(used, "")
+	onlyIn := func(a, b map[string]secret) string {
+		return strings.Join(slices.DeleteFunc(slices.Sorted(maps.Keys(a)), func(name string) bool {
+			_, both := b[name]
+			return both
+		}), ", ")
+	}
+	if names := onlyIn(used, r.Secrets); names != "" {
+		text = "The following secrets are referenced, but undefined: " + names + ". Please add them to the secrets field."
+	}
+	if names := onlyIn(r.Secrets, used); names != "" {
+		text += "The following secrets are defined, but not referenced: " + names +
+			". Please remove them from the secrets field."
+	}
+	return text
+}

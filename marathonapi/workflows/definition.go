@@ -1,0 +1,223 @@
+package workflows
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/dialect"
+	"stadion/marathonapi/metronome"
+)
+
+// definition is what is kept of a workflow as it was sent. The ids leave room for those of run, element and task in
+// the name of a directory.
+type definition struct {
+	ID          metronome.ID          `json:"id" need:"" max:"100"`
+	Description string                `json:"description,omitempty" max:"65536"`
+	Labels      map[string]string     `json:"labels" max:"100"`
+	Parameters  map[string]core.Value `json:"parameters" max:"100"`
+	Parallelism int                   `json:"parallelism" default:"100" min:"1" max:"1000"`
+	Steps       []step                `json:"steps" need:"" max:"200"`
+}
+
+type step struct {
+	ID          stepID             `json:"id" need:"" max:"40"`
+	After       []string           `json:"after" max:"200"`
+	Trigger     string             `json:"trigger" default:"allSucceeded" enum:"allSucceeded|allDone|anyFailed|anySucceeded"`
+	When        *when              `json:"when,omitempty"`
+	ForEach     string             `json:"forEach,omitempty"`
+	MaxFailures float64            `json:"maxFailures,omitempty" min:"0"`
+	Run         *metronome.RunSpec `json:"run,omitempty"`
+	Job         metronome.ID       `json:"job,omitempty"`
+	Retry       *retry             `json:"retry,omitempty"`
+	Timeout     int                `json:"timeoutSeconds,omitempty" min:"0"`
+}
+
+type when struct {
+	Output    string     `json:"output,omitempty"`
+	Parameter string     `json:"parameter,omitempty"`
+	Op        string     `json:"op" need:"" enum:"==|!=|<|<=|>|>=|in"`
+	Value     core.Value `json:"value" need:""`
+}
+
+type retry struct {
+	Attempts int     `json:"attempts" need:"" min:"1"`
+	Pause    float64 `json:"pauseSeconds" default:"1" min:"0.1" max:"86400"`
+	Factor   float64 `json:"factor" default:"1" min:"1" max:"10"`
+}
+
+const (
+	maxPauseMs  = 86_400_000
+	maxConstant = 1 << 10 // bytes that a condition compares with, maybe for each element
+)
+
+type stepID string
+
+var (
+	stepForm = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
+	nameForm = regexp.MustCompile(`^\w{1,64}$`) // of parameters and outputs, which become variables
+)
+
+func (stepID) Pattern() *regexp.Regexp { return stepForm }
+
+// read reads a body. The id of the path, where there is one, counts.
+func read(c *dialect.Call) (*core.Job, error) {
+	var in struct {
+		definition
+		Schedule *struct {
+			metronome.Schedule
+			NextRunAt string `json:"nextRunAt"` // of an answer that is sent back
+		} `json:"schedule"`
+	}
+	err := c.Decode(&in)
+	if err != nil {
+		return nil, err
+	}
+	in.ID = cmp.Or(metronome.ID(c.Vars["id"]), in.ID)
+	var bad core.Violations
+	j := &core.Job{Key: core.Workflows.Key(string(in.ID)), Workflow: in.compile(c, &bad),
+		CatchUp: metronome.CatchUp(in.Labels, &bad)}
+	if in.Schedule != nil {
+		in.Schedule.Compile(c, j.Key, "", "/schedule", &bad).Set(j)
+	}
+	if j.Definition, err = core.EncodeJSON(in.definition); err != nil {
+		return nil, err
+	}
+	return j, bad.Err(dialect.NotValid)
+}
+
+func (d *definition) compile(c *dialect.Call, bad *core.Violations) *core.Workflow {
+	w := &core.Workflow{Parameters: d.Parameters, Parallelism: d.Parallelism, Secret: rand.Text()}
+	if len(d.Steps) == 0 {
+		bad.Add("/steps", "must not be empty")
+	}
+	if len(fmt.Sprint(d.Labels))*len(d.Steps) > dialect.MaxBody {
+		bad.Add("/labels", "are too long to be given to each step")
+		return w
+	}
+	for n := range d.Steps {
+		at := fmt.Sprintf("/steps/%d", n)
+		if w.Step(string(d.Steps[n].ID)) != nil {
+			bad.Add(at+"/id", "another step has this id")
+		}
+		w.Steps = append(w.Steps, d.Steps[n].compile(c, d.Labels, at, bad))
+	}
+	for n, s := range w.Steps {
+		for _, id := range s.After {
+			if w.Step(id) == nil {
+				bad.Add(fmt.Sprintf("/steps/%d/after", n), "there is no step "+id)
+			}
+		}
+	}
+	if len(*bad) > 0 {
+		return w
+	}
+	if rest := sortSteps(w); len(rest) > 0 {
+		bad.Add("/steps", "these steps are in a circle or wait for one: "+strings.Join(rest, ", "))
+		return w
+	}
+	for n := range d.Steps {
+		checkReferences(w, w.Step(string(d.Steps[n].ID)), fmt.Sprintf("/steps/%d", n), bad)
+	}
+	checkParameters(w, w.Parameters, bad)
+	return w
+}
+
+func (s *step) compile(c *dialect.Call, labels map[string]string, at string, bad *core.Violations) core.WorkflowStep {
+	out := core.WorkflowStep{ID: string(s.ID), After: slices.Concat(s.After), Trigger: s.Trigger, ForEach: s.ForEach,
+		MaxFailures: s.MaxFailures, TimeoutMs: 1000 * int64(s.Timeout)}
+	switch {
+	case (s.Run == nil) == (s.Job == ""):
+		bad.Add(at, "needs either run or job")
+	case s.Run != nil:
+		out.Task = s.Run.Task(c.Definitions, labels, at+"/run", bad)
+	default:
+		out.Job = core.Metronome.Key(string(s.Job))
+		if _, err := c.Job(auth.Update, out.Job); err != nil {
+			bad.Add(at+"/job", "there is no such job in /v1/jobs that this user may start")
+		}
+	}
+	if len(s.After) == 0 && (s.Trigger == core.AnyFailed || s.Trigger == core.AnySucceeded) {
+		bad.Add(at+"/trigger", "needs steps in after")
+	}
+	if r := s.Retry; r != nil {
+		out.Retry = &core.Retry{Attempts: r.Attempts, PauseMs: int64(1000 * r.Pause), Factor: r.Factor,
+			MaxPauseMs: maxPauseMs}
+	}
+	if w := s.When; w != nil {
+		out.When = &core.When{Reference: cmp.Or(w.Output, w.Parameter), Op: w.Op, Value: w.Value}
+		if (w.Output == "") == (w.Parameter == "") {
+			bad.Add(at+"/when", "needs either output or parameter")
+		}
+		if w.Op == "in" && w.Value.Items == nil || len(w.Value.Raw) > maxConstant {
+			bad.Add(at+"/when/value", fmt.Sprintf("must have at most %d bytes, and be a list for in", maxConstant))
+		}
+	}
+	return out
+}
+
+// sortSteps puts each step behind those that it waits for, and names those for which there is no such place.
+func sortSteps(w *core.Workflow) (rest []string) {
+	open, placed := w.Steps, map[string]bool{}
+	w.Steps = nil
+	for {
+		n := slices.IndexFunc(open, func(s core.WorkflowStep) bool {
+			return !slices.ContainsFunc(s.After, func(id string) bool { return !placed[id] })
+		})
+		if n < 0 {
+			break
+		}
+		w.Steps, placed[open[n].ID] = append(w.Steps, open[n]), true
+		open = slices.Delete(open, n, n+1)
+	}
+	for _, s := range open {
+		rest = append(rest, s.ID)
+	}
+	return rest
+}
+
+func checkReferences(w *core.Workflow, s *core.WorkflowStep, at string, bad *core.Violations) {
+	check := func(field, reference string) {
+		_, isParameter := w.Parameters[reference]
+		switch source, name, isOutput := strings.Cut(reference, "."); {
+		case isOutput && !w.Ancestors(s.ID)[source]:
+			bad.Add(at+field, "no step "+source+" comes before this one: name it in after")
+		case isOutput && !nameForm.MatchString(name), !isOutput && !isParameter:
+			bad.Add(at+field, reference+" is neither a parameter nor <step>.<output>")
+		}
+	}
+	if s.ForEach != "" {
+		check("/forEach", s.ForEach)
+	}
+	if s.When != nil {
+		check("/when", s.When.Reference)
+	}
+}
+
+// checkParameters looks at values for the parameters of a workflow.
+func checkParameters(w *core.Workflow, values map[string]core.Value, bad *core.Violations) {
+	checkNames(values, "/parameters", bad)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		items := values[name].Items
+		if _, known := w.Parameters[name]; !known {
+			bad.Add("/parameters/"+name, "the workflow has no such parameter")
+		} else if slices.ContainsFunc(w.Steps, func(s core.WorkflowStep) bool { return s.ForEach == name }) &&
+			(items == nil || len(items) > core.MaxElements) {
+			bad.Add("/parameters/"+name, fmt.Sprintf("must be a list of at most %d elements for forEach", core.MaxElements))
+		}
+	}
+}
+
+func checkNames(values map[string]core.Value, at string, bad *core.Violations) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !nameForm.MatchString(name) {
+			bad.Add(at+"/"+name, "a name consists of up to 64 letters, digits and _")
+		}
+	}
+}
