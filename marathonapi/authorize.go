@@ -187,8 +187,9 @@ func (r *request) sees(d *core.Deployment) bool {
 	})
 }
 
-// mayView reports whether the client may know of an app, pod or group.
-func (r *request) mayView(id core.PathID) bool { return r.actor.Allowed(auth.View, id) }
+// mayView reports whether the client may know of an app, pod, group or job. The instance of a run is shown by its job
+// alone: its path is not the one that rights are given on.
+func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.actor.Allowed(auth.View, id) }
 
 // shownApps are the apps below a group that the client may see. What is filtered is not kept in pages: those are for
 // the many clients that see all.

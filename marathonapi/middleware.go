@@ -29,7 +29,7 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 
 // isStream tells the requests whose answers go on for as long as their clients like.
 func isStream(r *http.Request) bool {
-	return strings.HasPrefix(r.URL.Path, eventsPath) || taskStreamPath.MatchString(r.URL.Path)
+	return strings.HasPrefix(r.URL.Path, eventsPath) || isEvents(r.URL.Path) || taskStreamPath.MatchString(r.URL.Path)
 }
 
 // limitConcurrency bounds the requests at work. Streams do not count, as they stay: they have a bound of

@@ -106,6 +106,14 @@ func findLaunch(snap *state.Snapshot, id string) (b sandbox, tasks []core.TaskID
 		name, _ := core.ParseTaskID(core.TaskID(id))
 		instance = name.Instance
 	}
+	if instance.Spec().IsRun() { // the rights are those on its job
+		run, a, ok := snap.RunOfTask(core.TaskID(id))
+		if !ok {
+			return b, nil
+		}
+		agent := core.AgentInfo{Engine: a.Engine, ID: a.AgentID, Host: a.Host}
+		return sandbox{instance: instance, spec: run.Job.Path(), agent: agent}, []core.TaskID{a.TaskID}
+	}
 	if i, ok := snap.Instance(instance); ok && i.Agent != nil {
 		for _, t := range i.Tasks {
 			if t.Condition == core.Failed {

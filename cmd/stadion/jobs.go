@@ -77,7 +77,7 @@ func jobOptions(f *flagSet, o *server.Options) error {
 	o.Notifications = chronos.Notifications{MailServer: f.text("mail_server"), MailFrom: f.text("mail_from"),
 		MailUser: f.text("mail_user"), MailPassword: f.text("mail_password"), MailTLS: f.on("mail_ssl"),
 		SlackURL: f.text("slack_url"), MattermostURL: f.text("mattermost_url"), URL: f.text("http_notification_url"),
-		Credentials: f.text("http_notification_credentials")}
+		Credentials: f.text("http_notification_credentials"), Cluster: f.text("cluster_name")}
 	return checkJobFlags(f)
 }
 
