@@ -31,7 +31,7 @@ var (
 	weekdays = strings.NewReplacer("-SUN", "-7", "SUN", "0", "MON", "1", "TUE", "2", "WED", "3", "THU", "4", "FRI", "5",
 		"SAT", "6")
 	lastWeekday = regexp.MustCompile(`(\d)L`)
-	fieldsForm  = regexp.MustCompile(`^[\d*,/#LW -]+$`)
+	fieldsForm  = regexp.MustCompile(`^[\d*/#LW-]+([, ][\d*/#LW-]+)*$`)
 	yearsForm   = regexp.MustCompile(`^((\*|(19[7-9]|20\d)\d(-(19[7-9]|20\d)\d)?)(/\d+)?(,|$))+$`)
 	expressions cache[*expression]
 )

@@ -56,6 +56,7 @@ func TestLeaderDiesAroundTheLaunch(t *testing.T) {
 		r.start("a")
 		first := r.offer(1)[0]
 		r.failOver(time.Second)
+		r.launch(0)
 		r.tell(told, first)
 		r.shows("/v2/jobs/metronome/a", "runs.0.state", want)
 		if want == "WAITING" {
