@@ -50,7 +50,7 @@ var mayImport = map[string][]string{
 	"marathonapi/migrate":          {"core", "core/state", "marathonapi/definitions"},
 	"marathonapi/definitions":      {"core", "offers", "deployments"},
 	"cmd/stadion/cli": {"core", "core/explain", "core/state", "core/words", "marathonapi/client",
-		"marathonapi/auth", "marathonapi/definitions", "marathonapi/status", "offers"},
+		"marathonapi/auth", "marathonapi/definitions", "marathonapi/jobs", "marathonapi/status", "offers"},
 	"marathonapi/jobs":      {"core", "core/state", "core/explain", "offers"},
 	"marathonapi/dialect":   ofDialects,
 	"marathonapi/metronome": ofDialects,

@@ -80,18 +80,17 @@ var nounCommands = []command{
 		long: "TASK is the id of a task or an instance, or the five digits that show prints."},
 	{use: "deployment", short: "list, wait, pause, resume, promote, rollback, stop, …", sub: deploymentCommands,
 		long: "DEPLOYMENT is the beginning of its id, or /the/id of an app that it holds."},
-	{use: "agent", short: "list, show, drain", sub: []command{
-		{use: "list [WORD…]", short: "with what is used of them", run: (*call).listAgents, flags: "output",
-			needs: onlyStadion},
-		{use: "show NODE", short: "what runs there", run: (*call).showAgent, flags: "output", needs: onlyStadion,
-			complete: agentHosts},
+	{use: "agent", short: "list, show, drain", needs: onlyStadion, sub: []command{
+		{use: "list [WORD…]", short: "with what is used of them", run: (*call).listAgents, flags: "output"},
+		{use: "show NODE", short: "what runs there", run: (*call).showAgent, flags: "output", complete: agentHosts},
 		{use: "drain NODE", short: "move what runs there elsewhere; --end", run: (*call).drain,
-			flags: "end wait timeout dry-run yes", needs: onlyStadion, complete: agentHosts},
+			flags: "end wait timeout dry-run yes", complete: agentHosts},
 	}},
 	{use: "group", short: "list, create; the verbs above take groups, too", sub: []command{
 		{use: "list", short: "all groups", run: (*call).listGroups, flags: "output"},
 		{use: "create ID", short: "an empty one", run: (*call).createGroup, complete: appIDs},
 	}},
+	jobCommand,
 	{use: "cluster", short: "leader, engines, problems; abdicate", run: (*call).showCluster, flags: "output",
 		sub: []command{{use: "abdicate", short: "let another server lead", run: (*call).abdicate, flags: "yes"}}},
 	{use: "api [METHOD] PATH [FILE]", short: "any request, with your context", run: (*call).callAPI},

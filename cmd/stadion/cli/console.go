@@ -85,7 +85,7 @@ func (s *stream) redraw(lines ...string) {
 // colours are those of U-60, as numbers of ANSI.
 var colours = map[explain.Status]int{explain.Failing: 31, explain.Unhealthy: 31, explain.Unreachable: 31,
 	explain.Waiting: 33, explain.Paused: 33, explain.Deploying: 34, explain.Starting: 34, explain.Running: 32,
-	explain.Healthy: 32}
+	explain.Healthy: 32, "Failed": 31, "Succeeded": 32}
 
 // table is rows of cells under a head, whose names are separated by blanks. Without a head it is indented.
 type table struct {

@@ -33,6 +33,8 @@ type options struct {
 	to                    string
 	parallel, maxFailures int
 
+	from, zone string
+
 	user, image string
 	port        int
 }
@@ -58,7 +60,7 @@ func (o *options) all() *pflag.FlagSet {
 	f.StringSliceVar(&o.types, "type", nil, "only these `TYPES`, such as deployment_success")
 
 	f.BoolVar(&o.dryRun, "dry-run", false, "only tell what would happen")
-	f.BoolVar(&o.force, "force", false, "end what is in the way")
+	f.BoolVar(&o.force, "force", false, "override what is in the way")
 	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
 	f.BoolVar(&o.wait, "wait", false, "until it is done; the exit code tells how it went")
 	f.BoolVar(&o.undo, "rollback", false, "wait, and undo the change if it fails or time is up")
@@ -76,6 +78,9 @@ func (o *options) all() *pflag.FlagSet {
 	f.StringVar(&o.to, "to", "", "`ENGINE` to run on: mesos or kubernetes")
 	f.IntVar(&o.parallel, "parallel", 5, "`N` apps move at once")
 	f.IntVar(&o.maxFailures, "max-failures", 3, "begin no further move after `N` have failed")
+
+	f.StringVar(&o.from, "from", "", "`URL` of the old scheduler, with user:password@ if needed")
+	f.StringVar(&o.zone, "zone", "", "time `ZONE`, such as Europe/Berlin")
 
 	f.StringVarP(&o.user, "user", "u", "", "`NAME`; the password is asked for, or read from stdin")
 	f.StringVar(&o.image, "image", "", "run an `IMAGE` instead of a command")

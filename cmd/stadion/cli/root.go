@@ -28,7 +28,7 @@ type command struct {
 	short    string
 	long     string
 	flags    string // names, separated by blanks
-	needs    server
+	needs    server // and its sub-commands, too
 	run      func(*call, []string) error
 	complete completer // of its first argument; nil: names of files
 	sub      []command
@@ -80,6 +80,7 @@ func (row command) build(o *options, flags *pflag.FlagSet) *cobra.Command {
 		return fail(exitUsage, "%w", err).help("See: %s --help", c.CommandPath())
 	})
 	for _, sub := range row.sub {
+		sub.needs = cmp.Or(sub.needs, row.needs)
 		c.AddCommand(sub.build(o, flags))
 	}
 	if row.run == nil {

@@ -1,0 +1,317 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/jobs"
+)
+
+// jobKey tells the dialect by the fields.
+func (d definition) jobKey() core.JobKey {
+	id, _ := d["id"].(string)
+	name, _ := d["name"].(string)
+	switch {
+	case d["steps"] != nil:
+		return core.Workflows.Key(id)
+	case d["run"] != nil:
+		return core.Metronome.Key(id)
+	}
+	return core.Chronos.Key(name)
+}
+
+// parents are the jobs that have to be there before this one.
+func (d definition) parents() (keys []core.JobKey) {
+	of, names := core.Metronome, "[dependencies.#.id,steps.#.job].@flatten"
+	if d.jobKey().Dialect() == core.Chronos {
+		of, names = core.Chronos, "parents"
+	}
+	for _, name := range gjson.GetBytes(d.json(), names).Array() {
+		keys = append(keys, of.Key(name.Str))
+	}
+	return keys
+}
+
+// parentsFirst orders jobs. A circle stays in any order, for the server to refuse.
+func parentsFirst(all []definition) (out []definition) {
+	left := map[core.JobKey]definition{}
+	for _, d := range all {
+		left[d.jobKey()] = d
+	}
+	var place func(core.JobKey)
+	place = func(key core.JobKey) {
+		if d, ok := left[key]; ok {
+			delete(left, key)
+			for _, parent := range d.parents() {
+				place(parent)
+			}
+			out = append(out, d)
+		}
+	}
+	for _, d := range all {
+		place(d.jobKey())
+	}
+	return out
+}
+
+// existingJob is a job with its last run; nil where there is none.
+func (c *call) existingJob(key core.JobKey) (job *jobs.Detail, err error) {
+	if err = c.api.Get(c.ctx, jobPath(key)+"?limit=1", &job); missing(err) {
+		return nil, nil
+	}
+	return job, err
+}
+
+// putJob creates or replaces a job in the API of its dialect.
+func (c *call) putJob(d definition, exists bool) error {
+	key := d.jobKey()
+	if c.dryRun { // its parents may be among what has not been stored either
+		delete(d, "parents")
+		delete(d, "dependencies")
+	}
+	r := request{method: http.MethodPost, path: definitionPaths[key.Dialect()], body: d}
+	switch chronos := key.Dialect() == core.Chronos; {
+	case chronos && len(d.parents()) > 0:
+		r.path = "/v1/scheduler/dependency"
+	case chronos:
+		r.path = "/v1/scheduler/iso8601"
+	case exists && d["schedules"] != nil:
+		r.method, r.path = http.MethodPut, "/v0/scheduled-jobs/"+url.PathEscape(key.Name())
+	case exists:
+		r.method, r.path = http.MethodPut, definitionPath(key)
+	}
+	_, err := c.send(r, fmt.Sprint("dryRun=", c.dryRun))
+	return err
+}
+
+func (c *call) deployJobs(args []string) error {
+	documents, err := c.readDocuments(args)
+	if err != nil {
+		return err
+	}
+	var all []definition
+	named := map[core.JobKey]bool{}
+	for _, d := range documents {
+		if d.jobKey().Name() == "" || named[d.jobKey()] {
+			return fail(exitUsage, "%s: a job needs an id and run or steps, or a name, that no other one has.", d.file)
+		}
+		all, named[d.jobKey()] = append(all, d.definition), true
+	}
+	for n, d := range parentsFirst(all) {
+		old, err := c.existingJob(d.jobKey())
+		if err == nil {
+			err = c.putJob(d, old != nil)
+		}
+		if err != nil {
+			e := failed(err)
+			if e.Err = fmt.Errorf("%s: %w", d.jobKey(), e.Err); e.Code == exitUsage && n > 0 && !c.dryRun {
+				e.Code = exitFailed // those before it were changed
+			}
+			return e
+		}
+		c.log.line("%s: %s %s %s.", c.clusterName(), d.jobKey(), map[bool]string{false: "is", true: "would be"}[c.dryRun],
+			map[bool]string{false: "created", true: "replaced"}[old != nil])
+	}
+	return nil
+}
+
+// scheduleJob changes when a job starts, and keeps the other settings of its schedule.
+func (c *call) scheduleJob(args []string) error {
+	key, job, err := c.findJob(args[0], 1)
+	if err != nil {
+		return err
+	}
+	d, err := c.jobDefinition(key)
+	if err != nil {
+		return err
+	}
+	when, zone := args[1], cmp.Or(c.zone, job.TimeZone)
+	cron := func(schedule map[string]any) map[string]any {
+		schedule["cron"], schedule["timezone"], schedule["enabled"] = when, cmp.Or(zone, "UTC"), !job.Paused
+		return schedule
+	}
+	switch dialect := key.Dialect(); {
+	case len(job.Parents) > 0:
+		return fail(exitUsage, "%s starts after other jobs, not by a schedule.", key).
+			help("Its definition: stadion job show %s --definition", key)
+	case dialect == core.Chronos && when == "none":
+		return fail(exitUsage, "A job of Chronos needs a schedule.").help("Instead: stadion job pause %s", key)
+	case dialect == core.Chronos:
+		d["schedule"], d["scheduleTimeZone"] = when, zone
+	case dialect == core.Workflows && when == "none":
+		delete(d, "schedule")
+	case dialect == core.Workflows:
+		cron(d.object("schedule"))
+	case when == "none":
+		d["schedules"] = []any{}
+	default:
+		d["schedules"] = []any{cron(append(d.schedules(), definition{"id": "default"})[0])}
+	}
+	if err = c.putJob(d, true); err == nil {
+		_, job, err = c.findJob(string(key), 1)
+	}
+	if err == nil {
+		c.log.line("%s: %s. %s", c.clusterName(), key, job.Text)
+	}
+	return err
+}
+
+// schedules are those of a job of Metronome.
+func (d definition) schedules() (all []definition) {
+	list, _ := d["schedules"].([]any)
+	for _, item := range list {
+		if s, ok := item.(map[string]any); ok {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// switchJobs makes the command for pause or resume. It changes nothing unless all names are right.
+func switchJobs(action string) func(*call, []string) error {
+	return func(c *call, names []string) (err error) {
+		keys := make([]core.JobKey, len(names))
+		for n, name := range names {
+			if keys[n], _, err = c.findJob(name, 1); err != nil {
+				return err
+			}
+		}
+		for _, key := range keys {
+			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/"+action, nil, nil); err != nil {
+				return err
+			}
+			c.log.line("%s: %s is %sd.", c.clusterName(), key, action)
+		}
+		return nil
+	}
+}
+
+func (c *call) deleteJob(args []string) error {
+	key, job, err := c.findJob(args[0], 1)
+	if err != nil {
+		return err
+	}
+	if job.Active > 0 && !c.force {
+		return fail(exitLocked, "%s has %s. Nothing was changed.", key, words.Count(job.Active, "active run")).
+			help("Stop and delete: %s --force", c.again())
+	}
+	if err := c.confirm("Delete", key.Name()); err != nil {
+		return err
+	}
+	r := request{method: http.MethodDelete, path: definitionPath(key)}
+	if key.Dialect() != core.Chronos {
+		r.query = fmt.Sprint("stopCurrentJobRuns=", c.force)
+	}
+	if _, err = c.send(r, ""); err == nil {
+		c.log.line("%s: %s is deleted.", c.clusterName(), key)
+	}
+	return err
+}
+
+func (c *call) killRuns(args []string) error {
+	key, job, err := c.findJob(args[0], 0)
+	if err != nil {
+		return err
+	}
+	var runs []jobs.Run
+	for _, run := range job.Runs {
+		if run.EndedAt == 0 && (len(args) == 1 || run.ID == args[1]) {
+			runs = append(runs, run)
+		}
+	}
+	if len(runs) == 0 {
+		return fail(exitUsage, "%s has no such active run.", key).help("Its runs: stadion job history %s", key)
+	}
+	if err := c.confirm(fmt.Sprintf("Kill %s of %s", words.Count(len(runs), "run"), key), ""); err != nil {
+		return err
+	}
+	for _, run := range runs {
+		if err := c.api.Do(c.ctx, http.MethodPost, runPath(key, run.ID)+"/stop", nil, nil); err == nil {
+			c.log.line("%s: run %s of %s is stopped.", c.clusterName(), run.ID, key)
+		} else if !missing(err) { // else it has ended meanwhile
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *call) runJob(args []string) error {
+	key, _, err := c.findJob(args[0], 1)
+	if err != nil {
+		return err
+	}
+	if len(args) == 1 {
+		return c.startRun(key, jobPath(key)+"/runs", nil)
+	}
+	parameters := definition{}
+	for _, assignment := range args[1:] {
+		name, text, ok := strings.Cut(assignment, "=")
+		if !ok || key.Dialect() != core.Workflows {
+			return fail(exitUsage, "Only workflows take parameters, as NAME=VALUE.")
+		}
+		if parameters[name] = text; json.Valid([]byte(text)) {
+			parameters[name] = json.RawMessage(text)
+		}
+	}
+	return c.startRun(key, definitionPath(key)+"/runs", definition{"parameters": parameters})
+}
+
+func (c *call) retryRun(args []string) error {
+	key, _, err := c.findJob(args[0], 1)
+	if err != nil {
+		return err
+	}
+	if key.Dialect() != core.Workflows {
+		return fail(exitUsage, "%s is no workflow.", key).help("Run it anew: stadion job run %s", key)
+	}
+	return c.startRun(key, definitionPath(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
+		definition{"from": args[2:]})
+}
+
+// startRun prints the id of the run that a request starts, and waits for its end where that is asked for.
+func (c *call) startRun(key core.JobKey, path string, body any) error {
+	var run jobs.Run
+	if err := c.api.Do(c.ctx, http.MethodPost, path, body, &run); err != nil {
+		return err
+	}
+	c.output, c.log.stamped = cmp.Or(c.output, "name"), !c.log.ansi
+	if err := c.print(run, run.ID); err != nil || !c.wait {
+		return err
+	}
+	return c.poll(c.limit(), fmt.Sprintf("stadion job show %s %s", key, run.ID), func() (*progress, error) {
+		return c.runProgress(key, run.ID)
+	})
+}
+
+func (c *call) runProgress(key core.JobKey, id string) (*progress, error) {
+	run, err := c.readRun(key, id)
+	if err != nil {
+		return nil, err
+	}
+	text := fmt.Sprintf("%s: %s", key, stateWord(run.State))
+	if run.EndedAt == 0 {
+		for _, s := range run.Steps {
+			if s.State == core.StateRunning {
+				text += fmt.Sprintf(", %s %s", s.ID, outOf(s.Succeeded, s.Total))
+			}
+		}
+		return &progress{text: text, why: sentences(words.Sentence(run.Message), words.Sentence(run.WaitsFor))}, nil
+	}
+	if text += " after " + words.Duration(run.EndedAt.Sub(run.CreatedAt)) + "."; run.State == core.StateSucceeded {
+		c.log.line("%s", text)
+		return nil, nil
+	}
+	lines := []string{sentences(text, words.Sentence(run.Message))}
+	for _, a := range first(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
+		lines = append(lines, c.lastLines(a.TaskID)...)
+	}
+	return nil, fail(exitFailed, "%s", strings.Join(lines, "\n")).help("More: stadion job logs %s %s", key, id)
+}

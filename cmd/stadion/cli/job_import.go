@@ -1,0 +1,155 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/words"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/jobs"
+)
+
+// jobLists are where Metronome, Chronos 3 and Chronos 2 list their jobs.
+var jobLists = []string{"/v1/jobs?embed=schedules", "/v1/scheduler/jobs", "/scheduler/jobs"}
+
+// importJobs takes over the jobs of a running scheduler, paused: until it is stopped they run there, and only there.
+// One that is refused holds up none but its dependents.
+func (c *call) importJobs([]string) error {
+	source, all, err := c.readScheduler()
+	if err != nil {
+		return err
+	}
+	taken, kept, refused := 0, 0, 0
+	for _, d := range parentsFirst(all) {
+		key, enabled := d.jobKey(), d.disable()
+		old, err := c.existingJob(key)
+		keep := old != nil && (!c.force || inUse(old))
+		if err == nil && !keep {
+			err = c.importJob(source, d, old != nil)
+		}
+		switch {
+		case err != nil && failed(err).Code >= exitNoServer:
+			return err
+		case err != nil:
+			refused++
+			c.log.line("%s: %v", key, failed(err).Err)
+			continue
+		case keep:
+			kept++
+			c.log.line("%s is here already, and is left as it is.", key)
+		default:
+			taken++
+		}
+		if enabled {
+			c.out.line("%s", key)
+		}
+	}
+	c.log.line("%s: %s %s, paused; %d left alone.", c.clusterName(), words.Count(taken, "job"),
+		map[bool]string{false: "imported", true: "would be imported"}[c.dryRun], kept)
+	if refused > 0 {
+		return fail(exitFailed, "%s could not be imported.", words.Count(refused, "job")).
+			help("Mend them there, then: stadion job import --from URL")
+	}
+	if taken > 0 && !c.dryRun {
+		c.suggest("Stop the old scheduler. Then, with the names printed: stadion job resume JOB…")
+	}
+	return nil
+}
+
+// inUse reports whether a job starts here by itself, or has run here: an import must not pause it.
+func inUse(j *jobs.Detail) bool {
+	return !j.Paused && (j.Schedule != "" || len(j.Parents) > 0) || len(j.Runs) > 0 && j.Runs[0].Reason != core.ByImport
+}
+
+// readScheduler lists the jobs at --from, which gets no password but the one in its URL.
+func (c *call) readScheduler() (source *client.Client, all []definition, err error) {
+	from, err := parseEndpoint(c.from)
+	if err != nil {
+		return nil, nil, fail(exitUsage, "--from needs the URL of a Metronome or Chronos.")
+	}
+	from.CAFile = c.endpoint.CAFile
+	if source, err = from.client(); err != nil {
+		return nil, nil, err
+	}
+	for _, path := range jobLists {
+		list, err := getJSON(c.ctx, source, path)
+		if err != nil && !missing(err) {
+			return nil, nil, failed(err).help("That was the old scheduler. Check it, then: stadion job import --from URL")
+		}
+		for _, job := range list.Array() {
+			d, err := decodeDefinition([]byte(job.Raw))
+			if err != nil || d.jobKey().Name() == "" {
+				return nil, nil, fail(exitFailed, "%s%s is no list of jobs.", from.Server, path)
+			}
+			all = append(all, d)
+		}
+	}
+	if len(all) == 0 {
+		return nil, nil, fail(exitFailed, "%s has no jobs of Metronome or Chronos that you may see.", from.Server)
+	}
+	return source, all, nil
+}
+
+// disable keeps a job from starting by its schedule, and reports whether it was enabled.
+func (d definition) disable() (enabled bool) {
+	if enabled = d["disabled"] != true; d.jobKey().Dialect() == core.Chronos {
+		d["disabled"] = true
+	}
+	for _, s := range d.schedules() {
+		enabled, s["enabled"] = s["enabled"] != false, false
+	}
+	return enabled
+}
+
+func (c *call) importJob(source *client.Client, d definition, exists bool) error {
+	key := d.jobKey()
+	history := chronosHistory(d.json())
+	if key.Dialect() == core.Metronome { // job by job: the histories of all may be gigabytes
+		job, err := getJSON(c.ctx, source, definitionPath(key)+"?embed=history")
+		if err != nil {
+			return err
+		}
+		history = metronomeHistory(job.Get("history"))
+	}
+	if err := c.putJob(d, exists); err != nil || c.dryRun {
+		return err
+	}
+	if len(d.parents()) > 0 { // Metronome has no word for a dependent job that is disabled
+		if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil); err != nil {
+			return err
+		}
+	}
+	return c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/history", history, nil)
+}
+
+func chronosHistory(text json.RawMessage) jobs.History {
+	job := gjson.ParseBytes(text)
+	return jobs.History{JobCounters: core.JobCounters{Successes: int(job.Get("successCount").Int()),
+		Failures: int(job.Get("errorCount").Int()), InARow: int(job.Get("errorsSinceLastSuccess").Int()),
+		LastSuccess: stampOf(job.Get("lastSuccess")), LastFailure: stampOf(job.Get("lastError"))}}
+}
+
+func metronomeHistory(from gjson.Result) jobs.History {
+	h := jobs.History{JobCounters: core.JobCounters{Successes: int(from.Get("successCount").Int()),
+		Failures: int(from.Get("failureCount").Int()), LastSuccess: stampOf(from.Get("lastSuccessAt")),
+		LastFailure: stampOf(from.Get("lastFailureAt"))}}
+	add := func(list string, state core.RunState) {
+		for _, r := range first(from.Get(list).Array(), jobs.MaxImportedRuns/2) {
+			created := stampOf(r.Get("createdAt"))
+			run := jobs.Run{Brief: jobs.Brief{ID: r.Get("id").Str, State: state, CreatedAt: created,
+				EndedAt: max(created, stampOf(r.Get("finishedAt")))}} // by the clocks of two leaders, perhaps
+			for _, task := range r.Get("tasks").Array() {
+				run.Tasks = append(run.Tasks, core.Attempt{TaskID: core.TaskID(task.Str)})
+			}
+			if h.Runs = append(h.Runs, run); state == core.StateFailed && run.EndedAt > h.LastSuccess {
+				h.InARow++
+			}
+		}
+	}
+	add("successfulFinishedRuns", core.StateSucceeded)
+	add("failedFinishedRuns", core.StateFailed)
+	return h
+}

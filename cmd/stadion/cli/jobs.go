@@ -1,0 +1,310 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/explain"
+	"stadion/core/words"
+	"stadion/marathonapi/jobs"
+	"stadion/marathonapi/status"
+)
+
+var jobCommand = command{use: "job", short: "scheduled jobs and workflows; see: stadion job --help", needs: onlyStadion,
+	long: "JOB is a name or, where two dialects have it, metronome/NAME, chronos/NAME or\nworkflow/NAME.",
+	sub: []command{
+		{use: "list [WORD…]", short: "failed ones first", run: (*call).listJobs, flags: "output"},
+		{use: "show JOB [RUN]", short: "when it starts, its last runs; or one run", run: (*call).showJob,
+			flags: "definition output", complete: jobNames},
+		{use: "why JOB", short: "why it runs or not", run: (*call).whyJob, flags: "output", complete: jobNames},
+		{use: "history JOB", short: "its runs", run: (*call).jobHistory, flags: "limit output", complete: jobNames},
+		{use: "logs JOB [RUN]", short: "the output of a run, or of the last one", run: (*call).jobLogs,
+			flags: "follow tail stream", complete: jobNames},
+		{use: "queue [WORD…]", short: "the runs that wait", run: (*call).jobQueue, flags: "output"},
+		{use: "deploy FILE…|DIR|-", short: "create or replace jobs of any dialect", run: (*call).deployJobs,
+			flags: "dry-run", long: `One with steps is a workflow, one with run is Metronome's, and any other is
+Chronos'. They are sent one by one, parents first. A job of Metronome keeps its
+schedule unless the file has schedules.`},
+		{use: "run JOB [NAME=VALUE…]", short: "now, with parameters of a workflow; --wait", run: (*call).runJob,
+			flags: "wait timeout output", complete: jobNames},
+		{use: "retry JOB RUN [STEP…]", short: "what failed in a workflow, or all from these steps on",
+			run: (*call).retryRun, flags: "wait timeout output", complete: jobNames},
+		{use: "kill JOB [RUN]", short: "one run, or all that are active", run: (*call).killRuns, flags: "yes",
+			complete: jobNames},
+		{use: "schedule JOB WHEN", short: `"0 2 * * *", for Chronos R/START/P1D, or none`, run: (*call).scheduleJob,
+			flags: "zone", complete: jobNames},
+		{use: "pause JOB…", short: "do not start by itself", run: switchJobs("pause"), complete: jobNames},
+		{use: "resume JOB…", short: "start by itself again", run: switchJobs("resume"), complete: jobNames},
+		{use: "delete JOB", short: "with its history; --force stops its runs", run: (*call).deleteJob,
+			flags: "force yes", complete: jobNames},
+		{use: "import --from URL", short: "from a running Metronome or Chronos, paused", run: (*call).importJobs,
+			flags: "from dry-run force", long: `Takes definitions, schedules, counters and, of Metronome, the last runs. Nothing
+is changed there, and nothing starts here. Jobs that are here already are left
+alone; --force takes those anew that are paused and have not run here. It prints
+the ones that are enabled there:
+
+  stadion job import --from http://metronome:9000 > enabled
+  # stop Metronome
+  xargs stadion job resume < enabled`},
+	}}
+
+// definitionPaths are where each dialect has its jobs.
+var definitionPaths = map[core.Dialect]string{core.Metronome: "/v1/jobs", core.Chronos: "/v1/scheduler/job",
+	core.Workflows: "/v1/workflows"}
+
+func definitionPath(key core.JobKey) string {
+	return definitionPaths[key.Dialect()] + "/" + url.PathEscape(key.Name())
+}
+
+func jobPath(key core.JobKey) string { return path("/v2/jobs/", core.PathID(key)) }
+
+func runPath(key core.JobKey, run string) string {
+	return jobPath(key) + "/runs/" + url.PathEscape(run)
+}
+
+func keyOf(j jobs.Summary) core.JobKey { return j.Dialect.Key(j.Name) }
+
+var jobNames = online(func(c *call, _ string) (all []string, _ error) {
+	list, err := c.jobs("")
+	if err != nil {
+		return nil, err
+	}
+	for _, j := range list.Jobs {
+		all = append(all, j.Name)
+	}
+	return all, nil
+})
+
+func (c *call) jobs(search string) (*jobs.List, error) {
+	return readPages(stadion{c.ctx, c.api}, "/v2/jobs", url.Values{"q": {search}}, 0,
+		func(l *jobs.List) *[]jobs.Summary { return &l.Jobs })
+}
+
+// findJob is a job with at most so many runs; 0: all.
+func (c *call) findJob(name string, runs int) (core.JobKey, *jobs.Detail, error) {
+	keys := []core.JobKey{core.JobKey(name)}
+	if !strings.Contains(name, "/") {
+		keys = []core.JobKey{core.Metronome.Key(name), core.Chronos.Key(name), core.Workflows.Key(name)}
+	}
+	var found *jobs.Detail
+	for _, key := range keys {
+		d, err := readPages(stadion{c.ctx, c.api}, jobPath(key), url.Values{}, runs,
+			func(d *jobs.Detail) *[]jobs.Run { return &d.Runs })
+		switch {
+		case isKind(err, core.NotFound, core.Forbidden): // what may not be seen is not there (U-18)
+		case err != nil:
+			return "", nil, err
+		case found != nil:
+			return "", nil, fail(exitUsage, "Say which: %s or %s.", keyOf(found.Summary), key).
+				help("Both: stadion job list %s", quoted(name))
+		default:
+			found = d
+		}
+	}
+	if found == nil {
+		return "", nil, fail(exitUsage, "There is no job %s.", name).help("All that there are: stadion job list")
+	}
+	return keyOf(found.Summary), found, nil
+}
+
+func (c *call) readRun(key core.JobKey, id string) (run jobs.Run, err error) {
+	if err = c.api.Get(c.ctx, runPath(key, id), &run); missing(err) {
+		return run, failed(err).help("Its runs: stadion job history %s", key)
+	}
+	return run, err
+}
+
+// stateWord is a state as a word: "Upstream failed".
+func stateWord(s core.RunState) explain.Status {
+	word := words.Sentence(strings.ReplaceAll(strings.ToLower(string(s)), "_", " "))
+	return explain.Status(cmp.Or(strings.TrimSuffix(word, "."), "-"))
+}
+
+var runCells = map[core.RunState]string{core.StateSucceeded: "■", core.StateFailed: "✗", core.StateRunning: "◧"}
+
+func (c *call) jobTable(all ...jobs.Summary) *table {
+	t := &table{head: "JOB LAST RUNS NEXT SCHEDULE WHY"}
+	for _, j := range all {
+		runs, next, when, why := "", "-", sentences(j.Schedule, j.TimeZone), ""
+		for _, run := range first(j.Recent, maxCells) {
+			runs = cmp.Or(runCells[run.State], "□") + runs
+		}
+		if j.Paused {
+			next = "paused"
+		} else if j.NextRunAt != 0 {
+			next = "in " + words.Duration(j.NextRunAt.Sub(c.now()))
+		}
+		if len(j.Parents) > 0 {
+			when = "after " + words.List(j.Parents, 2)
+		}
+		if j.LastResult == core.StateFailed {
+			why = j.LastMessage
+		}
+		t.add(keyOf(j), stateWord(j.LastResult), runs, next, when, why)
+	}
+	return t
+}
+
+func (c *call) runTable(runs ...jobs.Run) *table {
+	t := &table{head: "RUN STATE STARTED TOOK ATTEMPTS NOTE"}
+	for _, r := range runs {
+		t.add(r.ID, stateWord(r.State), c.changed(status.Changed{At: r.CreatedAt, By: r.Reason}),
+			words.Duration(cmp.Or(r.EndedAt, c.now()).Sub(r.CreatedAt)), r.Attempts, cmp.Or(r.WaitsFor, r.Message))
+	}
+	return t
+}
+
+func (c *call) listJobs(args []string) error {
+	list, err := c.jobs(strings.Join(args, " "))
+	if err != nil {
+		return err
+	}
+	return c.list(list, c.jobTable(list.Jobs...), "There is no such job. Make one: stadion job deploy FILE")
+}
+
+func (c *call) showJob(args []string) error {
+	key, d, err := c.findJob(args[0], shownInstances)
+	switch {
+	case err != nil:
+		return err
+	case len(args) > 1:
+		return c.showRun(key, args[1])
+	case c.definition:
+		def, err := c.jobDefinition(key)
+		if err != nil {
+			return err
+		}
+		return c.print(def, string(key))
+	case c.output != "":
+		return c.print(d, string(key))
+	}
+	c.out.table(c.jobTable(d.Summary))
+	c.out.line("%s", sentences(words.Sentence(d.Description), d.Text))
+	c.out.section(c.runTable(d.Runs...))
+	return nil
+}
+
+// jobDefinition is a job with its trigger, as it can be deployed.
+func (c *call) jobDefinition(key core.JobKey) (definition, error) {
+	var text json.RawMessage
+	if err := c.api.Get(c.ctx, definitionPath(key), &text); err != nil {
+		return nil, err
+	}
+	return decodeDefinition(text)
+}
+
+func (c *call) showRun(key core.JobKey, id string) error {
+	run, err := c.readRun(key, id)
+	if err != nil {
+		return err
+	}
+	if c.output != "" {
+		return c.print(run, run.ID)
+	}
+	c.out.table(c.runTable(run))
+	steps, tasks := &table{head: "STEP STATE DONE NOTE"}, &table{head: "TASK AGENT STARTED NOTE"}
+	for _, s := range run.Steps {
+		steps.add(s.ID, stateWord(s.State), outOf(s.Succeeded, s.Total), cmp.Or(s.WaitsFor, s.Message))
+	}
+	for _, a := range slices.Concat(run.Tasks, first(stepTasks(run), shownInstances)) {
+		tasks.add(a.TaskID, a.Host, c.ago(a.Started), cmp.Or(a.Message, a.State))
+	}
+	c.out.section(steps)
+	c.out.section(tasks)
+	return nil
+}
+
+func lastAttempt(all []core.Attempt) []core.Attempt { return all[max(0, len(all)-1):] }
+
+// stepTasks are the last attempts in the run of a workflow, failed ones first.
+func stepTasks(run jobs.Run) (all []core.Attempt) {
+	for _, s := range run.Steps {
+		for _, e := range s.Elements {
+			if e.State == core.StateFailed {
+				all = slices.Insert(all, 0, lastAttempt(e.Tasks)...)
+			} else {
+				all = append(all, lastAttempt(e.Tasks)...)
+			}
+		}
+	}
+	return all
+}
+
+func (c *call) whyJob(args []string) error {
+	key, d, err := c.findJob(args[0], 1)
+	if err != nil {
+		return err
+	}
+	x, err := getJSON(c.ctx, c.api, definitionPath(key)+"/explain")
+	if err != nil {
+		return err
+	}
+	if c.output != "" {
+		return c.print(json.RawMessage(x.Raw), string(key))
+	}
+	c.out.line("%s", x.Get("text").Str)
+	c.out.section(c.runTable(d.Runs...))
+	return nil
+}
+
+func (c *call) jobHistory(args []string) error {
+	key, d, err := c.findJob(args[0], c.most)
+	if err != nil {
+		return err
+	}
+	return c.list(d.Runs, c.runTable(d.Runs...), "It has not run yet. Now: stadion job run "+string(key))
+}
+
+func (c *call) jobQueue(args []string) error {
+	list, err := c.jobs(strings.Join(args, " "))
+	if err != nil {
+		return err
+	}
+	t, waiting := &table{head: "JOB RUN SINCE WHY"}, map[core.JobKey][]jobs.Run{}
+	for _, j := range list.Jobs {
+		if j.Active == 0 {
+			continue
+		}
+		key, d, err := c.findJob(string(keyOf(j)), j.Active)
+		if err != nil {
+			return err
+		}
+		for _, run := range d.Runs {
+			if run.State == core.StateWaiting {
+				waiting[key] = append(waiting[key], run)
+				t.add(key, run.ID, c.ago(run.CreatedAt), run.WaitsFor)
+			}
+		}
+	}
+	return c.list(waiting, t, "No run waits.")
+}
+
+func (c *call) jobLogs(args []string) error {
+	key, d, err := c.findJob(args[0], 1)
+	if err != nil {
+		return err
+	}
+	if len(d.Runs) == 0 {
+		return fail(exitFailed, "%s has not run yet.", key).help("Now: stadion job run %s", key)
+	}
+	run, err := c.readRun(key, cmp.Or(arg(args, 1), d.Runs[0].ID))
+	if err != nil {
+		return err
+	}
+	tasks := first(append(stepTasks(run), lastAttempt(run.Tasks)...), maxLogs)
+	if len(tasks) == 0 {
+		return fail(exitFailed, "Run %s has no task.", run.ID).help("Look: stadion job why %s", key)
+	}
+	for _, a := range tasks {
+		if len(tasks) > 1 {
+			fmt.Fprintf(c.log, "==> %s\n", a.TaskID)
+		}
+		err = cmp.Or((&logReader{call: c}).copy(status.Instance{Tasks: []core.TaskID{a.TaskID}}, c.tail, false), err)
+	}
+	return err
+}

@@ -1,0 +1,101 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+)
+
+const threeDialects = `
+id: flow
+parameters: {regions: [eu]}
+steps:
+- {id: first, job: report}
+- {id: each, after: [first], forEach: regions, run: {cpus: 0.01, mem: 32, disk: 0, cmd: "echo in $ITEM; [ $ITEM != mars ]"}}
+---
+id: report
+run: {cpus: 0.01, mem: 32, disk: 0, cmd: echo reported}
+---
+{name: after, command: "true", parents: [report], cpus: 0.01, mem: 32, disk: 1}
+---
+{name: report, command: "echo no disk; exit 4", retries: 0, schedule: "R/2099-01-01T00:00:00Z/P1D", cpus: 0.01, mem: 32, disk: 1}
+---
+id: huge
+run: {cpus: 0.01, mem: 9999999, disk: 0, cmd: "true"}
+`
+
+// U-30, U-57: jobs of all dialects by the same commands.
+func TestJobs(t *testing.T) {
+	s, _ := production(t)
+	s.write("jobs.yaml", threeDialects)
+	s.run("stadion job deploy jobs.yaml && stadion job deploy jobs.yaml", 0, `workflow/flow is created`, `after is replaced`)
+	s.run("stadion job run report", 2, `metronome/report or chronos/report`)
+	s.run("stadion job run metronome/report --wait && stadion job logs metronome/report", 0, `Succeeded`, `^reported`)
+	s.run("stadion job run chronos/report --wait", 1, `Failed`, `\| no disk`)
+	run := s.run(`stadion job run flow 'regions=["us","mars"]' --wait`, 1, `\| in mars`)
+	s.run("stadion job retry flow "+run+" --wait", 1, `\| in mars`)
+	s.run("stadion job show flow "+run, 0, `^each +Failed`)
+
+	for _, line := range []string{`flow '0 2 1 1 *'`, `flow '0 3 29 2 *' --zone Europe/Berlin`, `huge '0 2 29 2 *'`, `huge none`,
+		`metronome/report '0 4 29 2 *'`, `chronos/report R/2098-01-01T00:00:00Z/P2D`} {
+		s.run("stadion job schedule "+line, 0)
+	}
+	s.run("stadion job pause flow && stadion job show flow --definition | stadion job deploy - && stadion job list", 0,
+		`flow +Failed +✗ +paused +0 3 29 2 \* Europe/Berlin`, `report +Succeeded +■+ +in .* 0 4 29`, `P2D`, `huge +- +-$`)
+
+	run = s.run("stadion job run huge --wait --timeout 1s", 3)
+	s.run("stadion job queue && stadion job why huge", 0, `^metronome/huge +`+run, `^Run `+run)
+	s.run("stadion job delete huge -y", 5, `--force`)
+	s.run("stadion job kill huge && stadion job history huge", 0, "^"+run+` +Stopped`)
+	s.run("stadion job delete huge", 2, `--yes`)
+	s.run("for j in huge after flow; do stadion job delete $j -y; done; stadion job list -o name | wc -l", 0, `^ *2$`)
+}
+
+// oldScheduler gives fixed answers, in the forms of Metronome and Chronos.
+func oldScheduler(t *testing.T, answers map[string]string) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet || r.Header.Get("Authorization") != "" {
+			t.Errorf("%s %s with %v", r.Method, r.URL, r.Header)
+		}
+		if answers[r.RequestURI] == "" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		_, _ = io.WriteString(w, answers[r.RequestURI])
+	}))
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+// Imported jobs come with their history and paused; what is printed resumes those that were enabled, and no others.
+func TestImportJobs(t *testing.T) {
+	s, _ := production(t, "--simulated")
+	const run = `"labels":{},"run":{"cpus":0.01,"mem":32,"disk":0,"gpus":0,"cmd":"true","env":{},"placement":{"constraints":[]},
+		"artifacts":[],"maxLaunchDelay":3600,"volumes":[],"restart":{"policy":"NEVER"},"secrets":{}}`
+	const schedule = `"id":"leap","cron":"0 2 29 2 *","timezone":"UTC","startingDeadlineSeconds":900,"concurrencyPolicy":"ALLOW",
+		"nextRunAt":"2028-02-29T02:00:00.000+0000"`
+	const never = `{"history":{"successCount":0,"failureCount":0,"lastSuccessAt":null,"lastFailureAt":null}}`
+	metronome := "stadion job import --from " + oldScheduler(t, map[string]string{
+		"/v1/jobs?embed=schedules": `[{"id":"child",` + run + `,"dependencies":[{"id":"on"}],"schedules":[]},
+			{"id":"on",` + run + `,"schedules":[{` + schedule + `,"enabled":true}]},
+			{"id":"off",` + run + `,"schedules":[{` + schedule + `,"enabled":false}]}]`,
+		"/v1/jobs/child?embed=history": never, "/v1/jobs/off?embed=history": never,
+		"/v1/jobs/on?embed=history": `{"history":{"successCount":41,"failureCount":0,"lastFailureAt":null,
+			"lastSuccessAt":"2024-02-29T02:00:09.000+0000","failedFinishedRuns":[],"successfulFinishedRuns":[
+			{"id":"20240229020000aB3dE","createdAt":"2024-02-29T02:00:00.000+0000","finishedAt":"2024-02-29T02:00:09.000+0000",
+			"tasks":["on_20240229020000aB3dE.1f0e"]}]}}`})
+	chronos := "stadion job import --from " + oldScheduler(t, map[string]string{"/scheduler/jobs": `[
+		{"name":"Load","command":"true","parents":["Fetch"],"disabled":false,"lastSuccess":"","lastError":""},
+		{"name":"bad","command":"true","schedule":"soon"},
+		{"name":"Fetch","command":"true","schedule":"R/2020-01-01T00:00:00.000Z/PT1S","epsilon":"PT60S","disabled":false,
+		 "successCount":7,"errorCount":2,"lastSuccess":"2024-01-05T07:00:04.120Z","lastError":"","scheduleTimeZone":""}]`})
+
+	s.run(metronome+" --dry-run && stadion job list", 0, `3 jobs would be imported`, `no such job`)
+	s.run(chronos, 1, `chronos/bad: .*soon`, `2 jobs imported`)
+	s.run(metronome+" > enabled && stadion job list | grep -c paused", 0, `^5$`)
+	s.run(metronome+" --force && stadion job history on | wc -l", 0, `3 jobs imported`, `^ *2$`)
+	s.run("stadion job show on && stadion job show on -o yaml", 0, `^20240229020000aB3dE +Succeeded .* 9 s`, `successCount: 41`)
+	s.run("xargs stadion job resume < enabled && "+metronome+" --force && stadion job list", 0, `2 left alone`,
+		`/on +Succeeded +■ +in `, `/off .*paused`, `/child +- +- `)
+	s.run("stadion job show Fetch -o yaml", 0, `successCount: 7`, `totalRuns: 0`)
+}
