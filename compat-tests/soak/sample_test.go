@@ -126,9 +126,14 @@ func (s *sampler) store(ctx context.Context, values []float64) {
 	if status, err := s.w.etcd.Client.Status(ctx, s.w.etcd.Endpoint); err == nil {
 		values[5] = float64(status.DbSizeInUse) / mib
 	}
-	if res, err := s.w.etcd.Client.Get(ctx, "/marathon", clientv3.WithPrefix(), clientv3.WithCountOnly()); err == nil {
-		values[6] = float64(res.Count)
+	keys := func(prefix string) float64 {
+		res, err := s.w.etcd.Client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		if err != nil {
+			return math.NaN()
+		}
+		return float64(res.Count)
 	}
+	values[6] = keys("/marathon") - keys("/marathon/v1/ended/") // ring buffers, which may take all the run to fill
 }
 
 // memory is the resident memory of a process in MiB.
