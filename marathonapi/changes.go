@@ -161,6 +161,9 @@ func (c *changer) scaled(tree core.Tree, spec core.RunSpec) (core.RunSpec, error
 }
 
 func (c *changer) moved(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
+	if names := c.s.cfg.Offers.EngineNames(); !slices.Contains(names, c.Value) {
+		return nil, invalid("/value", "must be an engine of this server: "+strings.Join(names, ", "))
+	}
 	if spec.Resident() {
 		return nil, invalid("/ids", string(spec.SpecID())+" has persistent volumes, and their data does not move")
 	}

@@ -41,7 +41,7 @@ var mayImport = map[string][]string{
 		"marathonapi/client", "offers/inspect", "core/words",
 		"deployments", "offers"},
 	"marathonapi/ui": {"core", "core/explain", "core/words", "marathonapi/auth", "marathonapi/client",
-		"marathonapi/status"},
+		"marathonapi/jobs", "marathonapi/status"},
 	"marathonapi/auth":             {"core"},
 	"marathonapi/client":           {"core"},
 	"marathonapi/events":           {"core", "marathonapi/auth", "marathonapi/definitions"},

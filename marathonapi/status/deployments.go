@@ -216,8 +216,14 @@ func transition(from, to core.RunSpec) string {
 // describe is a deployment as a line of a history.
 func (r *Reader) describe(d *deployment) string {
 	text := fmt.Sprintf("deployed %s in %s", words.Count(d.Apps, "app"), d.Title)
-	if d.Apps == 1 {
-		text = fmt.Sprintf("deployed %s: %s", d.Title, r.what(d.changes[0]))
+	switch c := d.changes[0]; {
+	case d.Apps > 1:
+	case c.From == 0:
+		text = "created " + string(c.ID)
+	case c.To == 0:
+		text = "deleted " + string(c.ID)
+	default:
+		text = fmt.Sprintf("deployed %s: %s", c.ID, r.what(c))
 	}
 	if d.ended != nil && d.ended.Result != core.ResultDone {
 		text += " (" + strings.ToLower(string(d.ended.Result)) + ")"

@@ -18,6 +18,9 @@ import (
 // maxFields is how many values that differ are told of one definition in a list of many.
 const maxFields = 12
 
+// maxTold is after how many bytes of such values an answer tells only the first of each further definition (U-04).
+const maxTold = 48 << 10
+
 // Hidden stands for the value of a variable or label that looks like a secret.
 const Hidden = "(hidden)"
 
@@ -92,15 +95,16 @@ func Shown(secret *regexp.Regexp, name, value string) string {
 
 // shown are at most so many fields, as they may stand on a screen.
 func (r *Reader) shown(fields []Field, most int) []Field {
-	if more := len(fields) - most; more > 0 {
-		fields = append(fields[:most], Field{Name: fmt.Sprintf("and %d more", more)})
-	}
 	for n, f := range fields {
+		if n == most || n > 0 && r.told > maxTold {
+			return append(fields[:n], Field{Name: fmt.Sprintf("and %d more", len(fields)-n)})
+		}
 		from, to := fromDifference(f.From, f.To)
 		if Shown(r.Secret, f.Name, f.From+f.To) == Hidden {
 			from, to = f.From, f.To
 		}
 		fields[n] = Field{words.Cut(f.Name, maxText), Shown(r.Secret, f.Name, from), Shown(r.Secret, f.Name, to)}
+		r.told += len(fields[n].Name) + len(fields[n].From) + len(fields[n].To)
 	}
 	return fields
 }

@@ -44,7 +44,7 @@ func appFacts(a *core.App) []Fact {
 	if a.Cmd != nil {
 		command = *a.Cmd
 	}
-	all := []Fact{{"Command", words.Cut(command, maxText)},
+	all := []Fact{{"Command", words.Cut(command, maxText/3)},
 		factOf("Service port", a.PortDefinitions, func(p core.PortDefinition) string { return strconv.Itoa(p.Port) })}
 	if c := a.Container; c != nil {
 		all = append(all, factOf("Service port", c.PortMappings, func(p core.PortMapping) string {

@@ -26,7 +26,7 @@ func (r *Reader) History(id core.PathID) (*History, error) {
 		return nil, notFound("There is no app, pod or group " + string(id) + ".")
 	}
 	events := r.failures(id)
-	for n, spec := range versions {
+	for n, spec := range slices.Backward(versions) {
 		e := Event{Changed: changed(spec.SpecVersion(), spec.Stamps().By), Text: "deployed it",
 			Version: words.Version(spec), Stamp: spec.SpecVersion()}
 		if n > 0 {

@@ -27,7 +27,7 @@ func (r *Reader) Instances(id core.PathID, host string) *Instances {
 	var c *explain.Classifier
 	var of core.PathID
 	for i := range all {
-		if host != "" && (i.Agent == nil || i.Agent.Host != host || !i.Launched()) || i.Expunged() || !r.Sees(i.Spec) {
+		if host != "" && (i.Agent == nil || i.Agent.Host != host || !i.Launched()) || !r.shows(i) {
 			continue
 		}
 		if of != i.Spec {
@@ -47,6 +47,11 @@ func (r *Reader) Instances(id core.PathID, host string) *Instances {
 		}
 	}
 	return list
+}
+
+// shows: runs of jobs have pages and routes of their own.
+func (r *Reader) shows(i *core.Instance) bool {
+	return !i.Expunged() && !i.Spec.IsRun() && r.Sees(i.Spec)
 }
 
 // versioned begins what is told of an instance.
@@ -114,7 +119,7 @@ func (r *Reader) Find(text string) (*core.Instance, bool) {
 			}
 		}
 	}
-	return i, ok && !i.Expunged() && r.Sees(i.Spec)
+	return i, ok && r.shows(i)
 }
 
 // Instance tells all about one instance, or about a launch that has ended (U-52).

@@ -113,7 +113,7 @@ func (t *totals) sentences() (all []string) {
 		}
 	}
 	const few = 3
-	least, serving := "", "nothing of that serves now"
+	least, serving := "", "none serves now"
 	if t.least > 0 {
 		least = fmt.Sprintf(", never fewer than %d %s", t.least, words.Verb(t.least, "serve"))
 	}

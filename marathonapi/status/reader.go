@@ -29,7 +29,8 @@ type Reader struct {
 	Offset    int
 	Limit     int
 
-	matched int
+	matched int // offers
+	told    int // bytes of fields
 }
 
 // page cuts the rows that are asked for out of all.

@@ -50,6 +50,12 @@ var actions = map[string]action{
 	"revert":    {"Roll back", "update", "deployment rollback ID", "", revert},
 	"drain":     {"Drain", "drain", "agent drain ID", "", drain(true)},
 	"end-drain": {"End drain", "drain", "agent drain ID --end", "", drain(false)},
+	"run":       {"Run", "update", "job run ID", "", runJob},
+	"pause-job": {"Pause", "update", "job pause ID", "",
+		call("POST", "/v2/jobs/ID/pause", "Starts no more runs by itself. Those that have begun go on.")},
+	"resume-job": {"Resume", "update", "job resume ID", "",
+		call("POST", "/v2/jobs/ID/resume", "Starts runs by itself again. What was missed is not caught up.")},
+	"stop-run": {"Stop", "update", "", "", call("POST", "/v2/jobs/ID/stop", "Kills what runs of it. It is not tried again.")},
 	"safe-mode": {"End safe mode", "system", "", "", call("DELETE", "/v2/safemode",
 		"Launches anew all that seems lost. If it still runs somewhere, it runs twice then.")},
 }

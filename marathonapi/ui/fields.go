@@ -103,18 +103,14 @@ func numberField(path, label, unit string) field {
 }
 
 func writeImage(d *definition, image string) error {
-	if image == "" {
-		d.set("container.docker", nil)
-		d.set("container.type", "MESOS")
-		if len(d.get("container").Map()) == 1 {
-			d.set("container", nil)
-		}
-		return nil
-	}
 	if !d.get("container.docker").Exists() {
 		d.set("container.type", "DOCKER")
 	}
-	d.set("container.docker.image", image)
+	// Whatever else the container has stays: the field is empty for a moment whenever somebody replaces its text.
+	d.set("container.docker.image", orNil(image))
+	if len(d.get("container").Map()) == 2 && len(d.get("container.docker").Map()) == 0 {
+		d.set("container", nil)
+	}
 	return nil
 }
 
@@ -172,6 +168,9 @@ type list struct {
 	parse func(line string, element *definition) error
 }
 
+// maxLines bounds a list of the form.
+const maxLines = 200
+
 func (l list) field(name, label, hint string) field {
 	return field{Name: name, Label: label, Hint: hint, Lines: true, paths: errorPath(l.path), read: l.read, write: l.write}
 }
@@ -187,6 +186,9 @@ func (l list) read(d *definition) string { return strings.Join(l.lines(d), "\n")
 
 func (l list) write(d *definition, text string) error {
 	old, was, lines := d.get(l.path).Array(), l.lines(d), linesOf(text)
+	if max(len(lines), len(was)) > maxLines {
+		return fmt.Errorf("more than %d are for the JSON", maxLines)
+	}
 	all := make([]json.RawMessage, len(lines))
 	for n, line := range lines {
 		if k := slices.Index(was, line); k >= 0 {

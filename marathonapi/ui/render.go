@@ -97,6 +97,13 @@ var functions = template.FuncMap{
 	"share":    shareCells,
 	"load":     loadCells,
 	"parents":  parents,
+	"list":     words.List,
+	"cut":      words.Cut,
+	"sentence": words.Sentence,
+	"runWord":  runWord,
+	"runTone":  runTone,
+	"runs":     runCells,
+	"lastTask": lastTask,
 }
 
 // tones are the classes that give a status its colour and shape (U-60).

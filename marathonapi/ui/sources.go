@@ -18,7 +18,7 @@ import (
 )
 
 // maxSource bounds a text to start from, in bytes.
-const maxSource = 64 << 10
+const maxSource = 16 << 10
 
 // draft is a definition that was made of a docker run line or of a service of a compose file (U-54).
 type draft struct {

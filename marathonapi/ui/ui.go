@@ -34,7 +34,7 @@ type Handler struct {
 var pages = map[string]func(p *page, rest string) error{
 	"": (*page).home, "index.html": (*page).home, "apps": (*page).apps, "instances": (*page).instance,
 	"new": (*page).create, "edit": (*page).edit, "diff": (*page).diff, "deployments": (*page).deployments,
-	"agents": (*page).agents, "cluster": (*page).cluster,
+	"agents": (*page).agents, "cluster": (*page).cluster, "jobs": (*page).jobs,
 }
 
 // page is one request. Templates get it, with what the page's function has found in Data.

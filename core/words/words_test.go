@@ -1,0 +1,37 @@
+package words
+
+import (
+	"testing"
+	"time"
+
+	"stadion/core"
+)
+
+func TestAmountsAndTimes(t *testing.T) { // U-17
+	now := core.At(time.Date(2026, 3, 20, 0, 0, 0, 0, time.UTC))
+	for want, got := range map[string]string{
+		"1,234,567.5": Number(1234567.5), "-100": Number(-100), "0.3": Number(0.1 * 3),
+		"1 CPU": Count(1.0, "CPU"), "0.5 CPUs": Count(0.5, "CPU"),
+		"512 MiB": Size(512), "3.5 GiB": Size(3584), "2 TiB": Size(2 << 20),
+		"8 min ago": Ago(now.Add(-8*time.Minute), now), "7 days ago": Ago(now.Add(-7*day), now),
+		"on 12 Mar 2026": Ago(now.Add(-8*day), now), "just now": Ago(now+5000, now),
+		"b4c1e": Short("a_b.instance-b4c1e2._app.3"), "ää…": Cut("ääää", 3),
+		"a and 2 more": List([]string{"a", "b", "c"}, 1), "is too short": Violation("error.minLength"),
+	} {
+		if got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+func TestVersion(t *testing.T) { // U-12
+	for _, c := range [][3]string{{"7", "web:1", "7"}, {"", "host:5000/web:1", "1"},
+		{"", "web:latest@sha256:0123456789", "0123456"}, {"", "web:latest", "1 Jan 00:00:01"},
+		{"", "host:5000/web", "1 Jan 00:00:01"}} {
+		app := &core.App{Version: 1000, Labels: map[string]string{LabelVersion: c[0]},
+			Container: &core.Container{Docker: &core.Docker{Image: c[1]}}}
+		if got := Version(app); got != c[2] {
+			t.Errorf("%v: %q", c, got)
+		}
+	}
+}

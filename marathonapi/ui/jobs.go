@@ -1,0 +1,113 @@
+package ui
+
+import (
+	"cmp"
+	"html/template"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/jobs"
+)
+
+// jobPage is one job, one of its runs, or the log of a task of that (U-57).
+type jobPage struct {
+	jobs.Detail
+	instancePage
+	Key  string // dialect/name
+	Run  jobs.Run
+	JSON string
+}
+
+// jobs are at jobs/DIALECT/NAME, and their runs below that.
+func (p *page) jobs(rest string) error {
+	parts := strings.SplitN(rest, "/", 3)
+	if len(parts) < 2 {
+		var list jobs.List
+		if err := p.getPage("/v2/jobs", &list, "q", p.Query.Get("find"), "dialect", rest); err != nil {
+			return err
+		}
+		return p.render("jobs", "Jobs", list)
+	}
+	j := &jobPage{Key: parts[0] + "/" + parts[1]}
+	if err := p.getPage("/v2/jobs/"+j.Key, &j.Detail); err != nil {
+		return err
+	}
+	if len(parts) == 2 {
+		j.JSON = indented(j.Definition)
+		ended := slices.IndexFunc(j.Runs, func(r jobs.Run) bool { return r.EndedAt != 0 })
+		if ended >= 0 && j.LastResult == core.StateFailed && p.offset() == 0 {
+			if j.Run = j.Runs[ended]; len(j.Run.Tasks) > 0 {
+				j.Lines = p.excerpt(client.TaskRef{ID: lastTask(j.Run.Tasks)}, "", lastLines, "")
+			}
+		}
+		return p.render("job", j.Name, j)
+	}
+	if err := p.get("/v2/jobs/"+j.Key+"/runs/"+parts[2], &j.Run, "limit", strconv.Itoa(shownElements)); err != nil {
+		return err
+	}
+	if j.Ref.ID = cmp.Or(p.Query.Get("task"), lastTask(j.Run.Tasks)); j.Ref.ID != "" {
+		j.Note = j.Run.Message
+		p.log(&j.instancePage)
+	}
+	return p.render("run", j.Name+" "+j.Run.ID, j)
+}
+
+// shownElements is how many tasks are listed of each step of a workflow; failed ones come first.
+const shownElements = 5
+
+func lastTask(attempts []core.Attempt) string {
+	if len(attempts) == 0 {
+		return ""
+	}
+	return string(attempts[len(attempts)-1].TaskID)
+}
+
+// runWord is the state of a run as a status: Succeeded, Upstream failed.
+func runWord(s core.RunState) string {
+	if s == "" {
+		return "No run yet"
+	}
+	return string(s[:1]) + strings.ToLower(strings.ReplaceAll(string(s[1:]), "_", " "))
+}
+
+func runTone(s core.RunState) string {
+	if s == core.StateRunning { // what is well for an app moves for a run
+		return "move"
+	}
+	return cmp.Or(tones[runWord(s)], "off")
+}
+
+// runCells draw runs in the order of time, the newest at the right.
+func runCells(newestFirst []jobs.Brief) template.HTML {
+	var all []amount
+	for _, r := range slices.Backward(newestFirst) {
+		if n := len(all); n > 0 && all[n-1].class == runTone(r.State) {
+			all[n-1].n++
+		} else {
+			all = append(all, amount{1, runTone(r.State), strings.ToLower(runWord(r.State))})
+		}
+	}
+	return draw("cells", cellsOnPage, all...)
+}
+
+// runJob starts a run, and leads to its page.
+func runJob(p *page, q *question, dry bool) error {
+	path := "/v2/jobs/" + q.IDs[0]
+	if dry {
+		var job jobs.Detail
+		err := p.get(path, &job, "limit", "1")
+		q.Heading, q.Will = "Run "+job.Name+" now?", []string{"Starts one run. The schedule stays as it is."}
+		if job.Active > 0 {
+			q.Will = append(q.Will, "Runs that wait or run already: "+strconv.Itoa(job.Active)+".")
+		}
+		return err
+	}
+	var run jobs.Run
+	err := p.api.Do(p.r.Context(), http.MethodPost, escaped(path+"/runs"), nil, &run)
+	q.next = escaped("jobs/" + q.IDs[0] + "/" + run.ID)
+	return err
+}

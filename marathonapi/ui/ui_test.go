@@ -1,0 +1,137 @@
+package ui
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/gjson"
+	"pgregory.net/rapid"
+)
+
+// TestShares: one cell for each while there is room, never more than fit, and one bad thing has its cell (U-13).
+func TestShares(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		numbers := rapid.SliceOfN(rapid.IntRange(0, 100000), 1, 5).Draw(t, "numbers")
+		var amounts []amount
+		total, drawn := 0, 0
+		for _, n := range numbers {
+			amounts, total = append(amounts, amount{n: n}), total+n
+		}
+		cells := shares(amounts, cellsInList)
+		for k, n := range cells {
+			if drawn += n; (n == 0) != (numbers[k] == 0) {
+				t.Fatal(cells)
+			}
+		}
+		if drawn != min(total, cellsInList) || total <= cellsInList && !slices.Equal(cells, numbers) {
+			t.Fatal(cells)
+		}
+	})
+}
+
+func TestExcerpt(t *testing.T) { // U-53
+	e := excerptOf("a\n\x1b[1;31m<b>\x1b[0m \x1b[2K\x1b[38;5;32mc\r\n10%\r99%\na\n\xff", 10, "")
+	var got []string
+	for _, l := range e.Lines {
+		got = append(got, string(l.HTML))
+	}
+	if want := []string{"a", `<span class="c1">&lt;b&gt;</span> c`, "99%", "a", "�"}; !slices.Equal(got, want) ||
+		e.Lines[0].ID == e.Lines[3].ID || e.Cut {
+		t.Errorf("%+v", e)
+	}
+	if e := excerptOf("one\nTwo\nthree\n", 10, "tw"); len(e.Lines) != 1 {
+		t.Errorf("found %v", e.Lines)
+	}
+	e = excerptOf(strings.Repeat(strings.Repeat("<", 3*maxLine)+"\n", logLines), logLines, "")
+	if size := len(fmt.Sprint(e.Lines)); size > 110_000 || !e.Cut {
+		t.Errorf("%d bytes", size)
+	}
+}
+
+func TestBoundsOfTexts(t *testing.T) {
+	if _, err := new(buffered).Write(make([]byte, maxAnswer+1)); err == nil {
+		t.Error("an answer beyond the bound was kept")
+	}
+	if syntaxError("{}"+strings.Repeat(" ", maxDefinition)) == nil {
+		t.Error("JSON beyond the bound was taken")
+	}
+	if _, err := startFrom("docker run x "+strings.Repeat("y", maxSource), "", "/"); err == nil {
+		t.Error("a source beyond the bound was taken")
+	}
+	if d := definition("{}"); portList(&d).write(&d, strings.Repeat("1\n", maxLines+1)) == nil {
+		t.Error("lines beyond the bound were taken")
+	}
+}
+
+func sameJSON(t *testing.T, got definition, want string) {
+	t.Helper()
+	if !reflect.DeepEqual(gjson.Parse(string(got)).Value(), gjson.Parse(want).Value()) {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+// TestFields: a field changes what it shows, and keeps all that it does not (U-54).
+func TestFields(t *testing.T) {
+	byName := map[string]field{}
+	for _, s := range sections {
+		for _, f := range s.fields {
+			byName[f.Name] = f
+		}
+	}
+	for _, c := range []struct{ name, from, text, want string }{
+		{"env", `{"env":{"S":{"secret":"s"},"M":"a\nb","OLD":"1"}}`, "A.B=x=y",
+			`{"env":{"S":{"secret":"s"},"M":"a\nb","A.B":"x=y"}}`},
+		{"ports", `{"portDefinitions":[{"port":1,"labels":{"a":"b"}},{"port":2,"labels":{"c":"d"}}]}`, "2\n53/udp dns",
+			`{"portDefinitions":[{"port":2,"labels":{"c":"d"}},{"port":53,"protocol":"udp","name":"dns"}]}`},
+		{"ports", `{"container":{"docker":{}}}`, "80",
+			`{"container":{"docker":{},"portMappings":[{"containerPort":80}]},"networks":[{"mode":"container/bridge"}]}`},
+		{"healthChecks", `{"healthChecks":[{"protocol":"MESOS_HTTPS","path":"/a","port":9}]}`, "/b",
+			`{"healthChecks":[{"protocol":"MESOS_HTTPS","path":"/b","port":9}]}`},
+		{"volumes", `{}`, "/a:/b:ro\ndata 5 MiB", `{"container":{"type":"MESOS","volumes":[
+			{"hostPath":"/a","containerPath":"/b","mode":"RO"},{"containerPath":"data","mode":"RW","persistent":{"size":5}}]}}`},
+		{"constraints", `{}`, "rack LIKE a b", `{"constraints":[["rack","LIKE","a b"]]}`},
+		{"image", `{"container":{"type":"DOCKER","docker":{"image":"x"}}}`, "", `{}`},
+		{"image", `{"container":{"type":"MESOS","docker":{"image":"x","forcePullImage":true}}}`, "",
+			`{"container":{"type":"MESOS","docker":{"forcePullImage":true}}}`},
+		{"mem", `{"mem":1}`, "", `{}`},
+	} {
+		d, f := definition(c.from), byName[c.name]
+		if err := f.write(&d, c.text); err != nil || f.read(&d) != c.text {
+			t.Errorf("%s: %v, shows %q", c.name, err, f.read(&d))
+		}
+		sameJSON(t, d, c.want)
+	}
+	for name, text := range map[string]string{"env": "x", "ports": "http", "healthChecks": "x", "volumes": "x",
+		"constraints": "x", "mem": "NaN"} {
+		if d := definition("{}"); byName[name].write(&d, text) == nil || d != "{}" {
+			t.Errorf("%s takes %q: %s", name, text, d)
+		}
+	}
+}
+
+func TestStartFrom(t *testing.T) { // U-54
+	const want = `{"id":"/shop/my-web","instances":1,"cpus":0.5,"mem":1024,"env":{"A":"b c"},"args":["serve","-x"],
+		"networks":[{"mode":"container/bridge"}],
+		"container":{"type":"DOCKER","docker":{"image":"web:1"},"portMappings":[{"containerPort":80}]}}`
+	for _, source := range []string{
+		"docker run -d --rm --name My_Web -p8080:80 \\\n -e 'A=b c' --cpus=0.5 -m 1g --dns 1.1.1.1 web:1 serve -x",
+		`services: {db: {image: db}, my_web: {image: "web:1", ports: ["8080:80"], environment: {A: b c}, dns: 1.1.1.1, ` +
+			`command: [serve, -x], deploy: {resources: {limits: {cpus: "0.5", memory: 1G}}}}}`,
+	} {
+		d, err := startFrom(source, "my_web", "/shop/")
+		if err != nil || !slices.Equal(d.notes, []string{"Left out: dns."}) {
+			t.Errorf("%v, %v", err, d.notes)
+		}
+		sameJSON(t, d.definition, want)
+	}
+}
+
+func TestCommandsAreSafeToCopy(t *testing.T) { // U-08
+	q := &question{IDs: []string{"/a;rm 'x"}, Value: "3x"}
+	if q.describe(actions["scale"]); q.Command != `stadion scale '/a;rm '\''x' 3x`+"\n" {
+		t.Error(q.Command)
+	}
+}
