@@ -1,0 +1,97 @@
+package browser
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"stadion/compat-tests/harness"
+)
+
+func written(t *testing.T, text string) string {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}
+
+// TestBehindAProxy: with users and rights, under a prefix and through a standby (U-07), while the way there, the leader,
+// the engine and the store fail one after the other (U-14, U-18).
+func TestBehindAProxy(t *testing.T) {
+	t.Parallel()
+	p, ports := open(t), harness.NewPorts(t)
+	mesos, master := harness.Minimesos(t, t.TempDir(), "--simulated")
+	store := harness.NewLink(t, ports, strings.TrimPrefix(harness.StartEtcd(t, ports).Endpoint, "http://"))
+	hash, _ := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
+	audit, first, second := written(t, ""), ports.Next(t), ports.Next(t)
+	args := []string{"server", "--master", master, "--etcd_endpoints", "http://" + store.Addr(),
+		"--http_address", "127.0.0.1", "--hostname", "127.0.0.1", "--audit_log_file", audit,
+		"--http_credentials_file", written(t, fmt.Sprintf("olga:%s\nben:%[1]s\n", hash)),
+		"--http_permissions_file", written(t, "olga * /\nben view /shop\n"), "--http_port"}
+	leader := harness.Start(t, append(args, fmt.Sprint(first))...)
+	leader.Ready()
+	harness.Start(t, append(args, fmt.Sprint(second))...)
+	standby := fmt.Sprint("127.0.0.1:", second)
+	way := harness.NewLink(t, ports, standby)
+	proxy := site(t, "proxy.test", http.StripPrefix("/service/marathon",
+		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: way.Addr()})).ServeHTTP)
+	v := &visitor{page: p, api: harness.NewAPI(t, fmt.Sprint("http://olga:secret@127.0.0.1:", first))}
+	v.answers("/v2/status?embed=details", `"standbys":["`+standby)
+	v.put("/hidden", sleeps)
+	v.put("/shop/web", sleeps)
+	v.runs("/shop/web", 1)
+	enter := func(user string) {
+		v.renew()
+		v.screen(1280, "light")
+		v.ui = strings.Replace(proxy, "//", "//"+user+":secret@", 1) + "/service/marathon/ui/"
+		v.goTo(strings.TrimSuffix(v.ui, "ui/"))
+	}
+
+	enter("ben")
+	v.click("web") // he starts in his group (U-65)
+	v.see("Configuration")
+	v.until(`!document.querySelector("[href*='ask='], [name=ask], [href*='edit/']")`) // U-02
+	v.at("apps/shop/web?ask=restart&id=/shop/web")
+	v.see("This needs the right update on /shop/web.")
+	v.at("apps/hidden")
+	v.see("There is no app, pod or group of this name.")
+
+	enter("olga")
+	v.click("shop/", "web", "Scale…")
+	v.fill("Instances", "2")
+	v.see("from 1 to 2")
+	way.Cut()
+	v.click("Scale")
+	v.see("not live since", "No server has answered.")
+	v.holds("Instances", "2")
+	way.Mend()
+	v.seeNo("not live")
+	v.click("Scale")
+	v.see("2 of 2", ", olga")
+	harness.Await(t, limit, "the audit log has the change", func() (bool, string) {
+		text, _ := os.ReadFile(audit)
+		return strings.Contains(string(text), `"call":"POST /v2/changes","changes":[{"id":"/shop/web"`), string(text)
+	})
+
+	leader.Kill()
+	v.api = harness.NewAPI(t, "http://olga:secret@"+standby)
+	v.runs("/shop/web", 2)
+	v.put("/shop/web", `"instances":3`)
+	v.see("3 of 3")
+	mesos.Kill()
+	v.see("There is no connection to mesos", "Unreachable")
+	store.Cut()
+	v.see("Changes are refused until the store answers.", "Configuration")
+	v.judge("broken")
+	store.Mend()
+	v.seeNo("Changes are refused")
+}

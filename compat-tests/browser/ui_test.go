@@ -1,0 +1,322 @@
+package browser
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+// visitor is somebody with a browser in front of a cluster.
+type visitor struct {
+	*page
+	api *harness.API
+	ui  string
+}
+
+func visitDev(t *testing.T, flags ...string) *visitor {
+	t.Helper()
+	t.Parallel()
+	p := open(t)
+	dev := harness.Dev(t, append(flags, "--cluster_name", "production", "--agents", "2")...)
+	p.screen(1280, "light")
+	return &visitor{p, dev.API, dev.URL + "/ui/"}
+}
+
+func (v *visitor) at(path string) {
+	v.t.Helper()
+	v.goTo(v.ui + path)
+}
+
+func (v *visitor) put(id, fields string) {
+	v.t.Helper()
+	v.api.Must("PUT", "/v2/apps"+id+"?force=true", `{"cpus":0.01,`+fields+`}`)
+}
+
+// answers waits until the API says all of these.
+func (v *visitor) answers(path string, texts ...string) {
+	v.t.Helper()
+	harness.Await(v.t, limit, fmt.Sprint(path, " says ", texts), func() (bool, string) {
+		body := string(v.api.Do("GET", path, nil).Body)
+		for _, text := range texts {
+			if !strings.Contains(body, text) {
+				return false, body
+			}
+		}
+		return true, ""
+	})
+}
+
+func (v *visitor) runs(id string, instances int) {
+	v.t.Helper()
+	v.answers("/v2/status/apps"+id, `"status":"Running"`, fmt.Sprintf(`"wanted":%d,`, instances))
+}
+
+const sleeps = `"cmd":"sleep 1000","mem":16`
+
+// TestAnAppThatDoesNotStart does the tasks of U-40 that are about one app, with no more clicks than it allows, and then
+// with the keyboard alone.
+func TestAnAppThatDoesNotStart(t *testing.T) {
+	v := visitDev(t)
+	v.at("")
+	v.see("Nothing runs yet.", "stadion init | stadion deploy -") // U-18
+	v.judge("empty")
+	v.put("/shop/checkout", sleeps+`,"labels":{"STADION_VERSION":"2.7.4"}`)
+	v.runs("/shop/checkout", 1)
+	release := func() {
+		v.put("/shop/checkout", `"cmd":"echo no $((6*7)) >&2; exit 1","backoffSeconds":250,"labels":{"STADION_VERSION":"2.8.0"}`)
+		v.at("")
+		v.see("Needs attention", "Exits with code 1", ", 127.0.0.1") // U-50
+	}
+	release()
+	v.judge("apps")
+	v.click("/shop/checkout")
+	v.see("The new version does not start. The old one still serves.", "no 42", "What changed last")   // U-09, U-51
+	v.answers("/v2/apps/shop/checkout/explain", `"status":"Failing"`, `"sentence":"Exits with code 1`) // U-10
+	v.judge("app")
+	v.click("Try now")
+	v.see("2 times in")
+	v.click("Roll back to 2.7.4…")
+	v.see("Leaves 1 instance untouched.", "stadion rollback /shop/checkout")
+	v.until(`document.activeElement.innerText === "Cancel"`)
+	v.judge("question")
+	v.click("Roll back in production")
+	v.runs("/shop/checkout", 1)
+	v.seeNo("The new version")
+	v.click("Scale…")
+	v.fill("Instances", "3x")
+	v.see("from 1 to 3")
+	v.click("Scale in production")
+	v.see("3 of 3")
+	v.click("History")
+	v.see("127.0.0.1 scaled from 1 to 3 in a browser", "2 failures in") // U-24
+	v.judge("history")
+	v.click("Log")
+	v.see("Ended", "no 42")
+
+	v.runs("/shop/checkout", 3)
+	release()
+	v.press("j", "Enter") // U-64
+	v.see("no 42")
+	v.tabTo("Roll back to 2.7.4…")
+	v.tabTo("Roll back in production")
+	v.runs("/shop/checkout", 3)
+	v.seeNo("The new version")
+	v.tabTo("Scale…")
+	v.see("Scale /shop/checkout?")
+	v.until(`document.activeElement.name === "value"`)
+	v.write("-1")
+	v.see("Stops 1 instance; 1 serves now.")
+	v.press("Enter")
+	v.see("2 of 2")
+}
+
+// TestFindingAndComparing does the other tasks of U-40, with the keyboard alone.
+func TestFindingAndComparing(t *testing.T) {
+	v := visitDev(t, "--simulated")
+	long := "/" + strings.Repeat("averylongname", 4) + "/" + strings.Repeat("averylongname", 4)
+	v.put(long, sleeps+`,"constraints":[["rack","IS","r9"]]`)
+	for n, group := range []string{"/production", "/staging"} {
+		v.put(group+"/web", fmt.Sprintf(`"mem":16,"labels":{"team":"t%d"},
+			"container":{"type":"DOCKER","docker":{"image":"checkout:2.%[1]d"}}`, n))
+		v.runs(group+"/web", 1)
+	}
+	search := func(words string) {
+		v.at("apps")
+		v.press("/")
+		v.write(words)
+	}
+	search("image:checkout") // U-65
+	v.see("/production/web Running 1 of 1 2.0", "/staging/web Running 1 of 1 2.1")
+	v.until(`location.search === "?q=image%3Acheckout"`) // U-05
+	search("wab")
+	v.see("No app matches wab.", "Nearest: /production/web", "Clear filters")
+	search("averylong")
+	v.press("Enter")
+	v.see("Agents that fit", "None of 2 agents has rack r9")
+	v.judge("long")
+
+	v.at("apps")
+	v.press("j", "j", "j", "x", "j", "x")
+	v.tabTo("Compare")
+	v.see("/production/web → /staging/web", "image checkout:2.0 checkout:2.1") // U-59
+	v.judge("diff")
+	v.press("g", "n")
+	v.see("The largest instance that fits") // U-56
+	v.judge("agents")
+	v.press("j", "Enter")
+	v.tabTo("Drain…")
+	v.tabTo("Drain in production")
+	v.see("All that can move has left.")
+	v.judge("agent")
+	v.click("End drain")
+	v.see("Drain…")
+	v.press("g", "c")
+	v.see("The cluster is well, but not every app.", "created /staging/web", "Instances that run") // U-58
+	v.judge("cluster")
+	v.press("?")
+	v.click("Use these keys", "Close")
+	v.run(`window.leaving = false`)
+	v.press("/")
+	v.until(`localStorage.keys === "off" && document.activeElement.name !== "q"`)
+
+	for old, now := range map[string]string{ // U-05
+		"apps/%2Fstaging%2Fweb/configuration":             "apps/staging/web?tab=configuration",
+		"group/%2Fstaging?filterText=we&filterStatus[]=3": "apps/staging?q=we+is%3Afailing",
+		"apps?filterLabels[]=team,t1":                     "apps?q=team%3At1",
+		"apps?modal=new-app":                              "new",
+		"deployments":                                     "deployments",
+	} {
+		v.at("#/" + old)
+		v.until(fmt.Sprintf("location.href === %q", v.ui+now))
+	}
+}
+
+// TestFromTheFormToTheShell: an app is made, looked into and changed without another tool (U-52, U-53, U-54, U-63).
+func TestFromTheFormToTheShell(t *testing.T) {
+	v := visitDev(t)
+	v.at("")
+	v.press("c")
+	v.fill("Id", "/hello")
+	v.fill("Command", "seq 200; touch lines; tail -f lines")
+	v.fill("Memory", "-1")
+	v.fill("CPUs", "0.02")
+	v.see("Is too small.")
+	v.holds("All of it as JSON", `"cpus": 0.02`)
+	v.judge("editor")
+	v.fill("All of it as JSON", `{"id":"/hello","cmd":"seq 200; touch lines; tail -f lines","cpus":0.01,"mem":48,
+		"env":{"PASSWORD":"hunter2"}}`)
+	v.holds("Memory", "48")
+	v.see("Creates /hello. Starts 1 instance.")
+	v.press("Ctrl+Enter")
+	v.see("1 of 1")
+
+	v.click("Log", "Overview")
+	v.see("PASSWORD (hidden)", "began to run", "199 200")
+	v.judge("instance")
+	v.click("Shell")
+	v.fill("Command", `echo $((6*7))th | tee -a "$MESOS_SANDBOX/lines"`)
+	v.press("Enter")
+	v.see("42th")
+	v.judge("shell")
+	v.click("Files")
+	v.until(control("lines"))
+	if got := v.run(`fetch(` + control("lines") + `.href).then(r => r.text())`); got != "42th\n" {
+		t.Errorf("the file has %q", got)
+	}
+	v.judge("files")
+	v.click("Log")
+	v.see("200 42th")
+	v.until(`log.scrollTop > 0 && log.scrollHeight - log.scrollTop - log.clientHeight < 8`)
+	v.fill("Find in the log", "42")
+	v.press("Enter")
+	v.see("42 142 42th")
+	v.judge("log")
+
+	v.at("apps/hello")
+	v.press("e")
+	v.fill("Memory", "64")
+	v.see("Replaces 1 instance, never fewer than 1 serves. Changes mem.")
+	v.put("/hello", `"instances":0`)
+	v.answers("/v2/status/apps/hello", "Suspended")
+	v.see("127.0.0.1 changed this") // U-03
+	v.holds("Memory", "64")
+	v.click("Deploy mine over it", "Configuration")
+	v.see("mem 64 MiB", "Run this one again…")
+	v.judge("configuration")
+	v.click("More actions", "Copy as a new app")
+	v.see("Creates /hello-copy.")
+	v.click("Start from")
+	v.fill("A docker run line", "docker run -p 80 nginx:1.27")
+	v.click("Fill the form")
+	v.see("Creates /nginx.")
+}
+
+// TestActions presses the buttons of deployments (U-55), instances and lists.
+func TestActions(t *testing.T) {
+	v := visitDev(t, "--simulated")
+	v.put("/a/web", sleeps+`,"instances":3`)
+	canary := func(version string) {
+		v.runs("/a/web", 3)
+		v.put("/a/web", `"labels":{"STADION_CANARY":"1","STADION_VERSION":"`+version+`"}`)
+		v.at("deployments")
+		v.see("1 new instance runs and waits for you.")
+	}
+	canary("2")
+	v.judge("deployments")
+	v.click("/a/web", "Pause")
+	v.see("Paused by 127.0.0.1", "1 of 3 ready", "2 still serving")
+	v.judge("deployment")
+	v.click("Resume", "Promote…", "Promote in production")
+	v.see("done after")
+	canary("3")
+	v.click("Roll back…", "Roll back in production")
+	v.see("Rolled back")
+	canary("4")
+	v.click("Stop here…")
+	v.see("Leaves 1 new and 2 old instances as they are.") // U-16
+	v.click("Stop in production")
+	v.see("Stopped")
+	v.put("/a/web", `"labels":{}`)
+	v.runs("/a/web", 3)
+
+	v.at("apps/a/web")
+	v.press("j", "x")
+	v.click("Kill and scale down…", "Kill and scale down in production")
+	v.runs("/a/web", 2)
+	v.click("Choose all", "Kill…", "Kill in production")
+	v.answers("/v2/apps/a/web/tasks", "._app.2")
+	v.at("apps")
+	v.click("Choose a", "Restart…", "Restart in production")
+	v.answers("/v2/status/history/a/web", "restarted it")
+	v.runs("/a/web", 2)
+	v.click("a/", "More actions", "Suspend…", "Suspend in production")
+	v.see("web Suspended")
+
+	// U-03: values change under the pointer, rows do not come.
+	var row [2]float64
+	_, _ = fmt.Sscan(v.run(`(r => r.x + " " + r.y)(`+control("web")+`.getBoundingClientRect())`), &row[0], &row[1])
+	v.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseMoved", "x": row[0], "y": row[1]}, &struct{}{})
+	v.until(`document.querySelector("tbody:hover")`)
+	v.put("/a/first", sleeps+`,"instances":0`)
+	v.put("/a/web", `"instances":1`)
+	v.see("Show 1 more", "web Running")
+	v.seeNo("first")
+	v.click("Show 1 more", "first", "More actions", "Delete…")
+	v.fill("Type first", "first")
+	v.click("Delete in production", "Create group…")
+	v.fill("Name", "b")
+	v.click("Create group in production")
+	v.see("Nothing runs in /a/b yet.")
+	v.at("apps/a/first")
+	v.see("by 127.0.0.1", "Restore…")
+	v.judge("deleted")
+}
+
+func TestJobPages(t *testing.T) { // U-57
+	v := visitDev(t)
+	const run = `"run":{"cpus":0.01,"mem":32,"disk":0,"cmd":`
+	v.api.Must("POST", "/v0/scheduled-jobs", `{"id":"report",`+run+`"echo no $((6*7)); exit 3"},
+		"schedules":[{"id":"leap","cron":"0 0 29 2 *"}]}`)
+	v.api.Must("POST", "/v1/workflows", `{"id":"flow","steps":[{"id":"one",`+run+`"echo $((7*7))th"}},
+		{"id":"two","after":["one"],`+run+`"sleep 1000"}}]}`)
+	v.at("jobs")
+	v.click("report", "Run now…", "Run in production")
+	v.see("Failed", "no 42")
+	v.click("report", "Pause")
+	v.see("The last run failed", "no 42", "Next run Paused")
+	v.judge("job")
+	v.click("Resume")
+	v.see("Next run in ")
+	v.click("Jobs")
+	v.see("2 jobs, 1 failed")
+	v.judge("jobs")
+	v.click("flow", "Run now…", "Run in production")
+	v.see("Succeeded one", "Running two")
+	v.click("Log")
+	v.see("49th")
+	v.judge("run")
+	v.click("Stop…", "Stop in production")
+	v.see("Stopped")
+}

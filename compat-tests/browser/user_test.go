@@ -1,0 +1,211 @@
+package browser
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"crypto/sha512"
+	"encoding/base64"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"stadion/compat-tests/harness"
+)
+
+// The release of axe-core that judges pages.
+const (
+	axePackage   = "/axe-core/-/axe-core-4.14.1.tgz"
+	axeIntegrity = "sha512-FHfa+lmNjQZfJz1q8wKqIDwC6DExcHt/pkjNQb09a3NPjCKg2rhu5qb2S4r76ASyFNNtuFooJpZe37OgudVGtQ=="
+)
+
+var screenshots = flag.String("screenshots", "", "a directory for pictures of the pages, in three widths, by day and night")
+
+// until waits for an expression to be true in a page that is loaded and not being left.
+func (p *page) until(expression string) {
+	p.t.Helper()
+	harness.Await(p.t, limit, expression, func() (bool, string) {
+		text, err := p.ask(`document.readyState === "complete" && !window.leaving && !document.querySelector(".loading") &&
+			!!(` + expression + `) || location.href + "\n" + document.body.innerText`)
+		return text == "true", fmt.Sprint(text, err)
+	})
+}
+
+const shownText = `document.body.innerText.replace(/\s+/g, " ")`
+
+func (p *page) see(texts ...string) {
+	p.t.Helper()
+	for _, text := range texts {
+		p.until(fmt.Sprintf(`%s.includes(%q)`, shownText, text))
+	}
+}
+
+func (p *page) seeNo(text string) {
+	p.t.Helper()
+	p.until(fmt.Sprintf(`!%s.includes(%q)`, shownText, text))
+}
+
+// goTo opens an address, wherever that leads.
+func (p *page) goTo(url string) {
+	p.t.Helper()
+	p.visit("about:blank#/")
+	p.call("Page.navigate", map[string]any{"url": url}, &struct{}{})
+	p.until(`document.querySelector("main") && !location.hash.startsWith("#/")`)
+}
+
+// control is the first one within reach whose name begins with a text.
+func control(name string) string {
+	return fmt.Sprintf(`[...(document.querySelector("dialog[open]") ?? document).querySelectorAll(
+		"a, button, input, textarea, summary")].find(e => e.checkVisibility() &&
+		(e.ariaLabel ?? (e.labels?.[0] ?? e).innerText).trim().startsWith(%q))`, name)
+}
+
+// click presses each in turn. Finding and pressing are one step, because pages move.
+func (p *page) click(names ...string) {
+	p.t.Helper()
+	for _, name := range names {
+		p.until(`(e => e && (addEventListener("submit", s => window.leaving = !s.defaultPrevented), e.click(), true))(` +
+			control(name) + `)`)
+	}
+}
+
+// fill replaces the text of a field.
+func (p *page) fill(name, text string) {
+	p.t.Helper()
+	p.until(`(e => e && (e.focus(), e.select(), true))(` + control(name) + `)`)
+	p.write(text)
+}
+
+func (p *page) write(text string) {
+	p.t.Helper()
+	p.call("Input.insertText", map[string]any{"text": text}, &struct{}{})
+}
+
+func (p *page) holds(name, text string) {
+	p.t.Helper()
+	p.until(fmt.Sprintf(`%s?.value.includes(%q)`, control(name), text))
+}
+
+func (p *page) press(keys ...string) {
+	p.t.Helper()
+	for _, key := range keys {
+		key, ctrl := strings.CutPrefix(key, "Ctrl+")
+		event := map[string]any{"type": "keyDown", "key": key,
+			"windowsVirtualKeyCode": map[string]int{"Enter": 13, "Tab": 9, "Escape": 27}[key]}
+		switch {
+		case ctrl:
+			event["modifiers"] = 2
+		case key == "Enter":
+			event["text"] = "\r"
+		case len(key) == 1:
+			event["text"] = key
+		}
+		p.call("Input.dispatchKeyEvent", event, &struct{}{})
+	}
+}
+
+// tabTo presses Tab until a control has the focus, and then Enter.
+func (p *page) tabTo(name string) {
+	p.t.Helper()
+	p.until(control(name))
+	for n := 0; p.run(`document.activeElement === `+control(name)) != "true"; n++ {
+		if n == 200 {
+			p.t.Fatalf("Tab does not reach %s", name)
+		}
+		p.press("Tab")
+	}
+	p.press("Enter")
+}
+
+func (p *page) screen(width int, scheme string) {
+	p.t.Helper()
+	p.call("Emulation.setDeviceMetricsOverride",
+		map[string]any{"width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false}, &struct{}{})
+	p.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{
+		{"name": "prefers-color-scheme", "value": scheme}, {"name": "prefers-reduced-motion", "value": "reduce"}}},
+		&struct{}{})
+}
+
+// judge holds the page against axe-core, wide by day and narrow by night: that covers names, roles and contrast (U-06,
+// U-60). It never scrolls sideways (U-62), and has letters of 14 px on at most 1360 px (U-61).
+func (p *page) judge(name string) {
+	p.t.Helper()
+	source, err := axe()
+	if err != nil {
+		p.t.Fatalf("axe-core: %v", err)
+	}
+	// A hidden tab is left alone (U-03), so the page stands still while it is judged.
+	p.run(`Object.defineProperty(document, "hidden", {value: true, configurable: true});
+		document.dispatchEvent(new Event("visibilitychange")); ` + source + `; 0`)
+	for width, scheme := range map[int]string{2560: "light", 360: "dark"} {
+		p.screen(width, scheme)
+		found := p.run(`axe.run({preload: false, resultTypes: ["violations"]}).then(r => [
+			...r.violations.filter(v => ["serious", "critical"].includes(v.impact)).map(v => v.id + ": " + v.nodes[0].html),
+			document.documentElement.scrollWidth > innerWidth && "it scrolls sideways",
+			getComputedStyle(document.body).fontSize !== "14px" && "the letters are not 14 px",
+			document.querySelector(".head").offsetWidth > 1360 && "it is too wide"].filter(Boolean).join("\n"))`)
+		if found != "" {
+			p.t.Errorf("%s at %d px: %s", name, width, found)
+		}
+	}
+	if *screenshots != "" {
+		p.photograph(name)
+	}
+	p.screen(1280, "light")
+	p.run(`delete document.hidden; document.dispatchEvent(new Event("visibilitychange"))`)
+}
+
+func (p *page) photograph(name string) {
+	for _, width := range []int{360, 1280, 2560} {
+		for _, scheme := range []string{"light", "dark"} {
+			var picture struct{ Data []byte }
+			p.screen(width, scheme)
+			p.call("Page.captureScreenshot", map[string]any{}, &picture)
+			file := filepath.Join(*screenshots, fmt.Sprintf("%s-%d-%s.png", name, width, scheme))
+			if err := os.WriteFile(file, picture.Data, 0o600); err != nil {
+				p.t.Fatal(err)
+			}
+		}
+	}
+}
+
+// axe is the script of axe-core, from the registry of npm.
+var axe = sync.OnceValues(func() (source string, err error) {
+	for try := range 4 { // a registry may refuse one download
+		time.Sleep(time.Duration(try) * 5 * time.Second)
+		if source, err = fetchAxe(); err == nil {
+			break
+		}
+	}
+	return source, err
+})
+
+func fetchAxe() (string, error) {
+	registry := cmp.Or(os.Getenv("npm_config_registry"), "https://registry.npmjs.org")
+	res, err := (&http.Client{Timeout: time.Minute}).Get(strings.TrimSuffix(registry, "/") + axePackage)
+	if err != nil {
+		return "", err
+	}
+	defer res.Body.Close()
+	packed, err := io.ReadAll(res.Body)
+	if sum := sha512.Sum512(packed); "sha512-"+base64.StdEncoding.EncodeToString(sum[:]) != axeIntegrity {
+		return "", errors.Join(errors.New(res.Status+": not the package that is expected"), err)
+	}
+	unpacked, err := gzip.NewReader(bytes.NewReader(packed))
+	for files := tar.NewReader(unpacked); err == nil; {
+		var file *tar.Header
+		if file, err = files.Next(); err == nil && file.Name == "package/axe.min.js" {
+			text, err := io.ReadAll(files)
+			return string(text), err
+		}
+	}
+	return "", err
+}
