@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"stadion/core"
 )
 
 // sink is a ResponseWriter that only counts.
@@ -111,5 +113,24 @@ func BenchmarkListOfMoving(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// BenchmarkPages is U-04: pages with 10,000 apps of 10 instances, while all is well and while none can be reached.
+func BenchmarkPages(b *testing.B) {
+	for _, connected := range []bool{true, false} {
+		st := filled(10000, 10)
+		st.SetConnection(core.Mesos, connected, "", "")
+		s, _ := stillServer(st)
+		for _, path := range []string{"apps", "apps/group-1", "apps?q=app&sort=mem", "apps?q=host:x", "apps/ap-1",
+			"apps/group-1/app-1", "cluster", "diff?a=/&b=/"} {
+			b.Run(fmt.Sprintf("connected=%v/%s", connected, path), func(b *testing.B) {
+				size := 0
+				for b.Loop() {
+					size = get(s, "GET", "/ui/"+path).Body.Len()
+				}
+				b.ReportMetric(float64(size)/1000, "kB")
+			})
+		}
 	}
 }
