@@ -164,7 +164,7 @@ func TestFindingAndComparing(t *testing.T) {
 	for old, now := range map[string]string{ // U-05
 		"apps/%2Fstaging%2Fweb/configuration":             "apps/staging/web?tab=configuration",
 		"group/%2Fstaging?filterText=we&filterStatus[]=3": "apps/staging?q=we+is%3Afailing",
-		"apps?filterLabels[]=team,t1":                     "apps?q=team%3At1",
+		"apps?filterLabels[]=team%253At1":                 "apps?q=team%3At1",
 		"apps?modal=new-app":                              "new",
 		"deployments":                                     "deployments",
 	} {

@@ -265,10 +265,9 @@ function fromMarathon() {
   const [, kind, name = "", part] = old.pathname.split("/").map(decodeURIComponent);
   const id = name.split("/").filter(s => /^[a-z0-9]/.test(s)).map(s => "/" + encodeURIComponent(s)).join("");
   const statuses = ["running", "deploying", "suspended", "failing", "waiting"];
-  const labels = [...old.searchParams].filter(([key]) => key.startsWith("filterLabels"))
-    .map(([key, text]) => (/]\[1]$/.test(key) ? ":" : " ") + decodeURIComponent(text).replace(",", ":")).join("");
-  const q = [...given("filterText").map(decodeURIComponent), ...given("filterStatus[]").map(n => "is:" + statuses[n]),
-    ...given("filterHealth[]").map(health => "is:" + (health === "unhealthy" ? health : "running")), labels.trim()].join(" ").trim();
+  const q = [...[...given("filterText"), ...given("filterLabels[]")].map(decodeURIComponent),
+    ...given("filterStatus[]").map(n => "is:" + (statuses[n] ?? "waiting")),
+    ...given("filterHealth[]").map(health => "is:" + (health === "unhealthy" ? health : "running"))].join(" ");
   const tab = {configuration: "?tab=configuration", volumes: "?tab=configuration", debug: "?tab=history"}[part];
   let to = "apps" + id + (tab ?? (q && "?" + new URLSearchParams({q})));
   if (part && !tab) to = "instances/" + encodeURIComponent(part);
