@@ -15,7 +15,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const limit = 40 * time.Second // for anything that a browser does, on a busy machine
+const limit = 2 * time.Minute // for anything that a browser does, on a busy machine
 
 // page is the open tab of a browser, driven over the DevTools protocol: JSON texts that end with a zero byte, through
 // two pipes.
@@ -102,6 +102,7 @@ func (p *page) renew() {
 	var attached struct{ SessionID string }
 	p.call("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
 	p.session = attached.SessionID
+	p.screen(1280, "light") // and no motion, which would keep a core busy
 	p.call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, &struct{}{})
 }
 

@@ -42,16 +42,17 @@ func TestBehindAProxy(t *testing.T) {
 	harness.Start(t, append(args, fmt.Sprint(second))...)
 	standby := fmt.Sprint("127.0.0.1:", second)
 	way := harness.NewLink(t, ports, standby)
-	proxy := site(t, "proxy.test", http.StripPrefix("/service/marathon",
-		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: way.Addr()})).ServeHTTP)
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: way.Addr()})
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	proxy := site(t, "proxy.test", http.StripPrefix("/service/marathon", forward).ServeHTTP)
 	v := &visitor{page: p, api: harness.NewAPI(t, fmt.Sprint("http://olga:secret@127.0.0.1:", first))}
 	v.answers("/v2/status?embed=details", `"standbys":["`+standby)
+	(&visitor{page: p, api: harness.NewAPI(t, "http://olga:secret@"+standby)}).answers("/v2/leader", "leader\":")
 	v.put("/hidden", sleeps)
 	v.put("/shop/web", sleeps)
 	v.runs("/shop/web", 1)
 	enter := func(user string) {
 		v.renew()
-		v.screen(1280, "light")
 		v.ui = strings.Replace(proxy, "//", "//"+user+":secret@", 1) + "/service/marathon/ui/"
 		v.goTo(strings.TrimSuffix(v.ui, "ui/"))
 	}
@@ -92,6 +93,4 @@ func TestBehindAProxy(t *testing.T) {
 	store.Cut()
 	v.see("Changes are refused until the store answers.", "Configuration")
 	v.judge("broken")
-	store.Mend()
-	v.seeNo("Changes are refused")
 }

@@ -20,7 +20,6 @@ func visitDev(t *testing.T, flags ...string) *visitor {
 	t.Parallel()
 	p := open(t)
 	dev := harness.Dev(t, append(flags, "--cluster_name", "production", "--agents", "2")...)
-	p.screen(1280, "light")
 	return &visitor{p, dev.API, dev.URL + "/ui/"}
 }
 
@@ -38,7 +37,8 @@ func (v *visitor) put(id, fields string) {
 func (v *visitor) answers(path string, texts ...string) {
 	v.t.Helper()
 	harness.Await(v.t, limit, fmt.Sprint(path, " says ", texts), func() (bool, string) {
-		body := string(v.api.Do("GET", path, nil).Body)
+		res, err := v.api.Try("GET", path, nil)
+		body := fmt.Sprint(string(res.Body), " ", err)
 		for _, text := range texts {
 			if !strings.Contains(body, text) {
 				return false, body

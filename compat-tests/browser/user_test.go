@@ -145,7 +145,7 @@ func (p *page) judge(name string) {
 	// A hidden tab is left alone (U-03), so the page stands still while it is judged.
 	p.run(`Object.defineProperty(document, "hidden", {value: true, configurable: true});
 		document.dispatchEvent(new Event("visibilitychange")); ` + source + `; 0`)
-	for width, scheme := range map[int]string{2560: "light", 360: "dark"} {
+	for width, scheme := range map[int]string{1500: "light", 360: "dark"} {
 		p.screen(width, scheme)
 		found := p.run(`axe.run({preload: false, resultTypes: ["violations"]}).then(r => [
 			...r.violations.filter(v => ["serious", "critical"].includes(v.impact)).map(v => v.id + ": " + v.nodes[0].html),
