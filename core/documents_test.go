@@ -15,11 +15,12 @@ import (
 var documents = map[string]string{
 	"behaviour": "core/behaviour.md", "design": "core/design.md", "reliability": "core/reliability.md",
 	"http-api": "marathonapi/http-api.md", "performance": "compat-tests/bench/performance.md",
+	"ui":     "marathonapi/ui/ui.md",
 	"engine": "offers/kubernetes/engine.md",
 }
 
 const (
-	ruleForm    = `[DK]-\d\d|[FIRSUPGH][1-9]\d?`
+	ruleForm    = `[DKU]-\d\d|[FIRSUPGH][1-9]\d?`
 	sectionForm = `(?:[A-E](?:\.\d+)+|\d+(?:\.\d+)*[a-z]?)`
 )
 

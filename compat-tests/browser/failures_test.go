@@ -27,7 +27,6 @@ func written(t *testing.T, text string) string {
 // TestBehindAProxy: with users and rights, under a prefix and through a standby (U-07), while the way there, the leader,
 // the engine and the store fail one after the other (U-14, U-18).
 func TestBehindAProxy(t *testing.T) {
-	t.Parallel()
 	p, ports := open(t), harness.NewPorts(t)
 	mesos, master := harness.Minimesos(t, t.TempDir(), "--simulated")
 	store := harness.NewLink(t, ports, strings.TrimPrefix(harness.StartEtcd(t, ports).Endpoint, "http://"))

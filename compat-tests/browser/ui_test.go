@@ -17,7 +17,6 @@ type visitor struct {
 
 func visitDev(t *testing.T, flags ...string) *visitor {
 	t.Helper()
-	t.Parallel()
 	p := open(t)
 	dev := harness.Dev(t, append(flags, "--cluster_name", "production", "--agents", "2")...)
 	return &visitor{p, dev.API, dev.URL + "/ui/"}

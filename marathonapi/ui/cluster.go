@@ -60,7 +60,7 @@ func plotOf(name string, samples []status.Sample, now core.Timestamp, value func
 		}
 		fmt.Fprintf(&path, "H%.1fV%.1f", x, y)
 	}
-	out.Path = template.HTMLAttr(`d="` + path.String() + `H60"`)
+	out.Path = template.HTMLAttr(`d="` + path.String() + `H 60"`)
 	return out
 }
 
