@@ -80,6 +80,7 @@ soak:
 RAGE ?= 1h
 soak-processes: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./crash -v -crash.points 0 -crash.kills 400 -timeout 2h
+	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./jobs -v -jobs.kills 500 -jobs.count 100 -timeout 2h
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./cluster -v -cluster.for $(RAGE) -timeout 24h
 
 # Mistakes made on purpose: do the tests notice? ONLY='fence|seq' for those whose name matches, JOBS at a time. It takes two hours of one core.

@@ -15,12 +15,13 @@ import (
 var documents = map[string]string{
 	"behaviour": "core/behaviour.md", "design": "core/design.md", "reliability": "core/reliability.md",
 	"http-api": "marathonapi/http-api.md", "performance": "compat-tests/bench/performance.md",
-	"ui":     "marathonapi/ui/ui.md",
-	"engine": "offers/kubernetes/engine.md",
+	"ui":        "marathonapi/ui/ui.md",
+	"engine":    "offers/kubernetes/engine.md",
+	"metronome": "marathonapi/metronome/metronome.md", "chronos": "marathonapi/chronos/chronos.md",
 }
 
 const (
-	ruleForm    = `[DKU]-\d\d|[FIRSUPGH][1-9]\d?`
+	ruleForm    = `[DJKU]-\d\d|[FIRSUPGH][1-9]\d?`
 	sectionForm = `(?:[A-E](?:\.\d+)+|\d+(?:\.\d+)*[a-z]?)`
 )
 
@@ -154,9 +155,9 @@ func TestRulesAreTested(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"behaviour", "reliability"} {
+	for name, least := range map[string]int{"behaviour": 60, "reliability": 60, "metronome": 24, "chronos": 22} {
 		rules := rulesOf(all[documents[name]])
-		if len(rules) < 60 {
+		if len(rules) < least {
 			t.Errorf("%s states only %d rules", documents[name], len(rules))
 		}
 		for _, id := range rules {

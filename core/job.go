@@ -214,9 +214,10 @@ type JobCounters struct {
 // JobState is the part of a job that changes with each run.
 type JobState struct {
 	JobCounters
-	Decided  Timestamp `json:"decided,omitzero"` // every instant up to here has run or was skipped (jobs.md 4)
-	Fired    int       `json:"fired,omitempty"`  // runs that the present timing has started
-	Latest   string    `json:"latest,omitempty"` // id of the run that was started last
+	Decided  Timestamp `json:"decided,omitzero"`  // every instant up to here has run or was skipped (jobs.md 4)
+	Fired    int       `json:"fired,omitempty"`   // runs that the present timing has started
+	Latest   string    `json:"latest,omitempty"`  // id of the run that was started last
+	Skipped  int       `json:"skipped,omitempty"` // the sum of all Counts
 	LastSkip *Skip     `json:"lastSkip,omitempty"`
 	// Started and Succeeded are the latest run's start and its success, 0 without one, on a logical clock that all
 	// jobs share: the clocks of two leaders could not say which came first.

@@ -34,6 +34,7 @@ type sizes struct {
 	storm     int   // tasks of P32
 	waitStart int   // seconds between launch and STARTING in P32: all must be launched within
 	simple    int   // instances of P4
+	jobs      int
 }
 
 func small() sizes {
@@ -43,7 +44,7 @@ func small() sizes {
 		checked: 10_000, posts: 60, seconds: 5,
 		kept: []int{1000, 10_000, 50_000}, grouped: 2000, losing: 10_000,
 		deploying: 1000, listening: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, pieces: 40,
-		persisted: 20_000, changes: 150_000, storm: 10_000, waitStart: 10, simple: 500}
+		persisted: 20_000, changes: 150_000, storm: 10_000, waitStart: 10, simple: 500, jobs: 10_000}
 }
 
 func full() sizes {
@@ -53,7 +54,7 @@ func full() sizes {
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		kept: []int{1000, 10_000, 100_000, 1_000_000}, grouped: 10_000, losing: 10_000,
 		deploying: 1000, listening: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, pieces: 120,
-		persisted: 100_000, changes: 1_000_000, storm: 100_000, waitStart: 60, simple: 2000}
+		persisted: 100_000, changes: 1_000_000, storm: 100_000, waitStart: 60, simple: 2000, jobs: 100_000}
 }
 
 // bench is a run.
@@ -151,5 +152,6 @@ func (b *bench) parts() []part {
 		{[]string{"P14"}, b.churn},
 		{[]string{"P32"}, b.updateStorm},
 		{[]string{"P4"}, b.againstNaive},
+		{[]string{"A3", "A7", "A9", "A10"}, b.manyJobs},
 	}
 }

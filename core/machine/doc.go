@@ -16,6 +16,9 @@ before that among all offers that are held (placement.go).
 The rows of instances are the ledger of reservations (reservations.go). Volumes that an agent offers and no row explains get
 a row of their own, so that they end only when somebody asks for it or nobody wants them for long (volumes.go).
 
+Jobs (jobs.go) are decided by the clock (jobs_clock.go) into runs. A run has an instance while it waits for an offer or has a task,
+and is looked at like a spec (runs.go); the run of a workflow makes runs of its steps (workflows.go).
+
 There is a connection for each engine (connection.go): a cluster manager with agents of its own. An event names the engine it
 comes from, an agent the one it belongs to, and calls go to the engine of their agent or offer. Nothing else asks which it is.
 */

@@ -200,13 +200,10 @@ func (m *Machine) trimHistory(key core.JobKey) {
 
 // settleHistory holds the bound over all jobs with what room a batch has left.
 func (m *Machine) settleHistory() {
-	for m.batchHasRoom() {
-		if m.st.SweepRun() {
-			continue
-		}
-		if m.st.JobTotals().History <= m.cfg.Jobs.HistoryTotal {
-			return
-		}
+	for m.st.HasRemovedRuns() && m.batchHasRoom() {
+		m.st.SweepRun()
+	}
+	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.batchHasRoom() {
 		t, ok := m.jobs.oldest.pop(math.MaxInt64)
 		if !ok {
 			return
@@ -217,6 +214,7 @@ func (m *Machine) settleHistory() {
 			m.trimHistory(key)
 		}
 	}
+	m.moreWork = m.moreWork || m.st.HasRemovedRuns()
 }
 
 // count books the result of a run.

@@ -93,12 +93,13 @@ func (m *Machine) skipUntil(e *state.JobEntry, until core.Timestamp, why string)
 	skip := core.Skip{Reason: why, First: s.Next(after), Last: s.Last(after, until),
 		Count: m.countInstants(s, after, until)}
 	m.updateJobState(e.Key, func(st *core.JobState) { st.Decided = skip.Last })
-	m.noteSkip(e.Key, skip)
+	m.noteSkip(e.Key, skip, skip.Last)
 }
 
-func (m *Machine) noteSkip(key core.JobKey, skip core.Skip) {
-	m.updateJobState(key, func(st *core.JobState) { st.LastSkip = &skip })
-	m.publishJob(core.RunSkipped, key, core.JobEvent{Reason: skip.Reason, Skipped: &skip})
+// noteSkip tells of runs that were left out; one that a user asked for was not scheduled.
+func (m *Machine) noteSkip(key core.JobKey, skip core.Skip, scheduled core.Timestamp) {
+	m.updateJobState(key, func(st *core.JobState) { st.LastSkip, st.Skipped = &skip, st.Skipped+skip.Count })
+	m.publishJob(core.RunSkipped, key, core.JobEvent{Reason: skip.Reason, Scheduled: scheduled, Skipped: &skip})
 }
 
 // retrigger makes triggers that are new or enabled again count from now. Only an interval whose start lies in the past

@@ -144,7 +144,7 @@ func (c StartRun) apply(m *Machine) (any, error) {
 	}
 	if c.UnlessBusy {
 		if why := m.dropsRun(e); why != "" {
-			m.noteSkip(c.Job, core.Skip{Reason: why, First: m.now, Last: m.now, Count: 1})
+			m.noteSkip(c.Job, core.Skip{Reason: why, First: m.now, Last: m.now, Count: 1}, 0)
 			return nil, nil
 		}
 	}

@@ -25,25 +25,26 @@ func (a *agent) reachable() bool { return !a.cut && !a.recovering && !a.gone }
 
 // Task is a task as its agent knows it: the truth that the server's view is judged by.
 type Task struct {
-	ID      core.TaskID
-	Name    core.TaskName
-	Version string // MARATHON_APP_VERSION of its environment
-	State   string // latest
-	Launch  core.Timestamp
-	End     core.Timestamp
-	agent   *agent
-	used    []offers.Resource
-	pending []update // not yet acknowledged; the first is in flight
-	sent    []update // all there ever were
-	known   string   // latest state that the master heard of
-	hidden  bool     // it was out of sight once: the framework may have given it up
-	foreign bool     // the framework never launched it
-	phantom bool     // its launch never reached the agent
-	checked bool     // the agent runs a health check
-	sick    bool     // its health check fails
-	unready core.Timestamp
-	dying   bool
-	group   []*Task // of a pod, this one too
+	ID       core.TaskID
+	Name     core.TaskName
+	Version  string // MARATHON_APP_VERSION of its environment
+	State    string // latest
+	Launch   core.Timestamp
+	End      core.Timestamp
+	agent    *agent
+	used     []offers.Resource
+	pending  []update // not yet acknowledged; the first is in flight
+	sent     []update // all there ever were
+	known    string   // latest state that the master heard of
+	hidden   bool     // it was out of sight once: the framework may have given it up
+	foreign  bool     // the framework never launched it
+	phantom  bool     // its launch never reached the agent
+	checked  bool     // the agent runs a health check
+	sick     bool     // its health check fails
+	unready  core.Timestamp
+	dying    bool
+	overtime bool    // the server has found it past its time limit
+	group    []*Task // of a pod, this one too
 }
 
 // update is one status of a task.
@@ -138,6 +139,10 @@ func (m *master) launch(a *agent, ti *offers.TaskInfo) *Task {
 	if a.cut {
 		t.phantom, t.hidden, t.End = true, true, w.clock.now
 		return t
+	}
+	if name.Spec.IsRun() {
+		w.jobs.launched(t, ti)
+		w.clock.after(w.rnd.Int64N(200<<w.rnd.IntN(9)), func() { m.update(t, "TASK_FINISHED", "", core.HealthUnknown) })
 	}
 	m.live(t)
 	return t

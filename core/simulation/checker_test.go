@@ -110,6 +110,9 @@ func (j *checker) committed(l *server, b *machine.Batch) {
 // happened notes what a durable batch did, whoever knows of it.
 func (j *checker) happened(b *machine.Batch) {
 	w := j.w
+	if w.jobs != nil {
+		w.jobs.happened(b)
+	}
 	for _, wr := range b.Writes {
 		if k := slices.Index(j.rotten, rowKey(wr)); k >= 0 {
 			j.rotten = slices.Delete(j.rotten, k, k+1)

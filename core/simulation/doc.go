@@ -39,6 +39,7 @@ What is checked, and where:
 	I8               and within the time limit, whenever nothing keeps the server from it              checker.held
 	I9               acknowledged once per arrival, after it is stored, and in the end all             checker.acknowledged, rest
 	I12              transactions and values within bounds                                             newChecker, peek
+	JI-1 to JI-10    each instant is decided once, each run ends as its tasks did (jobs.md 11)          jobChecker
 	I14              the same seed gives the same trace                                                TestSameSeedSameTrace
 	F14              tasks and volumes of unreadable rows are left alone                                checker.killed, destroyed
 	E.1.3–6, E.1.14  versions, goals, incarnations, the order of a deployment's events                 checker.version, moved, notice

@@ -65,6 +65,10 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 			if i == nil {
 				continue
 			}
+			if i.Spec.IsRun() {
+				j.w.jobs.decided(i)
+				continue
+			}
 			j.moved(l, old, i)
 			if i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation) && !launches[i.Spec] {
 				launches[i.Spec] = true

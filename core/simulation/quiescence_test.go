@@ -54,7 +54,7 @@ func (j *checker) rest() {
 				w.fail("R4: task %s is an orphan", t.ID)
 				continue
 			}
-			if s, ok := st.Spec(t.Name.Spec); !ok || !runs(&st.View, i, s) {
+			if s, ok := st.Spec(t.Name.Spec); !i.Spec.IsRun() && (!ok || !runs(&st.View, i, s)) {
 				w.fail("D-58: task %s runs an old configuration %s", t.ID, t.Version)
 			}
 		}
@@ -73,6 +73,9 @@ func (j *checker) rest() {
 		}
 	}
 	j.ledger()
+	if w.jobs != nil {
+		w.jobs.rest(st)
+	}
 	if l.flying == nil {
 		j.peek(&st.View)
 		if diff := w.durable.differs(st.Durable()); diff != "" {

@@ -132,6 +132,8 @@ func (l *server) load() {
 	}
 	cfg.MaxVersions, cfg.LaunchMs, cfg.LaunchConfirmMs, cfg.KillRetryMs = 3, 60_000, 60_000, 10_000
 	cfg.ReconcileIntervalMs, cfg.ScaleIntervalMs, cfg.KillChunk, cfg.MaxRows = 90_000, 60_000, 5, 40
+	cfg.Jobs.MaxRuns, cfg.Jobs.HistoryCount = maxRuns, historyCount
+	cfg.Jobs.UnreachableMs, cfg.Jobs.ChronosRetryMs = 40_000, 5000
 	for _, q := range l.store.Quarantined() {
 		if q.Instance != "" {
 			if cfg.UnreadableInstances == nil {

@@ -30,6 +30,10 @@ var worlds = map[string]Options{
 		Network: true, Updates: true},
 	"clocks": {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Clocks: true, Zombies: true, Losses: true}, // F4
 	"rot":    {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Rot: true, Failing: true},                  // F14
+	"jobs": {Agents: 4, Actions: 6, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
+		Zombies: true, Losses: true, Network: true, Updates: true, Failing: true},
+	"jobs-clocks": {Agents: 4, Actions: 2, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
+		Zombies: true, Losses: true, Clocks: true},
 	"all": {Agents: 5, Actions: 50, Span: 300_000, Quiet: 300_000, Crashes: true, Store: true, Zombies: true,
 		Losses: true, Network: true, Updates: true, Clocks: true, Failing: true},
 }
@@ -63,7 +67,9 @@ func TestWorlds(t *testing.T) {
 			}
 			t.Logf("%d seeds, %d steps, %d commits, %d terms, %d commits fenced, %d calls refused, deaths %v",
 				to-from, sum.Steps, sum.Commits, sum.Lives, sum.Fenced, sum.Refused, sum.Deaths)
-			if opt.Crashes && to-from >= 100 { // F1: at every boundary
+			if opt.Jobs {
+				t.Logf("%d runs of jobs", sum.Runs)
+			} else if opt.Crashes && to-from >= 100 { // F1: at every boundary
 				for where := range boundaries {
 					if sum.Deaths[where] == 0 {
 						t.Errorf("nobody died %s", where)
@@ -77,6 +83,7 @@ func TestWorlds(t *testing.T) {
 func (w *World) add(o *World) {
 	w.Steps, w.Commits, w.Lives, w.Fenced, w.Refused = w.Steps+o.Steps, w.Commits+o.Commits, w.Lives+o.Lives,
 		w.Fenced+o.Fenced, w.Refused+o.Refused
+	w.Runs += o.Runs
 	for where, n := range o.Deaths {
 		w.Deaths[where] += n
 	}
@@ -87,6 +94,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 	opt := worlds["all"]
 	opt.Trace = true
 	for s := uint64(1); s <= 3; s++ {
+		opt.Jobs = s == 3
 		a, b := Run(s, opt), Run(s, opt)
 		if a.digest != b.digest || a.Steps != b.Steps || a.Commits != b.Commits {
 			t.Fatalf("seed %d: two runs differ", s)

@@ -28,6 +28,7 @@ type Options struct {
 	Rot     bool // stored rows become unreadable (F14)
 	Failing bool // tasks fail and get sick
 	Engines bool // there is a second engine with agents of its own
+	Jobs    bool // scheduled jobs and workflows run beside the apps, while a zone changes its offset
 	Trace   bool // note what every batch does, and keep all notes (I14)
 }
 
@@ -39,6 +40,7 @@ type World struct {
 	Deaths  map[string]int // by boundary
 	Commits int
 	Steps   int
+	Runs    int // of jobs
 	Refused int // calls of stale leaders that the master refused
 	Fenced  int // commits of stale leaders that the store refused
 
@@ -61,6 +63,7 @@ type World struct {
 	servers []*server
 	client  *client
 	checker *checker
+	jobs    *jobChecker // nil without
 
 	notes  []string // the last ones
 	digest uint64
@@ -101,6 +104,11 @@ func Run(seed uint64, opt Options) *World {
 		durable: newStoreModel(), Deaths: map[string]int{}}
 	w.disk.Faults = w.nextFault
 	w.clock.now = 1_700_000_000_000
+	if opt.Jobs {
+		w.jobs = newJobChecker(w)
+		w.clock.now = w.jobs.at - core.Timestamp(w.rnd.Int64N(opt.Span))
+		w.sometime(true, 25, w.jobs.act)
+	}
 	w.start = w.clock.now
 	w.checker = newChecker(w)
 	w.masters = append(w.masters, newMaster(w, core.Mesos, opt.Agents))

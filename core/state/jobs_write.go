@@ -199,23 +199,20 @@ func (s *State) PutStep(step *core.StepRun) {
 	s.record(TableStep, step.Key(), step)
 }
 
-// SweepRun removes one row that a removed run of a workflow has left behind, which may be too many for one batch. It
-// reports whether there was any.
-func (s *State) SweepRun() bool {
-	for s.removedRuns.Len() > 0 {
-		key, _ := s.removedRuns.Min()
-		if r, ok := first(values(&s.jobs.elements, key+"/")); ok {
-			s.dropRun(r)
-			return true
-		}
-		if step, ok := first(values(&s.jobs.steps, key+"/")); ok {
-			s.jobs.steps.Delete(step.Key())
-			s.record(TableStep, step.Key(), nil)
-			return true
-		}
+// HasRemovedRuns reports whether removed runs of workflows have left rows behind, which may be too many for one batch.
+func (s *State) HasRemovedRuns() bool { return s.removedRuns.Len() > 0 }
+
+// SweepRun removes one of those rows. Steps go last: the next leader finds by them what is left.
+func (s *State) SweepRun() {
+	key, _ := s.removedRuns.Min()
+	if r, ok := first(values(&s.jobs.elements, key+"/")); ok {
+		s.dropRun(r)
+	} else if step, ok := first(values(&s.jobs.steps, key+"/")); ok {
+		s.jobs.steps.Delete(step.Key())
+		s.record(TableStep, step.Key(), nil)
+	} else {
 		s.removedRuns.Delete(key)
 	}
-	return false
 }
 
 func first[T any](all func(func(T) bool)) (x T, ok bool) {

@@ -116,7 +116,7 @@ func (r *Reader) Detail(e *state.JobEntry, p Page) Detail {
 	all := NewestFirst(e)
 	children := slices.DeleteFunc(r.View.Children(e.Key), func(k core.JobKey) bool { return !r.Sees(k.Path()) })
 	return Detail{Summary: r.Summary(e), Text: r.nextStart(e), Definition: e.Definition, Children: Names(children),
-		LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Cut(all, p))}
+		Skipped: e.State.Skipped, LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Cut(all, p))}
 }
 
 // Brief shows a run in few words.

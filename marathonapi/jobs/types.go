@@ -49,6 +49,7 @@ type Detail struct {
 	Text       string          `json:"text"`       // when it starts next, or why it does not
 	Definition json.RawMessage `json:"definition"` // in the form of its dialect, without triggers and counters
 	Children   []string        `json:"children,omitempty"`
+	Skipped    int             `json:"skippedCount"`
 	LastSkip   *core.Skip      `json:"lastSkip,omitempty"`
 	TotalRuns  int             `json:"totalRuns"` // that are kept
 	Runs       []Run           `json:"runs"`      // one page, in the order of Recent

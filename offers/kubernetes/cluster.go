@@ -36,6 +36,7 @@ type cluster struct {
 		look(name string)                                // how it is
 		claim(*corev1.PersistentVolumeClaim)
 		unwant(claim string)
+		release(pod string)
 		deleteClaim(name string)
 	}
 	framework string

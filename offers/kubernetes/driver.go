@@ -260,8 +260,10 @@ func (d *Driver) call(c offers.Call) {
 		d.suppress(c.Roles)
 	case offers.UpdateFramework:
 		d.setRoles(c.Roles, c.Suppressed)
-	case offers.Acknowledge, offers.AcceptInverse, offers.DeclineInverse:
-		// Statuses come from states, which stay; a drain asks nobody.
+	case offers.Acknowledge:
+		d.writer.release(podName(c.TaskID))
+	case offers.AcceptInverse, offers.DeclineInverse:
+		// A drain asks nobody.
 	}
 }
 

@@ -86,6 +86,9 @@ func (t *translation) refuse(field, why string, args ...any) {
 func (t *translation) describe(spec core.RunSpec, tasks []offers.TaskInfo) {
 	t.pod.Name, t.pod.Namespace = podName(core.TaskID(tasks[0].TaskID)), t.Namespace
 	_, keep := spec.SpecLabels()[labelKeepNode]
+	if spec.SpecID().IsRun() { // an autoscaler that evicts it throws its work away
+		keep, t.pod.Finalizers = true, []string{finalizer}
+	}
 	t.pod.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"] = fmt.Sprint(!keep)
 	if keep {
 		t.pod.Annotations["karpenter.sh/do-not-disrupt"] = "true"

@@ -244,7 +244,7 @@ func (c *cluster) tellOnce(p *pod, u offers.StatusUpdate) {
 	u.AgentID = p.node // also before the pod is bound to it
 	last.note(&u)
 	if c.connected {
-		c.emit(u)
+		c.emit(p.toAcknowledge(u))
 	}
 }
 
@@ -253,7 +253,7 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 	for _, t := range tasks {
 		p := c.pods[podName(t.TaskID)]
 		if p == nil {
-			c.tellOf([]core.TaskID{t.TaskID}, t.AgentID, "TASK_KILLED", "RECONCILIATION",
+			c.tellOf([]core.TaskID{t.TaskID}, t.AgentID, withoutPod(t.TaskID), "RECONCILIATION",
 				"Reconciliation: there is no such pod")
 			continue
 		}
@@ -267,7 +267,7 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 		return
 	}
 	for _, p := range c.pods {
-		if p.seen != nil && !ended(p.seen) {
+		if p.seen != nil && !ended(p.seen) || p.unacknowledged() {
 			for _, u := range c.statuses(p) {
 				c.answer(p, u)
 			}
@@ -280,7 +280,7 @@ func (c *cluster) answer(p *pod, u offers.StatusUpdate) {
 	u.AgentID = p.node // also before the pod is bound to it
 	p.last(u.TaskID).note(&u)
 	u.Reason = cmp.Or(u.Reason, "RECONCILIATION")
-	c.emit(u)
+	c.emit(p.toAcknowledge(u))
 }
 
 // kill ends the pod of a task (K-05).
@@ -293,6 +293,9 @@ func (c *cluster) kill(k offers.Kill) {
 	if p.seen != nil && ended(p.seen) {
 		c.reconcile([]offers.TaskRef{{TaskID: k.TaskID}})
 		return
+	}
+	if p.unacknowledged() { // why it ends is stored already
+		c.writer.release(p.name)
 	}
 	c.end(p, k.GraceMillis)
 }
@@ -358,8 +361,11 @@ func (c *cluster) sweep(now time.Time) {
 	slices.SortFunc(all, func(a, b *pod) int { return lastChange(b.seen).Time().Compare(lastChange(a.seen).Time()) })
 	kept, ofApp := 0, make(map[string]int)
 	for _, p := range all {
-		app := p.seen.Labels[labelApp]
-		if kept < keptEnded && ofApp[app] < keptOfApp && now.Sub(lastChange(p.seen).Time()) < keptFor {
+		app, most := p.seen.Labels[labelApp], keptOfApp
+		if path := core.PathID(p.seen.Annotations[annotationApp]); path.IsRun() {
+			app, most = string(path.Parent()), keptOfJob
+		}
+		if kept < keptEnded && ofApp[app] < most && now.Sub(lastChange(p.seen).Time()) < keptFor {
 			kept++
 			ofApp[app]++
 			continue

@@ -51,6 +51,9 @@ rules:
     resources: [pods, podtemplates]
     verbs: [get, list, watch, create, delete]
   - apiGroups: [""]
+    resources: [pods] # to take the finalizer from pods of jobs
+    verbs: [patch]
+  - apiGroups: [""]
     resources: [pods/log]
     verbs: [get]
   - apiGroups: [""]

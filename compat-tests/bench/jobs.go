@@ -1,0 +1,128 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"sync"
+	"time"
+
+	"stadion/core"
+	"stadion/marathonapi/jobs"
+)
+
+const dueAtOnce = 1000
+
+type object = map[string]any
+
+// dailyJob is due twelve hours from now.
+func dailyJob(id string) object {
+	return object{"id": id, "run": object{"cpus": 0.1, "mem": 32, "disk": 0, "cmd": "./report --all"},
+		"schedules": []object{{"id": "daily", "cron": fmt.Sprintf("0 %d * * *", (time.Now().UTC().Hour()+12)%24)}}}
+}
+
+// postEach sends n bodies, many at a time.
+func (w *world) postEach(path string, n int, body func(k int) object) error {
+	errs := make([]error, 64)
+	var all sync.WaitGroup
+	for c := range errs {
+		all.Go(func() {
+			for k := c; k < n && errs[c] == nil; k += len(errs) {
+				_, errs[c] = w.do(http.MethodPost, path, body(k))
+			}
+		})
+	}
+	all.Wait()
+	return errors.Join(errs...)
+}
+
+// timings are the seconds of n calls.
+func timings(n int, call func(k int) error) (took []float64, err error) {
+	for k := 0; k < n && err == nil; k++ {
+		began := time.Now()
+		err = call(k)
+		took = append(took, time.Since(began).Seconds())
+	}
+	return took, err
+}
+
+func (b *bench) addJobs(id, what, unit string, value, bar float64) {
+	b.add(measure{ID: id, What: what, Unit: unit, Value: value, Must: bar, Moonshot: bar / 2, Judged: true,
+		Size: fmt.Sprint(b.jobs, " jobs")})
+}
+
+// manyJobs measures a server that holds many jobs (jobs.md 12).
+func (b *bench) manyJobs() error {
+	w, err := newWorldOn([]string{"--simulation", "run=1s"}, 200) // as a task takes whose image is there
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	post := func(group string) ([]float64, error) {
+		return timings(300, func(k int) error {
+			_, err := w.do(http.MethodPost, "/v1/jobs", dailyJob(fmt.Sprint(group, k)))
+			return err
+		})
+	}
+	few, err1 := post("few.")
+	err2 := w.postEach("/v1/jobs", b.jobs, func(k int) object { return dailyJob(fmt.Sprint("daily.", k)) })
+	many, err3 := post("many.")
+	cpu := w.server.cpu()
+	time.Sleep(time.Duration(b.seconds) * time.Second)
+	cpu = w.server.cpu() - cpu
+	lists, err4 := timings(3, func(int) error {
+		_, err := w.do(http.MethodGet, "/v1/jobs?embed=activeRuns,history,historySummary", nil)
+		return err
+	})
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return err
+	}
+	b.addJobs("A7", "CPU while no job is due", "%", 100*cpu.Seconds()/float64(b.seconds), 1)
+	b.addJobs("A9", "list with all embeds, per 10,000 jobs", "s", median(lists)*10_000/float64(b.jobs), 0.5)
+	b.addJobs("A9", "POST p99 among many jobs ÷ among few", "", quantile(many, 0.99)/quantile(few, 0.99), 1.5)
+	return b.burst(w)
+}
+
+// deploy is the time from the POST of an app until its deployment has ended.
+func (w *world) deploy(id string) (float64, error) {
+	began := time.Now()
+	_, err := w.do(http.MethodPost, "/v2/apps", app(id, 100))
+	err = errors.Join(err, w.until("the deployment has ended", w.settled))
+	return time.Since(began).Seconds(), err
+}
+
+// burst lets 1,000 jobs be due at one instant, and deploys an app at that instant.
+func (b *bench) burst(w *world) error {
+	alone, err := w.deploy("/alone")
+	due := core.At(time.Now().Add(10 * time.Second))
+	if err := errors.Join(err, w.postEach("/scheduler/iso8601", dueAtOnce, func(k int) object {
+		return object{"name": fmt.Sprint("burst", k), "command": "work", "schedule": fmt.Sprintf("R/%s/P1D", due)}
+	})); err != nil {
+		return err
+	}
+	time.Sleep(time.Until(due.Time()))
+	beside, err := w.deploy("/beside")
+	err = errors.Join(err, w.until("all runs run", func() (bool, error) {
+		var m struct {
+			Timers map[string]struct{ Count int }
+		}
+		time.Sleep(4 * pollEvery)
+		err := w.get("/metrics", &m)
+		return m.Timers["marathon.stadion.jobs.wait.timer.seconds"].Count >= dueAtOnce, err
+	}))
+	running := time.Since(due.Time())
+	var list jobs.List
+	if err := errors.Join(err, w.get("/v2/jobs?dialect=chronos&limit=1000", &list)); err != nil {
+		return err
+	}
+	last := due
+	for _, j := range list.Jobs {
+		if last = max(last, j.Recent[0].CreatedAt); j.Recent[0].CreatedAt < due {
+			return fmt.Errorf("%s was started before its instant", j.Name)
+		}
+	}
+	b.addJobs("A3", "1,000 due at once: the last run is created", "s", last.Sub(due).Seconds(), 0.5)
+	b.addJobs("A3", "1,000 due at once: all tasks run", "s", running.Seconds(), 3)
+	b.addJobs("A10", fmt.Sprintf("a deployment at that instant ÷ alone (%.2f s)", alone), "", beside/alone, 2)
+	return nil
+}

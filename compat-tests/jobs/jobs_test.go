@@ -1,0 +1,90 @@
+package jobs
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/compat-tests/harness"
+	"stadion/core"
+	"stadion/marathonapi/jobs"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }
+
+const patience = 3 * time.Minute
+
+type object = map[string]any
+
+func run(cmd string) object { return object{"cpus": 0.01, "mem": 32, "disk": 0, "cmd": cmd} }
+
+// awaitJob asks for a job until it is as wanted.
+func awaitJob(t *testing.T, api *harness.API, key string, wanted func(*jobs.Detail) bool) (d jobs.Detail) {
+	t.Helper()
+	harness.Await(t, patience, key+" is as wanted", func() (bool, string) {
+		d = jobs.Detail{}
+		res, err := api.Try("GET", "/v2/jobs/"+key+"?limit=1000", nil)
+		return err == nil && res.Status == http.StatusOK && json.Unmarshal(res.Body, &d) == nil && wanted(&d),
+			fmt.Sprintf("%v %.2000s", err, res.Body)
+	})
+	return d
+}
+
+func hasEnded(d *jobs.Detail) bool { return d.LastResult != "" }
+
+// TestOwnPorts: both APIs on their ports, with events, the log of an ended run, metrics and the audit log.
+func TestOwnPorts(t *testing.T) {
+	t.Parallel()
+	ports, audit := harness.NewPorts(t), filepath.Join(t.TempDir(), "audit")
+	first, second := strconv.Itoa(ports.Next(t)), strconv.Itoa(ports.Next(t))
+	s := harness.Dev(t, "--metronome_port", first, "--chronos_port", second, "--audit_log_file", audit)
+	metronome, chronos := harness.NewAPI(t, "http://127.0.0.1:"+first), harness.NewAPI(t, "http://127.0.0.1:"+second)
+	events := s.OpenEvents("?event_type=job_run_failed", nil)
+	metronome.Must("POST", "/v1/jobs", object{"id": "a", "run": run("echo said by $STADION_JOB_ID; exit 3")})
+	metronome.Must("POST", "/v1/jobs/a/runs", nil)
+	res := chronos.Must("POST", "/scheduler/iso8601", `{"name":"B_1","command":"test $DB_PASSWORD",
+		"environmentVariables":[{"name":"DB_PASSWORD","value":"hunter2"}]}`)
+	const cors = "Access-Control-Allow-Origin"
+	if res.Header.Get(cors) != "*" || s.Must("GET", "/scheduler/leader", nil).Header.Get(cors) != "" {
+		t.Error("pages of other sites must read on Chronos' port, and there alone")
+	}
+	failed, _ := events.Next(patience, "the run fails", func(e harness.Event) bool { return e.Data["jobId"] == "a" })
+	awaitJob(t, s.API, "chronos/B_1", func(d *jobs.Detail) bool { return d.Successes == 1 })
+	for path, part := range map[string]string{
+		fmt.Sprint("/v2/tasks/", failed.Data["taskId"], "/logs"): "said by a",
+		"/v1/metrics": `"metronome.jobs.failed.counter":{"count":1}`} {
+		harness.Await(t, patience, path+" has "+part, func() (bool, string) {
+			body := string(s.Must("GET", path, nil).Body)
+			return strings.Contains(body, part), body
+		})
+	}
+	s.Stop()
+	text, err := os.ReadFile(audit)
+	if err != nil || !strings.Contains(string(text), `"/jobs/b-1"`) || strings.Contains(string(text), "hunter2") {
+		t.Errorf("audit log: %v %s", err, text)
+	}
+}
+
+// TestOutputsNeedNoPassword: a task hands in outputs with its token alone, and the next step gets them.
+func TestOutputsNeedNoPassword(t *testing.T) {
+	t.Parallel()
+	if why := harness.Program(t, "curl"); why != "" {
+		t.Skip(why)
+	}
+	s := harness.Dev(t, "--http_credentials", "me:pw")
+	api := harness.NewAPI(t, strings.Replace(s.URL, "//", "//me:pw@", 1))
+	api.Must("POST", "/v1/workflows", object{"id": "w", "steps": []object{
+		{"id": "a", "run": run(`curl -fsS --noproxy '*' -X PUT -d '{"n":7}' "$STADION_OUTPUT_URL"`)},
+		{"id": "b", "after": []string{"a"}, "run": run(`test "$OUTPUT_a_n" = 7`)}}})
+	s.Must("POST", "/v1/workflows/w/runs", nil, http.StatusUnauthorized)
+	api.Must("POST", "/v1/workflows/w/runs", nil)
+	if d := awaitJob(t, api, "workflow/w", hasEnded); d.LastResult != core.StateSucceeded {
+		t.Error(d.LastMessage)
+	}
+}

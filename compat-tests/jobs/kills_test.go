@@ -1,0 +1,142 @@
+package jobs
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/compat-tests/harness"
+	"stadion/core"
+	"stadion/marathonapi/jobs"
+)
+
+var (
+	kills    = flag.Int("jobs.kills", 12, "how often the leader is killed")
+	count    = flag.Int("jobs.count", 10, "jobs that are due in each period")
+	period   = flag.Duration("jobs.period", 3*time.Second, "of their schedules, in whole seconds")
+	elements = flag.Int("jobs.elements", 40, "of the workflow that runs meanwhile")
+)
+
+// cluster is three servers, each of which is started again when it was killed.
+type cluster struct {
+	t       *testing.T
+	api     *harness.API
+	args    map[string][]string // by host:port
+	servers map[string]*harness.Process
+}
+
+func newCluster(t *testing.T, dir string) *cluster {
+	harness.KillLeftovers(t, dir)
+	_, master := harness.Minimesos(t, dir, "--agents", "3", "--allocation_interval", "100")
+	ports := harness.NewPorts(t)
+	etcd := harness.StartEtcd(t, ports)
+	c := &cluster{t: t, args: map[string][]string{}, servers: map[string]*harness.Process{}}
+	for range 3 {
+		port := strconv.Itoa(ports.Next(t))
+		at := "127.0.0.1:" + port
+		c.args[at] = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
+			"127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port, "--job_max_runs", "1000"}
+		c.servers[at] = harness.Start(t, c.args[at]...)
+	}
+	return c
+}
+
+// leader waits for one, and makes it the one that is asked.
+func (c *cluster) leader() string {
+	var told struct{ Leader string }
+	harness.Await(c.t, patience, "a server leads", func() (bool, string) {
+		for at, p := range c.servers {
+			if p.Ended() {
+				c.servers[at] = harness.Start(c.t, c.args[at]...)
+			}
+			c.api = harness.NewAPI(c.t, "http://"+at)
+			res, err := c.api.Try("GET", "/leader", nil)
+			if err == nil && res.Status == 200 && json.Unmarshal(res.Body, &told) == nil && told.Leader == at {
+				return true, ""
+			}
+		}
+		return false, told.Leader
+	})
+	return told.Leader
+}
+
+// TestEachInstantOnce kills the leader again and again, mostly just after a job was due. Tasks write down for which
+// instant they ran: each runs once, and none is left out but by the rule for instants that no leader came to in time
+// (J-02, J-15, J-50). So does each element of a workflow.
+func TestEachInstantOnce(t *testing.T) {
+	dir := t.TempDir()
+	c, file := newCluster(t, dir), filepath.Join(dir, "ran")
+	c.leader()
+	start, apart := time.Now().Truncate(time.Second), *period/time.Duration(*count)
+	for n := range *count {
+		c.api.Must("POST", "/scheduler/iso8601", object{"name": fmt.Sprint("j", n), "concurrent": true, "retries": 0,
+			"command": "echo $CHRONOS_JOB_NAME@$CHRONOS_JOB_RUN_TIME >> " + file, "cpus": 0.01, "mem": 32, "disk": 1,
+			"schedule": fmt.Sprintf("R/%s/PT%.0fS", core.At(start.Add(time.Duration(n)*apart)), period.Seconds())})
+	}
+	c.api.Must("POST", "/v1/workflows", object{"id": "w", "parallelism": 2 + *elements / *kills / 2,
+		"parameters": object{"l": make([]int, *elements)},
+		"steps":      []object{{"id": "a", "forEach": "l", "run": run("echo element@$ITEM_INDEX >> " + file)}}})
+	c.api.Must("POST", "/v1/workflows/w/runs", nil)
+	for range *kills {
+		leader := c.leader()
+		time.Sleep(rand.N(400 * time.Millisecond))
+		time.Sleep(apart - time.Since(start)%apart + rand.N(time.Millisecond<<rand.N(8)))
+		c.servers[leader].Kill()
+	}
+	c.leader()
+	until := core.At(time.Now())
+	for n := range *count {
+		awaitJob(t, c.api, fmt.Sprint("chronos/j", n), func(d *jobs.Detail) bool {
+			return len(d.Runs) > 0 && d.NextRunAt > until
+		})
+		c.api.Must("POST", fmt.Sprint("/v2/jobs/chronos/j", n, "/pause"), nil)
+	}
+	c.judge(file)
+}
+
+func (c *cluster) judge(file string) {
+	due, missed := map[string]int{}, 0
+	for n := range *count {
+		d := awaitJob(c.t, c.api, fmt.Sprint("chronos/j", n), func(d *jobs.Detail) bool { return d.Active == 0 })
+		slices.SortFunc(d.Runs, func(a, b jobs.Run) int { return int(a.ScheduledAt - b.ScheduledAt) })
+		gaps := 0
+		for k, r := range d.Runs {
+			if due[fmt.Sprintf("%s@%d", d.Name, r.ScheduledAt)] = 1; r.State != core.StateSucceeded {
+				c.t.Errorf("%s: %+v", d.Name, r)
+			}
+			if k > 0 {
+				gaps += int(r.ScheduledAt.Sub(d.Runs[k-1].ScheduledAt) / *period) - 1
+			}
+		}
+		if missed += gaps; gaps != d.Skipped || d.Successes != len(d.Runs) {
+			c.t.Errorf("%s: %d instants have no run, %d were skipped (%+v); %d successes of %d runs", d.Name, gaps,
+				d.Skipped, d.LastSkip, d.Successes, len(d.Runs))
+		}
+	}
+	c.t.Logf("%d kills, %d instants ran, %d were skipped for want of a leader, %d elements", *kills, len(due), missed,
+		*elements)
+	awaitJob(c.t, c.api, "workflow/w", hasEnded)
+	for n := range *elements {
+		due[fmt.Sprint("element@", n)] = 1
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	for line := range strings.FieldsSeq(string(text)) {
+		due[line]--
+	}
+	for what, open := range due {
+		if open != 0 {
+			c.t.Errorf("%s ran %+d times more than it should", what, -open)
+		}
+	}
+}

@@ -1,0 +1,243 @@
+package simulation
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+const maxRuns, historyCount = 4, 3
+
+// jobChecker judges jobs by the events of durable batches and by the tasks that agents really run (jobs.md 11).
+type jobChecker struct {
+	*jobClient
+	jobs  map[core.JobKey]*judgedJob
+	runs  map[string]*judgedRun // by id
+	order int                   // of events
+}
+
+type judgedJob struct {
+	*core.Job
+	decided             core.Timestamp
+	successes, failures int
+	started, succeeded  int // order
+	live                []*judgedRun
+	tasks               []*Task
+}
+
+type judgedRun struct {
+	*core.JobEvent // of its start
+	of             *judgedJob
+	order          int
+	born           core.Timestamp
+	ended          bool
+	tasks          map[string][]*Task // by step and item
+}
+
+func newJobChecker(w *World) *jobChecker {
+	return &jobChecker{jobClient: newJobClient(w), jobs: map[core.JobKey]*judgedJob{}, runs: map[string]*judgedRun{}}
+}
+
+// happened follows a durable batch.
+func (c *jobChecker) happened(b *machine.Batch) {
+	for _, n := range b.Events {
+		if e, ok := n.Body.(*core.JobEvent); ok {
+			c.w.note("%s at %s: %s %s %s %s %s", n.Type, n.At, e.JobID, e.RunID, e.Reason, e.State, e.Message)
+			c.event(n.Type, n.At, e)
+		} else if n.Spec.IsRun() {
+			c.w.fail("JI-10: clients of Marathon hear %s of %s", n.Type, n.Spec)
+		}
+	}
+	for _, wr := range b.Writes {
+		switch v := wr.Value.(type) {
+		case *core.JobState:
+			if j := c.jobs[core.JobKey(wr.Key)]; v.Decided != j.decided || v.Successes != j.successes ||
+				v.Failures != j.failures {
+				c.w.fail("JI-4, JI-8: %s is stored as %+v, counted was %+v", wr.Key, v, j)
+			}
+		case *core.Instance:
+			r := c.runs[v.Spec.Name()]
+			if r != nil && r.Reason == core.BySchedule && v.Incarnation == 1 && v.Condition == core.Provisioned &&
+				v.Tasks[0].StagedAt >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) {
+				c.w.fail("%s is launched after its deadline", v.Spec)
+			}
+		}
+	}
+	for key, j := range c.jobs {
+		j.live = slices.DeleteFunc(j.live, func(r *judgedRun) bool {
+			row, _ := c.w.durable.rows["runs/"+string(key)+"/"+r.RunID].Value.(*core.Run)
+			return r.ended && (row == nil || !row.Ending)
+		})
+	}
+}
+
+func (c *jobChecker) event(kind string, at core.Timestamp, e *core.JobEvent) {
+	c.order++
+	key := e.Dialect.Key(e.JobID)
+	switch j := c.jobs[key]; {
+	case kind == core.JobCreated:
+		c.jobs[key] = &judgedJob{Job: &core.Job{Paused: true}}
+		c.changed(c.jobs[key], at, e.Job)
+	case j == nil:
+		c.w.fail("JI-6: %s of %s, which is deleted", kind, key)
+	case kind == core.JobUpdated:
+		c.changed(j, at, e.Job)
+	case kind == core.JobDeleted:
+		delete(c.jobs, key)
+	case kind == core.RunStarted:
+		c.started(j, at, e)
+	case kind == core.RunSkipped && e.Scheduled != 0:
+		c.skipped(j, at, e.Skipped)
+	case kind == core.RunFinished, kind == core.RunFailed:
+		c.ended(j, at, e)
+	}
+}
+
+func (c *jobChecker) allDecided(j *judgedJob, until core.Timestamp) {
+	if j.Schedule != nil && !j.Paused && c.next(j.Schedule, j.decided) <= until {
+		c.w.fail("JI-1: %s of %s is not decided at %s", c.next(j.Schedule, j.decided), j.Key, until)
+	}
+}
+
+func (c *jobChecker) changed(j *judgedJob, at core.Timestamp, to *core.Job) {
+	c.allDecided(j, at)
+	anew := j.Key == "" || j.Paused && !to.Paused
+	if anew {
+		j.started = c.order
+	}
+	if to.Schedule != nil && (anew || to.Schedule.Timing != j.Schedule.Timing) {
+		j.decided = max(j.decided, at)
+	}
+	if j.Key == "" && to.Key == parentJob { // Chronos runs the last instant of a new job at once
+		j.decided = c.next(to.Schedule, at-intervalMs) - 1
+	}
+	j.Job = to
+}
+
+func (c *jobChecker) started(j *judgedJob, at core.Timestamp, e *core.JobEvent) {
+	switch {
+	case j.Paused:
+		c.w.fail("JI-6: %s starts though it is paused", j.Key)
+	case e.Reason == core.ByParents && !c.isDue(j):
+		c.w.fail("JI-7: %s starts without a new success of its parent", j.Key)
+	case e.Reason != core.BySchedule:
+	case e.Scheduled != c.next(j.Schedule, j.decided) || e.Scheduled > at:
+		c.w.fail("JI-1, JI-2, JI-4: %s runs for %s at %s, decided was %s", j.Key, e.Scheduled, at, j.decided)
+	default:
+		j.decided = e.Scheduled
+	}
+	r := &judgedRun{JobEvent: e, of: j, order: c.order, born: c.w.clock.now, tasks: map[string][]*Task{}}
+	c.runs[e.RunID], j.live, j.started, j.succeeded = r, append(j.live, r), c.order, 0
+	c.w.Runs++
+}
+
+func (c *jobChecker) isDue(child *judgedJob) bool {
+	p := c.jobs[parentJob]
+	return p != nil && p.succeeded > child.started
+}
+
+func (c *jobChecker) skipped(j *judgedJob, at core.Timestamp, s *core.Skip) {
+	holds := map[string]bool{
+		core.SkipDeadline:    s.Last+core.Timestamp(j.Schedule.DeadlineMs) <= at,
+		core.SkipNoLeader:    c.next(j.Schedule, s.Last) <= at && j.CatchUp != core.CatchUpAll,
+		core.SkipConcurrency: j.Forbid && len(j.live) > 0,
+		core.SkipLimit:       len(j.live) >= maxRuns,
+	}
+	if !holds[s.Reason] || s.First != c.next(j.Schedule, j.decided) || s.Last > at {
+		c.w.fail("JI-1: %s skips %+v at %s, decided was %s", j.Key, s, at, j.decided)
+	}
+	j.decided = s.Last
+}
+
+func finished(t *Task) bool { return t.State == "TASK_FINISHED" }
+
+// ended: a run ends once, and as its tasks did. It fails without one only at its deadline or with a lost agent.
+func (c *jobChecker) ended(j *judgedJob, at core.Timestamp, e *core.JobEvent) {
+	r := c.runs[e.RunID]
+	tasks := slices.Concat(r.tasks[""], r.tasks["b"])
+	good := true
+	switch core.RunState(e.State) {
+	case core.StateSucceeded:
+		if j.successes++; !slices.ContainsFunc(j.live, func(x *judgedRun) bool { return x.order > r.order }) {
+			j.succeeded = c.order
+		}
+		good = slices.ContainsFunc(tasks, finished)
+	case core.StateFailed:
+		j.failures++
+		good = j.Workflow != nil || slices.ContainsFunc(tasks, func(t *Task) bool { return !finished(t) || t.hidden }) ||
+			r.Reason == core.BySchedule && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) && e.Attempt == 0 ||
+			strings.Contains(e.Message, "time limit") || c.w.checker.wasHidden(e)
+	default:
+		if e.Dialect != core.Chronos {
+			j.failures++
+		}
+	}
+	if !good || r.ended {
+		c.w.fail("run %s of %s ends %s (%s) with %d tasks; ended before: %t", e.RunID, j.Key, e.State, e.Message,
+			len(tasks), r.ended)
+	}
+	r.ended = true
+}
+
+func (j *checker) wasHidden(e *core.JobEvent) bool {
+	id, _ := e.TaskID.Instance()
+	return j.hidden[id] || e.Message == "TASK_GONE_BY_OPERATOR"
+}
+
+// launched looks at a task of a run that reaches its agent.
+func (c *jobChecker) launched(t *Task, info *offers.TaskInfo) {
+	env := map[string]string{}
+	for _, v := range info.Command.Env {
+		env[v.Name] = v.Value
+	}
+	r, place := c.runs[env["STADION_RUN_ID"]], env["STADION_STEP"]+env["ITEM"]
+	rivals := r.tasks[place]
+	if r.Job.Forbid && r.Job.Workflow == nil {
+		rivals = r.of.tasks
+	}
+	switch {
+	case slices.ContainsFunc(rivals, func(x *Task) bool { return x.Alive() && !x.hidden }):
+		c.w.fail("JI-3: %s is launched beside another task", t.ID)
+	case slices.ContainsFunc(r.tasks[place], func(x *Task) bool { return finished(x) && !x.hidden && !x.overtime }):
+		c.w.fail("JI-6, JI-9: %s repeats what has succeeded", t.ID)
+	case place == "" && len(r.tasks[place]) >= r.Job.Task.Retry.Attempts:
+		c.w.fail("JI-2: %s is an attempt too many", t.ID)
+	case place == "b" && slices.ContainsFunc([]string{"a0", "a1", "a2"}, func(before string) bool {
+		return !slices.ContainsFunc(r.tasks[before], finished)
+	}):
+		c.w.fail("JI-9: %s begins before the step that it waits for has succeeded", t.ID)
+	}
+	r.tasks[place], r.of.tasks = append(r.tasks[place], t), append(r.of.tasks, t)
+}
+
+// decided notes what the server takes to be out of reach or too long at work.
+func (c *jobChecker) decided(i *core.Instance) {
+	if i.Condition == core.Unreachable {
+		c.w.checker.hidden[i.ID] = true
+	}
+	if i.KillReason == "TimeLimit" {
+		cmp.Or(c.w.task(i.Tasks[0].ID), &Task{}).overtime = true
+	}
+}
+
+// rest judges when nothing has gone wrong for long.
+func (c *jobChecker) rest(st *state.State) {
+	for e := range st.Jobs("") {
+		j := c.jobs[e.Key]
+		c.allDecided(j, c.w.lead.now()-1000)
+		if len(j.live) > 0 && j.live[0].born < c.w.clock.now-core.Timestamp(c.w.opt.Quiet) {
+			c.w.fail("JI-5: run %s of %s does not end", j.live[0].RunID, j.Key)
+		}
+		if e.Key == childJob && !j.Paused && len(j.live) == 0 && c.isDue(j) {
+			c.w.fail("JI-7: %s does not start after the success of its parent", j.Key)
+		}
+		if len(e.History) > 2*historyCount {
+			c.w.fail("JI-8: %s has %d runs in its history", j.Key, len(e.History))
+		}
+	}
+}

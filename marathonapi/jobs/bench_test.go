@@ -1,0 +1,109 @@
+package jobs_test
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+	"time"
+
+	"stadion/core/store"
+)
+
+// These measure the figures of jobs.md 12 that need days of a clock, on machine and codec with the store in memory.
+
+func withJobs(b *testing.B, n int, fields, run string) *rig {
+	r := newRig(b)
+	for k := range n {
+		r.create(fmt.Sprint("reports.daily-", k), fields, run)
+	}
+	return r
+}
+
+// drain ends all tasks that wait, and those that follow at once.
+func (r *rig) drain(how string) (n int) {
+	for tasks := r.offer(1000); len(tasks) > 0; tasks = r.offer(1000) {
+		r.tell(how, tasks...)
+		n, r.events = n+len(tasks), nil
+	}
+	return n
+}
+
+// BenchmarkDowntime is A6: a term begins after a day, with 10,000 jobs of each minute.
+func BenchmarkDowntime(b *testing.B) {
+	r := withJobs(b, 10_000, eachMinute(""), "")
+	for b.Loop() {
+		r.failOver(24 * time.Hour)
+	}
+	r.equal(r.snap.JobTotals().Waiting, 10_000)
+}
+
+func heap() float64 {
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
+}
+
+// BenchmarkMemory is A8: what a second machine with the same jobs takes.
+func BenchmarkMemory(b *testing.B) {
+	r := withJobs(b, 10_000, eachMinute(""), "")
+	var each float64
+	for b.Loop() {
+		first, before := r.m, heap()
+		r.failOver(0)
+		each = (heap() - before) / 10_000
+		runtime.KeepAlive(first)
+	}
+	b.ReportMetric(each, "B/job")
+}
+
+// BenchmarkFullHistory is A11: 1,000 jobs of each minute until the history has been at its bound for a while; from
+// then on nothing grows.
+func BenchmarkFullHistory(b *testing.B) {
+	r := withJobs(b, 1000, eachMinute(""), "")
+	for range 210 {
+		r.wait(time.Minute)
+		r.drain("FINISHED")
+	}
+	r.equal(r.stored("/runs/"), r.cfg.Jobs.HistoryTotal)
+	for b.Loop() {
+		_, err := r.disk.Open(store.Options{}).Load(b.Context())
+		r.check(err)
+	}
+	size := 0
+	for key, n := range r.disk.Keys() {
+		size += len(key) + n
+	}
+	b.ReportMetric(float64(size)/1e6, "MB")
+}
+
+// BenchmarkFailingJobs is A13: an hour in which 1,000 runs fail again and again.
+func BenchmarkFailingJobs(b *testing.B) {
+	r, attempts := withJobs(b, 1000, "", onFailure), 0
+	for k := range 1000 {
+		r.start(fmt.Sprint("reports.daily-", k))
+	}
+	for b.Loop() {
+		for range 3600 {
+			attempts += r.drain("FAILED")
+			r.wait(time.Second)
+		}
+	}
+	b.ReportMetric(float64(attempts)/1000/float64(b.N), "attempts/run")
+}
+
+// BenchmarkWorkflow is A14: 10,000 elements, each launched once, under 10 leaders.
+func BenchmarkWorkflow(b *testing.B) {
+	for b.Loop() {
+		r := newRig(b)
+		run := r.flow(`,"parameters":{"l":`+list(10_000)+`}`, step("a", `,"forEach":"l"`))
+		for wave := range 100 {
+			tasks := r.launch(100)
+			if wave%10 == 0 {
+				r.failOver(time.Second)
+			}
+			r.tell("FINISHED", tasks...)
+		}
+		r.shows(run, "[state,steps.0.succeeded]", `["SUCCEEDED",10000]`)
+	}
+}

@@ -1,0 +1,37 @@
+package kubernetes
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+func (s *script) release(name string) { s.deleted = append(s.deleted, "release "+name) }
+
+// The end of a run is told until it is acknowledged, also to a leader that does not ask for it; a run without a pod
+// was not killed (K-02).
+func TestEndsOfRuns(t *testing.T) {
+	const task core.TaskID = "a_20240105070000Ab3dE.instance-1._app.1"
+	s := newScript(t, "*")
+	s.reconcile([]offers.TaskRef{{TaskID: task}})
+	if got := take[offers.StatusUpdate](s); got[0].State != "TASK_GONE" {
+		t.Errorf("without a pod: %+v", got)
+	}
+	p := aPod(podName(task), "n1", "1")
+	p.Annotations, p.Finalizers = map[string]string{annotationTask: string(task)}, []string{finalizer}
+	p.Status = corev1.PodStatus{Phase: corev1.PodSucceeded, ContainerStatuses: []corev1.ContainerStatus{
+		{State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}}}}
+	s.podSeen(p)
+	s.reconcile(nil)
+	if got := take[offers.StatusUpdate](s); len(got) != 1 || got[0].State != "TASK_FINISHED" || got[0].UUID == nil {
+		t.Errorf("before the acknowledgement: %+v", got)
+	}
+	p.Finalizers = nil
+	s.reconcile(nil)
+	if got := take[offers.StatusUpdate](s); len(got) > 0 {
+		t.Errorf("after it: %+v", got)
+	}
+}
