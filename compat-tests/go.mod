@@ -18,6 +18,8 @@ require (
 
 require github.com/coder/websocket v1.8.15
 
+require github.com/tidwall/btree v1.8.2 // indirect
+
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
 	github.com/cenkalti/backoff/v5 v5.0.3 // indirect

@@ -196,6 +196,7 @@ func (c *jobChecker) launched(t *Task, info *offers.TaskInfo) {
 		env[v.Name] = v.Value
 	}
 	r, place := c.runs[env["STADION_RUN_ID"]], env["STADION_STEP"]+env["ITEM"]
+	begun := slices.DeleteFunc(slices.Clone(r.tasks[place]), func(x *Task) bool { return len(x.sent) == 0 })
 	rivals := r.tasks[place]
 	if r.Job.Forbid && r.Job.Workflow == nil {
 		rivals = r.of.tasks
@@ -205,7 +206,7 @@ func (c *jobChecker) launched(t *Task, info *offers.TaskInfo) {
 		c.w.fail("JI-3: %s is launched beside another task", t.ID)
 	case slices.ContainsFunc(r.tasks[place], func(x *Task) bool { return finished(x) && !x.hidden && !x.overtime }):
 		c.w.fail("JI-6, JI-9: %s repeats what has succeeded", t.ID)
-	case place == "" && len(r.tasks[place]) >= r.Job.Task.Retry.Attempts:
+	case place == "" && len(begun) >= r.Job.Task.Retry.Attempts:
 		c.w.fail("JI-2: %s is an attempt too many", t.ID)
 	case place == "b" && slices.ContainsFunc([]string{"a0", "a1", "a2"}, func(before string) bool {
 		return !slices.ContainsFunc(r.tasks[before], finished)
