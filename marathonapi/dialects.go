@@ -35,7 +35,8 @@ func dialectRoutes(cfg chronos.Config) []Route {
 		{Method: "GET", Pattern: jobEventsPath, Needs: needAny, handle: (*Server).events},
 	}
 	for _, prefix := range append([]string{""}, chronos.Prefixes...) {
-		all = append(all, Route{Method: "GET", Pattern: prefix + "/leader", Needs: needAny, handle: (*Server).getLeader})
+		all = append(all, Route{Method: "GET", Pattern: prefix + "/leader", Needs: needAny,
+			handle: (*Server).getLeader})
 	}
 	for _, r := range slices.Concat(metronome.Routes(), chronos.Routes(cfg), workflows.Routes()) {
 		all = append(all, Route{Method: r.Method, Pattern: r.Pattern, Query: r.Query, handle: asCall(r.Handle)})

@@ -19,11 +19,13 @@ var jobFlags = append([]flagRow{
 	{"metronome_port", "0", number, kept, "jobs", "one more port, for clients of Metronome (9000); 0: none"},
 	{"chronos_port", "0", number, kept, "jobs", "one more port, for clients of Chronos (4400); 0: none"},
 	{"max_jobs", "200000", number, kept, "jobs", "jobs and workflows in all"},
-	{"job_max_runs", "100", number, kept, "jobs", "waiting and running runs of a job from which its schedule is skipped"},
+	{"job_max_runs", "100", number, kept, "jobs",
+		"waiting and running runs of a job from which its schedule is skipped"},
 	{"job_history_count", "1000", number, kept, "jobs", "successful runs, and other ended runs, kept per job"},
 	{"job_history_total", "200000", number, kept, "jobs",
 		"ended runs kept over all jobs; the last 10 of either result stay with each"},
-	{"job_unreachable_timeout", "900000", millis, kept, "jobs", "until an attempt whose agent is out of reach has failed"},
+	{"job_unreachable_timeout", "900000", millis, kept, "jobs",
+		"until an attempt whose agent is out of reach has failed"},
 	{"job_server_url", "", text, kept, "jobs",
 		"where tasks of workflows reach any of the servers; default: the one that launched them"},
 
@@ -33,7 +35,8 @@ var jobFlags = append([]flagRow{
 	{"failure_retry", "60000", millis, kept, "chronos", "between the attempts of a run"},
 	{"disable_after_failures", "0", number, kept, "chronos", "failed runs in a row that disable a job; 0: none do"},
 	{"job_history_limit", "5", number, kept, "chronos", "tasks that the statistics of a job list"},
-	{"mail_server", "", text, kept, "chronos", "host:port by which owners are told of failed, disabled and deleted jobs"},
+	{"mail_server", "", text, kept, "chronos",
+		"host:port by which owners are told of failed, disabled and deleted jobs"},
 	{"mail_from", "", text, kept, "chronos", "sender of those mails"},
 	{"mail_user", "", text, kept, "chronos", "user at the mail server"},
 	{"mail_password", "", text, kept, "chronos", "its password; prefer the environment form"},
@@ -63,8 +66,9 @@ func formerChronosFlags() (rows []flagRow) {
 func jobOptions(f *flagSet, o *server.Options) error {
 	o.Machine.Jobs = machine.JobConfig{MaxJobs: f.int("max_jobs"), MaxRuns: f.int("job_max_runs"),
 		HistoryCount: f.int("job_history_count"), HistoryTotal: f.int("job_history_total"),
-		UnreachableMs:  f.duration("job_unreachable_timeout").Milliseconds(),
-		ChronosRetryMs: f.duration("failure_retry").Milliseconds(), ChronosDisableAfter: f.int("disable_after_failures")}
+		UnreachableMs:       f.duration("job_unreachable_timeout").Milliseconds(),
+		ChronosRetryMs:      f.duration("failure_retry").Milliseconds(),
+		ChronosDisableAfter: f.int("disable_after_failures")}
 	if base := f.text("job_server_url"); base != "" {
 		o.Machine.Jobs.OutputURL = strings.TrimSuffix(base, "/") + workflows.OutputPath
 	}

@@ -19,7 +19,8 @@ func (s *server) awaitRun(key, what string, wanted func(jobs.Run) bool) jobs.Run
 	harness.Await(s.t, quietLimit, key+" "+what, func() (bool, string) {
 		d = jobs.Detail{}
 		res, err := s.Try("GET", "/v2/jobs/"+key, nil)
-		return err == nil && json.Unmarshal(res.Body, &d) == nil && len(d.Runs) > 0 && wanted(d.Runs[0]), string(res.Body)
+		return err == nil && json.Unmarshal(res.Body, &d) == nil && len(d.Runs) > 0 && wanted(d.Runs[0]),
+			string(res.Body)
 	})
 	return d.Runs[0]
 }

@@ -95,7 +95,8 @@ func TestClockChangesMinuteByMinute(t *testing.T) {
 		for range 2 {
 			_, change = change.ZoneBounds()
 			for text, fit := range fits {
-				c, due := must(ParseCron(text, change.Location())), byTheWall(change, fit, strings.Fields(text)[1] == "*")
+				c, due := must(ParseCron(text, change.Location())),
+					byTheWall(change, fit, strings.Fields(text)[1] == "*")
 				var want time.Time
 				for at := change.Add(2 * day); at.After(change.Add(-day)); at = at.Add(-time.Minute) {
 					if got := c.Next(at); !want.IsZero() && !got.Equal(want) {
@@ -118,7 +119,8 @@ func byTheWall(change time.Time, fit func(h, m int) bool, everyHour bool) map[in
 		if fit(wall.Hour(), wall.Minute()) && (everyHour || wall.After(seen)) {
 			due[at.Unix()] = true
 		}
-		for n := time.Duration(0); !everyHour && !seen.IsZero() && seen.Add(n+time.Minute).Before(wall); n += time.Minute {
+		madeUp := !everyHour && !seen.IsZero()
+		for n := time.Duration(0); madeUp && seen.Add(n+time.Minute).Before(wall); n += time.Minute {
 			if lost := seen.Add(n + time.Minute); fit(lost.Hour(), lost.Minute()) {
 				due[at.Add(n).Unix()] = true
 			}

@@ -130,7 +130,8 @@ func (m *Machine) runSpec(i *core.Instance) *core.App {
 	a.UnreachableStrategy = core.UnreachableStrategy{InactiveAfterSeconds: seconds, ExpungeAfterSeconds: seconds}
 	if r, ok := m.st.LiveRun(i.Spec); ok && r.Element != nil && a.Env != nil {
 		task := i.ID.Task(core.AppContainer, r.Launches+1)
-		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL, task,
+		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL,
+			task,
 			m.job(r.Job).At(r.Version).Workflow.Token(task))}
 	}
 	return a

@@ -81,7 +81,8 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 	for _, step := range w.Steps {
 		anew[step.ID] = anew[step.ID] || slices.ContainsFunc(step.After, func(id string) bool { return anew[id] })
 		old := m.st.Step(&r, step.ID)
-		s := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task, Generation: old.Generation}
+		s := &core.StepRun{Run: old.Run, ID: old.ID, State: core.StateWaiting, Task: old.Task,
+			Generation: old.Generation}
 		if anew[step.ID] {
 			s.Generation++
 		}

@@ -169,8 +169,10 @@ func (c *jobChecker) ended(j *judgedJob, at core.Timestamp, e *core.JobEvent) {
 		good = slices.ContainsFunc(tasks, finished)
 	case core.StateFailed:
 		j.failures++
-		good = j.Workflow != nil || slices.ContainsFunc(tasks, func(t *Task) bool { return !finished(t) || t.hidden }) ||
-			r.Reason == core.BySchedule && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) && e.Attempt == 0 ||
+		good = j.Workflow != nil ||
+			slices.ContainsFunc(tasks, func(t *Task) bool { return !finished(t) || t.hidden }) ||
+			r.Reason == core.BySchedule && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) &&
+				e.Attempt == 0 ||
 			strings.Contains(e.Message, "time limit") || c.w.checker.wasHidden(e)
 	default:
 		if e.Dialect != core.Chronos {

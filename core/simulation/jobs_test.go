@@ -51,7 +51,8 @@ func (c *jobClient) next(s *core.Schedule, after core.Timestamp) core.Timestamp 
 	shift := c.change.minutes * minuteMs
 	for at := (after/minuteMs + 1) * minuteMs; ; at += minuteMs {
 		wall := at.Time().In(c.zone)
-		due := s.Cron == crons[0] || s.Cron == crons[1] && wall.Minute()%2 == 0 || s.Cron == crons[2] && wall.Hour() <= 2
+		due := s.Cron == crons[0] || s.Cron == crons[1] && wall.Minute()%2 == 0 || s.Cron == crons[2] &&
+			wall.Hour() <= 2
 		if s.Cron == crons[2] && at >= c.at && at < c.at+max(shift, -shift) {
 			due = shift > 0 // all these gaps lie in its hours; a repeated hour has had its runs
 		}
@@ -87,7 +88,8 @@ func (c *jobClient) define(key core.JobKey) *core.Job {
 		return j
 	case flow:
 		j.Task, j.Workflow = nil, &core.Workflow{Parallelism: 2,
-			Parameters: map[string]core.Value{"l": {Raw: []byte("[0,1,2]"), Items: []json.RawMessage{{'0'}, {'1'}, {'2'}}}},
+			Parameters: map[string]core.Value{"l": {Raw: []byte("[0,1,2]"),
+				Items: []json.RawMessage{{'0'}, {'1'}, {'2'}}}},
 			Steps: []core.WorkflowStep{{ID: "a", Task: task, ForEach: "l"},
 				{ID: "b", Task: task, After: []string{"a"}, Trigger: core.AllSucceeded}}}
 	}

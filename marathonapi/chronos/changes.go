@@ -109,7 +109,8 @@ func (cfg *Config) put(c *dialect.Call, in *job, trigger func(*state.View, core.
 		bad.Add(ownPaths.Replace(d.Path), d.Errors...)
 	}
 	counters := core.JobCounters{Successes: in.Successes, Failures: in.Errors, InARow: in.InARow,
-		LastSuccess: readTime(in.LastSuccess, "/lastSuccess", &bad), LastFailure: readTime(in.LastError, "/lastError", &bad)}
+		LastSuccess: readTime(in.LastSuccess, "/lastSuccess", &bad),
+		LastFailure: readTime(in.LastError, "/lastError", &bad)}
 	var err error
 	if sent.Definition, err = core.EncodeJSON(in.definition); err != nil || len(bad) > 0 {
 		return cmp.Or(err, bad.Err(dialect.NotValid))

@@ -107,7 +107,8 @@ func (d *definition) task(cfg *Config, bad *core.Violations) *core.JobTask {
 		t.User = optional(d.RunAsUser)
 	}
 	for _, f := range d.fetches() {
-		t.Fetch = append(t.Fetch, core.Artifact{URI: f.URI, Executable: f.Executable, Cache: f.Cache, Extract: f.Extract,
+		t.Fetch = append(t.Fetch, core.Artifact{URI: f.URI, Executable: f.Executable, Cache: f.Cache,
+			Extract:  f.Extract,
 			DestPath: optional(f.OutputFile)})
 	}
 	for n, c := range d.Constraints {
@@ -202,10 +203,12 @@ func (c *container) translate(t *core.JobTask, bad *core.Violations) {
 		infos = []networkInfo{{Name: c.NetworkName}}
 	}
 	for _, n := range infos {
-		t.Networks = append(t.Networks, core.Network{Name: &n.Name, Mode: core.NetworkContainer, Labels: asMap(n.Labels)})
+		t.Networks = append(t.Networks,
+			core.Network{Name: &n.Name, Mode: core.NetworkContainer, Labels: asMap(n.Labels)})
 		for _, p := range n.PortMappings {
 			t.Container.PortMappings = append(t.Container.PortMappings, core.PortMapping{ContainerPort: p.ContainerPort,
-				HostPort: &p.HostPort, Protocol: cmp.Or(strings.ToLower(p.Protocol), "tcp"), NetworkNames: []string{n.Name}})
+				HostPort: &p.HostPort, Protocol: cmp.Or(strings.ToLower(p.Protocol), "tcp"),
+				NetworkNames: []string{n.Name}})
 		}
 	}
 	switch docker := t.Container.Type == "DOCKER"; {

@@ -72,7 +72,8 @@ func (c *Call) Page(limit, most int) (jobs.Page, error) {
 		if text := c.Query(name); text != "" {
 			n, err := strconv.Atoi(text)
 			if err != nil || n < 0 {
-				return p, Errorf(core.BadRequest, "The query parameter %s must be a number from 0 on, not %q.", name, text)
+				return p, Errorf(core.BadRequest, "The query parameter %s must be a number from 0 on, not %q.", name,
+					text)
 			}
 			*to = n
 		}

@@ -53,7 +53,8 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 			}
 		}
 		try(r, route.Method+" "+strings.NewReplacer("{id}", "team.x", "{name}", "team.x", "{dialect}", "metronome",
-			"{run}", run, "{task}", task, "{schedule}", "s1", "{action}", "stop", "{percentile}", "mean").Replace(p), body)
+			"{run}", run, "{task}", task, "{schedule}", "s1", "{action}", "stop", "{percentile}", "mean").Replace(p),
+			body)
 	}
 }
 
@@ -61,7 +62,8 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 // written down (S8).
 func TestRightsOnJobs(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "rules")
-	if err := os.WriteFile(file, []byte("stranger * /jobs/other\nviewer view /\nowner * /jobs/team\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("stranger * /jobs/other\nviewer view /\nowner * /jobs/team\n"),
+		0o600); err != nil {
 		t.Fatal(err)
 	}
 	rules, err := auth.ReadRules(file)
@@ -112,7 +114,8 @@ func TestTransport(t *testing.T) {
 		"/v1/metrics": "metronome.jobs.active.gauge"} {
 		w := r.send("GET "+path, "", "Accept-Encoding", "gzip")
 		r.holds(w.Body, part)
-		r.equal(w.Header().Get("Content-Type")+w.Header().Get("Content-Length"), fmt.Sprint("application/json", w.Body.Len()))
+		r.equal(w.Header().Get("Content-Type")+w.Header().Get("Content-Length"),
+			fmt.Sprint("application/json", w.Body.Len()))
 	}
 }
 

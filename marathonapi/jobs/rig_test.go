@@ -79,7 +79,8 @@ func (r *rig) step(ev machine.Input) (replies []machine.Reply) {
 	for more := true; more; more, b = r.m.Pending(), new(machine.Batch) {
 		r.m.Settle(r.now, b)
 		r.check(r.store.Commit(context.Background(), r.store.Seq()+1, b.Writes))
-		replies, r.events, r.writes = append(replies, b.Replies...), append(r.events, b.Events...), r.writes+len(b.Writes)
+		replies, r.events = append(replies, b.Replies...), append(r.events, b.Events...)
+		r.writes += len(b.Writes)
 		for c := range b.AllCalls() {
 			switch c := c.(type) {
 			case offers.Kill:

@@ -48,7 +48,8 @@ func TestOutputsSteerLaterSteps(t *testing.T) {
 	for _, n := range []int{2, 1} {
 		for _, task := range r.launch(n) {
 			r.failOver(time.Second)
-			r.output(204, task, `{"score":`+map[string]string{"eu": "1", "us": "0.9", "asia": "0.95"}[env(task, "ITEM")]+`}`)
+			r.output(204, task, `{"score":`+map[string]string{"eu": "1", "us": "0.9", "asia": "0.95"}[env(task,
+				"ITEM")]+`}`)
 			r.tell("FINISHED", task)
 		}
 	}

@@ -66,7 +66,8 @@ func checkTriggers(c *dialect.Call, v *state.View, j *core.Job) error {
 	case j.Schedule != nil && len(j.Parents) > 0:
 		return core.Violations{{Path: "/", Errors: []string{textBothTriggers}}}.Err(dialect.NotValid)
 	case len(unknown) > 0:
-		return dialect.Errorf(core.Invalid, "Dependencies contain unknown jobs. unknown=[%s]", strings.Join(unknown, ", "))
+		return dialect.Errorf(core.Invalid, "Dependencies contain unknown jobs. unknown=[%s]",
+			strings.Join(unknown, ", "))
 	case cycle:
 		return dialect.Errorf(core.Invalid, "Dependencies have a cycle.")
 	}
@@ -133,7 +134,8 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 			return ch, machine.ErrNoJob
 		case len(children) > 0:
 			children = slices.DeleteFunc(children, func(k core.JobKey) bool { return !c.May(auth.View, k) })
-			return ch, dialect.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]", key.Name(),
+			return ch, dialect.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]",
+				key.Name(),
 				strings.Join(jobs.Names(children), ", "))
 		case !stop && len(e.Active()) > 0:
 			return ch, dialect.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStop)

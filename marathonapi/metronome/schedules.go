@@ -83,7 +83,8 @@ func Schedules(c *dialect.Call, j *core.Job) []ShownSchedule {
 	if s == nil {
 		return []ShownSchedule{}
 	}
-	shown := Schedule{Cron: s.Cron, Zone: s.Zone, Deadline: int(s.DeadlineMs / 1000), Policy: "ALLOW", Enabled: !j.Paused}
+	shown := Schedule{Cron: s.Cron, Zone: s.Zone, Deadline: int(s.DeadlineMs / 1000), Policy: "ALLOW",
+		Enabled: !j.Paused}
 	if j.Forbid {
 		shown.Policy = "FORBID"
 	}

@@ -115,12 +115,14 @@ func (r *RunSpec) Task(cfg *definitions.Config, labels map[string]string, at str
 	r.Placement = cmp.Or(r.Placement, &placement{Constraints: []constraint{}})
 	r.Restart = cmp.Or(r.Restart, &restart{Policy: "NEVER"})
 	r.check(at, bad)
-	t := &core.JobTask{Cmd: optional(r.Cmd), Args: slices.Concat(r.Args), User: optional(r.User), CPUs: core.Num(r.CPUs),
-		Mem: core.Num(r.Mem), Disk: core.Num(r.Disk), GPUs: r.GPUs, Container: r.container(),
-		Env:     mapped(r.Env, func(v envValue) core.EnvValue { return v.EnvValue }),
-		Secrets: mapped(r.Secrets, func(s secret) core.Secret { return core.Secret(s) }),
-		Labels:  mapped(labels, strings.Clone),
-		Retry:   r.retry(setting(labels, labelAttempts, bad)), TimeoutMs: 1000 * int64(setting(labels, labelTimeout, bad))}
+	t := &core.JobTask{Cmd: optional(r.Cmd), Args: slices.Concat(r.Args), User: optional(r.User),
+		CPUs: core.Num(r.CPUs),
+		Mem:  core.Num(r.Mem), Disk: core.Num(r.Disk), GPUs: r.GPUs, Container: r.container(),
+		Env:       mapped(r.Env, func(v envValue) core.EnvValue { return v.EnvValue }),
+		Secrets:   mapped(r.Secrets, func(s secret) core.Secret { return core.Secret(s) }),
+		Labels:    mapped(labels, strings.Clone),
+		Retry:     r.retry(setting(labels, labelAttempts, bad)),
+		TimeoutMs: 1000 * int64(setting(labels, labelTimeout, bad))}
 	for n := range r.Placement.Constraints {
 		c := &r.Placement.Constraints[n]
 		if c.Operator == "EQ" {
@@ -132,7 +134,8 @@ func (r *RunSpec) Task(cfg *definitions.Config, labels map[string]string, at str
 		}
 	}
 	for _, a := range r.Artifacts {
-		t.Fetch = append(t.Fetch, core.Artifact{URI: a.URI, Extract: a.Extract, Executable: a.Executable, Cache: a.Cache})
+		t.Fetch = append(t.Fetch, core.Artifact{URI: a.URI, Extract: a.Extract, Executable: a.Executable,
+			Cache: a.Cache})
 	}
 	for _, n := range r.Networks {
 		t.Networks = append(t.Networks,
@@ -242,7 +245,8 @@ func (r *RunSpec) check(at string, bad *core.Violations) {
 	for n, v := range r.Volumes {
 		if ofHost := v.Secret == ""; ofHost != (v.HostPath != "") || ofHost != (v.Mode != "") {
 			got, _ := json.Marshal(v) // of strings
-			bad.Add(fmt.Sprintf("%s/volumes(%d)", at, n), "expected HostVolume or SecretVolume object but got "+string(got))
+			bad.Add(fmt.Sprintf("%s/volumes(%d)", at, n),
+				"expected HostVolume or SecretVolume object but got "+string(got))
 		}
 	}
 	modes, names := map[string]int{}, map[string]bool{}
@@ -250,8 +254,10 @@ func (r *RunSpec) check(at string, bad *core.Violations) {
 		path := fmt.Sprintf("/networks(%d)/", n)
 		refuse(net.Mode == core.NetworkHost && net.Name != "", path+"name", "must be empty for host network")
 		refuse(net.Mode == core.NetworkHost && len(net.Labels) > 0, path+"labels", "must be empty for host network")
-		refuse(net.Mode == core.NetworkBridge && net.Name != "", path+"name", "must be empty for container/bridge networks")
-		refuse(net.Mode == core.NetworkContainer && net.Name == "", path+"name", "must not be empty for container networks")
+		refuse(net.Mode == core.NetworkBridge && net.Name != "", path+"name",
+			"must be empty for container/bridge networks")
+		refuse(net.Mode == core.NetworkContainer && net.Name == "", path+"name",
+			"must not be empty for container networks")
 		refuse(net.Name != "" && names[net.Name], "/networks", "network names must be unique")
 		modes[net.Mode]++
 		names[net.Name] = true
@@ -260,7 +266,8 @@ func (r *RunSpec) check(at string, bad *core.Violations) {
 		"You may not mix host, container, or container/bridge networking. Only define one kind of network.")
 	refuse(modes[core.NetworkHost] > 1 || modes[core.NetworkBridge] > 1, "/networks",
 		"Only one host or container/bridge network modes are allowed")
-	refuse(r.Docker != nil && len(r.Networks) > 1, "/networks", "Docker does not allow specification of multiple networks")
+	refuse(r.Docker != nil && len(r.Networks) > 1, "/networks",
+		"Docker does not allow specification of multiple networks")
 	refuse(!image && len(r.Networks) > modes[core.NetworkHost], "/networks",
 		"Only containers may join container or bridge networks")
 }

@@ -209,7 +209,8 @@ func checkParameters(w *core.Workflow, values map[string]core.Value, bad *core.V
 			bad.Add("/parameters/"+name, "the workflow has no such parameter")
 		} else if slices.ContainsFunc(w.Steps, func(s core.WorkflowStep) bool { return s.ForEach == name }) &&
 			(items == nil || len(items) > core.MaxElements) {
-			bad.Add("/parameters/"+name, fmt.Sprintf("must be a list of at most %d elements for forEach", core.MaxElements))
+			bad.Add("/parameters/"+name,
+				fmt.Sprintf("must be a list of at most %d elements for forEach", core.MaxElements))
 		}
 	}
 }

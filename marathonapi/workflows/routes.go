@@ -223,7 +223,8 @@ func graph(c *dialect.Call, e *state.JobEntry) error {
 		nodes = append(nodes, node)
 		dot = fmt.Appendf(dot, "  %q [label=%q];\n", s.ID, strings.TrimSpace(s.ID+"\n"+node["state"]))
 		for _, parent := range s.After {
-			edges, dot = append(edges, fields{"from": parent, "to": s.ID}), fmt.Appendf(dot, "  %q -> %q;\n", parent, s.ID)
+			edges, dot = append(edges, fields{"from": parent, "to": s.ID}),
+				fmt.Appendf(dot, "  %q -> %q;\n", parent, s.ID)
 		}
 	}
 	if c.Query("format") == "dot" || c.Request.Header.Get("Accept") == typeDot {

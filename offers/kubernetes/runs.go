@@ -48,7 +48,8 @@ func withoutPod(id core.TaskID) string {
 func (w *writer) release(name string) {
 	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + finalizer + `"]}}`
 	w.do("release the pod "+name, func(ctx context.Context) error {
-		_, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Patch(ctx, name, types.StrategicMergePatchType, []byte(patch),
+		_, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Patch(ctx, name, types.StrategicMergePatchType,
+			[]byte(patch),
 			metav1.PatchOptions{})
 		if apierrors.IsNotFound(err) {
 			return nil
