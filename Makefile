@@ -8,7 +8,7 @@ LDFLAGS := -s -w -X main.buildVersion=$(VERSION)
 RACY    := ./core/loop/... ./core/store/... ./core/probe/... ./leader/... ./marathonapi ./marathonapi/auth/... ./marathonapi/chronos ./marathonapi/client ./marathonapi/events ./marathonapi/metrics/... ./offers/kubernetes ./offers/mesos/... ./offers/minimesos/...
 ARGS    ?=
 
-.PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes mutation fuzz clean compat compat-kubernetes soak-churn overload
+.PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload
 
 run: build
 	bin/stadion dev $(ARGS)
@@ -65,7 +65,10 @@ lint:
 
 # The whole against its bars, on small sizes; BENCH=full for the real ones, MEASURES="P1 G1" for a few. Go's own benchmarks: bench-micro.
 bench: build
-	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench && STADION_BINARY=$(CURDIR)/bin/stadion ../bin/bench $(MEASURES)
+	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
+	export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
+	$(if $(filter-out K%,$(or $(MEASURES),P)),bin/bench $(MEASURES) || code=1;) \
+	$(if $(filter K%,$(or $(MEASURES),K)),KUBERNETES_PARTS=api .ci/kubernetes bin/bench $(MEASURES) || code=1;) exit $$code
 
 bench-micro:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
@@ -82,6 +85,12 @@ soak-processes: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./crash -v -crash.points 0 -crash.kills 400 -timeout 2h
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./jobs -v -jobs.kills 500 -jobs.count 100 -timeout 2h
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./cluster -v -cluster.for $(RAGE) -timeout 24h
+
+# Disasters on a real Kubernetes: its API server away for 10 min, either side restored from an old backup; and the manifest.
+soak-kubernetes: build
+	cd compat-tests && $(GO) test -c -o ../bin/soak-kubernetes ./kubernetes
+	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c 'cd compat-tests/kubernetes && \
+		../../bin/soak-kubernetes -test.run Long -test.v -kubernetes.long $(ARGS)'
 
 # Mistakes made on purpose: do the tests notice? ONLY='fence|seq' for those whose name matches, JOBS at a time. It takes two hours of one core.
 ONLY ?= .

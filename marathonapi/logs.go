@@ -70,7 +70,9 @@ func (s *Server) taskFiles(ctx context.Context, r *request, b sandbox) error {
 	if err != nil {
 		return b.failure(ctx, err)
 	}
-	slices.SortFunc(files, func(a, b core.File) int { return cmp.Or(trueFirst(a.Dir, b.Dir), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(files, func(a, b core.File) int {
+		return cmp.Or(trueFirst(a.Dir, b.Dir), cmp.Compare(a.Name, b.Name))
+	})
 	return r.answer(http.StatusOK, client.Directory{Task: b.ID, Path: dir, Total: len(files),
 		Files: append([]core.File{}, files[:min(len(files), maxFiles)]...)})
 }
@@ -113,9 +115,7 @@ func (o *taskOutput) Write(data []byte) (int, error) {
 		}
 	}
 	n, err := w.Write(data)
-	control := http.NewResponseController(w.Writer)
-	_ = control.Flush()                       // the next write tells that it failed
-	_ = control.SetWriteDeadline(time.Time{}) // in HTTP/2 it would end a log that is silent
+	_ = http.NewResponseController(w.Writer).Flush() // the next write tells that it failed
 	return n, err
 }
 

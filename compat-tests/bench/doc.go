@@ -13,6 +13,9 @@
 // the file for the JSON lines, BENCH_ROUNDS the rounds of the launch race, BENCH_PIN=1 pins the subject to core 0 and
 // all else to core 1, BENCH_TXN_OPS sets the size of transactions on both etcd and the server.
 //
+// K1 to K4 run by themselves, under .ci/kubernetes, beside a real API server without kubelets. Their lines go
+// to BENCH_OUT with the ending .kubernetes.
+//
 // The yardstick of the launch path is a framework that does nothing: it takes offers, launches a ready-made task as
 // often as it fits, acknowledges and forgets (noop.go).
 package main

@@ -35,6 +35,8 @@ type sizes struct {
 	waitStart int   // seconds between launch and STARTING in P32: all must be launched within
 	simple    int   // instances of P4
 	jobs      int
+	racePods  int // K1
+	pods      int // K2 to K4, ten on each node
 }
 
 func small() sizes {
@@ -44,7 +46,8 @@ func small() sizes {
 		checked: 10_000, posts: 60, seconds: 5,
 		kept: []int{1000, 10_000, 50_000}, grouped: 2000, losing: 10_000,
 		deploying: 1000, listening: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, pieces: 40,
-		persisted: 20_000, changes: 150_000, storm: 10_000, waitStart: 10, simple: 500, jobs: 10_000}
+		persisted: 20_000, changes: 150_000, storm: 10_000, waitStart: 10, simple: 500, jobs: 10_000,
+		racePods: 1000, pods: 5000}
 }
 
 func full() sizes {
@@ -54,7 +57,8 @@ func full() sizes {
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		kept: []int{1000, 10_000, 100_000, 1_000_000}, grouped: 10_000, losing: 10_000,
 		deploying: 1000, listening: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, pieces: 120,
-		persisted: 100_000, changes: 1_000_000, storm: 100_000, waitStart: 60, simple: 2000, jobs: 100_000}
+		persisted: 100_000, changes: 1_000_000, storm: 100_000, waitStart: 60, simple: 2000, jobs: 100_000,
+		racePods: 3000, pods: 50_000}
 }
 
 // bench is a run.
@@ -101,7 +105,7 @@ func runAll(only []string) (good bool, err error) {
 		b.rounds = n
 	}
 	if n, err := strconv.Atoi(os.Getenv("BENCH_INSTANCES")); err == nil {
-		b.instances = n
+		b.instances, b.pods = n, n
 		b.kept = []int{1000, n / 10, n}
 	}
 	if b.report, err = newReport(isFull); err != nil {
@@ -127,6 +131,9 @@ func runAll(only []string) (good bool, err error) {
 }
 
 func (b *bench) parts() []part {
+	if os.Getenv("KUBERNETES_TESTS") != "" { // beside an API server, which would disturb all other measures
+		return []part{{[]string{"K1"}, b.podRace}, {[]string{"K2", "K3", "K4"}, b.largeCluster}}
+	}
 	return []part{
 		{[]string{"P1", "P2", "P5", "P7", "P21", "P30"}, b.race},
 		{[]string{"G1"}, b.growthOfLaunch},

@@ -100,6 +100,9 @@ func newReport(full bool) (*report, error) {
 	if name == "" {
 		name = filepath.Join(os.TempDir(), "stadion-bench.jsonl")
 	}
+	if os.Getenv("KUBERNETES_TESTS") != "" { // the second run of make bench
+		name += ".kubernetes"
+	}
 	f, err := os.Create(name)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -16,7 +17,9 @@ func TestDockerSandbox(t *testing.T) {
 			"container": object{"type": strings.ToUpper(kind), "docker": object{"image": image}}})
 		t.Run(kind, func(t *testing.T) {
 			task := s.RunningTasks(t, "/"+kind, 1)[0]
-			harness.CheckHangUp(t, s.Client(), task)
+			if os.Getenv("DOCKER_TESTS_DIR") != "" { // the processes of another daemon may be out of reach
+				harness.CheckHangUp(t, s.Client(), task)
+			}
 			harness.CheckSandbox(t, s.Client(), task)
 		})
 	}

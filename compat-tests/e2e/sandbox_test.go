@@ -79,6 +79,31 @@ func TestSandboxThroughStandby(t *testing.T) {
 	}
 }
 
+// U-20: a line without an end is not read from its begin, and a log that is rotated goes on.
+func TestLongLineAndRotation(t *testing.T) {
+	s := harness.Dev(t)
+	s.Must("POST", "/v2/apps", map[string]any{"id": "/a", "cpus": 0.1, "mem": 32, "cmd": "exec sleep 1000"})
+	task := s.RunningTasks(t, "/a", 1)[0]
+	shell := func(script string) {
+		if _, err := s.Client().Exec(t.Context(), task, core.Process{Stdin: strings.NewReader(script)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shell("head -c 5000000 /dev/zero > stdout")
+	log, err := s.Client().Logs(t.Context(), task, client.LogOptions{Stream: "stdout", Tail: 1, Follow: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	if _, err := io.CopyN(io.Discard, log, 4<<20); err != nil {
+		t.Fatal(err)
+	}
+	shell("mv stdout stdout.1; echo anew > stdout")
+	if got, err := io.ReadAll(io.LimitReader(log, 4)); string(got) != "anew" {
+		t.Errorf("after 4 MiB: %q, %v", got, err)
+	}
+}
+
 // U-25: a drain moves what runs on an agent, and goes on under the next leader.
 func TestDrainOverFailover(t *testing.T) {
 	leader, s := leaderAndStandby(t)

@@ -155,10 +155,12 @@ func CheckPodSandbox(t *testing.T, a *API) {
 	type object = map[string]any
 	container := func(name, script string) object {
 		return object{"name": name, "resources": object{"cpus": 0.01, "mem": 32},
-			"exec": object{"command": object{"shell": script}}}
+			"exec": object{"command": object{"shell": script}}, "lifecycle": object{"killGracePeriodSeconds": 300}}
 	}
+	// On Kubernetes the logs of a pod that is stopped go with its last container.
+	const lingering = `trap "" TERM; until [ -e end ]; do sleep 0.1; done 2>/dev/null`
 	a.Must("POST", "/v2/pods", object{"id": "/sandboxes", "scheduling": object{"backoff": object{"backoff": 3000,
-		"maxLaunchDelay": 3600}}, "containers": []object{container("one", "exec sleep 1000"),
+		"maxLaunchDelay": 3600}}, "containers": []object{container("one", lingering),
 		container("two", SandboxScript)}})
 	var pod struct{ Instances []struct{ ID, Status string } }
 	Await(t, sandboxLimit, "the pod runs", func() (bool, string) {
@@ -176,6 +178,8 @@ func CheckPodSandbox(t *testing.T, a *API) {
 	if got := log(""); got != "last words\n" {
 		t.Errorf("the container that failed: %q", got)
 	}
+	_, _ = a.client.Exec(t.Context(), client.TaskRef{ID: pod.Instances[0].ID, Container: "one"},
+		core.Process{Command: []string{"sh", "-c", ": > end"}})
 }
 
 // CheckHangUp sees that a command is killed when its client goes away.

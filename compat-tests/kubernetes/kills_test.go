@@ -138,8 +138,8 @@ func (s *server) asWanted() (pods map[string]pod) {
 	return pods
 }
 
-// killProcess kills a program of the cluster, which is started again at once.
-func killProcess(t *testing.T, program string) {
+// signalProcess signals a program of the cluster; one that ends is started again at once.
+func signalProcess(t *testing.T, program string, signal syscall.Signal) {
 	t.Helper()
 	names, err := filepath.Glob("/proc/[0-9]*/comm")
 	if err != nil {
@@ -149,7 +149,7 @@ func killProcess(t *testing.T, program string) {
 		if name, _ := os.ReadFile(file); strings.TrimSpace(string(name)) == program {
 			pid, err := strconv.Atoi(filepath.Base(filepath.Dir(file)))
 			if err == nil {
-				err = syscall.Kill(pid, syscall.SIGKILL)
+				err = syscall.Kill(pid, signal)
 			}
 			if err != nil && !errors.Is(err, syscall.ESRCH) {
 				t.Fatal(err)
@@ -190,7 +190,7 @@ func TestKills(t *testing.T) {
 			s.Kill()
 			s.start()
 		} else {
-			killProcess(t, victim)
+			signalProcess(t, victim, syscall.SIGKILL)
 		}
 	}
 	pods := s.asWanted()

@@ -20,7 +20,7 @@ func disks(t *testing.T, n int) (dir string) {
 		name := fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), i)
 		apply := exec.Command("kubectl", "apply", "-f", "-")
 		apply.Stdin = strings.NewReader(fmt.Sprintf(`{apiVersion: v1, kind: PersistentVolume, metadata: {name: %s}, spec:
-			{capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], hostPath: {path: %s/%d, type: DirectoryOrCreate}}}`,
+			{capacity: {storage: 8Gi}, accessModes: [ReadWriteOnce], hostPath: {path: %s/%d, type: DirectoryOrCreate}}}`,
 			name, dir, i))
 		if out, err := apply.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

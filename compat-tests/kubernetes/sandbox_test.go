@@ -14,7 +14,7 @@ func TestSandbox(t *testing.T) {
 	s := dev(t)
 	s.Must("POST", "/v2/apps", object{"id": "/a", "cpus": 0.25, "mem": 64, "cmd": harness.SandboxScript})
 	task := s.RunningTasks(t, "/a", 1)[0]
-	list, err := s.Client().Agents(t.Context(), client.AgentQuery{Search: "engine:kubernetes os:linux"})
+	list, err := s.Client().Agents(t.Context(), client.AgentQuery{Search: "engine:kubernetes kubernetes.io/os:linux"})
 	if a := list.Agents; err != nil || len(a) != 1 || a[0].Instances != 1 || a[0].Total.CPUs != 16 ||
 		a[0].Used.CPUs < 0.25 {
 		t.Errorf("%+v, %v", list, err)

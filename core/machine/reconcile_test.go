@@ -147,3 +147,16 @@ func TestUnknownToANewMaster(t *testing.T) {
 		t.Errorf("after 15 seconds: %s, %s", a, b)
 	}
 }
+
+// K-06: a task that has ended and that a restored engine brings back is killed, also while its instance waits to run
+// again. An old update that is only repeated kills nothing.
+func TestEndedTaskComesBack(t *testing.T) {
+	r := newRig(t)
+	id := r.running(`{"id":"/web"}`)[0]
+	r.status(id, "TASK_FAILED")
+	repeated := r.status(id, "TASK_RUNNING")
+	back := r.status(id, "TASK_RUNNING", func(u *offers.StatusUpdate) { u.UUID = nil })
+	if len(kills(repeated)) != 0 || len(kills(back)) != 1 {
+		t.Errorf("kills for a repetition: %v; for its return: %v", kills(repeated), kills(back))
+	}
+}

@@ -106,7 +106,9 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 		if u.State == "TASK_GONE_BY_OPERATOR" && i.Reservation != nil && !i.Launched() && u.AgentID == i.Agent.ID {
 			m.abandonReservation(i) // it waits for an agent that will not come back
 		}
-		if old.Condition.Lost() && lives(cond) { // it was out of the master's sight, not dead
+		// It was out of the master's sight, not dead; or a restored engine has brought it back (K-06). An update that
+		// wants no acknowledgement is no repetition of an old one.
+		if lives(cond) && (old.Condition.Lost() || len(u.UUID) == 0) {
 			m.log(true, i.Spec, "task %s, which was %s, is %s: killing it", u.TaskID, old.Condition, u.State)
 			m.call(from, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
 		}

@@ -144,7 +144,11 @@ func (m *master) launch(a *agent, ti *offers.TaskInfo) *Task {
 		w.jobs.launched(t, ti)
 		w.clock.after(w.rnd.Int64N(200<<w.rnd.IntN(9)), func() { m.update(t, "TASK_FINISHED", "", core.HealthUnknown) })
 	}
-	m.live(t)
+	if m.api != nil {
+		m.api.write(func() { m.api.create(t) })
+	} else {
+		m.live(t)
+	}
 	return t
 }
 
@@ -262,6 +266,10 @@ func (m *master) flush(t *Task) {
 	if len(t.pending) == 0 || !t.agent.reachable() || t.agent.lost {
 		return
 	}
+	if m.api != nil {
+		m.api.observe(t)
+		return
+	}
 	u := t.pending[0]
 	t.known = u.state
 	if m.now == nil {
@@ -305,8 +313,8 @@ func (m *master) kill(c offers.Kill) {
 	w, t := m.w, m.tasks[c.TaskID]
 	if t == nil || t.agent.gone {
 		if a := m.agent(c.AgentID); a == nil || !a.recovering && !a.lost {
-			m.tell(offers.StatusUpdate{TaskID: c.TaskID, AgentID: c.AgentID, State: "TASK_GONE", Source: "MASTER",
-				Reason: "RECONCILIATION", Timestamp: w.clock.now})
+			m.tell(offers.StatusUpdate{TaskID: c.TaskID, AgentID: c.AgentID, State: m.unknownState(),
+				Source: "MASTER", Reason: "RECONCILIATION", Timestamp: w.clock.now})
 		}
 		return
 	}

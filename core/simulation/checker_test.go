@@ -300,6 +300,11 @@ func (j *checker) killed(c offers.Kill) string {
 	if i == nil || taskOf(i, c.TaskID) == nil || i.KillReason != "" || i.Pod && i.Condition.Terminal() {
 		return ""
 	}
+	if slices.ContainsFunc(i.Tasks, func(t core.Task) bool { // it had ended and is back, or another one broke its pod
+		return t.Condition.Terminal() && (t.ID == c.TaskID || t.Condition != core.Finished)
+	}) {
+		return ""
+	}
 	return "R6: task " + string(c.TaskID) + " is killed without a stored reason"
 }
 

@@ -177,6 +177,9 @@ func (c *client) pod(l *server, force bool) {
 			Scheduling: core.PodScheduling{Backoff: core.PodBackoff{Backoff: 1, BackoffFactor: 1.15,
 				MaxLaunchDelay: 60}, KillSelection: core.YoungestFirst,
 				Upgrade: core.PodUpgrade{MaximumOverCapacity: 1, MinimumHealthCapacity: 0.5}}}
+		if c.w.opt.Kubernetes {
+			p.Labels = map[string]string{offers.LabelEngine: c.w.masters[1].engine.String()}
+		}
 		for _, name := range []string{"one", "two"} {
 			k := core.PodContainer{Name: name, Resources: core.PodResources{CPUs: 0.2, Mem: 64},
 				Exec:      &core.PodExec{Command: core.ShellOrArgv{Shell: new(string)}},

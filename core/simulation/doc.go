@@ -21,6 +21,8 @@ different kinds (the test lists them) have different faults:
 	F9  slow commits, unknown outcomes, a full store, in the middle of a batch of several transactions too
 	F14 unreadable rows   F15 another master   F16, F17 agents lost, back, gone   F19 offers taken back while used
 	F20 updates again, late, of unknown tasks; D-25 broken streams; lost kills and acknowledgements
+	K-06 Kubernetes as its adapter tells of it (the adapter itself has tests of its own): gaps in watches, the API server
+	    away or restored, conflicts over room and names, refusals, pods deleted by others    U-25 agents are drained
 
 What is checked, and where:
 

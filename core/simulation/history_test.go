@@ -70,6 +70,7 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 				continue
 			}
 			j.moved(l, old, i)
+			j.drained(l, old, i)
 			if i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation) && !launches[i.Spec] {
 				launches[i.Spec] = true
 				specs = append(specs, i.Spec)
@@ -99,6 +100,13 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 		for _, a := range d.CurrentActions() {
 			if a.Kind == core.ActionRestart {
 				j.allow(l, a.Spec)
+			}
+		}
+	}
+	if now.DrainCount() > 0 {
+		for id := range now.Counted() {
+			if l.moving(id) {
+				j.allow(l, id)
 			}
 		}
 	}
@@ -211,6 +219,8 @@ func (j *checker) cause(l *server, old, i *core.Instance) bool {
 	switch i.KillReason {
 	case "Upgrading":
 		return works(core.ActionRestart)
+	case "Draining":
+		return l.moving(i.Spec)
 	case "DeploymentScaling":
 		return works(core.ActionScale)
 	case "DeletingApp":
@@ -370,10 +380,18 @@ func (j *checker) allow(l *server, id core.PathID) int {
 			}
 		}
 	}
-	if s := target(&now.View, id); s != nil {
+	s := target(&now.View, id)
+	if s == nil && l.moving(id) {
+		s, _ = now.Spec(id)
+	}
+	if s != nil {
 		n, up := s.InstanceCount(), s.Upgrade()
 		most := int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity))))
-		if least := int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity))); least >= most && !s.Resident() {
+		least := int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity)))
+		if l.moving(id) && up.MaximumOverCapacity > 0 {
+			least = n
+		}
+		if least >= most && !s.Resident() {
 			most++ // nothing could move
 		}
 		bound = max(bound, n, most)

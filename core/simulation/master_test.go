@@ -45,6 +45,7 @@ type offered struct {
 type master struct {
 	w      *World
 	engine core.Engine
+	api    *apiServer // nil: it is Mesos
 	agents []*agent
 	hosts  int
 	tasks  map[core.TaskID]*Task
@@ -106,12 +107,25 @@ func (m *master) subscribe(l *server) bool {
 	}
 	m.w.note("server %d is subscribed", l.number)
 	m.tell(offers.Subscribed{FrameworkID: m.framework(), MasterURL: "http://master"})
-	for _, a := range m.agents {
-		for _, t := range a.tasks {
-			m.flush(t)
-		}
+	for _, t := range m.allTasks() {
+		m.flush(t)
 	}
 	return true
+}
+
+func (m *master) allTasks() (all []*Task) {
+	for _, a := range m.agents {
+		all = append(all, a.tasks...)
+	}
+	return all
+}
+
+// unknownState is what is said of a task that the engine does not have.
+func (m *master) unknownState() string {
+	if m.api != nil {
+		return "TASK_KILLED"
+	}
+	return "TASK_GONE"
 }
 
 // lose breaks a connection; the process finds out after a while.
@@ -266,7 +280,11 @@ func (m *master) take(s *stream, c offers.Call, why string) {
 			}
 		}
 	case offers.Kill:
-		m.kill(c)
+		if m.api != nil {
+			m.api.write(func() { m.kill(c) })
+		} else {
+			m.kill(c)
+		}
 	case offers.Acknowledge:
 		m.acknowledge(c)
 	case offers.Reconcile:
@@ -409,7 +427,7 @@ func (m *master) reconcile(c offers.Reconcile) {
 		case a.lost:
 			answer(r.TaskID, r.AgentID, "TASK_UNREACHABLE", core.HealthUnknown)
 		case t == nil || !t.Alive() && len(t.pending) == 0:
-			answer(r.TaskID, r.AgentID, "TASK_GONE", core.HealthUnknown)
+			answer(r.TaskID, r.AgentID, m.unknownState(), core.HealthUnknown)
 		default:
 			answer(r.TaskID, r.AgentID, t.known, t.flag())
 		}

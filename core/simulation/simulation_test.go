@@ -28,6 +28,12 @@ var worlds = map[string]Options{
 	"mesos": {Agents: 5, Actions: 40, Span: 300_000, Quiet: 300_000, Losses: true, Network: true, Updates: true},
 	"engines": {Agents: 3, Actions: 40, Span: 300_000, Quiet: 300_000, Engines: true, Crashes: true, Losses: true,
 		Network: true, Updates: true},
+	// K-04 to K-06, K-22
+	"kubernetes": {Agents: 3, Actions: 40, Span: 300_000, Quiet: 400_000, Engines: true, Kubernetes: true,
+		Crashes: true, Losses: true, Failing: true},
+	// U-25
+	"drains": {Agents: 5, Actions: 40, Span: 300_000, Quiet: 300_000, Drains: true, Crashes: true, Losses: true,
+		Failing: true},
 	"clocks": {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Clocks: true, Zombies: true, Losses: true}, // F4
 	"rot":    {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Rot: true, Failing: true},                  // F14
 	"jobs": {Agents: 4, Actions: 6, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
@@ -51,7 +57,7 @@ func TestWorlds(t *testing.T) {
 		opt := worlds[name]
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			sum := World{Deaths: map[string]int{}}
+			sum := World{Deaths: map[string]int{}, Seen: map[string]int{}}
 			from, to := *first, *first+uint64(*seeds)
 			if *seed != 0 {
 				from, to = *seed, *seed+1
@@ -67,6 +73,10 @@ func TestWorlds(t *testing.T) {
 			}
 			t.Logf("%d seeds, %d steps, %d commits, %d terms, %d commits fenced, %d calls refused, deaths %v",
 				to-from, sum.Steps, sum.Commits, sum.Lives, sum.Fenced, sum.Refused, sum.Deaths)
+			t.Log(sum.Seen)
+			if to-from >= 100 && (opt.Kubernetes && len(sum.Seen) < 7 || opt.Drains && len(sum.Seen) < 1) {
+				t.Error("some faults never happened")
+			}
 			if opt.Jobs {
 				t.Logf("%d runs of jobs", sum.Runs)
 			} else if opt.Crashes && to-from >= 100 { // F1: at every boundary
@@ -84,6 +94,9 @@ func (w *World) add(o *World) {
 	w.Steps, w.Commits, w.Lives, w.Fenced, w.Refused = w.Steps+o.Steps, w.Commits+o.Commits, w.Lives+o.Lives,
 		w.Fenced+o.Fenced, w.Refused+o.Refused
 	w.Runs += o.Runs
+	for what, n := range o.Seen {
+		w.Seen[what] += n
+	}
 	for where, n := range o.Deaths {
 		w.Deaths[where] += n
 	}

@@ -30,6 +30,9 @@ type Options struct {
 	Engines bool // there is a second engine with agents of its own
 	Jobs    bool // scheduled jobs and workflows run beside the apps, while a zone changes its offset
 	Trace   bool // note what every batch does, and keep all notes (I14)
+
+	Kubernetes bool // the second engine is Kubernetes, with the faults of kubernetes_test.go
+	Drains     bool // clients drain agents (U-25)
 }
 
 // World is one run. It is deterministic: the same seed and options give the same trace (I14).
@@ -38,6 +41,7 @@ type World struct {
 	Failure string // the first broken invariant, empty when all hold
 	Lives   int
 	Deaths  map[string]int // by boundary
+	Seen    map[string]int // what Kubernetes and drains have brought about
 	Commits int
 	Steps   int
 	Runs    int // of jobs
@@ -101,7 +105,7 @@ func (w *World) task(id core.TaskID) *Task {
 // Run lets a world live: faults first, then quiet, then the judgement.
 func Run(seed uint64, opt Options) *World {
 	w := &World{Seed: seed, opt: opt, rnd: rand.New(rand.NewPCG(seed, 42)), faults: true, disk: store.NewMemory(),
-		durable: newStoreModel(), Deaths: map[string]int{}}
+		durable: newStoreModel(), Deaths: map[string]int{}, Seen: map[string]int{}}
 	w.disk.Faults = w.nextFault
 	w.clock.now = 1_700_000_000_000
 	if opt.Jobs {
@@ -114,6 +118,9 @@ func Run(seed uint64, opt Options) *World {
 	w.masters = append(w.masters, newMaster(w, core.Mesos, opt.Agents))
 	if opt.Engines {
 		w.masters = append(w.masters, newMaster(w, "other", opt.Agents))
+	}
+	if opt.Kubernetes {
+		w.masters[1].api = &apiServer{master: w.masters[1]}
 	}
 	w.client = newClient(w)
 	w.takeOver()
@@ -185,11 +192,17 @@ func (w *World) planFaults() {
 	w.sometime(o.Zombies, 4, w.strike)
 	for _, m := range w.masters {
 		w.sometime(o.Losses, 4, m.loseAny)
+		if m.api != nil {
+			m.api.planFaults()
+			w.sometime(true, 4, m.rescind)
+			continue
+		}
 		w.sometime(o.Network, 3, m.breakStream)
 		w.sometime(o.Network, 1, m.failOver)
 		w.sometime(o.Updates, 6, m.odd)
 		w.sometime(o.Network, 4, m.rescind)
 	}
+	w.sometime(o.Drains, 8, w.client.drain)
 	w.sometime(o.Rot, 3, w.corruptRow)
 }
 
@@ -200,4 +213,7 @@ func (w *World) heal() {
 	}
 	w.client.tidy()
 	w.client.attend()
+	if w.opt.Drains {
+		w.client.endDrains()
+	}
 }

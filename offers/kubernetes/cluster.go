@@ -311,8 +311,9 @@ func (c *cluster) refuse(n *node, now time.Time, seconds float64) {
 
 // tick looks at what only time changes.
 func (c *cluster) tick(now time.Time) {
+	wanted := slices.ContainsFunc(c.roles, func(role string) bool { return !c.suppressed[role] })
 	for name, n := range c.nodes {
-		if n.offer == nil && n.known {
+		if wanted && n.offer == nil && n.known {
 			c.changed[name] = true
 		}
 		c.lookAtSilent(n, now)

@@ -44,6 +44,7 @@ type Driver struct {
 	// of run alone
 	writer  *writer
 	objects *objects
+	lists   []*relister
 	heard   time.Time // when it last answered
 	known   bool      // all that there was at the start
 	failed  error     // why the framework cannot go on

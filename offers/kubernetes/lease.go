@@ -24,6 +24,8 @@ const (
 type registration struct {
 	d    *Driver
 	last *coordinationv1.Lease
+	// interrupted: a renewal has failed, or has found another Lease than the one before. Either may be a restore.
+	interrupted bool
 }
 
 // replacedError: another server has registered this framework.
@@ -103,6 +105,7 @@ func (r *registration) renew(ctx context.Context) error {
 	next := r.last.DeepCopy()
 	r.sign(next)
 	now, err := api.Update(ctx, next, metav1.UpdateOptions{})
+	r.interrupted = r.interrupted || err != nil && !apierrors.IsNotFound(err)
 	if apierrors.IsConflict(err) { // somebody changed or deleted it, or the answer to an earlier renewal was lost
 		now, err = api.Get(ctx, leaseName, metav1.GetOptions{})
 		if other := holder(now); err == nil && other != "" &&
@@ -137,6 +140,10 @@ func (r *registration) keep(ctx context.Context) {
 		request, cancel := context.WithTimeout(ctx, renewInterval)
 		err := r.renew(request)
 		cancel()
+		if err == nil && r.interrupted {
+			r.interrupted = false
+			r.d.do(r.d.listAgain)
+		}
 		r.d.do(func() { r.d.renewed(err) })
 	}
 }

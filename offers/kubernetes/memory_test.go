@@ -21,7 +21,7 @@ func BenchmarkMemory(b *testing.B) {
 	}
 	for b.Loop() {
 		s := newScript(nil, "web")
-		before := heap()
+		before, trim := heap(), podTrimmer()
 		kept := make([]*corev1.Pod, 0, pods)
 		for n := range pods {
 			p, err := s.cfg.pod("fw", "n1", launch(b, s.cfg, definition(b, []byte(oneCPU))))
@@ -34,7 +34,7 @@ func BenchmarkMemory(b *testing.B) {
 			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer, Image: "debian:12",
 				ContainerID: "x",
 				State:       corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
-			trimPod(p)
+			trim(p)
 			s.podSeen(p)
 			kept = append(kept, p)
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"golang.org/x/sync/singleflight"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -45,6 +46,8 @@ type objects struct {
 	pods, templates, services, budgets cache.Store
 	waiting                            cache.Store       // nil: nobody is shown what waits
 	complaints                         map[string]string // by object: the last one, told once
+
+	making singleflight.Group // of owners: the first pods of an app all want the same
 
 	mu     sync.Mutex
 	owners map[string]ownerUse // by name
@@ -204,23 +207,29 @@ func (o *objects) owner(ctx context.Context, first *corev1.Pod) (*metav1.OwnerRe
 	found, there, _ := o.templates.GetByKey(o.d.cfg.Namespace + "/" + name)
 	t, _ := found.(*corev1.PodTemplate)
 	if !there {
-		api := o.d.api.CoreV1().PodTemplates(o.d.cfg.Namespace)
-		labels, annotations := o.d.marks(app, 0)
-		var err error
-		t, err = api.Create(ctx, &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels,
-			Annotations: annotations}, Template: corev1.PodTemplateSpec{Spec: first.Spec}}, metav1.CreateOptions{})
-		if apierrors.IsAlreadyExists(err) {
-			t, err = api.Get(ctx, name, metav1.GetOptions{})
-		}
+		made, err, _ := o.making.Do(name, func() (any, error) { return o.makeOwner(ctx, name, app, first) })
 		if err != nil {
 			return nil, fmt.Errorf("make the owner of the pods of %s: %w", app, err)
 		}
+		t = made.(*corev1.PodTemplate)
 	}
 	if o.goes(t) {
 		return nil, errOwnerGoes
 	}
 	return &metav1.OwnerReference{APIVersion: "v1", Kind: "PodTemplate", Name: name, UID: t.UID, Controller: new(true)},
 		nil
+}
+
+func (o *objects) makeOwner(ctx context.Context, name string, app core.PathID, first *corev1.Pod) (
+	*corev1.PodTemplate, error) {
+	api := o.d.api.CoreV1().PodTemplates(o.d.cfg.Namespace)
+	labels, annotations := o.d.marks(app, 0)
+	t, err := api.Create(ctx, &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: labels,
+		Annotations: annotations}, Template: corev1.PodTemplateSpec{Spec: first.Spec}}, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) {
+		t, err = api.Get(ctx, name, metav1.GetOptions{})
+	}
+	return t, err
 }
 
 // service gives an app with ports a name in the cluster's DNS; nil: it has none.

@@ -95,6 +95,11 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.tellOf(ids, a.AgentID, "TASK_ERROR", "TASK_INVALID", err.Error())
 			continue
 		}
+		if other := c.pods[wanted.Name]; other != nil { // of a launch that a restored state does not know
+			c.tellOf(ids, a.AgentID, "TASK_DROPPED", "TASK_INVALID", "The pod "+other.name+" exists already")
+			c.end(other, nil)
+			continue
+		}
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, holds: c.cfg.holdingOf(wanted)}
 		c.pods[p.name], n.ours[p.name], p.claims = p, p, claimsOf(wanted)
 		c.mount(p, true)
@@ -133,6 +138,9 @@ func (c *cluster) podSeen(o *corev1.Pod) {
 		}
 		slices.Sort(p.tasks)
 		c.pods[p.name], p.claims = p, claimsOf(o)
+	}
+	if p.seen != nil && !ended(o) && (ended(p.seen) || p.seen.DeletionTimestamp != nil && o.DeletionTimestamp == nil) {
+		p.told, p.ending = nil, false // a restored cluster has brought it back (K-06)
 	}
 	p.uid, p.seen = o.UID, o
 	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {

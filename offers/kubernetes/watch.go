@@ -2,12 +2,15 @@ package kubernetes
 
 import (
 	"maps"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/cache"
@@ -28,7 +31,7 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 	w := &watches{d: d, running: running}
 	core, policy := d.api.CoreV1().RESTClient(), d.api.PolicyV1().RESTClient()
 	ours := func(o *metav1.ListOptions) { o.LabelSelector = labelFramework + "=" + d.framework }
-	from := func(c cache.Getter, resource string) cache.ListerWatcher {
+	from := func(c cache.Getter, resource string) *cache.ListWatch {
 		return cache.NewFilteredListWatchFromClient(c, resource, d.cfg.Namespace, ours)
 	}
 	follow(w, cache.NewFilteredListWatchFromClient(core, "nodes", "", func(*metav1.ListOptions) {}), &corev1.Node{},
@@ -37,7 +40,7 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 	follow(w, cache.NewFilteredListWatchFromClient(core, "pods", "", func(o *metav1.ListOptions) {
 		o.FieldSelector, o.LabelSelector = boundPods, labelFramework+"!="+d.framework
 	}), &corev1.Pod{}, trimOthers, d.othersSeen, d.othersGone)
-	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, trimPod, d.podSeen, d.podGone)
+	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, podTrimmer(), d.podSeen, d.podGone)
 	follow(w, from(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, nil, d.claimSeen, d.claimGone)
 	follow(w, cache.NewFilteredListWatchFromClient(core, "persistentvolumes", "", func(*metav1.ListOptions) {}),
 		&corev1.PersistentVolume{}, nil, func(o *corev1.PersistentVolume) { d.disks[o.Name] = o },
@@ -57,14 +60,17 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 }
 
 // follow keeps a list and hands the driver each object that is new or has changed, and each that is gone.
-func follow[T runtime.Object](w *watches, from cache.ListerWatcher, kind T, trim, seen, gone func(T)) cache.Store {
+func follow[T runtime.Object](w *watches, from *cache.ListWatch, kind T, trim, seen, gone func(T)) cache.Store {
 	do := func(what func(T), o any) {
 		if o, ok := o.(T); ok && what != nil {
 			w.d.do(func() { what(o) })
 		}
 	}
+	list := &relister{from: from}
+	w.d.do(func() { w.d.lists = append(w.d.lists, list) })
 	log := logr.FromContextOrDiscard(w.d.ctx)
-	store, c := cache.NewInformerWithOptions(cache.InformerOptions{Logger: &log, ListerWatcher: from, ObjectType: kind,
+	store, c := cache.NewInformerWithOptions(cache.InformerOptions{Logger: &log, ListerWatcher: list.source(),
+		ObjectType: kind,
 		Transform: func(o any) (any, error) {
 			if o, ok := o.(T); ok && trim != nil {
 				trim(o)
@@ -72,8 +78,14 @@ func follow[T runtime.Object](w *watches, from cache.ListerWatcher, kind T, trim
 			return o, nil
 		},
 		Handler: cache.ResourceEventHandlerFuncs{
-			AddFunc:    func(o any) { do(seen, o) },
-			UpdateFunc: func(_, o any) { do(seen, o) },
+			AddFunc: func(o any) { do(seen, o) },
+			UpdateFunc: func(old, o any) {
+				// Another pod has taken the name while no watch showed it. All else is known by its name alone.
+				if p, ok := old.(*corev1.Pod); ok && p.UID != o.(*corev1.Pod).UID {
+					do(gone, old)
+				}
+				do(seen, o)
+			},
 			DeleteFunc: func(o any) {
 				if last, missed := o.(cache.DeletedFinalStateUnknown); missed {
 					o = last.Obj
@@ -86,9 +98,17 @@ func follow[T runtime.Object](w *watches, from cache.ListerWatcher, kind T, trim
 	return store
 }
 
+// listAgain has all lists read anew.
+func (d *Driver) listAgain() {
+	for _, list := range d.lists {
+		list.expire()
+	}
+}
+
 // trimNode drops what nobody here reads: lists of images are most of a node.
 func trimNode(o *corev1.Node) {
 	o.ManagedFields, o.Annotations, o.Status.Images = nil, nil, nil
+	o.Status.Capacity = nil
 }
 
 // trimOthers keeps where a pod runs and what it takes.
@@ -136,4 +156,40 @@ func trimPod(o *corev1.Pod) {
 		spec.Affinity = o.Spec.Affinity
 	}
 	o.Spec = spec
+	trimStatus(&o.Status)
+}
+
+// trimStatus keeps what statuses are made of.
+func trimStatus(s *corev1.PodStatus) {
+	*s = corev1.PodStatus{Phase: s.Phase, Reason: s.Reason, Message: s.Message, NominatedNodeName: s.NominatedNodeName,
+		PodIPs: s.PodIPs, InitContainerStatuses: s.InitContainerStatuses, ContainerStatuses: s.ContainerStatuses,
+		Conditions: slices.Clone(slices.DeleteFunc(s.Conditions, func(c corev1.PodCondition) bool {
+			return c.Type == corev1.PodReady || s.Phase != corev1.PodPending &&
+				(c.Type == corev1.PodScheduled || c.Type == corev1.PodReadyToStartContainers)
+		}))}
+	for _, list := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {
+		for i, c := range list {
+			list[i] = corev1.ContainerStatus{Name: c.Name, State: c.State, Ready: c.Ready}
+		}
+	}
+}
+
+// podTrimmer is trimPod for one list of pods. Those of an app mostly come in a row, and share the maps that are equal:
+// they are a third of what is left.
+func podTrimmer() func(*corev1.Pod) {
+	var previous atomic.Pointer[corev1.Pod]
+	return func(o *corev1.Pod) {
+		trimPod(o)
+		last := previous.Swap(o)
+		if last == nil || !maps.Equal(last.Labels, o.Labels) {
+			return
+		}
+		o.Labels = last.Labels
+		for i := range min(len(last.Spec.Containers), len(o.Spec.Containers)) {
+			own, other := &o.Spec.Containers[i].Resources, last.Spec.Containers[i].Resources
+			if maps.EqualFunc(own.Requests, other.Requests, resource.Quantity.Equal) {
+				*own = other
+			}
+		}
+	}
 }

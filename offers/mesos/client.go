@@ -46,7 +46,8 @@ func newClient(c *Config) *client {
 	}}
 	out.operator = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
 		DialContext: out.dialer.DialContext, TLSClientConfig: c.TLS.Clone(), TLSHandshakeTimeout: dialTimeout,
-		ResponseHeaderTimeout: c.CallTimeout, IdleConnTimeout: idleBeforeTest, MaxIdleConnsPerHost: idleOperatorConnections}}
+		ResponseHeaderTimeout: c.CallTimeout, IdleConnTimeout: idleBeforeTest,
+		MaxIdleConnsPerHost: idleOperatorConnections}}
 	return out
 }
 

@@ -153,7 +153,8 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 	}
 	context.AfterFunc(ctx, conn.Close)
 	resize := func(s mesos.TTYInfo_WindowSize) {
-		_ = docker.ContainerExecResize(ctx, exec.ID, container.ResizeOptions{Height: uint(s.Rows), Width: uint(s.Columns)})
+		_ = docker.ContainerExecResize(ctx, exec.ID,
+			container.ResizeOptions{Height: uint(s.Rows), Width: uint(s.Columns)})
 	}
 	if o.Tty {
 		resize(*size) // daemons before 23 know no size at the start
@@ -172,12 +173,12 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 // awaitExec is the raw wait status of a process in a container. When ctx ends it is killed, for which Docker has no
 // call; its cgroup tells that the daemon's pid means the same process here.
 func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
-	for ; ; pause(ctx, pollPause) {
+	for ; ; pause(t.agent.ctx, pollPause) {
 		state, err := t.agent.docker.ContainerExecInspect(t.agent.ctx, id)
 		if err != nil || !state.Running {
 			return state.ExitCode << 8, err
 		}
-		if ctx.Err() == nil {
+		if ctx.Err() == nil || state.Pid == 0 { // the daemon learns the pid after the first output
 			continue
 		}
 		cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", state.Pid))

@@ -112,6 +112,16 @@ spec:
   selector: {app: etcd}
   ports: [{name: client, port: 2379}, {name: peer, port: 2380}]
 ---
+# etcd asks for no password, and whoever writes there decides what runs.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: etcd
+  namespace: stadion
+spec:
+  podSelector: {matchLabels: {app: etcd}}
+  ingress: [{from: [{podSelector: {}}]}] # pods of this namespace
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"stadion/marathonapi/client"
+)
+
+// newKubernetesWorld is a server whose apps run in a namespace of their own. Launches may take as long as they like:
+// the API server shares its cores with everything else.
+func newKubernetesWorld(kubeconfig, namespace string) (*world, error) {
+	w, err := newWorld(0, "--kubeconfig", kubeconfig, "--default_engine", "kubernetes",
+		"--kubernetes_namespace", namespace, "--kubernetes_default_image", "busybox", "--kubernetes_binding", "direct",
+		"--etcd_lease_ttl", "60", "--task_launch_timeout", "3600000", "--task_launch_confirm_timeout", "3600000")
+	if err == nil {
+		if err = w.awaitEngines(); err != nil {
+			w.close()
+		}
+	}
+	return w, err
+}
+
+// awaitEngines waits until the server knows all nodes and pods: it lists no agents before.
+func (w *world) awaitEngines() error {
+	return w.until("the server knows the cluster", func() (bool, error) {
+		time.Sleep(100 * time.Millisecond) // a list of agents is not for free
+		var list client.AgentList
+		err := w.get("/v2/agents?limit=1", &list)
+		return len(list.Problems) == 0, err
+	})
+}
+
+// podRace is K1: pods made per second by the server, from the POST on, against a client that only creates the same pods.
+func (b *bench) podRace() error {
+	k, err := connectKubernetes(b.racePods / 10)
+	if err != nil {
+		return err
+	}
+	var ratios, rates []float64
+	for round := range b.rounds {
+		own, bare := fmt.Sprint("server-", round), fmt.Sprint("bare-", round)
+		w, err := newKubernetesWorld(os.Getenv("KUBECONFIG"), own)
+		if err != nil {
+			return err
+		}
+		took, pods, err := k.timeCreation(own, b.racePods, func() error {
+			_, err := w.do("POST", "/v2/apps", app("/race", b.racePods))
+			return err
+		})
+		if w.close(); err != nil {
+			return err
+		}
+		yardstick, _, err := k.timeCreation(bare, b.racePods, func() error { return k.createCopies(bare, pods) })
+		if err := errors.Join(err, k.deletePods(own), k.deletePods(bare)); err != nil {
+			return err
+		}
+		ratios = append(ratios, yardstick.Seconds()/took.Seconds())
+		rates = append(rates, float64(b.racePods)/took.Seconds())
+	}
+	m := measure{ID: "K1", What: "launch rate on Kubernetes ÷ a bare client", Must: 0.8, Moonshot: 0.95, AtLeast: true,
+		Judged: true, Size: fmt.Sprintf("%d pods, %.0f/s", b.racePods, median(rates))}
+	m.spread(ratios)
+	b.add(m)
+	return nil
+}
+
+// largeCluster is K2 to K4: what a cluster full of running pods costs, and how soon the next leader knows it.
+func (b *bench) largeCluster() error {
+	nodes := b.pods / 10
+	onMesos, err := newWorld(nodes)
+	if err != nil {
+		return err
+	}
+	base, _, err := b.atRest(onMesos)
+	if onMesos.close(); err != nil {
+		return err
+	}
+	k, err := connectKubernetes(nodes)
+	if err != nil {
+		return err
+	}
+	kubeconfig := os.Getenv("KUBECONFIG") + ".large"
+	stop, err := k.runPodsAtOnce(kubeconfig)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	w, err := newKubernetesWorld(kubeconfig, "large")
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	rss, cpu, err := b.atRest(w)
+	if err != nil {
+		return err
+	}
+	size := fmt.Sprintf("%d nodes, %d pods", nodes, b.pods)
+	b.add(measure{ID: "K2", What: "RSS per pod, more than per task on Mesos", Unit: "KiB", Must: 4, Moonshot: 1,
+		Judged: b.full, Value: (rss - base) / float64(b.pods),
+		Size: fmt.Sprintf("%s: %.0f MiB, on Mesos %.0f", size, rss/1024, base/1024)})
+	b.add(measure{ID: "K3", What: "CPU at rest on Kubernetes", Unit: "% core", Value: cpu, Size: size})
+	w.server.stop()
+	began := time.Now()
+	if err := w.serve(); err != nil {
+		return err
+	}
+	if err := w.awaitEngines(); err != nil {
+		return err
+	}
+	took := time.Since(began)
+	time.Sleep(time.Duration(b.seconds) * time.Second)
+	if n, err := w.running("/large"); n != b.pods || strings.Contains(w.server.output(), "killing") {
+		return errors.Join(err, fmt.Errorf("%d pods run under the next leader: %s", n, w.server.lastWords()))
+	}
+	b.add(measure{ID: "K4", What: "start of a server until it knows all nodes and pods", Unit: "s",
+		Value: took.Seconds(), Size: size})
+	return nil
+}
+
+// atRest runs one large app and tells the server's memory in KiB and its CPU in percent once that has settled.
+func (b *bench) atRest(w *world) (rss, cpu float64, err error) {
+	_, err = w.do("POST", "/v2/apps", app("/large", b.pods))
+	if err == nil {
+		err = w.until("the instances run", w.settled)
+	}
+	rest := time.Duration(b.seconds) * time.Second
+	time.Sleep(3 * rest) // unused memory is given back once a minute at most
+	before := w.server.cpu()
+	time.Sleep(rest)
+	return w.server.rss(), 100 * (w.server.cpu() - before).Seconds() / rest.Seconds(), err
+}

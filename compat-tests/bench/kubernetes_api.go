@@ -1,0 +1,182 @@
+package main
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"os"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes/scheme"
+	typed "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/client-go/tools/clientcmd"
+)
+
+// bareWriters is how many requests the bare client has under way: as many as the server.
+const bareWriters = 64
+
+// apiServer is a real API server without scheduler, controllers and kubelets.
+type apiServer struct{ *typed.CoreV1Client }
+
+// connectKubernetes gives it so many nodes that have been ready for long.
+func connectKubernetes(nodes int) (k apiServer, err error) {
+	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
+	if err != nil {
+		return k, err
+	}
+	config.QPS, config.ContentType = -1, "application/vnd.kubernetes.protobuf"
+	if k.CoreV1Client, err = typed.NewForConfig(config); err != nil {
+		return k, err
+	}
+	room := corev1.ResourceList{"cpu": resource.MustParse("1"), "memory": resource.MustParse("4Gi"),
+		"pods": resource.MustParse("110")}
+	return k, inParallel(nodes, func(n int) error {
+		name := fmt.Sprint("node-", n)
+		_, err := k.Nodes().Create(context.Background(), &corev1.Node{
+			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelOSStable: "linux",
+				corev1.LabelArchStable: "amd64", corev1.LabelHostname: name}},
+			Status: corev1.NodeStatus{Capacity: room, Allocatable: room, Conditions: []corev1.NodeCondition{{
+				Type: corev1.NodeReady, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Unix(1, 0)}}},
+		}, metav1.CreateOptions{})
+		if apierrors.IsAlreadyExists(err) {
+			return nil
+		}
+		return err
+	})
+}
+
+func inParallel(n int, do func(int) error) error {
+	var g errgroup.Group
+	g.SetLimit(bareWriters)
+	for i := range n {
+		g.Go(func() error { return do(i) })
+	}
+	return g.Wait()
+}
+
+// onNewPods calls a function for each pod that is made in a namespace, until it is stopped.
+func (k apiServer) onNewPods(namespace string, made func(*corev1.Pod)) (stop func()) {
+	ctx, stop := context.WithCancel(context.Background())
+	_, informer := cache.NewInformerWithOptions(cache.InformerOptions{ObjectType: &corev1.Pod{},
+		ListerWatcher: cache.NewListWatchFromClient(k.RESTClient(), "pods", namespace, fields.Everything()),
+		Handler:       cache.ResourceEventHandlerFuncs{AddFunc: func(o any) { made(o.(*corev1.Pod)) }}})
+	go informer.RunWithContext(ctx)
+	cache.WaitForCacheSync(ctx.Done(), informer.HasSynced)
+	return stop
+}
+
+// timeCreation is how long it takes from the call of launch until a watch has shown n pods.
+func (k apiServer) timeCreation(namespace string, n int, launch func() error) (
+	took time.Duration, pods []*corev1.Pod, err error) {
+	made := make(chan *corev1.Pod, n)
+	defer k.onNewPods(namespace, func(p *corev1.Pod) { made <- p })()
+	began, limit := time.Now(), time.After(waitLimit)
+	for err = launch(); err == nil && len(pods) < n; {
+		select {
+		case p := <-made:
+			pods = append(pods, p)
+		case <-limit:
+			err = fmt.Errorf("%d of %d pods after %s", len(pods), n, waitLimit)
+		}
+	}
+	return time.Since(began), pods, err
+}
+
+// createCopies is the bare client.
+func (k apiServer) createCopies(namespace string, pods []*corev1.Pod) error {
+	ctx := context.Background()
+	_, err := k.Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}},
+		metav1.CreateOptions{})
+	if err != nil {
+		return err
+	}
+	return inParallel(len(pods), func(n int) error {
+		p := pods[n]
+		_, err := k.Pods(namespace).Create(ctx, &corev1.Pod{Spec: p.Spec, ObjectMeta: metav1.ObjectMeta{Name: p.Name,
+			Labels: p.Labels, Annotations: p.Annotations, OwnerReferences: p.OwnerReferences}}, metav1.CreateOptions{})
+		return err
+	})
+}
+
+func (k apiServer) deletePods(namespace string) error {
+	return k.Pods(namespace).DeleteCollection(context.Background(),
+		metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))}, metav1.ListOptions{})
+}
+
+// runPodsAtOnce stands before the API server and writes new pods into its etcd as pods that run: admitting 50,000 and
+// playing their kubelets would take it a quarter of an hour. Lists and watches are its own. A server gets there by the
+// kubeconfig that is written to the file.
+func (k apiServer) runPodsAtOnce(kubeconfig string) (stop func(), err error) {
+	etcd, err := clientv3.NewFromURL("http://127.0.0.1:2379")
+	if err != nil {
+		return nil, err
+	}
+	proxy := httputil.NewSingleHostReverseProxy(k.RESTClient().Get().AbsPath("/").URL())
+	proxy.Transport, proxy.ErrorLog = k.RESTClient().(*rest.RESTClient).Client.Transport, log.New(io.Discard, "", 0)
+	mux := http.NewServeMux()
+	mux.Handle("/", proxy)
+	mux.HandleFunc("POST /api/v1/namespaces/{namespace}/pods", func(w http.ResponseWriter, r *http.Request) {
+		stored, err := storeRunning(etcd, r)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		w.Header().Set("Content-Type", runtime.ContentTypeProtobuf)
+		_, _ = w.Write(stored)
+	})
+	web := httptest.NewServer(mux)
+	return func() { web.Close(); _ = etcd.Close() }, os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"current-context": "c",
+		"contexts": [{"name": "c", "context": {"cluster": "c"}}], "clusters": [{"name": "c", "cluster": {"server": %q}}]}`,
+		web.URL), 0o600)
+}
+
+func storeRunning(etcd *clientv3.Client, r *http.Request) ([]byte, error) {
+	p, codec := &corev1.Pod{}, protobuf.NewSerializer(scheme.Scheme, scheme.Scheme)
+	body, err := io.ReadAll(r.Body)
+	if err := errors.Join(err, runtime.DecodeInto(codec, body, p)); err != nil {
+		return nil, err
+	}
+	p.APIVersion, p.Kind, p.CreationTimestamp = "v1", "Pod", metav1.Now()
+	p.UID = types.UID(fmt.Sprintf("%.18x", sha256.Sum256([]byte(p.Name)))) // the same for a request that is repeated
+	setRunning(p)
+	if body, err = runtime.Encode(codec, p); err == nil {
+		_, err = etcd.Put(r.Context(), "/registry/pods/"+p.Namespace+"/"+p.Name, string(body))
+	}
+	return body, err
+}
+
+// setRunning writes as much as a kubelet does: the server has to hold or to drop it.
+func setRunning(p *corev1.Pod) {
+	now, s, c := metav1.Now(), &p.Status, &p.Spec.Containers[0]
+	s.Phase, s.StartTime, s.HostIP, s.PodIP = corev1.PodRunning, &now, "10.0.0.1", "10.0.0.1"
+	s.HostIPs, s.PodIPs = []corev1.HostIP{{IP: s.HostIP}}, []corev1.PodIP{{IP: s.PodIP}}
+	for _, kind := range []corev1.PodConditionType{corev1.PodReadyToStartContainers, corev1.PodInitialized,
+		corev1.PodReady, corev1.ContainersReady, corev1.PodScheduled} {
+		s.Conditions = append(s.Conditions,
+			corev1.PodCondition{Type: kind, Status: corev1.ConditionTrue, LastTransitionTime: now})
+	}
+	digest := fmt.Sprintf("%.32x", p.UID)
+	s.ContainerStatuses = []corev1.ContainerStatus{{Name: c.Name, Ready: true, Started: new(true), Image: c.Image,
+		ImageID: c.Image + "@sha256:" + digest, ContainerID: "containerd://" + digest, Resources: &c.Resources,
+		AllocatedResources: c.Resources.Requests,
+		VolumeMounts:       []corev1.VolumeMountStatus{{Name: c.VolumeMounts[0].Name, MountPath: c.WorkingDir}},
+		State:              corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: now}}}}
+}

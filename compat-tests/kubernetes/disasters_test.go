@@ -1,0 +1,133 @@
+package kubernetes
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"stadion/compat-tests/harness"
+)
+
+var (
+	long    = flag.Bool("kubernetes.long", false, "run the tests that take minutes or leave the cluster changed")
+	awayFor = flag.Duration("kubernetes.away", 10*time.Minute, "how long the API server is away")
+)
+
+func needLong(t *testing.T) {
+	if !*long || os.Getenv("KUBERNETES_TESTS") != "required" {
+		t.Skip("takes long: make soak-kubernetes")
+	}
+}
+
+func resident() object {
+	return object{"instances": 1, "role": "team", "unreachableStrategy": "disabled",
+		"container": object{"type": "MESOS",
+			"volumes": []any{object{"containerPath": "data", "mode": "RW", "persistent": object{"size": 10}}}}}
+}
+
+// withApps is a server with an app that nobody touches, one to be changed, and a resident.
+func withApps(t *testing.T) (*server, map[string]pod) {
+	needLong(t)
+	s := startServer(t)
+	disks(t, 2)
+	s.deploy("/quiet", object{"instances": 2})
+	s.deploy("/changing", object{"instances": 2})
+	s.deploy("/team/db", resident())
+	return s, s.asWanted()
+}
+
+// claims are the UIDs of all claims, with the marks of those that are to go.
+func (s *server) claims() string {
+	return kubectl(s.t, "get", "pvc", "-n", s.namespace, "-o", "jsonpath={range .items[*]}{.metadata.uid}"+
+		`{.metadata.deletionTimestamp}{.metadata.annotations.stadion\.io/unwanted} {end}`)
+}
+
+// unharmed waits until all is as wanted, and sees that /quiet has the pods and the residents the claims that they had.
+func (s *server) unharmed(pods map[string]pod, claims string) {
+	s.t.Helper()
+	began, now := time.Now(), s.asWanted()
+	s.t.Logf("all is as wanted after %s", time.Since(began).Round(time.Second))
+	for task, p := range pods {
+		if p.app == "/quiet" && now[task] != p {
+			s.t.Errorf("the pod of %s was replaced", task)
+		}
+	}
+	if got := s.claims(); got != claims || got == "" {
+		s.t.Errorf("claims %q, were %q", got, claims)
+	}
+}
+
+// moveOn makes a backup old: instances are replaced, and the resident runs in its next incarnation.
+func (s *server) moveOn() {
+	s.deploy("/changing", object{"env": object{"NEWER": "1"}})
+	s.deploy("/team/db", object{"env": object{"NEWER": "1"}})
+	s.asWanted()
+}
+
+// K-06: while the API server hangs, load balancers keep their backends and changes are taken; they happen when it is
+// back, and nothing else does.
+func TestLongAPIServerAway(t *testing.T) {
+	s, pods := withApps(t)
+	claims := s.claims()
+	signalProcess(t, "kube-apiserver", syscall.SIGSTOP)
+	s.deploy("/changing", object{"instances": 4})
+	for began := time.Now(); time.Since(began) < *awayFor && !t.Failed(); time.Sleep(time.Second) {
+		if tasks := s.Must("GET", "/v2/tasks", nil).Body; strings.Count(string(tasks), "TASK_RUNNING") != len(pods) {
+			t.Errorf("after %s: %s", time.Since(began), tasks)
+		}
+	}
+	signalProcess(t, "kube-apiserver", syscall.SIGKILL)
+	s.unharmed(pods, claims)
+}
+
+// K-06: Kubernetes goes back to an old backup while the server runs on, and nobody raises the revision of its etcd.
+func TestLongKubernetesRestored(t *testing.T) {
+	s, pods := withApps(t)
+	claims, data := s.claims(), filepath.Join(os.Getenv("KUBERNETES_TESTS_DIR"), "etcd")
+	signalProcess(t, "etcd", syscall.SIGSTOP)
+	run(t, "", "cp", "-a", data, data+".backup")
+	signalProcess(t, "etcd", syscall.SIGCONT)
+	s.deploy("/newer", object{"instances": 1})
+	s.moveOn()
+	signalProcess(t, "etcd", syscall.SIGSTOP)
+	run(t, "", "rm", "-r", data)
+	run(t, "", "mv", data+".backup", data)
+	for _, program := range []string{"kube-apiserver", "etcd", "kube-scheduler", "kube-controller", "kubelet"} {
+		signalProcess(t, program, syscall.SIGKILL)
+	}
+	s.unharmed(pods, claims)
+}
+
+// K-25, K-27: an old backup of Stadion on a second etcd does not start while the original lives. After that it takes
+// over: all is as the backup wants it, and the data of an app that it does not know stay.
+func TestLongStadionRestored(t *testing.T) {
+	s, pods := withApps(t)
+	ports, file := harness.NewPorts(t), filepath.Join(t.TempDir(), "backup.tar.gz")
+	second := harness.StartEtcd(t, ports).Endpoint
+	run(t, "", harness.Binary(t), "backup", "--etcd_endpoints", s.args[slices.Index(s.args, "--etcd_endpoints")+1], file)
+	run(t, "", harness.Binary(t), "restore", "--etcd_endpoints", second, file)
+	s.deploy("/team/newer", resident())
+	s.moveOn()
+	before, claims := s.asWanted(), s.claims()
+
+	s.args = append(s.args, "--etcd_endpoints", second)
+	twin := harness.Start(t, append(s.args, "--http_port", fmt.Sprint(ports.Next(t)))...)
+	if code := twin.Exit(quietLimit); code != 106 || !strings.Contains(twin.Stderr(), "another etcd") {
+		t.Errorf("the copy ends with %d: %s", code, twin.Stderr())
+	}
+	if now := s.asWanted(); !maps.Equal(before, now) {
+		t.Errorf("the copy has changed pods: %v, were %v", now, before)
+	}
+
+	s.Kill()
+	s.start()
+	delete(s.deployed, "/team/newer")
+	s.unharmed(pods, claims)
+}

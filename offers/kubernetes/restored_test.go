@@ -1,0 +1,84 @@
+package kubernetes
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+)
+
+// K-06: a watch that shows nothing any more is given up for a list of the present. A pod that has the name of another
+// one by then, as those of StatefulSets do, takes the room of one.
+func TestListAgain(t *testing.T) {
+	d := New(*testConfig(), nil)
+	d.cluster = newScript(t).cluster
+	d.nodeSeen(aNode("n1", "4"))
+	first, second := aPod("db-0", "n1", "1"), aPod("db-0", "n1", "2")
+	second.UID = "another"
+	lists := []*corev1.Pod{first, second}
+	from := &cache.ListWatch{WatchFuncWithContext: func(ctx context.Context, o metav1.ListOptions) (
+		watch.Interface, error) {
+		events := watch.NewRaceFreeFake()
+		if o.ResourceVersion == "" {
+			events.Add(lists[0])
+			events.Action(watch.Bookmark, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "7",
+				Annotations: map[string]string{metav1.InitialEventsAnnotationKey: "true"}}})
+			lists = lists[1:]
+		}
+		context.AfterFunc(ctx, events.Stop)
+		return events, nil
+	}}
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer d.Close()
+	follow(&watches{d: d, running: &running}, from, &corev1.Pod{}, trimOthers, d.othersSeen, d.othersGone)
+	await := func(uid types.UID) {
+		for d.nodes["n1"].others[uid].pods == 0 {
+			(<-d.inputs)()
+		}
+	}
+	await("db-0")
+	d.listAgain()
+	await("another")
+	if free := d.nodes["n1"].room().cpus; free != 2000 {
+		t.Errorf("%d thousandths of a CPU are free", free)
+	}
+}
+
+// failedOnce is a cluster in which a pod has run and failed; the pod is as it ran.
+func failedOnce(t *testing.T) (*script, *corev1.Pod) {
+	s := newScript(t, "*")
+	s.nodeSeen(aNode("n1", "4"))
+	s.subscribed("https://k")
+	ran := s.accepted(oneCPU)
+	s.runs(ran)
+	failed := ran.DeepCopy()
+	failed.Status.Phase = corev1.PodFailed
+	s.podSeen(failed)
+	s.states()
+	return s, ran
+}
+
+// K-06: a pod that a restored Kubernetes brings back is told of again, so that it is killed.
+func TestPodComesBack(t *testing.T) {
+	s, ran := failedOnce(t)
+	s.podSeen(ran)
+	if got := s.states(); !slices.Equal(got, []string{"TASK_RUNNING"}) {
+		t.Errorf("told: %v", got)
+	}
+}
+
+// K-01: a server that was restored from a backup launches task ids again that have had a pod.
+func TestNameIsTaken(t *testing.T) {
+	s, _ := failedOnce(t)
+	s.accepted(oneCPU)
+	if got := s.states(); !slices.Equal(got, []string{"TASK_DROPPED"}) || len(s.made) != 1 {
+		t.Errorf("told: %v; %d pods made", got, len(s.made))
+	}
+}
