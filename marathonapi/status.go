@@ -131,7 +131,8 @@ func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error)
 	}
 	for _, e := range s.cfg.Offers.Engines {
 		link := r.snap.Connection(e.Name)
-		c.Engines = append(c.Engines, status.Engine{Name: e.Name.String(), Connected: link.Connected, URL: link.MasterURL})
+		c.Engines = append(c.Engines,
+			status.Engine{Name: e.Name.String(), Connected: link.Connected, URL: link.MasterURL})
 		if !link.Connected {
 			c.Problems = append(c.Problems, "There is no connection to "+e.Name.String()+": nothing starts or stops there.")
 		}
@@ -159,7 +160,8 @@ const maxSamples = 61
 
 func (s *samples) note(snap *state.Snapshot, now core.Timestamp) {
 	_, running := snap.Totals()
-	sample := status.Sample{At: now, Running: running, Waiting: snap.WaitingCount(), Deployments: snap.DeploymentCount()}
+	sample := status.Sample{At: now, Running: running, Waiting: snap.WaitingCount(),
+		Deployments: snap.DeploymentCount()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	minute := func(t core.Timestamp) time.Time { return t.Time().Truncate(time.Minute) }

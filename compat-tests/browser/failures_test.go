@@ -42,7 +42,9 @@ func TestBehindAProxy(t *testing.T) {
 	standby := fmt.Sprint("127.0.0.1:", second)
 	way := harness.NewLink(t, ports, standby)
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: way.Addr()})
-	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	forward.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) {
+		w.WriteHeader(http.StatusBadGateway)
+	}
 	proxy := site(t, "proxy.test", http.StripPrefix("/service/marathon", forward).ServeHTTP)
 	v := &visitor{page: p, api: harness.NewAPI(t, fmt.Sprint("http://olga:secret@127.0.0.1:", first))}
 	v.answers("/v2/status?embed=details", `"standbys":["`+standby)

@@ -172,7 +172,8 @@ type list struct {
 const maxLines = 200
 
 func (l list) field(name, label, hint string) field {
-	return field{Name: name, Label: label, Hint: hint, Lines: true, paths: errorPath(l.path), read: l.read, write: l.write}
+	return field{Name: name, Label: label, Hint: hint, Lines: true, paths: errorPath(l.path),
+		read: l.read, write: l.write}
 }
 
 func (l list) lines(d *definition) (lines []string) {
