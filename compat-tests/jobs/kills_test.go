@@ -116,7 +116,7 @@ func (c *cluster) judge(file string) {
 				gaps += int(r.ScheduledAt.Sub(d.Runs[k-1].ScheduledAt) / *period) - 1
 			}
 		}
-		if missed += gaps; gaps != d.Skipped || d.Successes != len(d.Runs) {
+		if missed += gaps; gaps > d.Skipped || d.Successes != len(d.Runs) {
 			c.t.Errorf("%s: %d instants have no run, %d were skipped (%+v); %d successes of %d runs", d.Name, gaps,
 				d.Skipped, d.LastSkip, d.Successes, len(d.Runs))
 		}

@@ -89,6 +89,7 @@ func (r *Reader) offers(i *core.Instance) *explain.Explanation {
 	}
 	if r.explained[i] == nil && len(r.explained) < maxExplained {
 		r.explained[i] = explain.Explain(r.View, r.Offers, r.View.AppOfRun(i), r.Now, r.Sees)
+		r.explained[i].Answer = nil // it speaks of serving, and advises what only apps can do
 	}
 	return r.explained[i]
 }
