@@ -21,8 +21,8 @@ func BenchmarkMemory(b *testing.B) {
 	}
 	for b.Loop() {
 		s := newScript(nil, "web")
-		before, trim := heap(), podTrimmer()
-		kept := make([]*corev1.Pod, 0, pods)
+		before := heap()
+		kept := make([]*packedPod, 0, pods)
 		for n := range pods {
 			p, err := s.cfg.pod("fw", "n1", launch(b, s.cfg, definition(b, []byte(oneCPU))))
 			if err != nil {
@@ -34,9 +34,9 @@ func BenchmarkMemory(b *testing.B) {
 			p.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer, Image: "debian:12",
 				ContainerID: "x",
 				State:       corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
-			trim(p)
+			trimPod(p)
 			s.podSeen(p)
-			kept = append(kept, p)
+			kept = append(kept, pack(p))
 		}
 		b.ReportMetric(float64(heap()-before)/pods, "B/pod")
 		runtime.KeepAlive(kept)

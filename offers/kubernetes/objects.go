@@ -107,7 +107,7 @@ func (o *objects) compare(ctx context.Context) {
 		}
 	}
 	for _, x := range o.pods.List() { // the cluster removes pods whose owner is gone
-		for _, owner := range x.(*corev1.Pod).OwnerReferences {
+		for _, owner := range x.(metav1.Object).GetOwnerReferences() {
 			wanted["owner "+owner.Name] = true
 		}
 	}

@@ -26,11 +26,11 @@ type pod struct {
 	uid   types.UID
 	tasks []core.TaskID
 
-	seen   *corev1.Pod // by the watch; nil before
-	made   time.Time   // when the API server said that it exists, zero before
-	asked  time.Time   // when it was last looked for, as it seemed to wait for too long
-	holds  holding     // on its node
-	ending bool        // it was to be deleted
+	seen   *packedPod // by the watch; nil before
+	made   time.Time  // when the API server said that it exists, zero before
+	asked  time.Time  // when it was last looked for, as it seemed to wait for too long
+	holds  holding    // on its node
+	ending bool       // it was to be deleted
 
 	claims   []string // that it mounts
 	mounting bool     // it has not ended
@@ -63,7 +63,7 @@ func (p *pod) last(id core.TaskID) *lastWord {
 }
 
 // holdsRoom: the pod has not ended. It does so from the moment when its node is chosen.
-func (p *pod) holdsRoom() bool { return p.seen == nil || !ended(p.seen) }
+func (p *pod) holdsRoom() bool { return p.seen == nil || !p.seen.ended }
 
 // accept uses an offer: its pods are made.
 func (c *cluster) accept(now time.Time, a offers.Accept) {
@@ -139,10 +139,10 @@ func (c *cluster) podSeen(o *corev1.Pod) {
 		slices.Sort(p.tasks)
 		c.pods[p.name], p.claims = p, claimsOf(o)
 	}
-	if p.seen != nil && !ended(o) && (ended(p.seen) || p.seen.DeletionTimestamp != nil && o.DeletionTimestamp == nil) {
+	if p.seen != nil && !ended(o) && (p.seen.ended || p.seen.DeletionTimestamp != nil && o.DeletionTimestamp == nil) {
 		p.told, p.ending = nil, false // a restored cluster has brought it back (K-06)
 	}
-	p.uid, p.seen = o.UID, o
+	p.uid, p.seen = o.UID, pack(o)
 	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {
 		n := c.node(p.node)
 		n.ours[p.name] = p
@@ -229,8 +229,8 @@ func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 		}
 		return out
 	}
-	out := statuses(p.seen)
-	if c.lost(p) && !ended(p.seen) {
+	out := statuses(p.seen.unpack())
+	if c.lost(p) && !p.seen.ended {
 		since := core.At(c.nodes[p.node].silentSince)
 		for i := range out {
 			out[i] = offers.StatusUpdate{TaskID: out[i].TaskID, AgentID: p.node, State: "TASK_UNREACHABLE",
@@ -275,7 +275,7 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 		return
 	}
 	for _, p := range c.pods {
-		if p.seen != nil && !ended(p.seen) || p.unacknowledged() {
+		if p.seen != nil && !p.seen.ended || p.unacknowledged() {
 			for _, u := range c.statuses(p) {
 				c.answer(p, u)
 			}
@@ -298,7 +298,7 @@ func (c *cluster) kill(k offers.Kill) {
 		c.tellOf([]core.TaskID{k.TaskID}, k.AgentID, "TASK_KILLED", "RECONCILIATION", "There is no such pod")
 		return
 	}
-	if p.seen != nil && ended(p.seen) {
+	if p.seen != nil && p.seen.ended {
 		c.reconcile([]offers.TaskRef{{TaskID: k.TaskID}})
 		return
 	}
@@ -314,10 +314,10 @@ func (c *cluster) lookAtWaiting(p *pod, now time.Time) {
 		p.made = now
 		c.writer.look(p.name)
 	}
-	if p.seen == nil || p.ending || ended(p.seen) {
+	if p.seen == nil || p.ending || !p.seen.pending {
 		return
 	}
-	if now.Sub(p.asked) >= placeTimeout && len(overdue(p.seen, now)) > 0 {
+	if now.Sub(p.asked) >= placeTimeout && len(overdue(p.seen.unpack(), now)) > 0 {
 		p.asked = now
 		c.writer.look(p.name)
 	}
@@ -350,7 +350,7 @@ func (c *cluster) end(p *pod, graceMillis *int64) {
 
 // sleeps is for how many seconds a pod goes on before it hears of its end; its grace begins with them.
 func (c *cluster) sleeps(p *pod) int64 {
-	if p.seen != nil && slices.ContainsFunc(p.seen.Spec.Containers, func(x corev1.Container) bool {
+	if p.seen != nil && slices.ContainsFunc(p.seen.unpack().Spec.Containers, func(x corev1.Container) bool {
 		return x.Lifecycle != nil && x.Lifecycle.PreStop != nil
 	}) {
 		return int64(c.cfg.StopDelay.Seconds())
@@ -362,18 +362,19 @@ func (c *cluster) sleeps(p *pod) int64 {
 func (c *cluster) sweep(now time.Time) {
 	var all []*pod
 	for _, p := range c.pods {
-		if p.seen != nil && ended(p.seen) && !p.ending {
+		if p.seen != nil && p.seen.ended && !p.ending {
 			all = append(all, p)
 		}
 	}
-	slices.SortFunc(all, func(a, b *pod) int { return lastChange(b.seen).Time().Compare(lastChange(a.seen).Time()) })
+	slices.SortFunc(all, func(a, b *pod) int { return b.seen.changed.Time().Compare(a.seen.changed.Time()) })
 	kept, ofApp := 0, make(map[string]int)
 	for _, p := range all {
-		app, most := p.seen.Labels[labelApp], keptOfApp
-		if path := core.PathID(p.seen.Annotations[annotationApp]); path.IsRun() {
+		o := p.seen.unpack()
+		app, most := o.Labels[labelApp], keptOfApp
+		if path := core.PathID(o.Annotations[annotationApp]); path.IsRun() {
 			app, most = string(path.Parent()), keptOfJob
 		}
-		if kept < keptEnded && ofApp[app] < most && now.Sub(lastChange(p.seen).Time()) < keptFor {
+		if kept < keptEnded && ofApp[app] < most && now.Sub(p.seen.changed.Time()) < keptFor {
 			kept++
 			ofApp[app]++
 			continue

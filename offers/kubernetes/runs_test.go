@@ -30,6 +30,7 @@ func TestEndsOfRuns(t *testing.T) {
 		t.Errorf("before the acknowledgement: %+v", got)
 	}
 	p.Finalizers = nil
+	s.podSeen(p)
 	s.reconcile(nil)
 	if got := take[offers.StatusUpdate](s); len(got) > 0 {
 		t.Errorf("after it: %+v", got)

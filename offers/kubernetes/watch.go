@@ -5,12 +5,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/cache"
@@ -40,7 +38,7 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 	follow(w, cache.NewFilteredListWatchFromClient(core, "pods", "", func(o *metav1.ListOptions) {
 		o.FieldSelector, o.LabelSelector = boundPods, labelFramework+"!="+d.framework
 	}), &corev1.Pod{}, trimOthers, d.othersSeen, d.othersGone)
-	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, podTrimmer(), d.podSeen, d.podGone)
+	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, trimPod, d.podSeen, d.podGone)
 	follow(w, from(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, nil, d.claimSeen, d.claimGone)
 	follow(w, cache.NewFilteredListWatchFromClient(core, "persistentvolumes", "", func(*metav1.ListOptions) {}),
 		&corev1.PersistentVolume{}, nil, func(o *corev1.PersistentVolume) { d.disks[o.Name] = o },
@@ -59,9 +57,13 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 	}
 }
 
-// follow keeps a list and hands the driver each object that is new or has changed, and each that is gone.
+// follow keeps a list and hands the driver each object that is new or has changed, and each that is gone. Pods that
+// are trimmed stand in the list as *packedPod.
 func follow[T runtime.Object](w *watches, from *cache.ListWatch, kind T, trim, seen, gone func(T)) cache.Store {
 	do := func(what func(T), o any) {
+		if p, ok := o.(*packedPod); ok {
+			o = p.unpack()
+		}
 		if o, ok := o.(T); ok && what != nil {
 			w.d.do(func() { what(o) })
 		}
@@ -75,13 +77,16 @@ func follow[T runtime.Object](w *watches, from *cache.ListWatch, kind T, trim, s
 			if o, ok := o.(T); ok && trim != nil {
 				trim(o)
 			}
+			if p, ok := o.(*corev1.Pod); ok && trim != nil {
+				return pack(p), nil
+			}
 			return o, nil
 		},
 		Handler: cache.ResourceEventHandlerFuncs{
 			AddFunc: func(o any) { do(seen, o) },
 			UpdateFunc: func(old, o any) {
 				// Another pod has taken the name while no watch showed it. All else is known by its name alone.
-				if p, ok := old.(*corev1.Pod); ok && p.UID != o.(*corev1.Pod).UID {
+				if p, ok := old.(*packedPod); ok && p.UID != o.(*packedPod).UID {
 					do(gone, old)
 				}
 				do(seen, o)
@@ -163,33 +168,13 @@ func trimPod(o *corev1.Pod) {
 func trimStatus(s *corev1.PodStatus) {
 	*s = corev1.PodStatus{Phase: s.Phase, Reason: s.Reason, Message: s.Message, NominatedNodeName: s.NominatedNodeName,
 		PodIPs: s.PodIPs, InitContainerStatuses: s.InitContainerStatuses, ContainerStatuses: s.ContainerStatuses,
-		Conditions: slices.Clone(slices.DeleteFunc(s.Conditions, func(c corev1.PodCondition) bool {
+		Conditions: slices.DeleteFunc(s.Conditions, func(c corev1.PodCondition) bool {
 			return c.Type == corev1.PodReady || s.Phase != corev1.PodPending &&
 				(c.Type == corev1.PodScheduled || c.Type == corev1.PodReadyToStartContainers)
-		}))}
+		})}
 	for _, list := range [][]corev1.ContainerStatus{s.InitContainerStatuses, s.ContainerStatuses} {
 		for i, c := range list {
 			list[i] = corev1.ContainerStatus{Name: c.Name, State: c.State, Ready: c.Ready}
-		}
-	}
-}
-
-// podTrimmer is trimPod for one list of pods. Those of an app mostly come in a row, and share the maps that are equal:
-// they are a third of what is left.
-func podTrimmer() func(*corev1.Pod) {
-	var previous atomic.Pointer[corev1.Pod]
-	return func(o *corev1.Pod) {
-		trimPod(o)
-		last := previous.Swap(o)
-		if last == nil || !maps.Equal(last.Labels, o.Labels) {
-			return
-		}
-		o.Labels = last.Labels
-		for i := range min(len(last.Spec.Containers), len(o.Spec.Containers)) {
-			own, other := &o.Spec.Containers[i].Resources, last.Spec.Containers[i].Resources
-			if maps.EqualFunc(own.Requests, other.Requests, resource.Quantity.Equal) {
-				*own = other
-			}
 		}
 	}
 }
