@@ -10,7 +10,7 @@ import (
 )
 
 // BenchmarkMemory is what a running pod of ours costs the server beside its instance: the row of the driver and the
-// object in the list of pods. The bar is 4 KiB.
+// object in the list of pods. K2 of make bench measures the whole process.
 func BenchmarkMemory(b *testing.B) {
 	const pods = 10000
 	heap := func() uint64 {
