@@ -23,6 +23,8 @@ type SpecChange struct {
 	Pod  bool      `json:"pod,omitempty"`
 	From Timestamp `json:"from,omitzero"`
 	To   Timestamp `json:"to,omitzero"`
+	// Failing: the launches of From kept failing when it was replaced, so a rollback passes it over.
+	Failing bool `json:"failing,omitempty"`
 }
 
 // GroupChange is the change of one group by an update; nil means "not there".

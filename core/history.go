@@ -3,6 +3,7 @@ package core
 import (
 	"cmp"
 	"slices"
+	"time"
 )
 
 // Client is the kind of program by which a change was made.
@@ -106,3 +107,11 @@ func (e *EndedInstance) Requested() bool { return e.KillReason != "" }
 
 // Failed reports whether it ended by itself, or was killed because it did not start or was not healthy.
 func (e *EndedInstance) Failed() bool { return e.Failures > 0 }
+
+// RunTime is how long it ran; 0 if it never did.
+func (e *EndedInstance) RunTime() time.Duration {
+	if e.StartedAt == 0 {
+		return 0
+	}
+	return e.EndedAt.Sub(e.StartedAt)
+}

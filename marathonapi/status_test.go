@@ -46,6 +46,7 @@ func TestSearch(t *testing.T) { // U-65, U-50
 		"q=team:shop":                      `["/shop/web"]`,
 		"q=image:p:2+by:127":               `["/shop/pod"]`,
 		"q=is:suspended+is:delayed+site":   `["/a/website"]`,
+		"q=team=shop":                      `["/shop/web"]`,
 		"q=host:x":                         `[]`,
 		"flat=true&sort=instances&limit=2": `["/shop/web","/shop/pod"]`,
 		"group=/shop&sort=-name&offset=2":  `["/shop/cobweb"]`,
@@ -100,7 +101,7 @@ func TestChanges(t *testing.T) {
 		}
 	}
 	r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", `{"verb":"delete","ids":["/shop/web"]}`).
-		shows(t, "plan.summary", "Deletes /shop/web. Stops 9 instances; none serves now.").
+		shows(t, "plan.summary", "Deletes /shop/web. Stops 9 instances, not serving anyway.").
 		shows(t, "plan.conflicts.#.replaceable", "[false]")
 	if r.loop.Snapshot().RootStamp() != before {
 		t.Error("a refusal or a dry run has changed the tree")

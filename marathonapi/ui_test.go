@@ -117,7 +117,8 @@ func TestQuestionsWithoutTheScript(t *testing.T) {
 	asked = r.submit(200, remove, r.must(200, "GET", remove, "").form("typed", "we")).says(t, "Type web to go on.")
 	r.submit(303, remove, asked.form("typed", "web"))
 	r.must(404, "GET", "/ui/apps/web", "").says(t, "Deleted", "by 127.0.0.1", "Restore…") // U-11
-	r.submit(303, "/ui/apps/web?ask=restore&id=/web", nil)
+	const restore = "/ui/apps/web?ask=restore&id=/web"
+	r.submit(303, restore, r.must(200, "GET", restore, "").form())
 	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"two"`)
 }
 
@@ -136,4 +137,27 @@ func TestEditorWithoutTheScript(t *testing.T) {
 	form.Set("over", r.loop.Snapshot().RootStamp().String())
 	r.submit(303, "/ui/edit/web", form)
 	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"mine"`)
+}
+
+// TestStaleQuestions: what has come into a group, or was changed, since the question was asked is asked about first.
+func TestStaleQuestions(t *testing.T) { // U-08
+	r := uiRig(t)
+	for n, ask := range []string{"scale&value=%2B2", "restart", "delete"} {
+		group := "/g" + itoa(n)
+		question := "/ui/apps?ask=" + ask + "&id=" + group
+		r.must(201, "PUT", "/v2/apps"+group+"/a", `{"cmd":"run","instances":0}`)
+		for _, meanwhile := range []string{"/a", "/b"} {
+			asked := r.must(200, "GET", question, "")
+			r.do("PUT", "/v2/apps"+group+meanwhile, `{"cmd":"other","instances":0}`)
+			r.submit(200, question, asked.form("typed", group[1:])).says(t, "This is what it would do now.")
+		}
+	}
+}
+
+// TestALineThatIsPutBack has all that it had, also what the form does not show (U-54).
+func TestALineThatIsPutBack(t *testing.T) {
+	r := uiRig(t)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","portDefinitions":[{"port":81,"labels":{"V":"kept"}}]}`)
+	r.submit(200, "/ui/edit/web", url.Values{"json": {`{"id":"/web","cmd":"run","portDefinitions":[{"port":8}]}`},
+		"was.ports": {"8"}, "ports": {"81"}}).says(t, `"V": "kept"`)
 }

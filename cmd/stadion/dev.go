@@ -109,7 +109,7 @@ func runDev(ctx context.Context, f *flagSet) error {
 	if err != nil {
 		return err
 	}
-	o.Store.Exclusive = true
+	o.Store.Exclusive, o.Access.OnlyName = true, f.text("hostname")
 	o.Machine.MassLossMin = 0 // all tasks end with this process, and are wanted again at the next start
 	return serve(ctx, f, l, o)
 }

@@ -216,7 +216,12 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.at("apps/hello")
 	v.press("e")
 	v.fill("Memory", "64")
-	v.see("Replaces 1 instance, never fewer than 1 serves. Changes mem.")
+	v.see("Replaces 1 instance, without a health check. Changes mem.")
+	v.until(`history.state`)
+	v.click("Agents")
+	v.see("The largest instance")
+	v.run(`setTimeout(() => history.back())`)
+	v.see("Changes mem.")
 	v.put("/hello", `"instances":0`)
 	v.answers("/v2/status/apps/hello", "Suspended")
 	v.see("127.0.0.1 changed this") // U-03

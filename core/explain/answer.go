@@ -112,6 +112,8 @@ func (s *situation) waitAnswer() Answer {
 		return Answer{Sentence: fmt.Sprintf("%s %s an older version, and no deployment replaces that.",
 			words.Count(n, "instance"), words.Verb(n, "run")),
 			Advice: append([]Advice{s.advice("Restart", Restart, "")}, s.rollback()...)}
+	case name == "deployment" && s.blocker == nil:
+		return Answer{Sentence: "Waits for other apps of its deployment."}
 	case name == "resume", name == "promotion", s.blocker != nil:
 		return s.deploymentAnswer()
 	}

@@ -31,7 +31,7 @@ func quoted(message string) string {
 
 // HowItEnded tells of a launch that is over: "exited with code 1 after 2 s".
 func HowItEnded(e *core.EndedInstance) string {
-	after := " after " + words.Duration(runTime(e))
+	after := " after " + words.Duration(e.RunTime())
 	code, signal := exitCode.FindStringSubmatch(e.Message), exitSignal.FindStringSubmatch(e.Message)
 	switch {
 	case killedByCheck(e):

@@ -101,7 +101,7 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 		}
 		return nil
 	}
-	ran := runTime(e)
+	ran := e.RunTime()
 	if i.Incarnation < 2 || e.Failures < 2 || ran > crashLoop || len(i.Tasks) == 0 {
 		return nil
 	}
@@ -128,13 +128,6 @@ func (c *Classifier) failsCheck(i *core.Instance) bool {
 }
 
 func killedByCheck(e *core.EndedInstance) bool { return e.KillReason == core.KilledUnhealthy }
-
-func runTime(e *core.EndedInstance) time.Duration {
-	if e.StartedAt == 0 {
-		return 0
-	}
-	return e.EndedAt.Sub(e.StartedAt)
-}
 
 // launchError is why an engine that still tries cannot start an instance.
 func launchError(i *core.Instance) string {
@@ -200,38 +193,33 @@ func stuck(v *state.View, d *core.Deployment) bool {
 // launches did not keep failing.
 func LastGood(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 	id := spec.SpecID()
-	good := map[core.Timestamp]bool{} // by configuration; what is not known counts as good
-	for d := range v.EndedDeploymentsOf(id) {
-		change, _ := d.ChangeOf(id)
-		if to, ok := v.SpecAt(id, change.To); ok {
+	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // by configuration
+	note := func(c core.SpecChange, result core.Result) {
+		from, had := v.SpecAt(id, c.From)
+		to, has := v.SpecAt(id, c.To)
+		if had && (!has || core.RefOf(from) != core.RefOf(to)) {
+			failing[from.Stamps().LastConfigChangeAt] = c.Failing
+		}
+		if has {
 			at := to.Stamps().LastConfigChangeAt
-			good[at] = good[at] || d.Result == core.ResultDone
+			done[at] = done[at] || result == core.ResultDone
 		}
 	}
-	lasted := map[core.Timestamp]bool{}
-	for _, e := range v.EndedInstances(id) {
-		// A deployment without checks is done as soon as tasks run, however briefly.
-		if runTime(e) >= crashLoop {
-			lasted[e.Configuration] = true
-		} else if e.Failed() && !lasted[e.Configuration] && !runsSince(v, e) {
-			good[e.Configuration] = false
+	for d := range v.EndedDeploymentsOf(id) {
+		change, _ := d.ChangeOf(id)
+		note(change, d.Result)
+	}
+	if d, ok := v.DeploymentOf(id); ok {
+		if n := slices.IndexFunc(d.Specs, func(c core.SpecChange) bool { return c.ID == id }); n >= 0 {
+			note(d.Specs[n], "")
 		}
 	}
 	for _, old := range slices.Backward(v.SpecVersions(id)) {
-		well, known := good[old.Stamps().LastConfigChangeAt]
-		if (well || !known) && old.IsPod() == spec.IsPod() && !old.SameConfig(spec) {
+		at := old.Stamps().LastConfigChangeAt
+		ended, remembered := done[at]
+		if (ended || !remembered) && !failing[at] && old.IsPod() == spec.IsPod() && !old.SameConfig(spec) {
 			return old, true
 		}
 	}
 	return nil, false
-}
-
-// runsSince: an instance of the version that has failed was running before that launch, and still is.
-func runsSince(v *state.View, e *core.EndedInstance) bool {
-	for i := range v.InstancesOf(e.Spec) {
-		if i.Version == e.Version && i.Condition == core.Running && i.ActiveSince.Add(recoveryTime) < e.StagedAt {
-			return true
-		}
-	}
-	return false
 }

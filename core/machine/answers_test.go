@@ -60,6 +60,15 @@ func TestAnswers(t *testing.T) {
 			r.force(named("2"))
 			r.failOnce(exit1)
 		}, "Failing: Nothing serves. Exits with code 1 after 2 s. Next try in 18 s. [Edit] [Try now]"},
+		{"the failures of the version before are forgotten", func(r *rig) {
+			r.put(named("1"))
+			r.failOnce(exit1)
+			r.force(named("2"))
+			for range 25 {
+				r.wait(40 * time.Second)
+				r.failOnce(exit1)
+			}
+		}, "Next try in 18 s. [Edit] [Try now]"},
 		{"memory", func(r *rig) {
 			r.put(`{"id":"/web","mem":512}`)
 			r.failOnce(reason("CONTAINER_LIMITATION_MEMORY"))

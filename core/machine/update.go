@@ -55,8 +55,11 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 		m.abandon(other, ending{result: core.ResultReplaced, by: ch.By, successor: d.ID})
 	}
 	created := len(ch.Put)+len(ch.PutGroups) > 0
-	for _, c := range u.Changes {
+	for n, c := range u.Changes {
 		created = created && c.From == 0
+		if from, ok := m.st.Spec(c.ID); ok {
+			u.Changes[n].Failing = observed.KeepsFailing(&m.st.View, from, m.now)
+		}
 	}
 	m.storeTree(u)
 	m.publishOrigin(origin, u)

@@ -2,6 +2,7 @@ package observed
 
 import (
 	"slices"
+	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -49,4 +50,25 @@ func rolledOut(st *state.View, c core.SpecChange) core.Timestamp {
 		}
 	}
 	return back
+}
+
+// provenAfter is how long a launch has to run for its configuration to count as one that works.
+const provenAfter = time.Minute
+
+// KeepsFailing: the last launch of a spec's configuration has failed early, and none that runs has come much further.
+func KeepsFailing(st *state.View, spec core.RunSpec, now core.Timestamp) bool {
+	ended := st.EndedInstances(spec.SpecID())
+	n := slices.IndexFunc(ended, func(e *core.EndedInstance) bool {
+		return e.Failed() && e.Configuration == spec.Stamps().LastConfigChangeAt
+	})
+	if n < 0 || ended[n].RunTime() >= provenAfter {
+		return false
+	}
+	further := 2*ended[n].RunTime() + provenAfter/10
+	for i := range st.InstancesOf(spec.SpecID()) {
+		if i.Condition == core.Running && spec.Stamps().UpToDate(i.Version) && now.Sub(i.ActiveSince) > further {
+			return false
+		}
+	}
+	return true
 }

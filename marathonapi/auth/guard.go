@@ -2,7 +2,9 @@ package auth
 
 import (
 	"fmt"
+	"net"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,7 +27,10 @@ type Guard struct {
 	Open map[string]bool
 	// Origins are those of --access_control_allow_origin: pages of theirs may change things with their user's password.
 	Origins []string
-	Next    http.Handler
+	// OnlyName, where it is set, is the one name beside localhost and addresses under which pages change things without a
+	// password. Any site can make its own name point to 127.0.0.1, and is then no other site (DNS rebinding).
+	OnlyName string
+	Next     http.Handler
 
 	sites http.CrossOriginProtection
 }
@@ -77,6 +82,9 @@ func (g *Guard) foreign(r *http.Request) bool {
 	} else if slices.Contains(g.Origins, "*") || slices.Contains(g.Origins, r.Header.Get("Origin")) {
 		return false
 	}
+	if g.rebound(r) {
+		return true
+	}
 	if g.sites.Check(r) == nil {
 		return false
 	}
@@ -87,6 +95,16 @@ func (g *Guard) foreign(r *http.Request) bool {
 	forwarded := *r
 	forwarded.Host = strings.TrimSpace(asked)
 	return g.sites.Check(&forwarded) != nil
+}
+
+// rebound reports a page under a name that OnlyName does not allow.
+func (g *Guard) rebound(r *http.Request) bool {
+	if g.OnlyName == "" || g.Users() != nil || !changes(r.Method) || r.Header.Get("Origin") == "" {
+		return false
+	}
+	page, err := url.Parse(r.Header.Get("Origin"))
+	return err != nil ||
+		net.ParseIP(page.Hostname()) == nil && page.Hostname() != "localhost" && page.Hostname() != g.OnlyName
 }
 
 // refuse answers alike to a wrong password and to an unknown user (S1).

@@ -276,3 +276,15 @@ func TestAnswerBeforeEntry(t *testing.T) {
 		t.Error("the entry was made before the client had its answer")
 	}
 }
+
+func TestDNSRebinding(t *testing.T) { // S10
+	g, _ := guarded(t, func(http.ResponseWriter, *http.Request) {})
+	g.Users, g.OnlyName = func() *Users { return nil }, "box"
+	for host, want := range map[string]int{"evil.test": 403, "localhost": 200, "127.0.0.1": 200, "[::1]": 200, "box": 200} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "http://"+host+":8080/v2/apps", nil)
+		r.Header.Set("Origin", "http://"+r.Host)
+		if g.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("%s: %d", host, w.Code)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package status
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"math"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"stadion/core/explain"
 	"stadion/core/words"
 	"stadion/deployments"
+	"stadion/offers"
 )
 
 // Effect is what a dry run has found for one app or pod.
@@ -26,12 +28,37 @@ type Effect struct {
 	Unsupported string
 }
 
+// identity leaves out which instances there are: in a crash loop nobody could ever confirm anything.
+func (e Effect) identity(from core.RunSpec) string {
+	text := fmt.Sprint(e.ID, " ", e.Destroyed)
+	if from != nil {
+		text += " from " + from.SpecVersion().String()
+	}
+	if e.To != nil {
+		text += fmt.Sprint(" to ", e.To.InstanceCount(), e.To.SpecLabels()[offers.LabelEngine])
+	}
+	return text
+}
+
+// knownAs is the earlier version whose configuration a new one brings back, by which people know it; else itself.
+func (r *Reader) knownAs(spec core.RunSpec) core.RunSpec {
+	if spec.Stamps().LastConfigChangeAt == spec.SpecVersion() {
+		for _, old := range slices.Backward(r.View.SpecVersions(spec.SpecID())) {
+			if old.SameConfig(spec) {
+				return old.WithInstances(spec.InstanceCount())
+			}
+		}
+	}
+	return spec
+}
+
 // totals are the effects of a change, summed up.
 type totals struct {
 	created, deleted, rescaled, unsupported []string
 	replaced, started, stopped, kept        int
-	serving                                 int // of those that stop with nothing ready in their place
-	least                                   int // that serve all the time while others are replaced
+	serving                                 int  // of those that stop with nothing ready in their place
+	least                                   int  // that serve all the time while others are replaced
+	unchecked                               bool // some are replaced by instances that count as soon as they run
 	destroyed                               int
 	fields                                  []Field
 }
@@ -41,14 +68,15 @@ func (r *Reader) Plan(effects []Effect, locks []string) *Plan {
 	p := &Plan{}
 	var t totals
 	var title core.PathID
-	touched := map[core.PathID]bool{}
+	touched, digest := map[core.PathID]bool{}, sha256.New()
 	for _, e := range effects {
 		touched[e.ID], title = true, around(title, e.ID)
 		from, had := r.View.Spec(e.ID)
+		fmt.Fprintln(digest, e.identity(from))
 		p.Title = string(e.ID)
 		if had && e.To != nil && r.Sees(e.ID) && len(p.Differences) < MaxSteps {
 			if fields := r.fields(from, e.To); len(fields) > 0 {
-				p.Title += " " + transition(from, e.To)
+				p.Title += " " + transition(from, r.knownAs(e.To))
 				p.Differences = append(p.Differences, Difference{e.ID, e.ID, fields})
 				t.fields = append(t.fields, fields...)
 			}
@@ -59,7 +87,7 @@ func (r *Reader) Plan(effects []Effect, locks []string) *Plan {
 		p.Title = fmt.Sprintf("%s in %s", words.Count(len(effects), "app"), title)
 	}
 	p.Will, p.Stops, p.Destroys = t.sentences(), t.replaced+t.stopped, t.destroyed
-	p.Summary = strings.Join(p.Will, " ")
+	p.Summary, p.Digest = strings.Join(p.Will, " "), fmt.Sprintf("%.8x", digest.Sum(nil))
 	if t.kept > 0 && (p.Stops > 0 || len(t.fields) > 0) {
 		p.Will = append(p.Will, "Leaves "+words.Count(t.kept, "instance")+" untouched.")
 	}
@@ -97,6 +125,7 @@ func (r *Reader) sum(t *totals, e Effect, from core.RunSpec) {
 	if e.Rolling {
 		least, _ := deployments.Bounds(e.To)
 		replaced, t.least = min(e.Start, len(e.Stopped)), t.least+min(least, serving+kept)
+		t.unchecked = t.unchecked || !e.To.HasHealthChecks()
 	}
 	t.replaced += replaced
 	t.started += e.Start - replaced
@@ -113,12 +142,14 @@ func (t *totals) sentences() (all []string) {
 		}
 	}
 	const few = 3
-	least, serving := "", "none serves now"
-	if t.least > 0 {
+	least, serving := "", ", not serving anyway"
+	if t.unchecked {
+		least = ", without a health check"
+	} else if t.least > 0 {
 		least = fmt.Sprintf(", never fewer than %d %s", t.least, words.Verb(t.least, "serve"))
 	}
 	if t.serving > 0 {
-		serving = fmt.Sprintf("%d %s now", t.serving, words.Verb(t.serving, "serve"))
+		serving = fmt.Sprintf("; %d %s now", t.serving, words.Verb(t.serving, "serve"))
 	}
 	fields := slices.DeleteFunc(slices.Clone(t.fields), func(f Field) bool {
 		return f.Name == "instances" || f.Name == "scaling.instances"
@@ -127,7 +158,7 @@ func (t *totals) sentences() (all []string) {
 	say(len(t.created), "Creates %s.", words.List(t.created, few))
 	say(len(t.deleted), "Deletes %s.", words.List(t.deleted, few))
 	say(t.replaced, "Replaces %s%s.", words.Count(t.replaced, "instance"), least)
-	say(t.stopped, "Stops %s; %s.", words.Count(t.stopped, "instance"), serving)
+	say(t.stopped, "Stops %s%s.", words.Count(t.stopped, "instance"), serving)
 	say(t.started, "Starts %s.", words.Count(t.started, "instance"))
 	say(len(fields), "Changes %s.", fieldNames(fields))
 	say(t.destroyed, "Destroys %s with all data, for good.", words.Count(t.destroyed, "persistent volume"))

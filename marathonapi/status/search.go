@@ -36,6 +36,9 @@ func parseSearch(text string) (q search, err error) {
 	}
 	for _, word := range all {
 		key, value, pair := strings.Cut(word, ":")
+		if !pair { // as the form writes labels
+			key, value, pair = strings.Cut(word, "=")
+		}
 		status, known := statusWords[value]
 		switch {
 		case !pair:

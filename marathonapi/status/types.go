@@ -224,11 +224,13 @@ type Change struct {
 
 // Plan is what a change would do, in words: "plan" in the answer to any dry run with embed=plan (U-08).
 type Plan struct {
-	Title       string       `json:"title"`    // "/shop/web 2.41.0 → 2.42.0", "3 apps in /shop"
-	Summary     string       `json:"summary"`  // "Replaces 10 instances. Changes image, mem."
-	Will        []string     `json:"will"`     // all of it, a sentence each
-	Stops       int          `json:"stops"`    // instances
-	Destroys    int          `json:"destroys"` // persistent volumes
+	Title    string   `json:"title"`    // "/shop/web 2.41.0 → 2.42.0", "3 apps in /shop"
+	Summary  string   `json:"summary"`  // "Replaces 10 instances. Changes image, mem."
+	Will     []string `json:"will"`     // all of it, a sentence each
+	Stops    int      `json:"stops"`    // instances
+	Destroys int      `json:"destroys"` // persistent volumes
+	// Digest differs as soon as the same request would do something else: to other apps, or to other versions of them.
+	Digest      string       `json:"digest"`
 	Differences []Difference `json:"differences,omitempty"`
 	Conflicts   []Conflict   `json:"conflicts,omitempty"`
 }

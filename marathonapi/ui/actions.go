@@ -147,14 +147,12 @@ func (p *page) confirmed(q *question) bool {
 	case q.Type != "" && strings.TrimSpace(p.r.PostForm.Get("typed")) != q.Type:
 		q.Problem = &problem{Text: "Type " + q.Type + " to go on.", Advice: "Nothing was changed."}
 	case !p.mayEnd(q.Conflicts):
-		q.Problem = begunMeanwhile
-	default:
-		return q.Input == "" || q.Stops == 0 || p.r.PostForm.Get("planned") == q.Value
+		q.Problem = &problem{Text: "A deployment has begun meanwhile.", Advice: "Nothing was changed."}
+	case p.r.PostForm.Get("planned") != q.Digest:
+		q.Problem = &problem{Text: "This is what it would do now.", Advice: "Nothing was changed yet: press again."}
 	}
-	return false
+	return q.Problem == nil
 }
-
-var begunMeanwhile = &problem{Text: "A deployment has begun meanwhile.", Advice: "Nothing was changed."}
 
 // mayEnd: the user has seen each of the deployments that would be ended.
 func (p *page) mayEnd(conflicts []status.Conflict) bool {

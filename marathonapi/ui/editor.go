@@ -119,7 +119,7 @@ func (p *page) editing(e *editor, d definition, title string) error {
 	p.Section = "apps"
 	form := p.r.PostForm
 	e.JSON = cmp.Or(p.posted("json"), indented([]byte(d)))
-	err := p.fill(e)
+	err := p.fill(e, d)
 	if err == nil && (p.r.Method == http.MethodPost || p.Query.Has("copy")) {
 		_, err = p.deploy(e, true)
 	}
@@ -151,7 +151,7 @@ func (p *page) posted(name string) string {
 var errFields = &core.Error{Kind: core.Invalid, Message: "Mend what is marked."}
 
 // fill writes the fields that were changed into the JSON, and reads the others from it.
-func (p *page) fill(e *editor) error {
+func (p *page) fill(e *editor, stored definition) error {
 	d, broken := definition(e.JSON), syntaxError(e.JSON)
 	if broken == nil && d.get("containers").Exists() {
 		return nil
@@ -162,7 +162,7 @@ func (p *page) fill(e *editor) error {
 		var values []string
 		for _, f := range s.fields {
 			in := &input{field: f, Text: p.posted(f.Name), Was: p.posted("was." + f.Name)}
-			if broken == nil && !in.exchange(&d) {
+			if broken == nil && !in.exchange(&d, &stored) {
 				err = errFields
 			}
 			shown.Inputs = append(shown.Inputs, in)
@@ -179,7 +179,10 @@ func (p *page) fill(e *editor) error {
 }
 
 // exchange brings an input and the definition into step; false where its text cannot be understood.
-func (in *input) exchange(d *definition) bool {
+func (in *input) exchange(d, stored *definition) bool {
+	if in.list != nil && in.Text != in.Was {
+		in.list(d).recall(d, stored, in.Text)
+	}
 	if in.Text == in.Was {
 		in.Text = strings.ReplaceAll(in.read(d), "\r", "")
 	} else if len(in.Text) > maxDefinition {

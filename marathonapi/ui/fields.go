@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/docker/go-units"
 	"github.com/tidwall/gjson"
 	"github.com/tidwall/sjson"
 
@@ -39,6 +40,7 @@ type field struct {
 	paths                   []string // beginnings of the paths of the API's errors about it
 	read                    func(*definition) string
 	write                   func(d *definition, text string) error
+	list                    func(*definition) list // where it shows one
 }
 
 // sections are the form. The first two are open, and enough.
@@ -56,7 +58,7 @@ var sections = []struct {
 	{"Ports", []field{{Name: "ports", Label: "One a line, with a name if you like. With an image: the container's; " +
 		"else 0 for any, which the command finds in $PORT0", Hint: "8080 http", Lines: true,
 		paths: []string{"/portDefinitions", "/container/portMappings", "/networks"},
-		read:  func(d *definition) string { return portList(d).read(d) }, write: writePorts}}},
+		read:  func(d *definition) string { return portList(d).read(d) }, write: writePorts, list: portList}}},
 	{"Health", []field{healthList.field("healthChecks", "One a line: a path, tcp, or $ and a command", "/health")}},
 	{"Environment", []field{mapField("env", "Variables, one a line", "MODE=production"),
 		mapField("labels", "Labels, one a line", "team=shop")}},
@@ -90,6 +92,9 @@ func numberField(path, label, unit string) field {
 	return field{Name: path, Label: label, Unit: unit, paths: errorPath(path), read: reader(path),
 		write: func(d *definition, text string) error {
 			n, err := strconv.ParseFloat(text, 64)
+			if size, unknown := units.RAMInBytes(text); err != nil && unknown == nil && unit == "MiB" { // 2G
+				n, err = float64(size)/units.MiB, nil
+			}
 			switch {
 			case text == "":
 				d.set(path, nil)
@@ -173,7 +178,7 @@ const maxLines = 200
 
 func (l list) field(name, label, hint string) field {
 	return field{Name: name, Label: label, Hint: hint, Lines: true, paths: errorPath(l.path),
-		read: l.read, write: l.write}
+		read: l.read, write: l.write, list: func(*definition) list { return l }}
 }
 
 func (l list) lines(d *definition) (lines []string) {
@@ -184,6 +189,16 @@ func (l list) lines(d *definition) (lines []string) {
 }
 
 func (l list) read(d *definition) string { return strings.Join(l.lines(d), "\n") }
+
+// recall brings the elements of the stored definition back whose lines were removed and are in a text again.
+func (l list) recall(d, stored *definition, text string) {
+	elements, now, lines := stored.get(l.path).Array(), l.lines(d), linesOf(text)
+	for n, line := range l.lines(stored) {
+		if n < maxLines && slices.Contains(lines, line) && !slices.Contains(now, line) {
+			d.set(l.path+".-1", json.RawMessage(elements[n].Raw))
+		}
+	}
+}
 
 func (l list) write(d *definition, text string) error {
 	old, was, lines := d.get(l.path).Array(), l.lines(d), linesOf(text)

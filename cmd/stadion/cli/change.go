@@ -103,8 +103,11 @@ func (c *call) apply(ch change) error {
 		return nil
 	}
 	asked, err := c.confirmPlan(ch, p)
-	if err == nil && asked && len(p.Plan.Conflicts) > 0 { // meanwhile another one may be in the way
-		p, err = c.admitted(ch)
+	if confirmed := p.Plan.Digest; err == nil && asked { // people take their time, and others go on meanwhile
+		if p, err = c.admitted(ch); err == nil && p.Plan.Digest != confirmed {
+			err = fail(exitFailed, "It was changed by others while you were asked. Nothing was done.").
+				help("Ask again: %s", c.again())
+		}
 	}
 	if err != nil {
 		return err

@@ -159,6 +159,10 @@ func (d definition) assign(assignment string) (field string, err error) {
 	n := slices.IndexFunc(fields, func(f reflect.StructField) bool {
 		return strings.HasPrefix(f.Tag.Get("json")+",", field+",")
 	})
+	if d.kind() == status.Pod && (n < 0 || field == "containers" && nested) {
+		return "", fail(exitUsage, "%q sets no field of a pod: write labels.team=shop or environment.COLOR=blue.", assignment).
+			help("For its containers: stadion edit %v", d["id"])
+	}
 	if !ok || n < 0 || field == "" || field == "id" || field == "version" {
 		return "", fail(exitUsage, "%q sets no field: write mem=1024, image=shop/web:2 or env.COLOR=blue.", assignment)
 	}

@@ -69,5 +69,6 @@ func (a *access) guard(o Options, front *frontend) http.Handler {
 		open["/ping"] = true
 	}
 	return &auth.Guard{Users: a.users.get, Rules: a.rights.get, Realm: o.Access.Realm, Audit: a.audit,
-		Mask: o.Access.AuditMask, Leads: front.current.Leading, Open: open, Origins: o.API.AllowOrigins, Next: front}
+		OnlyName: o.Access.OnlyName,
+		Mask:     o.Access.AuditMask, Leads: front.current.Leading, Open: open, Origins: o.API.AllowOrigins, Next: front}
 }

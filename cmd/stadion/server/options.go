@@ -52,6 +52,7 @@ type Access struct {
 	CredentialsFile string // lines user:hash; empty: none
 	PermissionsFile string // lines user right[,right] [/id]; empty: whoever may enter may do everything
 	Realm           string
+	OnlyName        string         // see auth.Guard
 	OpenPing        bool           // /ping needs no password
 	AuditFile       string         // where changes are written down; empty: in the log
 	AuditMask       *regexp.Regexp // keys of environments and labels whose values stay out of it

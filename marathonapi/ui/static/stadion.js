@@ -174,6 +174,21 @@ if (form) {
   if (!question) form.addEventListener("change", later);
 }
 
+// What was typed is there again after Back or a reload (U-05).
+if (form && !question) {
+  const keep = () => history.replaceState({typed: [...new FormData(form)]}, "");
+  form.addEventListener("input", whenQuiet(keep));
+  form.addEventListener("change", keep);
+  for (const [name, value] of history.state?.typed ?? []) {
+    const control = one(`[name="${name}"]`, form);
+    if (control) control.value = value;
+  }
+  if (history.state?.typed) {
+    main.dataset.live = "?" + new URLSearchParams({stamp: form.elements.stamp.value});
+    setTimeout(preview);
+  }
+}
+
 // A form is sent from here, so that what was typed stays when no server answers (U-14).
 let sending = false;
 form?.addEventListener("submit", async e => {
