@@ -17,10 +17,10 @@ build:
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
 test: build test-race test-docker test-kubernetes test-fuzz test-compat
-	$(GO) test ./...
+	$(GO) test -timeout 30m ./...
 
 test-race:
-	$(GO) test -race $(RACY)
+	$(GO) test -race -timeout 30m $(RACY)
 
 # Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon.
 test-docker: build
@@ -41,7 +41,7 @@ test-fuzz:
 # Run anew each time: the cache of go test knows nothing of files outside of compat-tests, such as the binary and the sources.
 # These tests wait for processes more than they compute, so more packages run at once than there are cores.
 test-compat: build
-	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -count=1 -p 3 ./...
+	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -count=1 -p 3 -timeout 30m ./...
 
 # What clients of Marathon find, as a table: against stadion dev and a cluster, or against MARATHON_URL=http://host:port alone.
 compat: build

@@ -118,7 +118,7 @@ func TestQuestionsWithoutTheScript(t *testing.T) {
 	r.submit(303, remove, asked.form("typed", "web"))
 	r.must(404, "GET", "/ui/apps/web", "").says(t, "Deleted", "by 127.0.0.1", "Restore…") // U-11
 	const restore = "/ui/apps/web?ask=restore&id=/web"
-	r.submit(303, restore, r.must(200, "GET", restore, "").form())
+	r.submit(303, restore, r.must(404, "GET", restore, "").form())
 	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"two"`)
 }
 

@@ -70,5 +70,6 @@ func (a *access) guard(o Options, front *frontend) http.Handler {
 	}
 	return &auth.Guard{Users: a.users.get, Rules: a.rights.get, Realm: o.Access.Realm, Audit: a.audit,
 		OnlyName: o.Access.OnlyName,
-		Mask:     o.Access.AuditMask, Leads: front.current.Leading, Open: open, Origins: o.API.AllowOrigins, Next: front}
+		Mask:     o.Access.AuditMask, Leads: front.current.Leading, Open: open, Origins: o.API.AllowOrigins,
+		Next: front}
 }
