@@ -46,6 +46,11 @@ var still = map[string]string{
 	"mesos.task-updates.task-gone-by-operator.counter":  "needs an operator",
 	"mesos.task-updates.task-unknown.counter":           "needs a master's fault",
 	"mesos.task-updates.task-unreachable.counter":       "needs a lost agent",
+	"stadion.jobs.skipped.concurrency.counter":          "no run of a schedule outlasts its period",
+	"stadion.jobs.skipped.deadline.counter":             "no run is late",
+	"stadion.jobs.skipped.disabled.counter":             "no job is disabled",
+	"stadion.jobs.skipped.limit.counter":                "no job has a hundred runs",
+	"stadion.jobs.skipped.no-leader.counter":            "there always is a leader",
 }
 
 type object = map[string]any
@@ -71,6 +76,7 @@ func TestAllMove(t *testing.T) {
 	w.refusals()
 	w.methods()
 	w.versions()
+	w.jobs()
 	stream.Cancel()
 	harness.Await(t, limit, "every metric has moved", func() (bool, string) {
 		w.look()
@@ -215,4 +221,12 @@ func (w *run) versions() {
 			w.quiet()
 		}
 	}
+}
+
+// jobs runs one by its schedule that fails, and one that finds no agent.
+func (w *run) jobs() {
+	w.Must(http.MethodPost, "/v1/scheduler/iso8601",
+		`{"name":"fails","command":"sleep 1; exit 1","retries":0,"schedule":"R1//PT1H"}`)
+	w.Must(http.MethodPost, "/v1/jobs", `{"id":"large","run":{"cmd":"true","cpus":1000,"mem":32,"disk":0}}`)
+	w.Must(http.MethodPost, "/v1/jobs/large/runs", nil)
 }
