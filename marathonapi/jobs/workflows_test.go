@@ -92,8 +92,9 @@ func TestRetryOfARun(t *testing.T) {
 	r.create("j", "", "")
 	run := r.flow(`,"parameters":{"l":[1,2,3,4]}`, step("a", `,"forEach":"l","maxFailures":0.25`),
 		`{"id":"b","after":["a"],"job":"j","retry":{"attempts":2,"pauseSeconds":30}}`)
-	r.must(200, "DELETE /v1/jobs/j", "")
+	r.holds(r.must(409, "DELETE /v1/jobs/j", ""), "children=[w]")
 	r.must(200, "PUT /v1/workflows/w", workflow("", step("other", "")))
+	r.must(200, "DELETE /v1/jobs/j", "")
 	r.must(409, "POST "+run+"/actions/retry", "")
 	tasks := r.launch(4)
 	r.tell("FINISHED", tasks[:2]...)

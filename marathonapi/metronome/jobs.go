@@ -129,7 +129,7 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	}
 	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
 		e, ok := v.Job(key)
-		switch children := v.Children(key); {
+		switch children := dependents(v, key); {
 		case !ok:
 			return ch, machine.ErrNoJob
 		case len(children) > 0:
@@ -143,6 +143,17 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 		return machine.JobChange{Remove: e.Job}, nil
 	})
 	return ch.Remove, err
+}
+
+// dependents are the children of a job, and the workflows with a step that runs it.
+func dependents(v *state.View, key core.JobKey) []core.JobKey {
+	list := v.Children(key)
+	for e := range v.Jobs(core.Workflows) {
+		if slices.ContainsFunc(e.Workflow.Steps, func(s core.WorkflowStep) bool { return s.Job == key }) {
+			list = append(list, e.Key)
+		}
+	}
+	return list
 }
 
 func deleteJob(c *dialect.Call, key core.JobKey) error {
