@@ -88,3 +88,13 @@ func TestOutputsNeedNoPassword(t *testing.T) {
 		t.Error(d.LastMessage)
 	}
 }
+
+func TestAFailedWorkflowSaysWhy(t *testing.T) {
+	t.Parallel()
+	s := harness.Dev(t)
+	s.Must("POST", "/v1/workflows", object{"id": "w", "steps": []object{{"id": "a", "run": run("exit 3")}}})
+	s.Must("POST", "/v1/workflows/w/runs", nil)
+	if d := awaitJob(t, s.API, "workflow/w", hasEnded); !strings.Contains(d.LastMessage, "exited with status 3") {
+		t.Error(d.LastMessage)
+	}
+}

@@ -114,7 +114,7 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 		free -= m.st.Step(r, step.ID).Underway()
 	}
 	m.effort += len(w.Steps)
-	done, failed := true, []string(nil)
+	done, failed, why := true, []string(nil), ""
 	for n := range w.Steps {
 		step := &w.Steps[n]
 		old := m.st.Step(r, step.ID)
@@ -134,11 +134,13 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 			m.st.PutStep(&s)
 		}
 		if done = done && s.Done(); s.State == core.StateFailed {
-			failed = append(failed, s.ID)
+			if failed = append(failed, s.ID); len(failed) == 1 && s.Message != "" {
+				why = "; " + s.ID + ": " + s.Message
+			}
 		}
 	}
 	if done && len(failed) > 0 {
-		m.endRun(*r, core.StateFailed, "failed steps: "+strings.Join(failed, ", "))
+		m.endRun(*r, core.StateFailed, "failed steps: "+strings.Join(failed, ", ")+why)
 	} else if done {
 		m.endRun(*r, core.StateSucceeded, "")
 	}

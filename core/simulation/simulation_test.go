@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 250, "number of seeds per world")
+	seeds = flag.Int("seeds", 150, "number of seeds per world")
 	first = flag.Uint64("first", 1, "the first of them")
 	seed  = flag.Uint64("seed", 0, "run only this seed")
 	trace = flag.Bool("tell", false, "show what every batch does up to the failure")

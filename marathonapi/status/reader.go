@@ -15,8 +15,8 @@ const (
 	MaxLimit     = 1000
 )
 
-// maxMatched is how many offers one answer matches again to name the nearest agents; each takes 25 µs.
-const maxMatched = 2000
+// maxMatched is after how many offers, each matched again in about 0.1 ms, an answer names no more nearest agents.
+const maxMatched = 200
 
 // Reader makes the answers to one request.
 type Reader struct {

@@ -185,10 +185,14 @@ func switchJobs(action string) func(*call, []string) error {
 			}
 		}
 		for _, key := range keys {
-			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/"+action, nil, nil); err != nil {
+			var now jobs.Summary
+			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/"+action, nil, &now); err != nil {
 				return err
 			}
 			c.log.line("%s: %s is %sd.", c.clusterName(), key, action)
+			if action == "resume" && now.Schedule != "" && now.NextRunAt == 0 {
+				c.log.line("Its schedule has no further time, so it does not start by itself.")
+			}
 		}
 		return nil
 	}
