@@ -139,10 +139,19 @@ func TestDockerFields(t *testing.T) {
 	s := harness.Dev(t, "--resources", "cpus:100;mem:100000;disk:10000;ports:[31000-32000]",
 		"--enable_features", "external_volumes")
 	var apps []any
+	var fixed []string // go first, or the random port of another app may be theirs
+	for i, f := range appFields {
+		if strings.Contains(f.body, `"hostPort": 31`) {
+			fixed = append(fixed, fmt.Sprint("/f", i))
+		}
+	}
 	for i, f := range appFields {
 		app := object{"id": fmt.Sprint("/f", i), "cmd": "sleep 1000", "cpus": 0.1, "mem": 32}
 		if err := json.Unmarshal([]byte(strings.ReplaceAll(f.body, volumes, dir)), &app); err != nil {
 			t.Fatalf("%s: %v", f.name, err)
+		}
+		if !slices.Contains(fixed, fmt.Sprint("/f", i)) {
+			app["dependencies"] = fixed
 		}
 		apps = append(apps, app)
 	}
