@@ -253,7 +253,7 @@ func (s *script) runs(pod *corev1.Pod) {
 	pod.UID, pod.Spec.NodeName, pod.Status.Phase = "u1", "n1", corev1.PodRunning
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer,
 		State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
-	s.podSeen(pod)
+	s.podSeen(pack(pod))
 }
 
 func (s *script) states() (out []string) {
@@ -281,7 +281,7 @@ func TestLaunchAndKill(t *testing.T) {
 		t.Errorf("K-06: a launch under way is %v", got)
 	}
 	s.runs(pod)
-	s.podSeen(pod)
+	s.podSeen(pack(pod))
 	if got := s.states(); !slices.Equal(got, []string{"TASK_RUNNING"}) {
 		t.Errorf("states %v", got)
 	}
@@ -375,11 +375,11 @@ func TestWaitingPodIsAskedFor(t *testing.T) {
 	pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReadyToStartContainers,
 		Status: corev1.ConditionFalse}, {Type: corev1.PodScheduled, Status: corev1.ConditionTrue,
 		LastTransitionTime: metav1.NewTime(s.now)}}
-	s.podSeen(pod)
+	s.podSeen(pack(pod))
 	s.states()
 	unbound := pod.DeepCopy()
 	unbound.Spec.NodeName = ""
-	s.podSeen(unbound)
+	s.podSeen(pack(unbound))
 	s.reconcile(nil)
 	if got := take[offers.StatusUpdate](s); len(got) != 1 || got[0].AgentID != "n1" {
 		t.Errorf("asked for: %+v", got)
@@ -426,7 +426,7 @@ func TestEndedPodsStay(t *testing.T) {
 	}
 	for _, p := range []*corev1.Pod{old("a1", "a", time.Minute), old("a2", "a", time.Hour), old("a3", "a", 2*time.Hour),
 		old("b1", "b", 25*time.Hour), old("c1", "c", 23*time.Hour)} {
-		s.podSeen(p)
+		s.podSeen(pack(p))
 	}
 	s.sweep(s.now)
 	slices.Sort(s.deleted)
@@ -491,7 +491,7 @@ func TestResident(t *testing.T) {
 		t.Error("a claim is offered elsewhere while it is in use")
 	}
 	pod.UID, pod.Spec.NodeName, pod.Status.Phase = "u1", "n1", corev1.PodFailed
-	s.podSeen(pod)
+	s.podSeen(pack(pod))
 	if !shows() || s.reservations[string(i.ID)].Node != "n1" {
 		t.Error("a claim is not offered again where it was")
 	}
@@ -525,7 +525,7 @@ func TestTroubleIsToldOnce(t *testing.T) {
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer, State: corev1.ContainerState{
 		Waiting: &corev1.ContainerStateWaiting{Reason: "ErrImagePull", Message: "not found"}}}}
 	for range 3 {
-		s.podSeen(pod)
+		s.podSeen(pack(pod))
 	}
 	if got := take[offers.StatusUpdate](s); len(got) != 1 || got[0].Reason != offers.LaunchFailed {
 		t.Errorf("told %+v", got)

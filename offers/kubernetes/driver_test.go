@@ -345,7 +345,7 @@ func TestUnknownPodAndHome(t *testing.T) {
 	stray := aPod("stray", "n1", "1")
 	stray.Annotations = map[string]string{annotationTask + appContainer: "a.instance-1._app.1"}
 	stray.Spec.Containers[0].Name = appContainer
-	s.podSeen(stray)
+	s.podSeen(pack(stray))
 	if got := s.states(); !slices.Equal(got, []string{"TASK_STAGING"}) {
 		t.Errorf("told %v", got)
 	}

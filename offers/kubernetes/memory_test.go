@@ -22,7 +22,6 @@ func BenchmarkMemory(b *testing.B) {
 	for b.Loop() {
 		s := newScript(nil, "web")
 		before := heap()
-		kept := make([]*packedPod, 0, pods)
 		for n := range pods {
 			p, err := s.cfg.pod("fw", "n1", launch(b, s.cfg, definition(b, []byte(oneCPU))))
 			if err != nil {
@@ -35,11 +34,9 @@ func BenchmarkMemory(b *testing.B) {
 				ContainerID: "x",
 				State:       corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}}}
 			trimPod(p)
-			s.podSeen(p)
-			kept = append(kept, pack(p))
+			s.podSeen(pack(p))
 		}
 		b.ReportMetric(float64(heap()-before)/pods, "B/pod")
-		runtime.KeepAlive(kept)
 		runtime.KeepAlive(s)
 	}
 }

@@ -33,3 +33,16 @@ func (p *packedPod) unpack() *corev1.Pod {
 	}
 	return o
 }
+
+// packed keeps what trim leaves of a pod.
+func packed(trim func(*corev1.Pod)) func(*corev1.Pod) *packedPod {
+	return func(o *corev1.Pod) *packedPod {
+		trim(o)
+		return pack(o)
+	}
+}
+
+// unpacked hands pods that were kept to a function that does not keep them.
+func unpacked(take func(*corev1.Pod)) func(*packedPod) {
+	return func(p *packedPod) { take(p.unpack()) }
+}

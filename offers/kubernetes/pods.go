@@ -26,7 +26,7 @@ type pod struct {
 	uid   types.UID
 	tasks []core.TaskID
 
-	seen   *packedPod // by the watch; nil before
+	seen   *packedPod // by the watch, whose list shares it; nil before
 	made   time.Time  // when the API server said that it exists, zero before
 	asked  time.Time  // when it was last looked for, as it seemed to wait for too long
 	holds  holding    // on its node
@@ -127,7 +127,8 @@ func (c *cluster) tellOf(ids []core.TaskID, agent, state, reason, message string
 }
 
 // podSeen takes in a pod of ours that is new or has changed. One that we did not make in this term is found here.
-func (c *cluster) podSeen(o *corev1.Pod) {
+func (c *cluster) podSeen(seen *packedPod) {
+	o := seen.unpack()
 	p := c.pods[o.Name]
 	if p == nil || p.uid != "" && p.uid != o.UID {
 		p = &pod{name: o.Name}
@@ -142,7 +143,7 @@ func (c *cluster) podSeen(o *corev1.Pod) {
 	if p.seen != nil && !ended(o) && (p.seen.ended || p.seen.DeletionTimestamp != nil && o.DeletionTimestamp == nil) {
 		p.told, p.ending = nil, false // a restored cluster has brought it back (K-06)
 	}
-	p.uid, p.seen = o.UID, pack(o)
+	p.uid, p.seen = seen.UID, seen
 	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {
 		n := c.node(p.node)
 		n.ours[p.name] = p

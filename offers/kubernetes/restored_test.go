@@ -37,7 +37,8 @@ func TestListAgain(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer d.Close()
-	follow(&watches{d: d, running: &running}, from, &corev1.Pod{}, trimOthers, d.othersSeen, d.othersGone)
+	follow(&watches{d: d, running: &running}, from, &corev1.Pod{}, packed(trimOthers), unpacked(d.othersSeen),
+		unpacked(d.othersGone))
 	await := func(uid types.UID) {
 		for d.nodes["n1"].others[uid].pods == 0 {
 			(<-d.inputs)()
@@ -60,7 +61,7 @@ func failedOnce(t *testing.T) (*script, *corev1.Pod) {
 	s.runs(ran)
 	failed := ran.DeepCopy()
 	failed.Status.Phase = corev1.PodFailed
-	s.podSeen(failed)
+	s.podSeen(pack(failed))
 	s.states()
 	return s, ran
 }
@@ -68,7 +69,7 @@ func failedOnce(t *testing.T) (*script, *corev1.Pod) {
 // K-06: a pod that a restored Kubernetes brings back is told of again, so that it is killed.
 func TestPodComesBack(t *testing.T) {
 	s, ran := failedOnce(t)
-	s.podSeen(ran)
+	s.podSeen(pack(ran))
 	if got := s.states(); !slices.Equal(got, []string{"TASK_RUNNING"}) {
 		t.Errorf("told: %v", got)
 	}

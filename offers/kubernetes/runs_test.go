@@ -24,13 +24,13 @@ func TestEndsOfRuns(t *testing.T) {
 	p.Annotations, p.Finalizers = map[string]string{annotationTask: string(task)}, []string{finalizer}
 	p.Status = corev1.PodStatus{Phase: corev1.PodSucceeded, ContainerStatuses: []corev1.ContainerStatus{
 		{State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}}}}}
-	s.podSeen(p)
+	s.podSeen(pack(p))
 	s.reconcile(nil)
 	if got := take[offers.StatusUpdate](s); len(got) != 1 || got[0].State != "TASK_FINISHED" || got[0].UUID == nil {
 		t.Errorf("before the acknowledgement: %+v", got)
 	}
 	p.Finalizers = nil
-	s.podSeen(p)
+	s.podSeen(pack(p))
 	s.reconcile(nil)
 	if got := take[offers.StatusUpdate](s); len(got) > 0 {
 		t.Errorf("after it: %+v", got)

@@ -214,7 +214,7 @@ func (w *teller) see(t *testing.T, kind watch.EventType, p *corev1.Pod) {
 	if kind == watch.Deleted {
 		w.driver.podGone(p)
 	} else {
-		w.driver.podSeen(p)
+		w.driver.podSeen(pack(p))
 	}
 	for _, u := range take[offers.StatusUpdate](w.driver) {
 		before, known := w.latest[u.TaskID]

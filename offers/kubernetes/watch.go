@@ -37,34 +37,35 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 		func(o *corev1.Node) { d.nodeGone(o.Name) })
 	follow(w, cache.NewFilteredListWatchFromClient(core, "pods", "", func(o *metav1.ListOptions) {
 		o.FieldSelector, o.LabelSelector = boundPods, labelFramework+"!="+d.framework
-	}), &corev1.Pod{}, trimOthers, d.othersSeen, d.othersGone)
-	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, trimPod, d.podSeen, d.podGone)
-	follow(w, from(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, nil, d.claimSeen, d.claimGone)
+	}), &corev1.Pod{}, packed(trimOthers), unpacked(d.othersSeen), unpacked(d.othersGone))
+	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, packed(trimPod), d.podSeen, unpacked(d.podGone))
+	follow(w, from(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, untrimmed, d.claimSeen, d.claimGone)
 	follow(w, cache.NewFilteredListWatchFromClient(core, "persistentvolumes", "", func(*metav1.ListOptions) {}),
-		&corev1.PersistentVolume{}, nil, func(o *corev1.PersistentVolume) { d.disks[o.Name] = o },
+		&corev1.PersistentVolume{}, untrimmed, func(o *corev1.PersistentVolume) { d.disks[o.Name] = o },
 		func(o *corev1.PersistentVolume) { delete(d.disks, o.Name) })
 	if d.cfg.WaitingNamespace != "" {
 		d.objects.waiting = follow(w, cache.NewFilteredListWatchFromClient(core, "pods", d.cfg.WaitingNamespace,
 			func(o *metav1.ListOptions) { o.LabelSelector = labelWaiting + "," + labelFramework + "=" + d.framework }),
-			&corev1.Pod{}, nil, nil, nil)
+			&corev1.Pod{}, untrimmed, nil, nil)
 	}
-	d.objects.templates = follow(w, from(core, "podtemplates"), &corev1.PodTemplate{}, nil, nil, nil)
-	d.objects.services = follow(w, from(core, "services"), &corev1.Service{}, nil, nil, nil)
-	d.objects.budgets = follow(w, from(policy, "poddisruptionbudgets"), &policyv1.PodDisruptionBudget{}, nil, nil, nil)
+	d.objects.templates = follow(w, from(core, "podtemplates"), &corev1.PodTemplate{}, untrimmed, nil, nil)
+	d.objects.services = follow(w, from(core, "services"), &corev1.Service{}, untrimmed, nil, nil)
+	d.objects.budgets = follow(w, from(policy, "poddisruptionbudgets"), &policyv1.PodDisruptionBudget{}, untrimmed, nil, nil)
 	if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {
 		d.do(d.begin) // after all that was seen before
 		d.objects.follow(d.ctx)
 	}
 }
 
-// follow keeps a list and hands the driver each object that is new or has changed, and each that is gone. Pods that
-// are trimmed stand in the list as *packedPod.
-func follow[T runtime.Object](w *watches, from *cache.ListWatch, kind T, trim, seen, gone func(T)) cache.Store {
-	do := func(what func(T), o any) {
-		if p, ok := o.(*packedPod); ok {
-			o = p.unpack()
-		}
-		if o, ok := o.(T); ok && what != nil {
+// untrimmed keeps all of an object.
+func untrimmed[T any](o T) T { return o }
+
+// follow keeps a list, of each object what keep makes of it, and hands the driver each one that is new or has changed,
+// and each that is gone.
+func follow[T runtime.Object, K any](w *watches, from *cache.ListWatch, kind T, keep func(T) K,
+	seen, gone func(K)) cache.Store {
+	do := func(what func(K), o any) {
+		if o, ok := o.(K); ok && what != nil {
 			w.d.do(func() { what(o) })
 		}
 	}
@@ -74,11 +75,8 @@ func follow[T runtime.Object](w *watches, from *cache.ListWatch, kind T, trim, s
 	store, c := cache.NewInformerWithOptions(cache.InformerOptions{Logger: &log, ListerWatcher: list.source(),
 		ObjectType: kind,
 		Transform: func(o any) (any, error) {
-			if o, ok := o.(T); ok && trim != nil {
-				trim(o)
-			}
-			if p, ok := o.(*corev1.Pod); ok && trim != nil {
-				return pack(p), nil
+			if o, ok := o.(T); ok {
+				return keep(o), nil
 			}
 			return o, nil
 		},
@@ -111,9 +109,10 @@ func (d *Driver) listAgain() {
 }
 
 // trimNode drops what nobody here reads: lists of images are most of a node.
-func trimNode(o *corev1.Node) {
+func trimNode(o *corev1.Node) *corev1.Node {
 	o.ManagedFields, o.Annotations, o.Status.Images = nil, nil, nil
 	o.Status.Capacity = nil
+	return o
 }
 
 // trimOthers keeps where a pod runs and what it takes.
