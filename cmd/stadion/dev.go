@@ -27,6 +27,7 @@ func devRows() []flagRow {
 		{"agents", "1", number, kept, "dev", "agents the machine is divided into; 0: a cluster without offers"},
 		{"resources", "", text, kept, "dev", "resources of each agent, as for the Mesos agent; default: this machine's, divided"},
 		{"attributes", "", text, kept, "dev", "attributes of each agent, as for the Mesos agent; %d becomes the agent's number"},
+		{"secrets_dir", "", text, kept, "dev", secretsDirHelp},
 		{"simulated", "false", toggle, kept, "dev", "tasks are rows, no processes are started"},
 	}
 }
@@ -90,7 +91,7 @@ func runDev(ctx context.Context, f *flagSet) error {
 	defer etcd.Close()
 	log.Info("etcd listens on " + endpoint + "; for a backup: stadion backup --etcd_endpoints " + endpoint + " FILE")
 	cluster, err := startMinimesos(minimesosOptions{port: f.int("mesos_port"), agents: f.int("agents"),
-		dir:       filepath.Join(dir, "mesos"),
+		dir: filepath.Join(dir, "mesos"), secrets: f.text("secrets_dir"),
 		resources: f.text("resources"), attributes: f.text("attributes"), simulated: f.on("simulated"), log: log})
 	if err != nil {
 		return err

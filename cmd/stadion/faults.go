@@ -105,7 +105,7 @@ func serveFaults(port int, c *minimesos.Cluster) (string, func(), error) {
 		return "", nil, exitWith(exitBind, "cannot listen on --faults_port %d: %w", port, err)
 	}
 	s := &http.Server{ReadHeaderTimeout: 5 * time.Second,
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		Handler: minimesos.RefusePages(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fault := faults[strings.Trim(r.URL.Path, "/")]
 			switch {
 			case r.URL.Path == callStatsPath && r.Method == http.MethodGet:
@@ -119,7 +119,7 @@ func serveFaults(port int, c *minimesos.Cluster) (string, func(), error) {
 					http.Error(w, err.Error(), http.StatusBadRequest)
 				}
 			}
-		})}
+		}))}
 	go func() { _ = s.Serve(l) }()
 	return l.Addr().String(), func() { _ = s.Close() }, nil
 }

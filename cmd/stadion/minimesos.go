@@ -18,6 +18,8 @@ import (
 	"stadion/offers/minimesos"
 )
 
+const secretsDirHelp = "directory with a Docker config.json for each pullConfig of an image, named as its secret"
+
 // minimesosRows are the flags of stadion minimesos.
 func minimesosRows() []flagRow {
 	return []flagRow{
@@ -39,6 +41,7 @@ func minimesosRows() []flagRow {
 		{"agent_return_spread", "0", millis, kept, "minimesos", "the agents come back to a new master over this time"},
 		{"credentials", "", text, kept, "minimesos",
 			"file of lines \"principal secret\": frameworks must authenticate"},
+		{"secrets_dir", "", text, kept, "minimesos", secretsDirHelp},
 		{"domain", "", text, kept, "minimesos", "region/zone of the master and all agents; %d in it becomes the agent's number"},
 		{"http_command_executor", "false", toggle, kept, "minimesos",
 			"command tasks obey the kill policy of a KILL and the grace period of a drain"},
@@ -62,7 +65,7 @@ func runMinimesos(ctx context.Context, f *flagSet) error {
 	c, err := startMinimesos(minimesosOptions{port: f.int("port"), agents: f.int("agents"), dir: dir,
 		resources:  f.text("resources"),
 		attributes: f.text("attributes"), simulated: f.on("simulated"), log: log, credentials: f.text("credentials"),
-		domain:  f.text("domain"),
+		domain: f.text("domain"), secrets: f.text("secrets_dir"),
 		masters: f.int("masters"), httpExecutor: f.on("http_command_executor"), simulation: f.text("simulation"),
 		round:  time.Duration(f.int64("allocation_interval")) * time.Millisecond,
 		ping:   time.Duration(f.int64("agent_ping_timeout")) * time.Millisecond,
@@ -90,7 +93,7 @@ const taskUmask = 0o022
 // minimesosOptions say how to start the emulated Mesos.
 type minimesosOptions struct {
 	port, agents          int
-	dir                   string
+	dir, secrets          string
 	resources, attributes string
 	simulated             bool
 	credentials, domain   string
@@ -121,6 +124,7 @@ func startMinimesos(p minimesosOptions) (*minimesos.Cluster, error) {
 	}
 	sugar := p.log.Named("minimesos").Sugar()
 	cfg := minimesos.Config{Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(p.port)), Agents: agents, WorkDir: dir,
+		SecretsDir:         p.secrets,
 		AllocationInterval: p.round, AgentPingTimeout: p.ping, AgentReregisterSpread: p.spread, OfferTimeout: p.offers,
 		Masters: p.masters, HTTPCommandExecutor: p.httpExecutor, Helper: []string{self, shimCommand}, Log: sugar.Debugf}
 	if cfg.Credentials, err = readCredentials(p.credentials); err != nil {

@@ -39,3 +39,15 @@ func TestDockerChecks(t *testing.T) {
 		})
 	}
 }
+
+// TestDockerChecksAreKilled: each check hangs, unless it finds that the one before it has ended.
+func TestDockerChecksAreKilled(t *testing.T) {
+	needDocker(t)
+	s := harness.Dev(t)
+	const check = "test -s /pid && ! kill -0 $(cat /pid) && exit; echo $$ > /pid; exec sleep 1000"
+	s.Must("POST", "/v2/apps", object{"id": "/a", "cpus": 0.1, "mem": 32, "cmd": "sleep 1000",
+		"container": object{"type": "DOCKER", "docker": object{"image": image}},
+		"healthChecks": []object{{"protocol": "COMMAND", "command": object{"value": check}, "delaySeconds": 0,
+			"intervalSeconds": 3, "timeoutSeconds": 2}}})
+	awaitText(t, s.API, "/v2/apps/a", `"tasksHealthy":1`)
+}

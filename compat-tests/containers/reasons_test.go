@@ -92,3 +92,14 @@ func TestDockerReasons(t *testing.T) {
 		}
 	}
 }
+
+// TestDockerMixedPod: a container that could not share the network of its pod is refused, with the reason.
+func TestDockerMixedPod(t *testing.T) {
+	needDocker(t)
+	s := harness.Dev(t)
+	size, sleep := object{"cpus": 0.1, "mem": 32}, object{"command": object{"shell": "sleep 1000"}}
+	s.Must("POST", "/v2/pods", object{"id": "/p", "networks": []object{{"mode": "container/bridge"}},
+		"containers": []object{{"name": "a", "resources": size, "exec": sleep},
+			{"name": "b", "resources": size, "exec": sleep, "image": object{"kind": "DOCKER", "id": image}}}})
+	awaitText(t, s.API, "/v2/pods/p::explain", "give it an image")
+}

@@ -119,3 +119,25 @@ func TestDockerPull(t *testing.T) {
 		}
 	}
 }
+
+// TestDockerPullConfig: an app and a pod get their images with the credentials that a secret holds.
+func TestDockerPullConfig(t *testing.T) {
+	needDocker(t)
+	r := startRegistry(t)
+	s := harness.Dev(t, "--enable_features", "secrets", "--secrets_dir", r.config)
+	ofApp, ofPod := r.push(t, "of-app", "new"), r.push(t, "of-pod", "new")
+	t.Cleanup(func() { docker(t, "rmi", "--force", ofApp, ofPod) })
+	pull, secrets := object{"secret": "config.json"}, object{"config.json": object{"source": "registry"}}
+	s.Must("POST", "/v2/apps", object{"id": "/app", "cmd": "sleep 1000", "cpus": 0.1, "mem": 32, "secrets": secrets,
+		"container": object{"type": "MESOS", "docker": object{"image": ofApp, "pullConfig": pull}}})
+	s.Must("POST", "/v2/pods", object{"id": "/pod", "secrets": secrets, "containers": []object{{"name": "c",
+		"resources": object{"cpus": 0.1, "mem": 32}, "exec": object{"command": object{"shell": "sleep 1000"}},
+		"image": object{"kind": "DOCKER", "id": ofPod, "pullConfig": pull}}}})
+	harness.Await(t, startLimit, "both run their images", func() (bool, string) {
+		found := map[string]string{}
+		for _, c := range inspect(t, s.Dir) {
+			found[variable(c, "MARATHON_APP_ID")] = variable(c, "VERSION")
+		}
+		return found["/app"] == "new" && found["/pod"] == "new", fmt.Sprint(found)
+	})
+}

@@ -23,7 +23,7 @@ func (n *node) listen() error {
 		}
 	}
 	n.port = int32(l.Addr().(*net.TCPAddr).Port)
-	n.server = &http.Server{Handler: n.routes(), ReadHeaderTimeout: time.Minute}
+	n.server = &http.Server{Handler: RefusePages(n.routes()), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := n.server.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			n.c.log("minimesos: serving agent %s ended: %v", n.cfg.Hostname, err)

@@ -81,14 +81,15 @@ func TestForeignPages(t *testing.T) {
 		return more
 	}
 	for name, header := range map[string]http.Header{"by its origin": {"Origin": {"http://evil.example"}},
-		"by the browser's word": {"Sec-Fetch-Site": {"cross-site"}}} {
+		"as with a name that points here": {"Origin": {"http://" + c.Addr()}},
+		"by the browser's word":           {"Sec-Fetch-Site": {"cross-site"}}} {
 		if status, text := post(t, c, "/master/teardown", form(header),
 			"frameworkId="+f.id); status != http.StatusForbidden {
 			t.Errorf("foreign %s: %d %q", name, status, text)
 		}
 	}
-	if status, text := post(t, c, "/master/teardown", form(http.Header{"Origin": {"http://" + c.Addr()}}),
+	if status, text := post(t, c, "/master/teardown", form(http.Header{}),
 		"frameworkId="+f.id); status != http.StatusOK {
-		t.Errorf("its own page: %d %q", status, text)
+		t.Errorf("no page: %d %q", status, text)
 	}
 }

@@ -19,6 +19,8 @@ type Config struct {
 	WorkDir string
 	// Helper is the command line that starts a task shim, see agent.Config.
 	Helper []string
+	// SecretsDir has the secrets that agents resolve, see agent.Config.
+	SecretsDir string
 	// Simulated agents start no processes: their tasks exist in memory only.
 	Simulated *Simulation
 

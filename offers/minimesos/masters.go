@@ -64,12 +64,21 @@ func (s *masterServer) listen() error {
 	return nil
 }
 
-// crossOrigin refuses requests that pages of other sites send through a browser on this machine.
-var crossOrigin = http.NewCrossOriginProtection()
+// RefusePages refuses what web pages send through a browser on this machine. No origin is its own: it has no pages, and
+// any site can make its name point to 127.0.0.1.
+func RefusePages(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") == "cross-site" {
+			http.Error(w, "requests of web pages are not taken", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
 
 func (s *masterServer) serve() {
 	fast := newCallConns(s.listener.Addr())
-	server := &http.Server{Handler: crossOrigin.Handler(s), ReadHeaderTimeout: time.Minute, ConnContext: connContext,
+	server := &http.Server{Handler: RefusePages(s), ReadHeaderTimeout: time.Minute, ConnContext: connContext,
 		BaseContext: func(net.Listener) context.Context {
 			return context.WithValue(context.Background(), callConnsKey{}, fast)
 		}}

@@ -31,6 +31,7 @@ func newProcessRunner(n *node) (*processRunner, error) {
 	a, err := processes.New(processes.Config{
 		AgentID: n.id, Hostname: n.cfg.Hostname, IP: n.cfg.IP, WorkDir: n.dir, SwitchUser: true, Helper: n.c.cfg.Helper,
 		ExecutorStartDelay: n.c.cfg.ExecutorStartDelay, DiskWatchInterval: n.c.cfg.DiskWatchInterval,
+		SecretsDir: n.c.cfg.SecretsDir,
 	}, r.handleStatus, r.executorDone)
 	if err != nil {
 		return nil, err

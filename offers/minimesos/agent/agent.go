@@ -39,6 +39,9 @@ type Config struct {
 	// WorkDir holds sandboxes (slaves/...), persistent volumes (volumes/...)
 	// and checkpoints (meta/...).
 	WorkDir string
+	// SecretsDir has a file for each secret that the pull config of an image may name. It stands for the secret resolver
+	// module of a Mesos agent; without it references are refused, as Mesos does.
+	SecretsDir string
 	// SwitchUser runs tasks as the user of their command or framework, who must
 	// exist. It takes root; other agents run all tasks as themselves.
 	SwitchUser bool

@@ -240,11 +240,12 @@ func TestRefusals(t *testing.T) {
 			"DROPPED agent EXECUTOR_TERMINATED 'Failed to create executor directory '%s': Failed to chown directory to 'no-such-user': No such user 'no-such-user''"},
 		"image": {with("image", func(ti *mesos.TaskInfo) {
 			ti.Container = &mesos.ContainerInfo{Type: mesosKind,
-				Mesos: &mesos.ContainerInfo_MesosInfo{Image: &mesos.Image{Type: mesos.Image_DOCKER.Enum()}}}
-		}), "FAILED agent CONTAINER_LAUNCH_FAILED 'Failed to launch container: Unsupported container image type: DOCKER'"},
+				Mesos: &mesos.ContainerInfo_MesosInfo{Image: &mesos.Image{Type: mesos.Image_DOCKER.Enum(),
+					Docker: &mesos.Image_Docker{Name: "busybox"}}}}
+		}), "FAILED agent CONTAINER_LAUNCH_FAILED 'Failed to launch container: Unsupported container image type: DOCKER" + noDocker},
 		"docker": {with("docker", func(ti *mesos.TaskInfo) {
 			ti.Container = &mesos.ContainerInfo{Type: docker, Docker: &mesos.ContainerInfo_DockerInfo{Image: "busybox"}}
-		}), "FAILED agent EXECUTOR_TERMINATED 'Abnormal executor termination: unknown container'"},
+		}), "FAILED agent EXECUTOR_TERMINATED 'Abnormal executor termination: unknown container" + noDocker},
 		"..": {shellTask("..", "true"), "ERROR agent TASK_INVALID 'task id \"..\" cannot be the name of a directory\nexecutor id \"..\" cannot be the name of a directory'"},
 	}
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent")

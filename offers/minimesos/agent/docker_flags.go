@@ -20,7 +20,7 @@ func (s *containerSpec) apply(parameters []mesos.Parameter) error {
 	for _, p := range parameters {
 		set := flags[p.Key]
 		if set == nil {
-			return fmt.Errorf("unknown flag: --%s", p.Key)
+			return fmt.Errorf("unknown flag: --%s (minimesos knows most flags of docker run, not all)", p.Key)
 		}
 		if err := set(p.Value); err != nil {
 			return fmt.Errorf("invalid argument %q for \"--%s\" flag: %w", p.Value, p.Key, err)
@@ -57,7 +57,7 @@ func (s *containerSpec) flags() map[string]flagSetter {
 		"tmpfs": s.addTmpfs, "tty": boolFlag(&c.Tty), "ulimit": s.addUlimit, "user": textFlag(&c.User),
 		"userns": textFlag(&h.UsernsMode), "uts": textFlag(&h.UTSMode), "volume": s.addVolume,
 		"volume-driver": textFlag(&h.VolumeDriver), "volumes-from": listFlag(&h.VolumesFrom),
-		"workdir": textFlag(&c.WorkingDir),
+		"workdir": textFlag(&c.WorkingDir), "stop-timeout": optionalFlag(&c.StopTimeout, strconv.Atoi),
 	}
 	for short, long := range map[string]string{"net": "network", "net-alias": "network-alias", "dns-opt": "dns-option",
 		"c": "cpu-shares", "e": "env", "h": "hostname", "i": "interactive", "l": "label", "m": "memory", "p": "publish",

@@ -181,7 +181,7 @@ type logFile struct {
 // resume goes on with the file of an earlier agent, which began at the given position.
 func (f *logFile) resume(begin logPosition) {
 	f.last = begin
-	st, err := os.Stat(f.path)
+	st, err := os.Lstat(f.path)
 	if err != nil {
 		return
 	}
@@ -273,6 +273,9 @@ func (f *logFile) makeRoom() error {
 func (f *logFile) open() error {
 	if f.file != nil {
 		return nil
+	}
+	if st, err := os.Lstat(f.path); err == nil && !st.Mode().IsRegular() {
+		_ = os.Remove(f.path) // the task put it there; if it stays, opening says so
 	}
 	file, err := openOutput(f.path)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/docker/docker/api/types/image"
 	"github.com/docker/docker/api/types/registry"
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
 // dockerHub is the registry of images that name none, as configuration files call it.
@@ -71,10 +72,11 @@ func (t *task) registryAuth(domain string) (string, error) {
 			ServerAddress: domain})
 	}
 	if secret := img.GetConfig(); secret != nil {
-		if secret.Value == nil {
-			return "", fmt.Errorf("the pull config of the image is a reference to a secret, which cannot be resolved here")
+		config, err := resolveSecret(t.agent.cfg.SecretsDir, secret)
+		if err != nil {
+			return "", fmt.Errorf("the pull config of the image: %w", err)
 		}
-		return authFrom(secret.Value.Data, domain)
+		return authFrom(config, domain)
 	}
 	home, _ := os.UserHomeDir()
 	for _, path := range []string{filepath.Join(t.sandbox, ".docker", "config.json"),
@@ -84,6 +86,23 @@ func (t *task) registryAuth(domain string) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+// resolveSecret is the value of a secret. A reference names a file in dir, and cannot lead out of it.
+func resolveSecret(dir string, secret *mesos.Secret) ([]byte, error) {
+	if secret.Value != nil {
+		return secret.Value.Data, nil
+	}
+	name := secret.GetReference().GetName()
+	if dir == "" {
+		return nil, fmt.Errorf("%q is a reference to a secret: give a --secrets_dir with a file of that name", name)
+	}
+	file, err := os.OpenInRoot(dir, strings.TrimPrefix(name, "/"))
+	if err != nil {
+		return nil, fmt.Errorf("secret %q in %s: %w", name, dir, err)
+	}
+	defer func() { _ = file.Close() }()
+	return io.ReadAll(file)
 }
 
 // authFrom finds the credentials for a registry in a configuration of Docker: config.json, or the older .dockercfg,

@@ -152,3 +152,16 @@ func TestDockerPull(t *testing.T) {
 	absent.Container.Docker.Image = server + "/none:1"
 	refused(absent, "manifest unknown")
 }
+
+func TestSecretsStayInTheirDirectory(t *testing.T) {
+	dir, outside := t.TempDir(), filepath.Join(t.TempDir(), "private")
+	write(t, filepath.Join(dir, "login"), "mine")
+	write(t, outside, "not mine")
+	relative, _ := filepath.Rel(dir, outside)
+	for name, want := range map[string]string{"login": "mine", "/login": "mine", "other": "", outside: "", relative: ""} {
+		got, err := resolveSecret(dir, &mesos.Secret{Reference: &mesos.Secret_Reference{Name: name}})
+		if string(got) != want || (err != nil) != (want == "") {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+}

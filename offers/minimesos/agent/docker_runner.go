@@ -22,6 +22,9 @@ import (
 // notFoundStatus is the exit code for a command that does not exist.
 const notFoundStatus = 127
 
+// maxInitFailure is how many bytes of stderr are searched for the words of the init process.
+const maxInitFailure = 64 << 10
+
 // dockerRetryPause is the time between two tries to reach a Docker daemon that has gone away.
 const dockerRetryPause = 200 * time.Millisecond
 
@@ -241,7 +244,12 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 // initFailure is why the init process of the container could not start the command, which it has written to stderr. It
 // is empty if it could.
 func (r *dockerRunner) initFailure() string {
-	text, _ := os.ReadFile(filepath.Join(r.task.sandbox, stderrName))
+	f, err := openRegular(filepath.Join(r.task.sandbox, stderrName), os.O_RDONLY)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = f.Close() }()
+	text, _ := io.ReadAll(io.LimitReader(f, maxInitFailure))
 	_, why, _ := strings.Cut(string(text), "[FATAL tini (")
 	_, why, _ = strings.Cut(why, "] ")
 	return strings.TrimSpace(why)
@@ -259,7 +267,7 @@ func execOptions(cmd *mesos.CommandInfo) (container.ExecOptions, error) {
 	return container.ExecOptions{Cmd: argv, Env: env, AttachStdout: true, AttachStderr: true}, err
 }
 
-// exec runs the command of a check in the container and gives its exit code.
+// exec runs the command of a check in the container and gives its exit code. It is killed when ctx ends.
 func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code int, answered bool) {
 	docker := r.task.agent.docker
 	o, err := execOptions(cmd)
@@ -279,8 +287,8 @@ func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code i
 	if stop() {
 		conn.Close()
 	}
-	state, err := docker.ContainerExecInspect(ctx, id.ID)
-	return state.ExitCode, err == nil && !state.Running
+	status, err := r.task.awaitExec(ctx, id.ID)
+	return status >> 8, err == nil && ctx.Err() == nil
 }
 
 // String is the account as docker run --user takes it.

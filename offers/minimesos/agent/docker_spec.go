@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -292,6 +293,10 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 		s.host.Mounts = append(s.host.Mounts, m)
 		return nil
 	}
+	if source, err := t.inPersistentVolume(v.GetHostPath()); source != "" || err != nil {
+		s.bind(source, v.ContainerPath, v.GetMode())
+		return err
+	}
 	if wantsDocker(t.info.Container) && v.HostPath != nil { // Docker makes the directory when it is missing
 		source := *v.HostPath
 		if !filepath.IsAbs(source) {
@@ -310,6 +315,34 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 	}
 	s.bind(source, v.ContainerPath, v.GetMode())
 	return nil
+}
+
+// inPersistentVolume is the place on the host of a path of the sandbox that lies in a persistent volume; empty if it
+// lies in none. Mesos mounts these volumes into the sandbox on the host, here they are seen in the container alone.
+func (t *task) inPersistentVolume(path string) (string, error) {
+	for _, r := range t.info.Resources {
+		if r.Disk.GetPersistence() == nil || r.Disk.Volume == nil || !filepath.IsLocal(path) {
+			continue
+		}
+		below, err := filepath.Rel(r.Disk.Volume.ContainerPath, path)
+		if err != nil || !filepath.IsLocal(below) {
+			continue
+		}
+		dir, err := t.agent.existingVolume(r, t.user)
+		if err != nil {
+			return "", err
+		}
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = root.Close() }()
+		if _, err := root.Stat(below); err != nil && !errors.Is(err, os.ErrNotExist) { // a link that leads out
+			return "", err
+		}
+		return sandboxTarget(dir, below, t.user)
+	}
+	return "", nil
 }
 
 func (s *containerSpec) bind(source, path string, mode mesos.Volume_Mode) {

@@ -108,14 +108,17 @@ func scalar(name string, v float64) mesos.Resource {
 	return mesos.Resource{Name: name, Type: mesos.SCALAR.Enum(), Scalar: &mesos.Value_Scalar{Value: v}}
 }
 
-// Without a daemon the end is that of a Mesos that has no Docker containerizer.
+const noDocker = " (this agent has no Docker: Cannot connect to the Docker daemon at unix:///nonexistent. " +
+	"Is the docker daemon running?)'"
+
+// Without a daemon the end is that of a Mesos that has no Docker containerizer, and says why.
 func TestWithoutDocker(t *testing.T) {
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent")
 	b := newBench(t, Config{})
 	b.agent.Launch(killingFramework(), dockerTask("d", "true"))
-	b.awaitEnd("d", "FAILED agent EXECUTOR_TERMINATED 'Abnormal executor termination: unknown container'")
+	b.awaitEnd("d", "FAILED agent EXECUTOR_TERMINATED 'Abnormal executor termination: unknown container"+noDocker)
 	b.agent.Launch(killingFramework(), imageTask("m", "true"))
-	b.awaitEnd("m", "FAILED agent CONTAINER_LAUNCH_FAILED 'Failed to launch container: Unsupported container image type: DOCKER'")
+	b.awaitEnd("m", "FAILED agent CONTAINER_LAUNCH_FAILED 'Failed to launch container: Unsupported container image type: DOCKER"+noDocker)
 	for _, id := range []string{"d", "m"} {
 		why := awaitFile(t, filepath.Join(b.agent.Sandbox("fw-1", id), "stderr"))
 		if !strings.Contains(why, "Cannot connect to the Docker daemon at unix:///nonexistent") {
@@ -417,5 +420,20 @@ func TestDockerLogs(t *testing.T) {
 	if out, _ := os.ReadFile(filepath.Join(b.agent.Sandbox("fw-1", "tty"), "stdout")); string(
 		out) != "a terminal\r\ntwo\r\n" {
 		t.Errorf("on a terminal %q", out)
+	}
+}
+
+// What a container puts in the place of its output files reaches no file of the host and holds nothing up.
+func TestDockerReplacedOutput(t *testing.T) {
+	withDocker(t)
+	b, victim := newBench(t, Config{}), filepath.Join(t.TempDir(), "victim")
+	write(t, victim, "[FATAL tini (1)] private")
+	for id, replace := range map[string]string{"link": "ln -s " + victim, "pipe": "mkfifo"} {
+		b.agent.Launch(killingFramework(), dockerTask(id, "cd $MESOS_SANDBOX; for f in stdout stderr; do "+
+			"busybox rm -f $f; busybox "+replace+" $f; done; echo out; exit 127"))
+		b.awaitEnd(id, starting, running, "FAILED executor 'Container exited with status 127'")
+	}
+	if text, _ := os.ReadFile(victim); strings.Contains(string(text), "out") {
+		t.Errorf("the file of the host holds %q", text)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -61,6 +62,12 @@ func (t *task) unsupported() *statusParts {
 		end := agentStatus(mesos.TASK_ERROR, mesos.REASON_TASK_INVALID, err.Error())
 		return &end
 	}
+	if t.group != nil && !t.inDocker() && len(t.executorContainer().GetNetworkInfos()) > 0 &&
+		slices.ContainsFunc(t.group.tasks, (*task).inDocker) {
+		end := launchFailed("minimesos cannot join a container without an image to the network of a pod with " +
+			"images: give it an image, or use the network of the host")
+		return &end
+	}
 	img, byDocker := t.info.Container.GetMesos().GetImage(), wantsDocker(t.info.Container)
 	if inner := t.executorContainer(); inner != nil && !t.inDocker() {
 		img, byDocker = inner.GetMesos().GetImage(), wantsDocker(inner)
@@ -78,16 +85,16 @@ func (t *task) unsupported() *statusParts {
 	if order, silent := t.orders(); order != nil || silent { // the question was cut short
 		return t.starting()
 	}
-	// The message of Mesos does not tell the reason, so that goes to stderr.
+	// The message of Mesos does not tell the reason, so that follows it.
 	if t.makeSandbox() == nil {
 		t.writeToStderr(why)
 	}
 	if !byDocker {
-		end := launchFailed(fmt.Sprintf("Unsupported container image type: %s", img.GetType()))
+		end := launchFailed(fmt.Sprintf("Unsupported container image type: %s (%v)", img.GetType(), why))
 		return &end
 	}
 	end := agentStatus(mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED,
-		"Abnormal executor termination: unknown container")
+		fmt.Sprintf("Abnormal executor termination: unknown container (%v)", why))
 	return &end
 }
 

@@ -108,11 +108,25 @@ func (spec processSpec) start(cmd *exec.Cmd) (processID, error) {
 
 func openOutput(path string) (*os.File, error) {
 	if path == "" {
-		path = os.DevNull
+		return os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+	f, err := openRegular(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE)
 	if err != nil {
 		return nil, fmt.Errorf("opening an output file: %w", err)
+	}
+	return f, nil
+}
+
+// openRegular opens a file at the top of a sandbox, in whose place the task may have put a link to a file of the host,
+// a device or a pipe.
+func openRegular(path string, flags int) (*os.File, error) {
+	f, err := os.OpenFile(path, flags|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
+		_ = f.Close()
+		return nil, fmt.Errorf("%s is no regular file", path)
 	}
 	return f, nil
 }

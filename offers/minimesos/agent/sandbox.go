@@ -166,6 +166,8 @@ func volumeTarget(sandbox, parent string, v mesos.Volume, acc account) (string, 
 	switch {
 	case v.Image != nil:
 		return "", errors.New("image volumes are not supported by this agent")
+	case v.Source == nil && v.HostPath != nil && !filepath.IsAbs(*v.HostPath): // as Mesos's volume/sandbox_path does
+		return sandboxTarget(sandbox, *v.HostPath, acc)
 	case v.Source == nil && v.HostPath != nil:
 		return hostTarget(*v.HostPath)
 	case v.Source == nil:
@@ -182,10 +184,15 @@ func volumeTarget(sandbox, parent string, v mesos.Volume, acc account) (string, 
 		}
 		root = parent
 	}
-	if !filepath.IsLocal(v.Source.SandboxPath.Path) {
-		return "", fmt.Errorf("sandbox path %q leaves the sandbox", v.Source.SandboxPath.Path)
+	return sandboxTarget(root, v.Source.SandboxPath.Path, acc)
+}
+
+// sandboxTarget is a path in a sandbox; a directory is made there if nothing is.
+func sandboxTarget(root, path string, acc account) (string, error) {
+	if !filepath.IsLocal(path) {
+		return "", fmt.Errorf("sandbox path %q leaves the sandbox", path)
 	}
-	dir := filepath.Join(root, v.Source.SandboxPath.Path)
+	dir := filepath.Join(root, path)
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
