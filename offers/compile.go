@@ -148,9 +148,10 @@ func persistentWant(name, path, mode string, p *core.PersistentVolume, spent *in
 	return w
 }
 
-// launchSize is the number of variables, labels, ports and the like of a launch: each costs about a microsecond.
+// launchSize is the number of variables, labels, ports and the like of a launch: each costs about a microsecond, and so
+// do a hundred bytes of text.
 func launchSize(spec core.RunSpec) int {
-	n := 20 + len(spec.SpecLabels())
+	n := 20 + len(spec.SpecLabels()) + core.LaunchBytes(spec)/100
 	switch s := spec.(type) {
 	case *core.App:
 		n += len(s.Labels) + len(s.Env) + len(s.Fetch) + 2*len(s.PortDefinitions)

@@ -20,17 +20,16 @@ func TestDearDefinitions(t *testing.T) {
 		}
 		return out
 	}
-	table := func(n int) object {
+	table := func(n, length int) object {
 		out := object{}
 		for i := range n {
-			out[fmt.Sprintf("l%d", i)] = "v"
+			out[fmt.Sprintf("l%d", i)] = strings.Repeat("v", length)
 		}
 		return out
 	}
 	like := func(pattern string) func(int) any {
 		return func(i int) any { return []any{"rack", "UNLIKE", pattern + fmt.Sprintf("-%d", i)} }
 	}
-	others := w.clients()
 	for _, c := range []struct {
 		name      string
 		instances int
@@ -49,13 +48,17 @@ func TestDearDefinitions(t *testing.T) {
 		})}, ""},
 		{"ports", 1, object{"portDefinitions": list(9000, func(int) any { return object{"port": 0} })}, "1000"},
 		{"ports-taken", 20, object{"portDefinitions": list(1000, func(int) any { return object{"port": 0} })}, ""},
-		{"labels", 500, object{"labels": table(25000)}, "2000"},
-		{"labels-taken", 100, object{"labels": table(2000)}, ""},
+		{"labels", 500, object{"labels": table(25000, 1)}, "2000"},
+		{"labels-taken", 100, object{"labels": table(2000, 1)}, ""},
+		{"long-labels-taken", 200, object{"labels": table(2000, 170)}, ""},
+		{"long-env-taken", 200, object{"env": table(4, 90000)}, ""},
+		{"long-cmd-taken", 200, object{"cmd": strings.Repeat("x", 360000)}, ""},
 		{"checks", 100, object{"healthChecks": list(3000, func(i int) any {
 			return object{"protocol": "TCP", "port": i + 1}
 		})}, "50"},
 		{"instances", 2000000000, nil, "200000"},
 	} {
+		others := w.clients()
 		body := app("/"+c.name, c.instances, c.more)
 		if c.bound != "" {
 			if a := w.api.Must(http.MethodPost, "/v2/apps", body, 422); !strings.Contains(string(a.Body), c.bound) {
@@ -70,6 +73,7 @@ func TestDearDefinitions(t *testing.T) {
 				return err == nil && a.Status == http.StatusNotFound, fmt.Sprint(a.Status, err)
 			})
 		}
+		others.ask(0) // a refusal may be quicker than their pace
+		others.judge(c.name, room)
 	}
-	others.judge("dear definitions", room)
 }

@@ -72,3 +72,18 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 		}
 	}
 }
+
+// TestLongTextsTakeTurns: few fields that are long cost as much as many that are short.
+func TestLongTextsTakeTurns(t *testing.T) {
+	r, b := newRig(t), &Batch{}
+	a := testApp(t, `{"id":"/a","cpus":0.01,"mem":1,"instances":50}`)
+	a.Labels = map[string]string{"long": strings.Repeat("x", 400_000)}
+	for _, ev := range []Input{Request{ID: 1, Command: UpdateTree{Change: core.Change{Put: []core.RunSpec{a}}}},
+		EngineEvent{Event: offers.Received{Offers: []offers.Offer{r.offerOf("s1")}}}} {
+		r.m.Step(r.now, ev, b)
+		r.m.Settle(r.now, b)
+	}
+	if n := len(launches(b)); n == 0 || n > 5 {
+		t.Errorf("%d launches of 400 kB in one batch", n)
+	}
+}

@@ -10,14 +10,15 @@ import (
 // All are far beyond what people have; the rest is bounded by the length of the definition (D-38), and the patterns of
 // LIKE and UNLIKE by core.Patterns.
 const (
-	MaxConstraints  = 200    // of a spec, and as many of its volumes
-	MaxContainers   = 200    // of a pod
-	MaxDependencies = 1000   // apps and groups
-	AllDependencies = 50000  // of all specs of one body
-	MaxEnv          = 2000   // variables
-	MaxPodVariables = 10000  // that all containers of a pod get together, see core.Pod.Variables
-	MaxInstances    = 200000 // of a spec, and of all specs of one body
-	MaxFetch        = 1000   // URIs; of a pod those of all containers
+	MaxConstraints  = 200     // of a spec, and as many of its volumes
+	MaxContainers   = 200     // of a pod
+	MaxDependencies = 1000    // apps and groups
+	AllDependencies = 50000   // of all specs of one body
+	MaxEnv          = 2000    // variables
+	MaxPodVariables = 10000   // that all containers of a pod get together, see core.Pod.Variables
+	MaxPodBytes     = 4 << 20 // of text that they get together, see core.LaunchBytes
+	MaxInstances    = 200000  // of a spec, and of all specs of one body
+	MaxFetch        = 1000    // URIs; of a pod those of all containers
 	MaxHealthChecks = 50
 	MaxProbes       = 10000 // a second, of the health checks of a spec that the server runs
 	MaxLabels       = 2000
@@ -109,6 +110,8 @@ func rulePodSizes(_ *Config, p *core.Pod, v *violations) {
 		{"/containers", "containers", len(p.Containers), MaxContainers},
 		{"/containers", "variables in all containers together, with those for labels and endpoints", p.Variables(),
 			MaxPodVariables},
+		{"/containers", "bytes in all containers together, each with the environment and labels of the pod",
+			core.LaunchBytes(p), MaxPodBytes},
 		{"/scaling/instances", "instances", p.Scaling.Instances, MaxInstances},
 		{"/containers", "artifacts", fetch, MaxFetch},
 		{"/containers", "endpoints", ports, MaxPorts},

@@ -195,3 +195,18 @@ func TestDependenciesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// TestPodBytes: what a pod says once is sent once for each container.
+func TestPodBytes(t *testing.T) {
+	var containers []string
+	for n := range 50 {
+		containers = append(containers, fmt.Sprintf(`{"name":"a%d","resources":{"cpus":1,"mem":1}}`, n))
+	}
+	for length, refused := range map[int]bool{MaxPodBytes / 52: false, MaxPodBytes / 50: true} {
+		_, err := all().CreatePod(fmt.Appendf(nil, `{"id":"/p","environment":{"A":%q},"containers":[%s]}`,
+			strings.Repeat("x", length), strings.Join(containers, ",")), newTree())
+		if (err != nil) != refused {
+			t.Errorf("%d bytes: %.300v", length, err)
+		}
+	}
+}

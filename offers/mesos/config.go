@@ -33,6 +33,8 @@ const (
 	ackWindow      = 64
 	// callWindow is how many ordered calls are in flight on their one connection.
 	callWindow = 32
+	// windowBytes ends a window early: launches of large definitions are not all encoded at once.
+	windowBytes = 512 << 10
 	// maxUnreadWrite bounds what is written before answers are read; the buffers of a connection hold more.
 	maxUnreadWrite = 32 << 10
 	// idleOperatorConnections stay open to one agent, for those who follow logs there.

@@ -94,6 +94,13 @@ func (s *session) nextCalls() []offers.Call {
 	return calls
 }
 
+// putBack returns calls to the head of the ordered queue.
+func (s *session) putBack(calls []offers.Call) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ordered = slices.Insert(s.ordered, 0, calls...)
+}
+
 // windowDone counts a window of nextCalls or nextAcks as sent.
 func (s *session) windowDone() {
 	s.mu.Lock()
@@ -105,21 +112,24 @@ func (s *session) windowDone() {
 // ended reports the end of the stream. s.mu is held.
 func (s *session) ended() bool { return s.closed || s.ctx.Err() != nil }
 
-// sendCalls sends calls in one window. An error means that the stream is of no use any more.
+// sendCalls sends calls in one window; those beyond windowBytes wait for the next. An error means that the stream is
+// of no use any more.
 func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 	if t, ok := calls[0].(teardown); ok {
 		return s.sendTeardown(t)
 	}
-	going, bodies := calls[:0], make([][]byte, 0, len(calls))
-	for _, c := range calls {
+	going, bodies, size := calls[:0], make([][]byte, 0, len(calls)), 0
+	for ; len(calls) > 0 && size < windowBytes; calls = calls[1:] {
+		c := calls[0]
 		body, err := s.body(c)
 		switch {
 		case err != nil:
 			s.handleRefusal(c, fmt.Errorf("encode: %w", err))
 		case body != nil:
-			going, bodies = append(going, c), append(bodies, body)
+			going, bodies, size = append(going, c), append(bodies, body), size+len(body)
 		}
 	}
+	s.putBack(calls)
 	if len(going) == 0 {
 		return nil
 	}
