@@ -52,10 +52,11 @@ func (t *Timestamp) UnmarshalJSON(b []byte) error {
 var stampLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05.999999999Z0700",
 	"2006-01-02T15:04:05.999999999", "2006-01-02"}
 
-// ParseTimestamp reads an ISO-8601 date-time. The error has Marathon's text (behaviour.md 1.2).
+// ParseTimestamp reads an ISO-8601 date-time whose year has four digits in UTC too, so that its text form can be read
+// again. The error has Marathon's text (behaviour.md 1.2).
 func ParseTimestamp(s string) (Timestamp, error) {
 	for _, l := range stampLayouts {
-		if v, err := time.Parse(l, s); err == nil {
+		if v, err := time.Parse(l, s); err == nil && v.UTC().Year() >= 0 && v.UTC().Year() <= 9999 {
 			return At(v), nil
 		}
 	}

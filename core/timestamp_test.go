@@ -24,6 +24,11 @@ func TestTimestampText(t *testing.T) {
 			t.Errorf("%s is written as %s", in, b)
 		}
 	}
+	for _, in := range []string{"9999-12-31T23:59:59-12:00", "0000-01-01T00:00:00+12:00"} {
+		if got, err := ParseTimestamp(in); err == nil {
+			t.Errorf("%s is taken, and would be stored as %s", in, got)
+		}
+	}
 	_, err := ParseTimestamp("yesterday")
 	var e *Error
 	if !errors.As(err, &e) || e.Kind != Invalid ||

@@ -30,6 +30,16 @@ func (w *Workflow) Step(id string) *WorkflowStep {
 	return nil
 }
 
+// FirstWith is the id of the first step that names a job. In each run its row holds the job's task for all of them.
+func (w *Workflow) FirstWith(job JobKey) string {
+	for n := range w.Steps {
+		if w.Steps[n].Job == job {
+			return w.Steps[n].ID
+		}
+	}
+	return ""
+}
+
 // Ancestors are the ids of all steps that come before one.
 func (w *Workflow) Ancestors(id string) map[string]bool {
 	found := map[string]bool{}
@@ -82,9 +92,22 @@ type When struct {
 	Value     Value  `json:"value"`
 }
 
-// Holds compares a value. Only two numbers or two texts have an order.
-func (w *When) Holds(v Value) bool {
-	a, b := v.decoded(), w.Value.decoded()
+// MaxOperand bounds the bytes of a value that a condition looks at, and of an element's item.
+const MaxOperand = 64 << 10
+
+// Holds reports whether the condition holds for each of the values. Only two numbers or two texts have an order.
+func (w *When) Holds(values []json.RawMessage) bool {
+	constant, seen := w.Value.decoded(), map[string]bool{}
+	for _, v := range values {
+		if !seen[string(v)] && !w.compare(Value{Raw: v}.decoded(), constant) {
+			return false
+		}
+		seen[string(v)] = true
+	}
+	return true
+}
+
+func (w *When) compare(a, b any) bool {
 	switch w.Op {
 	case "==", "!=":
 		return reflect.DeepEqual(a, b) == (w.Op == "==")
@@ -131,7 +154,7 @@ func (v Value) decoded() (x any) {
 
 // Text is the value in an environment: a string without its quotes, all else as JSON.
 func (v Value) Text() string {
-	if s, ok := v.decoded().(string); ok {
+	if s := ""; bytes.HasPrefix(v.Raw, []byte(`"`)) && json.Unmarshal(v.Raw, &s) == nil {
 		return s
 	}
 	return string(v.Raw)
@@ -142,7 +165,7 @@ type StepRun struct {
 	Run     string    `json:"run"` // Key of the run
 	ID      string    `json:"id"`
 	State   RunState  `json:"state"`
-	Task    *JobTask  `json:"task,omitempty"` // of the step's job, as it was when the run began
+	Task    *JobTask  `json:"task,omitempty"` // of the step's job, as it was when the run began; see FirstWith
 	Started Timestamp `json:"started,omitzero"`
 	Ended   Timestamp `json:"ended,omitzero"`
 	Message string    `json:"message,omitempty"`
@@ -158,6 +181,15 @@ type StepRun struct {
 
 // Key names the row of the step.
 func (s *StepRun) Key() string { return s.Run + "/" + s.ID }
+
+// Bytes is about the size of the task and the outputs that the row holds.
+func (s *StepRun) Bytes() int {
+	n := textBytes(reflect.ValueOf(s.Task))
+	for name, v := range s.Outputs {
+		n += len(name) + len(v.Raw)
+	}
+	return n
+}
 
 // Done reports whether the step has come to an end, whichever.
 func (s *StepRun) Done() bool { return s.State != StateWaiting && s.State != StateRunning }

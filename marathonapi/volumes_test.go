@@ -165,3 +165,13 @@ func TestExplainMissing(t *testing.T) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
+
+func TestExplainWhatIsBeingRemoved(t *testing.T) {
+	st := waitingApp(state.New())
+	st.RemoveSpec("/w")
+	s, _ := stillServer(st)
+	if w := send(s, "GET", "/v2/apps/w/explain", ""); w.Code != http.StatusNotFound ||
+		!strings.Contains(w.Body.String(), "is being removed") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

@@ -79,6 +79,7 @@ func TestImportJobs(t *testing.T) {
 		"/v1/jobs?embed=schedules": `[{"id":"child",` + run + `,"dependencies":[{"id":"on"}],"schedules":[]},
 			{"id":"on",` + run + `,"schedules":[{` + schedule + `,"enabled":true}]},
 			{"id":"off",` + run + `,"schedules":[{` + schedule + `,"enabled":false}]}]`,
+		"/v1/workflows":                `[{"id":"flow","steps":[]}]`,
 		"/v1/jobs/child?embed=history": never, "/v1/jobs/off?embed=history": never,
 		"/v1/jobs/on?embed=history": `{"history":{"successCount":41,"failureCount":0,"lastFailureAt":null,
 			"lastSuccessAt":"2024-02-29T02:00:09.000+0000","failedFinishedRuns":[],"successfulFinishedRuns":[
@@ -90,7 +91,8 @@ func TestImportJobs(t *testing.T) {
 		{"name":"Fetch","command":"true","schedule":"R/2020-01-01T00:00:00.000Z/PT1S","epsilon":"PT60S","disabled":false,
 		 "successCount":7,"errorCount":2,"lastSuccess":"2024-01-05T07:00:04.120Z","lastError":"","scheduleTimeZone":""}]`})
 
-	s.run(metronome+" --dry-run && stadion job list", 0, `3 jobs would be imported`, `no such job`)
+	s.run(metronome+" --dry-run && stadion job list", 0, `3 jobs would be imported`, `no such job`,
+		`has workflows, too`)
 	s.run(chronos, 1, `chronos/bad: .*soon`, `2 jobs imported`)
 	s.run(metronome+" > enabled && stadion job list | grep -c paused", 0, `^5$`)
 	s.run(metronome+" --force && stadion job history on | wc -l", 0, `3 jobs imported`, `^ *2$`)

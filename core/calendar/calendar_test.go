@@ -40,6 +40,7 @@ func TestCronForms(t *testing.T) {
 		"0 0 * * 5#3":         "2024-01-01T00:00 2024-01-19T00:00",
 		"0 0 * 2 5#5":         "2024-01-01T00:00 2036-02-29T00:00",
 		"0 0 * * SAT-SUN":     "2024-01-01T00:00 2024-01-06T00:00 2024-01-07T00:00 2024-01-13T00:00",
+		"0 0 * * SUN-SUN":     "2024-01-01T00:00 2024-01-07T00:00 2024-01-14T00:00",
 		"0 0 29 2 *":          "2096-03-01T00:00 2104-02-29T00:00",
 		"5/20  3 * * *":       "2024-01-01T03:05 2024-01-01T03:25 2024-01-01T03:45 2024-01-02T03:05",
 		"*/60 * * * *":        "2024-01-01T03:05 2024-01-01T04:00",
@@ -54,6 +55,7 @@ func TestCronForms(t *testing.T) {
 	}
 	for _, text := range []string{"", "@daily", "* * * *", "0 0 0 * * * *", "0 0 12 * * 1", "60 * * * *", "0 0 ? * 1",
 		"0 0 30-31 2 *", "*/0 * * * *", "0 0 1 1 * 2100", "TZ=UTC * * * * *", ", * * * *", "* * * * 8",
+		"0 0 1 JANJAN *", "0 0 1 1jan *", "0 0 1 jan1 *", "*-5 * * * *",
 		strings.Repeat("1,", maxExpression) + "1 * * * *"} {
 		if _, err := ParseCron(text, time.UTC); err == nil {
 			t.Errorf("%.30q is taken", text)
@@ -153,7 +155,8 @@ func TestIntervals(t *testing.T) {
 		}
 		follows(t, c[0]+" "+c[1], must(ParseInterval(c[1], zone, must(time.Parse(short, "2024-05-05T05:05")))), c[2])
 	}
-	for _, text := range []string{"", "R/P1D", "R-1//P1D", "R/noon/P1D", "R//1D", "R//PT0.5S", "R//P999999999999Y"} {
+	for _, text := range []string{"", "R/P1D", "R-1//P1D", "R/noon/P1D", "R//1D", "R//PT0.5S", "R//P999999999999Y",
+		"R//PT0.0001S", "R/9999-12-31T23:59:59-12:00/P1D"} {
 		if _, err := ParseInterval(text, nil, time.Time{}); err == nil {
 			t.Errorf("%q is taken", text)
 		}

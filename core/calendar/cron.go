@@ -28,8 +28,9 @@ var (
 		cron.StrictDays | cron.LenientSteps).WithMaxSearchYears(searchYears)
 	months = strings.NewReplacer("JAN", "1", "FEB", "2", "MAR", "3", "APR", "4", "MAY", "5", "JUN", "6", "JUL", "7",
 		"AUG", "8", "SEP", "9", "OCT", "10", "NOV", "11", "DEC", "12")
-	weekdays = strings.NewReplacer("-SUN", "-7", "SUN", "0", "MON", "1", "TUE", "2", "WED", "3", "THU", "4", "FRI", "5",
-		"SAT", "6")
+	weekdays = strings.NewReplacer("SUN-SUN", "0", "0-SUN", "0", "-SUN", "-7", "SUN", "0", "MON", "1", "TUE", "2",
+		"WED", "3", "THU", "4", "FRI", "5", "SAT", "6")
+	joined      = regexp.MustCompile(`(?i)[a-z\d][a-z]{2}[a-km-z]|[a-z]{3}\d|\*-`) // JANJAN would become 11
 	lastWeekday = regexp.MustCompile(`(\d)L`)
 	fieldsForm  = regexp.MustCompile(`^[\d*/#LW-]+([, ][\d*/#LW-]+)*$`)
 	yearsForm   = regexp.MustCompile(`^((\*|(19[7-9]|20\d)\d(-(19[7-9]|20\d)\d)?)(/\d+)?(,|$))+$`)
@@ -66,7 +67,7 @@ func parseExpression(text string) (*expression, error) {
 	}
 	normalize(f)
 	e := &expression{text: strings.Join(f, " "), everyHour: f[hourField][0] == '*'}
-	if !fieldsForm.MatchString(e.text) {
+	if !fieldsForm.MatchString(e.text) || joined.MatchString(text) {
 		return nil, errors.New("fields consist of numbers, names of months and days, and * , - / # L W")
 	}
 	if len(f) == yearField {

@@ -76,7 +76,7 @@ func ParseInterval(text string, zone *time.Location, now time.Time) (*Interval, 
 	if i.period, err = ParsePeriod(m[3]); err != nil {
 		return nil, err
 	}
-	if d := i.period.Duration(); d > 0 && d < time.Second {
+	if d := i.period.Duration(); d < time.Second && strings.ContainsAny(m[3], "123456789") {
 		return nil, errors.New("the period must be at least a second")
 	}
 	if m[2] != "" {
@@ -89,6 +89,9 @@ func ParseInterval(text string, zone *time.Location, now time.Time) (*Interval, 
 	i.wall = i.Start.UTC().Add(offsetAt(i.Start))
 	if m[2] != "" && zone != nil {
 		i.Start = onWallClock(i.wall, zone)
+	}
+	if year := i.Start.UTC().Year(); year < 0 || year > lastYear {
+		return nil, fmt.Errorf("the start must lie in the years 0 to %d, in UTC", lastYear)
 	}
 	return i, nil
 }

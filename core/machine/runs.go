@@ -190,6 +190,12 @@ func notLaunched(old *core.Instance, s *core.TaskStatus) bool {
 	return false
 }
 
+// forgotten: the agent is there and no longer knows the task, which may well have done its work, as after the restore
+// of a backup.
+func forgotten(s *core.TaskStatus) bool {
+	return s != nil && s.State == "TASK_GONE" && s.Reason == "RECONCILIATION"
+}
+
 // launchEnded lets a run go on whose instance was forgotten, in the same batch. A task in condition Scheduled was not
 // launched.
 func (m *Machine) launchEnded(i *core.Instance) {
@@ -223,7 +229,7 @@ func (m *Machine) launchEnded(i *core.Instance) {
 	case finished:
 		m.endRun(r, core.StateSucceeded, "")
 	default:
-		lost := conditionOf(offers.StatusUpdate{State: a.State}).Lost()
+		lost := conditionOf(offers.StatusUpdate{State: a.State}).Lost() && !forgotten(i.Tasks[0].Status)
 		m.attemptFailed(r, t, cmp.Or(a.Message, a.State), lost)
 	}
 }

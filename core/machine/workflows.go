@@ -10,8 +10,11 @@ import (
 	"stadion/core"
 )
 
-// maxStepOutputs bounds the bytes of the outputs that the elements of a step hand on together.
-const maxStepOutputs = 64 << 10
+const (
+	maxStepOutputs = 64 << 10 // bytes of the outputs that the elements of a step hand on together
+	maxPinned      = 1 << 20  // bytes of the jobs that one run has copies of
+	decodedAtOnce  = 10       // bytes of JSON that are read in one microsecond; see maxEffort
+)
 
 // PauseRun has the run of a workflow start nothing new, or go on. Result: the *core.Run.
 type PauseRun struct {
@@ -96,15 +99,20 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 	return m.putRun(r), nil
 }
 
-// pinTasks gives the steps that name a job its task as it is now.
+// pinTasks gives a run one copy of each job that its steps name, as it is now.
 func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
+	size := 0
 	for _, step := range w.Steps {
-		if e, ok := m.st.Job(step.Job); ok {
+		if e, ok := m.st.Job(step.Job); ok && w.FirstWith(step.Job) == step.ID {
 			s := *m.st.Step(r, step.ID)
 			s.Task = cmp.Or(s.Task, e.Task)
+			if size += s.Bytes(); size > maxPinned {
+				break
+			}
 			m.st.PutStep(&s)
 		}
 	}
+	m.effort += size / decodedAtOnce
 }
 
 // settleWorkflow derives from the rows of its steps what a run starts next, and whether it has ended.
@@ -182,19 +190,8 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 	if s.State = m.triggered(r, step); s.State != core.StateRunning {
 		return
 	}
-	if c := step.When; c != nil {
-		v, ok := m.operand(w, r, c.Reference, s)
-		if !ok {
-			return
-		}
-		each := []json.RawMessage{v.Raw}
-		if source, _, isOutput := strings.Cut(c.Reference, "."); isOutput && w.Step(source).ForEach != "" {
-			each = v.Items
-		}
-		if slices.ContainsFunc(each, func(x json.RawMessage) bool { return !c.Holds(core.Value{Raw: x}) }) {
-			s.State, s.Message = core.StateSkipped, "its condition on "+c.Reference+" does not hold"
-			return
-		}
+	if step.When != nil && !m.meets(w, r, step.When, s) {
+		return
 	}
 	total := 1
 	if step.ForEach != "" {
@@ -208,11 +205,36 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 			return
 		}
 	}
-	if step.Task == nil && s.Task == nil {
-		s.State, s.Message = core.StateFailed, "there is no job "+step.Job.Name()
+	if m.st.TaskOfStep(w, r, step) == nil {
+		s.State, s.Message = core.StateFailed, fmt.Sprintf(
+			"there is no job %s, or the jobs of the steps have more than %d bytes together", step.Job.Name(), maxPinned)
 		return
 	}
 	s.Started, s.Total = m.now, total
+}
+
+// meets reports whether the condition of a step holds. If not, the step has the state that follows from that.
+func (m *Machine) meets(w *core.Workflow, r *core.Run, c *core.When, s *core.StepRun) bool {
+	v, ok := m.operand(w, r, c.Reference, s)
+	if !ok {
+		return false
+	}
+	each := []json.RawMessage{v.Raw}
+	if source, _, isOutput := strings.Cut(c.Reference, "."); isOutput && w.Step(source).ForEach != "" {
+		each = v.Items
+	}
+	switch {
+	case len(each) == 1 && len(each[0]) > core.MaxOperand: // an earlier release took such parameters
+		s.State, s.Message = core.StateFailed, fmt.Sprintf("%s has more than %d bytes", c.Reference, core.MaxOperand)
+	case !m.batchHasRoom():
+		s.State = core.StateWaiting
+		m.jobs.runs.add(r.Path())
+	default:
+		if m.effort += (len(v.Raw) + len(c.Value.Raw)) / decodedAtOnce; !c.Holds(each) {
+			s.State, s.Message = core.StateSkipped, "its condition on "+c.Reference+" does not hold"
+		}
+	}
+	return s.State == core.StateRunning
 }
 
 // operand is the value of a reference. Without one the step waits for its source, is skipped with it, or fails.
@@ -298,6 +320,9 @@ func (m *Machine) closeStep(step *core.WorkflowStep, s *core.StepRun) {
 		}
 	}
 	for name, list := range lists {
+		if len(list) < s.Succeeded { // a condition on it would pass over the elements that said nothing
+			continue
+		}
 		if s.Outputs == nil {
 			s.Outputs = map[string]core.Value{}
 		}

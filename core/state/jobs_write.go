@@ -193,9 +193,19 @@ func weight(r *core.Run) int {
 	return max(1, len(r.Tasks)) + size/runBytes
 }
 
+// countStep adds a step that has ended to the size of the history, or with -1 takes it out.
+func (s *State) countStep(step *core.StepRun, by int) {
+	if step.Done() {
+		s.jobs.totals.History += by * (1 + step.Bytes()/runBytes)
+	}
+}
+
 // PutStep stores where a step stands.
 func (s *State) PutStep(step *core.StepRun) {
-	s.jobs.steps.Set(step.Key(), step)
+	if old, had := s.jobs.steps.Set(step.Key(), step); had {
+		s.countStep(old, -1)
+	}
+	s.countStep(step, 1)
 	s.record(TableStep, step.Key(), step)
 }
 
@@ -209,6 +219,7 @@ func (s *State) SweepRun() {
 		s.dropRun(r)
 	} else if step, ok := first(values(&s.jobs.steps, key+"/")); ok {
 		s.jobs.steps.Delete(step.Key())
+		s.countStep(step, -1)
 		s.record(TableStep, step.Key(), nil)
 	} else {
 		s.removedRuns.Delete(key)
@@ -242,6 +253,7 @@ func (s *State) loadJobRow(w Write) {
 		entry(core.JobKey(w.Key)).State = *v
 	case *core.StepRun:
 		s.jobs.steps.Set(w.Key, v)
+		s.countStep(v, 1)
 	case *core.Run:
 		s.countRun(v, 1)
 		if v.Element != nil {

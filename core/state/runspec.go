@@ -28,13 +28,21 @@ func (v *View) TaskOf(r *core.Run) (*core.Job, *core.JobTask) {
 	if !ok || step == nil {
 		return nil, nil
 	}
-	base := cmp.Or(step.Task, v.Step(parent, step.ID).Task)
+	base := v.TaskOfStep(j.Workflow, parent, step)
 	if base == nil {
 		return nil, nil
 	}
 	t := *base
 	t.Retry, t.TimeoutMs = *cmp.Or(step.Retry, &t.Retry), cmp.Or(step.TimeoutMs, t.TimeoutMs)
 	return j, &t
+}
+
+// TaskOfStep is what a step launches in a run; nil if the run has no copy of the job that the step names.
+func (v *View) TaskOfStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep) *core.JobTask {
+	if step.Task != nil {
+		return step.Task
+	}
+	return v.Step(r, w.FirstWith(step.Job)).Task
 }
 
 // AppOfRun is the definition of a run's instance. It is derived for each caller, who may change its Env, and never

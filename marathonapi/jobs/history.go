@@ -14,7 +14,7 @@ const (
 	maxImportedText = 2048 // bytes of the texts of a run, and of each of its tasks
 )
 
-var runID = regexp.MustCompile(`^[\w.:-]{1,200}$`)
+var runID = regexp.MustCompile(`^\w[\w.:-]{0,199}$`)
 
 // Rows are the runs as those of a job. The error names all that cannot be kept.
 func (h *History) Rows(key core.JobKey) ([]*core.Run, error) {

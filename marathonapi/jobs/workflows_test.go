@@ -180,9 +180,62 @@ func TestInvalidWorkflows(t *testing.T) {
 		{"/steps/0/job", workflow("", `{"id":"a","job":"j"}`)},
 		{"/steps/0", workflow("", `{"id":"a"}`)},
 		{"/schedule/cron", workflow(`,"schedule":{"cron":"daily"}`, step("a", ""))},
+		{"/parameters/p", workflow(`,"parameters":{"p":`+list(core.MaxOperand/2)+`}`,
+			step("a", `,"when":{"parameter":"p","op":"==","value":1}`))},
+		{"/parameters/p", workflow(`,"parameters":{"p":[`+list(core.MaxOperand/2)+`]}`, step("a", `,"forEach":"p"`))},
+		{"/parameters/p", workflow(`,"parameters":{"p":["a\u0000"]}`, step("a", ""))},
+		{"/parameters/p", workflow(`,"parameters":{"p":`+strings.Repeat("[", 101)+strings.Repeat("]", 101)+`}`,
+			step("a", ""))},
 		{"/parallelism", workflow(`,"parallelism":1001`, step("a", ""))},
 		{"/parameters/l", workflow(`,"parameters":{"l":`+list(core.MaxElements+1)+`}`, step("a", `,"forEach":"l"`))},
 	} {
 		r.equal(r.must(422, "POST /v1/workflows", c[1]).Get("details.#.path"), fmt.Sprintf("[%q]", c[0]))
 	}
+}
+
+// TestDearConditions: they take many batches, and all are decided in the end.
+func TestDearConditions(t *testing.T) {
+	r := newRig(t)
+	var steps []string
+	for n := range 50 {
+		steps = append(steps, step(fmt.Sprint("s", n), `,"when":{"parameter":"p","op":"!=","value":1}`))
+	}
+	r.flow(`,"parameters":{"p":`+list(core.MaxOperand/2-1)+`}`, steps...)
+	r.launch(50)
+}
+
+// TestCopiesOfJobsAreBounded: a run holds each job once, not too many bytes of them, and they count in the history.
+func TestCopiesOfJobsAreBounded(t *testing.T) {
+	r := newRig(t)
+	var steps []string
+	for n := range 12 {
+		if n%4 == 0 {
+			r.create(fmt.Sprint("j", n/4), "", `,"env":{"A":"`+strings.Repeat("x", 400_000)+`"}`)
+		}
+		steps = append(steps, fmt.Sprintf(`{"id":"s%d","job":"j%d"}`, n, n/4))
+	}
+	run := r.flow("", steps...)
+	r.failOver(time.Second)
+	r.equal(r.drain("FINISHED"), 8)
+	r.holds(r.must(200, "GET "+run, "").Get("steps.8.message"), "more than 1048576 bytes")
+	r.failOver(time.Second)
+	r.equal(r.snap.JobTotals().History*512/400_000, 2)
+}
+
+func TestAnOutputNeedsAllElements(t *testing.T) {
+	r := newRig(t)
+	run := r.flow(`,"parameters":{"l":[1,2]}`, step("a", `,"forEach":"l"`),
+		step("b", `,"after":["a"],"when":{"output":"a.score","op":">=","value":0.9}`))
+	tasks := r.launch(2)
+	r.output(204, tasks[1], `{"score":1}`)
+	r.tell("FINISHED", tasks...)
+	r.shows(run, "steps.#.state", `["SUCCEEDED","FAILED"]`)
+}
+
+// TestAForgottenTaskIsAnAttempt: it has ended since the backup that was restored, and must not run again.
+func TestAForgottenTaskIsAnAttempt(t *testing.T) {
+	r := newRig(t)
+	run := r.flow("", step("a", ""))
+	r.finish("GONE RECONCILIATION")
+	r.shows(run, "[state]", `["FAILED"]`)
 }

@@ -133,10 +133,12 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 		case !ok:
 			return ch, machine.ErrNoJob
 		case len(children) > 0:
-			children = slices.DeleteFunc(children, func(k core.JobKey) bool { return !c.May(auth.View, k) })
+			names := jobs.Names(slices.DeleteFunc(children, func(k core.JobKey) bool { return !c.May(auth.View, k) }))
+			if len(names) < len(children) {
+				names = append(names, "jobs that you may not view")
+			}
 			return ch, dialect.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]",
-				key.Name(),
-				strings.Join(jobs.Names(children), ", "))
+				key.Name(), strings.Join(names, ", "))
 		case !stop && len(e.Active()) > 0:
 			return ch, dialect.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStop)
 		}

@@ -1,8 +1,10 @@
 package workflows
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -54,6 +56,7 @@ type retry struct {
 
 const (
 	maxPauseMs  = 86_400_000
+	maxDepth    = 100     // of lists and objects in a value
 	maxConstant = 1 << 10 // bytes that a condition compares with, maybe for each element
 )
 
@@ -202,23 +205,55 @@ func checkReferences(w *core.Workflow, s *core.WorkflowStep, at string, bad *cor
 
 // checkParameters looks at values for the parameters of a workflow.
 func checkParameters(w *core.Workflow, values map[string]core.Value, bad *core.Violations) {
-	checkNames(values, "/parameters", bad)
+	checkValues(values, "/parameters", bad)
+	listed, compared := map[string]bool{}, map[string]bool{}
+	for _, s := range w.Steps {
+		if listed[s.ForEach] = true; s.When != nil {
+			compared[s.When.Reference] = true
+		}
+	}
+	long := func(raw json.RawMessage) bool { return len(raw) > core.MaxOperand }
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		items := values[name].Items
-		if _, known := w.Parameters[name]; !known {
-			bad.Add("/parameters/"+name, "the workflow has no such parameter")
-		} else if slices.ContainsFunc(w.Steps, func(s core.WorkflowStep) bool { return s.ForEach == name }) &&
-			(items == nil || len(items) > core.MaxElements) {
-			bad.Add("/parameters/"+name,
-				fmt.Sprintf("must be a list of at most %d elements for forEach", core.MaxElements))
+		v, at := values[name], "/parameters/"+name
+		switch _, known := w.Parameters[name]; {
+		case !known:
+			bad.Add(at, "the workflow has no such parameter")
+		case listed[name] && (v.Items == nil || len(v.Items) > core.MaxElements || slices.ContainsFunc(v.Items, long)):
+			bad.Add(at, fmt.Sprintf("must be a list of at most %d elements of up to %d bytes for forEach",
+				core.MaxElements, core.MaxOperand))
+		case compared[name] && long(v.Raw):
+			bad.Add(at, fmt.Sprintf("may have at most %d bytes, as a condition looks at it", core.MaxOperand))
 		}
 	}
 }
 
-func checkNames(values map[string]core.Value, at string, bad *core.Violations) {
+// checkValues looks at parameters or outputs.
+func checkValues(values map[string]core.Value, at string, bad *core.Violations) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !nameForm.MatchString(name) {
 			bad.Add(at+"/"+name, "a name consists of up to 64 letters, digits and _")
+		} else if !plain(values[name]) {
+			bad.Add(at+"/"+name, fmt.Sprintf("may be nested %d levels deep, and hold no NUL character", maxDepth))
 		}
 	}
+}
+
+// plain reports whether a value can be read back from its row, and stand in an environment.
+func plain(v core.Value) bool {
+	d := json.NewDecoder(bytes.NewReader(v.Raw))
+	d.UseNumber()
+	for depth := 0; depth <= maxDepth; {
+		token, err := d.Token()
+		switch text, _ := token.(string); {
+		case err != nil:
+			return true // its end: the syntax was checked with the body
+		case strings.ContainsRune(text, 0):
+			return false
+		case token == json.Delim('['), token == json.Delim('{'):
+			depth++
+		case token == json.Delim(']'), token == json.Delim('}'):
+			depth--
+		}
+	}
+	return false
 }

@@ -248,7 +248,7 @@ func putOutputs(c *dialect.Call) error {
 		return err
 	}
 	var bad core.Violations
-	if checkNames(cmd.Outputs, "", &bad); len(bad) > 0 {
+	if checkValues(cmd.Outputs, "", &bad); len(bad) > 0 {
 		return bad.Err(dialect.NotValid)
 	}
 	_, err := c.Submit(cmd)

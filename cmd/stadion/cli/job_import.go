@@ -87,6 +87,9 @@ func (c *call) readScheduler() (source *client.Client, all []definition, err err
 			all = append(all, d)
 		}
 	}
+	if flows, err := getJSON(c.ctx, source, "/v1/workflows"); err == nil && flows.Get("0.steps").Exists() {
+		c.log.line("%s has workflows, too, which are not imported: a backup takes them along.", from.Server)
+	}
 	if len(all) == 0 {
 		return nil, nil, fail(exitFailed, "%s has no jobs of Metronome or Chronos that you may see.", from.Server)
 	}
