@@ -106,10 +106,12 @@ func (o *objects) compare(ctx context.Context) {
 			}
 		}
 	}
+	owners := make(map[string]bool)
 	for _, x := range o.pods.List() { // the cluster removes pods whose owner is gone
-		for _, owner := range x.(metav1.Object).GetOwnerReferences() {
-			wanted["owner "+owner.Name] = true
-		}
+		owners[x.(*packedPod).owner.Value()] = true
+	}
+	for name := range owners {
+		wanted["owner "+name] = true
 	}
 	o.sweep(ctx, "service", o.services.List(), wanted, o.d.api.CoreV1().Services(namespace).Delete)
 	o.sweep(ctx, "budget", o.budgets.List(), wanted, o.d.api.PolicyV1().PodDisruptionBudgets(namespace).Delete)

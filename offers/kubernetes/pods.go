@@ -140,10 +140,10 @@ func (c *cluster) podSeen(seen *packedPod) {
 		slices.Sort(p.tasks)
 		c.pods[p.name], p.claims = p, claimsOf(o)
 	}
-	if p.seen != nil && !ended(o) && (p.seen.ended || p.seen.DeletionTimestamp != nil && o.DeletionTimestamp == nil) {
+	if p.seen != nil && !ended(o) && (p.seen.ended || p.seen.deleted && !seen.deleted) {
 		p.told, p.ending = nil, false // a restored cluster has brought it back (K-06)
 	}
-	p.uid, p.seen = seen.UID, seen
+	p.uid, p.seen = seen.uid, seen
 	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {
 		n := c.node(p.node)
 		n.ours[p.name] = p

@@ -2,7 +2,6 @@ package kubernetes
 
 import (
 	"context"
-	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -25,7 +24,7 @@ func ofRun(id core.TaskID) bool {
 }
 
 func (p *pod) unacknowledged() bool {
-	return p.seen != nil && slices.Contains(p.seen.Finalizers, finalizer)
+	return p.seen != nil && p.seen.finalized
 }
 
 // toAcknowledge marks the status whose acknowledgement lets the pod go.

@@ -84,7 +84,7 @@ func follow[T runtime.Object, K any](w *watches, from *cache.ListWatch, kind T, 
 			AddFunc: func(o any) { do(seen, o) },
 			UpdateFunc: func(old, o any) {
 				// Another pod has taken the name while no watch showed it. All else is known by its name alone.
-				if p, ok := old.(*packedPod); ok && p.UID != o.(*packedPod).UID {
+				if p, ok := old.(*packedPod); ok && p.uid != o.(*packedPod).uid {
 					do(gone, old)
 				}
 				do(seen, o)

@@ -35,10 +35,10 @@ type writer struct {
 	until   time.Time // nobody else can lead before
 
 	mu       sync.Mutex
-	wanted   map[string]*corev1.Pod // to be made, by name
-	unwanted map[string]deletion    // to be deleted, by name
-	jobs     map[string]job         // other writes, by what they do
-	done     sync.Cond              // something was made, deleted or given up
+	wanted   map[string]*packedPod // to be made, by name
+	unwanted map[string]deletion   // to be deleted, by name
+	jobs     map[string]job        // other writes, by what they do
+	done     sync.Cond             // something was made, deleted or given up
 }
 
 // job is a write that may be tried again.
@@ -56,7 +56,7 @@ func newWriter(d *Driver) *writer {
 	}
 	w := &writer{d: d, creates: workqueue.NewTypedRateLimitingQueue(limit()),
 		kills: workqueue.NewTypedRateLimitingQueue(limit()), others: workqueue.NewTypedRateLimitingQueue(limit()),
-		wanted: make(map[string]*corev1.Pod), unwanted: make(map[string]deletion), jobs: make(map[string]job)}
+		wanted: make(map[string]*packedPod), unwanted: make(map[string]deletion), jobs: make(map[string]job)}
 	w.done.L = &w.mu
 	return w
 }
@@ -111,8 +111,9 @@ func (w *writer) flush(ctx context.Context) error {
 
 // create makes a pod (K-01).
 func (w *writer) create(p *corev1.Pod) {
+	waiting := pack(p) // tens of thousands may wait for the API server
 	w.mu.Lock()
-	w.wanted[p.Name] = p
+	w.wanted[p.Name] = waiting
 	w.mu.Unlock()
 	w.creates.Add(p.Name)
 }
@@ -188,7 +189,7 @@ func (w *writer) createOne(name string) error {
 	if err := w.leads(ctx); err != nil {
 		return err
 	}
-	made, err := w.post(ctx, p)
+	made, err := w.post(ctx, p.unpack())
 	if err != nil && retryable(err) {
 		w.d.cfg.Log.Sugar().Warnf("create pod %s: %v; trying again", name, err)
 		return err
