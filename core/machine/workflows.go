@@ -106,10 +106,10 @@ func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 		if e, ok := m.st.Job(step.Job); ok && w.FirstWith(step.Job) == step.ID {
 			s := *m.st.Step(r, step.ID)
 			s.Task = cmp.Or(s.Task, e.Task)
-			if size += s.Bytes(); size > maxPinned {
-				break
+			if n := s.Bytes(); size+n <= maxPinned {
+				size += n
+				m.st.PutStep(&s)
 			}
-			m.st.PutStep(&s)
 		}
 	}
 	m.effort += size / decodedAtOnce
@@ -188,6 +188,11 @@ func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState 
 // openStep lets a step begin whose trigger and condition hold.
 func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
 	if s.State = m.triggered(r, step); s.State != core.StateRunning {
+		return
+	}
+	// Before the condition, which must be paid for only once.
+	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.st.Step(r, source).Done() {
+		s.State = core.StateWaiting
 		return
 	}
 	if step.When != nil && !m.meets(w, r, step.When, s) {

@@ -193,14 +193,19 @@ func TestInvalidWorkflows(t *testing.T) {
 	}
 }
 
-// TestDearConditions: they take many batches, and all are decided in the end.
+// TestDearConditions: they take many batches, are decided in the end, and hold up nothing while their steps wait.
 func TestDearConditions(t *testing.T) {
 	r := newRig(t)
-	var steps []string
+	steps := []string{step("a", ""), step("b", `,"after":["a"]`)}
 	for n := range 50 {
-		steps = append(steps, step(fmt.Sprint("s", n), `,"when":{"parameter":"p","op":"!=","value":1}`))
+		steps = append(steps, step(fmt.Sprint("s", n),
+			`,"after":["a","b"],"trigger":"anySucceeded","forEach":"b.l","when":{"parameter":"p","op":"!=","value":1}`))
 	}
 	r.flow(`,"parameters":{"p":`+list(core.MaxOperand/2-1)+`}`, steps...)
+	r.finish("FINISHED")
+	b := r.launch(1)[0]
+	r.output(204, b, `{"l":[1]}`)
+	r.tell("FINISHED", b)
 	r.launch(50)
 }
 
