@@ -76,7 +76,7 @@ func (t *attempt) launchApp(m *Match, got pieces, ports, volumes []Resource, hos
 		Name:        t.c.name,
 		TaskID:      string(id),
 		AgentID:     t.offer.Agent.ID,
-		Resources:   slices.Concat(got.all(), ports, volumes),
+		Resources:   got.with(ports, volumes),
 		Limits:      limits(a.ResourceLimits, scalars{cpus: milli(float64(a.CPUs)), mem: milli(float64(a.Mem))}),
 		Labels:      t.c.labels,
 		Discovery:   discovery(t.c.name, a.HostNetworking(), a.Networks, list),

@@ -314,7 +314,7 @@ func (t *attempt) launch(f *filter, volumes []Resource) Match {
 	got := t.take(f)
 	m := Match{Incarnation: t.inst.Incarnation + 1}
 	portRes := portResources(t.left, ports)
-	m.Consumed = slices.Concat(got.all(), portRes, volumes)
+	m.Consumed = got.with(portRes, volumes)
 	if t.c.app != nil {
 		t.launchApp(&m, got, portRes, volumes, hostPorts(ports))
 	} else {

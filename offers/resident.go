@@ -75,7 +75,7 @@ func (t *attempt) reserve() Match {
 				Problem: fmt.Sprintf("the id of volume %s would have %d characters, Mesos takes %d at most: shorten the id of the app or the path of the volume", v.ContainerPath, len(v.ID), maxID)}
 		}
 	}
-	plain := slices.Concat(scratch.all(), portResources(t.left, ports))
+	plain := scratch.with(portResources(t.left, ports), nil)
 	m.Consumed = slices.Concat(plain, disks)
 	var held, created []Resource
 	for i := range m.Consumed {

@@ -1,5 +1,7 @@
 package offers
 
+import "slices"
+
 // The kinds of disk (behaviour.md 5.3.2).
 type diskType int8
 
@@ -29,9 +31,9 @@ func diskKind(r *Resource) diskType {
 // pieces are consumed scalar resources by kind, each in the order of the offer.
 type pieces struct{ cpus, mem, disk, gpus []Resource }
 
-func (p *pieces) all() []Resource {
-	out := make([]Resource, 0, len(p.cpus)+len(p.mem)+len(p.disk)+len(p.gpus)+2)
-	return append(append(append(append(out, p.cpus...), p.mem...), p.disk...), p.gpus...)
+// with lists all pieces, then ports and volumes.
+func (p *pieces) with(ports, volumes []Resource) []Resource {
+	return slices.Concat(p.cpus, p.mem, p.disk, p.gpus, ports, volumes)
 }
 
 // take consumes the wanted scalars greedily in the order of the offer; each piece keeps role, reservation and

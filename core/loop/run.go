@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core"
 	"stadion/core/machine"
 )
 
@@ -146,7 +147,8 @@ func (l *Loop) closeBatch() bool {
 	l.seq++
 	l.batch.Seq = l.seq
 	c := &closed{l.batch, l.cfg.Machine.State().Snapshot(l.seq, l.cfg.Term, now), time.Now()}
-	l.batch, l.stepped = &machine.Batch{}, 0
+	// Batches of a storm are alike, and growing to their size would make three times as much garbage.
+	l.batch, l.stepped = &machine.Batch{Events: make([]core.Event, 0, len(c.Events))}, 0
 	if !c.NeedsCommit() {
 		l.release(c)
 		return true

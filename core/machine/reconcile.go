@@ -12,7 +12,7 @@ const (
 	reconcileFirstMs = 5000   // first repetition for unanswered tasks
 	reconcileMaxMs   = 300000 // longest time between repetitions
 	// instances looked at, or tasks asked for, in one batch: nobody waits for a million of them (P28)
-	reconcileStep = 10000
+	reconcileStep = 4000
 )
 
 // reconciliation asks an engine for the state of each of its tasks until each is known (D-23, behaviour.md 7.12). It

@@ -82,7 +82,7 @@ func (s *State) Flush() []Write {
 	if s.holes > 0 {
 		out = slices.DeleteFunc(out, func(w Write) bool { return w.Table == "" })
 	}
-	s.order, s.holes = nil, 0
+	s.order, s.holes = make([]Write, 0, len(out)), 0
 	s.dirty, s.created = emptied(s.dirty), emptied(s.created)
 	return out
 }

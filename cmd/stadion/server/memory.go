@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"os"
 	"runtime/debug"
 	rmetrics "runtime/metrics"
 	"time"
@@ -17,11 +18,37 @@ const (
 	minUnused        = 32 << 20    // bytes; less is not worth it
 )
 
+// While the heap is small it may grow further between two collections than Go's default allows: they take a fifth of the
+// CPU time of a large launch.
+const (
+	heapHeadroom = 192 << 20 // bytes of garbage that are borne for it
+	maxGCPercent = 300
+)
+
+// gcPercent is GOGC for a heap of which so many bytes live.
+func gcPercent(live uint64) int { return int(min(max(100*(heapHeadroom/(live+1)), 100), maxGCPercent)) }
+
+// paceCollector follows the size of the heap with gcPercent until ctx ends, unless the operator has set GOGC.
+func paceCollector(ctx context.Context) {
+	for set := 0; os.Getenv("GOGC") == ""; {
+		if percent := gcPercent(sampleMemory().live); percent != set { // setting it stops the world
+			set = percent
+			debug.SetGCPercent(percent)
+		}
+		select {
+		case <-time.After(memoryInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
 // memory is a sample of the memory of the process, in bytes.
 type memory struct {
 	allocated uint64 // since the process began
 	held      uint64 // taken from the system and not given back
-	unused    uint64 // of it: held by nothing that was alive at the last collection
+	live      uint64 // of the heap, at the last collection
+	unused    uint64 // held by nothing that was alive at the last collection
 }
 
 func sampleMemory() memory {
@@ -30,7 +57,7 @@ func sampleMemory() memory {
 		{Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/memory/classes/metadata/mspan/inuse:bytes"}}
 	rmetrics.Read(s)
 	at := func(n int) uint64 { return s[n].Value.Uint64() }
-	m := memory{allocated: at(0), held: at(1) - at(2)}
+	m := memory{allocated: at(0), held: at(1) - at(2), live: at(3)}
 	if used := at(3) + at(4) + at(5); used < m.held {
 		m.unused = m.held - used
 	}
