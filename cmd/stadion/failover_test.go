@@ -162,7 +162,7 @@ func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
 	before := next.tasks("/app")
 	wrote := make(chan int, 1)
 	go func() {
-		status, _, _ := zombie.call("POST", "/v2/apps", testApp("/ghost", 1))
+		status, _, _ := zombie.call("POST", "/v2/apps", testApp("/stray", 1))
 		wrote <- status
 	}()
 	time.Sleep(50 * time.Millisecond) // the request lies in its socket when it wakes up

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -67,6 +69,7 @@ func (b *bench) manyJobs() error {
 	few, err1 := post("few.")
 	err2 := w.postEach("/v1/jobs", b.jobs, func(k int) object { return dailyJob(fmt.Sprint("daily.", k)) })
 	many, err3 := post("many.")
+	time.Sleep(2 * settleTime) // until unused memory is given back
 	cpu := w.server.cpu()
 	time.Sleep(time.Duration(b.seconds) * time.Second)
 	cpu = w.server.cpu() - cpu
@@ -91,16 +94,27 @@ func (w *world) deploy(id string) (float64, error) {
 	return time.Since(began).Seconds(), err
 }
 
+// awaitDue defines n jobs that are due at one instant, and returns at that instant.
+func (w *world) awaitDue(name string, n int, command string, cpus float64) (core.Timestamp, error) {
+	due := core.At(time.Now().Add(10 * time.Second))
+	err := w.postEach("/scheduler/iso8601", n, func(k int) object {
+		return object{"name": fmt.Sprint(name, k), "command": command, "cpus": cpus,
+			"schedule": fmt.Sprintf("R/%s/P1D", due)}
+	})
+	time.Sleep(time.Until(due.Time()))
+	return due, err
+}
+
 // burst lets 1,000 jobs be due at one instant, and deploys an app at that instant.
 func (b *bench) burst(w *world) error {
 	alone, err := w.deploy("/alone")
-	due := core.At(time.Now().Add(10 * time.Second))
-	if err := errors.Join(err, w.postEach("/scheduler/iso8601", dueAtOnce, func(k int) object {
-		return object{"name": fmt.Sprint("burst", k), "command": "work", "schedule": fmt.Sprintf("R/%s/P1D", due)}
-	})); err != nil {
+	if err != nil {
 		return err
 	}
-	time.Sleep(time.Until(due.Time()))
+	due, err := w.awaitDue("burst", dueAtOnce, "work", 0.1)
+	if err != nil {
+		return err
+	}
 	beside, err := w.deploy("/beside")
 	err = errors.Join(err, w.until("all runs run", func() (bool, error) {
 		var m struct {
@@ -124,5 +138,38 @@ func (b *bench) burst(w *world) error {
 	b.addJobs("A3", "1,000 due at once: the last run is created", "s", last.Sub(due).Seconds(), 0.5)
 	b.addJobs("A3", "1,000 due at once: all tasks run", "s", running.Seconds(), 3)
 	b.addJobs("A10", fmt.Sprintf("a deployment at that instant ÷ alone (%.2f s)", alone), "", beside/alone, 2)
+	if _, err := w.awaitDue("too-large", dueAtOnce, "work", 1000); err != nil {
+		return err
+	}
+	time.Sleep(settleTime)
+	if beside, err = w.deploy("/beside-waiting"); err != nil {
+		return err
+	}
+	b.addJobs("A10", "a deployment while 1,000 runs wait ÷ alone", "", beside/alone, 1.5)
+	return nil
+}
+
+// realBurst is A4: jobs with real processes are due at once, each of which writes one byte.
+func (b *bench) realBurst() error {
+	const n = 200
+	w, err := newWorldOn([]string{"--simulated=false"}, 3)
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	file := filepath.Join(w.dir, "started")
+	due, err := w.awaitDue("real", n, "echo >> "+file, 0.1)
+	if err == nil {
+		err = w.until("all commands have run", func() (bool, error) {
+			info, err := os.Stat(file)
+			return err == nil && info.Size() == n, nil
+		})
+	}
+	if err != nil {
+		return err
+	}
+	b.add(measure{ID: "A4", What: "due at once: all commands have run", Unit: "s", Must: 10, Moonshot: 5, Judged: true,
+		Value: time.Since(due.Time()).Seconds(), Size: fmt.Sprint(n, " real processes")})
+	time.Sleep(settleTime) // their shims still write into the directory
 	return nil
 }

@@ -14,6 +14,7 @@ type lap struct {
 	seconds float64
 	cpu     float64 // seconds of the subject
 	master  float64 // seconds of the emulated Mesos meanwhile
+	store   float64 // seconds of etcd meanwhile
 	memory  float64 // KiB per instance that the subject grew by
 	kill    float64 // seconds until all are gone again
 	idle    float64 // share of a core while nothing happens
@@ -57,11 +58,13 @@ func (b *bench) lapOfServer(n int, more func(w *world, l *lap) error) (l lap, er
 	if err := w.launch("/warm", 1000); err != nil { // what a first launch allocates is not counted per instance
 		return l, err
 	}
+	master, store := w.master.cpu(), w.store.cpu()
 	rss, cpu, began := w.server.rss(), w.server.cpu(), time.Now()
 	if err := w.launch("/big", n); err != nil {
 		return l, err
 	}
 	l.seconds, l.cpu = time.Since(began).Seconds(), (w.server.cpu() - cpu).Seconds()
+	l.master, l.store = (w.master.cpu() - master).Seconds(), (w.store.cpu() - store).Seconds()
 	if more != nil {
 		l.memory = rss
 		err = more(w, &l)
@@ -123,13 +126,17 @@ func (b *bench) reportRace(ours, theirs, piped []lap) {
 		{ID: "P21", What: "RSS per instance", Unit: "KiB", Must: 2, Moonshot: 0.7, Judged: b.full, Size: size},
 		{ID: "P30", What: "idle CPU, nothing pending, offers suppressed", Unit: "% core", Must: 2, Moonshot: 0.2,
 			Judged: true, Size: size},
-		{ID: "P1w", What: "launch rate ÷ pipelined no-op framework", AtLeast: true, Size: size},
+		{ID: "P1w", What: "launch rate ÷ pipelined no-op framework", Must: 0.6, Moonshot: 0.8, AtLeast: true,
+			Judged: true, Size: size},
 		{ID: "P5w", What: "CPU per launch ÷ pipelined no-op framework", Size: size},
 		{ID: "raw", What: "launches of the no-op framework", Unit: "1/s", AtLeast: true, Size: size},
 		{ID: "raw", What: "launches of the server", Unit: "1/s", AtLeast: true, Size: size},
 		{ID: "raw", What: "CPU per launch, no-op framework", Unit: "µs", Size: size},
 		{ID: "raw", What: "CPU per launch, master of the no-op framework", Unit: "µs", Size: size},
 		{ID: "raw", What: "CPU per launch, server", Unit: "µs", Size: size},
+		{ID: "raw", What: "CPU per launch, master of the server", Unit: "µs", Size: size},
+		{ID: "raw", What: "CPU per launch, etcd", Unit: "µs", Size: size},
+		{ID: "raw", What: "time per launch, pipelined no-op framework", Unit: "µs", Size: size},
 	}
 	const perLap = 100_000
 	for i, v := range [][]float64{
@@ -146,6 +153,9 @@ func (b *bench) reportRace(ours, theirs, piped []lap) {
 		each(func(_, t lap) float64 { return t.cpu / n * 1e6 }),
 		each(func(_, t lap) float64 { return t.master / n * 1e6 }),
 		each(func(o, _ lap) float64 { return o.cpu / n * 1e6 }),
+		each(func(o, _ lap) float64 { return o.master / n * 1e6 }),
+		each(func(o, _ lap) float64 { return o.store / n * 1e6 }),
+		against(piped, func(_, t lap) float64 { return t.seconds / n * 1e6 }),
 	} {
 		list[i].spread(v)
 	}

@@ -84,6 +84,8 @@ func main() {
 		err = runNoop(os.Args[1], os.Args[2], os.Args[3])
 	case len(os.Args) == 5 && os.Args[1] == naiveForm:
 		err = runNaive(os.Args[2], os.Args[3], os.Args[4])
+	case len(os.Args) == 3 && os.Args[1] == relayForm:
+		err = runRelay(os.Args[2])
 	default:
 		good, err = runAll(os.Args[1:])
 	}
@@ -135,13 +137,15 @@ func (b *bench) parts() []part {
 		return []part{{[]string{"K1"}, b.podRace}, {[]string{"K2", "K3", "K4"}, b.largeCluster}}
 	}
 	return []part{
-		{[]string{"P1", "P2", "P5", "P7", "P21", "P30"}, b.race},
+		{[]string{"P1", "P1w", "P2", "P5", "P7", "P21", "P30"}, b.race},
 		{[]string{"G1"}, b.growthOfLaunch},
 		{[]string{"P6", "P16"}, b.beside},
 		{[]string{"P3"}, b.manyApps},
 		{[]string{"P8"}, b.rolling},
+		{[]string{"P8w"}, b.waves},
 		{[]string{"H1"}, b.checks},
 		{[]string{"P11", "P12", "P15", "P18", "G2", "G3"}, b.posting},
+		{[]string{"P11f"}, b.postingFloor},
 		{[]string{"P22"}, b.memory},
 		{[]string{"P31"}, b.unplaceable},
 		{[]string{"G5"}, b.growthOfAgents},
@@ -160,5 +164,6 @@ func (b *bench) parts() []part {
 		{[]string{"P32"}, b.updateStorm},
 		{[]string{"P4"}, b.againstNaive},
 		{[]string{"A3", "A7", "A9", "A10"}, b.manyJobs},
+		{[]string{"A4"}, b.realBurst},
 	}
 }

@@ -47,11 +47,19 @@ func (b *bench) lapOfMany() (float64, error) {
 		return 0, err
 	}
 	defer w.close()
+	if err := w.launch("/warm", 1000); err != nil { // as the other side does
+		return 0, err
+	}
 	began := time.Now()
 	if err := w.postMany("/m", b.many, perApp, clients); err != nil {
 		return 0, err
 	}
-	if err := w.until("all apps run", w.settled); err != nil {
+	if err := w.until("all apps run", func() (bool, error) { // a list of thousands of deployments would be work
+		time.Sleep(4 * pollEvery)
+		m, err := w.metrics()
+		active, told := m["deployments.active.gauge"]
+		return told && active == 0, err
+	}); err != nil {
 		return 0, err
 	}
 	return time.Since(began).Seconds(), nil

@@ -19,26 +19,30 @@ import (
 )
 
 var (
-	kills    = flag.Int("jobs.kills", 12, "how often the leader is killed")
-	count    = flag.Int("jobs.count", 10, "jobs that are due in each period")
-	period   = flag.Duration("jobs.period", 3*time.Second, "of their schedules, in whole seconds")
-	elements = flag.Int("jobs.elements", 40, "of the workflow that runs meanwhile")
+	kills     = flag.Int("jobs.kills", 12, "how often the leader is killed")
+	count     = flag.Int("jobs.count", 10, "jobs that are due in each period")
+	period    = flag.Duration("jobs.period", 3*time.Second, "of their schedules, in whole seconds")
+	elements  = flag.Int("jobs.elements", 40, "of the workflow that runs meanwhile")
+	simulated = flag.Bool("jobs.simulated", false, "start no processes, and judge by the master's launches alone")
 )
 
 // cluster is three servers, each of which is started again when it was killed.
 type cluster struct {
 	t       *testing.T
 	api     *harness.API
+	lives   *harness.Chronicle
 	args    map[string][]string // by host:port
 	servers map[string]*harness.Process
 }
 
 func newCluster(t *testing.T, dir string) *cluster {
 	harness.KillLeftovers(t, dir)
-	_, master := harness.Minimesos(t, dir, "--agents", "3", "--allocation_interval", "100")
+	_, master := harness.Minimesos(t, dir, "--agents", "3", "--allocation_interval", "100",
+		"--resources", "cpus:100;mem:100000", fmt.Sprint("--simulated=", *simulated), "--simulation", "duration=100ms")
 	ports := harness.NewPorts(t)
 	etcd := harness.StartEtcd(t, ports)
 	c := &cluster{t: t, args: map[string][]string{}, servers: map[string]*harness.Process{}}
+	c.lives = harness.FollowMaster(t, master, "")
 	for range 3 {
 		port := strconv.Itoa(ports.Next(t))
 		at := "127.0.0.1:" + port
@@ -126,6 +130,13 @@ func (c *cluster) judge(file string) {
 	awaitJob(c.t, c.api, "workflow/w", hasEnded)
 	for n := range *elements {
 		due[fmt.Sprint("element@", n)] = 1
+	}
+	c.lives.Judge(c.t)
+	harness.Await(c.t, patience, "the master tells of one task for each", func() (bool, string) {
+		return c.lives.Launches() == len(due), fmt.Sprint(c.lives.Launches(), " tasks for ", len(due))
+	})
+	if *simulated {
+		return
 	}
 	text, err := os.ReadFile(file)
 	if err != nil {

@@ -50,7 +50,7 @@ func TestTableOfUnknownTasks(t *testing.T) {
 			}
 			for _, a := range agents {
 				for _, kind := range []string{"RECONCILE", "KILL"} {
-					for _, id := range []string{"ghost", "done"} {
+					for _, id := range []string{"stray", "done"} {
 						t.Run(kind+" "+id+", "+a.name, func(t *testing.T) {
 							f.ask(t, kind, id, a.id)
 							state := a.state
@@ -94,7 +94,7 @@ func TestReconcile(t *testing.T) {
 	f.course(t, "r3", starting, running, ended("TASK_FINISHED", status0))
 	latest := reconciled("TASK_RUNNING", "Latest task state")
 	t.Run("one answer per entry, in order, duplicates too", func(t *testing.T) {
-		wanted := []string{"r1", "ghost", "r2", "r1"}
+		wanted := []string{"r1", "stray", "r2", "r1"}
 		var tasks list
 		for _, id := range wanted {
 			tasks = append(tasks, question(id, ""))

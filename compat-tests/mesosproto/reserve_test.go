@@ -210,10 +210,10 @@ func TestOperations(t *testing.T) {
 	t.Run("RECONCILE_OPERATIONS", func(t *testing.T) {
 		f.must(t, "RECONCILE_OPERATIONS", obj{"operations": list{
 			obj{"operation_id": obj{"value": "op-2"}, "agent_id": obj{"value": o.AgentID}},
-			obj{"operation_id": obj{"value": "ghost"}},
+			obj{"operation_id": obj{"value": "stray"}},
 			obj{"operation_id": obj{"value": "ghost2"}, "agent_id": obj{"value": o.AgentID}}}})
 		f.outcome(t, "op-2", "OPERATION_UNKNOWN", "Reconciliation: Operation is unknown")
-		f.outcome(t, "ghost", "OPERATION_UNKNOWN",
+		f.outcome(t, "stray", "OPERATION_UNKNOWN",
 			"Reconciliation: Operation is unknown and no 'agent_id' was provided")
 		f.outcome(t, "ghost2", "OPERATION_UNKNOWN", "Reconciliation: Operation is unknown")
 		f.must(t, "RECONCILE_OPERATIONS", obj{"operations": list{}})

@@ -62,8 +62,8 @@ func TestMasterRestart(t *testing.T) {
 		}
 	})
 	t.Run("task on an agent that the registry does not know is TASK_UNKNOWN at once", func(t *testing.T) {
-		g.ask(t, "RECONCILE", "ghost", "nosuch")
-		g.course(t, "ghost", reconciled("TASK_UNKNOWN", "Task is unknown"))
+		g.ask(t, "RECONCILE", "stray", "nosuch")
+		g.course(t, "stray", reconciled("TASK_UNKNOWN", "Task is unknown"))
 	})
 	now := g.offers(t, agentCount)
 	t.Run("agents keep their ids, offers start again at 0 of the new master", func(t *testing.T) {
@@ -91,10 +91,10 @@ func TestMasterRestart(t *testing.T) {
 			"Task launched with invalid offers: Offer "+all[1].ID+" is no longer valid"))
 	})
 	t.Run("unknown task, after the agents are back", func(t *testing.T) {
-		g.ask(t, "KILL", "ghost", "")
-		g.course(t, "ghost", reconciled("TASK_UNKNOWN", "Task is unknown"))
-		g.ask(t, "KILL", "ghost", o.AgentID)
-		g.course(t, "ghost", reconciled("TASK_GONE", "Task is unknown to the agent"))
+		g.ask(t, "KILL", "stray", "")
+		g.course(t, "stray", reconciled("TASK_UNKNOWN", "Task is unknown"))
+		g.ask(t, "KILL", "stray", o.AgentID)
+		g.course(t, "stray", reconciled("TASK_GONE", "Task is unknown to the agent"))
 	})
 	t.Run("KILL of a task of the time before", func(t *testing.T) {
 		g.must(t, "KILL", question("m1", ""))
@@ -126,8 +126,8 @@ func TestMasterRestartAgentsAway(t *testing.T) {
 				f.ask(t, kind, id, "")
 				f.ask(t, kind, id, o.AgentID)
 			}
-			f.ask(t, kind, "ghost", "nosuch")
-			f.course(t, "ghost", reconciled("TASK_UNKNOWN", "Task is unknown")) // answered behind the others
+			f.ask(t, kind, "stray", "nosuch")
+			f.course(t, "stray", reconciled("TASK_UNKNOWN", "Task is unknown")) // answered behind the others
 			f.never(t, "UPDATE", 0, func(e *event) bool { return e.Type == "UPDATE" })
 		})
 	}
@@ -141,8 +141,8 @@ func TestMasterRestartAgentsAway(t *testing.T) {
 	})
 	t.Run("one of another agent is not talked of as long as that is away", func(t *testing.T) {
 		f.ask(t, "RECONCILE", "nosuch", "")
-		f.ask(t, "RECONCILE", "ghost", "nosuch")
-		f.course(t, "ghost", reconciled("TASK_UNKNOWN", "Task is unknown"))
+		f.ask(t, "RECONCILE", "stray", "nosuch")
+		f.course(t, "stray", reconciled("TASK_UNKNOWN", "Task is unknown"))
 		f.never(t, "UPDATE", 0, func(e *event) bool { return e.Type == "UPDATE" })
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/compat-tests/harness"
 )
@@ -58,7 +59,7 @@ func TestDearDefinitions(t *testing.T) {
 		})}, "50"},
 		{"instances", 2000000000, nil, "200000"},
 	} {
-		others := w.clients()
+		others := w.clientsEvery(time.Millisecond)
 		body := app("/"+c.name, c.instances, c.more)
 		if c.bound != "" {
 			if a := w.api.Must(http.MethodPost, "/v2/apps", body, 422); !strings.Contains(string(a.Body), c.bound) {

@@ -124,9 +124,9 @@ func TestUpdatesGoneWild(t *testing.T) {
 		a.Updates.Acknowledged)
 
 	const id = "-9eb1-11e4-b5a4-02426a2b11c5"
-	ghost, older, failed, foreign := "steady.instance-00000001"+id+"._app.1", "steady.00000002"+id,
+	stray, older, failed, foreign := "steady.instance-00000001"+id+"._app.1", "steady.00000002"+id,
 		"steady.instance-00000003"+id+"._app.1", "job-17"
-	for task, state := range map[string]string{ghost: "TASK_RUNNING", older: "TASK_STAGING", failed: "TASK_FAILED",
+	for task, state := range map[string]string{stray: "TASK_RUNNING", older: "TASK_STAGING", failed: "TASK_FAILED",
 		foreign: "TASK_RUNNING"} {
 		w.fault("send_unknown_update", "host=127.0.0.1", "task="+task, "state="+state)
 	}
@@ -135,7 +135,7 @@ func TestUpdatesGoneWild(t *testing.T) {
 	a = w.awaitCallStats("every update is acknowledged, and the foreign task is killed", func(a callStats) bool {
 		return atRest(a) && a.Kills[unlaunched] > 0 && len(w.lives.Living()) == len(before)
 	})
-	wanted := map[string]bool{ghost: true, older: true, unlaunched: true}
+	wanted := map[string]bool{stray: true, older: true, unlaunched: true}
 	for task := range gone {
 		wanted[task] = true
 	}

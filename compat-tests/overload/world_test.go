@@ -152,7 +152,9 @@ type clients struct {
 
 const pace = 20 * time.Millisecond // between two requests
 
-func (w *world) clients() *clients {
+func (w *world) clients() *clients { return w.clientsEvery(pace) }
+
+func (w *world) clientsEvery(pause time.Duration) *clients {
 	w.Helper()
 	w.api.Must(http.MethodPut, "/v2/apps/poke", app("/poke", 0, nil), 200, 201)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -161,7 +163,7 @@ func (w *world) clients() *clients {
 	c.forgetPeak()
 	c.cpu, c.rss = c.used(), c.memory("VmRSS")
 	c.done.Go(func() {
-		tick := time.NewTicker(pace)
+		tick := time.NewTicker(pause)
 		defer tick.Stop()
 		for n := 0; ; n++ {
 			select {

@@ -67,13 +67,13 @@ func TestReplayedAndUnknownUpdates(t *testing.T) { // F20, F21
 	if a := c.CallStats().Updates; a.Made != 2 || a.Sent != 22 || a.Unacknowledged != 0 || a.AcknowledgedTooOften != 0 {
 		t.Errorf("%+v", a)
 	}
-	if c.SendUnknownUpdate("nowhere", "ghost", "TASK_RUNNING") || c.SendUnknownUpdate("agent1", "ghost", "TASK_BOGUS") {
+	if c.SendUnknownUpdate("nowhere", "stray", "TASK_RUNNING") || c.SendUnknownUpdate("agent1", "stray", "TASK_BOGUS") {
 		t.Error("there is no such agent, or state")
 	}
-	if !c.SendUnknownUpdate("agent1", "ghost", "TASK_RUNNING") || !c.StartForeignTask("agent1", "foreign") {
+	if !c.SendUnknownUpdate("agent1", "stray", "TASK_RUNNING") || !c.StartForeignTask("agent1", "foreign") {
 		t.Fatal("not sent")
 	}
-	st := f.update("ghost", mesos.TASK_RUNNING)
+	st := f.update("stray", mesos.TASK_RUNNING)
 	if a := c.CallStats().Updates; a.Unacknowledged < 1 {
 		t.Errorf("nobody has acknowledged it: %+v", a)
 	}

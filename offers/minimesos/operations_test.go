@@ -128,10 +128,10 @@ func TestOperationFeedback(t *testing.T) {
 	f.must(&scheduler.Call{Type: scheduler.Call_RECONCILE_OPERATIONS,
 		ReconcileOperations: &scheduler.Call_ReconcileOperations{
 			Operations: []scheduler.Call_ReconcileOperations_Operation{{OperationID: mesos.OperationID{
-				Value: "ghost"}}}}})
-	if st := status("ghost"); st.State != mesos.OPERATION_UNKNOWN ||
+				Value: "stray"}}}}})
+	if st := status("stray"); st.State != mesos.OPERATION_UNKNOWN ||
 		!strings.HasSuffix(st.GetMessage(), "and no 'agent_id' was provided") {
-		t.Errorf("ghost: %s", appendJSON(nil, st))
+		t.Errorf("stray: %s", appendJSON(nil, st))
 	}
 }
 

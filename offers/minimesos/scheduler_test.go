@@ -285,8 +285,8 @@ func TestBadOffersAndTasks(t *testing.T) {
 	c := testCluster(t, 2, nil)
 	f := newFramework(t, c, "web").subscribe()
 	offers := f.offers()
-	ghost := mesos.Offer{ID: mesos.OfferID{Value: "nosuch"}, AgentID: offers[0].AgentID}
-	f.accept([]mesos.Offer{ghost}, launchOp(testTask("g", &offers[0], 1)))
+	stray := mesos.Offer{ID: mesos.OfferID{Value: "nosuch"}, AgentID: offers[0].AgentID}
+	f.accept([]mesos.Offer{stray}, launchOp(testTask("g", &offers[0], 1)))
 	st := f.update("g", mesos.TASK_DROPPED)
 	if st.GetReason() != mesos.REASON_INVALID_OFFERS || st.UUID != nil ||
 		st.GetMessage() != "Task launched with invalid offers: Offer nosuch is no longer valid" {

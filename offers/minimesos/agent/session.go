@@ -173,8 +173,11 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 // awaitExec is the raw wait status of a process in a container. When ctx ends it is killed, for which Docker has no
 // call; its cgroup tells that the daemon's pid means the same process here.
 func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
-	for ; ; pause(t.agent.ctx, pollPause) {
-		state, err := t.agent.docker.ContainerExecInspect(t.agent.ctx, id)
+	asking, giveUp := context.WithCancel(t.agent.ctx)
+	defer giveUp()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(dockerTimeout, giveUp) })()
+	for ; ; pause(asking, pollPause) {
+		state, err := t.agent.docker.ContainerExecInspect(asking, id)
 		if err != nil || !state.Running {
 			return state.ExitCode << 8, err
 		}

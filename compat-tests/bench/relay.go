@@ -1,0 +1,91 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+)
+
+const relayForm = "-relay"
+
+// runRelay is the floor of P11: a server that reads nothing of a body, stores it under a fence as one row, and sends it
+// back.
+func runRelay(store string) error {
+	db, err := clientv3.New(clientv3.Config{Endpoints: []string{store}, Logger: zap.NewNop(),
+		DialTimeout: readyTimeout})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return err
+	}
+	fmt.Println("ready: http://" + l.Addr().String())
+	var rows atomic.Int64
+	fence := clientv3.Compare(clientv3.CreateRevision(keysOfServer+"seq"), ">", 0)
+	return http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(r.Body)
+		if err == nil {
+			_, err = db.Txn(r.Context()).If(fence).Then(clientv3.OpPut(fmt.Sprint("/relay/", rows.Add(1)),
+				string(body))).Commit()
+		}
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		_, _ = w.Write(body) // the client sees a short answer
+	}))
+}
+
+// postingFloor is P11f: the same bytes go to the server, to the relay and straight to etcd, by turns.
+func (b *bench) postingFloor() error {
+	w, err := newWorld(1)
+	if err != nil {
+		return err
+	}
+	defer w.close()
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	p, err := start(subjectCore, self, relayForm, w.store.said)
+	if err != nil {
+		return err
+	}
+	defer p.stop()
+	db, err := w.etcdClient()
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	relay := &world{url: p.said, client: w.client}
+	var text json.RawMessage
+	var took [3][]float64
+	for n := range 5 * b.posts {
+		for side, write := range []func(){
+			func() { text, err = w.do(http.MethodPost, "/v2/apps", app(fmt.Sprint("/extra/p-", n), 0)) },
+			func() { _, err = relay.do(http.MethodPost, "/", text) },
+			func() { _, err = db.Put(context.Background(), fmt.Sprint("/raw/", n), string(text)) },
+		} {
+			began := time.Now()
+			if write(); err != nil {
+				return err
+			}
+			took[side] = append(took[side], 1000*time.Since(began).Seconds())
+		}
+	}
+	post, relayed, put := median(took[0]), median(took[1]), median(took[2])
+	b.add(measure{ID: "P11f", What: "POST p50 to a bare relay ÷ put: the floor of P11", Value: relayed / put,
+		Size: fmt.Sprintf("server %s ms, relay %s ms, put %s ms", number(post), number(relayed), number(put))})
+	return nil
+}
