@@ -47,7 +47,8 @@ func TestUnusedMemory(t *testing.T) {
 }
 
 func TestGCPercent(t *testing.T) {
-	for live, want := range map[uint64]int{0: maxGCPercent, 60 << 20: 300, 90 << 20: 200, heapHeadroom: 100, 8 << 30: 100} {
+	for live, want := range map[uint64]int{0: maxGCPercent, 60 << 20: 300, 90 << 20: 200,
+		heapHeadroom: 100, 8 << 30: 100} {
 		if got := gcPercent(live); got != want {
 			t.Errorf("%d bytes: %d, want %d", live, got, want)
 		}
