@@ -160,6 +160,14 @@ func (v Value) Text() string {
 	return string(v.Raw)
 }
 
+// ValueBytes is the size of parameters or outputs with their names.
+func ValueBytes(values map[string]Value) (n int) {
+	for name, v := range values {
+		n += len(name) + len(v.Raw)
+	}
+	return n
+}
+
 // StepRun is where one step of one run stands.
 type StepRun struct {
 	Run     string    `json:"run"` // Key of the run
@@ -183,13 +191,7 @@ type StepRun struct {
 func (s *StepRun) Key() string { return s.Run + "/" + s.ID }
 
 // Bytes is about the size of the task and the outputs that the row holds.
-func (s *StepRun) Bytes() int {
-	n := textBytes(reflect.ValueOf(s.Task))
-	for name, v := range s.Outputs {
-		n += len(name) + len(v.Raw)
-	}
-	return n
-}
+func (s *StepRun) Bytes() int { return textBytes(reflect.ValueOf(s.Task)) + ValueBytes(s.Outputs) }
 
 // Done reports whether the step has come to an end, whichever.
 func (s *StepRun) Done() bool { return s.State != StateWaiting && s.State != StateRunning }

@@ -19,7 +19,6 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 )
 
 const (
@@ -47,8 +46,7 @@ func runNaive(url, store, wanted string) error {
 	if err != nil {
 		return err
 	}
-	db, err := clientv3.New(clientv3.Config{Endpoints: []string{store}, Logger: zap.NewNop(),
-		DialTimeout: readyTimeout})
+	db, err := dialEtcd(store)
 	if err != nil {
 		return err
 	}

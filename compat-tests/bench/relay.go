@@ -12,7 +12,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 )
 
 const relayForm = "-relay"
@@ -20,8 +19,7 @@ const relayForm = "-relay"
 // runRelay is the floor of P11: a server that reads nothing of a body, stores it under a fence as one row, and sends it
 // back.
 func runRelay(store string) error {
-	db, err := clientv3.New(clientv3.Config{Endpoints: []string{store}, Logger: zap.NewNop(),
-		DialTimeout: readyTimeout})
+	db, err := dialEtcd(store)
 	if err != nil {
 		return err
 	}

@@ -249,7 +249,8 @@ func runEtcd(dir string) error {
 }
 
 // etcdClient is a client of the world's etcd.
-func (w *world) etcdClient() (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{Endpoints: []string{w.store.said}, Logger: zap.NewNop(),
-		DialTimeout: readyTimeout})
+func (w *world) etcdClient() (*clientv3.Client, error) { return dialEtcd(w.store.said) }
+
+func dialEtcd(endpoint string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), DialTimeout: readyTimeout})
 }

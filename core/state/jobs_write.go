@@ -187,10 +187,7 @@ func weight(r *core.Run) int {
 	if r.Element != nil {
 		size, values = len(r.Element.Item), r.Element.Outputs
 	}
-	for name, v := range values {
-		size += len(name) + len(v.Raw)
-	}
-	return max(1, len(r.Tasks)) + size/runBytes
+	return max(1, len(r.Tasks)) + (size+core.ValueBytes(values))/runBytes
 }
 
 // countStep adds a step that has ended to the size of the history, or with -1 takes it out.
