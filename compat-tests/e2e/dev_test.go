@@ -327,9 +327,10 @@ func TestDevFullDisk(t *testing.T) {
 	free = fill(t, d.dir)
 	accepted := 0
 	harness.Await(t, deployLimit, "no room for another app", func() (bool, string) {
+		noise := make([]byte, 75<<10) // the store compresses its rows
+		rand.Read(noise)
 		answer, err := srv.Try("PUT", fmt.Sprint("/v2/apps/app", accepted),
-			map[string]any{"cmd": "true", "instances": 0,
-				"labels": map[string]any{"long": rand.Text() + strings.Repeat("x", 100<<10)}})
+			map[string]any{"cmd": "true", "instances": 0, "labels": map[string]any{"long": noise}})
 		if err == nil && answer.Status == http.StatusCreated {
 			accepted++
 		}
