@@ -18,7 +18,7 @@ var mayImport = map[string][]string{
 	"core/words":             {"core"},
 	"marathonapi/status":     {"core", "core/state", "core/explain", "core/words", "deployments", "offers"},
 	"core/observed":          {"core", "core/state", "offers", "deployments"},
-	"core/machine":           {"core", "core/state", "core/observed", "offers", "deployments"},
+	"core/machine":           {"core", "core/state", "core/observed", "offers", "offers/queue", "deployments"},
 	"core/explain":           {"core", "core/words", "core/state", "core/observed", "offers", "deployments"},
 	"core/store":             {"core", "core/state"},
 	"core/store/etcdtest":    {},
@@ -26,6 +26,7 @@ var mayImport = map[string][]string{
 	"core/probe":             {"core", "core/machine"},
 	"core/simulation":        {},
 	"offers":                 {"core"},
+	"offers/queue":           {"core", "core/state", "offers"},
 	"offers/inspect":         {"core"},
 	"offers/kubernetes":      {"core", "offers", "offers/inspect"},
 	"offers/mesos":           {"core", "offers", "offers/inspect"},
@@ -84,7 +85,8 @@ var onlyIn = map[string][]string{
 }
 
 // pure packages know no clock, no randomness of their own, no network and no context (design.md 2.1).
-var pure = []string{"core", "core/state", "core/machine", "core/observed", "core/explain", "offers", "deployments"}
+var pure = []string{"core", "core/state", "core/machine", "core/observed", "core/explain", "offers", "offers/queue",
+	"deployments"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
 	"go.uber.org/zap"}

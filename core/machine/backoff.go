@@ -50,33 +50,8 @@ func (m *Machine) resetBackoff(id core.PathID) {
 	for _, s := range m.st.SpecVersions(id) {
 		m.st.DropDelay(core.RefOf(s))
 	}
-	m.queue.rebuildNeeds(id)
-	m.requestOffers(id)
-}
-
-// delayed tells whether launches of a configuration must wait, and until when.
-func (m *Machine) delayed(ref core.ConfigRef) (until core.Timestamp, wait bool) {
-	if !m.st.Delayed() {
-		return 0, false
-	}
-	d, ok := m.st.Delay(ref)
-	if !ok || m.now >= d.Deadline() {
-		return 0, false
-	}
-	return d.Deadline(), true
-}
-
-// isDelayed tells whether the launch of an instance must wait.
-func (m *Machine) isDelayed(i *core.Instance) bool {
-	if !m.st.Delayed() { // as mostly
-		return false
-	}
-	spec, ok := m.specFor(i)
-	if !ok {
-		return false
-	}
-	_, wait := m.delayed(core.RefOf(spec))
-	return wait
+	m.queue.RebuildNeeds(id)
+	m.queue.RequestOffers(id)
 }
 
 // resetDelay is DELETE /v2/queue/{id}/delay.

@@ -41,21 +41,18 @@ func TestKinShareRefusals(t *testing.T) {
 	r.offer("y", cpus(2)...)
 	want("/a", 3, 2)
 	want("/b", 2, 1)
-	if n := r.m.queue.classes.Len(); n != 1 {
+	if n := r.m.queue.Size().Classes; n != 1 {
 		t.Errorf("%d classes", n)
 	}
 	r.put(`{"id":"/c","cpus":5}`) // asks for more
 	r.offer("z", cpus(1)...)
 	want("/a", 4, 3)
 	want("/c", 1, 1)
-	if d, _ := r.m.queue.waiting.Get("/a"); len(d.stats.LastOffers) != 0 || d.stats.Processed != 0 {
-		t.Errorf("a refusal of all is counted for each: %+v", d.stats)
-	}
 	r.up("/b", "big") // both find their place
 	if p, u, _, a := r.tallied("/b"); p != 4 || u != 3 || a != 2 {
 		t.Errorf("after the launch: %d processed, %d unused, %d agents", p, u, a)
 	}
-	if n := r.m.queue.classes.Len() + r.m.queue.unclassed.Len(); n != 0 {
+	if n := r.m.queue.Size().Classes + r.m.queue.Size().Unclassed; n != 0 {
 		t.Errorf("%d are still looked for", n)
 	}
 }
@@ -74,7 +71,7 @@ func TestSeveralVersionsWait(t *testing.T) {
 			r.m.put(c)
 		}
 	}
-	if r.offer("tiny", cpus(0.5)...); r.m.queue.unclassed.Len() != 1 {
+	if r.offer("tiny", cpus(0.5)...); r.m.queue.Size().Unclassed != 1 {
 		t.Fatal("not looked at one by one")
 	}
 	r.wait(2 * time.Second)

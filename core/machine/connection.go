@@ -58,7 +58,7 @@ func (m *Machine) fromEngine(ev EngineEvent) {
 	case offers.Received:
 		m.receive(c, e.Offers)
 	case offers.Rescinded:
-		m.queue.drop(func(s *heldOffer) bool { return s.from == c && s.offer.ID == e.OfferID })
+		m.queue.Rescind(c.engine, e.OfferID)
 	case offers.StatusUpdate:
 		m.statusUpdate(c, e)
 	case offers.InverseOffers:
@@ -77,7 +77,7 @@ func (m *Machine) fromEngine(ev EngineEvent) {
 // subscribed begins a connection: what the engine knows of us is told anew, and every task is asked for.
 func (m *Machine) subscribed(c *connection, e offers.Subscribed) {
 	c.connected, c.announced, c.since = true, false, m.now
-	m.queue.drop(func(s *heldOffer) bool { return s.from == c })
+	m.queue.RescindAll(c.engine)
 	known := m.st.Connection(c.engine).FrameworkID
 	m.st.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)
 	c.match.HomeRegion, c.match.FrameworkID = e.HomeRegion, e.FrameworkID
@@ -101,7 +101,7 @@ func (m *Machine) disconnected(c *connection, e offers.Disconnected) {
 		m.publish("scheduler_disconnected_event", "", nil)
 	}
 	c.connected = false
-	m.queue.drop(func(s *heldOffer) bool { return s.from == c })
+	m.queue.RescindAll(c.engine)
 	last := m.st.Connection(c.engine)
 	m.st.SetConnection(c.engine, false, last.MasterURL, last.HomeRegion)
 	m.log(true, "", "the connection to %s is lost: %s", c.engine, e.Reason)

@@ -5,6 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/observed"
+	"stadion/core/state"
 	"stadion/deployments"
 )
 
@@ -20,10 +21,8 @@ const (
 	topUpEveryMs = 5000 // a running action is looked at at least this often (behaviour.md 12.2)
 )
 
-// What Settle does in one batch is bounded in microseconds of a slow machine, as told by what it has to go through:
-// nobody may keep everybody else waiting with a definition that is dear. It goes on in the next batch.
+// Efforts, in the unit of state.MaxEffort.
 const (
-	maxEffort    = 20000
 	lookEffort   = 3  // to look at a spec
 	stepEffort   = 2  // for each spec and step of a deployment, when it goes to its next step
 	viewedAtOnce = 20 // instances of a spec that are listed in one microsecond
@@ -35,7 +34,7 @@ func (m *Machine) createdEnough() bool {
 	if m.created < createChunk {
 		return false
 	}
-	m.moreWork = true
+	m.budget.Continue()
 	return true
 }
 
@@ -44,16 +43,16 @@ func (m *Machine) createdEnough() bool {
 func (m *Machine) settleSpecs() {
 	for round := 0; m.dirty.Len() > 0; round++ {
 		if round == maxRounds {
-			m.moreWork = true
+			m.budget.Continue()
 			return
 		}
 		for _, id := range m.dirty.Keys() {
-			if !m.batchHasRoom() || m.createdEnough() {
+			if !m.budget.HasRoom() || m.createdEnough() {
 				return
 			}
 			m.dirty.Delete(id)
 			if !m.rateLimited(id) {
-				m.effort += lookEffort
+				m.budget.Spend(lookEffort)
 				m.settleSpec(id)
 			}
 		}
@@ -137,7 +136,7 @@ func (m *Machine) stopAll(spec core.PathID, victims []core.InstanceID, reason st
 		if n == stopChunk {
 			m.markDirty(spec)
 			delete(m.lastReconciled, spec)
-			m.effort = maxEffort
+			m.budget.Spend(state.MaxEffort)
 			return false
 		}
 		if i, ok := m.st.Instance(id); ok {
@@ -149,7 +148,7 @@ func (m *Machine) stopAll(spec core.PathID, victims []core.InstanceID, reason st
 
 // view collects what deployments.Next sees of a spec.
 func (m *Machine) view(a core.Action, d *core.Deployment) *deployments.SpecView {
-	m.effort += m.st.Counts(a.Spec).Instances / viewedAtOnce
+	m.budget.Spend(m.st.Counts(a.Spec).Instances / viewedAtOnce)
 	return observed.ForAction(&m.st.View, m.now, a, d)
 }
 
@@ -177,7 +176,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 
 // beginStep makes step n (1-based) the running one and announces it.
 func (m *Machine) beginStep(d *core.Deployment, n int) {
-	m.effort += stepEffort * (len(d.Specs) + len(d.Steps))
+	m.budget.Spend(stepEffort * (len(d.Specs) + len(d.Steps)))
 	c := *d
 	c.Current, c.StepAt = n, m.now
 	m.st.PutDeployment(&c)
@@ -245,7 +244,7 @@ func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
 			if i.Pod != a.Pod || i.Goal != core.GoalStopped || i.Orphaned() {
 				continue
 			}
-			if !m.batchHasRoom() {
+			if !m.budget.HasRoom() {
 				return false
 			}
 			m.setGoal(i, core.GoalDecommissioned, "DeletingApp")

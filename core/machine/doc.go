@@ -10,8 +10,7 @@ Step is cheap and only notes facts. Settle looks at the state as it is and deriv
 procedure, so after a failover the same function on the loaded tables goes on where the last leader was. The loop calls
 Settle once per batch, so a thousand status updates of one app cost one look at that app.
 
-Offers are served to all waiting specs in turns, oldest offer first (launch.go). Specs with a placement strategy choose
-before that among all offers that are held (placement.go).
+Package offers/queue decides which waiting instance gets which offer; the machine stores that (launch.go).
 
 The rows of instances are the ledger of reservations (reservations.go). Volumes that an agent offers and no row explains get
 a row of their own, so that they end only when somebody asks for it or nobody wants them for long (volumes.go).

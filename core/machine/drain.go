@@ -36,26 +36,16 @@ func (m *Machine) beginDrain(d core.Drain) error {
 func (m *Machine) endDrain(agentID string) {
 	m.st.RemoveDrain(agentID)
 	m.drainChanged(agentID)
-	for _, id := range m.queue.waiting.Keys() { // they have refused its offers for a while
-		m.requestOffers(id)
-	}
+	m.queue.RequestAllOffers() // waiting specs have refused its offers for a while
 }
 
 // drainChanged marks the offers that are held of an agent, and has the specs looked at that run there.
 func (m *Machine) drainChanged(agentID string) {
-	for _, s := range m.queue.held {
-		if s.offer.Agent.ID == agentID {
-			o := *s.offer // snapshots may show the old one
-			o.Drained = m.st.Drain(agentID) != nil
-			s.offer = &o
-		}
-	}
+	m.queue.SetDrained(agentID, m.st.Drain(agentID) != nil)
 	for i := range m.st.Instances() {
 		if i.Agent != nil && i.Agent.ID == agentID {
 			m.markDirty(i.Spec)
-			if d, waits := m.queue.waiting.Get(i.Spec); waits {
-				d.recount(i, m.st.Placed(i))
-			}
+			m.queue.Recount(i)
 		}
 	}
 }
@@ -92,7 +82,7 @@ func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool
 	if _, safe := m.st.SafeMode(); safe || m.st.DrainCount() == 0 {
 		return 0, false
 	}
-	m.effort += m.st.Counts(id).Instances / viewedAtOnce
+	m.budget.Spend(m.st.Counts(id).Instances / viewedAtOnce)
 	for i := range m.st.InstancesOf(id) {
 		if d := m.st.Leaving(i); d != nil && (!found || d.Since < since) {
 			since, found = d.Since, true

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -20,8 +21,8 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 		for again := true; again; again = r.m.Pending() {
 			turns++
 			r.m.Settle(r.now, b)
-			if most := maxEffort + 2*steps; r.m.effort > most {
-				t.Errorf("an effort of %d in one batch, more than %d", r.m.effort, most)
+			if most := state.MaxEffort + 2*steps; r.m.budget.Spent() > most {
+				t.Errorf("an effort of %d in one batch, more than %d", r.m.budget.Spent(), most)
 			}
 		}
 		return turns
@@ -33,7 +34,7 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 			Value: strings.Repeat("(?:.?){999}", steps/1000/2) + fmt.Sprintf("z|r1|%d", i)}}
 		ch.Put = append(ch.Put, a)
 	}
-	if n := settle(Request{ID: 1, Command: UpdateTree{Change: ch}}); n < apps*steps/2/maxEffort {
+	if n := settle(Request{ID: 1, Command: UpdateTree{Change: ch}}); n < apps*steps/2/state.MaxEffort {
 		t.Errorf("compiled in %d turns", n)
 	}
 	var list []offers.Offer
@@ -45,7 +46,7 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 	for n := range agents {
 		offer(fmt.Sprintf("s%d", n), fmt.Sprintf("other%d", n))
 	}
-	if n := settle(EngineEvent{Event: offers.Received{Offers: list}}); n < agents*apps*steps/2/maxEffort {
+	if n := settle(EngineEvent{Event: offers.Received{Offers: list}}); n < agents*apps*steps/2/state.MaxEffort {
 		t.Errorf("matched in %d turns", n)
 	}
 	for n := 0; len(launches(b)) < apps && n < apps; n++ { // what is left of an offer comes again

@@ -18,7 +18,7 @@ const (
 
 // runTimers does what has become due.
 func (m *Machine) runTimers() {
-	for m.batchHasRoom() {
+	for m.budget.HasRoom() {
 		t, ok := m.timers.pop(m.now)
 		if !ok {
 			return
@@ -33,7 +33,7 @@ func (m *Machine) onTimer(t timer) {
 		m.review(core.PathID(t.key))
 	case timerBackoff:
 		spec, _, _ := strings.Cut(t.key, "@")
-		m.requestOffers(core.PathID(spec))
+		m.queue.RequestOffers(core.PathID(spec))
 	case timerUnreachable:
 		m.unreachableDue(core.InstanceID(t.key))
 	case timerReconcileUnreachable:
@@ -43,7 +43,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerReservation:
 		m.reservationDue(core.InstanceID(t.key))
 	case timerTokens:
-		m.refillTokens()
+		m.queue.RefillTokens()
 		m.timers.set(timerTokens, "", m.now.Add(ms(m.cfg.LaunchTokenRefreshMs)))
 	case timerReconcile:
 		if c := m.connection(core.Engine(t.key)); c.connected {
@@ -57,14 +57,14 @@ func (m *Machine) onTimer(t timer) {
 		m.killOverdue()
 	case timerSweep:
 		m.sweepDelays()
-		m.forgetFailures()
+		m.queue.ForgetFailures()
 		m.sweepRoles()
 		m.timers.set(timerSweep, "", m.now+sweepMs)
 		m.startGC()
 	case timerLimiter:
 		m.resetLimiter()
-	case timerStats:
-		m.dropStats(core.PathID(t.key))
+	case timerDropStats:
+		m.queue.DropStats(core.PathID(t.key))
 	case timerDeadline:
 		m.deadlinePassed(t.key)
 	case timerUnreserve:
@@ -81,7 +81,7 @@ func (m *Machine) onTimer(t timer) {
 		m.jobs.runs.add(core.PathID(t.key))
 	case timerGC:
 		m.collectVersions()
-	case timerRevive:
+	case timerRevive, timerPublishStats:
 		// Being due is all: Settle looks at offers and roles after every event.
 	}
 }

@@ -17,12 +17,12 @@ func (m *Machine) startGC() {
 // names (behaviour.md 1.9, D-22). It looks only at specs that something happened to (state.State.Aged), at so many in
 // one go, and drops as much as a batch holds: neither many specs nor many versions keep anybody waiting (P24).
 func (m *Machine) collectVersions() {
-	for m.st.RootCount() > m.cfg.MaxVersions && m.batchHasRoom() {
+	for m.st.RootCount() > m.cfg.MaxVersions && m.budget.HasRoom() {
 		oldest, _ := m.st.OldestRoot()
 		m.st.DropRoot(oldest.Version)
 	}
 	for range gcSpecs {
-		if !m.batchHasRoom() {
+		if !m.budget.HasRoom() {
 			break
 		}
 		id, ok := m.st.NextGarbage()
@@ -44,7 +44,7 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 	if !present {
 		keep = 0
 		for range m.st.EndedInstances(id) {
-			if !m.batchHasRoom() {
+			if !m.budget.HasRoom() {
 				return false
 			}
 			m.st.DropEndedInstance(id)
@@ -55,7 +55,7 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 		if m.st.Used(id, v) || present && now.SpecVersion() == v {
 			continue
 		}
-		if !m.batchHasRoom() {
+		if !m.budget.HasRoom() {
 			return false
 		}
 		m.st.DropVersion(id, v)

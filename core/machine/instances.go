@@ -11,7 +11,7 @@ func (m *Machine) schedule(spec core.RunSpec, n int) {
 		n = createChunk
 		m.markDirty(spec.SpecID())
 		delete(m.lastReconciled, spec.SpecID())
-		m.moreWork = true
+		m.budget.Continue()
 	}
 	m.created += n
 	if spec.Resident() {
@@ -108,7 +108,7 @@ func (m *Machine) orphans(id core.PathID) {
 	}
 	m.log(true, id, "%d instances belong to no app or pod: ending them", len(all))
 	for _, i := range all {
-		if !m.batchHasRoom() {
+		if !m.budget.HasRoom() {
 			m.markDirty(id)
 			return
 		}

@@ -28,7 +28,7 @@ const (
 	// MaxRunsByHand bounds the live runs of a job up to which users may start more.
 	MaxRunsByHand = 1000
 	historyFloor  = 10 // ended runs of a job and result that the bound over all jobs leaves
-	jobEffort     = 10 // to look at a job or a run; see maxEffort
+	jobEffort     = 10 // to look at a job or a run; see state.MaxEffort
 )
 
 // jobWork is what Settle has to look at. It is derived from the rows when a term begins.
@@ -99,24 +99,24 @@ func (m *Machine) settleJobs() {
 	w := &m.jobs
 	for {
 		switch {
-		case len(w.runs.line) > 0 && m.batchHasRoom():
+		case len(w.runs.line) > 0 && m.budget.HasRoom():
 			m.settleRun(w.runs.take())
 		case len(w.jobs.line) > 0 && m.jobsHaveRoom():
 			m.settleJob(w.jobs.take())
 		default:
 			return
 		}
-		m.effort += jobEffort
+		m.budget.Spend(jobEffort)
 	}
 }
 
 // jobsHaveRoom leaves a part of the batch to offers, so that a burst of runs holds no deployment up.
 func (m *Machine) jobsHaveRoom() bool {
-	if len(m.queue.held) > 0 && (m.st.Pending() > m.cfg.MaxRows*3/4 || m.effort > maxEffort*3/4) {
-		m.moreWork = true
+	if m.queue.Size().Held > 0 && (m.st.Pending() > m.budget.MaxRows*3/4 || m.budget.Spent() > state.MaxEffort*3/4) {
+		m.budget.Continue()
 		return false
 	}
-	return m.batchHasRoom()
+	return m.budget.HasRoom()
 }
 
 func (m *Machine) settleJob(key core.JobKey) {
@@ -187,7 +187,7 @@ func beyond(e *state.JobEntry, keep int) (old []*core.Run) {
 // trimHistory holds the bound of one job (J-19).
 func (m *Machine) trimHistory(key core.JobKey) {
 	for _, r := range beyond(m.job(key), m.cfg.Jobs.HistoryCount) {
-		if !m.batchHasRoom() {
+		if !m.budget.HasRoom() {
 			m.jobs.jobs.add(key)
 			break
 		}
@@ -200,10 +200,10 @@ func (m *Machine) trimHistory(key core.JobKey) {
 
 // settleHistory holds the bound over all jobs with what room a batch has left.
 func (m *Machine) settleHistory() {
-	for m.st.HasRemovedRuns() && m.batchHasRoom() {
+	for m.st.HasRemovedRuns() && m.budget.HasRoom() {
 		m.st.SweepRun()
 	}
-	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.batchHasRoom() {
+	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.budget.HasRoom() {
 		t, ok := m.jobs.oldest.pop(math.MaxInt64)
 		if !ok {
 			return
@@ -214,7 +214,9 @@ func (m *Machine) settleHistory() {
 			m.trimHistory(key)
 		}
 	}
-	m.moreWork = m.moreWork || m.st.HasRemovedRuns()
+	if m.st.HasRemovedRuns() {
+		m.budget.Continue()
+	}
 }
 
 // count books the result of a run.

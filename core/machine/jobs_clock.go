@@ -8,7 +8,7 @@ import (
 const (
 	maxCatchUp    = 100   // missed instants that run, and that are counted one by one
 	missedAfterMs = 60000 // an instant counts as missed when its leader comes to it so much later
-	instantEffort = 2     // to find an instant; see maxEffort
+	instantEffort = 2     // to find an instant; see state.MaxEffort
 )
 
 // fire decides the instants of a job that are due and sets its timer. That an instant is decided and the run it starts
@@ -72,7 +72,7 @@ func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 		for range maxCatchUp {
 			from = s.Last(decided, from-1)
 		}
-		m.effort += maxEffort / 4
+		m.budget.Spend(state.MaxEffort / 4)
 		return from, core.SkipLimit
 	}
 	return s.Last(decided, m.now), core.SkipNoLeader
@@ -83,7 +83,7 @@ func (m *Machine) countInstants(s *core.Schedule, after, until core.Timestamp) (
 	for at := s.Next(after); at != 0 && at <= until && n < maxCatchUp; at = s.Next(at) {
 		n++
 	}
-	m.effort += n * instantEffort
+	m.budget.Spend(n * instantEffort)
 	return n
 }
 

@@ -9,17 +9,19 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/offers"
+	"stadion/offers/queue"
 )
 
 // Machine is the one writer of the state. It is not safe for concurrent use.
 type Machine struct {
-	cfg Config
-	st  *state.State
-	rnd *rand.Rand
+	cfg  Config
+	st   *state.State
+	rnd  *rand.Rand
+	seed rand.PCG // of rnd
 
-	now core.Timestamp // of the event in work
-	b   *Batch         // being filled
+	now    core.Timestamp // of the event in work
+	b      *Batch         // being filled
+	budget *state.Budget  // of the running Settle
 
 	timers         timers
 	dirty          btree.Set[core.PathID] // specs to look at in Settle
@@ -28,21 +30,19 @@ type Machine struct {
 	done          map[string]map[core.PathID]bool // actions of the running step that are done, by deployment
 	stalls        map[stallKey]*progress
 	wipes         []wipe // answers that wait until instances are gone
-	queue         launchQueue
+	queue         *queue.Queue
 	connections   []*connection        // one for each engine
 	unreviewed    map[core.PathID]bool // specs whose configurations are to be compared; see review
 	moving        map[core.PathID]bool // specs that leave drained agents; see moveOffDrained
 	limiter       replacementLimiter
 	safe          safeMode
 	jobs          jobWork
-	penalties     map[penaltyKey]*agentPenalty
-	lastOffers    btree.Map[string, *offers.Offer] // see noteAgent; by role and agent
-	began         core.Timestamp                   // of the term
+	began         core.Timestamp // of the term
 	rolesSweptAt  core.Timestamp
 	launching     btree.Map[core.InstanceID, core.Timestamp] // launched and not yet running: since
 	loggedTaskIDs map[core.TaskID]bool                       // task ids that made no sense and were logged
 	probes        map[probeKey]bool
-	// decommissioned and dead, but still holding a reservation, by freeingKey
+	// decommissioned and dead, but still holding a reservation, by unreserveKey
 	pendingUnreserve btree.Map[string, *unreserving]
 	renamed          map[string][]core.InstanceID // by the id of their reservation, which is not theirs
 	orphaned         map[core.InstanceID]int      // volumes of each that is kept for nobody
@@ -55,8 +55,6 @@ type Machine struct {
 	changed          []core.InstanceChanged       // see next
 	overdue          int                          // launches that took too long when last looked at
 	created          int                          // instances that this Settle has scheduled
-	effort           int                          // of this Settle so far; see maxEffort
-	moreWork         bool
 }
 
 // New makes a machine on a loaded state. The first event must be Begin.
@@ -64,12 +62,15 @@ func New(cfg Config, st *state.State) *Machine {
 	m := &Machine{cfg: cfg, st: st, timers: newTimers(), lastReconciled: make(map[core.PathID]core.Timestamp),
 		done: make(map[string]map[core.PathID]bool), stalls: make(map[stallKey]*progress),
 		loggedTaskIDs: make(map[core.TaskID]bool), unreviewed: make(map[core.PathID]bool),
-		probes: make(map[probeKey]bool), penalties: make(map[penaltyKey]*agentPenalty),
+		probes:  make(map[probeKey]bool),
 		renamed: make(map[string][]core.InstanceID), orphaned: make(map[core.InstanceID]int),
 		moving: make(map[core.PathID]bool), bares: make(map[string]core.Timestamp)}
 	for _, e := range cfg.Offers.Engines {
 		m.connection(e.Name)
 	}
+	m.rnd, m.budget = rand.New(&m.seed), st.NewBudget(cfg.MaxRows)
+	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens, AvoidAfter: cfg.AvoidAfter,
+		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs}, st, m.budget, m.rnd, planner{m})
 	m.limiter.init()
 	m.safe.init()
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
@@ -83,7 +84,7 @@ func (m *Machine) State() *state.State { return m.st }
 func (m *Machine) NextTimer() (core.Timestamp, bool) { return m.timers.next() }
 
 // Pending reports that Settle stopped because the batch was full and wants to go on in the next one.
-func (m *Machine) Pending() bool { return m.moreWork }
+func (m *Machine) Pending() bool { return m.budget.Unfinished() }
 
 // Step applies one event. What follows from the new state is derived later, by Settle.
 func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
@@ -108,7 +109,8 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 // Settle fires due timers, reconciles every spec that is marked dirty. It ends by taking
 // the journal into the batch.
 func (m *Machine) Settle(now core.Timestamp, b *Batch) {
-	m.now, m.b, m.moreWork, m.created, m.effort = now, b, false, 0, 0
+	m.now, m.b, m.created = now, b, 0
+	m.budget.Reset()
 	m.runTimers()
 	m.settleSpecs()
 	m.settleJobs()
@@ -128,14 +130,14 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 
 // gauge publishes the sizes that operators chart (behaviour.md 10.2).
 func (m *Machine) gauge() {
-	g := state.Gauges{Overdue: m.overdue, Ready: m.queue.ready.Len(), HeldOffers: len(m.queue.held),
-		Tokens:          m.queue.tokens,
+	size := m.queue.Size()
+	g := state.Gauges{Overdue: m.overdue, Ready: size.Ready, HeldOffers: size.Held, Tokens: size.Tokens,
 		OrphanedVolumes: m.orphanedVolumes}
 	for _, c := range m.connections {
 		g.Kills += c.kills.inFlight.Len() + c.kills.unanswered.Len()
 		g.KillAttempts += c.kills.attempts
 	}
-	if m.cfg.LaunchTokens > 0 && m.queue.tokens == 0 {
+	if m.cfg.LaunchTokens > 0 && size.Tokens == 0 {
 		g.TokensAt = m.timers.due[timer{kind: timerTokens}]
 	}
 	m.st.SetGauges(g)
@@ -150,19 +152,9 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 	m.b.Measurements = append(m.b.Measurements, Measurement{Kind: kind, Ms: took})
 }
 
-// batchHasRoom reports whether the batch can take more rows and Settle has time for them; if not, Settle goes on in the
-// next batch.
-func (m *Machine) batchHasRoom() bool {
-	if m.st.Pending() >= m.cfg.MaxRows || m.effort >= maxEffort {
-		m.moreWork = true
-		return false
-	}
-	return true
-}
-
 // begin prepares a term: everything volatile is derived from the loaded rows.
 func (m *Machine) begin(e Begin) {
-	m.rnd = rand.New(rand.NewPCG(e.Seed, e.Seed^0x9e3779b97f4a7c15))
+	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.began = m.now
 	for _, i := range slices.Collect(m.st.Instances()) {
 		i = m.clampFutureTimes(i)
@@ -183,7 +175,6 @@ func (m *Machine) begin(e Begin) {
 	m.timers.set(timerOverdue, "", m.now.Add(ms(overdueFirstMs)))
 	m.timers.set(timerSweep, "", m.now.Add(ms(sweepMs)))
 	if m.cfg.LaunchTokens > 0 {
-		m.queue.tokens = m.cfg.LaunchTokens
 		m.timers.set(timerTokens, "", m.now.Add(ms(m.cfg.LaunchTokenRefreshMs)))
 	}
 }

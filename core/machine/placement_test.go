@@ -157,8 +157,8 @@ func TestStrategyStatistics(t *testing.T) {
 		r := newRig(t)
 		r.put(app)
 		if b := r.give(r.sized(map[string]float64{"a": 1, "b": 2, "c": 3})...); answered(b) != 3 ||
-			len(r.m.queue.held) != 0 {
-			t.Errorf("%d answered, %d held", answered(b), len(r.m.queue.held))
+			r.m.queue.Size().Held != 0 {
+			t.Errorf("%d answered, %d held", answered(b), r.m.queue.Size().Held)
 		}
 		r.wait(2 * time.Second)
 		if s := r.m.st.Stats("/web"); s == nil || s.Processed != 3 || s.Unused != 3 ||

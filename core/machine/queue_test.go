@@ -44,10 +44,7 @@ func TestStatistics(t *testing.T) {
 		[]uint8{uint8(offers.InsufficientCpus), uint8(offers.InsufficientMemory)}) {
 		t.Errorf("all reasons of an offer: %v", got)
 	}
-	t.Run("an offer without reasons counts under UnfulfilledConstraint (D-11)", func(t *testing.T) {
-		if no := rejectionOf(nil); !slices.Equal(no.raw, []uint8{uint8(offers.UnfulfilledConstraint)}) {
-			t.Error(no)
-		}
+	t.Run("each offer counts under one reason (D-11)", func(t *testing.T) {
 		total := 0
 		for _, n := range s.Funnel {
 			total += n
@@ -297,7 +294,8 @@ func TestSoftAvoidance(t *testing.T) {
 		r := newRig(t)
 		id := fail(r, 3)
 		other := r.offerOf("good")
-		r.m.recordAgent(&other, other.Resources) // it was there, and comes no more
+		r.m.receive(r.m.connections[0], []offers.Offer{other})
+		r.m.queue.Rescind(core.Mesos, other.ID) // it was there, and comes no more
 		if n := launches(r.offer("bad")); len(n) > 0 {
 			t.Fatalf("launched %v", n)
 		}
@@ -344,7 +342,7 @@ func TestSoftAvoidance(t *testing.T) {
 		r := newRig(t)
 		id := fail(r, 3)
 		r.wait(6 * time.Minute)
-		if r.offer("bad"); r.get(id).Condition != core.Provisioned || len(r.m.penalties) > 0 {
+		if r.offer("bad"); r.get(id).Condition != core.Provisioned || r.m.queue.Size().Penalties > 0 {
 			t.Error("remembered")
 		}
 	})

@@ -95,11 +95,13 @@ func (m *Machine) settleReconciliation(c *connection) {
 		}
 	}
 	if !r.asking {
-		m.moreWork = m.moreWork || r.looking
+		if r.looking {
+			m.budget.Continue()
+		}
 		return
 	}
 	if r.asking = !m.askForTasks(c); r.asking {
-		m.moreWork = true
+		m.budget.Continue()
 		return
 	}
 	if r.due {

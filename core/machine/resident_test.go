@@ -654,7 +654,7 @@ func TestFullBatchEndsAStepOnce(t *testing.T) {
 	r := newRig(t)
 	one, other := r.resident(db), r.resident(strings.Replace(db, "/db", "/db2", 1))
 	r.change(core.Change{Remove: []core.PathID{"/db", "/db2"}})
-	r.m.cfg.MaxRows = 1
+	r.m.budget.MaxRows = 1
 	b := r.status(one, "TASK_KILLED")
 	b.add(r.status(other, "TASK_KILLED"))
 	b.add(r.wait(2 * time.Second))

@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/tidwall/btree"
 
@@ -72,27 +71,6 @@ func (m *Machine) addRole(role string) {
 	}
 }
 
-// requestOffers notes that a spec needs offers now, of whichever engine.
-func (m *Machine) requestOffers(id core.PathID) {
-	d, ok := m.queue.waiting.Get(id)
-	if !ok {
-		return
-	}
-	m.lookAgain(d)
-	for _, r := range d.roles {
-		for _, c := range m.connections {
-			c.role(r).needsRevive = true
-		}
-	}
-}
-
-// lookAgain matches a spec with the next offers, whatever was known of it.
-func (m *Machine) lookAgain(d *pendingSpec) {
-	d.blockedUntil = 0
-	m.queue.ready.Set(d.spec, d)
-	m.queue.reclassify(d)
-}
-
 // refuseRoles quarantines roles that the principal may not use; they are tried again after a while (D-49). The master
 // names all roles of the call that it refuses, not those that it means: of several at once each is soon tried alone.
 func (m *Machine) refuseRoles(c *connection, roles []string, why string) {
@@ -151,30 +129,14 @@ func (m *Machine) sweepRoles() {
 	}
 }
 
-// wants tells whether offers of a role could be used now: something waits whose delay is over, or a reservation is to
-// be freed.
+// wants tells whether offers of a role could be used now: to launch, or to free a reservation.
 func (m *Machine) wants(role string) bool {
-	m.classify()
-	found := false
-	m.queue.classes.Ascend(role+"\x00", func(key string, _ *schedulingClass) bool {
-		found = strings.HasPrefix(key, role+"\x00")
-		return false
-	})
-	for d := m.queue.unclassedAfter(""); d != nil && !found; d = m.queue.unclassedAfter(d.spec) {
-		if slices.Contains(d.roles, role) {
-			i, _, _ := m.candidate(d, role, nil, nil)
-			found = i != nil
-		}
-	}
-	if m.cfg.LaunchTokens > 0 && m.queue.tokens == 0 {
-		found = false
-	}
-	return found || m.looksForReservations(role) || m.pendingUnreserve.Len() > 0 && m.unreservesIn(role)
+	return m.queue.Wants(role) || m.looksForReservations(role) || m.pendingUnreserve.Len() > 0 && m.unreservesIn(role)
 }
 
 // updateRoles tells an engine for which roles offers are wanted, and asks again for specs that began to wait since.
 func (m *Machine) updateRoles(c *connection) {
-	if !c.connected || !m.classify() {
+	if !c.connected || !m.queue.Classify() {
 		return
 	}
 	m.retryRefused(c)

@@ -166,7 +166,7 @@ func (m *Machine) attemptUpdate(old, c *core.Instance) {
 		return
 	}
 	if c.Condition == core.Running && old.ActiveSince == 0 {
-		m.returnToken()
+		m.queue.ReturnToken()
 		if known && r.Attempts == 0 {
 			m.measure(RunRunning, r.Created)
 		}
@@ -337,23 +337,4 @@ func (m *Machine) settleEnding(r *core.Run) {
 	} else {
 		m.afterRun(r.Job)
 	}
-}
-
-// firstRunRank sorts behind all ids.
-const firstRunRank core.PathID = "~"
-
-// rank is the place of a spec in the order in which offers are served. Runs come behind apps and pods: those of high
-// priority first, then the oldest.
-func (m *Machine) rank(id core.PathID) core.PathID {
-	if !id.IsRun() {
-		return id
-	}
-	priority, since := 1, m.now
-	if r, ok := m.st.LiveRun(id); ok {
-		if j, _ := m.st.TaskOf(r); j != nil && j.HighPriority {
-			priority = 0
-		}
-		since = max(r.Created, r.RetryAt)
-	}
-	return core.PathID(fmt.Sprintf("%s%d%016d%s", firstRunRank, priority, since, id))
 }

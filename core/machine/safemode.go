@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/offers"
 )
 
 const (
@@ -92,24 +93,25 @@ func (s *masterDoubt) offers(agent string) {
 }
 
 // declineInSafeMode looks for agents that the state names among those that offer, and declines what is offered in safe
-// mode.
-func (m *Machine) declineInSafeMode(c *connection) {
-	var unused []*heldOffer
-	for _, s := range m.queue.held {
-		if s.from != c {
-			continue
-		}
-		if id := s.offer.Agent.ID; c.doubt.unconfirmed && (c.doubt.agents[id] || c.doubt.seen[id]) {
+// mode. It keeps the offers for a moment, undecided, while it is not known yet which agents the state names.
+func (m *Machine) declineInSafeMode(c *connection) (undecided bool) {
+	var unused []string
+	for o := range m.queue.Held(c.engine) {
+		if id := o.Agent.ID; c.doubt.unconfirmed && (c.doubt.agents[id] || c.doubt.seen[id]) {
 			m.trust(c)
 		}
-		unused = append(unused, s)
+		unused = append(unused, o.ID)
 	}
-	if !m.inSafeMode(c) || c.reconciling.looking || len(unused) == 0 {
-		return
+	if !m.inSafeMode(c) || len(unused) == 0 {
+		return false
 	}
-	m.queue.drop(func(s *heldOffer) bool { return s.from == c })
+	if c.reconciling.looking {
+		return true
+	}
+	m.queue.RescindAll(c.engine)
 	secs := float64(safeDeclineMs) / 1000
-	m.decline(unused, &secs)
+	m.call(c, offers.Decline{OfferIDs: unused, RefuseSeconds: &secs})
+	return false
 }
 
 // vanished notes an instance that ran and is lost without anybody's doing.

@@ -224,7 +224,11 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 	}
 	spec, known := m.specFor(c)
 	m.backoffAfter(old, c, u)
-	m.recordLaunch(old, c)
+	if c.Condition == core.Running && old.Condition != core.Running && old.ActiveSince == 0 {
+		m.measure(TaskRunning, c.Tasks[0].StagedAt)
+		m.queue.ReturnToken()
+	}
+	m.queue.RecordLaunch(old, c)
 	m.put(c)
 	m.publishStatus(old, c, k, u)
 	if broke {

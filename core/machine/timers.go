@@ -10,30 +10,30 @@ import (
 type timerKind uint8
 
 const (
-	timerSpec        timerKind = iota // look at a spec again; key: spec id
-	timerBackoff                      // a delay has passed; key: spec id, then @ and what passed
-	timerUnreachable                  // key: instance id
-	timerKillRetry                    // key: instance id
-	timerRevive                       // offers may be asked for again
-	timerTokens                       // launch tokens are filled up
-	timerReconcile                    // full reconciliation
-	timerRetry                        // repeat unanswered reconciliation
-	timerScale                        // scale check of all specs
-	timerOverdue                      // launches that take too long
-	timerSweep                        // delays, statistics; begins retention runs
-	timerReservation                  // key: instance id; a reservation was not used in time
-	timerLimiter                      // unreachable instances may be given up again
-	// key: spec id; statistics of a spec that waits no more are dropped; empty: some are to be published
-	timerStats
-	timerDeadline             // key: deployment id
-	timerUnreserve            // key: freeingKey; see whether a reservation is gone
-	timerGC                   // the collection of versions goes on
-	timerReconcileUnreachable // key: instance id; ask for what is out of sight
-	timerLook                 // see what agents hold reserved; begins lookRound
-	timerSafeMode             // people are told of it, again
-	timerOrphan               // key: instance id; its volumes are kept for nobody until then
-	timerJob                  // key: job; its next instant
-	timerRun                  // key: path of a run; a pause, a deadline or a time limit is over
+	timerSpec                 timerKind = iota // look at a spec again; key: spec id
+	timerBackoff                               // a delay has passed; key: spec id, then @ and what passed
+	timerUnreachable                           // key: instance id
+	timerKillRetry                             // key: instance id
+	timerRevive                                // offers may be asked for again
+	timerTokens                                // launch tokens are filled up
+	timerReconcile                             // full reconciliation
+	timerRetry                                 // repeat unanswered reconciliation
+	timerScale                                 // scale check of all specs
+	timerOverdue                               // launches that take too long
+	timerSweep                                 // delays, statistics; begins retention runs
+	timerReservation                           // key: instance id; a reservation was not used in time
+	timerLimiter                               // unreachable instances may be given up again
+	timerPublishStats                          // statistics of the queue are due
+	timerDropStats                             // key: id of a spec that waits no more
+	timerDeadline                              // key: deployment id
+	timerUnreserve                             // key: unreserveKey; see whether a reservation is gone
+	timerGC                                    // the collection of versions goes on
+	timerReconcileUnreachable                  // key: instance id; ask for what is out of sight
+	timerLook                                  // see what agents hold reserved; begins lookRound
+	timerSafeMode                              // people are told of it, again
+	timerOrphan                                // key: instance id; its volumes are kept for nobody until then
+	timerJob                                   // key: job; its next instant
+	timerRun                                   // key: path of a run; a pause, a deadline or a time limit is over
 )
 
 type timer struct {

@@ -67,7 +67,7 @@ func (m *Machine) othersStillLaunching(old, i *core.Instance) bool {
 // index brings the volatile indexes in line with a row; old is the one before, nil without.
 func (m *Machine) index(old, i *core.Instance) {
 	m.addRole(i.Role)
-	m.queue.follow(m, old, i)
+	m.queue.Follow(old, i)
 	if i.Reservation != nil || old != nil && old.Reservation != nil {
 		m.followReservation(old, i)
 		m.followOrphan(i.ID, i)
@@ -104,8 +104,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	}
 	m.stopProbes(i, false)
 	m.st.RemoveInstance(i.ID)
-	m.queue.follow(m, nil, i)
-	m.queue.uncount(i)
+	m.queue.Forget(i)
 	m.launching.Delete(i.ID)
 	m.killSettled(i.ID)
 	m.followReservation(i, nil)

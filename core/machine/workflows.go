@@ -13,7 +13,7 @@ import (
 const (
 	maxStepOutputs = 64 << 10 // bytes of the outputs that the elements of a step hand on together
 	maxPinned      = 1 << 20  // bytes of the jobs that one run has copies of
-	decodedAtOnce  = 10       // bytes of JSON that are read in one microsecond; see maxEffort
+	decodedAtOnce  = 10       // bytes of JSON that are read in one microsecond; see state.MaxEffort
 )
 
 // PauseRun has the run of a workflow start nothing new, or go on. Result: the *core.Run.
@@ -112,7 +112,7 @@ func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 			}
 		}
 	}
-	m.effort += size / decodedAtOnce
+	m.budget.Spend(size / decodedAtOnce)
 }
 
 // settleWorkflow derives from the rows of its steps what a run starts next, and whether it has ended.
@@ -121,7 +121,7 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	for _, step := range w.Steps {
 		free -= m.st.Step(r, step.ID).Underway()
 	}
-	m.effort += len(w.Steps)
+	m.budget.Spend(len(w.Steps))
 	done, failed, why := true, []string(nil), ""
 	for n := range w.Steps {
 		step := &w.Steps[n]
@@ -231,11 +231,11 @@ func (m *Machine) meets(w *core.Workflow, r *core.Run, c *core.When, s *core.Ste
 	switch {
 	case len(each) == 1 && len(each[0]) > core.MaxOperand: // an earlier release took such parameters
 		s.State, s.Message = core.StateFailed, fmt.Sprintf("%s has more than %d bytes", c.Reference, core.MaxOperand)
-	case !m.batchHasRoom():
+	case !m.budget.HasRoom():
 		s.State = core.StateWaiting
 		m.jobs.runs.add(r.Path())
 	default:
-		if m.effort += (len(v.Raw) + len(c.Value.Raw)) / decodedAtOnce; !c.Holds(each) {
+		if m.budget.Spend((len(v.Raw) + len(c.Value.Raw)) / decodedAtOnce); !c.Holds(each) {
 			s.State, s.Message = core.StateSkipped, "its condition on "+c.Reference+" does not hold"
 		}
 	}
@@ -265,7 +265,7 @@ func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.Workfl
 	free int) (started int) {
 	list, _ := m.st.Resolve(w, r, step.ForEach)
 	for ; s.Next < s.Total && started < free; s.Next++ {
-		if m.effort++; !m.batchHasRoom() {
+		if m.budget.Spend(1); !m.budget.HasRoom() {
 			m.jobs.runs.add(r.Path())
 			break
 		}
@@ -311,7 +311,7 @@ func (m *Machine) closeStep(step *core.WorkflowStep, s *core.StepRun) {
 	if s.State = core.StateSucceeded; float64(s.Failed) > bearable {
 		s.State = core.StateFailed
 	}
-	m.effort += s.Total / viewedAtOnce
+	m.budget.Spend(s.Total / viewedAtOnce)
 	lists, size := map[string][]core.Value{}, 0
 	for element := range m.st.Elements(s) {
 		for name, v := range element.Element.Outputs {

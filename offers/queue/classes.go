@@ -1,7 +1,8 @@
-package machine
+package queue
 
 import (
 	"container/heap"
+	"fmt"
 	"slices"
 
 	"github.com/tidwall/btree"
@@ -39,38 +40,36 @@ func classKey(role, class string, chooses bool) string {
 }
 
 // reclassify notes that the next instance of a spec may have other requirements now.
-func (q *launchQueue) reclassify(d *pendingSpec) {
+func (q *Queue) reclassify(d *pendingSpec) {
 	if d.classified {
 		d.classified = false
 		q.unclassified = append(q.unclassified, d)
 	}
 }
 
-// classify puts every spec whose requirements may have changed into its class. It reports whether that is
+// Classify puts every spec whose requirements may have changed into its class. It reports whether that is
 // done for all: where they are many or dear it goes on in the next batch.
-func (m *Machine) classify() (all bool) {
+func (q *Queue) Classify() (all bool) {
 	n := 0
-	for ; n < len(m.queue.unclassified); n++ {
-		if m.effort >= maxEffort {
-			m.moreWork = true
+	for ; n < len(q.unclassified); n++ {
+		if !q.budget.HasTime() {
 			break
 		}
-		d := m.queue.unclassified[n]
+		d := q.unclassified[n]
 		d.classified = true
-		if _, ready := m.queue.ready.Get(d.spec); ready && !d.removed {
-			m.assignClass(d)
+		if _, ready := q.ready.Get(d.spec); ready && !d.removed {
+			q.assignClass(d)
 		}
 	}
-	m.queue.unclassified = slices.Delete(m.queue.unclassified, 0, n)
-	return len(m.queue.unclassified) == 0
+	q.unclassified = slices.Delete(q.unclassified, 0, n)
+	return len(q.unclassified) == 0
 }
 
-func (m *Machine) assignClass(d *pendingSpec) {
-	q := &m.queue
+func (q *Queue) assignClass(d *pendingSpec) {
 	class := ""
 	d.first, d.firstNeed = nil, nil
 	if len(d.roles) == 1 && !d.mixed {
-		i, need, _ := m.candidate(d, d.roles[0], nil, nil)
+		i, need, _ := q.candidate(d, d.roles[0], nil, nil)
 		if _, ready := q.ready.Get(d.spec); !ready { // a delay holds it up
 			return
 		}
@@ -81,14 +80,14 @@ func (m *Machine) assignClass(d *pendingSpec) {
 	}
 	chooses := d.strategy != offers.PlaceFirst
 	if class == "" {
-		q.leaveClass(m, d)
+		q.leaveClass(d)
 		q.unclassed.Set(d.spec, d)
 		return
 	}
 	if k := d.class; k != nil && k.name == class && k.role == d.roles[0] && k.scored == chooses {
 		return
 	}
-	q.leaveClass(m, d)
+	q.leaveClass(d)
 	key := classKey(d.roles[0], class, chooses)
 	if d.spec.IsRun() {
 		key += "\x00runs"
@@ -100,11 +99,11 @@ func (m *Machine) assignClass(d *pendingSpec) {
 	}
 	k.members.Set(d.rank, d)
 	d.class, d.stats.Class, d.stats.Base, d.stats.Since = k, key, k.stats.OfferTally, k.rejections
-	m.markStatsDirty(d)
+	q.markStatsDirty(d)
 }
 
 // leaveClass takes a spec out of its class. It keeps the rejections that were counted for the class meanwhile.
-func (q *launchQueue) leaveClass(m *Machine, d *pendingSpec) {
+func (q *Queue) leaveClass(d *pendingSpec) {
 	q.unclassed.Delete(d.spec)
 	k := d.class
 	if k == nil {
@@ -121,10 +120,10 @@ func (q *launchQueue) leaveClass(m *Machine, d *pendingSpec) {
 		}
 	}
 	d.class, d.stats.Class, d.stats.Base, d.stats.Since = nil, "", state.OfferTally{}, 0
-	m.markStatsDirty(d)
+	q.markStatsDirty(d)
 	if k.members.Len() == 0 {
 		q.classes.Delete(k.key)
-		m.st.SetClassStats(k.key, nil)
+		q.st.SetClassStats(k.key, nil)
 	}
 }
 
@@ -137,19 +136,19 @@ func (d *pendingSpec) classOf(need *offers.Need, role string) *schedulingClass {
 }
 
 // rejectForClass counts an offer that fits no spec of the class.
-func (m *Machine) rejectForClass(k *schedulingClass, s *heldOffer, no *rejection) {
+func (q *Queue) rejectForClass(k *schedulingClass, s *heldOffer, no *rejection) {
 	k.rejections++
-	tallyOffer(&k.stats.OfferTally, m.now, no)
+	tallyOffer(&k.stats.OfferTally, q.planner.Now(), no)
 	if k.stats.LastOffers == nil {
 		k.stats.LastOffers = make(map[string]state.LastOffer)
 	}
-	keepLastOffer(k.stats.LastOffers, state.LastOffer{Offer: s.offer, Reasons: no.raw, At: m.now,
+	keepLastOffer(k.stats.LastOffers, state.LastOffer{Offer: s.offer, Reasons: no.raw, At: q.planner.Now(),
 		Number: k.rejections}, s.offer.Agent.ID)
-	k.dirty, m.queue.dirty = true, true
+	k.dirty, q.dirty = true, true
 }
 
 // unclassedAfter is the unclassed spec that follows another one in the order of ids.
-func (q *launchQueue) unclassedAfter(after core.PathID) *pendingSpec {
+func (q *Queue) unclassedAfter(after core.PathID) *pendingSpec {
 	_, next := follower(&q.unclassed, after)
 	return next
 }
@@ -219,7 +218,7 @@ func (t *turn) next() bool {
 
 // roundRobin lists the classes and specs that may use an offer of a role. Without all it leaves out those with a
 // placement strategy.
-func (q *launchQueue) roundRobin(role string, all bool) turns {
+func (q *Queue) roundRobin(role string, all bool) turns {
 	t := q.turns[:0]
 	q.classes.Ascend(role+"\x00", func(_ string, k *schedulingClass) bool {
 		if k.role != role {
@@ -246,18 +245,18 @@ func (q *launchQueue) roundRobin(role string, all bool) turns {
 }
 
 // offerToAll offers one offer to the waiting specs in turns, until none of them can use more of it.
-func (m *Machine) offerToAll(s *heldOffer, all bool) {
-	if s.cleanupOnly || m.queue.ready.Len() == 0 {
+func (q *Queue) offerToAll(s *heldOffer, all bool) {
+	if s.cleanupOnly || q.ready.Len() == 0 {
 		return
 	}
-	m.classify()
-	for line := m.queue.roundRobin(s.offer.Role, all); len(line) > 0 && m.hasRoom(s); m.classify() {
+	q.Classify()
+	for line := q.roundRobin(s.offer.Role, all); len(line) > 0 && q.hasRoom(s); q.Classify() {
 		t := &line[0]
 		stays := false
 		if t.class != nil {
-			stays = m.offerToClass(t, s)
-		} else if stays = !t.single.removed && m.tryLaunch(t.single, s, true); stays {
-			m.queue.lastServed = t.spec
+			stays = q.offerToClass(t, s)
+		} else if stays = !t.single.removed && q.tryLaunch(t.single, s, true); stays {
+			q.lastServed = t.spec
 			t.round++
 		}
 		if stays {
@@ -269,21 +268,21 @@ func (m *Machine) offerToAll(s *heldOffer, all bool) {
 }
 
 // offerToClass offers it to the next member of a class; false when none of them can use more of it.
-func (m *Machine) offerToClass(t *turn, s *heldOffer) bool {
+func (q *Queue) offerToClass(t *turn, s *heldOffer) bool {
 	k := t.class
 	if no := s.rejectionFor(k); no != nil {
-		m.rejectForClass(k, s, no)
+		q.rejectForClass(k, s, no)
 		return false
 	}
 	d, ok := k.members.Get(t.spec)
 	switch {
-	case ok && m.tryLaunch(d, s, false):
-		m.queue.lastServed = t.spec
+	case ok && q.tryLaunch(d, s, false):
+		q.lastServed = t.spec
 		t.rejected = 0
 	case !ok:
 	default:
 		if no := s.rejectionFor(k); no != nil {
-			m.rejectForClass(k, s, no)
+			q.rejectForClass(k, s, no)
 			return false
 		}
 		if t.rejected++; t.rejected >= k.members.Len() {
@@ -291,4 +290,23 @@ func (m *Machine) offerToClass(t *turn, s *heldOffer) bool {
 		}
 	}
 	return t.next()
+}
+
+// firstRunRank sorts behind all ids.
+const firstRunRank core.PathID = "~"
+
+// rank is the place of a spec in the order in which offers are served. Runs come behind apps and pods: those of high
+// priority first, then the oldest.
+func (q *Queue) rank(id core.PathID) core.PathID {
+	if !id.IsRun() {
+		return id
+	}
+	priority, since := 1, q.planner.Now()
+	if r, ok := q.st.LiveRun(id); ok {
+		if j, _ := q.st.TaskOf(r); j != nil && j.HighPriority {
+			priority = 0
+		}
+		since = max(r.Created, r.RetryAt)
+	}
+	return core.PathID(fmt.Sprintf("%s%d%016d%s", firstRunRank, priority, since, id))
 }

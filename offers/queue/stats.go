@@ -1,4 +1,4 @@
-package machine
+package queue
 
 import (
 	"maps"
@@ -16,10 +16,11 @@ const (
 )
 
 // countUnused counts an offer that did not fit, under its first reason (behaviour.md 4.5).
-func (m *Machine) countUnused(d *pendingSpec, s *heldOffer, no *rejection) {
-	m.markStatsDirty(d)
-	tallyOffer(&d.stats.OfferTally, m.now, no)
-	keepLastOffer(d.stats.LastOffers, state.LastOffer{Offer: s.offer, Reasons: no.raw, At: m.now}, s.offer.Agent.ID)
+func (q *Queue) countUnused(d *pendingSpec, s *heldOffer, no *rejection) {
+	q.markStatsDirty(d)
+	tallyOffer(&d.stats.OfferTally, q.planner.Now(), no)
+	keepLastOffer(d.stats.LastOffers, state.LastOffer{Offer: s.offer, Reasons: no.raw, At: q.planner.Now()},
+		s.offer.Agent.ID)
 }
 
 func tallyOffer(t *state.OfferTally, now core.Timestamp, no *rejection) {
@@ -37,8 +38,8 @@ func keepLastOffer(all map[string]state.LastOffer, o state.LastOffer, agent stri
 }
 
 // markStatsDirty notes that the statistics of a spec are to be published.
-func (m *Machine) markStatsDirty(d *pendingSpec) {
-	d.dirty, m.queue.dirty = true, true
+func (q *Queue) markStatsDirty(d *pendingSpec) {
+	d.dirty, q.dirty = true, true
 }
 
 // rejection is why an offer did not fit: all reasons in funnel order. It is shared and must not be changed.
@@ -76,15 +77,14 @@ func (d *pendingSpec) publish(now core.Timestamp) *state.QueueStats {
 	return &c
 }
 
-// publishStats makes the statistics visible to readers, each spec at most once per statsEveryMs.
-func (m *Machine) publishStats() {
-	q := &m.queue
+// PublishStats makes the statistics visible to readers, each spec at most once per statsEveryMs. It returns
+// when it has more to publish; 0: it has not.
+func (q *Queue) PublishStats() (again core.Timestamp) {
 	if !q.dirty {
-		return
+		return 0
 	}
-	if m.now < q.publishAt {
-		m.timers.ensure(timerStats, "", q.publishAt)
-		return
+	if q.planner.Now() < q.publishAt {
+		return q.publishAt
 	}
 	q.dirty = false
 	next := core.Timestamp(0)
@@ -94,7 +94,7 @@ func (m *Machine) publishStats() {
 			return false
 		}
 		at := published + core.Timestamp(statsEveryMs*(1+all*remembered/statsPerSecond))
-		if m.now >= at {
+		if q.planner.Now() >= at {
 			return true
 		}
 		q.dirty = true
@@ -105,27 +105,28 @@ func (m *Machine) publishStats() {
 	}
 	q.classes.Scan(func(key string, k *schedulingClass) bool {
 		if due(k.dirty, k.published, q.classes.Len(), len(k.stats.LastOffers)) {
-			m.st.SetClassStats(key, &state.ClassStats{OfferTally: k.stats.OfferTally,
+			q.st.SetClassStats(key, &state.ClassStats{OfferTally: k.stats.OfferTally,
 				LastOffers: maps.Clone(k.stats.LastOffers)})
-			k.dirty, k.published = false, m.now
+			k.dirty, k.published = false, q.planner.Now()
 		}
 		return true
 	})
 	q.waiting.Scan(func(id core.PathID, d *pendingSpec) bool {
 		if due(d.dirty, d.published, q.waiting.Len(), len(d.stats.LastOffers)) {
-			m.st.SetStats(id, d.publish(m.now))
+			q.st.SetStats(id, d.publish(q.planner.Now()))
 		}
 		return true
 	})
-	q.publishAt = max(next, m.now+statsLookMs)
+	q.publishAt = max(next, q.planner.Now()+statsLookMs)
 	if q.dirty {
-		m.timers.ensure(timerStats, "", q.publishAt)
+		return q.publishAt
 	}
+	return 0
 }
 
-// dropStats forgets the statistics of a spec.
-func (m *Machine) dropStats(id core.PathID) {
-	if id != "" && m.st.Stats(id) != nil {
-		m.st.SetStats(id, nil)
+// DropStats forgets the statistics of a spec.
+func (q *Queue) DropStats(id core.PathID) {
+	if q.st.Stats(id) != nil {
+		q.st.SetStats(id, nil)
 	}
 }

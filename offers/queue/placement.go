@@ -1,4 +1,4 @@
-package machine
+package queue
 
 import (
 	"cmp"
@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	scoresPerSettle = 100000 // offers that specs with a placement strategy rate or try in one batch
-	holdFraction    = 2      // offers are kept for them for 1/patience of the offer timeout
+	scoresPerBatch = 100000 // offers that specs with a placement strategy rate or try in one batch
+	holdFraction   = 2      // offers are kept for them for this fraction of the offer timeout
 )
 
 // placement gives specs with a placement strategy (offers.Strategy) the best of the held offers, in turns. It goes on
@@ -22,7 +22,7 @@ const (
 //	                     ├─ over: every offer is offered to all specs in turns, then answered (offerToAll)
 //	                     └─ not over: what has launches is answered, the rest is kept
 type placement struct {
-	m         *Machine
+	q         *Queue
 	limit     int                       // rows in the batch at which it stops
 	budget    int                       // that it still may take
 	exhausted map[*schedulingClass]bool // of whom one has tried everything in vain
@@ -30,9 +30,8 @@ type placement struct {
 
 // specsWithStrategy are the ready specs with a strategy, those first that have waited longest for their turn; others
 // tells whether there are ready specs without one.
-func (m *Machine) specsWithStrategy() (line []*pendingSpec, others bool) {
-	m.classify()
-	q := &m.queue
+func (q *Queue) specsWithStrategy() (line []*pendingSpec, others bool) {
+	q.Classify()
 	add := func(d *pendingSpec) {
 		if d.strategy == offers.PlaceFirst {
 			others = true
@@ -66,25 +65,25 @@ func (m *Machine) specsWithStrategy() (line []*pendingSpec, others bool) {
 
 // placeScored runs until no spec with a strategy can place any more, or the oldest offer has waited long enough for
 // that (over), or the batch has had enough.
-func (m *Machine) placeScored(line []*pendingSpec, others bool) (over bool) {
-	a := placement{m: m, limit: m.cfg.MaxRows, budget: scoresPerSettle, exhausted: map[*schedulingClass]bool{}}
+func (q *Queue) placeScored(line []*pendingSpec, others bool) (over bool) {
+	a := placement{q: q, limit: q.budget.MaxRows, budget: scoresPerBatch, exhausted: map[*schedulingClass]bool{}}
 	if others { // they get the other half
 		a.limit = max(1, a.limit/2)
 	}
-	for _, s := range m.queue.held {
-		if !m.batchHasRoom() {
+	for _, s := range q.held {
+		if !q.budget.HasRoom() {
 			return false
 		}
-		m.matchReservations(s)
+		q.matchReservations(s)
 	}
 	for len(line) > 0 {
-		share := max(1, (a.limit-m.st.Pending())/len(line))
+		share := max(1, (a.limit-q.st.Pending())/len(line))
 		again := line[:0]
 		for _, d := range line {
 			placed, enough := a.place(d, share)
 			if enough {
-				m.moreWork = true
-				return m.now >= m.queue.held[0].offer.ReceivedAt+core.Timestamp(m.cfg.OfferTimeoutMs/holdFraction)
+				q.budget.Continue()
+				return q.planner.Now() >= q.held[0].offer.ReceivedAt+core.Timestamp(q.cfg.OfferTimeoutMs/holdFraction)
 			}
 			if placed == share {
 				again = append(again, d)
@@ -96,45 +95,45 @@ func (m *Machine) placeScored(line []*pendingSpec, others bool) (over bool) {
 }
 
 // place launches up to n instances of a spec, each on the best offer. enough reports that the batch is full or the
-// looks are used up.
+// budget is used up.
 func (a *placement) place(d *pendingSpec, n int) (placed int, enough bool) {
-	m := a.m
+	q := a.q
 	if a.exhausted[d.class] {
-		d.scoredUpTo = m.queue.lastOffer
+		d.scoredUpTo = q.lastOffer
 		return 0, false
 	}
-	lots := a.scoreOffers(d)
+	ranked := a.scoreOffers(d)
 	var missed []scoredOffer
-	for placed < n && len(lots.list) > 0 {
-		if m.st.Pending() >= a.limit || !m.batchHasRoom() || a.budget <= 0 {
+	for placed < n && len(ranked.list) > 0 {
+		if q.st.Pending() >= a.limit || !q.budget.HasRoom() || a.budget <= 0 {
 			return placed, true
 		}
-		best := lots.list[0]
+		best := ranked.list[0]
 		a.budget--
-		if d.removed || !m.hasRoom(best.heldOffer) || !m.tryLaunch(d, best.heldOffer, false) {
-			heap.Pop(&lots)
+		if d.removed || !q.hasRoom(best.heldOffer) || !q.tryLaunch(d, best.heldOffer, false) {
+			heap.Pop(&ranked)
 			missed = append(missed, best)
 			continue
 		}
 		placed++
-		m.queue.lastScored = d.spec
-		if lots.sum {
-			lots.list[0].score += lots.score(best.heldOffer)
+		q.lastScored = d.spec
+		if ranked.sum {
+			ranked.list[0].score += ranked.score(best.heldOffer)
 		} else {
-			lots.list[0].score = lots.score(best.heldOffer)
+			ranked.list[0].score = ranked.score(best.heldOffer)
 		}
-		heap.Fix(&lots, 0)
-		if lots.counting { // whether it fits depends on where others are
+		heap.Fix(&ranked, 0)
+		if ranked.counting { // whether it fits depends on where others are
 			for _, l := range missed {
-				heap.Push(&lots, l)
+				heap.Push(&ranked, l)
 			}
 			a.budget -= len(missed)
 			missed = missed[:0]
 		}
 	}
-	if len(lots.list) == 0 {
-		d.scoredUpTo = m.queue.lastOffer
-		if placed == 0 && d.class != nil && len(m.penalties) == 0 {
+	if len(ranked.list) == 0 {
+		d.scoredUpTo = q.lastOffer
+		if placed == 0 && d.class != nil && len(q.penalties) == 0 {
 			a.exhausted[d.class] = true
 		}
 	}
@@ -170,23 +169,23 @@ func (l *scoredOffers) Pop() any {
 
 // scoreOffers lists the held offers that have not been tried for a spec yet.
 func (a *placement) scoreOffers(d *pendingSpec) scoredOffers {
-	m := a.m
+	q := a.q
 	needs := map[string]*offers.Need{}
 	for _, role := range d.roles {
-		if _, need, _ := m.candidate(d, role, nil, nil); need != nil {
+		if _, need, _ := q.candidate(d, role, nil, nil); need != nil {
 			needs[role] = need
 		}
 	}
 	l := scoredOffers{sum: offers.Accumulates(d.strategy), score: func(s *heldOffer) float64 {
-		return offers.Score(d.strategy, m.rnd, s.offer, s.free, needs[s.offer.Role])
+		return offers.Score(d.strategy, q.rnd, s.offer, s.free, needs[s.offer.Role])
 	}}
 	for _, need := range needs {
 		l.counting = l.counting || need.Compiled.Counting()
 	}
-	first, _ := slices.BinarySearchFunc(m.queue.held, d.scoredUpTo+1, func(s *heldOffer, n uint64) int {
+	first, _ := slices.BinarySearchFunc(q.held, d.scoredUpTo+1, func(s *heldOffer, n uint64) int {
 		return cmp.Compare(s.number, n)
 	})
-	for _, s := range m.queue.held[first:] {
+	for _, s := range q.held[first:] {
 		if needs[s.offer.Role] != nil && !s.cleanupOnly {
 			l.list = append(l.list, scoredOffer{s, l.score(s)})
 		}

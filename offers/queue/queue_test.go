@@ -1,0 +1,100 @@
+package queue
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// recorder is a planner for apps of one instance, for which no offer is large enough.
+type recorder struct {
+	Planner
+	declined map[core.Engine][]string
+}
+
+func (*recorder) Now() core.Timestamp                     { return 1 }
+func (*recorder) Revive(string)                           {}
+func (*recorder) DropStatsAt(core.PathID, core.Timestamp) {}
+
+func (*recorder) Reservations(*offers.Offer) ([]string, []offers.Operation) { return nil, nil }
+
+func (*recorder) Spec(i *core.Instance) (core.RunSpec, bool) {
+	a := &core.App{ID: i.Spec}
+	a.CPUs = 1
+	return a, true
+}
+
+func (r *recorder) Call(e core.Engine, c offers.Call) {
+	r.declined[e] = append(r.declined[e], strings.Join(c.(offers.Decline).OfferIDs, " "))
+}
+
+func newQueue(waiting ...core.PathID) (*Queue, *recorder) {
+	st, r := state.New(), &recorder{declined: map[core.Engine][]string{}}
+	q := New(Config{Offers: offers.Config{MaxInstancesPerOffer: 1}}, st, st.NewBudget(10), rand.New(&rand.PCG{}), r)
+	for _, id := range waiting {
+		i := &core.Instance{ID: core.NewInstanceID(id, "1"), Spec: id, Role: "*", Goal: core.GoalRunning,
+			Condition: core.Scheduled}
+		q.Follow(st.PutInstance(i), i)
+	}
+	return q, r
+}
+
+func (q *Queue) offer(engine core.Engine, id string) {
+	q.Hold(engine, &q.cfg.Offers, &offers.Offer{ID: id, Role: "*", Agent: &core.AgentInfo{ID: id}})
+}
+
+func TestRejectionCountsOncePerClass(t *testing.T) {
+	q, _ := newQueue("/a", "/b")
+	q.offer(core.Mesos, "1")
+	q.Match()
+	for _, d := range q.waiting.Values() {
+		if d.class.stats.Processed != 1 || d.stats.Processed != 0 || len(d.stats.LastOffers) != 0 {
+			t.Errorf("%s: %+v, its class %+v", d.spec, d.stats, d.class.stats)
+		}
+	}
+	if got := q.Size(); got != (Size{Ready: 2, Classes: 1}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestRejectionWithoutReasons is D-11.
+func TestRejectionWithoutReasons(t *testing.T) {
+	if no := rejectionOf(nil); !slices.Equal(no.raw, []uint8{uint8(offers.UnfulfilledConstraint)}) {
+		t.Error(no)
+	}
+}
+
+func TestEnginesAreAnsweredApart(t *testing.T) {
+	q, r := newQueue()
+	for _, id := range []string{"1", "2", "3"} {
+		for _, engine := range []core.Engine{"a", "b", "c"} {
+			q.offer(engine, id)
+		}
+	}
+	q.Rescind("a", "2")
+	q.RescindAll("b")
+	q.Match()
+	if want := (map[core.Engine][]string{"a": {"1 3"}, "c": {"1 2 3"}}); !reflect.DeepEqual(r.declined, want) {
+		t.Errorf("declined %v", r.declined)
+	}
+}
+
+func TestBoundsOfOffers(t *testing.T) {
+	q, r := newQueue()
+	for n := range maxHeldOffers {
+		q.offer(core.Mesos, strconv.Itoa(n))
+	}
+	if q.offer(core.Mesos, "more"); !slices.Equal(r.declined[core.Mesos], []string{"more"}) {
+		t.Errorf("declined %v", r.declined)
+	}
+	if q.Match(); q.Size().Held != maxHeldOffers-offersPerBatch || !q.budget.Unfinished() {
+		t.Errorf("%+v, unfinished: %v", q.Size(), q.budget.Unfinished())
+	}
+}
