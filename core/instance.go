@@ -70,15 +70,15 @@ type TaskName struct {
 // knows.
 func (t TaskID) Instance() (id InstanceID, ok bool) {
 	s := string(t)
-	at := strings.LastIndex(s, ".instance-")
-	if at <= 0 {
+	// It is read from its end, as names of specs and containers may hold the marker too.
+	if unnumbered, ok := strings.CutSuffix(strings.TrimRight(s, "0123456789"), "."); ok {
+		s = unnumbered
+	}
+	s = s[:max(0, strings.LastIndexByte(s, '.'))]
+	if at := strings.LastIndexByte(s, '.'); at <= 0 || !strings.HasPrefix(s[at:], ".instance-") {
 		return "", false
 	}
-	end := strings.IndexByte(s[at+1:], '.')
-	if end < 0 {
-		return "", false
-	}
-	return InstanceID(s[:at+1+end]), true
+	return InstanceID(s), true
 }
 
 // parseCurrent takes apart the one form that is made today, without the cost of an expression: this runs for every

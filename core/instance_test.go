@@ -139,3 +139,19 @@ func TestPaths(t *testing.T) {
 		t.Error("forms of a path differ from 6.1")
 	}
 }
+
+// TestMarkerInNames: specs and containers may be called like the parts of an id.
+func TestMarkerInNames(t *testing.T) {
+	for _, spec := range []PathID{"/a", "/a.instance-1", "/a.marathon-1.b.2", "/instance-1/2"} {
+		for _, container := range []string{AppContainer, "instance-1", "marathon-1", "7"} {
+			id := NewInstanceID(spec, "b4c1e2")
+			task := id.Task(container, 3)
+			if got, _ := task.Instance(); got != id || id.Spec() != spec {
+				t.Errorf("%s is of %s, of %s", task, got, id.Spec())
+			}
+			if got, err := ParseTaskID(task); got != (TaskName{id, spec, container, 3}) {
+				t.Errorf("%s: %+v, %v", task, got, err)
+			}
+		}
+	}
+}

@@ -552,3 +552,15 @@ func TestDependenciesHoldBack(t *testing.T) {
 		t.Error("not done")
 	}
 }
+
+// TestNameThatContinuesAnother: the ids of the instances of /db.instance-1 begin like those of /db.
+func TestNameThatContinuesAnother(t *testing.T) {
+	r := newRig(t)
+	r.running(`{"id":"/db.instance-1","instances":2}`)
+	if _, b := r.put(`{"id":"/db"}`); len(kills(b)) > 0 || r.m.st.Counts("/db").Waiting != 1 {
+		t.Errorf("kills %v; /db has %+v", kills(b), r.m.st.Counts("/db"))
+	}
+	if _, b := r.change(core.Change{Remove: []core.PathID{"/db"}, Force: true}); len(kills(b)) > 0 {
+		t.Errorf("its removal kills %v", kills(b))
+	}
+}

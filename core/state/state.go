@@ -127,7 +127,7 @@ func below(group core.PathID) string {
 	return string(group) + "/"
 }
 
-// instancePrefix begins the ids of all instances of a spec.
+// instancePrefix begins the ids of all instances of a spec, and may begin others: that of /db those of /db.instance-1.
 func instancePrefix(spec core.PathID) string { return spec.SafePath() + ".instance-" }
 
 // versionKey orders the versions of one spec by time.
@@ -206,7 +206,15 @@ func (v *View) Instance(id core.InstanceID) (*core.Instance, bool) { return v.in
 
 // InstancesOf iterates over the instances of a spec, in order of their ids.
 func (v *View) InstancesOf(spec core.PathID) iter.Seq[*core.Instance] {
-	return values(&v.instances, instancePrefix(spec))
+	return func(yield func(*core.Instance) bool) {
+		prefix := instancePrefix(spec)
+		v.instances.Ascend(core.InstanceID(prefix), func(id core.InstanceID, i *core.Instance) bool {
+			if i.Spec == spec {
+				return yield(i)
+			}
+			return strings.HasPrefix(string(id), prefix)
+		})
+	}
 }
 
 // Instances iterates over all instances, in order of their ids.
@@ -232,7 +240,7 @@ func (v *View) WaitingCount() int { return v.waiting.Len() - v.jobs.totals.Waiti
 func (v *View) WaitingOf(spec core.PathID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
 		for id := range prefixed(&v.waiting, instancePrefix(spec)) {
-			if i, ok := v.instances.Get(id); ok && !yield(i) {
+			if i, ok := v.instances.Get(id); ok && i.Spec == spec && !yield(i) {
 				return
 			}
 		}
@@ -312,7 +320,13 @@ func (v *View) ReadinessOf(spec core.PathID) iter.Seq[Readiness] {
 	if v.readiness.Len() == 0 {
 		return func(func(Readiness) bool) {}
 	}
-	return values(&v.readiness, instancePrefix(spec))
+	return func(yield func(Readiness) bool) {
+		for r := range values(&v.readiness, instancePrefix(spec)) {
+			if r.Instance.Spec() == spec && !yield(r) {
+				return
+			}
+		}
+	}
 }
 
 // Stall is what a deployment waits for.

@@ -11,7 +11,7 @@ import (
 	"stadion/core"
 )
 
-var specs = []core.PathID{"/a", "/a/b", "/a.b", "/a-b", "/g/c"}
+var specs = []core.PathID{"/a", "/a/b", "/a.b", "/a-b", "/g/c", "/a.instance-00000003"}
 
 func drawInstance(t *rapid.T, n int) *core.Instance {
 	spec := rapid.SampledFrom(specs).Draw(t, "spec")

@@ -1,6 +1,7 @@
 package words
 
 import (
+	"cmp"
 	"math"
 	"strconv"
 	"strings"
@@ -77,6 +78,10 @@ func Ago(t, now core.Timestamp) string {
 // Short is what people call an instance or a task: the first five digits of its UUID.
 func Short[ID ~string](id ID) string {
 	text := string(id)
+	if task, ok := any(id).(core.TaskID); ok {
+		instance, _ := task.Instance()
+		text = cmp.Or(string(instance), text)
+	}
 	if at := strings.LastIndex(text, ".instance-"); at >= 0 {
 		text = text[at+len(".instance-"):]
 	}
