@@ -68,15 +68,16 @@ func (t *attempt) launchApp(m *Match, got pieces, ports, volumes []Resource, hos
 	id := t.inst.ID.Task(core.AppContainer, m.Incarnation)
 	list := appPorts(a, host)
 	custom := t.customExecutor(a)
-	var executorRes []Resource
+	taskRes, executorRes := m.Consumed, []Resource(nil)
 	if custom != "" {
 		executorRes = got.split(t.c.executor)
+		taskRes = got.with(ports, volumes)
 	}
 	task := &TaskInfo{
 		Name:        t.c.name,
 		TaskID:      string(id),
 		AgentID:     t.offer.Agent.ID,
-		Resources:   got.with(ports, volumes),
+		Resources:   taskRes,
 		Limits:      limits(a.ResourceLimits, scalars{cpus: milli(float64(a.CPUs)), mem: milli(float64(a.Mem))}),
 		Labels:      t.c.labels,
 		Discovery:   discovery(t.c.name, a.HostNetworking(), a.Networks, list),

@@ -18,12 +18,26 @@ func (m *Machine) schedule(spec core.RunSpec, n int) {
 		n -= m.wake(spec, n)
 		n -= m.stillEnding(spec.SpecID())
 	}
-	for ; n > 0; n-- {
-		i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), m.uuid()), Spec: spec.SpecID(), Pod: spec.IsPod(),
+	for uuid := m.uuidsFor(spec.InstanceCount()); n > 0; n-- {
+		i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), uuid()), Spec: spec.SpecID(), Pod: spec.IsPod(),
 			Version: spec.SpecVersion(),
 			Role:    spec.SpecRole(), Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}
 		m.put(i)
 		m.announce(i)
+	}
+}
+
+// uuidsFor makes the ids of one batch for a spec of so many instances. If it needs several batches they ascend from a
+// random start, by steps that spread all instances over the whole range: scattered ids would make each batch copy all
+// of the table.
+func (m *Machine) uuidsFor(instances int) func() string {
+	if instances <= createChunk {
+		return m.uuid
+	}
+	high := m.rnd.Uint64()
+	return func() string {
+		high += m.rnd.Uint64() / uint64(instances/2)
+		return formatUUID(high, m.rnd.Uint64())
 	}
 }
 

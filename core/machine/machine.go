@@ -296,8 +296,9 @@ func signed(data []byte) []int8 {
 }
 
 // uuid makes a random UUID (version 4) from the machine's generator.
-func (m *Machine) uuid() string {
-	a, b := m.rnd.Uint64(), m.rnd.Uint64()
+func (m *Machine) uuid() string { return formatUUID(m.rnd.Uint64(), m.rnd.Uint64()) }
+
+func formatUUID(a, b uint64) string {
 	a = a&^uint64(0xf000) | 0x4000
 	b = b&^(uint64(3)<<62) | 1<<63
 	return fmt.Sprintf("%08x-%04x-%04x-%04x-%012x", a>>32, a>>16&0xffff, a&0xffff, b>>48, b&0xffffffffffff)

@@ -52,10 +52,13 @@ func (e *etcd) apply(ctx context.Context, g guard, ops []op) (txnResult, error) 
 		}
 	}
 	then := make([]clientv3.Op, len(ops))
+	put := clientv3.OpPut("", "") // each call of it allocates an Op and copies the value
 	for i, o := range ops {
 		switch o.kind {
 		case opPut:
-			then[i] = clientv3.OpPut(o.key, string(o.value))
+			then[i] = put
+			then[i].WithKeyBytes([]byte(o.key))
+			then[i].WithValueBytes(o.value)
 		case opDelete:
 			then[i] = clientv3.OpDelete(o.key)
 		case opDeleteTree:

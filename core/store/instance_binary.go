@@ -244,7 +244,8 @@ func taskNumber(id core.InstanceID, t *core.Task) int {
 	rest, ok := strings.CutPrefix(string(t.ID), string(id))
 	if ok && len(rest) > len(t.Container)+2 && rest[0] == '.' && rest[1:1+len(t.Container)] == t.Container &&
 		rest[1+len(t.Container)] == '.' {
-		if n, err := strconv.Atoi(rest[len(t.Container)+2:]); err == nil && n > 0 && id.Task(t.Container, n) == t.ID {
+		digits := rest[len(t.Container)+2:]
+		if n, err := strconv.Atoi(digits); err == nil && n > 0 && strconv.Itoa(n) == digits {
 			return n
 		}
 	}

@@ -107,7 +107,8 @@ func is[T any](value any) bool {
 // keysOf lists the keys a row may stand under. It is one, except for a version that is deleted: whether it was an
 // app's or a pod's is no longer known.
 func keysOf(w state.Write) (keys []string, err error) {
-	for _, t := range tables {
+	for n := range tables {
+		t := &tables[n]
 		if t.name != w.Table || t.holds != nil && w.Value != nil && !t.holds(w.Value) {
 			continue
 		}

@@ -156,7 +156,7 @@ func toResource(r *offers.Resource, refinement bool) (mesos.Resource, error) {
 		return out, fmt.Errorf("resource %s: unknown type %d", r.Name, r.Type)
 	}
 	if r.AllocationRole != "" {
-		out.AllocationInfo = &mesos.Resource_AllocationInfo{Role: new(r.AllocationRole)}
+		out.AllocationInfo = &mesos.Resource_AllocationInfo{Role: &r.AllocationRole}
 	}
 	if r.ProviderID != "" {
 		out.ProviderID = &mesos.ResourceProviderID{Value: r.ProviderID}

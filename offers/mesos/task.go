@@ -107,12 +107,15 @@ func toCommand(c *offers.CommandInfo) *mesos.CommandInfo {
 	return out
 }
 
+// plainVariable is shared: messages are only encoded.
+var plainVariable = mesos.Environment_Variable_VALUE.Enum()
+
 func toVariable(v *offers.EnvVar) mesos.Environment_Variable {
 	if v.Secret != "" {
 		return mesos.Environment_Variable{Name: v.Name, Type: mesos.Environment_Variable_SECRET.Enum(),
 			Secret: secretReference(v.Secret)}
 	}
-	return mesos.Environment_Variable{Name: v.Name, Type: mesos.Environment_Variable_VALUE.Enum(), Value: new(v.Value)}
+	return mesos.Environment_Variable{Name: v.Name, Type: plainVariable, Value: &v.Value}
 }
 
 func secretReference(name string) *mesos.Secret {
