@@ -89,8 +89,11 @@ func TestEachInstantOnce(t *testing.T) {
 		"parameters": object{"l": make([]int, *elements)},
 		"steps":      []object{{"id": "a", "forEach": "l", "run": run("echo element@$ITEM_INDEX >> " + file)}}})
 	c.api.Must("POST", "/v1/workflows/w/runs", nil)
-	for range *kills {
+	for n := range *kills {
 		leader := c.leader()
+		if n%3 == 2 { // if every leader died while taking over, none would die while it launches
+			c.awaitCaughtUp(int(time.Since(start)/apart+1) % *count)
+		}
 		time.Sleep(rand.N(400 * time.Millisecond))
 		time.Sleep(apart - time.Since(start)%apart + rand.N(time.Millisecond<<rand.N(8)))
 		c.servers[leader].Kill()
@@ -104,6 +107,16 @@ func TestEachInstantOnce(t *testing.T) {
 		c.api.Must("POST", fmt.Sprint("/v2/jobs/chronos/j", n, "/pause"), nil)
 	}
 	c.judge(file)
+}
+
+// awaitCaughtUp waits until a job that is due next has run. Runs are launched oldest first.
+func (c *cluster) awaitCaughtUp(job int) {
+	recently := core.At(time.Now().Add(-*period / 2))
+	awaitJob(c.t, c.api, fmt.Sprint("chronos/j", job), func(d *jobs.Detail) bool {
+		return slices.ContainsFunc(d.Runs, func(r jobs.Run) bool {
+			return r.ScheduledAt > recently && r.State == core.StateSucceeded
+		})
+	})
 }
 
 func (c *cluster) judge(file string) {
