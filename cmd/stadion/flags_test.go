@@ -82,6 +82,18 @@ func TestSharedEtcd(t *testing.T) { // F11, D-22
 	}
 }
 
+// TestBackupLocation: the server learns where to put its backup before a migration (behaviour.md 1.11).
+func TestBackupLocation(t *testing.T) {
+	const uri = "file:///var/backups/stadion.tar.gz"
+	f := newFlagSet("server", serverRows())
+	if err := f.parse([]string{"--backup_location", uri}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if o, err := serverOptions(f, zap.NewNop()); err != nil || o.Store.BackupLocation != uri {
+		t.Errorf("%q, %v", o.Store.BackupLocation, err)
+	}
+}
+
 // TestPluginsThatCheckUsers: who relied on such a plugin must not get an open server. With users of its own it starts.
 func TestPluginsThatCheckUsers(t *testing.T) { // S6
 	conf := filepath.Join(t.TempDir(), "plugins.json")

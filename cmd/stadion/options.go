@@ -65,6 +65,7 @@ func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
 	if o.Store, err = storeOptions(f); err != nil {
 		return o, err
 	}
+	o.Store.BackupLocation = f.text("backup_location")
 	if o.Hostname, err = hostname(f); err != nil {
 		return o, err
 	}
