@@ -1,6 +1,10 @@
 package core
 
-import "strings"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // ErrorKind is what a client can do about an error. Exactly one function of marathonapi turns kinds into HTTP
 // status codes (http-api.md 1.14, 1.15).
@@ -47,12 +51,30 @@ func (v *Violations) Add(path string, text ...string) {
 	}
 }
 
+// Has reports a violation of the value at a path, or of an element of it.
+func (v Violations) Has(path string) bool {
+	return slices.ContainsFunc(v, func(d Detail) bool { return d.Path == path || strings.HasPrefix(d.Path, path+"(") })
+}
+
 // Err is nil without violations, and else an Invalid *Error that holds them.
 func (v Violations) Err(message string) error {
 	if len(v) == 0 {
 		return nil
 	}
 	return &Error{Kind: Invalid, Message: message, Details: v}
+}
+
+// NotValidMessage is Marathon's message above the rules that a request violates (http-api.md 1.14).
+const NotValidMessage = "Object is not valid"
+
+// NotValid is the error of a request that violates one rule, at the path of a field.
+func NotValid(path, text string) error {
+	return Violations{{Path: path, Errors: []string{text}}}.Err(NotValidMessage)
+}
+
+// Errorf makes an *Error of a kind.
+func Errorf(kind ErrorKind, format string, args ...any) error {
+	return &Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
 }
 
 // Error is an error with a kind that a client can act upon.

@@ -11,7 +11,6 @@ import (
 
 // The texts of http-api.md 6.7, 4.11.7 and 4.12.
 const (
-	notValidText     = "Object is not valid"
 	appOrPodText     = "Applications and Pods may not share the same id"
 	groupOrAppText   = "Groups and Applications may not have the same identifier."
 	groupOrPodText   = "Groups and Pods may not have the same identifier."
@@ -29,10 +28,6 @@ const (
 		"In order to continue, retry your request with ?force=true"
 )
 
-func invalid(path string, texts ...string) error {
-	return core.Violations{{Path: path, Errors: texts}}.Err(notValidText)
-}
-
 // check holds the tree as it will be against every rule that needs more than one definition to be seen (http-api.md
 // 6.7, 4.12). Its cost is that of the change, except where external volumes or a limit of apps make it look at the
 // whole tree.
@@ -48,7 +43,7 @@ func (p *preparer) check(w *layers) error {
 	p.checkVolumeNames(&v)
 	p.checkMaxApps(&v)
 	p.checkResidents(&v)
-	return v.Err(notValidText)
+	return v.Err(core.NotValidMessage)
 }
 
 // checkRemovedGroups makes sure that nothing is left behind without a group around it.
@@ -58,7 +53,7 @@ func (p *preparer) checkRemovedGroups() error {
 			continue
 		}
 		for s := range p.tree.SpecsBelow(id) {
-			return &core.Error{Kind: core.Internal, Message: fmt.Sprintf("group %s cannot be removed: %s is still in it", id, s.SpecID())}
+			return core.Errorf(core.Internal, "group %s cannot be removed: %s is still in it", id, s.SpecID())
 		}
 	}
 	return nil

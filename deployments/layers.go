@@ -22,7 +22,7 @@ func (w *layers) layer(s core.RunSpec) (int, error) {
 	id := s.SpecID()
 	if n, seen := w.layers[id]; seen {
 		if n == 0 {
-			return 0, invalid("/", cycleText)
+			return 0, core.NotValid("/", cycleText)
 		}
 		return n, nil
 	}

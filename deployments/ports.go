@@ -148,8 +148,8 @@ func (b *servicePorts) fill(app *core.App, old []int, f Flags) (*core.App, error
 		return port
 	})
 	if !enough {
-		return nil, invalid("/", fmt.Sprintf("All ports in the range [%d-%d) are already in use: %s has to name its service ports, "+
-			"or --local_port_max has to be raised", f.PortMin, f.PortMax, app.ID))
+		return nil, core.NotValid("/", fmt.Sprintf("All ports in the range [%d-%d) are already in use: "+
+			"%s has to name its service ports, or --local_port_max has to be raised", f.PortMin, f.PortMax, app.ID))
 	}
 	return filled, nil
 }

@@ -44,7 +44,7 @@ func Prepare(now Cluster, ch core.Change, stamp core.Timestamp, f Flags) (*Updat
 		u.Steps = steps
 		p.listRepeated(u)
 		if n := len(steps) * len(u.Changes); n > MaxPlan && len(ch.Put) > 0 && !ch.Rollback {
-			return nil, invalid("/", fmt.Sprintf(planText, len(steps), len(u.Changes), n, MaxPlan))
+			return nil, core.NotValid("/", fmt.Sprintf(planText, len(steps), len(u.Changes), n, MaxPlan))
 		}
 	}
 	return u, nil
@@ -86,7 +86,7 @@ type preparer struct {
 func (p *preparer) applyGroups() error {
 	for _, id := range p.change.RemoveGroups {
 		if id == core.Root {
-			return invalid("/", "must not be root")
+			return core.NotValid("/", "must not be root")
 		}
 		if _, ok := p.now.Group(id); !ok {
 			continue
@@ -153,7 +153,7 @@ func (p *preparer) applySpecs() error {
 	for _, s := range puts {
 		id := s.SpecID()
 		if pod, twice := kinds[id]; twice && pod != s.IsPod() {
-			return invalid("/", appOrPodText)
+			return core.NotValid("/", appOrPodText)
 		}
 		kinds[id] = s.IsPod()
 		if err := p.putSpec(s); err != nil {
@@ -163,7 +163,7 @@ func (p *preparer) applySpecs() error {
 	for _, id := range p.change.Restart {
 		s, ok := p.tree.Spec(id)
 		if !ok {
-			return &core.Error{Kind: core.NotFound, Message: fmt.Sprintf("App '%s' does not exist", id)}
+			return core.Errorf(core.NotFound, "App '%s' does not exist", id)
 		}
 		if s.SpecVersion() == p.stamp {
 			continue
@@ -185,7 +185,7 @@ func (p *preparer) applySpecs() error {
 func (p *preparer) putSpec(s core.RunSpec) error {
 	id := s.SpecID()
 	if id == core.Root || id == "" {
-		return invalid("/id", "must not be root")
+		return core.NotValid("/id", "must not be root")
 	}
 	old, had := p.now.Spec(id)
 	if !had {
@@ -195,7 +195,7 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 		return nil
 	}
 	if old.IsPod() != s.IsPod() {
-		return invalid("/", appOrPodText)
+		return core.NotValid("/", appOrPodText)
 	}
 	p.ensureParents(id)
 	info, changed := p.stampsFor(old, s)

@@ -1,7 +1,6 @@
 package deployments
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -27,9 +26,8 @@ func Revert(d *core.Deployment, now core.Tree) (core.Change, error) {
 		}
 		s, ok := now.SpecAt(c.ID, c.From)
 		if !ok {
-			return core.Change{}, &core.Error{Kind: core.Unavailable,
-				Message: fmt.Sprintf("deployment %s cannot be reverted: version %s of %s is no longer stored", d.ID,
-					c.From, c.ID)}
+			return core.Change{}, core.Errorf(core.Unavailable,
+				"deployment %s cannot be reverted: version %s of %s is no longer stored", d.ID, c.From, c.ID)
 		}
 		ch.Put = append(ch.Put, s)
 	}

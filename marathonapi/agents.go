@@ -249,7 +249,7 @@ func theAgent(rows []*agentRow, name string) (*agentRow, error) {
 	case len(found) == 0:
 		return nil, missing("Agent", name)
 	case len(found) > 1 && found[0].Unreachable == found[1].Unreachable:
-		return nil, inspect.Errorf(core.Conflict, "%d agents have the host %s. Name one by its id, such as %s or %s.",
+		return nil, core.Errorf(core.Conflict, "%d agents have the host %s. Name one by its id, such as %s or %s.",
 			len(found), name, found[0].ID, found[1].ID)
 	}
 	return found[0], nil
@@ -279,7 +279,7 @@ func (s *Server) setDrain(r *request) error {
 			&core.Drain{AgentID: a.ID, Host: a.Host, Engine: a.Engine, By: r.author(), Since: core.At(s.now())})
 		command = machine.BeginDrain{Drain: *drain}
 	} else if a.drain != nil && a.drain.External {
-		return inspect.Errorf(core.Conflict, "%s", drainSentence(a, rows))
+		return core.Errorf(core.Conflict, "%s", drainSentence(a, rows))
 	}
 	if !r.dry {
 		if _, err := submit[any](s, r, command); err != nil {

@@ -31,7 +31,7 @@ func (s *Server) change(r *request) error {
 		return err
 	}
 	if c.Verb != "deploy" && (len(c.IDs) == 0 || len(c.IDs) > status.MaxLimit) {
-		return invalid("/ids", fmt.Sprintf("must name between 1 and %d things", status.MaxLimit))
+		return core.NotValid("/ids", fmt.Sprintf("must name between 1 and %d things", status.MaxLimit))
 	}
 	if c.Verb == "kill" || c.Verb == "kill-scale" || c.Verb == "wipe" {
 		return c.kill()
@@ -39,7 +39,8 @@ func (s *Server) change(r *request) error {
 	verb := map[string]build{"deploy": c.deploy, "restart": c.restart, "delete": c.remove, "rollback": c.rollback,
 		"scale": c.each(c.scaled), "move": c.each(c.moved), "set": c.each(c.set)}[c.Verb]
 	if verb == nil {
-		return invalid("/verb", "must be deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe")
+		return core.NotValid("/verb",
+			"must be deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe")
 	}
 	res, err := s.update(r, r.flag("force"), c.origin(), verb)
 	if err != nil {
@@ -53,10 +54,6 @@ type changer struct {
 	status.Change
 	s *Server
 	r *request
-}
-
-func invalid(path, text string) error {
-	return core.Violations{{Path: path, Errors: []string{text}}}.Err("Object is not valid")
 }
 
 // origin: load balancers learn of a changed app by api_post_event, as if it had been PUT.
@@ -82,7 +79,7 @@ func (c *changer) ids(right auth.Right) (ids []core.PathID, err error) {
 	for n, text := range c.IDs {
 		id, err := core.ParsePath(text, core.Root)
 		if err != nil || id == core.Root && text != "/" { // as from a script's variable that is not set
-			return nil, invalid(fmt.Sprintf("/ids(%d)", n), "is no id of an app, pod or group")
+			return nil, core.NotValid(fmt.Sprintf("/ids(%d)", n), "is no id of an app, pod or group")
 		}
 		if !c.r.actor.Allowed(right, id) {
 			return nil, errForbidden
@@ -155,17 +152,17 @@ func (c *changer) withInstances(tree core.Tree, spec core.RunSpec, n int) (core.
 func (c *changer) scaled(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
 	n, err := status.Scaled(spec.InstanceCount(), c.Value)
 	if err != nil {
-		return nil, invalid("/value", err.Error())
+		return nil, core.NotValid("/value", err.Error())
 	}
 	return c.withInstances(tree, spec, n)
 }
 
 func (c *changer) moved(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
 	if names := c.s.cfg.Offers.EngineNames(); !slices.Contains(names, c.Value) {
-		return nil, invalid("/value", "must be an engine of this server: "+strings.Join(names, ", "))
+		return nil, core.NotValid("/value", "must be an engine of this server: "+strings.Join(names, ", "))
 	}
 	if spec.Resident() {
-		return nil, invalid("/ids", string(spec.SpecID())+" has persistent volumes, and their data does not move")
+		return nil, core.NotValid("/ids", string(spec.SpecID())+" has persistent volumes, and their data does not move")
 	}
 	labels := map[string]string{}
 	maps.Copy(labels, spec.SpecLabels())
@@ -176,7 +173,7 @@ func (c *changer) moved(tree core.Tree, spec core.RunSpec) (core.RunSpec, error)
 func (c *changer) set(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
 	field, text, _ := strings.Cut(c.Value, "=")
 	if !slices.Contains([]string{"cpus", "mem", "disk", "gpus"}, field) || !gjson.Valid(text) || spec.IsPod() {
-		return nil, invalid("/value", "must set cpus, mem, disk or gpus of an app, as in mem=1024")
+		return nil, core.NotValid("/value", "must set cpus, mem, disk or gpus of an app, as in mem=1024")
 	}
 	return c.edited(tree, spec, field, json.RawMessage(text))
 }
@@ -244,13 +241,13 @@ func isPod(definition []byte) bool { return gjson.GetBytes(definition, "containe
 
 func (c *changer) deploy(tree core.Tree) (core.Change, error) {
 	if len(c.Definitions) == 0 {
-		return core.Change{}, invalid("/definitions", "must hold an app or a pod")
+		return core.Change{}, core.NotValid("/definitions", "must hold an app or a pod")
 	}
 	specs, named := make([]core.RunSpec, len(c.Definitions)), map[core.PathID]bool{}
 	for n, text := range c.Definitions {
 		spec, err := c.read(tree, text)
 		if err == nil && named[spec.SpecID()] {
-			err = invalid("/id", "is given twice")
+			err = core.NotValid("/id", "is given twice")
 		}
 		if e, ok := errors.AsType[*core.Error](err); ok && len(specs) > 1 {
 			which := *e
@@ -269,7 +266,7 @@ func (c *changer) deploy(tree core.Tree) (core.Change, error) {
 func (c *changer) read(tree core.Tree, text []byte) (spec core.RunSpec, err error) {
 	id, err := core.ParsePath(gjson.GetBytes(text, "id").Str, core.Root)
 	if err != nil || id == core.Root {
-		return nil, invalid("/id", "must be names of small letters, digits, hyphens and dots, as in /shop/web")
+		return nil, core.NotValid("/id", "must be names of small letters, digits, hyphens and dots, as in /shop/web")
 	}
 	if !c.r.actor.Allowed(auth.Create|auth.Update, id) {
 		return nil, errForbidden

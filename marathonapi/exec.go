@@ -15,7 +15,6 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
-	"stadion/offers/inspect"
 )
 
 const (
@@ -36,11 +35,11 @@ func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
 	case err != nil:
 		return err
 	case !s.cfg.Exec:
-		return inspect.Errorf(core.Forbidden, "Running commands in tasks is off. Start the servers with --task_exec.")
+		return core.Errorf(core.Forbidden, "Running commands in tasks is off. Start the servers with --task_exec.")
 	case !auth.Upgrades(r.Request()):
 		return badRequest("This is a WebSocket: use stadion exec, and have proxies pass on the header Upgrade.")
 	case now != core.Running && now != core.Killing:
-		return inspect.Errorf(core.Conflict, "The task %s does not run. Its log may tell why.", b.ID)
+		return core.Errorf(core.Conflict, "The task %s does not run. Its log may tell why.", b.ID)
 	}
 	conn, err := websocket.Accept(r.Response(), r.Request(), &websocket.AcceptOptions{InsecureSkipVerify: true})
 	if err != nil {

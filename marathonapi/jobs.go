@@ -133,7 +133,7 @@ func startRun(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
 		return err
 	}
 	if r == nil {
-		return dialect.Errorf(core.Conflict,
+		return core.Errorf(core.Conflict,
 			"A job of Chronos does not start while it is paused, while a run waits or, unless it is concurrent, runs.")
 	}
 	return c.JSON(http.StatusCreated, c.Run(r, page))

@@ -41,8 +41,7 @@ func (s *Server) getPod(r *request) error {
 	p, err := r.thePod()
 	if err != nil {
 		id, _ := r.id()
-		return &core.Error{Kind: core.NotFound, Message: fmt.Sprintf("{\"message\": \"pod with %s does not exist\"}",
-			id), Direct: true}
+		return missingText(fmt.Sprintf(`{"message": "pod with %s does not exist"}`, id))
 	}
 	return r.answer(http.StatusOK, p)
 }
@@ -187,7 +186,7 @@ func (s *Server) killPodInstances(r *request) error {
 		}
 	}
 	if bad != nil {
-		return &core.Error{Kind: core.Invalid, Message: "Object is not valid", Details: bad}
+		return &core.Error{Kind: core.Invalid, Message: core.NotValidMessage, Details: bad}
 	}
 	pod, err := r.podPath()
 	if err != nil {
@@ -216,8 +215,7 @@ func (s *Server) killPodInstance(r *request) error {
 	}
 	id := r.vars["instance"]
 	if _, ok := core.ParseInstanceID(id); !ok {
-		return &core.Error{Kind: core.Invalid, Message: "Object is not valid",
-			Details: []core.Detail{{Path: "/", Errors: []string{"must match the form of an instance id"}}}}
+		return core.NotValid("/", "must match the form of an instance id")
 	}
 	i, ok := r.snap.Instance(core.InstanceID(id))
 	if !ok || i.Spec != pod.ID || i.Expunged() {

@@ -66,10 +66,10 @@ func inSandbox(right auth.Right,
 			return err
 		}
 		if !r.actor.Allowed(right, b.spec) {
-			return inspect.Errorf(core.Forbidden, "Running commands in %s needs the right exec on it.", b.spec)
+			return core.Errorf(core.Forbidden, "Running commands in %s needs the right exec on it.", b.spec)
 		}
 		if b.engine = s.inspectors()[b.agent.Engine]; b.engine == nil {
-			return inspect.Errorf(core.Unavailable, "This server is not connected to %s.", b.agent.Engine)
+			return core.Errorf(core.Unavailable, "This server is not connected to %s.", b.agent.Engine)
 		}
 		ctx, end, err := s.taskStreams.begin(r.Request().Context())
 		if err != nil {
@@ -153,7 +153,7 @@ func (b sandbox) failure(ctx context.Context, err error) error {
 	if _, known := errors.AsType[*core.Error](err); known {
 		return err
 	}
-	return inspect.Errorf(core.Unavailable, "The task on %s cannot be reached: %v", b.agent.Host, err)
+	return core.Errorf(core.Unavailable, "The task on %s cannot be reached: %v", b.agent.Host, err)
 }
 
 // streamSet are streams that can be ended all at once.
@@ -166,7 +166,7 @@ func (set *streamSet) begin(ctx context.Context) (_ context.Context, end func(),
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	if len(set.open) >= maxTaskStreams {
-		return nil, nil, inspect.Errorf(core.Unavailable,
+		return nil, nil, core.Errorf(core.Unavailable,
 			"%d logs, downloads and commands are open already. Close one, or try again later.", maxTaskStreams)
 	}
 	if set.open == nil {
@@ -186,6 +186,6 @@ func (set *streamSet) cut(reason string) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, cancel := range set.open {
-		cancel(inspect.Errorf(core.Unavailable, "The server broke off: %s. Try again.", reason))
+		cancel(core.Errorf(core.Unavailable, "The server broke off: %s. Try again.", reason))
 	}
 }

@@ -55,8 +55,7 @@ func parseSelector(text string) (selector, error) {
 }
 
 func selectorError(text, reason string) error {
-	return &core.Error{Kind: core.Invalid, Message: fmt.Sprintf("Can not parse label selector %s. Reason: %s", text,
-		reason)}
+	return core.Errorf(core.Invalid, "Can not parse label selector %s. Reason: %s", text, reason)
 }
 
 type selectorParser struct {

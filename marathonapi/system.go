@@ -191,7 +191,7 @@ func (s *Server) getLeader(r *request) error {
 }
 
 func noLeader() error {
-	return &core.Error{Kind: core.NotFound, Message: "There is no leader", Direct: true}
+	return missingText("There is no leader")
 }
 
 // abdicate is DELETE /v2/leader (http-api.md 10.2).
@@ -226,8 +226,7 @@ func storageURI(uri string) error {
 	default:
 		return nil
 	}
-	return &core.Error{Kind: core.Invalid, Message: "Object is not valid",
-		Details: []core.Detail{{Path: "/", Errors: []string{text}}}}
+	return core.NotValid("/", text)
 }
 
 func (s *Server) plugins(r *request) error {
@@ -235,7 +234,7 @@ func (s *Server) plugins(r *request) error {
 }
 
 func (s *Server) plugin(r *request) error {
-	return &core.Error{Kind: core.NotFound, Message: "No plugin with this pluginId: " + r.vars["id"], Direct: true}
+	return missingText("No plugin with this pluginId: " + r.vars["id"])
 }
 
 func (s *Server) getLogging(r *request) error {
@@ -270,8 +269,7 @@ func (s *Server) setLogging(r *request) error {
 		return invalidJSON("/level", "error.unknown.enum.literal")
 	}
 	if c.Logger == "" {
-		return &core.Error{Kind: core.Invalid, Message: "Object is not valid",
-			Details: []core.Detail{{Path: "/logger", Errors: []string{"must not be empty"}}}}
+		return core.NotValid("/logger", "must not be empty")
 	}
 	var back time.Duration
 	if c.Duration != nil && *c.Duration < 0 {

@@ -186,8 +186,7 @@ func badSpecID() error { return invalidJSON("/id", "error.pattern") }
 
 // badGroupID is the same for groups, where it is a rule.
 func badGroupID() error {
-	return &core.Error{Kind: core.Invalid, Message: "Object is not valid",
-		Details: []core.Detail{{Path: "/", Errors: []string{definitions.TextPathPattern}}}}
+	return core.NotValid("/", definitions.TextPathPattern)
 }
 
 // target is the id of the path and the body of a request that may create it; bad makes the answer to an impossible id.

@@ -113,7 +113,7 @@ func (cfg *Config) put(c *dialect.Call, in *job, trigger func(*state.View, core.
 		LastFailure: readTime(in.LastError, "/lastError", &bad)}
 	var err error
 	if sent.Definition, err = core.EncodeJSON(in.definition); err != nil || len(bad) > 0 {
-		return cmp.Or(err, bad.Err(dialect.NotValid))
+		return cmp.Or(err, bad.Err(core.NotValidMessage))
 	}
 	_, err = c.Edit(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
 		j := sent

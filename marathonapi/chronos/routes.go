@@ -57,7 +57,7 @@ func Routes(cfg Config) (all []dialect.Route) {
 type object = map[string]any
 
 func badRequest(format string, args ...any) error {
-	return dialect.Errorf(core.BadRequest, format, args...)
+	return core.Errorf(core.BadRequest, format, args...)
 }
 
 // onJob finds the job of the path, on which the client needs a right.

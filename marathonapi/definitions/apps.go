@@ -23,7 +23,7 @@ func (c *Config) CreateApp(body []byte, tree core.Tree) (*core.App, error) {
 		return nil, err
 	}
 	if _, ok := appAt(tree, a.ID); ok {
-		return nil, &core.Error{Kind: core.Conflict, Message: fmt.Sprintf("An app with id [%s] already exists.", a.ID)}
+		return nil, core.Errorf(core.Conflict, "An app with id [%s] already exists.", a.ID)
 	}
 	return a, c.checkSize(a, len(body))
 }
@@ -33,7 +33,7 @@ func decodeApp(v any, p *path, needID bool) (*draft, error) {
 	r := &decoder{}
 	o, ok := r.object(v, p)
 	if !ok {
-		return nil, r.schema.err(msgInvalidJSON)
+		return nil, r.schema.Err(msgInvalidJSON)
 	}
 	d := readDraft(o)
 	if needID {
@@ -43,7 +43,7 @@ func decodeApp(v any, p *path, needID bool) (*draft, error) {
 }
 
 // err is the answer to violations of the schema.
-func (r *decoder) err() error { return r.schema.err(msgInvalidJSON) }
+func (r *decoder) err() error { return r.schema.Err(msgInvalidJSON) }
 
 // build makes an app of a full definition: legacy rules, translation, defaults, all rules (stages 4 to 11 of
 // http-api.md 4.5). Relative ids and dependencies resolve against base; enforce is what the same request says about
@@ -65,13 +65,13 @@ func (c *Config) build(d *draft, base core.PathID, tree core.Tree, enforce *bool
 func appID(d *draft, base core.PathID) (core.PathID, error) {
 	id, err := resolve(d.legacy.ID, base)
 	if err != nil {
-		return "", notValid("/id", err.Error())
+		return "", core.NotValid("/id", err.Error())
 	}
 	if id == core.Root {
 		var v violations
-		v.add("/id", "Path must contain at least one path element")
-		v.add("/", "must not be root")
-		return "", v.err(msgNotValid)
+		v.Add("/id", "Path must contain at least one path element")
+		v.Add("/", "must not be root")
+		return "", v.Err(core.NotValidMessage)
 	}
 	return id, nil
 }
@@ -86,11 +86,11 @@ func (c *Config) canonical(d *draft, base core.PathID, rules []func(*draft, *vio
 	for i, text := range d.legacy.Dependencies {
 		id, err := resolve(text, base)
 		if err != nil {
-			v.add(fmt.Sprintf("/dependencies(%d)", i), TextPathPattern)
+			v.Add(fmt.Sprintf("/dependencies(%d)", i), TextPathPattern)
 		}
 		deps = append(deps, id)
 	}
-	if err := v.err(msgNotValid); err != nil {
+	if err := v.Err(core.NotValidMessage); err != nil {
 		return err
 	}
 	d.app.Dependencies = deps
@@ -128,7 +128,7 @@ func (c *Config) finish(a *core.App, d *draft, update bool, r roles) (*core.App,
 	if err := c.checkApp(a, r); err != nil {
 		return nil, err
 	}
-	return a, bad.err(msgNotValid)
+	return a, bad.Err(core.NotValidMessage)
 }
 
 // mergeConstraints converts the constraints of a draft; its violations belong to the last stage (http-api.md 4.5).
@@ -138,7 +138,7 @@ func mergeConstraints(a *core.App, d *draft) violations {
 		return nil
 	}
 	if n := len(d.constraints); n > MaxConstraints {
-		v.add("/constraints", tooMany(n, "constraints", MaxConstraints))
+		v.Add("/constraints", tooMany(n, "constraints", MaxConstraints))
 		return v
 	}
 	a.Constraints = make([]core.Constraint, 0, len(d.constraints))
@@ -146,7 +146,7 @@ func mergeConstraints(a *core.App, d *draft) violations {
 	for i, words := range d.constraints {
 		con, text := makeConstraint(words, check)
 		if text != "" {
-			v.add(fmt.Sprintf("/constraints(%d)", i), text)
+			v.Add(fmt.Sprintf("/constraints(%d)", i), text)
 		}
 		a.Constraints = append(a.Constraints, con)
 	}
@@ -169,5 +169,6 @@ func (c *Config) checkSize(spec core.RunSpec, bodyBytes int) error {
 	if len(text) <= c.maxBytes() {
 		return nil
 	}
-	return notValid("/", fmt.Sprintf("the definition has %d bytes, more than the allowed %d", len(text), c.maxBytes()))
+	return core.NotValid("/",
+		fmt.Sprintf("the definition has %d bytes, more than the allowed %d", len(text), c.maxBytes()))
 }

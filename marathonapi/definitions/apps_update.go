@@ -54,7 +54,7 @@ func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) (
 	}
 	list, ok := v.([]any)
 	if !ok {
-		return nil, violations{{Path: "/", Errors: []string{errArray}}}.err(msgInvalidJSON)
+		return nil, violations{{Path: "/", Errors: []string{errArray}}}.Err(msgInvalidJSON)
 	}
 	drafts, err := decodeApps(list)
 	if err != nil {
@@ -169,7 +169,7 @@ func keepContainer(d *draft, old *core.App) {
 // rollback finds the version that a body of nothing but version and id names.
 func rollback(id core.PathID, d *draft, tree core.Tree) (*core.App, error) {
 	if l := d.legacy; d.given != 0 || len(l.URIs) > 0 || l.Ports != nil || l.IPAddress != nil {
-		return nil, notValid("/", "The 'version' field may only be combined with the 'id' field.")
+		return nil, core.NotValid("/", "The 'version' field may only be combined with the 'id' field.")
 	}
 	if s, ok := tree.SpecAt(id, *d.version); ok {
 		if a, ok := s.(*core.App); ok {

@@ -86,8 +86,8 @@ func checkBounds(o object, value any) {
 	prefix := strings.TrimSuffix(o.path.String(), "/")
 	for _, e := range list {
 		p := prefix + pathOf(e.Namespace())
-		if !o.r.schema.has(p) {
-			o.r.schema.add(p, boundKeys(e)...)
+		if !o.r.schema.Has(p) {
+			o.r.schema.Add(p, boundKeys(e)...)
 		}
 	}
 }

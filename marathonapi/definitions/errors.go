@@ -1,8 +1,6 @@
 package definitions
 
 import (
-	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -12,7 +10,6 @@ import (
 // The messages of a body that cannot be used (http-api.md 1.14).
 const (
 	msgInvalidJSON = "Invalid JSON"
-	msgNotValid    = "Object is not valid"
 	msgNoBody      = "Please specify data in JSON format"
 )
 
@@ -68,24 +65,8 @@ func (p *path) write(b *strings.Builder) {
 }
 
 // violations are those of a body.
-type violations core.Violations
-
-func (v *violations) add(path string, text ...string) { (*core.Violations)(v).Add(path, text...) }
-
-func (v violations) err(message string) error { return core.Violations(v).Err(message) }
-
-// has reports a violation of a value, or of an element of it.
-func (v violations) has(path string) bool {
-	return slices.ContainsFunc(v, func(d core.Detail) bool {
-		return d.Path == path || strings.HasPrefix(d.Path, path+"(")
-	})
-}
-
-// notValid is a single violated rule.
-func notValid(path, text string) error {
-	return violations{{Path: path, Errors: []string{text}}}.err(msgNotValid)
-}
+type violations = core.Violations
 
 func notFound(kind string, id core.PathID) error {
-	return &core.Error{Kind: core.NotFound, Message: fmt.Sprintf("%s '%s' does not exist", kind, id)}
+	return core.Errorf(core.NotFound, "%s '%s' does not exist", kind, id)
 }

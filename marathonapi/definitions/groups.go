@@ -28,7 +28,7 @@ func (c *Config) PutGroup(id core.PathID, body []byte, create bool, tree core.Tr
 		}
 		checkID(id, "/", &reserved)
 	}
-	if err := reserved.err(msgNotValid); err != nil {
+	if err := reserved.Err(core.NotValidMessage); err != nil {
 		return none, err
 	}
 	if err := d.check(id); err != nil {
@@ -49,12 +49,10 @@ func (c *Config) PutGroup(id core.PathID, body []byte, create bool, tree core.Tr
 	}
 	if create {
 		if exists {
-			return none, &core.Error{Kind: core.Conflict,
-				Message: fmt.Sprintf("Group %s is already created. Use PUT to change this group.", id)}
+			return none, core.Errorf(core.Conflict, "Group %s is already created. Use PUT to change this group.", id)
 		}
 		if _, ok := tree.Spec(id); ok {
-			return none, &core.Error{Kind: core.Conflict,
-				Message: fmt.Sprintf("An app with the path %s already exists.", id)}
+			return none, core.Errorf(core.Conflict, "An app with the path %s already exists.", id)
 		}
 	}
 	m.addTops(id)
@@ -77,7 +75,7 @@ func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.C
 		return core.Change{}, err
 	}
 	if id == core.Root || id.Top() != id {
-		return core.Change{}, notValid("/", "Path needs to be top-level")
+		return core.Change{}, core.NotValid("/", "Path needs to be top-level")
 	}
 	g, ok := tree.Group(id)
 	if !ok {
@@ -119,12 +117,12 @@ func (c *Config) scale(id core.PathID, by float64, tree core.Tree) (core.Change,
 		}
 		n := math.Ceil(float64(s.InstanceCount()) * by)
 		if n > math.MaxInt32 {
-			return core.Change{}, notValid("/scaleBy", fmt.Sprintf("%s would have %g instances", s.SpecID(), n))
+			return core.Change{}, core.NotValid("/scaleBy", fmt.Sprintf("%s would have %g instances", s.SpecID(), n))
 		}
 		scaled := s.WithInstances(int(n)).(*core.App)
 		var v violations
 		ruleSingleInstance(c, scaled, &v)
-		if err := v.err(msgNotValid); err != nil {
+		if err := v.Err(core.NotValidMessage); err != nil {
 			return core.Change{}, err
 		}
 		if scaled.SameAll(s) {
@@ -138,7 +136,7 @@ func (c *Config) scale(id core.PathID, by float64, tree core.Tree) (core.Change,
 
 // rollbackGroup brings back what a group was at a stored version of the tree.
 func rollbackGroup(id core.PathID, v core.Timestamp, tree core.Tree) (core.Change, error) {
-	gone := &core.Error{Kind: core.Invalid, Message: fmt.Sprintf("Group %s not available in version %s", id, v)}
+	gone := core.Errorf(core.Invalid, "Group %s not available in version %s", id, v)
 	old, ok := tree.RootAt(v)
 	if !ok {
 		return core.Change{}, gone

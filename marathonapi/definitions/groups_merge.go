@@ -29,9 +29,9 @@ func (m *groupMerge) merge(d *groupDraft, enforce *bool) error {
 	}
 	var v violations
 	for _, place := range m.enforce {
-		v.add(place, textEnforceServices)
+		v.Add(place, textEnforceServices)
 	}
-	return v.err(msgNotValid)
+	return v.Err(core.NotValidMessage)
 }
 
 // enforceOf is the enforceRole that a body gives to its group: only top-level groups have one, and leaving it out

@@ -40,7 +40,7 @@ func decodeGroup(v any) (*groupDraft, error) {
 func readGroup(o object, depth int) *groupDraft {
 	d := &groupDraft{place: o.path}
 	if depth > core.MaxPathDepth {
-		o.r.schema.add(o.path.String(), errMaxLength)
+		o.r.schema.Add(o.path.String(), errMaxLength)
 		return d
 	}
 	for _, f := range groupFields {
@@ -55,7 +55,7 @@ func readGroup(o object, depth int) *groupDraft {
 	d.apps = objects(o, "apps", readDraft)
 	for _, a := range d.apps {
 		if !a.idGiven {
-			o.r.schema.add(a.place.field("id").String(), "'id' is undefined on object")
+			o.r.schema.Add(a.place.field("id").String(), "'id' is undefined on object")
 		}
 	}
 	d.groups = objects(o, "groups", func(g object) *groupDraft { return readGroup(g, depth+1) })
@@ -86,7 +86,7 @@ func (d *groupDraft) target(base core.PathID) (core.PathID, error) {
 	}
 	id, err := resolve(*d.idText, base)
 	if err != nil {
-		return "", notValid("/id", err.Error())
+		return "", core.NotValid("/id", err.Error())
 	}
 	return id, nil
 }
@@ -96,19 +96,19 @@ func (d *groupDraft) check(id core.PathID) error {
 	var v violations
 	const text = "not allowed in conjunction with other properties."
 	if d.scaleBy != nil && d.fields > 1 {
-		v.add("/scaleBy", text)
+		v.Add("/scaleBy", text)
 	}
 	if d.version != nil && d.fields > 1 {
-		v.add("/version", text)
+		v.Add("/version", text)
 	}
 	d.resolve(id, &v)
-	return v.err(msgNotValid)
+	return v.Err(core.NotValidMessage)
 }
 
 func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	d.id = id
 	if d.enforceRole != nil && *d.enforceRole && (id == core.Root || id.Top() != id) {
-		v.add(d.place.field("enforceRole").String(),
+		v.Add(d.place.field("enforceRole").String(),
 			fmt.Sprintf("enforceRole can only be set for top-level groups, and %s is not top-level", id))
 	}
 	if d.dependencies != nil {
@@ -117,7 +117,7 @@ func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	for i, t := range d.dependencies {
 		dep, err := resolve(t, id)
 		if err != nil {
-			v.add(d.place.field("dependencies").at(i).String(), TextPathPattern)
+			v.Add(d.place.field("dependencies").at(i).String(), TextPathPattern)
 		}
 		d.deps = append(d.deps, dep)
 	}
@@ -126,11 +126,11 @@ func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	}
 	for _, g := range d.groups {
 		if g.idText == nil {
-			v.add(g.place.field("id").String(), "'id' is undefined on object: a nested group must have an id")
+			v.Add(g.place.field("id").String(), "'id' is undefined on object: a nested group must have an id")
 			continue
 		}
 		if g.scaleBy != nil {
-			v.add(g.place.field("scaleBy").String(), "not allowed in conjunction with other properties.")
+			v.Add(g.place.field("scaleBy").String(), "not allowed in conjunction with other properties.")
 		}
 		child := childID(*g.idText, id, g.place, v)
 		checkID(child, g.place.field("id").String(), v)
@@ -142,9 +142,9 @@ func childID(text string, group core.PathID, place *path, v *violations) core.Pa
 	id, err := resolve(text, group)
 	switch {
 	case err != nil:
-		v.add(place.field("id").String(), err.Error())
+		v.Add(place.field("id").String(), err.Error())
 	case id == core.Root || id.Parent() != group:
-		v.add(place.field("id").String(), fmt.Sprintf("Identifier is not child of '%s'", group))
+		v.Add(place.field("id").String(), fmt.Sprintf("Identifier is not child of '%s'", group))
 	}
 	return id
 }

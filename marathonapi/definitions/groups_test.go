@@ -132,7 +132,7 @@ func TestGroupRefusals(t *testing.T) {
 			"not allowed in conjunction with other properties."},
 	} {
 		_, err := c.PutGroup(core.PathID(x.id), []byte(x.body), false, shop(t, c))
-		if msg, d := details(err); msg != msgNotValid || !d.holds(x.path, x.text) {
+		if msg, d := details(err); msg != core.NotValidMessage || !d.holds(x.path, x.text) {
 			t.Errorf("%s %s: got %s %v, want %s %s", x.id, x.body, msg, d, x.path, x.text)
 		}
 	}

@@ -11,17 +11,17 @@ func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 	ruleFetch(c, a, &v)
 	c.checkSteering(a.Labels, &v)
 	if n := len(a.Constraints); n > MaxConstraints {
-		v.add("/constraints", tooMany(n, "constraints", MaxConstraints))
-		return core.Violations(v)
+		v.Add("/constraints", tooMany(n, "constraints", MaxConstraints))
+		return v
 	}
 	check := constraintChecks()
 	for _, con := range a.Constraints {
 		if _, text := makeConstraint([]string{con.Field, con.Operator, con.Value}, check); text != "" {
-			v.add("/constraints", con.Field+": "+text)
+			v.Add("/constraints", con.Field+": "+text)
 		}
 	}
 	if text, err := core.EncodeJSON(t); err == nil && len(text) > c.maxBytes() {
-		v.add("/", tooMany(len(text), "bytes", c.maxBytes()))
+		v.Add("/", tooMany(len(text), "bytes", c.maxBytes()))
 	}
-	return core.Violations(v)
+	return v
 }

@@ -21,11 +21,11 @@ var mergeRules = []func(*draft, *violations){ruleURIs, ruleLegacyNetworks, ruleD
 
 func ruleURIs(d *draft, v *violations) {
 	if len(d.legacy.URIs) > 0 && len(d.app.Fetch) > 0 {
-		v.add("/uris", "may not be set in conjunction with fetch")
+		v.Add("/uris", "may not be set in conjunction with fetch")
 	}
 	for i, u := range d.legacy.URIs {
 		if !validURI(u) {
-			v.add(fmt.Sprintf("/uris(%d)", i), textBadURI)
+			v.Add(fmt.Sprintf("/uris(%d)", i), textBadURI)
 		}
 	}
 }
@@ -34,15 +34,15 @@ func rulePorts(d *draft, v *violations) {
 	l := &d.legacy
 	if d.given.has("portDefinitions") && l.Ports != nil && !slices.EqualFunc(d.app.PortDefinitions, l.Ports,
 		func(d core.PortDefinition, p int) bool { return d.Port == p }) {
-		v.add("/", "cannot specify both ports and port definitions")
+		v.Add("/", "cannot specify both ports and port definitions")
 	}
 	if l.IPAddress != nil && (len(l.Ports) > 0 || len(d.app.PortDefinitions) > 0) {
-		v.add("/", "cannot specify both an IP address and port")
+		v.Add("/", "cannot specify both an IP address and port")
 	}
 	seen := map[int]bool{}
 	for _, p := range l.Ports {
 		if p != 0 && seen[p] {
-			v.add("/", "ports must be unique")
+			v.Add("/", "ports must be unique")
 			return
 		}
 		seen[p] = true
@@ -51,30 +51,30 @@ func rulePorts(d *draft, v *violations) {
 
 func ruleLegacyNetworks(d *draft, v *violations) {
 	if len(d.app.Networks) > 0 && d.legacy.DockerNetwork != "" {
-		v.add("/", "must not specify both container.docker.network and networks")
+		v.Add("/", "must not specify both container.docker.network and networks")
 	}
 	if len(d.app.Networks) > 0 && d.legacy.IPAddress != nil {
-		v.add("/", "must not specify both networks and ipAddress")
+		v.Add("/", "must not specify both networks and ipAddress")
 	}
 	if d.legacy.DockerNetwork == "NONE" {
-		v.add("/container/docker/network", "unsupported docker network type NONE")
+		v.Add("/container/docker/network", "unsupported docker network type NONE")
 	}
 	c := d.app.Container
 	if c == nil {
 		return
 	}
 	if c.PortMappings != nil && len(d.legacy.DockerMappings) > 0 {
-		v.add("/container/portMappings", "cannot specify both portMappings and docker.portMappings")
+		v.Add("/container/portMappings", "cannot specify both portMappings and docker.portMappings")
 	}
 	if c.PortMappings != nil && d.legacy.IPAddress != nil && len(d.legacy.IPAddress.Discovery) > 0 {
-		v.add("/ipAddress/discovery/ports", "container.portMappings and ipAddress.discovery.ports must not both be set")
+		v.Add("/ipAddress/discovery/ports", "container.portMappings and ipAddress.discovery.ports must not both be set")
 	}
 }
 
 func ruleDiscovery(d *draft, v *violations) {
 	if d.legacy.IPAddress != nil && d.legacy.IPAddress.HasPorts && d.app.Container != nil &&
 		d.app.Container.Type == "DOCKER" {
-		v.add("/ipAddress", "ipAddress/discovery is not allowed for Docker containers")
+		v.Add("/ipAddress", "ipAddress/discovery is not allowed for Docker containers")
 	}
 }
 
@@ -86,24 +86,24 @@ func ruleDockerFields(d *draft, v *violations) {
 	}
 	if c.Docker == nil {
 		if c.Type == "DOCKER" {
-			v.add("/container/docker", "not defined")
+			v.Add("/container/docker", "not defined")
 		}
 		return
 	}
 	if c.Docker.Credential != nil {
-		v.add("/container/docker/credential", empty)
+		v.Add("/container/docker/credential", empty)
 	}
 	if c.Type != "MESOS" {
 		return
 	}
 	if d.legacy.DockerNetwork != "" {
-		v.add("/container/docker/network", empty)
+		v.Add("/container/docker/network", empty)
 	}
 	if len(c.Docker.Parameters) > 0 {
-		v.add("/container/docker/parameters", empty)
+		v.Add("/container/docker/parameters", empty)
 	}
 	if d.legacy.DockerMappings != nil {
-		v.add("/container/docker/portMappings", empty)
+		v.Add("/container/docker/portMappings", empty)
 	}
 }
 

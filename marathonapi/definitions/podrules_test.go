@@ -45,7 +45,7 @@ func TestPodRuleTexts(t *testing.T) {
 			"must not end with any of the following reserved keywords: restart, tasks, versions, ., .."},
 	} {
 		_, err := all().CreatePod([]byte(c.body), newTree())
-		if msg, d := details(err); msg != msgNotValid || !d.holds(c.path, c.text) {
+		if msg, d := details(err); msg != core.NotValidMessage || !d.holds(c.path, c.text) {
 			t.Errorf("%s:\n got %s %v\nwant %s %s", c.body, msg, d, c.path, c.text)
 		}
 	}

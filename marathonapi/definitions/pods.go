@@ -16,7 +16,7 @@ func (c *Config) CreatePod(body []byte, tree core.Tree) (*core.Pod, error) {
 		return nil, err
 	}
 	if s, ok := tree.Spec(p.ID); ok && s.IsPod() {
-		return nil, &core.Error{Kind: core.Conflict, Message: fmt.Sprintf("A pod with id [%s] already exists.", p.ID)}
+		return nil, core.Errorf(core.Conflict, "A pod with id [%s] already exists.", p.ID)
 	}
 	return p, nil
 }
@@ -29,8 +29,7 @@ func (c *Config) PutPod(id core.PathID, body []byte, tree core.Tree) (pod *core.
 		return nil, false, err
 	}
 	if pod.ID != id {
-		return nil, false, &core.Error{Kind: core.BadRequest,
-			Message: fmt.Sprintf("'%s' does not match definition's id ('%s')", id, pod.ID)}
+		return nil, false, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", id, pod.ID)
 	}
 	s, ok := tree.Spec(id)
 	return pod, ok && s.IsPod(), nil
@@ -59,14 +58,14 @@ func (c *Config) readPod(body []byte, tree core.Tree) (*core.Pod, error) {
 
 func podID(text string) (core.PathID, error) {
 	if !strings.HasPrefix(text, "/") {
-		return "", notValid("/id", "Path needs to be absolute")
+		return "", core.NotValid("/id", "Path needs to be absolute")
 	}
 	id, err := core.ParsePath(text, core.Root)
 	switch {
 	case err != nil:
-		return "", notValid("/id", err.Error())
+		return "", core.NotValid("/id", err.Error())
 	case id == core.Root:
-		return "", notValid("/id", "Path must contain at least one path element")
+		return "", core.NotValid("/id", "Path must contain at least one path element")
 	}
 	return id, nil
 }
@@ -113,20 +112,20 @@ func (c *Config) checkPod(d *podDraft, r roles) error {
 	c.checkSteering(p.Labels, &v)
 	checkRole(p.Role, r, &v)
 	checkAcceptedRoles(p.Scheduling.Placement.AcceptedResourceRoles, p.Role, p.Resident(), "pod", &v)
-	return v.err(msgNotValid)
+	return v.Err(core.NotValidMessage)
 }
 
 func rulePodIdentity(c *Config, p *core.Pod, v *violations) {
 	checkID(p.ID, "/id", v)
 	if p.User != nil && *p.User == "" {
-		v.add("/user", "must not be empty")
+		v.Add("/user", "must not be empty")
 	}
 	checkNetworks(p.Networks, v)
 	c.checkSecrets(p.Secrets, v)
 	c.checkSecretRefs(p.Environment, p.Secrets, "/environment", v)
 	checkLinuxInfo(p.LinuxInfo, "/linuxInfo", v)
 	if p.LinuxInfo != nil && p.LinuxInfo.Seccomp != nil {
-		v.add("/linuxInfo", "Seccomp configuration on executor level is not supported")
+		v.Add("/linuxInfo", "Seccomp configuration on executor level is not supported")
 	}
 }
 
@@ -149,21 +148,21 @@ func rulePodPorts(_ *Config, p *core.Pod, v *violations) {
 		}
 	}
 	if sameName {
-		v.add("/", "endpoint names nust be unique across all containers") // the spelling is Marathon's
+		v.Add("/", "endpoint names nust be unique across all containers") // the spelling is Marathon's
 	}
 	if sameInside {
-		v.add("/", "container ports must be unique across all containers")
+		v.Add("/", "container ports must be unique across all containers")
 	}
 	if sameOutside {
-		v.add("/", "host ports must be unique across all containers")
+		v.Add("/", "host ports must be unique across all containers")
 	}
 }
 
 func rulePodContainers(c *Config, p *core.Pod, v *violations) {
 	names, nets := map[string]bool{}, newKnownNetworks(p.Networks)
 	for i, k := range p.Containers {
-		if names[k.Name] && !v.has("/containers") {
-			v.add("/containers", "container names must be unique")
+		if names[k.Name] && !v.Has("/containers") {
+			v.Add("/containers", "container names must be unique")
 		}
 		names[k.Name] = true
 		at := fmt.Sprintf("/containers(%d)", i)
@@ -174,7 +173,7 @@ func rulePodContainers(c *Config, p *core.Pod, v *violations) {
 		checkLinuxInfo(k.LinuxInfo, at+"/linuxInfo", v)
 		checkLimits(k.ResourceLimits, k.Resources.CPUs, k.Resources.Mem, at+"/resourceLimits", v)
 		if p.LegacySharedCgroups && k.ResourceLimits != nil {
-			v.add(at+"/resourceLimits", "resourceLimits cannot be defined if legacySharedCgroups is enabled")
+			v.Add(at+"/resourceLimits", "resourceLimits cannot be defined if legacySharedCgroups is enabled")
 		}
 		for j, e := range k.Endpoints {
 			place := fmt.Sprintf("%s/endpoints(%d)", at, j)
@@ -191,12 +190,12 @@ func checkEndpoint(p *core.Pod, e core.Endpoint, at string, v *violations) {
 		// Marathon judges the request: without a word about networks any port is taken, though such a pod is on the
 		// host's.
 	case p.HostNetworking() && e.ContainerPort != nil:
-		v.add(at+"/containerPort", "is not allowed when using host-mode networking")
+		v.Add(at+"/containerPort", "is not allowed when using host-mode networking")
 	case p.Networks[0].Mode == core.NetworkContainer && e.ContainerPort == nil:
-		v.add(at+"/containerPort", "is required when using container-mode networking")
+		v.Add(at+"/containerPort", "is required when using container-mode networking")
 	}
 	if len(unique(e.Protocol)) != len(e.Protocol) {
-		v.add(at+"/protocol", "Duplicate protocols within the same endpoint are not allowed")
+		v.Add(at+"/protocol", "Duplicate protocols within the same endpoint are not allowed")
 	}
 }
 
@@ -209,7 +208,7 @@ func checkPodHealth(k core.PodContainer, at string, v *violations) {
 	check := func(kind, endpoint string) {
 		kinds++
 		if kind != "" && !slices.ContainsFunc(k.Endpoints, func(e core.Endpoint) bool { return e.Name == endpoint }) {
-			v.add(at+"/"+kind+"/endpoint", "contained in the container endpoints")
+			v.Add(at+"/"+kind+"/endpoint", "contained in the container endpoints")
 		}
 	}
 	if h.HTTP != nil {
@@ -222,10 +221,10 @@ func checkPodHealth(k core.PodContainer, at string, v *violations) {
 		check("", "")
 	}
 	if kinds != 1 {
-		v.add(at, "Only one of http, tcp, or command may be specified")
+		v.Add(at, "Only one of http, tcp, or command may be specified")
 	}
 	if h.TimeoutSeconds >= h.IntervalSeconds {
-		v.add(at+"/timeoutSeconds", fmt.Sprintf("got %d, expected less than %d", h.TimeoutSeconds, h.IntervalSeconds))
+		v.Add(at+"/timeoutSeconds", fmt.Sprintf("got %d, expected less than %d", h.TimeoutSeconds, h.IntervalSeconds))
 	}
 }
 
@@ -238,23 +237,23 @@ func rulePodVolumes(c *Config, p *core.Pod, v *violations) {
 	}
 	for i, vol := range p.Volumes {
 		at := fmt.Sprintf("/volumes(%d)", i)
-		if names[vol.Name] && !v.has("/volumes") {
-			v.add("/volumes", "volume names must be unique")
+		if names[vol.Name] && !v.Has("/volumes") {
+			v.Add("/volumes", "volume names must be unique")
 		}
 		names[vol.Name] = true
 		if vol.Secret != nil {
 			if !c.Features[FeatureSecrets] {
-				v.add(at, featureText(FeatureSecrets))
+				v.Add(at, featureText(FeatureSecrets))
 			}
 			if _, ok := p.Secrets[*vol.Secret]; !ok {
-				v.add(at, textSecretVolume)
+				v.Add(at, textSecretVolume)
 			}
 		}
 		if vol.Persistent != nil {
 			checkPersistent(vol.Persistent, at+"/persistent", v)
 		}
 		if !mounted[vol.Name] {
-			v.add(at, "volume must be referenced by at least one container")
+			v.Add(at, "volume must be referenced by at least one container")
 		}
 	}
 }
@@ -267,7 +266,7 @@ func rulePodMounts(_ *Config, p *core.Pod, v *violations) {
 	for i, k := range p.Containers {
 		for j, m := range k.VolumeMounts {
 			if !volumes[m.Name] {
-				v.add(fmt.Sprintf("/containers(%d)/volumeMounts(%d)/name", i, j),
+				v.Add(fmt.Sprintf("/containers(%d)/volumeMounts(%d)/name", i, j),
 					"Referenced Volume in VolumeMount should exist")
 			}
 		}
@@ -276,7 +275,7 @@ func rulePodMounts(_ *Config, p *core.Pod, v *violations) {
 
 func rulePodScheduling(_ *Config, p *core.Pod, v *violations) {
 	if n := len(p.PlacementConstraints()); n > MaxConstraints {
-		v.add("/scheduling/placement/constraints", tooMany(n, "constraints", MaxConstraints))
+		v.Add("/scheduling/placement/constraints", tooMany(n, "constraints", MaxConstraints))
 		return
 	}
 	check := constraintChecks()
@@ -286,7 +285,7 @@ func rulePodScheduling(_ *Config, p *core.Pod, v *violations) {
 			text = "missing field for constraint declaration"
 		}
 		if text != "" {
-			v.add(fmt.Sprintf("/scheduling/placement/constraints(%d)", i), text)
+			v.Add(fmt.Sprintf("/scheduling/placement/constraints(%d)", i), text)
 		}
 	}
 }
@@ -296,10 +295,10 @@ func rulePodResident(_ *Config, p *core.Pod, v *violations) {
 		return
 	}
 	if p.Role == "*" {
-		v.add("/role", "Resident pods cannot have the role *")
+		v.Add("/role", "Resident pods cannot have the role *")
 	}
 	expectZero(p.Scheduling.Upgrade.MaximumOverCapacity, "/upgrade/maximumOverCapacity", v)
 	if !p.Scheduling.UnreachableStrategy.Disabled {
-		v.add("/", "unreachableStrategy must be disabled for pods with persistent volumes")
+		v.Add("/", "unreachableStrategy must be disabled for pods with persistent volumes")
 	}
 }

@@ -32,7 +32,7 @@ func decodePod(v any) (*podDraft, error) {
 	d.unreachableGiven = scheduling["unreachableStrategy"] != nil
 	checkBounds(o, &d.pod)
 	d.late = r.late
-	return d, r.schema.err(msgInvalidJSON)
+	return d, r.schema.Err(msgInvalidJSON)
 }
 
 func (d *podDraft) readID(o object) {
@@ -66,7 +66,7 @@ func readVariables(o object, name string) map[string]core.EnvValue {
 	}
 	for _, k := range sortedKeys(env) {
 		if !envNamePattern.MatchString(k) {
-			o.r.schema.add(o.path.field(name).field(k).String(), errPattern)
+			o.r.schema.Add(o.path.field(name).field(k).String(), errPattern)
 		}
 	}
 	return omitEmpty(env)
@@ -81,7 +81,7 @@ func discardCheck(o object) {
 	}
 	h, ok := k.child("http")
 	if ok && strings.EqualFold(h.text("scheme", "HTTP"), "HTTPS") {
-		o.r.late.add(h.path.field("scheme").String(), "a check must use the scheme HTTP")
+		o.r.late.Add(h.path.field("scheme").String(), "a check must use the scheme HTTP")
 	}
 }
 

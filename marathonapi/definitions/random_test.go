@@ -95,7 +95,7 @@ func TestRandomApps(t *testing.T) {
 		body := mustJSON(m)
 		a, err := c.CreateApp(body, tree)
 		if err != nil {
-			if msg, d := details(err); len(d) == 0 || msg != msgNotValid && msg != msgInvalidJSON {
+			if msg, d := details(err); len(d) == 0 || msg != core.NotValidMessage && msg != msgInvalidJSON {
 				rt.Fatalf("%s: %v", body, err)
 			}
 			return
@@ -137,7 +137,7 @@ func TestRandomPods(t *testing.T) {
 		body := mustJSON(prune(rt, full))
 		p, err := all().CreatePod(body, newTree())
 		if err != nil {
-			if msg, d := details(err); len(d) == 0 || msg != msgNotValid && msg != msgInvalidJSON {
+			if msg, d := details(err); len(d) == 0 || msg != core.NotValidMessage && msg != msgInvalidJSON {
 				rt.Fatalf("%s: %v", body, err)
 			}
 			return

@@ -33,7 +33,7 @@ func (r *decoder) rootObject(v any) (object, bool) { return r.object(v, &path{})
 func (r *decoder) object(v any, p *path) (object, bool) {
 	m, ok := v.(map[string]any)
 	if !ok {
-		r.schema.add(p.String(), errObject)
+		r.schema.Add(p.String(), errObject)
 	}
 	return object{r, p, m}, ok
 }
@@ -44,7 +44,7 @@ func (o object) get(name string) (any, bool) {
 	return v, ok && v != nil
 }
 
-func (o object) fail(name, key string) { o.r.schema.add(o.path.field(name).String(), key) }
+func (o object) fail(name, key string) { o.r.schema.Add(o.path.field(name).String(), key) }
 
 // missing reports an absent required field; clients look for the word "undefined" only.
 func (o object) missing(name string) {
@@ -273,7 +273,7 @@ func (r *decoder) strings(l []any, p *path) []string {
 	for i, v := range l {
 		s, ok := v.(string)
 		if !ok {
-			r.schema.add(p.at(i).String(), errString)
+			r.schema.Add(p.at(i).String(), errString)
 		}
 		out = append(out, s)
 	}
@@ -289,7 +289,7 @@ func (o object) integers(name string) []int {
 	for i, v := range l {
 		n, ok := int32of(v)
 		if !ok {
-			o.r.schema.add(o.path.field(name).at(i).String(), notWhole(v, errInt))
+			o.r.schema.Add(o.path.field(name).at(i).String(), notWhole(v, errInt))
 		}
 		out = append(out, n)
 	}

@@ -26,7 +26,7 @@ func (c *Config) checkApp(a *core.App, r roles) error {
 	}
 	checkRole(a.Role, r, &v)
 	checkAcceptedRoles(a.AcceptedResourceRoles, a.Role, a.Resident(), "app", &v)
-	return v.err(msgNotValid)
+	return v.Err(core.NotValidMessage)
 }
 
 var reservedNames = []string{"restart", "tasks", "versions"}
@@ -38,10 +38,10 @@ const maxIDLength = 190
 // checkID says what is wrong with the id of an app, pod or group that has the right form.
 func checkID(id core.PathID, at string, v *violations) {
 	if n := len(id); n > maxIDLength {
-		v.add(at, fmt.Sprintf("has %d characters, more than the allowed %d", n, maxIDLength))
+		v.Add(at, fmt.Sprintf("has %d characters, more than the allowed %d", n, maxIDLength))
 	}
 	if slices.Contains(reservedNames, id.Name()) {
-		v.add(at, "must not end with any of the following reserved keywords: restart, tasks, versions, ., ..")
+		v.Add(at, "must not end with any of the following reserved keywords: restart, tasks, versions, ., ..")
 	}
 }
 
@@ -50,11 +50,11 @@ func ruleID(_ *Config, a *core.App, v *violations) { checkID(a.ID, "/id", v) }
 func ruleWhatToRun(_ *Config, a *core.App, v *violations) {
 	cmd, args := a.Cmd != nil, len(a.Args) > 0
 	if cmd && args || !cmd && !args && (a.Container == nil || a.Container.Docker == nil) {
-		v.add("/", "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.")
+		v.Add("/", "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.")
 	}
 	// Marathon's check demands more than one character (bug-compatible, http-api.md 4.11.2).
 	if cmd && len(*a.Cmd) == 1 {
-		v.add("/", "must not be an empty string")
+		v.Add("/", "must not be an empty string")
 	}
 }
 
@@ -65,10 +65,10 @@ func ruleGPUs(c *Config, a *core.App, v *violations) {
 		return
 	}
 	if a.Container != nil && a.Container.Type == "DOCKER" {
-		v.add("/", "GPU resources only work with the Mesos containerizer")
+		v.Add("/", "GPU resources only work with the Mesos containerizer")
 	}
 	if !c.Features[FeatureGPUs] {
-		v.add("/", featureText(FeatureGPUs))
+		v.Add("/", featureText(FeatureGPUs))
 	}
 }
 
@@ -82,7 +82,7 @@ func checkLimits(l *core.ResourceLimits, cpus, mem core.Num, at string, v *viola
 	}
 	check := func(name string, l *core.Limit, request core.Num) {
 		if l != nil && !l.Unlimited && l.Value < request {
-			v.add(at+"/"+name, "resource limit must be greater than or equal to requested resource ("+
+			v.Add(at+"/"+name, "resource limit must be greater than or equal to requested resource ("+
 				string(request.Append(nil))+")")
 		}
 	}
@@ -96,7 +96,7 @@ func ruleUnreachable(_ *Config, a *core.App, v *violations) {
 
 func checkUnreachable(u core.UnreachableStrategy, at string, v *violations) {
 	if !u.Disabled && u.InactiveAfterSeconds > u.ExpungeAfterSeconds {
-		v.add(at+"/inactiveAfterSeconds", fmt.Sprintf("inactiveAfterSeconds (%d) must be less or equal to expungeAfterSeconds, which is %d",
+		v.Add(at+"/inactiveAfterSeconds", fmt.Sprintf("inactiveAfterSeconds (%d) must be less or equal to expungeAfterSeconds, which is %d",
 			u.InactiveAfterSeconds, u.ExpungeAfterSeconds))
 	}
 }
@@ -108,7 +108,7 @@ func ruleSingleInstance(_ *Config, a *core.App, v *violations) {
 		return
 	}
 	if a.Instances > 1 {
-		v.add("/", "Single instance app may only have one instance")
+		v.Add("/", "Single instance app may only have one instance")
 	}
 	expectZero(a.UpgradeStrategy.MaximumOverCapacity, "/upgradeStrategy/maximumOverCapacity", v)
 	expectZero(a.UpgradeStrategy.MinimumHealthCapacity, "/upgradeStrategy/minimumHealthCapacity", v)
@@ -116,13 +116,13 @@ func ruleSingleInstance(_ *Config, a *core.App, v *violations) {
 
 func expectZero(n core.Num, path string, v *violations) {
 	if n != 0 {
-		v.add(path, "got "+string(n.Append(nil))+", expected 0.0")
+		v.Add(path, "got "+string(n.Append(nil))+", expected 0.0")
 	}
 }
 
 // expectZeroOnce is expectZero for rules that several parts of an app may break.
 func expectZeroOnce(n core.Num, path string, v *violations) {
-	if !v.has(path) {
+	if !v.Has(path) {
 		expectZero(n, path, v)
 	}
 }
@@ -131,7 +131,7 @@ func ruleMigrationLabels(_ *Config, a *core.App, v *violations) {
 	version := a.Labels["DCOS_MIGRATION_API_VERSION"]
 	if version != "" && (version != "v1" || a.Labels["DCOS_PACKAGE_FRAMEWORK_NAME"] == "" ||
 		a.Labels["DCOS_MIGRATION_API_PATH"] == "") {
-		v.add("/", "DCOS_PACKAGE_FRAMEWORK_NAME and DCOS_MIGRATION_API_PATH must be defined when using DCOS_MIGRATION_API_VERSION")
+		v.Add("/", "DCOS_PACKAGE_FRAMEWORK_NAME and DCOS_MIGRATION_API_PATH must be defined when using DCOS_MIGRATION_API_VERSION")
 	}
 }
 
@@ -143,10 +143,10 @@ func ruleResident(_ *Config, a *core.App, v *violations) {
 		return
 	}
 	if a.Role == "*" {
-		v.add("/role", "Resident apps cannot have the role *")
+		v.Add("/role", "Resident apps cannot have the role *")
 	}
 	expectZeroOnce(a.UpgradeStrategy.MaximumOverCapacity, "/upgradeStrategy/maximumOverCapacity", v)
 	if !a.UnreachableStrategy.Disabled {
-		v.add("/", textResidentUnreachable)
+		v.Add("/", textResidentUnreachable)
 	}
 }

@@ -23,7 +23,7 @@ const (
 func checkArtifacts(list []core.Artifact, at string, v *violations) {
 	for i, f := range list {
 		if !validURI(f.URI) {
-			v.add(fmt.Sprintf("%s(%d)/uri", at, i), textBadURI)
+			v.Add(fmt.Sprintf("%s(%d)/uri", at, i), textBadURI)
 		}
 	}
 }
@@ -46,31 +46,31 @@ func (c *Config) checkSecretRefs(env map[string]core.EnvValue, secrets map[strin
 	keys := sortedKeys(env)
 	for i, k := range keys {
 		if k == "" {
-			v.add(fmt.Sprintf("%s/keys(%d)", at, i), textNotEmpty)
+			v.Add(fmt.Sprintf("%s/keys(%d)", at, i), textNotEmpty)
 		}
 		ref := env[k].Secret
 		if ref == "" {
 			continue
 		}
 		if !c.Features[FeatureSecrets] {
-			if text := "use of secret-references in the environment requires the secrets feature to be enabled"; !v.has(at) {
-				v.add(at, text)
+			if text := "use of secret-references in the environment requires the secrets feature to be enabled"; !v.Has(at) {
+				v.Add(at, text)
 			}
 		}
 		if _, ok := secrets[ref]; !ok {
-			v.add(at+"/"+k+"/secret", "references an undefined secret")
+			v.Add(at+"/"+k+"/secret", "references an undefined secret")
 		}
 	}
 }
 
 func (c *Config) checkSecrets(secrets map[string]core.Secret, v *violations) {
 	if len(secrets) > 0 && !c.Features[FeatureSecrets] {
-		v.add("/secrets", featureText(FeatureSecrets))
+		v.Add("/secrets", featureText(FeatureSecrets))
 		return
 	}
 	for i, k := range sortedKeys(secrets) {
 		if k == "" {
-			v.add(fmt.Sprintf("/secrets/keys(%d)", i), textNotEmpty)
+			v.Add(fmt.Sprintf("/secrets/keys(%d)", i), textNotEmpty)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func rulePullConfig(c *Config, a *core.App, v *violations) {
 	}
 	const at = "/container/docker/pullConfig"
 	if a.Container.Type == "DOCKER" {
-		v.add(at, "pullConfig is not supported with Docker containerizer")
+		v.Add(at, "pullConfig is not supported with Docker containerizer")
 		return
 	}
 	c.checkPullConfig(a.Container.Docker.PullConfig, a.Secrets, at, v)
@@ -97,10 +97,10 @@ func (c *Config) checkPullConfig(p *core.PullConfig, secrets map[string]core.Sec
 		return
 	}
 	if !c.Features[FeatureSecrets] {
-		v.add(at, "must be empty", featureText(FeatureSecrets))
+		v.Add(at, "must be empty", featureText(FeatureSecrets))
 	}
 	if _, ok := secrets[p.Secret]; !ok {
-		v.add(at, "pullConfig.secret must refer to an existing secret")
+		v.Add(at, "pullConfig.secret must refer to an existing secret")
 	}
 }
 
@@ -117,13 +117,13 @@ func checkLinuxInfo(l *core.LinuxInfo, at string, v *violations) {
 	if s := l.Seccomp; s != nil {
 		switch profile := s.ProfileName != nil; {
 		case profile && s.Unconfined:
-			v.add(at+"/seccomp", "Seccomp unconfined can NOT be true when Profile is defined")
+			v.Add(at+"/seccomp", "Seccomp unconfined can NOT be true when Profile is defined")
 		case !profile && !s.Unconfined:
-			v.add(at+"/seccomp", "Seccomp unconfined must be true when Profile is NOT defined")
+			v.Add(at+"/seccomp", "Seccomp unconfined must be true when Profile is NOT defined")
 		}
 	}
 	if i := l.IPCInfo; i != nil && i.Mode == "SHARE_PARENT" && i.ShmSize != nil {
-		v.add(at+"/ipcInfo", "ipcInfo shmSize can NOT be set when mode is SHARE_PARENT")
+		v.Add(at+"/ipcInfo", "ipcInfo shmSize can NOT be set when mode is SHARE_PARENT")
 	}
 }
 
@@ -143,19 +143,19 @@ func ruleVolumes(c *Config, a *core.App, v *violations) {
 		case vol.External != nil:
 			c.checkExternal(a, vol, at, v)
 			if n := vol.External.Name; n != "" && names[n] {
-				v.add("/container/volumes", "Volume names must be unique")
+				v.Add("/container/volumes", "Volume names must be unique")
 				if own := vol.External; own.Provider == core.ProviderDVDI && !own.IsShared() {
-					v.add("/", fmt.Sprintf("Requested DVDI volume '%s' is declared more than once within app %s", n,
+					v.Add("/", fmt.Sprintf("Requested DVDI volume '%s' is declared more than once within app %s", n,
 						a.ID))
 				}
 			}
 			names[vol.External.Name] = true
 		case vol.Secret != nil:
 			if !c.Features[FeatureSecrets] {
-				v.add(at, featureText(FeatureSecrets))
+				v.Add(at, featureText(FeatureSecrets))
 			}
 			if _, ok := a.Secrets[*vol.Secret]; !ok {
-				v.add(at, textSecretVolume)
+				v.Add(at, textSecretVolume)
 			}
 		}
 	}
@@ -163,51 +163,51 @@ func ruleVolumes(c *Config, a *core.App, v *violations) {
 
 func checkPersistentPath(p, at string, v *violations) {
 	if strings.Contains(p, "/") {
-		v.add(at+"/containerPath", `value must not contain "/"`)
+		v.Add(at+"/containerPath", `value must not contain "/"`)
 	}
 	checkDots(p, at, v)
 }
 
 func checkDots(p, at string, v *violations) {
 	if p == "." || p == ".." {
-		v.add(at+"/containerPath", "can not be one of (.,..)")
+		v.Add(at+"/containerPath", "can not be one of (.,..)")
 	}
 }
 
 func checkWritable(mode, at string, v *violations) {
 	if mode != "RW" {
-		v.add(at+"/mode", textNotRW)
+		v.Add(at+"/mode", textNotRW)
 	}
 }
 
 func checkPersistent(p *core.PersistentVolume, at string, v *violations) {
 	if p.Size <= 0 {
-		v.add(at+"/size", fmt.Sprintf("got %d, expected more than 0", p.Size))
+		v.Add(at+"/size", fmt.Sprintf("got %d, expected more than 0", p.Size))
 	}
 	checkDisk(p, at, v)
 	if p.MaxSize != nil && *p.MaxSize <= p.Size {
-		v.add(at, "Max size must be larger than size")
+		v.Add(at, "Max size must be larger than size")
 	}
 }
 
 // checkDisk checks what a type of disk allows.
 func checkDisk(p *core.PersistentVolume, at string, v *violations) {
 	if p.Type == "root" && len(p.Constraints) > 0 {
-		v.add(at, "Constraints on root volumes are not supported")
+		v.Add(at, "Constraints on root volumes are not supported")
 	}
 	if p.Type != "mount" && p.MaxSize != nil {
-		v.add(at, "Only mount volumes can have maxSize")
+		v.Add(at, "Only mount volumes can have maxSize")
 	}
 }
 
 func (c *Config) checkExternal(a *core.App, vol core.AppVolume, at string, v *violations) {
 	if !c.Features[FeatureExternalVolumes] {
-		v.add(at, featureText(FeatureExternalVolumes))
+		v.Add(at, featureText(FeatureExternalVolumes))
 		return
 	}
 	e := vol.External
 	if e.Name == "" {
-		v.add(at+"/external/name", textNotDefined)
+		v.Add(at+"/external/name", textNotDefined)
 	}
 	switch e.Provider {
 	case core.ProviderDVDI:
@@ -219,9 +219,9 @@ func (c *Config) checkExternal(a *core.App, vol core.AppVolume, at string, v *vi
 	case core.ProviderCSI:
 		checkCSI(a, vol, at, v)
 	case "":
-		v.add(at+"/external/provider", textNotDefined)
+		v.Add(at+"/external/provider", textNotDefined)
 	default:
-		v.add(at+"/external/provider", "is unknown provider")
+		v.Add(at+"/external/provider", "is unknown provider")
 	}
 }
 
@@ -233,34 +233,34 @@ func checkCSI(a *core.App, vol core.AppVolume, at string, v *violations) {
 	}
 	mode := c.Capability.AccessMode
 	if c.Capability.AccessType == csiMount && c.Capability.FSType == nil {
-		v.add(at+"/external/options/capability/fsType", "fsType must be specified with mount access type CSI volumes.")
+		v.Add(at+"/external/options/capability/fsType", "fsType must be specified with mount access type CSI volumes.")
 	}
 	if vol.Mode != "RO" && (mode == "SINGLE_NODE_READER_ONLY" || mode == "MULTI_NODE_READER_ONLY") {
-		v.add(at, "CSI volume must be mounted readonly with a read-only access mode")
+		v.Add(at, "CSI volume must be mounted readonly with a read-only access mode")
 	}
-	if a.Instances <= 1 || v.has("/instances") {
+	if a.Instances <= 1 || v.Has("/instances") {
 		return
 	}
 	text := fmt.Sprintf("got %d, expected 1 or less ", a.Instances)
 	switch {
 	case strings.HasPrefix(mode, "SINGLE_NODE_"):
-		v.add("/instances", text+"while non-shareable CSI volumes are defined")
+		v.Add("/instances", text+"while non-shareable CSI volumes are defined")
 	case mode == "MULTI_NODE_SINGLE_WRITER" && vol.Mode != "RO":
-		v.add("/instances", text+"while a multi-node single-writer volume is defined mounted as read/write")
+		v.Add("/instances", text+"while a multi-node single-writer volume is defined mounted as read/write")
 	}
 }
 
 func checkDVDI(a *core.App, e *core.ExternalVolume, at string, v *violations) {
 	if e.Options.DVDI[optionDriver] == "" {
-		v.add(at+`/options("dvdi/driver")`, textNotDefined)
+		v.Add(at+`/options("dvdi/driver")`, textNotDefined)
 	}
 	if a.Container.Type == "DOCKER" {
 		if e.Size != nil {
-			v.add(at+"/size", "must be undefined for Docker containers")
+			v.Add(at+"/size", "must be undefined for Docker containers")
 		}
 		for k := range e.Options.DVDI {
-			if k != optionDriver && !v.has(at+"/options") {
-				v.add(at+"/options", "must only contain dvdi/driver")
+			if k != optionDriver && !v.Has(at+"/options") {
+				v.Add(at+"/options", "must only contain dvdi/driver")
 			}
 		}
 	}
@@ -268,8 +268,8 @@ func checkDVDI(a *core.App, e *core.ExternalVolume, at string, v *violations) {
 		checkRexray(e.Options.DVDI, at, v)
 	}
 	expectZeroOnce(a.UpgradeStrategy.MaximumOverCapacity, "/upgradeStrategy/maximumOverCapacity", v)
-	if a.Instances > 1 && !e.IsShared() && !v.has("/instances") {
-		v.add("/instances", fmt.Sprintf("Number of instances is limited to 1 when declaring DVDI volumes in app [%s]",
+	if a.Instances > 1 && !e.IsShared() && !v.Has("/instances") {
+		v.Add("/instances", fmt.Sprintf("Number of instances is limited to 1 when declaring DVDI volumes in app [%s]",
 			a.ID))
 	}
 }
@@ -297,7 +297,7 @@ func isBoolean(s string) bool { return strings.EqualFold(s, "true") || strings.E
 func checkRexray(options map[string]string, at string, v *violations) {
 	for _, k := range sortedKeys(rexrayOptions) {
 		if val, ok := options[k]; ok && !rexrayOptions[k].ok(val) {
-			v.add(at+"/options/"+strconv.Quote(k), strings.ReplaceAll(rexrayOptions[k].text, "%s", val))
+			v.Add(at+"/options/"+strconv.Quote(k), strings.ReplaceAll(rexrayOptions[k].text, "%s", val))
 		}
 	}
 }

@@ -19,7 +19,7 @@ func ruleNetworks(_ *Config, a *core.App, v *violations) {
 		}
 	}
 	if containers > 1 && a.Container != nil && a.Container.Type == "DOCKER" {
-		v.add("/", "may only specify a single container network when using the Docker container engine")
+		v.Add("/", "may only specify a single container network when using the Docker container engine")
 	}
 }
 
@@ -59,7 +59,7 @@ func checkNetworks(nets []core.Network, v *violations) {
 		{unnamed > 0, "Network name must be specified when container network is selected."},
 	} {
 		if r.broken {
-			v.add("/networks", r.text)
+			v.Add("/networks", r.text)
 		}
 	}
 }
@@ -92,11 +92,11 @@ func newKnownNetworks(nets []core.Network) knownNetworks {
 // check checks the networks that a port refers to.
 func (k knownNetworks) check(refs []string, hostPort *int, at string, v *violations) {
 	if hostPort != nil && len(k.names) > 1 && len(refs) != 1 {
-		v.add(at, "networkNames must be a single item list when hostPort is specified and more than 1 container network is defined")
+		v.Add(at, "networkNames must be a single item list when hostPort is specified and more than 1 container network is defined")
 	}
 	for i, n := range refs {
 		if !k.names[n] {
-			v.add(fmt.Sprintf("%s/networkNames(%d)", at, i), k.text)
+			v.Add(fmt.Sprintf("%s/networkNames(%d)", at, i), k.text)
 		}
 	}
 }
@@ -113,10 +113,10 @@ func rulePortDefinitions(_ *Config, a *core.App, v *violations) {
 		ports[p.Port] = true
 	}
 	if sameName {
-		v.add("/portDefinitions", "Port names must be unique.")
+		v.Add("/portDefinitions", "Port names must be unique.")
 	}
 	if samePort {
-		v.add("/portDefinitions", "Ports must be unique.")
+		v.Add("/portDefinitions", "Ports must be unique.")
 	}
 }
 
@@ -127,8 +127,8 @@ func rulePortMappings(_ *Config, a *core.App, v *violations) {
 	names, known := map[string]bool{}, newKnownNetworks(a.Networks)
 	for i, p := range a.Container.PortMappings {
 		if p.Name != nil {
-			if names[*p.Name] && !v.has("/container/portMappings") {
-				v.add("/container/portMappings", "Port names must be unique.")
+			if names[*p.Name] && !v.Has("/container/portMappings") {
+				v.Add("/container/portMappings", "Port names must be unique.")
 			}
 			names[*p.Name] = true
 		}
@@ -155,22 +155,22 @@ func ruleHealthChecks(_ *Config, a *core.App, v *violations) {
 		}
 		switch {
 		case command && h.Command == nil:
-			v.add(at, "illegal protocol COMMAND for non-command health check")
+			v.Add(at, "illegal protocol COMMAND for non-command health check")
 		case !command && h.Command != nil:
-			v.add(at, "illegal protocol "+h.Protocol+" specified with command")
+			v.Add(at, "illegal protocol "+h.Protocol+" specified with command")
 		case command && (h.Path != nil || h.Port != nil):
-			v.add(at, "Invalid combination of HealthCheck parameters: a command has neither path nor port")
+			v.Add(at, "Invalid combination of HealthCheck parameters: a command has neither path nor port")
 		}
 		if !command && (h.PortIndex != nil && *h.PortIndex >= ports ||
 			h.PortIndex == nil && h.Port == nil && ports != 1) {
-			v.add(at, textPortIndex)
+			v.Add(at, textPortIndex)
 		}
 		if h.IPProtocol == "IPv6" && !(docker && executorRun) {
-			v.add(at, "IPv6 can only be used for container type DOCKER and Mesos http/https/tcp health checks")
+			v.Add(at, "IPv6 can only be used for container type DOCKER and Mesos http/https/tcp health checks")
 		}
 	}
 	if mesos > 1 {
-		v.add("/", "AppDefinition can contain at most one Mesos health check")
+		v.Add("/", "AppDefinition can contain at most one Mesos health check")
 	}
 }
 
@@ -180,7 +180,7 @@ func ruleCheck(_ *Config, a *core.App, v *violations) {
 		return
 	}
 	if a.Container != nil && a.Container.Type == "DOCKER" {
-		v.add("/", "AppDefinition must not use 'checks' if using docker")
+		v.Add("/", "AppDefinition must not use 'checks' if using docker")
 	}
 	kinds := 0
 	var index, port *int
@@ -190,7 +190,7 @@ func ruleCheck(_ *Config, a *core.App, v *violations) {
 		kinds++
 		index, port = c.HTTP.PortIndex, c.HTTP.Port
 		if c.HTTP.Scheme != "HTTP" {
-			v.add("/check/http/scheme", "a check must use the scheme HTTP")
+			v.Add("/check/http/scheme", "a check must use the scheme HTTP")
 		}
 	case c.TCP != nil:
 		index, port = c.TCP.PortIndex, c.TCP.Port
@@ -204,11 +204,11 @@ func ruleCheck(_ *Config, a *core.App, v *violations) {
 		kinds++
 	}
 	if kinds != 1 {
-		v.add("/check", "a check must have exactly one of exec, http and tcp")
+		v.Add("/check", "a check must have exactly one of exec, http and tcp")
 	}
 	ports := portCount(a)
 	if ported && (index != nil && *index >= ports || index == nil && port == nil && ports != 1) {
-		v.add("/check", "check port index must address an element of the ports array or container port mappings.")
+		v.Add("/check", "check port index must address an element of the ports array or container port mappings.")
 	}
 }
 
@@ -217,16 +217,16 @@ func ruleReadiness(_ *Config, a *core.App, v *violations) {
 		return
 	}
 	if n := len(a.ReadinessChecks); n > 1 {
-		v.add("/readinessChecks/size", fmt.Sprintf("got %d, expected 1 or less", n))
+		v.Add("/readinessChecks/size", fmt.Sprintf("got %d, expected 1 or less", n))
 	}
 	names := portNames(a)
 	for i, r := range a.ReadinessChecks {
 		at := fmt.Sprintf("/readinessChecks(%d)", i)
 		if !slices.Contains(names, r.PortName) {
-			v.add(at+"/portName", "No port definition reference for portName "+r.PortName)
+			v.Add(at+"/portName", "No port definition reference for portName "+r.PortName)
 		}
 		if r.TimeoutSeconds >= r.IntervalSeconds {
-			v.add(at+"/timeoutSeconds", fmt.Sprintf("got %d, expected less than %d", r.TimeoutSeconds,
+			v.Add(at+"/timeoutSeconds", fmt.Sprintf("got %d, expected less than %d", r.TimeoutSeconds,
 				r.IntervalSeconds))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // checkRole checks that a spec may have its role (http-api.md 4.10.5).
 func checkRole(role string, r roles, v *violations) {
 	if !slices.Contains(r.allowed, role) {
-		v.add("/role", fmt.Sprintf("got %s, expected one of: [%s]", role, strings.Join(r.allowed, ", ")))
+		v.Add("/role", fmt.Sprintf("got %s, expected one of: [%s]", role, strings.Join(r.allowed, ", ")))
 	}
 }
 
@@ -20,20 +20,20 @@ func checkAcceptedRoles(accepted []string, role string, resident bool, kind stri
 		return
 	}
 	if len(accepted) == 0 {
-		v.add(at, textNotEmpty)
+		v.Add(at, textNotEmpty)
 	}
 	for i, name := range accepted {
 		checkRoleName(name, fmt.Sprintf("%s(%d)", at, i), v)
 	}
 	if resident && !slices.Equal(accepted, []string{"*"}) {
-		v.add(at, residentRoles(kind))
+		v.Add(at, residentRoles(kind))
 	}
 	if slices.ContainsFunc(accepted, func(n string) bool { return n != "*" && n != role }) {
 		text := "acceptedResourceRoles can only contain *"
 		if role != "*" {
 			text += " and " + role
 		}
-		v.add(at, text)
+		v.Add(at, text)
 	}
 }
 
@@ -46,15 +46,15 @@ var forbiddenInRole = map[rune]string{'\t': `horizontal tab (\x09)`, '\n': `line
 // checkRoleName checks the name of a role; what is wrong with one character is told at its position.
 func checkRoleName(name, at string, v *violations) {
 	if name == "" || name == "." || name == ".." {
-		v.add(at, `A role name must not be "`+name+`".`)
+		v.Add(at, `A role name must not be "`+name+`".`)
 	}
 	if strings.HasPrefix(name, "-") {
-		v.add(at, "A role name must not start with a '-'.")
+		v.Add(at, "A role name must not start with a '-'.")
 	}
 	n := 0
 	for _, char := range name {
 		if text, bad := forbiddenInRole[char]; bad {
-			v.add(fmt.Sprintf("%s(%d)", at, n), "A role name must not include a "+text+" character.")
+			v.Add(fmt.Sprintf("%s(%d)", at, n), "A role name must not include a "+text+" character.")
 		}
 		n++
 	}

@@ -114,7 +114,7 @@ func TestRuleTexts(t *testing.T) {
 		{app(`"constraints":[["a","MAX_PER","x"]]`), "/constraints(0)", "MAX_PER requires an integer value"},
 	} {
 		_, err := all().CreateApp([]byte(c.body), newTree())
-		if msg, d := details(err); msg != msgNotValid || !d.holds(c.path, c.text) {
+		if msg, d := details(err); msg != core.NotValidMessage || !d.holds(c.path, c.text) {
 			t.Errorf("%s:\n got %s %v\nwant %s %s", c.body, msg, d, c.path, c.text)
 		}
 	}
@@ -135,7 +135,7 @@ func TestFeatureTexts(t *testing.T) {
 		{app(`"secrets":{"s":{"source":"x"}},"container":{"type":"MESOS","volumes":[{"containerPath":"p","secret":"s"}]}`), "/container/volumes(0)", featureText(FeatureSecrets)},
 	} {
 		_, err := (&Config{}).CreateApp([]byte(c.body), newTree())
-		if msg, d := details(err); msg != msgNotValid || !d.holds(c.path, c.text) {
+		if msg, d := details(err); msg != core.NotValidMessage || !d.holds(c.path, c.text) {
 			t.Errorf("%s: got %s %v, want %s %s", c.body, msg, d, c.path, c.text)
 		}
 	}
@@ -144,7 +144,8 @@ func TestFeatureTexts(t *testing.T) {
 // TestStagesStop: rules on constraints are reached only when the others are satisfied (http-api.md 4.5).
 func TestStagesStop(t *testing.T) {
 	_, err := (&Config{}).CreateApp([]byte(`{"id":"/a","cmd":"x","constraints":[["a"]]}`), newTree())
-	if _, d := details(err); !d.holds("/", "must not be an empty string") || d.has("/constraints(0)") {
+	if _, d := details(err); !d.holds("/", "must not be an empty string") ||
+		violations(d).Has("/constraints(0)") {
 		t.Error(d)
 	}
 }
@@ -169,7 +170,7 @@ func TestDefinitionSize(t *testing.T) {
 	}
 	mappings := strings.Repeat("{},", 30) + "{}"
 	_, err = c.CreateApp([]byte(app(`"networks":[{"mode":"container/bridge"}],"container":{"type":"MESOS","portMappings":[`+mappings+`]}`)), newTree())
-	if msg, _ := details(err); msg != msgNotValid {
+	if msg, _ := details(err); msg != core.NotValidMessage {
 		t.Errorf("short body, long definition: %v", err)
 	}
 }

@@ -136,7 +136,7 @@ func readDraft(o object) *draft {
 	for _, l := range o.r.late[before:] {
 		// Violations of rules are told relative to the app, wherever it stands in the body (http-api.md 6.4).
 		at := strings.TrimPrefix(l.Path, strings.TrimSuffix(o.path.String(), "/"))
-		d.late.add(cmp.Or(at, "/"), l.Errors...)
+		d.late.Add(cmp.Or(at, "/"), l.Errors...)
 	}
 	return d
 }

@@ -124,7 +124,7 @@ func readPersistent(o object) *core.PersistentVolume {
 	p.Constraints = []core.Constraint{}
 	for i, c := range readConstraints(o, "constraints") {
 		if con, text := volumeConstraint(c, &o.r.patterns); text != "" {
-			o.r.late.add(o.path.field("constraints").at(i).String(), text)
+			o.r.late.Add(o.path.field("constraints").at(i).String(), text)
 		} else {
 			p.Constraints = append(p.Constraints, con)
 		}

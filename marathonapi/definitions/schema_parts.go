@@ -79,7 +79,7 @@ func readConstraints(o object, name string) [][]string {
 	for i, v := range l {
 		e, ok := v.([]any)
 		if !ok {
-			o.r.schema.add(p.at(i).String(), errArray)
+			o.r.schema.Add(p.at(i).String(), errArray)
 			continue
 		}
 		out = append(out, o.r.strings(e, p.at(i)))
@@ -104,7 +104,7 @@ func readEnv(o object, name string) map[string]core.EnvValue {
 			out[k] = core.EnvValue{Secret: e.requiredText("secret")}
 		default:
 			text, _ := json.Marshal(v)
-			c.r.schema.add(c.path.field(k).field("secret").String(), "'secret' is undefined on object: "+string(text))
+			c.r.schema.Add(c.path.field(k).field("secret").String(), "'secret' is undefined on object: "+string(text))
 		}
 	}
 	return out
@@ -133,7 +133,7 @@ func readSecrets(o object) map[string]core.Secret {
 func readLimit(o object, name string) *core.Limit {
 	if s, ok := o.m[name].(string); ok {
 		if s != unlimited {
-			o.r.late.add(o.path.field(name).String(),
+			o.r.late.Add(o.path.field(name).String(),
 				"'"+s+"' is an invalid resource limit. It must be 'unlimited' or a number")
 		}
 		return &core.Limit{Unlimited: true}
@@ -194,9 +194,9 @@ func checkWishedResidency(o object) {
 		expectZero(over, o.path.field("upgradeStrategy").field("maximumOverCapacity").String(), late)
 	}
 	if v, ok := o.get("unreachableStrategy"); ok && v != unreachableDisabled {
-		late.add(o.path.String(), textResidentUnreachable)
+		late.Add(o.path.String(), textResidentUnreachable)
 	}
 	if l, ok := o.m["acceptedResourceRoles"].([]any); ok && (len(l) != 1 || l[0] != "*") {
-		late.add(o.path.field("acceptedResourceRoles").String(), residentRoles("app"))
+		late.Add(o.path.field("acceptedResourceRoles").String(), residentRoles("app"))
 	}
 }

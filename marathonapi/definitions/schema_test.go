@@ -75,7 +75,7 @@ func loadTree(t *testing.T, file string) any {
 	return v
 }
 
-func details(err error) (string, violations) {
+func details(err error) (string, refused) {
 	var e *core.Error
 	if !errors.As(err, &e) {
 		return fmt.Sprint(err), nil
@@ -83,7 +83,10 @@ func details(err error) (string, violations) {
 	return e.Message, e.Details
 }
 
-func (v violations) holds(path, text string) bool {
+// refused are the details of an error.
+type refused []core.Detail
+
+func (v refused) holds(path, text string) bool {
 	for _, d := range v {
 		if d.Path == path {
 			for _, e := range d.Errors {
@@ -103,7 +106,7 @@ func TestEveryFieldPassesTheSchema(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The bodies combine what excludes each other, so rules complain, but the schema must not.
-		if msg, d := details(e.read(text)); msg != msgNotValid {
+		if msg, d := details(e.read(text)); msg != core.NotValidMessage {
 			t.Errorf("%s: %s %v", e.file, msg, d)
 		}
 	}
@@ -222,7 +225,7 @@ func parentOf(root any, p *path) map[string]any {
 	return v.(map[string]any)
 }
 
-func undefinedPaths(v violations) string {
+func undefinedPaths(v refused) string {
 	var out []string
 	for _, d := range v {
 		out = append(out, d.Path)

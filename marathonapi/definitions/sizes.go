@@ -39,7 +39,7 @@ type size struct {
 func checkSizes(list []size, v *violations) {
 	for _, s := range list {
 		if s.n > s.most {
-			v.add(s.path, tooMany(s.n, s.what, s.most))
+			v.Add(s.path, tooMany(s.n, s.what, s.most))
 		}
 	}
 }
@@ -52,11 +52,11 @@ func checkTotal(list []core.RunSpec) error {
 		dependencies += len(s.DependsOn())
 	}
 	if dependencies > AllDependencies {
-		return notValid("/", tooMany(dependencies, "dependencies in all apps together", AllDependencies)+
+		return core.NotValid("/", tooMany(dependencies, "dependencies in all apps together", AllDependencies)+
 			": depend on groups")
 	}
 	if n > MaxInstances {
-		return notValid("/", tooMany(n, "instances in all apps together", MaxInstances))
+		return core.NotValid("/", tooMany(n, "instances in all apps together", MaxInstances))
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func ruleSizes(_ *Config, a *core.App, v *violations) {
 	}
 	checkSizes(list, v)
 	if n := probesPerSecond(a); n > MaxProbes {
-		v.add("/healthChecks", tooMany(n, "probes per second", MaxProbes)+": make their intervalSeconds longer")
+		v.Add("/healthChecks", tooMany(n, "probes per second", MaxProbes)+": make their intervalSeconds longer")
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"stadion/core"
 )
 
 // TestSizes fills each bound on how much a definition may have, and goes one beyond.
@@ -77,7 +79,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%d %s: %.300v", c.most, c.what, err)
 		}
 		want := fmt.Sprintf("has %d %s, more than the allowed %d", c.most+1, c.what, c.most)
-		if msg, d := details(read(c.body(most + 1))); msg != msgNotValid || !d.holds(c.path, want) {
+		if msg, d := details(read(c.body(most + 1))); msg != core.NotValidMessage || !d.holds(c.path, want) {
 			t.Errorf("%s: got %s %.300v, want %s", c.path, msg, d, want)
 		}
 	}

@@ -33,10 +33,10 @@ func isSetting(value string) bool {
 func (c *Config) checkSteering(labels map[string]string, v *violations) {
 	for _, s := range steering {
 		if value, given := labels[s.label]; given && !s.valid(value) {
-			v.add("/labels/"+s.label, s.text)
+			v.Add("/labels/"+s.label, s.text)
 		}
 	}
 	if name, given := labels[offers.LabelEngine]; given && len(c.Engines) > 0 && !slices.Contains(c.Engines, name) {
-		v.add("/labels/"+offers.LabelEngine, "must be one of the engines of this server: "+strings.Join(c.Engines, ", "))
+		v.Add("/labels/"+offers.LabelEngine, "must be one of the engines of this server: "+strings.Join(c.Engines, ", "))
 	}
 }

@@ -3,6 +3,8 @@ package definitions
 import (
 	"fmt"
 	"testing"
+
+	"stadion/core"
 )
 
 // A label that steers and cannot be read would mean "off": a change meant for one canary would replace all instances.
@@ -24,7 +26,7 @@ func TestSteeringLabels(t *testing.T) { // http-api.md 18
 			_, ofPod := all().CreatePod([]byte(pod("", ","+labels)), newTree())
 			for what, err := range map[string]error{"app": posted, "update": updated, "pod": ofPod} {
 				if msg, d := details(err); want == "" && err != nil ||
-					want != "" && (msg != msgNotValid || !d.holds("/labels/"+name, want)) {
+					want != "" && (msg != core.NotValidMessage || !d.holds("/labels/"+name, want)) {
 					t.Errorf("%s with %s: got %v, want %q", what, labels, err, want)
 				}
 			}

@@ -154,7 +154,7 @@ func TestArrays(t *testing.T) {
 		{`[{"id":"/a","mem":"x"}]`, true, core.Invalid, msgInvalidJSON},
 		{`[{"cmd":"run"}]`, true, core.Invalid, "requirement failed: App Update must have app id set"},
 		{`[{"id":"/b","cmd":"two"}]`, false, core.NotFound, "App '/b' does not exist"},
-		{`[{"id":"/b"}]`, false, core.Invalid, msgNotValid},
+		{`[{"id":"/b"}]`, false, core.Invalid, core.NotValidMessage},
 		{`[`, true, core.BadRequest, msgInvalidJSON},
 	} {
 		_, err := c.PutApps([]byte(x.body), true, x.create, tree)
@@ -171,7 +171,7 @@ func TestArrays(t *testing.T) {
 
 func TestPatchMissing(t *testing.T) {
 	_, err := (&Config{}).PatchApp("/x", []byte(`{"instances":2}`), newTree())
-	if msg, _ := details(err); msg != msgNotValid {
+	if msg, _ := details(err); msg != core.NotValidMessage {
 		t.Error("the body is read as a full definition first:", err)
 	}
 	_, err = (&Config{}).PatchApp("/x", []byte(`{"cmd":"run"}`), newTree())

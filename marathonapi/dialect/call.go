@@ -34,13 +34,8 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return fmt.Sprint(r.Body) }
 
-// Errorf makes an error of a kind.
-func Errorf(kind core.ErrorKind, format string, args ...any) error {
-	return &core.Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
-}
-
 // ErrForbidden refuses a client that lacks a right.
-var ErrForbidden = Errorf(core.Forbidden, "Not Authorized to perform this action!")
+var ErrForbidden = core.Errorf(core.Forbidden, "Not Authorized to perform this action!")
 
 // Call is one request.
 type Call struct {
@@ -72,8 +67,8 @@ func (c *Call) Page(limit, most int) (jobs.Page, error) {
 		if text := c.Query(name); text != "" {
 			n, err := strconv.Atoi(text)
 			if err != nil || n < 0 {
-				return p, Errorf(core.BadRequest, "The query parameter %s must be a number from 0 on, not %q.", name,
-					text)
+				return p, core.Errorf(core.BadRequest,
+					"The query parameter %s must be a number from 0 on, not %q.", name, text)
 			}
 			*to = n
 		}

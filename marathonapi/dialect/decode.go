@@ -24,8 +24,6 @@ const (
 	MaxBody = 4 << 20
 	// maxNumber keeps seconds within what a duration holds, and resources within what is matched.
 	maxNumber = math.MaxInt32
-	// NotValid is the message of a refusal with details.
-	NotValid = "Object is not valid"
 )
 
 // ErrMediaType refuses a body that does not say that it is JSON.
@@ -72,13 +70,13 @@ func (c *Call) decode(into any, d *decoder) error {
 	in := json.NewDecoder(bytes.NewReader(body))
 	in.UseNumber()
 	if err := in.Decode(&x); err != nil {
-		return Errorf(core.BadRequest, "Invalid Json: %v", err)
+		return core.Errorf(core.BadRequest, "Invalid Json: %v", err)
 	}
 	if _, err := in.Token(); err != io.EOF {
-		return Errorf(core.BadRequest, "Invalid Json: something follows the value")
+		return core.Errorf(core.BadRequest, "Invalid Json: something follows the value")
 	}
 	d.value(x, reflect.ValueOf(into).Elem(), "", "")
-	return d.Err(NotValid)
+	return d.Err(core.NotValidMessage)
 }
 
 type decoder struct {

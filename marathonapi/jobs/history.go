@@ -47,5 +47,5 @@ func (h *History) Rows(key core.JobKey) ([]*core.Run, error) {
 			Result: r.State, Message: r.Message, Attempts: len(r.Tasks),
 			Tasks: slices.Concat(r.Tasks[max(0, len(r.Tasks)-core.MaxAttemptsKept):])})
 	}
-	return rows, bad.Err("Object is not valid")
+	return rows, bad.Err(core.NotValidMessage)
 }

@@ -58,18 +58,18 @@ func readJob(c *dialect.Call, withSchedules bool) (*core.Job, error) {
 	if j.Definition, err = core.EncodeJSON(in.definition); err != nil {
 		return nil, err
 	}
-	return j, bad.Err(dialect.NotValid)
+	return j, bad.Err(core.NotValidMessage)
 }
 
 func checkTriggers(c *dialect.Call, v *state.View, j *core.Job) error {
 	switch unknown, cycle := c.CheckParents(v, j); {
 	case j.Schedule != nil && len(j.Parents) > 0:
-		return core.Violations{{Path: "/", Errors: []string{textBothTriggers}}}.Err(dialect.NotValid)
+		return core.NotValid("/", textBothTriggers)
 	case len(unknown) > 0:
-		return dialect.Errorf(core.Invalid, "Dependencies contain unknown jobs. unknown=[%s]",
+		return core.Errorf(core.Invalid, "Dependencies contain unknown jobs. unknown=[%s]",
 			strings.Join(unknown, ", "))
 	case cycle:
-		return dialect.Errorf(core.Invalid, "Dependencies have a cycle.")
+		return core.Errorf(core.Invalid, "Dependencies have a cycle.")
 	}
 	return nil
 }
@@ -81,7 +81,7 @@ func Create(c *dialect.Call, j *core.Job) error {
 	}
 	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
 		if _, taken := v.Job(j.Key); taken {
-			return machine.JobChange{}, dialect.Errorf(core.Conflict, "Job with this id already exists")
+			return machine.JobChange{}, core.Errorf(core.Conflict, "Job with this id already exists")
 		}
 		return machine.JobChange{Put: []*core.Job{j}}, checkTriggers(c, v, j)
 	})
@@ -137,10 +137,10 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 			if len(names) < len(children) {
 				names = append(names, "jobs that you may not view")
 			}
-			return ch, dialect.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]",
+			return ch, core.Errorf(core.Conflict, "There are jobs with a dependency on %s. children=[%s]",
 				key.Name(), strings.Join(names, ", "))
 		case !stop && len(e.Active()) > 0:
-			return ch, dialect.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStop)
+			return ch, core.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStop)
 		}
 		return machine.JobChange{Remove: e.Job}, nil
 	})
@@ -184,7 +184,7 @@ func embedsOf(c *dialect.Call) (e embeds, err error) {
 			e.summary = true
 		case "schedules", "":
 		default:
-			return e, dialect.Errorf(core.BadRequest,
+			return e, core.Errorf(core.BadRequest,
 				"Unknown embed options. Valid options are: activeRuns, schedules, history, historySummary")
 		}
 	}

@@ -57,7 +57,7 @@ func onJob(h handler) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		id := c.Vars["id"]
 		if !idForm.MatchString(id) {
-			return dialect.Errorf(core.BadRequest, "Not a valid id: %s", id)
+			return core.Errorf(core.BadRequest, "Not a valid id: %s", id)
 		}
 		var body object
 		switch err := h(c, core.Metronome.Key(id)); {
@@ -94,7 +94,7 @@ func flag(c *dialect.Call, name string) (bool, error) {
 	case "false", "0", "":
 		return false, nil
 	}
-	return false, dialect.Errorf(core.BadRequest, "Cannot parse parameter %s as Boolean: should be true, false, 0 or 1",
+	return false, core.Errorf(core.BadRequest, "Cannot parse parameter %s as Boolean: should be true, false, 0 or 1",
 		name)
 }
 

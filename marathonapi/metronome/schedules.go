@@ -54,7 +54,7 @@ func (t Trigger) Set(j *core.Job) { j.Schedule, j.Forbid, j.Paused = t.schedule,
 
 const minDeadlineSeconds = 60
 
-var errNoSchedule = dialect.Errorf(core.NotFound, "Schedule not found")
+var errNoSchedule = core.Errorf(core.NotFound, "Schedule not found")
 
 // Compile translates the schedule of a job. What is wrong goes to bad, below the path at. An expression without a next
 // time is wrong unless the job has it already (J-23).
@@ -127,7 +127,7 @@ func setSchedule(c *dialect.Call, key core.JobKey, status int, takes func(j *cor
 	var bad core.Violations
 	t := in.Compile(c, key, cmp.Or(c.Vars["schedule"], string(in.ID)), "", &bad)
 	if len(bad) > 0 {
-		return bad.Err(dialect.NotValid)
+		return bad.Err(core.NotValidMessage)
 	}
 	j, err := c.Update(key, func(_ *state.View, j *core.Job) error {
 		err := takes(j, t.schedule.ID)
@@ -144,13 +144,13 @@ func createSchedule(c *dialect.Call, key core.JobKey) error {
 	return setSchedule(c, key, http.StatusCreated, func(j *core.Job, id string) error {
 		switch {
 		case len(j.Parents) > 0:
-			return dialect.Errorf(core.Conflict, textBothTriggers)
+			return core.Errorf(core.Conflict, textBothTriggers)
 		case j.Schedule == nil:
 			return nil
 		case j.Schedule.ID == id:
-			return dialect.Errorf(core.Conflict, "A schedule with id %s already exists", id)
+			return core.Errorf(core.Conflict, "A schedule with id %s already exists", id)
 		}
-		return dialect.Errorf(core.Conflict, "Only one schedule supported at the moment")
+		return core.Errorf(core.Conflict, "Only one schedule supported at the moment")
 	})
 }
 

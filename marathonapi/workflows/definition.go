@@ -92,7 +92,7 @@ func read(c *dialect.Call) (*core.Job, error) {
 	if j.Definition, err = core.EncodeJSON(in.definition); err != nil {
 		return nil, err
 	}
-	return j, bad.Err(dialect.NotValid)
+	return j, bad.Err(core.NotValidMessage)
 }
 
 func (d *definition) compile(c *dialect.Call, bad *core.Violations) *core.Workflow {

@@ -50,7 +50,7 @@ func on(right auth.Right, h func(*dialect.Call, *state.JobEntry) error) func(*di
 			err = h(c, e)
 		}
 		if errors.Is(err, machine.ErrNoJob) {
-			return dialect.Errorf(core.NotFound, "Workflow not found")
+			return core.Errorf(core.NotFound, "Workflow not found")
 		}
 		return err
 	}
@@ -130,11 +130,11 @@ func startRun(c *dialect.Call, e *state.JobEntry) error {
 		bad.Add("/scheduledFor", "must lie in the past, from 1970 on")
 	}
 	if len(bad) > 0 {
-		return bad.Err(dialect.NotValid)
+		return bad.Err(core.NotValidMessage)
 	}
 	key := strings.ToValidUTF8(c.Request.Header.Get("Idempotency-Key"), "?")
 	if len(key) > maxIdempotencyKey {
-		return dialect.Errorf(core.BadRequest, "The Idempotency-Key may have %d bytes.", maxIdempotencyKey)
+		return core.Errorf(core.BadRequest, "The Idempotency-Key may have %d bytes.", maxIdempotencyKey)
 	}
 	r, err := c.Do("start-run", e.Key, machine.StartRun{Job: e.Key, Parameters: in.Parameters,
 		Scheduled: in.ScheduledFor, IdempotencyKey: key})
@@ -161,7 +161,7 @@ func act(c *dialect.Call, e *state.JobEntry) error {
 		}
 		cmd = machine.RetryRun{Job: e.Key, ID: id, From: in.From}
 	default:
-		return dialect.Errorf(core.NotFound, "The actions are stop, pause, resume and retry.")
+		return core.Errorf(core.NotFound, "The actions are stop, pause, resume and retry.")
 	}
 	r, err := c.Do(action+"-run", e.Key, cmd)
 	if err != nil {
@@ -181,7 +181,7 @@ func listRuns(c *dialect.Call, e *state.JobEntry) error {
 	}
 	wanted, before := core.RunState(c.Query("state")), c.Query("before")
 	if wanted != "" && !slices.Contains(runStates, wanted) {
-		return dialect.Errorf(core.BadRequest, "The query parameter state must be one of %v.", runStates)
+		return core.Errorf(core.BadRequest, "The query parameter state must be one of %v.", runStates)
 	}
 	runs := slices.DeleteFunc(jobs.NewestFirst(e), func(r *core.Run) bool {
 		return before != "" && r.ID >= before || wanted != "" && c.Brief(r).State != wanted
@@ -241,7 +241,7 @@ func putOutputs(c *dialect.Call) error {
 		j, _ = c.View.TaskOf(r)
 	}
 	if j == nil || !hmac.Equal([]byte(j.Workflow.Token(cmd.Task)), []byte(c.Query("token"))) {
-		return dialect.Errorf(core.Forbidden, "The token is not that of a task that runs.")
+		return core.Errorf(core.Forbidden, "The token is not that of a task that runs.")
 	}
 	c.Request.Body = http.MaxBytesReader(c.Response, c.Request.Body, machine.MaxOutputBytes)
 	if err := c.DecodeLoosely(&cmd.Outputs); err != nil {
@@ -249,7 +249,7 @@ func putOutputs(c *dialect.Call) error {
 	}
 	var bad core.Violations
 	if checkValues(cmd.Outputs, "", &bad); len(bad) > 0 {
-		return bad.Err(dialect.NotValid)
+		return bad.Err(core.NotValidMessage)
 	}
 	_, err := c.Submit(cmd)
 	return c.Empty(http.StatusNoContent, err)

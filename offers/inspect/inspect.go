@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"context"
-	"fmt"
 	"io"
 
 	"stadion/core"
@@ -54,7 +53,7 @@ type LogOptions struct {
 
 // Errorf makes an error that a user can act upon.
 func Errorf(kind core.ErrorKind, format string, args ...any) error {
-	return &core.Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
+	return core.Errorf(kind, format, args...)
 }
 
 // NoFile is the error for a path that leads nowhere; what is "file" or "directory".

@@ -61,7 +61,7 @@ func (d *Driver) containerOf(ctx context.Context, t inspect.Task) (*corev1.Conta
 	}
 	p, err := d.api.CoreV1().Pods(d.cfg.Namespace).Get(ctx, podName(t.ID), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return nil, inspect.Errorf(core.NotFound, "Kubernetes has no pod of this task: one that is stopped goes at once "+
+		return nil, core.Errorf(core.NotFound, "Kubernetes has no pod of this task: one that is stopped goes at once "+
 			"with its log, and of those that end by themselves the last %d of an app stay.", keptOfApp)
 	} else if err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (d *Driver) containerOf(ctx context.Context, t inspect.Task) (*corev1.Conta
 			return &c, nil
 		}
 	}
-	return nil, inspect.Errorf(core.NotFound, "The container of this task has not started.")
+	return nil, core.Errorf(core.NotFound, "The container of this task has not started.")
 }
 
 // Log copies the log of the task's container, in which Kubernetes does not keep stdout and stderr apart (U-20).
@@ -105,7 +105,7 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 		return 0, err
 	}
 	if c.State.Running == nil {
-		return 0, inspect.Errorf(core.NotFound, "The container has ended, and Kubernetes keeps nothing but its log.")
+		return 0, core.Errorf(core.NotFound, "The container has ended, and Kubernetes keeps nothing but its log.")
 	}
 	to := d.api.CoreV1().RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(podName(t.ID)).
 		SubResource("exec").VersionedParams(&corev1.PodExecOptions{Container: c.Name, Command: p.Command,
@@ -165,7 +165,7 @@ func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, what, 
 		case code == noSuchFile:
 			err = inspect.NoFile(what, name)
 		case code != 0:
-			err = inspect.Errorf(core.Conflict, "Reading %s in the container ended with code %d. Its user needs the "+
+			err = core.Errorf(core.Conflict, "Reading %s in the container ended with code %d. Its user needs the "+
 				"right to, and its image sh, readlink, find, stat and cat.", name, code)
 		}
 		_ = pipe.CloseWithError(err)
@@ -201,7 +201,7 @@ type listing struct{ text bytes.Buffer }
 
 func (l *listing) Write(data []byte) (int, error) {
 	if l.text.Len()+len(data) > maxListing {
-		return 0, inspect.Errorf(core.Conflict, "The directory has too many entries to be listed.")
+		return 0, core.Errorf(core.Conflict, "The directory has too many entries to be listed.")
 	}
 	return l.text.Write(data)
 }

@@ -25,7 +25,7 @@ type marathon struct {
 }
 
 func notFound(format string, args ...any) error {
-	return &core.Error{Kind: core.NotFound, Message: fmt.Sprintf(format, args...)}
+	return core.Errorf(core.NotFound, format, args...)
 }
 
 func (m marathon) get(path string) (gjson.Result, error) { return getJSON(m.ctx, m.api, path) }

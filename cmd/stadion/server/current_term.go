@@ -141,8 +141,7 @@ func (c *currentTerm) Abdicate(ctx context.Context, backup, restore string) erro
 	}
 	if backup != "" || restore != "" {
 		if err := checkBackupRequest(backup, restore); err != nil {
-			return &core.Error{Kind: core.Invalid, Message: "Object is not valid",
-				Details: []core.Detail{{Path: "/", Errors: []string{err.Error()}}}}
+			return core.NotValid("/", err.Error())
 		}
 		ctx, cancel := context.WithTimeout(ctx, abdicationTimeout)
 		defer cancel()
