@@ -317,7 +317,7 @@ func entryOf(old core.RunSpec, had bool, s core.RunSpec) auth.Entry {
 
 // textOf is a small value as JSON.
 func textOf(v any) []byte {
-	t, err := marshal(v)
+	t, err := core.EncodeJSON(v)
 	if err != nil {
 		return nil
 	}

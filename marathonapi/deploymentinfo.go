@@ -11,15 +11,11 @@ import (
 )
 
 func (s *Server) listDeployments(r *request) error {
-	stall := false
-	for _, word := range r.QueryParams()["embed"] {
-		stall = stall || word == "stall"
-	}
 	if r.unchanged() {
 		return nil
 	}
 	var why explains
-	if stall {
+	if r.embeds("stall") {
 		why = s.stalls(r)
 	}
 	return r.stream(func(e *encoder) {

@@ -284,7 +284,7 @@ func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p 
 // fieldsOf takes the JSON of a definition apart. It runs with every change (S8), and encoding/json takes four times as
 // long.
 func fieldsOf(spec core.RunSpec) (map[string]json.RawMessage, error) {
-	text, err := marshal(spec)
+	text, err := core.EncodeJSON(spec)
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", spec.SpecID(), err)
 	}

@@ -1,8 +1,6 @@
 package marathonapi
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -88,32 +86,22 @@ func (e *encoder) text(s string)            { e.b = appendString(e.b, s) }
 func (e *encoder) number(n int)             { e.b = strconv.AppendInt(e.b, int64(n), 10) }
 func (e *encoder) field(name, value string) { e.raw(name); e.text(value) }
 func (e *encoder) count(name string, n int) { e.raw(name); e.number(n) }
-func (e *encoder) comma(first *bool)        { e.separate(first, ',') }
-func (e *encoder) separate(f *bool, sep byte) {
-	if !*f {
-		e.b = append(e.b, sep)
+
+// comma goes before each element of a list but the first.
+func (e *encoder) comma(first *bool) {
+	if !*first {
+		e.b = append(e.b, ',')
 	}
-	*f = false
+	*first = false
 }
 
 // json appends any value; strings stay unescaped but for what JSON asks.
 func (e *encoder) json(v any) {
-	t, err := marshal(v)
+	t, err := core.EncodeJSON(v)
 	if err != nil && e.err == nil {
 		e.err = err
 	}
 	e.b = append(e.b, t...)
-}
-
-// marshal is json.Marshal without the escaping of <, > and & (http-api.md 1.12).
-func marshal(v any) ([]byte, error) {
-	var b bytes.Buffer
-	j := json.NewEncoder(&b)
-	j.SetEscapeHTML(false)
-	if err := j.Encode(v); err != nil {
-		return nil, err
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
 }
 
 // stamp appends a timestamp in the API's form (behaviour.md 1.2).
@@ -139,7 +127,7 @@ func (e *encoder) stamp(t core.Timestamp) {
 func appendString(b []byte, s string) []byte {
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c < ' ' || c == '"' || c == '\\' || c >= utf8.RuneSelf {
-			t, err := marshal(strings.ToValidUTF8(s, "\uFFFD"))
+			t, err := core.EncodeJSON(strings.ToValidUTF8(s, "\uFFFD"))
 			if err != nil {
 				return append(b, `""`...)
 			}
@@ -153,9 +141,9 @@ func appendString(b []byte, s string) []byte {
 
 // answer sends a small value.
 func (r *request) answer(status int, v any) error {
-	t, err := marshal(v)
+	t, err := core.EncodeJSON(v)
 	if err != nil {
-		return fmt.Errorf("encode %T: %w", v, err)
+		return err
 	}
 	// so that it can leave before all is done; gone if compressed
 	r.Response().Header().Set("Content-Length", strconv.Itoa(len(t)))

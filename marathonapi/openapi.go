@@ -1,7 +1,9 @@
 package marathonapi
 
 import (
+	"encoding/json"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -19,15 +21,11 @@ type appInfoShape struct {
 	TasksRunning    *int              `json:"tasksRunning,omitempty"`
 	TasksHealthy    *int              `json:"tasksHealthy,omitempty"`
 	TasksUnhealthy  *int              `json:"tasksUnhealthy,omitempty"`
-	Deployments     []idShape         `json:"deployments,omitempty"`
+	Deployments     []deploymentID    `json:"deployments,omitempty"`
 	Readiness       []readinessShape  `json:"readinessCheckResults,omitempty"`
 	Tasks           []taskShape       `json:"tasks,omitempty"`
 	LastTaskFailure *core.TaskFailure `json:"lastTaskFailure,omitempty"`
 	TasksStats      *taskStats        `json:"tasksStats,omitempty"`
-}
-
-type idShape struct {
-	ID string `json:"id"`
 }
 
 type readinessShape struct {
@@ -99,11 +97,6 @@ type deploymentShape struct {
 	Stall       object `json:"stall,omitempty"`
 }
 
-type resultShape struct {
-	Version      core.Timestamp `json:"version"`
-	DeploymentID string         `json:"deploymentId"`
-}
-
 type infoShape struct {
 	Name        string  `json:"name"`
 	Version     string  `json:"version"`
@@ -116,12 +109,6 @@ type infoShape struct {
 	HTTP        object  `json:"http_config"`
 
 	Engines []engineInfo `json:"engines,omitempty"`
-}
-
-type errorShape struct {
-	Message     string    `json:"message"`
-	Details     any       `json:"details,omitempty"`
-	Deployments []idShape `json:"deployments,omitempty"`
 }
 
 func ref(name string) object   { return object{"$ref": "#/components/schemas/" + name} }
@@ -149,7 +136,7 @@ func describe() ([]byte, error) {
 		}
 		item[strings.ToLower(r.Method)] = operation(r, params)
 	}
-	return encodePlain(object{
+	return json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Stadion", "version": "1.11",
 			"description": "Marathon's API as Stadion serves it. Ids of apps, groups and pods are greedy: " +
@@ -157,7 +144,7 @@ func describe() ([]byte, error) {
 				"STADION_ENGINE, STADION_CANARY, STADION_DEPLOYMENT_DEADLINE_SECONDS, STADION_ROLLBACK_ON_FAILURES."},
 		"paths":      paths,
 		"components": object{"schemas": schemas()},
-	})
+	}, "", " ")
 }
 
 // openPath turns a pattern into a path template and its parameters.
@@ -198,7 +185,7 @@ func operation(r Route, params []object) object {
 		if r.Answer != nil && c != http.StatusAccepted && c != http.StatusNoContent {
 			res["content"] = object{typeJSON: object{"schema": r.Answer}}
 		}
-		responses[itoa(c)] = res
+		responses[strconv.Itoa(c)] = res
 	}
 	op["responses"] = responses
 	return op

@@ -3,17 +3,12 @@ package marathonapi
 import (
 	"encoding/json"
 	"reflect"
-	"strconv"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/marathonapi/client"
 )
-
-func itoa(n int) string { return strconv.Itoa(n) }
-
-func encodePlain(v any) ([]byte, error) { return json.MarshalIndent(v, "", " ") }
 
 var (
 	stampSchema  = object{"type": "string", "format": "date-time"}
@@ -40,10 +35,10 @@ var formOf = map[reflect.Type]object{
 var names = map[string]reflect.Type{
 	"AppInfo": reflect.TypeFor[appInfoShape](), "Pod": reflect.TypeFor[core.Pod](),
 	"Task": reflect.TypeFor[taskShape](), "Group": reflect.TypeFor[groupShape](),
-	"Deployment": reflect.TypeFor[deploymentShape](), "DeploymentResult": reflect.TypeFor[resultShape](),
+	"Deployment": reflect.TypeFor[deploymentShape](), "DeploymentResult": reflect.TypeFor[deploymentResult](),
 	"PodStatus": reflect.TypeFor[podInfo](),
 	"QueueItem": reflect.TypeFor[queueItem](), "Info": reflect.TypeFor[infoShape](),
-	"Error":  reflect.TypeFor[errorShape](),
+	"Error":  reflect.TypeFor[errorBody](),
 	"DryRun": reflect.TypeFor[preview](), "DeploymentID": reflect.TypeFor[deploymentID](),
 	"Agent": reflect.TypeFor[client.Agent](), "AgentList": reflect.TypeFor[client.AgentList](),
 	"DrainResult": reflect.TypeFor[client.DrainResult](), "Directory": reflect.TypeFor[client.Directory](),

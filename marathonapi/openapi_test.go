@@ -3,6 +3,7 @@ package marathonapi
 import (
 	"bytes"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -45,13 +46,13 @@ func conform(t *testing.T, method, path, sent string, res reply) {
 		return
 	}
 	open, _ := openPath(*route)
-	status := itoa(res.StatusCode)
+	status := strconv.Itoa(res.StatusCode)
 	if res.StatusCode >= 400 {
 		status = "default"
 	} else if route.Answer == nil {
 		return
 	}
-	validate(t, "the answer to "+method+" "+path+" ("+itoa(res.StatusCode)+")",
+	validate(t, "the answer to "+method+" "+path+" ("+strconv.Itoa(res.StatusCode)+")",
 		"#/paths/"+escapePointer(open)+"/"+strings.ToLower(method)+"/responses/"+status+
 			"/content/application~1json/schema", res.body)
 }

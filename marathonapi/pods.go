@@ -128,9 +128,9 @@ func (s *Server) deletePod(r *request) error {
 
 // plain answers in the form of the alternative writer, without fractions (http-api.md 1.12).
 func (r *request) plain(v any) error {
-	t, err := marshal(v)
+	t, err := core.EncodeJSON(v)
 	if err != nil {
-		return fmt.Errorf("encode %T: %w", v, err)
+		return err
 	}
 	return r.Blob(http.StatusOK, typeJSON, definitions.PlainNumbers(t))
 }
@@ -152,9 +152,6 @@ func (s *Server) podVersion(r *request) error {
 	spec, ok := r.snap.SpecAt(id, at)
 	if p, isPod := spec.(*core.Pod); ok && isPod {
 		return r.plain(p)
-	}
-	if _, err := r.thePod(); err != nil {
-		return err
 	}
 	return missing("Pod", id)
 }

@@ -2,9 +2,7 @@ package marathonapi
 
 import (
 	"cmp"
-	"net/http"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -121,15 +119,11 @@ func (s *Server) podStatus(r *request) error {
 	if err != nil {
 		return err
 	}
-	t, err := marshal(podInfoOf(r.snap, p))
-	if err != nil {
-		return err
-	}
-	return r.Blob(http.StatusOK, typeJSON, definitions.PlainNumbers(t))
+	return r.plain(podInfoOf(r.snap, p))
 }
 
 func (s *Server) podStatusText(e *encoder, snap *state.Snapshot, p *core.Pod) {
-	t, err := marshal(podInfoOf(snap, p))
+	t, err := core.EncodeJSON(podInfoOf(snap, p))
 	if err != nil {
 		e.err = err
 		return
@@ -218,7 +212,7 @@ func podInstanceOf(i *core.Instance, spec *core.Pod) podInstance {
 	if i.Reservation != nil {
 		for _, v := range i.Reservation.Volumes {
 			out.LocalVolumes = append(out.LocalVolumes,
-				podVolume{i.Spec, v.ContainerPath, v.ID[strings.LastIndexByte(v.ID, '#')+1:], v.ID})
+				podVolume{i.Spec, v.ContainerPath, volumeID(&v), v.ID})
 		}
 	}
 	out.Status, out.Message = instanceStatus(i, sick)

@@ -292,10 +292,7 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	if pr.Out.Header.Get("X-Forwarded-Host") == "" { // the leader compares it with the origin of a browser's page
 		pr.Out.Header.Set("X-Forwarded-Host", pr.In.Host)
 	}
-	from, _, err := net.SplitHostPort(pr.In.RemoteAddr)
-	if err != nil {
-		from = pr.In.RemoteAddr
-	}
+	from := clientIP(pr.In)
 	pr.Out.Header.Set("X-Forwarded-For", strings.Join(append(pr.In.Header.Values("X-Forwarded-For"), from), ", "))
 	pr.Out.Header.Add(headerVia, p.via)
 	if _, ok := pr.In.Header["User-Agent"]; !ok {
@@ -326,7 +323,7 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 			w.Header().Set("Retry-After", "1")
 			http.Error(w, textDeposed, http.StatusServiceUnavailable)
 		}
-	case on.body != nil && on.body.failed():
+	case on.body != nil && on.body.failed.Load():
 		http.Error(w, textSlowBody, http.StatusRequestTimeout)
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ECONNRESET),
 		errors.As(err, &dial) && dial.Op == "dial":
@@ -389,24 +386,15 @@ func (b *impatientBody) Close() error {
 // watchedBody remembers that the client's body broke off, so that the leader is not blamed.
 type watchedBody struct {
 	io.ReadCloser
-	mu  sync.Mutex
-	bad bool
+	failed atomic.Bool
 }
 
 func (b *watchedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	if err != nil && err != io.EOF && !errors.Is(err, http.ErrBodyReadAfterClose) {
-		b.mu.Lock()
-		b.bad = true
-		b.mu.Unlock()
+		b.failed.Store(true)
 	}
 	return n, err
-}
-
-func (b *watchedBody) failed() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.bad
 }
 
 type bufferPool struct{ pool sync.Pool }

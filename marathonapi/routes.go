@@ -1,5 +1,7 @@
 package marathonapi
 
+import "slices"
+
 // The content types of the table.
 const (
 	typeJSON  = "application/json"
@@ -32,16 +34,14 @@ var asJSON = []string{typeJSON}
 // Routes is the table of all routes. Where several patterns match a path the first one wins; if it lacks the method
 // and is not Final, the next one is asked: DELETE /v2/apps/a/restart deletes the app /a/restart (http-api.md 4.1).
 func Routes() []Route {
-	var all []Route
-	for _, part := range [][]Route{systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes,
-		sandboxRoutes, agentRoutes, statusRoutes, jobRoutes} {
-		all = append(all, part...)
-	}
-	return all
+	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
+		statusRoutes, jobRoutes)
 }
 
 var (
 	deployed   = oneOf(ref("DeploymentResult"), ref("DryRun"))
+	killed     = oneOf(taskList, ref("DeploymentResult"), ref("DryRun"))
+	taskList   = wrap("tasks", listOf(ref("Task")))
 	controlled = oneOf(ref("Deployment"), ref("DeploymentID"))
 	textSchema = object{"type": "string"}
 )
@@ -137,7 +137,7 @@ var appRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/*/tasks", Produces: taskTypes, Section: "5.2",
-		Summary: "tasks of all apps", Final: true, Answer: wrap("tasks", listOf(ref("Task"))), Needs: needViewIn,
+		Summary: "tasks of all apps", Final: true, Answer: taskList, Needs: needViewIn,
 		handle: (*Server).groupTasks,
 	},
 	{
@@ -147,7 +147,7 @@ var appRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/*/tasks", Produces: taskTypes, Section: "5.2",
-		Summary: "tasks of the apps below a group", Final: true, Answer: wrap("tasks", listOf(ref("Task"))),
+		Summary: "tasks of the apps below a group", Final: true, Answer: taskList,
 		Needs: needViewIn, handle: (*Server).groupTasks,
 	},
 	{
@@ -158,12 +158,12 @@ var appRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/tasks", Query: []string{"containerNetworks"}, Produces: taskTypes,
 		Section: "5.2", Summary: "tasks of an app", Differs: "the plain text of older versions is kept",
-		Final: true, Answer: wrap("tasks", listOf(ref("Task"))), Needs: needView, handle: (*Server).appTasks,
+		Final: true, Answer: taskList, Needs: needView, handle: (*Server).appTasks,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/apps/{id+}/tasks", Query: append([]string{"host"}, queryKill...),
 		Produces: asJSON, Section: "5.2", Summary: "kill tasks of an app", Final: true,
-		Answer: oneOf(wrap("tasks", listOf(ref("Task"))), ref("DeploymentResult"), ref("DryRun")),
+		Answer: killed,
 		Needs:  needUpdate, handle: (*Server).killAppTasks,
 	},
 	{
@@ -386,7 +386,7 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/tasks", Query: []string{"status", "status[]", "containerNetworks"},
 		Produces: taskTypes, Section: "5.2", Summary: "tasks of all apps",
-		Differs: "the plain text of older versions is kept", Answer: wrap("tasks", listOf(ref("Task"))),
+		Differs: "the plain text of older versions is kept", Answer: taskList,
 		Needs: needFilter, handle: (*Server).allTasks,
 	},
 	{
@@ -394,7 +394,7 @@ var otherRoutes = []Route{
 		Section: "5.2", Summary: "kill tasks by id",
 		Body: object{"type": "object", "required": []string{"ids"},
 			"properties": object{"ids": listOf(object{"type": "string"})}},
-		Answer: oneOf(wrap("tasks", listOf(ref("Task"))), ref("DeploymentResult"), ref("DryRun")), Needs: needAny,
+		Answer: killed, Needs: needAny,
 		handle: (*Server).killTasks,
 	},
 	{

@@ -64,7 +64,7 @@ var statusRoutes = []Route{
 		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed"}, Consumes: typeJSON,
 		Produces: asJSON, Section: "18", Summary: "one verb for any apps, pods and groups, as one deployment (extension)",
 		Body:   schemaOf(reflect.TypeFor[status.Change](), false),
-		Answer: oneOf(wrap("tasks", listOf(ref("Task"))), ref("DeploymentResult"), ref("DryRun")), Needs: needGroup,
+		Answer: killed, Needs: needGroup,
 		handle: (*Server).change,
 	},
 }

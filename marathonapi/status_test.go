@@ -2,6 +2,7 @@ package marathonapi
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -141,7 +142,7 @@ func TestPagesAreBounded(t *testing.T) {
 	id := gjson.Get(deploy("b", 55, 2).body, "deploymentId").Str
 	instance := gjson.Get(r.must(200, "GET", "/v2/status/instances?app=/one/a0", "").body, "rows.0.id").Str
 	r.must(200, "GET", "/v2/status/apps?group=/a", "").shows(t, "attention.#", "10").shows(t, "rows.#", "50")
-	r.must(200, "GET", "/v2/status/deployments/"+id, "").shows(t, "steps.#", itoa(status.MaxSteps))
+	r.must(200, "GET", "/v2/status/deployments/"+id, "").shows(t, "steps.#", strconv.Itoa(status.MaxSteps))
 	for _, path := range []string{"apps/a", "apps/one/a0", "apps/one/a0?tab=history", "apps/one/a0?tab=configuration",
 		"deployments", "deployments/" + id, "diff?a=/a&b=/b", "cluster", "instances/" + instance} {
 		if size := len(r.must(200, "GET", "/ui/"+path, "").body); size > 150_000 {

@@ -1,7 +1,7 @@
 package marathonapi
 
 import (
-	"strings"
+	"strconv"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -142,7 +142,7 @@ func (e *encoder) localVolumes(i *core.Instance) {
 			e.comma(&first)
 			e.field(`{"runSpecId":`, string(i.Spec))
 			e.field(`,"containerPath":`, v.ContainerPath)
-			e.field(`,"uuid":`, v.ID[strings.LastIndexByte(v.ID, '#')+1:])
+			e.field(`,"uuid":`, volumeID(&v))
 			e.field(`,"persistenceId":`, v.ID)
 			e.raw("}")
 		}
@@ -174,7 +174,7 @@ func (e *encoder) healthResults(results *state.HealthResults, i *core.Instance, 
 
 func (e *encoder) healthResult(r *state.HealthResult, i *core.Instance) {
 	e.raw(`{"alive":`)
-	e.raw(map[bool]string{true: "true", false: "false"}[r.Alive])
+	e.raw(strconv.FormatBool(r.Alive))
 	e.count(`,"consecutiveFailures":`, r.ConsecutiveFailures)
 	if r.FirstSuccess != 0 {
 		e.raw(`,"firstSuccess":`)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -143,7 +144,7 @@ func TestEditorWithoutTheScript(t *testing.T) {
 func TestStaleQuestions(t *testing.T) { // U-08
 	r := uiRig(t)
 	for n, ask := range []string{"scale&value=%2B2", "restart", "delete"} {
-		group := "/g" + itoa(n)
+		group := "/g" + strconv.Itoa(n)
 		question := "/ui/apps?ask=" + ask + "&id=" + group
 		r.must(201, "PUT", "/v2/apps"+group+"/a", `{"cmd":"run","instances":0}`)
 		for _, meanwhile := range []string{"/a", "/b"} {

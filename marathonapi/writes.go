@@ -91,13 +91,15 @@ func clientIP(r *http.Request) string {
 
 const apiPost = "api_post_event"
 
+type deploymentResult struct {
+	Version    core.Timestamp `json:"version"`
+	Deployment string         `json:"deploymentId"`
+}
+
 // deployed answers with a deployment result (http-api.md 1.16).
 func (r *request) deployed(status int, res machine.UpdateResult) error {
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
-	return r.answer(status, struct {
-		Version    core.Timestamp `json:"version"`
-		Deployment string         `json:"deploymentId"`
-	}{res.Version, res.Deployment})
+	return r.answer(status, deploymentResult{res.Version, res.Deployment})
 }
 
 // located sets Location to an id, resolved against the server's base (http-api.md 1.16).
