@@ -20,6 +20,13 @@ type Change struct {
 	NoPlan       bool         // PATCH of enforceRole: store the groups without a deployment
 }
 
+// Lookup finds the *App or the *Pod with an id; a spec of the other kind counts as missing.
+func Lookup[T RunSpec](tree Tree, id PathID) (T, bool) {
+	spec, _ := tree.Spec(id)
+	found, ok := spec.(T)
+	return found, ok
+}
+
 // Tree is a consistent view of the present root, as planning and validation need it.
 type Tree interface {
 	// RootStamp is the version of the last update of the tree.

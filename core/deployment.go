@@ -73,18 +73,6 @@ type Rollout struct {
 	PausedAt Timestamp `json:"pausedAt,omitzero"`
 }
 
-// Affects reports whether any action touches the spec.
-func (d *Deployment) Affects(id PathID) bool {
-	for _, s := range d.Steps {
-		for _, a := range s.Actions {
-			if a.Spec == id {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // AffectedSpecs lists each spec that any action touches once, in order of first mention.
 func (d *Deployment) AffectedSpecs() []Action {
 	total := 0

@@ -311,15 +311,8 @@ func podVolumes(p *core.Pod) map[string]*core.PersistentVolume {
 
 // podNeeds are cpus, mem, disk and gpus of all containers and the executor.
 func podNeeds(p *core.Pod) [4]float64 {
-	out := [4]float64{float64(p.ExecutorResources.CPUs), float64(p.ExecutorResources.Mem),
-		float64(p.ExecutorResources.Disk), 0}
-	for _, c := range p.Containers {
-		out[0] += float64(c.Resources.CPUs)
-		out[1] += float64(c.Resources.Mem)
-		out[2] += float64(c.Resources.Disk)
-		out[3] += float64(c.Resources.GPUs)
-	}
-	return out
+	n := core.Needs(p)
+	return [4]float64{n.CPUs, n.Mem, n.Disk, n.GPUs}
 }
 
 func podHostPorts(p *core.Pod) map[int]bool {

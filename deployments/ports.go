@@ -33,10 +33,8 @@ func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 			out = slices.Clone(puts)
 		}
 		var old []int
-		if was, ok := p.now.Spec(app.ID); ok {
-			if a, ok := was.(*core.App); ok {
-				old = a.ServicePorts()
-			}
+		if a, ok := core.Lookup[*core.App](p.now, app.ID); ok {
+			old = a.ServicePorts()
 		}
 		filled, err := ports.fill(app, old, p.flags)
 		if err != nil {
@@ -100,8 +98,8 @@ func (p *preparer) portsOfOthers(puts []core.RunSpec) map[int]bool {
 		}
 		var had []int
 		if known {
-			if was, ok := before.Spec(app.ID); ok && !was.IsPod() {
-				had = was.(*core.App).ServicePorts()
+			if was, ok := core.Lookup[*core.App](before, app.ID); ok {
+				had = was.ServicePorts()
 			}
 		}
 		for _, port := range app.ServicePorts() {

@@ -115,10 +115,8 @@ func (p *preparer) putGroup(g core.Group) {
 
 func sameGroup(a, b core.Group) bool {
 	x, y := slices.Sorted(slices.Values(a.Dependencies)), slices.Sorted(slices.Values(b.Dependencies))
-	return slices.Equal(slices.Compact(x), slices.Compact(y)) && sameFlag(a.EnforceRole, b.EnforceRole)
+	return slices.Equal(slices.Compact(x), slices.Compact(y)) && samePtr(a.EnforceRole, b.EnforceRole)
 }
-
-func sameFlag(a, b *bool) bool { return a == b || a != nil && b != nil && *a == *b }
 
 // ensureParents makes the groups that enclose an id where they are missing. A new top-level group gets the
 // configured enforceRole (http-api.md 6.6).

@@ -70,7 +70,7 @@ func revertGroups(changes []core.GroupChange, now core.Tree, gone map[core.PathI
 			added, removed := without(c.To.Dependencies, c.From.Dependencies),
 				without(c.From.Dependencies, c.To.Dependencies)
 			g.Dependencies = with(without(g.Dependencies, added), removed)
-			if sameFlag(g.EnforceRole, c.To.EnforceRole) {
+			if samePtr(g.EnforceRole, c.To.EnforceRole) {
 				g.EnforceRole = c.From.EnforceRole
 			}
 			ch.PutGroups = append(ch.PutGroups, g)

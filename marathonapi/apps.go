@@ -12,10 +12,8 @@ import (
 // theApp finds the app of the path; missing ones are a 404 of the endpoint.
 func (r *request) theApp() (*core.App, error) {
 	id, _ := r.id()
-	if spec, ok := r.snap.Spec(id); ok {
-		if a, ok := spec.(*core.App); ok {
-			return a, nil
-		}
+	if a, ok := core.Lookup[*core.App](r.snap, id); ok {
+		return a, nil
 	}
 	return nil, missing("App", id)
 }

@@ -12,10 +12,8 @@ import (
 // thePod finds the pod of the path.
 func (r *request) thePod() (*core.Pod, error) {
 	id, _ := r.id()
-	if spec, ok := r.snap.Spec(id); ok {
-		if p, ok := spec.(*core.Pod); ok {
-			return p, nil
-		}
+	if p, ok := core.Lookup[*core.Pod](r.snap, id); ok {
+		return p, nil
 	}
 	return nil, missing("Pod", id)
 }

@@ -251,10 +251,8 @@ func (s *Server) manyApps(r *request, partial, mayCreate bool) error {
 
 // existing is an app that must be in the tree; the 404 comes from deeper, without details (http-api.md 1.14).
 func existing(tree core.Tree, id core.PathID) (*core.App, error) {
-	if spec, ok := tree.Spec(id); ok {
-		if a, ok := spec.(*core.App); ok {
-			return a, nil
-		}
+	if a, ok := core.Lookup[*core.App](tree, id); ok {
+		return a, nil
 	}
 	return nil, notFound("App '" + string(id) + "' does not exist")
 }

@@ -22,7 +22,7 @@ func (c *Config) CreateApp(body []byte, tree core.Tree) (*core.App, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := appAt(tree, a.ID); ok {
+	if _, ok := core.Lookup[*core.App](tree, a.ID); ok {
 		return nil, core.Errorf(core.Conflict, "An app with id [%s] already exists.", a.ID)
 	}
 	return a, c.checkSize(a, len(body))

@@ -15,7 +15,7 @@ func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tre
 	if err != nil {
 		return nil, false, err
 	}
-	old, existed := appAt(tree, id)
+	old, existed := core.Lookup[*core.App](tree, id)
 	d, err := decodeApp(withoutID(v), &path{}, false)
 	if err != nil {
 		return nil, existed, err
@@ -73,7 +73,7 @@ func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) (
 		old, exists := done[id]
 		if !exists {
 			order = append(order, id)
-			old, exists = appAt(tree, id)
+			old, exists = core.Lookup[*core.App](tree, id)
 		}
 		if done[id], err = c.putOne(id, old, exists, d, partial, mayCreate, tree); err != nil {
 			return nil, err
@@ -110,15 +110,6 @@ func decodeApps(list []any) ([]*draft, error) {
 		}
 	}
 	return out, r.err()
-}
-
-func appAt(tree core.Tree, id core.PathID) (*core.App, bool) {
-	s, ok := tree.Spec(id)
-	if !ok {
-		return nil, false
-	}
-	a, ok := s.(*core.App)
-	return a, ok
 }
 
 // withoutID drops the id of a body whose URL names the app: the URL wins, whatever the body says.

@@ -102,7 +102,7 @@ func (m *groupMerge) apps(d *groupDraft, enforce *bool) error {
 		if err := m.conf.checkSize(app, m.bytes); err != nil {
 			return err
 		}
-		if old, ok := appAt(m.tree, app.ID); ok && sameButPorts(app, old) {
+		if old, ok := core.Lookup[*core.App](m.tree, app.ID); ok && sameButPorts(app, old) {
 			m.change.Repeated = append(m.change.Repeated, app.ID)
 		} else {
 			m.change.Put = append(m.change.Put, app)

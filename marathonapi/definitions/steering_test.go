@@ -37,7 +37,7 @@ func TestSteeringLabels(t *testing.T) { // http-api.md 18
 // An app that was stored with such a label can be scaled: it is the request that is checked.
 func TestStoredSteeringLabel(t *testing.T) { // http-api.md 18
 	tree := with(t, all(), app(`"instances":2`))
-	old, _ := appAt(tree, "/a")
+	old, _ := core.Lookup[*core.App](tree, "/a")
 	bad := *old
 	bad.Labels = map[string]string{"STADION_CANARY": "25%"}
 	tree.specs["/a"] = &bad
