@@ -116,3 +116,33 @@ func Needs(spec RunSpec) (sum Amount) {
 	}
 	return sum
 }
+
+// WithHostPorts is a copy of a spec whose port mappings or endpoints have the host ports that f makes of their present
+// host and container ports. nil stands for no port.
+func WithHostPorts(spec RunSpec, f func(host, container *int) *int) RunSpec {
+	switch s := spec.(type) {
+	case *App:
+		app := *s
+		if s.Container != nil {
+			app.Container = new(*s.Container)
+			mappings := slices.Clone(s.Container.PortMappings)
+			for n, m := range mappings {
+				mappings[n].HostPort = f(m.HostPort, &m.ContainerPort)
+			}
+			app.Container.PortMappings = mappings
+		}
+		return &app
+	case *Pod:
+		pod := *s
+		pod.Containers = slices.Clone(s.Containers)
+		for k := range pod.Containers {
+			endpoints := slices.Clone(s.Containers[k].Endpoints)
+			for n, e := range endpoints {
+				endpoints[n].HostPort = f(e.HostPort, e.ContainerPort)
+			}
+			pod.Containers[k].Endpoints = endpoints
+		}
+		return &pod
+	}
+	return spec
+}

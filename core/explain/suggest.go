@@ -294,28 +294,16 @@ func kept[T any](list []T, keep func(n int) bool) (out []T) {
 
 // withoutPorts asks for no host port at all.
 func withoutPorts(spec core.RunSpec) core.RunSpec {
-	switch s := spec.(type) {
+	changed := core.WithHostPorts(spec, func(_, _ *int) *int { return nil })
+	switch c := changed.(type) {
 	case *core.App:
-		c := *s
 		c.PortDefinitions, c.RequirePorts = nil, false
-		if s.Container != nil {
-			k := *s.Container
-			k.PortMappings = slices.Clone(k.PortMappings)
-			for n := range k.PortMappings {
-				k.PortMappings[n].HostPort = nil
-			}
-			c.Container = &k
-		}
-		return &c
 	case *core.Pod:
-		c := *s
-		c.Containers = slices.Clone(s.Containers)
 		for n := range c.Containers {
 			c.Containers[n].Endpoints = nil
 		}
-		return &c
 	}
-	return nil
+	return changed
 }
 
 // anyPorts is the kind of change that otherPorts puts into words.
@@ -395,36 +383,16 @@ func fixedPorts(spec core.RunSpec) (list []int) {
 
 // withAnyPorts asks for as many host ports, but for none in particular.
 func withAnyPorts(spec core.RunSpec) core.RunSpec {
-	anyOne := 0
-	switch s := spec.(type) {
-	case *core.App:
-		c := *s
-		c.RequirePorts = false
-		if s.Container != nil {
-			k := *s.Container
-			k.PortMappings = slices.Clone(k.PortMappings)
-			for n := range k.PortMappings {
-				if k.PortMappings[n].HostPort != nil {
-					k.PortMappings[n].HostPort = &anyOne
-				}
-			}
-			c.Container = &k
+	changed := core.WithHostPorts(spec, func(host, _ *int) *int {
+		if host == nil {
+			return nil
 		}
-		return &c
-	case *core.Pod:
-		c := *s
-		c.Containers = slices.Clone(s.Containers)
-		for n := range c.Containers {
-			c.Containers[n].Endpoints = slices.Clone(c.Containers[n].Endpoints)
-			for k := range c.Containers[n].Endpoints {
-				if e := &c.Containers[n].Endpoints[k]; e.HostPort != nil {
-					e.HostPort = &anyOne
-				}
-			}
-		}
-		return &c
+		return new(0)
+	})
+	if app, ok := changed.(*core.App); ok {
+		app.RequirePorts = false
 	}
-	return nil
+	return changed
 }
 
 func anyRole(spec core.RunSpec) core.RunSpec {

@@ -143,33 +143,7 @@ func (m *manifest) objects() ([]any, error) {
 
 // ownPorts is the definition with host ports equal to those of its containers: each pod has an address of its own.
 func ownPorts(spec core.RunSpec) core.RunSpec {
-	switch s := spec.(type) {
-	case *core.App:
-		if s.Container == nil {
-			return s
-		}
-		a, box := *s, *s.Container
-		box.PortMappings = slices.Clone(box.PortMappings)
-		for i := range box.PortMappings {
-			box.PortMappings[i].HostPort = &box.PortMappings[i].ContainerPort
-		}
-		a.Container = &box
-		return &a
-	case *core.Pod:
-		p := *s
-		p.Containers = slices.Clone(p.Containers)
-		for i := range p.Containers {
-			k := &p.Containers[i]
-			k.Endpoints = slices.Clone(k.Endpoints)
-			for n := range k.Endpoints {
-				if inside := k.Endpoints[n].ContainerPort; inside != nil {
-					k.Endpoints[n].HostPort = inside
-				}
-			}
-		}
-		return &p
-	}
-	return spec
+	return core.WithHostPorts(spec, func(host, container *int) *int { return cmp.Or(container, host) })
 }
 
 // dependencies tells of fields that only Marathon obeys.
