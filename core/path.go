@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -114,8 +115,6 @@ func FromSafePath(s string) PathID {
 // Hostname is the id as a DNS-like name: reversed segments joined by "." (behaviour.md 6.1).
 func (p PathID) Hostname() string {
 	s := p.Segments()
-	for i, j := 0, len(s)-1; i < j; i, j = i+1, j-1 {
-		s[i], s[j] = s[j], s[i]
-	}
+	slices.Reverse(s)
 	return strings.Join(s, ".")
 }

@@ -1,6 +1,7 @@
 package deployments
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -67,7 +68,7 @@ func (p *preparer) listRepeated(u *Update) {
 			}
 		}
 	}
-	slices.SortFunc(u.Changes, func(a, b core.SpecChange) int { return comparePaths(a.ID, b.ID) })
+	slices.SortFunc(u.Changes, func(a, b core.SpecChange) int { return cmp.Compare(a.ID, b.ID) })
 }
 
 type preparer struct {
@@ -128,8 +129,7 @@ func (p *preparer) ensureParents(id core.PathID) {
 		}
 		g := &core.Group{ID: id, Dependencies: []core.PathID{}, Version: p.stamp}
 		if id.Parent() == core.Root {
-			enforce := p.flags.NewGroupEnforceRole
-			g.EnforceRole = &enforce
+			g.EnforceRole = new(p.flags.NewGroupEnforceRole)
 		}
 		p.tree.groups[id] = g
 	}

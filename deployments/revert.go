@@ -1,6 +1,7 @@
 package deployments
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -34,8 +35,8 @@ func Revert(d *core.Deployment, now core.Tree) (core.Change, error) {
 	revertGroups(d.Groups, now, gone, &ch)
 	slices.Sort(ch.Remove)
 	slices.Sort(ch.RemoveGroups)
-	slices.SortFunc(ch.Put, func(a, b core.RunSpec) int { return comparePaths(a.SpecID(), b.SpecID()) })
-	slices.SortFunc(ch.PutGroups, func(a, b core.Group) int { return comparePaths(a.ID, b.ID) })
+	slices.SortFunc(ch.Put, func(a, b core.RunSpec) int { return cmp.Compare(a.SpecID(), b.SpecID()) })
+	slices.SortFunc(ch.PutGroups, func(a, b core.Group) int { return cmp.Compare(a.ID, b.ID) })
 	return ch, nil
 }
 
@@ -46,7 +47,7 @@ func revertGroups(changes []core.GroupChange, now core.Tree, gone map[core.PathI
 		if x, y := strings.Count(string(a.ID), "/"), strings.Count(string(b.ID), "/"); x != y {
 			return y - x
 		}
-		return comparePaths(a.ID, b.ID)
+		return cmp.Compare(a.ID, b.ID)
 	})
 	for _, c := range inner {
 		g, exists := now.Group(c.ID)

@@ -1,6 +1,7 @@
 package deployments
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -93,20 +94,10 @@ func appendLayers(out []core.Step, layers map[int][]core.Action, reverse bool) [
 	}
 	for _, n := range order {
 		actions := layers[n]
-		slices.SortFunc(actions, func(a, b core.Action) int { return comparePaths(a.Spec, b.Spec) })
+		slices.SortFunc(actions, func(a, b core.Action) int { return cmp.Compare(a.Spec, b.Spec) })
 		out = append(out, core.Step{Actions: actions})
 	}
 	return out
-}
-
-func comparePaths(a, b core.PathID) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }
 
 // Conflicts lists the running deployments that touch a spec which the steps touch too, in the order of their ids

@@ -300,15 +300,13 @@ var flagTable = []flagRow{
 type flagSet struct {
 	fs   *pflag.FlagSet
 	rows map[string]flagRow
-	env  map[string]bool // given by the environment
 	// wants names the one argument beside the flags, for sub-commands that have one; operand is its value.
 	wants, operand string
 }
 
 // newFlagSet makes a set of the rows; toggles get a --disable_ twin.
 func newFlagSet(command string, rows []flagRow) *flagSet {
-	s := &flagSet{fs: pflag.NewFlagSet(command, pflag.ContinueOnError), rows: make(map[string]flagRow, len(rows)),
-		env: map[string]bool{}}
+	s := &flagSet{fs: pflag.NewFlagSet(command, pflag.ContinueOnError), rows: make(map[string]flagRow, len(rows))}
 	s.fs.SortFlags = false
 	for _, r := range rows {
 		s.rows[r.name] = r
@@ -407,7 +405,6 @@ func (s *flagSet) fromEnv(kv string) error {
 	if err := s.fs.Set(name, value); err != nil {
 		return exitWith(exitFlag, "invalid value of %s: %v", key, err)
 	}
-	s.env[name] = true
 	return nil
 }
 

@@ -67,10 +67,10 @@ func runMinimesos(ctx context.Context, f *flagSet) error {
 		attributes: f.text("attributes"), simulated: f.on("simulated"), log: log, credentials: f.text("credentials"),
 		domain: f.text("domain"), secrets: f.text("secrets_dir"),
 		masters: f.int("masters"), httpExecutor: f.on("http_command_executor"), simulation: f.text("simulation"),
-		round:  time.Duration(f.int64("allocation_interval")) * time.Millisecond,
-		ping:   time.Duration(f.int64("agent_ping_timeout")) * time.Millisecond,
-		offers: time.Duration(f.int64("offer_timeout")) * time.Millisecond,
-		spread: time.Duration(f.int64("agent_return_spread")) * time.Millisecond})
+		round:  f.duration("allocation_interval"),
+		ping:   f.duration("agent_ping_timeout"),
+		offers: f.duration("offer_timeout"),
+		spread: f.duration("agent_return_spread")})
 	if err != nil {
 		return err
 	}

@@ -124,14 +124,8 @@ func httpOptions(f *flagSet) server.HTTP {
 // certFiles are the PEM files of the server's certificate and key; Marathon's --ssl_keystore_path may name a file that
 // holds both.
 func certFiles(f *flagSet) (cert, key string) {
-	cert, key = f.text("ssl_cert_file"), f.text("ssl_key_file")
-	if store := f.text("ssl_keystore_path"); cert == "" && store != "" {
-		cert = store
-	}
-	if key == "" {
-		key = cert
-	}
-	return cert, key
+	cert = cmp.Or(f.text("ssl_cert_file"), f.text("ssl_keystore_path"))
+	return cert, cmp.Or(f.text("ssl_key_file"), cert)
 }
 
 func accessOptions(f *flagSet) (server.Access, error) {
@@ -455,13 +449,10 @@ const maxBatchRows = 1024
 const rowsReserve = 8
 
 func oneOf(f *flagSet, name string, words ...string) error {
-	v := f.text(name)
-	for _, w := range words {
-		if v == w {
-			return nil
-		}
+	if v := f.text(name); !slices.Contains(words, v) {
+		return exitWith(exitFlag, "invalid value %q of --%s: expected one of %s", v, name, strings.Join(words, ", "))
 	}
-	return exitWith(exitFlag, "invalid value %q of --%s: expected one of %s", v, name, strings.Join(words, ", "))
+	return nil
 }
 
 // secretFile reads a file that holds a secret; empty when the flag is not set.

@@ -23,7 +23,7 @@ func (c *Config) SpecChange(tree core.Tree, specs ...core.RunSpec) core.Change {
 	}
 	for _, top := range slices.Sorted(maps.Keys(tops)) {
 		ch.PutGroups = append(ch.PutGroups, core.Group{ID: top, Dependencies: []core.PathID{},
-			EnforceRole: ptr(c.NewGroupEnforceRole)})
+			EnforceRole: new(c.NewGroupEnforceRole)})
 	}
 	return ch
 }

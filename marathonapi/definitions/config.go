@@ -1,6 +1,11 @@
 package definitions
 
-import "stadion/core"
+import (
+	"cmp"
+	"slices"
+
+	"stadion/core"
+)
 
 // DefaultMaxDefinitionBytes bounds the stored JSON of one app or pod (D-38).
 const DefaultMaxDefinitionBytes = 512 << 10
@@ -24,17 +29,11 @@ type Config struct {
 }
 
 func (c *Config) mesosRole() string {
-	if c.MesosRole == "" {
-		return "*"
-	}
-	return c.MesosRole
+	return cmp.Or(c.MesosRole, "*")
 }
 
 func (c *Config) mesosBridge() string {
-	if c.MesosBridgeName == "" {
-		return "mesos-bridge"
-	}
-	return c.MesosBridgeName
+	return cmp.Or(c.MesosBridgeName, "mesos-bridge")
 }
 
 func (c *Config) maxBytes() int {
@@ -75,12 +74,9 @@ func (c *Config) rolesFor(id core.PathID, tree core.Tree, enforce *bool) roles {
 }
 
 func (r *roles) allow(role string) {
-	for _, a := range r.allowed {
-		if a == role {
-			return
-		}
+	if !slices.Contains(r.allowed, role) {
+		r.allowed = append(r.allowed, role)
 	}
-	r.allowed = append(r.allowed, role)
 }
 
 // enforced reports whether a top-level group makes its name the role of what lies below.

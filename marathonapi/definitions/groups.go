@@ -82,7 +82,7 @@ func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.C
 		return core.Change{}, &core.Error{Kind: core.NotFound, Message: fmt.Sprintf("Group '%s' does not exist", id),
 			Direct: true}
 	}
-	g.EnforceRole = ptr(o.boolean("enforceRole", c.NewGroupEnforceRole))
+	g.EnforceRole = new(o.boolean("enforceRole", c.NewGroupEnforceRole))
 	return core.Change{PutGroups: []core.Group{g}, GroupID: core.Root, NoPlan: true}, nil
 }
 

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"slices"
 
 	"stadion/core"
@@ -43,7 +44,7 @@ func (c *Config) enforceOf(d *groupDraft, id core.PathID) *bool {
 	if d.enforceRole != nil {
 		return d.enforceRole
 	}
-	return ptr(c.NewGroupEnforceRole)
+	return new(c.NewGroupEnforceRole)
 }
 
 func (m *groupMerge) group(d *groupDraft, enforce *bool) error {
@@ -151,12 +152,7 @@ func (m *groupMerge) children(d *groupDraft, enforce *bool) error {
 // old definition was given (http-api.md 4.13).
 func sameButPorts(a, old *core.App) bool {
 	if given := old.ServicePorts(); len(given) == len(a.ServicePorts()) {
-		a = a.WithServicePorts(func(n, port int) int {
-			if port == 0 {
-				return given[n]
-			}
-			return port
-		})
+		a = a.WithServicePorts(func(n, port int) int { return cmp.Or(port, given[n]) })
 	}
 	return a.SameAll(old)
 }
@@ -169,5 +165,5 @@ func (m *groupMerge) addTops(id core.PathID) {
 		return
 	}
 	m.change.PutGroups = append(m.change.PutGroups,
-		core.Group{ID: top, Dependencies: []core.PathID{}, EnforceRole: ptr(m.conf.NewGroupEnforceRole)})
+		core.Group{ID: top, Dependencies: []core.PathID{}, EnforceRole: new(m.conf.NewGroupEnforceRole)})
 }

@@ -61,7 +61,7 @@ func readGroup(o object, depth int) *groupDraft {
 	d.groups = objects(o, "groups", func(g object) *groupDraft { return readGroup(g, depth+1) })
 	d.dependencies = o.texts("dependencies")
 	if o.has("scaleBy") {
-		d.scaleBy = ptr(o.number("scaleBy", 1))
+		d.scaleBy = new(o.number("scaleBy", 1))
 		if *d.scaleBy < 0 {
 			o.fail("scaleBy", errMin)
 		}

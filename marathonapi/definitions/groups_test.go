@@ -335,7 +335,7 @@ func TestSamePortsAreNoChange(t *testing.T) {
 	const body = `{"id":"/g","apps":[{"id":"host","cmd":"run"},{"id":"bridge","cmd":"run","networks":[{"mode":"container/bridge"}]}]}`
 	put(t, c, tree, "/", body)
 	host, bridge := *tree.specs["/g/host"].(*core.App), *tree.specs["/g/bridge"].(*core.App)
-	host.PortDefinitions = []core.PortDefinition{{Port: 10000, Name: ptr("default"), Protocol: "tcp"}}
+	host.PortDefinitions = []core.PortDefinition{{Port: 10000, Name: new("default"), Protocol: "tcp"}}
 	k := *bridge.Container
 	k.PortMappings = slices.Clone(k.PortMappings)
 	k.PortMappings[0].ServicePort = 10001

@@ -32,12 +32,7 @@ func (c *Config) normalize(a *core.App, given fieldSet, update bool, r roles) {
 	a.Dependencies = nonEmpty(unique(a.Dependencies))
 	a.Args, a.Fetch, a.HealthChecks, a.ReadinessChecks = nonEmpty(a.Args), nonEmpty(a.Fetch), nonEmpty(a.HealthChecks),
 		nonEmpty(a.ReadinessChecks)
-	if len(a.Env) == 0 {
-		a.Env = nil
-	}
-	if len(a.Secrets) == 0 {
-		a.Secrets = nil
-	}
+	a.Env, a.Secrets = omitEmpty(a.Env), omitEmpty(a.Secrets)
 	a.Labels = orEmpty(a.Labels)
 }
 
@@ -57,8 +52,7 @@ func (c *Config) nameNetworks(in []core.Network) []core.Network {
 	out := slices.Clone(in)
 	for i := range out {
 		if out[i].Mode == core.NetworkContainer && out[i].Name == nil {
-			name := c.DefaultNetworkName
-			out[i].Name = &name
+			out[i].Name = new(c.DefaultNetworkName)
 		}
 	}
 	return out
@@ -71,11 +65,9 @@ func hostPorts(a *core.App) {
 		a.Container = &k
 	}
 	if a.PortDefinitions == nil {
-		a.PortDefinitions = []core.PortDefinition{{Name: ptr(defaultPortName), Protocol: "tcp"}}
+		a.PortDefinitions = []core.PortDefinition{{Name: new(defaultPortName), Protocol: "tcp"}}
 	}
 }
-
-func ptr[T any](v T) *T { return &v }
 
 // trimContainer drops what the container's engine has no use for, as Marathon's model does.
 func trimContainer(a *core.App) {
@@ -105,7 +97,7 @@ func containerPorts(a *core.App) {
 	bridge := a.Networks[0].Mode == core.NetworkBridge
 	k.PortMappings = slices.Clone(k.PortMappings)
 	if k.PortMappings == nil {
-		k.PortMappings = []core.PortMapping{{Name: ptr(defaultPortName), Protocol: "tcp", Labels: map[string]string{}}}
+		k.PortMappings = []core.PortMapping{{Name: new(defaultPortName), Protocol: "tcp", Labels: map[string]string{}}}
 	}
 	for surplus && len(a.PortDefinitions) > len(k.PortMappings) {
 		k.PortMappings = append(k.PortMappings, core.PortMapping{Protocol: "tcp", Labels: map[string]string{}})
@@ -113,7 +105,7 @@ func containerPorts(a *core.App) {
 	if bridge {
 		for i := range k.PortMappings {
 			if k.PortMappings[i].HostPort == nil {
-				k.PortMappings[i].HostPort = ptr(0)
+				k.PortMappings[i].HostPort = new(0)
 			}
 		}
 	}
@@ -153,7 +145,7 @@ func fillPortIndex(a *core.App, given fieldSet, update bool) {
 	for i := range a.HealthChecks {
 		h := &a.HealthChecks[i]
 		if h.Protocol != protocolCommand && h.Port == nil && h.PortIndex == nil {
-			h.PortIndex = ptr(0)
+			h.PortIndex = new(0)
 		}
 	}
 }

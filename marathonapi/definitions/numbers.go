@@ -63,12 +63,8 @@ func plainNumber(n []byte) []byte {
 		}
 		return n
 	}
-	end := len(n)
-	for end > 0 && n[end-1] == '0' {
-		end--
-	}
-	if end > 0 && n[end-1] == '.' {
-		return n[:end-1]
+	if whole, ok := bytes.CutSuffix(bytes.TrimRight(n, "0"), []byte(".")); ok {
+		return whole
 	}
 	return n
 }

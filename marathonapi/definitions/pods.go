@@ -78,7 +78,7 @@ func (c *Config) normalizePod(d *podDraft, r roles) {
 		for i := range p.Containers {
 			for j := range p.Containers[i].Endpoints {
 				if e := &p.Containers[i].Endpoints[j]; e.HostPort == nil {
-					e.HostPort = ptr(0)
+					e.HostPort = new(0)
 				}
 			}
 		}

@@ -57,7 +57,7 @@ func (o object) missing(name string) {
 }
 
 func (o object) require(name string) bool {
-	if _, ok := o.get(name); ok {
+	if o.has(name) {
 		return true
 	}
 	o.missing(name)
@@ -89,7 +89,7 @@ func (o object) optText(name string) *string {
 
 // requireText reports a required text that is absent; null counts as a value of the wrong type.
 func (o object) requireText(name string) bool {
-	if _, ok := o.get(name); ok {
+	if o.has(name) {
 		return true
 	}
 	if _, given := o.m[name]; given {
@@ -121,11 +121,10 @@ func (o object) boolean(name string, def bool) bool {
 }
 
 func (o object) optBoolean(name string) *bool {
-	if _, ok := o.get(name); !ok {
+	if !o.has(name) {
 		return nil
 	}
-	b := o.boolean(name, false)
-	return &b
+	return new(o.boolean(name, false))
 }
 
 func (o object) number(name string, def core.Num) core.Num {
@@ -199,11 +198,10 @@ func int32of(v any) (int, bool) {
 }
 
 func (o object) optInteger(name string) *int {
-	if _, ok := o.get(name); !ok {
+	if !o.has(name) {
 		return nil
 	}
-	i := o.integer(name, 0)
-	return &i
+	return new(o.integer(name, 0))
 }
 
 // enum reads one word of a list without regard to case and returns the list's spelling.
@@ -246,7 +244,7 @@ func (o object) list(name string) []any {
 
 // objects reads an array of objects; nil only when the field is absent.
 func objects[T any](o object, name string, read func(object) T) []T {
-	if _, ok := o.get(name); !ok {
+	if !o.has(name) {
 		return nil
 	}
 	l := o.list(name)
@@ -262,7 +260,7 @@ func objects[T any](o object, name string, read func(object) T) []T {
 
 // texts reads an array of strings; nil only when the field is absent.
 func (o object) texts(name string) []string {
-	if _, ok := o.get(name); !ok {
+	if !o.has(name) {
 		return nil
 	}
 	return o.r.strings(o.list(name), o.path.field(name))
@@ -281,7 +279,7 @@ func (r *decoder) strings(l []any, p *path) []string {
 }
 
 func (o object) integers(name string) []int {
-	if _, ok := o.get(name); !ok {
+	if !o.has(name) {
 		return nil
 	}
 	l := o.list(name)

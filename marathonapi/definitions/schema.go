@@ -122,7 +122,7 @@ func readDraft(o object) *draft {
 			f.read(o, d)
 		}
 	}
-	if _, ok := o.get("id"); ok {
+	if o.has("id") {
 		d.idGiven = true
 		d.legacy.ID = o.text("id", "")
 		if id, ok := o.m["id"].(string); ok && id == "" {
@@ -162,7 +162,7 @@ func readRole(o object, d *draft) {
 }
 
 func readVersion(o object) *core.Timestamp {
-	if _, ok := o.get("version"); !ok {
+	if !o.has("version") {
 		return nil
 	}
 	s, ok := o.m["version"].(string)
@@ -187,9 +187,6 @@ func unique[T comparable](in []T) []T {
 			seen[v] = true
 			out = append(out, v)
 		}
-	}
-	if in != nil && out == nil {
-		out = []T{}
 	}
 	return out
 }

@@ -26,7 +26,7 @@ func readContainer(o object, d *draft) {
 	if !ok {
 		return
 	}
-	d.app.Container = ptr(readStruct[core.Container](c))
+	d.app.Container = new(readStruct[core.Container](c))
 	if docker, ok := c.m["docker"].(map[string]any); ok {
 		old := object{c.r, c.path.field("docker"), docker}
 		d.legacy.DockerNetwork = old.enum("network", "", dockerNetworks)
@@ -87,11 +87,9 @@ func readVolume(o object) core.AppVolume {
 			v.External = readExternal(e)
 		}
 	case o.has("secret"):
-		s := o.text("secret", "")
-		v.Secret = &s
+		v.Secret = new(o.text("secret", ""))
 	default:
-		p := o.requiredText("hostPath")
-		v.HostPath = &p
+		v.HostPath = new(o.requiredText("hostPath"))
 	}
 	if v.Secret == nil && o.require("mode") {
 		v.Mode = o.enum("mode", "RW", volumeModes)
@@ -118,8 +116,7 @@ func readPersistent(o object) *core.PersistentVolume {
 		p.Size = o.long("size", 0)
 	}
 	if o.has("maxSize") {
-		m := o.long("maxSize", 0)
-		p.MaxSize = &m
+		p.MaxSize = new(o.long("maxSize", 0))
 	}
 	p.Constraints = []core.Constraint{}
 	for i, c := range readConstraints(o, "constraints") {
@@ -149,16 +146,10 @@ func readExternal(o object) *core.ExternalVolume {
 		return e
 	}
 	if o.has("size") {
-		e.Size = ptr(int(o.long("size", 0)))
+		e.Size = new(int(o.long("size", 0)))
 	}
-	e.Shared = o.optBoolean("shared")
-	if e.Shared == nil {
-		no := false
-		e.Shared = &no
-	}
-	if opts := o.textMap("options"); len(opts) > 0 {
-		e.Options.DVDI = opts
-	}
+	e.Shared = new(o.boolean("shared", false))
+	e.Options.DVDI = omitEmpty(o.textMap("options"))
 	return e
 }
 

@@ -23,7 +23,7 @@ const (
 func finishHealthCheck(h *core.HealthCheck) {
 	h.IgnoreHTTP1xx = nil
 	if h.Protocol == "HTTP" || h.Protocol == "HTTPS" {
-		h.IgnoreHTTP1xx = ptr(false)
+		h.IgnoreHTTP1xx = new(false)
 	}
 	if h.ServerRun() && h.DelaySeconds >= 0 {
 		h.DelaySeconds = defaultDelay // a delay is for the executor only; a negative one is still a violation

@@ -189,7 +189,7 @@ func valueReader(f reflect.StructField, name string, drops bool) func(object, re
 			if words == nil {
 				into.Set(reflect.ValueOf(o.optText(name)))
 			} else if o.has(name) {
-				into.Set(reflect.ValueOf(ptr(o.enum(name, f.Tag.Get("default"), words))))
+				into.Set(reflect.ValueOf(new(o.enum(name, f.Tag.Get("default"), words))))
 			}
 		}
 	case reflect.TypeFor[*int]():
@@ -199,7 +199,7 @@ func valueReader(f reflect.StructField, name string, drops bool) func(object, re
 	case reflect.TypeFor[*core.Num]():
 		return func(o object, into reflect.Value) {
 			if o.has(name) {
-				into.Set(reflect.ValueOf(ptr(o.number(name, 0))))
+				into.Set(reflect.ValueOf(new(o.number(name, 0))))
 			}
 		}
 	case reflect.TypeFor[core.Num]():

@@ -2,11 +2,10 @@ package server
 
 import (
 	"context"
-	crand "crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -206,15 +205,11 @@ func (t *term) prepare(ctx context.Context) error {
 			"would orphan their tasks. Restore the key %s/v1/framework-id", e, n, t.o.Store.Prefix)
 	}
 	t.prober = probe.New(func(e machine.Input) { t.loop.Post(e) }, t.o.MaxProbes)
-	seed, err := randomSeed()
-	if err != nil {
-		return err
-	}
 	meter := meter{to: t.front.metrics}
 	t.loop = loop.New(t.failpoint.around(loop.Config{Machine: machine.New(rules, st), Store: t.store, Meter: meter,
 		Callers: t.connectEngines(), Publisher: t.front, Prober: t.prober, Log: t.log, Seq: t.store.Seq(),
 		Term:    t.store.Term(),
-		Seed:    seed,
+		Seed:    rand.Uint64(),
 		MaxRows: rules.MaxRows}))
 	return nil
 }
@@ -272,12 +267,4 @@ func rolesOf(st *state.Snapshot, own string) []string {
 		seen[i.Role] = true
 	}
 	return slices.Sorted(maps.Keys(seen))
-}
-
-func randomSeed() (uint64, error) {
-	var b [8]byte
-	if _, err := crand.Read(b[:]); err != nil {
-		return 0, fmt.Errorf("seed: %w", err)
-	}
-	return binary.LittleEndian.Uint64(b[:]), nil
 }
