@@ -242,12 +242,7 @@ func rulePodVolumes(c *Config, p *core.Pod, v *violations) {
 		}
 		names[vol.Name] = true
 		if vol.Secret != nil {
-			if !c.Features[FeatureSecrets] {
-				v.Add(at, featureText(FeatureSecrets))
-			}
-			if _, ok := p.Secrets[*vol.Secret]; !ok {
-				v.Add(at, textSecretVolume)
-			}
+			c.checkSecretVolume(*vol.Secret, p.Secrets, at, v)
 		}
 		if vol.Persistent != nil {
 			checkPersistent(vol.Persistent, at+"/persistent", v)

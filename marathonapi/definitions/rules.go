@@ -58,7 +58,13 @@ func ruleWhatToRun(_ *Config, a *core.App, v *violations) {
 	}
 }
 
-func ruleFetch(_ *Config, a *core.App, v *violations) { checkArtifacts(a.Fetch, "/fetch", v) }
+func ruleFetch(_ *Config, a *core.App, v *violations) {
+	for i, f := range a.Fetch {
+		if !validURI(f.URI) {
+			v.Add(fmt.Sprintf("/fetch(%d)/uri", i), textBadURI)
+		}
+	}
+}
 
 func ruleGPUs(c *Config, a *core.App, v *violations) {
 	if a.GPUs == 0 {
@@ -91,13 +97,10 @@ func checkLimits(l *core.ResourceLimits, cpus, mem core.Num, at string, v *viola
 }
 
 func ruleUnreachable(_ *Config, a *core.App, v *violations) {
-	checkUnreachable(a.UnreachableStrategy, "/unreachableStrategy", v)
-}
-
-func checkUnreachable(u core.UnreachableStrategy, at string, v *violations) {
-	if !u.Disabled && u.InactiveAfterSeconds > u.ExpungeAfterSeconds {
-		v.Add(at+"/inactiveAfterSeconds", fmt.Sprintf("inactiveAfterSeconds (%d) must be less or equal to expungeAfterSeconds, which is %d",
-			u.InactiveAfterSeconds, u.ExpungeAfterSeconds))
+	if u := a.UnreachableStrategy; !u.Disabled && u.InactiveAfterSeconds > u.ExpungeAfterSeconds {
+		v.Add("/unreachableStrategy/inactiveAfterSeconds",
+			fmt.Sprintf("inactiveAfterSeconds (%d) must be less or equal to expungeAfterSeconds, which is %d",
+				u.InactiveAfterSeconds, u.ExpungeAfterSeconds))
 	}
 }
 

@@ -19,15 +19,6 @@ const (
 	optionDriver     = "dvdi/driver"
 )
 
-// checkArtifacts checks the addresses of what is fetched.
-func checkArtifacts(list []core.Artifact, at string, v *violations) {
-	for i, f := range list {
-		if !validURI(f.URI) {
-			v.Add(fmt.Sprintf("%s(%d)/uri", at, i), textBadURI)
-		}
-	}
-}
-
 // validURI is as strict about characters as the URI rules Marathon uses (RFC 2396): no blanks, controls or any of
 // the characters that need escaping.
 func validURI(s string) bool {
@@ -151,13 +142,17 @@ func ruleVolumes(c *Config, a *core.App, v *violations) {
 			}
 			names[vol.External.Name] = true
 		case vol.Secret != nil:
-			if !c.Features[FeatureSecrets] {
-				v.Add(at, featureText(FeatureSecrets))
-			}
-			if _, ok := a.Secrets[*vol.Secret]; !ok {
-				v.Add(at, textSecretVolume)
-			}
+			c.checkSecretVolume(*vol.Secret, a.Secrets, at, v)
 		}
+	}
+}
+
+func (c *Config) checkSecretVolume(name string, secrets map[string]core.Secret, at string, v *violations) {
+	if !c.Features[FeatureSecrets] {
+		v.Add(at, featureText(FeatureSecrets))
+	}
+	if _, ok := secrets[name]; !ok {
+		v.Add(at, textSecretVolume)
 	}
 }
 
