@@ -28,21 +28,6 @@ const (
 // gcPercent is GOGC for a heap of which so many bytes live.
 func gcPercent(live uint64) int { return int(min(max(100*(heapHeadroom/(live+1)), 100), maxGCPercent)) }
 
-// paceCollector follows the size of the heap with gcPercent until ctx ends, unless the operator has set GOGC.
-func paceCollector(ctx context.Context) {
-	for set := 0; os.Getenv("GOGC") == ""; {
-		if percent := gcPercent(sampleMemory().live); percent != set { // setting it stops the world
-			set = percent
-			debug.SetGCPercent(percent)
-		}
-		select {
-		case <-time.After(memoryInterval):
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // memory is a sample of the memory of the process, in bytes.
 type memory struct {
 	allocated uint64 // since the process began
@@ -70,30 +55,29 @@ func isIdle(before, now memory) bool {
 		now.unused > now.held/minUnusedShare
 }
 
-// releaseMemory returns unused memory until ctx ends, each time after two idle intervals in a row.
-func releaseMemory(ctx context.Context) {
+// manageMemory samples the memory until ctx ends. It follows the size of the heap with gcPercent, unless the operator
+// has set GOGC, and returns unused memory after two idle intervals in a row.
+func manageMemory(ctx context.Context) {
 	tick := time.NewTicker(memoryInterval)
 	defer tick.Stop()
-	before, wasIdle := sampleMemory(), false
+	var released time.Time
+	last, wasIdle, percent := sampleMemory(), false, 0
 	for {
+		if want := gcPercent(last.live); want != percent && os.Getenv("GOGC") == "" { // setting it stops the world
+			percent = want
+			debug.SetGCPercent(percent)
+		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
 		now := sampleMemory()
-		idle := isIdle(before, now)
-		before = now
-		if !idle || !wasIdle {
-			wasIdle = idle
-			continue
+		idle := isIdle(last, now)
+		if idle && wasIdle && time.Since(released) >= releasePause {
+			debug.FreeOSMemory()
+			released = time.Now()
 		}
-		debug.FreeOSMemory()
-		before, wasIdle = sampleMemory(), false
-		select {
-		case <-time.After(releasePause):
-		case <-ctx.Done():
-			return
-		}
+		last, wasIdle = now, idle
 	}
 }
