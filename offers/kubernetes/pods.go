@@ -151,7 +151,7 @@ func (c *cluster) podSeen(seen *packedPod) {
 		c.changed[p.node] = true
 	}
 	c.mount(p, !ended(o))
-	c.tell(p)
+	c.tell(p, c.statusesOf(p, o))
 	if !p.ending && outlived(o) {
 		c.end(p, nil)
 	}
@@ -209,13 +209,13 @@ func (c *cluster) lost(p *pod) bool {
 // tellAll tells of all pods on a node that was lost or is back.
 func (c *cluster) tellAll(n *node) {
 	for _, p := range n.ours {
-		c.tell(p)
+		c.tell(p, c.statuses(p))
 	}
 }
 
 // tell tells of the tasks of a pod what has changed.
-func (c *cluster) tell(p *pod) {
-	for _, u := range c.statuses(p) {
+func (c *cluster) tell(p *pod, updates []offers.StatusUpdate) {
+	for _, u := range updates {
 		c.tellOnce(p, u)
 	}
 }
@@ -230,7 +230,12 @@ func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 		}
 		return out
 	}
-	out := statuses(p.seen.unpack())
+	return c.statusesOf(p, p.seen.unpack())
+}
+
+// statusesOf is statuses for a pod that is unpacked already, as o.
+func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
+	out := statuses(o)
 	if c.lost(p) && !p.seen.ended {
 		since := core.At(c.nodes[p.node].silentSince)
 		for i := range out {
