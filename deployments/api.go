@@ -64,7 +64,7 @@ type SpecView struct {
 	// ConstraintKills picks up to n of live, which stand in the kill order, whose end keeps GROUP_BY even (behaviour.md
 	// 5.5.4); nil for none. It is asked only when something has to be stopped.
 	ConstraintKills func(live []*core.Instance, n int) []core.InstanceID
-	// Hold is the number of new instances after which a canary waits for promotion; 0 for none (extension).
+	// Canaries is the number of new instances after which a canary waits for promotion; 0 for none (extension).
 	Canaries int
 	// Now is the moment of the question. With it an upgrade tells instances that have proven themselves from those
 	// that have only just begun to run (see minReady); zero stands for long after all that ever happened.

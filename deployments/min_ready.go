@@ -3,8 +3,8 @@ package deployments
 import "stadion/core"
 
 const (
-	longestProof = 5000 // milliseconds: what an instance must run at most before it is relied on
-	onceFailed   = 10   // so many times longer must one run that has failed before
+	maxMinReadyTime = 5000 // milliseconds: what an instance must run at most before it is relied on
+	onceFailed      = 10   // so many times longer must one run that has failed before
 )
 
 // minReady tells which new instances may be relied on when old ones are to go.
@@ -33,19 +33,19 @@ type minReady struct {
 }
 
 func (t *minReady) begin(v *SpecView) {
-	t.minReadyTime = core.Timestamp(min(1000*v.Target.BackoffPolicy().Seconds, longestProof))
+	t.minReadyTime = core.Timestamp(min(1000*v.Target.BackoffPolicy().Seconds, maxMinReadyTime))
 	t.now = v.Now
 	t.needed = t.now != 0 && t.minReadyTime > 0 && !v.Target.HasHealthChecks() && !v.Target.HasReadinessChecks()
 }
 
-// note counts a new instance with goal Running; good says that it runs.
-func (t *minReady) note(i *core.Instance, good bool) {
+// note counts a new instance with goal Running; ready says that it runs.
+func (t *minReady) note(i *core.Instance, ready bool) {
 	if !t.needed {
 		return
 	}
 	again := i.Incarnation > 1 && i.Reservation == nil // a resident one is launched again by every upgrade
 	switch {
-	case !good:
+	case !ready:
 		if again || i.Condition.IncreasesBackoff() {
 			t.failing++
 		}
@@ -64,8 +64,8 @@ func (t *minReady) note(i *core.Instance, good bool) {
 
 // provenFor: has run for so long; if not, the question is to be asked again when it has. One that began to run in the
 // future did so by the clock of another leader, and is given the benefit of the doubt.
-func (t *minReady) provenFor(i *core.Instance, proof core.Timestamp) bool {
-	at := i.ActiveSince + proof
+func (t *minReady) provenFor(i *core.Instance, duration core.Timestamp) bool {
+	at := i.ActiveSince + duration
 	if at <= t.now || i.ActiveSince > t.now {
 		return true
 	}
@@ -75,11 +75,11 @@ func (t *minReady) provenFor(i *core.Instance, proof core.Timestamp) bool {
 	return false
 }
 
-// count is how many of the good ones can be relied on.
-func (t *minReady) count(good int) int {
+// count is how many of the ready ones can be relied on.
+func (t *minReady) count(ready int) int {
 	switch {
 	case !t.needed:
-		return good
+		return ready
 	case t.failing < t.proven:
 		return t.proven + t.unproven
 	}

@@ -25,11 +25,11 @@ import (
 //     a lost agent a second volume (R5, D-48).
 //   - Once as many new ones as wanted are healthy and ready, no old one is needed and all of them may go at once.
 //   - A new instance counts against old ones only once it can be relied on: see minReady.
-//   - With Hold, no more than Hold new ones are started and no more than Hold old ones are replaced, until the
-//     caller drops Hold.
+//   - With Canaries, no more new ones than that are started and no more old ones are replaced, until the caller
+//     sets it to 0.
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
-	d := Decision{Stop: r.idle, Again: r.trust.again}
+	d := Decision{Stop: r.idle, Again: r.minReady.again}
 	kill := r.mayKill()
 	d.Start = r.mayStart()
 	held := r.canaries > 0 && r.updated >= r.canaries
@@ -38,7 +38,7 @@ func nextRestart(v *SpecView) Decision {
 	}
 	surplus, named := max(0, r.updated-r.n), v.Sentenced
 	if surplus > 0 && named != nil {
-		kill = 0 // what was named may be of use: it must not stand for an old one in the moment in which it goes
+		kill = 0 // a named victim may be a healthy new instance: do not also stop an old one on its account
 	}
 	if kill == 0 && d.Start == 0 && surplus == 0 && !held && r.stuck() { // what is stopped so far gives no room
 		if r.oldUnhealthy > 0 || v.Target.Resident() {
@@ -54,7 +54,7 @@ func nextRestart(v *SpecView) Decision {
 	if d.Start > 0 || len(d.Stop) > 0 {
 		return d
 	}
-	if held && r.trusted == r.updated && r.stopping == 0 {
+	if held && r.available == r.updated && r.stopping == 0 {
 		d.Waiting, d.Missing = ForPromotion, r.n-r.updated
 		return d
 	}
@@ -74,8 +74,8 @@ type rolloutCounts struct {
 	oldUnhealthy      int
 	updated           int // new ones with goal Running
 	ready             int // new ones that are healthy and ready
-	trusted           int // … and can be relied on when old ones are to go
-	trust             minReady
+	available         int // … and can be relied on when old ones are to go
+	minReady          minReady
 	stopping          int // old and new ones told to stop, not dead yet
 	stoppingUnhealthy int // old ones among them that were not healthy
 	idle              []core.InstanceID
@@ -110,12 +110,12 @@ func countRollout(v *SpecView) *rolloutCounts {
 	if v.Canaries > 0 && v.Canaries < n {
 		r.canaries = v.Canaries
 	}
-	r.trust.begin(v)
+	r.minReady.begin(v)
 	for _, i := range v.Instances {
 		r.count(v, i)
 	}
-	r.trusted = r.trust.count(r.ready)
-	r.progress.unproven = r.ready - r.trusted
+	r.available = r.minReady.count(r.ready)
+	r.progress.unproven = r.ready - r.available
 	r.progress.stopping = r.stopping
 	return r
 }
@@ -143,11 +143,11 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			return
 		}
 		r.updated++
-		good := r.progress.note(v, i)
-		if good {
+		ready := r.progress.note(v, i)
+		if ready {
 			r.ready++
 		}
-		r.trust.note(i, good)
+		r.minReady.note(i, ready)
 	case !i.Condition.Active() || i.Condition == core.Unreachable:
 		r.idle = append(r.idle, i.ID)
 	default:
@@ -168,8 +168,8 @@ func wasHealthy(v *SpecView, i *core.Instance) bool {
 
 // mayKill is the number of old instances that may be told to stop now (D-07).
 func (r *rolloutCounts) mayKill() int {
-	kill := r.oldHealthy + r.trusted - r.minHealthy - r.stoppingUnhealthy
-	if r.trusted >= r.n {
+	kill := r.oldHealthy + r.available - r.minHealthy - r.stoppingUnhealthy
+	if r.available >= r.n {
 		kill = r.old
 	}
 	if r.canaries > 0 {
@@ -192,7 +192,7 @@ func (r *rolloutCounts) done() bool {
 }
 
 // stuck: nothing is under way that could make room or release an old instance.
-func (r *rolloutCounts) stuck() bool { return r.stopping == 0 && r.trusted == r.updated }
+func (r *rolloutCounts) stuck() bool { return r.stopping == 0 && r.available == r.updated }
 
 // pick appends the old victims and then the superfluous new ones to out, both by the kill order. A request's named ones
 // go first, but are no more than may go: R7 holds for them too (D-08).

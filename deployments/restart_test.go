@@ -428,7 +428,7 @@ func TestLateHold(t *testing.T) {
 	}
 }
 
-// A canary starts Hold new instances, replaces as many old ones, and waits (extension).
+// A canary starts Canaries new instances, replaces as many old ones, and waits (extension).
 func TestHold(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec *core.App
@@ -514,7 +514,7 @@ func TestTrust(t *testing.T) {
 		k.target.(*core.App).BackoffSeconds = 0
 		stops(t, at(k, 2000), 1)
 		k.target.(*core.App).BackoffSeconds = 3600
-		if d := at(k, 2000); d.Again != 2000+longestProof {
+		if d := at(k, 2000); d.Again != 2000+maxMinReadyTime {
 			t.Errorf("%+v", d)
 		}
 	})

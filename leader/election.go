@@ -51,7 +51,7 @@ type Election struct {
 	probe     func(context.Context, string, string) error
 	listenID  string
 	exclusive bool
-	water     watermark
+	watermark watermark
 
 	candidacy atomic.Value // string: the last part of the key we hold or are about to write
 
@@ -71,7 +71,7 @@ func New(c *clientv3.Client, o Options) *Election {
 	}
 	return &Election{c: c, dir: strings.TrimSuffix(o.Prefix, "/") + "/v1/leader/",
 		ttl: max(o.TTL.Round(time.Second), time.Second), probe: o.Probe, listenID: o.ListenID, exclusive: o.Exclusive,
-		water: watermark{broken: make(chan struct{})}, changed: make(chan struct{})}
+		watermark: watermark{broken: make(chan struct{})}, changed: make(chan struct{})}
 }
 
 // Term is the time for which this process leads.
@@ -140,7 +140,7 @@ func (e *Election) campaign(ctx context.Context, identity string, until time.Tim
 		select {
 		case <-session.Done():
 			cancel()
-		case <-e.water.broken:
+		case <-e.watermark.broken:
 			cancel()
 		case <-waiting.Done():
 		}
@@ -248,7 +248,7 @@ func (t *Term) guard(ctx context.Context) {
 			}
 			expire()
 			t.awaitAnswer(ctx, gone)
-		case <-t.e.water.broken:
+		case <-t.e.watermark.broken:
 		case <-ctx.Done():
 		}
 		return
@@ -282,7 +282,7 @@ func (t *Term) awaitAnswer(ctx context.Context, gone <-chan struct{}) {
 		case <-time.After(retryPause):
 		case <-gone:
 			return
-		case <-t.e.water.broken:
+		case <-t.e.watermark.broken:
 			return
 		case <-ctx.Done():
 			return
@@ -433,10 +433,10 @@ func (e *Election) evict(ctx context.Context) error {
 func (e *Election) get(ctx context.Context, key string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	level := e.water.current()
+	level := e.watermark.current()
 	resp, err := e.c.Get(ctx, key, opts...)
 	if err == nil {
-		err = e.water.observe(resp.Header, level)
+		err = e.watermark.observe(resp.Header, level)
 	}
 	return resp, err
 }

@@ -50,7 +50,7 @@ func (w *watermark) observe(h *pb.ResponseHeader, level int64) error {
 
 // RolledBack tells why nothing etcd says can be trusted any more; nil while it can.
 func (e *Election) RolledBack() error {
-	e.water.mu.Lock()
-	defer e.water.mu.Unlock()
-	return e.water.err
+	e.watermark.mu.Lock()
+	defer e.watermark.mu.Unlock()
+	return e.watermark.err
 }

@@ -191,7 +191,7 @@ func (r *request) sees(d *core.Deployment) bool {
 // alone: its path is not the one that rights are given on.
 func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.actor.Allowed(auth.View, id) }
 
-// shownApps are the apps below a group that the client may see. What is filtered is not kept in pages: those are for
+// shownApps are the apps below a group that the client may see. What is filtered is not kept in caches: those are for
 // the many clients that see all.
 func (r *request) shownApps(group core.PathID) []shownApp {
 	list := shownApps(r.snap, group)

@@ -1,7 +1,7 @@
 /*
 Package marathonapi speaks Marathon's HTTP API (http-api.md) in front of the loop.
 
-	request ─► gate: basic auth, concurrency, CORS, headers, gzip, body limit
+	request ─► middleware: basic auth, concurrency, CORS, headers, gzip, body limit
 	        ─► route table (routes.go): pattern × method, content types
 	        ─► read:  encode from one snapshot, streaming, with an ETag (D-39, D-59)
 	           write: definitions make a core.Change on the snapshot ─► Submit(UpdateTree) ─► answer from the newer snapshot

@@ -101,7 +101,7 @@ func NewProxy(cfg ProxyConfig, leadership Leadership, local http.Handler) *Proxy
 				if err != nil {
 					return nil, err
 				}
-				return &impatientConn{c, cfg.ReadTimeout}, nil
+				return &deadlineConn{c, cfg.ReadTimeout}, nil
 			},
 			TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.ConnectTimeout, ResponseHeaderTimeout: cfg.ReadTimeout,
 			ExpectContinueTimeout: time.Second, DisableCompression: true, // what the client accepts is the client's
@@ -305,7 +305,7 @@ func (p *Proxy) mark(res *http.Response) error {
 	res.Header.Add(headerVia, p.via)
 	if on, ok := res.Request.Context().Value(passingKey{}).(*passing); ok && !isStream(res.Request) &&
 		res.StatusCode != http.StatusSwitchingProtocols {
-		res.Body = &impatientBody{ReadCloser: res.Body, limit: p.cfg.ReadTimeout,
+		res.Body = &deadlineBody{ReadCloser: res.Body, limit: p.cfg.ReadTimeout,
 			timer: time.AfterFunc(p.cfg.ReadTimeout, func() { on.cancel(errSilent) })}
 	}
 	return nil
@@ -350,35 +350,35 @@ func (p *Proxy) tell(err error) {
 	p.cfg.Log.Warn("requests cannot be passed on to the leader"+hint, zap.Error(err))
 }
 
-// impatientConn gives up a leader that takes nothing for a while. What the leader sends has its own bounds.
-type impatientConn struct {
+// deadlineConn gives up a leader that takes nothing for a while. What the leader sends has its own bounds.
+type deadlineConn struct {
 	net.Conn
 	limit time.Duration
 }
 
-func (c *impatientConn) Write(b []byte) (int, error) {
+func (c *deadlineConn) Write(b []byte) (int, error) {
 	if err := c.SetWriteDeadline(time.Now().Add(c.limit)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Write(b)
 }
 
-// impatientBody ends an answer whose next bytes do not come. A client that takes its time is no fault of the leader, so
+// deadlineBody ends an answer whose next bytes do not come. A client that takes its time is no fault of the leader, so
 // the clock only runs while a read waits.
-type impatientBody struct {
+type deadlineBody struct {
 	io.ReadCloser
 	limit time.Duration
 	timer *time.Timer
 }
 
-func (b *impatientBody) Read(p []byte) (int, error) {
+func (b *deadlineBody) Read(p []byte) (int, error) {
 	b.timer.Reset(b.limit)
 	n, err := b.ReadCloser.Read(p)
 	b.timer.Stop()
 	return n, err
 }
 
-func (b *impatientBody) Close() error {
+func (b *deadlineBody) Close() error {
 	b.timer.Stop()
 	return b.ReadCloser.Close()
 }

@@ -131,8 +131,8 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// TestGate: CORS, compression and the bound on requests at once (http-api.md 1.2, 1.4, 1.5, 18).
-func TestGate(t *testing.T) {
+// TestMiddleware: CORS, compression and the bound on requests at once (http-api.md 1.2, 1.4, 1.5, 18).
+func TestMiddleware(t *testing.T) {
 	l := &still{snap: state.New().Snapshot(1, 1, start)}
 	s := New(Config{AllowOrigins: []string{"http://a", "http://b"}}, Deps{Loop: l, Leadership: alwaysLeader{}})
 	call := func(origin, encoding string) *httptest.ResponseRecorder {

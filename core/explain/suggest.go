@@ -92,12 +92,12 @@ func (x *explainer) relax(
 	case offers.UnfulfilledRole:
 		return fits(cfg, anyRole(spec), "accept resources of any role", sizeRole)
 	case offers.AgentMaintenance:
-		calm := *cfg
-		calm.MaintenanceMode, calm.IgnoreDrains = false, true
+		inService := *cfg
+		inService.MaintenanceMode, inService.IgnoreDrains = false, true
 		if o.Drained {
-			return fits(&calm, spec, "end its drain", sizeMaintenance)
+			return fits(&inService, spec, "end its drain", sizeMaintenance)
 		}
-		return fits(&calm, spec, "end its maintenance", sizeMaintenance)
+		return fits(&inService, spec, "end its maintenance", sizeMaintenance)
 	case offers.UnfulfilledConstraint:
 		return x.relaxConstraints(o, cfg, spec, fits)
 	case offers.InsufficientPorts:

@@ -3,7 +3,7 @@ Package auth knows who asks, what they may do, and keeps the record of what they
 
 	request ─► Guard: Users say who it is (S1) ─► Rules say what that user may do: an Actor in the request's context (S5)
 	        ─► the API asks the Actor for every id that a request shows or touches, whatever the path says
-	        ─► the API adds what changed to the Record ─► Guard writes one entry per change, refused or not (S8)
+	        ─► the API adds changes to the AuditRecord ─► Guard writes one entry per change, refused or not (S8)
 
 # Rules of the package
 

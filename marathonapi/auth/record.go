@@ -36,7 +36,7 @@ type Change struct {
 	To   json.RawMessage `json:"to,omitempty"`
 }
 
-// Record gathers what one request changes, for the audit log (S8). The nil record gathers nothing.
+// AuditRecord gathers what one request changes, for the audit log (S8). The nil record gathers nothing.
 type AuditRecord struct {
 	mask *regexp.Regexp
 

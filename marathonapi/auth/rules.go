@@ -132,7 +132,7 @@ type Actor struct {
 	rules []rule
 }
 
-// Bound reports whether there is anything the actor may not do.
+// Restricted reports whether there is anything the actor may not do.
 func (a *Actor) Restricted() bool { return a != nil && a.bound }
 
 // Home is the one part of the tree that the actor may view; the root where there are several.
@@ -151,7 +151,7 @@ func (a *Actor) Home() core.PathID {
 // HasAny reports whether the actor has any right at all.
 func (a *Actor) HasAny() bool { return !a.Restricted() || len(a.rules) > 0 }
 
-// May reports whether the actor has one of these rights on an id.
+// Allowed reports whether the actor has one of these rights on an id.
 func (a *Actor) Allowed(right Right, id core.PathID) bool {
 	if !a.Restricted() {
 		return true
@@ -164,8 +164,8 @@ func (a *Actor) Allowed(right Right, id core.PathID) bool {
 	return false
 }
 
-// Sees reports whether the actor has one of these rights on an id or on something below it: a group is shown to whoever
-// may see a part of it.
+// AllowedBelow reports whether the actor has one of these rights on an id or on something below it: a group is shown
+// to whoever may see a part of it.
 func (a *Actor) AllowedBelow(right Right, id core.PathID) bool {
 	if a.Allowed(right, id) {
 		return true
@@ -178,7 +178,7 @@ func (a *Actor) AllowedBelow(right Right, id core.PathID) bool {
 	return false
 }
 
-// Has reports whether the actor has a right on the server.
+// AllowedOnServer reports whether the actor has a right on the server.
 func (a *Actor) AllowedOnServer(right Right) bool {
 	if !a.Restricted() {
 		return true
@@ -210,7 +210,7 @@ func ActorOf(ctx context.Context) *Actor {
 	return c.actor
 }
 
-// RecordOf is the record of a request; nil where nothing is recorded.
+// AuditRecordOf is the record of a request; nil where nothing is recorded.
 func AuditRecordOf(ctx context.Context) *AuditRecord {
 	c, _ := ctx.Value(contextKey{}).(carried)
 	return c.record

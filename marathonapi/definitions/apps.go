@@ -78,7 +78,7 @@ func appID(d *draft, base core.PathID) (core.PathID, error) {
 
 // canonical runs rules on the old forms of a draft and translates it. What is wrong with constraints is kept for later.
 func (c *Config) canonical(d *draft, base core.PathID, rules []func(*draft, *violations)) error {
-	v := d.late
+	v := d.ruleViolations
 	for _, rule := range rules {
 		rule(d, &v)
 	}

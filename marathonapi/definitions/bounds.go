@@ -72,7 +72,7 @@ func newChecker() *validator.Validate {
 	return v
 }
 
-// checkBounds adds the violated bounds of a decoded value to the reading of o. A field that already has a violation
+// checkBounds adds the violated bounds of a decoded value to the decoder of o. A field that already has a violation
 // of its type is left out: its value is a stand-in.
 func checkBounds(o object, value any) {
 	err := checker.Struct(value)

@@ -104,7 +104,7 @@ var podRules = []func(c *Config, p *core.Pod, v *violations){
 }
 
 func (c *Config) checkPod(d *podDraft, r roles) error {
-	v := d.late
+	v := d.ruleViolations
 	p := &d.pod
 	for _, rule := range podRules {
 		rule(c, p, &v)

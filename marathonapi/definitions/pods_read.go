@@ -14,7 +14,7 @@ type podDraft struct {
 	idText           string
 	upgradeGiven     bool
 	unreachableGiven bool
-	late             violations
+	ruleViolations   violations
 }
 
 // decodePod reads a pod and stops at violations of the schema (http-api.md 7.3, 7.4).
@@ -31,7 +31,7 @@ func decodePod(v any) (*podDraft, error) {
 	_, d.upgradeGiven = scheduling["upgrade"].(map[string]any)
 	d.unreachableGiven = scheduling["unreachableStrategy"] != nil
 	checkBounds(o, &d.pod)
-	d.late = r.late
+	d.ruleViolations = r.ruleViolations
 	return d, r.schema.Err(msgInvalidJSON)
 }
 
@@ -81,7 +81,7 @@ func discardCheck(o object) {
 	}
 	h, ok := k.child("http")
 	if ok && strings.EqualFold(h.text("scheme", "HTTP"), "HTTPS") {
-		o.r.late.Add(h.path.field("scheme").String(), "a check must use the scheme HTTP")
+		o.r.ruleViolations.Add(h.path.field("scheme").String(), "a check must use the scheme HTTP")
 	}
 }
 

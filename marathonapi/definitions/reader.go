@@ -15,9 +15,9 @@ import (
 // decoder is the state of one decoding: schema violations by path, and violations of rules that are visible only
 // here (a word where a number belongs) and count in the next stage.
 type decoder struct {
-	schema   violations
-	late     violations
-	patterns core.Patterns // of the volumes of the app or pod being read
+	schema         violations
+	ruleViolations violations
+	patterns       core.Patterns // of the volumes of the app or pod being read
 }
 
 // object is a JSON object under reading. Its getters report wrong types and return the given default then.

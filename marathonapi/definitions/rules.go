@@ -10,7 +10,7 @@ import (
 // appRule checks one rule between fields of a normalised app; paths are relative to the app (http-api.md 4.11).
 type appRule func(c *Config, a *core.App, v *violations)
 
-// appRules are all of them; tree-wide rules stand in tree.go, rules on old forms in legacy.go.
+// appRules are all of them; tree-wide rules stand in package deployments, rules on old forms in legacy.go.
 var appRules = []appRule{
 	ruleSizes, ruleID, ruleWhatToRun, ruleFetch, ruleNetworks, rulePortDefinitions, rulePortMappings,
 	ruleHealthChecks, ruleCheck, ruleReadiness,

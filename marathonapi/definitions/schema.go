@@ -80,14 +80,14 @@ func (d *draft) move(a *core.App) {
 
 // draft is what one body says about one app: the given fields, the legacy forms, and nothing more.
 type draft struct {
-	given       fieldSet
-	app         core.App // fields not in given hold defaults
-	constraints [][]string
-	legacy      legacyForms
-	idGiven     bool
-	version     *core.Timestamp
-	place       *path // where the app stands in the body
-	late        violations
+	given          fieldSet
+	app            core.App // fields not in given hold defaults
+	constraints    [][]string
+	legacy         legacyForms
+	idGiven        bool
+	version        *core.Timestamp
+	place          *path // where the app stands in the body
+	ruleViolations violations
 }
 
 // legacyForms are the inputs of Marathon 1.4 and older (http-api.md 4.9), and the paths still in text form.
@@ -111,10 +111,10 @@ type ipAddress struct {
 	HasPorts    bool               `json:"-"`                               // discovery was given
 }
 
-// readDraft reads one app of a body. The schema violations go to o's reading.
+// readDraft reads one app of a body. The schema violations go to o's decoder.
 func readDraft(o object) *draft {
 	d := &draft{app: plainApp, place: o.path}
-	before := len(o.r.late)
+	before := len(o.r.ruleViolations)
 	o.r.patterns = core.Patterns{}
 	for _, f := range appFields {
 		if o.has(f.name) {
@@ -133,10 +133,10 @@ func readDraft(o object) *draft {
 	d.version = readVersion(o)
 	checkBounds(o, &d.app)
 	checkBounds(o, &d.legacy)
-	for _, l := range o.r.late[before:] {
+	for _, l := range o.r.ruleViolations[before:] {
 		// Violations of rules are told relative to the app, wherever it stands in the body (http-api.md 6.4).
 		at := strings.TrimPrefix(l.Path, strings.TrimSuffix(o.path.String(), "/"))
-		d.late.Add(cmp.Or(at, "/"), l.Errors...)
+		d.ruleViolations.Add(cmp.Or(at, "/"), l.Errors...)
 	}
 	return d
 }

@@ -121,7 +121,7 @@ func readPersistent(o object) *core.PersistentVolume {
 	p.Constraints = []core.Constraint{}
 	for i, c := range readConstraints(o, "constraints") {
 		if con, text := volumeConstraint(c, &o.r.patterns); text != "" {
-			o.r.late.Add(o.path.field("constraints").at(i).String(), text)
+			o.r.ruleViolations.Add(o.path.field("constraints").at(i).String(), text)
 		} else {
 			p.Constraints = append(p.Constraints, con)
 		}
@@ -130,7 +130,7 @@ func readPersistent(o object) *core.PersistentVolume {
 	if !o.has("type") && p.ProfileName != nil {
 		written := *p
 		written.Type = "root"
-		checkDisk(&written, o.path.String(), &o.r.late)
+		checkDisk(&written, o.path.String(), &o.r.ruleViolations)
 	}
 	return p
 }

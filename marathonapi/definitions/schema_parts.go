@@ -133,7 +133,7 @@ func readSecrets(o object) map[string]core.Secret {
 func readLimit(o object, name string) *core.Limit {
 	if s, ok := o.m[name].(string); ok {
 		if s != unlimited {
-			o.r.late.Add(o.path.field(name).String(),
+			o.r.ruleViolations.Add(o.path.field(name).String(),
 				"'"+s+"' is an invalid resource limit. It must be 'unlimited' or a number")
 		}
 		return &core.Limit{Unlimited: true}
@@ -188,15 +188,15 @@ func hasPersistent(o object) bool {
 // checkWishedResidency holds an app that asks for residency to its rules even when it has no persistent volume, without
 // which the wish has no other effect (http-api.md 4.12). With one, the rules on resident apps say the same.
 func checkWishedResidency(o object) {
-	late := &o.r.late
+	broken := &o.r.ruleViolations
 	if u, ok := o.m["upgradeStrategy"].(map[string]any); ok {
 		over := object{&decoder{}, o.path, u}.number("maximumOverCapacity", 0)
-		expectZero(over, o.path.field("upgradeStrategy").field("maximumOverCapacity").String(), late)
+		expectZero(over, o.path.field("upgradeStrategy").field("maximumOverCapacity").String(), broken)
 	}
 	if v, ok := o.get("unreachableStrategy"); ok && v != unreachableDisabled {
-		late.Add(o.path.String(), textResidentUnreachable)
+		broken.Add(o.path.String(), textResidentUnreachable)
 	}
 	if l, ok := o.m["acceptedResourceRoles"].([]any); ok && (len(l) != 1 || l[0] != "*") {
-		late.Add(o.path.field("acceptedResourceRoles").String(), residentRoles("app"))
+		broken.Add(o.path.field("acceptedResourceRoles").String(), residentRoles("app"))
 	}
 }

@@ -44,9 +44,9 @@ var actions = map[string]action{
 	"resume": {"Resume", "update", "deployment resume ID", "",
 		call("POST", "/v2/deployments/ID/resume", "Goes on where it was paused.")},
 	"promote": {"Promote", "update", "deployment promote ID", "",
-		steer("POST", "/v2/deployments/ID/promote", "Keeps %d new and replaces %d old instances.")},
+		control("POST", "/v2/deployments/ID/promote", "Keeps %d new and replaces %d old instances.")},
 	"stop": {"Stop", "force", "deployment stop ID", "",
-		steer("DELETE", "/v2/deployments/ID?force=true", "Leaves %d new and %d old instances as they are.")},
+		control("DELETE", "/v2/deployments/ID?force=true", "Leaves %d new and %d old instances as they are.")},
 	"revert":    {"Roll back", "update", "deployment rollback ID", "", revert},
 	"drain":     {"Drain", "drain", "agent drain ID", "", drain(true)},
 	"end-drain": {"End drain", "drain", "agent drain ID --end", "", drain(false)},
@@ -207,8 +207,8 @@ func (p *page) theDeployment(q *question) (d status.Deployment, err error) {
 	return d, err
 }
 
-// steer is a call about a deployment; will gets the numbers of its new and old instances.
-func steer(method, path, will string) func(*page, *question, bool) error {
+// control is a call about a deployment; will gets the numbers of its new and old instances.
+func control(method, path, will string) func(*page, *question, bool) error {
 	return func(p *page, q *question, dry bool) error {
 		d, err := p.theDeployment(q)
 		if err != nil {

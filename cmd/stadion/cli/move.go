@@ -34,7 +34,7 @@ func (c *call) move(args []string) error {
 		}
 	}
 	m := &mover{api: c.api, out: c.out, log: c.log, to: c.to, dry: c.dryRun, parallel: c.parallel,
-		maxFailures: c.maxFailures, patience: cmp.Or(c.timeout, pipelineTimeout), look: time.Second}
+		maxFailures: c.maxFailures, timeout: cmp.Or(c.timeout, pipelineTimeout), look: time.Second}
 	return m.run(c.ctx, d.ID)
 }
 
@@ -48,7 +48,7 @@ type mover struct {
 	dry         bool
 	parallel    int
 	maxFailures int
-	patience    time.Duration // with one app
+	timeout     time.Duration // with one app
 	look        time.Duration // how often it is looked at
 }
 
@@ -238,7 +238,7 @@ func (m *mover) move(ctx context.Context, p *plan) error {
 		p.deployment = res.Header.Get("Marathon-Deployment-Id")
 	}
 	var failure core.TaskFailure // the last one of a new instance
-	failures, end := 0, time.After(m.patience)
+	failures, end := 0, time.After(m.timeout)
 	tick := time.NewTicker(m.look)
 	defer tick.Stop()
 	for {
@@ -258,7 +258,7 @@ func (m *mover) move(ctx context.Context, p *plan) error {
 		select {
 		case <-tick.C: // also after an error: servers change
 		case <-end:
-			return m.takeBack(ctx, p, fmt.Sprintf("not done after %v: %s", m.patience, st.Text))
+			return m.takeBack(ctx, p, fmt.Sprintf("not done after %v: %s", m.timeout, st.Text))
 		case <-ctx.Done():
 			return ctx.Err()
 		}

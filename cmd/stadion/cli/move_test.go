@@ -123,7 +123,7 @@ func (c *cluster) move(t *testing.T, id core.PathID, settings func(*mover)) (out
 	}
 	var text strings.Builder
 	m := &mover{api: api, out: &text, log: io.Discard, to: "kubernetes", parallel: 5, maxFailures: 3,
-		patience: time.Minute, look: time.Millisecond}
+		timeout: time.Minute, look: time.Millisecond}
 	if settings != nil {
 		settings(m)
 	}

@@ -171,9 +171,9 @@ type failpointPublisher struct {
 	*failpoint
 }
 
-func (p failpointPublisher) Publish(seq uint64, notices []core.Event) {
+func (p failpointPublisher) Publish(seq uint64, events []core.Event) {
 	p.at("before the events")
-	p.next.Publish(seq, notices)
+	p.next.Publish(seq, events)
 }
 
 // failpointKV is the connection to etcd.

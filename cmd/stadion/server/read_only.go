@@ -12,8 +12,8 @@ var errSilent = errors.New("etcd does not answer")
 
 // enterReadOnly keeps serving reads after the lease has expired while etcd does not answer (R13, F8): reads go on and
 // are marked as old, changes get 503, and nothing is decided. It ends when etcd answers, or when Mesos has given the
-// framework to a successor, which etcd's other side may have elected (F5). That witness is needed: without a stream
-// from Mesos, or with an inbox so full that the stream is not read, the term ends at once (false).
+// framework to a successor, which etcd's other side may have elected (F5). Only Mesos can tell of that: without a
+// stream, or with an inbox so full that the stream is not read, the term ends at once (false).
 func (t *term) enterReadOnly() bool {
 	if _, events := t.loop.Depth(); events >= loop.MaxEvents || !t.drivers.stopReconnecting() {
 		return false

@@ -343,7 +343,7 @@ func (b *importer) oldVersions() error {
 	return nil
 }
 
-// nothing is a tree in which no id is taken, so that an old version can be read as if it were new.
+// emptyTree is a tree in which no id is taken, so that an old version can be read as if it were new.
 type emptyTree struct{ *state.State }
 
 // Spec is never there.
