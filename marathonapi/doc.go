@@ -12,7 +12,8 @@ Package marathonapi speaks Marathon's HTTP API (http-api.md) in front of the loo
  1. Its row in routes.go: pattern, parameters, right, schemas of body and answer. Routing, OPTIONS, rights, dry runs, the OpenAPI
     document and the table in http-api.md go by it.
  2. Its handler. A read encodes from r.snap, a write makes a core.Change.
- 3. The tests hold every answer against its schema; "go test ./marathonapi -run TestRoutesAreListed -rewrite" prints the
+ 3. Who may call it, in routeRights (authorize_test.go).
+ 4. The tests hold every answer against its schema; "go test ./marathonapi -run TestRoutesAreListed -rewrite" prints the
     table anew.
 
 # Rules of the package

@@ -12,9 +12,13 @@ returns is normalised, so nothing behind it ever sees an old form.
 
  1. Declare it in the struct of package core that it belongs to, with its tags: json, and where they apply default, enum, need
     and validate (shape.go says what they mean). It is read, bounded, stored, compared, shown and described in /v2/openapi.json
-    from then on. A field that must not restart instances is left out in App.SameConfig.
+    from then on. A field that must not restart instances is left out in App.SameConfig. A list or a map
+    also goes into canonical (canonicalPod) beside it, or an empty one differs from none and restarts instances.
  2. Give it its effect: in offers where it shapes a task or a match, in deployments where it shapes an upgrade.
- 3. Add it to testdata/every_app.json (or every_pod.json), which every test of fields goes through.
+    What is new to a task is also translated by each engine (offers/mesos, offers/kubernetes); what decides a match
+    also goes into the scheduling class (offers/class.go).
+ 3. Add it to testdata/every_app.json (or every_pod.json), which every test of fields goes through, and to
+    the table of fields in http-api.md.
 
 # Rules of the package
 
