@@ -28,8 +28,11 @@ server's flag). The caller tries the best first. Without a strategy the first th
 
 # A new constraint operator
 
-One row of operators (operator.go) with the functions it names, and its rows in rules.md with their tests. The API's checks,
-texts and the kills that keep groups even follow from the row.
+ 1. One row of operators (operator.go) with the functions it names. The API's checks, texts and the kills that keep
+    groups even follow from the row.
+ 2. Its rows in behaviour.md 5.5.2 and http-api.md, and in rules.md with their tests.
+ 3. The refusal of an unknown operator lists all: two fixtures in marathonapi/testdata quote it.
+ 4. If Kubernetes has a counterpart, a case in kubernetes/export_place.go; without one the export says that it has none.
 
 # Speed
 

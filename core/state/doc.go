@@ -16,7 +16,9 @@ which is what the store commits. Counters that lists need (Counts) are kept with
 
  1. Its name and the type of its rows in write.go, a field of View with the accessors that readers need, Put and Remove beside
     the others, a case in Load and a line in Durable.
- 2. A row of tables in core/store (tables.go): the directory, the key and the decoder. The first commit of such a row fails without.
+ 2. Its copy in State.Snapshot. Without it nothing fails, but readers see the table empty.
+ 3. In core/store a row of tables (tables.go) with the directory, the key and the decoder, and the type of its rows in
+    encodeJSON (codec.go). The first commit of such a row fails without either. doc.go there lists the directories.
 
 A plain ordered map per table is enough: the keys are strings that already order instances by spec, a change costs one path
 copy instead of one per index, and accessors are typed.
