@@ -50,7 +50,7 @@ var flagTable = []flagRow{
 	{"framework_name", "marathon", text, kept, "mesos", "name of the framework"},
 	{"failover_timeout", "604800", number, kept, "mesos", "seconds the master keeps tasks without us"},
 	{"recover_framework", "false", toggle, kept, "mesos",
-		"when Mesos has removed the framework, register as a new one and launch everything anew, instead of stopping"},
+		"when Mesos has removed the framework or Kubernetes is another cluster, register as a new one and launch everything anew, instead of stopping"},
 	{"checkpoint", "true", toggle, kept, "mesos", "agents checkpoint tasks"},
 	{"mesos_user", "", text, kept, "mesos", "user of tasks; default: the user of this process"},
 	{"mesos_role", "*", text, kept, "mesos", "default role"},

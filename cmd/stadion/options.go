@@ -255,6 +255,7 @@ func engines(f *flagSet, host string, enabled map[string]bool) (out []server.Eng
 		if err != nil {
 			return nil, err
 		}
+		cfg.Recover = f.on("recover_framework")
 		if file := f.text("kubeconfig"); file != inCluster {
 			cfg.Kubeconfig = file
 		}

@@ -26,6 +26,7 @@ type Config struct {
 	Kubeconfig string // path of a kubeconfig; empty: the server runs in the cluster
 	Address    string // of this server, as host:port
 	Store      string // which state this server leads with: a copy of it must not lead, too
+	Recover    bool   // a stored framework of another cluster is given up instead of ending the server
 	// Extend keeps the lead and tells until when nobody else can have it. Pods are made only while it lasts (K-25).
 	Extend    func(context.Context) (until time.Time, err error)
 	Specs     func() iter.Seq[core.RunSpec]       // all apps and pods, for what they have beside their instances

@@ -350,3 +350,18 @@ func TestUnknownPodAndHome(t *testing.T) {
 		t.Errorf("told %v", got)
 	}
 }
+
+// K-25: with --recover_framework a server that knows another cluster begins anew on this one.
+func TestRealRecovery(t *testing.T) {
+	t.Parallel()
+	first := newRealDriver(t, nil)
+	id := next(first, "the registration", any1[offers.Subscribed]).FrameworkID
+	second, c := &realDriver{t: t, events: make(chan offers.Event, 1000)}, first.cfg
+	c.Recover = true
+	second.Driver = New(c, func(e offers.Event) { second.events <- e })
+	second.Start("another-cluster.x", []string{"web"}, nil)
+	defer second.Close()
+	if got := next(second, "the second registration", any1[offers.Subscribed]).FrameworkID; got != id {
+		t.Errorf("framework %s, want %s", got, id)
+	}
+}

@@ -20,10 +20,10 @@ func (d *Driver) identify(ctx context.Context) error {
 		return fmt.Errorf("ask Kubernetes which cluster it is: %w", err)
 	}
 	cluster := string(system.UID)
-	switch {
-	case d.framework == "":
+	switch here := strings.HasPrefix(d.framework, cluster+"."); {
+	case d.framework == "", !here && d.cfg.Recover:
 		d.framework = cluster + "." + hash(d.cfg.Namespace)
-	case !strings.HasPrefix(d.framework, cluster+"."):
+	case !here:
 		return fmt.Errorf("the stored framework %s is of another cluster than this one, whose namespace kube-system "+
 			"has the UID %s: go back to the former cluster, or use --recover_framework to begin anew here", d.framework,
 			cluster)
