@@ -14,11 +14,10 @@ which is what the store commits. Counters that lists need (Counts) are kept with
 
 # A new table
 
- 1. Its name and the type of its rows in write.go, a field of View with the accessors that readers need, Put and Remove beside
-    the others, a case in Load and a line in Durable.
- 2. Its copy in State.Snapshot. Without it nothing fails, but readers see the table empty.
- 3. In core/store a row of tables (tables.go) with the directory, the key and the decoder, and the type of its rows in
-    encodeJSON (codec.go). The first commit of such a row fails without either. doc.go there lists the directories.
+ 1. Its map in View and the copy of it in State.Snapshot (state.go); TestSnapshotCopiesEveryMap fails without the copy.
+ 2. Its declaration in tables.go, if it is durable. The store then keeps its values, which are pointers, as JSON under
+    <name>/<key>, loads them and backs them up. core/store/doc.go lists the directories.
+ 3. The accessors that it needs, as in drains.go.
 
 A plain ordered map per table is enough: the keys are strings that already order instances by spec, a change costs one path
 copy instead of one per index, and accessors are typed.

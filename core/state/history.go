@@ -181,16 +181,3 @@ func (s *State) DropEndedInstance(spec core.PathID) {
 		s.ended.instances.Set(spec, list[:last])
 	}
 }
-
-// rows lists what is stored of the history.
-func (h *history) rows() (out []Write) {
-	for _, d := range h.deployments.Values() {
-		out = append(out, Write{TableEndedDeployment, EndedDeploymentKey(d), d})
-	}
-	for list := range values(&h.instances, "") {
-		for _, e := range list {
-			out = append(out, Write{TableEndedInstance, EndedInstanceKey(e), e})
-		}
-	}
-	return out
-}

@@ -2,19 +2,11 @@ package state
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
 	"stadion/core"
-)
-
-// The durable tables of jobs.
-const (
-	TableJob        Table = "jobs"         // *core.Job
-	TableJobVersion Table = "job-versions" // key: job@stamp; *core.Job
-	TableJobState   Table = "job-state"    // *core.JobState
-	TableRun        Table = "runs"         // *core.Run, elements too
-	TableStep       Table = "steps"        // *core.StepRun
 )
 
 // entry is a fresh copy of a job's entry, to be changed: snapshots keep the old one.
@@ -230,41 +222,34 @@ func first[T any](all func(func(T) bool)) (x T, ok bool) {
 	return x, false
 }
 
-// loadJobRow is Load for the tables of jobs. Nothing is shared yet, so entries are changed in place.
-func (s *State) loadJobRow(w Write) {
-	entry := func(key core.JobKey) *JobEntry {
-		if e, ok := s.Job(key); ok {
-			return e
-		}
-		return s.entry(key)
+// loading is the entry of a job while rows are loaded. Nothing is shared yet, so it is changed in place.
+func (s *State) loading(key core.JobKey) *JobEntry {
+	if e, ok := s.Job(key); ok {
+		return e
 	}
-	switch v := w.Value.(type) {
-	case *core.Job:
-		if e := entry(v.Key); w.Table == TableJobVersion {
-			e.Versions = append(e.Versions, v)
-		} else {
-			e.Job = v
-			s.link(v)
-		}
-	case *core.JobState:
-		entry(core.JobKey(w.Key)).State = *v
-	case *core.StepRun:
-		s.jobs.steps.Set(w.Key, v)
-		s.countStep(v, 1)
-	case *core.Run:
-		s.countRun(v, 1)
-		if v.Element != nil {
-			s.jobs.elements.Set(w.Key, v)
-			return
-		}
-		e := entry(v.Job)
-		if v.Live() {
-			e.Live = append(e.Live, v)
-		}
-		if v.Ended != 0 {
-			e.History = append(e.History, v)
-		}
+	return s.entry(key)
+}
+
+func (s *State) loadRun(key string, r *core.Run) {
+	s.countRun(r, 1)
+	if r.Element != nil {
+		s.jobs.elements.Set(key, r)
+		return
 	}
+	e := s.loading(r.Job)
+	if r.Live() {
+		e.Live = append(e.Live, r)
+	}
+	if r.Ended != 0 {
+		e.History = append(e.History, r)
+	}
+}
+
+func checkJob(j *core.Job) error {
+	if workflow := j.Key.Dialect() == core.Workflows; workflow != (j.Workflow != nil) || workflow == (j.Task != nil) {
+		return errors.New("the job has nothing to run")
+	}
+	return nil
 }
 
 // finishJobs completes loading. The runs of a job whose row cannot be read stay known by their paths alone, so that
@@ -290,25 +275,5 @@ func (s *State) finishJobs() {
 		if !runs[step.Run] {
 			s.removedRuns.Insert(step.Run)
 		}
-	}
-}
-
-// durableJobs is Durable for the tables of jobs.
-func (v *View) durableJobs(add func(Table, string, any)) {
-	for e := range v.Jobs("") {
-		add(TableJob, string(e.Key), e.Job)
-		add(TableJobState, string(e.Key), &e.State)
-		for _, j := range e.Versions {
-			add(TableJobVersion, JobVersionKey(j), j)
-		}
-		for _, r := range append(e.Active(), e.History...) {
-			add(TableRun, r.Key(), r)
-		}
-	}
-	for key, step := range prefixed(&v.jobs.steps, "") {
-		add(TableStep, key, step)
-	}
-	for key, r := range prefixed(&v.jobs.elements, "") {
-		add(TableRun, key, r)
 	}
 }

@@ -61,11 +61,11 @@ type State struct {
 	View
 	dirty    map[rowKey]int // where in order a row stands
 	order    []Write
-	created  map[rowKey]bool          // rows that began in this batch; see noteNew
+	created  map[rowKey]bool          // rows that began in this batch; see recordNew
 	holes    int                      // places in order that are empty again
 	changed  map[core.PathID]struct{} // specs that changed since the last snapshot
 	uses     map[versionRef]int       // of versions; see use
-	garbage  btree.Set[core.PathID]   // see Aged
+	garbage  btree.Set[core.PathID]   // see NextGarbage
 	revision uint64                   // of the last snapshot that showed a change
 
 	removedRuns btree.Set[string]           // see SweepRun

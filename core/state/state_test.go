@@ -3,7 +3,9 @@ package state
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -282,5 +284,25 @@ func TestFreeServicePort(t *testing.T) {
 				t.Fatalf("step %d: free from %d is %d, want %d of %v", n, at, got, want, taken)
 			}
 		}
+	}
+}
+
+// TestSnapshotCopiesEveryMap: a map that Snapshot leaves out is empty for all readers.
+func TestSnapshotCopiesEveryMap(t *testing.T) {
+	seen := 0
+	var walk func(path string, v reflect.Value)
+	walk = func(path string, v reflect.Value) {
+		if strings.HasSuffix(v.Type().PkgPath(), "/btree") {
+			if seen++; v.IsZero() { // a copy has an id, even an empty one
+				t.Errorf("%s is not copied", path)
+			}
+		} else if v.Kind() == reflect.Struct {
+			for field, value := range v.Fields() {
+				walk(path+"."+field.Name, value)
+			}
+		}
+	}
+	if walk("View", reflect.ValueOf(New().Snapshot(1, 1, 1).View)); seen == 0 {
+		t.Error("no maps found")
 	}
 }

@@ -1,31 +1,10 @@
 package state
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"stadion/core"
-)
-
-// Table names a durable table.
-type Table string
-
-// The durable tables.
-const (
-	TableSpec       Table = "specs"       // key: spec id; value: the current version's stamp
-	TableVersion    Table = "versions"    // key: spec id@stamp; value: core.RunSpec
-	TableGroup      Table = "groups"      // *core.Group
-	TableRoot       Table = "roots"       // *core.RootVersion
-	TableInstance   Table = "instances"   // *core.Instance
-	TableDeployment Table = "deployments" // *core.Deployment
-	TableFailure    Table = "failures"    // *core.TaskFailure
-	TableDrain      Table = "drains"      // key: agent id; value: *core.Drain
-	TableFramework  Table = "framework"   // string
-	TableHealth     Table = "health"      // bool: last alive (D-45)
-
-	TableEndedDeployment Table = "ended-deployments" // *core.EndedDeployment
-	TableEndedInstance   Table = "ended-instances"   // *core.EndedInstance
 )
 
 // Write is one row to store; a nil Value deletes it.
@@ -94,42 +73,6 @@ func emptied[V any](m map[rowKey]V) map[rowKey]V {
 	}
 	clear(m)
 	return m
-}
-
-// Load puts one stored row into an empty state without noting it. Rows may come in any order.
-func (s *State) Load(w Write) error {
-	switch v := w.Value.(type) {
-	case core.RunSpec:
-		s.versions.Set(versionKey(v.SpecID(), v.SpecVersion()), v)
-	case core.Timestamp: // TableSpec; resolved by Finish
-		s.specs.Set(core.PathID(w.Key), pendingSpec{id: core.PathID(w.Key), version: v})
-	case *core.Job, *core.JobState, *core.Run, *core.StepRun:
-		s.loadJobRow(w)
-	case *core.Group:
-		s.groups.Set(v.ID, v)
-	case *core.RootVersion:
-		s.setRoot(v)
-	case *core.Instance:
-		s.setInstance(v)
-	case *core.Deployment:
-		s.setDeployment(v)
-	case *core.TaskFailure:
-		s.failures.Set(core.PathID(w.Key), v)
-		s.markChanged(core.PathID(w.Key))
-	case *core.EndedDeployment:
-		s.setEndedDeployment(v)
-	case *core.EndedInstance:
-		s.setEndedInstance(v)
-	case *core.Drain:
-		s.drains.Set(w.Key, v)
-	case string:
-		s.connection(core.ParseEngine(w.Key)).FrameworkID = v
-	case bool:
-		s.lastAlive.Set(core.InstanceID(w.Key), v)
-	default:
-		return fmt.Errorf("table %s: value of type %T", w.Table, w.Value)
-	}
-	return nil
 }
 
 // pendingSpec stands for a current pointer until its version is loaded.
@@ -443,31 +386,4 @@ func (s *State) DropReadiness(t core.TaskID) {
 	if r, had := s.readiness.Delete(t); had {
 		s.markChanged(r.Instance.Spec())
 	}
-}
-
-// Durable lists every durable row as it stands: what a new leader would load.
-func (v *View) Durable() []Write {
-	out := v.ended.rows()
-	add := func(t Table, key string, value any) { out = append(out, Write{t, key, value}) }
-	v.versions.Scan(func(k string, r core.RunSpec) bool { add(TableVersion, k, r); return true })
-	v.specs.Scan(func(k core.PathID, r core.RunSpec) bool { add(TableSpec, string(k), r.SpecVersion()); return true })
-	v.groups.Scan(func(k core.PathID, g *core.Group) bool { add(TableGroup, string(k), g); return true })
-	v.roots.Scan(func(k core.Timestamp, r *core.RootVersion) bool { add(TableRoot, k.String(), r); return true })
-	v.instances.Scan(func(k core.InstanceID, i *core.Instance) bool {
-		if i.Durable() {
-			add(TableInstance, string(k), i)
-		}
-		return true
-	})
-	v.deployments.Scan(func(k string, d *core.Deployment) bool { add(TableDeployment, k, d); return true })
-	v.failures.Scan(func(k core.PathID, f *core.TaskFailure) bool { add(TableFailure, string(k), f); return true })
-	v.drains.Scan(func(k string, d *core.Drain) bool { add(TableDrain, k, d); return true })
-	v.lastAlive.Scan(func(k core.InstanceID, alive bool) bool { add(TableHealth, string(k), alive); return true })
-	v.durableJobs(add)
-	for _, c := range v.connections {
-		if c.FrameworkID != "" {
-			add(TableFramework, c.Engine.String(), c.FrameworkID)
-		}
-	}
-	return out
 }

@@ -324,7 +324,7 @@ type Runtime struct {
 
 // PutRuntime leaves a request for the next leader.
 func (s *Store) PutRuntime(ctx context.Context, r Runtime) error {
-	raw, err := marshal(r)
+	raw, err := core.EncodeJSON(r)
 	if err != nil {
 		return fmt.Errorf("runtime configuration: %w", err)
 	}

@@ -363,11 +363,11 @@ func rewrite(t *testing.T, raw []byte, edit func(*tar.Header, []byte) (*tar.Head
 func TestLogThatBeginsWithADeletion(t *testing.T) { // F1
 	for _, kind := range []opKind{opPut, opDelete, opDeleteTree} {
 		ops := []op{{kind, "/p/v1/a", []byte{}}, {opPut, "/p/v1/b", []byte("b")}}
-		raw, err := pack(encodeOps(ops, len("/p/v1/")))
+		raw, err := compress(encodeOps(ops, len("/p/v1/")))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if raw, err = unpack(raw); err != nil {
+		if raw, err = decompress(raw); err != nil {
 			t.Fatal(err)
 		}
 		got, err := decodeOps(raw, "/p/v1/")

@@ -66,29 +66,18 @@ func encodeRow(w state.Write, ex unknownFields) ([]byte, error) {
 func encodeJSON(w state.Write) ([]byte, error) {
 	switch v := w.Value.(type) {
 	case core.Timestamp:
-		return marshal(pointerRow{v})
+		return core.EncodeJSON(pointerRow{v})
 	case *core.Pod:
-		return marshal(podRow{v, v.Stamps(), configOf(v)})
+		return core.EncodeJSON(podRow{v, v.Stamps(), configOf(v)})
 	case *core.App:
-		return marshal(appRow{v, configOf(v)})
+		return core.EncodeJSON(appRow{v, configOf(v)})
 	case *core.Instance:
-		return marshal(instanceToRow(v))
-	case *core.Group, *core.RootVersion, *core.Deployment, *core.TaskFailure, *core.EndedDeployment,
-		*core.EndedInstance, *core.Drain, *core.Job, *core.JobState, *core.Run, *core.StepRun, string, bool:
-		return marshal(v)
+		return core.EncodeJSON(instanceToRow(v))
+	}
+	if reflect.TypeOf(w.Value) == w.Table.ValueType() {
+		return core.EncodeJSON(w.Value)
 	}
 	return nil, fmt.Errorf("table %s, key %s: value of type %T", w.Table, w.Key, w.Value)
-}
-
-// marshal is json.Marshal without the escaping of <, > and &, so that definitions are stored as the API shows them.
-func marshal(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return nil, err
-	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
 }
 
 // decodeRow reads the row stored under a key below the root of the layout. What it has in common with rows read before
@@ -224,5 +213,5 @@ func merge(raw []byte, ex unknownFields) ([]byte, error) {
 	if err := json.Unmarshal(raw, &all); err != nil {
 		return nil, fmt.Errorf("fields to add unknown ones to: %w", err)
 	}
-	return marshal(all)
+	return core.EncodeJSON(all)
 }

@@ -27,8 +27,8 @@ const (
 	packParts   byte = 2 // a number of parts follows, whose join is a packed value
 )
 
-// pack compresses a large value.
-func pack(raw []byte) ([]byte, error) {
+// compress deflates a large value.
+func compress(raw []byte) ([]byte, error) {
 	if len(raw) <= compressAbove {
 		return raw, nil
 	}
@@ -47,8 +47,8 @@ func pack(raw []byte) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// unpack is the reverse of pack.
-func unpack(v []byte) ([]byte, error) {
+// decompress is the reverse of pack.
+func decompress(v []byte) ([]byte, error) {
 	if len(v) == 0 || v[0] != packDeflate {
 		return v, nil
 	}

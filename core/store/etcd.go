@@ -23,14 +23,6 @@ func New(c *clientv3.Client, fence Fence, o Options) *Store {
 // level of nesting together with the levels around it, so half of it as many transactions of half of it fit into one.
 func NestedOps(limit int) int { return max(limit, (limit/2)*(limit-limit/2)) }
 
-// ClearForTest removes everything below the prefix, other leaders' keys included.
-func ClearForTest(ctx context.Context, c *clientv3.Client, o Options) error {
-	if _, err := c.Delete(ctx, o.withDefaults().root(), clientv3.WithPrefix()); err != nil {
-		return fmt.Errorf("clear %s: %w", o.withDefaults().root(), err)
-	}
-	return nil
-}
-
 // etcd is the real backend.
 type etcd struct {
 	c       *clientv3.Client

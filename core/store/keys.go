@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
 // The names below the root of the layout.
@@ -16,18 +17,16 @@ const (
 	keyFramework = "framework-id"
 	keyRuntime   = "runtime-config"
 
-	dirSpecs       = "specs/"
-	dirApps        = "apps/"
-	dirPods        = "pods/"
-	dirGroups      = "groups/"
-	dirRoots       = "root/versions/"
-	dirInstances   = "instances/"
-	dirDeployments = "deployments/"
-	dirDrains      = "drains/"
-	dirFailures    = "failures/"
-	dirHealth      = "health/"
-	dirParts       = "parts/"
-	dirRedo        = "redo/"
+	dirSpecs     = "specs/"
+	dirApps      = "apps/"
+	dirPods      = "pods/"
+	dirGroups    = "groups/"
+	dirRoots     = "root/versions/"
+	dirInstances = "instances/"
+	dirFailures  = "failures/"
+	dirHealth    = "health/"
+	dirParts     = "parts/"
+	dirRedo      = "redo/"
 
 	dirEndedDeployments = "ended/deployments/"
 	dirEndedInstances   = "ended/instances/"
@@ -119,4 +118,12 @@ func parseSeq(s string) (uint64, error) {
 		return 0, fmt.Errorf("sequence %q: %w", s, err)
 	}
 	return seq, nil
+}
+
+// pathOfRun is the path of the run that a key names, if it names one.
+func pathOfRun(key string) core.PathID {
+	if parts := strings.Split(key, "/"); len(parts) == 4 && parts[0] == string(state.TableRun) {
+		return core.Dialect(parts[1]).Key(parts[2]).RunPath(parts[3])
+	}
+	return ""
 }

@@ -191,7 +191,7 @@ func (r *row) decode(sh *interned) {
 		r.err = errSplit
 		return
 	}
-	raw, err := unpack(r.raw)
+	raw, err := decompress(r.raw)
 	if err != nil {
 		r.err = err
 		return

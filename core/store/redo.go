@@ -26,7 +26,7 @@ func redoChunk(seq uint64, n int) string { return fmt.Sprintf("%s%020d/%06d", di
 // writeLarge commits a batch that does not fit into one transaction: first the log, with its last piece the commit
 // point, then the rows. Until the commit point nothing has happened; after it, Load would finish what is missing.
 func (s *Store) writeLarge(ctx context.Context, seq uint64, b *encoded) error {
-	log, err := pack(encodeOps(b.ops, len(s.root)))
+	log, err := compress(encodeOps(b.ops, len(s.root)))
 	if err != nil {
 		return fmt.Errorf("redo log: %w", err)
 	}
@@ -151,7 +151,7 @@ func (s *Store) readLog(marker string, chunks map[string][]byte) (*redoLog, erro
 		}
 		log = append(log, c...)
 	}
-	raw, err := unpack(log)
+	raw, err := decompress(log)
 	if err != nil {
 		return nil, fmt.Errorf("redo log of batch %d: %w", m.Seq, err)
 	}

@@ -173,7 +173,7 @@ func (s *Store) encode(writes []state.Write) (*encoded, error) {
 		}
 		raw, err := encodeRow(w, s.extras[keys[0]])
 		if err == nil {
-			raw, err = pack(raw)
+			raw, err = compress(raw)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("row %s: %w", keys[0], err)

@@ -1,8 +1,9 @@
 package store
 
 import (
-	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -21,16 +22,12 @@ type table struct {
 	decode func(name string, raw []byte) (state.Write, unknownFields, error)
 }
 
-// tables are all that is stored but for what belongs to the store itself (reserved).
-var tables = []table{
+// tables are all that is stored but for what belongs to the store itself (reserved). Only those are listed that have
+// keys or values of a special form.
+var tables = withDefaultTables([]table{
 	{state.TableInstance, dirInstances, plain(instanceName), nil, decodeInstance},
 	{state.TableVersion, dirApps, versionName, is[*core.App], decodeApp},
 	{state.TableVersion, dirPods, versionName, is[*core.Pod], decodePod},
-	jobTable(state.TableRun, checkRun),
-	jobTable(state.TableJob, checkJob),
-	jobTable(state.TableJobVersion, checkJob),
-	jobTable[core.JobState](state.TableJobState, nil),
-	jobTable(state.TableStep, checkStep),
 	{state.TableSpec, dirSpecs, safeKey, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
 		v, ex, err := decoded[pointerRow](raw)
 		return state.Write{Table: state.TableSpec, Key: string(fromSafe(name)), Value: v.Version}, ex, err
@@ -39,49 +36,58 @@ var tables = []table{
 		v, ex, err := decoded[core.Group](raw)
 		return state.Write{Table: state.TableGroup, Key: string(v.ID), Value: v}, ex, same(err, safe(v.ID), name)
 	}},
-	{state.TableRoot, dirRoots, asItIs, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
-		v, ex, err := decoded[core.RootVersion](raw)
-		return state.Write{Table: state.TableRoot, Key: name, Value: v}, ex, same(err, v.Version.String(), name)
-	}},
-	{state.TableDeployment, dirDeployments, asItIs, nil,
-		func(name string, raw []byte) (state.Write, unknownFields, error) {
-			v, ex, err := decoded[core.Deployment](raw)
-			return state.Write{Table: state.TableDeployment, Key: name, Value: v}, ex, same(err, v.ID, name)
-		}},
+	jsonTable(state.TableRoot, dirRoots),
 	{state.TableFailure, dirFailures, safeKey, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
 		v, ex, err := decoded[core.TaskFailure](raw)
 		return state.Write{Table: state.TableFailure, Key: string(fromSafe(name)), Value: v}, ex, err
-	}},
-	{state.TableDrain, dirDrains, asItIs, nil, func(name string, raw []byte) (state.Write, unknownFields, error) {
-		v, ex, err := decoded[core.Drain](raw)
-		return state.Write{Table: state.TableDrain, Key: name, Value: v}, ex, same(err, v.AgentID, name)
 	}},
 	{state.TableHealth, dirHealth, plain(instanceName), nil,
 		func(name string, raw []byte) (state.Write, unknownFields, error) {
 			v, _, err := decoded[bool](raw)
 			return state.Write{Table: state.TableHealth, Key: instanceID(name), Value: *v}, nil, err
 		}},
-	{state.TableEndedDeployment, dirEndedDeployments, asItIs, nil,
-		func(name string, raw []byte) (state.Write, unknownFields, error) {
-			v, _, err := decoded[core.EndedDeployment](raw) // never written again: the next row of this key is another one
-			return state.Write{Table: state.TableEndedDeployment, Key: name, Value: v}, nil,
-				same(err, state.EndedDeploymentKey(v), name)
-		}},
-	{state.TableEndedInstance, dirEndedInstances, asItIs, nil,
-		func(name string, raw []byte) (state.Write, unknownFields, error) {
-			v, _, err := decoded[core.EndedInstance](raw)
-			if err == nil && len(v.Tasks) == 0 {
-				err = errors.New("an ended instance without tasks")
-			}
-			return state.Write{Table: state.TableEndedInstance, Key: name, Value: v}, nil,
-				same(err, state.EndedInstanceKey(v), name)
-		}},
+	ringTable(state.TableEndedDeployment, dirEndedDeployments),
+	ringTable(state.TableEndedInstance, dirEndedInstances),
 	{state.TableFramework, keyFramework, engineKey, nil,
 		func(name string, raw []byte) (state.Write, unknownFields, error) {
 			v, _, err := decoded[string](raw)
 			engine := core.ParseEngine(strings.TrimPrefix(name, "/"))
 			return state.Write{Table: state.TableFramework, Key: engine.String(), Value: *v}, nil, err
 		}},
+})
+
+// withDefaultTables adds the other tables of the state, as JSON under their names.
+func withDefaultTables(all []table) []table {
+	for _, name := range state.Tables() {
+		if !slices.ContainsFunc(all, func(t table) bool { return t.name == name }) {
+			all = append(all, jsonTable(name, string(name)+"/"))
+		}
+	}
+	return all
+}
+
+// jsonTable is a table of pointers whose rows stand as JSON under their keys.
+func jsonTable(name state.Table, dir string) table {
+	row := name.ValueType().Elem()
+	return table{name, dir, asItIs, nil, func(key string, raw []byte) (state.Write, unknownFields, error) {
+		w := state.Write{Table: name, Key: key, Value: reflect.New(row).Interface()}
+		unknown, err := decodeJSON(raw, w.Value)
+		if err == nil {
+			err = w.Check()
+		}
+		return w, unknown, err
+	}}
+}
+
+// ringTable is a jsonTable whose keys are used again for other rows, which must not inherit unknown fields.
+func ringTable(name state.Table, dir string) table {
+	t := jsonTable(name, dir)
+	decode := t.decode
+	t.decode = func(key string, raw []byte) (state.Write, unknownFields, error) {
+		w, _, err := decode(key, raw)
+		return w, nil, err
+	}
+	return t
 }
 
 func asItIs(key string) (string, error)  { return key, nil }

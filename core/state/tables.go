@@ -1,0 +1,192 @@
+package state
+
+import (
+	"errors"
+	"slices"
+
+	"stadion/core"
+)
+
+// TableSpec has the stamp of the current version, by spec id.
+var TableSpec = declare("specs", schema[core.Timestamp]{
+	load: func(s *State, key string, version core.Timestamp) {
+		s.specs.Set(core.PathID(key), pendingSpec{id: core.PathID(key), version: version})
+	},
+	rows: func(v *View, add func(string, core.Timestamp)) {
+		for spec := range values(&v.specs, "") {
+			add(string(spec.SpecID()), spec.SpecVersion())
+		}
+	},
+})
+
+// TableVersion has the definitions of apps and pods, by id@stamp.
+var TableVersion = declare("versions", schema[core.RunSpec]{
+	load: func(s *State, _ string, r core.RunSpec) {
+		s.versions.Set(versionKey(r.SpecID(), r.SpecVersion()), r)
+	},
+	rows: func(v *View, add func(string, core.RunSpec)) { addAll(&v.versions, add) },
+})
+
+// TableGroup has the groups as they are now, by id.
+var TableGroup = declare("groups", schema[*core.Group]{
+	load: func(s *State, _ string, g *core.Group) { s.groups.Set(g.ID, g) },
+	rows: func(v *View, add func(string, *core.Group)) { addAll(&v.groups, add) },
+})
+
+// TableRoot has what each change of the tree changed.
+var TableRoot = declare("roots", schema[*core.RootVersion]{
+	key:  func(r *core.RootVersion) string { return r.Version.String() },
+	load: func(s *State, _ string, r *core.RootVersion) { s.setRoot(r) },
+	rows: func(v *View, add func(string, *core.RootVersion)) {
+		for _, r := range v.roots.Values() {
+			add(r.Version.String(), r)
+		}
+	},
+})
+
+// TableInstance has the instances that ever had an agent, by id.
+var TableInstance = declare("instances", schema[*core.Instance]{
+	load: func(s *State, _ string, i *core.Instance) { s.setInstance(i) },
+	rows: func(v *View, add func(string, *core.Instance)) {
+		for i := range values(&v.instances, "") {
+			if i.Durable() {
+				add(string(i.ID), i)
+			}
+		}
+	},
+})
+
+// TableHealth tells whether an instance was alive at its last check, by its id (D-45).
+var TableHealth = declare("health", schema[bool]{
+	load: func(s *State, key string, alive bool) { s.lastAlive.Set(core.InstanceID(key), alive) },
+	rows: func(v *View, add func(string, bool)) { addAll(&v.lastAlive, add) },
+})
+
+// TableDeployment has the running deployments.
+var TableDeployment = declare("deployments", schema[*core.Deployment]{
+	key:  func(d *core.Deployment) string { return d.ID },
+	load: func(s *State, _ string, d *core.Deployment) { s.setDeployment(d) },
+	rows: func(v *View, add func(string, *core.Deployment)) { addAll(&v.deployments, add) },
+})
+
+// TableFailure has the last failure of a task, by spec id.
+var TableFailure = declare("failures", schema[*core.TaskFailure]{
+	load: func(s *State, key string, f *core.TaskFailure) {
+		s.failures.Set(core.PathID(key), f)
+		s.markChanged(core.PathID(key))
+	},
+	rows: func(v *View, add func(string, *core.TaskFailure)) { addAll(&v.failures, add) },
+})
+
+// TableDrain has the agents that are drained.
+var TableDrain = declare("drains", schema[*core.Drain]{
+	key:  func(d *core.Drain) string { return d.AgentID },
+	load: func(s *State, key string, d *core.Drain) { s.drains.Set(key, d) },
+	rows: func(v *View, add func(string, *core.Drain)) { addAll(&v.drains, add) },
+})
+
+// TableFramework has the framework id, by engine.
+var TableFramework = declare("framework", schema[string]{
+	load: func(s *State, key string, id string) { s.connection(core.ParseEngine(key)).FrameworkID = id },
+	rows: func(v *View, add func(string, string)) {
+		for _, c := range v.connections {
+			if c.FrameworkID != "" {
+				add(c.Engine.String(), c.FrameworkID)
+			}
+		}
+	},
+})
+
+// TableEndedDeployment has the last deployments with their results.
+var TableEndedDeployment = declare("ended-deployments", schema[*core.EndedDeployment]{
+	key:  EndedDeploymentKey,
+	load: func(s *State, _ string, d *core.EndedDeployment) { s.setEndedDeployment(d) },
+	rows: func(v *View, add func(string, *core.EndedDeployment)) {
+		for _, d := range v.ended.deployments.Values() {
+			add(EndedDeploymentKey(d), d)
+		}
+	},
+})
+
+// TableEndedInstance has the last ended instances of each spec.
+var TableEndedInstance = declare("ended-instances", schema[*core.EndedInstance]{
+	key: EndedInstanceKey,
+	check: func(e *core.EndedInstance) error {
+		if len(e.Tasks) == 0 {
+			return errors.New("an ended instance without tasks")
+		}
+		return nil
+	},
+	load: func(s *State, _ string, e *core.EndedInstance) { s.setEndedInstance(e) },
+	rows: func(v *View, add func(string, *core.EndedInstance)) {
+		for _, e := range slices.Concat(v.ended.instances.Values()...) {
+			add(EndedInstanceKey(e), e)
+		}
+	},
+})
+
+// TableJob has the jobs as they are now.
+var TableJob = declare("jobs", schema[*core.Job]{
+	key:   func(j *core.Job) string { return string(j.Key) },
+	check: checkJob,
+	load: func(s *State, _ string, j *core.Job) {
+		s.loading(j.Key).Job = j
+		s.link(j)
+	},
+	rows: func(v *View, add func(string, *core.Job)) {
+		for e := range v.Jobs("") {
+			add(string(e.Key), e.Job)
+		}
+	},
+})
+
+// TableJobVersion has their earlier versions.
+var TableJobVersion = declare("job-versions", schema[*core.Job]{
+	key:   JobVersionKey,
+	check: checkJob,
+	load: func(s *State, _ string, j *core.Job) {
+		e := s.loading(j.Key)
+		e.Versions = append(e.Versions, j)
+	},
+	rows: func(v *View, add func(string, *core.Job)) {
+		for e := range v.Jobs("") {
+			for _, j := range e.Versions {
+				add(JobVersionKey(j), j)
+			}
+		}
+	},
+})
+
+// TableJobState has the counters of a job and how far its schedule is decided, by its key.
+var TableJobState = declare("job-state", schema[*core.JobState]{
+	load: func(s *State, key string, st *core.JobState) { s.loading(core.JobKey(key)).State = *st },
+	rows: func(v *View, add func(string, *core.JobState)) {
+		for e := range v.Jobs("") {
+			add(string(e.Key), &e.State)
+		}
+	},
+})
+
+// TableRun has the runs of jobs and the elements of workflows.
+var TableRun = declare("runs", schema[*core.Run]{
+	key:  (*core.Run).Key,
+	load: (*State).loadRun,
+	rows: func(v *View, add func(string, *core.Run)) {
+		for e := range v.Jobs("") {
+			for _, r := range append(e.Active(), e.History...) {
+				add(r.Key(), r)
+			}
+		}
+		addAll(&v.jobs.elements, add)
+	},
+})
+
+// TableStep has the steps of runs of workflows.
+var TableStep = declare("steps", schema[*core.StepRun]{
+	key: (*core.StepRun).Key,
+	load: func(s *State, key string, step *core.StepRun) {
+		s.jobs.steps.Set(key, step)
+		s.countStep(step, 1)
+	},
+	rows: func(v *View, add func(string, *core.StepRun)) { addAll(&v.jobs.steps, add) },
+})
