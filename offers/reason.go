@@ -39,9 +39,6 @@ type Funnel [ReasonCount]int
 // so that the funnel always adds up (D-11).
 func (f *Funnel) Add(reasons []Reason) { f[firstOf(reasons)]++ }
 
-// Remove takes back one Add of the same reasons, for the funnel over the last offer of each agent.
-func (f *Funnel) Remove(reasons []Reason) { f[firstOf(reasons)]-- }
-
 func firstOf(reasons []Reason) Reason {
 	if len(reasons) == 0 {
 		return UnfulfilledConstraint

@@ -164,7 +164,7 @@ func (w *world) gap(strike func(*node)) time.Duration {
 
 // load is apps that go up and down.
 type load struct {
-	lives               *harness.Chronicle
+	lives               *harness.History
 	acknowledged, reads atomic.Int64
 	mu                  sync.Mutex
 	wanted              map[string]int // as acknowledged last

@@ -17,8 +17,8 @@ import (
 var Ended = map[string]bool{"TASK_KILLED": true, "TASK_FAILED": true, "TASK_FINISHED": true, "TASK_GONE": true,
 	"TASK_DROPPED": true, "TASK_LOST": true, "TASK_ERROR": true}
 
-// Chronicle is the life of every task as the master tells it: the truth that no server can colour.
-type Chronicle struct {
+// History is the life of every task as the master tells it: the truth that no server can colour.
+type History struct {
 	steady   string // tasks of this app must never end
 	mu       sync.Mutex
 	launches int
@@ -30,7 +30,7 @@ type Chronicle struct {
 
 // FollowMaster begins to follow the master at host:port; no task may be there yet. steady is the beginning of the ids
 // of those tasks that nobody touches, "" if there are none.
-func FollowMaster(t testing.TB, master, steady string) *Chronicle {
+func FollowMaster(t testing.TB, master, steady string) *History {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodPost, "http://"+master+"/api/v1", strings.NewReader(`{"type":"SUBSCRIBE"}`))
 	if err != nil {
@@ -42,7 +42,7 @@ func FollowMaster(t testing.TB, master, steady string) *Chronicle {
 	if err != nil || res.StatusCode != http.StatusOK {
 		t.Fatalf("subscribe to the master: %v %v", res, err)
 	}
-	c := newChronicle(steady)
+	c := newHistory(steady)
 	go func() {
 		err := c.read(res.Body)
 		c.mu.Lock()
@@ -53,13 +53,13 @@ func FollowMaster(t testing.TB, master, steady string) *Chronicle {
 	return c
 }
 
-func newChronicle(steady string) *Chronicle {
-	return &Chronicle{steady: steady, alive: map[string]string{}, seen: map[string]bool{}}
+func newHistory(steady string) *History {
+	return &History{steady: steady, alive: map[string]string{}, seen: map[string]bool{}}
 }
 
-// ReadChronicle reads a chronicle from the answer to a master's SUBSCRIBE, up to its end.
-func ReadChronicle(from io.Reader, steady string) *Chronicle {
-	c := newChronicle(steady)
+// ReadHistory reads a history from the answer to a master's SUBSCRIBE, up to its end.
+func ReadHistory(from io.Reader, steady string) *History {
+	c := newHistory(steady)
 	if err := c.read(from); err != io.EOF {
 		c.failed = err
 	}
@@ -67,7 +67,7 @@ func ReadChronicle(from io.Reader, steady string) *Chronicle {
 }
 
 // read takes RecordIO: a length in decimal and a newline before each event.
-func (c *Chronicle) read(from io.Reader) error {
+func (c *History) read(from io.Reader) error {
 	in := bufio.NewReader(from)
 	for {
 		line, err := in.ReadString('\n')
@@ -106,7 +106,7 @@ type masterEvent struct {
 }
 
 // note checks I3 (one live task per instance), I4 (no task id is used twice) and R6 for what nobody touches.
-func (c *Chronicle) note(e masterEvent) {
+func (c *History) note(e masterEvent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch id := e.TaskAdded.Task.TaskID.Value; e.Type {
@@ -144,14 +144,14 @@ func instanceOf(task string) string {
 }
 
 // Launches counts the tasks so far.
-func (c *Chronicle) Launches() int {
+func (c *History) Launches() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.launches
 }
 
 // Living are the tasks that have not ended.
-func (c *Chronicle) Living() map[string]bool {
+func (c *History) Living() map[string]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := make(map[string]bool, len(c.alive))
@@ -161,8 +161,8 @@ func (c *Chronicle) Living() map[string]bool {
 	return out
 }
 
-// Faults are all things that went wrong, and that the chronicle is not whole, if so.
-func (c *Chronicle) Faults() []string {
+// Faults are all things that went wrong, and that the history is not whole, if so.
+func (c *History) Faults() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := slices.Clone(c.bad)
@@ -173,7 +173,7 @@ func (c *Chronicle) Faults() []string {
 }
 
 // Judge fails for each of them.
-func (c *Chronicle) Judge(t testing.TB) {
+func (c *History) Judge(t testing.TB) {
 	t.Helper()
 	for _, bad := range c.Faults() {
 		t.Error(bad)

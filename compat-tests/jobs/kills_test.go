@@ -30,7 +30,7 @@ var (
 type cluster struct {
 	t       *testing.T
 	api     *harness.API
-	lives   *harness.Chronicle
+	lives   *harness.History
 	args    map[string][]string // by host:port
 	servers map[string]*harness.Process
 }

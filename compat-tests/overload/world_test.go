@@ -30,7 +30,7 @@ type world struct {
 	api    *harness.API
 	master *harness.API
 	faults *harness.API
-	lives  *harness.Chronicle
+	lives  *harness.History
 }
 
 const resources = "cpus:1000;mem:1000000;disk:1000000;ports:[10000-60000]"

@@ -252,21 +252,4 @@ func (l *Loop) Updated() <-chan struct{} {
 // ErrEnded says that the loop no longer runs.
 var ErrEnded = errors.New("the term has ended")
 
-// WaitSeq waits until a snapshot of batch seq or a later one is published.
-func (l *Loop) WaitSeq(ctx context.Context, seq uint64) error {
-	for {
-		next := l.Updated()
-		if l.Snapshot().Seq >= seq {
-			return nil
-		}
-		select {
-		case <-next:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-l.ended:
-			return ErrEnded
-		}
-	}
-}
-
 func unavailable(text string) error { return &core.Error{Kind: core.Unavailable, Message: text} }

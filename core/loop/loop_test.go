@@ -370,9 +370,6 @@ func TestFencedEndsTheTerm(t *testing.T) { // R8
 	if b.Post(machine.Tick{}) {
 		t.Error("an event was taken after the end")
 	}
-	if err := b.WaitSeq(context.Background(), 99); !errors.Is(err, ErrEnded) {
-		t.Errorf("WaitSeq: %v", err)
-	}
 	if _, shown := b.Snapshot().Failure("/a"); shown || len(b.edges.seen()) > 0 {
 		t.Error("something of the lost batch is visible")
 	}
@@ -485,7 +482,7 @@ func TestContextEndsTheWaiting(t *testing.T) { // R2
 		t.Errorf("Submit: %v", err)
 	}
 	c.end <- nil
-	if err := b.WaitSeq(context.Background(), 12); err != nil {
+	if err := b.waitSeq(context.Background(), 12); err != nil {
 		t.Fatal(err)
 	}
 	if _, done := b.Snapshot().Failure("/a"); !done {
@@ -568,5 +565,22 @@ func TestSteadyClock(t *testing.T) { // F4
 	}
 	if off := wall.Sub(begin) - last; off != 0 {
 		t.Errorf("still %v off", off)
+	}
+}
+
+// waitSeq waits until a snapshot of batch seq or a later one is published.
+func (l *Loop) waitSeq(ctx context.Context, seq uint64) error {
+	for {
+		next := l.Updated()
+		if l.Snapshot().Seq >= seq {
+			return nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-l.ended:
+			return ErrEnded
+		}
 	}
 }

@@ -284,7 +284,7 @@ func (m *Machine) followHealth(old, c *core.Instance, k int, u offers.StatusUpda
 		return
 	}
 	app, ok := m.app(c)
-	if !ok { // of a pod statusNotices tells
+	if !ok { // publishStatus tells of a pod
 		return
 	}
 	for n, hc := range app.HealthChecks {

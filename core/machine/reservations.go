@@ -39,7 +39,7 @@ func (m *Machine) startUnreserve(i *core.Instance) {
 	}
 }
 
-// freeings are ordered by agent, then instance.
+// unreserveKey orders by agent, then instance.
 func unreserveKey(i *core.Instance) string {
 	if i.Agent == nil {
 		return "/" + string(i.ID)

@@ -65,7 +65,7 @@ func (j *checker) loaded(l *server, st *state.State) {
 		j.happened(w.open)
 	}
 	w.open = nil
-	l.book = newHistory(l, st)
+	l.history = newHistory(l, st)
 }
 
 // peek compares what a new leader would load now with the state as of the last batch (I13).

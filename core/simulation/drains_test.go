@@ -32,7 +32,7 @@ func (c *client) endDrains() {
 func (l *server) moving(id core.PathID) bool {
 	now := l.m.State()
 	for i := range now.InstancesOf(id) {
-		if i.Agent != nil && (now.Drain(i.Agent.ID) != nil || l.book.prev.Drain(i.Agent.ID) != nil) {
+		if i.Agent != nil && (now.Drain(i.Agent.ID) != nil || l.history.prev.Drain(i.Agent.ID) != nil) {
 			return true
 		}
 	}
@@ -47,7 +47,7 @@ func (j *checker) drained(l *server, old, i *core.Instance) {
 		return
 	}
 	launched := i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation)
-	if launched && i.Reservation == nil && l.book.prev.Drain(i.Agent.ID) != nil { // else the launch may have been first
+	if launched && i.Reservation == nil && l.history.prev.Drain(i.Agent.ID) != nil { // else the launch may have been first
 		j.w.fail("U-25: %s is launched on a drained agent", i.ID)
 	}
 	if old == nil || old.Goal == i.Goal || i.KillReason != "Draining" {
@@ -57,11 +57,11 @@ func (j *checker) drained(l *server, old, i *core.Instance) {
 	s, _ := now.Spec(i.Spec)
 	left := 0
 	for other := range now.InstancesOf(i.Spec) {
-		if other.Goal == core.GoalRunning && l.book.well(now, other) {
+		if other.Goal == core.GoalRunning && l.history.well(now, other) {
 			left++
 		}
 	}
-	if s.Resident() || l.book.well(now, i) && s.Upgrade().MaximumOverCapacity > 0 && left < s.InstanceCount() {
+	if s.Resident() || l.history.well(now, i) && s.Upgrade().MaximumOverCapacity > 0 && left < s.InstanceCount() {
 		j.w.fail("U-25: %s is moved, and %d of %d serve", i.ID, left, s.InstanceCount())
 	}
 }

@@ -46,7 +46,7 @@ func (b *history) probed(p *probe, out machine.Outcome) { b.told[p.Task] = out =
 
 // decided looks at a batch when it is closed: at what changes, and at what is told of it.
 func (j *checker) decided(l *server, b *machine.Batch) {
-	k, now := l.book, l.m.State()
+	k, now := l.history, l.m.State()
 	if j.w.opt.Trace {
 		j.trace(l, b)
 	}
@@ -131,7 +131,7 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 
 // notice: conditions move along the one table (I10), and the events of a deployment have one order (E.1.14).
 func (j *checker) notice(l *server, n core.Event) {
-	k := l.book
+	k := l.history
 	if body, ok := n.Body.(*core.InstanceChanged); ok {
 		c, known := core.ParseCondition(body.Condition)
 		was, seen := k.seen[body.InstanceID]
@@ -173,7 +173,7 @@ func (j *checker) moved(l *server, old, i *core.Instance) {
 	if i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
 		j.hidden[i.ID] = true
 	}
-	if told, ok := l.book.seen[i.ID]; !ok || told != i.Condition {
+	if told, ok := l.history.seen[i.ID]; !ok || told != i.Condition {
 		w.fail("R10: instance %s is %s, the events say %s", i.ID, i.Condition, told)
 	}
 	if old == nil {
@@ -198,9 +198,9 @@ func (j *checker) moved(l *server, old, i *core.Instance) {
 
 // cause tells whether a reason to end an instance is true.
 func (j *checker) cause(l *server, old, i *core.Instance) bool {
-	now, before := l.m.State(), l.book.prev
+	now, before := l.m.State(), l.history.prev
 	works := func(kind core.ActionKind) bool {
-		if l.book.plans[string(kind)+"Application"+string(i.Spec)] || l.book.plans[string(kind)+"Pod"+string(i.Spec)] {
+		if l.history.plans[string(kind)+"Application"+string(i.Spec)] || l.history.plans[string(kind)+"Pod"+string(i.Spec)] {
 			return true
 		}
 		for _, v := range []*state.View{&before.View, &now.View} {
@@ -238,7 +238,7 @@ func (j *checker) cause(l *server, old, i *core.Instance) bool {
 		}
 		return ok && n >= s.InstanceCount()
 	case "FailedHealthChecks":
-		return len(old.Tasks) > 0 && !l.book.told[old.Tasks[0].ID]
+		return len(old.Tasks) > 0 && !l.history.told[old.Tasks[0].ID]
 	case "ReservationTimeout":
 		return old.Reservation != nil && old.Reservation.New && l.now() >= old.Reservation.Deadline
 	case "Wiped", "KillingTasksViaApi":
@@ -307,7 +307,7 @@ func (j *checker) capacity(l *server, id core.PathID, victims []*core.Instance) 
 	now := l.m.State()
 	s := target(&now.View, id)
 	if s == nil {
-		s = target(&l.book.prev.View, id)
+		s = target(&l.history.prev.View, id)
 	}
 	if s == nil {
 		j.w.fail("R6: an upgrade of %s kills and there is none", id)
@@ -322,9 +322,9 @@ func (j *checker) capacity(l *server, id core.PathID, victims []*core.Instance) 
 		if fresh(i) {
 			left++
 		}
-		if l.book.well(now, i) {
+		if l.history.well(now, i) {
 			healthy++
-			if !fresh(i) || !s.HasReadinessChecks() || l.book.ready[i.Tasks[0].ID] {
+			if !fresh(i) || !s.HasReadinessChecks() || l.history.ready[i.Tasks[0].ID] {
 				good++
 			}
 		}

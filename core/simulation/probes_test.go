@@ -46,7 +46,7 @@ func (l *server) ask(p *probe) {
 		}
 		if p.Readiness {
 			ready := up && w.clock.now >= t.unready
-			l.book.ready[p.Task] = l.book.ready[p.Task] || ready
+			l.history.ready[p.Task] = l.history.ready[p.Task] || ready
 			l.step(machine.ReadinessReport{Instance: p.Instance, Task: p.Task, Name: p.Name, Ready: ready,
 				Status: map[bool]int{true: 200, false: 503}[ready]})
 		} else {
@@ -54,7 +54,7 @@ func (l *server) ask(p *probe) {
 			if up && !t.sick {
 				out = machine.ProbeHealthy
 			}
-			l.book.probed(p, out)
+			l.history.probed(p, out)
 			l.step(machine.HealthReport{Instance: p.Instance, Task: p.Task, Check: p.Check, Outcome: out,
 				Cause: "sick"})
 		}

@@ -14,7 +14,7 @@ func (j *checker) rest() {
 	if w.Failure != "" {
 		return
 	}
-	if l.dead || l.m == nil || len(l.streams) < len(w.masters) || l.flying != nil && l.tries > 0 {
+	if l.dead || l.m == nil || len(l.streams) < len(w.masters) || l.inFlight != nil && l.tries > 0 {
 		w.fail("R9: the server did not come back")
 		return
 	}
@@ -76,7 +76,7 @@ func (j *checker) rest() {
 	if w.jobs != nil {
 		w.jobs.rest(st)
 	}
-	if l.flying == nil {
+	if l.inFlight == nil {
 		j.peek(&st.View)
 		if diff := w.durable.differs(st.Durable()); diff != "" {
 			w.fail("I13: stored and held rows differ: %s", diff)

@@ -35,19 +35,19 @@ type server struct {
 	paused core.Timestamp // how much time its clock did not count
 	born   core.Timestamp
 
-	batch   *machine.Batch // being filled
-	stepped int
-	flying  *machine.Batch // being committed
-	tries   int
-	next    *state.Snapshot // of flying
-	snap    *state.Snapshot // published
-	seq     uint64
-	wake    core.Timestamp
+	batch    *machine.Batch // being filled
+	stepped  int
+	inFlight *machine.Batch // being committed
+	tries    int
+	next     *state.Snapshot // of inFlight
+	snap     *state.Snapshot // published
+	seq      uint64
+	wake     core.Timestamp
 
 	streams map[*master]*stream // of those it is connected to
 	waiting map[uint64]func(machine.Reply)
 	probes  map[probeKey]*probe
-	book    *history // what the checker knows of this term
+	history *history // what the checker knows of this term
 }
 
 // takeOver begins a term: the fence, the load, the connection.
@@ -184,7 +184,7 @@ func (l *server) step(ev machine.Input) {
 
 // pump is the loop: it closes batches while nothing is in flight and something is to be done.
 func (l *server) pump() {
-	for round := 0; !l.dead && l.flying == nil; round++ {
+	for round := 0; !l.dead && l.inFlight == nil; round++ {
 		now := l.now()
 		if at, ok := l.m.NextTimer(); ok && at <= now {
 			l.m.Step(now, machine.Tick{}, l.batch)
@@ -219,7 +219,7 @@ func (l *server) close(now core.Timestamp) {
 		l.release(b)
 		return
 	}
-	l.flying, l.tries = b, 0
+	l.inFlight, l.tries = b, 0
 	l.after(l.w.storeMs(), l.commit)
 }
 
@@ -248,7 +248,7 @@ func (w *World) trip(fatal int) {
 // alarm plans the next tick.
 func (l *server) alarm() {
 	due, ok := l.m.NextTimer()
-	if !ok || l.flying != nil {
+	if !ok || l.inFlight != nil {
 		return
 	}
 	w := l.w
@@ -267,7 +267,7 @@ func (l *server) alarm() {
 
 // commit tries to make the batch in flight durable; what it learns it learns later.
 func (l *server) commit() {
-	w, b := l.w, l.flying
+	w, b := l.w, l.inFlight
 	if l.dies("before the commit") {
 		return
 	}
@@ -288,7 +288,7 @@ func (l *server) commit() {
 		w.moved = w.moved || len(b.Writes) > 0
 		w.Commits++
 		w.checker.committed(l, b)
-		l.after(w.rnd.Int64N(3), l.landed)
+		l.after(w.rnd.Int64N(3), l.committed)
 	case errors.Is(err, store.ErrFenced):
 		if l == w.lead {
 			w.fail("the store refuses the leader: %v", err)
@@ -311,12 +311,12 @@ func (l *server) commit() {
 	}
 }
 
-func (l *server) landed() {
+func (l *server) committed() {
 	if l.dies("after the commit") {
 		return
 	}
-	b := l.flying
-	l.flying = nil
+	b := l.inFlight
+	l.inFlight = nil
 	l.release(b)
 	l.pump()
 }
@@ -412,7 +412,7 @@ func (l *server) hear(s *stream, ev offers.Event) {
 		delete(l.streams, s.m)
 		l.connect(s.m, 500)
 	case offers.StatusUpdate:
-		l.book.heard(e)
+		l.history.heard(e)
 	}
 	l.step(machine.EngineEvent{Engine: s.m.engine, Event: ev})
 }
@@ -457,7 +457,7 @@ func (l *server) drop(m *master, c offers.Call) {
 // corruptRow makes a stored row unreadable (F14). It shows at the next load.
 func (w *World) corruptRow() {
 	tables := []state.Table{state.TableFailure, state.TableHealth, state.TableInstance}
-	if l := w.lead; l.dead || l.flying != nil || w.open != nil {
+	if l := w.lead; l.dead || l.inFlight != nil || w.open != nil {
 		return
 	}
 	keys := w.durable.of(tables[w.rnd.IntN(len(tables))])

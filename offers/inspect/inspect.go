@@ -51,12 +51,7 @@ type LogOptions struct {
 	Follow func() bool
 }
 
-// Errorf makes an error that a user can act upon.
-func Errorf(kind core.ErrorKind, format string, args ...any) error {
-	return core.Errorf(kind, format, args...)
-}
-
 // NoFile is the error for a path that leads nowhere; what is "file" or "directory".
 func NoFile(what, path string) error {
-	return Errorf(core.NotFound, "The sandbox has no %s %s.", what, path)
+	return core.Errorf(core.NotFound, "The sandbox has no %s %s.", what, path)
 }

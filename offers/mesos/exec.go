@@ -42,7 +42,7 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	}
 	output, err := s.launch(ctx, p)
 	if hasStatus(err, http.StatusBadRequest) {
-		return 0, inspect.Errorf(core.Conflict, "%v. (Apache Mesos runs no commands in containers of type DOCKER.)", err)
+		return 0, core.Errorf(core.Conflict, "%v. (Apache Mesos runs no commands in containers of type DOCKER.)", err)
 	} else if err != nil {
 		return 0, err
 	}
@@ -83,7 +83,7 @@ func (d *Driver) nestIn(ctx context.Context, t inspect.Task) (s nestedSession, e
 		}
 	}
 	if s.id.Parent == nil {
-		return s, inspect.Errorf(core.NotFound, "Mesos knows no container of this task.")
+		return s, core.Errorf(core.NotFound, "Mesos knows no container of this task.")
 	}
 	s.agent, err = m.agent(ctx, t.AgentID)
 	return s, err

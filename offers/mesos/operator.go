@@ -131,7 +131,7 @@ func (e endpoint) agent(ctx context.Context, id string) (endpoint, error) {
 		}
 		return e, nil
 	}
-	return e, inspect.Errorf(core.NotFound, "The agent %s is not registered at Mesos: it is unreachable or gone.", id)
+	return e, core.Errorf(core.NotFound, "The agent %s is not registered at Mesos: it is unreachable or gone.", id)
 }
 
 // Agents are those that are registered at the master (U-25).

@@ -75,7 +75,7 @@ func (r *recordReader) length() (int, error) {
 	}
 }
 
-// cut tells an end inside a frame from a clean end.
+// unexpectedEOF tells an end inside a frame from a clean end.
 func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

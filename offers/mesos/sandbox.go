@@ -50,7 +50,7 @@ func (d *Driver) sandbox(ctx context.Context, t inspect.Task) (s sandbox, err er
 			return s, err
 		}
 	}
-	return s, inspect.Errorf(core.NotFound, "The agent has no sandbox of this task: it has not started, or it was removed.")
+	return s, core.Errorf(core.NotFound, "The agent has no sandbox of this task: it has not started, or it was removed.")
 }
 
 // read is a piece of a file and the size of the whole.

@@ -59,7 +59,8 @@ func (q *Queue) Hold(engine core.Engine, config *offers.Config, o *offers.Offer)
 	}
 	q.recordAgent(o, o.Resources)
 	q.lastOffer++
-	q.held = append(q.held, &heldOffer{engine: engine, config: config, offer: o, number: q.lastOffer, free: o.Resources})
+	q.held = append(q.held, &heldOffer{engine: engine, config: config, offer: o, number: q.lastOffer,
+		free: o.Resources})
 }
 
 // Held iterates over the offers of an engine that have no answer yet, oldest first.

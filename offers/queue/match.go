@@ -34,7 +34,8 @@ func (q *Queue) Match() {
 		switch {
 		case len(s.ops) > 0:
 			q.recordAgent(s.offer, s.free)
-			q.planner.Call(s.engine, offers.Accept{OfferIDs: []string{s.offer.ID}, AgentID: s.offer.Agent.ID, Operations: s.ops})
+			q.planner.Call(s.engine, offers.Accept{OfferIDs: []string{s.offer.ID}, AgentID: s.offer.Agent.ID,
+				Operations: s.ops})
 		case served && q.budget.HasRoom(): // all that wait were asked
 			refused = append(refused, s)
 		default:
