@@ -15,6 +15,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/events"
+	"github.com/docker/docker/api/types/filters"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"golang.org/x/sys/unix"
 )
@@ -27,6 +29,9 @@ const maxInitFailure = 64 << 10
 
 // dockerRetryPause is the time between two tries to reach a Docker daemon that has gone away.
 const dockerRetryPause = 200 * time.Millisecond
+
+// oomEventTimeout is how long after the end of a container Docker may tell that it ran out of memory.
+const oomEventTimeout = 2 * time.Second
 
 // dockerRunner is the container of a task. The daemon keeps it running when the agent or the daemon itself restarts.
 type dockerRunner struct {
@@ -232,13 +237,34 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 	if state.Status == container.StateCreated { // and nobody will start it
 		return exitRecord{lost: true}, nil
 	}
-	rec := exitRecord{Status: state.ExitCode << 8, OutOfMemory: state.OOMKilled && state.ExitCode != 0}
+	rec := exitRecord{Status: state.ExitCode << 8, OutOfMemory: r.outOfMemory(ctx, state)}
 	// The Mesos containerizer sees the signal itself, of which Docker tells as a shell does.
 	if sig := state.ExitCode - signalExitBase; sig > 0 && sig <= int(unix.SIGSYS) &&
 		!wantsDocker(r.task.info.Container) {
 		rec.Status = sig
 	}
 	return rec, nil
+}
+
+// outOfMemory tells whether a container has ended for lack of memory.
+func (r *dockerRunner) outOfMemory(ctx context.Context, state *container.State) bool {
+	if state.OOMKilled {
+		return state.ExitCode != 0
+	}
+	if order, silent := r.task.orders(); order != nil || silent || state.ExitCode != signalExitBase+int(unix.SIGKILL) {
+		return false
+	}
+	// A daemon that hears of the exit first may never set OOMKilled, but it sends the event.
+	ctx, cancel := context.WithTimeout(ctx, oomEventTimeout)
+	defer cancel()
+	found, failed := r.task.agent.docker.Events(ctx, events.ListOptions{Since: state.StartedAt,
+		Filters: filters.NewArgs(filters.Arg("container", r.name), filters.Arg("event", string(events.ActionOOM)))})
+	select {
+	case <-found:
+		return true
+	case <-failed:
+		return false
+	}
 }
 
 // initFailure is why the init process of the container could not start the command, which it has written to stderr. It

@@ -1,0 +1,45 @@
+package agent
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"testing"
+
+	"github.com/docker/docker/client"
+)
+
+// A daemon that learns of the lack of memory after the exit tells of it in an event alone. A real one does so too
+// seldom for a test.
+func TestLateOutOfMemory(t *testing.T) {
+	const oom = `{"Type": "container", "Action": "oom"}`
+	for name, c := range map[string]struct {
+		code   int
+		events string
+		order  *killOrder
+		want   bool
+	}{
+		"out of memory":       {137, oom, nil, true},
+		"killed by another":   {137, "", nil, false},
+		"killed by the agent": {137, oom, &killOrder{}, false},
+		"finished":            {0, oom, nil, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			answers := map[string]string{"wait": "{}", "events": c.events,
+				"json": fmt.Sprintf(`{"State": {"ExitCode": %d}}`, c.code)}
+			daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = fmt.Fprint(w, answers[path.Base(r.URL.Path)])
+			}))
+			defer daemon.Close()
+			docker, err := client.NewClientWithOpts(client.WithHost(daemon.URL))
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := dockerRunner{name: "c", task: &task{agent: &Agent{docker: docker}, order: c.order}}
+			if rec, err := r.exitStatus(t.Context()); err != nil || rec.OutOfMemory != c.want {
+				t.Errorf("%+v, %v; want out of memory: %v", rec, err, c.want)
+			}
+		})
+	}
+}
