@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -31,9 +32,13 @@ func app(image, top, inside string) string {
 	return fmt.Sprintf(`{%s "container": {%s "docker": {"image": %q}}}`, top, inside, image)
 }
 
-func parameter(key, value string) string {
-	return fmt.Sprintf(`{"container": {"docker": {"image": %q, "parameters": [{"key": %q, "value": %q}]}}}`,
-		image, key, value)
+// parameter is the body of an app with parameters, given as keys and values in turn.
+func parameter(pairs ...string) string {
+	var list []string
+	for p := range slices.Chunk(pairs, 2) {
+		list = append(list, fmt.Sprintf(`{"key": %q, "value": %q}`, p[0], p[1]))
+	}
+	return fmt.Sprintf(`{"container": {"docker": {"image": %q, "parameters": [%s]}}}`, image, strings.Join(list, ","))
 }
 
 func bridge(mapping string) string {
@@ -109,6 +114,26 @@ var appFields = []field{
 	{"parameter init", parameter("init", "true"), object{"HostConfig.Init": true}},
 	{"parameter log-driver", parameter("log-driver", "local"), object{"HostConfig.LogConfig.Type": "local"}},
 	{"parameter add-host", parameter("add-host", "a:1.2.3.4"), object{"HostConfig.ExtraHosts": []any{"a:1.2.3.4"}}},
+	{"parameter mount", parameter("mount", "type=bind,src=/etc,dst=/x,readonly,bind-propagation=rprivate",
+		"mount", "type=tmpfs,target=/y,tmpfs-size=1m,tmpfs-mode=700",
+		"mount", `target=/z,volume-driver=local,"volume-label=a=b,c"`), object{"HostConfig.Mounts": []any{
+		object{"Type": "bind", "Source": "/etc", "Target": "/x", "ReadOnly": true,
+			"BindOptions": object{"Propagation": "rprivate"}},
+		object{"Type": "tmpfs", "Target": "/y", "TmpfsOptions": object{"SizeBytes": 1.0 * mib, "Mode": 1.0 * 0o700}},
+		object{"Type": "volume", "Target": "/z",
+			"VolumeOptions": object{"DriverConfig": object{"Name": "local"}, "Labels": object{"a": "b,c"}}}}}},
+	{"parameter env-file", parameter("env-file", volumes+"/pairs"), object{"Config.Env": has{"A=b c"}}},
+	{"parameter label-file", parameter("label", "B=flag", "label-file", volumes+"/pairs"),
+		object{"Config.Labels.A": "b c", "Config.Labels.B": "flag"}},
+	{"parameter health-cmd", parameter("health-cmd", "ls", "health-interval", "1m", "health-timeout", "2s",
+		"health-retries", "4", "health-start-period", "3s"), object{"Config.Healthcheck": object{
+		"Test": []any{"CMD-SHELL", "ls"}, "Interval": 60e9, "Timeout": 2e9, "Retries": 4.0, "StartPeriod": 3e9}}},
+	{"parameter no-healthcheck", parameter("no-healthcheck", "true"), object{"Config.Healthcheck.Test": []any{"NONE"}}},
+	{"parameter mac-address", parameter("net", "bridge", "mac-address", "02:00:00:00:00:07"),
+		object{"NetworkSettings.Networks.bridge.MacAddress": "02:00:00:00:00:07"}},
+	{"parameter platform", parameter("platform", "linux/"+runtime.GOARCH), object{"Config.Image": image}},
+	{"parameter device-cgroup-rule", parameter("device-cgroup-rule", "c 1:3 r"),
+		object{"HostConfig.DeviceCgroupRules": []any{"c 1:3 r"}}},
 
 	{"MESOS image", app(image, "", `"type": "MESOS",`),
 		object{"Config.Image": image, "Config.Entrypoint": []any{"/bin/sh"}, "Config.Cmd": []any{"-c", "sleep 1000"},
@@ -136,6 +161,7 @@ var appFields = []field{
 func TestDockerFields(t *testing.T) {
 	needDocker(t)
 	dir := t.TempDir()
+	write(t, filepath.Join(dir, "pairs"), "A=b c\nB=file\n")
 	s := harness.Dev(t, "--resources", "cpus:100;mem:100000;disk:10000;ports:[31000-32000]",
 		"--enable_features", "external_volumes")
 	var apps []any

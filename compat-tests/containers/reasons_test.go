@@ -38,6 +38,10 @@ func failures(r *registry, wrong, right string, port int) []failure {
 			"Memory limit exceeded: Requested: 32MB Maximum Used: 32MB"},
 		{"out of memory, MESOS", app(image, `"cmd": "tail /dev/zero",`, `"type": "MESOS",`),
 			"Memory limit exceeded: Requested: 32MB Maximum Used: 32MB"},
+		{"no env-file", parameter("env-file", "nosuch"), "nosuch: no such file or directory"},
+		{"another platform", parameter("platform", "linux/s390x"), "linux/s390x"},
+		{"exit in spite of restart", `{"cmd": "exit 3",` + parameter("restart", "always")[1:],
+			"Container exited with status 3"},
 		{"unknown parameter", parameter("nosuch", "x"), "unknown flag: --nosuch"},
 		{"refused parameter", parameter("cap-add", "NOSUCH"), `invalid CapAdd: unknown capability: "CAP_NOSUCH"`},
 	}

@@ -1,22 +1,37 @@
 package agent
 
 import (
+	"bufio"
+	"cmp"
+	"encoding/csv"
+	"errors"
 	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/docker/docker/api/types/blkiodev"
 	"github.com/docker/docker/api/types/container"
+	"github.com/docker/docker/api/types/mount"
 	"github.com/docker/go-connections/nat"
 	"github.com/docker/go-units"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 // flagSetter stores the value of a flag of docker run.
 type flagSetter func(value string) error
 
 // apply sets the parameters of a Docker container, which are flags of docker run. Errors have its words.
-func (s *containerSpec) apply(parameters []mesos.Parameter) error {
+// Relative names of files are those of the sandbox.
+func (s *containerSpec) apply(parameters []mesos.Parameter, sandbox string) error {
+	var env, labels []string
 	flags := s.flags()
+	flags["env-file"], flags["label-file"] = fileFlag(&env, sandbox), fileFlag(&labels, sandbox)
 	for _, p := range parameters {
 		set := flags[p.Key]
 		if set == nil {
@@ -26,12 +41,21 @@ func (s *containerSpec) apply(parameters []mesos.Parameter) error {
 			return fmt.Errorf("invalid argument %q for \"--%s\" flag: %w", p.Value, p.Key, err)
 		}
 	}
+	// What files set gives way to all else, wherever their flags stand.
+	s.config.Env = append(env, s.config.Env...)
+	for _, label := range slices.Backward(labels) {
+		key, value, _ := strings.Cut(label, "=")
+		if _, set := s.config.Labels[key]; !set {
+			s.config.Labels[key] = value
+		}
+	}
 	return nil
 }
 
 // flags are the flags of docker run that containers may have as parameters.
 func (s *containerSpec) flags() map[string]flagSetter {
 	c, h := &s.config, &s.host
+	c.Healthcheck = &container.HealthConfig{} // what stays empty is taken from the image
 	flags := map[string]flagSetter{
 		"add-host": listFlag(&h.ExtraHosts), "blkio-weight": numberFlag(&h.BlkioWeight),
 		"cap-add": listFlag(&h.CapAdd), "cap-drop": listFlag(&h.CapDrop), "cgroup-parent": textFlag(&h.CgroupParent),
@@ -58,6 +82,17 @@ func (s *containerSpec) flags() map[string]flagSetter {
 		"userns": textFlag(&h.UsernsMode), "uts": textFlag(&h.UTSMode), "volume": s.addVolume,
 		"volume-driver": textFlag(&h.VolumeDriver), "volumes-from": listFlag(&h.VolumesFrom),
 		"workdir": textFlag(&c.WorkingDir), "stop-timeout": optionalFlag(&c.StopTimeout, strconv.Atoi),
+		"device-cgroup-rule": listFlag(&h.DeviceCgroupRules),
+		"device-read-bps":    throttleFlag(&h.BlkioDeviceReadBps, units.RAMInBytes),
+		"device-write-bps":   throttleFlag(&h.BlkioDeviceWriteBps, units.RAMInBytes),
+		"device-read-iops":   throttleFlag(&h.BlkioDeviceReadIOps, parseInt),
+		"device-write-iops":  throttleFlag(&h.BlkioDeviceWriteIOps, parseInt),
+
+		"health-cmd": s.setHealthCommand, "health-interval": durationFlag(&c.Healthcheck.Interval),
+		"health-retries": numberFlag(&c.Healthcheck.Retries), "health-timeout": durationFlag(&c.Healthcheck.Timeout),
+		"health-start-interval": durationFlag(&c.Healthcheck.StartInterval), "no-healthcheck": s.disableHealthcheck,
+		"health-start-period": durationFlag(&c.Healthcheck.StartPeriod), "ip6": textFlag(&s.ip6),
+		"mac-address": s.setMACAddress, "mount": s.addMount, "platform": s.setPlatform, "restart": checkRestartPolicy,
 	}
 	for short, long := range map[string]string{"net": "network", "net-alias": "network-alias", "dns-opt": "dns-option",
 		"c": "cpu-shares", "e": "env", "h": "hostname", "i": "interactive", "l": "label", "m": "memory", "p": "publish",
@@ -129,6 +164,159 @@ func sizeFlag(p *int64) flagSetter {
 		*p, err = units.RAMInBytes(v)
 		return err
 	}
+}
+
+func durationFlag(p *time.Duration) flagSetter {
+	return func(v string) (err error) {
+		*p, err = time.ParseDuration(v)
+		return err
+	}
+}
+
+// throttleFlag takes device:rate.
+func throttleFlag(p *[]*blkiodev.ThrottleDevice, parse func(string) (int64, error)) flagSetter {
+	return func(v string) error {
+		device, text, _ := strings.Cut(v, ":")
+		rate, err := parse(text)
+		if err != nil || rate < 0 {
+			return errors.New("want <device>:<rate>")
+		}
+		*p = append(*p, &blkiodev.ThrottleDevice{Path: device, Rate: uint64(rate)})
+		return nil
+	}
+}
+
+// fileFlag takes the name of a file, absolute or in dir, and adds its lines but for empty ones and comments.
+func fileFlag(p *[]string, dir string) flagSetter {
+	return func(v string) error {
+		if !filepath.IsAbs(v) {
+			v = filepath.Join(dir, v)
+		}
+		path, err := filepath.EvalSymlinks(v)
+		if err != nil {
+			return err
+		}
+		f, err := openRegular(path, os.O_RDONLY)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }()
+		lines := bufio.NewScanner(f)
+		for lines.Scan() {
+			if line := strings.TrimLeft(lines.Text(), "\ufeff \t"); line != "" && line[0] != '#' {
+				*p = append(*p, line)
+			}
+		}
+		return lines.Err()
+	}
+}
+
+// checkRestartPolicy takes policy[:count] and sets nothing, as a task ends with the first exit of its container.
+func checkRestartPolicy(v string) error {
+	name, count, _ := strings.Cut(v, ":")
+	retries, err := strconv.Atoi(cmp.Or(count, "0"))
+	if err != nil {
+		return err
+	}
+	return container.ValidateRestartPolicy(
+		container.RestartPolicy{Name: container.RestartPolicyMode(name), MaximumRetryCount: retries})
+}
+
+func (s *containerSpec) setHealthCommand(v string) error {
+	s.config.Healthcheck.Test = []string{"CMD-SHELL", v}
+	return nil
+}
+
+func (s *containerSpec) disableHealthcheck(v string) error {
+	disable, err := strconv.ParseBool(v)
+	if disable {
+		s.config.Healthcheck.Test = noHealthcheck.Test
+	}
+	return err
+}
+
+func (s *containerSpec) setMACAddress(v string) error {
+	s.mac = v
+	_, err := net.ParseMAC(v)
+	return err
+}
+
+// setPlatform takes os[/architecture[/variant]], or an architecture of Linux.
+func (s *containerSpec) setPlatform(v string) error {
+	system, rest, found := strings.Cut(v, "/")
+	if !found && v != "linux" {
+		system, rest = "linux", v
+	}
+	architecture, variant, _ := strings.Cut(rest, "/")
+	s.platform = &ocispec.Platform{OS: system, Architecture: architecture, Variant: variant}
+	return nil
+}
+
+// addMount takes options key[=value] with commas between them.
+func (s *containerSpec) addMount(v string) error {
+	fields, err := csv.NewReader(strings.NewReader(v)).Read()
+	if err != nil {
+		return err
+	}
+	m := mount.Mount{Type: mount.TypeVolume}
+	for _, field := range fields {
+		key, value, found := strings.Cut(field, "=")
+		if !found {
+			value = "true"
+		}
+		set := mountOption(&m, strings.ToLower(key))
+		if set == nil {
+			return fmt.Errorf("unexpected key '%s' in '%s'", key, field)
+		}
+		if err := set(value); err != nil {
+			return err
+		}
+	}
+	s.host.Mounts = append(s.host.Mounts, m)
+	return nil
+}
+
+// mountOption is the setter of an option of the flag mount, nil for an unknown one.
+func mountOption(m *mount.Mount, key string) flagSetter {
+	switch key {
+	case "type":
+		return textFlag(&m.Type)
+	case "source", "src":
+		return textFlag(&m.Source)
+	case "target", "destination", "dst":
+		return textFlag(&m.Target)
+	case "readonly", "ro":
+		return boolFlag(&m.ReadOnly)
+	case "consistency":
+		return textFlag(&m.Consistency)
+	case "bind-propagation":
+		return textFlag(&ensure(&m.BindOptions).Propagation)
+	case "volume-nocopy":
+		return boolFlag(&ensure(&m.VolumeOptions).NoCopy)
+	case "volume-label":
+		return pairFlag(&ensure(&m.VolumeOptions).Labels)
+	case "volume-driver":
+		return textFlag(&ensure(&ensure(&m.VolumeOptions).DriverConfig).Name)
+	case "volume-opt":
+		return pairFlag(&ensure(&ensure(&m.VolumeOptions).DriverConfig).Options)
+	case "tmpfs-size":
+		return sizeFlag(&ensure(&m.TmpfsOptions).SizeBytes)
+	case "tmpfs-mode":
+		return func(v string) error {
+			mode, err := strconv.ParseUint(v, 8, 32)
+			ensure(&m.TmpfsOptions).Mode = os.FileMode(mode)
+			return err
+		}
+	}
+	return nil
+}
+
+// ensure returns *p, which it allocates if it is nil.
+func ensure[T any](p **T) *T {
+	if *p == nil {
+		*p = new(T)
+	}
+	return *p
 }
 
 func (s *containerSpec) setCPUs(v string) error {

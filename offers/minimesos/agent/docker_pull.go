@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -38,7 +39,8 @@ func (t *task) pullImage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	progress, err := docker.ImagePull(ctx, reference.TagNameOnly(ref).String(), image.PullOptions{RegistryAuth: auth})
+	progress, err := docker.ImagePull(ctx, reference.TagNameOnly(ref).String(),
+		image.PullOptions{RegistryAuth: auth, Platform: t.platform()})
 	if err != nil {
 		return err
 	}
@@ -54,6 +56,16 @@ func (t *task) pullImage(ctx context.Context) error {
 			return errors.New(m.Error)
 		}
 	}
+}
+
+// platform is the value of the last parameter of that name; empty: the platform of the daemon.
+func (t *task) platform() string {
+	for _, p := range slices.Backward(t.info.Container.GetDocker().GetParameters()) {
+		if p.Key == "platform" {
+			return p.Value
+		}
+	}
+	return ""
 }
 
 func (t *task) forcesPull() bool {

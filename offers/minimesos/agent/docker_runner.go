@@ -17,6 +17,7 @@ import (
 	"github.com/docker/docker/api/types/container"
 	"github.com/docker/docker/api/types/events"
 	"github.com/docker/docker/api/types/filters"
+	"github.com/docker/docker/api/types/versions"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"golang.org/x/sys/unix"
 )
@@ -29,6 +30,9 @@ const maxInitFailure = 64 << 10
 
 // dockerRetryPause is the time between two tries to reach a Docker daemon that has gone away.
 const dockerRetryPause = 200 * time.Millisecond
+
+// endpointMACVersion is the first version of Docker's API in which each network of a container has its MAC address.
+const endpointMACVersion = "1.44"
 
 // oomEventTimeout is how long after the end of a container Docker may tell that it ran out of memory.
 const oomEventTimeout = 2 * time.Second
@@ -84,7 +88,11 @@ func (t *task) startContainer() (*dockerRunner, error) {
 
 // runContainer creates and starts a container. It leaves none behind if that fails.
 func (a *Agent) runContainer(ctx context.Context, name string, s *containerSpec) error {
-	if _, err := a.docker.ContainerCreate(ctx, &s.config, &s.host, s.endpoint(), nil, name); err != nil {
+	if versions.LessThan(a.docker.ClientVersion(), endpointMACVersion) {
+		//lint:ignore SA1019 older daemons know no other place
+		s.config.MacAddress, s.mac = s.mac, ""
+	}
+	if _, err := a.docker.ContainerCreate(ctx, &s.config, &s.host, s.endpoint(), s.platform, name); err != nil {
 		return err
 	}
 	err := error(nil)

@@ -16,6 +16,7 @@ import (
 	"github.com/docker/docker/api/types/network"
 	"github.com/docker/go-connections/nat"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
 const (
@@ -45,9 +46,10 @@ type containerSpec struct {
 	config   container.Config
 	host     container.HostConfig
 	networks []string // besides host.NetworkMode
+	platform *ocispec.Platform
 	// Of the first network:
-	ip      string
-	aliases []string
+	ip, ip6, mac string
+	aliases      []string
 }
 
 // containerSpec translates the task, as the Docker executor of Mesos and its own containerizer do.
@@ -98,7 +100,7 @@ func (s *containerSpec) setDocker(t *task) error {
 	if err := s.setDockerNetwork(t.info.Container); err != nil {
 		return err
 	}
-	return s.apply(d.Parameters)
+	return s.apply(d.Parameters, t.sandbox)
 }
 
 func (s *containerSpec) setDockerNetwork(c *mesos.ContainerInfo) error {
@@ -359,12 +361,12 @@ func inSandbox(path string) string {
 
 // endpoint has the settings of the first network, nil without any.
 func (s *containerSpec) endpoint() *network.NetworkingConfig {
-	if s.ip == "" && len(s.aliases) == 0 {
+	if s.ip == "" && s.ip6 == "" && s.mac == "" && len(s.aliases) == 0 {
 		return nil
 	}
-	e := &network.EndpointSettings{Aliases: s.aliases}
-	if s.ip != "" {
-		e.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: s.ip}
+	e := &network.EndpointSettings{Aliases: s.aliases, MacAddress: s.mac}
+	if s.ip != "" || s.ip6 != "" {
+		e.IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: s.ip, IPv6Address: s.ip6}
 	}
 	return &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{
 		string(s.host.NetworkMode): e}}

@@ -1,0 +1,60 @@
+package agent
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+)
+
+// parameters are flags in the form key=value.
+func parameters(flags ...string) []mesos.Parameter {
+	var out []mesos.Parameter
+	for _, flag := range flags {
+		key, value, _ := strings.Cut(flag, "=")
+		out = append(out, mesos.Parameter{Key: key, Value: value})
+	}
+	return out
+}
+
+func TestBadParameters(t *testing.T) {
+	for _, flag := range []string{"mount=", "mount=nosuch=1", "mount=ro=x", "mount=tmpfs-mode=9", "restart=often",
+		"restart=always:3", "restart=on-failure:x", "env-file=/dev/zero", "label-file=nosuch", "health-interval=3",
+		"no-healthcheck=x", "mac-address=1", "device-read-bps=/dev/sda", "device-read-iops=/dev/sda:-1"} {
+		err := new(Agent).newContainerSpec(testImage).apply(parameters(flag), t.TempDir())
+		if err == nil || !strings.HasPrefix(err.Error(), "invalid argument") {
+			t.Errorf("%s: %v", flag, err)
+		}
+	}
+}
+
+// A container with these parameters needs disks and networks that not every machine has.
+func TestThrottleAndIPv6Parameters(t *testing.T) {
+	s := new(Agent).newContainerSpec(testImage)
+	if err := s.apply(parameters("device-read-bps=/dev/a:1k", "device-write-bps=/dev/b:2k", "device-read-iops=/dev/c:3",
+		"device-write-iops=/dev/d:4", "net=six", "ip6=fd00::7"), ""); err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprintln(s.host.BlkioDeviceReadBps, s.host.BlkioDeviceWriteBps, s.host.BlkioDeviceReadIOps,
+		s.host.BlkioDeviceWriteIOps, s.endpoint().EndpointsConfig["six"].IPAMConfig.IPv6Address)
+	if want := "[/dev/a:1024] [/dev/b:2048] [/dev/c:3] [/dev/d:4] fd00::7\n"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// A file of variables may be fetched, and other variables win over it.
+func TestDockerEnvFile(t *testing.T) {
+	withDocker(t)
+	b, file := newBench(t, Config{}), filepath.Join(t.TempDir(), "variables")
+	write(t, file, "# a comment\n\n  A='b c'\r\nB=file\nC\n")
+	task := dockerTask("d", "echo $A $B ${C-unset}")
+	task.Command.URIs = []mesos.CommandInfo_URI{{Value: file}}
+	task.Container.Docker.Parameters = parameters("env=B=flag", "env-file=variables")
+	b.agent.Launch(killingFramework(), task)
+	b.awaitState("d", mesos.TASK_FINISHED)
+	if out := awaitFile(t, filepath.Join(b.agent.Sandbox("fw-1", "d"), "stdout")); out != "'b c' flag unset\n" {
+		t.Errorf("output %q", out)
+	}
+}
