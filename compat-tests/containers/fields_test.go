@@ -78,7 +78,8 @@ var appFields = []field{
 		object{"HostConfig.CpuQuota": 200000.0, "HostConfig.Memory": 128.0 * mib,
 			"HostConfig.MemoryReservation": 32.0 * mib}},
 	{"user", app(image, `"user": "root",`, ""), object{"Config.User": ""}}, // that of the image
-	{"tty", app(image, `"tty": true,`, ""), object{"Config.Tty": true}},
+	{"tty", app(image, `"tty": true,`, ""), object{"Config.Tty": false}},   // it takes the parameter
+	{"role", app(image, "", ""), object{"Config.Env": has{"MESOS_ALLOCATION_ROLE=*"}}},
 
 	{"host", app(image, "", ""), object{"HostConfig.NetworkMode": "host"}},
 	{"bridge", bridge(`{"containerPort": 80, "hostPort": 0}`), object{"HostConfig.NetworkMode": "bridge"}},
@@ -111,6 +112,7 @@ var appFields = []field{
 	{"parameter cap-add", parameter("cap-add", "NET_ADMIN"), object{"HostConfig.CapAdd": []any{"CAP_NET_ADMIN"}}},
 	{"parameter volume", parameter("volume", "/etc:/x:ro"), object{"HostConfig.Binds": has{"/etc:/x:ro"}}},
 	{"parameter tmpfs", parameter("tmpfs", "/run"), object{"HostConfig.Tmpfs": object{"/run": ""}}},
+	{"parameter tty", parameter("tty", "true"), object{"Config.Tty": true}},
 	{"parameter init", parameter("init", "true"), object{"HostConfig.Init": true}},
 	{"parameter log-driver", parameter("log-driver", "local"), object{"HostConfig.LogConfig.Type": "local"}},
 	{"parameter add-host", parameter("add-host", "a:1.2.3.4"), object{"HostConfig.ExtraHosts": []any{"a:1.2.3.4"}}},
@@ -148,6 +150,7 @@ var appFields = []field{
 	{"MESOS networks", app(image, `"networks": [{"mode": "container", "name": "`+network+`"},
 		{"mode": "container", "name": "bridge"}],`, `"type": "MESOS",`),
 		object{"HostConfig.NetworkMode": network, "NetworkSettings.Networks.bridge.Aliases": nil}},
+	{"MESOS tty", app(image, `"tty": true,`, `"type": "MESOS",`), object{"Config.Tty": true}},
 	{"MESOS shmSize", app(image, "", `"type": "MESOS", "linuxInfo": {"ipcInfo": {"mode": "PRIVATE", "shmSize": 16}},`),
 		object{"HostConfig.ShmSize": 16.0 * mib}},
 	{"MESOS seccomp", app(image, "", `"type": "MESOS", "linuxInfo": {"seccomp": {"unconfined": true}},`),

@@ -28,6 +28,7 @@ var podFields = []field{
 	{"no exec", `{"image": {"kind": "DOCKER", "id": "` + entry + `"}, "exec": null}`,
 		object{"Config.Cmd": []any{"sleep 1000"}}},
 	{"environment", `{"environment": {"A": "b"}}`, object{"Config.Env": has{"A=b"}}},
+	{"address", `{}`, object{"Config.Env": has{"MESOS_CONTAINER_IP=127.0.0.1"}}},
 	{"resources", `{"resources": {"cpus": 0.5, "mem": 64}}`,
 		object{"HostConfig.CpuShares": 512.0, "HostConfig.Memory": 64.0 * mib}},
 	{"resourceLimits", `{"resourceLimits": {"cpus": 1, "mem": 100}}`,
@@ -72,7 +73,7 @@ func TestDockerPodFields(t *testing.T) {
 
 const (
 	// writer serves a page of a shared volume.
-	writer = "echo begin; echo hello > /shared/index.html; exec httpd -f -p 80 -h /shared"
+	writer = "echo $MESOS_CONTAINER_IP; echo hello > /shared/index.html; exec httpd -f -p 80 -h /shared"
 	// reader is ready when it has read that page.
 	reader = "until wget -qO- http://127.0.0.1/index.html 2> /dev/null; do sleep 0.1; done; " +
 		"echo > /ready; pwd >&2; sleep 1000"
@@ -122,7 +123,7 @@ func TestDockerPod(t *testing.T) {
 	})
 	i := status.Instances[0]
 	if n := i.Networks; len(n) != 1 || len(n[0].Addresses) != 1 || !strings.HasPrefix(n[0].Addresses[0], "172.") {
-		t.Errorf("networks %+v, want the address of the container", i.Networks)
+		t.Fatalf("networks %+v, want the address of the container", i.Networks)
 	}
 	port := 0
 	for _, c := range i.Containers {
@@ -134,8 +135,8 @@ func TestDockerPod(t *testing.T) {
 		t.Errorf("port %d says %q", port, text)
 	}
 	box := filepath.Join(s.Dir, "data/mesos/agents/*/slaves/*/frameworks/*/executors/*/runs/latest/tasks")
-	for file, want := range map[string]string{"web.1/stdout": "begin\n", "web.1/stderr": "", "side.1/stdout": "hello\n",
-		"side.1/stderr": "/bin\n"} {
+	for file, want := range map[string]string{"web.1/stdout": i.Networks[0].Addresses[0] + "\n", "web.1/stderr": "",
+		"side.1/stdout": "hello\n", "side.1/stderr": "/bin\n"} {
 		harness.Await(t, startLimit, file, func() (bool, string) {
 			files, _ := filepath.Glob(filepath.Join(box, "*."+file))
 			if len(files) != 1 {

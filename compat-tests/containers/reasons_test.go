@@ -43,6 +43,8 @@ func failures(r *registry, wrong, right string, port int) []failure {
 		{"exit in spite of restart", `{"cmd": "exit 3",` + parameter("restart", "always")[1:],
 			"Container exited with status 3"},
 		{"unknown parameter", parameter("nosuch", "x"), "unknown flag: --nosuch"},
+		{"short parameter", parameter("e", "A=b"), "unknown flag: --e"},
+		{"relative paths", volume(`{"containerPath": "a", "hostPath": "b", "mode": "RW"}`), "must be absolute"},
 		{"refused parameter", parameter("cap-add", "NOSUCH"), `invalid CapAdd: unknown capability: "CAP_NOSUCH"`},
 	}
 }

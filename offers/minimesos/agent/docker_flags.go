@@ -94,11 +94,8 @@ func (s *containerSpec) flags() map[string]flagSetter {
 		"health-start-period": durationFlag(&c.Healthcheck.StartPeriod), "ip6": textFlag(&s.ip6),
 		"mac-address": s.setMACAddress, "mount": s.addMount, "platform": s.setPlatform, "restart": checkRestartPolicy,
 	}
-	for short, long := range map[string]string{"net": "network", "net-alias": "network-alias", "dns-opt": "dns-option",
-		"c": "cpu-shares", "e": "env", "h": "hostname", "i": "interactive", "l": "label", "m": "memory", "p": "publish",
-		"P": "publish-all", "t": "tty", "u": "user", "v": "volume", "w": "workdir"} {
-		flags[short] = flags[long]
-	}
+	// Flags of one letter are missing, as Mesos puts two dashes before every key.
+	flags["net"], flags["net-alias"], flags["dns-opt"] = flags["network"], flags["network-alias"], flags["dns-option"]
 	return flags
 }
 

@@ -55,7 +55,6 @@ type containerSpec struct {
 // containerSpec translates the task, as the Docker executor of Mesos and its own containerizer do.
 func (t *task) containerSpec(img image.InspectResponse) (*containerSpec, error) {
 	s := t.agent.newContainerSpec(t.image())
-	s.config.Tty = t.info.Container.TTYInfo != nil
 	if h := t.info.Container.Hostname; h != nil {
 		s.config.Hostname = *h
 	}
@@ -85,7 +84,8 @@ func (s *containerSpec) setDocker(t *task) error {
 	if err != nil {
 		return err
 	}
-	s.config.Env = append(env, "MESOS_SANDBOX="+dockerSandbox, "MESOS_CONTAINER_NAME="+containerName(t.containerID))
+	s.config.Env = append(env, "MESOS_SANDBOX="+dockerSandbox, "MESOS_CONTAINER_NAME="+containerName(t.containerID),
+		"MESOS_ALLOCATION_ROLE="+t.role())
 	if cmd.GetShell() {
 		if cmd == nil || cmd.Value == nil {
 			return refusal("Shell specified but no command value provided")
@@ -127,6 +127,7 @@ func (s *containerSpec) setDockerNetwork(c *mesos.ContainerInfo) error {
 // setMesos sets what differs for containers of the Mesos containerizer: they run as the user of the task, in the
 // sandbox unless the image has a working directory, and below an init process.
 func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
+	s.config.Tty = t.info.Container.TTYInfo != nil
 	init := true
 	s.host.Init, s.config.User, s.config.Healthcheck = &init, t.user.String(), noHealthcheck
 	if img.Config == nil || img.Config.WorkingDir == "" {
@@ -294,6 +295,10 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 		}
 		s.host.Mounts = append(s.host.Mounts, m)
 		return nil
+	}
+	if wantsDocker(t.info.Container) && v.HostPath != nil && !filepath.IsAbs(*v.HostPath) &&
+		!filepath.IsAbs(v.ContainerPath) {
+		return errors.New("in a container of type DOCKER the host path or the container path must be absolute")
 	}
 	if source, err := t.inPersistentVolume(v.GetHostPath()); source != "" || err != nil {
 		s.bind(source, v.ContainerPath, v.GetMode())

@@ -350,8 +350,7 @@ func TestDockerAgentReturnsFirst(t *testing.T) {
 	b := newBench(t, withShim(t))
 	task := dockerTask("tty", "echo one; until [ -e more ]; do sleep .1; done; echo two; sleep 1000")
 	task.Container.Docker.Network = mesos.ContainerInfo_DockerInfo_BRIDGE.Enum()
-	task.Container.Docker.Parameters = []mesos.Parameter{{Key: "workdir", Value: "/mnt/mesos/sandbox"}}
-	task.Container.TTYInfo = &mesos.TTYInfo{}
+	task.Container.Docker.Parameters = parameters("workdir=/mnt/mesos/sandbox", "tty=true")
 	b.agent.Launch(killingFramework(), task)
 	address := b.awaitState("tty", mesos.TASK_RUNNING).ContainerStatus.NetworkInfos
 	box := b.agent.Sandbox("fw-1", "tty")
@@ -413,7 +412,7 @@ func TestDockerLogs(t *testing.T) {
 		len(now) < all-2*maxLogSize || len(now) > all-2*maxLogSize+1<<15 {
 		t.Errorf("%d and %d bytes, at the end %q", len(before), len(now), now[max(0, len(now)-20):])
 	}
-	tty := dockerTask("tty", "[ -t 0 ] && [ -t 1 ] && echo a terminal; echo two")
+	tty := imageTask("tty", "[ -t 0 ] && [ -t 1 ] && echo a terminal; echo two")
 	tty.Container.TTYInfo = &mesos.TTYInfo{}
 	b.agent.Launch(killingFramework(), tty)
 	b.awaitState("tty", mesos.TASK_FINISHED)

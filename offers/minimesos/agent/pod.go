@@ -66,6 +66,11 @@ func (e *executor) shareNetwork(t *task, s *containerSpec) error {
 		return err
 	}
 	s.host.NetworkMode = container.NetworkMode("container:" + name)
+	ip := t.agent.cfg.IP
+	if len(e.networks) > 0 {
+		ip = e.networks[0].IPAddresses[0].GetIPAddress()
+	}
+	s.config.Env = append(s.config.Env, "MESOS_CONTAINER_IP="+ip)
 	if l := t.info.Container.LinuxInfo; l != nil && l.IPCMode != nil && *l.IPCMode == mesos.LinuxInfo_SHARE_PARENT {
 		s.host.IpcMode, s.host.ShmSize = container.IpcMode("container:"+name), 0
 	}
