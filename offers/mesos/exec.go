@@ -154,6 +154,9 @@ type inputStream struct{ pipe *io.PipeWriter }
 
 func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Process) {
 	err := in.send(agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID, ContainerID: id})
+	if err == nil && p.TTY { // Apache Mesos ignores the size in the launch
+		err = in.resize(p.Size)
+	}
 	go func() {
 		if _, err := io.Copy(in, p.Stdin); err == nil {
 			_, _ = in.Write([]byte{}) // the end of the input
@@ -162,12 +165,16 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 	for err == nil {
 		select {
 		case size := <-p.Resize:
-			err = in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_CONTROL,
-				Control: &agent.ProcessIO_Control{Type: agent.ProcessIO_Control_TTY_INFO, TTYInfo: ttyInfo(size)}})
+			err = in.resize(size)
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func (in inputStream) resize(size core.TerminalSize) error {
+	return in.sendIO(agent.ProcessIO{Type: agent.ProcessIO_CONTROL,
+		Control: &agent.ProcessIO_Control{Type: agent.ProcessIO_Control_TTY_INFO, TTYInfo: ttyInfo(size)}})
 }
 
 func (in inputStream) Write(data []byte) (int, error) {
