@@ -1,6 +1,7 @@
 // Package minimesos emulates Apache Mesos: a master that speaks the v1 scheduler HTTP API and the operator API, and its
 // agents. stadion dev, the tests and the benchmarks use it, so that none of them needs an installed Mesos. Where it
 // differs from Apache Mesos 1.12, minimesos is wrong. It has no offer constraints, as no framework here sends any.
+// What differs for containers is listed in compat-tests/mesosproto/FACTS.md.
 //
 //	      POST /api/v1/scheduler                  GET /state, POST /api/v1 ...
 //	               |                                        |
