@@ -182,7 +182,7 @@ func uuidBytes(s string) (id [uuidSize]byte, ok bool) {
 	}
 	n := 0
 	for i := 0; i < uuidText; i += 2 {
-		if s[i] == '-' {
+		if i == 8 || i == 13 || i == 18 || i == 23 {
 			i++
 		}
 		high, low := hexDigit(s[i]), hexDigit(s[i+1])
@@ -212,7 +212,7 @@ func ipv4Bytes(s string) (ip [ipv4Size]byte, ok bool) {
 		return ip, false
 	}
 	a, err := netip.ParseAddr(s)
-	if err != nil || !a.Is4() || a.String() != s {
+	if err != nil || !a.Is4() { // ParseAddr takes no other spelling of one
 		return ip, false
 	}
 	return a.As4(), true

@@ -154,3 +154,25 @@ func BenchmarkPackInstance(b *testing.B) {
 		packRow(i)
 	}
 }
+
+// TestTextsLikeUUIDs: roles, hosts and messages that are nearly a UUID or an address come back as they were.
+func TestTextsLikeUUIDs(t *testing.T) {
+	const uuid = "0123abcd-0123-4567-89ab-0123456789ab"
+	texts := []string{"", "1.2.3.4", "01.2.3.4", "1.2.3.04", "1.2.3.4%x", "1::1.2.3.4", "0::ffff:1.2.3.4", "1.2.3"}
+	for first := range uuid {
+		for second := range uuid {
+			for _, other := range []byte("-A0") {
+				b := []byte(uuid)
+				b[first], b[second] = '-', other
+				texts = append(texts, string(b), string(b)+"0")
+			}
+		}
+	}
+	for _, s := range texts {
+		var c coder
+		c.writeText(s)
+		if got := (&coder{b: c.b, reading: true}).readText(); got != s {
+			t.Errorf("%q comes back as %q", s, got)
+		}
+	}
+}
