@@ -87,7 +87,7 @@ soak-processes: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./crash -v -crash.points 0 -crash.kills 400 -timeout 2h
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./jobs -v -jobs.kills 500 -jobs.count 100 -timeout 2h
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./jobs -v -jobs.kills 500 -jobs.count 1000 -timeout 2h \
-		-jobs.period 12s -jobs.simulated -jobs.elements 10000
+		-jobs.period 9s -jobs.simulated -jobs.elements 10000
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./cluster -v -cluster.for $(RAGE) -timeout 24h
 
 # Disasters on a real Kubernetes: its API server away for 10 min, either side restored from an old backup; and the manifest.

@@ -3,10 +3,11 @@ package offers
 import (
 	"cmp"
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/google/uuid"
 
 	"stadion/core"
 )
@@ -272,12 +273,11 @@ func timeUUID(now core.Timestamp, rnd *rand.Rand) string {
 		a, b = rnd.Uint64(), rnd.Uint64()
 	}
 	ticks := uint64(now)*10_000 + a%10_000 + gregorianOffset
-	var u [16]byte
+	var u uuid.UUID
 	binary.BigEndian.PutUint32(u[0:], uint32(ticks))
 	binary.BigEndian.PutUint16(u[4:], uint16(ticks>>32))
 	binary.BigEndian.PutUint16(u[6:], uint16(ticks>>48)&0x0fff|0x1000)
 	binary.BigEndian.PutUint64(u[8:], b&^(3<<62)|1<<63)
 	u[10] |= 1 // multicast bit: a node that is no network card
-	h := hex.EncodeToString(u[:])
-	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+	return u.String()
 }

@@ -1,10 +1,12 @@
 package machine
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 
+	"github.com/google/uuid"
 	"github.com/tidwall/btree"
 
 	"stadion/core"
@@ -301,5 +303,8 @@ func (m *Machine) uuid() string { return formatUUID(m.rnd.Uint64(), m.rnd.Uint64
 func formatUUID(a, b uint64) string {
 	a = a&^uint64(0xf000) | 0x4000
 	b = b&^(uint64(3)<<62) | 1<<63
-	return fmt.Sprintf("%08x-%04x-%04x-%04x-%012x", a>>32, a>>16&0xffff, a&0xffff, b>>48, b&0xffffffffffff)
+	var id uuid.UUID
+	binary.BigEndian.PutUint64(id[:8], a)
+	binary.BigEndian.PutUint64(id[8:], b)
+	return id.String()
 }
