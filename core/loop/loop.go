@@ -2,7 +2,6 @@ package loop
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -248,8 +247,5 @@ func (l *Loop) Updated() <-chan struct{} {
 	defer l.mu.Unlock()
 	return l.updated
 }
-
-// ErrEnded says that the loop no longer runs.
-var ErrEnded = errors.New("the term has ended")
 
 func unavailable(text string) error { return &core.Error{Kind: core.Unavailable, Message: text} }

@@ -580,7 +580,7 @@ func (l *Loop) waitSeq(ctx context.Context, seq uint64) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-l.ended:
-			return ErrEnded
+			return errors.New("the term has ended")
 		}
 	}
 }

@@ -62,7 +62,9 @@ func (r *rig) do(ev Input) *Batch {
 		}
 		r.m.Settle(r.now, b)
 	}
-	r.unasked()
+	if _, timed := r.t.(*testing.B); !timed { // it looks at every spec
+		r.unasked()
+	}
 	return b
 }
 

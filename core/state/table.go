@@ -12,7 +12,8 @@ import (
 // Table names a durable table; tables.go declares them.
 type Table string
 
-// schema declares a durable table whose rows have values of type V.
+// schema declares a durable table whose rows have values of type V. The store uses key and check unless it has a
+// decoder of its own for the table.
 type schema[V any] struct {
 	key   func(V) string // for values that hold their key
 	check func(V) error  // optional: finds what the machine could not work with

@@ -47,7 +47,7 @@ func compress(raw []byte) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// decompress is the reverse of pack.
+// decompress is the reverse of compress.
 func decompress(v []byte) ([]byte, error) {
 	if len(v) == 0 || v[0] != packDeflate {
 		return v, nil

@@ -78,8 +78,8 @@ func Ago(t, now core.Timestamp) string {
 // Short is what people call an instance or a task: the first five digits of its UUID.
 func Short[ID ~string](id ID) string {
 	text := string(id)
-	if task, ok := any(id).(core.TaskID); ok {
-		instance, _ := task.Instance()
+	if _, ofInstance := core.ParseInstanceID(text); !ofInstance {
+		instance, _ := core.TaskID(text).Instance()
 		text = cmp.Or(string(instance), text)
 	}
 	if at := strings.LastIndex(text, ".instance-"); at >= 0 {

@@ -15,7 +15,7 @@ func TestAmountsAndTimes(t *testing.T) { // U-17
 		"512 MiB": Size(512), "3.5 GiB": Size(3584), "2 TiB": Size(2 << 20),
 		"8 min ago": Ago(now.Add(-8*time.Minute), now), "7 days ago": Ago(now.Add(-7*day), now),
 		"on 12 Mar 2026": Ago(now.Add(-8*day), now), "just now": Ago(now+5000, now),
-		"c5d2f": Short(core.TaskID("a.instance-c5d2f3.instance-1.3")),
+		"c5d2f": Short("a.instance-c5d2f3.instance-1.3"), "d6e3a": Short("a.instance-1.instance-d6e3a4"),
 		"b4c1e": Short("a_b.instance-b4c1e2._app.3"), "ää…": Cut("ääää", 3),
 		"a and 2 more": List([]string{"a", "b", "c"}, 1), "is too short": Violation("error.minLength"),
 	} {
