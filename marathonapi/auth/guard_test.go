@@ -288,3 +288,13 @@ func TestDNSRebinding(t *testing.T) { // S10
 		}
 	}
 }
+
+// TestAnchoredMask is S7: a mask is about a key, not about the text around it.
+func TestAnchoredMask(t *testing.T) {
+	r := &AuditRecord{mask: regexp.MustCompile(`^DB_|_PIN$`)}
+	for _, v := range []string{`{"DB_URL":"4711"}`, `{"a":{"SIM_PIN": "4711"}}`, `[{"name":"DB_URL","value":"4711"}]`} {
+		if got := r.shown([]byte(v)); strings.Contains(string(got), "4711") {
+			t.Errorf("the record holds %s", got)
+		}
+	}
+}

@@ -122,12 +122,15 @@ func (r *AuditRecord) Taken() ([]Entry, int) {
 
 const masked = "xxxxxxxx"
 
+// textMember finds a text under a key, without which there is nothing to mask.
+var textMember = regexp.MustCompile(`:\s*"`)
+
 // shown is a value as the record may hold it.
 func (r *AuditRecord) shown(v json.RawMessage) json.RawMessage {
 	if len(v) == 0 {
 		return nil
 	}
-	if r.mask != nil && (v[0] == '{' || v[0] == '[') && r.mask.Match(v) { // nothing else has keys
+	if r.mask != nil && (v[0] == '{' || v[0] == '[') && textMember.Match(v) { // nothing else has keys
 		var any any
 		d := json.NewDecoder(bytes.NewReader(v))
 		d.UseNumber()
