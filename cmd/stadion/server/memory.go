@@ -21,12 +21,16 @@ const (
 // While the heap is small it may grow further between two collections than Go's default allows: they take a fifth of the
 // CPU time of a large launch.
 const (
-	heapHeadroom = 192 << 20 // bytes of garbage that are borne for it
-	maxGCPercent = 300
+	heapHeadroom  = 192 << 20 // bytes of garbage that are borne for it
+	maxGCPercent  = 300
+	gcPercentStep = 25 // so that it is seldom set
 )
 
 // gcPercent is GOGC for a heap of which so many bytes live.
-func gcPercent(live uint64) int { return int(min(max(100*(heapHeadroom/(live+1)), 100), maxGCPercent)) }
+func gcPercent(live uint64) int {
+	percent := min(max(100*heapHeadroom/(live+1), 100), maxGCPercent)
+	return int(percent - percent%gcPercentStep)
+}
 
 // memory is a sample of the memory of the process, in bytes.
 type memory struct {
