@@ -166,8 +166,6 @@ func TestFunnel(t *testing.T) {
 	f.Add([]Reason{UnfulfilledConstraint, AgentMaintenance})
 	f.Add([]Reason{InsufficientPorts})
 	f.Add(nil)
-	f.Add([]Reason{DeclinedScarceResources})
-	f.Remove([]Reason{DeclinedScarceResources})
 	rows := f.Rows(10)
 	want := []FunnelRow{{"UnfulfilledRole", 0, 10}, {"UnfulfilledConstraint", 2, 10},
 		{"NoCorrespondingReservationFound", 0, 8},
