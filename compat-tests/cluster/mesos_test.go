@@ -8,8 +8,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// The chronicle notices a task id used twice, two tasks of an instance, and the end of what nobody touches.
-func TestChronicleJudges(t *testing.T) { // I3, I4, R6
+// The history notices a task id used twice, two tasks of an instance, and the end of what nobody touches.
+func TestHistoryJudges(t *testing.T) { // I3, I4, R6
 	add := func(id string) string {
 		return `{"type":"TASK_ADDED","task_added":{"task":{"task_id":{"value":"` + id + `"}}}}`
 	}
@@ -34,7 +34,7 @@ func TestChronicleJudges(t *testing.T) { // I3, I4, R6
 		for _, e := range x.events {
 			fmt.Fprintf(&stream, "%d\n%s", len(e), e)
 		}
-		if bad := harness.ReadChronicle(strings.NewReader(stream.String()), "steady.").Faults(); len(bad) != x.bad {
+		if bad := harness.ReadHistory(strings.NewReader(stream.String()), "steady.").Faults(); len(bad) != x.bad {
 			t.Errorf("%s: %v, want %d faults", name, bad, x.bad)
 		}
 	}
