@@ -22,10 +22,12 @@ test: build test-race test-docker test-kubernetes test-fuzz test-compat
 test-race:
 	$(GO) test -race -timeout 30m $(RACY)
 
-# Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon.
+# Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon. The test that kills it comes last:
+# it leaves port mappings behind.
 test-docker: build
 	.ci/docker sh -c '$(GO) test -count=1 -run Docker ./offers/minimesos/agent && cd compat-tests && \
-		STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -count=1 ./containers'
+		export STADION_BINARY=$(CURDIR)/bin/stadion && $(GO) test -count=1 -skip TestDockerKills ./containers && \
+		$(GO) test -count=1 -run TestDockerKills ./containers'
 
 # Pods on a real node; .ci/kubernetes starts a cluster. They wait more than they compute, so many run at once.
 test-kubernetes: build

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -190,9 +189,4 @@ func TestDockerKills(t *testing.T) {
 		left := inspect(t, c.dir)
 		return len(left) == 0, fmt.Sprint(len(left), " are left")
 	})
-	// A daemon that was killed while it started containers keeps their port mappings until its next start. In the tests
-	// that follow these ports would be taken, and lead to whoever has the old addresses.
-	if slices.Contains(victims, "dockerd") {
-		c.kill("dockerd")
-	}
 }
