@@ -49,18 +49,9 @@ func (s *Server) createPod(r *request) error {
 	if err != nil {
 		return err
 	}
-	pod, err := s.definitions.CreatePod(body, r.snap)
-	if err != nil {
-		return err
-	}
-	res, err := s.update(r, r.flag("force"), r.origin("pod_created_event", pod.ID),
-		func(tree core.Tree) (core.Change, error) {
-			p, err := s.definitions.CreatePod(body, tree)
-			if err != nil {
-				return core.Change{}, err
-			}
-			return s.definitions.SpecChange(tree, p), nil
-		})
+	pod, res, err := putSpec(s, r, "pod_created_event", func(tree core.Tree) (*core.Pod, error) {
+		return s.definitions.CreatePod(body, tree)
+	})
 	if err != nil {
 		return err
 	}
@@ -86,20 +77,13 @@ func (s *Server) putPod(r *request) error {
 	if err != nil {
 		return err
 	}
-	pod, existed, err := s.definitions.PutPod(id, body, r.snap)
-	if err != nil {
-		return err
+	event := "pod_created_event"
+	if _, existed := core.Lookup[*core.Pod](r.snap, id); existed {
+		event = "pod_updated_event"
 	}
-	kind := "pod_created_event"
-	if existed {
-		kind = "pod_updated_event"
-	}
-	res, err := s.update(r, r.flag("force"), r.origin(kind, id), func(tree core.Tree) (core.Change, error) {
-		p, _, err := s.definitions.PutPod(id, body, tree)
-		if err != nil {
-			return core.Change{}, err
-		}
-		return s.definitions.SpecChange(tree, p), nil
+	pod, res, err := putSpec(s, r, event, func(tree core.Tree) (*core.Pod, error) {
+		pod, _, err := s.definitions.PutPod(id, body, tree)
+		return pod, err
 	})
 	if err != nil {
 		return err

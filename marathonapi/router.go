@@ -23,7 +23,8 @@ type request struct {
 	vars     map[string]string
 	produces string // what the client wants of Route.Produces
 	snap     *state.Snapshot
-	dry      bool // only tell what would be (dryRun=true on a route that knows it)
+	reads    *readSet // see tree
+	dry      bool     // only tell what would be (dryRun=true on a route that knows it)
 	actor    *auth.Actor
 }
 

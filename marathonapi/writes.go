@@ -16,21 +16,22 @@ import (
 // deploymentHeader names the deployment that a request made (http-api.md 1.3).
 const deploymentHeader = "Marathon-Deployment-Id"
 
-// build computes a change on a tree. It must be pure: the machine calls it again when the tree has changed since.
+// build computes a change on a tree. It must be pure: the machine calls it again when what it has read of the tree has
+// changed since.
 type build func(core.Tree) (core.Change, error)
 
 // update computes a change on the snapshot and submits it; deployments.Prepare checks the tree it makes. On success
 // r.snap is a snapshot that shows the change. With dryRun=true it answers itself and stores nothing.
 func (s *Server) update(r *request, force bool, origin *machine.Origin, make build) (machine.UpdateResult, error) {
-	base, by := r.snap, r.author()
+	base, by := r.tree(), r.author()
 	checked := func(tree core.Tree) (core.Change, error) {
 		ch, err := make(tree)
 		if err != nil {
 			return ch, err
 		}
 		ch.Force, ch.By = force, by
-		if tree == core.Tree(base) {
-			r.recordChange(tree, ch)
+		if tree == base {
+			r.recordChange(base.tree, ch)
 		}
 		return ch, r.mayChange(tree, ch)
 	}
@@ -41,8 +42,44 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 	if r.dry {
 		return machine.UpdateResult{}, s.dryRun(r, ch)
 	}
-	cmd := machine.UpdateTree{Base: r.snap.RootStamp(), Change: ch, Rebase: checked, Origin: origin}
+	rebase := func(now core.Tree) (core.Change, error) {
+		if base.holdsOn(now) {
+			return ch, nil
+		}
+		return checked(now)
+	}
+	cmd := machine.UpdateTree{Base: r.snap.RootStamp(), Change: ch, Rebase: rebase, Origin: origin}
 	return submit[machine.UpdateResult](s, r, cmd)
+}
+
+// tree is the snapshot on which the request computes its change.
+func (r *request) tree() *readSet {
+	if r.reads == nil {
+		r.reads = newReadSet(r.snap)
+	}
+	return r.reads
+}
+
+// putSpec reads one app or pod and puts it into the tree. event names what is published of the request.
+func putSpec[T core.RunSpec](
+	s *Server, r *request, event string, read func(core.Tree) (T, error),
+) (T, machine.UpdateResult, error) {
+	base := r.tree()
+	sent, err := read(base)
+	if err != nil {
+		return sent, machine.UpdateResult{}, err
+	}
+	res, err := s.update(r, r.flag("force"), r.origin(event, sent.SpecID()), func(tree core.Tree) (core.Change, error) {
+		if tree == base {
+			return s.definitions.SpecChange(tree, sent), nil
+		}
+		spec, err := read(tree)
+		if err != nil {
+			return core.Change{}, err
+		}
+		return s.definitions.SpecChange(tree, spec), nil
+	})
+	return sent, res, err
 }
 
 // submit hands a command to the loop and takes the snapshot that shows its effect.
@@ -112,15 +149,9 @@ func (s *Server) createApp(r *request) error {
 	if err != nil {
 		return err
 	}
-	base := r.snap
-	app, err := s.definitions.CreateApp(body, base)
-	if err != nil {
-		return err
-	}
-	res, err := s.update(r, r.flag("force"), r.origin(apiPost, app.ID),
-		s.putting(base, app, func(tree core.Tree) (*core.App, error) {
-			return s.definitions.CreateApp(body, tree)
-		}))
+	app, res, err := putSpec(s, r, apiPost, func(tree core.Tree) (*core.App, error) {
+		return s.definitions.CreateApp(body, tree)
+	})
 	if err != nil {
 		return err
 	}
@@ -129,20 +160,6 @@ func (s *Server) createApp(r *request) error {
 	s.located(r, string(app.ID))
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
 	return r.answer(http.StatusCreated, createdApp{App: &shown, Deployments: []deploymentID{{res.Deployment}}})
-}
-
-// putting is the change that puts an app which was read on the tree base; on any other tree it is read again.
-func (s *Server) putting(base core.Tree, app *core.App, read func(core.Tree) (*core.App, error)) build {
-	return func(tree core.Tree) (core.Change, error) {
-		a, err := app, error(nil)
-		if tree != base {
-			a, err = read(tree)
-		}
-		if err != nil {
-			return core.Change{}, err
-		}
-		return s.definitions.SpecChange(tree, a), nil
-	}
 }
 
 // createdApp is the answer of POST: the app as it was sent, before service ports and versionInfo, with counts of
@@ -162,16 +179,11 @@ func (s *Server) putApp(r *request) error {
 		return err
 	}
 	partial := r.flagOr("partialUpdate", true)
-	base := r.snap
-	app, existed, err := s.definitions.PutApp(id, body, partial, base)
-	if err != nil {
-		return err
-	}
-	res, err := s.update(r, r.flag("force"), r.origin(apiPost, id),
-		s.putting(base, app, func(tree core.Tree) (*core.App, error) {
-			a, _, err := s.definitions.PutApp(id, body, partial, tree)
-			return a, err
-		}))
+	_, existed := core.Lookup[*core.App](r.snap, id)
+	_, res, err := putSpec(s, r, apiPost, func(tree core.Tree) (*core.App, error) {
+		app, _, err := s.definitions.PutApp(id, body, partial, tree)
+		return app, err
+	})
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,101 @@
+package marathonapi
+
+import (
+	"iter"
+	"slices"
+
+	"stadion/core"
+)
+
+// readSet is a tree that notes what is read of it. A change that was computed on it holds on every later tree in which
+// these reads have the same results, so the single writer need not read the body again whenever somebody has changed
+// something else (optimistic concurrency control).
+type readSet struct {
+	tree  core.Tree
+	reads map[query]struct{}
+}
+
+// query is one question to a tree.
+type query struct {
+	kind readKind
+	id   core.PathID
+}
+
+type readKind int8
+
+const (
+	readSpec readKind = iota
+	readGroup
+	readSpecsBelow
+	readGroupsBelow
+	readHistory // the stamp of the root or an old version, which any change may make another one or drop
+)
+
+func newReadSet(tree core.Tree) *readSet { return &readSet{tree, map[query]struct{}{}} }
+
+// holdsOn reports whether a later tree has the same answers to all that was read.
+func (s *readSet) holdsOn(later core.Tree) bool {
+	for r := range s.reads {
+		if r.kind == readHistory || !slices.Equal(r.result(s.tree), r.result(later)) {
+			return false
+		}
+	}
+	return true
+}
+
+// revision stands for the content of a spec or a group: every change of one gives it a new version.
+type revision struct {
+	id      core.PathID
+	version core.Timestamp
+}
+
+func (r query) result(tree core.Tree) (found []revision) {
+	switch r.kind {
+	case readSpec:
+		if s, ok := tree.Spec(r.id); ok {
+			found = append(found, revision{r.id, s.SpecVersion()})
+		}
+	case readGroup:
+		if g, ok := tree.Group(r.id); ok {
+			found = append(found, revision{r.id, g.Version})
+		}
+	case readSpecsBelow:
+		for s := range tree.SpecsBelow(r.id) {
+			found = append(found, revision{s.SpecID(), s.SpecVersion()})
+		}
+	case readGroupsBelow:
+		for g := range tree.GroupsBelow(r.id) {
+			found = append(found, revision{g.ID, g.Version})
+		}
+	}
+	return found
+}
+
+// noting notes a read, and returns the tree that answers it.
+func (s *readSet) noting(kind readKind, id core.PathID) core.Tree {
+	s.reads[query{kind, id}] = struct{}{}
+	return s.tree
+}
+
+// Spec and its siblings implement core.Tree.
+func (s *readSet) Spec(id core.PathID) (core.RunSpec, bool) { return s.noting(readSpec, id).Spec(id) }
+
+func (s *readSet) Group(id core.PathID) (core.Group, bool) { return s.noting(readGroup, id).Group(id) }
+
+func (s *readSet) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
+	return s.noting(readSpecsBelow, group).SpecsBelow(group)
+}
+
+func (s *readSet) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
+	return s.noting(readGroupsBelow, group).GroupsBelow(group)
+}
+
+func (s *readSet) RootStamp() core.Timestamp { return s.noting(readHistory, "").RootStamp() }
+
+func (s *readSet) SpecAt(id core.PathID, version core.Timestamp) (core.RunSpec, bool) {
+	return s.noting(readHistory, "").SpecAt(id, version)
+}
+
+func (s *readSet) RootAt(version core.Timestamp) (core.Tree, bool) {
+	return s.noting(readHistory, "").RootAt(version)
+}

@@ -1,0 +1,82 @@
+package marathonapi
+
+import (
+	"reflect"
+	"testing"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+)
+
+// submitted is the change of the tree that a request asks for; false if it is refused.
+func submitted(st *state.State, method, path, body string) (machine.UpdateTree, bool) {
+	s, l := stillServer(st)
+	askAs(s.Handler(), "", method, path, body)
+	if len(l.asked) == 0 {
+		return machine.UpdateTree{}, false
+	}
+	return l.asked[0].(machine.UpdateTree), true
+}
+
+// A change that is overtaken by another has the effect that it would have had after that one. Its body is read again
+// only if the other one has changed something that it rests on.
+func TestOvertakenChanges(t *testing.T) {
+	const later = start + 1
+	put := func(id core.PathID) func(*state.State) {
+		return func(st *state.State) {
+			app := testApp(id, 7)
+			app.Version = later
+			st.PutSpec(app)
+		}
+	}
+	others := map[string]func(*state.State){
+		"another team":    put("/other/new"),
+		"a changed app":   put("/team/web"),
+		"the same new id": put("/team/new"),
+		"an app below":    put("/team/sub/new"),
+		"a removed app":   func(st *state.State) { st.RemoveSpec("/team/web") },
+		"a removed pod":   func(st *state.State) { st.RemoveSpec("/team/pod") },
+		"a removed group": func(st *state.State) { st.RemoveGroup("/team/sub") },
+		"a new group":     func(st *state.State) { st.PutGroup(&core.Group{ID: "/team/sub/new", Version: later}) },
+		"an enforced role": func(st *state.State) {
+			st.PutGroup(&core.Group{ID: "/team", EnforceRole: new(true), Version: later})
+		},
+	}
+	const containers = `"containers": [{"name": "c", "exec": {"command": {"shell": "run"}}, "resources": {"cpus": 1, "mem": 32}}]`
+	for _, c := range []struct {
+		method, path, body string
+		once               bool // another team's change does not make it be read again
+	}{
+		{"POST", "/v2/apps", `{"id": "/team/new", "cmd": "run"}`, true},
+		{"PUT", "/v2/apps/team/web", `{"cmd": "run"}`, true},
+		{"PATCH", "/v2/apps/team/web", `{"cmd": "run"}`, true},
+		{"PUT", "/v2/apps", `[{"id": "/team/web", "cmd": "run"}, {"id": "/team/new", "cmd": "run"}]`, true},
+		{"POST", "/v2/pods", `{"id": "/team/new", ` + containers + `}`, true},
+		{"PUT", "/v2/pods/team/pod", `{"id": "/team/pod", ` + containers + `}`, true},
+		{"PUT", "/v2/groups/team", `{"apps": [{"id": "web", "cmd": "run"}], "groups": []}`, true},
+		{"PUT", "/v2/groups/team", `{"scaleBy": 2}`, true},
+		{"PUT", "/v2/groups", `{"scaleBy": 2}`, false},
+		{"PUT", "/v2/groups/team", `{"version": "` + start.String() + `"}`, false},
+		{"DELETE", "/v2/groups/team", "", false},
+		{"DELETE", "/v2/apps/team/web", "", false},
+	} {
+		for name, other := range others {
+			cmd, ok := submitted(twoTeams(), c.method, c.path, c.body)
+			if !ok {
+				t.Fatalf("%v is refused", c)
+			}
+			now := twoTeams()
+			other(now)
+			now.SetRoot(&core.RootVersion{Version: later})
+			got, err := cmd.Rebase(&now.View)
+			want, taken := submitted(now, c.method, c.path, c.body)
+			if (err == nil) != taken || taken && !reflect.DeepEqual(got, want.Change) {
+				t.Errorf("%v after %s: %+v, %v; want %+v", c, name, got, err, want.Change)
+			}
+			if c.once && name == "another team" && got.Put[0] != cmd.Change.Put[0] {
+				t.Errorf("%v is read again after %s", c, name)
+			}
+		}
+	}
+}
