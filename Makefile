@@ -22,12 +22,13 @@ test: build test-race test-docker test-kubernetes test-fuzz test-compat
 test-race:
 	$(GO) test -race -timeout 30m $(RACY)
 
-# Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon. The test that kills it comes last:
-# it leaves port mappings behind.
+# Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon. The test that kills the daemon
+# has one of its own.
 test-docker: build
 	.ci/docker sh -c '$(GO) test -count=1 -run Docker ./offers/minimesos/agent && cd compat-tests && \
-		export STADION_BINARY=$(CURDIR)/bin/stadion && $(GO) test -count=1 -skip TestDockerKills ./containers && \
-		$(GO) test -count=1 -run TestDockerKills ./containers'
+		STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -count=1 -skip TestDockerKills ./containers'
+	STADION_BINARY=$(CURDIR)/bin/stadion .ci/docker $(GO) test -C compat-tests -count=1 ./containers \
+		-run TestDockerKills -containers.daemon
 
 # Pods on a real node; .ci/kubernetes starts a cluster. They wait more than they compute, so many run at once.
 test-kubernetes: build

@@ -20,6 +20,9 @@ import (
 var (
 	kills    = flag.Int("containers.kills", 3, "processes to kill in TestDockerKills")
 	killSeed = flag.Uint64("containers.seed", 0, "seed of their moments; 0: another one each time")
+	// A daemon that is killed while it starts a container may leave that one's interface on the bridge and give its
+	// address to a later container, which then loses connections. So no other test may use that daemon afterwards.
+	killDaemon = flag.Bool("containers.daemon", false, "TestDockerKills also kills a daemon that .ci/docker has started")
 )
 
 // maxKillDelay is how long after the beginning of an upgrade a process is killed at most: it takes about as long.
@@ -160,9 +163,9 @@ func (c *cluster) settled(version string) (steady string) {
 // containers that should run do, and no others.
 func TestDockerKills(t *testing.T) {
 	needDocker(t)
-	victims := []string{"server", "agent", "dockerd"}
-	if os.Getenv("DOCKER_TESTS_DIR") == "" {
-		victims = victims[:2] // the daemon is not that of the tests
+	victims := []string{"server", "agent"}
+	if *killDaemon && os.Getenv("DOCKER_TESTS_DIR") != "" {
+		victims = append(victims, "dockerd")
 	}
 	seed := *killSeed
 	if seed == 0 {
