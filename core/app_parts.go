@@ -326,6 +326,18 @@ func (a *App) ServicePorts() []int {
 	return out
 }
 
+// PortIndex is the position of the port of a name among the definitions or mappings; -1 where there is none.
+func (a *App) PortIndex(name string) int {
+	named := func(p *string) bool { return p != nil && *p == name }
+	switch {
+	case a.HostNetworking():
+		return slices.IndexFunc(a.PortDefinitions, func(p PortDefinition) bool { return named(p.Name) })
+	case a.Container != nil:
+		return slices.IndexFunc(a.Container.PortMappings, func(p PortMapping) bool { return named(p.Name) })
+	}
+	return -1
+}
+
 // WithServicePorts is a copy of the app whose service ports went through f, which is given their position as well.
 func (a *App) WithServicePorts(f func(n, port int) int) *App {
 	c := *a

@@ -220,6 +220,16 @@ func (v Volume) Owner() (spec PathID, uuid string) {
 // Amount is what something takes of each kind of resource; memory and disk in MiB.
 type Amount struct{ CPUs, Mem, Disk, GPUs float64 }
 
+// Of points to the part that Mesos calls by a name: cpus, mem, disk or gpus.
+func (a *Amount) Of(name string) *float64 {
+	return map[string]*float64{"cpus": &a.CPUs, "mem": &a.Mem, "disk": &a.Disk, "gpus": &a.GPUs}[name]
+}
+
+// Plus is the sum of two amounts.
+func (a Amount) Plus(b Amount) Amount {
+	return Amount{a.CPUs + b.CPUs, a.Mem + b.Mem, a.Disk + b.Disk, a.GPUs + b.GPUs}
+}
+
 // Covers tells whether there is at least as much of everything.
 func (a Amount) Covers(b Amount) bool {
 	return a.CPUs >= b.CPUs && a.Mem >= b.Mem && a.Disk >= b.Disk && a.GPUs >= b.GPUs

@@ -132,25 +132,3 @@ func CheckStored(s RunSpec) error {
 	}
 	return nil
 }
-
-// PersistentVolumes are the persistent volumes of a spec.
-func PersistentVolumes(s RunSpec) (out []*PersistentVolume) {
-	switch s := s.(type) {
-	case *App:
-		if s.Container == nil {
-			return nil
-		}
-		for _, v := range s.Container.Volumes {
-			if v.Persistent != nil {
-				out = append(out, v.Persistent)
-			}
-		}
-	case *Pod:
-		for _, v := range s.Volumes {
-			if v.Persistent != nil {
-				out = append(out, v.Persistent)
-			}
-		}
-	}
-	return out
-}

@@ -275,6 +275,10 @@ func (p *Pod) HostNetworking() bool {
 	return len(p.Networks) == 0 || p.Networks[0].Mode == NetworkHost
 }
 
+// NeedsHostPorts reports whether every endpoint gets a host port, as it does outside container networks (behaviour.md
+// 11.3).
+func (p *Pod) NeedsHostPorts() bool { return p.HostNetworking() || p.Networks[0].Mode == NetworkBridge }
+
 // SameConfig compares what restarts instances (behaviour.md 1.4): everything but instances, versions,
 // executorResources, unreachableStrategy, killSelection and legacySharedCgroups (D-05).
 func (p *Pod) SameConfig(o RunSpec) bool {

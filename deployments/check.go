@@ -217,112 +217,70 @@ func (p *preparer) checkResidents(v *core.Violations) {
 }
 
 func checkResidentApp(a, b *core.App, at string, v *core.Violations) {
-	if !maps.EqualFunc(appVolumes(a), appVolumes(b), sameVolume) {
+	if !maps.EqualFunc(volumesOf(a), volumesOf(b), sameVolume) {
 		v.Add(at, volumesText)
 	}
-	for _, r := range []struct {
-		name    string
-		changed bool
-	}{{"cpus", a.CPUs != b.CPUs}, {"mem", a.Mem != b.Mem}, {"disk", a.Disk != b.Disk}, {"gpus", a.GPUs != b.GPUs},
-		{"requirePorts", a.RequirePorts != b.RequirePorts}} {
-		if r.changed {
-			v.Add(at+"/"+r.name, resourcesText)
-		}
+	for _, name := range changedResources(a, b) {
+		v.Add(at+"/"+name, resourcesText)
 	}
-	if !maps.Equal(appHostPorts(a), appHostPorts(b)) {
+	if a.RequirePorts != b.RequirePorts {
+		v.Add(at+"/requirePorts", resourcesText)
+	}
+	if !maps.Equal(claimedPorts(a), claimedPorts(b)) {
 		v.Add(at, hostPortsText)
 	}
 }
 
-// appVolumes are the persistent volumes by mount path.
-func appVolumes(a *core.App) map[string]*core.PersistentVolume {
-	out := make(map[string]*core.PersistentVolume)
-	if a.Container != nil {
-		for _, v := range a.Container.Volumes {
-			if v.Persistent != nil {
-				out[v.ContainerPath+"\x00"+v.Mode] = v.Persistent
-			}
-		}
+func checkResidentPod(a, b *core.Pod, at string, v *core.Violations) {
+	if !maps.EqualFunc(volumesOf(a), volumesOf(b), sameVolume) {
+		v.Add(at, podVolumesText)
+	}
+	for _, name := range changedResources(a, b) {
+		v.Add(at, fmt.Sprintf(podResourceText, name))
+	}
+	if !maps.Equal(claimedPorts(a), claimedPorts(b)) {
+		v.Add(at, podHostPortsText)
+	}
+}
+
+// changedResources names the resources of which two specs need different amounts.
+func changedResources(a, b core.RunSpec) []string {
+	x, y := core.Needs(a), core.Needs(b)
+	return slices.DeleteFunc([]string{"cpus", "mem", "disk", "gpus"}, func(name string) bool {
+		return *x.Of(name) == *y.Of(name)
+	})
+}
+
+// volumesOf are the persistent volumes of a spec by name and mode.
+func volumesOf(s core.RunSpec) map[[2]string]*core.PersistentVolume {
+	out := make(map[[2]string]*core.PersistentVolume)
+	for _, v := range core.PersistentVolumes(s) {
+		out[[2]string{v.Name, v.Mode}] = v.PersistentVolume
 	}
 	return out
 }
 
 func sameVolume(a, b *core.PersistentVolume) bool {
-	if a.Type != b.Type || a.Size != b.Size || !samePtr(a.MaxSize, b.MaxSize) ||
-		!samePtr(a.ProfileName, b.ProfileName) {
-		return false
-	}
-	set := make(map[core.Constraint]bool)
-	for _, c := range a.Constraints {
-		set[c] = true
-	}
-	other := make(map[core.Constraint]bool)
-	for _, c := range b.Constraints {
-		other[c] = true
-	}
-	return maps.Equal(set, other)
+	return a.Type == b.Type && a.Size == b.Size && samePtr(a.MaxSize, b.MaxSize) &&
+		samePtr(a.ProfileName, b.ProfileName) && maps.Equal(setOf(a.Constraints), setOf(b.Constraints))
 }
 
 func samePtr[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// appHostPorts are the ports that an app claims on an agent; dynamic ones do not count.
-func appHostPorts(a *core.App) map[int]bool {
-	out := make(map[int]bool)
-	if a.HostNetworking() {
-		for _, d := range a.PortDefinitions {
-			if a.RequirePorts {
-				out[d.Port] = true
-			}
-		}
-	} else if a.Container != nil {
-		for _, m := range a.Container.PortMappings {
-			if m.HostPort != nil {
-				out[*m.HostPort] = true
-			}
-		}
+// claimedPorts are the host ports that a spec names. Port definitions name none unless they are required.
+func claimedPorts(s core.RunSpec) map[int]bool {
+	if a, ok := s.(*core.App); ok && a.HostNetworking() && !a.RequirePorts {
+		return nil
 	}
+	out := setOf(core.HostPorts(s))
+	delete(out, core.NoHostPort)
 	return out
 }
 
-func checkResidentPod(a, b *core.Pod, at string, v *core.Violations) {
-	if !maps.EqualFunc(podVolumes(a), podVolumes(b), sameVolume) {
-		v.Add(at, podVolumesText)
+func setOf[T comparable](list []T) map[T]bool {
+	set := make(map[T]bool)
+	for _, x := range list {
+		set[x] = true
 	}
-	x, y := podNeeds(a), podNeeds(b)
-	for i, name := range []string{"cpus", "mem", "disk", "gpus"} {
-		if x[i] != y[i] {
-			v.Add(at, fmt.Sprintf(podResourceText, name))
-		}
-	}
-	if !maps.Equal(podHostPorts(a), podHostPorts(b)) {
-		v.Add(at, podHostPortsText)
-	}
-}
-
-func podVolumes(p *core.Pod) map[string]*core.PersistentVolume {
-	out := make(map[string]*core.PersistentVolume)
-	for _, v := range p.Volumes {
-		if v.Persistent != nil {
-			out[v.Name] = v.Persistent
-		}
-	}
-	return out
-}
-
-// podNeeds are cpus, mem, disk and gpus of all containers and the executor.
-func podNeeds(p *core.Pod) [4]float64 {
-	n := core.Needs(p)
-	return [4]float64{n.CPUs, n.Mem, n.Disk, n.GPUs}
-}
-
-func podHostPorts(p *core.Pod) map[int]bool {
-	out := make(map[int]bool)
-	for _, c := range p.Containers {
-		for _, e := range c.Endpoints {
-			if e.HostPort != nil {
-				out[*e.HostPort] = true
-			}
-		}
-	}
-	return out
+	return set
 }

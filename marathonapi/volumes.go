@@ -70,21 +70,9 @@ func definedSize(snap *state.Snapshot, i *core.Instance, path string) core.Num {
 	if !ok {
 		spec, _ = snap.Spec(i.Spec)
 	}
-	switch d := spec.(type) {
-	case *core.App:
-		if d.Container == nil {
-			return 0
-		}
-		for _, v := range d.Container.Volumes {
-			if v.Persistent != nil && v.ContainerPath == path {
-				return core.Num(v.Persistent.Size)
-			}
-		}
-	case *core.Pod:
-		for _, v := range d.Volumes {
-			if v.Persistent != nil && v.Name == path {
-				return core.Num(v.Persistent.Size)
-			}
+	for _, v := range core.PersistentVolumes(spec) {
+		if v.Name == path {
+			return core.Num(v.Size)
 		}
 	}
 	return 0

@@ -2,12 +2,17 @@ package offers
 
 import (
 	"math"
+	"slices"
 
 	"stadion/core"
 )
 
 // scalars are amounts in thousandths.
 type scalars struct{ cpus, mem, disk, gpus int64 }
+
+func scalarsOf(a core.Amount) scalars {
+	return scalars{milli(a.CPUs), milli(a.Mem), milli(a.Disk), milli(a.GPUs)}
+}
 
 func (s scalars) plus(o scalars) scalars {
 	return scalars{addSat(s.cpus, o.cpus), addSat(s.mem, o.mem), addSat(s.disk, o.disk), addSat(s.gpus, o.gpus)}
@@ -41,8 +46,7 @@ func addSat(a, b int64) int64 {
 
 // volumeWant is a persistent volume to reserve (behaviour.md 5.3.2); sizes in thousandths of MiB.
 type volumeWant struct {
-	name          string // in the volume id: container path for apps, name for pods
-	containerPath string
+	name          string // in the volume id, and its path: container path for apps, name for pods
 	kind          string // root, path, mount
 	mode          string
 	size, maxSize int64
@@ -103,11 +107,19 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 	if b := spec.SpecLabels()[labelGPUBehavior]; b == "restricted" || b == "unrestricted" {
 		c.gpuBehavior = b
 	}
+	w := core.WorkloadOf(spec)
+	c.roles = w.AcceptedRoles
+	for _, v := range w.Volumes {
+		c.volumes = append(c.volumes, persistentWant(v, spent))
+	}
+	for _, port := range core.HostPorts(spec) {
+		c.ports = append(c.ports, int32(port))
+	}
 	switch s := spec.(type) {
 	case *core.App:
-		c.compileApp(s)
+		c.compileApp(s, w)
 	case *core.Pod:
-		c.compilePod(s)
+		c.compilePod(s, w)
 	}
 	c.chooseEngines(cfg)
 	c.class = c.classify()
@@ -116,28 +128,16 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 	return c
 }
 
-func (c *Compiled) compileApp(a *core.App) {
-	c.app = a
-	c.roles = a.AcceptedResourceRoles
-	c.env = appContextEnv(a)
-	c.total = scalars{milli(float64(a.CPUs)), milli(float64(a.Mem)), milli(float64(a.Disk)), milli(float64(a.GPUs))}
+func (c *Compiled) compileApp(a *core.App, w core.Workload) {
+	c.app, c.env, c.total = a, appContextEnv(a), scalarsOf(w.Tasks[0])
 	if e := a.ExecutorResources; e != nil {
-		c.executor = scalars{cpus: milli(float64(e.CPUs)), mem: milli(float64(e.Mem)), disk: milli(float64(e.Disk))}
+		c.executor = scalarsOf(e.Amount())
 	}
-	c.ports, c.impossible = portWants(a)
-	if a.Container == nil {
-		return
-	}
-	for _, v := range a.Container.Volumes {
-		if v.Persistent != nil {
-			c.volumes = append(c.volumes, persistentWant(v.ContainerPath, v.ContainerPath, v.Mode, v.Persistent,
-				c.spent))
-		}
-	}
+	c.impossible = a.HostNetworking() && a.RequirePorts && slices.Contains(c.ports, core.AnyHostPort)
 }
 
-func persistentWant(name, path, mode string, p *core.PersistentVolume, spent *int) volumeWant {
-	w := volumeWant{name: name, containerPath: path, kind: p.Type, mode: mode, size: milli(float64(p.Size)),
+func persistentWant(p core.WantedVolume, spent *int) volumeWant {
+	w := volumeWant{name: p.Name, kind: p.Type, mode: p.Mode, size: milli(float64(p.Size)),
 		maxSize: math.MaxInt64, constraints: compileConstraints(p.Constraints, spent)}
 	if p.MaxSize != nil {
 		w.maxSize = milli(float64(*p.MaxSize))
@@ -162,30 +162,4 @@ func launchSize(spec core.RunSpec) int {
 		n += s.Variables() + 20*len(s.Containers)
 	}
 	return n
-}
-
-// portWants is the request vector of an app (behaviour.md 5.4).
-func portWants(a *core.App) (want []int32, impossible bool) {
-	if !a.HostNetworking() {
-		if a.Container == nil {
-			return nil, false
-		}
-		for _, m := range a.Container.PortMappings {
-			if m.HostPort == nil {
-				want = append(want, noHostPort)
-			} else {
-				want = append(want, int32(*m.HostPort))
-			}
-		}
-		return want, false
-	}
-	for _, d := range a.PortDefinitions {
-		if !a.RequirePorts {
-			want = append(want, anyPort)
-			continue
-		}
-		want = append(want, int32(d.Port))
-		impossible = impossible || d.Port == 0
-	}
-	return want, impossible
 }

@@ -274,7 +274,7 @@ func (t *attempt) portsFit(f *filter) bool {
 	}
 	for i, w := range t.c.ports {
 		switch {
-		case w == anyPort:
+		case w == core.AnyHostPort:
 			random++
 		case w > 0:
 			from := t.offerOfPort(f, uint64(w))

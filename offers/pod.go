@@ -14,40 +14,14 @@ import (
 const minExecutorCPUs = 10
 
 // compilePod adds up executor and containers: the sum is matched and dealt out again at launch (behaviour.md 11.4).
-func (c *Compiled) compilePod(p *core.Pod) {
-	c.pod = p
-	c.roles = p.Scheduling.Placement.AcceptedResourceRoles
-	e := &p.ExecutorResources
-	c.executor = scalars{cpus: max(milli(float64(e.CPUs)), minExecutorCPUs), mem: milli(float64(e.Mem)),
-		disk: milli(float64(e.Disk))}
+func (c *Compiled) compilePod(p *core.Pod, w core.Workload) {
+	c.pod, c.executor = p, scalarsOf(w.Executor)
+	c.executor.cpus = max(c.executor.cpus, minExecutorCPUs)
 	c.total = c.executor
-	for i := range p.Containers {
-		k := &p.Containers[i]
-		want := scalars{milli(float64(k.Resources.CPUs)), milli(float64(k.Resources.Mem)),
-			milli(float64(k.Resources.Disk)), milli(float64(k.Resources.GPUs))}
-		c.parts = append(c.parts, want)
-		c.total = c.total.plus(want)
-		for j := range k.Endpoints {
-			c.ports = append(c.ports, endpointWant(p, &k.Endpoints[j]))
-		}
+	for _, task := range w.Tasks {
+		want := scalarsOf(task)
+		c.parts, c.total = append(c.parts, want), c.total.plus(want)
 	}
-	for i := range p.Volumes {
-		if v := &p.Volumes[i]; v.Persistent != nil {
-			c.volumes = append(c.volumes, persistentWant(v.Name, v.Name, "RW", v.Persistent, c.spent))
-		}
-	}
-}
-
-// endpointWant is the requested host port of an endpoint; outside container networks it defaults to any
-// (behaviour.md 11.3).
-func endpointWant(p *core.Pod, e *core.Endpoint) int32 {
-	switch {
-	case e.HostPort != nil:
-		return int32(*e.HostPort)
-	case p.HostNetworking() || p.Networks[0].Mode == core.NetworkBridge:
-		return anyPort
-	}
-	return noHostPort
 }
 
 // podLaunch is one launch of a pod.

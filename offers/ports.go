@@ -3,12 +3,8 @@ package offers
 import (
 	"math/rand/v2"
 	"slices"
-)
 
-// A port request is one number per requested port (behaviour.md 5.4).
-const (
-	anyPort    = 0  // a random host port
-	noHostPort = -1 // no host port, the slot stays empty
+	"stadion/core"
 )
 
 // portPool is the offered ports a spec may use.
@@ -73,7 +69,7 @@ func pickPorts(left []Resource, usable *filter, want []int32, rnd *rand.Rand) ([
 	var fixed []uint64
 	for i, w := range want {
 		switch {
-		case w == anyPort:
+		case w == core.AnyHostPort:
 			random++
 		case w > 0:
 			res, ok := pool.find(uint64(w))
@@ -105,7 +101,7 @@ func (p *portPool) fillRandom(out []picked, want []int32, fixed []uint64, rnd *r
 	}
 	walked := uint64(0)
 	for i, w := range want {
-		if w != anyPort {
+		if w != core.AnyHostPort {
 			continue
 		}
 		for {

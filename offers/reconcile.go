@@ -100,7 +100,7 @@ func Suits(spec core.RunSpec, r *core.Reservation) bool {
 	for n := range c.volumes {
 		want := &c.volumes[n]
 		if !slices.ContainsFunc(r.Volumes, func(v core.Volume) bool {
-			return v.ContainerPath == want.containerPath && (v.Size == 0 || milli(v.Size) >= want.size)
+			return v.ContainerPath == want.name && (v.Size == 0 || milli(v.Size) >= want.size)
 		}) {
 			return false
 		}

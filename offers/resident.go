@@ -101,7 +101,7 @@ func (t *attempt) newReservation() *core.Reservation {
 	for i := range t.c.volumes {
 		v := &t.c.volumes[i]
 		id := t.c.spec.SpecID().SafePath() + "#" + v.name + "#" + timeUUID(t.now, t.rnd)
-		r.Volumes = append(r.Volumes, core.Volume{ID: id, ContainerPath: v.containerPath})
+		r.Volumes = append(r.Volumes, core.Volume{ID: id, ContainerPath: v.name})
 	}
 	return r
 }
@@ -121,7 +121,7 @@ func (t *attempt) volume(r Resource, i int, of *core.Reservation) Resource {
 		d = *r.Disk
 	}
 	d.PersistenceID, d.Principal = of.Volumes[i].ID, t.cfg.Principal
-	d.ContainerPath, d.Mode = t.c.volumes[i].containerPath, t.c.volumes[i].mode
+	d.ContainerPath, d.Mode = t.c.volumes[i].name, t.c.volumes[i].mode
 	r.Disk = &d
 	return r
 }

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -82,7 +83,7 @@ func (x *explainer) relax(
 ) bool {
 	o := m.offer
 	fits := func(cfg *offers.Config, spec core.RunSpec, change string, size float64) bool {
-		if spec == nil || !enough(x.try(cfg, spec, o, o.Resources, x.placed)) {
+		if !enough(x.try(cfg, spec, o, o.Resources, x.placed)) {
 			return false
 		}
 		m.Change, m.kind, m.size, m.Changed, m.cfg = change, change, size, spec, cfg
@@ -117,19 +118,20 @@ func (x *explainer) relaxConstraints(o *offers.Offer, cfg *offers.Config, spec c
 	home := *cfg
 	home.HomeRegion = o.Agent.Region
 	var unmet []string
-	met := map[int]bool{}
-	for n, c := range spec.PlacementConstraints() {
-		alone := withConstraints(spec, func(k int) bool { return k == n })
-		why := x.try(&home, alone, o, o.Resources, x.placed).Reasons
-		if met[n] = !slices.Contains(why, offers.UnfulfilledConstraint); !met[n] {
+	var met []core.Constraint
+	for _, c := range spec.PlacementConstraints() {
+		why := x.try(&home, withConstraints(spec, c), o, o.Resources, x.placed).Reasons
+		if slices.Contains(why, offers.UnfulfilledConstraint) {
 			unmet = append(unmet, nameOf(c))
+		} else {
+			met = append(met, c)
 		}
 	}
 	region := "allow its region " + o.Agent.Region + " by a constraint"
 	if len(unmet) == 0 {
 		return fits(&home, spec, region, sizeConstraint)
 	}
-	rest := withConstraints(spec, func(n int) bool { return met[n] })
+	rest := withConstraints(spec, met...)
 	change, size := "drop the constraint "+strings.Join(unmet, " and the constraint "),
 		sizeConstraint*float64(len(unmet))
 	return fits(cfg, rest, change, size) || fits(&home, rest, change+" and "+region, size+sizeConstraint)
@@ -191,105 +193,38 @@ func diskOf(v *core.PersistentVolume) string {
 func withSmallerVolume(
 	spec core.RunSpec, name string, less float64,
 ) (was *core.PersistentVolume, smaller core.RunSpec) {
-	shrink := func(v *core.PersistentVolume) *core.PersistentVolume {
-		was = v
-		c := *v
-		if c.Size -= int64(math.Ceil(less)); c.Size <= 0 {
-			return nil
-		}
-		return &c
-	}
-	switch s := spec.(type) {
-	case *core.App:
-		c, k := *s, *s.Container
-		k.Volumes = nil
-		for _, v := range s.Container.Volumes {
-			if v.Persistent != nil && v.ContainerPath == name {
-				if v.Persistent = shrink(v.Persistent); v.Persistent == nil {
-					continue
+	smaller = core.WithWorkload(spec, func(w *core.Workload) {
+		for n := range w.Volumes {
+			if v := &w.Volumes[n]; v.Name == name {
+				was, v.PersistentVolume = v.PersistentVolume, new(*v.PersistentVolume)
+				if v.Size -= int64(math.Ceil(less)); v.Size <= 0 {
+					v.PersistentVolume = nil
 				}
 			}
-			k.Volumes = append(k.Volumes, v)
 		}
-		c.Container = &k
-		return was, &c
-	case *core.Pod:
-		c := *s
-		c.Volumes = nil
-		for _, v := range s.Volumes {
-			if v.Persistent != nil && v.Name == name {
-				if v.Persistent = shrink(v.Persistent); v.Persistent == nil {
-					continue
-				}
-			}
-			c.Volumes = append(c.Volumes, v)
-		}
-		return was, &c
-	}
-	return nil, spec
+	})
+	return was, smaller
 }
 
 // wantOf is how much of a scalar one instance asks for.
 func wantOf(spec core.RunSpec, name string) float64 {
 	n := core.Needs(spec)
-	return map[string]float64{"cpus": n.CPUs, "mem": n.Mem, "disk": n.Disk, "gpus": n.GPUs}[name]
+	return *n.Of(name)
 }
 
 // scaled is the spec with so much less of one scalar.
 func scaled(spec core.RunSpec, name string, by float64) core.RunSpec {
-	scale := func(cpus, mem, disk *core.Num, gpus *int) {
-		cut := func(n *core.Num) { *n = core.Num(float64(int64(float64(*n)*by*1000)) / 1000) }
-		switch name {
-		case "cpus":
-			cut(cpus)
-		case "mem":
-			cut(mem)
-		case "disk":
-			cut(disk)
-		case "gpus":
-			*gpus = int(float64(*gpus) * by)
+	cut := func(n *float64) { *n = float64(int64(*n*by*1000)) / 1000 }
+	return core.WithWorkload(spec, func(w *core.Workload) {
+		cut(w.Executor.Of(name))
+		for n := range w.Tasks {
+			cut(w.Tasks[n].Of(name))
 		}
-	}
-	switch s := spec.(type) {
-	case *core.App:
-		c := *s
-		scale(&c.CPUs, &c.Mem, &c.Disk, &c.GPUs)
-		return &c
-	case *core.Pod:
-		c, none := *s, 0
-		scale(&c.ExecutorResources.CPUs, &c.ExecutorResources.Mem, &c.ExecutorResources.Disk, &none)
-		c.Containers = slices.Clone(s.Containers)
-		for n := range c.Containers {
-			r := &c.Containers[n].Resources
-			scale(&r.CPUs, &r.Mem, &r.Disk, &r.GPUs)
-		}
-		return &c
-	}
-	return nil
+	})
 }
 
-// withConstraints is the spec with those of its constraints whose place is kept.
-func withConstraints(spec core.RunSpec, keep func(n int) bool) core.RunSpec {
-	switch s := spec.(type) {
-	case *core.App:
-		c := *s
-		c.Constraints = kept(s.Constraints, keep)
-		return &c
-	case *core.Pod:
-		c := *s
-		c.Scheduling.Placement.Constraints = kept(s.Scheduling.Placement.Constraints, keep)
-		return &c
-	}
-	return nil
-}
-
-func kept[T any](list []T, keep func(n int) bool) (out []T) {
-	for n := range list {
-		if keep(n) {
-			out = append(out, list[n])
-		}
-	}
-	return out
+func withConstraints(spec core.RunSpec, list ...core.Constraint) core.RunSpec {
+	return core.WithWorkload(spec, func(w *core.Workload) { w.Constraints = list })
 }
 
 // withoutPorts asks for no host port at all.
@@ -353,32 +288,8 @@ func (x *explainer) otherPorts(o *offers.Offer) string {
 const manyRanges = 5 // of ports that are named
 
 // fixedPorts are the host ports that only will do.
-func fixedPorts(spec core.RunSpec) (list []int) {
-	add := func(p *int) {
-		if p != nil && *p > 0 {
-			list = append(list, *p)
-		}
-	}
-	switch s := spec.(type) {
-	case *core.App:
-		for n := range s.PortDefinitions {
-			if s.RequirePorts {
-				add(&s.PortDefinitions[n].Port)
-			}
-		}
-		if s.Container != nil {
-			for _, p := range s.Container.PortMappings {
-				add(p.HostPort)
-			}
-		}
-	case *core.Pod:
-		for n := range s.Containers {
-			for _, e := range s.Containers[n].Endpoints {
-				add(e.HostPort)
-			}
-		}
-	}
-	return list
+func fixedPorts(spec core.RunSpec) []int {
+	return slices.DeleteFunc(core.HostPorts(spec), func(port int) bool { return port <= core.AnyHostPort })
 }
 
 // withAnyPorts asks for as many host ports, but for none in particular.
@@ -396,36 +307,12 @@ func withAnyPorts(spec core.RunSpec) core.RunSpec {
 }
 
 func anyRole(spec core.RunSpec) core.RunSpec {
-	roles := []string{"*", spec.SpecRole()}
-	switch s := spec.(type) {
-	case *core.App:
-		c := *s
-		c.AcceptedResourceRoles = roles
-		return &c
-	case *core.Pod:
-		c := *s
-		c.Scheduling.Placement.AcceptedResourceRoles = roles
-		return &c
-	}
-	return nil
+	return core.WithWorkload(spec, func(w *core.Workload) { w.AcceptedRoles = []string{"*", spec.SpecRole()} })
 }
 
 func withLabel(spec core.RunSpec, name, value string) core.RunSpec {
-	labels := map[string]string{name: value}
-	for k, v := range spec.SpecLabels() {
-		if k != name {
-			labels[k] = v
-		}
-	}
-	switch s := spec.(type) {
-	case *core.App:
-		c := *s
-		c.Labels = labels
-		return &c
-	case *core.Pod:
-		c := *s
-		c.Labels = labels
-		return &c
-	}
-	return nil
+	labels := map[string]string{}
+	maps.Copy(labels, spec.SpecLabels())
+	labels[name] = value
+	return core.WithWorkload(spec, func(w *core.Workload) { w.Labels = labels })
 }

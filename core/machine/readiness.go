@@ -41,21 +41,8 @@ func (m *Machine) watchReadiness(a core.Action, v *deployments.SpecView) {
 
 // readinessTarget is where the port of a name answers; port 0 when there is none (D-27).
 func readinessTarget(app *core.App, i *core.Instance, name string) (string, int) {
-	find := func(n int, p *string) bool { return p != nil && *p == name && n >= 0 }
-	if app.HostNetworking() {
-		for n, p := range app.PortDefinitions {
-			if find(n, p.Name) {
-				return effective(app, i, &n, nil)
-			}
-		}
-		return "", 0
-	}
-	if app.Container != nil {
-		for n, p := range app.Container.PortMappings {
-			if find(n, p.Name) {
-				return effective(app, i, &n, nil)
-			}
-		}
+	if n := app.PortIndex(name); n >= 0 {
+		return effective(app, i, &n, nil)
 	}
 	return "", 0
 }

@@ -74,7 +74,7 @@ func podID(text string) (core.PathID, error) {
 func (c *Config) normalizePod(d *podDraft, r roles) {
 	p := &d.pod
 	p.Networks = c.nameNetworks(p.Networks)
-	if p.HostNetworking() || p.Networks[0].Mode == core.NetworkBridge {
+	if p.NeedsHostPorts() {
 		for i := range p.Containers {
 			for j := range p.Containers[i].Endpoints {
 				if e := &p.Containers[i].Endpoints[j]; e.HostPort == nil {

@@ -2,7 +2,6 @@ package definitions
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"stadion/core"
@@ -136,15 +135,8 @@ func rulePortMappings(_ *Config, a *core.App, v *violations) {
 	}
 }
 
-func portCount(a *core.App) int {
-	if a.HostNetworking() {
-		return len(a.PortDefinitions)
-	}
-	return len(a.Container.PortMappings)
-}
-
 func ruleHealthChecks(_ *Config, a *core.App, v *violations) {
-	ports, mesos := portCount(a), 0
+	ports, mesos := len(a.ServicePorts()), 0
 	docker := a.Container != nil && a.Container.Type == "DOCKER"
 	for i, h := range a.HealthChecks {
 		at := fmt.Sprintf("/healthChecks(%d)", i)
@@ -206,7 +198,7 @@ func ruleCheck(_ *Config, a *core.App, v *violations) {
 	if kinds != 1 {
 		v.Add("/check", "a check must have exactly one of exec, http and tcp")
 	}
-	ports := portCount(a)
+	ports := len(a.ServicePorts())
 	if ported && (index != nil && *index >= ports || index == nil && port == nil && ports != 1) {
 		v.Add("/check", "check port index must address an element of the ports array or container port mappings.")
 	}
@@ -219,10 +211,9 @@ func ruleReadiness(_ *Config, a *core.App, v *violations) {
 	if n := len(a.ReadinessChecks); n > 1 {
 		v.Add("/readinessChecks/size", fmt.Sprintf("got %d, expected 1 or less", n))
 	}
-	names := portNames(a)
 	for i, r := range a.ReadinessChecks {
 		at := fmt.Sprintf("/readinessChecks(%d)", i)
-		if !slices.Contains(names, r.PortName) {
+		if a.PortIndex(r.PortName) < 0 {
 			v.Add(at+"/portName", "No port definition reference for portName "+r.PortName)
 		}
 		if r.TimeoutSeconds >= r.IntervalSeconds {
@@ -230,22 +221,4 @@ func ruleReadiness(_ *Config, a *core.App, v *violations) {
 				r.IntervalSeconds))
 		}
 	}
-}
-
-func portNames(a *core.App) []string {
-	var out []string
-	if a.HostNetworking() {
-		for _, p := range a.PortDefinitions {
-			if p.Name != nil {
-				out = append(out, *p.Name)
-			}
-		}
-		return out
-	}
-	for _, p := range a.Container.PortMappings {
-		if p.Name != nil {
-			out = append(out, *p.Name)
-		}
-	}
-	return out
 }

@@ -85,33 +85,10 @@ func (c *Config) everything(role string) (all []offers.Resource) {
 
 // anywhere is the definition without what says where it may run.
 func anywhere(spec core.RunSpec) core.RunSpec {
-	disk := func(p *core.PersistentVolume) *core.PersistentVolume {
-		if p == nil {
-			return nil
+	return core.WithWorkload(spec, func(w *core.Workload) {
+		w.Constraints, w.AcceptedRoles = nil, nil
+		for n, v := range w.Volumes {
+			w.Volumes[n].PersistentVolume = &core.PersistentVolume{Type: "root", Size: v.Size}
 		}
-		return &core.PersistentVolume{Type: "root", Size: p.Size}
-	}
-	switch s := spec.(type) {
-	case *core.App:
-		a := *s
-		a.Constraints, a.AcceptedResourceRoles = nil, nil
-		if a.Container != nil {
-			box := *a.Container
-			box.Volumes = slices.Clone(box.Volumes)
-			for i := range box.Volumes {
-				box.Volumes[i].Persistent = disk(box.Volumes[i].Persistent)
-			}
-			a.Container = &box
-		}
-		return &a
-	case *core.Pod:
-		p := *s
-		p.Scheduling.Placement = core.PodPlacement{}
-		p.Volumes = slices.Clone(p.Volumes)
-		for i := range p.Volumes {
-			p.Volumes[i].Persistent = disk(p.Volumes[i].Persistent)
-		}
-		return &p
-	}
-	return spec
+	})
 }
