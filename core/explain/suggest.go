@@ -151,21 +151,23 @@ var amounts = map[offers.Reason]struct{ name, unit string }{
 func (x *explainer) withLess(m *NearMiss, cfg *offers.Config, spec core.RunSpec, fits attempt) bool {
 	var texts []string
 	var kind string
-	lacks, size, less := 0.0, 0.0, spec
+	lacks, size := 0.0, 0.0
 	need := &offers.Need{Spec: spec, Instance: x.inst}
-	for _, l := range offers.Lacks(x.settings(cfg, m.offer), m.offer, m.offer.Resources, need) {
-		a := amounts[l.Reason]
-		text, want := offers.FormatScalar(l.Amount)+" "+a.unit, max(wantOf(spec, a.name), l.Amount)
-		if l.Volume == "" {
-			less = scaled(less, a.name, (want-l.Amount)/want)
-		} else {
-			var v *core.PersistentVolume
-			v, less = withSmallerVolume(less, l.Volume, l.Amount)
-			text, want = text+" of "+diskOf(v)+" for volume "+l.Volume, float64(v.Size)
+	less := core.WithWorkload(spec, func(w *core.Workload) {
+		for _, l := range offers.Lacks(x.settings(cfg, m.offer), m.offer, m.offer.Resources, need) {
+			a := amounts[l.Reason]
+			text, want := offers.FormatScalar(l.Amount)+" "+a.unit, max(wantOf(spec, a.name), l.Amount)
+			if l.Volume == offers.NoVolume {
+				scale(w, a.name, (want-l.Amount)/want)
+			} else {
+				v := &w.Volumes[l.Volume]
+				text, want = text+" of "+diskOf(v.PersistentVolume)+" for volume "+v.Name, float64(v.Size)
+				v.PersistentVolume = smaller(*v.PersistentVolume, l.Amount)
+			}
+			texts, kind = append(texts, text), a.name
+			lacks, size = lacks+l.Amount, size+l.Amount/want
 		}
-		texts, kind = append(texts, text), a.name
-		lacks, size = lacks+l.Amount, size+l.Amount/want
-	}
+	})
 	if len(texts) == 0 || !fits(cfg, less, "it lacks "+strings.Join(texts, " and "), size) {
 		return false
 	}
@@ -188,22 +190,12 @@ func diskOf(v *core.PersistentVolume) string {
 	return text
 }
 
-// withSmallerVolume is the spec with so many MiB less in a persistent volume, and that volume as it was. Without any
-// size the volume is left out: it needs no disk.
-func withSmallerVolume(
-	spec core.RunSpec, name string, less float64,
-) (was *core.PersistentVolume, smaller core.RunSpec) {
-	smaller = core.WithWorkload(spec, func(w *core.Workload) {
-		for n := range w.Volumes {
-			if v := &w.Volumes[n]; v.Name == name {
-				was, v.PersistentVolume = v.PersistentVolume, new(*v.PersistentVolume)
-				if v.Size -= int64(math.Ceil(less)); v.Size <= 0 {
-					v.PersistentVolume = nil
-				}
-			}
-		}
-	})
-	return was, smaller
+// smaller is a volume with so many MiB less. Without any size it is nil, and left out: it needs no disk.
+func smaller(v core.PersistentVolume, less float64) *core.PersistentVolume {
+	if v.Size -= int64(math.Ceil(less)); v.Size <= 0 {
+		return nil
+	}
+	return &v
 }
 
 // wantOf is how much of a scalar one instance asks for.
@@ -212,15 +204,13 @@ func wantOf(spec core.RunSpec, name string) float64 {
 	return *n.Of(name)
 }
 
-// scaled is the spec with so much less of one scalar.
-func scaled(spec core.RunSpec, name string, by float64) core.RunSpec {
+// scale leaves so much of one scalar to each task and to the executor.
+func scale(w *core.Workload, name string, by float64) {
 	cut := func(n *float64) { *n = float64(int64(*n*by*1000)) / 1000 }
-	return core.WithWorkload(spec, func(w *core.Workload) {
-		cut(w.Executor.Of(name))
-		for n := range w.Tasks {
-			cut(w.Tasks[n].Of(name))
-		}
-	})
+	cut(w.Executor.Of(name))
+	for n := range w.Tasks {
+		cut(w.Tasks[n].Of(name))
+	}
 }
 
 func withConstraints(spec core.RunSpec, list ...core.Constraint) core.RunSpec {

@@ -282,6 +282,21 @@ func TestNamedVolumeHelps(t *testing.T) {
 	}
 }
 
+// TestVolumesOfOnePath: an app may have two volumes at one path, and explain tells of each.
+func TestVolumesOfOnePath(t *testing.T) {
+	r := newRig(t)
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/db","role":"db","portDefinitions":[],
+		"container":{"type":"MESOS","volumes":[
+		{"containerPath":"v","mode":"RW","persistent":{"type":"mount","size":20}},
+		{"containerPath":"v","mode":"RW","persistent":{"type":"path","size":10}}]}}`)}})
+	r.give(r.dbOffer("a"))
+	r.wait(1500 * time.Millisecond)
+	const want = "it lacks 20 MiB of disk of type mount for volume v and 10 MiB of disk of type path for volume v"
+	if e := r.explain("/db"); e.Nearest == nil || e.Nearest.Change != want {
+		t.Errorf("%s: %+v", e.Text, e.Nearest)
+	}
+}
+
 // less is plenty of everything but one scalar.
 func less(name string, value float64) []offers.Resource {
 	list := slices.DeleteFunc(plenty(), func(r offers.Resource) bool { return r.Name == name })
