@@ -48,7 +48,7 @@ var mayImport = map[string][]string{
 	"marathonapi/events":           {"core", "marathonapi/auth", "marathonapi/definitions"},
 	"marathonapi/internal/fixture": {},
 	"marathonapi/metrics":          {},
-	"marathonapi/migrate":          {"core", "core/state", "marathonapi/definitions"},
+	"marathonapi/migrate":          {"core", "core/state", "marathonapi/definitions", "offers"},
 	"marathonapi/definitions":      {"core", "offers", "deployments"},
 	"cmd/stadion/cli": {"core", "core/explain", "core/state", "core/words", "marathonapi/client",
 		"marathonapi/auth", "marathonapi/definitions", "marathonapi/jobs", "marathonapi/status", "offers"},

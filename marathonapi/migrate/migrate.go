@@ -45,10 +45,11 @@ type Report struct {
 // named.
 func Build(src Source, force bool) (*state.State, *Report, error) {
 	b := &importer{src: src, st: state.New(), shown: map[core.TaskID]bool{},
+		endpoints: map[core.InstanceID]map[string]int{},
 		r: &Report{agents: map[string]*core.AgentInfo{}, adopted: map[core.PathID]int{},
 			versions: map[core.PathID]map[core.Timestamp]bool{}}}
 	for _, stage := range []func() error{
-		b.info, b.groups, b.pods, b.finishTree, b.agents, b.tasks, b.podInstances, b.oldVersions} {
+		b.info, b.groups, b.pods, b.finishTree, b.agents, b.tasks, b.podInstances, b.oldVersions, b.orderPorts} {
 		if err := stage(); err != nil {
 			return nil, nil, err
 		}
@@ -69,7 +70,8 @@ type importer struct {
 	st          *state.State
 	r           *Report
 	definitions definitions.Config
-	shown       map[core.TaskID]bool // by Marathon
+	shown       map[core.TaskID]bool               // by Marathon
+	endpoints   map[core.InstanceID]map[string]int // host ports of pods, by the name of the endpoint
 	newest      core.Timestamp
 	root        core.RootVersion
 	problems    []error

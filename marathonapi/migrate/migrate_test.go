@@ -118,6 +118,40 @@ func TestBuild(t *testing.T) {
 	}
 }
 
+// TestOrderOfEndpoints: Marathon shows the endpoints of a container in an order of its own; each keeps its port.
+func TestOrderOfEndpoints(t *testing.T) {
+	src := source(`{"name":"e","allocatedHostPort":31500},{"name":"f"}`,
+		`{"name":"f"},{"name":"e","allocatedHostPort":31500}`)
+	src.Version = func(_ core.PathID, pod bool, _ core.Timestamp) ([]byte, error) {
+		if pod { // in which f came first
+			e, f := `{"name":"e","hostPort":0,"containerPort":2}`, `{"name":"f","containerPort":1}`
+			return []byte(strings.Replace(string(src.Pods[1:len(src.Pods)-1]), e+","+f, f+","+e, 1)), nil
+		}
+		return nil, nil
+	}
+	st, _, err := Build(src, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	instances := slices.Collect(st.InstancesOf("/pod"))
+	for n, want := range [][]int{{31500, 0}, {0, 31500}} {
+		if got := instances[n].Tasks[0].HostPorts; !slices.Equal(got, want) {
+			t.Errorf("%s has the ports %v, want %v", instances[n].ID, got, want)
+		}
+	}
+}
+
+// TestAttributeText: what the master lists reads as in an offer, or constraints take one value for two (behaviour.md
+// 5.5.1).
+func TestAttributeText(t *testing.T) {
+	for listed, want := range map[string]string{`"r1"`: "r1", `"a, b"`: "a, b", `2.0`: "2", `1.23456`: "1.235",
+		`"[1-5, 7-9]"`: "[1-5,7-9]", `"{b, a}"`: "{a,b}", `""`: ""} {
+		if got := attributeText([]byte(listed)); got != want {
+			t.Errorf("%s reads %q, want %q", listed, got, want)
+		}
+	}
+}
+
 // What stands in the way of a move without loss is told, all of it at once (U3).
 func TestBuildRefuses(t *testing.T) {
 	for name, c := range map[string]struct {

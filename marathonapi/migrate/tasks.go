@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"stadion/core"
+	"stadion/offers"
 )
 
 // minuteMs makes an incarnation of a time: more than any instance can have had, so that no task id comes twice.
@@ -86,11 +86,18 @@ func (b *importer) agents() error {
 func attributeText(raw json.RawMessage) string {
 	var text string
 	if json.Unmarshal(raw, &text) == nil {
+		if items, isSet := strings.CutPrefix(text, "{"); isSet {
+			sorted := slices.Sorted(strings.SplitSeq(strings.TrimSuffix(items, "}"), ", "))
+			return "{" + strings.Join(sorted, ",") + "}"
+		}
+		if strings.HasPrefix(text, "[") { // ranges, which the master keeps in order
+			return strings.ReplaceAll(text, " ", "")
+		}
 		return text
 	}
 	var number float64
 	if json.Unmarshal(raw, &number) == nil {
-		return strconv.FormatFloat(number, 'f', -1, 64)
+		return offers.FormatScalar(number)
 	}
 	return string(raw)
 }
@@ -312,7 +319,7 @@ func (b *importer) podInstance(t *podInstanceText, spec core.RunSpec, version co
 	i.Agent = b.agent(t.Agent, t.Host, t.Region, t.Zone)
 	i.Reservation = b.reservation(t.ID, t.Volumes)
 	ips := t.addresses()
-	ended := 0
+	ended, ports := 0, map[string]int{}
 	for _, c := range t.Containers {
 		condition := conditionOf(c.Status, version)
 		if c.Task == "" { // not shown of what has ended
@@ -340,7 +347,7 @@ func (b *importer) podInstance(t *podInstanceText, spec core.RunSpec, version co
 			i.Condition = condition
 		}
 		for _, e := range c.Endpoints {
-			task.HostPorts = append(task.HostPorts, e.Port)
+			task.HostPorts, ports[e.Name] = append(task.HostPorts, e.Port), e.Port
 		}
 		i.Tasks = append(i.Tasks, task)
 	}
@@ -357,6 +364,36 @@ func (b *importer) podInstance(t *podInstanceText, spec core.RunSpec, version co
 		i.Goal = core.GoalStopped
 	}
 	b.adopt(i)
+	b.endpoints[i.ID] = ports
+}
+
+// orderPorts puts the host ports of pods into the order of the definitions that they run. Marathon shows endpoints
+// without a host port, and the one that a health check asks, after the others.
+func (b *importer) orderPorts() error {
+	for id, ports := range b.endpoints {
+		i, ok := b.st.Instance(id)
+		if !ok {
+			continue
+		}
+		spec, _ := b.st.SpecAt(i.Spec, i.Version)
+		pod, known := spec.(*core.Pod)
+		if !known {
+			continue
+		}
+		i = i.Clone()
+		for _, c := range pod.Containers {
+			k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Container == c.Name })
+			if k < 0 || len(i.Tasks[k].HostPorts) == 0 { // none are shown of what has ended
+				continue
+			}
+			i.Tasks[k].HostPorts = nil
+			for _, e := range c.Endpoints {
+				i.Tasks[k].HostPorts = append(i.Tasks[k].HostPorts, ports[e.Name])
+			}
+		}
+		b.st.PutInstance(i)
+	}
+	return nil
 }
 
 // addresses are those of all networks.
