@@ -323,13 +323,12 @@ func (a *App) SameAll(o RunSpec) bool {
 	return ok && sameApp(*a, *b)
 }
 
-func sameApp(x, y App) bool {
-	x.Version, y.Version, x.VersionInfo, y.VersionInfo = 0, 0, nil, nil
-	return reflect.DeepEqual(canonical(x), canonical(y))
-}
+func sameApp(x, y App) bool { return reflect.DeepEqual(canonical(x), canonical(y)) }
 
-// canonical makes empty and absent lists equal and set-like lists order-free, so that only real changes count.
+// canonical drops the stamps and makes empty and absent lists equal and set-like lists order-free, so that only real
+// changes count.
 func canonical(a App) App {
+	a.Version, a.VersionInfo = 0, nil
 	a.Constraints = sortedConstraints(a.Constraints)
 	a.Dependencies = sortedPaths(a.Dependencies)
 	a.HealthChecks = sortedChecks(a.HealthChecks)

@@ -302,14 +302,12 @@ func (p *Pod) SameAll(o RunSpec) bool {
 	return ok && samePod(*p, *q)
 }
 
-func samePod(x, y Pod) bool {
-	x.Version, y.Version, x.VersionInfo, y.VersionInfo = 0, 0, nil, nil
-	return reflect.DeepEqual(canonicalPod(x), canonicalPod(y))
-}
+func samePod(x, y Pod) bool { return reflect.DeepEqual(canonicalPod(x), canonicalPod(y)) }
 
-// canonicalPod makes empty and absent collections equal and constraints order-free. Collections inside containers
-// are normalised at the edge already.
+// canonicalPod drops the stamps and makes empty and absent collections equal and constraints order-free. Collections
+// inside containers are normalised at the edge already.
 func canonicalPod(p Pod) Pod {
+	p.Version, p.VersionInfo = 0, nil
 	p.Labels, p.Environment, p.Secrets = nilMap(p.Labels), nilMap(p.Environment), nilMap(p.Secrets)
 	p.Volumes, p.Networks = nilSlice(p.Volumes), nilSlice(p.Networks)
 	p.Scheduling.Placement.AcceptedResourceRoles = nilSlice(p.Scheduling.Placement.AcceptedResourceRoles)

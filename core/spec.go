@@ -72,6 +72,17 @@ type RunSpec interface {
 	HasReadinessChecks() bool
 }
 
+// Canonical is a spec in the form in which SameAll compares it (behaviour.md 1.4).
+func Canonical(spec RunSpec) RunSpec {
+	switch s := spec.(type) {
+	case *App:
+		return new(canonical(*s))
+	case *Pod:
+		return new(canonicalPod(*s))
+	}
+	return spec
+}
+
 // ConfigRef names one configuration of a spec: scaling keeps it, a config change makes a new one (behaviour.md 4.3).
 type ConfigRef struct {
 	Spec         PathID

@@ -56,9 +56,6 @@ func DryRun(now core.Tree, u *Update, view func(id core.PathID, target core.RunS
 	return out, nil
 }
 
-// setLike are the fields whose order does not matter (behaviour.md 1.4).
-var setLike = []string{"constraints", "dependencies"}
-
 // ChangedFields lists the top-level JSON fields in which two definitions differ, sorted. Version stamps are no
 // difference, nor is the order of set-like lists, nor an empty list or map against an absent one.
 func ChangedFields(old, s core.RunSpec) ([]string, error) {
@@ -89,7 +86,7 @@ func ChangedFields(old, s core.RunSpec) ([]string, error) {
 }
 
 func fieldsOf(s core.RunSpec) (map[string]json.RawMessage, error) {
-	b, err := json.Marshal(s)
+	b, err := json.Marshal(core.Canonical(s))
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", s.SpecID(), err)
 	}
@@ -97,30 +94,10 @@ func fieldsOf(s core.RunSpec) (map[string]json.RawMessage, error) {
 	if err := json.Unmarshal(b, &out); err != nil {
 		return nil, fmt.Errorf("take %s apart: %w", s.SpecID(), err)
 	}
-	delete(out, "version")
-	delete(out, "versionInfo")
 	for name, v := range out {
 		if e := string(v); e == "[]" || e == "{}" || e == "null" {
 			delete(out, name)
 		}
 	}
-	for _, name := range setLike {
-		if v, ok := out[name]; ok {
-			sorted, err := sortList(v)
-			if err != nil {
-				return nil, fmt.Errorf("sort %s of %s: %w", name, s.SpecID(), err)
-			}
-			out[name] = sorted
-		}
-	}
 	return out, nil
-}
-
-func sortList(b json.RawMessage) (json.RawMessage, error) {
-	var list []json.RawMessage
-	if err := json.Unmarshal(b, &list); err != nil {
-		return nil, err
-	}
-	slices.SortFunc(list, func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
-	return json.Marshal(list)
 }

@@ -72,7 +72,15 @@ func TestChangedFields(t *testing.T) {
 	if got, err := ChangedFields(a, b); err != nil || !slices.Equal(got, []string{"user"}) {
 		t.Errorf("%v %v", got, err)
 	}
+	a.HealthChecks = []core.HealthCheck{{Protocol: "TCP"}, {Protocol: "HTTP"}}
+	b.HealthChecks = []core.HealthCheck{a.HealthChecks[1], a.HealthChecks[0]}
+	if got, err := ChangedFields(a, b); err != nil || !slices.Equal(got, []string{"user"}) {
+		t.Errorf("health checks are a set: %v %v", got, err)
+	}
 	p, q := pod("/p", 1), pod("/p", 2)
+	unique, spread := core.PodConstraint{FieldName: "h", Operator: "UNIQUE"}, core.PodConstraint{FieldName: "r"}
+	p.Scheduling.Placement.Constraints = []core.PodConstraint{unique, spread}
+	q.Scheduling.Placement.Constraints = []core.PodConstraint{spread, unique}
 	if got, err := ChangedFields(p, q); err != nil || !slices.Equal(got, []string{"scaling"}) {
 		t.Errorf("%v %v", got, err)
 	}
