@@ -21,22 +21,27 @@ func NewInstanceID(spec PathID, uuid string) InstanceID {
 	return InstanceID(spec.SafePath() + ".instance-" + uuid)
 }
 
-var instanceForm = regexp.MustCompile(`^(.+)\.(instance-|marathon-)([^\.]+)$`)
-
 // ParseInstanceID checks the form of an instance id and reports whether it is one.
 func ParseInstanceID(s string) (InstanceID, bool) {
-	return InstanceID(s), instanceForm.MatchString(s)
+	path, _ := InstanceID(s).split()
+	return InstanceID(s), path != "" && !strings.Contains(path, "\n")
+}
+
+// split takes the id apart at its last dot, as names of specs may hold the marker too. Both parts are empty where it
+// has another form.
+func (i InstanceID) split() (safePath, uuid string) {
+	at := strings.LastIndexByte(string(i), '.')
+	marker, uuid, _ := strings.Cut(string(i[at+1:]), "-")
+	if at <= 0 || uuid == "" || marker != "instance" && marker != "marathon" {
+		return "", ""
+	}
+	return string(i[:at]), uuid
 }
 
 // Spec is the id of the spec the instance belongs to.
 func (i InstanceID) Spec() PathID {
-	const marker = ".instance-"
-	if at := strings.LastIndex(string(i), marker); at > 0 && at+len(marker) < len(i) &&
-		strings.IndexByte(string(i[at+len(marker):]), '.') < 0 {
-		return FromSafePath(string(i[:at])) // the form that is made today, without the cost of an expression
-	}
-	if m := instanceForm.FindStringSubmatch(string(i)); m != nil {
-		return FromSafePath(m[1])
+	if path, _ := i.split(); path != "" {
+		return FromSafePath(path)
 	}
 	return ""
 }
@@ -81,24 +86,19 @@ func (t TaskID) Instance() (id InstanceID, ok bool) {
 	return InstanceID(s), true
 }
 
-// parseCurrent takes apart the one form that is made today, without the cost of an expression: this runs for every
-// status update.
+// parseCurrent takes apart the one form that is made today, without the cost of an expression.
 func parseCurrent(s string) (TaskName, bool) {
-	dot := strings.LastIndexByte(s, '.')
-	at := strings.LastIndex(s, ".instance-")
-	if dot < 0 || at <= 0 || dot <= at {
+	id, _ := TaskID(s).Instance()
+	path, uuid := id.split()
+	if path == "" || strings.Contains(uuid, "_") { // in older forms it sets the container off
 		return TaskName{}, false
 	}
-	n, err := strconv.Atoi(s[dot+1:])
-	if err != nil || n < 0 || s[dot+1] == '+' {
+	container, number, _ := strings.Cut(s[len(id)+1:], ".")
+	n, err := strconv.Atoi(number)
+	if err != nil || container == "" {
 		return TaskName{}, false
 	}
-	uuid, container, ok := strings.Cut(s[at+len(".instance-"):dot], ".")
-	if !ok || uuid == "" || container == "" || strings.ContainsAny(uuid, "_.") ||
-		strings.IndexByte(container, '.') >= 0 {
-		return TaskName{}, false
-	}
-	return TaskName{InstanceID(s[:at+len(".instance-")+len(uuid)]), FromSafePath(s[:at]), container, n}, true
+	return TaskName{id, FromSafePath(path), container, n}, true
 }
 
 // ParseTaskID takes a task id apart, trying the forms of behaviour.md 6.1 from the newest to the oldest.

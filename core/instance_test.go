@@ -43,6 +43,17 @@ func TestParsersAgree(t *testing.T) {
 	}
 }
 
+// TestInstanceIDForms: both forms of behaviour.md 6.1 are read from their end, and nothing else is an instance.
+func TestInstanceIDForms(t *testing.T) {
+	for s, want := range map[string]PathID{"a_b.instance-1-2": "/a/b", "a.b.marathon-1": "/a.b",
+		"a.instance-1.marathon-2": "/a.instance-1", "a.instance-": "", ".instance-1": "", "instance-1": "",
+		"a.instance-1._app": "", "a.instances-1": "", "a.instance": "", "": ""} {
+		if id, ok := ParseInstanceID(s); ok != (want != "") || id.Spec() != want {
+			t.Errorf("%q: %v, of %q", s, ok, id.Spec())
+		}
+	}
+}
+
 // TestGoalsAndConditions: nothing leaves Decommissioned (E.1 5); a terminal condition is only left by a relaunch (I10).
 func TestGoalsAndConditions(t *testing.T) {
 	if GoalDecommissioned.MayBecome(GoalRunning) || !GoalStopped.MayBecome(GoalRunning) ||
