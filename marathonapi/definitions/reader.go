@@ -64,18 +64,21 @@ func (o object) require(name string) bool {
 	return false
 }
 
-func (o object) text(name, def string) string {
+// typed reads a field that is of one of JSON's types. key is the violation where it is of another.
+func typed[T any](o object, name string, def T, key string) T {
 	v, ok := o.get(name)
 	if !ok {
 		return def
 	}
-	s, ok := v.(string)
+	t, ok := v.(T)
 	if !ok {
-		o.fail(name, errString)
+		o.fail(name, key)
 		return def
 	}
-	return s
+	return t
 }
+
+func (o object) text(name, def string) string { return typed(o, name, def, errString) }
 
 func (o object) optText(name string) *string {
 	if v, ok := o.get(name); ok {
@@ -89,15 +92,11 @@ func (o object) optText(name string) *string {
 
 // requireText reports a required text that is absent; null counts as a value of the wrong type.
 func (o object) requireText(name string) bool {
-	if o.has(name) {
-		return true
-	}
-	if _, given := o.m[name]; given {
+	if v, given := o.m[name]; given && v == nil {
 		o.fail(name, errString)
-	} else {
-		o.missing(name)
+		return false
 	}
-	return false
+	return o.require(name)
 }
 
 func (o object) requiredText(name string) string {
@@ -107,18 +106,7 @@ func (o object) requiredText(name string) string {
 	return o.text(name, "")
 }
 
-func (o object) boolean(name string, def bool) bool {
-	v, ok := o.get(name)
-	if !ok {
-		return def
-	}
-	b, ok := v.(bool)
-	if !ok {
-		o.fail(name, errBoolean)
-		return def
-	}
-	return b
-}
+func (o object) boolean(name string, def bool) bool { return typed(o, name, def, errBoolean) }
 
 func (o object) optBoolean(name string) *bool {
 	if !o.has(name) {
@@ -229,18 +217,7 @@ func (o object) child(name string) (object, bool) {
 }
 
 // list reads an array field; nil when it is absent or of another type.
-func (o object) list(name string) []any {
-	v, ok := o.get(name)
-	if !ok {
-		return nil
-	}
-	l, ok := v.([]any)
-	if !ok {
-		o.fail(name, errArray)
-		return nil
-	}
-	return l
-}
+func (o object) list(name string) []any { return typed[[]any](o, name, nil, errArray) }
 
 // objects reads an array of objects; nil only when the field is absent.
 func objects[T any](o object, name string, read func(object) T) []T {
