@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 )
 
 // App is the normalised definition of an app. Its JSON is what the API shows and what the store keeps; fields stand
@@ -67,6 +68,11 @@ const (
 
 // HasPattern tells whether the value is a regular expression, whose cost is bounded (Patterns).
 func (c Constraint) HasPattern() bool { return c.Operator == Like || c.Operator == Unlike }
+
+// Text is the constraint as people read it: "rack GROUP_BY 3".
+func (c Constraint) Text() string {
+	return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
+}
 
 // MarshalJSON writes the list form.
 func (c Constraint) MarshalJSON() ([]byte, error) {

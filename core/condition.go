@@ -1,6 +1,9 @@
 package core
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Goal is what we want of an instance. Allowed moves: Running ⇄ Stopped → Decommissioned, and Running →
 // Decommissioned; nothing leaves Decommissioned (behaviour.md E.1, 5).
@@ -19,12 +22,8 @@ func (g Goal) String() string { return goalNames[g] }
 
 // ParseGoal reads the text form.
 func ParseGoal(s string) (Goal, bool) {
-	for i, n := range goalNames {
-		if n == s {
-			return Goal(i), true
-		}
-	}
-	return 0, false
+	i := slices.Index(goalNames[:], s)
+	return Goal(max(i, 0)), i >= 0
 }
 
 // MayBecome reports whether the goal may change to g.
@@ -60,12 +59,8 @@ func (c Condition) String() string { return conditionNames[c] }
 
 // ParseCondition reads the text form.
 func ParseCondition(s string) (Condition, bool) {
-	for i, n := range conditionNames {
-		if n == s {
-			return Condition(i), true
-		}
-	}
-	return 0, false
+	i := slices.Index(conditionNames[:], s)
+	return Condition(max(i, 0)), i >= 0
 }
 
 // MarshalText writes the text form.

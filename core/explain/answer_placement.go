@@ -105,7 +105,7 @@ func constraintsInWords(all []core.Constraint) string {
 		case c.HasValue && (c.Operator == "IS" || c.Operator == "CLUSTER" || c.Operator == core.Like):
 			texts = append(texts, c.Field+" "+c.Value)
 		default:
-			texts = append(texts, "a place by "+nameOf(c))
+			texts = append(texts, "a place by "+c.Text())
 		}
 	}
 	return cmp.Or(words.Cut(strings.Join(texts, " and "), maxMessage), "the home region")

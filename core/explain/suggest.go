@@ -122,7 +122,7 @@ func (x *explainer) relaxConstraints(o *offers.Offer, cfg *offers.Config, spec c
 	for _, c := range spec.PlacementConstraints() {
 		why := x.try(&home, withConstraints(spec, c), o, o.Resources, x.placed).Reasons
 		if slices.Contains(why, offers.UnfulfilledConstraint) {
-			unmet = append(unmet, nameOf(c))
+			unmet = append(unmet, c.Text())
 		} else {
 			met = append(met, c)
 		}
@@ -135,10 +135,6 @@ func (x *explainer) relaxConstraints(o *offers.Offer, cfg *offers.Config, spec c
 	change, size := "drop the constraint "+strings.Join(unmet, " and the constraint "),
 		sizeConstraint*float64(len(unmet))
 	return fits(cfg, rest, change, size) || fits(&home, rest, change+" and "+region, size+sizeConstraint)
-}
-
-func nameOf(c core.Constraint) string {
-	return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
 }
 
 // amounts names the resource behind a reason and how to tell of it.
@@ -185,7 +181,7 @@ func diskOf(v *core.PersistentVolume) string {
 		text += fmt.Sprintf(" up to maxSize %d", *v.MaxSize)
 	}
 	for _, c := range v.Constraints {
-		text += " with " + nameOf(c)
+		text += " with " + c.Text()
 	}
 	return text
 }

@@ -32,9 +32,7 @@ func facts(spec core.RunSpec) []Fact {
 		all = append(all, factOf("Containers", s.Containers, func(c core.PodContainer) string { return c.Name }))
 	}
 	all = append(all, fact("Each has", each),
-		factOf("Placement", spec.PlacementConstraints(), func(c core.Constraint) string {
-			return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
-		}),
+		factOf("Placement", spec.PlacementConstraints(), core.Constraint.Text),
 		factOf("Depends on", spec.DependsOn(), func(id core.PathID) string { return string(id) }))
 	return slices.DeleteFunc(all, func(f Fact) bool { return f.Text == "" })
 }
