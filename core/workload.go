@@ -1,6 +1,9 @@
 package core
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // Workload is what one instance asks of an agent, in the same words for apps and pods. This file is the one place that
 // knows where either keeps these things. A workload is made when it is asked for and never stored; its lists and maps
@@ -50,6 +53,14 @@ func WithWorkload(spec RunSpec, change func(*Workload)) RunSpec {
 		return s.withWorkload(w)
 	}
 	return spec
+}
+
+// WithLabel is a copy of a spec in which a label has the given value.
+func WithLabel(spec RunSpec, name, value string) RunSpec {
+	labels := map[string]string{}
+	maps.Copy(labels, spec.SpecLabels())
+	labels[name] = value
+	return WithWorkload(spec, func(w *Workload) { w.Labels = labels })
 }
 
 func (a *App) withWorkload(w Workload) *App {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -164,10 +163,7 @@ func (c *changer) moved(tree core.Tree, spec core.RunSpec) (core.RunSpec, error)
 	if spec.Resident() {
 		return nil, core.NotValid("/ids", string(spec.SpecID())+" has persistent volumes, and their data does not move")
 	}
-	labels := map[string]string{}
-	maps.Copy(labels, spec.SpecLabels())
-	labels[offers.LabelEngine] = c.Value
-	return c.edited(tree, spec, "labels", labels)
+	return c.edited(tree, spec, "labels", core.WithLabel(spec, offers.LabelEngine, c.Value).SpecLabels())
 }
 
 func (c *changer) set(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {

@@ -2,7 +2,6 @@ package explain
 
 import (
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -107,7 +106,7 @@ func (x *explainer) relax(
 	case offers.DeclinedScarceResources:
 		free := *cfg
 		free.GPUBehavior = "unrestricted"
-		labelled := withLabel(spec, "GPU_SCHEDULING_BEHAVIOR", "unrestricted")
+		labelled := core.WithLabel(spec, "GPU_SCHEDULING_BEHAVIOR", "unrestricted")
 		return fits(&free, labelled, "let it use agents with GPUs", sizeConstraint)
 	}
 	return x.withLess(m, cfg, spec, fits)
@@ -294,11 +293,4 @@ func withAnyPorts(spec core.RunSpec) core.RunSpec {
 
 func anyRole(spec core.RunSpec) core.RunSpec {
 	return core.WithWorkload(spec, func(w *core.Workload) { w.AcceptedRoles = []string{"*", spec.SpecRole()} })
-}
-
-func withLabel(spec core.RunSpec, name, value string) core.RunSpec {
-	labels := map[string]string{}
-	maps.Copy(labels, spec.SpecLabels())
-	labels[name] = value
-	return core.WithWorkload(spec, func(w *core.Workload) { w.Labels = labels })
 }

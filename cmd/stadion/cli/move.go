@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -173,16 +172,10 @@ func (m *mover) plan(ctx context.Context, s spec) (*plan, error) {
 
 // put sends the definition with its new engine.
 func (m *mover) put(ctx context.Context, s core.RunSpec, query string) (*client.Response, error) {
-	labels := maps.Clone(s.SpecLabels())
-	if labels == nil {
-		labels = make(map[string]string)
-	}
-	labels[offers.LabelEngine] = m.to
-	to, body := path("/v2/apps", s.SpecID()), any(map[string]any{"labels": labels})
-	if pod, ok := s.(*core.Pod); ok { // there are no partial updates of pods
-		p := *pod
-		p.Labels = labels
-		to, body = path("/v2/pods", s.SpecID()), &p
+	s = core.WithLabel(s, offers.LabelEngine, m.to)
+	to, body := path("/v2/apps", s.SpecID()), any(map[string]any{"labels": s.SpecLabels()})
+	if s.IsPod() { // there are no partial updates of pods
+		to, body = path("/v2/pods", s.SpecID()), s
 	}
 	res, err := m.api.Send(ctx, http.MethodPut, to+query, body)
 	if err == nil {
