@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"strings"
 )
 
 // App is the normalised definition of an app. Its JSON is what the API shows and what the store keeps; fields stand
@@ -67,6 +68,11 @@ const (
 
 // HasPattern tells whether the value is a regular expression, whose cost is bounded (Patterns).
 func (c Constraint) HasPattern() bool { return c.Operator == Like || c.Operator == Unlike }
+
+// Text is the constraint as people read it: "rack GROUP_BY 3".
+func (c Constraint) Text() string {
+	return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
+}
 
 // MarshalJSON writes the list form.
 func (c Constraint) MarshalJSON() ([]byte, error) {
@@ -323,13 +329,12 @@ func (a *App) SameAll(o RunSpec) bool {
 	return ok && sameApp(*a, *b)
 }
 
-func sameApp(x, y App) bool {
-	x.Version, y.Version, x.VersionInfo, y.VersionInfo = 0, 0, nil, nil
-	return reflect.DeepEqual(canonical(x), canonical(y))
-}
+func sameApp(x, y App) bool { return reflect.DeepEqual(canonical(x), canonical(y)) }
 
-// canonical makes empty and absent lists equal and set-like lists order-free, so that only real changes count.
+// canonical drops the stamps and makes empty and absent lists equal and set-like lists order-free, so that only real
+// changes count.
 func canonical(a App) App {
+	a.Version, a.VersionInfo = 0, nil
 	a.Constraints = sortedConstraints(a.Constraints)
 	a.Dependencies = sortedPaths(a.Dependencies)
 	a.HealthChecks = sortedChecks(a.HealthChecks)

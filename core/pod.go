@@ -275,6 +275,10 @@ func (p *Pod) HostNetworking() bool {
 	return len(p.Networks) == 0 || p.Networks[0].Mode == NetworkHost
 }
 
+// NeedsHostPorts reports whether every endpoint gets a host port, as it does outside container networks (behaviour.md
+// 11.3).
+func (p *Pod) NeedsHostPorts() bool { return p.HostNetworking() || p.Networks[0].Mode == NetworkBridge }
+
 // SameConfig compares what restarts instances (behaviour.md 1.4): everything but instances, versions,
 // executorResources, unreachableStrategy, killSelection and legacySharedCgroups (D-05).
 func (p *Pod) SameConfig(o RunSpec) bool {
@@ -298,14 +302,12 @@ func (p *Pod) SameAll(o RunSpec) bool {
 	return ok && samePod(*p, *q)
 }
 
-func samePod(x, y Pod) bool {
-	x.Version, y.Version, x.VersionInfo, y.VersionInfo = 0, 0, nil, nil
-	return reflect.DeepEqual(canonicalPod(x), canonicalPod(y))
-}
+func samePod(x, y Pod) bool { return reflect.DeepEqual(canonicalPod(x), canonicalPod(y)) }
 
-// canonicalPod makes empty and absent collections equal and constraints order-free. Collections inside containers
-// are normalised at the edge already.
+// canonicalPod drops the stamps and makes empty and absent collections equal and constraints order-free. Collections
+// inside containers are normalised at the edge already.
 func canonicalPod(p Pod) Pod {
+	p.Version, p.VersionInfo = 0, nil
 	p.Labels, p.Environment, p.Secrets = nilMap(p.Labels), nilMap(p.Environment), nilMap(p.Secrets)
 	p.Volumes, p.Networks = nilSlice(p.Volumes), nilSlice(p.Networks)
 	p.Scheduling.Placement.AcceptedResourceRoles = nilSlice(p.Scheduling.Placement.AcceptedResourceRoles)

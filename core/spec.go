@@ -72,6 +72,17 @@ type RunSpec interface {
 	HasReadinessChecks() bool
 }
 
+// Canonical is a spec in the form in which SameAll compares it (behaviour.md 1.4).
+func Canonical(spec RunSpec) RunSpec {
+	switch s := spec.(type) {
+	case *App:
+		return new(canonical(*s))
+	case *Pod:
+		return new(canonicalPod(*s))
+	}
+	return spec
+}
+
 // ConfigRef names one configuration of a spec: scaling keeps it, a config change makes a new one (behaviour.md 4.3).
 type ConfigRef struct {
 	Spec         PathID
@@ -80,69 +91,3 @@ type ConfigRef struct {
 
 // RefOf is the configuration reference of a spec.
 func RefOf(s RunSpec) ConfigRef { return ConfigRef{s.SpecID(), s.Stamps().LastConfigChangeAt} }
-
-// Images are those of the containers of a spec.
-func Images(spec RunSpec) (images []string) {
-	switch s := spec.(type) {
-	case *App:
-		if s.Container != nil && s.Container.Docker != nil {
-			images = append(images, s.Container.Docker.Image)
-		}
-	case *Pod:
-		for n := range s.Containers {
-			if image := s.Containers[n].Image; image != nil {
-				images = append(images, image.ID)
-			}
-		}
-	}
-	return images
-}
-
-// Needs is what one instance of a spec asks for, without its volumes; of a pod with its executor.
-func Needs(spec RunSpec) (sum Amount) {
-	add := func(cpus, mem, disk Num, gpus int) {
-		sum = Amount{sum.CPUs + float64(cpus), sum.Mem + float64(mem), sum.Disk + float64(disk),
-			sum.GPUs + float64(gpus)}
-	}
-	switch s := spec.(type) {
-	case *App:
-		add(s.CPUs, s.Mem, s.Disk, s.GPUs)
-	case *Pod:
-		add(s.ExecutorResources.CPUs, s.ExecutorResources.Mem, s.ExecutorResources.Disk, 0)
-		for n := range s.Containers {
-			r := &s.Containers[n].Resources
-			add(r.CPUs, r.Mem, r.Disk, r.GPUs)
-		}
-	}
-	return sum
-}
-
-// WithHostPorts is a copy of a spec whose port mappings or endpoints have the host ports that f makes of their present
-// host and container ports. nil stands for no port.
-func WithHostPorts(spec RunSpec, f func(host, container *int) *int) RunSpec {
-	switch s := spec.(type) {
-	case *App:
-		app := *s
-		if s.Container != nil {
-			app.Container = new(*s.Container)
-			mappings := slices.Clone(s.Container.PortMappings)
-			for n, m := range mappings {
-				mappings[n].HostPort = f(m.HostPort, &m.ContainerPort)
-			}
-			app.Container.PortMappings = mappings
-		}
-		return &app
-	case *Pod:
-		pod := *s
-		pod.Containers = slices.Clone(s.Containers)
-		for k := range pod.Containers {
-			endpoints := slices.Clone(s.Containers[k].Endpoints)
-			for n, e := range endpoints {
-				endpoints[n].HostPort = f(e.HostPort, e.ContainerPort)
-			}
-			pod.Containers[k].Endpoints = endpoints
-		}
-		return &pod
-	}
-	return spec
-}
