@@ -22,11 +22,19 @@ const (
 // time; and when more than half of all instances vanish within a minute. It ends when they are there again, or when
 // somebody says so.
 type safeMode struct {
-	lost map[core.InstanceID]core.Timestamp // when instances vanished that have not come back
-	mass bool                               // too many of them did at once
+	lost map[core.InstanceID]loss // instances that vanished and have not come back
+	mass bool                     // too many of them did at once
+	all  int                      // of so many; replacements are not among them
 }
 
-func (s *safeMode) init() { s.lost = make(map[core.InstanceID]core.Timestamp) }
+// loss is the vanishing of one instance.
+type loss struct {
+	at      core.Timestamp
+	tasks   []core.Task // a later launch of the instance is not its return
+	running int         // instances of all specs before it
+}
+
+func (s *safeMode) init() { s.lost = make(map[core.InstanceID]loss) }
 
 // masterDoubt is whether a master is the one that runs our tasks.
 type masterDoubt struct {
@@ -121,31 +129,33 @@ func (m *Machine) vanished(old, i *core.Instance) {
 		return
 	}
 	s := &m.safe
-	s.lost[i.ID] = m.now
-	if s.mass {
+	_, running := m.st.Totals()
+	s.lost[i.ID] = loss{m.now, i.Tasks, running + 1}
+	if s.mass || len(s.lost) < m.cfg.MassLossMin || 2*len(s.lost) <= running { // not enough, however recent
 		return
 	}
-	if len(s.lost) >= m.cfg.MassLossMin { // the rest would not be enough
-		for old, at := range s.lost {
-			if m.now >= at+massLossMs {
-				delete(s.lost, old)
-			}
+	s.all = 0
+	for id, l := range s.lost {
+		if m.now >= l.at+massLossMs {
+			delete(s.lost, id)
+		} else {
+			s.all = max(s.all, l.running)
 		}
 	}
-	if _, running := m.st.Totals(); len(s.lost) >= m.cfg.MassLossMin && len(s.lost) > running {
+	if len(s.lost) >= m.cfg.MassLossMin && 2*len(s.lost) > s.all {
 		s.mass = true
 		m.tellSafeMode()
 	}
 }
 
-// returned notes an instance that is there; when most of the lost ones are, safe mode ends.
-func (m *Machine) returned(id core.InstanceID) {
+// returned notes a task that lives, also one that was given up; when no more than half are missing, safe mode ends.
+func (m *Machine) returned(id core.InstanceID, task core.TaskID) {
 	s := &m.safe
-	if len(s.lost) == 0 {
+	if !slices.ContainsFunc(s.lost[id].tasks, func(t core.Task) bool { return t.ID == task }) {
 		return
 	}
 	delete(s.lost, id)
-	if _, running := m.st.Totals(); s.mass && len(s.lost) <= running {
+	if s.mass && 2*len(s.lost) <= s.all {
 		s.mass = false
 		clear(s.lost)
 		m.leaveSafeMode()

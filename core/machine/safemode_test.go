@@ -139,3 +139,40 @@ func TestMassLoss(t *testing.T) {
 		})
 	}
 }
+
+// TestMassLossAmongReplacements: what was launched in the place of the first lost instances neither hides the loss nor
+// ends safe mode. Their own return does, also that of tasks which were given up.
+func TestMassLossAmongReplacements(t *testing.T) {
+	for _, lostAs := range []string{"TASK_UNREACHABLE", "TASK_GONE"} {
+		for _, runFirst := range []bool{true, false} {
+			r := newRig(t)
+			ids := r.running(`{"id":"/web","instances":40,"backoffSeconds":0}`)
+			var tasks []core.TaskID
+			lose := func(ids []core.InstanceID) {
+				for _, id := range ids {
+					tasks = append(tasks, r.get(id).Tasks[0].ID)
+					r.status(id, lostAs)
+				}
+			}
+			lose(ids[:20])
+			r.wait(time.Second)
+			if n := len(launches(r.offer("b"))); n != 20 {
+				t.Fatalf("%s: %d replacements", lostAs, n)
+			}
+			if runFirst {
+				r.up("/web", "b")
+			}
+			lose(ids[20:30])
+			r.up("/web", "b")
+			if _, safe := r.m.st.SafeMode(); !safe || r.m.st.Counts("/web").Running != 30 {
+				t.Fatalf("%s, running first %v: safe mode %v, %+v", lostAs, runFirst, safe, r.m.st.Counts("/web"))
+			}
+			for _, task := range tasks[:10] {
+				r.do(EngineEvent{Event: offers.StatusUpdate{TaskID: task, State: "TASK_RUNNING", Timestamp: r.now}})
+			}
+			if _, safe := r.m.st.SafeMode(); safe {
+				t.Errorf("%s, running first %v: still in safe mode when half is there", lostAs, runFirst)
+			}
+		}
+	}
+}

@@ -34,6 +34,9 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 		return
 	}
 	cond := conditionOf(u)
+	if lives(cond) {
+		m.returned(name.Instance, u.TaskID)
+	}
 	i, ok := m.st.Instance(name.Instance)
 	if !ok {
 		if i = m.restoreExpunged(name.Instance, u.TaskID, cond); i == nil {
@@ -111,6 +114,7 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 		if lives(cond) && (old.Condition.Lost() || len(u.UUID) == 0) {
 			m.log(true, i.Spec, "task %s, which was %s, is %s: killing it", u.TaskID, old.Condition, u.State)
 			m.call(from, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
+			m.returned(i.ID, u.TaskID)
 		}
 		return
 	}
@@ -242,7 +246,7 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 	if broke || c.Condition == core.Unreachable {
 		m.vanished(old, c)
 	} else if lives(c.Condition) {
-		m.returned(c.ID)
+		m.returned(c.ID, u.TaskID)
 	}
 	switch {
 	case c.Condition == core.Running && old.Condition != core.Running:
