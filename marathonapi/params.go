@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -16,6 +17,9 @@ const paramDryRun = "dryRun"
 
 // switches are the parameters of changes that are true or false.
 var switches = map[string]bool{paramDryRun: true, "force": true, "partialUpdate": true, "scale": true, "wipe": true}
+
+// misjoined finds a parameter that follows another one after something else than &.
+var misjoined = regexp.MustCompile(`[?;]([\w-]+)=`)
 
 // embeds tells whether the client asks for a part of the answer that is not there unasked.
 func (r *request) embeds(what string) bool { return slices.Contains(r.QueryParams()["embed"], what) }
@@ -29,6 +33,12 @@ func (t *Route) checkQuery(q url.Values) (dry bool, err error) {
 	}
 	known := append([]string{paramDryRun}, t.Query...)
 	for _, name := range slices.Sorted(maps.Keys(q)) {
+		for _, m := range misjoined.FindAllStringSubmatch(strings.Join(q[name], ""), -1) {
+			if slices.ContainsFunc(known, func(k string) bool { return misspelt(m[1], k) }) {
+				return false, unclearQuery("The query parameter %s is part of the value of %s: write & before it.",
+					m[1], name)
+			}
+		}
 		if !slices.Contains(known, name) {
 			if n := slices.IndexFunc(known, func(k string) bool { return misspelt(name, k) }); n >= 0 {
 				return false, unclearQuery("Unknown query parameter %s: write %s.", name, known[n])

@@ -57,7 +57,8 @@ func TestProtectiveParametersAreNotGuessed(t *testing.T) {
 		method, path, _ := strings.Cut(path, " ")
 		queries := []string{"dryRun=1", "dryRun", "dryRun=", "dryRun=yes", "dryRun=true%20", "dryrun=true",
 			"dry-run=true", "dry_run=true", "DryRun=false", "dry=true", "dry-run-only=true",
-			"dryRun=false&dryRun=true", "dryRun=true&dryRun=false"}
+			"dryRun=false&dryRun=true", "dryRun=true&dryRun=false", "force=true?dryRun=true", "x=1;dryRun=true",
+			"x=1?dry_run=true"}
 		for _, known := range route.Query {
 			queries = append(queries, strings.ToUpper(known)+"=true", known[:1]+"_"+known[1:]+"=x",
 				known[:1]+"-"+known[1:],

@@ -119,6 +119,7 @@ func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-ap
 		t.Fatal(err)
 	}
 	for query, want := range map[string]string{"restore=file:///no/such/file": "/no/such/file",
+		"restore=file:///dev/zero":      "device",
 		"restore=file://" + cut:         "damaged",
 		"restore=file://" + t.TempDir(): "directory", "backup=file:///no/such/place/b": "/no/such/place",
 		"backup=file://" + t.TempDir(): "not a file"} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"path/filepath"
 
 	"go.uber.org/zap"
@@ -38,6 +39,9 @@ func checkBackupRequest(backup, restore string) error {
 	file, err := localFile(restore)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
+	}
+	if there, err := os.Stat(file); err == nil && !there.Mode().IsRegular() { // a pipe may never end, and is read once
+		return fmt.Errorf("restore from %s: it is a directory, a pipe or a device, not a file", file)
 	}
 	_, err = store.ReadBackupFile(file)
 	return err
