@@ -47,9 +47,8 @@ func (s *situation) answer() {
 
 // headline says whether anybody notices.
 func (s *situation) headline(serving, old int) string {
-	_, wanted := s.v.Spec(s.Spec)
 	switch {
-	case !wanted:
+	case !s.wanted():
 		return "It is being deleted."
 	case s.Instances == 0:
 		return "It is being suspended."

@@ -46,6 +46,11 @@ func (s *situation) placementAnswer() Answer {
 	for _, m := range s.misses {
 		a.Nearest = append(a.Nearest, Near{m.Host, m.inWords()})
 	}
+	if m := s.Nearest; m != nil && m.lasting {
+		a.Sentence = fmt.Sprintf("No agent offers its ports, for %s. Nearest is %s: %s.", s.since(s.first.QueuedAt),
+			m.Host, m.Change)
+		a.Outlook = ""
+	}
 	if m := s.Nearest; m != nil && m.Lacks > 0 {
 		a.Sentence += fmt.Sprintf(" Nearest: %s %s.", m.Host, m.inWords())
 		// Half of what is asked for is another app, not a way out.

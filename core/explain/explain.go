@@ -77,6 +77,7 @@ type NearMiss struct {
 	cfg     *offers.Config
 
 	allFixes string // all that has to change where no single change is enough
+	lasting  bool   // no end of another task will make it fit
 }
 
 // Explain looks at a spec as it stands in a view. cfg are the matcher's settings; framework id and home region are
@@ -151,7 +152,8 @@ type situation struct {
 
 	// Instances on their way, and those that are told to end, each in one of these.
 	starting, doubted, unreachable, unhealthy, unready, ending group
-	alive                                                      int // instances that count towards the wanted number
+	stranded                                                   group // told to end and out of reach, with data that nothing can replace
+	alive                                                      int   // instances that count towards the wanted number
 }
 
 // group is a number of instances of which the first is named.
@@ -269,6 +271,8 @@ func (s *situation) sort() {
 		switch c := i.Condition; {
 		case i.Ending():
 			s.ending.add(i)
+		case i.Goal != core.GoalRunning && i.Launched() && i.HoldsData() && !i.Orphaned():
+			s.stranded.add(i)
 		case i.Scheduled(), i.Goal != core.GoalRunning, c == core.UnreachableInactive, !relevant(i):
 		case c == core.Unreachable:
 			s.unreachable.add(i)
@@ -396,7 +400,7 @@ func (x *explainer) look(list []*offers.Offer, e *Explanation) {
 		if m.Change == "" {
 			m.allFixes = x.allFixes(m.offer)
 		} else if m.kind == anyPorts {
-			m.Change = x.otherPorts(m.offer)
+			m.Change, m.lasting = x.otherPorts(m.offer)
 		}
 	}
 }

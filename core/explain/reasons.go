@@ -43,6 +43,7 @@ func reasons() []waitReason {
 		{"reconciliation", (*situation).unknownToMaster},
 		{"start", (*situation).notStarted},
 		{"agent", (*situation).outOfReach},
+		{"agent", (*situation).volumesOutOfReach},
 		{WaitingFor(deployments.ForHealth), (*situation).notHealthy},
 		{WaitingFor(deployments.ForReadiness), (*situation).notReady},
 		{WaitingFor(deployments.ForKill), (*situation).notEnded},
@@ -74,6 +75,10 @@ func (s *situation) summarise() {
 			}
 			return
 		}
+	}
+	if !s.wanted() {
+		s.Text = "its tasks have ended or are out of reach, and what it has reserved is freed when its agents offer it"
+		return
 	}
 	s.Text = fmt.Sprintf("nothing waits: %d of %d instances run", s.Running, s.Instances)
 	if d, ok := s.v.Delay(core.RefOf(s.spec)); ok && s.LastFailure != nil && s.LastFailure.Timestamp >= d.Reference {
@@ -282,6 +287,20 @@ func (s *situation) outOfReach() string {
 	return text + "it is replaced later, because too many are unreachable at once"
 }
 
+// volumesOutOfReach: a resident instance goes on, or is removed, only where its volumes are.
+func (s *situation) volumesOutOfReach() string {
+	if s.stranded.n == 0 || s.alive >= s.Instances {
+		return ""
+	}
+	i := s.stranded.first
+	text := fmt.Sprintf("the agent with the volumes of %s is unreachable, for %s: bring it back", named(&s.stranded),
+		s.ago(i.UnreachableSince()))
+	if i.Goal == core.GoalDecommissioned {
+		return text + " for them to be freed"
+	}
+	return text + ", or give the volumes up: " + i.WipeRequest()
+}
+
 func (s *situation) notHealthy() string {
 	if s.unhealthy.n == 0 {
 		return ""
@@ -363,13 +382,19 @@ func (s *situation) othersFirst() string {
 	return text
 }
 
+// wanted is false for a spec that is being removed.
+func (s *situation) wanted() bool {
+	_, present := s.v.Spec(s.Spec)
+	return present
+}
+
 // notScheduled is what is left: something is about to be done.
 func (s *situation) notScheduled() string {
 	switch {
 	case s.turn:
 		return fmt.Sprintf("step %d of %d of deployment %s is at work", s.Blocked.Step, s.Blocked.Steps,
 			s.Blocked.Deployment)
-	case s.alive < s.Instances:
+	case s.alive < s.Instances && s.wanted():
 		return fmt.Sprintf("%d of %d instances are about to be launched", s.Instances-s.alive, s.Instances)
 	}
 	return ""

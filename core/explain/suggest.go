@@ -64,7 +64,7 @@ func (x *explainer) allFixes(o *offers.Offer) string {
 			break
 		}
 		if m.kind == anyPorts {
-			m.Change = x.otherPorts(o)
+			m.Change, _ = x.otherPorts(o)
 		}
 		all = append(all, m.Change)
 		cfg, spec = m.cfg, m.Changed
@@ -102,6 +102,7 @@ func (x *explainer) relax(
 		return x.relaxConstraints(o, cfg, spec, fits)
 	case offers.InsufficientPorts:
 		return fits(cfg, withAnyPorts(spec), anyPorts, sizePorts) ||
+			x.inst.Reservation != nil && fits(cfg, withoutPorts(spec), anyPorts, sizePorts) ||
 			fits(cfg, withoutPorts(spec), "it offers fewer ports than are asked for", sizePorts)
 	case offers.DeclinedScarceResources:
 		free := *cfg
@@ -230,8 +231,12 @@ func withoutPorts(spec core.RunSpec) core.RunSpec {
 const anyPorts = "ports"
 
 // otherPorts says what is to be done about fixed ports that an agent does not offer: those that instances of ours have
-// there can be freed, others are none of its ports, as far as anybody but the agent can tell.
-func (x *explainer) otherPorts(o *offers.Offer) string {
+// there can be freed, others are none of its ports, as far as anybody but the agent can tell. lasting is true
+// where waiting does not help.
+func (x *explainer) otherPorts(o *offers.Offer) (change string, lasting bool) {
+	if x.inst.Reservation != nil {
+		return "its reservation lacks ports that it asks for now: go back to the ports that it had", true
+	}
 	var free []offers.Range
 	for _, r := range o.Resources {
 		if r.Name == "ports" {
@@ -244,7 +249,7 @@ func (x *explainer) otherPorts(o *offers.Offer) string {
 		})
 	})
 	if len(missing) == 0 {
-		return "port 0 with requirePorts is none: set requirePorts to false"
+		return "port 0 with requirePorts is none: set requirePorts to false", true
 	}
 	for i := range x.view.Instances() {
 		if i.Agent == nil || i.Agent.ID != o.Agent.ID || !i.Condition.Active() {
@@ -257,7 +262,7 @@ func (x *explainer) otherPorts(o *offers.Offer) string {
 					if !x.sees(i.Spec) {
 						who = "another app or pod"
 					}
-					return fmt.Sprintf("port %d is taken there by %s: free it", p, who)
+					return fmt.Sprintf("port %d is taken there by %s: free it", p, who), false
 				}
 			}
 		}
@@ -267,7 +272,7 @@ func (x *explainer) otherPorts(o *offers.Offer) string {
 		ranges = append(ranges, fmt.Sprintf("%d-%d", r.Begin, r.End))
 	}
 	return fmt.Sprintf("port %d is outside of the ports it offers: ask for one of %s", missing[0],
-		strings.Join(ranges, ", "))
+		strings.Join(ranges, ", ")), true
 }
 
 const manyRanges = 5 // of ports that are named

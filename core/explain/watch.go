@@ -79,11 +79,23 @@ func (w *Watch) Look(v *state.View, now core.Timestamp, details bool) (lines []W
 		if details {
 			lines = known[w.last].unused(lines, v, w.last, &room)
 		}
-		if l, ok := known[w.last].tell(Explain(v, w.cfg, spec, now, nil), now); ok {
+		if l, ok := known[w.last].tell(w.explain(v, spec, now), now); ok {
 			lines = append(lines, l)
 		}
 	}
 	return lines
+}
+
+// explain contains a panic, as matching does (D-16): a definition that it stumbles over is stored, and would end every
+// leader.
+func (w *Watch) explain(v *state.View, spec core.RunSpec, now core.Timestamp) (e *Explanation) {
+	defer func() {
+		if p := recover(); p != nil {
+			e = &Explanation{Spec: spec.SpecID(), WaitingFor: "definition",
+				Text: fmt.Sprintf("panic while explaining, please report it: %v", p)}
+		}
+	}()
+	return Explain(v, w.cfg, spec, now, nil)
 }
 
 // tell is the line for a spec, if it is time for one.

@@ -88,7 +88,7 @@ func TestAnswers(t *testing.T) {
 			}
 		}, "None of 4 agents has rack r1, for 2 s. [Edit placement] [{all agents 4} {with rack r1 0}] " +
 			"[{a does not meet rack IS r1} {b does not meet rack IS r1} {c does not meet rack IS r1}]"},
-		{"port", situationNamed("a port that no agent has"), "No agent has port 80 free, for 2 s. [Edit ports]"},
+		{"port", situationNamed("a port that no agent has"), "No agent offers its ports, for 2 s. Nearest is a: port 80 is outside of"},
 		{"health", situationNamed("health after a success"), "Unhealthy: Nothing serves. Runs, but GET /"},
 		{"grace", situationNamed("health within the grace period"), "Deploying: Nothing serves yet."},
 		{"readiness", situationNamed("readiness that says why"), "its readiness check answers 503, for 2 s. [Show log]"},

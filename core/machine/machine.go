@@ -165,7 +165,7 @@ func (m *Machine) begin(e Begin) {
 	}
 	for s := range m.st.SpecsBelow(core.Root) {
 		m.addRole(s.SpecRole())
-		m.markDirty(s.SpecID())
+		m.review(s.SpecID())
 	}
 	for d := range m.st.Deployments() {
 		m.markActionsDirty(d)

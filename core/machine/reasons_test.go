@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -320,6 +321,22 @@ var inRunning = []situationCase{
 	{"an unreachable agent for ever", func(r *rig) {
 		r.status(r.resident(db), "TASK_UNREACHABLE")
 	}, "agent", "the agent of 1 of 1 instances is unreachable, first db.instance-"},
+	{"an upgrade of a resident out of reach", func(r *rig) {
+		r.status(r.resident(db), "TASK_UNREACHABLE")
+		r.put(strings.Replace(db, `{`, `{"cmd":"new",`, 1))
+	}, "agent", "on a is unreachable, for 2s: bring it back, or give the volumes up: "},
+	{"a resident that has got one more port", func(r *rig) {
+		id := r.resident(db)
+		r.put(strings.Replace(db, `"portDefinitions":[]`, `"portDefinitions":[{"port":0}]`, 1))
+		r.status(id, "TASK_KILLED")
+		r.give(r.dbOffer("a", id))
+	}, "resources", "its reservation lacks ports that it asks for now"},
+	{"a stopped rollout after a failover", func(r *rig) {
+		r.running(`{"id":"/web"}`)
+		res, _ := r.put(`{"id":"/web","cmd":"new"}`)
+		r.request(CancelDeployment{ID: res.Deployment, Force: true})
+		r.crash()
+	}, "update", "run an outdated configuration"},
 	{"too many unreachable at once", func(r *rig) {
 		r.cfg.ReplacedPerPeriod = 1
 		r.m = New(r.cfg, r.m.st)
@@ -390,6 +407,10 @@ func TestReasons(t *testing.T) {
 			if c.want != "" && (e.Answer == nil || e.Answer.Sentence == "") {
 				t.Errorf("no sentence (U-15): %+v", e.Answer)
 			}
+			if strings.Contains(c.text, "is a: port 80") && (e.Answer.Outlook != "" ||
+				!strings.Contains(e.Answer.Sentence, "port 80 is outside of")) {
+				t.Errorf("people are told to wait for the port: %+v", e.Answer)
+			}
 			want := []string(nil)
 			if e.WaitingFor != "" {
 				want = []string{fmt.Sprintf("%s waits for %s: %s", id, e.WaitingFor, e.Text)}
@@ -422,6 +443,32 @@ func TestReasons(t *testing.T) {
 		if !driven[name] {
 			t.Errorf("nothing waits for %s", name)
 		}
+	}
+}
+
+// TestRemovedOutOfReach: of a removed app nothing is about to be launched.
+func TestRemovedOutOfReach(t *testing.T) {
+	for last, want := range map[string]string{"TASK_UNREACHABLE": "bring it back for them to be freed",
+		"TASK_FAILED": "is freed when its agents offer it"} {
+		r := newRig(t)
+		r.status(r.resident(db), last)
+		r.change(core.Change{Remove: []core.PathID{"/db"}})
+		e := explain.ExplainStall(&r.m.st.View, r.cfg.Offers, state.Stall{Spec: "/db"}, r.now, nil, true)
+		if !strings.HasSuffix(e.Text, want) {
+			t.Errorf("%s: %s", last, e.Text)
+		}
+	}
+}
+
+// TestWatchContainsPanics: the log of what waits runs in the leader's process and must not end it (D-16).
+func TestWatchContainsPanics(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web"}`)
+	cfg := r.cfg.Offers
+	cfg.Engines = []offers.Engine{{Unsupported: func(core.RunSpec) []string { panic("a defect") }}}
+	if got := said(explain.NewWatch(cfg).Look(&r.m.st.View, r.now, true), "/web"); len(got) != 1 ||
+		!strings.HasSuffix(got[0], "a defect") {
+		t.Errorf("log: %q", got)
 	}
 }
 

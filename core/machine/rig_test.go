@@ -83,7 +83,8 @@ func (r *rig) unasked() {
 			if a.Spec != id || r.m.done[d.ID][id] {
 				continue
 			}
-			if dec := deployments.Next(a, r.m.view(a, d)); dec.Done || dec.Start > 0 || len(dec.Stop) > 0 {
+			dec := deployments.Next(a, r.m.view(a, d))
+			if dec.Done || dec.Start > r.m.stillEnding(id) || len(dec.Stop) > 0 {
 				r.t.Errorf("nobody looks at %s, whose deployment needs %+v", id, dec)
 			}
 		}
