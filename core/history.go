@@ -63,12 +63,17 @@ type EndedDeployment struct {
 }
 
 // ChangeOf is what the deployment did to a spec.
-func (d *EndedDeployment) ChangeOf(id PathID) (SpecChange, bool) {
-	n, found := slices.BinarySearchFunc(d.Specs, id, func(c SpecChange, id PathID) int { return cmp.Compare(c.ID, id) })
+func (d *EndedDeployment) ChangeOf(id PathID) (SpecChange, bool) { return changeOf(d.Specs, id) }
+
+// ChangeOf is what the deployment does to a spec.
+func (d *Deployment) ChangeOf(id PathID) (SpecChange, bool) { return changeOf(d.Specs, id) }
+
+func changeOf(sorted []SpecChange, id PathID) (SpecChange, bool) {
+	n, found := slices.BinarySearchFunc(sorted, id, func(c SpecChange, id PathID) int { return cmp.Compare(c.ID, id) })
 	if !found {
 		return SpecChange{}, false
 	}
-	return d.Specs[n], true
+	return sorted[n], true
 }
 
 // EndedInstance is what is remembered of one launch of an instance (U-24). The instance may have been launched again

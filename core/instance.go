@@ -5,6 +5,9 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/google/uuid"
 )
 
 // InstanceID is "<safePath>.instance-<uuid>" (behaviour.md 6.1); the older ".marathon-" form is understood.
@@ -215,6 +218,16 @@ func (v Volume) Owner() (spec PathID, uuid string) {
 		return "/unknown", ""
 	}
 	return FromSafePath(parts[0]), parts[2]
+}
+
+// Created is when a volume was made, as the UUID of version 1 in its id tells; 0 for an id of another form.
+func (v Volume) Created() Timestamp {
+	_, text := v.Owner()
+	id, err := uuid.Parse(text)
+	if err != nil || id.Version() != 1 {
+		return 0
+	}
+	return At(time.Unix(id.Time().UnixTime()))
 }
 
 // Amount is what something takes of each kind of resource; memory and disk in MiB.

@@ -32,17 +32,28 @@ func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 			ports = p.newServicePorts(puts)
 			out = slices.Clone(puts)
 		}
-		var old []int
-		if a, ok := core.Lookup[*core.App](p.now, app.ID); ok {
-			old = a.ServicePorts()
-		}
-		filled, err := ports.fill(app, old, p.flags)
+		filled, err := ports.fill(app, p.portsHeldBy(app.ID), p.flags)
 		if err != nil {
 			return nil, err
 		}
 		out[i] = filled
 	}
 	return out, nil
+}
+
+// portsHeldBy are the service ports of the app with an id. A resident one holds them until its removal has ended.
+func (p *preparer) portsHeldBy(id core.PathID) []int {
+	spec, present := p.now.Spec(id)
+	if d, removing := p.now.DeploymentOf(id); removing && !present {
+		c, _ := d.ChangeOf(id)
+		if last, ok := p.now.SpecAt(id, c.From); ok && last.Resident() {
+			spec = last
+		}
+	}
+	if app, ok := spec.(*core.App); ok {
+		return app.ServicePorts()
+	}
+	return nil
 }
 
 // releaseTakenPorts finds stored definitions that are put back and whose service ports another app was given since:

@@ -40,6 +40,14 @@ func Revert(d *core.Deployment, now core.Tree) (core.Change, error) {
 	return ch, nil
 }
 
+// KeepsVolumes tells whether the volumes of an instance outlive the removal of its spec, whose last version is given.
+// Orphaned ones do. A revert removes only what the reverted deployment has made, which volumes from before are not
+// (behaviour.md 5.7).
+func KeepsVolumes(i *core.Instance, last core.Timestamp, revert bool) bool {
+	older := func(v core.Volume) bool { return v.Created() < last }
+	return i.Orphaned() || revert && i.HoldsData() && slices.ContainsFunc(i.Reservation.Volumes, older)
+}
+
 // revertGroups undoes the changes of groups, innermost first, so that a group is looked at when those in it have gone.
 func revertGroups(changes []core.GroupChange, now core.Tree, gone map[core.PathID]bool, ch *core.Change) {
 	inner := slices.Clone(changes)

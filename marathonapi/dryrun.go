@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"net/http"
 	"slices"
@@ -83,7 +82,12 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 			c.Unsupported = s.unsupported(r.Request().Context(), spec)
 		}
 		if c.Change == "remove" {
-			c.Destroyed = s.destroyedWith(r.snap, r.snap.InstancesOf(c.ID))
+			last, _ := r.snap.Spec(c.ID)
+			for i := range r.snap.InstancesOf(c.ID) {
+				if !deployments.KeepsVolumes(i, last.SpecVersion(), ch.Rollback) {
+					c.Destroyed = append(c.Destroyed, s.destroyedWith(r.snap, i)...)
+				}
+			}
 		}
 		out.Changes = append(out.Changes, c)
 		if d, held := r.snap.DeploymentOf(c.ID); held {
@@ -122,16 +126,14 @@ func (s *Server) unsupported(ctx context.Context, spec core.RunSpec) (why string
 	return why
 }
 
-// destroyedWith lists the volumes of instances that would be ended for good. Those that are freed already are left out.
-func (s *Server) destroyedWith(snap *state.Snapshot, instances iter.Seq[*core.Instance]) (list []volumeInfo) {
-	for i := range instances {
-		s.volumesOf(snap, i, func(v volumeInfo) bool {
-			if v.State != volumeFreeing {
-				list = append(list, v)
-			}
-			return true
-		})
-	}
+// destroyedWith lists the volumes of an instance that would be ended for good, but for those that are being freed.
+func (s *Server) destroyedWith(snap *state.Snapshot, i *core.Instance) (list []volumeInfo) {
+	s.volumesOf(snap, i, func(v volumeInfo) bool {
+		if v.State != volumeFreeing {
+			list = append(list, v)
+		}
+		return true
+	})
 	return list
 }
 
@@ -155,7 +157,7 @@ func (s *Server) dryKill(r *request, victims []*core.Instance, wipe bool) error 
 			c.Start++
 		}
 		if wipe {
-			c.Destroyed = append(c.Destroyed, s.destroyedWith(r.snap, slices.Values([]*core.Instance{i}))...)
+			c.Destroyed = append(c.Destroyed, s.destroyedWith(r.snap, i)...)
 		}
 	}
 	for n := range out.Changes {

@@ -90,15 +90,15 @@ func TestVolumes(t *testing.T) {
 }
 
 // TestDryRunNamesDestroyedVolumes: a trial of a change tells which volumes the change would destroy, also those of
-// instances that rest since their app was scaled down.
+// instances that rest since their app was scaled down. Orphaned ones outlive a removal.
 func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
-	const app, all = core.PathID("/group-0/app-0"), 4
+	const app, all, used = core.PathID("/group-0/app-0"), 4, 3
 	db := filled(1, 0)
 	for n := range all {
 		i := orphaned(app, fmt.Sprint("u-", n))
 		i.ID = core.NewInstanceID(app, fmt.Sprintf("0ab6b7c1-9a3b-11ea-8d8e-00000000000%d", n))
 		i.Reservation.Volumes = i.Reservation.Volumes[:1]
-		if n < 3 {
+		if n < used {
 			i.Reservation.Orphaned = 0
 		}
 		if n == 0 {
@@ -114,10 +114,10 @@ func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 		method, path, body string
 		destroyed          int
 	}{
-		{"DELETE", "/v2/apps/group-0/app-0?dryRun=true", "", all},
-		{"DELETE", "/v2/groups/group-0?dryRun=true", "", all},
-		{"DELETE", "/v2/groups?dryRun=true", "", all},
-		{"PUT", "/v2/groups/group-0?dryRun=true&embed=changes", `{"apps":[]}`, all},
+		{"DELETE", "/v2/apps/group-0/app-0?dryRun=true", "", used},
+		{"DELETE", "/v2/groups/group-0?dryRun=true", "", used},
+		{"DELETE", "/v2/groups?dryRun=true", "", used},
+		{"PUT", "/v2/groups/group-0?dryRun=true&embed=changes", `{"apps":[]}`, used},
 		{"PUT", "/v2/groups/group-0?dryRun=true", `{"apps":[]}`, 0}, // Marathon's own answer
 		{"DELETE", "/v2/apps/group-0/app-0/tasks?wipe=true&dryRun=true", "", all},
 		{"DELETE", "/v2/apps/group-0/app-0/tasks?dryRun=true", "", 0},

@@ -1,6 +1,7 @@
 package offers
 
 import (
+	"maps"
 	"slices"
 
 	"stadion/core"
@@ -90,11 +91,11 @@ func ReservationOf(ours IsOwn, offer *Offer, id string) (r *core.Reservation, ro
 	return r, role
 }
 
-// Suits tells whether an instance of the spec could run on an orphaned reservation: it has the volumes of the
-// definition, each large enough, and all else that it needs.
-func Suits(spec core.RunSpec, r *core.Reservation) bool {
-	c := Compile(&Config{}, spec)
-	if len(c.volumes) != len(r.Volumes) {
+// Suits tells whether the spec could run on the reservation of an orphaned instance: it has the volumes of the
+// definition, each large enough, and all else that it needs, as far as that is known.
+func Suits(spec core.RunSpec, orphan *core.Instance) bool {
+	c, r := Compile(&Config{}, spec), orphan.Reservation
+	if len(c.volumes) != len(r.Volumes) || len(orphan.Tasks) > 0 && !portsSuffice(spec, orphan.Tasks) {
 		return false
 	}
 	for n := range c.volumes {
@@ -108,6 +109,27 @@ func Suits(spec core.RunSpec, r *core.Reservation) bool {
 	h := r.Holds
 	return h == (core.Amount{}) || milli(h.CPUs) >= c.total.cpus && milli(h.Mem) >= c.total.mem &&
 		milli(h.Disk) >= c.total.disk && milli(h.GPUs) >= c.total.gpus
+}
+
+// portsSuffice tells whether the host ports that tasks had, and so their reservation, are enough for a spec.
+func portsSuffice(spec core.RunSpec, tasks []core.Task) bool {
+	held := map[int]bool{}
+	for _, t := range tasks {
+		for _, port := range t.HostPorts {
+			held[port] = true
+		}
+	}
+	delete(held, 0) // a slot without a host port
+	random, left := 0, maps.Clone(held)
+	for _, port := range core.HostPorts(spec) {
+		if port == core.AnyHostPort {
+			random++
+		} else if port != core.NoHostPort && !held[port] {
+			return false
+		}
+		delete(left, port)
+	}
+	return random <= len(left)
 }
 
 // all tells whether volumes are all that a reservation has.

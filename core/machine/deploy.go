@@ -247,7 +247,11 @@ func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
 			if !m.budget.HasRoom() {
 				return false
 			}
-			m.setGoal(i, core.GoalDecommissioned, "DeletingApp")
+			if c, _ := d.ChangeOf(a.Spec); deployments.KeepsVolumes(i, c.From, reverts(d)) {
+				m.orphan(i)
+			} else {
+				m.setGoal(i, core.GoalDecommissioned, "DeletingApp")
+			}
 		}
 	}
 	return true

@@ -68,7 +68,7 @@ func (m *Machine) wake(spec core.RunSpec, n int) int {
 		if i.Orphaned() {
 			r := *i.Reservation
 			r.Orphaned, r.Holds = 0, core.Amount{}
-			c.Reservation = &r
+			c.Reservation, c.Pod = &r, spec.IsPod()
 			m.log(false, i.Spec, "%s takes up its volumes on agent %s again, which were kept", i.ID, i.Agent.Host)
 		}
 		m.put(c)
@@ -126,10 +126,6 @@ func (m *Machine) orphans(id core.PathID) {
 			m.markDirty(id)
 			return
 		}
-		if m.keepsVolumes() && i.HoldsData() {
-			m.orphan(i)
-		} else {
-			m.setGoal(i, core.GoalDecommissioned, "Orphaned")
-		}
+		m.orphan(i)
 	}
 }

@@ -100,6 +100,9 @@ func (m *Machine) storeTree(u *deployments.Update) {
 		return // nothing changed
 	}
 	for _, s := range u.Specs {
+		if _, had := m.st.Spec(s.SpecID()); !had {
+			m.inherit(s)
+		}
 		m.st.PutSpec(s)
 		m.addRole(s.SpecRole())
 		m.markDirty(s.SpecID())

@@ -99,7 +99,7 @@ func (m *Machine) adopt(o *offers.Offer, r *core.Reservation, role string) {
 		m.log(true, i.Spec, "agent %s holds volume %s, which no instance explains: it is kept for %v; see GET /v2/volumes",
 			o.Agent.Host, v.ID, ms(m.cfg.OrphanRetentionMs))
 	}
-	if !exists || !offers.Suits(spec, r) {
+	if !exists || !offers.Suits(spec, i) {
 		return
 	}
 	for w := range m.st.WaitingOf(i.Spec) {
@@ -128,17 +128,40 @@ func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
 // wakes tells whether an instance of the spec can take up orphaned volumes that nobody wants gone.
 func wakes(spec core.RunSpec, i *core.Instance) bool {
 	unwanted := func(v core.Volume) bool { return v.Unwanted }
-	return !slices.ContainsFunc(i.Reservation.Volumes, unwanted) && offers.Suits(spec, i.Reservation)
+	return !slices.ContainsFunc(i.Reservation.Volumes, unwanted) && offers.Suits(spec, i)
 }
 
-// orphan keeps the volumes of an instance whose app or pod is missing although nobody removed it; its tasks end.
+// orphan ends an instance that belongs to no app or pod any more, and keeps its volumes if they hold data.
 func (m *Machine) orphan(i *core.Instance) {
-	c := i.Clone()
-	r := *i.Reservation
-	r.Orphaned = m.now
-	c.Reservation, c.Goal, c.KillReason = &r, core.GoalStopped, "Orphaned"
+	if !m.keepsVolumes() || !i.HoldsData() {
+		m.setGoal(i, core.GoalDecommissioned, "Orphaned")
+		return
+	}
+	c := m.asOrphan(i)
 	m.put(c)
 	m.announce(c)
+}
+
+// asOrphan is the row of an instance whose reservation is kept for nobody.
+func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
+	c, r := i.Clone(), *i.Reservation
+	r.Orphaned = m.now
+	if spec, ok := m.st.SpecAt(i.Spec, i.Version); ok {
+		r.Holds = core.Needs(spec)
+	}
+	c.Reservation, c.Goal, c.KillReason = &r, core.GoalStopped, "Orphaned"
+	return c
+}
+
+// inherit lets a new spec keep those reservations of a removed one with the same id that it can run on. No rule has
+// compared the two definitions.
+func (m *Machine) inherit(spec core.RunSpec) {
+	for _, i := range slices.Collect(m.st.InstancesOf(spec.SpecID())) {
+		if i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.Orphaned() &&
+			!offers.Suits(spec, m.asOrphan(i)) {
+			m.orphan(i)
+		}
+	}
 }
 
 // orphanDue ends the time for which an orphaned volume is kept.

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -289,5 +290,139 @@ func TestMadeAgainAtOnce(t *testing.T) {
 	}
 	if n := len(r.ids("/db")); n != 1 || r.m.st.Gauges().OrphanedVolumes != 0 {
 		t.Errorf("%d instances, %+v", n, r.m.st.Gauges())
+	}
+}
+
+// TestRollbackKeepsOlderVolumes: taking back the deployment that made an app destroys the volumes that were made for
+// it, and no others.
+func TestRollbackKeepsOlderVolumes(t *testing.T) {
+	labelled := func(label string) string { return strings.Replace(db, `{`, `{"labels":{"`+label+`":"1"},`, 1) }
+	for how, c := range map[string]struct {
+		app  string
+		back func(r *rig, id core.InstanceID, deployment string)
+	}{
+		"by a client": {db, func(r *rig, id core.InstanceID, deployment string) {
+			r.request(CancelDeployment{ID: deployment})
+			r.status(id, "TASK_KILLED")
+		}},
+		"by failures": {labelled("STADION_ROLLBACK_ON_FAILURES"), func(r *rig, id core.InstanceID, _ string) {
+			r.status(id, "TASK_FAILED")
+		}},
+		"by a deadline": {labelled("STADION_DEPLOYMENT_DEADLINE_SECONDS"), func(r *rig, id core.InstanceID, _ string) {
+			r.wait(2 * time.Second)
+			r.status(id, "TASK_KILLED")
+		}},
+	} {
+		for origin, before := range map[string]func(*rig){
+			"new": func(*rig) {},
+			"orphaned": func(r *rig) {
+				offer := r.dbOffer("a", r.resident(db))
+				r.forget()
+				r.give(offer)
+			},
+			"of an app that is being removed": func(r *rig) {
+				r.resident(db)
+				r.change(core.Change{Remove: []core.PathID{"/db"}})
+			},
+		} {
+			t.Run(how+", "+origin, func(t *testing.T) {
+				r := newRig(t)
+				before(r)
+				r.wait(time.Second)
+				res, _ := r.force(c.app)
+				id := r.ids("/db")[0]
+				if r.get(id).Launched() {
+					r.status(id, "TASK_KILLED")
+				}
+				r.give(r.dbOffer("a"))
+				offer := r.dbOffer("a", id)
+				if len(launches(r.give(offer))) != 1 {
+					t.Fatalf("not launched: %+v", r.get(id))
+				}
+				c.back(r, id, res.Deployment)
+				if _, there := r.m.st.Spec("/db"); there || r.m.st.DeploymentCount() > 0 {
+					t.Fatal("not taken back")
+				}
+				kept := r.get(id).Orphaned()
+				if d, _ := freed(r.give(offer)); kept != (origin != "new") || kept == (d > 0) {
+					t.Errorf("kept %v, %d destroyed", kept, d)
+				}
+			})
+		}
+	}
+}
+
+// TestMadeAgainOtherwise: an app that takes the place of one that is being removed goes on with the volumes of that one
+// only if it can run on their reservation. Else it gets new ones, and the old ones are kept for nobody.
+func TestMadeAgainOtherwise(t *testing.T) {
+	with := func(old, new string) string { return strings.Replace(db, old, new, 1) }
+	const ports = `"portDefinitions":[]`
+	for name, c := range map[string]struct {
+		app   string
+		suits bool
+	}{
+		"less memory":     {with(`{`, `{"mem":64,`), true},
+		"more memory":     {with(`{`, `{"mem":256,`), false},
+		"another path":    {with(`"data"`, `"other"`), false},
+		"a larger volume": {with(`"size":100`, `"size":500`), false},
+		"a port":          {with(ports, `"portDefinitions":[{"port":0}]`), false},
+		"a fixed port":    {with(ports, `"requirePorts":true,"portDefinitions":[{"port":31005}]`), false},
+		"no volume":       {`{"id":"/db","role":"db"}`, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			id := r.resident(db)
+			r.change(core.Change{Remove: []core.PathID{"/db"}})
+			r.force(c.app)
+			r.status(id, "TASK_KILLED")
+			waiting := slices.Collect(r.m.st.WaitingOf("/db"))
+			if len(waiting) != 1 || (waiting[0].ID == id) != c.suits || r.get(id).Orphaned() == c.suits {
+				t.Errorf("%+v wait; the old one is %+v", waiting, r.get(id))
+			}
+		})
+	}
+}
+
+// TestRemovedResidentKeepsItsPorts: what is reserved for the service port of an app with requirePorts is of no use with
+// another port, so nobody else gets that one while the removal can be taken back.
+func TestRemovedResidentKeepsItsPorts(t *testing.T) {
+	text := strings.Replace(db, `"portDefinitions":[]`, `"requirePorts":true,"portDefinitions":[{"port":0}]`, 1)
+	for how, c := range map[string]struct {
+		then  func(r *rig, removal string)
+		ports map[core.PathID]int
+	}{
+		"reverted": {func(r *rig, removal string) { r.request(CancelDeployment{ID: removal}) },
+			map[core.PathID]int{"/db": 31000, "/a": 31001, "/b": 31002}},
+		"put again": {func(r *rig, _ string) { r.force(text) },
+			map[core.PathID]int{"/db": 31000, "/a": 31001, "/b": 31002}},
+		"ended": {func(r *rig, _ string) { r.status(r.ids("/db")[0], "TASK_KILLED") },
+			map[core.PathID]int{"/a": 31001, "/b": 31000}},
+	} {
+		for _, failover := range []bool{false, true} {
+			r := newRig(t, func(c *Config) { c.Plan.PortMin, c.Plan.PortMax = 31000, 31005 })
+			r.put(text)
+			r.give(r.dbOffer("a"))
+			id := r.ids("/db")[0]
+			offer := r.dbOffer("a", id)
+			port := offer.Resources[len(offer.Resources)-2]
+			port.Name, port.Type, port.Ranges = "ports", offers.Ranges, []offers.Range{{Begin: 31000, End: 31000}}
+			offer.Resources = append(offer.Resources, port)
+			r.give(offer)
+			r.status(id, "TASK_RUNNING")
+			removal, _ := r.change(core.Change{Remove: []core.PathID{"/db"}})
+			if failover {
+				r.crash()
+			}
+			r.put(`{"id":"/a","instances":0,"portDefinitions":[{"port":0}]}`)
+			c.then(r, removal.Deployment)
+			r.put(`{"id":"/b","instances":0,"portDefinitions":[{"port":0}]}`)
+			got := map[core.PathID]int{}
+			for s := range r.m.st.SpecsBelow(core.Root) {
+				got[s.SpecID()] = s.(*core.App).ServicePorts()[0]
+			}
+			if !maps.Equal(got, c.ports) {
+				t.Errorf("%s, failover %v: %v, want %v", how, failover, got, c.ports)
+			}
+		}
 	}
 }

@@ -111,6 +111,9 @@ func (s *State) Finish() (broken []core.PathID) {
 	for spec := range values(&s.versions, "") {
 		s.garbage.Insert(spec.SpecID())
 	}
+	for d := range s.Deployments() {
+		s.countRemovedPorts(d, 1)
+	}
 	s.roots.Reverse(func(v core.Timestamp, _ *core.RootVersion) bool { s.rootStamp = v; return false })
 	s.finishJobs()
 	return broken
@@ -170,6 +173,19 @@ func (s *State) countPorts(r core.RunSpec, by int) {
 	}
 }
 
+// countRemovedPorts keeps the service ports of residents in use while their removal can be taken back: with
+// requirePorts their reservations are for these ports.
+func (s *State) countRemovedPorts(d *core.Deployment, by int) {
+	for _, c := range d.Specs {
+		if c.To != 0 {
+			continue
+		}
+		if last, ok := s.SpecAt(c.ID, c.From); ok && last.Resident() {
+			s.countPorts(last, by)
+		}
+	}
+}
+
 // WatchServicePorts makes finding a free service port from this one on cheap, however many are used.
 func (s *State) WatchServicePorts(from int) {
 	s.portsFrom = from
@@ -219,6 +235,7 @@ func (s *State) RemoveGroup(id core.PathID) {
 // PutDeployment stores a deployment and locks its specs for it.
 func (s *State) PutDeployment(d *core.Deployment) {
 	if s.setDeployment(d) {
+		s.countRemovedPorts(d, 1)
 		s.recordNew(TableDeployment, d.ID, d)
 	} else {
 		s.record(TableDeployment, d.ID, d)
@@ -245,6 +262,7 @@ func (s *State) RemoveDeployment(id string) {
 	if !ok {
 		return
 	}
+	s.countRemovedPorts(d, -1)
 	s.useAll(refsOfDeployment(d), -1)
 	for _, a := range d.AffectedSpecs() {
 		if owner, _ := s.locks.Get(a.Spec); owner == id {
