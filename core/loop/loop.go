@@ -2,7 +2,6 @@ package loop
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -109,9 +108,6 @@ type Loop struct {
 	behind        atomic.Int64 // when the batch being committed was closed, in nanoseconds since 1970; 0: none is
 	iterations    iterations
 
-	mu      sync.Mutex
-	updated chan struct{} // closed by the next published snapshot
-
 	// Owned by the goroutine of Run.
 	seq      uint64
 	batch    *machine.Batch // being filled
@@ -147,7 +143,7 @@ func New(cfg Config) *Loop {
 	}
 	l := &Loop{cfg: cfg, seq: cfg.Seq, batch: &machine.Batch{},
 		commands: make(chan command, MaxCommands), events: make(chan machine.Input, MaxEvents),
-		ready: make(chan struct{}), ended: make(chan struct{}), updated: make(chan struct{}),
+		ready: make(chan struct{}), ended: make(chan struct{}),
 		commits: make(chan *closed, 1), done: make(chan error, 1)}
 	l.waiters.init()
 	l.snapshot.Store(cfg.Machine.State().Snapshot(cfg.Seq, cfg.Term, cfg.Clock.Now()))
@@ -239,13 +235,6 @@ func (l *Loop) Post(ev machine.Input) bool {
 	case <-l.ended:
 		return false
 	}
-}
-
-// Updated is closed when a newer snapshot than the present one is published.
-func (l *Loop) Updated() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.updated
 }
 
 func unavailable(text string) error { return &core.Error{Kind: core.Unavailable, Message: text} }

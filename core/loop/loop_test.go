@@ -482,7 +482,12 @@ func TestContextEndsTheWaiting(t *testing.T) { // R2
 		t.Errorf("Submit: %v", err)
 	}
 	c.end <- nil
-	if err := b.waitSeq(context.Background(), 12); err != nil {
+	go func() {
+		_, err := b.Submit(context.Background(), machine.ResetDelay{Spec: "/b"})
+		got <- err
+	}()
+	b.commit(t).end <- nil
+	if err := <-got; err != nil { // the batch after it
 		t.Fatal(err)
 	}
 	if _, done := b.Snapshot().Failure("/a"); !done {
@@ -565,22 +570,5 @@ func TestSteadyClock(t *testing.T) { // F4
 	}
 	if off := wall.Sub(begin) - last; off != 0 {
 		t.Errorf("still %v off", off)
-	}
-}
-
-// waitSeq waits until a snapshot of batch seq or a later one is published.
-func (l *Loop) waitSeq(ctx context.Context, seq uint64) error {
-	for {
-		next := l.Updated()
-		if l.Snapshot().Seq >= seq {
-			return nil
-		}
-		select {
-		case <-next:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-l.ended:
-			return errors.New("the term has ended")
-		}
 	}
 }

@@ -195,10 +195,6 @@ func (l *Loop) flush(ctx context.Context, stop func()) error {
 func (l *Loop) release(c *closed) {
 	l.snapshot.Store(c.snapshot)
 	l.behind.Store(0)
-	l.mu.Lock()
-	close(l.updated)
-	l.updated = make(chan struct{})
-	l.mu.Unlock()
 	for _, r := range c.Replies {
 		l.waiters.answer(r)
 	}

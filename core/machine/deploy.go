@@ -16,6 +16,7 @@ const (
 	looksPerMs  = 100
 	maxRounds   = 20   // reconciling a spec may mark it again; more rounds go on in the next batch
 	createChunk = 2000 // scheduled instances made in one batch; the last spec of it may make as many again
+	createShare = 8    // or, of a very large spec, one for every so many that it has
 	// instances told to stop for one decision in one batch, which may make it larger than one transaction
 	stopChunk    = 2000
 	topUpEveryMs = 5000 // a running action is looked at at least this often (behaviour.md 12.2)

@@ -5,10 +5,11 @@ import (
 )
 
 // schedule makes n more instances of a spec wait for offers: first those that rest on a reservation, then new ones
-// (behaviour.md 4.1). More than createChunk go on in the next batch.
+// (behaviour.md 4.1). Very many go on in the next batch, which begins with a look at all that there are: so the chunks
+// grow with that number, or a launch would cost its square.
 func (m *Machine) schedule(spec core.RunSpec, n int) {
-	if n > createChunk {
-		n = createChunk
+	if chunk := max(createChunk, m.st.Counts(spec.SpecID()).Instances/createShare); n > chunk {
+		n = chunk
 		m.markDirty(spec.SpecID())
 		delete(m.lastReconciled, spec.SpecID())
 		m.budget.Continue()

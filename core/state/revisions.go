@@ -2,6 +2,8 @@ package state
 
 import (
 	"iter"
+	"maps"
+	"slices"
 
 	"stadion/core"
 )
@@ -26,10 +28,12 @@ func (s *State) bumpRevisions() {
 		return
 	}
 	s.revision++
-	for spec := range s.changed { // in any order: all get the same number
-		_, current := s.specs.Get(spec)
-		_, counted := s.counts.Get(spec)
-		if current || counted {
+	for _, spec := range slices.Sorted(maps.Keys(s.changed)) { // neighbours find the nodes of the tables in the cache
+		_, exists := s.counts.Get(spec)
+		if !exists {
+			_, exists = s.specs.Get(spec)
+		}
+		if exists {
 			s.revisions.Set(spec, s.revision)
 		} else {
 			s.revisions.Delete(spec)

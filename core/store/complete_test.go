@@ -86,7 +86,7 @@ func TestNoFieldIsLost(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		keys, err := keysOf(w)
+		keys, err := appendKeys(nil, w)
 		if err != nil {
 			t.Fatal(err)
 		}

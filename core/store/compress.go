@@ -89,9 +89,9 @@ func partsIn(v []byte) (int, error) {
 
 func partKey(key string, n int) string { return fmt.Sprintf("%s%s/%06d", dirParts, key, n) }
 
-// putOps are the operations that store a packed value under a key that had old parts until now; parts is how many it
-// has from now on. Keys are relative.
-func putOps(key string, v []byte, old int) (ops []op, parts int) {
+// appendPut appends the operations that store a packed value under a key that had old parts until now; parts is how
+// many it has from now on. Keys are relative.
+func appendPut(ops []op, key string, v []byte, old int) (_ []op, parts int) {
 	if len(v) > MaxValue {
 		pieces := split(v)
 		parts = len(pieces)
@@ -107,9 +107,9 @@ func putOps(key string, v []byte, old int) (ops []op, parts int) {
 	return ops, parts
 }
 
-// deleteOps are the operations that remove a key with its parts.
-func deleteOps(key string, old int) []op {
-	ops := []op{{opDelete, key, nil}}
+// appendDelete appends the operations that remove a key with its parts.
+func appendDelete(ops []op, key string, old int) []op {
+	ops = append(ops, op{opDelete, key, nil})
 	for n := range old {
 		ops = append(ops, op{opDelete, partKey(key, n), nil})
 	}

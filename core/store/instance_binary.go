@@ -1,7 +1,9 @@
 package store
 
 import (
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -128,11 +130,10 @@ func (c *coder) condition(v *core.Condition) {
 // agent has its length before it, so that those that are known already need not be read again.
 func (c *coder) agent(p **core.AgentInfo, sh *interned) {
 	if !c.reading {
-		part := coder{b: make([]byte, 0, 64)}
-		part.agentFields(*p)
-		n := uint64(len(part.b))
-		c.uint(&n)
-		c.b = append(c.b, part.b...)
+		at := len(c.b)
+		c.agentFields(*p)
+		var length [binary.MaxVarintLen64]byte
+		c.b = slices.Insert(c.b, at, binary.AppendUvarint(length[:0], uint64(len(c.b)-at))...)
 		return
 	}
 	var n uint64

@@ -30,7 +30,7 @@ func pack1(t *testing.T, i *core.Instance) (key string, raw []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys, err := keysOf(w)
+	keys, err := appendKeys(nil, w)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -158,15 +158,16 @@ type encoded struct {
 }
 
 func (s *Store) encode(writes []state.Write) (*encoded, error) {
-	b := &encoded{ops: make([]op, 0, len(writes)), parts: map[string]int{}}
+	b := &encoded{ops: make([]op, 0, len(writes)+1), parts: map[string]int{}}
+	var keys []string
 	for _, w := range writes {
-		keys, err := keysOf(w)
-		if err != nil {
+		var err error
+		if keys, err = appendKeys(keys[:0], w); err != nil {
 			return nil, err
 		}
 		if w.Value == nil {
 			for _, k := range keys {
-				b.ops = append(b.ops, deleteOps(k, s.parts[k])...)
+				b.ops = appendDelete(b.ops, k, s.parts[k])
 				b.removed = append(b.removed, k)
 			}
 			continue
@@ -178,8 +179,8 @@ func (s *Store) encode(writes []state.Write) (*encoded, error) {
 		if err != nil {
 			return nil, fmt.Errorf("row %s: %w", keys[0], err)
 		}
-		ops, parts := putOps(keys[0], raw, s.parts[keys[0]])
-		b.ops = append(b.ops, ops...)
+		var parts int
+		b.ops, parts = appendPut(b.ops, keys[0], raw, s.parts[keys[0]])
 		if parts > 0 || s.parts[keys[0]] > 0 {
 			b.parts[keys[0]] = parts
 		}
@@ -200,7 +201,7 @@ func (s *Store) write(ctx context.Context, seq uint64, b *encoded) error {
 	if len(b.ops)+1 > s.opts.MaxTxnOps || b.size+last.size() > s.opts.MaxTxnBytes {
 		return s.writeLarge(ctx, seq, b)
 	}
-	_, err := s.advance(ctx, seq, append(b.ops[:len(b.ops):len(b.ops)], last))
+	_, err := s.advance(ctx, seq, append(b.ops, last))
 	return err
 }
 

@@ -110,9 +110,10 @@ func is[T any](value any) bool {
 	return ok
 }
 
-// keysOf lists the keys a row may stand under. It is one, except for a version that is deleted: whether it was an
+// appendKeys appends the keys a row may stand under. It is one, except for a version that is deleted: whether it was an
 // app's or a pod's is no longer known.
-func keysOf(w state.Write) (keys []string, err error) {
+func appendKeys(keys []string, w state.Write) ([]string, error) {
+	before := len(keys)
 	for n := range tables {
 		t := &tables[n]
 		if t.name != w.Table || t.holds != nil && w.Value != nil && !t.holds(w.Value) {
@@ -124,7 +125,7 @@ func keysOf(w state.Write) (keys []string, err error) {
 		}
 		keys = append(keys, t.dir+name)
 	}
-	if keys == nil {
+	if len(keys) == before {
 		return nil, fmt.Errorf("table %q is not known", w.Table)
 	}
 	return keys, nil
