@@ -15,6 +15,7 @@ type lap struct {
 	cpu     float64 // seconds of the subject
 	master  float64 // seconds of the emulated Mesos meanwhile
 	store   float64 // seconds of etcd meanwhile
+	client  float64 // seconds of this program meanwhile
 	memory  float64 // KiB per instance that the subject grew by
 	kill    float64 // seconds until all are gone again
 	idle    float64 // share of a core while nothing happens
@@ -58,18 +59,22 @@ func (b *bench) lapOfServer(n int, more func(w *world, l *lap) error) (l lap, er
 	if err := w.launch("/warm", 1000); err != nil { // what a first launch allocates is not counted per instance
 		return l, err
 	}
-	master, store := w.master.cpu(), w.store.cpu()
-	rss, cpu, began := w.server.rss(), w.server.cpu(), time.Now()
-	if err := w.launch("/big", n); err != nil {
-		return l, err
-	}
-	l.seconds, l.cpu = time.Since(began).Seconds(), (w.server.cpu() - cpu).Seconds()
-	l.master, l.store = (w.master.cpu() - master).Seconds(), (w.store.cpu() - store).Seconds()
-	if more != nil {
+	rss := w.server.rss()
+	if l, err = w.timed(func() error { return w.launch("/big", n) }); err == nil && more != nil {
 		l.memory = rss
 		err = more(w, &l)
 	}
 	return l, err
+}
+
+// timed is the time that some work takes, and the CPU time of each process meanwhile.
+func (w *world) timed(work func() error) (lap, error) {
+	self := os.Getpid()
+	server, master, store, client, began := w.server.cpu(), w.master.cpu(), w.store.cpu(), cpuOf(self), time.Now()
+	err := work()
+	return lap{seconds: time.Since(began).Seconds(), cpu: (w.server.cpu() - server).Seconds(),
+		master: (w.master.cpu() - master).Seconds(), store: (w.store.cpu() - store).Seconds(),
+		client: (cpuOf(self) - client).Seconds()}, err
 }
 
 // launch posts one app and waits until all its instances run.

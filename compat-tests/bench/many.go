@@ -2,12 +2,14 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,48 +23,56 @@ const (
 
 // manyApps is P3: many small apps from many clients against one large app with as many instances.
 func (b *bench) manyApps() error {
-	var one, many []float64
-	n := b.many * perApp
+	var one, many []lap
 	for range max(b.rounds/2, 1) {
-		l, err := b.lapOfServer(n, nil)
+		o, err := b.lapOfServer(b.many*perApp, nil)
 		if err != nil {
 			return err
 		}
-		s, err := b.lapOfMany()
+		m, err := b.lapOfMany()
 		if err != nil {
 			return err
 		}
-		one, many = append(one, l.seconds), append(many, s)
+		one, many = append(one, o), append(many, m)
 	}
+	o, m := medianLap(one), medianLap(many)
 	b.add(measure{ID: "P3", What: "many apps × 10, 64 clients ÷ one app of as many", Must: 1.5, Moonshot: 1.15,
-		Value: median(many) / median(one), Judged: true,
-		Size: fmt.Sprintf("%d apps × %d: %s s, one app: %s s", b.many, perApp, number(median(many)),
-			number(median(one)))})
+		Value: m.seconds / o.seconds, Judged: true,
+		Size: fmt.Sprintf("%d apps × %d: %s; one app: %s", b.many, perApp, m, o)})
 	return nil
 }
 
-func (b *bench) lapOfMany() (float64, error) {
+// medianLap is the lap in the middle by time; of two the slower.
+func medianLap(laps []lap) lap {
+	slices.SortFunc(laps, func(a, b lap) int { return cmp.Compare(a.seconds, b.seconds) })
+	return laps[len(laps)/2]
+}
+
+func (l lap) String() string {
+	return fmt.Sprintf("%.1f s (CPU: server %.1f, master %.1f, etcd %.1f, client %.1f)", l.seconds, l.cpu, l.master,
+		l.store, l.client)
+}
+
+func (b *bench) lapOfMany() (lap, error) {
 	w, err := newWorld(b.agents, "--max_running_deployments", "1000000")
 	if err != nil {
-		return 0, err
+		return lap{}, err
 	}
 	defer w.close()
 	if err := w.launch("/warm", 1000); err != nil { // as the other side does
-		return 0, err
+		return lap{}, err
 	}
-	began := time.Now()
-	if err := w.postMany("/m", b.many, perApp, clients); err != nil {
-		return 0, err
-	}
-	if err := w.until("all apps run", func() (bool, error) { // a list of thousands of deployments would be work
-		time.Sleep(4 * pollEvery)
-		m, err := w.metrics()
-		active, told := m["deployments.active.gauge"]
-		return told && active == 0, err
-	}); err != nil {
-		return 0, err
-	}
-	return time.Since(began).Seconds(), nil
+	return w.timed(func() error {
+		if err := w.postMany("/m", b.many, perApp, clients); err != nil {
+			return err
+		}
+		return w.until("all apps run", func() (bool, error) { // a list of thousands of deployments would be work
+			time.Sleep(4 * pollEvery)
+			m, err := w.metrics()
+			active, told := m["deployments.active.gauge"]
+			return told && active == 0, err
+		})
+	})
 }
 
 // postMany posts apps in a group from several clients.
