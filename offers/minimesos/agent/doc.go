@@ -37,6 +37,7 @@
 //     the task sees.
 //   - Tasks with an image run as containers of the Docker daemon, if one answers, those of both containerizers. They
 //     need no shim: the daemon keeps them while the agent is away, and labels tell whose they are.
+//   - The output of containers is copied from a log of Docker, which has a bound of its own.
 //   - The containers of a pod with images share the network of one that only sleeps.
 //
 // States, sources, reasons and messages are those of recordings of Mesos 1.12.

@@ -9,7 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,6 +25,12 @@ const (
 	maxLogPart = 16 << 10
 	// lastLogTimeout bounds how long the output of a container that has ended is asked for.
 	lastLogTimeout = time.Minute
+	// lastLogSilence is how long the log of a container that has ended may bring nothing new before it is given up: a
+	// daemon does not end a log that was asked for at the moment of the exit.
+	lastLogSilence = time.Second
+	// positionParts and positionBytes are how much is copied before the positions are stored. Docker's log must still
+	// have them when the next agent comes.
+	positionParts, positionBytes = 10_000, 1 << 20
 	// positionSuffix and the name of an output file make that of its logPosition in the checkpoint.
 	positionSuffix = ".position.json"
 )
@@ -32,18 +38,34 @@ const (
 // errLogCut is the end of a log that the daemon has not sent to its end.
 var errLogCut = errors.New("the log was cut off")
 
-// logCopy copies the output of a container from Docker into the sandbox. Docker's own log has no bound, as under Mesos:
-// a follower loses lines when it is rotated.
+// ownLog is the log in which Docker keeps output until the agent has copied it. Its files are large, as a follower that
+// is two of them behind loses output. The driver local keeps bytes that are no UTF-8, but needs endLongLines, which
+// cannot work for a terminal.
+func ownLog(tty bool) container.LogConfig {
+	driver := "local"
+	if tty {
+		driver = "json-file"
+	}
+	return container.LogConfig{Type: driver,
+		Config: map[string]string{"max-size": "50m", "max-file": "2", "compress": "false"}}
+}
+
+// logCopy copies the output of a container from Docker's log into the sandbox. Mesos attaches to the container instead,
+// which loses what is written while the daemon or whoever attaches is away.
 type logCopy struct {
 	runner *dockerRunner
 	files  map[byte]*logFile // by the number of the stream
 	stop   context.CancelFunc
-	wg     sync.WaitGroup
+	ended  chan struct{} // closed when the container has ended
+	done   chan struct{} // closed when the log is no longer followed
+	parts  atomic.Int64  // that were new
+	last   []byte        // the last of them
 }
 
 // copyLogs begins to copy. With resume it goes on after the last byte that an earlier agent has copied.
 func (r *dockerRunner) copyLogs(resume bool) *logCopy {
-	c := &logCopy{runner: r, files: make(map[byte]*logFile)}
+	c := &logCopy{runner: r, files: make(map[byte]*logFile), ended: make(chan struct{}),
+		done: make(chan struct{})}
 	for stream, name := range map[byte]string{1: stdoutName, 2: stderrName} {
 		f := &logFile{path: filepath.Join(r.task.sandbox, name), owner: r.task.user, limit: maxLogSize,
 			save: func(p logPosition) { r.task.save(name+positionSuffix, p) }}
@@ -56,22 +78,37 @@ func (r *dockerRunner) copyLogs(resume bool) *logCopy {
 	}
 	var ctx context.Context
 	ctx, c.stop = context.WithCancel(r.task.agent.ctx)
-	c.wg.Go(func() {
+	go func() {
+		defer close(c.done)
 		for ctx.Err() == nil {
 			_ = c.copy(ctx, true)
-			pause(ctx, dockerRetryPause) // the container has ended, or the daemon is away
+			select { // the container has ended, or the daemon is away
+			case <-c.ended:
+				return
+			case <-ctx.Done():
+			case <-time.After(dockerRetryPause):
+			}
 		}
-	})
+	}()
 	return c
 }
 
 // finish copies what is left of a container that has ended. While the daemon is away, it waits, but not for ever.
 func (c *logCopy) finish(ctx context.Context) {
-	c.stop()
-	c.wg.Wait()
 	ctx, cancel := context.WithTimeout(ctx, lastLogTimeout)
 	defer cancel()
-	for ctx.Err() == nil {
+	// The follower may end its work, as the daemon goes through its whole log for whoever asks anew.
+	close(c.ended)
+	for seen := int64(-1); seen != c.parts.Load(); {
+		seen = c.parts.Load()
+		select {
+		case <-c.done:
+		case <-time.After(lastLogSilence):
+		}
+	}
+	c.stop()
+	<-c.done
+	for ctx.Err() == nil && !c.complete(ctx) {
 		err := c.copy(ctx, false)
 		if !errors.Is(err, errLogCut) && !client.IsErrConnectionFailed(err) {
 			break
@@ -83,6 +120,16 @@ func (c *logCopy) finish(ctx context.Context) {
 	}
 }
 
+// complete tells whether the last part of the log has been copied. The parts of a long line may look alike, so only
+// the end of a line counts.
+func (c *logCopy) complete(ctx context.Context) (found bool) {
+	err := c.read(ctx, container.LogsOptions{Tail: "1"}, func(_ *logFile, part []byte) error {
+		found = len(part) < maxLogPart && bytes.Equal(part, c.last)
+		return nil
+	})
+	return found && err == nil
+}
+
 // copy copies all output that is new, and with follow that to come.
 func (c *logCopy) copy(ctx context.Context, follow bool) error {
 	for _, f := range c.files {
@@ -92,16 +139,35 @@ func (c *logCopy) copy(ctx context.Context, follow bool) error {
 	if c.files[2].had.At.Before(since) {
 		since = c.files[2].had.At
 	}
-	options := container.LogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Follow: follow}
+	options := container.LogsOptions{Follow: follow}
 	if !since.IsZero() {
 		options.Since = since.Format(time.RFC3339Nano)
 	}
+	unsaved := 0
+	return c.read(ctx, options, func(f *logFile, part []byte) error {
+		if err := f.add(part); err != nil || !f.past {
+			return err
+		}
+		c.last, unsaved = part, unsaved+len(part)
+		if c.parts.Add(1)%positionParts == 0 || unsaved > positionBytes {
+			for _, f := range c.files {
+				f.savePosition()
+			}
+			unsaved = 0
+		}
+		return nil
+	})
+}
+
+// read hands on each part of the log with the file that it is for.
+func (c *logCopy) read(ctx context.Context, options container.LogsOptions, each func(*logFile, []byte) error) error {
+	options.ShowStdout, options.ShowStderr, options.Timestamps = true, true, true
 	out, err := c.runner.task.agent.docker.ContainerLogs(ctx, c.runner.name, options)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = out.Close() }()
-	next := nextFrame
+	next := endLongLines()
 	if c.runner.TTY {
 		next = nextOfTerminal
 	}
@@ -114,7 +180,7 @@ func (c *logCopy) copy(ctx context.Context, follow bool) error {
 			return errors.Join(errLogCut, err)
 		}
 		if f := c.files[stream]; f != nil {
-			if err := f.add(part); err != nil {
+			if err := each(f, part); err != nil {
 				return err
 			}
 		}
@@ -132,6 +198,21 @@ func nextFrame(in *bufio.Reader) (stream byte, part []byte, err error) {
 		err = io.ErrUnexpectedEOF
 	}
 	return header[0], part, err
+}
+
+// endLongLines is nextFrame with the newline that the driver local of Docker 20.10 drops from a line in several parts.
+func endLongLines() func(*bufio.Reader) (byte, []byte, error) {
+	var within [256]bool // by stream: the last part did not end its line
+	return func(in *bufio.Reader) (byte, []byte, error) {
+		stream, part, err := nextFrame(in)
+		_, text, _ := bytes.Cut(part, []byte(" "))
+		open, full := !bytes.HasSuffix(text, []byte("\n")), len(text) >= maxLogPart
+		if within[stream] && open && !full {
+			part = append(part, '\n')
+		}
+		within[stream] = open && full
+		return stream, part, err
+	}
 }
 
 // nextOfTerminal is nextFrame for a container with a terminal, whose log has no headers.
@@ -156,17 +237,18 @@ func nextOfTerminal(in *bufio.Reader) (stream byte, part []byte, err error) {
 type logPosition struct {
 	At    time.Time `json:"at"`
 	Parts int       `json:"parts"`
+	// Size is that of the output file at this place.
+	Size int64 `json:"size"`
 	// Full is the inode of the output file that ends here. It has to make room for the next one.
 	Full uint64 `json:"full"`
 }
 
-// logFile is an output file in a sandbox. The position at which it begins and its size tell a later agent where to go
-// on.
+// logFile is an output file in a sandbox. A stored position and the bytes behind it tell a later agent where to go on.
 type logFile struct {
 	path  string
 	owner account
 	limit int64
-	save  func(logPosition) // stores where the next file begins
+	save  func(logPosition) // stores a position for a later agent
 
 	file *os.File
 	size int64
@@ -178,9 +260,9 @@ type logFile struct {
 	past  bool        // all that comes is new
 }
 
-// resume goes on with the file of an earlier agent, which began at the given position.
+// resume goes on with the file of an earlier agent, which has stored the given position.
 func (f *logFile) resume(begin logPosition) {
-	f.last = begin
+	f.last = logPosition{At: begin.At, Parts: begin.Parts}
 	st, err := os.Lstat(f.path)
 	if err != nil {
 		return
@@ -191,7 +273,14 @@ func (f *logFile) resume(begin logPosition) {
 		}
 		return
 	}
-	f.skip = st.Size()
+	f.size, f.skip = st.Size(), max(0, st.Size()-begin.Size)
+}
+
+// savePosition stores how far the log has been read.
+func (f *logFile) savePosition() {
+	p := f.last
+	p.Size = f.size - f.skip
+	f.save(p)
 }
 
 // begin prepares for a log that is read anew from the time last.At.

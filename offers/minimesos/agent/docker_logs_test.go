@@ -4,11 +4,16 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/docker/docker/client"
 )
 
 // A part of a log: the parts of a long line have the same time.
@@ -118,5 +123,59 @@ func TestLogOfTerminal(t *testing.T) {
 	}
 	if _, _, err := nextOfTerminal(in); err != io.EOF {
 		t.Errorf("at the end %v", err)
+	}
+}
+
+// An agent goes on with a file whose first lines Docker's log has dropped.
+func TestLogFileGoesOnInShortenedLog(t *testing.T) {
+	const limit = 1000
+	path, stored, parts := filepath.Join(t.TempDir(), "stdout"), logPosition{}, logOf(300)
+	for _, end := range []int{100, 200, 300} {
+		f := &logFile{path: path, limit: limit, save: func(p logPosition) { stored = p }}
+		f.resume(stored)
+		copyFrom(t, f, parts[max(0, end-120):end-10])
+		f.savePosition()
+		copyFrom(t, f, parts[max(0, end-120):end])
+		f.close()
+	}
+	checkLog(t, path, parts[:300], limit, "after two restarts")
+	if out, _ := os.ReadFile(path + ".1"); !strings.HasPrefix(string(out), "0a-0b-0\n") {
+		t.Errorf("it begins with %.20q", out)
+	}
+}
+
+// At the end of a container its log is read once more only if the follower has missed something.
+func TestLogIsReadOnce(t *testing.T) {
+	one, two := string(logPart{time.Unix(1, 0), "one\n"}.line()), string(logPart{time.Unix(2, 0), "two\n"}.line())
+	for followed, want := range map[string]int32{one + two: 0, one: 1} {
+		var again atomic.Int32
+		daemon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch {
+			case r.FormValue("follow") != "":
+				_, _ = io.WriteString(w, followed)
+			case r.FormValue("tail") == "1":
+				_, _ = io.WriteString(w, two)
+			default:
+				again.Add(1)
+				_, _ = io.WriteString(w, one+two)
+			}
+		}))
+		defer daemon.Close()
+		docker, err := client.NewClientWithOpts(client.WithHost(daemon.URL))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := dockerRunner{containerRecord: containerRecord{TTY: true}, name: "c",
+			task: &task{agent: &Agent{docker: docker, ctx: t.Context()}, sandbox: t.TempDir()}}
+		c, path := r.copyLogs(false), filepath.Join(r.task.sandbox, stdoutName)
+		for deadline := time.Now().Add(eventTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+			if out, _ := os.ReadFile(path); strings.Count(string(out), "\n") == strings.Count(followed, "\n") {
+				break
+			}
+		}
+		c.finish(t.Context())
+		if out, _ := os.ReadFile(path); string(out) != "one\ntwo\n" || again.Load() != want {
+			t.Errorf("%q after %d more readings, want %d", out, again.Load(), want)
+		}
 	}
 }

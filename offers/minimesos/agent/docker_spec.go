@@ -62,10 +62,17 @@ func (t *task) containerSpec(img image.InspectResponse) (*containerSpec, error) 
 	if err := s.setVolumes(t); err != nil {
 		return nil, err
 	}
-	if !wantsDocker(t.info.Container) {
-		return s, s.setMesos(t, img)
+	var err error
+	if wantsDocker(t.info.Container) {
+		err = s.setDocker(t)
+	} else {
+		err = s.setMesos(t, img)
 	}
-	return s, s.setDocker(t)
+	// Without a log the sandbox would stay empty, which under Mesos it does not.
+	if log := s.host.LogConfig; log.Type == "none" || log.Type == "" && len(log.Config) == 0 {
+		s.host.LogConfig = ownLog(s.config.Tty)
+	}
+	return s, err
 }
 
 // newContainerSpec is a container with which the agent finds it again.
