@@ -118,11 +118,11 @@ func (t *task) healthProbe(hc *mesos.HealthCheck) (look probe, healthy func(int)
 		if scheme == "" {
 			scheme = "http"
 		}
-		url := checkURL(scheme, t.checkAddress(h.Protocol, h.Port), h.GetPath())
+		url := checkURL(scheme, checkAddress(h.Protocol, h.Port), h.GetPath())
 		// 200 to 399, whatever HTTPCheckInfo.statuses says: Mesos ignores it.
-		return httpProbe(url), func(v int) bool { return v >= 200 && v < 400 }
+		return t.httpProbe(url), func(v int) bool { return v >= 200 && v < 400 }
 	case hc.Type == mesos.HealthCheck_TCP && hc.TCP != nil:
-		return tcpProbe(t.checkAddress(hc.TCP.Protocol, hc.TCP.Port)), zero
+		return t.tcpProbe(checkAddress(hc.TCP.Protocol, hc.TCP.Port)), zero
 	case hc.Type == mesos.HealthCheck_COMMAND && hc.Command != nil:
 		return t.commandProbe(hc.Command), zero
 	}
@@ -132,24 +132,30 @@ func (t *task) healthProbe(hc *mesos.HealthCheck) (look probe, healthy func(int)
 func (t *task) checkProbe(c *mesos.CheckInfo) probe {
 	switch {
 	case c.Type == mesos.CheckInfo_HTTP && c.HTTP != nil:
-		return httpProbe(checkURL("http", t.checkAddress(nil, c.HTTP.Port), c.HTTP.GetPath()))
+		return t.httpProbe(checkURL("http", checkAddress(nil, c.HTTP.Port), c.HTTP.GetPath()))
 	case c.Type == mesos.CheckInfo_TCP && c.TCP != nil:
-		return tcpProbe(t.checkAddress(nil, c.TCP.Port))
+		return t.tcpProbe(checkAddress(nil, c.TCP.Port))
 	case c.Type == mesos.CheckInfo_COMMAND && c.Command != nil:
 		return t.commandProbe(&c.Command.Command)
 	}
 	return nil
 }
 
-// checkAddress is where a task is probed: at the address of its container if it has one, else on the loopback address.
-func (t *task) checkAddress(protocol *mesos.NetworkInfo_Protocol, port uint32) string {
+// checkAddress is where a task is probed: on the loopback address of its network.
+func checkAddress(protocol *mesos.NetworkInfo_Protocol, port uint32) string {
 	host := "127.0.0.1"
-	if r, ok := t.runner.(*dockerRunner); ok && len(r.Networks) > 0 {
-		host = r.Networks[0].IPAddresses[0].GetIPAddress()
-	} else if protocol != nil && *protocol == mesos.IPv6 {
+	if protocol != nil && *protocol == mesos.IPv6 {
 		host = "::1"
 	}
 	return net.JoinHostPort(host, strconv.FormatUint(uint64(port), 10))
+}
+
+// dial connects from the network of the task.
+func (t *task) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if r, ok := t.runner.(*dockerRunner); ok {
+		return r.dial(ctx, network, address)
+	}
+	return new(net.Dialer).DialContext(ctx, network, address)
 }
 
 func checkURL(scheme, address, path string) string {
@@ -160,9 +166,10 @@ func checkURL(scheme, address, path string) string {
 }
 
 // httpProbe sends GET, follows redirects and accepts every certificate, as Mesos does.
-func httpProbe(url string) probe {
+func (t *task) httpProbe(url string) probe {
 	return func(ctx context.Context) (int, bool) {
 		client := http.Client{Transport: &http.Transport{
+			DialContext:       t.dial,
 			DisableKeepAlives: true,
 			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
 		}}
@@ -182,9 +189,9 @@ func httpProbe(url string) probe {
 }
 
 // tcpProbe gives 0 if a connection can be opened, else 1.
-func tcpProbe(address string) probe {
+func (t *task) tcpProbe(address string) probe {
 	return func(ctx context.Context) (int, bool) {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		conn, err := t.dial(ctx, "tcp", address)
 		if err != nil {
 			return 1, ctx.Err() == nil
 		}

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -45,6 +48,8 @@ type dockerRunner struct {
 	logs      *logCopy
 	unstarted bool // an earlier agent has ended before the container ran, so nobody knows of it
 
+	exceeded atomic.Bool // the agent has killed it for its memory
+
 	mu      sync.Mutex
 	pending string // signal that the daemon has not taken yet
 }
@@ -52,6 +57,7 @@ type dockerRunner struct {
 // containerRecord is what the agent has to know of a running container. It is in the checkpoint, as the daemon may be
 // away when the next agent starts.
 type containerRecord struct {
+	ID         string              `json:"id"`
 	MainPID    int                 `json:"pid"`
 	TTY        bool                `json:"tty"`
 	StopSignal string              `json:"stop_signal"` // of the image, empty: SIGTERM
@@ -116,12 +122,10 @@ func (t *task) findContainer() (r *dockerRunner, ended bool) {
 	if t.group != nil {
 		_ = t.group.exec.findNetwork(t)
 	}
+	_, _ = readJSON(filepath.Join(t.checkpointDir, containerFile), &r.containerRecord)
 	state, err := r.inspect(ctx)
 	ended = errdefs.IsNotFound(err) || err == nil && !state.Running
 	r.unstarted = err == nil && state.Status == container.StateCreated
-	if err != nil {
-		_, _ = readJSON(filepath.Join(t.checkpointDir, containerFile), &r.containerRecord)
-	}
 	r.logs = r.copyLogs(true)
 	return r, ended
 }
@@ -133,10 +137,10 @@ func (r *dockerRunner) inspect(ctx context.Context) (*container.State, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.MainPID, r.TTY, r.StopSignal = c.State.Pid, c.Config.Tty, c.Config.StopSignal
+	r.ID, r.MainPID, r.TTY, r.StopSignal = c.ID, c.State.Pid, c.Config.Tty, c.Config.StopSignal
 	if r.task.group != nil {
 		r.Networks = r.task.group.exec.networks
-	} else {
+	} else if c.State.Running { // else it has no addresses any more
 		r.Networks = addressesOf(c, r.task.info.Container)
 	}
 	r.task.save(containerFile, r.containerRecord)
@@ -194,6 +198,11 @@ func (r *dockerRunner) deliver() {
 // awaitEnd returns the exit status when the container has ended and is removed. While the daemon is away, it waits.
 func (r *dockerRunner) awaitEnd(ctx context.Context) (exitRecord, error) {
 	path := filepath.Join(r.task.checkpointDir, exitFile)
+	if !wantsDocker(r.task.info.Container) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		go r.watchMemory(ctx)
+	}
 	for {
 		if r.unstarted { // more than once: its start may still be under way
 			r.task.agent.removeContainer(r.name)
@@ -254,24 +263,46 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 	return rec, nil
 }
 
-// outOfMemory tells whether a container has ended for lack of memory.
+// outOfMemory tells whether a container has ended for lack of memory. One of the Docker containerizer may have outlived
+// the process that the kernel has killed.
 func (r *dockerRunner) outOfMemory(ctx context.Context, state *container.State) bool {
-	if state.OOMKilled {
-		return state.ExitCode != 0
+	killed := state.ExitCode == signalExitBase+int(unix.SIGKILL)
+	if state.OOMKilled || r.exceeded.Load() {
+		return killed || !wantsDocker(r.task.info.Container)
 	}
-	if order, silent := r.task.orders(); order != nil || silent || state.ExitCode != signalExitBase+int(unix.SIGKILL) {
+	if order, silent := r.task.orders(); order != nil || silent || !killed {
 		return false
 	}
 	// A daemon that hears of the exit first may never set OOMKilled, but it sends the event.
 	ctx, cancel := context.WithTimeout(ctx, oomEventTimeout)
 	defer cancel()
-	found, failed := r.task.agent.docker.Events(ctx, events.ListOptions{Since: state.StartedAt,
+	return r.awaitOutOfMemory(ctx)
+}
+
+// awaitOutOfMemory waits until the kernel kills, or has killed, a process of the container for its memory. It is false
+// if the context ends or the daemon goes away.
+func (r *dockerRunner) awaitOutOfMemory(ctx context.Context) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	found, failed := r.task.agent.docker.Events(ctx, events.ListOptions{Since: "1", // all that the daemon remembers
 		Filters: filters.NewArgs(filters.Arg("container", r.name), filters.Arg("event", string(events.ActionOOM)))})
 	select {
 	case <-found:
 		return true
 	case <-failed:
 		return false
+	}
+}
+
+// watchMemory kills the whole container when one of its processes is killed for its memory, as the Mesos containerizer
+// does.
+func (r *dockerRunner) watchMemory(ctx context.Context) {
+	for ; ctx.Err() == nil; pause(ctx, dockerRetryPause) {
+		if r.awaitOutOfMemory(ctx) {
+			r.exceeded.Store(true)
+			r.signal(syscall.SIGKILL)
+			return
+		}
 	}
 }
 
@@ -323,6 +354,52 @@ func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code i
 	}
 	status, err := r.task.awaitExec(ctx, id.ID)
 	return status >> 8, err == nil && ctx.Err() == nil
+}
+
+// dial connects from within the network of the container, as the checks of Mesos do. That takes root and a daemon on
+// this machine; otherwise the address of the container stands for its loopback address.
+func (r *dockerRunner) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	dialer := net.Dialer{FallbackDelay: -1} // or other goroutines would connect
+	var conn net.Conn
+	var err error
+	if inContainer(r.MainPID, r.ID) &&
+		inNetworkOf(r.MainPID, func() { conn, err = dialer.DialContext(ctx, network, address) }) {
+		return conn, err
+	}
+	if host, port, _ := net.SplitHostPort(address); net.ParseIP(host).IsLoopback() && len(r.Networks) > 0 {
+		address = net.JoinHostPort(r.Networks[0].IPAddresses[0].GetIPAddress(), port)
+	}
+	return dialer.DialContext(ctx, network, address)
+}
+
+// inContainer tells by its cgroup whether a pid of the daemon means the same process here.
+func inContainer(pid int, id string) bool {
+	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	return id != "" && strings.Contains(string(cgroup), id)
+}
+
+// inNetworkOf runs f in the network namespace of a process, if it may enter that.
+func inNetworkOf(pid int, f func()) (entered bool) {
+	enter := func(ns *os.File) bool { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET) == nil }
+	theirs, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	if err != nil {
+		return false
+	}
+	defer func() { _ = theirs.Close() }()
+	var own sync.WaitGroup
+	own.Go(func() { // a thread that cannot return stays locked, and so ends with this goroutine
+		runtime.LockOSThread()
+		ours, err := os.Open("/proc/thread-self/ns/net")
+		defer func() { _ = ours.Close() }()
+		if entered = err == nil && enter(theirs); entered {
+			f()
+		}
+		if !entered || enter(ours) {
+			runtime.UnlockOSThread()
+		}
+	})
+	own.Wait()
+	return entered
 }
 
 // String is the account as docker run --user takes it.

@@ -140,7 +140,7 @@ func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 	if img.Config == nil || img.Config.WorkingDir == "" {
 		s.config.WorkingDir = dockerSandbox
 	}
-	var base []string
+	base := []string{"TINI_KILL_PROCESS_GROUP=1"} // the init process hands signals to the children of a shell too
 	for _, kv := range t.baseEnvironment() {
 		name, _, _ := strings.Cut(kv, "=")
 		switch name {
@@ -360,7 +360,15 @@ func (t *task) inPersistentVolume(path string) (string, error) {
 }
 
 func (s *containerSpec) bind(source, path string, mode mesos.Volume_Mode) {
-	s.host.Binds = append(s.host.Binds, source+":"+inSandbox(path)+":"+strings.ToLower(mode.String()))
+	path = inSandbox(path)
+	if !filepath.IsAbs(source) || !strings.Contains(source+path, ":") {
+		s.host.Binds = append(s.host.Binds, source+":"+path+":"+strings.ToLower(mode.String()))
+		return
+	}
+	// A colon divides the form above. For this one Docker makes no directory; it tells if there is none.
+	_ = os.MkdirAll(source, dirMode)
+	s.host.Mounts = append(s.host.Mounts,
+		mount.Mount{Type: mount.TypeBind, Source: source, Target: path, ReadOnly: mode == mesos.RO})
 }
 
 // inSandbox is the absolute container path of a volume.

@@ -178,8 +178,11 @@ func TestDockerRefusals(t *testing.T) {
 		task.Container.Docker.Parameters = []mesos.Parameter{{Key: key, Value: value}}
 		return task
 	}
-	missing := dockerTask("image", "true")
-	missing.Container.Docker.Image = "127.0.0.1:1/none:1"
+	imageOf := func(id, name string) mesos.TaskInfo {
+		task := dockerTask(id, "true")
+		task.Container.Docker.Image = name
+		return task
+	}
 	network := dockerTask("network", "true")
 	network.Container.Docker.Network = mesos.ContainerInfo_DockerInfo_USER.Enum()
 	network.Container.NetworkInfos = []mesos.NetworkInfo{{Name: ptr("nosuch")}}
@@ -187,7 +190,8 @@ func TestDockerRefusals(t *testing.T) {
 		task mesos.TaskInfo
 		want string
 	}{
-		{missing, "connection refused"},
+		{imageOf("image", "127.0.0.1:1/none:1"), "connection refused"},
+		{imageOf("reference", "A"), "Failed to pull image 'A': "},
 		{program(dockerTask("program", "")), `exec: "nosuch": executable file not found in $PATH`},
 		{program(imageTask("mesos program", "")), `exec nosuch failed: No such file or directory`},
 		{bridge(dockerTask("port", "true"), 31900), "port is already allocated"},
@@ -205,11 +209,17 @@ func TestDockerRefusals(t *testing.T) {
 	}
 }
 
-// A container that needs more memory than it may have is killed, and the status says so.
+// A container that needs more memory than it may have is killed, and the status says so. One of Docker may survive the
+// process that the kernel has killed, one of Mesos does not.
 func TestDockerMemoryLimit(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, Config{})
-	for _, task := range []mesos.TaskInfo{dockerTask("d", "tail /dev/zero"), imageTask("m", "tail /dev/zero")} {
+	survivor := dockerTask("survivor", "tail /dev/zero; sleep .5; exit 3")
+	survivor.Resources = []mesos.Resource{scalar("mem", 32)}
+	b.agent.Launch(killingFramework(), survivor)
+	defer b.awaitEnd("survivor", starting, running, "FAILED executor 'Container exited with status 3'")
+	for _, task := range []mesos.TaskInfo{dockerTask("d", "tail /dev/zero"), imageTask("m", "tail /dev/zero"),
+		imageTask("child", "tail /dev/zero; sleep 1000")} {
 		task.Resources = []mesos.Resource{scalar("mem", 32)}
 		b.agent.Launch(killingFramework(), task)
 		b.awaitEnd(task.TaskID.Value, starting, running, "FAILED agent CONTAINER_LIMITATION_MEMORY "+
@@ -255,10 +265,13 @@ func TestDockerRecover(t *testing.T) {
 	counter := dockerTask("counts", "i=0; while [ $i -lt 300 ]; do i=$((i+1)); echo $i; sleep .01; done; sleep 1000")
 	counter.Container.Docker.Network = mesos.ContainerInfo_DockerInfo_BRIDGE.Enum()
 	b.agent.Launch(killingFramework(), counter)
-	b.agent.Launch(killingFramework(), imageTask("away", "sleep .5; echo bye; exit 3"))
+	b.agent.Launch(killingFramework(), imageTask("away", "until [ -e end ]; do sleep .05; done; echo bye; exit 3"))
 	address := b.awaitState("counts", mesos.TASK_RUNNING).ContainerStatus.NetworkInfos
-	b.awaitState("away", mesos.TASK_RUNNING)
-	next, found := b.restart(func() { time.Sleep(time.Second) })
+	away := containerName(b.awaitState("away", mesos.TASK_RUNNING).ContainerStatus.ContainerID.Value)
+	next, found := b.restart(func() {
+		write(t, filepath.Join(b.agent.Sandbox("fw-1", "away"), "end"), "")
+		run(t, "/", "docker", "wait", away)
+	})
 	if len(found) != 1 || !found[0].Status.ContainerStatus.NetworkInfos[0].Equal(address[0]) {
 		t.Errorf("found %v, want one with the address %v", found, address)
 	}
@@ -435,4 +448,72 @@ func TestDockerReplacedOutput(t *testing.T) {
 	if text, _ := os.ReadFile(victim); strings.Contains(string(text), "out") {
 		t.Errorf("the file of the host holds %q", text)
 	}
+}
+
+// The output of a container reaches the sandbox as it was written, whatever log Docker is told to keep, and Docker's
+// own log has a bound.
+func TestDockerOutput(t *testing.T) {
+	docker := withDocker(t)
+	b := newBench(t, Config{})
+	for id, given := range map[string][]string{"default": nil, "none": {"log-driver=none"}} {
+		task := dockerTask(id, `busybox printf 'a\377\n'; sleep 1000`)
+		task.Container.Docker.Parameters = parameters(given...)
+		b.agent.Launch(killingFramework(), task)
+		name := containerName(b.awaitState(id, mesos.TASK_RUNNING).ContainerStatus.ContainerID.Value)
+		c, err := docker.ContainerInspect(t.Context(), name)
+		if err != nil || c.HostConfig.LogConfig.Config["max-size"] == "" {
+			t.Fatalf("%s: the log has no bound: %v", id, err)
+		}
+		if out := awaitFile(t, filepath.Join(b.agent.Sandbox("fw-1", id), "stdout")); out != "a\xff\n" {
+			t.Errorf("%s: %q", id, out)
+		}
+	}
+}
+
+// In a container of the Mesos containerizer SIGTERM reaches the children of the shell too, as it does without an image.
+func TestDockerSignalsChildren(t *testing.T) {
+	withDocker(t)
+	b := newBench(t, Config{})
+	b.agent.Launch(killingFramework(), imageTask("m",
+		`trap : TERM; sh -c 'trap "exit 5" TERM; echo up; while true; do sleep .05; done'; exit $?`))
+	b.awaitState("m", mesos.TASK_RUNNING)
+	awaitFile(t, filepath.Join(b.agent.Sandbox("fw-1", "m"), "stdout"))
+	b.agent.Kill("fw-1", "m", graceOf(eventTimeout/2))
+	b.awaitEnd("m", starting, running, killing, "KILLED executor 'Command exited with status 5'")
+}
+
+// A check comes from within the network of the container, so it finds a server that listens on the loopback address.
+func TestDockerChecksLoopback(t *testing.T) {
+	withDocker(t)
+	if os.Getenv("DOCKER_TESTS_DIR") == "" {
+		t.Skip("the processes of another daemon may be out of reach")
+	}
+	b := newBench(t, Config{})
+	web := dockerTask("web", "exec httpd -f -p 127.0.0.1:80 -h /bin")
+	web.Container.Docker.Network = mesos.ContainerInfo_DockerInfo_BRIDGE.Enum()
+	web.HealthCheck = &mesos.HealthCheck{Type: mesos.HealthCheck_HTTP, DelaySeconds: ptr(0.0),
+		IntervalSeconds: ptr(0.05), GracePeriodSeconds: ptr(1000.0),
+		HTTP: &mesos.HealthCheck_HTTPCheckInfo{Port: 80, Path: ptr("/busybox")}}
+	web.Check = &mesos.CheckInfo{Type: mesos.CheckInfo_TCP, DelaySeconds: ptr(0.0), IntervalSeconds: ptr(0.05),
+		TCP: &mesos.CheckInfo_Tcp{Port: 80}}
+	b.agent.Launch(killingFramework(), web)
+	b.await("a healthy task with a check", func() bool {
+		all := append([]mesos.TaskStatus{{}}, b.ofLocked("web")...)
+		last := all[len(all)-1]
+		return last.GetHealthy() && last.GetCheckStatus().GetTCP().GetSucceeded()
+	})
+}
+
+// A colon in a path is no separator.
+func TestDockerColonInPath(t *testing.T) {
+	withDocker(t)
+	b := newBench(t, Config{WorkDir: filepath.Join(t.TempDir(), "a:b")})
+	task := dockerTask("d", "echo x > /data/file")
+	task.Container.Volumes = []mesos.Volume{{ContainerPath: "/data", HostPath: ptr("made"), Mode: mesos.RW.Enum()}}
+	b.agent.Launch(killingFramework(), task)
+	b.agent.LaunchGroup(killingFramework(), mesos.ExecutorInfo{Type: mesos.ExecutorInfo_DEFAULT,
+		ExecutorID: mesos.ExecutorID{Value: "pod"}}, []mesos.TaskInfo{imageTask("p", "true")})
+	b.awaitState("d", mesos.TASK_FINISHED)
+	b.awaitState("p", mesos.TASK_FINISHED)
+	awaitFile(t, filepath.Join(b.agent.Sandbox("fw-1", "d"), "made", "file"))
 }

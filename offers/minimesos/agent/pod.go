@@ -105,7 +105,8 @@ func (e *executor) startPause(t *task, name string) error {
 	}
 	s := t.agent.newContainerSpec(t.image())
 	s.config.Entrypoint, s.config.Healthcheck = []string{"/pause"}, noHealthcheck
-	s.host.Binds, s.host.IpcMode = []string{path + ":/pause:ro"}, container.IPCModeShareable
+	s.bind(path, "/pause", mesos.RO)
+	s.host.IpcMode = container.IPCModeShareable
 	if l := e.info.Container.GetLinuxInfo(); l != nil && l.SHMSize != nil {
 		s.host.ShmSize = int64(*l.SHMSize) << 20
 	}

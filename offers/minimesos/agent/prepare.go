@@ -229,7 +229,7 @@ func (t *task) provision() *statusParts {
 		return t.killedWhileFetching()
 	}
 	if err != nil {
-		end := launchFailed(err.Error())
+		end := launchFailed(fmt.Sprintf("Failed to pull image '%s': %v", t.image(), err))
 		return &end
 	}
 	return nil

@@ -3,10 +3,8 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -171,7 +169,7 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 }
 
 // awaitExec is the raw wait status of a process in a container. When ctx ends it is killed, for which Docker has no
-// call; its cgroup tells that the daemon's pid means the same process here.
+// call.
 func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 	asking, giveUp := context.WithCancel(t.agent.ctx)
 	defer giveUp()
@@ -184,8 +182,7 @@ func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 		if ctx.Err() == nil || state.Pid == 0 { // the daemon learns the pid after the first output
 			continue
 		}
-		cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", state.Pid))
-		if st, err := readStat(state.Pid); err == nil && strings.Contains(string(cgroup), state.ContainerID) {
+		if st, err := readStat(state.Pid); err == nil && inContainer(state.Pid, state.ContainerID) {
 			_ = processID{PID: st.pid, Start: st.start, Boot: bootID()}.sweep()
 		}
 		return 0, ctx.Err()
