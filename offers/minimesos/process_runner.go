@@ -54,7 +54,7 @@ func (r *processRunner) recover() error {
 	return r.recoverTasks()
 }
 
-// recoverTasks adds the tasks that the agent finds running.
+// recoverTasks adds the tasks that the agent finds. Those that have ended count until it has told how.
 func (r *processRunner) recoverTasks() error {
 	defer close(r.adopted)
 	running, err := r.agent.Recover()

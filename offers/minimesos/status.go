@@ -152,6 +152,9 @@ func (m *master) answerForUnknownTask(fw *framework, taskID string, agentID *mes
 		_, isGone := m.c.registry.gone[id]
 		switch {
 		case m.agents[id] != nil:
+			if t := m.agents[id].node.tasks[taskKey{fw.id, taskID}]; t != nil && len(t.updates) > 0 {
+				return // it ended under an earlier cluster, and the updates that tell how are on their way
+			}
 			state, text = mesos.TASK_GONE, "Reconciliation: Task is unknown to the agent"
 		case m.recovered[id]:
 			return

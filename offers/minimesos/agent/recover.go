@@ -13,7 +13,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// RunningTask is a task that Recover has found alive.
+// RunningTask is a task that Recover has found, and whose end has not been told.
 type RunningTask struct {
 	FrameworkID string
 	Framework   mesos.FrameworkInfo
@@ -24,6 +24,8 @@ type RunningTask struct {
 	State mesos.TaskState
 	// Status is that state in full, as an update would carry it.
 	Status mesos.TaskStatus
+	// Ended: it has ended while no agent ran. Its terminal status follows, which may take a while for a container.
+	Ended bool
 }
 
 // recovered is a checkpointed task that is being taken over.
@@ -72,7 +74,7 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 		}
 	}
 	for _, r := range all {
-		if _, silent := r.task.orders(); !r.ended && r.found && !silent {
+		if _, silent := r.task.orders(); r.found && !silent {
 			running = append(running, r.describe())
 		}
 		a.wg.Go(func() { r.task.resume(r) })
@@ -274,7 +276,7 @@ func (r *recovered) findProcess() error {
 // describe is the task as Recover returns it.
 func (r *recovered) describe() RunningTask {
 	t := r.task
-	out := RunningTask{FrameworkID: t.fid, Framework: t.fw, Task: t.info, State: r.state.State}
+	out := RunningTask{FrameworkID: t.fid, Framework: t.fw, Task: t.info, State: r.state.State, Ended: r.ended}
 	if t.group != nil {
 		ex := t.group.exec.info
 		out.Executor = &ex

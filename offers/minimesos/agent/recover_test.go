@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -30,7 +31,7 @@ func (b *bench) restart(between func()) (*bench, []RunningTask) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return next, found
+	return next, slices.DeleteFunc(found, func(t RunningTask) bool { return t.Ended })
 }
 
 // endsOnFile is a command that ends with the status in a file once it is there.
@@ -440,4 +441,21 @@ func TestOldSandboxes(t *testing.T) {
 	if _, err := os.Stat(box); !os.IsNotExist(err) {
 		t.Errorf("%s: %v", box, err)
 	}
+}
+
+// A task that has ended while no agent ran is known until its end is told, or the master would call it gone before.
+func TestRecoverKnowsEnded(t *testing.T) {
+	b, flag := newBench(t, withShim(t)), filepath.Join(t.TempDir(), "flag")
+	b.agent.Launch(killingFramework(), shellTask("ends", endsOnFile(flag)))
+	shim := b.awaitState("ends", mesos.TASK_RUNNING).ContainerStatus.GetExecutorPID()
+	if err := b.agent.Close(false); err != nil {
+		t.Fatal(err)
+	}
+	write(t, flag, "3")
+	awaitGone(t, int(shim))
+	next := newBench(t, b.cfg)
+	if found, err := next.agent.Recover(); err != nil || len(found) != 1 || !found[0].Ended {
+		t.Errorf("found %v, %v", found, err)
+	}
+	next.awaitEnd("ends", "FAILED executor 'Command exited with status 3'")
 }
