@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strconv"
 	"syscall"
@@ -17,6 +18,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"stadion/cmd/stadion/server"
+	"stadion/offers/minimesos"
 )
 
 // devRows are the flags of stadion dev beside those of the server.
@@ -38,9 +40,9 @@ const (
 	devLease    = 60  // seconds; nobody else can lead here, so a busy machine must not cost the lead
 	// operations per transaction; a member of our own may take more than etcd's default of 128
 	devTxnOps = 1024
-	etcdStart = time.Minute     // a disk may be slow
-	etcdTries = 10              // pairs of ports
-	devGrace  = 6 * time.Second // for tasks that end in order
+	etcdStart = time.Minute // a disk may be slow
+	etcdTries = 10          // pairs of ports
+	devQuiet  = time.Second // for which tasks end without a word
 )
 
 // devDefaults are what the server's flags are here unless they are given. Whoever reaches the server runs commands as
@@ -96,10 +98,10 @@ func runDev(ctx context.Context, f *flagSet) error {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		cluster.KillTasks(devGrace)
-		_ = cluster.Close(true)
-	}()
+	defer endTasks(cluster, log)
+	if err := cluster.KillRemovedAgents(); err != nil { // now: they hold ports that the other agents offer
+		log.Warn("tasks of an agent of an earlier start may be left: " + err.Error())
+	}
 	log.Info("the emulated Mesos listens on http://" + cluster.Addr())
 	for name, value := range map[string]string{"etcd_endpoints": endpoint, "master": cluster.Addr()} {
 		if err := f.fs.Set(name, value); err != nil {
@@ -113,6 +115,16 @@ func runDev(ctx context.Context, f *flagSet) error {
 	o.Store.Exclusive, o.Access.OnlyName = true, f.text("hostname")
 	o.Machine.MassLossMin = 0 // all tasks end with this process, and are wanted again at the next start
 	return serve(ctx, f, l, o)
+}
+
+// endTasks gives every task its grace period, unless a further signal comes.
+func endTasks(cluster *minimesos.Cluster, log *zap.Logger) {
+	hurry, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	hint := time.AfterFunc(devQuiet, func() { log.Info("tasks have their grace period; Ctrl-C again kills them now") })
+	cluster.KillTasks(hurry)
+	hint.Stop()
+	_ = cluster.Close(true)
 }
 
 // dataDir is the given directory or one below the user's state directory, made when missing.

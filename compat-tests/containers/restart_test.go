@@ -10,14 +10,14 @@ import (
 )
 
 // TestDockerRestart: containers survive the death of stadion dev, which finds them again with their addresses, and none
-// is left when it ends.
+// is left when it ends, not even of an agent that its last start did not have.
 func TestDockerRestart(t *testing.T) {
 	needDocker(t)
 	dir, ports := t.TempDir(), harness.NewPorts(t)
 	args := []string{"dev", "--data_dir", filepath.Join(dir, "data"), "--http_address", "127.0.0.1",
 		"--http_port", strconv.Itoa(ports.Next(t)), "--resources", ports.Resources()}
-	start := func() *harness.Server {
-		p := harness.Start(t, args...)
+	start := func(more ...string) *harness.Server {
+		p := harness.Start(t, append(args, more...)...)
 		return &harness.Server{Process: p, API: harness.NewAPI(t, p.Ready()), Dir: dir}
 	}
 	img := object{"image": image}
@@ -78,5 +78,12 @@ func TestDockerRestart(t *testing.T) {
 	s.Stop()
 	if left := inspect(t, dir); len(left) > 0 {
 		t.Errorf("%d containers are left", len(left))
+	}
+	s = start()
+	harness.Await(t, startLimit, "all containers again", settled)
+	s.Kill()
+	start("--agents", "0").Stop()
+	if left := inspect(t, dir); len(left) > 0 {
+		t.Errorf("%d containers of the removed agent are left", len(left))
 	}
 }

@@ -69,7 +69,7 @@ func TestDevRestart(t *testing.T) {
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/deaf", "cmd": `trap "" TERM; while :; do sleep 1; done`,
 		"cpus": 0.1, "mem": 16})
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16,
-		"instances": 2})
+		"instances": 2, "backoffSeconds": 300}) // the end is no failure
 	harness.Await(t, deployLimit, "all run", func() (bool, string) {
 		deployments := string(srv.Must("GET", "/v2/deployments", nil).Body)
 		return deployments == "[]", deployments
@@ -106,6 +106,29 @@ func TestDevRestart(t *testing.T) {
 		})
 	}
 	srv.Must("DELETE", "/v2/groups?force=true", nil)
+	harness.NoneLeft(t, d.dir, reachLimit)
+}
+
+// TestDevGracePeriod: at the end tasks have all of their grace period, until a second signal.
+func TestDevGracePeriod(t *testing.T) {
+	t.Parallel()
+	d := newDev(t)
+	srv := d.start()
+	script := "cd " + d.dir + `; trap "sleep 7; touch late" TERM; touch up; while :; do sleep 1; done`
+	srv.Must("POST", "/v2/apps", map[string]any{"id": "/slow", "cpus": 0.1, "mem": 16, "cmd": script,
+		"taskKillGracePeriodSeconds": 3600})
+	for _, file := range []string{"up", "late"} {
+		harness.Await(t, deployLimit, "the file "+file, func() (bool, string) {
+			_, err := os.Stat(filepath.Join(d.dir, file))
+			return err == nil, fmt.Sprint(err)
+		})
+		if err := syscall.Kill(srv.Pid(), syscall.SIGINT); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if code := srv.Exit(harness.StopTimeout); code != 0 {
+		t.Errorf("exit code %d, want 0", code)
+	}
 	harness.NoneLeft(t, d.dir, reachLimit)
 }
 

@@ -1,6 +1,7 @@
 package minimesos
 
 import (
+	"context"
 	"encoding/json"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -405,4 +407,65 @@ func TestGroupForAnEndingExecutor(t *testing.T) {
 	}
 	launch("ex.2", "c")
 	f.update("c", mesos.TASK_RUNNING)
+}
+
+// The tasks of an agent that the next cluster does not have can be ended by it.
+func TestRemovedAgentLeavesNothing(t *testing.T) {
+	dir := t.TempDir()
+	c := processClusterIn(t, dir)
+	f := newFramework(t, c, "web").subscribe()
+	o := f.offers()[0]
+	f.accept([]mesos.Offer{o}, launchOp(shellTask("long", &o, "sleep 1000")))
+	f.update("long", mesos.TASK_RUNNING)
+	pid := c.Tasks()[0].PID
+	if err := c.Close(false); err != nil {
+		t.Fatal(err)
+	}
+	next := testCluster(t, 0, func(cfg *Config) { cfg.Simulated, cfg.WorkDir, cfg.Helper = nil, dir, c.cfg.Helper })
+	if err := next.KillRemovedAgents(); err != nil || syscall.Kill(pid, 0) == nil {
+		t.Errorf("process %d is still there: %v", pid, err)
+		_ = processClusterIn(t, dir).Close(true)
+	}
+}
+
+// KillTasks gives a task its grace period until the context ends. The next cluster tells that the task was killed, and
+// does not call it gone when it is asked before that.
+func TestKillTasks(t *testing.T) {
+	dir := t.TempDir()
+	c := processClusterIn(t, dir)
+	f := newFramework(t, c, "web").subscribe()
+	o := f.offers()[0]
+	deaf := shellTask("deaf", &o, "trap '' TERM; echo >"+dir+"/up; sleep 1000")
+	deaf.KillPolicy = &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{Nanoseconds: int64(time.Hour)}}
+	f.accept([]mesos.Offer{o}, launchOp(deaf))
+	f.update("deaf", mesos.TASK_RUNNING)
+	f.seekFile(func() bool {
+		_, err := os.Stat(dir + "/up")
+		return err == nil
+	})
+	f.autoAk = false
+	hurry, now := context.WithCancel(t.Context())
+	var killing sync.WaitGroup
+	killing.Go(func() { c.KillTasks(hurry) })
+	f.update("deaf", mesos.TASK_KILLING)
+	now()
+	killing.Wait()
+	if err := c.Close(true); err != nil {
+		t.Fatal(err)
+	}
+	f.c = processClusterIn(t, dir)
+	f.subscribe()
+	f.must(&scheduler.Call{Type: scheduler.Call_RECONCILE, Reconcile: &scheduler.Call_Reconcile{
+		Tasks: []scheduler.Call_Reconcile_Task{{TaskID: deaf.TaskID, AgentID: &o.AgentID}}}})
+	f.seek("the end of the task", func(ev *scheduler.Event) bool {
+		st := ev.GetUpdate().GetStatus()
+		if st.TaskID.Value != "deaf" {
+			return false
+		}
+		if terminal(st.GetState()) && st.GetState() != mesos.TASK_KILLED {
+			t.Fatalf("%s: %s", st.GetState(), st.GetMessage())
+		}
+		f.acknowledge(&st)
+		return terminal(st.GetState())
+	})
 }

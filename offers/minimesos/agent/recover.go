@@ -38,9 +38,9 @@ type recovered struct {
 }
 
 // Recover takes over the tasks of an earlier agent on the same WorkDir; call it once, right after New. It returns
-// those that still run. The others get their terminal status soon after. Tasks are killed without a status if their
-// framework does not checkpoint, if they belong to another agent id than the configured one, or if their checkpoint
-// cannot be read. Such a checkpoint is moved to meta/unreadable, with a file that says why.
+// those of which a status has been told. The others get their terminal status soon after. Tasks are killed without a
+// status if their framework does not checkpoint, if they belong to another agent id than the configured one, or if
+// their checkpoint cannot be read. Such a checkpoint is moved to meta/unreadable, with a file that says why.
 func (a *Agent) Recover() ([]RunningTask, error) {
 	entries, err := os.ReadDir(a.checkpointRoot())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -80,6 +80,23 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 		a.wg.Go(func() { r.task.resume(r) })
 	}
 	return running, nil
+}
+
+// Abandon kills the processes and removes the containers that an agent has left which does not come back. Its sandboxes
+// and volumes stay.
+func Abandon(workDir string, helper []string) error {
+	a, err := New(Config{WorkDir: workDir, Helper: helper}, func(string, mesos.TaskStatus) {}, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = a.docker.Close() }()
+	if _, err := os.Stat(a.checkpointRoot()); err != nil { // it never had a task
+		return a.Close(true)
+	}
+	if _, err = a.Recover(); err == nil {
+		a.removeOrphans()
+	}
+	return errors.Join(err, a.Close(true))
 }
 
 // quarantine moves a checkpoint that cannot be read to meta/unreadable and kills the processes that it names.
