@@ -17,7 +17,9 @@ var (
 	exitCode   = regexp.MustCompile(`^(?:Command|Container) exited with status (\d+)`)
 	exitSignal = regexp.MustCompile(`^(?:Command|Container) terminated with signal (.+)`)
 	pullFailed = regexp.MustCompile(`(?i)pull|manifest|no such image|image ?name|invalid reference|/v2/"`)
-	wrapping   = strings.NewReplacer("Failed to launch container: ", "", "Error response from daemon: ", "")
+	pulled     = regexp.MustCompile(`Failed to pull image '([^']*)': `)
+	wrapping   = regexp.MustCompile(`Failed to launch container: |Error response from daemon: |` +
+		`Failed to create executor directory '[^']*': (Failed to chown directory to '[^']*': )?`)
 )
 
 const (
@@ -25,13 +27,18 @@ const (
 	maxMessage  = 300 // characters of an engine's words in a sentence
 )
 
+// quoted are an engine's words. Long ones lose their middle: engines say first what they tried and last why it failed.
 func quoted(message string) string {
-	return words.Cut(strings.TrimRight(strings.Join(strings.Fields(wrapping.Replace(message)), " "), "."), maxMessage)
+	text := []rune(strings.TrimRight(strings.Join(strings.Fields(wrapping.ReplaceAllString(message, "")), " "), "."))
+	if len(text) <= maxMessage {
+		return string(text)
+	}
+	return words.Cut(string(text), maxMessage/2) + string(text[len(text)-maxMessage/2:])
 }
 
 // HowItEnded tells of a launch that is over: "exited with code 1 after 2 s".
 func HowItEnded(e *core.EndedInstance) string {
-	after := " after " + words.Duration(e.RunTime())
+	after, in := " after "+words.Duration(e.RunTime()), inContainer(e)
 	code, signal := exitCode.FindStringSubmatch(e.Message), exitSignal.FindStringSubmatch(e.Message)
 	switch {
 	case killedByCheck(e):
@@ -39,15 +46,27 @@ func HowItEnded(e *core.EndedInstance) string {
 	case !e.Failed():
 		return "was stopped" + after
 	case e.Reason == outOfMemory:
-		return "was killed for using too much memory" + after
+		return "was killed for using too much memory" + after + in
 	case code != nil:
-		return "exited with code " + code[1] + after
+		return "exited with code " + code[1] + after + in
 	case signal != nil:
-		return "was ended by a signal (" + quoted(signal[1]) + ")" + after
+		return "was ended by a signal (" + quoted(signal[1]) + ")" + after + in
 	case e.StartedAt == 0:
-		return "could not be started: " + cmp.Or(quoted(e.Message), e.KillReason, e.Condition.String())
+		return "could not be started" + in + ": " + cmp.Or(quoted(e.Message), e.KillReason, e.Condition.String())
 	}
-	return "ended" + after + ": " + cmp.Or(quoted(e.Message), e.Condition.String())
+	return "ended" + after + in + ": " + cmp.Or(quoted(e.Message), e.Condition.String())
+}
+
+// inContainer names the container that has failed, if the pod has several.
+func inContainer(e *core.EndedInstance) string {
+	if len(e.Tasks) < 2 || e.Condition != core.Failed {
+		return ""
+	}
+	name, err := core.ParseTaskID(e.Tasks[0])
+	if err != nil {
+		return ""
+	}
+	return " (container " + name.Container + ")"
 }
 
 // failureAnswer tells why an instance is Failing.
@@ -64,7 +83,11 @@ func (s *situation) failureAnswer(c *Classifier, i *core.Instance) Answer {
 	}
 	text := strings.NewReplacer("exited with code", "exits with code", "could not be", "cannot be").Replace(HowItEnded(e))
 	if images := core.Images(spec); e.StartedAt == 0 && len(images) > 0 && pullFailed.MatchString(e.Message) {
-		text = fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "), quoted(e.Message))
+		if named := pulled.FindStringSubmatch(e.Message); named != nil {
+			images = named[1:]
+		}
+		text = fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "),
+			quoted(pulled.ReplaceAllString(e.Message, "")))
 		a.Task, a.Advice = "", append([]Advice{s.advice("Edit image", Edit, "image")}, s.rollback()...)
 	}
 	if app, ok := spec.(*core.App); ok && e.Reason == outOfMemory {

@@ -127,7 +127,10 @@ func (c *Classifier) failsCheck(i *core.Instance) bool {
 		slices.ContainsFunc(health.Results, func(r state.HealthResult) bool { return !r.Alive && r.LastFailure != 0 }))
 }
 
-func killedByCheck(e *core.EndedInstance) bool { return e.KillReason == core.KilledUnhealthy }
+// killedByCheck: by Stadion, or by the engine, whose kill is a failure for no other reason.
+func killedByCheck(e *core.EndedInstance) bool {
+	return e.KillReason == core.KilledUnhealthy || e.Condition == core.Killed && !e.Requested() && e.Failed()
+}
 
 // launchError is why an engine that still tries cannot start an instance.
 func launchError(i *core.Instance) string {

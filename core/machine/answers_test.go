@@ -78,6 +78,11 @@ func TestAnswers(t *testing.T) {
 			r.offer("a")
 			r.status(r.ids("/web")[0], "TASK_FAILED", message("Failed to launch container: manifest unknown"))
 		}, "The image shop/web:9 cannot be pulled: manifest unknown. [Edit image]"},
+		{"password", func(r *rig) {
+			r.put(`{"id":"/web","container":{"type":"DOCKER","docker":{"image":"shop/web:9"}}}`)
+			r.offer("a")
+			r.status(r.ids("/web")[0], "TASK_FAILED", message("Failed to pull image 'shop/web:9': unauthorized"))
+		}, "The image shop/web:9 cannot be pulled: unauthorized. [Edit image]"},
 		{"no room", situationNamed("too little memory"), "Waiting: Nothing serves. No agent has 512 MiB of free memory, " +
 			"for 2 s. Nearest: medium lacks 128 MiB. [Set memory to 384 MiB] [See what runs on medium] " +
 			"[{all agents 2} {with 512 MiB of free memory 0}] [{medium lacks 128 MiB} {small lacks 448 MiB}]"},

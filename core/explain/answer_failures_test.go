@@ -1,0 +1,35 @@
+package explain
+
+import (
+	"strings"
+	"testing"
+
+	"stadion/core"
+)
+
+func TestHowItEnded(t *testing.T) {
+	const pod = "p.instance-4455cb85-0c16-490d-b84e-481f8321ff0a."
+	path := strings.Repeat("/long", 100)
+	for _, c := range []struct {
+		end  core.EndedInstance
+		want string // its end
+	}{
+		{core.EndedInstance{Condition: core.Killed, Failures: 1, Message: "Container exited with status 137"},
+			"was killed for failing its health check after 0 s"},
+		{core.EndedInstance{Condition: core.Killed, Message: "Container exited with status 137"},
+			"was stopped after 0 s"},
+		{core.EndedInstance{Condition: core.Killed, Failures: 1, KillReason: core.KilledOverdue},
+			"could not be started: Overdue"},
+		{core.EndedInstance{Condition: core.Dropped, Failures: 1, Message: "Failed to create executor directory '" +
+			path + "': Failed to chown directory to 'app': No such user 'app'"},
+			"could not be started: No such user 'app'"},
+		{core.EndedInstance{Condition: core.Failed, Failures: 1, Message: "open " + path + ": permission denied"},
+			"/long: permission denied"},
+		{core.EndedInstance{Condition: core.Failed, Failures: 1, Message: "Command exited with status 3",
+			Tasks: []core.TaskID{pod + "two.1", pod + "one.1"}}, "exited with code 3 after 0 s (container two)"},
+	} {
+		if got := HowItEnded(&c.end); !strings.HasSuffix(got, c.want) || len(got) > maxMessage+50 {
+			t.Errorf("%q, want %q", got, c.want)
+		}
+	}
+}
