@@ -143,6 +143,7 @@ func TestTasks(t *testing.T) {
 	s.run("stadion deploy ."+wait, 0)
 	task := s.run("stadion task list web -o name", 0)
 	s.until("stadion logs pod -c two", `^second`)
+	s.until("stadion logs pod 2>&1", `container one\. For that of two: --container NAME\nfirst`)
 	s.until("stadion task show "+task, `\| I am `+task)
 	s.run("echo in | stadion exec /shop/web sh -c 'tee note; exit 7'", 7, `\Ain\n\z`)
 	s.run("stadion exec web true", 2, `stadion exec /shop/web`)

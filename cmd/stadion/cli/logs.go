@@ -57,6 +57,9 @@ func (c *call) logs(args []string) error {
 	if err != nil {
 		return err
 	}
+	if len(found) > 0 {
+		c.tellContainer(found[0])
+	}
 	r := &logReader{call: c}
 	if c.following && !c.ended {
 		if d, err := c.present(args[0]); err == nil {
@@ -67,6 +70,20 @@ func (c *call) logs(args []string) error {
 		err = cmp.Or(r.copy(i, c.tail, len(found) > 1), err)
 	}
 	return err
+}
+
+// tellContainer says whose log is shown if a pod has several containers and none was named.
+func (c *call) tellContainer(i status.Instance) {
+	if c.container != "" || len(i.Tasks) < 2 {
+		return
+	}
+	var names []string
+	for _, task := range i.Tasks {
+		name, _ := core.ParseTaskID(task)
+		names = append(names, name.Container)
+	}
+	c.log.line("This is the log of the container %s. For that of %s: --container NAME", names[0],
+		strings.Join(names[1:], " or "))
 }
 
 // copy writes one log; named, with its instance before each line.
