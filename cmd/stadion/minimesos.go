@@ -18,7 +18,8 @@ import (
 	"stadion/offers/minimesos"
 )
 
-const secretsDirHelp = "directory with a Docker config.json for each pullConfig of an image, named as its secret"
+const secretsDirHelp = "directory with a Docker config.json for each pullConfig of an image; the file is named as " +
+	`the key in "secrets", not as its source, and the server needs --enable_features secrets`
 
 // minimesosRows are the flags of stadion minimesos.
 func minimesosRows() []flagRow {
