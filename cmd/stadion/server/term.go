@@ -104,7 +104,9 @@ func (t *term) run(ctx context.Context) error {
 		case err = <-t.fatal:
 		case err = <-ended:
 			ended <- nil
-			err = Errorf(ExitLeadershipLost, "leadership ended: %w", err)
+			if err = Errorf(ExitLeadershipLost, "leadership ended: %w", err); ctx.Err() != nil {
+				err = nil // a signal has ended the loop too, and select may take either
+			}
 		}
 		t.handOver(stop, ended, lost)
 		return err
