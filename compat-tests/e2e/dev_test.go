@@ -98,7 +98,7 @@ func TestDevRestart(t *testing.T) {
 				}
 			}
 			srv.Get("/v2/apps", &list)
-			ok := len(list.Apps) == 2
+			ok := len(list.Apps) == 2 && len(harness.TaskPids(t, d.dir)) == 3 // not only what was stored
 			for _, a := range list.Apps {
 				ok = ok && a.Instances == a.TasksRunning
 			}

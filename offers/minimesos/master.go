@@ -253,7 +253,7 @@ func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *f
 		s.fail(text)
 		return nil
 	}
-	back := fw != nil
+	back, hadID := fw != nil, info.ID != nil
 	if fw == nil {
 		fw = m.addFramework(info)
 	} else {
@@ -268,13 +268,15 @@ func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *f
 	fw.send(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})
 	if back {
 		m.notifyFramework(fw, operator.Event_FRAMEWORK_UPDATED)
+	} else {
+		m.notifyFramework(fw, operator.Event_FRAMEWORK_ADDED)
+	}
+	if hadID { // also one that this master does not know, as all of its tasks have ended
 		for _, a := range m.agentOrder {
 			if a.connected {
 				a.node.resendAll(fw.id)
 			}
 		}
-	} else {
-		m.notifyFramework(fw, operator.Event_FRAMEWORK_ADDED)
 	}
 	m.allocate(fw)
 	return fw

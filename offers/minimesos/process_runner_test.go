@@ -428,8 +428,8 @@ func TestRemovedAgentLeavesNothing(t *testing.T) {
 	}
 }
 
-// KillTasks gives a task its grace period until the context ends. The next cluster tells that the task was killed, and
-// does not call it gone when it is asked before that.
+// KillTasks gives a task its grace period until the context ends. The next cluster tells at once that it was killed,
+// and does not call it gone when it is asked before that.
 func TestKillTasks(t *testing.T) {
 	dir := t.TempDir()
 	c := processClusterIn(t, dir)
@@ -453,7 +453,9 @@ func TestKillTasks(t *testing.T) {
 	if err := c.Close(true); err != nil {
 		t.Fatal(err)
 	}
-	f.c = processClusterIn(t, dir)
+	f.c = testCluster(t, 1, func(cfg *Config) {
+		cfg.Simulated, cfg.WorkDir, cfg.Helper, cfg.UpdateRetry = nil, dir, c.cfg.Helper, time.Hour
+	})
 	f.subscribe()
 	f.must(&scheduler.Call{Type: scheduler.Call_RECONCILE, Reconcile: &scheduler.Call_Reconcile{
 		Tasks: []scheduler.Call_Reconcile_Task{{TaskID: deaf.TaskID, AgentID: &o.AgentID}}}})
