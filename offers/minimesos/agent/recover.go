@@ -13,7 +13,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// RunningTask is a task that Recover has found alive.
+// RunningTask is a task that Recover has found, and whose end has not been told.
 type RunningTask struct {
 	FrameworkID string
 	Framework   mesos.FrameworkInfo
@@ -24,6 +24,8 @@ type RunningTask struct {
 	State mesos.TaskState
 	// Status is that state in full, as an update would carry it.
 	Status mesos.TaskStatus
+	// Ended: it has ended while no agent ran. Its terminal status follows, which may take a while for a container.
+	Ended bool
 }
 
 // recovered is a checkpointed task that is being taken over.
@@ -36,9 +38,9 @@ type recovered struct {
 }
 
 // Recover takes over the tasks of an earlier agent on the same WorkDir; call it once, right after New. It returns
-// those that still run. The others get their terminal status soon after. Tasks are killed without a status if their
-// framework does not checkpoint, if they belong to another agent id than the configured one, or if their checkpoint
-// cannot be read. Such a checkpoint is moved to meta/unreadable, with a file that says why.
+// those of which a status has been told. The others get their terminal status soon after. Tasks are killed without a
+// status if their framework does not checkpoint, if they belong to another agent id than the configured one, or if
+// their checkpoint cannot be read. Such a checkpoint is moved to meta/unreadable, with a file that says why.
 func (a *Agent) Recover() ([]RunningTask, error) {
 	entries, err := os.ReadDir(a.checkpointRoot())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -72,12 +74,29 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 		}
 	}
 	for _, r := range all {
-		if _, silent := r.task.orders(); !r.ended && r.found && !silent {
+		if _, silent := r.task.orders(); r.found && !silent {
 			running = append(running, r.describe())
 		}
 		a.wg.Go(func() { r.task.resume(r) })
 	}
 	return running, nil
+}
+
+// Abandon kills the processes and removes the containers that an agent has left which does not come back. Its sandboxes
+// and volumes stay.
+func Abandon(workDir string, helper []string) error {
+	a, err := New(Config{WorkDir: workDir, Helper: helper}, func(string, mesos.TaskStatus) {}, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = a.docker.Close() }()
+	if _, err := os.Stat(a.checkpointRoot()); err != nil { // it never had a task
+		return a.Close(true)
+	}
+	if _, err = a.Recover(); err == nil {
+		a.removeOrphans()
+	}
+	return errors.Join(err, a.Close(true))
 }
 
 // quarantine moves a checkpoint that cannot be read to meta/unreadable and kills the processes that it names.
@@ -274,7 +293,7 @@ func (r *recovered) findProcess() error {
 // describe is the task as Recover returns it.
 func (r *recovered) describe() RunningTask {
 	t := r.task
-	out := RunningTask{FrameworkID: t.fid, Framework: t.fw, Task: t.info, State: r.state.State}
+	out := RunningTask{FrameworkID: t.fid, Framework: t.fw, Task: t.info, State: r.state.State, Ended: r.ended}
 	if t.group != nil {
 		ex := t.group.exec.info
 		out.Executor = &ex
