@@ -24,7 +24,7 @@ func (n Num) Append(b []byte) []byte {
 	if abs := math.Abs(f); abs != 0 && (abs < leastPlain || abs >= mostPlain) {
 		return appendExponent(b, f)
 	}
-	return appendFraction(b, strconv.AppendFloat(nil, f, 'f', -1, 64))
+	return appendFraction(b, strconv.AppendFloat(make([]byte, 0, 32), f, 'f', -1, 64)) // on the stack
 }
 
 func appendExponent(b []byte, f float64) []byte {

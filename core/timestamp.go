@@ -10,7 +10,7 @@ import (
 // digits and ends in Z (behaviour.md 1.2).
 type Timestamp int64
 
-const stampFormat = "2006-01-02T15:04:05.000Z"
+const stampLength = len("2006-01-02T15:04:05.000Z")
 
 // At converts a time, dropping what is finer than a millisecond.
 func At(t time.Time) Timestamp { return Timestamp(t.UnixMilli()) }
@@ -25,14 +25,19 @@ func (t Timestamp) Add(d time.Duration) Timestamp { return t + Timestamp(d.Milli
 func (t Timestamp) Sub(u Timestamp) time.Duration { return time.Duration(t-u) * time.Millisecond }
 
 // String is the API's text form.
-func (t Timestamp) String() string { return t.Time().Format(stampFormat) }
+func (t Timestamp) String() string { return string(t.Append(make([]byte, 0, stampLength))) }
+
+// Append appends the API's text form to b.
+func (t Timestamp) Append(b []byte) []byte {
+	at := t.Time()
+	b, ms := at.AppendFormat(b, time.RFC3339), at.Nanosecond()/1e6 // the one layout that is not interpreted each time
+	return append(b[:len(b)-1], '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z')
+}
 
 // MarshalJSON writes the API's text form.
 func (t Timestamp) MarshalJSON() ([]byte, error) {
-	b := make([]byte, 0, len(stampFormat)+2)
-	b = append(b, '"')
-	b = t.Time().AppendFormat(b, stampFormat)
-	return append(b, '"'), nil
+	b := append(make([]byte, 0, stampLength+2), '"')
+	return append(t.Append(b), '"'), nil
 }
 
 // UnmarshalJSON reads any form that ParseTimestamp accepts.

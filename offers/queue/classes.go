@@ -57,7 +57,7 @@ func (q *Queue) Classify() (all bool) {
 		}
 		d := q.unclassified[n]
 		d.classified = true
-		if _, ready := q.ready.Get(d.spec); ready && !d.removed {
+		if d.ready {
 			q.assignClass(d)
 		}
 	}
@@ -70,7 +70,7 @@ func (q *Queue) assignClass(d *pendingSpec) {
 	d.first, d.firstNeed = nil, nil
 	if len(d.roles) == 1 && !d.mixed {
 		i, need, _ := q.candidate(d, d.roles[0], nil, nil)
-		if _, ready := q.ready.Get(d.spec); !ready { // a delay holds it up
+		if !d.ready { // a delay holds it up
 			return
 		}
 		if need != nil {
@@ -246,7 +246,7 @@ func (q *Queue) roundRobin(role string, all bool) turns {
 
 // offerToAll offers one offer to the waiting specs in turns, until none of them can use more of it.
 func (q *Queue) offerToAll(s *heldOffer, all bool) {
-	if s.cleanupOnly || q.ready.Len() == 0 {
+	if s.cleanupOnly || q.ready == 0 {
 		return
 	}
 	q.Classify()

@@ -56,7 +56,7 @@ type Queue struct {
 	planner Planner
 
 	waiting      btree.Map[core.PathID, *pendingSpec] // every spec with an instance that waits
-	ready        btree.Map[core.PathID, *pendingSpec] // those of them that are not held up by a delay as a whole
+	ready        int                                  // how many of them are not held up by a delay as a whole
 	lastServed   core.PathID                          // spec that was served last (D-40)
 	classes      btree.Map[string, *schedulingClass]  // the ready specs by what they ask for
 	unclassed    btree.Map[core.PathID, *pendingSpec] // and those that are looked at one by one
@@ -91,7 +91,7 @@ type Size struct {
 
 // Size counts what the queue holds now.
 func (q *Queue) Size() Size {
-	return Size{Ready: q.ready.Len(), Classes: q.classes.Len(), Unclassed: q.unclassed.Len(), Held: len(q.held),
+	return Size{Ready: q.ready, Classes: q.classes.Len(), Unclassed: q.unclassed.Len(), Held: len(q.held),
 		Tokens: q.tokens, Penalties: len(q.penalties)}
 }
 
@@ -100,6 +100,7 @@ type pendingSpec struct {
 	spec       core.PathID
 	rank       core.PathID      // see Queue.rank
 	roles      []string         // of its waiting instances, in order of their appearance
+	ready      bool             // no delay holds all of it up
 	removed    bool             // it waits no more
 	mixed      bool             // it waits in several versions
 	version    core.Timestamp   // of a waiting instance
@@ -215,7 +216,7 @@ func (q *Queue) RebuildNeeds(id core.PathID) {
 
 // delay takes a spec out of those that are ready.
 func (q *Queue) delay(d *pendingSpec) {
-	q.ready.Delete(d.spec)
+	q.setReady(d, false)
 	q.leaveClass(d)
 }
 
@@ -240,8 +241,17 @@ func (q *Queue) RequestAllOffers() {
 
 // lookAgain matches a spec with the next offers, whatever was known of it.
 func (q *Queue) lookAgain(d *pendingSpec) {
-	q.ready.Set(d.spec, d)
+	q.setReady(d, true)
 	q.reclassify(d)
+}
+
+func (q *Queue) setReady(d *pendingSpec, ready bool) {
+	if d.ready {
+		q.ready--
+	}
+	if d.ready = ready; ready {
+		q.ready++
+	}
 }
 
 // Wants reports whether an instance of a role could be launched now, if there were an offer.
