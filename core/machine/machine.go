@@ -158,11 +158,13 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 func (m *Machine) begin(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.began = m.now
-	for _, i := range slices.Collect(m.st.Instances()) {
+	loaded := slices.Collect(m.st.Instances())
+	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
 		m.index(nil, i)
 		m.resume(i)
 	}
+	m.recallLosses(loaded)
 	for s := range m.st.SpecsBelow(core.Root) {
 		m.addRole(s.SpecRole())
 		m.review(s.SpecID())

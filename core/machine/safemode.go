@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
@@ -23,8 +24,7 @@ const (
 // somebody says so.
 type safeMode struct {
 	lost map[core.InstanceID]loss // instances that vanished and have not come back
-	mass bool                     // too many of them did at once
-	all  int                      // of so many; replacements are not among them
+	all  int                      // of so many, in a mass loss; replacements are not among them
 }
 
 // loss is the vanishing of one instance.
@@ -46,7 +46,9 @@ type masterDoubt struct {
 func (d *masterDoubt) init() { d.seen = make(map[string]bool) }
 
 // inSafeMode reports whether nothing is launched on an engine, and nothing of it given up.
-func (m *Machine) inSafeMode(c *connection) bool { return c.doubt.unconfirmed || m.safe.mass }
+func (m *Machine) inSafeMode(c *connection) bool { return c.doubt.unconfirmed || m.inMassLoss() }
+
+func (m *Machine) inMassLoss() bool { return m.st.MassLoss() != nil }
 
 func (m *Machine) anySafeMode() bool { return slices.ContainsFunc(m.connections, m.inSafeMode) }
 
@@ -122,16 +124,38 @@ func (m *Machine) declineInSafeMode(c *connection) (undecided bool) {
 	return false
 }
 
-// vanished notes an instance that ran and is lost without anybody's doing.
+// isLost tells of an instance that ran and is lost without anybody's doing.
+func (m *Machine) isLost(i *core.Instance) bool {
+	return i.Condition.Lost() && i.ActiveSince != 0 && i.Goal == core.GoalRunning && i.KillReason == "" &&
+		!goneByOperator(i) && !i.Spec.IsRun() && m.cfg.MassLossMin > 0
+}
+
+// recallLosses takes up the count of the last leader, as far as the lost instances are still known.
+func (m *Machine) recallLosses(all []*core.Instance) {
+	s, end := &m.safe, m.now
+	if l := m.st.MassLoss(); l != nil {
+		end = min(end, l.At)
+	}
+	recent := slices.DeleteFunc(all, func(i *core.Instance) bool { return !m.isLost(i) || i.Since+massLossMs <= end })
+	_, running := m.st.Totals()
+	for _, i := range recent {
+		s.lost[i.ID] = loss{i.Since, i.Tasks, running + len(recent)}
+	}
+	if s.all = len(recent); s.all == 0 { // so that a mass loss ends when half of these are back
+		m.st.SetMassLoss(nil)
+	}
+	m.tellSafeMode()
+}
+
+// vanished notes an instance that has just been lost.
 func (m *Machine) vanished(old, i *core.Instance) {
-	if old.Condition != core.Running || !i.Condition.Lost() || i.Goal != core.GoalRunning || i.KillReason != "" ||
-		goneByOperator(i) || m.cfg.MassLossMin == 0 {
+	if old.Condition != core.Running || !m.isLost(i) {
 		return
 	}
 	s := &m.safe
 	_, running := m.st.Totals()
 	s.lost[i.ID] = loss{m.now, i.Tasks, running + 1}
-	if s.mass || len(s.lost) < m.cfg.MassLossMin || 2*len(s.lost) <= running { // not enough, however recent
+	if m.inMassLoss() || len(s.lost) < m.cfg.MassLossMin || 2*len(s.lost) <= running { // too few, however recent
 		return
 	}
 	s.all = 0
@@ -143,7 +167,7 @@ func (m *Machine) vanished(old, i *core.Instance) {
 		}
 	}
 	if len(s.lost) >= m.cfg.MassLossMin && 2*len(s.lost) > s.all {
-		s.mass = true
+		m.st.SetMassLoss(&state.MassLoss{At: m.now})
 		m.tellSafeMode()
 	}
 }
@@ -155,8 +179,8 @@ func (m *Machine) returned(id core.InstanceID, task core.TaskID) {
 		return
 	}
 	delete(s.lost, id)
-	if s.mass && 2*len(s.lost) <= s.all {
-		s.mass = false
+	if m.inMassLoss() && 2*len(s.lost) <= s.all {
+		m.st.SetMassLoss(nil)
 		clear(s.lost)
 		m.leaveSafeMode()
 	}
@@ -186,7 +210,7 @@ func (m *Machine) tellSafeMode() {
 
 // endSafeMode is for somebody who knows better.
 func (m *Machine) endSafeMode(id uint64) {
-	m.safe.mass = false
+	m.st.SetMassLoss(nil)
 	clear(m.safe.lost)
 	for _, c := range m.connections {
 		c.doubt.unconfirmed, c.doubt.agents = false, nil

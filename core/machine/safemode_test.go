@@ -176,3 +176,47 @@ func TestMassLossAmongReplacements(t *testing.T) {
 		}
 	}
 }
+
+// TestMassLossOverFailover: what cuts off many agents may well end the leader too. The next one goes on counting, stays
+// in safe mode however long ago it began, and does not begin again what somebody has ended.
+func TestMassLossOverFailover(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after int // instances that are lost around the failover
+		then          func(*rig)
+		safe          bool
+	}{
+		"in safe mode":      {30, 0, func(r *rig) { r.wait(time.Hour) }, true},
+		"amid the loss":     {15, 15, func(*rig) {}, true},
+		"long after a part": {15, 15, func(r *rig) { r.wait(time.Hour) }, false},
+		"after it ended":    {30, 0, func(r *rig) { r.request(LeaveSafeMode{}) }, false},
+	} {
+		for _, lostAs := range []string{"TASK_UNREACHABLE", "TASK_GONE"} {
+			r := newRig(t)
+			ids := r.running(`{"id":"/web","instances":40,"backoffSeconds":0,` +
+				`"unreachableStrategy":{"inactiveAfterSeconds":9000,"expungeAfterSeconds":9000}}`)
+			for _, id := range ids[:c.before] {
+				r.status(id, lostAs)
+			}
+			c.then(r)
+			r.crash()
+			for _, id := range ids[c.before:][:c.after] {
+				r.status(id, lostAs)
+			}
+			r.put(`{"id":"/other"}`)
+			_, safe := r.m.st.SafeMode()
+			if n := len(launches(r.offer("b"))); safe != c.safe || safe == (n > 0) {
+				t.Fatalf("%s, %s: safe mode %v, %d launches", name, lostAs, safe, n)
+			}
+			if !safe {
+				continue
+			}
+			for _, id := range ids[:30] {
+				r.status(id, "TASK_RUNNING")
+			}
+			r.crash()
+			if _, safe := r.m.st.SafeMode(); safe {
+				t.Errorf("%s, %s: in safe mode when all are back", name, lostAs)
+			}
+		}
+	}
+}

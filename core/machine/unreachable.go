@@ -109,7 +109,7 @@ func (m *Machine) unreachableDue(id core.InstanceID) {
 
 // killOverdue kills launches that take too long; they run again (behaviour.md 7.10).
 func (m *Machine) killOverdue() {
-	if m.safe.mass {
+	if m.inMassLoss() {
 		m.timers.set(timerOverdue, "", m.now+overdueEveryMs)
 		return
 	}

@@ -6,7 +6,7 @@ readers keep their copy for as long as they like without a lock. There is one wr
 immutable values, replaced and never changed in place.
 
 	durable    specs, versions, groups, roots, instances (but for those that never had an agent), deployments,
-	           failures, drains, framework id, last health, ended deployments and instances
+	           failures, drains, a mass loss, framework id, last health, ended deployments and instances
 	volatile   counts, backoff delays, offer statistics, health and readiness results, the Mesos connection
 
 Every Put and Delete on a durable table is noted in a journal; Flush takes it and yields one Write per touched row,

@@ -222,3 +222,8 @@ type Stall struct {
 	Spec       core.PathID
 	Missing    int
 }
+
+// MassLoss is the vanishing of more than half of all instances within a minute.
+type MassLoss struct {
+	At core.Timestamp `json:"at"` // when that many were reached
+}

@@ -44,6 +44,7 @@ type View struct {
 	connections []Connection // never changed, but replaced
 	gauges      Gauges
 	safe        SafeMode
+	massLoss    *MassLoss
 	staged      int
 	running     int
 }
@@ -95,7 +96,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.stalls, v.ports, v.connections = *s.stalls.Copy(), *s.ports.Copy(), s.connections
 	v.revisions, v.portsFrom, v.portsTo = *s.revisions.Copy(), s.portsFrom, s.portsTo
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges
-	v.safe, v.drains = s.safe, *s.drains.Copy()
+	v.safe, v.massLoss, v.drains = s.safe, s.massLoss, *s.drains.Copy()
 	v.jobs = s.jobs.copy()
 	v.staged, v.running = s.staged, s.running
 	return n
@@ -362,6 +363,9 @@ func (v *View) OutdatedTotal() (n int) {
 
 // SafeMode tells why nothing is launched, while that is so.
 func (v *View) SafeMode() (SafeMode, bool) { return v.safe, v.safe.Reason != "" }
+
+// MassLoss is the one that holds the safe mode, nil without.
+func (v *View) MassLoss() *MassLoss { return v.massLoss }
 
 // Penalty tells on which agent launches of a spec fail, so that it waits for others (D-64).
 func (v *View) Penalty(spec core.PathID) (Penalty, bool) { return v.penalties.Get(spec) }

@@ -85,6 +85,19 @@ var TableDrain = declare("drains", schema[*core.Drain]{
 	rows: func(v *View, add func(string, *core.Drain)) { addAll(&v.drains, add) },
 })
 
+const massLossKey = "mass-loss"
+
+// TableSafeMode has the reason for the safe mode that the next leader could not find by itself.
+var TableSafeMode = declare("safe-mode", schema[*MassLoss]{
+	key:  func(*MassLoss) string { return massLossKey },
+	load: func(s *State, _ string, l *MassLoss) { s.massLoss = l },
+	rows: func(v *View, add func(string, *MassLoss)) {
+		if v.massLoss != nil {
+			add(massLossKey, v.massLoss)
+		}
+	},
+})
+
 // TableFramework has the framework id, by engine.
 var TableFramework = declare("framework", schema[string]{
 	load: func(s *State, key string, id string) { s.connection(core.ParseEngine(key)).FrameworkID = id },
