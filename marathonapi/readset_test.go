@@ -80,3 +80,37 @@ func TestOvertakenChanges(t *testing.T) {
 		}
 	}
 }
+
+// The same task, killed with scale=true twice at once, lowers the count by one.
+func TestOvertakenKillAndScale(t *testing.T) {
+	const app = core.PathID("/group-0/app-0")
+	victim := running(testApp(app, 3), 0)
+	for name, first := range map[string]func(*state.State){
+		"named": func(st *state.State) {
+			st.PutDeployment(&core.Deployment{ID: "d", Current: 1, Sentenced: []core.InstanceID{victim.ID},
+				Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: app}}}}})
+		},
+		"told to end": func(st *state.State) {
+			c := victim.Clone()
+			c.Goal = core.GoalDecommissioned
+			st.PutInstance(c)
+		},
+		"gone": func(st *state.State) { st.RemoveInstance(victim.ID) },
+	} {
+		now := filled(1, 3)
+		cmd, _ := submitted(now, "DELETE", "/v2/apps"+string(app)+"/tasks/"+string(victim.Tasks[0].ID)+"?scale=true", "")
+		now.PutSpec(testApp(app, 2).WithVersion(start+1, core.VersionInfo{}))
+		first(now)
+		if got, err := cmd.Rebase(&now.View); err != nil || got.Put[0].InstanceCount() != 2 {
+			t.Errorf("%s: %v, %d instances", name, err, got.Put[0].InstanceCount())
+		}
+	}
+}
+
+// Of two PUTs that find no app only the one that makes it answers 201.
+func TestOvertakenCreation(t *testing.T) {
+	s, _ := stillServer(twoTeams()) // whose loop creates nothing
+	if w := askAs(s.Handler(), "", "PUT", "/v2/apps/new", `{"cmd": "run"}`); w.Code != 200 {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

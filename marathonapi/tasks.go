@@ -319,19 +319,19 @@ func idsOf(list []*core.Instance) []core.InstanceID {
 
 // killAndScale lowers the instance counts by the victims that live and names them as first to die (http-api.md 5.2).
 func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
-	less := map[core.PathID]int{}
 	var order []core.PathID
 	for _, i := range victims {
-		if _, known := less[i.Spec]; !known {
-			order = append(order, i.Spec)
-			less[i.Spec] = 0
-		}
-		if i.Goal == core.GoalRunning && i.Condition.Active() && i.Condition != core.Killing {
-			less[i.Spec]++
-		}
+		order = append(order, i.Spec)
 	}
-	sentenced := idsOf(victims)
+	slices.Sort(order)
+	order = slices.Compact(order)
+	sentenced, base := idsOf(victims), &r.snap.View
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
+		now, overtaken := tree.(*state.View) // by a change that may have named the same victims
+		if !overtaken {
+			now = base
+		}
+		less := stillWanted(now, sentenced)
 		ch := core.Change{Sentenced: sentenced, GroupID: core.Root}
 		for _, id := range order {
 			spec, ok := tree.Spec(id)
@@ -349,6 +349,27 @@ func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 		return err
 	}
 	return r.deployed(http.StatusOK, res)
+}
+
+// stillWanted counts by spec those of the instances that live and that nothing is about to end.
+func stillWanted(v *state.View, ids []core.InstanceID) map[core.PathID]int {
+	counts, named, seen := map[core.PathID]int{}, map[core.InstanceID]bool{}, map[string]bool{}
+	for _, id := range ids {
+		i, ok := v.Instance(id)
+		if !ok || i.Goal != core.GoalRunning || !i.Condition.Active() || i.Condition == core.Killing {
+			continue
+		}
+		if d, held := v.DeploymentOf(i.Spec); held && !seen[d.ID] {
+			seen[d.ID] = true
+			for _, victim := range d.Sentenced {
+				named[victim] = true
+			}
+		}
+		if !named[id] {
+			counts[i.Spec]++
+		}
+	}
+	return counts
 }
 
 func (s *Server) killTasks(r *request) error {

@@ -179,7 +179,6 @@ func (s *Server) putApp(r *request) error {
 		return err
 	}
 	partial := r.flagOr("partialUpdate", true)
-	_, existed := core.Lookup[*core.App](r.snap, id)
 	_, res, err := putSpec(s, r, apiPost, func(tree core.Tree) (*core.App, error) {
 		app, _, err := s.definitions.PutApp(id, body, partial, tree)
 		return app, err
@@ -187,7 +186,7 @@ func (s *Server) putApp(r *request) error {
 	if err != nil {
 		return err
 	}
-	if existed {
+	if !res.Created {
 		return r.deployed(http.StatusOK, res)
 	}
 	s.located(r, string(id))
