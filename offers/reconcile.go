@@ -92,10 +92,14 @@ func ReservationOf(ours IsOwn, offer *Offer, id string) (r *core.Reservation, ro
 }
 
 // Suits tells whether the spec could run on the reservation of an orphaned instance: it has the volumes of the
-// definition, each large enough, and all else that it needs, as far as that is known.
+// definition, each large enough, and all else that it needs, as far as that is known; and no constraint forbids its
+// agent even to the first instance.
 func Suits(spec core.RunSpec, orphan *core.Instance) bool {
 	c, r := Compile(&Config{}, spec), orphan.Reservation
 	if len(c.volumes) != len(r.Volumes) || len(orphan.Tasks) > 0 && !portsSuffice(spec, orphan.Tasks) {
+		return false
+	}
+	if orphan.Agent != nil && c.unmet(orphan.Agent, NewCounts(c, nil), max(1, spec.InstanceCount())) {
 		return false
 	}
 	for n := range c.volumes {

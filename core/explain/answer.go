@@ -82,6 +82,8 @@ func (s *situation) waitAnswer() Answer {
 		return plain(s.advice("Edit role", Edit, "role"))
 	case name == "definition":
 		return plain(s.advice("Edit", Edit, ""))
+	case name == "resources" && s.Nearest != nil && s.first.HoldsData():
+		return plain(append([]Advice{s.advice("Edit", Edit, "")}, s.rollback()...)...)
 	case name == "resources":
 		return s.placementAnswer()
 	case name == "offers" && s.Status == Deploying:

@@ -120,7 +120,7 @@ func (s *situation) noMaster() string {
 
 func (s *situation) inSafeMode() string {
 	mode, on := s.v.SafeMode()
-	if !on || s.first == nil && s.doubted.n+s.unreachable.n+s.ending.n == 0 {
+	if !on || s.first == nil && s.doubted.n+s.unreachable.n+s.ending.n+len(s.next.Stop) == 0 {
 		return ""
 	}
 	return "safe mode, in which nothing is launched or given up: " + mode.Reason +
@@ -238,6 +238,10 @@ func (s *situation) noOffers() string {
 func (s *situation) fitsNowhere() string {
 	if s.first == nil {
 		return ""
+	}
+	if m := s.Nearest; m != nil && s.first.HoldsData() {
+		return fmt.Sprintf("its volumes are on %s, where it does not fit: %s; or give them up: %s", m.Host,
+			cmp.Or(m.Change, m.allFixes), s.first.WipeRequest())
 	}
 	text := fmt.Sprintf("none of %d agents fits", s.Agents)
 	if m := s.Nearest; m != nil {

@@ -3,6 +3,7 @@ package explain
 import (
 	"fmt"
 	"math"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -238,32 +239,27 @@ func (x *explainer) otherPorts(o *offers.Offer) (change string, lasting bool) {
 		return "its reservation lacks ports that it asks for now: go back to the ports that it had", true
 	}
 	var free []offers.Range
-	for _, r := range o.Resources {
-		if r.Name == "ports" {
+	reserved := map[string][]offers.Range{} // by reservation
+	for n := range o.Resources {
+		r := &o.Resources[n]
+		if _, id := offers.ReservationLabels(r); r.Name == "ports" && id != "" {
+			reserved[id] = append(reserved[id], r.Ranges...)
+		} else if r.Name == "ports" {
 			free = append(free, r.Ranges...)
 		}
 	}
-	missing := slices.DeleteFunc(fixedPorts(x.spec), func(p int) bool {
-		return slices.ContainsFunc(free, func(r offers.Range) bool {
-			return r.Begin <= uint64(p) && uint64(p) <= r.End
-		})
-	})
+	missing := slices.DeleteFunc(fixedPorts(x.spec), func(p int) bool { return within(free, p) })
 	if len(missing) == 0 {
 		return "port 0 with requirePorts is none: set requirePorts to false", true
 	}
 	for i := range x.view.Instances() {
-		if i.Agent == nil || i.Agent.ID != o.Agent.ID || !i.Condition.Active() {
+		if i.Agent == nil || i.Agent.ID != o.Agent.ID || !i.Condition.Active() && i.Reservation == nil {
 			continue
 		}
-		for _, t := range i.Tasks {
-			for _, p := range missing {
-				if slices.Contains(t.HostPorts, p) {
-					who := string(i.Spec)
-					if !x.sees(i.Spec) {
-						who = "another app or pod"
-					}
-					return fmt.Sprintf("port %d is taken there by %s: free it", p, who), false
-				}
+		for _, p := range missing {
+			if slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return slices.Contains(t.HostPorts, p) }) ||
+				i.Reservation != nil && within(reserved[i.Reservation.ID], p) {
+				return x.heldPort(p, i), false
 			}
 		}
 	}
@@ -273,6 +269,28 @@ func (x *explainer) otherPorts(o *offers.Offer) (change string, lasting bool) {
 	}
 	return fmt.Sprintf("port %d is outside of the ports it offers: ask for one of %s", missing[0],
 		strings.Join(ranges, ", ")), true
+}
+
+func within(ranges []offers.Range, port int) bool {
+	return slices.ContainsFunc(ranges, func(r offers.Range) bool {
+		return r.Begin <= uint64(port) && uint64(port) <= r.End
+	})
+}
+
+// heldPort says how a port is freed that an instance has, or its reservation.
+func (x *explainer) heldPort(port int, by *core.Instance) string {
+	switch {
+	case !x.sees(by.Spec):
+		return fmt.Sprintf("port %d is taken there by another app or pod: free it", port)
+	case by.Goal != core.GoalStopped || !by.HoldsData():
+		return fmt.Sprintf("port %d is taken there by %s: free it", port, by.Spec)
+	}
+	request := by.WipeRequest()
+	if by.Orphaned() {
+		request = "DELETE /v2/volumes/" + url.PathEscape(by.Reservation.Volumes[0].ID)
+	}
+	return fmt.Sprintf("port %d is reserved there with the volumes of %s: %s frees it, and destroys their data", port,
+		by.Spec, request)
 }
 
 const manyRanges = 5 // of ports that are named

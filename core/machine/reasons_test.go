@@ -331,6 +331,16 @@ var inRunning = []situationCase{
 		r.status(id, "TASK_KILLED")
 		r.give(r.dbOffer("a", id))
 	}, "resources", "its reservation lacks ports that it asks for now"},
+	{"a resident whose constraint forbids its agent", func(r *rig) {
+		id := r.resident(db)
+		r.put(strings.Replace(db, `{`, `{"constraints":[["hostname","IS","b"]],`, 1))
+		r.status(id, "TASK_KILLED")
+		r.give(r.dbOffer("a", id), r.dbOffer("b"))
+	}, "resources", "its volumes are on a, where it does not fit: drop the constraint hostname IS b; or give them up"},
+	{"a port of an instance that rests", func(r *rig) { r.wantReservedPort(false) },
+		"resources", "port 31000 is reserved there with the volumes of /db: DELETE /v2/apps/db/tasks"},
+	{"a port of an orphan", func(r *rig) { r.wantReservedPort(true) },
+		"resources", "port 31000 is reserved there with the volumes of /db: DELETE /v2/volumes/db%23data%23"},
 	{"a stopped rollout after a failover", func(r *rig) {
 		r.running(`{"id":"/web"}`)
 		res, _ := r.put(`{"id":"/web","cmd":"new"}`)
@@ -352,6 +362,22 @@ var inRunning = []situationCase{
 		r.subscribe()
 		r.status(id, "TASK_UNKNOWN", reason("RECONCILIATION"))
 	}, "reconciliation", "the master does not know the tasks of 1 of 1 instances yet"},
+}
+
+// wantReservedPort has /web wait for a port that is reserved for /db, which was scaled down or is not known any more.
+func (r *rig) wantReservedPort(orphaned bool) {
+	id := r.resident(db)
+	offer := r.dbOffer("a", id)
+	reserved := offer.Resources[len(offer.Resources)-2]
+	reserved.Name, reserved.Type, reserved.Ranges = "ports", offers.Ranges, []offers.Range{{Begin: 31000, End: 31000}}
+	offer.Resources[3].Ranges[0].Begin++
+	offer.Resources = append(offer.Resources, reserved)
+	r.put(strings.Replace(db, `{`, `{"instances":0,`, 1))
+	if r.status(id, "TASK_KILLED"); orphaned {
+		r.forget()
+	}
+	r.put(`{"id":"/web","role":"db","requirePorts":true,"portDefinitions":[{"port":31000}]}`)
+	r.give(offer)
 }
 
 // TestReasonsOfPods: pods wait for the same things.
