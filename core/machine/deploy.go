@@ -101,7 +101,7 @@ func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 		return
 	}
 	v := m.view(a, d)
-	dec := deployments.Next(a, v)
+	dec := m.nextOf(a, v)
 	m.carryOut(a, v, dec)
 	m.watchReadiness(a, v)
 	m.noteProgress(d, a, v, dec)
@@ -119,6 +119,15 @@ func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 		m.done[d.ID] = make(map[core.PathID]bool)
 	}
 	m.done[d.ID][a.Spec] = true
+}
+
+// nextOf is deployments.Next, but in a mass loss an upgrade stops nothing: no replacement could be launched.
+func (m *Machine) nextOf(a core.Action, v *deployments.SpecView) deployments.Decision {
+	dec := deployments.Next(a, v)
+	if a.Kind == core.ActionRestart && m.inMassLoss() {
+		dec.Stop = nil
+	}
+	return dec
 }
 
 // carryOut stops and starts what a decision says.

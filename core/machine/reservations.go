@@ -34,6 +34,7 @@ func (m *Machine) startUnreserve(i *core.Instance) {
 		return
 	}
 	m.pendingUnreserve.Set(key, &unreserving{id: i.ID, role: i.Role, since: m.now})
+	m.connectionOf(i).role(i.Role).needsRevive = true // its agent may have been declined for minutes
 	if i.Reservation.New || i.Reservation.Orphaned != 0 {
 		m.timers.set(timerUnreserve, key, m.now+unseenMs)
 	}

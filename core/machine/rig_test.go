@@ -9,7 +9,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/deployments"
 	"stadion/offers"
 )
 
@@ -83,7 +82,7 @@ func (r *rig) unasked() {
 			if a.Spec != id || r.m.done[d.ID][id] {
 				continue
 			}
-			dec := deployments.Next(a, r.m.view(a, d))
+			dec := r.m.nextOf(a, r.m.view(a, d))
 			if dec.Done || dec.Start > r.m.stillEnding(id) || len(dec.Stop) > 0 {
 				r.t.Errorf("nobody looks at %s, whose deployment needs %+v", id, dec)
 			}

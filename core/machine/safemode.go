@@ -72,6 +72,9 @@ func (m *Machine) leaveSafeMode() {
 	}
 	m.st.SetSafeMode("", 0)
 	m.log(true, "", "safe mode has ended: instances are launched and replaced again")
+	for d := range m.st.Deployments() {
+		m.markActionsDirty(d)
+	}
 	for _, c := range m.connections {
 		c.reconciling.ask()
 		c.roles.Scan(func(_ string, s *roleState) bool {

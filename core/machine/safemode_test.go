@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -218,5 +219,21 @@ func TestMassLossOverFailover(t *testing.T) {
 				t.Errorf("%s, %s: in safe mode when all are back", name, lostAs)
 			}
 		}
+	}
+}
+
+// TestNoUpgradeInMassLoss: what survived is not stopped for replacements that could not be launched.
+func TestNoUpgradeInMassLoss(t *testing.T) {
+	r := newRig(t)
+	r.resident(db)
+	for _, id := range r.running(`{"id":"/web","instances":30}`) {
+		r.status(id, "TASK_UNREACHABLE")
+	}
+	_, b := r.change(core.Change{Restart: []core.PathID{"/db"}})
+	if b.add(r.wait(time.Minute)); len(kills(b)) > 0 || r.explain("/db").WaitingFor != "safe-mode" {
+		t.Errorf("kills %v; %s", kills(b), r.explain("/db").Text)
+	}
+	if _, b, _ = r.request(LeaveSafeMode{}); !slices.Contains(kills(b), r.get(r.ids("/db")[0]).Tasks[0].ID) {
+		t.Errorf("kills afterwards: %v", kills(b))
 	}
 }

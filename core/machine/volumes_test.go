@@ -367,6 +367,8 @@ func TestMadeAgainOtherwise(t *testing.T) {
 		"a larger volume": {with(`"size":100`, `"size":500`), false},
 		"a port":          {with(ports, `"portDefinitions":[{"port":0}]`), false},
 		"a fixed port":    {with(ports, `"requirePorts":true,"portDefinitions":[{"port":31005}]`), false},
+		"its agent":       {with(`{`, `{"constraints":[["hostname","IS","a"],["hostname","UNIQUE"],["hostname","GROUP_BY","3"]],`), true},
+		"another agent":   {with(`{`, `{"constraints":[["hostname","CLUSTER","b"]],`), false},
 		"no volume":       {`{"id":"/db","role":"db"}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -424,5 +426,21 @@ func TestRemovedResidentKeepsItsPorts(t *testing.T) {
 				t.Errorf("%s, failover %v: %v, want %v", how, failover, got, c.ports)
 			}
 		}
+	}
+}
+
+// TestFreeingAsksForOffers: the agent of a volume that is to be freed may have been declined for minutes, while
+// something else waits.
+func TestFreeingAsksForOffers(t *testing.T) {
+	r := newRig(t)
+	id := r.resident(db)
+	offer := r.dbOffer("a", id)
+	r.forget()
+	r.put(`{"id":"/large","role":"db","mem":1000000}`)
+	r.give(offer)
+	r.wait(time.Minute)
+	_, b, _ := r.request(FreeVolume{id, r.get(id).Reservation.Volumes[0].ID})
+	if len(calls[offers.Revive](b)) != 1 {
+		t.Errorf("calls: %+v", b.Calls)
 	}
 }
