@@ -170,7 +170,7 @@ func (m *Machine) vanished(old, i *core.Instance) {
 		}
 	}
 	if len(s.lost) >= m.cfg.MassLossMin && 2*len(s.lost) > s.all {
-		m.st.SetMassLoss(&state.MassLoss{At: m.now})
+		m.st.SetMassLoss(&state.MassLoss{At: m.now, Instances: len(s.lost)})
 		m.tellSafeMode()
 	}
 }
@@ -194,8 +194,11 @@ func (m *Machine) tellSafeMode() {
 	if !m.anySafeMode() {
 		return
 	}
-	why := fmt.Sprintf("%d instances vanished within a minute, more than half of all: they are kept as they are until most of them are there again",
-		len(m.safe.lost))
+	why := ""
+	if l := m.st.MassLoss(); l != nil { // a new leader knows only those that were not given up before
+		why = fmt.Sprintf("%d instances vanished within a minute, more than half of all: they are kept as they are until most of them are there again",
+			max(l.Instances, len(m.safe.lost)))
+	}
 	for _, c := range m.connections {
 		if c.doubt.unconfirmed {
 			why = fmt.Sprintf("the Mesos master %s knows none of the %d agents with our tasks or volumes: is it the right one (--master)",

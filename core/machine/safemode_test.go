@@ -168,6 +168,13 @@ func TestMassLossAmongReplacements(t *testing.T) {
 			if _, safe := r.m.st.SafeMode(); !safe || r.m.st.Counts("/web").Running != 30 {
 				t.Fatalf("%s, running first %v: safe mode %v, %+v", lostAs, runFirst, safe, r.m.st.Counts("/web"))
 			}
+			if first, _ := r.m.st.SafeMode(); lostAs == "TASK_GONE" {
+				r.crash()
+				if next, _ := r.m.st.SafeMode(); next.Reason != first.Reason {
+					t.Errorf("the next leader says %q, not %q", next.Reason, first.Reason)
+				}
+				tasks = tasks[20:] // it knows no others
+			}
 			for _, task := range tasks[:10] {
 				r.do(EngineEvent{Event: offers.StatusUpdate{TaskID: task, State: "TASK_RUNNING", Timestamp: r.now}})
 			}

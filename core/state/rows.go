@@ -225,5 +225,6 @@ type Stall struct {
 
 // MassLoss is the vanishing of more than half of all instances within a minute.
 type MassLoss struct {
-	At core.Timestamp `json:"at"` // when that many were reached
+	At        core.Timestamp `json:"at"`        // when that many were reached
+	Instances int            `json:"instances"` // how many that were
 }
