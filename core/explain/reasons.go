@@ -120,7 +120,7 @@ func (s *situation) noMaster() string {
 
 func (s *situation) inSafeMode() string {
 	mode, on := s.v.SafeMode()
-	if !on || s.first == nil && s.doubted.n+s.unreachable.n+s.ending.n+len(s.next.Stop) == 0 {
+	if !on || s.first == nil && s.doubted.n+s.unreachable.n+s.ending.n+len(s.next.Stop)+s.next.Start == 0 {
 		return ""
 	}
 	return "safe mode, in which nothing is launched or given up: " + mode.Reason +

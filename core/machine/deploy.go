@@ -121,11 +121,11 @@ func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 	m.done[d.ID][a.Spec] = true
 }
 
-// nextOf is deployments.Next, but in a mass loss an upgrade stops nothing: no replacement could be launched.
+// nextOf is deployments.Next, but in a mass loss an upgrade rests: what it stopped could not be replaced.
 func (m *Machine) nextOf(a core.Action, v *deployments.SpecView) deployments.Decision {
 	dec := deployments.Next(a, v)
 	if a.Kind == core.ActionRestart && m.inMassLoss() {
-		dec.Stop = nil
+		dec.Stop, dec.Start = nil, 0 // its starts count on its stops
 	}
 	return dec
 }

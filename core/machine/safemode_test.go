@@ -236,7 +236,11 @@ func TestNoUpgradeInMassLoss(t *testing.T) {
 	for _, id := range r.running(`{"id":"/web","instances":30}`) {
 		r.status(id, "TASK_UNREACHABLE")
 	}
-	_, b := r.change(core.Change{Restart: []core.PathID{"/db"}})
+	before := r.ids("/web")
+	_, b := r.change(core.Change{Restart: []core.PathID{"/db", "/web"}})
+	if now := r.ids("/web"); !slices.Equal(now, before) {
+		t.Errorf("%d instances beside the %d that are not stopped", len(now)-len(before), len(before))
+	}
 	if b.add(r.wait(time.Minute)); len(kills(b)) > 0 || r.explain("/db").WaitingFor != "safe-mode" {
 		t.Errorf("kills %v; %s", kills(b), r.explain("/db").Text)
 	}
