@@ -56,6 +56,7 @@ func TestReplayedAndUnknownUpdates(t *testing.T) { // F20, F21
 	c.RecordCalls()
 	f := newFramework(t, c, "web").subscribe()
 	o := f.offers()[0]
+	f.must(&scheduler.Call{Type: scheduler.Call_SUPPRESS}) // the foreign task needs resources that are in no offer
 	f.runTask("t1", o)
 	if n := c.ReplayUpdates(10, 7); n != 20 {
 		t.Errorf("%d updates are replayed, want starting and running ten times", n)
