@@ -76,6 +76,7 @@ func TestAllMove(t *testing.T) {
 	w.refusals()
 	w.methods()
 	w.versions()
+	w.until("no offers are wanted", "mesos.calls.suppress.counter") // before a job waits for good
 	w.jobs()
 	stream.Cancel()
 	harness.Await(t, limit, "every metric has moved", func() (bool, string) {

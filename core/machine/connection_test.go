@@ -79,7 +79,6 @@ func TestEnginesAreApart(t *testing.T) {
 		}
 	}
 	b.add(offer(core.Mesos, "agent-mesos")) // by which it shows that it knows us
-	b.add(r.do(Tick{}))
 	if kills := killsIn(callsTo(b, core.Mesos)); kills != 1 {
 		t.Errorf("%d kills once the engine is back", kills)
 	}

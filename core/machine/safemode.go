@@ -63,6 +63,7 @@ func (m *Machine) distrust(c *connection, anew bool) {
 func (m *Machine) trust(c *connection) {
 	c.doubt.unconfirmed, c.doubt.agents = false, nil
 	m.leaveSafeMode()
+	m.budget.Continue() // this batch may be past the kills and launches that waited for it
 }
 
 // leaveSafeMode asks for the offers that were declined meanwhile, and lets go on what was put off.
@@ -119,6 +120,7 @@ func (m *Machine) declineInSafeMode(c *connection) (undecided bool) {
 		return false
 	}
 	if c.reconciling.looking {
+		m.budget.Continue()
 		return true
 	}
 	m.queue.RescindAll(c.engine)

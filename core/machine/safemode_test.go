@@ -23,6 +23,22 @@ func (r *rig) unknown(spec core.PathID) (b *Batch) {
 	return b
 }
 
+// I11: the first offers of a master often come in one batch with its registration. They do not wait for another event.
+func TestOfferWithTheRegistration(t *testing.T) {
+	for name, before := range map[string]string{"no tasks yet": `{"id":"/web","instances":0}`, "tasks": `{"id":"/web"}`} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.running(before)
+			r.reload()
+			r.put(`{"id":"/new"}`)
+			r.m.Step(r.now, EngineEvent{Event: offers.Subscribed{FrameworkID: "fw"}}, &Batch{})
+			if b := r.offer("a"); len(launches(b)) != 1 {
+				t.Errorf("calls: %+v", b.Calls)
+			}
+		})
+	}
+}
+
 // TestWrongMaster: a server that is pointed at another cluster starts nothing there and gives nothing up, whatever the
 // other master says, and back at the right one everything is as it was.
 func TestWrongMaster(t *testing.T) {

@@ -35,6 +35,7 @@ What is checked, and where:
 	R6               every kill has a stored reason, every reason a cause                              checker.killed, cause
 	R8               only the holder of the fence commits; the master takes nothing wrong of others    server.commit, master.take
 	R9, I11          something would wake every deployment, and at rest all have ended                 checker.decided, rest
+	I11              a machine that says that nothing is left does nothing when it is asked again      server.checkRest
 	R10, I10         events show every change of a condition, along the one table                      checker.notice, moved
 	R11              an answered change can be read                                                    client.submit
 	I3, I4, I7, I8   one live task per instance, ids used once, offers not overdrawn, answered once    checker.look, master

@@ -209,6 +209,7 @@ func (l *server) pump() {
 // close settles the batch and sends it on its way.
 func (l *server) close(now core.Timestamp) {
 	l.m.Settle(now, l.batch)
+	l.checkRest(now)
 	l.seq++
 	b := l.batch
 	b.Seq = l.seq
@@ -221,6 +222,18 @@ func (l *server) close(now core.Timestamp) {
 	}
 	l.inFlight, l.tries = b, 0
 	l.after(l.w.storeMs(), l.commit)
+}
+
+// checkRest fails when the machine says that nothing is left to do and does something when it is asked again. That work
+// would wait for the next event, which may be minutes away (I11).
+func (l *server) checkRest(now core.Timestamp) {
+	if at, ok := l.m.NextTimer(); l.m.Pending() || ok && at <= now {
+		return
+	}
+	var again machine.Batch
+	if l.m.Settle(now, &again); again.Effects() > 0 || len(again.Writes) > 0 {
+		l.w.fail("I11: the machine rests with work left: %+v", again)
+	}
 }
 
 // storeMs is how long a request to the store takes.
