@@ -129,7 +129,7 @@ func (c *changer) edited(tree core.Tree, spec core.RunSpec, field string, value 
 	}
 	fields[field] = textOf(value)
 	if spec.IsPod() {
-		pod, _, err := c.s.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
+		pod, err := c.s.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
 		return pod, err
 	}
 	return c.s.definitions.PatchApp(spec.SpecID(), textOf(fields), tree)
@@ -270,9 +270,9 @@ func (c *changer) read(tree core.Tree, text []byte) (spec core.RunSpec, err erro
 	count := "instances"
 	if isPod(text) {
 		count = "scaling.instances"
-		spec, _, err = c.s.definitions.PutPod(id, text, tree)
+		spec, err = c.s.definitions.PutPod(id, text, tree)
 	} else {
-		spec, _, err = c.s.definitions.PutApp(id, text, false, tree)
+		spec, err = c.s.definitions.PutApp(id, text, false, tree)
 	}
 	now, exists := tree.Spec(id)
 	if err != nil || !exists || gjson.GetBytes(text, count).Type != gjson.Null {

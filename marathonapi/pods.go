@@ -77,13 +77,8 @@ func (s *Server) putPod(r *request) error {
 	if err != nil {
 		return err
 	}
-	event := "pod_created_event"
-	if _, existed := core.Lookup[*core.Pod](r.snap, id); existed {
-		event = "pod_updated_event"
-	}
-	pod, res, err := putSpec(s, r, event, func(tree core.Tree) (*core.Pod, error) {
-		pod, _, err := s.definitions.PutPod(id, body, tree)
-		return pod, err
+	pod, res, err := putSpec(s, r, "pod_updated_event", func(tree core.Tree) (*core.Pod, error) {
+		return s.definitions.PutPod(id, body, tree)
 	})
 	if err != nil {
 		return err

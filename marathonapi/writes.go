@@ -180,8 +180,7 @@ func (s *Server) putApp(r *request) error {
 	}
 	partial := r.flagOr("partialUpdate", true)
 	_, res, err := putSpec(s, r, apiPost, func(tree core.Tree) (*core.App, error) {
-		app, _, err := s.definitions.PutApp(id, body, partial, tree)
-		return app, err
+		return s.definitions.PutApp(id, body, partial, tree)
 	})
 	if err != nil {
 		return err

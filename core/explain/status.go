@@ -213,8 +213,8 @@ func LastGood(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 		note(change, d.Result)
 	}
 	if d, ok := v.DeploymentOf(id); ok {
-		if n := slices.IndexFunc(d.Specs, func(c core.SpecChange) bool { return c.ID == id }); n >= 0 {
-			note(d.Specs[n], "")
+		if change, ok := d.ChangeOf(id); ok {
+			note(change, "")
 		}
 	}
 	for _, old := range slices.Backward(v.SpecVersions(id)) {

@@ -184,3 +184,16 @@ func TestPodHealthToldOnce(t *testing.T) {
 		}
 	}
 }
+
+// Of two PUTs that found no pod, only the one that makes it says so, in its answer and in its event.
+func TestPodIsCreatedOnce(t *testing.T) {
+	r := newRig(t)
+	for n, event := range []string{"pod_created_event", "pod_updated_event"} {
+		res, b, err := r.request(UpdateTree{Base: r.m.st.RootStamp(),
+			Change: core.Change{Put: []core.RunSpec{testPod(t, twoContainers)}, Force: true},
+			Origin: &Origin{Event: "pod_updated_event"}})
+		if err != nil || res.(UpdateResult).Created != (n == 0) || !tells(b, event) {
+			t.Errorf("PUT %d: %+v, %v, events %v", n+1, res, err, told(b))
+		}
+	}
+}

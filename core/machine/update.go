@@ -54,7 +54,7 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 	for _, other := range conflicts {
 		m.abandon(other, ending{result: core.ResultReplaced, by: ch.By, successor: d.ID})
 	}
-	created := len(ch.Put)+len(ch.PutGroups) > 0
+	created := len(ch.Put)+len(ch.PutGroups) > 0 && len(u.Changes)+len(u.GroupChanges) > 0
 	for n, c := range u.Changes {
 		created = created && c.From == 0
 		if from, ok := m.st.Spec(c.ID); ok {
@@ -62,14 +62,13 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 		}
 	}
 	m.storeTree(u)
-	m.publishOrigin(origin, u)
+	m.publishOrigin(origin, u, created)
 	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Stamp})
 	if ch.NoPlan {
 		return UpdateResult{Version: u.Stamp}, nil
 	}
 	m.launchPlan(d)
-	return UpdateResult{Version: u.Stamp, Deployment: d.ID,
-		Created: created && len(u.Changes)+len(u.GroupChanges) > 0}, nil
+	return UpdateResult{Version: u.Stamp, Deployment: d.ID, Created: created}, nil
 }
 
 // admit checks the number of running deployments and the locks (behaviour.md 1.5.1, 2.4, D-29).
@@ -124,16 +123,18 @@ func (m *Machine) storeTree(u *deployments.Update) {
 	}
 }
 
-func (m *Machine) publishOrigin(o *Origin, u *deployments.Update) {
-	if o == nil {
-		return
-	}
-	if o.Event != "api_post_event" {
+// publishOrigin tells of the request. Whether a PUT makes its pod is known only here: another may have overtaken it.
+func (m *Machine) publishOrigin(o *Origin, u *deployments.Update, created bool) {
+	switch {
+	case o == nil:
+	case o.Event == "api_post_event":
+		if app, ok := u.Target.Spec(o.App); ok {
+			m.publish(o.Event, o.App, core.APIPost{ClientIP: o.ClientIP, URI: o.URI, AppDefinition: app})
+		}
+	case created:
+		m.publish("pod_created_event", o.App, core.PodChange{ClientIP: o.ClientIP, URI: o.URI})
+	default:
 		m.publish(o.Event, o.App, core.PodChange{ClientIP: o.ClientIP, URI: o.URI})
-		return
-	}
-	if app, ok := u.Target.Spec(o.App); ok {
-		m.publish(o.Event, o.App, core.APIPost{ClientIP: o.ClientIP, URI: o.URI, AppDefinition: app})
 	}
 }
 

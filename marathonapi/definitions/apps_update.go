@@ -6,39 +6,38 @@ import (
 	"stadion/core"
 )
 
-// PutApp reads the body of PUT /v2/apps/{id} (http-api.md 4.6). existed says whether the app was there: a missing one
-// is created from a full definition, an existing one is changed by the given fields, or replaced as a whole when
-// partial is false. A body of nothing but version (and id) asks for that version again.
-func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tree) (app *core.App, existed bool,
-	err error) {
+// PutApp reads the body of PUT /v2/apps/{id} (http-api.md 4.6). A missing app is created from a full definition, an
+// existing one is changed by the given fields, or replaced as a whole when partial is false. A body of nothing but
+// version (and id) asks for that version again.
+func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tree) (*core.App, error) {
 	v, err := parse(body)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
-	old, existed := core.Lookup[*core.App](tree, id)
 	d, err := decodeApp(withoutID(v), &path{}, false)
 	if err != nil {
-		return nil, existed, err
+		return nil, err
 	}
-	if existed {
+	var app *core.App
+	if old, existed := core.Lookup[*core.App](tree, id); existed {
 		app, err = c.change(id, old, d, partial, tree)
 	} else {
 		app, err = c.replace(id, d, tree)
 	}
 	if err != nil {
-		return nil, existed, err
+		return nil, err
 	}
-	return app, existed, c.checkSize(app, len(body))
+	return app, c.checkSize(app, len(body))
 }
 
 // PatchApp reads the body of PATCH /v2/apps/{id}: a partial update that never creates. For a missing app the body is
 // read as a full definition first, so that its mistakes are told before the 404.
 func (c *Config) PatchApp(id core.PathID, body []byte, tree core.Tree) (*core.App, error) {
-	a, existed, err := c.PutApp(id, body, true, tree)
+	a, err := c.PutApp(id, body, true, tree)
 	if err != nil {
 		return nil, err
 	}
-	if !existed {
+	if _, existed := core.Lookup[*core.App](tree, id); !existed {
 		return nil, notFound("App", id)
 	}
 	return a, nil

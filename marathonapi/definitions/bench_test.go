@@ -26,7 +26,7 @@ func BenchmarkPutAppInstances(b *testing.B) {
 	c := &Config{}
 	tree := with(b, c, benchApp)
 	for b.Loop() {
-		if _, _, err := c.PutApp("/prod/shop/web", []byte(`{"instances":7}`), true, tree); err != nil {
+		if _, err := c.PutApp("/prod/shop/web", []byte(`{"instances":7}`), true, tree); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -79,7 +79,8 @@ func (s *fakeServer) oneApp(method string, id core.PathID, partial bool, body []
 		}
 		return 200, []byte(depAnswer), s.put(a)
 	}
-	a, existed, err := s.conf.PutApp(id, body, partial, s.tree)
+	_, existed := s.tree.Spec(id)
+	a, err := s.conf.PutApp(id, body, partial, s.tree)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -189,7 +190,7 @@ func (s *fakeServer) pods(method string, id core.PathID, body []byte) (int, []by
 		status = 201
 		p, err = s.conf.CreatePod(body, s.tree)
 	} else {
-		p, _, err = s.conf.PutPod(id, body, s.tree)
+		p, err = s.conf.PutPod(id, body, s.tree)
 	}
 	if err != nil {
 		return 0, nil, err

@@ -72,12 +72,12 @@ func FuzzApp(f *testing.F) {
 		tree := newTree()
 		known(t, validate(tree, c.SpecChange(tree, a)))
 		tree.apply(c.SpecChange(tree, a))
-		if _, _, err := c.PutApp(a.ID, text, false, tree); err != nil && !oldNetworkName(a) {
+		if _, err := c.PutApp(a.ID, text, false, tree); err != nil && !oldNetworkName(a) {
 			t.Fatalf("replaced by itself: %v\n%s", err, text)
 		}
-		same, existed, err := c.PutApp(a.ID, []byte(`{}`), true, tree)
-		if err != nil || !existed || !same.SameAll(a) {
-			t.Fatalf("empty update: %v %v\nbefore %s\nafter  %s", existed, err, text, mustJSON(same))
+		same, err := c.PutApp(a.ID, []byte(`{}`), true, tree)
+		if err != nil || !same.SameAll(a) {
+			t.Fatalf("empty update: %v\nbefore %s\nafter  %s", err, text, mustJSON(same))
 		}
 	})
 }
@@ -89,7 +89,7 @@ func FuzzUpdate(f *testing.F) {
 		c := all()
 		tree := with(t, c, benchApp)
 		before := string(mustJSON(tree.specs["/prod/shop/web"]))
-		a, _, err := c.PutApp("/prod/shop/web", body, true, tree)
+		a, err := c.PutApp("/prod/shop/web", body, true, tree)
 		known(t, err)
 		if err == nil {
 			checkDecodes(t, a, mustJSON(a))

@@ -251,7 +251,7 @@ func TestMaxApps(t *testing.T) {
 	if err := validate(tree, c.SpecChange(tree, a)); err == nil || !strings.Contains(err.Error(), "5 (--max_apps)") {
 		t.Error(err)
 	}
-	old, _, err := c.PutApp("/shop/web", []byte(`{"instances":9}`), true, tree)
+	old, err := c.PutApp("/shop/web", []byte(`{"instances":9}`), true, tree)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -289,7 +289,7 @@ func TestResidentChanges(t *testing.T) {
 	} {
 		c := &Config{MesosRole: "dev"}
 		tree := with(t, c, stored)
-		a, _, err := c.PutApp("/g/db", []byte(x.update), true, tree)
+		a, err := c.PutApp("/g/db", []byte(x.update), true, tree)
 		if err != nil {
 			t.Fatal(x.update, err)
 		}
@@ -369,7 +369,7 @@ func TestLongChains(t *testing.T) {
 		tree.specs[a.ID] = &a
 	}
 	for dep, cyclic := range map[string]bool{"/elsewhere": false, "/g/a19999": true, "/g": true} {
-		a, _, err := c.PutApp("/g/a0", []byte(`{"dependencies":["`+dep+`"],"cmd":"run"}`), true, tree)
+		a, err := c.PutApp("/g/a0", []byte(`{"dependencies":["`+dep+`"],"cmd":"run"}`), true, tree)
 		if err != nil {
 			t.Fatal(err)
 		}

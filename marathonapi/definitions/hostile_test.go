@@ -68,7 +68,7 @@ func TestHostileBodies(t *testing.T) {
 		"pod":   func(b []byte) (any, error) { return c.CreatePod(b, newTree()) },
 		"group": func(b []byte) (any, error) { return c.PutGroup(core.Root, b, false, newTree()) },
 		"update": func(b []byte) (any, error) {
-			a, _, err := c.PutApp("/prod/shop/web", b, true, with(t, c, benchApp))
+			a, err := c.PutApp("/prod/shop/web", b, true, with(t, c, benchApp))
 			return a, err
 		},
 	}

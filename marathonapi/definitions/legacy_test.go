@@ -107,7 +107,7 @@ func TestTranslation(t *testing.T) {
 func TestDiscoveryKeepsTheStoredContainer(t *testing.T) {
 	c := &Config{}
 	tree := with(t, c, `{"id":"/a","container":{"type":"MESOS","docker":{"image":"x"}},"networks":[{"mode":"container","name":"n"}]}`)
-	a, _, err := c.PutApp("/a", []byte(`{"ipAddress":{"networkName":"m","discovery":{"ports":[{"number":80,"name":"h"}]}}}`), true, tree)
+	a, err := c.PutApp("/a", []byte(`{"ipAddress":{"networkName":"m","discovery":{"ports":[{"number":80,"name":"h"}]}}}`), true, tree)
 	if err != nil {
 		t.Fatal(err)
 	}

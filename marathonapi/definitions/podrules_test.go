@@ -106,9 +106,9 @@ func TestResidentPodChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		tree.apply(c.SpecChange(tree, first))
-		p, existed, err := c.PutPod("/g/p", []byte(x.body), tree)
-		if err != nil || !existed {
-			t.Fatal(existed, err)
+		p, err := c.PutPod("/g/p", []byte(x.body), tree)
+		if err != nil {
+			t.Fatal(err)
 		}
 		err = validate(tree, c.SpecChange(tree, p))
 		if _, d := details(err); x.text == "" && err != nil || x.text != "" && !d.holds("/pod(0)", x.text) {

@@ -22,17 +22,16 @@ func (c *Config) CreatePod(body []byte, tree core.Tree) (*core.Pod, error) {
 }
 
 // PutPod reads the body of PUT /v2/pods/{id}: a full definition that replaces or creates the pod. There is no partial
-// update. existed says whether the pod was there.
-func (c *Config) PutPod(id core.PathID, body []byte, tree core.Tree) (pod *core.Pod, existed bool, err error) {
-	pod, err = c.readPod(body, tree)
+// update.
+func (c *Config) PutPod(id core.PathID, body []byte, tree core.Tree) (*core.Pod, error) {
+	pod, err := c.readPod(body, tree)
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	if pod.ID != id {
-		return nil, false, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", id, pod.ID)
+		return nil, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", id, pod.ID)
 	}
-	s, ok := tree.Spec(id)
-	return pod, ok && s.IsPod(), nil
+	return pod, nil
 }
 
 // readPod decodes, checks and normalises a pod. Rules on the request come before defaults (http-api.md 7.5).

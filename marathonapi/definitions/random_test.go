@@ -116,14 +116,14 @@ func checkStored(t *rapid.T, c *Config, a *core.App) {
 		t.Fatalf("decoded %s\nstored  %s: %v", mustJSON(&back), text, err)
 	}
 	tree.apply(c.SpecChange(tree, a))
-	again, _, err := c.PutApp(a.ID, text, false, tree)
+	again, err := c.PutApp(a.ID, text, false, tree)
 	if err != nil {
 		t.Fatalf("replaced by itself: %v\n%s", err, text)
 	}
 	if len(a.HealthChecks) == 0 && !again.SameAll(a) {
 		t.Fatalf("replaced by itself\nbefore %s\nafter  %s", text, mustJSON(again))
 	}
-	same, _, err := c.PutApp(a.ID, []byte(`{}`), true, tree)
+	same, err := c.PutApp(a.ID, []byte(`{}`), true, tree)
 	if err != nil || !same.SameAll(a) {
 		t.Fatalf("empty update: %v\nbefore %s\nafter  %s", err, text, mustJSON(same))
 	}

@@ -22,7 +22,7 @@ func TestSteeringLabels(t *testing.T) { // http-api.md 18
 		for value, want := range values {
 			labels := fmt.Sprintf(`"labels":{%q:%q}`, name, value)
 			_, posted := all().CreateApp([]byte(app(labels)), newTree())
-			_, _, updated := all().PutApp("/a", []byte("{"+labels+"}"), true, with(t, all(), app(`"instances":2`)))
+			_, updated := all().PutApp("/a", []byte("{"+labels+"}"), true, with(t, all(), app(`"instances":2`)))
 			_, ofPod := all().CreatePod([]byte(pod("", ","+labels)), newTree())
 			for what, err := range map[string]error{"app": posted, "update": updated, "pod": ofPod} {
 				if msg, d := details(err); want == "" && err != nil ||
@@ -41,7 +41,7 @@ func TestStoredSteeringLabel(t *testing.T) { // http-api.md 18
 	bad := *old
 	bad.Labels = map[string]string{"STADION_CANARY": "25%"}
 	tree.specs["/a"] = &bad
-	a, _, err := all().PutApp("/a", []byte(`{"instances":3}`), true, tree)
+	a, err := all().PutApp("/a", []byte(`{"instances":3}`), true, tree)
 	if err != nil || a.Instances != 3 || a.Labels["STADION_CANARY"] != "25%" {
 		t.Errorf("%v %v", a, err)
 	}
@@ -65,7 +65,7 @@ func TestEngineLabel(t *testing.T) {
 	}
 	tree := with(t, c, app(`"instances":2,"labels":{"STADION_ENGINE":"kubernetes"}`))
 	c.Engines = []string{"mesos"}
-	if a, _, err := c.PutApp("/a", []byte(`{"instances":3}`), true, tree); err != nil || a.Instances != 3 {
+	if a, err := c.PutApp("/a", []byte(`{"instances":3}`), true, tree); err != nil || a.Instances != 3 {
 		t.Errorf("%v %v", a, err)
 	}
 }

@@ -54,9 +54,9 @@ func TestPartialUpdates(t *testing.T) {
 			conf := &Config{}
 			tree := with(t, conf, c.stored)
 			before := mustJSON(tree.specs["/a"])
-			a, existed, err := conf.PutApp("/a", []byte(c.update), true, tree)
-			if err != nil || !existed {
-				t.Fatal(existed, err)
+			a, err := conf.PutApp("/a", []byte(c.update), true, tree)
+			if err != nil {
+				t.Fatal(err)
 			}
 			var want, got any
 			if err := errors.Join(json.Unmarshal([]byte(c.want), &want),
@@ -82,7 +82,7 @@ func TestPartialUpdates(t *testing.T) {
 func TestUpdateRulesSeeTheMergedApp(t *testing.T) {
 	c := &Config{}
 	tree := with(t, c, `{"id":"/a","cmd":"run"}`)
-	_, _, err := c.PutApp("/a", []byte(`{"args":["x"]}`), true, tree)
+	_, err := c.PutApp("/a", []byte(`{"args":["x"]}`), true, tree)
 	if _, d := details(err); !d.holds("/", "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.") {
 		t.Error(err)
 	}
@@ -90,7 +90,7 @@ func TestUpdateRulesSeeTheMergedApp(t *testing.T) {
 
 func TestRoleStaysAllowed(t *testing.T) {
 	tree := with(t, &Config{MesosRole: "old"}, `{"id":"/a","cmd":"run"}`)
-	a, _, err := (&Config{MesosRole: "new"}).PutApp("/a", []byte(`{"instances":2}`), true, tree)
+	a, err := (&Config{MesosRole: "new"}).PutApp("/a", []byte(`{"instances":2}`), true, tree)
 	if err != nil || a.Role != "old" {
 		t.Fatal(a, err)
 	}
@@ -99,13 +99,13 @@ func TestRoleStaysAllowed(t *testing.T) {
 func TestReplacement(t *testing.T) {
 	c := &Config{}
 	tree := with(t, c, `{"id":"/a","cmd":"run","env":{"A":"1"}}`)
-	a, existed, err := c.PutApp("/a", []byte(`{"cmd":"other","version":"2020-05-07T09:00:00.000Z"}`), false, tree)
-	if err != nil || !existed || a.Env != nil || *a.Cmd != "other" {
-		t.Fatal(a, existed, err)
+	a, err := c.PutApp("/a", []byte(`{"cmd":"other","version":"2020-05-07T09:00:00.000Z"}`), false, tree)
+	if err != nil || a.Env != nil || *a.Cmd != "other" {
+		t.Fatal(a, err)
 	}
-	a, existed, err = c.PutApp("/b", []byte(`{"id":"/x","cmd":"other"}`), true, tree)
-	if err != nil || existed || a.ID != "/b" {
-		t.Fatal(a, existed, err)
+	a, err = c.PutApp("/b", []byte(`{"id":"/x","cmd":"other"}`), true, tree)
+	if err != nil || a.ID != "/b" {
+		t.Fatal(a, err)
 	}
 }
 
@@ -113,23 +113,23 @@ func TestRollback(t *testing.T) {
 	c := &Config{}
 	tree := with(t, c, `{"id":"/a","cmd":"one"}`)
 	first := tree.specs["/a"].SpecVersion()
-	a, _, err := c.PutApp("/a", []byte(`{"cmd":"two"}`), true, tree)
+	a, err := c.PutApp("/a", []byte(`{"cmd":"two"}`), true, tree)
 	if err != nil {
 		t.Fatal(err)
 	}
 	tree.apply(c.SpecChange(tree, a))
-	back, _, err := c.PutApp("/a", []byte(`{"id":"/a","version":"`+first.String()+`"}`), true, tree)
+	back, err := c.PutApp("/a", []byte(`{"id":"/a","version":"`+first.String()+`"}`), true, tree)
 	if err != nil || *back.Cmd != "one" {
 		t.Fatal(back, err)
 	}
 	for _, body := range []string{`{"version":"` + first.String() + `","instances":1}`,
 		`{"version":"` + first.String() + `","ports":[1]}`} {
-		_, _, err = c.PutApp("/a", []byte(body), true, tree)
+		_, err = c.PutApp("/a", []byte(body), true, tree)
 		if _, d := details(err); !d.holds("/", "The 'version' field may only be combined with the 'id' field.") {
 			t.Error(body, err)
 		}
 	}
-	_, _, err = c.PutApp("/a", []byte(`{"version":"soon"}`), true, tree)
+	_, err = c.PutApp("/a", []byte(`{"version":"soon"}`), true, tree)
 	if msg, d := details(err); msg != msgInvalidJSON || !d.holds("/version", errDateForm) {
 		t.Error(err)
 	}
