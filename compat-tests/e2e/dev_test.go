@@ -246,9 +246,7 @@ func TestDevListens(t *testing.T) {
 		t.Errorf("warned for nothing:\n%s", text)
 	}
 	// Without agents there is nothing to harm.
-	if text := newcomer(t, "--agents", "0", "--http_address", "0.0.0.0").Stderr(); !strings.Contains(text, warning) {
-		t.Errorf("open to all without a warning:\n%s", text)
-	}
+	awaitLines(t, newcomer(t, "--agents", "0", "--http_address", "0.0.0.0"), warning)
 	if text := newcomer(t, "--agents", "0", "--http_address", "0.0.0.0", "--http_credentials",
 		"me:secret").Stderr(); strings.Contains(text, warning) {
 		t.Errorf("warned though it has a password:\n%s", text)

@@ -182,6 +182,7 @@ func TestUpdateStorm(t *testing.T) {
 	t.Parallel()
 	tasks := *updates / *times
 	w := newWorld(t, max(tasks/200, 3))
+	w.fault("record_calls")
 	w.api.Must(http.MethodPost, "/v2/apps", app("/storm", tasks,
 		object{"healthChecks": []any{object{"protocol": "COMMAND",
 			"command": object{"value": "true"}}}}), 201)
@@ -200,6 +201,9 @@ func TestUpdateStorm(t *testing.T) {
 		})
 	}
 	counts("all tasks are healthy", tasks, 0)
+	w.awaitCallStats("the updates of the start are acknowledged", func(a callStats) bool {
+		return a.Updates.Unacknowledged == 0
+	})
 	w.fault("record_calls")
 	c := w.clients()
 	w.fault("kill_master")

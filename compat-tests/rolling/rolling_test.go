@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ type world struct {
 	args    [2][]string
 	servers [2]*harness.Process
 	apis    [2]*harness.API
+	writes  atomic.Int64 // that were acknowledged
 }
 
 func newWorld(t *testing.T, binary string) *world {
@@ -82,7 +84,7 @@ func (w *world) leader() (leader int) {
 	return leader
 }
 
-// roll replaces one server after the other, the leader last.
+// roll replaces one server after the other, the leader last, with some writes after each.
 func (w *world) roll(binary string) {
 	w.t.Helper()
 	first := 1 - w.leader()
@@ -91,6 +93,10 @@ func (w *world) roll(binary string) {
 			w.t.Errorf("a stopped server ends with %d:\n%s", code, w.servers[n].Stderr())
 		}
 		w.start(n, binary)
+		goal := w.writes.Load() + 3
+		harness.Await(w.t, moment, "writes are acknowledged", func() (bool, string) {
+			return w.writes.Load() >= goal, w.servers[n].Stderr()
+		})
 	}
 }
 
@@ -133,6 +139,7 @@ func (w *world) load(ctx context.Context) (acknowledged []string) {
 				map[string]any{"cmd": "sleep 1000", "cpus": 0.01, "mem": 1})
 			if err == nil && res.Status/100 == 2 {
 				acknowledged = append(acknowledged, id)
+				w.writes.Add(1)
 				break
 			}
 			n++ // the other server, another app: what was not acknowledged may be there or not
@@ -201,7 +208,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 		return len(before) == fixedApps*fixedTasks && string(busy.Body) == "[]",
 			fmt.Sprint(len(before), string(busy.Body))
 	})
-	ctx, end := context.WithCancel(context.Background())
+	ctx, end := context.WithCancel(t.Context())
 	var acknowledged []string
 	var loading sync.WaitGroup
 	loading.Go(func() { acknowledged = w.load(ctx) })
@@ -219,9 +226,6 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	}
 	end()
 	loading.Wait()
-	if len(acknowledged) < 10 {
-		t.Errorf("only %d writes were acknowledged: that is no load", len(acknowledged))
-	}
 	harness.Await(t, moment, "all deployments end", func() (bool, string) {
 		res := w.ask(http.MethodGet, "/v2/deployments", nil)
 		return string(res.Body) == "[]", string(res.Body)

@@ -44,7 +44,11 @@ func TestChurn(t *testing.T) {
 	for n := range workers {
 		all.Go(func() { w.churn(ctx, uint64(n)) })
 	}
-	all.Go(func() { w.every(ctx, *duration/losses, w.loseAgent) })
+	all.Go(func() {
+		if n := w.every(ctx, *duration/losses, w.loseAgent); n%2 == 1 {
+			w.loseAgent(n) // brings the last one back: no deployment is to wait for it
+		}
+	})
 	all.Go(func() { w.every(ctx, *duration/(handOvers+1), w.handOver) })
 	supervised, release := context.WithCancel(context.Background())
 	var supervisor sync.WaitGroup
@@ -63,17 +67,17 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// every does something at each interval.
-func (w *world) every(ctx context.Context, interval time.Duration, do func(n int)) {
+// every does something at each interval, and returns how often.
+func (w *world) every(ctx context.Context, interval time.Duration, do func(n int)) int {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		select {
 		case <-ctx.Done():
-			return
+			return n
 		case <-tick.C:
 			if ctx.Err() != nil {
-				return
+				return n
 			}
 			do(n)
 		}
