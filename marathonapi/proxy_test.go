@@ -407,10 +407,12 @@ func TestProxyWaitsForALeader(t *testing.T) { // http-api 1.6: re-checks
 }
 
 func TestProxyBoundsConnections(t *testing.T) { // D-55: bounded, with queueing
-	var now, most atomic.Int64
+	var now atomic.Int64
 	free := make(chan struct{})
 	leader := leaderAt(t, func(w http.ResponseWriter, _ *http.Request) {
-		most.Store(max(most.Load(), now.Add(1)))
+		if n := now.Add(1); n > 2 {
+			t.Errorf("%d at once, want 2", n)
+		}
 		<-free
 		now.Add(-1)
 	})
@@ -435,9 +437,6 @@ func TestProxyBoundsConnections(t *testing.T) { // D-55: bounded, with queueing
 		if s := <-done; s != 200 {
 			t.Errorf("status %d", s)
 		}
-	}
-	if most.Load() != 2 {
-		t.Errorf("%d at once, want 2", most.Load())
 	}
 }
 

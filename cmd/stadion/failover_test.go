@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -142,6 +143,10 @@ func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
 	zombie, others := c.leader()
 	running := zombie.deploy("/app", 3)
 	zombie.signal(syscall.SIGSTOP)
+	within(t, atMost, "it is stopped", func() bool {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", zombie.cmd.Process.Pid))
+		return strings.Contains(string(stat), ") T ")
+	})
 	next := others[0]
 	held := make(chan int, 1)
 	go func() {

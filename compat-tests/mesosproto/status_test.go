@@ -125,7 +125,8 @@ func TestNotAcknowledged(t *testing.T) {
 func TestEnds(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
-	o := f.offers(t, agentCount)[0]
+	all := f.offers(t, agentCount)
+	o := all[0]
 	files := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/good.txt" {
 			http.NotFound(w, r)
@@ -184,8 +185,7 @@ func TestEnds(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) { f.course(t, c.id, c.course...) })
 	}
 	t.Run("fetch failure names the container and the status", func(t *testing.T) {
-		f.forgetOffers()
-		o := f.offers(t, 1)[0]
+		o := all[1]
 		f.accept(t, []offer{o}, launch(task("badfetch2", o, "", fetch("bad.txt", "true"))))
 		if st := f.update(t, "badfetch2", "TASK_FAILED"); !strings.HasSuffix(st.Message, "': exited with status 1") {
 			t.Errorf("%q", st.Message)

@@ -351,6 +351,29 @@ func (f *testFramework) runTask(id string, o mesos.Offer) *mesos.TaskStatus {
 	return f.update(id, mesos.TASK_RUNNING)
 }
 
+// restBeside waits until a task runs and what it left of its offer is offered again. Either may come first.
+func (f *testFramework) restBeside(task string) (rest []mesos.Offer) {
+	f.t.Helper()
+	runs := false
+	f.seek(task+" TASK_RUNNING and OFFERS", func(ev *scheduler.Event) bool {
+		switch ev.Type {
+		case scheduler.Event_OFFERS:
+			rest = ev.Offers.Offers
+		case scheduler.Event_UPDATE:
+			runs = runs || ev.Update.Status.TaskID.Value == task && ev.Update.Status.GetState() == mesos.TASK_RUNNING
+		}
+		return runs && rest != nil
+	})
+	return rest
+}
+
+// runTaskAndHoldRest launches one task, and waits until it runs and the rest of its agent is in an open offer.
+func (f *testFramework) runTaskAndHoldRest(id string, o mesos.Offer) {
+	f.t.Helper()
+	f.accept([]mesos.Offer{o}, launchOp(testTask(id, &o, 0.1)))
+	f.restBeside(id)
+}
+
 func decodeJSON(t *testing.T, text string) map[string]any {
 	t.Helper()
 	var v map[string]any

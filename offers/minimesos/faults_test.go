@@ -37,12 +37,12 @@ func TestIgnoredFiltersAndOfferStats(t *testing.T) { // F19
 	if st := f.update("late", mesos.TASK_DROPPED); st.GetReason() != mesos.REASON_INVALID_OFFERS {
 		t.Errorf("%s", appendJSON(nil, st))
 	}
-	f.accept(second[1:], launchOp()) // the other one, or none
 	if got := c.CallStats(); got.Launches != 1 || got.Dropped != 1 || got.Offers.AnsweredLate != 1 ||
 		got.Offers.Rescinded != 1 {
 		t.Errorf("an ACCEPT that came too late: %+v", got)
 	}
 	c.RescindNew(2, 1)
+	f.accept(second[1:], launchOp()) // the other one, or none; only now, so that something is left to offer
 	f.seek("RESCIND of a fresh offer", isEvent(scheduler.Event_RESCIND))
 	f.accept([]mesos.Offer{{ID: mesos.OfferID{Value: "never-made"}}})
 	if got := c.CallStats().Offers; got.Unknown != 1 || got.Made != got.Open+got.Answered+got.Rescinded {

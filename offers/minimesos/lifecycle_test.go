@@ -27,8 +27,7 @@ func TestAgentLostAndBack(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.AgentPingTimeout = 100 * time.Millisecond })
 	f := newFramework(t, c, "web").subscribe()
 	o := f.offers()[0]
-	f.runTask("t1", o)
-	f.offers()
+	f.runTaskAndHoldRest("t1", o)
 	c.LoseAgent("agent1")
 	f.seek("RESCIND", isEvent(scheduler.Event_RESCIND))
 	f.reconcile("t1", nil)

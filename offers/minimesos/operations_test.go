@@ -48,8 +48,7 @@ func TestReserveAndVolumes(t *testing.T) {
 	create := mesos.Offer_Operation{Type: mesos.Offer_Operation_CREATE,
 		Create: &mesos.Offer_Operation_Create{Volumes: []mesos.Resource{vol}}}
 	f.accept([]mesos.Offer{o}, reserveOp("web", scalar("disk", 64)), create, launchOp(task))
-	f.update("t1", mesos.TASK_RUNNING)
-	rest := f.offers()[0]
+	rest := f.restBeside("t1")[0]
 	if rest.Resources[0].Name != "ports" {
 		t.Errorf("first resource %s, want ports", rest.Resources[0].Name)
 	}
@@ -151,8 +150,7 @@ func TestTaskGroup(t *testing.T) {
 	f := newFramework(t, c, "web").subscribe()
 	o := f.offers()[0]
 	f.accept([]mesos.Offer{o}, groupOf(f, "ex", testTask("a", &o, 1), testTask("b", &o, 1)))
-	f.update("b", mesos.TASK_RUNNING)
-	rest := f.offers()[0]
+	rest := f.restBeside("b")[0]
 	if len(rest.ExecutorIDs) != 1 || rest.ExecutorIDs[0].Value != "ex" {
 		t.Errorf("executors of the offer %v", rest.ExecutorIDs)
 	}

@@ -55,8 +55,7 @@ func at(t *testing.T, v any, path ...any) any {
 func TestOperatorEndpoints(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()
-	f.runTask("t1", f.offers()[0])
-	f.offers()
+	f.runTaskAndHoldRest("t1", f.offers()[0])
 	for _, path := range []string{"/state", "/master/state", "/state.json"} {
 		_, text, _ := get(t, c, path)
 		v := decodeJSON(t, text)
@@ -176,8 +175,7 @@ func TestOperatorCalls(t *testing.T) {
 func TestMaintenance(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()
-	f.runTask("t1", f.offers()[0])
-	f.offers()
+	f.runTaskAndHoldRest("t1", f.offers()[0])
 	machine := `{"hostname":"agent1","ip":"127.0.0.2"}`
 	start := `{"type":"START_MAINTENANCE","start_maintenance":{"machines":[` + machine + `]}}`
 	if status, text := operatorCall(t, c, start); status != 400 ||

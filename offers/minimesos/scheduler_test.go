@@ -34,8 +34,7 @@ func TestLifeOfATask(t *testing.T) {
 				starting.ExecutorID.GetValue() != "t1" || starting.ContainerStatus == nil {
 				t.Errorf("starting %s", appendJSON(nil, starting))
 			}
-			f.update("t1", mesos.TASK_RUNNING)
-			rest := f.offers()
+			rest := f.restBeside("t1")
 			if len(rest) != 1 || rest[0].Resources[1].Scalar.GetValue() != 3 {
 				t.Errorf("rest of the offer %v", rest)
 			}
