@@ -148,6 +148,9 @@ func (e *Election) campaign(ctx context.Context, identity string, until time.Tim
 	if err = t.enter(waiting); err == nil {
 		err = t.awaitTurn(waiting)
 	}
+	if err == nil { // after an outage of etcd the lease may be about to end, like that of the last leader
+		_, err = t.Extend(waiting)
+	}
 	if err != nil {
 		t.revoke(context.WithoutCancel(ctx))
 		if rolled := e.RolledBack(); rolled != nil {
@@ -323,6 +326,8 @@ func (t *Term) Confirm(ctx context.Context) error {
 
 // Extend renews the lease and tells until when nobody else can lead, by the clock of this process.
 func (t *Term) Extend(ctx context.Context) (until time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	began := time.Now()
 	left, err := t.e.c.KeepAliveOnce(ctx, t.session.Load().Lease())
 	if err != nil {

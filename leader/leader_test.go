@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/core/store/etcdtest"
@@ -345,4 +347,32 @@ func TestTLSFilesNameTheirTrouble(t *testing.T) { // S3
 	if _, err := (TLSFiles{}).Config(); err != nil {
 		t.Error(err)
 	}
+}
+
+// lapsed is an etcd that does not renew the first lease that it is asked for: it has expired, and its keys are not
+// removed yet.
+type lapsed struct {
+	clientv3.Lease
+	id atomic.Int64
+}
+
+func (l *lapsed) KeepAliveOnce(ctx context.Context, id clientv3.LeaseID) (*clientv3.LeaseKeepAliveResponse, error) {
+	if l.id.CompareAndSwap(0, int64(id)); l.id.Load() == int64(id) {
+		return nil, rpctypes.ErrLeaseNotFound
+	}
+	return l.Lease.KeepAliveOnce(ctx, id)
+}
+
+// After etcd was away for as long as a lease lasts, the leases of all candidates end within moments. One that won with
+// what is left of its own would take the framework, and end like the leader before it.
+func TestNoTermOnAnEndingLease(t *testing.T) { // F8
+	t.Parallel()
+	c := etcdtest.Start(t).Client(t)
+	leases := &lapsed{Lease: c.Lease}
+	c.Lease = leases
+	term := campaign(t, New(c, Options{TTL: longLease}), "a:1")
+	if _, err := term.Extend(etcdtest.Context(t)); err != nil {
+		t.Errorf("the term begins without a lease: %v", err)
+	}
+	candidates(t, c, 1)
 }
