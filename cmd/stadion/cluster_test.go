@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -9,10 +8,10 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -71,20 +70,15 @@ type process struct {
 	addr   string
 	cmd    *exec.Cmd
 	exited chan struct{}
-	mu     sync.Mutex
-	stderr bytes.Buffer
-}
-
-func (s *process) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.stderr.Write(b)
+	output string // a file: unlike a pipe it has all that was written before an answer
 }
 
 func (s *process) log() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.stderr.String()
+	text, err := os.ReadFile(s.output)
+	if err != nil {
+		s.t.Error(err)
+	}
+	return string(text)
 }
 
 // launch runs a sub-command until the test ends.
@@ -92,7 +86,12 @@ func launch(t *testing.T, addr string, args ...string) *process {
 	t.Helper()
 	s := &process{t: t, addr: addr, cmd: exec.Command(os.Args[0], args...), exited: make(chan struct{})}
 	s.cmd.Env = append(os.Environ(), beMain+"=1")
-	s.cmd.Stdout, s.cmd.Stderr = s, s
+	out, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	s.output, s.cmd.Stdout, s.cmd.Stderr = out.Name(), out, out
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

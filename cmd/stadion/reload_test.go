@@ -82,9 +82,9 @@ func TestUsersAndRightsAreReadAgain(t *testing.T) { // S1, S5
 	rewrite(rights, "bob everything /\n")
 	rewrite(users, "bob:no hash\n")
 	within(t, atMost, "both files are reported", refused("2"))
-	within(t, atMost, "the log tells why", func() bool {
-		return strings.Contains(s.log(), "is no right") && strings.Contains(s.log(), "not a bcrypt hash")
-	})
+	if text := s.log(); !strings.Contains(text, "is no right") || !strings.Contains(text, "not a bcrypt hash") {
+		t.Errorf("the log does not tell: %s", text)
+	}
 	rewrite(users, line("bob")+line("carol"))
 	rewrite(rights, "* view /\nbob system\n")
 	within(t, atMost, "the corrected files are in force", refused("0"))

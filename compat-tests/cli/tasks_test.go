@@ -132,7 +132,9 @@ func TestFiles(t *testing.T) {
 		many.WriteString(app(fmt.Sprint("/many/", n), `,"instances":0`))
 	}
 	s.write("many", many.String())
-	s.run("stadion deploy many && stadion list many -o name | sort -u | wc -l", 0, `^ *1001$`)
+	// On a busy machine so large a commit can outlast its answer, which then says that it may still happen.
+	s.run("stadion deploy many || test $? = 6", 0)
+	s.until("stadion list many -o name | sort -u | wc -l", `^ *1001$`)
 }
 
 // U-20, U-21: logs, files and commands of apps, pods and tasks, and what goes with tasks.

@@ -164,8 +164,7 @@ func TestInvalidOperations(t *testing.T) {
 			t.Errorf("%s: %q", id, st.GetMessage())
 		}
 	}
-	f.update("first", mesos.TASK_RUNNING)
-	o = f.offers()[0]
+	o = f.restBeside("first")[0]
 	other := groupOf(f, "ex", testTask("second", &o, 1))
 	other.LaunchGroup.Executor.Resources[1] = scalar("mem", 33)
 	f.accept([]mesos.Offer{o}, other, groupOf(f, "ex", testTask("third", &o, 1)))
