@@ -129,8 +129,7 @@ func (c *changer) edited(tree core.Tree, spec core.RunSpec, field string, value 
 	}
 	fields[field] = textOf(value)
 	if spec.IsPod() {
-		pod, err := c.s.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
-		return pod, err
+		return c.s.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
 	}
 	return c.s.definitions.PatchApp(spec.SpecID(), textOf(fields), tree)
 }
