@@ -132,7 +132,7 @@ func TestFiles(t *testing.T) {
 		many.WriteString(app(fmt.Sprint("/many/", n), `,"instances":0`))
 	}
 	s.write("many", many.String())
-	// On a busy machine so large a commit can outlast its answer, which then says that it may still happen.
+	// On a busy machine so large a commit can time out; the answer then says that it may still happen.
 	s.run("stadion deploy many || test $? = 6", 0)
 	s.until("stadion list many -o name | sort -u | wc -l", `^ *1001$`)
 }
