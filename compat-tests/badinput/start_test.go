@@ -158,10 +158,9 @@ func TestNoMesos(t *testing.T) {
 		"--http_address", "127.0.0.1",
 		"--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1", "--zk", "zk://127.0.0.1:2181/marathon")
 	api := harness.NewAPI(t, p.Ready())
-	harness.Await(t, harness.ReadyTimeout, "a warning tells where the state of --zk lives now", func() (bool, string) {
-		log := p.Stderr()
-		return strings.Contains(log, "zk") && strings.Contains(log, "etcd"), log
-	})
+	if log := p.Stderr(); !strings.Contains(log, "zk") || !strings.Contains(log, "etcd") {
+		t.Errorf("no warning tells where the state of --zk lives now:\n%s", log)
+	}
 	for _, path := range []string{"/ping", "/v2/apps", "/v2/groups", "/v2/deployments", "/v2/queue", "/v2/tasks",
 		"/v2/info", "/v2/leader"} {
 		api.Must("GET", path, nil, http.StatusOK)

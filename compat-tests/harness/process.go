@@ -2,14 +2,12 @@ package harness
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -20,7 +18,7 @@ const (
 	ReadyTimeout = 2 * time.Minute
 	// StopTimeout bounds an orderly end. The binary promises 10 s, on a machine that does nothing else.
 	StopTimeout = time.Minute
-	keepOutput  = 32 << 10 // bytes of stderr that are kept, from the end
+	keepOutput  = 32 << 10 // bytes of stderr that are shown, from the end
 )
 
 // Process is one running binary.
@@ -31,7 +29,7 @@ type Process struct {
 	ready  chan string   // the URL of the line "ready: URL"
 	ended  chan struct{} // closed when the process has ended
 	code   int           // valid after ended
-	stderr tail
+	stderr *os.File      // unlike a pipe, a file has all that was written before an answer
 }
 
 // Start starts the binary with args. It is killed when the test ends, if it
@@ -69,7 +67,8 @@ func start(t testing.TB, cmd *exec.Cmd, env, args []string) *Process {
 	if p.cmd.Env == nil {
 		p.cmd.Env = append(os.Environ(), env...)
 	}
-	p.cmd.Stderr = &p.stderr
+	p.stderr = scratchFile(t)
+	p.cmd.Stderr = p.stderr
 	// A group of its own: an interrupt at the terminal is for the test, which then ends the process in order.
 	if p.cmd.SysProcAttr == nil {
 		p.cmd.SysProcAttr = &syscall.SysProcAttr{}
@@ -86,11 +85,24 @@ func start(t testing.TB, cmd *exec.Cmd, env, args []string) *Process {
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
-			t.Logf("stderr of %s (pid %d), exit code %d:\n%s", strings.Join(args, " "), p.Pid(), p.code,
-				p.stderr.String())
+			t.Logf("stderr of %s (pid %d), exit code %d:\n%s", strings.Join(args, " "), p.Pid(), p.code, p.Stderr())
 		}
 	})
 	return p
+}
+
+// scratchFile is a file without a name that lasts as long as the test.
+func scratchFile(t testing.TB) *os.File {
+	t.Helper()
+	f, err := os.CreateTemp("", "stderr")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = f.Close() })
+	if err := os.Remove(f.Name()); err != nil {
+		t.Fatal(err)
+	}
+	return f
 }
 
 // watch reads stdout to its end and then reaps the process.
@@ -131,18 +143,28 @@ func (p *Process) AwaitReady(limit time.Duration) (string, error) {
 	case url := <-p.ready:
 		return url, nil
 	case <-p.ended:
-		return "", fmt.Errorf("stadion %s ended with code %d before it was ready:\n%s", p.name, p.code,
-			p.stderr.String())
+		return "", fmt.Errorf("stadion %s ended with code %d before it was ready:\n%s", p.name, p.code, p.Stderr())
 	case <-time.After(limit):
-		return "", fmt.Errorf("stadion %s is not ready after %s:\n%s", p.name, limit, p.stderr.String())
+		return "", fmt.Errorf("stadion %s is not ready after %s:\n%s", p.name, limit, p.Stderr())
 	}
 }
 
 // Pid is the process id.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Stderr is what the process wrote there so far.
-func (p *Process) Stderr() string { return p.stderr.String() }
+// Stderr is what the process wrote there so far, or the end of it.
+func (p *Process) Stderr() string {
+	info, err := p.stderr.Stat()
+	if err != nil {
+		p.t.Error(err)
+		return ""
+	}
+	text := make([]byte, min(info.Size(), keepOutput))
+	if _, err := p.stderr.ReadAt(text, info.Size()-int64(len(text))); err != nil {
+		p.t.Error(err)
+	}
+	return string(text)
+}
 
 // Kill ends the process at once, as a crash would, and waits until it is gone.
 func (p *Process) Kill() {
@@ -166,7 +188,7 @@ func (p *Process) Exit(limit time.Duration) int {
 	case <-p.ended:
 		return p.code
 	case <-time.After(limit):
-		p.t.Fatalf("stadion %s (pid %d) still runs after %s:\n%s", p.name, p.Pid(), limit, p.stderr.String())
+		p.t.Fatalf("stadion %s (pid %d) still runs after %s:\n%s", p.name, p.Pid(), limit, p.Stderr())
 		return -1
 	}
 }
@@ -185,26 +207,4 @@ func (p *Process) Ended() bool {
 	default:
 		return false
 	}
-}
-
-// tail keeps the end of what is written to it.
-type tail struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (w *tail) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	n, err := w.buf.Write(b)
-	if over := w.buf.Len() - keepOutput; over > 0 {
-		w.buf.Next(over)
-	}
-	return n, err
-}
-
-func (w *tail) String() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.buf.String()
 }
