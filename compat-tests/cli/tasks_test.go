@@ -127,14 +127,16 @@ func TestFiles(t *testing.T) {
 	s.run("stadion deploy group web.json", 2, `by itself`)
 	s.run("stadion group create /empty && stadion group list", 0, `^/empty +0`, `^/g/in +1`)
 
-	var many strings.Builder
-	for n := range 1001 { // more than a page
-		many.WriteString(app(fmt.Sprint("/many/", n), `,"instances":0`))
+	// More than a page, in parts: on a busy machine one commit of them all takes longer than etcd is given.
+	for part := range 11 {
+		var many strings.Builder
+		for n := range 91 {
+			many.WriteString(app(fmt.Sprintf("/many/%d/%d", part, n), `,"instances":0`))
+		}
+		s.write("many", many.String())
+		s.run("stadion deploy many", 0)
 	}
-	s.write("many", many.String())
-	// On a busy machine so large a commit can time out; the answer then says that it may still happen.
-	s.run("stadion deploy many || test $? = 6", 0)
-	s.until("stadion list many -o name | sort -u | wc -l", `^ *1001$`)
+	s.run("stadion list many -o name | sort -u | wc -l", 0, `^ *1001$`)
 }
 
 // U-20, U-21: logs, files and commands of apps, pods and tasks, and what goes with tasks.
