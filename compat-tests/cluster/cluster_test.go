@@ -74,12 +74,11 @@ func TestCluster(t *testing.T) {
 	clients.Go(func() { upgrades = w.upgrade(over) })
 	var bad []string
 	clients.Go(func() { bad = w.watch(over) })
-	raged := make(chan error, 1)
-	go func() { raged <- w.rage(over) }()
-	clients.Wait()
-	if err := <-raged; err != nil {
+	defer clients.Wait()
+	if err := w.rage(over); err != nil {
 		t.Fatal(err)
 	}
+	clients.Wait()
 	share := h.available(*length)
 	t.Logf("faults: %v; %d upgrades acknowledged; writes were acknowledged in %.1f %% of the time", w.done, upgrades,
 		100*share)
@@ -107,7 +106,26 @@ func TestCluster(t *testing.T) {
 	}
 	h.linearizable(t)
 	w.heard(l)
+	w.judge()
+	w.keptCapacity()
 	end()
+}
+
+// keptCapacity checks every moment at which a task of the rolling app stopped running (R7). The master is asked, since
+// looks at the processes cannot tell that too few live: while one lasts, those that it has listed can be replaced.
+func (w *world) keptCapacity() {
+	w.t.Helper()
+	var left []int
+	harness.Await(w.t, patience, "a master has told of an upgrade", func() (bool, string) {
+		left = nil
+		for _, lives := range w.lives {
+			left = append(left, lives.LeftRunning("rolling")...)
+		}
+		return len(left) > 0, ""
+	})
+	if slices.Min(left) < rollingLeast {
+		w.t.Errorf("as tasks of the rolling app ended, so many ran on: %v; at least %d must", left, rollingLeast)
+	}
 }
 
 // put repeats a write until it is acknowledged.
@@ -174,33 +192,28 @@ func (w *world) upgrade(end time.Time) (acknowledged int) {
 }
 
 // watch looks at the processes themselves: the truth that no server can colour. A look takes a while, so two in a row
-// are taken together: what both saw lived between them, and whatever lived between them was seen by one of them.
+// are taken together: what both saw lived between them.
 func (w *world) watch(end time.Time) (bad []string) {
 	last := map[string][]int{}
-	for first := true; time.Now().Before(end); first = false {
+	for time.Now().Before(end) {
 		now, err := look(w.dir)
 		if err != nil {
 			return append(bad, err.Error())
 		}
+		both := map[string][]int{}
 		for task, p := range now {
+			if len(last[task]) > 0 {
+				both[task] = p
+			}
 			if len(p) > 1 && slices.Equal(p, last[task]) {
 				bad = append(bad, fmt.Sprintf("task %s has processes %v", task, p))
 			}
 		}
-		either, both := maps.Clone(now), map[string][]int{}
-		for task, p := range last {
-			if _, still := now[task]; still {
-				both[task] = p
-			}
-			either[task] = p
-		}
-		if n := len(tasksOf(either, "stable")); n != stableTasks {
+		if n := len(tasksOf(now, "stable")); n != stableTasks {
 			bad = append(bad, fmt.Sprintf("%d processes of what nobody touches", n))
 		}
-		if least, most := len(tasksOf(either, "rolling")),
-			len(tasksOf(both, "rolling")); !first && (most > rollingMost || least < rollingLeast) {
-			bad = append(bad, fmt.Sprintf("%d to %d processes of the rolling app, allowed are %d to %d", most, least,
-				rollingLeast, rollingMost))
+		if n := len(tasksOf(both, "rolling")); n > rollingMost {
+			bad = append(bad, fmt.Sprintf("%d processes of the rolling app, allowed are %d", n, rollingMost))
 		}
 		last = now
 		time.Sleep(20 * time.Millisecond) // between two looks

@@ -8,7 +8,8 @@
 //	          moves etcd's leader, abdicates: F2, F3, F5, F8, F13
 //	registers an app each, written with unique values and read by several clients; Porcupine decides whether the
 //	          history is linearizable
-//	rolling   an app that is upgraded over and over: the processes alive stay within its capacity (R5, R7)
+//	rolling   an app that is upgraded over and over: never too many processes (R5), never too few tasks that
+//	          run at the master (R7)
 //	stable    an app that nobody touches: its processes must be the same at the end (R6)
 //	listener  rebuilds the tasks from the event stream, over every change of leader (R10)
 //

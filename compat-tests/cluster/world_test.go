@@ -19,6 +19,7 @@ import (
 const (
 	servers  = 3
 	members  = 3
+	agents   = 3
 	leaseTTL = "2" // seconds
 	patience = 90 * time.Second
 )
@@ -44,6 +45,7 @@ type world struct {
 	mesos *harness.Process
 
 	mesosArgs []string
+	lives     []*harness.History // as each master told them
 
 	nodes []*node
 	rng   *rand.Rand
@@ -58,9 +60,11 @@ func newWorld(t *testing.T, seed uint64) *world {
 	harness.KillLeftovers(t, w.dir)
 	mesos := harness.NewPorts(t)
 	w.mesosArgs = []string{"minimesos", "--port", strconv.Itoa(mesos.Next(t)), "--work_dir", w.dir, "--resources",
-		mesos.Resources(), "--agents", "3"}
-	w.mesos = harness.Start(t, w.mesosArgs...)
-	master := strings.TrimPrefix(w.mesos.Ready(), "http://")
+		mesos.Resources(), "--agents", strconv.Itoa(agents)}
+	master, err := w.startMesos()
+	if err != nil {
+		t.Fatal(err)
+	}
 	w.etcds = harness.StartEtcds(t, members)
 	for i := range servers {
 		ports := harness.NewPorts(t)
@@ -81,6 +85,26 @@ func newWorld(t *testing.T, seed uint64) *world {
 	}
 	return w
 }
+
+// startMesos starts a master and follows it from when its agents are there: before that it knows only some of the tasks.
+func (w *world) startMesos() (master string, err error) {
+	w.mesos = harness.Start(w.t, w.mesosArgs...)
+	url, err := w.mesos.AwaitReady(patience)
+	if err != nil {
+		return "", err
+	}
+	harness.Await(w.t, patience, "the master has its agents", func() (bool, string) {
+		var state struct{ Slaves []struct{} }
+		harness.NewAPI(w.t, url).Get("/slaves", &state)
+		return len(state.Slaves) == agents, fmt.Sprint(len(state.Slaves))
+	})
+	master = strings.TrimPrefix(url, "http://")
+	w.lives = append(w.lives, harness.FollowMaster(w.t, master, "stable."))
+	return master, nil
+}
+
+// judge fails for what the present master has seen go wrong.
+func (w *world) judge() { w.lives[len(w.lives)-1].Judge(w.t) }
 
 // keepUp starts every server again whenever it ends, until end is called. What runs beside the servers is
 // waited for by end and stops with ctx.
@@ -179,10 +203,10 @@ var faults = []fault{
 	}}, // F5
 	// F15: tasks and what the agents know outlive it
 	{"Mesos master restarted", func(w *world, _ *node, d time.Duration) error {
+		w.judge()
 		w.mesos.Kill()
 		time.Sleep(d)
-		w.mesos = harness.Start(w.t, w.mesosArgs...)
-		_, err := w.mesos.AwaitReady(patience)
+		_, err := w.startMesos()
 		return err
 	}},
 	{"etcd member down", func(w *world, _ *node, d time.Duration) error { // F8, one of three

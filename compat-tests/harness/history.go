@@ -24,12 +24,19 @@ type History struct {
 	launches int
 	alive    map[string]string // the task of an instance, by instance id
 	seen     map[string]bool   // every task id
+	apps     map[string]*capacity
 	bad      []string
 	failed   error // the stream ended before its time
 }
 
-// FollowMaster begins to follow the master at host:port; no task may be there yet. steady is the beginning of the ids
-// of those tasks that nobody touches, "" if there are none.
+// capacity follows the running tasks of one app.
+type capacity struct {
+	running map[string]bool
+	left    []int // how many ran on, each time one stopped running
+}
+
+// FollowMaster begins to follow the master at host:port, which must have all its agents. steady is the beginning of
+// the ids of those tasks that nobody touches, "" if there are none.
 func FollowMaster(t testing.TB, master, steady string) *History {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodPost, "http://"+master+"/api/v1", strings.NewReader(`{"type":"SUBSCRIBE"}`))
@@ -54,7 +61,8 @@ func FollowMaster(t testing.TB, master, steady string) *History {
 }
 
 func newHistory(steady string) *History {
-	return &History{steady: steady, alive: map[string]string{}, seen: map[string]bool{}}
+	return &History{steady: steady, alive: map[string]string{}, seen: map[string]bool{},
+		apps: map[string]*capacity{}}
 }
 
 // ReadHistory reads a history from the answer to a master's SUBSCRIBE, up to its end.
@@ -90,13 +98,19 @@ func (c *History) read(from io.Reader) error {
 	}
 }
 
+type masterTask struct {
+	TaskID struct{ Value string } `json:"task_id"`
+	State  string
+}
+
 type masterEvent struct {
-	Type      string
-	TaskAdded struct {
-		Task struct {
-			TaskID struct{ Value string } `json:"task_id"`
-		}
-	} `json:"task_added"`
+	Type       string
+	Subscribed struct {
+		State struct {
+			Get struct{ Tasks []masterTask } `json:"get_tasks"`
+		} `json:"get_state"`
+	}
+	TaskAdded   struct{ Task masterTask } `json:"task_added"`
 	TaskUpdated struct {
 		Status struct {
 			TaskID struct{ Value string } `json:"task_id"`
@@ -109,27 +123,50 @@ type masterEvent struct {
 func (c *History) note(e masterEvent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch id := e.TaskAdded.Task.TaskID.Value; e.Type {
+	switch e.Type {
+	case "SUBSCRIBED":
+		for _, task := range e.Subscribed.State.Get.Tasks {
+			c.add(task.TaskID.Value)
+			c.update(task.TaskID.Value, task.State)
+		}
 	case "TASK_ADDED":
-		c.launches++
-		if c.seen[id] {
-			c.bad = append(c.bad, "task id "+id+" is launched twice")
-		}
-		c.seen[id] = true
-		if other, twin := c.alive[instanceOf(id)]; twin {
-			c.bad = append(c.bad, "task "+id+" is launched while "+other+" lives")
-		}
-		c.alive[instanceOf(id)] = id
+		c.add(e.TaskAdded.Task.TaskID.Value)
 	case "TASK_UPDATED":
-		if id = e.TaskUpdated.Status.TaskID.Value; !Ended[e.TaskUpdated.State] {
-			return
-		}
-		if c.steady != "" && strings.HasPrefix(id, c.steady) {
-			c.bad = append(c.bad, "task "+id+" that nobody touches has ended: "+e.TaskUpdated.State)
-		}
-		if c.alive[instanceOf(id)] == id {
-			delete(c.alive, instanceOf(id))
-		}
+		c.update(e.TaskUpdated.Status.TaskID.Value, e.TaskUpdated.State)
+	}
+}
+
+func (c *History) add(id string) {
+	c.launches++
+	if c.seen[id] {
+		c.bad = append(c.bad, "task id "+id+" is launched twice")
+	}
+	c.seen[id] = true
+	if other, twin := c.alive[instanceOf(id)]; twin {
+		c.bad = append(c.bad, "task "+id+" is launched while "+other+" lives")
+	}
+	c.alive[instanceOf(id)] = id
+}
+
+func (c *History) update(id, state string) {
+	app, _, _ := strings.Cut(id, ".")
+	if c.apps[app] == nil {
+		c.apps[app] = &capacity{running: map[string]bool{}}
+	}
+	if a := c.apps[app]; state == "TASK_RUNNING" {
+		a.running[id] = true
+	} else if a.running[id] {
+		delete(a.running, id)
+		a.left = append(a.left, len(a.running))
+	}
+	if !Ended[state] {
+		return
+	}
+	if c.steady != "" && strings.HasPrefix(id, c.steady) {
+		c.bad = append(c.bad, "task "+id+" that nobody touches has ended: "+state)
+	}
+	if c.alive[instanceOf(id)] == id {
+		delete(c.alive, instanceOf(id))
 	}
 }
 
@@ -159,6 +196,17 @@ func (c *History) Living() map[string]bool {
 		out[id] = true
 	}
 	return out
+}
+
+// LeftRunning tells for each task of an app that stopped running how many of its tasks ran on at that moment (R7). The
+// app is named as in the ids of its tasks.
+func (c *History) LeftRunning(app string) []int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if a := c.apps[app]; a != nil {
+		return slices.Clone(a.left)
+	}
+	return nil
 }
 
 // Faults are all things that went wrong, and that the history is not whole, if so.
