@@ -234,7 +234,7 @@ func readable(t *testing.T) string {
 	return out.Name()
 }
 
-// writable are the regular files that a process has open for writing.
+// writable are the regular files that a process has open for writing, but for the stderr that it was given.
 func writable(t *testing.T, pid int) (names []string) {
 	t.Helper()
 	dir := fmt.Sprintf("/proc/%d/", pid)
@@ -244,7 +244,7 @@ func writable(t *testing.T, pid int) (names []string) {
 	}
 	for _, fd := range list {
 		name, err := os.Readlink(dir + "fd/" + fd.Name())
-		if err != nil || !strings.HasPrefix(name, "/") || strings.HasPrefix(name, "/dev/") {
+		if err != nil || fd.Name() == "2" || !strings.HasPrefix(name, "/") || strings.HasPrefix(name, "/dev/") {
 			continue // closed meanwhile, or a socket, a pipe
 		}
 		info, err := os.ReadFile(dir + "fdinfo/" + fd.Name())
