@@ -250,11 +250,13 @@ func (s *situation) fitsNowhere() string {
 	return text
 }
 
+// unknownToMaster is also what a wrong master looks like in its first seconds, before safe mode is told.
 func (s *situation) unknownToMaster() string {
 	if s.doubted.n == 0 {
 		return ""
 	}
-	return fmt.Sprintf("the master does not know the tasks of %s yet, first %s; they are launched anew if that stays so", s.of(&s.doubted), named(&s.doubted))
+	return fmt.Sprintf("the master does not know the tasks of %s yet, first %s; if that stays so they are launched anew, "+
+		"unless it knows none of our agents either: then safe mode begins", s.of(&s.doubted), named(&s.doubted))
 }
 
 func (s *situation) notStarted() string {

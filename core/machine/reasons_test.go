@@ -285,6 +285,11 @@ var inLaunching = []situationCase{
 }
 
 var inRunning = []situationCase{
+	{"the first seconds of a master that knows nothing of us", func(r *rig) {
+		id := r.running(`{"id":"/web"}`)[0]
+		r.register()
+		r.status(id, "TASK_UNKNOWN", reason("RECONCILIATION"))
+	}, "reconciliation", "unless it knows none of our agents either: then safe mode begins"},
 	{"a master that knows nothing of us", func(r *rig) {
 		id := r.running(`{"id":"/web"}`)[0]
 		r.register()
