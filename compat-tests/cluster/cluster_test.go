@@ -52,7 +52,7 @@ func TestCluster(t *testing.T) {
 		*seed = rand.Uint64()
 	}
 	t.Logf("seed %d", *seed)
-	w := newWorld(t, *seed)
+	w := newWorld(t, *seed, leaseTTL)
 	beside, ctx, end := w.keepUp()
 	defer end()
 	w.put("/v2/apps/stable", app("exec sleep 100000", stableTasks, 0))

@@ -14,7 +14,11 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-var outage = flag.Duration("cluster.outage", 6*time.Second, "how long etcd has no quorum")
+var outage = flag.Duration("cluster.outage", 12*time.Second, "how long etcd has no quorum")
+
+// steadyLease is less than half of the outage, and long enough for the leader to keep it until the outage begins: a
+// shorter one ends on a busy machine while members stop, and then there is no leader who could go on with the reads.
+const steadyLease = "5" // seconds
 
 // TestQuorumLost: two of three members of etcd are gone for longer than a lease lasts. No task ends, no write is taken,
 // reads go on and show what ran before, directly and through standbys, to the end; and when the members return all goes
@@ -23,15 +27,18 @@ var outage = flag.Duration("cluster.outage", 6*time.Second, "how long etcd has n
 //	go test ./cluster -run QuorumLost -v -cluster.outage 10m
 func TestQuorumLost(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t, 1)
+	w := newWorld(t, 1, steadyLease)
 	_, _, end := w.keepUp()
 	defer end()
 	w.put("/v2/apps/stable", app("exec sleep 100000", stableTasks, 0))
 	w.settle("stable", stableTasks)
 	before := harness.TaskPids(t, w.dir)
 
-	w.etcds.Stop(0)
-	w.etcds.Stop(1)
+	var stopping sync.WaitGroup
+	for i := range 2 {
+		stopping.Go(func() { w.etcds.Stop(i) })
+	}
+	stopping.Wait()
 	began := time.Now()
 	over := began.Add(*outage)
 	var reads, refused int

@@ -53,7 +53,7 @@ type world struct {
 	pause time.Duration  // until a server that ended is started again
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
+func newWorld(t *testing.T, seed uint64, lease string) *world {
 	t.Helper()
 	w := &world{t: t, dir: t.TempDir(), rng: rand.New(rand.NewPCG(seed, 0)), done: map[string]int{},
 		pause: 200 * time.Millisecond}
@@ -79,7 +79,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		}
 		n.args = []string{"server", "--master", n.mesos.Addr(), "--etcd_endpoints", strings.Join(endpoints, ","),
 			"--http_address", "127.0.0.1", "--http_port", port,
-			"--hostname", name, "--etcd_lease_ttl", leaseTTL, "--leader_proxy_read_timeout", "3000"}
+			"--hostname", name, "--etcd_lease_ttl", lease, "--leader_proxy_read_timeout", "3000"}
 		n.process = harness.Start(t, n.args...)
 		w.nodes = append(w.nodes, n)
 	}
