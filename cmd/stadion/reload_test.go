@@ -47,7 +47,7 @@ func TestUsersAndRightsAreReadAgain(t *testing.T) { // S1, S5
 			t.Fatal(err)
 		}
 	}
-	s := newCluster(t, 5, 1, "--http_credentials_file", users, "--http_permissions_file", rights).servers[0]
+	s := newCluster(t, 60, 1, "--http_credentials_file", users, "--http_permissions_file", rights).servers[0]
 	becomes := func(what, user, path string, want int) {
 		t.Helper()
 		within(t, atMost, what, func() bool { status, _ := s.as(user, path); return status == want })

@@ -45,7 +45,7 @@ func newCluster(t *testing.T) *cluster {
 		"agent": {"minimesos", "--port", master, "--work_dir", dir, "--resources", ports.Resources()},
 		"server": {"server", "--master", "127.0.0.1:" + master, "--etcd_endpoints", etcd.Endpoint, "--hostname",
 			"127.0.0.1",
-			"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "2"}}}
+			"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "60"}}}
 	c.start("agent")
 	c.start("server")
 	return c
