@@ -279,19 +279,12 @@ func TestKill(t *testing.T) {
 		}
 	})
 	t.Run("right after the launch", func(t *testing.T) {
-		// Both calls in one write, and others to launch first: no other way is early enough for certain.
-		w := m.dial(t)
-		call := func(kind string, body obj) string {
-			return post(obj{"type": kind, "framework_id": obj{"value": f.id}, strings.ToLower(kind): body},
-				streamHeader+": "+f.streamID())
-		}
-		var tasks []obj
-		for _, id := range []string{"e1", "e2", "e3", "e4", "e5", "e6", "early"} {
-			tasks = append(tasks, task(id, all[1], "sleep 600"))
-		}
-		w.write(call("ACCEPT", obj{"offer_ids": ids(all[1]), "operations": list{launch(tasks...)},
-			"filters": again()}) +
-			call("KILL", question("early", "")))
+		// A file that never comes keeps the task from its executor, however late the KILL is.
+		files := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-t.Context().Done() }))
+		t.Cleanup(files.Close)
+		f.accept(t, all[1:2], launch(task("early", all[1], "",
+			obj{"command": obj{"value": "sleep 600", "uris": list{obj{"value": files.URL + "/never"}}}})))
+		kill(t, "early", nil)
 		f.course(t, "early", fromAgent("TASK_KILLED", "REASON_TASK_KILLED_DURING_LAUNCH",
 			"Killed before delivery to the executor"))
 	})
