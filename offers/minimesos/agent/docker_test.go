@@ -149,7 +149,7 @@ func TestDockerEnds(t *testing.T) {
 		b.awaitState("deaf", mesos.TASK_RUNNING)
 		b.awaitState("sleeps", mesos.TASK_RUNNING)
 		b.agent.Kill("fw-1", "deaf", graceOf(100*time.Millisecond))
-		b.agent.Kill("fw-1", "sleeps", nil)
+		b.agent.Kill("fw-1", "sleeps", graceOf(time.Hour))
 		b.awaitEnd("deaf", starting, running, killing, "KILLED executor 'Container exited with status 137'")
 		b.awaitEnd("sleeps", starting, running, killing, killed)
 		if left := containersOf(t, docker, b.cfg.WorkDir); len(left) > 0 {
@@ -395,7 +395,7 @@ func TestDockerDaemonRestarts(t *testing.T) {
 	b.awaitState("goes on", mesos.TASK_RUNNING)
 	b.awaitState("killed", mesos.TASK_RUNNING)
 	killDaemon(t)
-	b.agent.Kill("fw-1", "killed", nil)
+	b.agent.Kill("fw-1", "killed", graceOf(time.Hour)) // the daemon may take longer than the default
 	b.awaitEnd("killed", starting, running, killing, killed)
 	if left := containersOf(t, docker, b.cfg.WorkDir); len(left) != 1 || left[0].State != container.StateRunning {
 		t.Errorf("containers %v", left)
