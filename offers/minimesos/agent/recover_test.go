@@ -173,11 +173,21 @@ func TestAgentCrash(t *testing.T) {
 func TestRecoverKilling(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(killingFramework(), shellTask("k", "trap '' TERM; echo up; while true; do sleep .05; done"))
-	b.awaitState("k", mesos.TASK_RUNNING)
+	id := b.awaitState("k", mesos.TASK_RUNNING).ContainerStatus.ContainerID.Value
 	awaitFile(t, filepath.Join(b.agent.Sandbox("fw-1", "k"), "stdout"))
-	b.agent.Kill("fw-1", "k", graceOf(500*time.Millisecond))
+	b.agent.Kill("fw-1", "k", graceOf(time.Hour))
 	b.awaitState("k", mesos.TASK_KILLING)
-	next, found := b.restart(nil)
+	next, found := b.restart(func() { // an hour passes
+		var order killOrder
+		path := filepath.Join(b.agent.checkpointRoot(), id, killFile)
+		if found, err := readJSON(path, &order); err != nil || !found {
+			t.Fatal(found, err)
+		}
+		order.At = order.At.Add(-time.Hour)
+		if err := writeJSON(path, order); err != nil {
+			t.Fatal(err)
+		}
+	})
 	if len(found) != 1 || found[0].State != mesos.TASK_KILLING {
 		t.Errorf("found %+v", found)
 	}
