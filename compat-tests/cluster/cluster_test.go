@@ -111,8 +111,9 @@ func TestCluster(t *testing.T) {
 	end()
 }
 
-// keptCapacity checks every moment at which a task of the rolling app stopped running (R7). The master is asked, since
-// looks at the processes cannot tell that too few live: while one lasts, those that it has listed can be replaced.
+// keptCapacity checks how many tasks of the rolling app ran on whenever one stopped, and when a new master had its
+// agents (R7). The master is asked, since looks at the processes cannot tell that too few live: while one lasts, those
+// that it has listed can be replaced.
 func (w *world) keptCapacity() {
 	w.t.Helper()
 	var left []int

@@ -57,7 +57,7 @@ func TestHistoryCountsCapacity(t *testing.T) { // R7
 	h := historyOf(before, updated("a.i._app.1", "TASK_KILLING"), updated("a.j._app.1", "TASK_KILLED"),
 		updated("a.i._app.1", "TASK_KILLED"), updated("a.k._app.1", "TASK_RUNNING"),
 		added("a.l._app.1"), updated("a.l._app.1", "TASK_RUNNING"), updated("a.k._app.1", "TASK_FAILED"))
-	if left, want := h.LeftRunning("a"), []int{1, 0, 1}; !slices.Equal(left, want) {
+	if left, want := h.LeftRunning("a"), []int{2, 1, 0, 1}; !slices.Equal(left, want) {
 		t.Errorf("left running %v, want %v", left, want)
 	}
 }

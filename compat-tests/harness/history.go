@@ -32,7 +32,7 @@ type History struct {
 // capacity follows the running tasks of one app.
 type capacity struct {
 	running map[string]bool
-	left    []int // how many ran on, each time one stopped running
+	left    []int // how many ran when the history began, and each time one stopped running
 }
 
 // FollowMaster begins to follow the master at host:port, which must have all its agents. steady is the beginning of
@@ -129,6 +129,9 @@ func (c *History) note(e masterEvent) {
 			c.add(task.TaskID.Value)
 			c.update(task.TaskID.Value, task.State)
 		}
+		for _, a := range c.apps {
+			a.left = append(a.left, len(a.running))
+		}
 	case "TASK_ADDED":
 		c.add(e.TaskAdded.Task.TaskID.Value)
 	case "TASK_UPDATED":
@@ -198,8 +201,8 @@ func (c *History) Living() map[string]bool {
 	return out
 }
 
-// LeftRunning tells for each task of an app that stopped running how many of its tasks ran on at that moment (R7). The
-// app is named as in the ids of its tasks.
+// LeftRunning tells how many tasks of an app ran when the history began, if it had any, and how many ran on each time
+// one stopped running (R7). The app is named as in the ids of its tasks.
 func (c *History) LeftRunning(app string) []int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
