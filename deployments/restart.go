@@ -26,7 +26,8 @@ import (
 //   - Once as many new ones as wanted are healthy and ready, no old one is needed and all of them may go at once.
 //   - A new instance counts against old ones only once it can be relied on: see minReady.
 //   - With Canaries, no more new ones than that are started and no more old ones are replaced, until the caller
-//     sets it to 0.
+//     sets it to 0. Those that ran the target's configuration before it came back are no canaries: they would keep
+//     a rollback from replacing the canary that it is about.
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
 	d := Decision{Stop: r.idle, Again: r.minReady.again}
@@ -73,6 +74,7 @@ type rolloutCounts struct {
 	oldHealthy        int
 	oldUnhealthy      int
 	updated           int // new ones with goal Running
+	kept              int // … that are older than the target's configuration, and equal to it
 	ready             int // new ones that are healthy and ready
 	available         int // … and can be relied on when old ones are to go
 	minReady          minReady
@@ -107,12 +109,12 @@ func countRollout(v *SpecView) *rolloutCounts {
 	if r.leaving = v.Leaving; r.leaving != nil && v.Target.Upgrade().MaximumOverCapacity > 0 {
 		r.minHealthy = n // a move costs no capacity, unless the spec forbids more instances than it wants
 	}
-	if v.Canaries > 0 && v.Canaries < n {
-		r.canaries = v.Canaries
-	}
 	r.minReady.begin(v)
 	for _, i := range v.Instances {
 		r.count(v, i)
+	}
+	if v.Canaries > 0 && v.Canaries+r.kept < n {
+		r.canaries = v.Canaries + r.kept
 	}
 	r.available = r.minReady.count(r.ready)
 	r.progress.unproven = r.ready - r.available
@@ -143,6 +145,9 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			return
 		}
 		r.updated++
+		if i.Version < r.stamps.LastConfigChangeAt {
+			r.kept++
+		}
 		ready := r.progress.note(v, i)
 		if ready {
 			r.ready++

@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/deployments"
 )
 
 // story lists a batch's notices of deployments: kind, and the step where there is one.
@@ -407,6 +408,47 @@ func TestCanary(t *testing.T) {
 	}
 	if _, _, err := r.request(ControlDeployment{ID: "x", Action: "pause"}); err == nil {
 		t.Error("an unknown one is steered")
+	}
+}
+
+// TestCanaryAmongKept: instances that ran the wanted definition before are no canaries. So the definition of before
+// replaces a canary without a promotion, and one that never was promoted does not get past its canary that way.
+func TestCanaryAmongKept(t *testing.T) {
+	for _, row := range []struct {
+		cmds    []string
+		running int // of the last one
+		waiting explain.WaitingFor
+	}{
+		{[]string{"bad", "good"}, 4, ""},
+		{[]string{"bad", "bad"}, 1, "promotion"},
+		{[]string{"bad", "worse", "bad"}, 2, "promotion"},
+	} {
+		r := newRig(t)
+		app := func(cmd string) string {
+			return `{"id":"/web","instances":4,"cmd":"` + cmd +
+				`","killSelection":"OLDEST_FIRST","labels":{"STADION_CANARY":"1"}}`
+		}
+		r.running(app("good"))
+		r.wait(time.Second) // these are the oldest
+		for _, cmd := range row.cmds {
+			r.force(app(cmd))
+			for range 3 {
+				r.up("/web", "b")
+				r.wait(2 * time.Second) // they have proven themselves
+				for _, id := range r.ids("/web") {
+					if r.get(id).Goal == core.GoalDecommissioned {
+						r.status(id, "TASK_KILLED")
+					}
+				}
+			}
+		}
+		spec, _ := r.m.st.Spec("/web")
+		running := len(r.ids("/web")) - deployments.Outdated(spec, r.m.st.InstancesOf("/web"))
+		waiting := r.explain("/web").WaitingFor
+		if running != row.running || waiting != row.waiting {
+			t.Errorf("%v: %d run it and it waits for %q, want %d and %q", row.cmds, running, waiting, row.running,
+				row.waiting)
+		}
 	}
 }
 
