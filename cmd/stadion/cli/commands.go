@@ -86,7 +86,7 @@ var nounCommands = []command{
 		{use: "drain NODE", short: "move what runs there elsewhere; --end", run: (*call).drain,
 			flags: "end wait timeout dry-run yes", complete: agentHosts},
 	}},
-	{use: "group", short: "list, create; the verbs above take groups, too", sub: []command{
+	{use: "group", short: "list, create; most verbs above take groups, too", sub: []command{
 		{use: "list", short: "all groups", run: (*call).listGroups, flags: "output"},
 		{use: "create ID", short: "an empty one", run: (*call).createGroup, complete: appIDs},
 	}},
