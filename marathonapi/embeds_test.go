@@ -295,6 +295,30 @@ func TestVersionOfNothing(t *testing.T) {
 	}
 }
 
+// TestAppAtVersionOfTree: an app goes back to the version that a PUT without effect answered, which is that of the last
+// change of any app; not to one from before it was made.
+func TestAppAtVersionOfTree(t *testing.T) {
+	r := newRig(t, Config{}, nil)
+	put := func(status int, id, cmd string) (rollback string) {
+		var answer struct{ Version string }
+		body := r.must(status, "PUT", "/v2/apps/"+id+"?force=true", `{"cmd":"`+cmd+`","instances":0}`).body
+		if err := json.Unmarshal([]byte(body), &answer); err != nil {
+			t.Fatal(err)
+		}
+		return `{"version":"` + answer.Version + `"}`
+	}
+	before := put(201, "earlier", "sleep 1")
+	put(201, "a", "sleep 1")
+	put(201, "later", "sleep 1")
+	kept := put(200, "a", "sleep 1")
+	put(200, "a", "sleep 2")
+	r.must(404, "PUT", "/v2/apps/a?force=true", before)
+	r.must(200, "PUT", "/v2/apps/a?force=true", kept)
+	if a := r.must(200, "GET", "/v2/apps/a", ""); !strings.Contains(a.body, `"cmd":"sleep 1"`) {
+		t.Errorf("not what it was: %s", a.body)
+	}
+}
+
 // TestGroupsShareOneVersion (behaviour.md 1.2): each change gives its version to every group of the tree, so that the
 // version which a group shows is the newest one to come back to, and nothing made since is lost by that.
 func TestGroupsShareOneVersion(t *testing.T) {

@@ -156,15 +156,20 @@ func keepContainer(d *draft, old *core.App) {
 	d.given.set("container")
 }
 
-// rollback finds the version that a body of nothing but version and id names.
+// rollback finds the version that a body of nothing but version and id names: one of the app, or one of the tree, as
+// an update without effect answers it.
 func rollback(id core.PathID, d *draft, tree core.Tree) (*core.App, error) {
 	if l := d.legacy; d.given != 0 || len(l.URIs) > 0 || l.Ports != nil || l.IPAddress != nil {
 		return nil, core.NotValid("/", "The 'version' field may only be combined with the 'id' field.")
 	}
-	if s, ok := tree.SpecAt(id, *d.version); ok {
-		if a, ok := s.(*core.App); ok {
-			return a, nil
+	s, ok := tree.SpecAt(id, *d.version)
+	if !ok {
+		if then, ok := tree.RootAt(*d.version); ok {
+			s, _ = then.Spec(id)
 		}
+	}
+	if a, ok := s.(*core.App); ok {
+		return a, nil
 	}
 	return nil, notFound("App", id)
 }
