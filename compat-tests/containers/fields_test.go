@@ -187,7 +187,7 @@ func TestDockerFields(t *testing.T) {
 	}
 	s.Must("PUT", "/v2/groups", object{"id": "/", "apps": apps})
 	found := map[string]object{}
-	harness.Await(t, startLimit, "a container for every app", func() (bool, string) {
+	harness.Await(t, rollLimit, "a container for every app", func() (bool, string) {
 		for _, c := range inspect(t, s.Dir) {
 			if id := variable(c, "MARATHON_APP_ID"); id != "" && at(c, "State")["Running"] == true {
 				found[id] = c

@@ -24,7 +24,7 @@ const (
 	network = "stadion-test"
 	// startLimit is how long a container may take to start.
 	startLimit = time.Minute
-	// rollLimit is how long the apps of a test may take to be replaced.
+	// rollLimit is how long all the apps of a test may take to start, or to be replaced.
 	rollLimit = 3 * time.Minute
 )
 
