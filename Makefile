@@ -8,19 +8,23 @@ LDFLAGS := -s -w -X main.buildVersion=$(VERSION)
 RACY    := ./core/loop/... ./core/store/... ./core/probe/... ./leader/... ./marathonapi ./marathonapi/auth/... ./marathonapi/chronos ./marathonapi/client ./marathonapi/events ./marathonapi/metrics/... ./offers/kubernetes ./offers/mesos/... ./offers/minimesos/...
 ARGS    ?=
 
+# The binary and the tests use the same compiler options, so that each dependency is compiled only once.
+export CGO_ENABLED := 0
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+
 .PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload
 
 run: build
 	bin/stadion dev $(ARGS)
 
 build:
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
+	$(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
 test: build test-race test-docker test-kubernetes test-fuzz test-compat
 	$(GO) test -timeout 30m ./...
 
 test-race:
-	$(GO) test -race -timeout 30m $(RACY)
+	CGO_ENABLED=1 $(GO) test -race -timeout 30m $(RACY)
 
 # Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon. The test that kills the daemon
 # has one of its own.

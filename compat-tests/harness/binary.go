@@ -6,7 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -39,16 +39,26 @@ func buildBinary() {
 		return
 	}
 	binary.path = filepath.Join(binary.dir, "stadion")
-	build := exec.Command("go", "build", "-o", binary.path, "./cmd/stadion")
-	_, here, _, ok := runtime.Caller(0)
-	if !ok {
-		binary.err = fmt.Errorf("the directory of the sources is unknown")
-		return
+	binary.err = compile(binary.path)
+}
+
+// compile builds the server into path with the same options as the Makefile, so that both share the build cache.
+// Each setting has the form "package.variable=value" and is passed to the linker.
+func compile(path string, settings ...string) error {
+	root, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "stadion").Output()
+	if err != nil {
+		return fmt.Errorf("find the sources of the stadion binary: %w", err)
 	}
-	build.Dir = filepath.Join(filepath.Dir(here), "..", "..")
+	flags := "-s -w"
+	for _, s := range settings {
+		flags += " -X " + s
+	}
+	build := exec.Command("go", "build", "-trimpath", "-ldflags", flags, "-o", path, "./cmd/stadion")
+	build.Dir, build.Env = strings.TrimSpace(string(root)), append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		binary.err = fmt.Errorf("build the stadion binary: %w\n%s", err, out)
+		return fmt.Errorf("build the stadion binary: %w\n%s", err, out)
 	}
+	return nil
 }
 
 // Build builds another binary from the sources of the parent module, with settings for the linker
@@ -56,19 +66,8 @@ func buildBinary() {
 func Build(t testing.TB, settings ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "stadion")
-	flags := ""
-	for _, s := range settings {
-		flags += " -X " + s
-	}
-	_, here, _, ok := runtime.Caller(0)
-	if !ok {
-		t.Fatal("the directory of the sources is unknown")
-	}
-	// As the Makefile builds, so that what it has compiled is used.
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w"+flags, "-o", path, "./cmd/stadion")
-	build.Dir, build.Env = filepath.Join(filepath.Dir(here), "..", ".."), append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the stadion binary: %v\n%s", err, out)
+	if err := compile(path, settings...); err != nil {
+		t.Fatal(err)
 	}
 	return path
 }
