@@ -45,6 +45,7 @@ type View struct {
 	gauges      Gauges
 	safe        SafeMode
 	massLoss    *MassLoss
+	compat      *compatRow // nil until a version is stored
 	staged      int
 	running     int
 }
@@ -98,6 +99,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges
 	v.safe, v.massLoss, v.drains = s.safe, s.massLoss, *s.drains.Copy()
 	v.jobs = s.jobs.copy()
+	v.compat = s.compat
 	v.staged, v.running = s.staged, s.running
 	return n
 }
