@@ -14,6 +14,8 @@ import (
 var mayImport = map[string][]string{
 	"core":                   {"core/calendar"},
 	"core/calendar":          {},
+	"core/fair":              {"core"},
+	"core/redact":            {},
 	"core/state":             {"core"},
 	"core/words":             {"core"},
 	"marathonapi/status":     {"core", "core/state", "core/explain", "core/words", "deployments", "offers"},
@@ -62,6 +64,9 @@ var mayImport = map[string][]string{
 		"marathonapi/chronos", "marathonapi/workflows",
 		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 }
+
+// utilities are small packages without state or I/O that every package may import.
+var utilities = []string{"core/fair", "core/redact"}
 
 var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
 	"marathonapi/definitions", "marathonapi/dialect", "marathonapi/jobs"}
@@ -119,6 +124,7 @@ func check(t *testing.T, pkg string, imports []string) {
 	if !ruled && !strings.HasPrefix(pkg, "cmd/") {
 		t.Errorf("package %s has no rule: add it to mayImport", pkg)
 	}
+	allowed = slices.Concat(allowed, utilities)
 	for _, i := range imports {
 		if own, ok := strings.CutPrefix(i, "stadion/"); ok && ruled && !slices.Contains(allowed, own) {
 			t.Errorf("%s must not import %s", pkg, own)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/core/words"
 	"stadion/offers"
@@ -29,6 +30,7 @@ const (
 
 // quoted are an engine's words. Long ones lose their middle: engines say first what they tried and last why it failed.
 func quoted(message string) string {
+	message = redact.String(message)
 	text := []rune(strings.TrimRight(strings.Join(strings.Fields(wrapping.ReplaceAllString(message, "")), " "), "."))
 	if len(text) <= maxMessage {
 		return string(text)
@@ -121,11 +123,11 @@ func (s *situation) set(field string, amount float64) Advice {
 func CheckName(h core.HealthCheck) string {
 	switch {
 	case h.Command != nil:
-		return "the command " + words.Cut(h.Command.Value, 60)
+		return "the command " + words.Cut(redact.String(h.Command.Value), 60)
 	case strings.HasSuffix(h.Protocol, "TCP"):
 		return "a TCP connection"
 	case h.Path != nil:
-		return "GET " + words.Cut(*h.Path, 60)
+		return "GET " + words.Cut(redact.String(*h.Path), 60)
 	}
 	return "GET /"
 }

@@ -33,3 +33,16 @@ func TestHowItEnded(t *testing.T) {
 		}
 	}
 }
+
+func TestExplanationsHidePasswords(t *testing.T) {
+	fetch := core.EndedInstance{Condition: core.Failed, Failures: 1, Message: "Failed to fetch 'https://u:HIDE@h/x'"}
+	for _, got := range []string{
+		HowItEnded(&fetch),
+		CheckName(core.HealthCheck{Command: &core.CommandValue{Value: "mysqladmin ping -pHIDE"}}),
+		CheckName(core.HealthCheck{Path: new("/health?token=HIDE")}),
+	} {
+		if strings.Contains(got, "HIDE") {
+			t.Errorf("%q contains the password", got)
+		}
+	}
+}

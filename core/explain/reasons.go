@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/redact"
 	"stadion/deployments"
 )
 
@@ -82,7 +83,7 @@ func (s *situation) summarise() {
 	}
 	s.Text = fmt.Sprintf("nothing waits: %d of %d instances run", s.Running, s.Instances)
 	if d, ok := s.v.Delay(core.RefOf(s.spec)); ok && s.LastFailure != nil && s.LastFailure.Timestamp >= d.Reference {
-		s.Text += ", after a failure " + s.ago(d.Reference) + " ago: " + s.LastFailure.Message
+		s.Text += ", after a failure " + s.ago(d.Reference) + " ago: " + redact.String(s.LastFailure.Message)
 	}
 }
 
@@ -102,7 +103,7 @@ func named(g *group) string {
 // lastAttempt tells why the last launch failed, while that delays the next one.
 func (s *situation) lastAttempt() string {
 	if f := s.LastFailure; s.failing && f != nil && f.Message != "" {
-		return fmt.Sprintf("; the last one failed on %s: %s", f.Host, f.Message)
+		return fmt.Sprintf("; the last one failed on %s: %s", f.Host, redact.String(f.Message))
 	}
 	return ""
 }

@@ -298,3 +298,18 @@ func TestAnchoredMask(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordHidesPasswordsInsideValues(t *testing.T) {
+	record := &AuditRecord{mask: regexp.MustCompile(DefaultMask)}
+	record.Add(Entry{ID: "/a", Command: []string{"psql", "postgres://u:HIDE@h/db"}, Diff: map[string]Change{
+		"cmd":   {From: []byte(`"app --password HIDE"`), To: []byte(`"app --password=HIDE"`)},
+		"args":  {To: []byte(`["app","--password","HIDE"]`)},
+		"env":   {To: []byte(`{"DATABASE_URL":"postgres://u:HIDE@h/db"}`)},
+		"fetch": {To: []byte(`[{"uri":"https://u:HIDE@h/x?token=HIDE"}]`)},
+	}})
+	entries, _ := record.Taken()
+	got, err := json.Marshal(entries)
+	if err != nil || strings.Contains(string(got), "HIDE") || !strings.Contains(string(got), "u:xxxxxxxx@h/db") {
+		t.Errorf("audit entries = %s, %v; want the passwords replaced and the rest kept", got, err)
+	}
+}

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 
 	"stadion/core"
+	"stadion/core/redact"
 )
 
 // Bounds of one record: a group of 10,000 apps is one change.
@@ -17,8 +17,8 @@ const (
 	maxValue   = 4 << 10 // bytes of one field's value
 )
 
-// DefaultMask finds the keys of environments and labels whose values stay out of records (S7).
-const DefaultMask = `(?i)(pass|secret|token|credential|private|api_?key|access_?key)`
+// DefaultMask matches the names of variables, labels and options whose values are kept out of audit records.
+const DefaultMask = redact.DefaultNames
 
 // Entry is what a request did, or wanted to do, to one app, pod or group.
 type Entry struct {
@@ -79,7 +79,8 @@ func (r *AuditRecord) Add(e Entry) {
 	for name, c := range e.Diff {
 		e.Diff[name] = Change{r.shown(c.From), r.shown(c.To)}
 	}
-	e.Command = r.shownCommand(e.Command)
+	// The command is not truncated, because its end could hide what it does. The header limit bounds its length.
+	e.Command = redact.Args(r.mask, e.Command)
 	if len(e.Instances) > maxEntries {
 		e.Instances = append(slices.Clone(e.Instances[:maxEntries]), "…")
 	}
@@ -120,24 +121,21 @@ func (r *AuditRecord) Taken() ([]Entry, int) {
 	return r.entries, r.more
 }
 
-const masked = "xxxxxxxx"
-
-// textMember finds a text under a key, without which there is nothing to mask.
-var textMember = regexp.MustCompile(`:\s*"`)
+const masked = redact.Placeholder
 
 // shown is a value as the record may hold it.
 func (r *AuditRecord) shown(v json.RawMessage) json.RawMessage {
 	if len(v) == 0 {
 		return nil
 	}
-	if r.mask != nil && (v[0] == '{' || v[0] == '[') && textMember.Match(v) { // nothing else has keys
+	if r.mask != nil && bytes.ContainsRune(v, '"') {
 		var any any
 		d := json.NewDecoder(bytes.NewReader(v))
 		d.UseNumber()
 		if d.Decode(&any) != nil {
 			return json.RawMessage(`"` + masked + `"`)
 		}
-		t, err := json.Marshal(r.hide(any))
+		t, err := core.EncodeJSON(r.hide(any))
 		if err != nil {
 			return json.RawMessage(`"` + masked + `"`)
 		}
@@ -150,8 +148,8 @@ func (r *AuditRecord) shown(v json.RawMessage) json.RawMessage {
 	return v
 }
 
-// hide replaces texts under keys that look like secrets. The name of a secret (env: {"K": {"secret": "name"}}) is a
-// reference and no secret itself, but who is cautious loses nothing by it.
+// hide replaces the credentials in a decoded JSON value: strings under keys that match the mask, and passwords inside
+// any other string. The name of a secret (env: {"K": {"secret": "name"}}) is only a reference, but is replaced as well.
 func (r *AuditRecord) hide(v any) any {
 	switch x := v.(type) {
 	case map[string]any:
@@ -164,11 +162,28 @@ func (r *AuditRecord) hide(v any) any {
 		}
 		r.hidePair(x)
 	case []any:
-		for i := range x {
-			x[i] = r.hide(x[i])
-		}
+		r.hideList(x)
+	case string:
+		// Only the beginning is recorded. The margin keeps a credential whole that straddles the cut.
+		return redact.StringWith(r.mask, x[:min(len(x), 2*maxValue)])
 	}
 	return v
+}
+
+// hideList hides the credentials in the elements of a list. A list of strings is treated as a program's arguments.
+func (r *AuditRecord) hideList(list []any) {
+	var args []string
+	for n := range list {
+		list[n] = r.hide(list[n])
+		if arg, ok := list[n].(string); ok {
+			args = append(args, arg)
+		}
+	}
+	if len(args) == len(list) {
+		for n, arg := range redact.Args(r.mask, args) {
+			list[n] = arg
+		}
+	}
 }
 
 // hidePair masks {"key": "env", "value": "PASSWORD=…"}, the form of docker parameters, and {"name": "PASSWORD",
@@ -178,20 +193,4 @@ func (r *AuditRecord) hidePair(x map[string]any) {
 	if text, ok := x["value"].(string); ok && (r.mask.MatchString(text) || name != "" && r.mask.MatchString(name)) {
 		x["value"] = masked
 	}
-}
-
-var assignment = regexp.MustCompile(`[\w-]+=[^\s;&|]+`)
-
-// shownCommand is a command without the values in NAME=value and --name=value whose names look like secrets. It is not
-// cut, or its end could be hidden; the length of a request's head bounds it.
-func (r *AuditRecord) shownCommand(command []string) (out []string) {
-	for _, arg := range command {
-		out = append(out, assignment.ReplaceAllStringFunc(arg, func(pair string) string {
-			if name, _, _ := strings.Cut(pair, "="); r.mask != nil && r.mask.MatchString(name) {
-				return name + "=" + masked
-			}
-			return pair
-		}))
-	}
-	return out
 }

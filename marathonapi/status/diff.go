@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/core/redact"
 	"stadion/core/words"
 )
 
@@ -90,7 +91,7 @@ func Shown(secret *regexp.Regexp, name, value string) string {
 		(secret.MatchString(name) || strings.HasSuffix(name, ".value") && secret.MatchString(value)) {
 		return Hidden
 	}
-	return words.Cut(value, maxText)
+	return words.Cut(redact.StringWith(secret, value), maxText)
 }
 
 // shown are at most so many fields, as they may stand on a screen.
@@ -99,7 +100,8 @@ func (r *Reader) shown(fields []Field, most int) []Field {
 		if n == most || n > 0 && r.told > maxTold {
 			return append(fields[:n], Field{Name: fmt.Sprintf("and %d more", len(fields)-n)})
 		}
-		from, to := fromDifference(f.From, f.To)
+		// Passwords are replaced first, because the cut could remove the text that identifies them.
+		from, to := fromDifference(redact.StringWith(r.Secret, f.From), redact.StringWith(r.Secret, f.To))
 		if Shown(r.Secret, f.Name, f.From+f.To) == Hidden {
 			from, to = f.From, f.To
 		}

@@ -56,8 +56,7 @@ func (c *call) printEvent(e client.Event, within core.PathID) error {
 	case len(ids) == 0 && within != core.Root:
 		return nil
 	case c.output == "json": // one a line
-		_, err := fmt.Fprintf(c.out, "%s\n", e.Data)
-		return err
+		return c.out.copyUntrusted(strings.NewReader(string(e.Data) + "\n"))
 	case c.output != "":
 		return c.print([]any{e.Data}, e.Type)
 	}

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"stadion/core"
+	"stadion/core/redact"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/status"
 )
@@ -41,7 +42,7 @@ func (c *call) lastLines(task core.TaskID) (lines []string) {
 	}
 	defer log.Close()
 	for s := bufio.NewScanner(log); s.Scan(); {
-		lines = append(lines, "  | "+s.Text())
+		lines = append(lines, "  | "+redact.String(s.Text()))
 	}
 	return lines
 }
@@ -94,8 +95,7 @@ func (r *logReader) copy(i status.Instance, tail int, named bool) error {
 	}
 	defer log.Close()
 	if !named {
-		_, err = io.Copy(r.out, log)
-		return err
+		return r.out.copyUntrusted(log)
 	}
 	for lines := bufio.NewReaderSize(log, maxLine); ; {
 		line, _, err := lines.ReadLine()
@@ -105,8 +105,11 @@ func (r *logReader) copy(i status.Instance, tail int, named bool) error {
 			return err
 		}
 		r.mu.Lock()
-		fmt.Fprintf(r.out, "%s %s\n", shortName(i), line)
+		err = r.out.copyUntrusted(strings.NewReader(fmt.Sprintf("%s %s\n", shortName(i), line)))
 		r.mu.Unlock()
+		if err != nil {
+			return err
+		}
 	}
 }
 

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -239,6 +238,5 @@ func (c *call) download(args []string) error {
 		return err
 	}
 	defer file.Close()
-	_, err = io.Copy(c.out, file)
-	return err
+	return c.out.copyUntrusted(file)
 }

@@ -270,6 +270,5 @@ func (c *call) callAPI(args []string) (err error) {
 	case json.Valid(res.Body):
 		return writeJSON(c.out, json.RawMessage(res.Body))
 	}
-	_, err = c.out.Write(res.Body)
-	return err
+	return c.out.copyUntrusted(bytes.NewReader(res.Body))
 }

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"unicode"
+)
+
+// maxColorSequence is the length in bytes of the longest color sequence that is passed to a terminal.
+const maxColorSequence = 64
+
+// copyUntrusted copies text that a task or another user controls, such as a log, until the end of r.
+//
+// Files and pipes receive the bytes unchanged. On a terminal, escape sequences could write to the clipboard, change
+// the window title or overwrite earlier lines, so every control character except newline, tab and color sequences is
+// replaced with a visible one.
+func (s *stream) copyUntrusted(r io.Reader) error {
+	if s.columns == 0 {
+		_, err := io.Copy(s, r)
+		return err
+	}
+	in, out, isColored := bufio.NewReader(r), bufio.NewWriter(s), false
+	for {
+		c, _, err := in.ReadRune()
+		if err != nil {
+			if isColored {
+				out.WriteString("\x1b[0m")
+			}
+			if errors.Is(err, io.EOF) {
+				err = nil
+			}
+			return errors.Join(err, out.Flush())
+		}
+		switch {
+		case c == '\x1b' && s.ansi && startsColorSequence(in):
+			isColored = true
+			out.WriteRune(c)
+		case c == '\r' && isNext(in, '\n'):
+		case c == '\n' || c == '\t' || !unicode.IsControl(c):
+			out.WriteRune(c) // an invalid byte has become U+FFFD
+		case c < ' ':
+			out.WriteString("^" + string(c+'@'))
+		default:
+			out.WriteRune(unicode.ReplacementChar)
+		}
+		if in.Buffered() == 0 {
+			if err := out.Flush(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// startsColorSequence reports whether the input after an escape character has the form "[1;31m".
+func startsColorSequence(in *bufio.Reader) bool {
+	if !isNext(in, '[') {
+		return false
+	}
+	for n := 2; n <= maxColorSequence; n++ {
+		text, err := in.Peek(n)
+		if err != nil {
+			return false
+		}
+		if last := text[n-1]; last != ';' && (last < '0' || last > '9') {
+			return last == 'm'
+		}
+	}
+	return false
+}
+
+func isNext(in *bufio.Reader, want byte) bool {
+	next, err := in.Peek(1)
+	return err == nil && next[0] == want
+}

@@ -1,0 +1,106 @@
+// Package redact removes credentials from commands, URLs and messages before they are logged or displayed.
+//
+// It recognizes the usual ways to pass a credential. It cannot recognize a credential that is a positional argument or
+// that follows an option with an unremarkable name.
+package redact
+
+import (
+	"regexp"
+	"strings"
+)
+
+// Placeholder replaces a credential.
+const Placeholder = "xxxxxxxx"
+
+// DefaultNames matches the names of variables, labels and options that usually hold a credential.
+const DefaultNames = `(?i)(pass|secret|token|credential|private|api[_-]?key|access[_-]?key)`
+
+var defaultNames = regexp.MustCompile(DefaultNames)
+
+// value matches one quoted string or one unquoted word.
+const value = `("[^"]*"|'[^']*'|[^\s;&|"']+)`
+
+// unconditional lists forms that hold a credential whatever it is named. The first group of each match is kept.
+var unconditional = []*regexp.Regexp{
+	regexp.MustCompile(`(?i)(\bauthorization:\s*(?:basic\s+|bearer\s+|token[\s=]+)?)[^\s"']+`),
+	regexp.MustCompile(`(\b(?:curl|wget)\b[^;|&\n]*?\s(?:-u\s*|--user[\s=]+)["']?[^\s:]*:)[^\s"']+`),
+	regexp.MustCompile(`(\b(?:mysql|mariadb)\w*\b[^;|&\n]*?\s-p)` + value),
+	regexp.MustCompile(`(\b(?:sshpass|mongo\w*|docker\s+login)\b[^;|&\n]*?\s-p\s*)` + value),
+	regexp.MustCompile(`(\bredis-cli\b[^;|&\n]*?\s-a\s+)` + value),
+	regexp.MustCompile(`(?i)([?&;](?:sig|pwd|key|(?:x-amz-|x-goog-)?signature)=)[^\s;&|"']+`),
+}
+
+var (
+	// A password may contain an unescaped @ or /, so the match extends to the last @ of the word.
+	urlPassword = regexp.MustCompile(`(://[^\s/:@"']*:)[^\s"']+@`)
+	urlPort     = regexp.MustCompile(`^://[^:]*:\d+[/,?]`)
+	// A long user name without a password is an access token.
+	urlToken = regexp.MustCompile(`(://)[^\s/:@"']{20,}@`)
+
+	// Each of these matches a name and its separator: NAME=, --name followed by a space, and "name": or Name:.
+	namedPrefix = regexp.MustCompile(`([\w.-]+)=|(?:^|\s)--?([\w.-]+)\s+|([\w.-]+)"\s*:\s*|\b((?i:x|private)-[\w-]+):\s*`)
+	namedValue  = regexp.MustCompile(`^` + value)
+)
+
+// String returns s with credentials replaced, using DefaultNames.
+func String(s string) string { return StringWith(defaultNames, s) }
+
+// StringWith returns s with credentials replaced: passwords in URLs, authorization headers, the password options of
+// common programs, and the values of variables, options and query parameters whose name matches names. It returns s
+// unchanged if names is nil.
+func StringWith(names *regexp.Regexp, s string) string {
+	if names == nil || !strings.ContainsAny(s, "=:-") {
+		return s
+	}
+	s = urlPassword.ReplaceAllStringFunc(s, func(match string) string {
+		if urlPort.MatchString(match) { // host:port followed by a path that contains @
+			return match
+		}
+		return urlPassword.ReplaceAllString(match, "${1}"+Placeholder+"@")
+	})
+	s = urlToken.ReplaceAllString(s, "${1}"+Placeholder+"@")
+	for _, form := range unconditional {
+		s = form.ReplaceAllString(s, "${1}"+Placeholder)
+	}
+	return replaceNamedValues(names, s)
+}
+
+func replaceNamedValues(names *regexp.Regexp, s string) string {
+	var out strings.Builder
+	for {
+		match := namedPrefix.FindStringSubmatchIndex(s)
+		if match == nil {
+			return out.String() + s
+		}
+		prefix := s[match[0]:match[1]]
+		out.WriteString(s[:match[1]])
+		s = s[match[1]:]
+		// An option that is followed by another option is a switch and has no value.
+		isSwitch := match[4] >= 0 && strings.HasPrefix(s, "-")
+		if isSwitch || !names.MatchString(strings.Trim(prefix, " \t\n-=:\"")) {
+			continue
+		}
+		if secret := namedValue.FindString(s); secret != "" {
+			out.WriteString(Placeholder)
+			s = s[len(secret):]
+		}
+	}
+}
+
+// Args returns a copy of an argument list with credentials replaced as by StringWith. It also recognizes a credential
+// that is the argument after its option.
+func Args(names *regexp.Regexp, args []string) []string {
+	var out []string
+	for n, arg := range args {
+		shown := StringWith(names, arg)
+		if n > 0 && shown == arg && strings.HasPrefix(args[n-1], "-") {
+			// The program's name is included because options such as -p depend on it.
+			context := args[0] + " " + args[n-1] + " "
+			if before := StringWith(names, context); StringWith(names, context+arg) != before+arg {
+				shown = Placeholder
+			}
+		}
+		out = append(out, shown)
+	}
+	return out
+}
