@@ -18,6 +18,8 @@ type Change struct {
 	GroupID      PathID       // groupId of the group_change_* events: parent of the edited spec, or the root
 	By           Author       // of the versions and the deployment that it makes
 	NoPlan       bool         // PATCH of enforceRole: store the groups without a deployment
+	// Limited is set if the author is not an operator. Such a user gets only a share of the running deployments.
+	Limited bool
 }
 
 // Lookup finds the *App or the *Pod with an id; a spec of the other kind counts as missing.

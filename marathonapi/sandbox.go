@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"stadion/core"
+	"stadion/core/fair"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/offers/inspect"
@@ -71,7 +72,7 @@ func inSandbox(right auth.Right,
 		if b.engine = s.inspectors()[b.agent.Engine]; b.engine == nil {
 			return core.Errorf(core.Unavailable, "This server is not connected to %s.", b.agent.Engine)
 		}
-		ctx, end, err := s.taskStreams.begin(r.Request().Context())
+		ctx, end, err := s.taskStreams.begin(r.Request().Context(), r.actor)
 		if err != nil {
 			return err
 		}
@@ -156,24 +157,43 @@ func (b sandbox) failure(ctx context.Context, err error) error {
 	return core.Errorf(core.Unavailable, "The task on %s cannot be reached: %v", b.agent.Host, err)
 }
 
-// streamSet are streams that can be ended all at once.
+// streamSet holds the open task streams, so that they can be limited and closed all at once.
 type streamSet struct {
 	mu   sync.Mutex
-	open map[context.Context]context.CancelCauseFunc
+	open map[context.Context]openStream
 }
 
-func (set *streamSet) begin(ctx context.Context) (_ context.Context, end func(), _ error) {
+type openStream struct {
+	actor  *auth.Actor
+	cancel context.CancelCauseFunc
+}
+
+// begin registers a stream of an actor. It returns the stream's context and a function that ends the stream, or an
+// error if the server's limit or the actor's share of it is reached.
+func (set *streamSet) begin(ctx context.Context, actor *auth.Actor) (_ context.Context, end func(), _ error) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	if len(set.open) >= maxTaskStreams {
+	countOwn := func() (own int) {
+		for _, s := range set.open {
+			if s.actor != nil && s.actor.Name == actor.Name {
+				own++
+			}
+		}
+		return own
+	}
+	switch {
+	case len(set.open) >= maxTaskStreams:
 		return nil, nil, core.Errorf(core.Unavailable,
 			"%d logs, downloads and commands are open already. Close one, or try again later.", maxTaskStreams)
+	case !actor.IsOperator() && !fair.Admits(maxTaskStreams, len(set.open), countOwn):
+		return nil, nil, core.Errorf(core.Unavailable, "You have %d logs, downloads and commands open, and the "+
+			"remaining capacity is reserved for other users. Close one, or try again later.", countOwn())
 	}
 	if set.open == nil {
-		set.open = make(map[context.Context]context.CancelCauseFunc)
+		set.open = make(map[context.Context]openStream)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	set.open[ctx] = cancel
+	set.open[ctx] = openStream{actor, cancel}
 	return ctx, func() {
 		cancel(nil)
 		set.mu.Lock()
@@ -185,7 +205,7 @@ func (set *streamSet) begin(ctx context.Context) (_ context.Context, end func(),
 func (set *streamSet) cut(reason string) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	for _, cancel := range set.open {
-		cancel(core.Errorf(core.Unavailable, "The server broke off: %s. Try again.", reason))
+	for _, s := range set.open {
+		s.cancel(core.Errorf(core.Unavailable, "The server broke off: %s. Try again.", reason))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -135,6 +136,22 @@ func TestTaskStreamsAreBounded(t *testing.T) {
 	}
 	if _, err := c.Files(t.Context(), client.TaskRef{ID: otherTask}, ""); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestOneUserCannotTakeAllTaskStreams(t *testing.T) {
+	var set streamSet
+	openUntilRejected := func(user string) (opened int) {
+		actor := testRules(t).Of(user)
+		for ; ; opened++ {
+			if _, _, err := set.begin(t.Context(), actor); err != nil {
+				return opened
+			}
+		}
+	}
+	got := []int{openUntilRejected("owner"), openUntilRejected("viewer"), openUntilRejected("operator")}
+	if want := []int{384, 16, 112}; !slices.Equal(got, want) {
+		t.Errorf("owner, viewer and operator opened %v streams, want %v", got, want)
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 		if err != nil {
 			return ch, err
 		}
-		ch.Force, ch.By = force, by
+		ch.Force, ch.By, ch.Limited = force, by, !r.actor.IsOperator()
 		if tree == base {
 			r.recordChange(base.tree, ch)
 		}

@@ -160,15 +160,34 @@ func TestLimitOfDeployments(t *testing.T) {
 		return ok && e.Kind == core.LimitReached
 	}
 	if !refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/c"}`)}}) ||
-		!refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/c"}`)}, Force: true}) {
+		!refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/c"}`)}, Force: true, Limited: true}) {
 		t.Error("a third one is admitted")
 	}
-	if refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/a","cmd":"x"}`)}, Force: true}) {
+	if refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/a","cmd":"x"}`)}, Force: true, Limited: true}) {
 		t.Error("one that takes the place of another is refused")
+	}
+	if refused(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/c"}`)}, Force: true}) {
+		t.Error("an operator's forced change is rejected")
 	}
 	d, _ := r.m.st.DeploymentOf("/a")
 	if _, _, err := r.request(CancelDeployment{ID: d.ID}); err != nil || d.ID == first.Deployment {
 		t.Errorf("a rollback is refused: %v", err)
+	}
+}
+
+func TestOneUserCannotTakeAllDeployments(t *testing.T) {
+	r := newRig(t)
+	deployUntilRejected := func(user string) (admitted int) {
+		for ; ; admitted++ {
+			app := testApp(t, fmt.Sprintf(`{"id":"/%s/app%d"}`, user, admitted))
+			ch := core.Change{Put: []core.RunSpec{app}, Force: true, Limited: true, By: core.Author{User: user}}
+			if _, _, err := r.request(UpdateTree{Base: r.m.st.RootStamp(), Change: ch}); err != nil {
+				return admitted
+			}
+		}
+	}
+	if alice, bob := deployUntilRejected("alice"), deployUntilRejected("bob"); alice != 75 || bob != 3 {
+		t.Errorf("of 100 deployments, alice started %d and bob %d, want 75 and 3", alice, bob)
 	}
 }
 

@@ -2,8 +2,10 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 
 	"stadion/core"
+	"stadion/core/fair"
 	"stadion/core/observed"
 	"stadion/deployments"
 )
@@ -71,24 +73,49 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 	return UpdateResult{Version: u.Stamp, Deployment: d.ID, Created: created}, nil
 }
 
-// admit checks the number of running deployments and the locks (behaviour.md 1.5.1, 2.4, D-29).
+// admit returns an error if a change exceeds the limit on running deployments, or if it needs force to override one.
+// Rollbacks and an operator's forced changes are exempt from the limit, because they are how a full server is repaired.
 func (m *Machine) admit(ch core.Change, d *core.Deployment, conflicts []string) error {
 	force := ch.Force || ch.Rollback
-	running := m.st.DeploymentCount()
-	if force {
-		running -= len(conflicts)
-	}
-	if limit := m.cfg.MaxRunningDeployments; !ch.Rollback && running >= limit && !ch.NoPlan {
-		return &core.Error{Kind: core.LimitReached,
-			Message: fmt.Sprintf("Max number (%d) of running deployments is achieved. "+
-				"Wait for existing deployments to complete or cancel oneusing force=true parameter. You can increase max deployment number "+
-				"by using --max_running_deployments parameter but be advised that this can have negative effects on the performance.", limit)}
+	if isExempt := ch.Rollback || ch.NoPlan || ch.Force && !ch.Limited; !isExempt {
+		var replaced []string
+		if force {
+			replaced = conflicts
+		}
+		if err := m.checkDeploymentLimit(ch, replaced); err != nil {
+			return err
+		}
 	}
 	if len(conflicts) > 0 && !force {
 		err := &core.Error{Kind: core.Locked, Message: core.LockedMessage, Deployments: conflicts}
 		m.publishDeployment("deployment_failed", d,
 			core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: err.Message})
 		return err
+	}
+	return nil
+}
+
+// checkDeploymentLimit returns an error if there is no room for another deployment once the replaced ones have ended.
+func (m *Machine) checkDeploymentLimit(ch core.Change, replaced []string) error {
+	limit, running := m.cfg.MaxRunningDeployments, m.st.DeploymentCount()-len(replaced)
+	if running >= limit {
+		return &core.Error{Kind: core.LimitReached,
+			Message: fmt.Sprintf("Max number (%d) of running deployments is achieved. "+
+				"Wait for existing deployments to complete or cancel oneusing force=true parameter. You can increase max deployment number "+
+				"by using --max_running_deployments parameter but be advised that this can have negative effects on the performance.", limit)}
+	}
+	countOwn := func() (own int) {
+		for d := range m.st.Deployments() {
+			if d.By.User == ch.By.User && !slices.Contains(replaced, d.ID) {
+				own++
+			}
+		}
+		return own
+	}
+	if ch.Limited && !fair.Admits(limit, running, countOwn) {
+		return core.Errorf(core.LimitReached, "You have %d running deployments, and the remaining %d of %d are "+
+			"reserved for other users. Wait for your deployments to complete, or cancel some of them.",
+			countOwn(), limit-running, limit)
 	}
 	return nil
 }

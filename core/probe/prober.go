@@ -10,11 +10,15 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/fair"
 	"stadion/core/machine"
 )
 
-// MaxInFlight is how many probes run at once unless told otherwise (max_concurrent_marathon_health_checks).
+// MaxInFlight is the default number of probes that run at once (max_concurrent_marathon_health_checks).
 const MaxInFlight = 256
+
+// slowAfter is how long a probe may wait for its response before it can be preempted.
+const slowAfter = time.Second
 
 // key names a probe: an instance's n-th check of one kind.
 type key struct {
@@ -27,9 +31,19 @@ type key struct {
 type row struct {
 	machine.Probe
 	due     time.Time
-	index   int // in the heap; -1 while it is in flight
+	index   int // in the heap; -1 while the probe is due or in flight
+	owner   core.PathID
+	attempt *attempt // nil unless the probe is in flight
 	stopped bool
 	spread  bool // from those that began at the same moment
+}
+
+// attempt is one execution of a probe. It holds a slot until its goroutine returns.
+type attempt struct {
+	row       *row
+	started   time.Time
+	cancel    context.CancelFunc
+	preempted bool // the result is discarded and the probe runs again
 }
 
 // pause is the time from the beginning of a health probe to the next: the interval, but once some part of it, so that
@@ -44,29 +58,32 @@ func (r *row) pause() time.Duration {
 	return interval/10 + rand.N(interval-interval/10+1)
 }
 
-// Prober runs probes. Make one with New and end it with Close.
+// Prober runs probes. Create it with New and stop it with Close.
 type Prober struct {
 	post   func(machine.Input)
 	client *http.Client
-	slots  chan struct{}
+	slots  int
 	wake   chan struct{}
 	cancel context.CancelFunc
 	ctx    context.Context
 	wg     sync.WaitGroup
 
-	mu   sync.Mutex
-	rows map[key]*row
-	heap schedule
+	mu       sync.Mutex
+	rows     map[key]*row
+	heap     schedule         // probes that are not due yet
+	due      fair.Queue[*row] // probes that wait for a slot or are in flight
+	inFlight map[*attempt]struct{}
 }
 
-// New starts a prober with so many probes at once; post takes the verdicts and may block.
-func New(post func(machine.Input), inFlight int) *Prober {
-	if inFlight <= 0 {
-		inFlight = MaxInFlight
+// New starts a prober that runs at most slots probes at once, or MaxInFlight if slots is not positive. It passes the
+// results to post, which may block.
+func New(post func(machine.Input), slots int) *Prober {
+	if slots <= 0 {
+		slots = MaxInFlight
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Prober{post: post, slots: make(chan struct{}, inFlight), wake: make(chan struct{}, 1), ctx: ctx,
-		cancel: cancel, rows: make(map[key]*row)}
+	p := &Prober{post: post, slots: slots, wake: make(chan struct{}, 1), ctx: ctx, cancel: cancel,
+		rows: make(map[key]*row), inFlight: make(map[*attempt]struct{})}
 	p.client = &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
@@ -98,7 +115,8 @@ func (p *Prober) Apply(list []machine.Probe) {
 			p.remove(k, old)
 		}
 		if !x.Stop {
-			r := &row{Probe: x, due: time.Now().Add(time.Duration(x.FirstMs) * time.Millisecond)}
+			r := &row{Probe: x, owner: x.Instance.Spec(),
+				due: time.Now().Add(time.Duration(x.FirstMs) * time.Millisecond)}
 			p.rows[k] = r
 			heap.Push(&p.heap, r)
 		}
@@ -120,6 +138,9 @@ func (p *Prober) remove(k key, r *row) {
 	if r.index >= 0 {
 		heap.Remove(&p.heap, r.index)
 	}
+	if r.attempt != nil {
+		r.attempt.cancel()
+	}
 }
 
 func (p *Prober) wakeUp() {
@@ -129,73 +150,112 @@ func (p *Prober) wakeUp() {
 	}
 }
 
-// run sends each probe off at its time, as soon as there is a free place.
+// run starts each probe when it is due and a slot is free.
 func (p *Prober) run() {
 	defer p.wg.Done()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		r, wait := p.take()
-		if r == nil {
-			timer.Reset(wait)
-			select {
-			case <-p.ctx.Done():
-				return
-			case <-p.wake:
-			case <-timer.C:
-			}
-			continue
-		}
+		timer.Reset(p.dispatch())
 		select {
 		case <-p.ctx.Done():
 			return
-		case p.slots <- struct{}{}:
+		case <-p.wake:
+		case <-timer.C:
 		}
-		p.wg.Add(1)
-		go p.runProbe(r)
 	}
 }
 
-// take removes the earliest row from the heap if it is due; else it tells how long to wait.
-func (p *Prober) take() (*row, time.Duration) {
+// dispatch fills the free slots with due probes. It returns the time after which it must be called again.
+func (p *Prober) dispatch() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.heap) == 0 {
-		return nil, time.Hour
+	now, wait := time.Now(), time.Hour
+	for len(p.heap) > 0 && !p.heap[0].due.After(now) {
+		r := heap.Pop(&p.heap).(*row)
+		p.due.Push(r.owner, r)
 	}
-	if wait := time.Until(p.heap[0].due); wait > 0 {
-		return nil, wait
+	if len(p.heap) > 0 {
+		wait = p.heap[0].due.Sub(now)
 	}
-	return heap.Pop(&p.heap).(*row), 0
+	for len(p.inFlight) < p.slots {
+		r, ok := p.due.Start()
+		if !ok {
+			return wait
+		}
+		if r.stopped {
+			p.due.Finish(r.owner, r)
+			continue
+		}
+		p.startAttempt(r, now)
+	}
+	if p.due.Waiting() == 0 {
+		return wait
+	}
+	p.preemptSlowProbes(now)
+	return min(wait, slowAfter/4)
 }
 
-// runProbe runs one probe, posts its verdict and plans the next.
-func (p *Prober) runProbe(r *row) {
-	defer p.wg.Done()
-	started := time.Now()
+// preemptSlowProbes cancels probes until slow ones hold no more than three quarters of the slots. Users choose the
+// timeouts, so hanging probes could otherwise hold every slot for a day. The app with the largest share loses its
+// newest probes, which lets its older ones reach their timeout and report a failure.
+func (p *Prober) preemptSlowProbes(now time.Time) {
+	slow := 0
+	for a := range p.inFlight {
+		if a.preempted {
+			return // its slot is about to become free
+		}
+		if now.Sub(a.started) >= slowAfter {
+			slow++
+		}
+	}
+	for ; slow > min(fair.Unreserved(p.slots), max(p.slots-1, 1)); slow-- {
+		a := p.due.Preempt().attempt
+		a.preempted = true
+		a.cancel()
+	}
+}
+
+func (p *Prober) startAttempt(r *row, now time.Time) {
 	timeout := time.Duration(r.TimeoutMs) * time.Millisecond
 	if timeout <= 0 {
 		timeout = time.Second
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, timeout)
-	ev := p.ask(ctx, &r.Probe)
-	cancel()
-	<-p.slots
-	p.mu.Lock()
-	gone := r.stopped
-	if !gone {
-		base := started
-		if r.Readiness { // the next probe comes an interval after the last one ended (behaviour.md 8.8)
-			base = time.Now()
+	a := &attempt{row: r, started: now, cancel: cancel}
+	r.attempt, p.inFlight[a] = a, struct{}{}
+	p.wg.Go(func() {
+		result := p.ask(ctx, &r.Probe)
+		cancel()
+		isValid := p.finishAttempt(a)
+		p.wakeUp()
+		if isValid && p.ctx.Err() == nil {
+			p.post(result)
 		}
-		r.due = base.Add(r.pause())
-		heap.Push(&p.heap, r)
+	})
+}
+
+// finishAttempt frees the slot of an attempt and schedules the next one. It reports whether the result counts.
+func (p *Prober) finishAttempt(a *attempt) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := a.row
+	r.attempt = nil
+	delete(p.inFlight, a)
+	p.due.Finish(r.owner, r)
+	switch {
+	case r.stopped:
+		return false
+	case a.preempted:
+		p.due.Push(r.owner, r)
+		return false
+	case r.Readiness: // Marathon counts the interval of a readiness check from the end of the previous probe
+		r.due = time.Now().Add(r.pause())
+	default:
+		r.due = a.started.Add(r.pause())
 	}
-	p.mu.Unlock()
-	if !gone && p.ctx.Err() == nil {
-		p.post(ev)
-	}
-	p.wakeUp()
+	heap.Push(&p.heap, r)
+	return true
 }
 
 // schedule is a heap of rows by due time.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"stadion/core"
 	"stadion/core/machine"
 )
 
@@ -278,5 +279,57 @@ func TestHTTPS(t *testing.T) {
 		IntervalMs: 1000, TimeoutMs: patience}})
 	if got := next(t, ch).(machine.HealthReport); got.Outcome != machine.ProbeHealthy {
 		t.Errorf("%+v", got)
+	}
+}
+
+// hangingProbes returns probes of an app whose requests are never answered. Each request is announced on arrived.
+func hangingProbes(t *testing.T, app core.PathID, count int, arrived chan<- struct{}) []machine.Probe {
+	x := target(t, func(_ http.ResponseWriter, r *http.Request) {
+		select {
+		case arrived <- struct{}{}:
+		default:
+		}
+		<-r.Context().Done()
+	})
+	x.Instance, x.TimeoutMs = core.NewInstanceID(app, "0ab6b7c1-9a3b-11ea-8d8e-000000000001"), 24*3600*1000
+	list := make([]machine.Probe, count)
+	for n := range list {
+		list[n], list[n].Check = x, n
+	}
+	return list
+}
+
+func TestHangingProbesDoNotStarveOtherApps(t *testing.T) {
+	const slots = 8
+	for _, app := range []core.PathID{"/other-team/web", "/team/web"} {
+		arrived := make(chan struct{}, slots)
+		hanging := hangingProbes(t, "/team/deaf", 50, arrived)
+		healthy := target(t, func(http.ResponseWriter, *http.Request) {})
+		healthy.Instance = core.NewInstanceID(app, "0ab6b7c1-9a3b-11ea-8d8e-000000000002")
+		p, results := start(t, slots)
+		p.Apply(hanging)
+		for range slots {
+			<-arrived
+		}
+		p.Apply([]machine.Probe{healthy})
+		// A preempted probe must not be reported as a failure, so the first result is that of the healthy app.
+		if got := next(t, results).(machine.HealthReport); got.Instance != healthy.Instance ||
+			got.Outcome != machine.ProbeHealthy {
+			t.Errorf("first result = %+v, want a healthy result of %s", got, app)
+		}
+	}
+}
+
+func TestStoppedProbeFreesItsSlot(t *testing.T) {
+	arrived := make(chan struct{}, 1)
+	hanging := hangingProbes(t, "/deaf", 1, arrived)
+	healthy := target(t, func(http.ResponseWriter, *http.Request) {})
+	p, results := start(t, 1)
+	p.Apply(hanging)
+	<-arrived
+	hanging[0].Stop = true
+	p.Apply(append(hanging, healthy))
+	if got := next(t, results).(machine.HealthReport); got.Instance != healthy.Instance {
+		t.Errorf("first result = %+v, want that of %s", got, healthy.Instance)
 	}
 }

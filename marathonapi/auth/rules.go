@@ -135,6 +135,10 @@ type Actor struct {
 // Restricted reports whether there is anything the actor may not do.
 func (a *Actor) Restricted() bool { return a != nil && a.bound }
 
+// IsOperator reports whether the actor may force changes anywhere in the tree, as every user may on a server without a
+// permissions file. Operators are not held to a fair share of the server's limits.
+func (a *Actor) IsOperator() bool { return a.Allowed(Force, core.Root) }
+
 // Home is the one part of the tree that the actor may view; the root where there are several.
 func (a *Actor) Home() core.PathID {
 	if a.Restricted() {

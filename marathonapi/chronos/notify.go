@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"mime"
 	"net"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/fair"
 )
 
 // Notifications say how owners are told of their jobs (chronos.md 10). A channel without an address is off.
@@ -29,40 +31,57 @@ type Notifications struct {
 }
 
 const (
-	// MaxPending bounds the notifications that wait for one channel; further ones are dropped.
+	// MaxPending limits the notifications that wait for one channel. Beyond it, the group of jobs with the most waiting
+	// notifications loses its newest one.
 	MaxPending  = 1000
 	sendTries   = 3
 	sendPause   = time.Second // before the second try; doubles
 	sendTimeout = 10 * time.Second
+	maxField    = 4 << 10 // bytes of one field of a job that a notification keeps
 )
 
-// Notifier tells owners when a job is deleted or disabled, or a run has failed for good. What waits is lost with the
-// process.
+// Notifier notifies a job's owners when the job is deleted or disabled, or when a run has failed its last attempt.
+// Waiting notifications are lost when the process exits.
 type Notifier struct {
 	cfg      Notifications
 	failed   func(error)
-	channels []channel
+	channels []*channel
 }
 
+// channel delivers notifications to one service. Jobs take turns after every message, so a job with many owners or
+// many failures does not delay the notifications of other jobs.
 type channel struct {
 	name     string
 	perOwner bool
-	send     func(context.Context, *notice) error
-	pending  chan core.Event
+	send     func(ctx context.Context, m *notice, to string) error
+	wake     chan struct{}
+
+	mu       sync.Mutex
+	pending  fair.Queue[*delivery]
+	retrying int // deliveries that wait for their next try outside of pending
 }
 
+// notice is the content of a notification. It is shared by all channels and does not keep the job's definition alive.
 type notice struct {
-	subject, message, to string
-	job                  definition
-	counters             core.JobCounters
+	job                     core.JobKey
+	subject, message, owner string
+	details                 map[string]string // further fields for --http_notification_url
 }
 
-// NewNotifier makes a notifier that sends while Run runs. failed hears of each notification that is given up.
+// delivery is the progress of one notice on one channel.
+type delivery struct {
+	*notice
+	recipients string // comma-separated owners that are still to be notified
+	tries      int    // failed tries for the first of the recipients
+}
+
+// NewNotifier returns a notifier that sends while Run runs. It calls failed for each notification that it abandons.
 func NewNotifier(cfg Notifications, failed func(error)) *Notifier {
 	n := &Notifier{cfg: cfg, failed: failed}
-	add := func(address, name string, perOwner bool, send func(context.Context, *notice) error) {
+	add := func(address, name string, perOwner bool, send func(context.Context, *notice, string) error) {
 		if address != "" {
-			n.channels = append(n.channels, channel{name, perOwner, send, make(chan core.Event, MaxPending)})
+			n.channels = append(n.channels,
+				&channel{name: name, perOwner: perOwner, send: send, wake: make(chan struct{}, 1)})
 		}
 	}
 	add(cfg.MailServer, "mail", true, n.sendMail)
@@ -75,32 +94,78 @@ func NewNotifier(cfg Notifications, failed func(error)) *Notifier {
 var subjects = map[string]string{core.RunFailed: "job '%s' failed!", core.JobDisabled: "job '%s' disabled",
 	core.JobDeleted: "Your job '%s' was deleted!"}
 
-// Publish takes the events of a batch. It never waits.
+// Publish queues the notifications for the events of a batch. It never waits for a delivery.
 func (n *Notifier) Publish(events []core.Event) {
-	for _, c := range n.channels {
-		for _, e := range events {
-			b, ok := e.Body.(*core.JobEvent)
-			if !ok || b.Dialect != core.Chronos || subjects[e.Type] == "" || b.State == string(core.StateStopped) {
-				continue
-			}
-			select {
-			case c.pending <- e:
-			default:
-				n.failed(fmt.Errorf("%s, job %s: %d notifications wait already", c.name, b.JobID, MaxPending))
-			}
+	if len(n.channels) == 0 {
+		return
+	}
+	for _, e := range events {
+		b, ok := e.Body.(*core.JobEvent)
+		if !ok || b.Dialect != core.Chronos || subjects[e.Type] == "" || b.State == string(core.StateStopped) {
+			continue
+		}
+		m := n.newNotice(e, b)
+		for _, c := range n.channels {
+			n.enqueue(c, &delivery{notice: m, recipients: m.owner})
 		}
 	}
 }
 
-// Run sends until ctx ends, each channel at its own pace.
+func (n *Notifier) newNotice(e core.Event, b *core.JobEvent) *notice {
+	j, c := definitionOf(b.Job), &b.Counters
+	m := &notice{job: core.Chronos.Key(b.JobID), subject: "[Chronos] " + fmt.Sprintf(subjects[e.Type], b.JobID),
+		owner: j.Owner, message: strings.TrimSpace(e.At.String() + " " + b.Message)}
+	if n.cfg.Cluster != "" {
+		m.subject = "[" + n.cfg.Cluster + "] " + m.subject
+	}
+	if b.TaskID != "" {
+		m.message += fmt.Sprintf("\nAttempts: %d\nTask id: %s", b.Attempt, b.TaskID)
+	}
+	m.details = map[string]string{"job": j.Name, "command": j.Command, "cpus": text(j.CPUs), "mem": text(j.Mem),
+		"softError": strconv.FormatBool(j.SoftError), "errorCount": strconv.Itoa(c.Failures),
+		"errorsSinceLastSuccess": strconv.Itoa(c.InARow), "lastError": timeText(c.LastFailure),
+		"lastSuccess": timeText(c.LastSuccess), "retries": strconv.Itoa(j.Retries),
+		"successCount": strconv.Itoa(c.Successes), "executor": j.Executor, "executorFlags": j.ExecutorFlags,
+		"uris": strings.Join(urisOf(j.fetches()), ",")}
+	for name, value := range m.details {
+		if len(value) > maxField {
+			m.details[name] = strings.Clone(strings.ToValidUTF8(value[:maxField], ""))
+		}
+	}
+	return m
+}
+
+// enqueue adds a delivery to a channel, and drops one if the channel is full.
+func (n *Notifier) enqueue(c *channel, d *delivery) {
+	var dropped *delivery
+	c.mu.Lock()
+	c.pending.Push(d.job.Path(), d)
+	if c.pending.Waiting()+c.retrying > MaxPending {
+		dropped = c.pending.Evict()
+	}
+	c.mu.Unlock()
+	if dropped != nil {
+		n.failed(fmt.Errorf("%s, job %s: dropped because %d notifications are waiting", c.name, dropped.job.Name(),
+			MaxPending))
+	}
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run sends notifications until ctx is done. The channels are independent of each other.
 func (n *Notifier) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for _, c := range n.channels {
 		wg.Go(func() {
 			for ctx.Err() == nil {
+				if d, ok := c.next(); ok {
+					n.sendNext(ctx, c, d)
+					continue
+				}
 				select {
-				case e := <-c.pending:
-					n.deliver(ctx, c, e)
+				case <-c.wake:
 				case <-ctx.Done():
 				}
 			}
@@ -109,59 +174,58 @@ func (n *Notifier) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-func (n *Notifier) deliver(ctx context.Context, c channel, e core.Event) {
-	b := e.Body.(*core.JobEvent)
-	m := &notice{subject: "[Chronos] " + fmt.Sprintf(subjects[e.Type], b.JobID), job: definitionOf(b.Job),
-		message: strings.TrimSpace(e.At.String() + " " + b.Message), counters: b.Counters}
-	if n.cfg.Cluster != "" {
-		m.subject = "[" + n.cfg.Cluster + "] " + m.subject
+// next removes and returns the delivery whose turn it is.
+func (c *channel) next() (*delivery, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	d, ok := c.pending.Start()
+	if ok {
+		c.pending.Finish(d.job.Path(), d)
 	}
-	if b.TaskID != "" {
-		m.message += fmt.Sprintf("\nAttempts: %d\nTask id: %s", b.Attempt, b.TaskID)
-	}
-	owners := []string{m.job.Owner}
+	return d, ok
+}
+
+// sendNext tries once to notify the first recipient of a delivery, and queues whatever remains to be done.
+func (n *Notifier) sendNext(ctx context.Context, c *channel, d *delivery) {
+	to, rest := d.recipients, ""
 	if c.perOwner {
-		owners = strings.Split(m.job.Owner, ",")
+		to, rest, _ = strings.Cut(d.recipients, ",")
 	}
-	for _, owner := range owners {
-		m.to = strings.TrimSpace(owner)
-		if err := c.try(ctx, m); err != nil {
-			n.failed(fmt.Errorf("%s, job %s: %w", c.name, b.JobID, err))
-		}
+	sendCtx, cancel := context.WithTimeout(ctx, sendTimeout)
+	err := c.send(sendCtx, d.notice, strings.TrimSpace(to))
+	cancel()
+	if d.tries++; err != nil && d.tries < sendTries && ctx.Err() == nil {
+		c.addRetrying(1)
+		time.AfterFunc(sendPause<<(d.tries-1), func() {
+			c.addRetrying(-1)
+			n.enqueue(c, d)
+		})
+		return
 	}
-}
-
-func (c *channel) try(ctx context.Context, m *notice) error {
-	for n, pause := 1, sendPause; ; n, pause = n+1, 2*pause {
-		once, cancel := context.WithTimeout(ctx, sendTimeout)
-		err := c.send(once, m)
-		cancel()
-		if err == nil || n == sendTries {
-			return err
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return err
-		}
+	if err != nil {
+		n.failed(fmt.Errorf("%s, job %s: %w", c.name, d.job.Name(), err))
+	}
+	if rest != "" {
+		n.enqueue(c, &delivery{notice: d.notice, recipients: rest})
 	}
 }
 
-func chat(url string) func(context.Context, *notice) error {
-	return func(ctx context.Context, m *notice) error {
+func (c *channel) addRetrying(delta int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.retrying += delta
+}
+
+func chat(url string) func(context.Context, *notice, string) error {
+	return func(ctx context.Context, m *notice, _ string) error {
 		return post(ctx, url, "", map[string]string{"text": m.subject + ": " + m.message})
 	}
 }
 
-func (n *Notifier) sendHTTP(ctx context.Context, m *notice) error {
-	j, c := &m.job, &m.counters
-	return post(ctx, n.cfg.URL, n.cfg.Credentials, map[string]string{"subject": m.subject, "message": m.message,
-		"to": m.to, "job": j.Name, "command": j.Command, "cpus": text(j.CPUs), "mem": text(j.Mem),
-		"softError": strconv.FormatBool(j.SoftError), "errorCount": strconv.Itoa(c.Failures),
-		"errorsSinceLastSuccess": strconv.Itoa(c.InARow), "lastError": timeText(c.LastFailure),
-		"lastSuccess": timeText(c.LastSuccess), "retries": strconv.Itoa(j.Retries),
-		"successCount": strconv.Itoa(c.Successes), "executor": j.Executor, "executorFlags": j.ExecutorFlags,
-		"uris": strings.Join(urisOf(j.fetches()), ",")})
+func (n *Notifier) sendHTTP(ctx context.Context, m *notice, to string) error {
+	fields := maps.Clone(m.details)
+	fields["subject"], fields["message"], fields["to"] = m.subject, m.message, to
+	return post(ctx, n.cfg.URL, n.cfg.Credentials, fields)
 }
 
 func post(ctx context.Context, url, credentials string, fields map[string]string) error {
@@ -188,11 +252,11 @@ func post(ctx context.Context, url, credentials string, fields map[string]string
 	return nil
 }
 
-func (n *Notifier) sendMail(ctx context.Context, m *notice) error {
-	if !strings.Contains(m.to, "@") { // no owner, or the name of a team
+func (n *Notifier) sendMail(ctx context.Context, m *notice, owner string) error {
+	if !strings.Contains(owner, "@") { // no owner, or the name of a team
 		return nil
 	}
-	to, err := mail.ParseAddress(m.to)
+	to, err := mail.ParseAddress(owner)
 	if err != nil {
 		return err
 	}

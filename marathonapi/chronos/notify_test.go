@@ -2,6 +2,7 @@ package chronos
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"net"
 	"net/http"
@@ -86,5 +87,31 @@ func TestChannelThatIsDownHoldsNothingUp(t *testing.T) {
 	n.Publish(slices.Repeat([]core.Event{event(core.RunFailed, core.StateFailed)}, MaxPending+2))
 	if dropped != 2 {
 		t.Errorf("%d are dropped", dropped)
+	}
+}
+
+func TestOneTeamDoesNotDelayOtherNotifications(t *testing.T) {
+	failureOf := func(job, owners string) core.Event {
+		return core.Event{Type: core.RunFailed, Body: &core.JobEvent{Dialect: core.Chronos, JobID: job,
+			Job: &core.Job{Definition: []byte(`{"name":"` + job + `","owner":"` + owners + `"}`)}}}
+	}
+	notified := make(chan string)
+	web := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var body struct{ Job string }
+		if err := json.NewDecoder(r.Body).Decode(&body); err != nil {
+			return
+		}
+		select {
+		case notified <- body.Job:
+		case <-t.Context().Done():
+		}
+	}))
+	t.Cleanup(web.Close)
+	n := NewNotifier(Notifications{URL: web.URL}, func(error) {})
+	n.Publish(slices.Repeat([]core.Event{failureOf("a.noisy", strings.Repeat("x,", 1000))}, MaxPending))
+	n.Publish([]core.Event{failureOf("b.quiet", "y")})
+	go n.Run(t.Context())
+	if got := []string{<-notified, <-notified}; got[1] != "b.quiet" {
+		t.Errorf("the first notifications are about %v, want b.quiet second", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/fair"
 	"stadion/marathonapi/auth"
 )
 
@@ -244,7 +245,7 @@ func (h *Hub) attach(s *stream, term int64, lastID string, hello core.Event) (lo
 	if h.closed {
 		return "", errClosed
 	}
-	if len(h.streams) >= h.cfg.MaxStreams {
+	if !h.hasRoomFor(s.who) {
 		return "", errTooManyStreams
 	}
 	h.enter(term)
@@ -257,6 +258,21 @@ func (h *Hub) attach(s *stream, term int64, lastID string, hello core.Event) (lo
 	}
 	h.wakeAll()
 	return lost, nil
+}
+
+// hasRoomFor reports whether an actor may open another stream. Only operators may use the whole limit.
+func (h *Hub) hasRoomFor(who *auth.Actor) bool {
+	return fair.Admits(h.cfg.MaxStreams, len(h.streams), func() (own int) {
+		if who.IsOperator() {
+			return 0
+		}
+		for s := range h.streams {
+			if s.who != nil && s.who.Name == who.Name {
+				own++
+			}
+		}
+		return own
+	})
 }
 
 // beginning is the id right before the first event that is still there.

@@ -1,0 +1,175 @@
+package fair
+
+import (
+	"container/heap"
+	"slices"
+
+	"stadion/core"
+)
+
+// Queue holds work items that belong to apps or jobs, and starts them in a fair order.
+//
+// Fairness follows the group hierarchy: top-level groups are treated equally, then the members of each group, and so
+// on. A team therefore gains nothing by creating more apps. At each level, the member with the fewest active items goes
+// first, and members with equal counts take turns. The items of one owner start in the order in which they were pushed.
+//
+// The zero value is an empty queue. A Queue is not safe for concurrent use.
+type Queue[T comparable] struct {
+	root  node[T]
+	turns uint64
+}
+
+// node is a group, or a leaf that holds the items of one owner.
+type node[T comparable] struct {
+	parent   *node[T]
+	name     string
+	children map[string]*node[T] // only those with waiting or active items
+	ready    readyHeap[T]        // the children with waiting items
+	index    int                 // position in parent.ready while waiting > 0
+	turn     uint64              // orders nodes with equal active counts
+
+	waiting, active           int // totals of the subtree
+	waitingItems, activeItems []T // oldest first; set in leaves only
+}
+
+// Waiting returns the number of items that have not been started.
+func (q *Queue[T]) Waiting() int { return q.root.waiting }
+
+// Push adds a waiting item for an owner.
+func (q *Queue[T]) Push(owner core.PathID, item T) {
+	leaf := q.leaf(owner)
+	leaf.waitingItems = append(leaf.waitingItems, item)
+	q.adjust(leaf, 1, 0)
+}
+
+// Start returns the item whose turn it is, and counts it as active until Finish is called. It returns false if no item
+// is waiting.
+func (q *Queue[T]) Start() (item T, ok bool) {
+	if q.root.waiting == 0 {
+		return item, false
+	}
+	leaf := &q.root
+	for len(leaf.ready) > 0 {
+		leaf = leaf.ready[0]
+	}
+	item, leaf.waitingItems[0] = leaf.waitingItems[0], item
+	leaf.waitingItems, leaf.activeItems = leaf.waitingItems[1:], append(leaf.activeItems, item)
+	q.adjust(leaf, -1, 1)
+	return item, true
+}
+
+// Finish removes an active item of an owner. It does nothing if the item is not active.
+func (q *Queue[T]) Finish(owner core.PathID, item T) {
+	leaf := q.leaf(owner)
+	before := len(leaf.activeItems)
+	leaf.activeItems = slices.DeleteFunc(leaf.activeItems, func(other T) bool { return other == item })
+	q.adjust(leaf, 0, len(leaf.activeItems)-before)
+}
+
+// Preempt removes and returns the most recently started item of the owner with the largest share of the active items.
+// At least one item must be active.
+func (q *Queue[T]) Preempt() T {
+	leaf := q.largest(func(n *node[T]) int { return n.active })
+	item := removeLast(&leaf.activeItems)
+	q.adjust(leaf, 0, -1)
+	return item
+}
+
+// Evict removes and returns the most recently pushed item of the owner with the largest share of the waiting items. At
+// least one item must be waiting.
+func (q *Queue[T]) Evict() T {
+	leaf := q.largest(func(n *node[T]) int { return n.waiting })
+	item := removeLast(&leaf.waitingItems)
+	q.adjust(leaf, -1, 0)
+	return item
+}
+
+func removeLast[T any](items *[]T) T {
+	last := len(*items) - 1
+	item := (*items)[last]
+	*items = slices.Delete(*items, last, last+1)
+	return item
+}
+
+// leaf returns the leaf of an owner, and creates it if necessary. Leaves have an empty name because an owner's ID can
+// also be the parent of other IDs, as with the jobs "a" and "a.b".
+func (q *Queue[T]) leaf(owner core.PathID) *node[T] {
+	n := &q.root
+	for _, name := range append(owner.Segments(), "") {
+		child := n.children[name]
+		if child == nil {
+			if n.children == nil {
+				n.children = map[string]*node[T]{}
+			}
+			child = &node[T]{parent: n, name: name}
+			n.children[name] = child
+		}
+		n = child
+	}
+	return n
+}
+
+// largest returns the leaf that is reached by following the child with the highest count at each level.
+func (q *Queue[T]) largest(count func(*node[T]) int) *node[T] {
+	n := &q.root
+	for len(n.children) > 0 {
+		var best *node[T]
+		for _, child := range n.children {
+			if best == nil || count(child) > count(best) {
+				best = child
+			}
+		}
+		n = best
+	}
+	return n
+}
+
+// adjust adds to the counts of a leaf and its ancestors, restores their order, and removes nodes that became empty.
+func (q *Queue[T]) adjust(leaf *node[T], waiting, active int) {
+	q.turns++
+	for n := leaf; n != nil; n = n.parent {
+		wasReady := n.waiting > 0
+		n.waiting, n.active = n.waiting+waiting, n.active+active
+		if n.parent == nil {
+			return
+		}
+		if !wasReady || active > 0 {
+			n.turn = q.turns
+		}
+		switch {
+		case wasReady && n.waiting > 0:
+			heap.Fix(&n.parent.ready, n.index)
+		case wasReady:
+			heap.Remove(&n.parent.ready, n.index)
+		case n.waiting > 0:
+			heap.Push(&n.parent.ready, n)
+		}
+		if n.waiting+n.active == 0 {
+			delete(n.parent.children, n.name)
+		}
+	}
+}
+
+// readyHeap implements heap.Interface. The node whose turn it is comes first.
+type readyHeap[T comparable] []*node[T]
+
+func (h readyHeap[T]) Len() int { return len(h) }
+
+func (h readyHeap[T]) Less(i, j int) bool {
+	if h[i].active != h[j].active {
+		return h[i].active < h[j].active
+	}
+	return h[i].turn < h[j].turn
+}
+
+func (h readyHeap[T]) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index, h[j].index = i, j
+}
+
+func (h *readyHeap[T]) Push(x any) {
+	n := x.(*node[T])
+	n.index, *h = len(*h), append(*h, n)
+}
+
+func (h *readyHeap[T]) Pop() any { return removeLast((*[]*node[T])(h)) }
