@@ -43,9 +43,12 @@ const JobsRoot PathID = "/jobs"
 // Path is the id on which rights to the job are asked: /jobs/reports/daily for reports.daily.
 func (k JobKey) Path() PathID { return JobsRoot + k.segments() }
 
-// segments is the name as a path, with what Chronos allows and ids do not made fit.
+// pathCharacters replaces the characters that are valid in the name of a Chronos job but not in a path.
+var pathCharacters = strings.NewReplacer("_", "-", " ", "-", "#", "-")
+
+// segments converts the job's name to a valid path. Different names can have the same path.
 func (k JobKey) segments() PathID {
-	parts := strings.Split(strings.ReplaceAll(strings.ToLower(k.Name()), "_", "-"), ".")
+	parts := strings.Split(pathCharacters.Replace(strings.ToLower(k.Name())), ".")
 	for n, part := range parts {
 		if parts[n] = strings.Trim(part, "-"); parts[n] == "" {
 			parts[n] = "0"
@@ -150,17 +153,17 @@ type Schedule struct {
 	Calendar calendar.Calendar `json:"-"`
 }
 
-// Compile makes the Calendar and brings Cron into its normal form. The error says what is wrong with the timing.
-func (s *Schedule) Compile() error {
-	zone, err := calendar.Zone(s.Zone)
-	if err != nil {
-		return err
-	}
+// Compile builds the Calendar and normalizes Cron. It returns an error if the timing is invalid.
+func (s *Schedule) Compile() (err error) {
+	var zone *time.Location
 	if s.Interval != "" {
-		if s.Zone == "" {
-			zone = nil
+		if s.Zone != "" {
+			zone, _ = calendar.ChronosZone(s.Zone)
 		}
 		s.Calendar, err = calendar.ParseInterval(s.Interval, zone, s.Since.Time())
+		return err
+	}
+	if zone, err = calendar.Zone(s.Zone); err != nil {
 		return err
 	}
 	c, err := calendar.ParseCron(s.Cron, zone)
@@ -168,6 +171,12 @@ func (s *Schedule) Compile() error {
 		s.Calendar, s.Cron = c, c.String()
 	}
 	return err
+}
+
+// HasUnknownZone reports whether the schedule runs in UTC because Chronos does not know the name of its zone.
+func (s *Schedule) HasUnknownZone() bool {
+	_, isKnown := calendar.ChronosZone(s.Zone)
+	return s.Interval != "" && !isKnown
 }
 
 // UnmarshalJSON reads and compiles.
@@ -224,6 +233,10 @@ type JobState struct {
 	Started   uint64 `json:"started,omitempty"`
 	Succeeded uint64 `json:"succeeded,omitempty"`
 }
+
+// IsAheadOf reports whether the schedule has advanced to a time more than a minute after now. That happens only when a
+// leader's clock was wrong.
+func (st *JobState) IsAheadOf(now Timestamp) bool { return st.Decided > now.Add(time.Minute) }
 
 // Skip tells of instants that did not run.
 type Skip struct {

@@ -62,6 +62,7 @@ type Run struct {
 	Parameters     map[string]Value `json:"parameters,omitempty"` // that override those of the definition
 	IdempotencyKey string           `json:"idempotencyKey,omitempty"`
 	Paused         bool             `json:"paused,omitempty"`
+	Stopping       bool             `json:"stopping,omitempty"` // stopped by a user; only cleanup steps still run
 
 	Element *Element `json:"element,omitempty"`
 }

@@ -98,15 +98,24 @@ func getJob(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
 
 func pauseJob(paused bool) jobHandler {
 	return func(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
-		j, err := c.Update(e.Key, func(_ *state.View, j *core.Job) error {
+		ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (machine.JobChange, error) {
+			current, ok := v.Job(e.Key)
+			if !ok {
+				return machine.JobChange{}, machine.ErrNoJob
+			}
+			j := *current.Job
 			j.Paused = paused
-			return nil
+			return machine.JobChange{Put: []*core.Job{&j}, Resume: !paused}, nil
 		})
 		if err != nil {
 			return err
 		}
 		after := *e
-		after.Job, after.State.Decided = j, max(e.State.Decided, c.Now)
+		if stored, ok := c.View.Job(e.Key); ok && !c.Dry {
+			after = *stored
+		} else {
+			after.Job, after.State.Decided = ch.Put[0], c.Now
+		}
 		return c.JSON(http.StatusOK, c.Summary(&after))
 	}
 }

@@ -2,6 +2,8 @@ package calendar
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"sync"
 	"time"
 	_ "time/tzdata" // images without zone files
@@ -72,23 +74,48 @@ var javaZones = map[string]string{"ACT": "Australia/Darwin", "AET": "Australia/S
 	"PRT": "America/Puerto_Rico", "PST": "America/Los_Angeles", "SST": "Pacific/Guadalcanal",
 	"VST": "Asia/Ho_Chi_Minh"}
 
-// Zone finds a time zone by its IANA name, by Java's three letters or by an offset such as GMT+02:00. The empty name
-// is UTC. The zone of the machine has no name: it would differ from leader to leader.
+// Zone returns the time zone with an IANA name, one of Java's three-letter names, or an offset such as +02:00, GMT+8 or
+// UTC-0330. The empty name is UTC. The machine's local zone is rejected because it could differ between leaders.
 func Zone(name string) (*time.Location, error) { return zones.get(name, loadZone) }
+
+// ChronosZone returns the time zone that Chronos uses for a name, following java.util.TimeZone.getTimeZone. It differs
+// from Zone in that an offset must have the prefix GMT. For any other name it returns UTC and false.
+func ChronosZone(name string) (zone *time.Location, isKnown bool) {
+	zone, err := Zone(name)
+	if m := offsetForm.FindStringSubmatch(name); err != nil || m != nil && m[1] != "GMT" || name == "Z" {
+		return time.UTC, false
+	}
+	return zone, true
+}
+
+var offsetForm = regexp.MustCompile(`^(GMT|UTC|UT|)([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?$`)
 
 func loadZone(name string) (*time.Location, error) {
 	if long, ok := javaZones[name]; ok {
 		name = long
 	}
+	if name == "Z" {
+		return time.UTC, nil
+	}
+	if m := offsetForm.FindStringSubmatch(name); m != nil {
+		return time.FixedZone(name, offsetSeconds(m[2], m[3], m[4])), nil
+	}
 	if z, err := time.LoadLocation(name); err == nil && name != "Local" && name != "localtime" {
 		return z, nil
 	}
-	for _, layout := range []string{"Z07:00", "GMT-07:00", "UTC-07:00"} {
-		if t, err := time.Parse(layout, name); err == nil {
-			return time.FixedZone(name, int(offsetAt(t).Seconds())), nil
-		}
-	}
 	return nil, fmt.Errorf("there is no time zone %q: write one like Europe/Berlin", name)
+}
+
+func offsetSeconds(sign, hours, minutes string) int {
+	return number(sign+"1", 1) * (3600*number(hours, 0) + 60*number(minutes, 0))
+}
+
+// number returns the value of a group of digits, or the fallback if the group is absent.
+func number(digits string, fallback int) int {
+	if n, err := strconv.Atoi(digits); err == nil {
+		return n
+	}
+	return fallback
 }
 
 func offsetAt(t time.Time) time.Duration {

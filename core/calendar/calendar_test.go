@@ -181,3 +181,33 @@ func TestCacheIsBounded(t *testing.T) {
 		t.Errorf("%d expressions are kept", n)
 	}
 }
+
+func TestStartsThatChronosAccepts(t *testing.T) {
+	for text, want := range map[string]string{
+		"T05:50Z": "1970-01-01T05:50:00Z", "T05+08": "1970-01-01T05:00:00+08:00", "t5:50z": "1970-01-01T05:50:00Z",
+		"2030": "2030-01-01T00:00:00Z", "2030-02": "2030-02-01T00:00:00Z", "2030-2-3TZ": "2030-02-03T00:00:00Z",
+		"2030-02-03-05:00": "2030-02-03T00:00:00-05:00", "2030-034T05.5": "2030-02-03T05:30:00Z",
+		"2030-W05-7T01:02:03,057-0330": "2030-02-03T01:02:03.057-03:30", "2030-W01": "2029-12-31T00:00:00Z",
+	} {
+		if got, err := parseStart(text); err != nil || got.Format(time.RFC3339Nano) != want {
+			t.Errorf("parseStart(%q) = %v, %v; want %s", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"T", "TZ", "2030-02-30", "2030-13", "2030-366", "2030-W53", "T24", "2030-02-03 05:00"} {
+		if got, err := parseStart(text); err == nil {
+			t.Errorf("parseStart(%q) = %v, want an error", text, got)
+		}
+	}
+}
+
+func TestZonesOfChronos(t *testing.T) {
+	winter := time.Date(2030, time.January, 1, 0, 0, 0, 0, time.UTC)
+	for name, want := range map[string]string{"GMT+8": "+08:00", "GMT-0330": "-03:30", "GMT+5:45": "+05:45",
+		"GMT+530": "+05:30", "Etc/GMT+8": "-08:00", "PST": "-08:00", "CEST": "+00:00", "null": "+00:00",
+		"UTC+8": "+00:00", "+08:00": "+00:00", "GMT+24": "+00:00"} {
+		zone, isKnown := ChronosZone(name)
+		if got := winter.In(zone).Format("-07:00"); got != want || isKnown != (want != "+00:00") {
+			t.Errorf("ChronosZone(%q) has the offset %s and is known: %t; want %s", name, got, isKnown, want)
+		}
+	}
+}

@@ -27,7 +27,7 @@ var periodForm = regexp.MustCompile(
 
 // ParsePeriod reads a duration such as P1DT12H, of at most 200 years. P alone is zero.
 func ParsePeriod(text string) (Period, error) {
-	m := periodForm.FindStringSubmatch(strings.ToUpper(text))
+	m := periodForm.FindStringSubmatch(strings.ReplaceAll(strings.ToUpper(text), ",", "."))
 	if m == nil {
 		return Period{}, fmt.Errorf("%q is no duration like PT30M or P1D", text)
 	}
@@ -59,7 +59,7 @@ type Interval struct {
 	period Period
 }
 
-var intervalForm = regexp.MustCompile(`^R(\d{0,9})/([^/]*)/([^/]*)$`)
+var intervalForm = regexp.MustCompile(`^R(\d{0,18})/([^/]*)/([^/]*)$`)
 
 // ParseInterval reads a repeating interval. With a zone the fields of its start are a time on that zone's wall clock,
 // whatever offset they name; nil leaves them their offset. An empty start stands for now.
@@ -94,17 +94,6 @@ func ParseInterval(text string, zone *time.Location, now time.Time) (*Interval, 
 		return nil, fmt.Errorf("the start must lie in the years 0 to %d, in UTC", lastYear)
 	}
 	return i, nil
-}
-
-func parseStart(text string) (time.Time, error) {
-	for _, clock := range []string{"T15:04:05", "T15:04", "T15", ""} {
-		for _, offset := range []string{"Z07:00", "Z0700", "Z07", ""} {
-			if t, err := time.ParseInLocation("2006-1-2"+clock+offset, text, time.UTC); err == nil {
-				return t.Truncate(time.Millisecond), nil
-			}
-		}
-	}
-	return time.Time{}, fmt.Errorf("%q is no start like 2030-01-05T07:00:00Z", text)
 }
 
 // onWallClock is when a zone's clock shows the fields of wall: the first time of two, and after a gap as much later.

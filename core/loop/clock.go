@@ -4,11 +4,19 @@ import (
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"stadion/core"
 )
 
 // slewShare bounds how fast the clock follows the wall clock: a twentieth of the time that has passed.
 const slewShare = 20
+
+// maxSkew is the difference from the wall clock above which a warning is logged, once per skewWarningInterval.
+const (
+	maxSkew             = 30 * time.Second
+	skewWarningInterval = 10 * time.Minute
+)
 
 // slewedClock is a clock that starts at wall time, runs with the monotonic clock and approaches the wall clock slowly.
 // A step of the wall clock therefore fires no timer early and holds none back (F4).
@@ -18,13 +26,16 @@ type slewedClock struct {
 	mono func() time.Duration
 	at   time.Time
 	last time.Duration
+
+	log      *zap.Logger
+	warnedAt time.Duration // monotonic time of the last warning about skew
 }
 
-// SystemClock is the clock of a real loop.
-func SystemClock() Clock {
+// SystemClock returns the clock of a real loop. It logs a warning while it is far from the wall clock.
+func SystemClock(log *zap.Logger) Clock {
 	start := time.Now()
 	return &slewedClock{wall: func() time.Time { return time.Now().Round(0) },
-		mono: func() time.Duration { return time.Since(start) }, at: start.Round(0)}
+		mono: func() time.Duration { return time.Since(start) }, at: start.Round(0), log: log}
 }
 
 // Now never goes back.
@@ -36,7 +47,13 @@ func (c *slewedClock) Now() core.Timestamp {
 	c.last = m
 	c.at = c.at.Add(passed)
 	bound := passed / slewShare
-	c.at = c.at.Add(min(max(c.wall().Sub(c.at), -bound), bound))
+	skew := c.wall().Sub(c.at)
+	c.at = c.at.Add(min(max(skew, -bound), bound))
+	if skew.Abs() > maxSkew && (c.warnedAt == 0 || m-c.warnedAt >= skewWarningInterval) {
+		c.warnedAt = m
+		c.log.Warn("clock skew: the system clock was stepped and the scheduler follows it only gradually; "+
+			"if the system clock is correct, restart this server", zap.Duration("skew", skew))
+	}
 	return core.At(c.at)
 }
 

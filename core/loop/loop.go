@@ -132,11 +132,11 @@ type command struct {
 
 // New makes a loop whose first snapshot is the loaded state. MaxRows must be positive.
 func New(cfg Config) *Loop {
-	if cfg.Clock == nil {
-		cfg.Clock = SystemClock()
-	}
 	if cfg.Log == nil {
 		cfg.Log = zap.NewNop()
+	}
+	if cfg.Clock == nil {
+		cfg.Clock = SystemClock(cfg.Log)
 	}
 	if cfg.Meter == nil {
 		cfg.Meter = noMeter{}

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/core/state"
@@ -546,7 +549,9 @@ func TestPlannedEndFlushes(t *testing.T) { // F6
 func TestSteadyClock(t *testing.T) { // F4
 	wall, mono := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), time.Duration(0)
 	begin := wall
-	c := &slewedClock{wall: func() time.Time { return wall }, mono: func() time.Duration { return mono }, at: wall}
+	sink, warnings := observer.New(zap.WarnLevel)
+	c := &slewedClock{wall: func() time.Time { return wall }, mono: func() time.Duration { return mono }, at: wall,
+		log: zap.New(sink)}
 	pass := func(d, step time.Duration) time.Duration {
 		wall, mono = wall.Add(d+step), mono+d
 		return c.Now().Time().Sub(begin)
@@ -558,6 +563,9 @@ func TestSteadyClock(t *testing.T) { // F4
 		t.Errorf("after a step of +1 h: %v, want 2.05 s", got)
 	}
 	last := pass(time.Second, -2*time.Hour)
+	if warnings.Len() != 1 {
+		t.Errorf("two steps within a second logged %d warnings, want 1", warnings.Len())
+	}
 	if last != 3*time.Second {
 		t.Errorf("after a step of -2 h: %v, want 3 s", last)
 	}

@@ -72,12 +72,21 @@ func (w *jobWork) tick() uint64 {
 func (m *Machine) beginJobs() {
 	m.jobs.oldest = newTimers()
 	var stateless []core.JobKey
+	var ahead *state.JobEntry
 	for e := range m.st.Jobs("") {
 		m.jobs.clock = max(m.jobs.clock, e.State.Started, e.State.Succeeded)
 		m.jobs.jobs.add(e.Key)
 		if e.State.Started == 0 {
 			stateless = append(stateless, e.Key)
 		}
+		if e.State.IsAheadOf(m.now) && (ahead == nil || e.State.Decided > ahead.State.Decided) {
+			ahead = e
+		}
+	}
+	if ahead != nil {
+		m.log(true, ahead.Key.Path(), "clock skew: the schedule of job %s has advanced to %s, but this server's time is "+
+			"%s, and other jobs may be affected. Check the servers' clocks. If this one is correct, run "+
+			`"stadion job resume" for each affected job`, ahead.Key, ahead.State.Decided, m.now)
 	}
 	for _, key := range stateless { // the row cannot be read, so what is past may have run (F14)
 		m.st.PutJobState(key, core.JobState{Decided: m.now, Started: m.jobs.tick()})
@@ -142,7 +151,7 @@ func (m *Machine) updateJobState(key core.JobKey, change func(*core.JobState)) {
 // busy is why a job may not start by itself now; empty when it may.
 func (m *Machine) busy(e *state.JobEntry) string {
 	switch {
-	case e.Forbid && len(e.Live) > 0:
+	case e.Forbid && e.BlockingRun() != nil:
 		return core.SkipConcurrency
 	case len(e.Live) >= m.cfg.Jobs.MaxRuns:
 		return core.SkipLimit

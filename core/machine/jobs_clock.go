@@ -124,3 +124,23 @@ func (m *Machine) retrigger(old, j *core.Job, st *core.JobState, late bool) {
 	}
 	st.Decided = max(st.Decided, from)
 }
+
+// rewindSchedule repairs a job whose schedule was advanced by a leader with a wrong clock, and reports whether it did.
+// It does so only when a user resumes the job or changes its timing. The scheduler cannot know which of two clocks was
+// right, and rewinding by itself could run a scheduled time twice.
+func (m *Machine) rewindSchedule(old, j *core.Job, st *core.JobState, resume bool) bool {
+	if j.Schedule == nil || !st.IsAheadOf(m.now) {
+		return false
+	}
+	isRetimed := old.Schedule == nil || old.Schedule.Timing != j.Schedule.Timing
+	if isResumed := resume || old.Paused && !j.Paused; !isResumed && !isRetimed {
+		return false
+	}
+	st.Decided = m.now
+	if s := *j.Schedule; s.Since > m.now { // an interval without a start was anchored by the wrong clock
+		if s.Since = m.now; s.Compile() == nil {
+			j.Schedule = &s
+		}
+	}
+	return true
+}

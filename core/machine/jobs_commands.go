@@ -25,6 +25,7 @@ type JobChange struct {
 	Put      []*core.Job      // their stamps are ignored
 	Remove   *core.Job        // its runs are stopped
 	Counters core.JobCounters // with which new jobs begin (J-54)
+	Resume   bool             // a user resumes the jobs in Put, whether or not they were paused
 }
 
 // StartRun starts a run by hand. Result: the *core.Run; nil when Chronos' rules drop it (J-67).
@@ -37,7 +38,8 @@ type StartRun struct {
 	UnlessBusy     bool   // not of a paused job, beside a run that waits, or against Forbid
 }
 
-// StopRun stops a run, or without an id all of a job. Result: the last *core.Run that was stopped.
+// StopRun stops a run, or all runs of a job if ID is empty. The run of a workflow first runs its cleanup steps, unless
+// it is stopped a second time. Result: the last *core.Run that was stopped.
 type StopRun struct {
 	Job core.JobKey
 	ID  string
@@ -107,7 +109,9 @@ func (m *Machine) putJob(j core.Job, ch *JobChange) {
 		m.fire(j.Key) // what is due belongs to the old definition
 		kind, old, st = core.JobUpdated, e.Job, m.job(j.Key).State
 	}
-	if j.Created, j.Version = old.Created, old.Version; reflect.DeepEqual(&j, old) {
+	j.Created, j.Version = old.Created, old.Version
+	rewound := m.rewindSchedule(old, &j, &st, ch.Resume)
+	if !rewound && reflect.DeepEqual(&j, old) {
 		return
 	}
 	j.Version = max(m.now, old.Version+1)
@@ -173,7 +177,7 @@ func (c StopRun) apply(m *Machine) (any, error) {
 	var stopped *core.Run
 	for _, r := range e.Active() {
 		if r.ID == cmp.Or(c.ID, r.ID) {
-			stopped = m.endRun(*r, core.StateStopped, "stopped by a user")
+			stopped = m.stopRun(*r)
 		}
 	}
 	if stopped == nil && c.ID != "" {

@@ -226,11 +226,23 @@ func (m *Machine) launchEnded(i *core.Instance) {
 	case t.Async && (finished || r.Reported != nil):
 		r.Awaiting = true
 		m.putRun(r)
+		m.abandonUnreportedRuns(r.Job)
+		m.jobs.jobs.add(r.Job) // the run no longer blocks the next one
 	case finished:
 		m.endRun(r, core.StateSucceeded, "")
 	default:
 		lost := conditionOf(offers.StatusUpdate{State: a.State}).Lost() && !forgotten(i.Tasks[0].Status)
 		m.attemptFailed(r, t, cmp.Or(a.Message, a.State), lost)
+	}
+}
+
+// abandonUnreportedRuns stops the oldest runs of an asynchronous job that still wait for a report, so that a command
+// that never reports does not use up the job's limit on live runs.
+func (m *Machine) abandonUnreportedRuns(key core.JobKey) {
+	waiting := slices.DeleteFunc(m.job(key).Active(), func(r *core.Run) bool { return !r.Awaiting || r.Reported != nil })
+	slices.SortStableFunc(waiting, func(a, b *core.Run) int { return cmp.Compare(a.Created, b.Created) })
+	for _, r := range waiting[:max(0, len(waiting)-max(1, m.cfg.Jobs.MaxRuns/2))] {
+		m.endRun(*r, core.StateStopped, "its task never reported a result")
 	}
 }
 
@@ -291,11 +303,11 @@ func (m *Machine) endRun(r core.Run, result core.RunState, why string) *core.Run
 	}
 	workflow := r.Element == nil && r.Job.Dialect() == core.Workflows
 	if workflow {
-		m.stopSteps(&r, why)
+		m.stopSteps(&r, why, nil)
 	}
 	r.Ending = m.hasTasks(&r)
 	r.Ended, r.Result, r.Message = max(m.now, r.Created), result, why
-	r.Instance, r.RetryAt, r.Awaiting, r.Paused = "", 0, false, false
+	r.Instance, r.RetryAt, r.Awaiting, r.Paused, r.Stopping = "", 0, false, false, false
 	ended := m.putRun(r)
 	if r.Element != nil {
 		m.elementEnded(ended)

@@ -122,12 +122,13 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 		free -= m.st.Step(r, step.ID).Underway()
 	}
 	m.budget.Spend(len(w.Steps))
+	mayOpen := !r.Paused && !(r.Stopping && m.isKillingElements(r))
 	done, failed, why := true, []string(nil), ""
 	for n := range w.Steps {
 		step := &w.Steps[n]
 		old := m.st.Step(r, step.ID)
 		s := *old
-		if s.State == core.StateWaiting && !r.Paused {
+		if s.State == core.StateWaiting && mayOpen {
 			m.openStep(w, r, step, &s)
 		}
 		if s.State == core.StateRunning && !r.Paused {
@@ -147,9 +148,16 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 			}
 		}
 	}
-	if done && len(failed) > 0 {
-		m.endRun(*r, core.StateFailed, "failed steps: "+strings.Join(failed, ", ")+why)
-	} else if done {
+	failures := "failed steps: " + strings.Join(failed, ", ") + why
+	switch {
+	case !done:
+	case r.Stopping && len(failed) > 0:
+		m.endRun(*r, core.StateStopped, stoppedByUser+"; "+failures)
+	case r.Stopping:
+		m.endRun(*r, core.StateStopped, stoppedByUser)
+	case len(failed) > 0:
+		m.endRun(*r, core.StateFailed, failures)
+	default:
 		m.endRun(*r, core.StateSucceeded, "")
 	}
 }
@@ -173,7 +181,7 @@ func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState 
 	switch t := step.Trigger; {
 	case len(step.After) == 0, t == core.AnyFailed && failed > 0, t == core.AnySucceeded && succeeded > 0:
 		return core.StateRunning
-	case succeeded+failed+n[core.StateSkipped] < len(step.After):
+	case succeeded+failed+n[core.StateSkipped]+n[core.StateStopped] < len(step.After):
 		return core.StateWaiting
 	case t == core.AllDone:
 		return core.StateRunning
@@ -302,7 +310,7 @@ func (m *Machine) elementEnded(element *core.Run) {
 	m.jobs.runs.add(r.Path())
 }
 
-// closeStep ends a step whose elements have ended, and gathers the outputs of those that succeeded.
+// closeStep sets the result and the outputs of a step whose elements have all ended.
 func (m *Machine) closeStep(step *core.WorkflowStep, s *core.StepRun) {
 	bearable := step.MaxFailures
 	if bearable < 1 {
@@ -311,11 +319,18 @@ func (m *Machine) closeStep(step *core.WorkflowStep, s *core.StepRun) {
 	if s.State = core.StateSucceeded; float64(s.Failed) > bearable {
 		s.State = core.StateFailed
 	}
+	m.collectOutputs(step, s)
+}
+
+// collectOutputs sets the outputs of an ended step. A step that succeeded passes on the outputs of its successful
+// elements. Any other step passes on all that its elements reported, because failure handlers and cleanups need them.
+func (m *Machine) collectOutputs(step *core.WorkflowStep, s *core.StepRun) {
+	succeeded := s.State == core.StateSucceeded
 	m.budget.Spend(s.Total / viewedAtOnce)
 	lists, size := map[string][]core.Value{}, 0
 	for element := range m.st.Elements(s) {
 		for name, v := range element.Element.Outputs {
-			if name != core.ProgressOutput && element.Result == core.StateSucceeded {
+			if name != core.ProgressOutput && (element.Result == core.StateSucceeded || !succeeded) {
 				lists[name], size = append(lists[name], v), size+len(name)+len(v.Raw)
 			}
 		}
@@ -325,7 +340,7 @@ func (m *Machine) closeStep(step *core.WorkflowStep, s *core.StepRun) {
 		}
 	}
 	for name, list := range lists {
-		if len(list) < s.Succeeded { // a condition on it would pass over the elements that said nothing
+		if succeeded && len(list) < s.Succeeded { // a condition on it would pass over the elements that said nothing
 			continue
 		}
 		if s.Outputs == nil {
@@ -344,19 +359,4 @@ func listOf(values []core.Value) core.Value {
 	}
 	list.Raw[len(list.Raw)-1] = ']'
 	return list
-}
-
-// stopSteps ends what has not ended of the run of a workflow.
-func (m *Machine) stopSteps(r *core.Run, why string) {
-	for _, element := range slices.Collect(m.st.LiveRunsBelow(r.Path())) {
-		if element.Ended == 0 {
-			m.endRun(*element, core.StateStopped, why)
-		}
-	}
-	for _, step := range m.job(r.Job).At(r.Version).Workflow.Steps {
-		if s := *m.st.Step(r, step.ID); !s.Done() {
-			s.State = core.StateStopped
-			m.moveStep(r, s)
-		}
-	}
 }

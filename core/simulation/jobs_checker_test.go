@@ -111,7 +111,9 @@ func (c *jobChecker) changed(j *judgedJob, at core.Timestamp, to *core.Job) {
 		j.started = c.order
 	}
 	if to.Schedule != nil && (anew || to.Schedule.Timing != j.Schedule.Timing) {
-		j.decided = max(j.decided, at)
+		if j.decided < at || j.decided > at+60_000 { // a user's change repairs the effect of a clock that was ahead
+			j.decided = at
+		}
 	}
 	if j.Key == "" && to.Key == parentJob { // Chronos runs the last instant of a new job at once
 		j.decided = c.next(to.Schedule, at-intervalMs) - 1

@@ -79,9 +79,21 @@ func (v *View) Job(key core.JobKey) (*JobEntry, bool) { return v.jobs.entries.Ge
 // Jobs iterates over the jobs of a dialect, or with "" of all, in order of their keys.
 func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] { return values(&v.jobs.entries, string(d)) }
 
+// BlockingRun returns a run that keeps the job from starting if it forbids concurrent runs, or nil. A run that only
+// waits for the report of an asynchronous task does not block: Chronos 2 keeps to the schedule in that case.
+func (e *JobEntry) BlockingRun() *core.Run {
+	if n := slices.IndexFunc(e.Live, func(r *core.Run) bool { return !r.Awaiting }); n >= 0 {
+		return e.Live[n]
+	}
+	return nil
+}
+
+// childKey returns a key of the index of children. The separator is a character that no job name contains.
+func childKey(parent, child core.JobKey) string { return string(parent + "\n" + child) }
+
 // Children are the jobs that depend on one, in order of their keys.
 func (v *View) Children(parent core.JobKey) []core.JobKey {
-	return slices.Collect(values(&v.jobs.children, string(parent)+" "))
+	return slices.Collect(values(&v.jobs.children, childKey(parent, "")))
 }
 
 // MissingParents are those that keep a dependent job from starting: their latest run has not succeeded since its last

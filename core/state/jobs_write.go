@@ -49,14 +49,14 @@ func (e *JobEntry) needs(j *core.Job) bool {
 func (s *State) link(j *core.Job) {
 	s.jobs.named.Set(string(j.Key.Path())+" "+string(j.Key), j.Key)
 	for _, p := range j.Parents {
-		s.jobs.children.Set(string(p+" "+j.Key), j.Key)
+		s.jobs.children.Set(childKey(p, j.Key), j.Key)
 	}
 }
 
 func (s *State) unlink(j *core.Job) {
 	s.jobs.named.Delete(string(j.Key.Path()) + " " + string(j.Key))
 	for _, p := range j.Parents {
-		s.jobs.children.Delete(string(p + " " + j.Key))
+		s.jobs.children.Delete(childKey(p, j.Key))
 	}
 }
 

@@ -36,7 +36,24 @@ type job struct {
 	standing
 }
 
-var nameForm = regexp.MustCompile(`^[\w.-]+$`)
+// The names that each version of Chronos accepts. Chronos 2 also accepts tabs and line breaks, which Stadion does not.
+var (
+	chronos2Name = regexp.MustCompile(`^[\w .#-]+$`)
+	chronos3Name = regexp.MustCompile(`^[\w.-]+$`)
+)
+
+// isChronos3 reports whether a request uses the routes of Chronos 3.
+func isChronos3(c *dialect.Call) bool { return strings.HasPrefix(c.Request.URL.Path, "/v1/") }
+
+// isValidName reports whether the version of Chronos that a request addresses accepts a name. A client of Chronos 3 may
+// also update a job that was created with a name of Chronos 2.
+func isValidName(c *dialect.Call, name string) bool {
+	key, form := core.Chronos.Key(name), chronos2Name
+	if _, exists := c.View.Job(key); isChronos3(c) && !(exists && c.May(auth.View, key)) {
+		form = chronos3Name
+	}
+	return form.MatchString(name) && strings.Trim(name, ". ") != ""
+}
 
 // ownPaths turns the paths of an app into those of a job.
 var ownPaths = strings.NewReplacer("/env", "/environmentVariables")
@@ -92,8 +109,11 @@ func withParents(list []core.JobKey, more ...core.JobKey) []core.JobKey {
 // put creates or replaces a job, to which trigger gives its schedule or its parents.
 func (cfg *Config) put(c *dialect.Call, in *job, trigger func(*state.View, core.Timestamp, *core.Job) error) error {
 	key := core.Chronos.Key(in.Name)
+	if isChronos3(c) {
+		in.Async = nil // Chronos 3 has no asynchronous jobs and ignores the field
+	}
 	switch {
-	case !nameForm.MatchString(in.Name) || strings.Trim(in.Name, ".") == "":
+	case !isValidName(c, in.Name):
 		return badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
 	case !c.May(auth.Create|auth.Update, key):
 		return dialect.ErrForbidden

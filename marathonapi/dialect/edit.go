@@ -52,7 +52,12 @@ func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) e
 	return ch.Put[0], nil
 }
 
+// mayChange reports whether the client has the permissions for a change. A deletion also rewrites the jobs that depend
+// on the deleted one. That needs no permission, or anyone who may view a job could prevent its deletion.
 func (c *Call) mayChange(v *state.View, ch machine.JobChange) bool {
+	if ch.Remove != nil {
+		return c.May(auth.Delete, ch.Remove.Key)
+	}
 	for _, j := range ch.Put {
 		right := auth.Create
 		if _, exists := v.Job(j.Key); exists {
@@ -62,7 +67,7 @@ func (c *Call) mayChange(v *state.View, ch machine.JobChange) bool {
 			return false
 		}
 	}
-	return ch.Remove == nil || c.May(auth.Delete, ch.Remove.Key)
+	return true
 }
 
 func writeDown(record *auth.AuditRecord, before *state.View, ch machine.JobChange) {

@@ -89,6 +89,28 @@ func TestRightsOnJobs(t *testing.T) {
 	})
 }
 
+func TestViewerCannotPreventTheDeletionOfAJob(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules")
+	if err := os.WriteFile(file, []byte("alice * /jobs/a\nalice view /jobs\nbob * /jobs/b\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := newRig(t)
+	rules, err := auth.ReadRules(file)
+	r.check(err)
+	r.actor = rules.Of("bob")
+	r.chronos("b.parent", never)
+	r.create("b.parent", "", "")
+	r.actor = rules.Of("alice")
+	r.chronos("a.child", `,"parents":["b.parent"]`)
+	r.create("a.child", `,"dependencies":[{"id":"b.parent"}]`, "")
+	r.actor = rules.Of("bob")
+	r.must(204, "DELETE /scheduler/job/b.parent", "")
+	r.must(200, "DELETE /v1/jobs/b.parent", "")
+	r.actor = rules.Of("alice")
+	r.shows("/v2/jobs/metronome/a.child", "[paused,parents.0]", "[true]")
+	r.shows("/v1/jobs/a.child", "dependencies.0", "")
+}
+
 func TestDryRunsChangeNothing(t *testing.T) {
 	eachRoute(t, func(r *rig, request, body string) {
 		before := r.writes

@@ -19,7 +19,7 @@ func (r *rig) chronos(name, fields string) {
 	if strings.Contains(fields, "parents") {
 		path = "dependency"
 	}
-	r.must(204, "POST /v1/scheduler/"+path, `{"name":"`+name+`","command":"work"`+fields+`}`)
+	r.must(204, "POST /scheduler/"+path, `{"name":"`+name+`","command":"work"`+fields+`}`)
 }
 
 // TestFiniteSchedule: one late run, then exactly the rest (J-59), however often a tool sends the job again.
@@ -153,6 +153,54 @@ func TestTasksThatReport(t *testing.T) {
 	r.must(204, "PUT /scheduler/task/"+second.TaskID, `{"statusCode":0}`)
 	r.tell("FINISHED", second)
 	r.shows("/scheduler/job/stat/a", "taskStatHistory.#.[status,numElementsProcessed]", `[["Success",5],["Fail"]]`)
+}
+
+func TestAsyncJobThatNeverReportsKeepsItsSchedule(t *testing.T) {
+	r := newRig(t, func(c *machine.JobConfig) { c.MaxRuns = 4 })
+	r.chronos("a", `,"async":true,"schedule":"R//PT1M"`)
+	var tasks []string
+	for range 10 {
+		tasks = append(tasks, r.finish("FINISHED").TaskID)
+		r.wait(59 * time.Second)
+	}
+	r.must(400, "PUT /scheduler/task/"+tasks[0], `{"statusCode":0}`)
+	r.must(204, "PUT /scheduler/task/"+tasks[8], `{"statusCode":0}`)
+	r.shows("/scheduler/job/a", "[successCount,errorCount]", "[1,0]")
+}
+
+func TestChronos3IgnoresAsync(t *testing.T) {
+	r := newRig(t)
+	r.must(204, "POST /v1/scheduler/iso8601", `{"name":"a","command":"work","async":true}`)
+	r.finish("FINISHED")
+	r.shows("/v1/scheduler/job/a", "[successCount,async]", "[1]")
+}
+
+func TestNamesOfChronos2(t *testing.T) {
+	r := newRig(t)
+	const named = `{"name":"a #1","command":"work"` + never + `}`
+	r.must(400, "POST /v1/scheduler/iso8601", named)
+	r.must(204, "POST /scheduler/iso8601", named)
+	r.must(204, "POST /v1/scheduler/iso8601", named)
+	r.chronos("a", never)
+	r.chronos("child", `,"parents":["a #1"]`)
+	r.failOver(time.Second)
+	r.shows("/v2/jobs/chronos/a", "children.#", "")
+	r.must(204, "DELETE /scheduler/job/a", "")
+	r.must(204, "PUT /scheduler/job/a%20%231", "")
+	r.equal(r.finish("FINISHED").Name, "ChronosTask:a #1")
+	r.equal(r.finish("FINISHED").Name, "ChronosTask:child")
+}
+
+func TestZonesAndStartsOfChronos(t *testing.T) {
+	for fields, want := range map[string]string{
+		`"R/2090-01-01T09:00:00Z/P1D","scheduleTimeZone":"GMT+8"`: "2090-01-01T01:00:00.000Z",
+		`"R/2090-01-01T09:00:00Z/P1D","scheduleTimeZone":"CEST"`:  `does not know the time zone \"CEST\"`,
+		`"R/T05:50Z/PT24H"`: "2024-01-06T05:50:00.000Z",
+	} {
+		r := newRig(t)
+		r.chronos("a", `,"schedule":`+fields)
+		r.holds(r.must(200, "GET /scheduler/job/a/explain", ""), want)
+	}
 }
 
 // TestDeletedParents is J-55.

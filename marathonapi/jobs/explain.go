@@ -26,6 +26,9 @@ func (r *Reader) Explain(e *state.JobEntry) Explanation {
 	if n := slices.IndexFunc(x.Runs, func(run Run) bool { return run.WaitsFor != "" }); n >= 0 {
 		x.Text = fmt.Sprintf("Run %s: %s. %s", x.Runs[n].ID, strings.TrimSuffix(x.Runs[n].WaitsFor, "."), x.Text)
 	}
+	if s := e.Schedule; s != nil && s.HasUnknownZone() {
+		x.Text += fmt.Sprintf(" Chronos does not know the time zone %q, so the schedule uses UTC.", s.Zone)
+	}
 	if s := x.LastSkip; s != nil {
 		x.Text += fmt.Sprintf(" It last left out the run of %s: %s.", s.Last, skipTexts[s.Reason])
 	}
@@ -46,8 +49,11 @@ func (r *Reader) nextStart(e *state.JobEntry) string {
 		return "Its schedule has no further time."
 	case e.Paused:
 		return "It is paused: it does not start by itself."
-	case e.Schedule != nil && e.Forbid && len(e.Live) > 0:
-		return fmt.Sprintf("It starts next at %s, if run %s has ended.", nextRun(e), e.Live[0].ID)
+	case e.Schedule != nil && e.State.IsAheadOf(r.Now):
+		return fmt.Sprintf("It does not start before %s, because an earlier leader's clock was ahead. "+
+			"Resume the job to schedule it from the current time.", nextRun(e))
+	case e.Schedule != nil && e.Forbid && e.BlockingRun() != nil:
+		return fmt.Sprintf("It starts next at %s, if run %s has ended.", nextRun(e), e.BlockingRun().ID)
 	case e.Schedule != nil:
 		return fmt.Sprintf("It starts next at %s.", nextRun(e))
 	case len(missing) > 0:
@@ -63,6 +69,8 @@ func (r *Reader) waitsFor(run *core.Run) string {
 	switch i := r.View.InstanceOfRun(run); {
 	case run.Ending:
 		return "a task of it is still being killed"
+	case run.Stopping:
+		return "it was stopped and waits for its cleanup steps"
 	case run.Awaiting:
 		return "its task has ended and has not reported its result"
 	case i == nil && run.RetryAt != 0:

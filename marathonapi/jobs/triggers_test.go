@@ -74,6 +74,33 @@ func TestPausedJobDoesNotCatchUp(t *testing.T) {
 	r.launch(1)
 }
 
+func TestJobRecoversFromAClockThatWasAhead(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for name, repair := range map[string]func(*rig){
+		"resume": func(r *rig) { r.must(200, "POST /v2/jobs/metronome/a/resume", "") },
+		"disable and enable": func(r *rig) {
+			r.must(200, "PUT /v1/jobs/a/schedules/s1", `{"id":"s1","cron":"* * * * *","enabled":false}`)
+			r.must(200, "PUT /v1/jobs/a/schedules/s1", `{"id":"s1","cron":"* * * * *"}`)
+		},
+		"new schedule": func(r *rig) { r.must(200, "PUT /v1/jobs/a/schedules/s1", `{"id":"s1","cron":"0-30 * * * *"}`) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.create("a", eachMinute(""), "")
+			r.failOver(year)
+			r.finish("FINISHED")
+			r.failOver(-year)
+			r.must(200, "PUT /v1/jobs/a", job("a", `,"description":"not a repair"`, ""))
+			r.wait(time.Minute)
+			r.launch(0)
+			r.holds(r.must(200, "GET /v1/jobs/a/explain", ""), "clock was ahead")
+			repair(r)
+			r.wait(time.Minute)
+			r.equal(env(r.finish("FINISHED"), "STADION_SCHEDULED_AT"), "2024-01-05T07:02:00.000Z")
+		})
+	}
+}
+
 // TestScheduleThatIsOver is J-23.
 func TestScheduleThatIsOver(t *testing.T) {
 	r := newRig(t)

@@ -141,6 +141,51 @@ func TestPauseStopAndDeleteARun(t *testing.T) {
 	r.equal(r.snap.JobTotals(), "{0 0 0 0}")
 }
 
+// flowWithCleanup starts a workflow that creates something, works on it and tears it down. It returns the path of the
+// run and the running task of the step "work".
+func (r *rig) flowWithCleanup() (string, *offers.TaskInfo) {
+	run := r.flow("", step("create", ""), step("work", `,"after":["create"]`), step("publish", `,"after":["work"]`),
+		step("teardown", `,"after":["publish"],"trigger":"allDone"`))
+	r.finish("FINISHED")
+	work := r.launch(1)[0]
+	r.output(204, work, `{"vm":"vm-7"}`)
+	return run, work
+}
+
+func TestStoppedRunCleansUp(t *testing.T) {
+	r := newRig(t)
+	run, work := r.flowWithCleanup()
+	r.must(200, "POST "+run+"/actions/pause", "")
+	r.must(200, "POST "+run+"/actions/stop", "")
+	r.launch(0) // the cleanup waits until the killed task has exited
+	r.failOver(time.Second)
+	r.tell("KILLED", work)
+	r.equal(env(r.finish("FINISHED"), "STADION_STEP", "OUTPUT_work_vm"), "teardown vm-7")
+	r.shows(run, "[state,steps.#.state]", `["STOPPED",["SUCCEEDED","STOPPED","STOPPED","SUCCEEDED"]]`)
+}
+
+func TestSecondStopKillsTheCleanup(t *testing.T) {
+	r := newRig(t)
+	run, work := r.flowWithCleanup()
+	r.must(200, "POST "+run+"/actions/stop", "")
+	r.tell("KILLED", work)
+	teardown := r.launch(1)[0]
+	r.must(200, "POST "+run+"/actions/stop", "")
+	r.holds(r.killed, teardown.TaskID)
+	r.shows(run, "[state,steps.3.state]", `["STOPPED","STOPPED"]`)
+}
+
+func TestFailureHandlerReceivesOutputsOfTheFailedStep(t *testing.T) {
+	for fields, want := range map[string]string{"": "quota", `,"forEach":"l"`: `["quota"]`} {
+		r := newRig(t)
+		r.flow(`,"parameters":{"l":[1]}`, step("work", fields), step("alarm", `,"after":["work"],"trigger":"anyFailed"`))
+		work := r.launch(1)[0]
+		r.output(204, work, `{"why":"quota"}`)
+		r.tell("FAILED", work)
+		r.equal(env(r.finish("FINISHED"), "OUTPUT_work_why"), want)
+	}
+}
+
 func TestBackfill(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST /v1/workflows", workflow(`,"parameters":{"p":1}`, step("a", "")))

@@ -118,7 +118,9 @@ const paramStop = "stopCurrentJobRuns"
 // DeleteQuery are the parameters of Delete.
 var DeleteQuery = append([]string{paramStop}, dialect.DryRun...)
 
-// Delete removes a job that no other depends on and, unless the query has them stopped, that has no active runs.
+// Delete removes a job and returns it. It returns a conflict if the job has active runs and the query does not ask to
+// stop them, or if the client may update a job that depends on it. Other teams' dependent jobs cannot prevent the
+// deletion: they lose the dependency and are paused, and a workflow step that names the job fails when it is reached.
 func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	stop, err := flag(c, paramStop)
 	if err != nil {
@@ -129,7 +131,8 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	}
 	ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
 		e, ok := v.Job(key)
-		switch children := dependents(v, key); {
+		children := slices.DeleteFunc(dependents(v, key), func(k core.JobKey) bool { return !c.May(auth.Update, k) })
+		switch {
 		case !ok:
 			return ch, machine.ErrNoJob
 		case len(children) > 0:
@@ -142,7 +145,15 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 		case !stop && len(e.Active()) > 0:
 			return ch, core.Errorf(core.Conflict, "There are active job runs. Override with %s=true", paramStop)
 		}
-		return machine.JobChange{Remove: e.Job}, nil
+		for _, childKey := range v.Children(key) {
+			child, _ := v.Job(childKey)
+			j := *child.Job
+			j.Parents = slices.DeleteFunc(slices.Clone(j.Parents), func(k core.JobKey) bool { return k == key })
+			j.Paused = true
+			ch.Put = append(ch.Put, &j)
+		}
+		ch.Remove = e.Job
+		return ch, nil
 	})
 	return ch.Remove, err
 }

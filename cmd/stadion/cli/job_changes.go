@@ -78,11 +78,12 @@ func (c *call) putJob(d definition, exists bool) error {
 		delete(d, "dependencies")
 	}
 	r := request{method: http.MethodPost, path: definitionPaths[key.Dialect()], body: d}
+	// The routes of Chronos 2 accept the jobs of both versions, including async jobs and names with spaces.
 	switch chronos := key.Dialect() == core.Chronos; {
 	case chronos && len(d.parents()) > 0:
-		r.path = "/v1/scheduler/dependency"
+		r.path = "/scheduler/dependency"
 	case chronos:
-		r.path = "/v1/scheduler/iso8601"
+		r.path = "/scheduler/iso8601"
 	case exists && d["schedules"] != nil:
 		r.method, r.path = http.MethodPut, "/v0/scheduled-jobs/"+url.PathEscape(key.Name())
 	case exists:
@@ -238,10 +239,16 @@ func (c *call) killRuns(args []string) error {
 		return err
 	}
 	for _, run := range runs {
-		if err := c.api.Do(c.ctx, http.MethodPost, runPath(key, run.ID)+"/stop", nil, nil); err == nil {
-			c.log.line("%s: run %s of %s is stopped.", c.clusterName(), run.ID, key)
-		} else if !missing(err) { // else it has ended meanwhile
+		var after jobs.Run
+		switch err := c.api.Do(c.ctx, http.MethodPost, runPath(key, run.ID)+"/stop", nil, &after); {
+		case missing(err): // the run has ended in the meantime
+		case err != nil:
 			return err
+		case after.EndedAt == 0:
+			c.log.line("%s: run %s of %s is stopping and runs its cleanup steps. Repeat the command to kill those too.",
+				c.clusterName(), run.ID, key)
+		default:
+			c.log.line("%s: run %s of %s is stopped.", c.clusterName(), run.ID, key)
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (c *call) importJobs([]string) error {
 			taken++
 		}
 		if enabled {
-			c.out.line("%s", key)
+			c.out.line("%s", quoted(string(key))) // xargs understands the quotes around a name with spaces
 		}
 	}
 	c.log.line("%s: %s %s, paused; %d left alone.", c.clusterName(), words.Count(taken, "job"),

@@ -1,0 +1,69 @@
+package machine
+
+import (
+	"slices"
+
+	"stadion/core"
+)
+
+const stoppedByUser = "stopped by a user"
+
+// stopRun stops a run at a user's request and returns it. If the run belongs to a workflow with cleanup steps that have
+// not ended, it stays active until they have. Stopping it again also stops the cleanup.
+func (m *Machine) stopRun(r core.Run) *core.Run {
+	var cleanups map[string]bool
+	if w := m.job(r.Job).At(r.Version).Workflow; w != nil && !r.Stopping {
+		cleanups = m.pendingCleanups(w, &r)
+	}
+	if len(cleanups) == 0 {
+		return m.endRun(r, core.StateStopped, stoppedByUser)
+	}
+	m.stopSteps(&r, stoppedByUser, cleanups)
+	r.Stopping, r.Paused = true, false
+	return m.putRun(r)
+}
+
+// pendingCleanups returns the IDs of the steps with the trigger allDone that have not ended and that follow a step
+// that has started.
+func (m *Machine) pendingCleanups(w *core.Workflow, r *core.Run) map[string]bool {
+	cleanups, reached := map[string]bool{}, map[string]bool{}
+	for _, step := range w.Steps {
+		s := m.st.Step(r, step.ID)
+		followsWork := slices.ContainsFunc(step.After, func(id string) bool { return reached[id] })
+		reached[step.ID] = followsWork || s.Started != 0
+		if step.Trigger == core.AllDone && followsWork && !s.Done() {
+			cleanups[step.ID] = true
+		}
+	}
+	return cleanups
+}
+
+// stopSteps stops the unfinished steps of a workflow's run and kills their tasks, except for the steps in keep.
+func (m *Machine) stopSteps(r *core.Run, why string, keep map[string]bool) {
+	for _, element := range slices.Collect(m.st.LiveRunsBelow(r.Path())) {
+		if element.Ended == 0 && !keep[element.Element.Step] {
+			m.endRun(*element, core.StateStopped, why)
+		}
+	}
+	steps := m.job(r.Job).At(r.Version).Workflow.Steps
+	for n := range steps {
+		if s := *m.st.Step(r, steps[n].ID); !s.Done() && !keep[s.ID] {
+			s.State = core.StateStopped
+			if len(keep) > 0 {
+				m.collectOutputs(&steps[n], &s)
+			}
+			m.moveStep(r, s)
+		}
+	}
+}
+
+// isKillingElements reports whether a stopped task of a workflow's run is still alive. A cleanup must not remove what
+// such a task may still be using or creating.
+func (m *Machine) isKillingElements(r *core.Run) bool {
+	for element := range m.st.LiveRunsBelow(r.Path()) {
+		if element.Ending {
+			return true
+		}
+	}
+	return false
+}
