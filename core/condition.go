@@ -145,3 +145,22 @@ var transitions = func() (t [conditionCount]conditionSet) {
 
 // MayBecome reports whether an instance may move from c to next.
 func (c Condition) MayBecome(next Condition) bool { return transitions[c].has(next) }
+
+// precedence orders the conditions of tasks. An instance has the first one that any of its tasks has.
+var precedence = []Condition{ErrorCondition, Failed, Gone, Dropped, Unreachable, UnreachableInactive, Killing, Starting,
+	Staging, Unknown, Provisioned, Running, Finished, Killed}
+
+// AggregateCondition returns the condition of an instance with the given tasks.
+func AggregateCondition(tasks []Task) Condition {
+	if len(tasks) == 1 {
+		return tasks[0].Condition
+	}
+	for _, c := range precedence {
+		for n := range tasks {
+			if tasks[n].Condition == c {
+				return c
+			}
+		}
+	}
+	return Unknown
+}

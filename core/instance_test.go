@@ -6,14 +6,20 @@ import "testing"
 func TestTaskIDForms(t *testing.T) {
 	const u = "3f0c5a1e-9d1b-11ec-8d5d-0242ac110002"
 	for id, want := range map[TaskID]TaskName{
-		"prod_shop.instance-" + u + "._app.1": {"prod_shop.instance-" + u, "/prod/shop", "_app", 1},
-		"prod_pod.instance-" + u + ".nginx.4": {"prod_pod.instance-" + u, "/prod/pod", "nginx", 4},
-		"a.b_c.instance-" + u + "._app.12":    {"a.b_c.instance-" + u, "/a.b/c", "_app", 12},
-		"prod_shop.marathon-" + u + "._app.2": {"prod_shop.marathon-" + u, "/prod/shop", "_app", 2},
-		"prod_shop.instance-" + u + "._app":   {"prod_shop.instance-" + u, "/prod/shop", "_app", 0},
-		"prod_shop." + u + ".3":               {"prod_shop." + u, "/prod/shop", "_app", 3},
-		"prod_shop." + u:                      {"prod_shop." + u, "/prod/shop", "_app", 0},
-		"prod_shop_" + u:                      {"prod_shop_" + u, "/prod/shop", "_app", 0},
+		"prod_shop.instance-" + u + "._app.1":  {"prod_shop.instance-" + u, "/prod/shop", "_app", 1},
+		"prod_pod.instance-" + u + ".nginx.4":  {"prod_pod.instance-" + u, "/prod/pod", "nginx", 4},
+		"a.b_c.instance-" + u + "._app.12":     {"a.b_c.instance-" + u, "/a.b/c", "_app", 12},
+		"prod_shop.marathon-" + u + "._app.2":  {"prod_shop.marathon-" + u, "/prod/shop", "_app", 2},
+		"prod_shop.instance-" + u + "._app":    {"prod_shop.instance-" + u, "/prod/shop", "_app", 0},
+		"prod_shop." + u + ".3":                {"prod_shop.marathon-" + u, "/prod/shop", "_app", 3},
+		"prod_shop." + u:                       {"prod_shop.marathon-" + u, "/prod/shop", "_app", 0},
+		"prod_shop_" + u:                       {"prod_shop.marathon-" + u, "/prod/shop", "_app", 0},
+		"prod_pod.instance-" + u + ".nginx":    {"prod_pod.instance-" + u, "/prod/pod", "nginx", 0},
+		"prod_pod.instance-" + u + ".7":        {"prod_pod.instance-" + u, "/prod/pod", "7", 0},
+		"prod_pod.instance-" + u + "." + u:     {"prod_pod.instance-" + u, "/prod/pod", u, 0},
+		"prod_shop.instance-" + u + ".$anon.2": {"prod_shop.instance-" + u, "/prod/shop", "_app", 2},
+		"db.instance-1." + u + ".2":            {"db.instance-1.marathon-" + u, "/db.instance-1", "_app", 2},
+		"my.marathon-lb." + u:                  {"my.marathon-lb.marathon-" + u, "/my.marathon-lb", "_app", 0},
 	} {
 		got, err := ParseTaskID(id)
 		if err != nil || got != want {
@@ -164,5 +170,44 @@ func TestMarkerInNames(t *testing.T) {
 				t.Errorf("%s: %+v, %v", task, got, err)
 			}
 		}
+	}
+}
+
+func TestNextTaskID(t *testing.T) {
+	const u = "3f0c5a1e-9d1b-11ec-8d5d-0242ac110002"
+	volume, launched := &Reservation{}, []Task{{}}
+	for _, c := range []struct {
+		instance  Instance
+		container string
+		version   CompatVersion
+		want      TaskID
+	}{
+		{Instance{ID: "a.instance-" + u}, AppContainer, Compat1_8, "a.instance-" + u + "._app.1"},
+		{Instance{ID: "a.instance-" + u}, AppContainer, Compat1_6, "a.instance-" + u + "._app.1"},
+		{Instance{ID: "a.marathon-" + u, Incarnation: 3}, AppContainer, Compat1_7, "a." + u},
+		{Instance{ID: "a.marathon-" + u, Tasks: launched}, AppContainer, Compat1_7, "a." + u + ".1"},
+		{Instance{ID: "a.marathon-" + u, Tasks: launched}, AppContainer, Compat1_11, "a." + u + ".1"},
+		{Instance{ID: "a.marathon-" + u, Reservation: volume, Incarnation: 2}, AppContainer, Compat1_4, "a." + u + ".3"},
+		{Instance{ID: "a.instance-" + u, Pod: true}, "c", Compat1_6, "a.instance-" + u + ".c"},
+		{Instance{ID: "a.instance-" + u, Pod: true, Reservation: volume}, "c", Compat1_6, "a.instance-" + u + ".c.1"},
+		{Instance{ID: "a.instance-" + u, Pod: true}, "c", Compat1_8, "a.instance-" + u + ".c.1"},
+	} {
+		got := c.instance.NextTaskID(c.container, c.version)
+		name, err := ParseTaskID(got)
+		if got != c.want || err != nil || name.Instance != c.instance.ID || name.Container != c.container {
+			t.Errorf("%+v with %s: got %s, parsed as %+v, %v; want %s", c.instance, c.version, got, name, err, c.want)
+		}
+	}
+}
+
+func TestReservationLabelNamesItsInstance(t *testing.T) {
+	const u = "3f0c5a1e-9d1b-11ec-8d5d-0242ac110002"
+	for id, label := range map[InstanceID]string{"a.b.instance-" + u: "a.b.instance-" + u, "a.b.marathon-" + u: "a.b." + u} {
+		if back, ok := InstanceOfReservation(label); id.ReservationLabel() != label || back != id || !ok {
+			t.Errorf("%s has the label %s, and %s names %s", id, id.ReservationLabel(), label, back)
+		}
+	}
+	if id, ok := InstanceOfReservation("some.label"); ok {
+		t.Errorf("a foreign label names the instance %s", id)
 	}
 }

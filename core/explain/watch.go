@@ -51,8 +51,8 @@ func (w *Watch) Look(v *state.View, now core.Timestamp, details bool) (lines []W
 	var line []core.RunSpec
 	known, doubted := make(map[core.PathID]*waitingSpec), make(map[core.PathID]bool)
 	for t := range v.DoubtedTasks() {
-		if id, ok := t.Instance(); ok {
-			doubted[id.Spec()] = true
+		if name, err := core.ParseTaskID(t); err == nil {
+			doubted[name.Spec] = true
 		}
 	}
 	for spec := range v.SpecsBelow(core.Root) {

@@ -113,6 +113,7 @@ func (m *Machine) isOwnReservation(framework, reservation string) bool {
 	if slices.ContainsFunc(m.connections, func(c *connection) bool { return c.match.FrameworkID == framework }) {
 		return true
 	}
-	i, ok := m.st.Instance(core.InstanceID(reservation))
+	id, _ := core.InstanceOfReservation(reservation)
+	i, ok := m.st.Instance(id)
 	return ok && i.Reservation != nil && i.Reservation.Framework == framework
 }

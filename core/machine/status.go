@@ -206,7 +206,7 @@ func (m *Machine) keep(s, old *core.TaskStatus, u offers.StatusUpdate, cond core
 
 // instanceUpdate derives the instance from its tasks, stores it and does what its new condition asks for.
 func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUpdate) {
-	c.Condition = aggregate(c.Tasks)
+	c.Condition = core.AggregateCondition(c.Tasks)
 	c.Healthy = aggregateHealth(c.Tasks)
 	c.ActiveSince = activeSince(c.Tasks)
 	if c.Condition != old.Condition || c.Healthy != old.Healthy {
@@ -287,25 +287,6 @@ func (m *Machine) abandonReservation(i *core.Instance) {
 	c.Reservation, c.Agent, c.Condition, c.Since, c.QueuedAt = nil, nil, core.Scheduled, m.now, m.now
 	m.put(c)
 	m.announce(c)
-}
-
-// precedence orders conditions for the instance: the first that any task has wins (behaviour.md 7.1).
-var precedence = []core.Condition{core.ErrorCondition, core.Failed, core.Gone, core.Dropped, core.Unreachable,
-	core.UnreachableInactive, core.Killing, core.Starting,
-	core.Staging, core.Unknown, core.Provisioned, core.Running, core.Finished, core.Killed}
-
-func aggregate(tasks []core.Task) core.Condition {
-	if len(tasks) == 1 {
-		return tasks[0].Condition
-	}
-	for _, c := range precedence {
-		for _, t := range tasks {
-			if t.Condition == c {
-				return c
-			}
-		}
-	}
-	return core.Unknown
 }
 
 func aggregateHealth(tasks []core.Task) core.Health {

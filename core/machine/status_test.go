@@ -127,12 +127,12 @@ func TestInstanceCondition(t *testing.T) {
 	for n, first := range order {
 		for _, later := range order[n:] {
 			tasks := []core.Task{{Condition: later}, {Condition: first}}
-			if got := aggregate(tasks); got != first {
+			if got := core.AggregateCondition(tasks); got != first {
 				t.Errorf("%s with %s is %s", later, first, got)
 			}
 		}
 	}
-	if aggregate(nil) != core.Unknown {
+	if core.AggregateCondition(nil) != core.Unknown {
 		t.Error("no tasks: want Unknown")
 	}
 	task := func(c core.Condition, h core.Health) core.Task {

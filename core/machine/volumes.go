@@ -77,7 +77,7 @@ func (m *Machine) relabel(r *core.Reservation) bool {
 
 // unreadable: what it belongs to is stored and cannot be read (F14), so that it is nobody's to judge.
 func (m *Machine) unreadable(reservation string) bool {
-	id := core.InstanceID(reservation)
+	id, _ := core.InstanceOfReservation(reservation)
 	return m.cfg.UnreadableInstances[id] || m.specUnreadable(id.Spec())
 }
 
@@ -112,7 +112,7 @@ func (m *Machine) adopt(o *offers.Offer, r *core.Reservation, role string) {
 
 // orphanID is the id that the reservation names, or one made of a volume's where that id has another meaning by now.
 func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
-	if id := core.InstanceID(r.ID); id.Of(id.Spec()) {
+	if id, ok := core.InstanceOfReservation(r.ID); ok {
 		if _, taken := m.st.Instance(id); !taken {
 			return id
 		}

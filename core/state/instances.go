@@ -19,6 +19,9 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	}
 	s.use(old.Spec, old.Version, -1)
 	s.waiting.Delete(id)
+	if id.IsLegacy() {
+		s.legacyIDs--
+	}
 	s.recount(old.Spec, s.countersOf(old), Counts{})
 	s.markChanged(old.Spec)
 	s.health.Delete(id)
@@ -33,6 +36,8 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 	var before Counts
 	if had {
 		before = s.countersOf(old)
+	} else if i.ID.IsLegacy() {
+		s.legacyIDs++
 	}
 	if !had || old.Version != i.Version {
 		s.use(i.Spec, i.Version, 1)

@@ -46,6 +46,7 @@ type View struct {
 	safe        SafeMode
 	massLoss    *MassLoss
 	compat      *compatRow // nil until a version is stored
+	legacyIDs   int        // number of instances with a legacy ID
 	staged      int
 	running     int
 }
@@ -100,7 +101,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.safe, v.massLoss, v.drains = s.safe, s.massLoss, *s.drains.Copy()
 	v.jobs = s.jobs.copy()
 	v.compat = s.compat
-	v.staged, v.running = s.staged, s.running
+	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
 	return n
 }
 
@@ -130,8 +131,25 @@ func below(group core.PathID) string {
 	return string(group) + "/"
 }
 
-// instancePrefix begins the ids of all instances of a spec, and may begin others: that of /db those of /db.instance-1.
-func instancePrefix(spec core.PathID) string { return spec.SafePath() + ".instance-" }
+// ascendInstances calls visit for the entries of m that may belong to instances of a spec, in order of their IDs. The
+// caller has to check the spec, because the prefix of /db also matches the instances of /db.instance-1.
+func ascendInstances[V any](v *View, m *btree.Map[core.InstanceID, V], spec core.PathID,
+	visit func(core.InstanceID, V) bool) {
+	more := true
+	ascend := func(prefix core.InstanceID) {
+		m.Ascend(prefix, func(id core.InstanceID, value V) bool {
+			if !strings.HasPrefix(string(id), string(prefix)) {
+				return false
+			}
+			more = visit(id, value)
+			return more
+		})
+	}
+	ascend(core.NewInstanceID(spec, ""))
+	if more && v.legacyIDs > 0 {
+		ascend(core.NewLegacyInstanceID(spec, ""))
+	}
+}
 
 // versionKey orders the versions of one spec by time.
 func versionKey(id core.PathID, v core.Timestamp) string {
@@ -210,12 +228,8 @@ func (v *View) Instance(id core.InstanceID) (*core.Instance, bool) { return v.in
 // InstancesOf iterates over the instances of a spec, in order of their ids.
 func (v *View) InstancesOf(spec core.PathID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
-		prefix := instancePrefix(spec)
-		v.instances.Ascend(core.InstanceID(prefix), func(id core.InstanceID, i *core.Instance) bool {
-			if i.Spec == spec {
-				return yield(i)
-			}
-			return strings.HasPrefix(string(id), prefix)
+		ascendInstances(v, &v.instances, spec, func(_ core.InstanceID, i *core.Instance) bool {
+			return i.Spec != spec || yield(i)
 		})
 	}
 }
@@ -242,11 +256,10 @@ func (v *View) WaitingCount() int { return v.waiting.Len() - v.jobs.totals.Waiti
 // WaitingOf iterates over the scheduled instances of a spec, in order of their ids.
 func (v *View) WaitingOf(spec core.PathID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
-		for id := range prefixed(&v.waiting, instancePrefix(spec)) {
-			if i, ok := v.instances.Get(id); ok && i.Spec == spec && !yield(i) {
-				return
-			}
-		}
+		ascendInstances(v, &v.waiting, spec, func(id core.InstanceID, _ struct{}) bool {
+			i, ok := v.instances.Get(id)
+			return !ok || i.Spec != spec || yield(i)
+		})
 	}
 }
 
@@ -324,7 +337,7 @@ func (v *View) ReadinessOf(spec core.PathID) iter.Seq[Readiness] {
 		return func(func(Readiness) bool) {}
 	}
 	return func(yield func(Readiness) bool) {
-		for r := range values(&v.readiness, instancePrefix(spec)) {
+		for r := range values(&v.readiness, spec.SafePath()+".") {
 			if r.Instance.Spec() == spec && !yield(r) {
 				return
 			}

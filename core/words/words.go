@@ -75,16 +75,14 @@ func Ago(t, now core.Timestamp) string {
 	return "on " + t.Time().Format("2 Jan 2006")
 }
 
-// Short is what people call an instance or a task: the first five digits of its UUID.
+// Short returns the short name of an instance or a task, which is the first five digits of its UUID.
 func Short[ID ~string](id ID) string {
-	text := string(id)
-	if _, ofInstance := core.ParseInstanceID(text); !ofInstance {
-		instance, _ := core.TaskID(text).Instance()
-		text = cmp.Or(string(instance), text)
+	instance, isInstance := core.ParseInstanceID(string(id))
+	if !isInstance {
+		name, _ := core.ParseTaskID(core.TaskID(id))
+		instance = name.Instance
 	}
-	if at := strings.LastIndex(text, ".instance-"); at >= 0 {
-		text = text[at+len(".instance-"):]
-	}
+	text := cmp.Or(instance.UUID(), string(id))
 	return text[:min(len(text), 5)]
 }
 

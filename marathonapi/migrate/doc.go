@@ -1,22 +1,20 @@
 /*
-Package migrate makes a state of Stadion out of what a running Marathon shows on its API, so that a server that starts on
-that state goes on where Marathon stopped: same framework id, same tasks, no restart (U3).
+Package migrate creates Stadion's state from the API responses of a running Marathon. A server that starts with this
+state continues where Marathon stopped: it uses the same framework ID and keeps the same tasks and volumes.
 
-	GET /v2/info, /v2/groups, /v2/tasks, /v2/pods, /v2/pods/::status, old versions
-	  ─► Build ─► state: framework id, groups, definitions with Marathon's own stamps, one instance per task
-	  ─► an archive as stadion backup makes it ─► stadion restore ─► stadion server subscribes with the framework id
-	  ─► explicit reconciliation: the master says of each task what has become of it since
-
-Nothing in the server knows of it: a state that was taken over is loaded, reconciled and deployed like any other.
+	fetcher, err := migrate.NewFetcher(migrate.Options{From: "http://marathon:8080"})
+	src, err := fetcher.Fetch(ctx)        // GET requests to Marathon and its Mesos master
+	st, report, err := migrate.Build(src) // no I/O
+	err = report.Err()                    // what would be lost; only --force overrides it
 
 # Rules of the package
 
-  - Stamps are Marathon's: a task is outdated here exactly if it was outdated there. Versions that tasks still run are
-    taken over too.
-  - Instances whose tasks have ended and that hold volumes are taken over too: Marathon shows them with their agent. They
-    rest as those do that were scaled down here.
-  - One odd definition stops nothing: what only breaks a rule is taken as it is, with a warning; what cannot be read is left
-    out and named, with its tasks. A running deployment is refused: what it was about to do is not to be seen.
-  - Pure: texts in, a state out. Fetching is the command's part.
+  - Definitions are read as responses. A definition that violates a validation rule is imported with a warning.
+  - Versions keep Marathon's timestamps, so a task is outdated here exactly if it was outdated there.
+  - Tasks keep their IDs, and every resident instance keeps its own volumes, whether it runs or not.
+  - The report lists every app, pod, running task and volume, and nothing is lost without an item that says so.
+
+Marathon keeps working between Fetch and the server's first subscription. The state therefore holds a core.Takeover,
+which makes the scheduler adopt the tasks that were relaunched in that time and leave other unknown tasks running.
 */
 package migrate

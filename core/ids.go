@@ -1,0 +1,240 @@
+package core
+
+import (
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+// InstanceID is "<safe path>.instance-<uuid>". App instances that were created by Marathon 1.7 or older, or under such
+// a compatibility version, have the legacy ID "<safe path>.marathon-<uuid>".
+type InstanceID string
+
+// TaskID identifies one launch of a container. It has one of these forms:
+//
+//	<instance ID>.<container or _app>.<incarnation>   since Marathon 1.8, and resident pods since 1.6
+//	<instance ID>.<container>                         pods up to 1.7
+//	<safe path>.<uuid>                                the first task of an instance with a legacy ID
+//	<safe path>.<uuid>.<incarnation>                  its later tasks, and all of its tasks if it is resident
+type TaskID string
+
+// AppContainer is the container name in the task IDs of apps.
+const AppContainer = "_app"
+
+const (
+	legacyMarker = ".marathon-"
+	// anonymousContainer is the name that Marathon used for AppContainer before 1.8.
+	anonymousContainer = "$anon"
+	uuidLength         = 36
+)
+
+// NewInstanceID returns the ID of the instance of a spec with the given UUID.
+func NewInstanceID(spec PathID, uuid string) InstanceID {
+	return InstanceID(spec.SafePath() + ".instance-" + uuid)
+}
+
+// NewLegacyInstanceID is like NewInstanceID, but returns a legacy ID.
+func NewLegacyInstanceID(spec PathID, uuid string) InstanceID {
+	return InstanceID(spec.SafePath() + legacyMarker + uuid)
+}
+
+// NewInstanceIDFor returns the ID of a new instance in the form that the given Marathon release uses.
+func NewInstanceIDFor(spec PathID, pod bool, uuid string, v CompatVersion) InstanceID {
+	if !pod && !v.RelaunchesInstances() {
+		return NewLegacyInstanceID(spec, uuid)
+	}
+	return NewInstanceID(spec, uuid)
+}
+
+// RelaunchesInstances reports whether an instance without a reservation keeps its ID when its tasks are launched again.
+// Before 1.8, Marathon replaces such an instance with a new one, and its task IDs have no incarnation.
+func (v CompatVersion) RelaunchesInstances() bool { return v.AtLeast(Compat1_8) }
+
+// ParseInstanceID reports whether s has the form of an instance ID.
+func ParseInstanceID(s string) (InstanceID, bool) {
+	path, _ := InstanceID(s).split()
+	return InstanceID(s), path != "" && !strings.Contains(path, "\n")
+}
+
+// split returns the parts of the ID, or empty strings if it is malformed. It splits at the last dot, because the name
+// of a spec may contain a marker too.
+func (i InstanceID) split() (safePath, uuid string) {
+	at := strings.LastIndexByte(string(i), '.')
+	marker, uuid, _ := strings.Cut(string(i[at+1:]), "-")
+	if at <= 0 || uuid == "" || marker != "instance" && marker != "marathon" {
+		return "", ""
+	}
+	return string(i[:at]), uuid
+}
+
+// Spec returns the ID of the app or pod that the instance belongs to.
+func (i InstanceID) Spec() PathID {
+	if path, _ := i.split(); path != "" {
+		return FromSafePath(path)
+	}
+	return ""
+}
+
+// UUID returns the unique part of the ID.
+func (i InstanceID) UUID() string {
+	_, uuid := i.split()
+	return uuid
+}
+
+// IsLegacy reports whether the ID has the form that Marathon used for app instances before 1.8.
+func (i InstanceID) IsLegacy() bool {
+	return strings.HasPrefix(string(i[max(0, strings.LastIndexByte(string(i), '.')):]), legacyMarker)
+}
+
+// ReservationLabel returns the value of the label marathon_task_id for a new reservation of the instance.
+func (i InstanceID) ReservationLabel() string {
+	if !i.IsLegacy() {
+		return string(i)
+	}
+	path, uuid := i.split()
+	return path + "." + uuid
+}
+
+// InstanceOfReservation returns the instance that a value of the label marathon_task_id names.
+func InstanceOfReservation(label string) (InstanceID, bool) {
+	if id, ok := ParseInstanceID(label); ok {
+		return id, true
+	}
+	name, ok := parseLegacy(label)
+	return name.Instance, ok
+}
+
+// Task returns a task ID in the form of Marathon 1.8 and newer. The first launch has incarnation 1.
+func (i InstanceID) Task(container string, incarnation int) TaskID {
+	return TaskID(string(i) + "." + container + "." + strconv.Itoa(incarnation))
+}
+
+// NextTaskNumber returns the incarnation in the task IDs of the instance's next launch, or 0 if they have none.
+func (i *Instance) NextTaskNumber(v CompatVersion) int {
+	if !v.RelaunchesInstances() && i.Reservation == nil && len(i.Tasks) == 0 && (i.Pod || i.ID.IsLegacy()) {
+		return 0
+	}
+	return i.Incarnation + 1
+}
+
+// NextTaskID returns the task ID for a container in the instance's next launch. An instance with a legacy ID keeps the
+// legacy form of task IDs under every compatibility version, as it does in Marathon.
+func (i *Instance) NextTaskID(container string, v CompatVersion) TaskID {
+	number, legacy := i.NextTaskNumber(v), container == AppContainer && i.ID.IsLegacy()
+	switch {
+	case legacy && number == 0:
+		return TaskID(i.ID.ReservationLabel())
+	case legacy:
+		return TaskID(i.ID.ReservationLabel() + "." + strconv.Itoa(number))
+	case number == 0:
+		return TaskID(string(i.ID) + "." + container)
+	}
+	return i.ID.Task(container, number)
+}
+
+// TaskName holds the parts of a task ID.
+type TaskName struct {
+	Instance    InstanceID
+	Spec        PathID
+	Container   string // AppContainer for apps
+	Incarnation int    // 0 if the ID has none
+}
+
+// Instance returns the instance in a task ID that begins with a non-legacy instance ID. It does not allocate. Use
+// ParseTaskID if the task ID may have any form.
+func (t TaskID) Instance() (id InstanceID, ok bool) {
+	s := string(t)
+	// The ID is read from its end, because the names of specs and containers may contain the marker too.
+	if unnumbered, ok := strings.CutSuffix(strings.TrimRight(s, "0123456789"), "."); ok {
+		s = unnumbered
+	}
+	s = s[:max(0, strings.LastIndexByte(s, '.'))]
+	if at := strings.LastIndexByte(s, '.'); at <= 0 || !strings.HasPrefix(s[at:], ".instance-") {
+		return "", false
+	}
+	return InstanceID(s), true
+}
+
+// parseCurrent parses the form of Marathon 1.8 and newer without a regular expression.
+func parseCurrent(s string) (TaskName, bool) {
+	id, _ := TaskID(s).Instance()
+	path, uuid := id.split()
+	if path == "" || strings.Contains(uuid, "_") { // in older forms, an underscore precedes the container
+		return TaskName{}, false
+	}
+	container, number, _ := strings.Cut(s[len(id)+1:], ".")
+	n, err := strconv.Atoi(number)
+	if err != nil || container == "" {
+		return TaskName{}, false
+	}
+	return TaskName{id, FromSafePath(path), container, n}, true
+}
+
+// parseLegacy parses "<safe path>.<uuid>[.<incarnation>]". Very old releases wrote an underscore before the UUID.
+func parseLegacy(s string) (TaskName, bool) {
+	incarnation := 0
+	if rest, ok := strings.CutSuffix(strings.TrimRight(s, "0123456789"), "."); ok {
+		n, err := strconv.Atoi(s[len(rest)+1:])
+		if err != nil {
+			return TaskName{}, false
+		}
+		s, incarnation = rest, n
+	}
+	at := len(s) - uuidLength - 1
+	if at <= 0 || s[at] != '.' && s[at] != '_' || s[at+9] != '-' || uuid.Validate(s[at+1:]) != nil {
+		return TaskName{}, false
+	}
+	path := s[:at]
+	if len(InstanceID(path).UUID()) == uuidLength { // a pod whose container is named like a UUID
+		return TaskName{}, false
+	}
+	return TaskName{InstanceID(path + legacyMarker + s[at+1:]), FromSafePath(path), AppContainer, incarnation}, true
+}
+
+// Marathon accepts any string without dots and underscores in place of the UUID, and so do these expressions.
+var (
+	taskNumbered   = regexp.MustCompile(`^((.+)\.(?:instance-|marathon-)[^_\.]+)[\._]([^\.]+)\.(\d+)$`)
+	taskUnnumbered = regexp.MustCompile(`^((.+)\.(?:instance-|marathon-)[^_\.]+)[\._]([^\.]+)$`)
+	taskResident   = regexp.MustCompile(`^(.+)[\._]([^_\.]+)\.(\d+)$`)
+	taskLegacy     = regexp.MustCompile(`^(.+)[\._]([^_\.]+)$`)
+)
+
+// ParseTaskID splits a task ID of any form into its parts.
+func ParseTaskID(id TaskID) (TaskName, error) {
+	name, ok := parseLegacy(string(id))
+	if !ok {
+		name, ok = parseCurrent(string(id))
+	}
+	if !ok {
+		name, ok = parseByPattern(string(id))
+	}
+	if !ok {
+		return TaskName{}, fmt.Errorf("task id %q has no known form", id)
+	}
+	if name.Container == anonymousContainer {
+		name.Container = AppContainer
+	}
+	return name, nil
+}
+
+// parseByPattern tries the forms of task IDs from the newest to the oldest.
+func parseByPattern(s string) (TaskName, bool) {
+	if m := taskNumbered.FindStringSubmatch(s); m != nil {
+		n, err := strconv.Atoi(m[4])
+		return TaskName{InstanceID(m[1]), FromSafePath(m[2]), m[3], n}, err == nil
+	}
+	if m := taskUnnumbered.FindStringSubmatch(s); m != nil {
+		return TaskName{InstanceID(m[1]), FromSafePath(m[2]), m[3], 0}, true
+	}
+	if m := taskResident.FindStringSubmatch(s); m != nil {
+		n, err := strconv.Atoi(m[3])
+		return TaskName{InstanceID(m[1] + legacyMarker + m[2]), FromSafePath(m[1]), AppContainer, n}, err == nil
+	}
+	if m := taskLegacy.FindStringSubmatch(s); m != nil {
+		return TaskName{InstanceID(m[1] + legacyMarker + m[2]), FromSafePath(m[1]), AppContainer, 0}, true
+	}
+	return TaskName{}, false
+}

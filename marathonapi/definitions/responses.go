@@ -1,0 +1,201 @@
+package definitions
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"stadion/core"
+)
+
+// Imported is a definition that was read from a response of Marathon.
+type Imported struct {
+	Spec core.RunSpec // without version stamps
+	// Violations describes the validation rules that the definition violates, or is nil. Marathon ran the definition
+	// all the same, because the rule was added later or a flag or plugin allowed it.
+	Violations error
+}
+
+// ImportApp reads an app from a response of Marathon 1.4 or newer. Unlike a request, a response is not rejected for
+// violating a validation rule. The error means that Stadion cannot run the app as Marathon did.
+func (c *Config) ImportApp(response []byte) (Imported, error) {
+	r := &decoder{}
+	o, err := r.response(response)
+	if err != nil {
+		return Imported{}, err
+	}
+	removeRedundantAppFields(o.m)
+	d := readDraft(o)
+	if err := r.typeErr(); err != nil {
+		return Imported{}, err
+	}
+	if d.legacy.DockerNetwork == "NONE" {
+		return Imported{}, errors.New("the Docker network NONE is not supported")
+	}
+	a := plainApp
+	if a.ID, err = appID(d, core.Root); err != nil {
+		return Imported{}, err
+	}
+	d.ruleViolations = nil // they are reported below
+	if err := c.canonical(d, core.Root, nil); err != nil {
+		return Imported{}, err
+	}
+	d.move(&a)
+	if err := readStoredConstraints(response, &a); err != nil {
+		return Imported{}, err
+	}
+	c.normalize(&a, d.given, false, roles{fallback: c.mesosRole()})
+	v := slices.Concat(r.schema, r.ruleViolations)
+	check := constraintChecks()
+	for n, con := range a.Constraints {
+		if text := check(con); text != "" {
+			v.Add(fmt.Sprintf("/constraints(%d)", n), text)
+		}
+	}
+	return Imported{&a, joinViolations(v, c.checkApp(&a, roles{allowed: []string{a.Role}}))}, nil
+}
+
+// ImportPod is like ImportApp for a pod.
+func (c *Config) ImportPod(response []byte) (Imported, error) {
+	r := &decoder{}
+	o, err := r.response(response)
+	if err != nil {
+		return Imported{}, err
+	}
+	removeEmptyPodLists(o.m)
+	scheduling := childMap(o.m, "scheduling")
+	d := &podDraft{upgradeGiven: scheduling["upgrade"] != nil, unreachableGiven: scheduling["unreachableStrategy"] != nil}
+	d.readID(o)
+	fill(o, reflect.ValueOf(&d.pod).Elem())
+	if err := r.typeErr(); err != nil {
+		return Imported{}, err
+	}
+	if d.pod.ID, err = podID(d.idText); err != nil {
+		return Imported{}, err
+	}
+	c.normalizePod(d, roles{fallback: c.mesosRole()})
+	v := slices.Concat(r.schema, r.ruleViolations)
+	return Imported{&d.pod, joinViolations(v, c.checkPod(d, roles{allowed: []string{d.pod.Role}}))}, nil
+}
+
+// response parses a response that must be a JSON object.
+func (r *decoder) response(text []byte) (object, error) {
+	v, err := parse(text)
+	if err != nil {
+		return object{}, err
+	}
+	o, _ := r.rootObject(v)
+	return o, r.err()
+}
+
+// typeErr returns the schema violations for which a value could not be read. It ignores violated limits and patterns,
+// which leave the value intact.
+func (r *decoder) typeErr() error {
+	var v violations
+	for _, d := range r.schema {
+		for _, key := range d.Errors {
+			if !slices.Contains([]string{errPattern, errMinLength, errMaxLength, errMin, errMax}, key) {
+				v.Add(d.Path, key)
+			}
+		}
+	}
+	return v.Err(msgInvalidJSON)
+}
+
+// joinViolations returns one error with the violations of v and those of err.
+func joinViolations(v violations, err error) error {
+	if e, ok := errors.AsType[*core.Error](err); ok {
+		v = append(v, e.Details...)
+	}
+	return v.Err(core.NotValidMessage)
+}
+
+// readStoredConstraints sets the constraints of an app and its volumes exactly as the response lists them. The reader
+// of requests omits constraints that are not valid, which would let the app run where it must not.
+func readStoredConstraints(response []byte, a *core.App) error {
+	var stored struct {
+		Constraints []core.Constraint
+		Container   struct {
+			Volumes []struct {
+				Persistent struct{ Constraints []core.Constraint }
+			}
+		}
+	}
+	if err := json.Unmarshal(response, &stored); err != nil {
+		return err
+	}
+	a.Constraints = stored.Constraints
+	for n, v := range stored.Container.Volumes {
+		if len(v.Persistent.Constraints) > 0 {
+			a.Container.Volumes[n].Persistent.Constraints = v.Persistent.Constraints
+		}
+	}
+	return nil
+}
+
+// childMap returns the object in a field of m, or nil if there is none.
+func childMap(m map[string]any, name string) map[string]any {
+	child, _ := m[name].(map[string]any)
+	return child
+}
+
+// childMaps returns the objects in a list field of m.
+func childMaps(m map[string]any, name string) (children []map[string]any) {
+	list, _ := m[name].([]any)
+	for _, v := range list {
+		if child, ok := v.(map[string]any); ok {
+			children = append(children, child)
+		}
+	}
+	return children
+}
+
+// removeEmpty removes the named fields of m if they are empty lists or empty strings.
+func removeEmpty(m map[string]any, names ...string) {
+	maps.DeleteFunc(m, func(name string, v any) bool {
+		list, isList := v.([]any)
+		return slices.Contains(names, name) && (isList && len(list) == 0 || !isList && v == "")
+	})
+}
+
+// removeRedundantAppFields removes the fields that Marathon 1.4 derives from other fields when it writes a response,
+// and empty values that mean the same as an absent field.
+func removeRedundantAppFields(app map[string]any) {
+	removeEmpty(app, "cmd", "user", "acceptedResourceRoles")
+	if len(childMaps(app, "fetch")) > 0 {
+		delete(app, "uris")
+	}
+	if app["portDefinitions"] != nil {
+		delete(app, "ports")
+	}
+	docker := childMap(childMap(app, "container"), "docker")
+	removeEmpty(docker, "portMappings")
+	if docker["network"] != "BRIDGE" && docker["network"] != "USER" {
+		return
+	}
+	// The port definitions repeat the service ports of the mappings. Without mappings they are the app's only ports,
+	// and become mappings as they do when Marathon itself is upgraded to 1.5.
+	if docker["portMappings"] == nil && app["portDefinitions"] != nil {
+		mappings := []any{}
+		for _, p := range childMaps(app, "portDefinitions") {
+			mappings = append(mappings, map[string]any{"servicePort": p["port"], "name": p["name"],
+				"protocol": p["protocol"], "labels": p["labels"]})
+		}
+		docker["portMappings"] = mappings
+	}
+	delete(app, "portDefinitions")
+	delete(app, "ports")
+}
+
+// removeEmptyPodLists removes the empty lists that Marathon 1.4 writes for absent fields.
+func removeEmptyPodLists(pod map[string]any) {
+	removeEmpty(childMap(childMap(pod, "scheduling"), "placement"), "acceptedResourceRoles")
+	for _, container := range childMaps(pod, "containers") {
+		for _, endpoint := range childMaps(container, "endpoints") {
+			removeEmpty(endpoint, "protocol")
+		}
+	}
+}

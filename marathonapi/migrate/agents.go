@@ -1,0 +1,69 @@
+package migrate
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+// readAgents reads the attributes of agents, which constraints depend on and Marathon does not show.
+func (b *builder) readAgents() error {
+	if b.src.Mesos == nil || len(b.src.Mesos.Agents) == 0 {
+		b.warn("the attributes of agents are not known, so constraints on attributes do not count the running tasks")
+		return nil
+	}
+	var list struct {
+		Slaves []struct {
+			ID         string                     `json:"id"`
+			Attributes map[string]json.RawMessage `json:"attributes"`
+		} `json:"slaves"`
+	}
+	if err := decode("agents of the Mesos master", b.src.Mesos.Agents, &list); err != nil {
+		return err
+	}
+	for _, s := range list.Slaves {
+		a := &core.AgentInfo{ID: s.ID}
+		for _, name := range slices.Sorted(maps.Keys(s.Attributes)) {
+			a.Attributes = append(a.Attributes, core.Attribute{Name: name, Value: attributeText(s.Attributes[name])})
+		}
+		b.agents[s.ID] = a
+	}
+	return nil
+}
+
+// attributeText converts an attribute of /master/slaves to the form that it has in offers.
+func attributeText(raw json.RawMessage) string {
+	var text string
+	if json.Unmarshal(raw, &text) == nil {
+		if items, isSet := strings.CutPrefix(text, "{"); isSet {
+			sorted := slices.Sorted(strings.SplitSeq(strings.TrimSuffix(items, "}"), ", "))
+			return "{" + strings.Join(sorted, ",") + "}"
+		}
+		if strings.HasPrefix(text, "[") { // ranges, which the master keeps in order
+			return strings.ReplaceAll(text, " ", "")
+		}
+		return text
+	}
+	var number float64
+	if json.Unmarshal(raw, &number) == nil {
+		return offers.FormatScalar(number)
+	}
+	return string(raw)
+}
+
+// agent returns the AgentInfo that all instances on an agent share.
+func (b *builder) agent(id, host, region, zone string) *core.AgentInfo {
+	a := b.agents[id]
+	if a == nil {
+		a = &core.AgentInfo{ID: id}
+		b.agents[id] = a
+	}
+	if a.Host == "" {
+		a.Host, a.Region, a.Zone = host, region, zone
+	}
+	return a
+}

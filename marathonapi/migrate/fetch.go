@@ -1,0 +1,290 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+)
+
+const (
+	// maxVersions is the number of versions that are read for each app and pod, besides those that tasks still run.
+	// It equals the default of --zk_max_versions.
+	maxVersions = 50
+	// parallelRequests limits the load that reading the history puts on Marathon.
+	parallelRequests = 8
+)
+
+// Options configures a Fetcher.
+type Options struct {
+	From      string // URL of Marathon, http(s)://[user:password@]host:port
+	CAFile    string // PEM file with additional CAs, for both Marathon and Mesos
+	MesosURL  string // URL of the Mesos master; the default is the URL in Marathon's /v2/info
+	Principal string // principal that Marathon registered with; the default is the one that the master reports
+}
+
+// Source holds the responses of Marathon and its Mesos master from which Build creates a state.
+type Source struct {
+	Info, Groups, Tasks, Deployments []byte
+	Pods, PodStatuses                []byte // empty if this Marathon has no pod API
+	// Versions holds earlier definitions of each app and pod.
+	Versions map[core.PathID]map[core.Timestamp][]byte
+	// Failures holds the lastTaskFailure of each app that has one.
+	Failures map[core.PathID]*core.TaskFailure
+	// Mesos is nil if the master could not be queried.
+	Mesos *MesosView
+	// Principal is Options.Principal.
+	Principal string
+	// ReadAt is when the tasks were read.
+	ReadAt core.Timestamp
+}
+
+// Fetcher reads a running Marathon and its Mesos master. It sends only GET requests.
+type Fetcher struct {
+	options  Options
+	marathon *client.Client
+}
+
+// NewFetcher returns a Fetcher. It does not connect, so an error means that the options are invalid.
+func NewFetcher(o Options) (*Fetcher, error) {
+	marathon, err := client.New([]string{o.From}, client.Options{CAFile: o.CAFile})
+	if err != nil {
+		return nil, err
+	}
+	return &Fetcher{options: o, marathon: marathon}, nil
+}
+
+// Fetch reads everything that Build needs. An unreachable Mesos master is not an error; the report warns about it.
+//
+// The history takes one request per version, so it is read first. The definitions and tasks are then read again, which
+// keeps them as recent as possible.
+func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
+	src := &Source{Principal: f.options.Principal, Versions: map[core.PathID]map[core.Timestamp][]byte{},
+		Failures: map[core.PathID]*core.TaskFailure{}}
+	if err := f.fetchCurrent(ctx, src); err != nil {
+		return nil, err
+	}
+	if err := f.fetchHistory(ctx, src); err != nil {
+		return nil, err
+	}
+	info, err := parseInfo(src.Info)
+	if err != nil {
+		return nil, err
+	}
+	master := newMesosMaster(cmp.Or(f.options.MesosURL, info.MesosURL), f.options.CAFile, info.FrameworkID)
+	before := master.runningTasks(ctx)
+	if err := f.fetchCurrent(ctx, src); err != nil {
+		return nil, err
+	}
+	src.ReadAt = core.At(time.Now())
+	src.Mesos = master.view(ctx, before)
+	return src, f.fetchVersionsInUse(ctx, src)
+}
+
+// fetchCurrent reads the definitions and then the tasks, so that every app that is read has all of its tasks.
+func (f *Fetcher) fetchCurrent(ctx context.Context, src *Source) (err error) {
+	for _, part := range []struct {
+		path     string
+		into     *[]byte
+		required bool
+	}{
+		{"/v2/info", &src.Info, true},
+		{"/v2/deployments", &src.Deployments, true},
+		{"/v2/groups?embed=group.groups&embed=group.apps", &src.Groups, true},
+		{"/v2/pods", &src.Pods, false},
+		{"/v2/tasks", &src.Tasks, true},
+		{"/v2/pods/::status", &src.PodStatuses, false},
+	} {
+		if *part.into, err = get(ctx, f.marathon, part.path); err != nil {
+			return err
+		}
+		if part.required && *part.into == nil {
+			return fmt.Errorf("GET %s: status 404; check that the URL is that of a Marathon", part.path)
+		}
+	}
+	return nil
+}
+
+// specRef identifies an app or a pod in Marathon's API.
+type specRef struct {
+	id  core.PathID
+	pod bool
+}
+
+func (r specRef) versionsPath() string {
+	if r.pod {
+		return "/v2/pods" + string(r.id) + "::versions"
+	}
+	return "/v2/apps" + string(r.id) + "/versions"
+}
+
+// specRefs lists the apps and pods of a source. It skips malformed responses, which Build reports.
+func (src *Source) specRefs() (refs []specRef) {
+	add := func(definitions []json.RawMessage, pod bool) {
+		for _, text := range definitions {
+			var s stamps
+			if json.Unmarshal(text, &s) == nil && s.ID != "" {
+				refs = append(refs, specRef{s.ID, pod})
+			}
+		}
+	}
+	var root groupJSON
+	if json.Unmarshal(src.Groups, &root) == nil {
+		for _, g := range root.flatten() {
+			add(g.Apps, false)
+		}
+	}
+	var pods []json.RawMessage
+	if json.Unmarshal(src.Pods, &pods) == nil {
+		add(pods, true)
+	}
+	return refs
+}
+
+// fetchHistory reads the newest versions of every app and pod, and the last task failure of every app.
+func (f *Fetcher) fetchHistory(ctx context.Context, src *Source) error {
+	var mu sync.Mutex
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelRequests)
+	for _, ref := range src.specRefs() {
+		g.Go(func() error {
+			versions, err := f.fetchVersions(ctx, ref)
+			if err != nil {
+				return err
+			}
+			failure, err := f.fetchFailure(ctx, ref)
+			mu.Lock()
+			defer mu.Unlock()
+			src.Versions[ref.id] = versions
+			if failure != nil {
+				src.Failures[ref.id] = failure
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// fetchVersions returns the newest versions of one app or pod.
+func (f *Fetcher) fetchVersions(ctx context.Context, ref specRef) (map[core.Timestamp][]byte, error) {
+	var list struct{ Versions []core.Timestamp }
+	var into any = &list
+	if ref.pod {
+		into = &list.Versions
+	}
+	if err := f.getOptional(ctx, ref.versionsPath(), into); err != nil {
+		return nil, err
+	}
+	slices.Sort(list.Versions)
+	versions := map[core.Timestamp][]byte{}
+	for _, at := range list.Versions[max(0, len(list.Versions)-maxVersions):] {
+		var text json.RawMessage
+		if err := f.getOptional(ctx, ref.versionsPath()+"/"+at.String(), &text); err != nil {
+			return nil, err
+		}
+		if text != nil {
+			versions[at] = text
+		}
+	}
+	return versions, nil
+}
+
+// fetchFailure returns the last task failure of an app, or nil if it has none.
+func (f *Fetcher) fetchFailure(ctx context.Context, ref specRef) (*core.TaskFailure, error) {
+	if ref.pod {
+		return nil, nil
+	}
+	var response struct {
+		App struct{ LastTaskFailure *core.TaskFailure }
+	}
+	err := f.getOptional(ctx, "/v2/apps"+string(ref.id)+"?embed=app.lastTaskFailure", &response)
+	return response.App.LastTaskFailure, err
+}
+
+// fetchVersionsInUse reads the versions that tasks run and that the history does not include.
+func (f *Fetcher) fetchVersionsInUse(ctx context.Context, src *Source) error {
+	for ref, versions := range src.versionsInUse() {
+		if src.Versions[ref.id] == nil {
+			src.Versions[ref.id] = map[core.Timestamp][]byte{}
+		}
+		for at := range versions {
+			if src.Versions[ref.id][at] != nil {
+				continue
+			}
+			var text json.RawMessage
+			if err := f.getOptional(ctx, ref.versionsPath()+"/"+at.String(), &text); err != nil {
+				return err
+			}
+			if text != nil {
+				src.Versions[ref.id][at] = text
+			}
+		}
+	}
+	return nil
+}
+
+// versionsInUse returns the versions that the tasks of a source run. It skips malformed responses, which Build reports.
+func (src *Source) versionsInUse() map[specRef]map[core.Timestamp]bool {
+	inUse := map[specRef]map[core.Timestamp]bool{}
+	add := func(ref specRef, at core.Timestamp) {
+		if at == 0 {
+			return
+		}
+		if inUse[ref] == nil {
+			inUse[ref] = map[core.Timestamp]bool{}
+		}
+		inUse[ref][at] = true
+	}
+	var list struct{ Tasks []taskJSON }
+	_ = json.Unmarshal(src.Tasks, &list)
+	for _, t := range list.Tasks {
+		add(specRef{id: t.App}, t.Version)
+	}
+	var pods []podStatusJSON
+	_ = json.Unmarshal(src.PodStatuses, &pods)
+	for _, p := range pods {
+		for _, i := range p.Instances {
+			add(specRef{id: p.ID, pod: true}, i.version())
+		}
+	}
+	return inUse
+}
+
+// getOptional decodes a response that the takeover can do without. It leaves into unchanged if Marathon does not have
+// the resource or cannot render it: Marathon answers 500 for some definitions that it has stored.
+func (f *Fetcher) getOptional(ctx context.Context, path string, into any) error {
+	res, err := f.marathon.Send(ctx, http.MethodGet, path, nil)
+	switch {
+	case err != nil:
+		return err
+	case res.Status == http.StatusNotFound || res.Status == http.StatusInternalServerError:
+		return nil
+	case res.Err() != nil:
+		return fmt.Errorf("GET %s: %w", path, res.Err())
+	}
+	return decode("GET "+path, res.Body, into)
+}
+
+// get returns the body of a response, or nil for status 404.
+func get(ctx context.Context, c *client.Client, path string) ([]byte, error) {
+	res, err := c.Send(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return nil, err
+	}
+	if res.Status == http.StatusNotFound {
+		return nil, nil
+	}
+	if err := res.Err(); err != nil {
+		return nil, fmt.Errorf("GET %s: %w", path, err)
+	}
+	return res.Body, nil
+}

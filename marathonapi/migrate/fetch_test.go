@@ -1,0 +1,121 @@
+package migrate
+
+import (
+	"compress/gzip"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"stadion/core"
+)
+
+// serve starts a Marathon with fixed responses, and returns what a Fetcher reads from it.
+func serve(t *testing.T, responses map[string]json.RawMessage) *Source {
+	t.Helper()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, ok := responses[r.URL.Path]; ok {
+			_, _ = w.Write(body)
+		} else {
+			http.NotFound(w, r)
+		}
+	}))
+	defer server.Close()
+	fetcher, err := NewFetcher(Options{From: server.URL, MesosURL: server.URL})
+	if err != nil {
+		t.Fatal(err)
+	}
+	src, err := fetcher.Fetch(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return src
+}
+
+// recording is a file in compat-tests/recorded/takeover.
+type recording struct {
+	Answers map[string]json.RawMessage
+	Mesos   struct {
+		Tasks []struct {
+			ID struct{ Value core.TaskID } `json:"task_id"`
+		}
+	}
+	Later bool `json:"mesos is later"`
+}
+
+func readRecording(t *testing.T, path string) (r recording) {
+	t.Helper()
+	file, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	text, err := gzip.NewReader(file)
+	if err == nil {
+		err = json.NewDecoder(text).Decode(&r)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestRecordedMarathonsLoseNothing(t *testing.T) {
+	paths, _ := filepath.Glob("../../compat-tests/recorded/takeover/*.json.gz")
+	if len(paths) == 0 {
+		t.Fatal("no recordings")
+	}
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			r := readRecording(t, path)
+			src := serve(t, r.Answers)
+			src.Mesos = &MesosView{Running: map[core.TaskID]bool{}}
+			for _, task := range r.Mesos.Tasks {
+				src.Mesos.Running[task.ID.Value] = true
+			}
+			if r.Later {
+				src.Mesos = nil
+			}
+			st, report := mustBuild(t, src)
+			if report.Err() != nil || report.Count(KindTask) != len(r.Mesos.Tasks) {
+				t.Errorf("%d of %d tasks are kept: %v", report.Count(KindTask), len(r.Mesos.Tasks), report.Err())
+			}
+			t.Log(strings.Join(report.Warnings, "\n"))
+			for spec := range st.SpecsBelow(core.Root) {
+				ref, versions := specRef{spec.SpecID(), spec.IsPod()}, 0
+				for path := range r.Answers {
+					if strings.HasPrefix(path, ref.versionsPath()+"/") {
+						versions++
+					}
+				}
+				if got := len(st.SpecVersions(ref.id)); got != versions {
+					t.Errorf("%s has %d versions, want %d", ref.id, got, versions)
+				}
+				want := strings.Contains(string(r.Answers["/v2/apps"+string(ref.id)]), `"lastTaskFailure"`)
+				if _, got := st.Failure(ref.id); got != want {
+					t.Errorf("%s has a last task failure: %v, want %v", ref.id, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestFetchLimitsHistoryButKeepsVersionsInUse(t *testing.T) {
+	small := newSource()
+	responses := map[string]json.RawMessage{"/v2/info": small.Info, "/v2/deployments": small.Deployments,
+		"/v2/groups": small.Groups, "/v2/tasks": small.Tasks}
+	var versions []core.Timestamp
+	for n := range core.Timestamp(2 * maxVersions) {
+		at := timestamp(earlier) + n
+		versions = append(versions, at)
+		responses["/v2/apps/team/web/versions/"+at.String()] = []byte(strings.ReplaceAll(webApp, current, at.String()))
+	}
+	responses["/v2/apps/team/web/versions"], _ = json.Marshal(map[string]any{"versions": versions})
+	got := serve(t, responses).Versions["/team/web"]
+	if len(got) != maxVersions+1 || got[timestamp(earlier)] == nil || got[versions[len(versions)-1]] == nil {
+		t.Errorf("got %d versions, want the newest %d and the one that a task runs", len(got), maxVersions)
+	}
+}

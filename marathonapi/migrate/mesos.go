@@ -1,0 +1,93 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/url"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+)
+
+// MesosView is what the Mesos master knows about Marathon's framework.
+type MesosView struct {
+	Principal string // that the framework registered with; empty if it has none
+	Agents    []byte // response of /master/slaves
+	// Running holds the tasks that were running both before and after Marathon was read. Marathon should list them all.
+	Running map[core.TaskID]bool
+}
+
+// mesosMaster queries the master about one framework.
+type mesosMaster struct {
+	client    *client.Client // nil if the address is missing or invalid
+	framework string
+}
+
+func newMesosMaster(address, caFile, framework string) mesosMaster {
+	c, _ := client.New([]string{address}, client.Options{CAFile: caFile}) // the report warns about a missing master
+	return mesosMaster{client: c, framework: framework}
+}
+
+// view returns nil if the master cannot be queried. before is an earlier result of runningTasks.
+func (m mesosMaster) view(ctx context.Context, before map[core.TaskID]bool) *MesosView {
+	running := m.runningTasks(ctx)
+	if running == nil {
+		return nil
+	}
+	if before != nil {
+		maps.DeleteFunc(running, func(id core.TaskID, _ bool) bool { return !before[id] })
+	}
+	return &MesosView{Principal: m.principal(ctx), Agents: m.get(ctx, "/master/slaves"), Running: running}
+}
+
+// get returns nil if the request fails.
+func (m mesosMaster) get(ctx context.Context, path string) []byte {
+	if m.client == nil {
+		return nil
+	}
+	body, err := get(ctx, m.client, path)
+	if err != nil {
+		return nil
+	}
+	return body
+}
+
+// principal returns the principal that the framework registered with, or "" if it is not known.
+func (m mesosMaster) principal(ctx context.Context) string {
+	var list struct {
+		Frameworks []struct{ ID, Principal string }
+	}
+	if json.Unmarshal(m.get(ctx, "/master/frameworks?framework_id="+url.QueryEscape(m.framework)), &list) != nil {
+		return ""
+	}
+	for _, f := range list.Frameworks {
+		if f.ID == m.framework {
+			return f.Principal
+		}
+	}
+	return ""
+}
+
+// runningTasks returns the framework's staging, starting and running tasks, or nil if the request fails.
+func (m mesosMaster) runningTasks(ctx context.Context) map[core.TaskID]bool {
+	var list struct {
+		Tasks []struct {
+			ID        core.TaskID `json:"id"`
+			Framework string      `json:"framework_id"`
+			State     string      `json:"state"`
+		} `json:"tasks"`
+	}
+	const all = "1000000" // the master's default limit is 100
+	if json.Unmarshal(m.get(ctx, "/master/tasks?limit="+all+"&framework_id="+url.QueryEscape(m.framework)), &list) != nil {
+		return nil
+	}
+	running := map[core.TaskID]bool{}
+	for _, t := range list.Tasks {
+		if t.Framework == m.framework &&
+			(t.State == "TASK_RUNNING" || t.State == "TASK_STARTING" || t.State == "TASK_STAGING") {
+			running[t.ID] = true
+		}
+	}
+	return running
+}

@@ -1,0 +1,167 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/deployments"
+)
+
+// killedSurplus is the kill reason of an instance that exceeds the instance count of its spec.
+const killedSurplus = "OverCapacity"
+
+// setGoals decides which instances of a spec should run. Marathon's API does not show that.
+func (b *builder) setGoals(spec core.RunSpec) {
+	var launched, resting []*core.Instance
+	for i := range b.st.InstancesOf(spec.SpecID()) {
+		if i.Launched() {
+			launched = append(launched, i)
+		} else {
+			resting = append(resting, i)
+		}
+	}
+	missing := spec.InstanceCount() - len(launched)
+	b.stopSurplus(spec, launched, max(0, -missing))
+	b.chooseResting(spec, resting, max(0, missing))
+	if spec.Resident() && missing > len(resting) {
+		b.warn("%s has persistent volumes, but Marathon shows only %d of its %d instances; any other volumes appear in "+
+			"GET /v2/volumes when their agents offer them", spec.SpecID(), len(launched)+len(resting), spec.InstanceCount())
+	}
+}
+
+// stopSurplus selects the n instances that the scheduler would stop, so that the report can name them.
+func (b *builder) stopSurplus(spec core.RunSpec, launched []*core.Instance, n int) {
+	isHealthy := func(i *core.Instance) bool {
+		alive, _ := b.st.LastAlive(i.ID)
+		return alive || spec.IsPod() || !spec.HasHealthChecks()
+	}
+	for _, i := range deployments.KillOrder(launched, spec.Kill(), isHealthy)[:n] {
+		i = i.Clone()
+		switch {
+		case i.Condition == core.Unreachable && !spec.Unreachable().Disabled: // Marathon has already replaced it
+			i.Condition = core.UnreachableInactive
+			for k := range i.Tasks {
+				if i.Tasks[k].Condition == core.Unreachable {
+					i.Tasks[k].Condition = core.UnreachableInactive
+				}
+			}
+		case i.Reservation != nil:
+			i.Goal, i.KillReason = core.GoalStopped, killedSurplus
+		default:
+			i.Goal, i.KillReason = core.GoalDecommissioned, killedSurplus
+		}
+		b.st.PutInstance(i)
+	}
+}
+
+// chooseResting lets n of the resident instances without a running task launch again, and stops the others. It prefers
+// instances whose task failed: an instance that was scaled away was killed, and its volumes are stale.
+func (b *builder) chooseResting(spec core.RunSpec, resting []*core.Instance, n int) {
+	failure, hasFailure := b.st.Failure(spec.SpecID())
+	rank := func(i *core.Instance) int {
+		switch {
+		case hasFailure && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == failure.TaskID }):
+			return 0
+		case i.Condition != core.Killed:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(resting, func(x, y *core.Instance) int { return cmp.Compare(rank(x), rank(y)) })
+	if 0 < n && n < len(resting) && rank(resting[n-1]) == rank(resting[n]) {
+		var volumes []string
+		for _, i := range resting[:n] {
+			volumes = append(volumes, i.Reservation.Volumes[0].ID)
+		}
+		b.warn("%s is waiting to launch %d of %d stopped instances, and Marathon does not show which; Stadion will use "+
+			"%s. To be sure, import again when all of its instances are running", spec.SpecID(), n, len(resting),
+			strings.Join(volumes, ", "))
+	}
+	for k, i := range resting {
+		i = i.Clone()
+		if k < n {
+			i.Version, i.QueuedAt = spec.SpecVersion(), i.Since
+		} else {
+			i.Goal = core.GoalStopped
+		}
+		b.st.PutInstance(i)
+	}
+}
+
+// reportInstances adds the running tasks and the volumes of a spec to the report.
+func (b *builder) reportInstances(spec core.RunSpec) {
+	missing := map[core.Timestamp]bool{}
+	for i := range b.st.InstancesOf(spec.SpecID()) {
+		if _, ok := b.st.SpecAt(i.Spec, i.Version); !ok && i.Launched() && !missing[i.Version] {
+			missing[i.Version] = true
+			b.warn("tasks of %s run version %s, which Marathon no longer has", i.Spec, i.Version)
+		}
+		for _, t := range i.Tasks {
+			if !t.Condition.Terminal() || b.src.Mesos != nil && b.src.Mesos.Running[t.ID] {
+				outcome, reason := outcomeOf(spec, i, t)
+				b.addItem(Item{Kind: KindTask, ID: string(t.ID), Spec: i.Spec, Host: i.Agent.Host, Outcome: outcome,
+					Reason: reason})
+			}
+		}
+		if i.Reservation == nil {
+			continue
+		}
+		reason := ""
+		if i.Goal != core.GoalRunning {
+			reason = "its instance is stopped"
+		}
+		for _, v := range i.Reservation.Volumes {
+			b.addItem(Item{Kind: KindVolume, ID: v.ID, Spec: i.Spec, Host: i.Agent.Host, Outcome: Kept, Reason: reason})
+		}
+	}
+}
+
+// outcomeOf returns what the scheduler will do with a running task of an imported instance.
+func outcomeOf(spec core.RunSpec, i *core.Instance, t core.Task) (outcome Outcome, reason string) {
+	switch {
+	case t.Condition == core.Killing:
+		return Kept, "Marathon is already killing it"
+	case t.Condition.Terminal():
+		return Killed, "Marathon lists it as terminated, although Mesos still runs it"
+	case i.Condition.Terminal():
+		return Killed, "another container of its pod has failed"
+	case i.Goal != core.GoalRunning:
+		return Killed, fmt.Sprintf("%s has more tasks than its %d instances", i.Spec, spec.InstanceCount())
+	case t.Condition != core.Running:
+		return Kept, "it is in state " + t.Status.State
+	}
+	return Kept, ""
+}
+
+// reportUnmanaged reports a running task for which the state has no instance.
+func (b *builder) reportUnmanaged(id core.TaskID, spec core.PathID, host string, reason error) {
+	b.addItem(Item{Kind: KindTask, ID: string(id), Spec: spec, Host: host, Outcome: Unmanaged, Reason: reason.Error()})
+}
+
+// reportOrphaned reports volumes for which the state has no instance.
+func (b *builder) reportOrphaned(volumes []volumeJSON, spec core.PathID, host string, reason error) {
+	for _, v := range volumes {
+		b.addItem(Item{Kind: KindVolume, ID: v.PersistenceID, Spec: spec, Host: host, Outcome: Orphaned,
+			Reason: reason.Error()})
+	}
+}
+
+// reportUnlistedTasks reports the tasks that Mesos runs for Marathon's framework and Marathon does not list.
+func (b *builder) reportUnlistedTasks() {
+	if b.src.Mesos == nil {
+		b.warn("the Mesos master could not be queried, so it is not certain that Marathon has listed all of its " +
+			"tasks; check --mesos_url")
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(b.src.Mesos.Running)) {
+		if !b.listed[id] {
+			name, _ := core.ParseTaskID(id)
+			b.addItem(Item{Kind: KindTask, ID: string(id), Spec: name.Spec, Outcome: Unmanaged,
+				Reason: "Mesos runs it, but Marathon does not list it; use an account that may view every app"})
+		}
+	}
+}

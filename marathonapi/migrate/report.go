@@ -1,0 +1,136 @@
+package migrate
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"stadion/core"
+)
+
+// Info is the part of Marathon's /v2/info that a takeover depends on.
+type Info struct {
+	Raw           json.RawMessage // the whole response
+	Version       string          // such as 1.6.590
+	FrameworkID   string
+	FrameworkName string
+	Role          string // --mesos_role; empty if it was not set
+	// Principal is the one from the options, the Mesos master or /v2/info, in that order; empty if there is none.
+	Principal string
+	MesosURL  string // of the leading master
+
+	defaultNetwork, bridgeName string
+	firstServicePort           int
+}
+
+// defaultFirstServicePort is the default of --local_port_min.
+const defaultFirstServicePort = 10000
+
+// parseInfo reads a response of /v2/info.
+func parseInfo(text []byte) (Info, error) {
+	var info struct {
+		Version     string `json:"version"`
+		FrameworkID string `json:"frameworkId"`
+		Config      struct {
+			Name      string `json:"framework_name"`
+			Role      string `json:"mesos_role"`
+			Principal string `json:"mesos_authentication_principal"`
+			MesosURL  string `json:"mesos_leader_ui_url"`
+			Network   string `json:"default_network_name"`
+			Bridge    string `json:"mesos_bridge_name"`
+			PortMin   int    `json:"local_port_min"`
+		} `json:"marathon_config"`
+	}
+	if err := decode("/v2/info", text, &info); err != nil {
+		return Info{}, err
+	}
+	c := info.Config
+	return Info{Raw: text, Version: info.Version, FrameworkID: info.FrameworkID, FrameworkName: c.Name, Role: c.Role,
+		Principal: c.Principal, MesosURL: c.MesosURL, defaultNetwork: c.Network, bridgeName: c.Bridge,
+		firstServicePort: cmp.Or(c.PortMin, defaultFirstServicePort)}, nil
+}
+
+// Kind is the kind of object that an Item describes.
+type Kind string
+
+// The kinds of items.
+const (
+	KindGroup  Kind = "group"
+	KindApp    Kind = "app"
+	KindPod    Kind = "pod"
+	KindTask   Kind = "task"
+	KindVolume Kind = "volume"
+)
+
+// Outcome says what a takeover does with an item. Its value is meant to be shown to the operator.
+type Outcome string
+
+// The outcomes of a takeover.
+const (
+	// Kept means that a definition is imported, a task keeps running, or a volume stays with its instance.
+	Kept Outcome = "kept"
+	// Dropped means that a definition cannot be imported.
+	Dropped Outcome = "dropped"
+	// Killed means that Stadion will kill a task that is running now.
+	Killed Outcome = "killed"
+	// Unmanaged means that a task keeps running without an instance, and is reported as unknown.
+	Unmanaged Outcome = "unmanaged"
+	// Orphaned means that a volume has no instance, and is kept for the retention period of orphaned volumes.
+	Orphaned Outcome = "orphaned"
+)
+
+// Item is one group, app, pod, running task or persistent volume of the Marathon that is taken over.
+type Item struct {
+	Kind    Kind        `json:"kind"`
+	ID      string      `json:"id"`             // path, task ID or persistence ID
+	Spec    core.PathID `json:"spec,omitempty"` // the app or pod of a task or volume
+	Host    string      `json:"host,omitempty"` // the agent of a task or volume
+	Outcome Outcome     `json:"outcome"`
+	Reason  string      `json:"reason,omitempty"` // always set unless the outcome is Kept
+}
+
+// String describes the item in one line, such as "app /web: dropped: mem is not a number".
+func (i Item) String() string {
+	s := fmt.Sprintf("%s %s: %s", i.Kind, i.ID, i.Outcome)
+	if i.Reason != "" {
+		s += ": " + i.Reason
+	}
+	return s
+}
+
+// Report describes what a takeover with the built state does.
+type Report struct {
+	Info          Info
+	CompatVersion core.CompatVersion // that the state has
+	// Items lists every group except the root, and every app, pod, running task and persistent volume.
+	Items []Item
+	// Deployments holds the IDs of Marathon's running deployments, which are not taken over.
+	Deployments []string
+	Warnings    []string
+}
+
+// Count returns the number of items of a kind that are kept.
+func (r *Report) Count(kind Kind) (n int) {
+	for _, item := range r.Items {
+		if item.Kind == kind && item.Outcome == Kept {
+			n++
+		}
+	}
+	return n
+}
+
+// Err returns nil if the takeover loses nothing. Otherwise the error has one line for each running deployment and for
+// each item that is not kept. Callers must stop on this error unless the operator has given --force.
+func (r *Report) Err() error {
+	var problems []error
+	for _, id := range r.Deployments {
+		problems = append(problems, fmt.Errorf("deployment %s is still running; wait for it to finish", id))
+	}
+	for _, item := range r.Items {
+		if item.Outcome != Kept {
+			problems = append(problems, errors.New(item.String()))
+		}
+	}
+	return errors.Join(problems...)
+}
