@@ -63,6 +63,7 @@ func Dial(ctx context.Context, e Etcd) (*clientv3.Client, error) {
 		Logger:      e.Log,
 		DialTimeout: e.Timeout, DialKeepAliveTime: keepAliveTime, DialKeepAliveTimeout: keepAliveTimeout,
 		PermitWithoutStream: true, DialOptions: []grpc.DialOption{grpc.WithConnectParams(redial),
+			grpc.WithChainUnaryInterceptor(requireLeaderUnary), grpc.WithChainStreamInterceptor(requireLeaderStream),
 			grpc.WithInitialWindowSize(streamWindow), grpc.WithInitialConnWindowSize(connWindow)}}
 	where := strings.Join(e.Endpoints, ", ")
 	c, err := clientv3.New(cfg)

@@ -14,6 +14,9 @@ A lease alone is no licence to act (reliability.md 1.2): a process that was stop
 believes in it. Therefore a Term carries its key and the key's create revision, and no write happens without them;
 Lost only makes the end quick. The create revision also numbers the terms: it only ever grows.
 
+Every request requires an etcd member that has a leader, and is repeated on the next member otherwise
+(require_leader.go).
+
 Candidates with the same host:port are an error (behaviour.md 9.1). A process that was killed and comes back within its
 lease meets its own old key; so a duplicate is waited for as long as a lease can last before it counts as one.
 

@@ -21,6 +21,7 @@ const (
 	requestTimeout  = 5 * time.Second        // one request to etcd
 	resumeTimeout   = time.Second            // to hear that a lease goes on after all
 	retryPause      = 500 * time.Millisecond // after an error
+	renewalsPerTTL  = 5                      // see renewPeriodically
 	duplicateMargin = 2 * time.Second        // a lease may outlive its TTL by this before etcd removes its keys
 )
 
@@ -161,6 +162,7 @@ func (e *Election) campaign(ctx context.Context, identity string, until time.Tim
 	guarding, stop := context.WithCancel(e.c.Ctx())
 	t.stop = stop
 	go t.guard(guarding)
+	go t.renewPeriodically(guarding)
 	return t, nil
 }
 
@@ -258,13 +260,41 @@ func (t *Term) guard(ctx context.Context) {
 	}
 }
 
+// renew extends the lease once, through a member that has a leader.
+func (t *Term) renew(ctx context.Context) (left *clientv3.LeaseKeepAliveResponse, err error) {
+	err = retryWithoutLeader(ctx, func() (err error) {
+		left, err = t.e.c.KeepAliveOnce(ctx, t.session.Load().Lease())
+		return err
+	})
+	return left, err
+}
+
+// renewPeriodically extends the lease through each member in turn until the term expires. The session renews it too,
+// but over one stream to one member. If that member is cut off from its peers, it closes the stream only after four or
+// five election timeouts, and the lease may not last that long.
+func (t *Term) renewPeriodically(ctx context.Context) {
+	interval := t.e.ttl / renewalsPerTTL
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+		case <-t.expired:
+			return
+		}
+		req, cancel := context.WithTimeout(ctx, interval)
+		_, _ = t.renew(req) // guard detects a lease that has expired
+		cancel()
+	}
+}
+
 // resume asks etcd once whether a lease that has ended by our clock has ended there too: after a stall of this process
 // the answers that extended it may not have been read yet. What is written meanwhile carries the fence.
 func (t *Term) resume(ctx context.Context) bool {
 	req, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
 	lease := t.session.Load().Lease()
-	if left, err := t.e.c.KeepAliveOnce(req, lease); err != nil || left.TTL <= 0 {
+	if left, err := t.renew(req); err != nil || left.TTL <= 0 {
 		return false
 	}
 	s, err := t.e.keep(lease)
@@ -329,7 +359,7 @@ func (t *Term) Extend(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	began := time.Now()
-	left, err := t.e.c.KeepAliveOnce(ctx, t.session.Load().Lease())
+	left, err := t.renew(ctx)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("extend the lead: %w", err)
 	}
@@ -446,13 +476,20 @@ func (e *Election) get(ctx context.Context, key string, opts ...clientv3.OpOptio
 	return resp, err
 }
 
-// awaitChange returns nil when something happened to the key since a revision, and an error when the watch broke; in
-// both cases the caller reads anew, so a compacted revision does no harm (F11).
+// awaitChange returns nil when the key may have changed since a revision, and an error when the watch broke. In both
+// cases the caller reads the key again, so a compacted revision does no harm. A member without a leader is not an
+// error, because the next read and watch go to other members.
 func (e *Election) awaitChange(ctx context.Context, key string, rev int64, opts ...clientv3.OpOption) error {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
 	for resp := range e.c.Watch(ctx, key, append(opts, clientv3.WithRev(rev))...) {
-		if err := resp.Err(); err != nil {
+		if err := resp.Err(); isNoLeader(err) {
+			select {
+			case <-time.After(noLeaderPause):
+			case <-ctx.Done():
+			}
+			return ctx.Err()
+		} else if err != nil {
 			return fmt.Errorf("watch of %s: %w", key, err)
 		}
 		if len(resp.Events) > 0 {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/url"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ import (
 
 const startTimeout = 2 * time.Minute
 
-// Server is a running etcd of one member.
+// Server is a running etcd member.
 type Server struct {
 	Endpoint string // host:port
 	Etcd     *embed.Etcd
@@ -34,6 +35,36 @@ func (s *Server) Stop() { s.stop.Do(s.Etcd.Close) }
 // Start runs an etcd in a temporary directory until the test ends. Settings may be changed by edit.
 func Start(t testing.TB, edit ...func(*embed.Config)) *Server {
 	t.Helper()
+	cfg := newConfig(t)
+	for _, f := range edit {
+		f(cfg)
+	}
+	s := launch(t, cfg)
+	s.awaitReady(t)
+	return s
+}
+
+// StartCluster runs an etcd cluster of n members until the test ends.
+func StartCluster(t testing.TB, n int, edit func(*embed.Config)) (members []*Server) {
+	t.Helper()
+	configs, peers := make([]*embed.Config, n), make([]string, n)
+	for i := range n {
+		configs[i] = newConfig(t)
+		configs[i].Name = "member" + strconv.Itoa(i)
+		peers[i] = configs[i].InitialClusterFromName(configs[i].Name)
+	}
+	for _, cfg := range configs {
+		cfg.InitialCluster = strings.Join(peers, ",")
+		edit(cfg)
+		members = append(members, launch(t, cfg))
+	}
+	for _, s := range members {
+		s.awaitReady(t)
+	}
+	return members
+}
+
+func newConfig(t testing.TB) *embed.Config {
 	cfg := embed.NewConfig()
 	cfg.Dir = t.TempDir()
 	cfg.LogLevel = "fatal"
@@ -45,22 +76,27 @@ func Start(t testing.TB, edit ...func(*embed.Config)) *Server {
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{peer}, []url.URL{peer}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
-	for _, f := range edit {
-		f(cfg)
-	}
+	return cfg
+}
+
+func launch(t testing.TB, cfg *embed.Config) *Server {
+	t.Helper()
 	e, err := embed.StartEtcd(cfg)
 	if err != nil {
 		t.Fatalf("etcd: %v", err)
 	}
-	s := &Server{Etcd: e}
+	s := &Server{Etcd: e, Endpoint: cfg.ListenClientUrls[0].Host}
 	t.Cleanup(s.Stop)
+	return s
+}
+
+func (s *Server) awaitReady(t testing.TB) {
+	t.Helper()
 	select {
-	case <-e.Server.ReadyNotify():
+	case <-s.Etcd.Server.ReadyNotify():
 	case <-time.After(startTimeout):
 		t.Fatal("etcd did not start")
 	}
-	s.Endpoint = cfg.ListenClientUrls[0].Host
-	return s
 }
 
 // Client connects to the server, or to another address such as a proxy's, until the test ends.
