@@ -122,3 +122,29 @@ func (c *Compiled) unmet(agent *core.AgentInfo, counts *Counts, wanted int) bool
 	}
 	return false
 }
+
+// prefersUnused reports whether the constraint is a GROUP_BY without a number. The operator alone cannot spread
+// instances, because it does not know which other values exist.
+func (c *constraint) prefersUnused() bool { return c.op.even && c.number == 0 }
+
+// UsedValues counts the GROUP_BY constraints without a number for which the agent's value already has an instance of
+// the spec. Among the agents that fit, one with the lowest count is preferred. It returns 0 if n.Counts is nil.
+func (n *Need) UsedValues(agent *core.AgentInfo) (used int) {
+	if n.Counts == nil {
+		return 0
+	}
+	for i := range n.Compiled.constraints {
+		if k := &n.Compiled.constraints[i]; k.prefersUnused() {
+			if v, ok := fieldValue(agent, k.field); ok && n.Counts.tallies[i].groups[v] > 0 {
+				used++
+			}
+		}
+	}
+	return used
+}
+
+// Admits reports whether the engine and the constraints of the need allow an instance on the agent, regardless of free
+// resources. n.Counts must be set.
+func (n *Need) Admits(agent *core.AgentInfo, i *core.Instance) bool {
+	return n.Compiled.RunsOn(agent.Engine, i) && !n.Compiled.unmet(agent, n.Counts, n.InstancesOfFirst)
+}

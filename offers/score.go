@@ -2,6 +2,7 @@ package offers
 
 import (
 	"math/rand/v2"
+	"slices"
 
 	"stadion/core"
 )
@@ -29,8 +30,26 @@ var strategies = map[string]func(rnd *rand.Rand, offer *Offer, left []Resource, 
 	PlaceRandom:  func(rnd *rand.Rand, _ *Offer, _ []Resource, _ *Need) float64 { return -rnd.ExpFloat64() },
 }
 
-// Strategy is how the instances of a spec are placed: by its label, else by the flag.
+// placeFirstUnused replaces PlaceFirst for a spec that prefers unused values, so that all held offers are compared. It
+// rates all offers alike.
+const placeFirstUnused = "first-unused"
+
+// Strategy returns the placement strategy of a spec. It is never PlaceFirst for a spec that has a GROUP_BY constraint
+// without a number.
 func Strategy(cfg *Config, spec core.RunSpec) string {
+	s := configuredStrategy(cfg, spec)
+	if s == PlaceFirst && slices.ContainsFunc(spec.PlacementConstraints(), func(l core.Constraint) bool {
+		c := constraint{value: l.Value, op: operatorNamed(l.Operator)}
+		prepareNumber(&c, nil)
+		return c.prefersUnused()
+	}) {
+		return placeFirstUnused
+	}
+	return s
+}
+
+// configuredStrategy returns the strategy that the spec's label names, or else the server's default.
+func configuredStrategy(cfg *Config, spec core.RunSpec) string {
 	if s, ok := spec.SpecLabels()[LabelPlacement]; ok && (s == PlaceFirst || strategies[s] != nil) {
 		return s
 	}

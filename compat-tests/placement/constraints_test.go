@@ -48,7 +48,7 @@ var rules = []rule{
 	{"UNIQUE of what all agents share", 2, [][]string{{"site", "UNIQUE"}}, 1, even(1, 1), 1},
 	{"CLUSTER with a value", 4, [][]string{{"rack", "CLUSTER", "r3"}}, 4, only(3), 0},
 	{"CLUSTER without a value", 4, [][]string{{"rack", "CLUSTER"}}, 4, even(1, 4), 0},
-	// D-16: of groups that have no instance yet nothing is known, so a lone offer may get all.
+	// D-16: unused racks are only preferred, and the other cases compete for their offers. See also TestGroupByIdleRacks.
 	{"GROUP_BY without a value, D-16", 10, [][]string{{"rack", "GROUP_BY"}}, 10, only(0, 1, 2, 3, 4), 0},
 	{"GROUP_BY with the number of groups", 10, [][]string{{"rack", "GROUP_BY", "5"}}, 10, even(racks, 2), 0},
 	{"GROUP_BY with fewer groups than there are", 6, [][]string{{"rack", "GROUP_BY", "2"}}, 6, even(2, 3), 0},
@@ -95,6 +95,17 @@ func TestConstraints(t *testing.T) {
 		t.Parallel()
 		waiting(&cluster{t, harness.NewAPI(t, srv.URL)})
 	})
+}
+
+// D-16: GROUP_BY without a number uses every idle rack.
+func TestGroupByIdleRacks(t *testing.T) {
+	t.Parallel()
+	srv := harness.Dev(t, "--simulated", "--agents", fmt.Sprint(racks), "--attributes", "rack:r%d")
+	c := &cluster{t, harness.NewAPI(t, srv.URL)}
+	c.create(sleeper("/web", 2*racks, constraint("rack", "GROUP_BY")))
+	if got := byRack(c.running("/web", 2*racks)); !even(racks, 2)(got) {
+		t.Errorf("tasks by rack: %v", got)
+	}
 }
 
 // scaled: groups stay even, and a cluster stays where it is, when apps grow and shrink (behaviour 5.5.4).

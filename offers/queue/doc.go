@@ -8,7 +8,8 @@ whether one instance fits one offer; a [Planner] stores the result. The queue is
 
 Match (match.go) serves an offer in three steps: the holders of its reservations; specs with a placement strategy, which
 choose among all held offers (placement.go); then everybody by round robin (classes.go). Launch tokens limit the rate
-(tokens.go), agents on which launches fail are passed over for a while (penalty.go), and rejections are counted for
+(tokens.go), agents on which launches fail are passed over for a while (penalty.go), an instance may wait
+briefly for an agent with an unused GROUP_BY value (unused_values.go), and rejections are counted for
 /v2/queue (stats.go).
 
 Most of its rules are tested together with the life of instances, in core/machine and core/simulation.

@@ -58,6 +58,7 @@ func (q *Queue) Hold(engine core.Engine, config *offers.Config, o *offers.Offer)
 		return
 	}
 	q.recordAgent(o, o.Resources)
+	q.rememberAgent(o)
 	q.lastOffer++
 	q.held = append(q.held, &heldOffer{engine: engine, config: config, offer: o, number: q.lastOffer,
 		free: o.Resources})

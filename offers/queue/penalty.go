@@ -58,10 +58,7 @@ func (q *Queue) penalised(i *core.Instance, need *offers.Need, agent *core.Agent
 		return false
 	}
 	a := q.penalties[penaltyKey{i.Spec, agent.ID}]
-	since := i.QueuedAt
-	if d, ok := q.st.Delay(core.RefOf(need.Spec)); ok {
-		since = max(since, d.Deadline())
-	}
+	since := q.readySince(i, need)
 	if q.planner.Now() >= since+penaltyWaitMs {
 		return false
 	}
@@ -73,6 +70,14 @@ func (q *Queue) penalised(i *core.Instance, need *offers.Need, agent *core.Agent
 		q.planner.RequestOffersAt(i.Spec, since+penaltyWaitMs)
 	}
 	return a.others
+}
+
+// readySince returns the time from which a waiting instance could have been launched.
+func (q *Queue) readySince(i *core.Instance, need *offers.Need) core.Timestamp {
+	if d, ok := q.st.Delay(core.RefOf(need.Spec)); ok {
+		return max(i.QueuedAt, d.Deadline())
+	}
+	return i.QueuedAt
 }
 
 // failsOn reports that so many launches of the spec failed on the agent lately that another one is preferred.

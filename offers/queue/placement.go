@@ -110,6 +110,11 @@ func (a *placement) place(d *pendingSpec, n int) (placed int, enough bool) {
 		}
 		best := ranked.list[0]
 		a.budget--
+		if used := ranked.used(best.heldOffer); used != best.used { // an earlier launch has taken the agent's value
+			ranked.list[0].used = used
+			heap.Fix(&ranked, 0)
+			continue
+		}
 		if d.removed || !q.hasRoom(best.heldOffer) || !q.tryLaunch(d, best.heldOffer, false) {
 			heap.Pop(&ranked)
 			missed = append(missed, best)
@@ -144,12 +149,14 @@ func (a *placement) place(d *pendingSpec, n int) (placed int, enough bool) {
 type scoredOffer struct {
 	*heldOffer
 	score float64
+	used  int // offers.Need.UsedValues when it was last computed; a lower count outranks any score
 }
 
 // scoredOffers is a heap of the offers that a spec may still use: the best first, of equals the oldest.
 type scoredOffers struct {
 	list     []scoredOffer
 	score    func(*heldOffer) float64
+	used     func(*heldOffer) int
 	counting bool // an offer that does not fit may fit later
 	sum      bool // offers.Accumulates
 }
@@ -157,6 +164,9 @@ type scoredOffers struct {
 func (l *scoredOffers) Len() int { return len(l.list) }
 func (l *scoredOffers) Less(i, j int) bool {
 	a, b := &l.list[i], &l.list[j]
+	if a.used != b.used {
+		return a.used < b.used
+	}
 	return a.score > b.score || a.score == b.score && a.number < b.number
 }
 func (l *scoredOffers) Swap(i, j int) { l.list[i], l.list[j] = l.list[j], l.list[i] }
@@ -179,6 +189,7 @@ func (a *placement) scoreOffers(d *pendingSpec) scoredOffers {
 	l := scoredOffers{sum: offers.Accumulates(d.strategy), score: func(s *heldOffer) float64 {
 		return offers.Score(d.strategy, q.rnd, s.offer, s.free, needs[s.offer.Role])
 	}}
+	l.used = func(s *heldOffer) int { return needs[s.offer.Role].UsedValues(s.offer.Agent) }
 	for _, need := range needs {
 		l.counting = l.counting || need.Compiled.Counting()
 	}
@@ -187,7 +198,7 @@ func (a *placement) scoreOffers(d *pendingSpec) scoredOffers {
 	})
 	for _, s := range q.held[first:] {
 		if needs[s.offer.Role] != nil && !s.cleanupOnly {
-			l.list = append(l.list, scoredOffer{s, l.score(s)})
+			l.list = append(l.list, scoredOffer{s, l.score(s), l.used(s)})
 		}
 	}
 	a.budget -= len(l.list)

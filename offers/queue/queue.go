@@ -71,12 +71,13 @@ type Queue struct {
 
 	penalties  map[penaltyKey]*agentPenalty
 	lastOffers btree.Map[string, *offers.Offer] // by role and agent; see recordAgent
+	agents     map[string]knownAgent            // by agent ID; see rememberAgent
 }
 
 // New makes an empty queue; Follow fills it. Of the state it writes only statistics and penalties.
 func New(cfg Config, st *state.State, budget *state.Budget, rnd *rand.Rand, p Planner) *Queue {
 	return &Queue{cfg: cfg, st: st, budget: budget, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
-		penalties: make(map[penaltyKey]*agentPenalty)}
+		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent)}
 }
 
 // Size counts what a queue holds.
@@ -112,6 +113,7 @@ type pendingSpec struct {
 	scoredUpTo uint64                            // with a strategy: no offer up to this one fits
 	needs      map[core.Timestamp]*offers.Need   // by spec version; Instance is set per attempt
 	counts     map[core.Timestamp]*offers.Counts // placed instances per version, for specs with constraints
+	awaited    awaitedAgents                     // see awaitsUnusedValue
 	stats      state.QueueStats                  // Funnel and LastOffers of this attempt
 	dirty      bool
 	published  core.Timestamp

@@ -1,0 +1,73 @@
+package queue
+
+import (
+	"maps"
+	"math"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+const (
+	// unusedWaitMs is how long an instance waits for an agent with an unused GROUP_BY value. It covers the minimum
+	// revive interval and the allocation interval of Mesos, which are one second each by default.
+	unusedWaitMs   = 3000
+	knownAgentMs   = 600000 // an agent is remembered for this long after its last offer
+	maxKnownAgents = 20000
+	agentsPerMicro = 10 // known agents that are checked in one microsecond of the budget
+)
+
+// knownAgent is an agent that sent an offer recently.
+type knownAgent struct {
+	info      *core.AgentInfo
+	offeredAt core.Timestamp
+}
+
+// awaitedAgents caches a search of the known agents. It is valid until another offer arrives.
+type awaitedAgents struct {
+	since     core.Timestamp // the search covered the agents that have not offered since this time
+	lastOffer uint64
+	leastUsed int // lowest offers.Need.UsedValues among these agents
+}
+
+// rememberAgent records the agent of an offer. Drained agents are not worth waiting for, so they are forgotten.
+func (q *Queue) rememberAgent(o *offers.Offer) {
+	if o.Drained {
+		delete(q.agents, o.Agent.ID)
+	} else if _, known := q.agents[o.Agent.ID]; known || len(q.agents) < maxKnownAgents {
+		q.agents[o.Agent.ID] = knownAgent{o.Agent, q.planner.Now()}
+	}
+}
+
+// ForgetSilentAgents drops the agents that have not sent an offer for knownAgentMs.
+func (q *Queue) ForgetSilentAgents() {
+	maps.DeleteFunc(q.agents, func(_ string, a knownAgent) bool { return q.planner.Now() >= a.offeredAt+knownAgentMs })
+}
+
+// awaitsUnusedValue reports whether an instance should skip an agent whose GROUP_BY value is in use, because a known
+// agent with an unused value has not sent its offer yet. Offers do not always arrive together: the agent that was just
+// used is usually offered again first. The wait ends after unusedWaitMs.
+func (q *Queue) awaitsUnusedValue(d *pendingSpec, i *core.Instance, need *offers.Need, agent *core.AgentInfo) bool {
+	used := need.UsedValues(agent)
+	if used == 0 || i.Reservation != nil {
+		return false
+	}
+	since := q.readySince(i, need)
+	if q.planner.Now() >= since+unusedWaitMs {
+		return false
+	}
+	if w := &d.awaited; w.since != since || w.lastOffer != q.lastOffer {
+		*w = awaitedAgents{since, q.lastOffer, math.MaxInt}
+		for _, a := range q.agents {
+			if a.offeredAt < since && need.Admits(a.info, i) {
+				w.leastUsed = min(w.leastUsed, need.UsedValues(a.info))
+			}
+		}
+		q.budget.Spend(len(q.agents) / agentsPerMicro)
+	}
+	if d.awaited.leastUsed >= used {
+		return false
+	}
+	q.planner.RequestOffersAt(i.Spec, since+unusedWaitMs)
+	return true
+}
