@@ -94,7 +94,7 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 	return rows, problems
 }
 
-// setDrain notes how far a drain has come: ours, or without it one that was ordered at the engine.
+// setDrain computes the progress of our drain of the agent or, if ours is nil, of a drain ordered at the engine.
 func (a *agentRow) setDrain(snap *state.Snapshot, ours *core.Drain) {
 	switch {
 	case ours != nil:
@@ -106,13 +106,20 @@ func (a *agentRow) setDrain(snap *state.Snapshot, ours *core.Drain) {
 		return
 	}
 	for _, i := range a.instances {
-		if snap.Movable(i) {
+		switch {
+		case snap.Movable(i):
 			a.drain.Moving++
-		} else if i.Goal == core.GoalRunning {
+		case staysOnAgent(i):
 			a.drain.Staying++
+		case i.Goal == core.GoalRunning || i.Ending():
+			a.drain.Moving++
+			a.drain.Finishing++
 		}
 	}
 }
+
+// staysOnAgent reports whether an instance keeps running on a drained agent because its persistent volumes are there.
+func staysOnAgent(i *core.Instance) bool { return i.Reservation != nil && i.Goal == core.GoalRunning }
 
 func (a *agentRow) ready() bool { return !a.Unreachable && a.drain == nil }
 
@@ -173,7 +180,7 @@ func (r *request) shownAgent(a *agentRow, apps int) client.Agent {
 		}
 		app := &out.Apps[len(out.Apps)-1]
 		app.Instances = append(app.Instances, i.ID)
-		app.Stays = app.Stays || i.Goal == core.GoalRunning && !r.snap.Movable(i)
+		app.Stays = app.Stays || staysOnAgent(i)
 		if spec, ok := r.snap.SpecOf(i); ok {
 			addResources(&app.Used, core.Needs(spec))
 		}
@@ -300,14 +307,17 @@ func drainSentence(a *agentRow, all []*agentRow) string {
 		return fmt.Sprintf("%s was closed to new instances in %s, and can be opened only there.", a.Host, a.Engine)
 	}
 	text := a.Host + " takes nothing new."
-	if n := a.drain.Moving; n > 0 {
+	if n := a.drain.Moving - a.drain.Finishing; n > 0 {
 		text += fmt.Sprintf(" %s %s as in an upgrade.", words.Count(n, "instance"), words.Verb(n, "move"))
 		if !slices.ContainsFunc(all, func(b *agentRow) bool { return b.ready() && b.Engine == a.Engine }) {
 			text += " No other agent is ready, so replacements will wait."
 		}
 	}
+	if n := a.drain.Finishing; n > 0 {
+		text += fmt.Sprintf(" The drain waits for %s to finish.", words.Count(n, "instance"))
+	}
 	if n := a.drain.Staying; n > 0 {
-		text += fmt.Sprintf(" %s with persistent volumes or of jobs %s.", words.Count(n, "instance"), words.Verb(n, "stay"))
+		text += fmt.Sprintf(" %s with persistent volumes %s.", words.Count(n, "instance"), words.Verb(n, "stay"))
 	}
 	return text
 }

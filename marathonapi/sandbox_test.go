@@ -217,6 +217,37 @@ func TestAgents(t *testing.T) {
 	}
 }
 
+// An agent is not drained while a task that will not be replaced is still running or terminating on it.
+func TestDrainWaitsForTasksToFinish(t *testing.T) {
+	run := core.JobsRoot + "/backup/20261226083000Abcde"
+	for name, c := range map[string]struct {
+		edit func(*core.Instance)
+		want string // state, moving, finishing, staying
+	}{
+		"run of a job": {func(i *core.Instance) { i.Spec = run }, "Draining 1 1 0"},
+		"task of a deleted app": {func(i *core.Instance) {
+			i.Spec, i.Goal = "/old", core.GoalDecommissioned
+		}, "Draining 1 1 0"},
+		"resident being stopped": {func(i *core.Instance) {
+			i.Reservation, i.Goal = &core.Reservation{}, core.GoalStopped
+		}, "Draining 1 1 0"},
+		"running resident": {func(i *core.Instance) { i.Reservation = &core.Reservation{} }, "Drained 0 0 1"},
+	} {
+		st, e := agentsWithApps(1, 0)
+		app := testApp("/other/a", 1)
+		st.PutSpec(app)
+		i := running(app, 0)
+		i.Agent = e.agents[0].AgentInfo
+		c.edit(i)
+		st.PutInstance(i)
+		st.PutDrain(&core.Drain{AgentID: "S0", Host: "node-0", Since: start})
+		a := answerOf[client.Agent](t, guardedServer(t, serverWith(st, e)), "admin", "GET", "/v2/agents/node-0")
+		if got := fmt.Sprint(a.State, " ", a.Drain.Moving, a.Drain.Finishing, a.Drain.Staying); got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 // BenchmarkAgents is a page of 5,000 agents with 100,000 instances.
 func BenchmarkAgents(b *testing.B) {
 	h := serverWith(agentsWithApps(5000, 20)).Handler()

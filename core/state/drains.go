@@ -18,8 +18,8 @@ func (v *View) Drains() iter.Seq[*core.Drain] { return values(&v.drains, "") }
 // DrainCount is their number.
 func (v *View) DrainCount() int { return v.drains.Len() }
 
-// Movable reports whether a drain of its agent would have to wait for an instance to go. Residents stay with their
-// volumes, and what is no app or pod runs to its end.
+// Movable reports whether a drain of its agent replaces an instance. Instances with persistent volumes and runs of jobs
+// are not replaced.
 func (v *View) Movable(i *core.Instance) bool {
 	_, service := v.Spec(i.Spec)
 	return service && i.Reservation == nil && (i.Goal == core.GoalRunning && i.Launched() || i.Ending())

@@ -13,7 +13,7 @@ import (
 const (
 	AgentReady       = "Ready"
 	AgentDraining    = "Draining"    // takes nothing new, and instances have yet to leave
-	AgentDrained     = "Drained"     // takes nothing new, and all that can move has left
+	AgentDrained     = "Drained"     // takes nothing new, and only instances with persistent volumes are left
 	AgentUnreachable = "Unreachable" // its engine does not hear from it, or does not answer
 )
 
@@ -52,7 +52,7 @@ type AgentApp struct {
 	ID        core.PathID       `json:"id"`
 	Instances []core.InstanceID `json:"instances"`
 	Used      Resources         `json:"used"`            // by all of them
-	Stays     bool              `json:"stays,omitempty"` // a drain does not move it
+	Stays     bool              `json:"stays,omitempty"` // its persistent volumes keep it on a drained agent
 }
 
 // Drain is how far the draining of an agent has come.
@@ -60,8 +60,13 @@ type Drain struct {
 	Since    core.Timestamp `json:"since,omitzero"`
 	By       string         `json:"by,omitempty"`       // user, else address
 	External bool           `json:"external,omitempty"` // ordered at the engine, and only to be ended there
-	Moving   int            `json:"moving"`             // instances that have yet to leave
-	Staying  int            `json:"staying"`            // with their persistent volumes, or until their work is done
+	// Moving is the number of instances that have yet to leave the agent. The drain is complete when it is 0.
+	Moving int `json:"moving"`
+	// Finishing is the part of Moving that is not replaced elsewhere: runs of jobs, and terminating instances that
+	// have persistent volumes or whose app was deleted.
+	Finishing int `json:"finishing"`
+	// Staying is the number of instances that keep running on the agent because their persistent volumes are there.
+	Staying int `json:"staying"`
 }
 
 // AgentList is one page of the agents: those that are not ready first, then by host.

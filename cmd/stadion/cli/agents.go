@@ -111,11 +111,13 @@ func (c *call) drainProgress(id string) (*progress, error) {
 	case a.Drain == nil:
 		return nil, fail(exitFailed, "The drain of %s was ended.", a.Host).help("Look: stadion agent show %s", a.Host)
 	case a.Drain.Moving == 0:
-		c.log.line("%s is %s; %s %s there.", a.Host, strings.ToLower(a.State), words.Count(a.Drain.Staying, "instance"),
-			words.Verb(a.Drain.Staying, "stay"))
+		c.log.line("%s is %s.", a.Host, strings.ToLower(a.State))
+		if n := a.Drain.Staying; n > 0 {
+			c.log.line("Still running there because of persistent volumes: %s.", words.Count(n, "instance"))
+		}
 		return nil, nil
 	}
-	p := &progress{text: words.Count(a.Drain.Moving, "instance") + " yet to leave"}
+	p := &progress{text: words.Count(a.Drain.Moving, "instance") + " yet to move or finish"}
 	if n := slices.IndexFunc(a.Apps, func(app client.AgentApp) bool { return !app.Stays }); n >= 0 {
 		if d, err := c.backend.detail(a.Apps[n].ID, ""); err == nil && d.Status.NeedsAttention() {
 			p.why = string(d.ID) + ": " + d.Sentence
