@@ -93,7 +93,7 @@ func (s *Server) setGauges() {
 	r.Gauge("stadion.instances.waiting.gauge", func() float64 { return float64(s.loop.Snapshot().WaitingCount()) })
 	r.Gauge("stadion.instances.outdated.gauge", func() float64 { return float64(s.loop.Snapshot().OutdatedTotal()) })
 	r.Gauge("stadion.safe-mode.gauge", func() float64 {
-		if _, on := s.loop.Snapshot().SafeMode(); on {
+		if len(s.loop.Snapshot().SafeModes()) > 0 {
 			return 1
 		}
 		return 0

@@ -424,12 +424,12 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/safemode", Produces: asJSON, Section: "18",
-		Summary: "whether nothing is launched or given up, and why (extension)", Answer: ref("SafeMode"),
+		Summary: "which engines are in safe mode, and why (extension)", Answer: ref("SafeMode"),
 		Needs: needAny, handle: (*Server).getSafeMode,
 	},
 	{
-		Method: "DELETE", Pattern: "/v2/safemode", Produces: asJSON, Section: "18",
-		Summary: "end the safe mode: launch and replace again (extension)", Answer: ref("SafeMode"),
+		Method: "DELETE", Pattern: "/v2/safemode", Query: []string{"engine"}, Produces: asJSON, Section: "18",
+		Summary: "end safe mode on one engine or on all (extension)", Answer: ref("SafeMode"),
 		Needs: needSystem, handle: (*Server).endSafeMode,
 	},
 	{

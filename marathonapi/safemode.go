@@ -1,30 +1,59 @@
 package marathonapi
 
 import (
+	"fmt"
 	"net/http"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/machine"
+	"stadion/core/state"
 )
 
-// safeMode is the answer of /v2/safemode (extension).
+// safeMode is the response of /v2/safemode (extension).
 type safeMode struct {
-	Active bool           `json:"active"`
-	Reason string         `json:"reason,omitempty"`
-	Since  core.Timestamp `json:"since,omitzero"`
+	Active bool            `json:"active"`
+	Reason string          `json:"reason,omitempty"` // describes all causes
+	Since  core.Timestamp  `json:"since,omitzero"`   // start of the oldest cause
+	Causes []safeModeCause `json:"causes,omitempty"`
 }
 
-// getSafeMode tells whether nothing is launched or given up at present, and why.
+// safeModeCause is one cause that keeps one engine in safe mode.
+type safeModeCause struct {
+	Engine string              `json:"engine"`
+	Cause  state.SafeModeCause `json:"cause"`
+	Since  core.Timestamp      `json:"since"`
+	Until  core.Timestamp      `json:"until,omitzero"` // absent if safe mode waits for an operator
+}
+
+// getSafeMode reports which engines are in safe mode, and why.
 func (s *Server) getSafeMode(r *request) error {
-	mode, on := r.snap.SafeMode()
-	return r.answer(http.StatusOK, safeMode{on, mode.Reason, mode.Since})
+	var out safeMode
+	var reasons []string
+	for _, mode := range r.snap.SafeModes() {
+		if !out.Active || mode.Since < out.Since {
+			out.Active, out.Since = true, mode.Since
+		}
+		out.Causes = append(out.Causes, safeModeCause{mode.Engine.String(), mode.Cause, mode.Since, mode.Until})
+		reasons = append(reasons, mode.Describe(core.At(s.now())))
+	}
+	out.Reason = strings.Join(reasons, "; ")
+	return r.answer(http.StatusOK, out)
 }
 
-// endSafeMode lets the server launch and replace again: what the master does not know is lost. Without a safe mode it
-// changes nothing.
+// endSafeMode ends safe mode on the engine that the query names, or on all engines. It changes nothing on an engine
+// that is not in safe mode.
 func (s *Server) endSafeMode(r *request) error {
-	if _, on := r.snap.SafeMode(); on {
-		if _, err := submit[any](s, r, machine.LeaveSafeMode{}); err != nil {
+	var command machine.LeaveSafeMode
+	if name := r.QueryParam("engine"); name != "" {
+		if !s.cfg.Offers.HasEngine(core.ParseEngine(name)) {
+			return badRequest(fmt.Sprintf("Unknown engine %q. Valid engines are: %s.", name,
+				strings.Join(s.cfg.Offers.EngineNames(), ", ")))
+		}
+		command.Engines = []core.Engine{core.ParseEngine(name)}
+	}
+	if len(r.snap.SafeModes()) > 0 {
+		if _, err := submit[any](s, r, command); err != nil {
 			return err
 		}
 	}

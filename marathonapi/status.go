@@ -137,9 +137,9 @@ func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error)
 			c.Problems = append(c.Problems, "There is no connection to "+e.Name.String()+": nothing starts or stops there.")
 		}
 	}
-	if mode, on := r.snap.SafeMode(); on {
+	for _, mode := range r.snap.SafeModes() {
 		c.SafeMode = true
-		c.Problems = append(c.Problems, words.Sentence("safe mode, nothing is launched or given up: "+mode.Reason))
+		c.Problems = append(c.Problems, words.Sentence(mode.Describe(in.Now)))
 	}
 	if r.embeds("details") && r.actor.AllowedOnServer(auth.System) {
 		c.Samples = s.samples.lastHour(r.snap, in.Now)

@@ -213,6 +213,8 @@ var flagTable = []flagRow{
 	{"task_reservation_timeout", "20000", millis, kept, "launching", "give up unused reservations after this"},
 	{"orphaned_volume_retention", "604800000", millis, kept, "launching",
 		"keep persistent volumes that no instance explains so long before they are freed; 0: free them at once, as Marathon does; see GET /v2/volumes"},
+	{"safe_mode_timeout", "300000", millis, kept, "launching",
+		"Milliseconds that safe mode may last after most instances or health checks fail at once; 0 disables this protection"},
 	{"task_lost_expunge_initial_delay", "300000", millis, ignored, "launching",
 		"each unreachable instance has its own timer"},
 	{"task_lost_expunge_interval", "30000", millis, ignored, "launching",

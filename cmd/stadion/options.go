@@ -380,6 +380,7 @@ func machineConfig(f *flagSet, enabled map[string]bool) (machine.Config, error) 
 	c.ScaleInitialMs = f.int64("scale_apps_initial_delay")
 	c.ScaleIntervalMs = f.int64("scale_apps_interval")
 	c.UnknownGraceMs = f.int64("reconciliation_initial_delay")
+	c.SafeModeTimeoutMs = f.int64("safe_mode_timeout")
 	c.OrphanRetentionMs = f.int64("orphaned_volume_retention")
 	return c, nil
 }

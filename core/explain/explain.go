@@ -158,11 +158,15 @@ type situation struct {
 
 // group is a number of instances of which the first is named.
 type group struct {
-	n     int
-	first *core.Instance
+	n       int
+	first   *core.Instance
+	engines []core.Engine // on which the instances are placed
 }
 
 func (g *group) add(i *core.Instance) {
+	if i.Agent != nil && !slices.Contains(g.engines, i.Agent.Engine) {
+		g.engines = append(g.engines, i.Agent.Engine)
+	}
 	if g.n++; g.n == 1 {
 		g.first = i
 	}

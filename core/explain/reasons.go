@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/redact"
+	"stadion/core/state"
 	"stadion/deployments"
 )
 
@@ -119,13 +120,34 @@ func (s *situation) noMaster() string {
 	return "there is no connection to the Mesos master, and without it nothing starts or stops: see --master and the log"
 }
 
+// inSafeMode describes the safe mode that holds the spec up, if there is one.
 func (s *situation) inSafeMode() string {
-	mode, on := s.v.SafeMode()
-	if !on || s.first == nil && s.doubted.n+s.unreachable.n+s.ending.n+len(s.next.Stop)+s.next.Start == 0 {
-		return ""
+	for _, mode := range s.v.SafeModes() {
+		if s.isHeldBy(mode) {
+			return mode.Describe(s.now)
+		}
 	}
-	return "safe mode, in which nothing is launched or given up: " + mode.Reason +
-		"; DELETE /v2/safemode ends it, and what is lost is launched anew"
+	return ""
+}
+
+// isHeldBy reports whether a safe mode suspends something that the spec needs.
+func (s *situation) isHeldBy(mode state.SafeMode) bool {
+	on := func(g group) bool { return slices.Contains(g.engines, mode.Engine) }
+	if mode.Cause == state.CauseWrongCluster {
+		acts := s.first != nil || len(s.next.Stop)+s.next.Start > 0
+		return on(s.doubted) || on(s.unreachable) || on(s.ending) || on(s.unhealthy) ||
+			acts && slices.Equal(s.Engines, []string{mode.Engine.String()})
+	}
+	if s.turn {
+		a, _ := s.deployment.CurrentActionOn(s.Spec)
+		if a.Kind == core.ActionRestart && s.v.PausesUpgrade(mode, s.Spec) {
+			return true
+		}
+	}
+	if mode.Cause == state.CauseHealthChecks {
+		return on(s.unhealthy)
+	}
+	return on(s.doubted) || on(s.unreachable) && !s.spec.Unreachable().Disabled
 }
 
 func (s *situation) paused() string {

@@ -46,10 +46,13 @@ type Config struct {
 	// OrphanRetentionMs is how long volumes are kept that no instance explains; 0: they are destroyed at once, as by
 	// Marathon.
 	OrphanRetentionMs int64
-	// MassLossMin is how many instances may vanish within a minute, if they are more than half of all, until safe mode
-	// begins; 0: any number.
+	// MassLossMin is the minimum number of instances that an engine must lose within a minute to enter safe mode. They
+	// must also be more than half of its instances. 0 disables this cause of safe mode.
 	MassLossMin int
-	StallMs     int64 // without progress for this long a deployment counts as stalled (D-02)
+	// SafeModeTimeoutMs is how long safe mode lasts at most after a mass loss or an outage of health checks. 0 disables
+	// both causes.
+	SafeModeTimeoutMs int64
+	StallMs           int64 // without progress for this long a deployment counts as stalled (D-02)
 }
 
 // DefaultConfig is Marathon's defaults, except where Marathon's are throttles that its users complain of:
@@ -67,7 +70,7 @@ func DefaultConfig() Config {
 		DeclineMs: 120000, OfferTimeoutMs: 3000, MinReviveMs: 1000, SuppressOffers: true, KillRetryMs: 30000,
 		LaunchConfirmMs: 300000, LaunchMs: 300000, ReconcileIntervalMs: 600000, UnknownGraceMs: 15000,
 		ScaleInitialMs: 15000, ScaleIntervalMs: 300000, StallMs: 300000,
-		OrphanRetentionMs: 7 * 24 * 3600 * 1000, MassLossMin: 20,
+		OrphanRetentionMs: 7 * 24 * 3600 * 1000, MassLossMin: 20, SafeModeTimeoutMs: 300000,
 		Jobs: JobConfig{MaxJobs: 200_000, MaxRuns: 100, HistoryCount: 1000, HistoryTotal: 200_000,
 			UnreachableMs: 900_000, ChronosRetryMs: 60_000},
 	}

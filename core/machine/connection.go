@@ -19,6 +19,8 @@ type connection struct {
 	reconciling reconciliation
 	kills       killQueue
 	doubt       masterDoubt
+	losses      lossTracker
+	checks      checkTracker
 }
 
 // connection is that to an engine. Without one, as when the state names an engine that the server was not given, it is
@@ -32,6 +34,7 @@ func (m *Machine) connection(e core.Engine) *connection {
 	c := &connection{engine: e, match: m.cfg.Offers}
 	c.kills.init()
 	c.doubt.init()
+	c.losses.lost, c.checks.failingSince = make(map[core.TaskID]loss), make(map[probeKey]core.Timestamp)
 	m.connections = append(m.connections, c)
 	return c
 }
@@ -61,6 +64,7 @@ func (m *Machine) fromEngine(ev EngineEvent) {
 		m.queue.Rescind(c.engine, e.OfferID)
 	case offers.StatusUpdate:
 		m.statusUpdate(c, e)
+		m.resolveLoss(c, e)
 	case offers.InverseOffers:
 		m.call(c, offers.DeclineInverse(e))
 	case offers.Message:

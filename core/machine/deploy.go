@@ -121,10 +121,10 @@ func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 	m.done[d.ID][a.Spec] = true
 }
 
-// nextOf is deployments.Next, but in a mass loss an upgrade rests: what it stopped could not be replaced.
+// nextOf returns the decision of deployments.Next, without starts and stops for an upgrade that safe mode pauses.
 func (m *Machine) nextOf(a core.Action, v *deployments.SpecView) deployments.Decision {
 	dec := deployments.Next(a, v)
-	if a.Kind == core.ActionRestart && m.inMassLoss() {
+	if a.Kind == core.ActionRestart && m.isUpgradePaused(a.Spec) {
 		dec.Stop, dec.Start = nil, 0 // its starts count on its stops
 	}
 	return dec

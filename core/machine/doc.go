@@ -18,6 +18,8 @@ a row of their own, so that they end only when somebody asks for it or nobody wa
 Jobs (jobs.go) are decided by the clock (jobs_clock.go) into runs. A run has an instance while it waits for an offer or has a task,
 and is looked at like a spec (runs.go); the run of a workflow makes runs of its steps (workflows.go).
 
+Safe mode (safemode.go) suspends replacements or kills on an engine while the view of that engine may be wrong.
+
 There is a connection for each engine (connection.go): a cluster manager with agents of its own. An event names the engine it
 comes from, an agent the one it belongs to, and calls go to the engine of their agent or offer. Nothing else asks which it is.
 */

@@ -76,15 +76,19 @@ func (m *Machine) moveOffDrained(spec core.RunSpec) bool {
 	return true
 }
 
-// drainedSince is the begin of the oldest drain that moves an instance of a spec. Nothing moves in safe mode, where
-// nothing could replace it.
+// drainedSince returns the start of the oldest drain that moves an instance of a spec. A spec does not move while one
+// of its drained agents belongs to an engine in safe mode.
 func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool) {
-	if _, safe := m.st.SafeMode(); safe || m.st.DrainCount() == 0 {
+	if m.st.DrainCount() == 0 {
 		return 0, false
 	}
 	m.budget.Spend(m.st.Counts(id).Instances / viewedAtOnce)
 	for i := range m.st.InstancesOf(id) {
-		if d := m.st.Leaving(i); d != nil && (!found || d.Since < since) {
+		switch d := m.st.Leaving(i); {
+		case d == nil:
+		case m.st.InSafeMode(i.Agent.Engine):
+			return 0, false
+		case !found || d.Since < since:
 			since, found = d.Since, true
 		}
 	}

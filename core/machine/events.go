@@ -118,8 +118,8 @@ type ControlDeployment struct {
 	By     core.Author
 }
 
-// LeaveSafeMode ends the safe mode (extension): what the master does not know is lost, and launched anew.
-type LeaveSafeMode struct{}
+// LeaveSafeMode ends safe mode on the listed engines, or on all engines if the list is empty.
+type LeaveSafeMode struct{ Engines []core.Engine }
 
 // FreeVolume ends an orphaned volume (extension). Result: its instance as it is then.
 type FreeVolume struct {

@@ -53,6 +53,9 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 			p.FirstMs = m.rnd.Int64N(p.IntervalMs)
 		}
 		m.probes[key] = true
+		if _, checked := m.st.LastAlive(i.ID); checked && hc.MaxConsecutiveFailures > 0 {
+			m.connectionOf(i).checks.markPassing(key) // this leader may never see it pass
+		}
 		m.b.Probes = append(m.b.Probes, p)
 	}
 }
@@ -106,6 +109,7 @@ func (m *Machine) stopProbes(i *core.Instance, keep bool) {
 func (m *Machine) stopProbe(k probeKey) {
 	if m.probes[k] {
 		delete(m.probes, k)
+		m.untrackCheck(k)
 		m.b.Probes = append(m.b.Probes, Probe{Stop: true, Readiness: k.readiness, Instance: k.instance, Check: k.check})
 	}
 }
@@ -183,6 +187,10 @@ func (m *Machine) healthReport(r HealthReport) {
 	if !ok || r.Check >= len(app.HealthChecks) {
 		return
 	}
+	if r.Outcome != ProbeIgnored {
+		m.trackCheck(m.connectionOf(i), probeKey{instance: i.ID, check: r.Check}, app.HealthChecks[r.Check],
+			r.Outcome == ProbeHealthy)
+	}
 	m.healthResult(i, app, r.Check, r.Outcome, r.Cause)
 }
 
@@ -244,7 +252,7 @@ func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outco
 		m.st.SetLastAlive(i.ID, alive)
 	}
 	if n := hc.MaxConsecutiveFailures; !healthy && hc.ServerRun() && n > 0 && r.ConsecutiveFailures >= n &&
-		!m.termIsYoung(hc) {
+		!m.termIsYoung(hc) && m.mayKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc) {
 		m.killUnhealthy(i, cmp.Or(was.LastFailureCause, cause))
 	}
 }

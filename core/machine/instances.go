@@ -95,6 +95,7 @@ func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
 	}
 	c := i.Clone()
 	c.Goal, c.KillReason = goal, reason
+	m.forgetLoss(m.connectionOf(i), lossKey(i))
 	if goal == core.GoalDecommissioned && c.Reservation == nil && !c.Launched() {
 		m.put(c) // an end that clients can see, before the record goes
 		m.announce(c)

@@ -10,17 +10,17 @@ func (m *Machine) receive(c *connection, list []offers.Offer) {
 	for _, o := range list {
 		o.ReceivedAt, o.Drained = m.now, m.st.Drain(o.Agent.ID) != nil
 		m.discover(&o)
-		c.doubt.offers(o.Agent.ID)
+		c.doubt.noteOffer(o.Agent.ID)
 		m.queue.Hold(c.engine, &c.match, &o)
 	}
 }
 
-// settleOffers has the held offers matched and answered, except in safe mode.
+// settleOffers matches and answers the held offers. The offers of an unconfirmed master are declined.
 func (m *Machine) settleOffers() {
 	m.queue.DeclineLate()
 	undecided := false
 	for _, c := range m.connections {
-		if m.inSafeMode(c) && m.declineInSafeMode(c) {
+		if c.doubt.unconfirmed && m.declineUnconfirmed(c) {
 			undecided = true
 		}
 	}

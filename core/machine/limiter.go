@@ -44,10 +44,10 @@ func (m *Machine) allowReplacement() bool {
 	return true
 }
 
-// resetLimiter forgets expunged instances, but for those that a mass loss may turn out to concern.
+// resetLimiter forgets expunged instances, except those that belong or may yet belong to a mass loss.
 func (m *Machine) resetLimiter() {
 	for id, g := range m.limiter.expunged {
-		if !m.anySafeMode() && m.now >= g.at+massLossMs {
+		if !m.inMassLoss(m.connectionOf(g.instance)) && m.now >= g.at+massLossMs {
 			delete(m.limiter.expunged, id)
 		}
 	}

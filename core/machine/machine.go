@@ -37,7 +37,6 @@ type Machine struct {
 	unreviewed    map[core.PathID]bool // specs whose configurations are to be compared; see review
 	moving        map[core.PathID]bool // specs that leave drained agents; see moveOffDrained
 	limiter       replacementLimiter
-	safe          safeMode
 	jobs          jobWork
 	began         core.Timestamp // of the term
 	rolesSweptAt  core.Timestamp
@@ -74,7 +73,6 @@ func New(cfg Config, st *state.State) *Machine {
 	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens, AvoidAfter: cfg.AvoidAfter,
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs}, st, m.budget, m.rnd, planner{m})
 	m.limiter.init()
-	m.safe.init()
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
 	return m
 }
@@ -258,7 +256,7 @@ func (m *Machine) request(r Request) {
 		m.endDrain(c.AgentID)
 		m.reply(r.ID, nil, nil)
 	case LeaveSafeMode:
-		m.endSafeMode(r.ID)
+		m.endSafeMode(r.ID, c)
 	case jobCommand:
 		result, err := c.apply(m)
 		m.reply(r.ID, result, err)

@@ -295,7 +295,7 @@ var inRunning = []situationCase{
 		r.register()
 		r.status(id, "TASK_UNKNOWN", reason("RECONCILIATION"))
 		r.wait(6 * time.Second)
-	}, "safe-mode", "the Mesos master http://m:5050 knows none of the 1 agents"},
+	}, "safe-mode", "the master http://m:5050 knows none of the 1 agents"},
 	{"a rollout that was stopped", func(r *rig) {
 		r.running(`{"id":"/web","instances":2}`)
 		res, _ := r.put(`{"id":"/web","instances":2,"cmd":"new"}`)

@@ -49,13 +49,20 @@ func (m *Machine) engineAnswered(c *connection) {
 	}
 }
 
-// unknownTooEarly: a task that ran is unknown to a master that may not have heard of its agent yet. A master that keeps
-// no registry (--registry=in_memory) knows agents only once they have registered with it, and answers for the others
-// that it knows nothing. Such a task is asked for again instead of being replaced (F15).
-func (m *Machine) unknownTooEarly(c *connection, t *core.Task, u *offers.StatusUpdate) bool {
-	early := t.Status != nil && m.now < c.since.Add(ms(m.cfg.UnknownGraceMs))
-	if u.State != "TASK_UNKNOWN" || u.Reason != "RECONCILIATION" || !early && !c.doubt.unconfirmed {
+// unknownTooEarly reports whether to disregard a master's statement that it does not know a task, and if so reconciles
+// the task again later. A master without a registry (--registry=in_memory) knows an agent only after the agent has
+// registered with it, so the task may still be running. Such tasks count toward a mass loss, and are kept during it.
+func (m *Machine) unknownTooEarly(c *connection, i *core.Instance, t *core.Task, u *offers.StatusUpdate) bool {
+	if u.State != "TASK_UNKNOWN" || u.Reason != "RECONCILIATION" {
 		return false
+	}
+	early := t.Status != nil && m.now < c.since.Add(ms(m.cfg.UnknownGraceMs))
+	running := i.Condition == core.Running
+	if !early && !c.doubt.unconfirmed && !(running && m.inMassLoss(c)) {
+		return false
+	}
+	if running && !c.losses.accepted {
+		m.noteLoss(c, i)
 	}
 	c.reconciling.open.Set(u.TaskID, u.AgentID)
 	m.st.SetDoubt(u.TaskID, true)
@@ -89,7 +96,7 @@ func (m *Machine) settleReconciliation(c *connection) {
 	}
 	if r.looking && m.lookForTasks(c) {
 		r.looking = false
-		m.allNamed(c)
+		m.trustIfNothingAtRisk(c)
 		if r.ask(); r.open.Len() == 0 {
 			m.engineAnswered(c)
 		}
@@ -127,7 +134,7 @@ func (m *Machine) lookForTasks(c *connection) bool {
 		if i.Agent == nil || i.Agent.Engine != c.engine || !i.Launched() && i.Reservation == nil {
 			continue
 		}
-		c.doubt.named(i.Agent.ID)
+		c.doubt.noteInstance(i)
 		for _, t := range i.Tasks {
 			if !t.Condition.Terminal() || !i.Launched() && !i.Reservation.New {
 				r.open.Set(t.ID, i.Agent.ID)

@@ -168,7 +168,7 @@ func (m *Machine) reservationDue(id core.InstanceID) {
 	if !ok || i.Reservation == nil || !i.Reservation.New || m.now < i.Reservation.Deadline {
 		return
 	}
-	if m.inSafeMode(m.connectionOf(i)) {
+	if m.connectionOf(i).doubt.unconfirmed {
 		m.timers.set(timerReservation, string(i.ID), m.now+safeAfterMs)
 		return
 	}

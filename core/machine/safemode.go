@@ -9,114 +9,86 @@ import (
 	"stadion/offers"
 )
 
+// Safe mode suspends the actions that would do harm if the scheduler's view of an engine were wrong. Each engine is
+// judged separately, and there are three causes:
+//
+//	cause                             suspended                           ends
+//	wrong cluster (this file)         all launches and kills              by an operator, or at the right cluster
+//	mass loss (mass_loss.go)          replacing unreachable instances     on recovery, or after SafeModeTimeoutMs
+//	failing checks (check_outage.go)  killing unhealthy tasks             on recovery, or after SafeModeTimeoutMs
+//
+// The last two causes also pause upgrades, and all three pause drains.
+
 const (
-	safeAfterMs   = 5000   // a master has so long to show that it knows us before people are told
-	safeRepeatMs  = 300000 // and they are told again this often
-	safeDeclineMs = 5000   // filter of offers that are not used meanwhile
-	safeSeenMost  = 1000   // agents that are remembered from offers; to know a master by, a few are enough
-	massLossMs    = 60000  // of instances lost within this time
+	safeAfterMs   = 5000   // time that a master has to recognize us before safe mode is reported
+	safeRepeatMs  = 300000 // interval at which the log message is repeated
+	safeDeclineMs = 5000   // refusal time for the offers of an unconfirmed master
+	safeSeenMost  = 1000   // maximum number of agents remembered in order to recognize a master
 )
 
-// safeMode keeps everything as it is while what the master says is not to be believed: nothing is launched and no
-// instance is given up. It is on from each registration until the master shows that it knows one of the agents or tasks
-// that the state names, because a server that was pointed at another cluster would start everything there a second
-// time; and when more than half of all instances vanish within a minute. It ends when they are there again, or when
-// somebody says so.
-type safeMode struct {
-	lost map[core.InstanceID]loss // instances that vanished and have not come back
-	all  int                      // of so many, in a mass loss; replacements are not among them
-}
-
-// loss is the vanishing of one instance.
-type loss struct {
-	at      core.Timestamp
-	tasks   []core.Task // a later launch of the instance is not its return
-	running int         // instances of all specs before it
-}
-
-func (s *safeMode) init() { s.lost = make(map[core.InstanceID]loss) }
-
-// masterDoubt is whether a master is the one that runs our tasks.
+// masterDoubt tracks whether a master belongs to the cluster that runs our tasks. A server that was pointed at another
+// cluster would otherwise start everything a second time.
 type masterDoubt struct {
-	unconfirmed bool            // it has not shown yet that it knows us
-	agents      map[string]bool // those that the state names, while unconfirmed
-	seen        map[string]bool // those that offered in this term
+	unconfirmed bool            // the master has not yet shown that it knows one of our agents or tasks
+	agents      map[string]bool // agents with our tasks or volumes; set only while unconfirmed
+	atRisk      bool            // some task on these agents would be duplicated on a wrong cluster
+	reportedAt  core.Timestamp  // when the doubt was first reported as safe mode; 0 if it is not reported
+	seen        map[string]bool // agents that sent offers in this term
 }
 
 func (d *masterDoubt) init() { d.seen = make(map[string]bool) }
 
-// inSafeMode reports whether nothing is launched on an engine, and nothing of it given up.
-func (m *Machine) inSafeMode(c *connection) bool { return c.doubt.unconfirmed || m.inMassLoss() }
-
-func (m *Machine) inMassLoss() bool { return m.st.MassLoss() != nil }
-
-func (m *Machine) anySafeMode() bool { return slices.ContainsFunc(m.connections, m.inSafeMode) }
-
-// distrust begins with each registration. A master that has taken us as a new framework has said that the old one is
-// gone.
+// distrust makes a master unconfirmed after a registration. A master that registered us as a new framework is trusted,
+// because it has stated that the old framework is gone.
 func (m *Machine) distrust(c *connection, anew bool) {
 	c.doubt.unconfirmed, c.doubt.agents = !anew, make(map[string]bool)
-	m.timers.set(timerSafeMode, "", m.now+safeAfterMs)
+	c.doubt.atRisk, c.losses.accepted = m.inMassLoss(c), false // the tasks of a mass loss may still be running
+	m.timers.set(timerSafeMode, string(c.engine), m.now+safeAfterMs)
 }
 
-// trust ends the doubt about a master: what it does not know is asked for again, and then believed.
+// trust confirms a master. The tasks that it did not know are reconciled again, and its response is then believed.
 func (m *Machine) trust(c *connection) {
 	c.doubt.unconfirmed, c.doubt.agents = false, nil
-	m.leaveSafeMode()
+	m.publishSafeModes()
 	m.budget.Continue() // this batch may be past the kills and launches that waited for it
 }
 
-// leaveSafeMode asks for the offers that were declined meanwhile, and lets go on what was put off.
-func (m *Machine) leaveSafeMode() {
-	if _, told := m.st.SafeMode(); !told || m.anySafeMode() {
-		return
-	}
-	m.st.SetSafeMode("", 0)
-	m.log(true, "", "safe mode has ended: instances are launched and replaced again")
-	for d := range m.st.Deployments() {
-		m.markActionsDirty(d)
-	}
-	for _, c := range m.connections {
-		c.reconciling.ask()
-		c.roles.Scan(func(_ string, s *roleState) bool {
-			s.needsRevive = true
-			return true
-		})
+// noteInstance records the agent of a stored instance while the master is unconfirmed. Only a task that is wanted and
+// was last known to be reachable is at risk. Volumes and unreachable tasks may be on machines that no longer exist,
+// which the right master does not know either.
+func (d *masterDoubt) noteInstance(i *core.Instance) {
+	if d.unconfirmed {
+		d.agents[i.Agent.ID] = true
+		d.atRisk = d.atRisk || i.Goal == core.GoalRunning && !i.Condition.ConsideredTerminal() && i.Launched()
 	}
 }
 
-// named notes an agent that the state names.
-func (s *masterDoubt) named(agent string) {
-	if s.unconfirmed {
-		s.agents[agent] = true
-	}
-}
-
-// allNamed: a state without agents has nothing to lose.
-func (m *Machine) allNamed(c *connection) {
-	if c.doubt.unconfirmed && len(c.doubt.agents) == 0 {
+// trustIfNothingAtRisk confirms a master if no task could be duplicated. It is called once all instances are noted.
+func (m *Machine) trustIfNothingAtRisk(c *connection) {
+	if c.doubt.unconfirmed && !c.doubt.atRisk {
 		m.trust(c)
 	}
 }
 
-// offers notes an agent by which the master can be known again when it registers us anew.
-func (s *masterDoubt) offers(agent string) {
-	if !s.unconfirmed && len(s.seen) < safeSeenMost {
-		s.seen[agent] = true
+// noteOffer records an agent by which the master can be recognized after the next registration.
+func (d *masterDoubt) noteOffer(agent string) {
+	if !d.unconfirmed && len(d.seen) < safeSeenMost {
+		d.seen[agent] = true
 	}
 }
 
-// declineInSafeMode looks for agents that the state names among those that offer, and declines what is offered in safe
-// mode. It keeps the offers for a moment, undecided, while it is not known yet which agents the state names.
-func (m *Machine) declineInSafeMode(c *connection) (undecided bool) {
+// declineUnconfirmed confirms a master that offers a known agent, and otherwise declines its offers. It keeps the
+// offers and returns true while the stored instances are still being searched for agents.
+func (m *Machine) declineUnconfirmed(c *connection) (undecided bool) {
 	var unused []string
 	for o := range m.queue.Held(c.engine) {
-		if id := o.Agent.ID; c.doubt.unconfirmed && (c.doubt.agents[id] || c.doubt.seen[id]) {
+		if id := o.Agent.ID; c.doubt.agents[id] || c.doubt.seen[id] {
 			m.trust(c)
+			return false
 		}
 		unused = append(unused, o.ID)
 	}
-	if !m.inSafeMode(c) || len(unused) == 0 {
+	if len(unused) == 0 {
 		return false
 	}
 	if c.reconciling.looking {
@@ -129,100 +101,120 @@ func (m *Machine) declineInSafeMode(c *connection) (undecided bool) {
 	return false
 }
 
-// isLost tells of an instance that ran and is lost without anybody's doing.
-func (m *Machine) isLost(i *core.Instance) bool {
-	return i.Condition.Lost() && i.ActiveSince != 0 && i.Goal == core.GoalRunning && i.KillReason == "" &&
-		!goneByOperator(i) && !i.Spec.IsRun() && m.cfg.MassLossMin > 0
+// safeModesOf returns the causes that keep an engine in safe mode. A wrong cluster is reported only after safeAfterMs,
+// because every master is unconfirmed for a moment. It hides the other causes, whose timeouts would be misleading.
+func (m *Machine) safeModesOf(c *connection) (modes []state.SafeMode) {
+	if c.doubt.unconfirmed && (m.now >= c.since+safeAfterMs || c.doubt.reportedAt != 0) {
+		if c.doubt.reportedAt == 0 {
+			c.doubt.reportedAt = m.now
+		}
+		return []state.SafeMode{{Engine: c.engine, Cause: state.CauseWrongCluster, Since: c.doubt.reportedAt,
+			Reason: fmt.Sprintf("the master %s knows none of the %d agents with our tasks or volumes",
+				m.st.Connection(c.engine).MasterURL, len(c.doubt.agents))}}
+	}
+	c.doubt.reportedAt = 0
+	if l := m.st.MassLoss(c.engine); l != nil {
+		modes = append(modes, state.SafeMode{Engine: c.engine, Cause: state.CauseMassLoss, Since: l.At,
+			Until:  m.safeModeDeadline(l.At),
+			Reason: fmt.Sprintf("more than half of its instances (at least %d) were lost within a minute", l.Instances)})
+	}
+	if since := c.checks.outageSince; since != 0 {
+		modes = append(modes, state.SafeMode{Engine: c.engine, Cause: state.CauseHealthChecks, Since: since,
+			Until:  m.safeModeDeadline(since),
+			Reason: "more than half of the health checks are failing, so the leader may be unable to reach the tasks"})
+	}
+	return modes
 }
 
-// recallLosses takes up the count of the last leader, as far as the lost instances are still known.
-func (m *Machine) recallLosses(all []*core.Instance) {
-	s, end := &m.safe, m.now
-	if l := m.st.MassLoss(); l != nil {
-		end = min(end, l.At)
-	}
-	recent := slices.DeleteFunc(all, func(i *core.Instance) bool { return !m.isLost(i) || i.Since+massLossMs <= end })
-	_, running := m.st.Totals()
-	for _, i := range recent {
-		s.lost[i.ID] = loss{i.Since, i.Tasks, running + len(recent)}
-	}
-	if s.all = len(recent); s.all == 0 { // so that a mass loss ends when half of these are back
-		m.st.SetMassLoss(nil)
-	}
-	m.tellSafeMode()
+func (m *Machine) safeModeDeadline(since core.Timestamp) core.Timestamp {
+	return since + core.Timestamp(m.cfg.SafeModeTimeoutMs)
 }
 
-// vanished notes an instance that has just been lost.
-func (m *Machine) vanished(old, i *core.Instance) {
-	if old.Condition != core.Running || !m.isLost(i) {
-		return
+// publishSafeModes updates the safe modes that readers see. It logs the causes that have begun, and resumes the
+// suspended work of each engine on which a cause has ended.
+func (m *Machine) publishSafeModes() {
+	before := m.st.SafeModes()
+	var modes []state.SafeMode
+	for _, c := range m.connections {
+		modes = append(modes, m.safeModesOf(c)...)
 	}
-	s := &m.safe
-	_, running := m.st.Totals()
-	s.lost[i.ID] = loss{m.now, i.Tasks, running + 1}
-	if m.inMassLoss() || len(s.lost) < m.cfg.MassLossMin || 2*len(s.lost) <= running { // too few, however recent
-		return
-	}
-	s.all = 0
-	for id, l := range s.lost {
-		if m.now >= l.at+massLossMs {
-			delete(s.lost, id)
-		} else {
-			s.all = max(s.all, l.running)
+	m.st.SetSafeModes(modes)
+	for _, s := range before {
+		if !hasCause(modes, s) {
+			m.log(true, "", "safe mode (%s) has ended on %s", s.Cause, s.Engine)
+			m.resumeAfterSafeMode(m.connection(s.Engine))
 		}
 	}
-	if len(s.lost) >= m.cfg.MassLossMin && 2*len(s.lost) > s.all {
-		m.st.SetMassLoss(&state.MassLoss{At: m.now, Instances: len(s.lost)})
-		m.tellSafeMode()
+	for _, s := range modes {
+		if !hasCause(before, s) {
+			m.log(true, "", "%s", s.Describe(m.now))
+		}
+		if s.Until != 0 {
+			m.timers.ensure(timerSafeModeTimeout, string(s.Engine), s.Until)
+		}
+		m.timers.ensure(timerSafeMode, string(s.Engine), m.now+safeRepeatMs)
 	}
 }
 
-// returned notes a task that lives, also one that was given up; when no more than half are missing, safe mode ends.
-func (m *Machine) returned(id core.InstanceID, task core.TaskID) {
-	s := &m.safe
-	if !slices.ContainsFunc(s.lost[id].tasks, func(t core.Task) bool { return t.ID == task }) {
-		return
-	}
-	delete(s.lost, id)
-	if m.inMassLoss() && 2*len(s.lost) <= s.all {
-		m.st.SetMassLoss(nil)
-		clear(s.lost)
-		m.leaveSafeMode()
-	}
+func hasCause(modes []state.SafeMode, s state.SafeMode) bool {
+	return slices.ContainsFunc(modes, func(o state.SafeMode) bool { return o.Engine == s.Engine && o.Cause == s.Cause })
 }
 
-// tellSafeMode says why nothing is launched, again and again.
-func (m *Machine) tellSafeMode() {
-	if !m.anySafeMode() {
-		return
-	}
-	why := ""
-	if l := m.st.MassLoss(); l != nil { // a new leader knows only those that were not given up before
-		why = fmt.Sprintf("%d instances vanished within a minute, more than half of all: they are kept as they are until most of them are there again",
-			max(l.Instances, len(m.safe.lost)))
-	}
-	for _, c := range m.connections {
-		if c.doubt.unconfirmed {
-			why = fmt.Sprintf("the Mesos master %s knows none of the %d agents with our tasks or volumes: is it the right one (--master)",
-				m.st.Connection(c.engine).MasterURL, len(c.doubt.agents))
+// repeatSafeModes logs the safe modes of an engine again, and reports a master that has stayed unconfirmed.
+func (m *Machine) repeatSafeModes(e core.Engine) {
+	for _, s := range m.st.SafeModes() {
+		if s.Engine == e {
+			m.log(true, "", "%s", s.Describe(m.now))
 		}
 	}
-	since := m.now
-	if was, on := m.st.SafeMode(); on {
-		since = was.Since
-	}
-	m.st.SetSafeMode(why, since)
-	m.log(true, "", "safe mode, nothing is launched or given up: %s; DELETE /v2/safemode ends it, and what is lost is launched anew", why)
-	m.timers.set(timerSafeMode, "", m.now+safeRepeatMs)
+	m.publishSafeModes()
 }
 
-// endSafeMode is for somebody who knows better.
-func (m *Machine) endSafeMode(id uint64) {
-	m.st.SetMassLoss(nil)
-	clear(m.safe.lost)
-	for _, c := range m.connections {
-		c.doubt.unconfirmed, c.doubt.agents = false, nil
+// resumeAfterSafeMode continues the upgrades, drains and reconciliation that safe mode paused, and requests the offers
+// that were declined.
+func (m *Machine) resumeAfterSafeMode(c *connection) {
+	for d := range m.st.Deployments() {
+		m.markActionsDirty(d)
 	}
-	m.leaveSafeMode()
+	if m.st.DrainCount() > 0 {
+		for i := range m.st.Instances() {
+			if m.st.Leaving(i) != nil {
+				m.markDirty(i.Spec)
+			}
+		}
+	}
+	c.reconciling.ask()
+	c.roles.Scan(func(_ string, s *roleState) bool {
+		s.needsRevive = true
+		return true
+	})
+}
+
+// expireSafeMode ends the causes on an engine whose timeout has passed.
+func (m *Machine) expireSafeMode(c *connection) {
+	if l := m.st.MassLoss(c.engine); l != nil && m.now >= m.safeModeDeadline(l.At) {
+		m.acceptLosses(c)
+	}
+	if since := c.checks.outageSince; since != 0 && m.now >= m.safeModeDeadline(since) {
+		c.checks.acceptFailures()
+	}
+	m.publishSafeModes()
+}
+
+// endSafeMode leaves safe mode at an operator's request.
+func (m *Machine) endSafeMode(id uint64, cmd LeaveSafeMode) {
+	for _, c := range m.connections {
+		if m.st.InSafeMode(c.engine) && (len(cmd.Engines) == 0 || slices.Contains(cmd.Engines, c.engine)) {
+			m.acceptLosses(c)
+			c.checks.acceptFailures()
+			c.doubt.unconfirmed, c.doubt.agents = false, nil
+		}
+	}
+	m.publishSafeModes()
 	m.reply(id, nil, nil)
+}
+
+// isUpgradePaused reports whether safe mode pauses the rolling upgrades of a spec.
+func (m *Machine) isUpgradePaused(spec core.PathID) bool {
+	return slices.ContainsFunc(m.st.SafeModes(), func(s state.SafeMode) bool { return m.st.PausesUpgrade(s, spec) })
 }

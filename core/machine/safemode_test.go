@@ -3,12 +3,29 @@ package machine
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"stadion/core"
 	"stadion/offers"
 )
+
+// safeModes lists the engine and the cause of each active safe mode.
+func (r *rig) safeModes() string {
+	var out []string
+	for _, s := range r.m.st.SafeModes() {
+		out = append(out, s.Engine.String()+" "+string(s.Cause))
+	}
+	return strings.Join(out, ", ")
+}
+
+func (r *rig) wantSafeModes(want string) {
+	r.t.Helper()
+	if got := r.safeModes(); got != want {
+		r.t.Fatalf("safe modes are %q, want %q", got, want)
+	}
+}
 
 // elsewhere connects with a master that knows none of the tasks, and answers for each that it does not.
 func (r *rig) elsewhere(spec core.PathID) {
@@ -55,15 +72,15 @@ func TestWrongMaster(t *testing.T) {
 			t.Fatalf("%v", b.Calls)
 		}
 	}
-	if mode, on := r.m.st.SafeMode(); !on || mode.Reason == "" {
-		t.Error("nobody is told")
+	if got := r.safeModes(); got != "mesos wrong-cluster" {
+		t.Errorf("safe modes: %q", got)
 	}
 	if c := r.m.st.Counts("/web"); fmt.Sprint(r.ids("/web")) != before || c.Running != 14 {
 		t.Errorf("given up: %+v", c)
 	}
 	r.register()
 	r.status(r.ids("/web")[0], "TASK_RUNNING", reason("RECONCILIATION"))
-	if _, on := r.m.st.SafeMode(); on {
+	if r.safeModes() != "" {
 		t.Error("the master knows us, and safe mode goes on")
 	}
 	if b := r.offer("a"); len(launches(b)) != 1 || fmt.Sprint(r.ids("/web")) != before {
@@ -138,7 +155,7 @@ func TestMassLoss(t *testing.T) {
 				r.status(id, "TASK_UNREACHABLE")
 				r.wait(c.apart)
 			}
-			_, safe := r.m.st.SafeMode()
+			safe := r.safeModes() != ""
 			if n := len(launches(r.offer("b"))); safe != c.safe || safe == (n > 0) {
 				t.Fatalf("safe mode %v, %d launches", safe, n)
 			}
@@ -149,7 +166,7 @@ func TestMassLoss(t *testing.T) {
 				r.do(EngineEvent{Event: offers.StatusUpdate{TaskID: task, AgentID: "a-0", State: "TASK_RUNNING",
 					Timestamp: r.now}})
 			}
-			if _, safe := r.m.st.SafeMode(); safe || len(launches(r.offer("b"))) > 0 ||
+			if safe := r.safeModes() != ""; safe || len(launches(r.offer("b"))) > 0 ||
 				fmt.Sprint(r.ids("/web")) != fmt.Sprint(ids) {
 				t.Errorf("safe mode %v, %d of %d are the same", safe, r.m.st.Counts("/web").Running, c.all)
 			}
@@ -157,91 +174,58 @@ func TestMassLoss(t *testing.T) {
 	}
 }
 
-// TestMassLossAmongReplacements: what was launched in the place of the first lost instances neither hides the loss nor
-// ends safe mode. Their own return does, also that of tasks which were given up.
+// TestMassLossAmongReplacements checks that the replacements of the first lost instances neither hide a mass loss nor
+// end it. The return of the lost tasks ends it, including the return of those that were replaced.
 func TestMassLossAmongReplacements(t *testing.T) {
-	for _, lostAs := range []string{"TASK_UNREACHABLE", "TASK_GONE"} {
-		for _, runFirst := range []bool{true, false} {
-			r := newRig(t)
-			ids := r.running(`{"id":"/web","instances":40,"backoffSeconds":0}`)
-			var tasks []core.TaskID
-			lose := func(ids []core.InstanceID) {
-				for _, id := range ids {
-					tasks = append(tasks, r.get(id).Tasks[0].ID)
-					r.status(id, lostAs)
-				}
-			}
-			lose(ids[:20])
-			r.wait(time.Second)
-			if n := len(launches(r.offer("b"))); n != 20 {
-				t.Fatalf("%s: %d replacements", lostAs, n)
-			}
-			if runFirst {
-				r.up("/web", "b")
-			}
-			lose(ids[20:30])
-			r.up("/web", "b")
-			if _, safe := r.m.st.SafeMode(); !safe || r.m.st.Counts("/web").Running != 30 {
-				t.Fatalf("%s, running first %v: safe mode %v, %+v", lostAs, runFirst, safe, r.m.st.Counts("/web"))
-			}
-			if first, _ := r.m.st.SafeMode(); lostAs == "TASK_GONE" {
-				r.crash()
-				if next, _ := r.m.st.SafeMode(); next.Reason != first.Reason {
-					t.Errorf("the next leader says %q, not %q", next.Reason, first.Reason)
-				}
-				tasks = tasks[20:] // it knows no others
-			}
-			for _, task := range tasks[:10] {
-				r.do(EngineEvent{Event: offers.StatusUpdate{TaskID: task, State: "TASK_RUNNING", Timestamp: r.now}})
-			}
-			if _, safe := r.m.st.SafeMode(); safe {
-				t.Errorf("%s, running first %v: still in safe mode when half is there", lostAs, runFirst)
-			}
+	for _, runFirst := range []bool{true, false} {
+		r := newRig(t)
+		ids := r.running(`{"id":"/web","instances":40,"backoffSeconds":0}`)
+		tasks := r.lose(ids[:20])
+		r.wait(time.Second)
+		if n := len(launches(r.offer("b"))); n != 20 {
+			t.Fatalf("%d replacements", n)
 		}
+		if runFirst {
+			r.up("/web", "b")
+		}
+		r.lose(ids[20:30])
+		r.up("/web", "b")
+		r.wantSafeModes("mesos mass-loss")
+		if c := r.m.st.Counts("/web"); c.Running != 30 {
+			t.Fatalf("running first %v: %+v", runFirst, c)
+		}
+		r.report(tasks[:10], "TASK_RUNNING")
+		r.wantSafeModes("")
 	}
 }
 
-// TestMassLossOverFailover: what cuts off many agents may well end the leader too. The next one goes on counting, stays
-// in safe mode however long ago it began, and does not begin again what somebody has ended.
+// TestMassLossOverFailover checks that a new leader continues the count of lost instances, stays in safe mode, and does
+// not enter a safe mode again that has ended.
 func TestMassLossOverFailover(t *testing.T) {
 	for name, c := range map[string]struct {
-		before, after int // instances that are lost around the failover
+		before, after int // instances that are lost before and after the failover
 		then          func(*rig)
-		safe          bool
+		want          string
 	}{
-		"in safe mode":      {30, 0, func(r *rig) { r.wait(time.Hour) }, true},
-		"amid the loss":     {15, 15, func(*rig) {}, true},
-		"long after a part": {15, 15, func(r *rig) { r.wait(time.Hour) }, false},
-		"after it ended":    {30, 0, func(r *rig) { r.request(LeaveSafeMode{}) }, false},
+		"in safe mode":      {30, 0, func(r *rig) { r.wait(4 * time.Minute) }, "mesos mass-loss"},
+		"after the timeout": {30, 0, func(r *rig) { r.wait(5 * time.Minute) }, ""},
+		"amid the loss":     {15, 15, func(*rig) {}, "mesos mass-loss"},
+		"long after a part": {15, 15, func(r *rig) { r.wait(time.Hour) }, ""},
+		"after it ended":    {30, 0, func(r *rig) { r.request(LeaveSafeMode{}) }, ""},
 	} {
-		for _, lostAs := range []string{"TASK_UNREACHABLE", "TASK_GONE"} {
+		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			ids := r.running(`{"id":"/web","instances":40,"backoffSeconds":0,` +
 				`"unreachableStrategy":{"inactiveAfterSeconds":9000,"expungeAfterSeconds":9000}}`)
-			for _, id := range ids[:c.before] {
-				r.status(id, lostAs)
-			}
+			tasks := r.lose(ids[:c.before])
 			c.then(r)
 			r.crash()
-			for _, id := range ids[c.before:][:c.after] {
-				r.status(id, lostAs)
-			}
-			r.put(`{"id":"/other"}`)
-			_, safe := r.m.st.SafeMode()
-			if n := len(launches(r.offer("b"))); safe != c.safe || safe == (n > 0) {
-				t.Fatalf("%s, %s: safe mode %v, %d launches", name, lostAs, safe, n)
-			}
-			if !safe {
-				continue
-			}
-			for _, id := range ids[:30] {
-				r.status(id, "TASK_RUNNING")
-			}
+			tasks = append(tasks, r.lose(ids[c.before:][:c.after])...)
+			r.wantSafeModes(c.want)
+			r.report(tasks, "TASK_RUNNING")
 			r.crash()
-			if _, safe := r.m.st.SafeMode(); safe {
-				t.Errorf("%s, %s: in safe mode when all are back", name, lostAs)
-			}
-		}
+			r.wantSafeModes("")
+		})
 	}
 }
 
@@ -262,5 +246,51 @@ func TestNoUpgradeInMassLoss(t *testing.T) {
 	}
 	if _, b, _ = r.request(LeaveSafeMode{}); !slices.Contains(kills(b), r.get(r.ids("/db")[0]).Tasks[0].ID) {
 		t.Errorf("kills afterwards: %v", kills(b))
+	}
+}
+
+// A master cannot be expected to know a machine that was replaced. Neither a volume nor an unreachable task on such a
+// machine makes it a wrong cluster.
+func TestReplacedMachineIsNotAWrongCluster(t *testing.T) {
+	for name, prepare := range map[string]func(*rig, core.InstanceID){
+		"volume of a suspended app": func(r *rig, id core.InstanceID) {
+			spec, _ := r.m.st.Spec("/db")
+			r.change(core.Change{Put: []core.RunSpec{spec.WithInstances(0)}})
+			r.status(id, "TASK_KILLED")
+		},
+		"volume of a failed task": func(r *rig, id core.InstanceID) { r.status(id, "TASK_FAILED") },
+		"unreachable task":        func(r *rig, id core.InstanceID) { r.status(id, "TASK_UNREACHABLE") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			prepare(r, r.resident(db))
+			r.reload()
+			r.elsewhere("/db")
+			r.wait(time.Minute)
+			r.wantSafeModes("")
+			r.put(`{"id":"/new"}`)
+			r.replacement("new-machine")
+		})
+	}
+}
+
+// The timeout of a mass loss does not end the safe mode for a wrong cluster, and the operator's decision is final
+// however many tasks the master does not know.
+func TestWrongClusterWaitsForOperator(t *testing.T) {
+	for _, wait := range []time.Duration{6 * time.Second, time.Hour} {
+		r := newRig(t)
+		r.running(`{"id":"/web","instances":30}`)
+		r.elsewhere("/web")
+		r.wait(wait)
+		r.unknown("/web")
+		r.wantSafeModes("mesos wrong-cluster")
+		r.request(LeaveSafeMode{})
+		r.unknown("/web")
+		r.wait(15 * time.Second)
+		r.unknown("/web")
+		r.wantSafeModes("")
+		if n := len(launches(r.offer("other"))); n != 30 {
+			t.Errorf("after %v: %d launches, want 30", wait, n)
+		}
 	}
 }

@@ -34,9 +34,6 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 		return
 	}
 	cond := conditionOf(u)
-	if lives(cond) {
-		m.returned(name.Instance, u.TaskID)
-	}
 	i, ok := m.st.Instance(name.Instance)
 	if !ok {
 		if i = m.restoreExpunged(name.Instance, u.TaskID, cond); i == nil {
@@ -114,11 +111,10 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 		if lives(cond) && (old.Condition.Lost() || len(u.UUID) == 0) {
 			m.log(true, i.Spec, "task %s, which was %s, is %s: killing it", u.TaskID, old.Condition, u.State)
 			m.call(from, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
-			m.returned(i.ID, u.TaskID)
 		}
 		return
 	}
-	if m.unknownTooEarly(from, &old, &u) {
+	if m.unknownTooEarly(from, i, &old, &u) {
 		return
 	}
 	if from.doubt.unconfirmed {
@@ -243,10 +239,8 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 		m.countFailure(c)
 	}
 	m.followHealth(old, c, k, u)
-	if broke || c.Condition == core.Unreachable {
-		m.vanished(old, c)
-	} else if lives(c.Condition) {
-		m.returned(c.ID, u.TaskID)
+	if old.Condition == core.Running && c.Condition == core.Unreachable {
+		m.noteLoss(m.connectionOf(c), c)
 	}
 	switch {
 	case c.Condition == core.Running && old.Condition != core.Running:

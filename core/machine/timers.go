@@ -32,7 +32,8 @@ const (
 	timerGC                                    // the collection of versions goes on
 	timerReconcileUnreachable                  // key: instance id; ask for what is out of sight
 	timerLook                                  // see what agents hold reserved; begins lookRound
-	timerSafeMode                              // people are told of it, again
+	timerSafeMode                              // key: engine; safe mode is reported or logged again
+	timerSafeModeTimeout                       // key: engine; a cause of safe mode may have timed out
 	timerOrphan                                // key: instance id; its volumes are kept for nobody until then
 	timerJob                                   // key: job; its next instant
 	timerRun                                   // key: path of a run; a pause, a deadline or a time limit is over
@@ -162,6 +163,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerSweep:
 		m.sweepDelays()
 		m.queue.ForgetFailures()
+		m.queue.ForgetSilentAgents()
 		m.sweepRoles()
 		m.timers.set(timerSweep, "", m.now+sweepMs)
 		m.startGC()
@@ -176,7 +178,9 @@ func (m *Machine) onTimer(t timer) {
 	case timerLook:
 		m.lookRound()
 	case timerSafeMode:
-		m.tellSafeMode()
+		m.repeatSafeModes(core.Engine(t.key))
+	case timerSafeModeTimeout:
+		m.expireSafeMode(m.connection(core.Engine(t.key)))
 	case timerOrphan:
 		m.orphanDue(core.InstanceID(t.key))
 	case timerJob:

@@ -64,7 +64,7 @@ func (m *Machine) unreachable(i *core.Instance, spec core.RunSpec) {
 	if u.Disabled {
 		return
 	}
-	if m.inSafeMode(m.connectionOf(i)) {
+	if c := m.connectionOf(i); c.doubt.unconfirmed || m.inMassLoss(c) && i.Goal == core.GoalRunning {
 		m.timers.set(timerUnreachable, string(i.ID), m.now+safeAfterMs)
 		return
 	}
@@ -109,10 +109,6 @@ func (m *Machine) unreachableDue(id core.InstanceID) {
 
 // killOverdue kills launches that take too long; they run again (behaviour.md 7.10).
 func (m *Machine) killOverdue() {
-	if m.inMassLoss() {
-		m.timers.set(timerOverdue, "", m.now+overdueEveryMs)
-		return
-	}
 	var late []core.InstanceID
 	m.launching.Scan(func(id core.InstanceID, since core.Timestamp) bool {
 		if m.now >= since+core.Timestamp(min(m.cfg.LaunchConfirmMs, m.cfg.LaunchMs)) {

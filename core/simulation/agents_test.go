@@ -19,6 +19,7 @@ type agent struct {
 	lost       bool           // the master says unreachable
 	recovering bool           // a new master waits for it
 	gone       bool           // for good
+	abandoned  bool           // it never returns, and the master is never told so
 }
 
 func (a *agent) reachable() bool { return !a.cut && !a.recovering && !a.gone }
@@ -387,7 +388,7 @@ func (m *master) markLost(a *agent) {
 
 // remove is the operator saying that an agent is gone for good; another machine takes its place.
 func (m *master) remove(a *agent) {
-	if a.gone {
+	if a.gone || a.abandoned {
 		return
 	}
 	m.w.note("agent %s is gone", a.info.ID)
@@ -411,7 +412,7 @@ func (m *master) remove(a *agent) {
 
 // comeBack ends a cut.
 func (m *master) comeBack(a *agent) {
-	if a.cut && !a.gone {
+	if a.cut && !a.gone && !a.abandoned {
 		a.cut = false
 		m.reregister(a)
 	}

@@ -125,6 +125,9 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		KillSelection:       []core.KillSelection{core.YoungestFirst, core.OldestFirst}[r.IntN(2)],
 		UpgradeStrategy:     capacities[r.IntN(len(capacities))],
 		UnreachableStrategy: strategies[r.IntN(len(strategies))]}
+	if c.w.opt.PoolLoss == poolAbandoned { // such an app would wait for its lost instances by its own choice
+		a.UnreachableStrategy.Disabled = false
+	}
 	if c.w.opt.Engines {
 		a.Labels[offers.LabelEngine] = c.w.masters[r.IntN(len(c.w.masters))].engine.String()
 	}
@@ -270,6 +273,9 @@ func (c *client) dropGroup(l *server, g int) {
 // resident puts an app with a persistent volume.
 func (c *client) resident(l *server, force bool) {
 	id := core.PathID("/db")
+	if c.w.opt.PoolLoss == poolAbandoned { // only an operator may decide that its data is lost
+		return
+	}
 	if c.w.rnd.IntN(3) == 0 {
 		c.kill(l, id)
 		return
@@ -369,16 +375,6 @@ func (c *client) again(l *server, id core.PathID, force bool) {
 	if all := l.snap.SpecVersions(id); len(all) > 0 {
 		c.put(l, all[max(0, len(all)-1-c.w.rnd.IntN(3))], force)
 	}
-}
-
-// attend looks every now and then, and ends the safe mode: all agents with our tasks may be gone for good.
-func (c *client) attend() {
-	if l := c.w.lead; !l.dead && l.m != nil {
-		if _, safe := l.snap.SafeMode(); safe {
-			c.submit(l, machine.LeaveSafeMode{}, nil, nil)
-		}
-	}
-	c.w.clock.after(10000, c.attend)
 }
 
 // tidy resumes what was paused and repeats every definition, until that is acknowledged: what stopped and overridden

@@ -20,6 +20,7 @@ different kinds (the test lists them) have different faults:
 	F5  cut off from the store   F6  planned hand-over   F7  a second server that takes the fence
 	F9  slow commits, unknown outcomes, a full store, in the middle of a batch of several transactions too
 	F14 unreadable rows   F15 another master   F16, F17 agents lost, back, gone   F19 offers taken back while used
+	F16 most agents are lost permanently, with or without the engine's confirmation; the leader cannot reach any task
 	F20 updates again, late, of unknown tasks; D-25 broken streams; lost kills and acknowledgements
 	K-06 Kubernetes as its adapter tells of it (the adapter itself has tests of its own): gaps in watches, the API server
 	    away or restored, conflicts over room and names, refusals, pods deleted by others    U-25 agents are drained
@@ -35,6 +36,7 @@ What is checked, and where:
 	R6               every kill has a stored reason, every reason a cause                              checker.killed, cause
 	R8               only the holder of the fence commits; the master takes nothing wrong of others    server.commit, master.take
 	R9, I11          something would wake every deployment, and at rest all have ended                 checker.decided, rest
+	F16              safe mode times out, and every app reaches its count without an operator          checkSafeModes, rest
 	I11              a machine that says that nothing is left does nothing when it is asked again      server.checkRest
 	R10, I10         events show every change of a condition, along the one table                      checker.notice, moved
 	R11              an answered change can be read                                                    client.submit

@@ -46,6 +46,7 @@ func (b *history) probed(p *probe, out machine.Outcome) { b.told[p.Task] = out =
 
 // decided looks at a batch when it is closed: at what changes, and at what is told of it.
 func (j *checker) decided(l *server, b *machine.Batch) {
+	j.checkSafeModes(l)
 	k, now := l.history, l.m.State()
 	if j.w.opt.Trace {
 		j.trace(l, b)

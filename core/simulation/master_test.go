@@ -173,7 +173,7 @@ func (m *master) failOver() {
 	m.w.clock.after(1000+m.w.rnd.Int64N(5000), func() { m.down = false })
 	for _, a := range m.agents {
 		a.offer = nil
-		if a.gone {
+		if a.gone || a.abandoned {
 			continue
 		}
 		a.recovering = true

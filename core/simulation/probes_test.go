@@ -39,7 +39,8 @@ func (l *server) ask(p *probe) {
 	}
 	w := l.w
 	t := w.task(p.Task)
-	up := t != nil && t.Alive() && t.State == "TASK_RUNNING" && p.Host == t.agent.info.Host && p.Port != 0
+	up := t != nil && t.Alive() && t.State == "TASK_RUNNING" && p.Host == t.agent.info.Host && p.Port != 0 &&
+		w.clock.now >= w.blindUntil
 	l.after(1+w.rnd.Int64N(300), func() {
 		if p.over {
 			return

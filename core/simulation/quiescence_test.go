@@ -19,6 +19,9 @@ func (j *checker) rest() {
 		return
 	}
 	st := l.m.State()
+	for _, mode := range st.SafeModes() {
+		w.fail("F16: safe mode waits for an operator: %+v", mode)
+	}
 	for d := range st.Deployments() {
 		stall, _ := st.Stall(d.ID)
 		var all []*core.Instance
@@ -35,6 +38,9 @@ func (j *checker) rest() {
 	}
 	living := map[core.PathID]map[core.InstanceID]bool{}
 	for _, a := range w.agents() {
+		if a.abandoned {
+			continue
+		}
 		if !a.gone && (a.cut || a.lost || a.recovering) {
 			w.fail("agent %s did not come back", a.info.ID)
 		}

@@ -134,6 +134,7 @@ func (l *server) load() {
 	cfg.ReconcileIntervalMs, cfg.ScaleIntervalMs, cfg.KillChunk, cfg.MaxRows = 90_000, 60_000, 5, 40
 	cfg.Jobs.MaxRuns, cfg.Jobs.HistoryCount = maxRuns, historyCount
 	cfg.Jobs.UnreachableMs, cfg.Jobs.ChronosRetryMs = 40_000, 5000
+	cfg.MassLossMin, cfg.SafeModeTimeoutMs = 5, safeModeTimeoutMs
 	for _, q := range l.store.Quarantined() {
 		if q.Instance != "" {
 			if cfg.UnreadableInstances == nil {

@@ -34,6 +34,11 @@ var worlds = map[string]Options{
 	// U-25
 	"drains": {Agents: 5, Actions: 40, Span: 300_000, Quiet: 300_000, Drains: true, Crashes: true, Losses: true,
 		Failing: true},
+	// F16: most agents never return
+	"pool-removed": {Agents: 5, Actions: 15, Span: 300_000, Quiet: 400_000, PoolLoss: poolRemoved, Engines: true,
+		Kubernetes: true, Crashes: true, Failing: true},
+	"pool-abandoned": {Agents: 5, Actions: 15, Span: 300_000, Quiet: 400_000, PoolLoss: poolAbandoned, Crashes: true,
+		Network: true, Failing: true},
 	"clocks": {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Clocks: true, Zombies: true, Losses: true}, // F4
 	"rot":    {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Rot: true, Failing: true},                  // F14
 	"jobs": {Agents: 4, Actions: 6, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
@@ -77,9 +82,13 @@ func TestWorlds(t *testing.T) {
 			if to-from >= 100 && (opt.Kubernetes && len(sum.Seen) < 7 || opt.Drains && len(sum.Seen) < 1) {
 				t.Error("some faults never happened")
 			}
+			if to-from >= 100 && opt.PoolLoss != noPoolLoss && (sum.Seen[seenSafeMode+"mass-loss"] == 0 ||
+				sum.Seen[seenSafeMode+"health-checks"] == 0) {
+				t.Error("some causes of safe mode never occurred")
+			}
 			if opt.Jobs {
 				t.Logf("%d runs of jobs", sum.Runs)
-			} else if opt.Crashes && to-from >= 100 { // F1: at every boundary
+			} else if opt.Crashes && opt.PoolLoss == noPoolLoss && to-from >= 100 { // F1: at every boundary
 				for where := range boundaries {
 					if sum.Deaths[where] == 0 {
 						t.Errorf("nobody died %s", where)

@@ -31,8 +31,9 @@ type Options struct {
 	Jobs    bool // scheduled jobs and workflows run beside the apps, while a zone changes its offset
 	Trace   bool // note what every batch does, and keep all notes (I14)
 
-	Kubernetes bool // the second engine is Kubernetes, with the faults of kubernetes_test.go
-	Drains     bool // clients drain agents (U-25)
+	Kubernetes bool     // the second engine is Kubernetes, with the faults of kubernetes_test.go
+	Drains     bool     // clients drain agents (U-25)
+	PoolLoss   poolLoss // most agents of each engine are lost permanently
 }
 
 // World is one run. It is deterministic: the same seed and options give the same trace (I14).
@@ -41,19 +42,20 @@ type World struct {
 	Failure string // the first broken invariant, empty when all hold
 	Lives   int
 	Deaths  map[string]int // by boundary
-	Seen    map[string]int // what Kubernetes and drains have brought about
+	Seen    map[string]int // effects of Kubernetes faults, drains and pool losses
 	Commits int
 	Steps   int
 	Runs    int // of jobs
 	Refused int // calls of stale leaders that the master refused
 	Fenced  int // commits of stale leaders that the store refused
 
-	opt    Options
-	rnd    *rand.Rand
-	clock  clock
-	start  core.Timestamp
-	faults bool
-	moved  bool // a task or a durable row changed since the last look
+	opt        Options
+	rnd        *rand.Rand
+	clock      clock
+	start      core.Timestamp
+	faults     bool
+	blindUntil core.Timestamp // until then, the leader has no network path to the tasks
+	moved      bool           // a task or a durable row changed since the last look
 
 	disk    *store.Memory
 	durable *storeModel
@@ -202,17 +204,19 @@ func (w *World) planFaults() {
 		w.sometime(o.Updates, 6, m.odd)
 		w.sometime(o.Network, 4, m.rescind)
 	}
+	if o.PoolLoss != noPoolLoss {
+		w.planPoolLoss()
+	}
 	w.sometime(o.Drains, 8, w.client.drain)
 	w.sometime(o.Rot, 3, w.corruptRow)
 }
 
-// heal ends all that lasts: agents come back, clients resume what they paused, and the operator looks at the safe mode.
+// heal ends the lasting faults: agents come back and clients resume what they paused. No operator ends safe mode.
 func (w *World) heal() {
 	for _, m := range w.masters {
 		m.heal()
 	}
 	w.client.tidy()
-	w.client.attend()
 	if w.opt.Drains {
 		w.client.endDrains()
 	}

@@ -19,6 +19,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	}
 	s.use(old.Spec, old.Version, -1)
 	s.waiting.Delete(id)
+	s.countRunning(old, -1)
 	if id.IsLegacy() {
 		s.legacyIDs--
 	}
@@ -36,9 +37,11 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 	var before Counts
 	if had {
 		before = s.countersOf(old)
+		s.countRunning(old, -1)
 	} else if i.ID.IsLegacy() {
 		s.legacyIDs++
 	}
+	s.countRunning(i, 1)
 	if !had || old.Version != i.Version {
 		s.use(i.Spec, i.Version, 1)
 		if had {

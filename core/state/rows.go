@@ -201,12 +201,6 @@ type Gauges struct {
 	OrphanedVolumes     int            // kept for nobody
 }
 
-// SafeMode says why nothing is launched and no instance is given up.
-type SafeMode struct {
-	Reason string         `json:"reason"`
-	Since  core.Timestamp `json:"since"`
-}
-
 // Penalty says that a spec rather waits for other agents than to take one on which its launches fail (D-64).
 type Penalty struct {
 	Host   string // of the agent that fails it
@@ -221,10 +215,4 @@ type Stall struct {
 	Since      core.Timestamp
 	Spec       core.PathID
 	Missing    int
-}
-
-// MassLoss is the vanishing of more than half of all instances within a minute.
-type MassLoss struct {
-	At        core.Timestamp `json:"at"`        // when that many were reached
-	Instances int            `json:"instances"` // how many that were
 }

@@ -43,10 +43,10 @@ type View struct {
 	rootStamp   core.Timestamp
 	connections []Connection // never changed, but replaced
 	gauges      Gauges
-	safe        SafeMode
-	massLoss    *MassLoss
-	compat      *compatRow // nil until a version is stored
-	legacyIDs   int        // number of instances with a legacy ID
+	compat      *compatRow                   // nil until a version is stored
+	safeModes   []SafeMode                   // replaced, never modified
+	massLosses  btree.Map[string, *MassLoss] // by massLossKey
+	legacyIDs   int                          // number of instances with a legacy ID
 	staged      int
 	running     int
 }
@@ -71,6 +71,8 @@ type State struct {
 	garbage  btree.Set[core.PathID]   // see NextGarbage
 	revision uint64                   // of the last snapshot that showed a change
 
+	runningOn map[core.Engine]int // see RunningOn
+
 	removedRuns btree.Set[string]           // see SweepRun
 	strayRuns   map[core.JobKey][]*core.Run // see finishJobs
 }
@@ -78,7 +80,7 @@ type State struct {
 // New returns an empty state: a root group and nothing else.
 func New() *State {
 	s := &State{dirty: make(map[rowKey]int), created: make(map[rowKey]bool), changed: make(map[core.PathID]struct{}),
-		uses: make(map[versionRef]int)}
+		uses: make(map[versionRef]int), runningOn: make(map[core.Engine]int)}
 	s.groups.Set(core.Root, &core.Group{ID: core.Root})
 	return s
 }
@@ -98,7 +100,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.stalls, v.ports, v.connections = *s.stalls.Copy(), *s.ports.Copy(), s.connections
 	v.revisions, v.portsFrom, v.portsTo = *s.revisions.Copy(), s.portsFrom, s.portsTo
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges
-	v.safe, v.massLoss, v.drains = s.safe, s.massLoss, *s.drains.Copy()
+	v.safeModes, v.massLosses, v.drains = s.safeModes, *s.massLosses.Copy(), *s.drains.Copy()
 	v.jobs = s.jobs.copy()
 	v.compat = s.compat
 	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
@@ -375,12 +377,6 @@ func (v *View) OutdatedTotal() (n int) {
 	})
 	return n
 }
-
-// SafeMode tells why nothing is launched, while that is so.
-func (v *View) SafeMode() (SafeMode, bool) { return v.safe, v.safe.Reason != "" }
-
-// MassLoss is the one that holds the safe mode, nil without.
-func (v *View) MassLoss() *MassLoss { return v.massLoss }
 
 // Penalty tells on which agent launches of a spec fail, so that it waits for others (D-64).
 func (v *View) Penalty(spec core.PathID) (Penalty, bool) { return v.penalties.Get(spec) }

@@ -85,17 +85,11 @@ var TableDrain = declare("drains", schema[*core.Drain]{
 	rows: func(v *View, add func(string, *core.Drain)) { addAll(&v.drains, add) },
 })
 
-const massLossKey = "mass-loss"
-
-// TableSafeMode has the reason for the safe mode that the next leader could not find by itself.
+// TableSafeMode has the mass losses, one per engine. A new leader detects the other causes of safe mode by itself.
 var TableSafeMode = declare("safe-mode", schema[*MassLoss]{
-	key:  func(*MassLoss) string { return massLossKey },
-	load: func(s *State, _ string, l *MassLoss) { s.massLoss = l },
-	rows: func(v *View, add func(string, *MassLoss)) {
-		if v.massLoss != nil {
-			add(massLossKey, v.massLoss)
-		}
-	},
+	key:  func(l *MassLoss) string { return massLossKey(l.Engine) },
+	load: func(s *State, key string, l *MassLoss) { s.massLosses.Set(key, l) },
+	rows: func(v *View, add func(string, *MassLoss)) { addAll(&v.massLosses, add) },
 })
 
 // TableFramework has the framework id, by engine.

@@ -321,19 +321,6 @@ func (s *State) SetPenalty(spec core.PathID, p Penalty) { s.penalties.Set(spec, 
 // DropPenalty notes that a spec takes any agent again.
 func (s *State) DropPenalty(spec core.PathID) { s.penalties.Delete(spec) }
 
-// SetSafeMode keeps why nothing is launched; empty: it is (volatile).
-func (s *State) SetSafeMode(reason string, since core.Timestamp) { s.safe = SafeMode{reason, since} }
-
-// SetMassLoss stores that more than half of all instances have vanished; nil: that is over.
-func (s *State) SetMassLoss(l *MassLoss) {
-	if l != nil {
-		s.record(TableSafeMode, massLossKey, l)
-	} else if s.massLoss != nil {
-		s.record(TableSafeMode, massLossKey, nil)
-	}
-	s.massLoss = l
-}
-
 // SetOutdated keeps how many instances of a spec are outdated and nobody's business (volatile).
 func (s *State) SetOutdated(spec core.PathID, n int) {
 	if n == 0 {

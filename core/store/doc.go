@@ -15,8 +15,8 @@ Below "<prefix>/v1/" (behaviour.md E.2; keys.go is the one place that builds and
 	root/versions/<stamp>        what one update changed; the newest is the present tree
 	instances/<safe path>/<uuid> packed, some 60 bytes (instance_binary.go), or as JSON what is odd (instance.go)
 	deployments/<uuid>  failures/<safe path>  health/<safe path>/<uuid>  drains/<agent id>  framework-id
-	safe-mode/mass-loss          while more than half of all instances are missing (behaviour.md 7.9)
 	compatibility/version        the Marathon release that the cluster imitates; 1.11 if absent
+	safe-mode/mass-loss[-engine] while more than half of the instances of an engine are missing
 	ended/deployments/<n>  ended/instances/<safe path>/<n>      ring buffers of what has ended (U-24)
 	jobs/<job>  job-state/<job>  job-versions/<job>@<stamp>  runs/<job>/<run>  steps/…    jobs.md 8
 	parts/<key>/<n>              the pieces of a value too large for one key (D-38, compress.go)

@@ -106,7 +106,7 @@ var table = []Metric{
 	{"stadion.instances.waiting.gauge", GaugeKind, "instances that wait for an offer or for the end of a delay"},
 	{"stadion.instances.outdated.gauge", GaugeKind,
 		"instances of an older configuration that no deployment replaces, see explain of their app"},
-	{"stadion.safe-mode.gauge", GaugeKind, "1 while nothing is launched or given up, see GET /v2/safemode"},
+	{"stadion.safe-mode.gauge", GaugeKind, "1 while an engine is in safe mode, see GET /v2/safemode"},
 	{"stadion.volumes.orphaned.gauge", GaugeKind,
 		"persistent volumes that no instance explains and that are kept, see GET /v2/volumes"},
 	{"stadion.queue.specs.gauge", GaugeKind, "apps and pods that wait for offers and not for a delay"},

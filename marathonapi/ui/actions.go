@@ -57,7 +57,7 @@ var actions = map[string]action{
 		call("POST", "/v2/jobs/ID/resume", "Starts runs by itself again. What was missed is not caught up.")},
 	"stop-run": {"Stop", "update", "", "", call("POST", "/v2/jobs/ID/stop", "Kills what runs of it. It is not tried again.")},
 	"safe-mode": {"End safe mode", "system", "", "", call("DELETE", "/v2/safemode",
-		"Launches anew all that seems lost. If it still runs somewhere, it runs twice then.")},
+		"Replaces lost instances and kills unhealthy tasks on all engines. A lost task that is still running will run twice.")},
 }
 
 // question is an action that was asked for, with what it would do.

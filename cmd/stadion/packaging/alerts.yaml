@@ -23,7 +23,7 @@ groups:
         annotations: {summary: Instances wait and Mesos makes no offers.}
       - alert: StadionSafeMode
         expr: marathon_stadion_safe_mode_gauge > 0
-        annotations: {summary: Nothing is launched or replaced; GET /v2/safemode tells why and DELETE ends it.}
+        annotations: {summary: An engine is in safe mode and some tasks are not being replaced. See GET /v2/safemode.}
       - alert: StadionOutdatedInstances
         expr: marathon_stadion_instances_outdated_gauge > 0
         for: 15m

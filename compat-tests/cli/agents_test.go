@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"path/filepath"
+	"strconv"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+// U-25: drain --wait does not report success while a job or a workflow step is running on the agent.
+func TestDrainWaitsForRuns(t *testing.T) {
+	s, _ := production(t)
+	untilExists := func(name string) string {
+		return `{cpus: 0.01, mem: 32, disk: 0, cmd: "until [ -e ` + filepath.Join(s.dir, name) + ` ]; do sleep 0.1; done"}`
+	}
+	s.write("jobs.yaml", "id: backup\nrun: "+untilExists("job-done")+
+		"\n---\nid: flow\nsteps:\n- {id: first, run: "+untilExists("step-done")+"}\n")
+	s.run("stadion job deploy jobs.yaml && stadion job run backup && stadion job run flow", 0)
+	s.until("stadion agent show 127.0.0.1 -o yaml", `^instances: 2$`)
+
+	s.run("stadion agent drain 127.0.0.1 -y --wait --timeout 1s", 3, `waits for 2 instances`, `!is drained`)
+	s.write("job-done", "")
+	s.until("stadion agent show 127.0.0.1 -o yaml", `^instances: 1$`)
+	s.run("stadion agent show 127.0.0.1", 0, `Draining`)
+	waiting := s.start("stadion agent drain 127.0.0.1 -y --wait")
+	s.write("step-done", "")
+	waiting.exits(0, `is drained`)
+}
+
+// F16: when most machines never return, the survivors keep being repaired, the commands explain the safe mode, and the
+// lost instances are replaced after the timeout without an operator.
+func TestSafeModeAfterLosingMachines(t *testing.T) {
+	t.Parallel()
+	ports := harness.NewPorts(t)
+	etcd := harness.StartEtcd(t, ports)
+	faultsPort := strconv.Itoa(ports.Next(t))
+	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "2", "--faults_port", faultsPort)
+	faults, port := harness.NewAPI(t, "http://127.0.0.1:"+faultsPort), strconv.Itoa(ports.Next(t))
+	startServer := func(timeoutMs string) *harness.Process {
+		return harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--hostname",
+			"127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port, "--etcd_lease_ttl", "60",
+			"--safe_mode_timeout", timeoutMs)
+	}
+	server := startServer("3600000")
+	api := harness.NewAPI(t, server.Ready())
+	s := newShell(t, "http://127.0.0.1:"+port)
+	s.write("shop.json", app("/shop", `,"constraints":[["hostname","IS","127.0.0.1"]]`))
+	s.write("workers.json", app("/workers", `,"instances":24,"portDefinitions":[]`))
+	s.run("stadion agent drain 127.0.0.1 -y && stadion deploy workers.json"+wait, 0)
+	s.run("stadion agent drain 127.0.0.1 --end && stadion deploy shop.json"+wait, 0)
+
+	faults.Must("POST", "/lose_agent?host=127.0.0.2", nil, 200)
+	faults.Must("POST", "/expire_agent?host=127.0.0.2", nil, 200)
+	s.until("stadion cluster", `Safe mode is active on mesos: more than half of its instances`)
+	s.run("stadion why /workers", 0, `Safe mode is active on mesos`)
+	api.Must("DELETE", "/v2/safemode?engine=nomad", nil, 400)
+	s.run("stadion scale /shop 2"+wait, 0)
+	s.run("stadion why /shop", 0, `!afe mode`)
+
+	server.Stop()
+	startServer("1000").Ready()
+	s.until("stadion list workers", `/workers +Running +24 of 24`)
+	s.run("stadion cluster", 0, `!afe mode`)
+}

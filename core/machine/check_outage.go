@@ -1,0 +1,107 @@
+package machine
+
+import (
+	"maps"
+
+	"stadion/core"
+)
+
+// checkOutageMin is the number of health checks that must fail together before the leader suspects its own network.
+const checkOutageMin = 5
+
+// checkTracker follows the health checks that the server runs against the tasks of one engine, in order to tell failing
+// tasks from a leader that cannot reach them. It tracks only checks that can kill and that have passed before, so a
+// broken new version does not look like an outage.
+type checkTracker struct {
+	failingSince map[probeKey]core.Timestamp // first failure since the last success; 0 while the check passes
+	failing      int                         // entries of failingSince that are not 0
+	lastSuccess  core.Timestamp              // of any check on the engine
+	outageSince  core.Timestamp              // 0 unless the engine is in safe mode for failing checks
+	recoveredAt  core.Timestamp              // when the last outage ended because the checks stopped failing
+}
+
+// markPassing starts tracking a check, or records that it passes again.
+func (t *checkTracker) markPassing(k probeKey) {
+	if t.failingSince[k] != 0 {
+		t.failing--
+	}
+	t.failingSince[k] = 0
+}
+
+// acceptFailures ends an outage without recovery. The failing checks are no longer tracked, so they kill as usual.
+func (t *checkTracker) acceptFailures() {
+	maps.DeleteFunc(t.failingSince, func(_ probeKey, since core.Timestamp) bool { return since != 0 })
+	t.failing, t.outageSince = 0, 0
+}
+
+// trackCheck records the result of a health check that the server ran.
+func (m *Machine) trackCheck(c *connection, k probeKey, hc core.HealthCheck, passed bool) {
+	t := &c.checks
+	if passed {
+		t.lastSuccess = m.now
+	}
+	if hc.MaxConsecutiveFailures == 0 || !m.probes[k] {
+		return
+	}
+	if passed {
+		t.markPassing(k)
+	} else if since, tracked := t.failingSince[k]; tracked && since == 0 {
+		t.failingSince[k] = m.now
+		t.failing++
+	}
+	m.judgeChecks(c)
+}
+
+// untrackCheck forgets a check that has stopped.
+func (m *Machine) untrackCheck(k probeKey) {
+	for _, c := range m.connections {
+		if since, tracked := c.checks.failingSince[k]; tracked {
+			if since != 0 {
+				c.checks.failing--
+			}
+			delete(c.checks.failingSince, k)
+			m.judgeChecks(c)
+		}
+	}
+}
+
+// judgeChecks enters or leaves safe mode, depending on whether more than half of the tracked checks are failing.
+func (m *Machine) judgeChecks(c *connection) {
+	t := &c.checks
+	outage := t.failing >= checkOutageMin && 2*t.failing > len(t.failingSince) && m.cfg.SafeModeTimeoutMs > 0
+	switch {
+	case outage == (t.outageSince != 0):
+		return
+	case outage:
+		t.outageSince = m.now
+	default:
+		t.outageSince, t.recoveredAt = 0, m.now
+	}
+	m.publishSafeModes()
+}
+
+// mayKillUnhealthy reports whether an instance may be killed for a check that has failed too often. If not, the
+// question comes up again with the next failure.
+func (m *Machine) mayKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthCheck) bool {
+	c := m.connectionOf(i)
+	t := &c.checks
+	switch {
+	case !c.mayKill(): // the kill would be sent later, when the task may be healthy again
+		return false
+	case t.outageSince != 0:
+		return false
+	case m.inMassLoss(c) && m.st.Waits(i.Spec): // the remaining agents may have no room for a replacement
+		return false
+	}
+	since := t.failingSince[k]
+	if since == 0 || m.now >= m.safeModeDeadline(since) {
+		return true
+	}
+	// After an outage, every check gets the time for one attempt over the restored network.
+	if m.now < t.recoveredAt.Add(ms(int64(hc.IntervalSeconds+hc.TimeoutSeconds)*1000)) {
+		return false
+	}
+	// An outage is recognized only when most checks have run. Until then, a check with a short interval must not kill
+	// unless some other check has passed since it began to fail.
+	return len(t.failingSince) < checkOutageMin || t.lastSuccess >= since
+}

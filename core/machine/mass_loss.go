@@ -1,0 +1,196 @@
+package machine
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// massLossMs is the window in which lost instances count toward one mass loss.
+const massLossMs = 60000
+
+// lossTracker holds the instances of one engine that were lost recently and may still be running. An instance leaves it
+// when it returns, when the engine confirms that it is gone, or when it is no longer wanted.
+type lossTracker struct {
+	lost     map[core.TaskID]loss // by the task that lossKey returns
+	baseline int                  // during a mass loss, the number of instances that were running before it
+	accepted bool                 // an operator or the timeout has ended a mass loss since the last registration
+}
+
+// loss describes one lost instance.
+type loss struct {
+	instance core.InstanceID
+	at       core.Timestamp
+	running  int // instances that were running on the engine just before
+}
+
+// lossKey returns the task that represents an instance in the lossTracker: the first one that has not terminated.
+func lossKey(i *core.Instance) core.TaskID {
+	for _, t := range i.Tasks {
+		if !t.Condition.Terminal() {
+			return t.ID
+		}
+	}
+	return ""
+}
+
+func (m *Machine) inMassLoss(c *connection) bool { return m.st.MassLoss(c.engine) != nil }
+
+// countsAsLoss reports whether losing the instance counts toward a mass loss.
+func (m *Machine) countsAsLoss(i *core.Instance) bool {
+	return i.ActiveSince != 0 && i.Goal == core.GoalRunning && !i.Spec.IsRun() && m.cfg.MassLossMin > 0 &&
+		m.cfg.SafeModeTimeoutMs > 0
+}
+
+// noteLoss records a running instance that became unreachable, or that the master unexpectedly does not know. It enters
+// safe mode if more than half of the engine's instances were lost within massLossMs.
+func (m *Machine) noteLoss(c *connection, i *core.Instance) {
+	s := &c.losses
+	if _, known := s.lost[lossKey(i)]; known || !m.countsAsLoss(i) {
+		return
+	}
+	running := m.st.RunningOn(c.engine)
+	if i.Condition != core.Running {
+		running++
+	}
+	s.lost[lossKey(i)] = loss{i.ID, m.now, running}
+	if m.inMassLoss(c) || len(s.lost) < m.cfg.MassLossMin || 2*len(s.lost) <= running {
+		return
+	}
+	s.baseline = 0
+	for task, l := range s.lost {
+		if m.now >= l.at+massLossMs {
+			delete(s.lost, task)
+		} else {
+			s.baseline = max(s.baseline, l.running)
+		}
+	}
+	if len(s.lost) >= m.cfg.MassLossMin && 2*len(s.lost) > s.baseline {
+		m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: len(s.lost)})
+		m.publishSafeModes()
+		m.reinstateLost(c)
+	}
+}
+
+// resolveLoss stops counting a task as lost once a status update shows that it is running or gone.
+func (m *Machine) resolveLoss(c *connection, u offers.StatusUpdate) {
+	if len(c.losses.lost) > 0 && conditionOf(u) != core.Unreachable && !m.st.Doubted(u.TaskID) {
+		m.forgetLoss(c, u.TaskID)
+	}
+}
+
+// forgetLoss stops counting a task as lost, and ends the mass loss when at most half of the instances are missing.
+func (m *Machine) forgetLoss(c *connection, task core.TaskID) {
+	s := &c.losses
+	if _, known := s.lost[task]; !known {
+		return
+	}
+	delete(s.lost, task)
+	if m.inMassLoss(c) && 2*len(s.lost) <= s.baseline {
+		m.st.RemoveMassLoss(c.engine)
+		clear(s.lost)
+		m.publishSafeModes()
+	}
+}
+
+// acceptLosses ends a mass loss without recovery, so that the lost instances are replaced.
+func (m *Machine) acceptLosses(c *connection) {
+	m.st.RemoveMassLoss(c.engine)
+	clear(c.losses.lost)
+	c.losses.accepted = true
+}
+
+// recallLosses rebuilds the lossTrackers from the instances that a new leader has loaded.
+func (m *Machine) recallLosses(loaded []*core.Instance) {
+	for _, i := range loaded {
+		if i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive || !m.countsAsLoss(i) {
+			continue
+		}
+		c, end := m.connectionOf(i), m.now
+		if l := m.st.MassLoss(c.engine); l != nil {
+			end = min(end, l.At)
+		}
+		if i.Since+massLossMs > end {
+			c.losses.lost[lossKey(i)] = loss{instance: i.ID, at: i.Since}
+		}
+	}
+	for _, c := range m.connections {
+		s := &c.losses
+		s.baseline = len(s.lost) // the mass loss ends when half of these are back
+		for task, l := range s.lost {
+			l.running = m.st.RunningOn(c.engine) + len(s.lost)
+			s.lost[task] = l
+		}
+		switch l := m.st.MassLoss(c.engine); {
+		case l == nil:
+		case len(s.lost) == 0:
+			m.st.RemoveMassLoss(c.engine)
+		case l.At > m.now: // the last leader's clock was ahead, which must not postpone the timeout
+			m.st.PutMassLoss(&state.MassLoss{Engine: c.engine, At: m.now, Instances: l.Instances})
+		}
+	}
+	m.publishSafeModes()
+}
+
+// reinstateLost takes back the instances that were written off before the loss was recognized as a mass loss, and
+// withdraws their replacements. Replacements that have already been launched stay.
+func (m *Machine) reinstateLost(c *connection) {
+	bySpec := map[core.PathID][]*core.Instance{}
+	for _, l := range c.losses.lost {
+		i, stored := m.st.Instance(l.instance)
+		if !stored {
+			i = m.limiter.expunged[l.instance].instance
+		}
+		if i != nil && i.Condition == core.UnreachableInactive {
+			bySpec[i.Spec] = append(bySpec[i.Spec], i)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(bySpec)) {
+		if spec, ok := m.st.Spec(id); ok {
+			slices.SortFunc(bySpec[id], func(a, b *core.Instance) int { return cmp.Compare(a.ID, b.ID) })
+			m.reinstateInstances(spec, bySpec[id])
+		}
+	}
+}
+
+// reinstateInstances makes written-off instances of a spec count as unreachable again, up to the spec's instance count.
+func (m *Machine) reinstateInstances(spec core.RunSpec, lost []*core.Instance) {
+	var replacements []*core.Instance
+	vacant := spec.InstanceCount()
+	for i := range m.st.InstancesOf(spec.SpecID()) {
+		switch {
+		case i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:
+		case i.Durable():
+			vacant--
+		default:
+			replacements = append(replacements, i)
+		}
+	}
+	for _, i := range lost {
+		if vacant <= 0 || !spec.Stamps().UpToDate(i.Version) {
+			continue
+		}
+		if vacant--; len(replacements) > vacant {
+			m.setGoal(replacements[0], core.GoalDecommissioned, "Returned")
+			replacements = replacements[1:]
+		}
+		c := i.Clone()
+		c.Condition = core.Unreachable
+		for k := range c.Tasks {
+			if c.Tasks[k].Condition == core.UnreachableInactive {
+				c.Tasks[k].Condition = core.Unreachable
+			}
+		}
+		m.put(c)
+		m.announce(c)
+		m.armUnreachable(c)
+		if g := m.limiter.expunged[c.ID]; g.known {
+			m.st.SetLastAlive(c.ID, g.alive)
+		}
+		delete(m.limiter.expunged, c.ID)
+	}
+}

@@ -1,0 +1,120 @@
+package state
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"stadion/core"
+)
+
+// SafeModeCause is the condition that put an engine into safe mode.
+type SafeModeCause string
+
+// The causes of safe mode, as GET /v2/safemode names them.
+const (
+	// CauseWrongCluster means that the engine knows none of the agents that run our tasks.
+	CauseWrongCluster SafeModeCause = "wrong-cluster"
+	// CauseMassLoss means that more than half of the engine's instances became unreachable within a minute.
+	CauseMassLoss SafeModeCause = "mass-loss"
+	// CauseHealthChecks means that more than half of the server's health checks on the engine are failing.
+	CauseHealthChecks SafeModeCause = "health-checks"
+)
+
+// SafeMode describes one cause that keeps one engine in safe mode.
+type SafeMode struct {
+	Engine core.Engine
+	Cause  SafeModeCause
+	Reason string // what was observed, as a clause that starts in lower case
+	Since  core.Timestamp
+	Until  core.Timestamp // when safe mode times out; 0 if it waits for an operator
+}
+
+// Describe returns the sentences that tell an operator what happened, what is suspended and how it ends. The last
+// sentence has no final period, so that callers can extend it.
+func (s SafeMode) Describe(now core.Timestamp) string {
+	left := max(0, s.Until.Sub(now)).Round(time.Second)
+	text := fmt.Sprintf("safe mode is active on %s: %s. ", s.Engine, s.Reason)
+	switch s.Cause {
+	case CauseWrongCluster:
+		return text + "Nothing is launched or killed there. Check --master, or confirm that this is the right " +
+			"cluster with DELETE /v2/safemode, which launches all tasks again"
+	case CauseMassLoss:
+		text += "Unreachable instances are not replaced, and upgrades and drains are paused. " +
+			"Safe mode ends when most of the instances return"
+	case CauseHealthChecks:
+		text += "Unhealthy tasks are not killed, and upgrades and drains are paused. " +
+			"Safe mode ends when most of the checks pass again"
+	}
+	return text + fmt.Sprintf(", in %v at the latest, or with DELETE /v2/safemode", left)
+}
+
+// MassLoss records that more than half of the instances of an engine became unreachable within a minute. It is stored
+// so that the next leader stays in safe mode and keeps the same timeout.
+type MassLoss struct {
+	Engine    core.Engine    `json:"engine,omitempty"`
+	At        core.Timestamp `json:"at"`        // when the threshold was reached
+	Instances int            `json:"instances"` // number of lost instances at that time
+}
+
+// massLossKey returns the row key for an engine. The key for Mesos has no suffix because it predates other engines.
+func massLossKey(e core.Engine) string {
+	if e == core.Mesos {
+		return "mass-loss"
+	}
+	return "mass-loss-" + e.String()
+}
+
+// SafeModes returns the active causes of safe mode on all engines. The caller must not modify the result.
+func (v *View) SafeModes() []SafeMode { return v.safeModes }
+
+// InSafeMode reports whether an engine is in safe mode for any cause.
+func (v *View) InSafeMode(e core.Engine) bool {
+	return slices.ContainsFunc(v.safeModes, func(s SafeMode) bool { return s.Engine == e })
+}
+
+// PausesUpgrade reports whether a safe mode pauses the rolling upgrades of a spec, which it does if the spec has a task
+// on the affected engine. A wrong cluster needs no pause because no kills are sent to it.
+func (v *View) PausesUpgrade(s SafeMode, spec core.PathID) bool {
+	if s.Cause == CauseWrongCluster {
+		return false
+	}
+	for i := range v.InstancesOf(spec) {
+		if i.Launched() && i.Agent != nil && i.Agent.Engine == s.Engine {
+			return true
+		}
+	}
+	return false
+}
+
+// MassLoss returns the mass loss that keeps an engine in safe mode, or nil.
+func (v *View) MassLoss(e core.Engine) *MassLoss {
+	l, _ := v.massLosses.Get(massLossKey(e))
+	return l
+}
+
+// SetSafeModes publishes the active causes of safe mode. They are not stored.
+func (s *State) SetSafeModes(modes []SafeMode) { s.safeModes = modes }
+
+// PutMassLoss stores the mass loss of an engine.
+func (s *State) PutMassLoss(l *MassLoss) {
+	s.massLosses.Set(massLossKey(l.Engine), l)
+	s.record(TableSafeMode, massLossKey(l.Engine), l)
+}
+
+// RemoveMassLoss deletes the mass loss of an engine, if it has one.
+func (s *State) RemoveMassLoss(e core.Engine) {
+	if _, had := s.massLosses.Delete(massLossKey(e)); had {
+		s.record(TableSafeMode, massLossKey(e), nil)
+	}
+}
+
+// RunningOn returns the number of running instances of apps and pods on an engine.
+func (s *State) RunningOn(e core.Engine) int { return s.runningOn[e] }
+
+// countRunning adds delta to the count that RunningOn returns, if the instance is part of that count.
+func (s *State) countRunning(i *core.Instance, delta int) {
+	if i.Condition == core.Running && i.Agent != nil && !i.Spec.IsRun() {
+		s.runningOn[i.Agent.Engine] += delta
+	}
+}
