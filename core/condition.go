@@ -147,7 +147,9 @@ var transitions = func() (t [conditionCount]conditionSet) {
 func (c Condition) MayBecome(next Condition) bool { return transitions[c].has(next) }
 
 // precedence orders the conditions of tasks. An instance has the first one that any of its tasks has.
-var precedence = []Condition{ErrorCondition, Failed, Gone, Dropped, Unreachable, UnreachableInactive, Killing, Starting,
+// Unreachable comes before the failures so that the unreachable strategy applies to a failed pod. The pod would
+// otherwise wait forever for its other containers to terminate on an agent that never returns.
+var precedence = []Condition{Unreachable, UnreachableInactive, ErrorCondition, Failed, Gone, Dropped, Killing, Starting,
 	Staging, Unknown, Provisioned, Running, Finished, Killed}
 
 // AggregateCondition returns the condition of an instance with the given tasks.

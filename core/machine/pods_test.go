@@ -197,3 +197,15 @@ func TestPodIsCreatedOnce(t *testing.T) {
 		}
 	}
 }
+
+// A pod whose container fails just before its agent is lost is replaced according to its unreachable strategy.
+func TestBrokenPodOnLostAgentIsReplaced(t *testing.T) {
+	r := newRig(t)
+	id := r.pod(twoContainers)
+	r.podStatus(id, "one", "TASK_FAILED")
+	r.podStatus(id, "two", "TASK_UNREACHABLE")
+	r.wait(time.Minute)
+	if got := launches(r.offer("b")); len(got) != 2 || !r.gone(id) {
+		t.Errorf("launched %v; instances: %v", got, r.ids("/pod"))
+	}
+}

@@ -121,7 +121,7 @@ func TestKnownTask(t *testing.T) {
 
 // TestInstanceCondition is the order of behaviour 7.1: the first condition that any task has wins, and the health rule.
 func TestInstanceCondition(t *testing.T) {
-	order := []core.Condition{core.ErrorCondition, core.Failed, core.Gone, core.Dropped, core.Unreachable,
+	order := []core.Condition{core.Unreachable, core.ErrorCondition, core.Failed, core.Gone, core.Dropped,
 		core.Killing, core.Starting,
 		core.Staging, core.Unknown, core.Provisioned, core.Running, core.Finished, core.Killed}
 	for n, first := range order {
