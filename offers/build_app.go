@@ -189,11 +189,14 @@ func uris(list []core.Artifact) []URI {
 	return out
 }
 
-// discovery is behaviour.md 6.6. hostNet tells whether the tasks use the agent's network.
+// discovery returns the discovery info of a task. hostNet is true if the task uses the network of its agent.
 func discovery(name string, hostNet bool, nets []core.Network, ports []TaskPort) *DiscoveryInfo {
 	d := &DiscoveryInfo{Name: name}
 	for i := range ports {
 		p := &ports[i]
+		if p.Unannounced {
+			continue
+		}
 		for _, proto := range p.Protocols {
 			switch {
 			case hostNet:

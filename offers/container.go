@@ -2,6 +2,8 @@ package offers
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"stadion/core"
 )
@@ -13,7 +15,7 @@ func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *Co
 	}
 	c := &ContainerInfo{TTY: a.TTY != nil && *a.TTY}
 	if a.Container == nil {
-		c.Networks = mesosNetworks(cfg, a.Networks, ports)
+		c.Networks = appNetworks(cfg, a.Networks, ports)
 		return c
 	}
 	c.Volumes = appVolumes(a.Container.Volumes)
@@ -21,7 +23,7 @@ func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *Co
 		dockerContainer(c, a, taskID, ports)
 		return c
 	}
-	c.Networks = mesosNetworks(cfg, a.Networks, ports)
+	c.Networks = appNetworks(cfg, a.Networks, ports)
 	c.LinuxInfo = linuxInfo(a.Container.LinuxInfo)
 	if d := a.Container.Docker; d != nil {
 		c.Image = &Image{Name: d.Image, Cached: !d.ForcePullImage}
@@ -57,13 +59,17 @@ func dockerContainer(c *ContainerInfo, a *core.App, taskID string, ports []TaskP
 	c.Networks = []NetworkInfo{{Name: text(a.Networks[0].Name)}}
 }
 
-// portMappings maps every port with a host port, one mapping per protocol (D-35). With a network only the ports
-// that are for all networks or name this one among others (D-37).
+// portMappings returns one mapping per protocol for each port that has a host port. If network is not empty, it omits
+// the ports that are restricted to other networks.
 func portMappings(ports []TaskPort, network string) []PortMapping {
 	var out []PortMapping
 	for i := range ports {
 		p := &ports[i]
 		if p.Host == 0 || network != "" && len(p.Networks) > 0 && !slices.Contains(p.Networks, network) {
+			continue
+		}
+		if p.Unannounced {
+			out = append(out, PortMapping{HostPort: p.Host, ContainerPort: p.Container})
 			continue
 		}
 		for _, proto := range p.Protocols {
@@ -73,12 +79,21 @@ func portMappings(ports []TaskPort, network string) []PortMapping {
 	return out
 }
 
-// mesosNetworks are the networks of a MESOS container (behaviour.md 6.5); each gets one default address.
+// appNetworks returns the networks of an app's MESOS container. Unlike a pod, an app requests an IPv4 address in each.
+func appNetworks(cfg *Config, nets []core.Network, ports []TaskPort) []NetworkInfo {
+	out := mesosNetworks(cfg, nets, ports)
+	for i := range out {
+		out[i].IPProtocols = []string{"IPv4"}
+	}
+	return out
+}
+
+// mesosNetworks returns the container and bridge networks of a MESOS container.
 func mesosNetworks(cfg *Config, nets []core.Network, ports []TaskPort) []NetworkInfo {
 	var out []NetworkInfo
 	for i := range nets {
 		n := &nets[i]
-		info := NetworkInfo{Labels: sortedLabels(n.Labels), IPProtocols: []string{"IPv4"}}
+		info := NetworkInfo{Labels: sortedLabels(n.Labels)}
 		switch n.Mode {
 		case core.NetworkBridge:
 			info.Name = cfg.BridgeName
@@ -113,24 +128,37 @@ func appVolumes(list []core.AppVolume) []VolumeInfo {
 	return out
 }
 
-// optionDriver names the driver among the options of a DVDI volume; the others go to the driver.
-const optionDriver = "dvdi/driver"
+// DVDI options have a prefix that the volume driver must not see. optionDriver selects the driver itself.
+const (
+	optionPrefix = "dvdi/"
+	optionDriver = optionPrefix + "driver"
+)
 
+// externalVolume sets the CSI or DVDI source of a volume.
 func externalVolume(info *VolumeInfo, e *core.ExternalVolume) {
 	if csi := e.Options.CSI; csi != nil {
 		info.CSI = &CSIVolume{Plugin: csi.PluginName, VolumeID: e.Name, AccessType: csi.Capability.AccessType,
 			AccessMode: csi.Capability.AccessMode, FSType: text(csi.Capability.FSType),
-			MountFlags: csi.Capability.MountFlags,
-			ReadOnly:   info.Mode == "RO", NodeStageSecrets: sortedLabels(csi.NodeStageSecret),
+			MountFlags: csi.Capability.MountFlags, NodeStageSecrets: sortedLabels(csi.NodeStageSecret),
 			NodePublishSecrets: sortedLabels(csi.NodePublishSecret), Context: sortedLabels(csi.VolumeContext)}
 		return
 	}
-	info.DockerName, info.DockerDriver = e.Name, e.Options.DVDI[optionDriver]
-	for _, l := range sortedLabels(e.Options.DVDI) {
-		if l.Key != optionDriver {
-			info.DockerOptions = append(info.DockerOptions, l)
+	info.DockerName, info.DockerDriver, info.DockerOptions = e.Name, e.Options.DVDI[optionDriver], driverOptions(e)
+}
+
+// driverOptions returns the options for the driver of a DVDI volume, without their prefix and with trimmed values. The
+// size of the volume overrides the option dvdi/size.
+func driverOptions(e *core.ExternalVolume) []Label {
+	options := make(map[string]string, len(e.Options.DVDI)+1)
+	for key, value := range e.Options.DVDI {
+		if name, ok := strings.CutPrefix(key, optionPrefix); ok && !strings.EqualFold(key, optionDriver) {
+			options[name] = strings.TrimSpace(value)
 		}
 	}
+	if e.Size != nil {
+		options["size"] = strconv.Itoa(*e.Size)
+	}
+	return sortedLabels(options)
 }
 
 func linuxInfo(l *core.LinuxInfo) *LinuxInfo {

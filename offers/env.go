@@ -10,12 +10,6 @@ import (
 	"stadion/core"
 )
 
-// The bounds of labels that become environment variables (behaviour.md 6.4).
-const (
-	maxLabelKey   = 493
-	maxLabelValue = 512
-)
-
 // The range of generated ports for container ports nobody chose (behaviour.md 6.4).
 const (
 	firstRandomPort = 1025
@@ -96,36 +90,6 @@ func sortedEnv(env map[string]string) []EnvVar {
 		out = append(out, EnvVar{Name: k, Value: env[k]})
 	}
 	return out
-}
-
-// labelEnv adds MARATHON_APP_LABELS and one variable per label that is short enough (behaviour.md 6.4).
-func labelEnv(env map[string]string, labels map[string]string) {
-	var keys []string
-	for _, k := range slices.Sorted(maps.Keys(labels)) {
-		if len(k) < maxLabelKey && len(labels[k]) < maxLabelValue {
-			e := escapeLabel(k)
-			keys = append(keys, e)
-			env["MARATHON_APP_LABEL_"+e] = labels[k]
-		}
-	}
-	env["MARATHON_APP_LABELS"] = strings.Join(keys, " ")
-}
-
-// escapeLabel replaces each run of characters outside [a-zA-Z0-9_] by one "_" and upper-cases the rest.
-func escapeLabel(key string) string {
-	var b strings.Builder
-	run := false
-	for _, r := range key {
-		plain := r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
-		switch {
-		case plain:
-			b.WriteRune(r)
-		case !run:
-			b.WriteByte('_')
-		}
-		run = !plain
-	}
-	return strings.ToUpper(b.String())
 }
 
 // portEnv appends PORT, PORTS, PORT<i>, PORT_<p> and PORT_<NAME> (behaviour.md 6.4); of equal names the last counts.

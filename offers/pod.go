@@ -1,7 +1,6 @@
 package offers
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,10 +31,13 @@ type podLaunch struct {
 	ports    [][]TaskPort // per container, per endpoint
 }
 
-// launchPod builds the task group of a pod (behaviour.md 11.2). All host ports and volumes go to the executor.
+// launchPod builds the task group of a pod. All host ports and volumes belong to the executor.
 func (t *attempt) launchPod(m *Match, got pieces, ports, volumes []Resource, host []int) {
 	own := *t // so that t itself need not live on the heap for every offer that does not fit
 	l := podLaunch{attempt: &own, pod: t.c.pod, executor: executorID(t.inst.ID, m.Incarnation)}
+	if t.inst.Reservation != nil && m.Incarnation == 1 {
+		m.Incarnation = 2 // Marathon counts the reservation of a pod as its first incarnation.
+	}
 	m.HostPorts = make(map[string][]int, len(l.pod.Containers))
 	for i := range l.pod.Containers {
 		k := &l.pod.Containers[i]
@@ -78,7 +80,7 @@ func endpointPorts(list []core.Endpoint, host []int) []TaskPort {
 		out[i] = TaskPort{Name: e.Name, Host: host[i], Protocols: e.Protocol, Labels: e.Labels,
 			Networks: e.NetworkNames}
 		if len(e.Protocol) == 0 {
-			out[i].Protocols = []string{"tcp"}
+			out[i].Protocols, out[i].Unannounced = []string{"tcp"}, true
 		}
 		if e.ContainerPort != nil {
 			out[i].Container = *e.ContainerPort
@@ -203,18 +205,15 @@ func (l *podLaunch) env(k *core.PodContainer, id core.TaskID) []EnvVar {
 	env["MARATHON_CONTAINER_RESOURCE_DISK"] = javaDouble(float64(k.Resources.Disk))
 	env["MARATHON_CONTAINER_RESOURCE_GPUS"] = strconv.Itoa(k.Resources.GPUs)
 	env["MARATHON_APP_ENFORCE_GROUP_ROLE"] = upperBool(l.need.EnforceRole)
-	labels := make(map[string]string, len(l.pod.Labels)+len(k.Labels))
-	maps.Copy(labels, l.pod.Labels)
-	maps.Copy(labels, k.Labels)
-	labelEnv(env, labels)
+	labelEnv(env, l.pod.Labels, k.Labels)
 	l.endpointEnv(env)
 	return sortedEnv(env)
 }
 
-// endpointEnv tells every container of the endpoints of all.
+// endpointEnv adds the ports of all endpoints of the pod to the environment of a container.
 func (l *podLaunch) endpointEnv(env map[string]string) {
-	prefix := l.cfg.EnvPrefix
-	for _, ports := range l.ports {
+	prefix := strings.ToUpper(l.cfg.EnvPrefix) // Marathon converts the prefix for pods only.
+	for c, ports := range l.ports {
 		for i := range ports {
 			p, name := &ports[i], escapeLabel(ports[i].Name)
 			effective := p.Container
@@ -225,7 +224,7 @@ func (l *podLaunch) endpointEnv(env map[string]string) {
 			if p.Host != 0 {
 				env[prefix+"EP_HOST_"+name] = strconv.Itoa(p.Host)
 			}
-			if p.Container != 0 {
+			if l.pod.Containers[c].Endpoints[i].ContainerPort != nil {
 				env[prefix+"EP_CONTAINER_"+name] = strconv.Itoa(p.Container)
 			}
 		}

@@ -140,7 +140,7 @@ func TestEnvironmentLayers(t *testing.T) {
 	for k, v := range map[string]string{"MARATHON_APP_ID": "mine", "X_HOST": "there",
 		"MARATHON_APP_RESOURCE_CPUS": "0.1",
 		"MARATHON_APP_RESOURCE_MEM":  "128.0", "MARATHON_APP_RESOURCE_DISK": "0.0", "MARATHON_APP_RESOURCE_GPUS": "0",
-		"MARATHON_APP_ENFORCE_GROUP_ROLE": "TRUE", "MARATHON_APP_LABELS": "PLAIN A_B_C",
+		"MARATHON_APP_ENFORCE_GROUP_ROLE": "TRUE", "MARATHON_APP_LABELS": "A_B_C PLAIN",
 		"MARATHON_APP_LABEL_A_B_C": "1",
 		"MARATHON_APP_VERSION":     a.Version.String(), "MESOS_TASK_ID": string(n.Instance.ID) + "._app.1"} {
 		if env[k] != v {

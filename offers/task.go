@@ -31,6 +31,8 @@ type TaskPort struct {
 	Protocols []string
 	Labels    map[string]string
 	Networks  []string // networkNames of a mapping
+	// Unannounced marks a pod endpoint that names no protocol. It uses TCP, but is missing from the discovery info.
+	Unannounced bool
 }
 
 // CommandInfo is what to run.
@@ -130,7 +132,6 @@ type VolumeInfo struct {
 type CSIVolume struct {
 	Plugin, VolumeID, AccessType, AccessMode, FSType string
 	MountFlags                                       []string
-	ReadOnly                                         bool
 	NodeStageSecrets, NodePublishSecrets, Context    []Label
 }
 

@@ -57,6 +57,8 @@ func slowUpdate(s *mesos.TaskStatus) offers.StatusUpdate {
 		u.Check = &core.CheckResult{StatusCode: &n}
 	case c.TCP != nil && c.TCP.Succeeded != nil:
 		u.Check = &core.CheckResult{Succeeded: c.TCP.Succeeded}
+	default:
+		u.Check = &core.CheckResult{}
 	}
 	return u
 }

@@ -66,7 +66,9 @@ var csiAccessModes = map[string]uint64{
 	"MULTI_NODE_SINGLE_WRITER": 4, "MULTI_NODE_MULTI_WRITER": 5,
 }
 
-// encodeCSI makes a Volume.Source.CSIVolume message with static provisioning.
+// encodeCSI encodes a Volume.Source.CSIVolume with static provisioning. The field numbers are those of the released
+// Mesos 1.11. They differ from the copy of mesos.proto in the source of Marathon, which has a field "readonly". Mesos
+// takes that from the mode of the volume.
 func encodeCSI(v *offers.CSIVolume) ([]byte, error) {
 	mode, ok := csiAccessModes[v.AccessMode]
 	if !ok {
@@ -92,13 +94,10 @@ func encodeCSI(v *offers.CSIVolume) ([]byte, error) {
 
 	static := appendBytes(nil, 1, v.VolumeID)
 	static = appendBytes(static, 2, capability)
-	if v.ReadOnly {
-		static = appendVarint(static, 3, 1)
-	}
-	static = appendSecrets(static, 4, v.NodeStageSecrets)
-	static = appendSecrets(static, 5, v.NodePublishSecrets)
+	static = appendSecrets(static, 3, v.NodeStageSecrets)
+	static = appendSecrets(static, 4, v.NodePublishSecrets)
 	for _, l := range v.Context {
-		static = appendBytes(static, 6, appendBytes(appendBytes(nil, 1, l.Key), 2, l.Value))
+		static = appendBytes(static, 5, appendBytes(appendBytes(nil, 1, l.Key), 2, l.Value))
 	}
 	return appendBytes(appendBytes(nil, 1, v.Plugin), 2, static), nil
 }

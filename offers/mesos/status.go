@@ -197,9 +197,9 @@ func decodeAddress(m message, in *interned) (core.IPAddress, error) {
 	}
 }
 
-// decodeCheck reads a CheckStatusInfo; nil while there is no result (behaviour 8.7).
+// decodeCheck decodes a CheckStatusInfo. The result is empty if the check has not run yet or has timed out.
 func decodeCheck(m message) (*core.CheckResult, error) {
-	var result *core.CheckResult
+	result := &core.CheckResult{}
 	var f field
 	for {
 		ok, err := m.next(&f)

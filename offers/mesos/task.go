@@ -79,9 +79,9 @@ func (e *encoder) executor(x *offers.ExecutorInfo) (*mesos.ExecutorInfo, error) 
 	if out.Container, err = e.container(x.Container); err != nil {
 		return nil, err
 	}
-	// Mesos refuses true on an executor's container from 1.10 on; shared cgroups are said on the tasks alone.
-	if l := out.Container.GetLinuxInfo(); l != nil && l.ShareCgroups != nil {
-		l.ShareCgroups = new(false)
+	// Mesos rejects an explicit share_cgroups=true on the container of an executor. True is the default of the field.
+	if l := out.Container.GetLinuxInfo(); l != nil && l.ShareCgroups != nil && *l.ShareCgroups {
+		l.ShareCgroups = nil
 	}
 	return out, nil
 }

@@ -1,0 +1,123 @@
+package offers
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf16"
+)
+
+// A label becomes an environment variable only if its key and value are shorter than these limits. Like Java, the
+// limits count UTF-16 code units.
+const (
+	maxLabelKey   = 493
+	maxLabelValue = 512
+)
+
+// maxOrderedLabels is the largest number of labels that Marathon keeps in the order of the request.
+const maxOrderedLabels = 4
+
+// labelEnv adds MARATHON_APP_LABELS and one MARATHON_APP_LABEL_ variable for each label that is short enough. A label
+// of a later set overrides a label of an earlier set that has the same key.
+//
+// Keys such as "a.b" and "a-b" map to the same variable, and the last key wins. For more than four labels, Marathon
+// uses the order of a Scala hash map. We use it too, so that a task sees the same values after a takeover. For fewer
+// labels it uses the order of the request, which is not stored, so we sort them.
+func labelEnv(env map[string]string, sets ...map[string]string) {
+	labels := make(map[string]string)
+	var keys []string
+	for _, set := range sets {
+		for _, key := range slices.SortedFunc(maps.Keys(set), compareLabelKeys) {
+			if _, seen := labels[key]; !seen {
+				keys = append(keys, key)
+			}
+			labels[key] = set[key]
+		}
+	}
+	hashed := len(keys) > maxOrderedLabels
+	if hashed {
+		keys = scalaMapOrder(keys, 0)
+	}
+	var names []string
+	seen := make(map[string]bool, len(keys))
+	for _, key := range keys {
+		if utf16Length(key) >= maxLabelKey || utf16Length(labels[key]) >= maxLabelValue {
+			continue
+		}
+		name := escapeLabel(key)
+		env["MARATHON_APP_LABEL_"+name] = labels[key]
+		if !seen[name] {
+			names, seen[name] = append(names, name), true
+		}
+	}
+	if hashed {
+		names = scalaMapOrder(names, 0)
+	}
+	env["MARATHON_APP_LABELS"] = strings.Join(names, " ")
+}
+
+// compareLabelKeys orders keys by the name of their variable. Among colliding keys, the alphabetically first comes
+// last, so that "A_B" wins over "a.b".
+func compareLabelKeys(a, b string) int {
+	return cmp.Or(strings.Compare(escapeLabel(a), escapeLabel(b)), strings.Compare(b, a))
+}
+
+// escapeLabel replaces each run of characters outside [a-zA-Z0-9_] by one "_" and upper-cases the rest.
+func escapeLabel(key string) string {
+	var b strings.Builder
+	run := false
+	for _, r := range key {
+		plain := r == '_' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		switch {
+		case plain:
+			b.WriteRune(r)
+		case !run:
+			b.WriteByte('_')
+		}
+		run = !plain
+	}
+	return strings.ToUpper(b.String())
+}
+
+func utf16Length(s string) (n int) {
+	for _, r := range s {
+		n += utf16.RuneLen(r)
+	}
+	return n
+}
+
+// scalaMapOrder returns the keys in the iteration order of an immutable HashMap of Scala 2.13. That map is a trie with
+// five bits of the hash per level, and a node yields its own keys before those of its children. shift is the number of
+// bits that the levels above have used.
+func scalaMapOrder(keys []string, shift int) []string {
+	const bitsPerLevel, hashBits = 5, 32
+	if shift >= hashBits {
+		return keys
+	}
+	var slots [1 << bitsPerLevel][]string
+	for _, key := range keys {
+		slot := scalaHash(key) >> shift % uint32(len(slots))
+		slots[slot] = append(slots[slot], key)
+	}
+	var own, children []string
+	for _, slot := range slots {
+		if len(slot) == 1 {
+			own = append(own, slot[0])
+		} else if len(slot) > 1 {
+			children = append(children, scalaMapOrder(slot, shift+bitsPerLevel)...)
+		}
+	}
+	return append(own, children...)
+}
+
+// scalaHash returns Java's String.hashCode, mixed as Scala's hash maps mix it.
+func scalaHash(s string) (h uint32) {
+	for _, unit := range utf16.Encode([]rune(s)) {
+		h = 31*h + uint32(unit)
+	}
+	h += ^(h << 9)
+	h ^= h >> 14
+	h += h << 4
+	return h ^ h>>10
+}
