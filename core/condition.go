@@ -100,6 +100,9 @@ func (c Condition) Launching() bool { return launchSet.has(c) }
 // Active: a task of it may be alive on an agent.
 func (c Condition) Active() bool { return activeSet.has(c) }
 
+// IsUnreachable reports whether the condition is Unreachable or UnreachableInactive.
+func (c Condition) IsUnreachable() bool { return c == Unreachable || c == UnreachableInactive }
+
 // Terminal: its tasks have ended.
 func (c Condition) Terminal() bool { return terminalSet.has(c) }
 

@@ -46,7 +46,8 @@ type IPAddress struct {
 	Protocol string `json:"protocol"` // IPv4, IPv6
 }
 
-// CheckResult is the last result of a Mesos general check; exactly one field is set (behaviour.md 8.7).
+// CheckResult is the last result of a Mesos general check. At most one field is set. None is set before the check has
+// run and after it has timed out.
 type CheckResult struct {
 	ExitCode   *int  `json:"exitCode,omitempty"`
 	StatusCode *int  `json:"statusCode,omitempty"`
@@ -74,6 +75,15 @@ type Task struct {
 	Status    *TaskStatus
 	HostPorts []int // in order of the requested ports; 0 is an empty slot (no host port)
 	IPs       []IPAddress
+}
+
+// Addresses returns the IP addresses that the API shows for the task. Like Marathon, it shows none while the task is
+// unreachable. They stay in IPs so that health checks can resume when the task returns.
+func (t *Task) Addresses() []IPAddress {
+	if t.Condition.IsUnreachable() {
+		return nil
+	}
+	return t.IPs
 }
 
 // Volume is a persistent volume of a reservation.

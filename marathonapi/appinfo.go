@@ -174,6 +174,7 @@ type lifeTime struct {
 	Median  core.Num `json:"medianSeconds"`
 }
 
+// statsOf groups the instances of an app by their version. Instances that wait for a launch are not counted.
 func statsOf(snap *state.Snapshot, a *core.App, now core.Timestamp) *taskStats {
 	out := &taskStats{}
 	stamps := a.Stamps()
@@ -184,10 +185,10 @@ func statsOf(snap *state.Snapshot, a *core.App, now core.Timestamp) *taskStats {
 		(*box).add(snap, i, now)
 	}
 	for i := range snap.InstancesOf(a.ID) {
-		if !listed(i) {
+		if !listed(i) || i.Scheduled() {
 			continue
 		}
-		if at := i.Tasks[0].StartedAt; at != 0 && at >= stamps.LastScalingAt {
+		if i.Version >= stamps.LastScalingAt {
 			add(&out.StartedAfterLastScaling, i)
 		}
 		if stamps.UpToDate(i.Version) {
@@ -214,7 +215,7 @@ func (b *statsBox) add(snap *state.Snapshot, i *core.Instance, now core.Timestam
 	}
 	if some, alive := snap.Health(i.ID).Any(); some && alive {
 		c.Healthy++
-	} else if some {
+	} else if some && i.Launched() {
 		c.Unhealthy++
 	}
 	if at := i.Tasks[0].StartedAt; at != 0 {
@@ -222,7 +223,7 @@ func (b *statsBox) add(snap *state.Snapshot, i *core.Instance, now core.Timestam
 	}
 }
 
-// finish computes the life times. The median of an even number is the mean of the middle two.
+// finish computes the lifetimes. For an even number of tasks, the median is the larger middle value, as in Marathon.
 func (b *statsBox) finish() {
 	if b == nil || len(b.seconds) == 0 {
 		return
@@ -232,6 +233,5 @@ func (b *statsBox) finish() {
 	for _, s := range b.seconds {
 		sum += s
 	}
-	median := (b.seconds[(n-1)/2] + b.seconds[n/2]) / 2
-	b.Stats.LifeTime = &lifeTime{core.Num(sum / float64(n)), core.Num(median)}
+	b.Stats.LifeTime = &lifeTime{core.Num(sum / float64(n)), core.Num(b.seconds[n/2])}
 }

@@ -68,7 +68,7 @@ func TestPodStatus(t *testing.T) {
 		{core.Unreachable, core.Healthy, podDegraded, podDegraded},
 		{core.UnreachableInactive, core.Healthy, podDegraded, podDegraded},
 		{core.Killing, core.Healthy, podTerminal, podDegraded},
-		{core.Failed, core.HealthUnknown, podTerminal, podDegraded},
+		{core.Failed, core.HealthUnknown, podPending, podDegraded},
 	} {
 		st, p := state.New(), podOf("/p", 1)
 		st.PutSpec(p)
@@ -96,7 +96,7 @@ func TestPodStatus(t *testing.T) {
 	}
 	got := read[podInfo](t, s, "/v2/pods/p::status")
 	if got.Status != podDegraded || len(got.Instances) != 1 || len(got.History) != 1 ||
-		got.History[0].Message != "exit 3" || got.History[0].Containers[0].LastState != "TASK_FAILED" {
+		got.History[0].Message != "exit 3" || got.History[0].Containers[0].LastState != "TaskFailed" {
 		t.Fatalf("%+v", got)
 	}
 	i := got.Instances[0]

@@ -88,12 +88,12 @@ func TestEventStream(t *testing.T) {
 		t.Errorf("headers %v", all.res.Header)
 	}
 	r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`)
-	kinds, _ := all.until("deployment_info")
+	kinds, _ := all.until("api_post_event")
 	if kinds[0] != "event_stream_attached" || !slices.Contains(kinds, "group_change_success") ||
-		!slices.Contains(kinds, "api_post_event") {
+		!slices.Contains(kinds, "deployment_info") {
 		t.Errorf("events %v", kinds)
 	}
-	if kinds, _ := some.until("deployment_info"); !slices.Equal(kinds, []string{"api_post_event", "deployment_info"}) {
+	if kinds, _ := some.until("api_post_event"); !slices.Equal(kinds, []string{"deployment_info", "api_post_event"}) {
 		t.Errorf("filtered events %v", kinds)
 	}
 }

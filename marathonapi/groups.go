@@ -171,13 +171,23 @@ func (s *Server) createGroup(r *request) error {
 		return err
 	}
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
-		return s.definitions.PutGroup(id, body, true, tree)
+		return s.groupChange(id, body, true, tree)
 	})
 	if err != nil {
 		return err
 	}
 	s.located(r, string(bodyGroupID(id, body)))
 	return r.deployed(http.StatusCreated, res)
+}
+
+// groupChange reads the body of a POST or PUT to a group. As in Marathon, the events of the change name the parent of
+// the group in the URL, whatever ID the body has.
+func (s *Server) groupChange(path core.PathID, body []byte, create bool, tree core.Tree) (core.Change, error) {
+	ch, err := s.definitions.PutGroup(path, body, create, tree)
+	if err == nil {
+		ch.GroupID = path.Parent()
+	}
+	return ch, err
 }
 
 // bodyGroupID is the id of an accepted body, resolved against the path.
@@ -200,7 +210,7 @@ func (s *Server) putGroup(r *request) error {
 		return err
 	}
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
-		return s.definitions.PutGroup(id, body, false, tree)
+		return s.groupChange(id, body, false, tree)
 	})
 	if err != nil {
 		return err

@@ -53,6 +53,9 @@ func (s *Server) createPod(r *request) error {
 		return s.definitions.CreatePod(body, tree)
 	})
 	if err != nil {
+		if pod == nil {
+			s.reportFailedChange(r, bodyGroupID(core.Root, body).Parent(), err)
+		}
 		return err
 	}
 	s.located(r, string(pod.ID))

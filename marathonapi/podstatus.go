@@ -73,7 +73,6 @@ type podContainer struct {
 	Name        string             `json:"name"`
 	Status      string             `json:"status"`
 	StatusSince core.Timestamp     `json:"statusSince"`
-	Message     string             `json:"message,omitempty"`
 	Conditions  []podCondition     `json:"conditions"`
 	ContainerID core.TaskID        `json:"containerId,omitempty"`
 	Endpoints   []podEndpoint      `json:"endpoints"`
@@ -166,28 +165,24 @@ func podInfoOf(snap *state.Snapshot, p *core.Pod) podInfo {
 	return out
 }
 
-// addFailure shows the last failed task while its instance exists.
+// addFailure adds the last failed task to the termination history, until its instance is launched again or expunged.
 func (p *podInfo) addFailure(snap *state.Snapshot, f *core.TaskFailure) {
-	name, err := core.ParseTaskID(f.TaskID)
-	if err != nil {
+	i := instanceOfTask(snap, f.TaskID)
+	if i == nil {
 		return
-	}
-	i, ok := snap.Instance(name.Instance)
-	if !ok || i.Expunged() {
-		return
-	}
-	started := f.Version // the least that is known of a task that has been replaced
-	if i.ActiveSince <= f.Timestamp {
-		started = max(started, i.ActiveSince)
 	}
 	for _, t := range i.Tasks {
 		if t.ID == f.TaskID {
-			started = cmp.Or(t.StartedAt, t.StagedAt)
+			p.History = append(p.History, podTermination{InstanceID: i.ID, StartedAt: cmp.Or(t.StartedAt, t.StagedAt),
+				TerminatedAt: f.Timestamp, Message: f.Message,
+				Containers: []endedContainer{{f.TaskID, cmp.Or(lastKnownStates[f.State], "TaskError")}}})
 		}
 	}
-	p.History = append(p.History, podTermination{InstanceID: i.ID, StartedAt: started, TerminatedAt: f.Timestamp,
-		Message: f.Message, Containers: []endedContainer{{f.TaskID, f.State}}})
 }
+
+// lastKnownStates are Marathon's names for the state of a failed task. It calls all other states TaskError.
+var lastKnownStates = map[string]string{"TASK_FAILED": "TaskFailed", "TASK_KILLED": "TaskKilled",
+	"TASK_LOST": "TaskLost"}
 
 func podInstanceOf(i *core.Instance, spec *core.Pod) podInstance {
 	out := podInstance{ID: i.ID, StatusSince: i.Since, Conditions: []podCondition{}, Networks: podNetworks(i, spec),
@@ -219,13 +214,13 @@ func podInstanceOf(i *core.Instance, spec *core.Pod) podInstance {
 	return out
 }
 
-// instanceStatus is the table of behaviour.md 11.5.
+// instanceStatus returns the state of a pod instance. An instance that has terminated and will be launched again is
+// PENDING. sick means that a container fails its health check or has no result yet.
 func instanceStatus(i *core.Instance, sick bool) (status, message string) {
+	if i.Goal == core.GoalRunning && (i.Queued() || i.Condition.Terminal()) {
+		return podPending, ""
+	}
 	switch i.Condition {
-	case core.Scheduled, core.Provisioned:
-		if i.Goal == core.GoalRunning {
-			return podPending, ""
-		}
 	case core.Staging, core.Starting:
 		return podStaging, ""
 	case core.Running:
@@ -239,16 +234,13 @@ func instanceStatus(i *core.Instance, sick bool) (status, message string) {
 	return podTerminal, ""
 }
 
-// podContainerOf describes one container; healthy is false when its check says so or has not spoken yet. The times are
-// those of its start, or of its launch before that.
+// podContainerOf returns the status of one container. healthy is false if its health check fails or has no result yet.
+// All timestamps are the start of the task, or its launch if it has not started.
 func podContainerOf(t *core.Task, i *core.Instance, spec *core.Pod) (c podContainer, healthy bool) {
 	since := cmp.Or(t.StartedAt, t.StagedAt)
 	c = podContainer{Name: t.Container, Status: taskState(t), StatusSince: since, Conditions: []podCondition{},
 		Endpoints: []podEndpoint{}, LastUpdated: since, LastChanged: since}
-	if t.Status != nil {
-		c.Message = t.Status.Message
-	}
-	active := t.Condition.Active()
+	active := mayRun(t)
 	if active {
 		c.ContainerID = t.ID
 	}
@@ -257,7 +249,7 @@ func podContainerOf(t *core.Task, i *core.Instance, spec *core.Pod) (c podContai
 		return c, true
 	}
 	def, health := &spec.Containers[at], core.HealthUnknown
-	if t.Status != nil {
+	if t.Status != nil && !t.Condition.IsUnreachable() {
 		health = t.Status.Healthy
 	}
 	if active {
@@ -330,11 +322,12 @@ func podEndpoints(def *core.PodContainer, ports []int, health core.Health) []pod
 	return out
 }
 
-// podNetworks lists the addresses of an instance by network; all its containers share them.
+// podNetworks lists the addresses of an instance by network. All containers share them. An instance that Mesos has
+// lost has no addresses.
 func podNetworks(i *core.Instance, spec *core.Pod) []podNetwork {
 	addresses := []string{}
-	if len(i.Tasks) > 0 {
-		for _, a := range i.Tasks[0].IPs {
+	if len(i.Tasks) > 0 && !i.Tasks[0].Condition.Lost() {
+		for _, a := range i.Tasks[0].Addresses() {
 			addresses = append(addresses, a.Address)
 		}
 	}

@@ -43,8 +43,10 @@ func TestPodContainers(t *testing.T) {
 			"true health-reported-by-mesos")},
 		{core.Running, core.Unhealthy, false, shown(true, fmt.Sprintf(alive, `,"healthy":false`), true,
 			"false health-reported-by-mesos")},
-		{core.Unreachable, core.Healthy, false, shown(true, fmt.Sprintf(alive, well), true,
-			"true health-reported-by-mesos")},
+		{core.Unreachable, core.Healthy, false, shown(true, fmt.Sprintf(alive, ""), true,
+			"false health-unreported-by-mesos")},
+		{core.UnreachableInactive, core.Healthy, false, shown(true, fmt.Sprintf(alive, ""), true,
+			"false health-unreported-by-mesos")},
 		{core.Killing, core.Healthy, false, shown(true, fmt.Sprintf(alive, well), true,
 			"true health-reported-by-mesos")},
 		{core.Failed, core.Healthy, false, shown(false, "[]", false, "false health-unreported-by-mesos")},
@@ -77,8 +79,8 @@ func TestPodContainers(t *testing.T) {
 	}
 }
 
-// TestPodHistory (http-api.md 7.7): a failure that came before the tasks of now has not begun after its end; and of an
-// instance that is wiped nothing is told, though its volume is still being destroyed (D-52).
+// TestPodHistory checks that the termination history shows a failed task only until its instance is launched again or
+// wiped.
 func TestPodHistory(t *testing.T) {
 	st, p := state.New(), podOf("/p", 1)
 	st.PutSpec(p)
@@ -89,8 +91,15 @@ func TestPodHistory(t *testing.T) {
 		Timestamp: start + 5000, Version: start})
 	s, _ := stillServer(st)
 	got := read[podInfo](t, s, "/v2/pods/p::status")
-	if len(got.History) != 1 || got.History[0].StartedAt != start || got.History[0].TerminatedAt != start+5000 {
-		t.Errorf("%+v", got.History)
+	if len(got.History) != 0 {
+		t.Errorf("history after the relaunch: %+v", got.History)
+	}
+	st.PutFailure(&core.TaskFailure{AppID: "/p", TaskID: i.Tasks[0].ID, State: "TASK_GONE", Timestamp: start + 5000})
+	s, _ = stillServer(st)
+	got = read[podInfo](t, s, "/v2/pods/p::status")
+	if len(got.History) != 1 || got.History[0].StartedAt != i.Tasks[0].StartedAt ||
+		got.History[0].TerminatedAt != start+5000 || got.History[0].Containers[0].LastState != "TaskError" {
+		t.Errorf("history before the relaunch: %+v", got.History)
 	}
 	wiped := i.Clone()
 	wiped.Goal, wiped.Condition, wiped.Reservation = core.GoalDecommissioned, core.Unreachable,

@@ -173,10 +173,19 @@ func (q *queueItem) describe(snap *state.Snapshot, spec core.RunSpec, now core.T
 		LastOffers: last.Rows(known), LaunchAttempt: attempt.Rows(stats.Processed)}
 }
 
+// reasonOrder is the order in which Marathon lists the reasons of one unused offer.
+var reasonOrder = [offers.ReasonCount]offers.Reason{offers.InsufficientCpus, offers.InsufficientMemory,
+	offers.InsufficientGpus, offers.InsufficientDisk, offers.UnfulfilledRole, offers.UnfulfilledConstraint,
+	offers.AgentMaintenance, offers.DeclinedScarceResources, offers.InsufficientPorts,
+	offers.NoCorrespondingReservationFound}
+
+// unusedOf converts a declined offer to an element of lastUnusedOffers.
 func unusedOf(o state.LastOffer) unusedOffer {
 	u := unusedOffer{Timestamp: o.At, Reason: []string{}}
-	for _, x := range o.Reasons {
-		u.Reason = append(u.Reason, offers.Reason(x).String())
+	for _, reason := range reasonOrder {
+		if slices.Contains(o.Reasons, uint8(reason)) {
+			u.Reason = append(u.Reason, reason.String())
+		}
 	}
 	u.Offer = offerInfo{Resources: []resourceInfo{}, Attributes: []attributeInfo{}}
 	var offer *offers.Offer

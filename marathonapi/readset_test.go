@@ -16,7 +16,8 @@ func submitted(st *state.State, method, path, body string) (machine.UpdateTree, 
 	if len(l.asked) == 0 {
 		return machine.UpdateTree{}, false
 	}
-	return l.asked[0].(machine.UpdateTree), true
+	cmd, ok := l.asked[0].(machine.UpdateTree)
+	return cmd, ok
 }
 
 // A change that is overtaken by another has the effect that it would have had after that one. Its body is read again

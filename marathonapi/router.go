@@ -15,7 +15,6 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/compat"
 )
 
 // request is one call of a route.
@@ -27,8 +26,6 @@ type request struct {
 	reads    *readSet // see tree
 	dry      bool     // only tell what would be (dryRun=true on a route that knows it)
 	actor    *auth.Actor
-	// translator is nil if both the client and the cluster use the newest compatibility version.
-	translator *compat.Translator
 }
 
 // router finds routes. It does what a router of prefix trees cannot: greedy ids before literal ends.
@@ -166,7 +163,7 @@ func (s *Server) dispatch(c echo.Context) error {
 	route, vars, allowed := s.findRoute(req)
 	if route == nil {
 		if len(allowed) == 0 {
-			return s.unknownRoute(req)
+			return errNoRoute
 		}
 		c.Response().Header().Set("Allow", strings.Join(allowed, ","))
 		if req.Method == http.MethodOptions {
@@ -200,7 +197,7 @@ func (s *Server) dispatch(c echo.Context) error {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
 	}
 	s.caches.fit(r.snap)
-	if err := s.handleTranslated(route, r); err != nil && !errors.Is(err, errAnswered) {
+	if err := route.handle(s, r); err != nil && !errors.Is(err, errAnswered) {
 		return err
 	}
 	return nil

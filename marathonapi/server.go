@@ -16,7 +16,6 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/chronos"
-	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/metrics"
@@ -124,9 +123,6 @@ type Server struct {
 	inflight    atomic.Int64
 	handler     http.Handler
 	ui          http.Handler
-
-	translatedSpecs     compat.Cache
-	removedRoutesLogged sync.Map // by error message; see unknownRoute
 }
 
 // New makes a server. It starts no goroutine of its own.

@@ -15,10 +15,15 @@ type taskForm struct {
 	suffixes     *textCache[*core.Instance]
 }
 
-// listed reports whether the tasks of an instance are shown: it was launched, is not waiting to be launched again and
-// not forgotten.
+// listed reports whether the tasks of an instance appear in task lists. As in Marathon, a terminated task stays in
+// the lists until its instance is launched again or expunged.
 func listed(i *core.Instance) bool {
-	return len(i.Tasks) > 0 && i.Agent != nil && !i.Scheduled() && !i.Expunged()
+	return len(i.Tasks) > 0 && i.Agent != nil && !i.Expunged()
+}
+
+// mayRun reports whether a task may still run on its agent. Only such a task shows its ports, times and version.
+func mayRun(t *core.Task) bool {
+	return t.Condition.Active() || t.Condition == core.UnreachableInactive
 }
 
 // tasksOf encodes the tasks of an instance that are shown.
@@ -46,9 +51,9 @@ func (e *encoder) task(snap *state.Snapshot, i *core.Instance, t *core.Task, f t
 	}
 }
 
-// taskSuffix encodes a task behind its health results: all that changes only with the instance.
+// taskSuffix encodes the fields that follow healthCheckResults. They change only when the instance changes.
 func (e *encoder) taskSuffix(i *core.Instance, t *core.Task, f taskForm) {
-	if t.Status != nil && t.Status.Check != nil {
+	if t.Status != nil && t.Status.Check != nil && *t.Status.Check != (core.CheckResult{}) {
 		e.checkResult(t.Status.Check)
 	}
 	if i.Agent != nil && i.Agent.Host != "" {
@@ -56,13 +61,13 @@ func (e *encoder) taskSuffix(i *core.Instance, t *core.Task, f taskForm) {
 	}
 	e.field(`,"id":`, string(t.ID))
 	e.raw(`,"ipAddresses":[`)
-	for n, a := range t.IPs {
+	for n, a := range t.Addresses() {
 		e.raw([]string{"", ","}[min(n, 1)])
 		e.field(`{"ipAddress":`, a.Address)
 		e.field(`,"protocol":`, a.Protocol)
 		e.raw("}")
 	}
-	active := i.Condition.Active()
+	active := mayRun(t)
 	e.raw(`],"ports":[`)
 	if active {
 		e.ports(t.HostPorts)
@@ -184,7 +189,9 @@ func (e *encoder) healthResult(r *state.HealthResult, i *core.Instance) {
 		e.raw(`,"lastFailure":`)
 		e.stamp(r.LastFailure)
 	}
-	if r.LastFailureCause != "" {
+	if r.ByEngine && r.LastFailure != 0 {
+		e.raw(`,"lastFailureCause":""`) // Marathon does not pass on the message of Mesos; explain shows it.
+	} else if r.LastFailureCause != "" {
 		e.field(`,"lastFailureCause":`, r.LastFailureCause)
 	}
 	e.raw(`,"instanceId":"instance [`)
@@ -210,7 +217,5 @@ func (e *encoder) checkResult(c *core.CheckResult) {
 	case c.ExitCode != nil:
 		e.count(`{"command":{"exitCode":`, *c.ExitCode)
 		e.raw("}}")
-	default:
-		e.raw("{}")
 	}
 }

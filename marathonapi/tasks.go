@@ -16,7 +16,7 @@ import (
 )
 
 // tasksAnswer streams the tasks of apps, as JSON or in the plain form.
-func (s *Server) tasksAnswer(r *request, list []shownApp, keep func(*core.Task) bool, servicePorts bool) error {
+func (s *Server) tasksAnswer(r *request, list []shownApp, keep func(*core.Instance) bool, servicePorts bool) error {
 	if r.produces == typeText {
 		return r.plainTasks(list)
 	}
@@ -67,10 +67,10 @@ func (s *Server) cachedTasks(e *encoder, snap *state.Snapshot, k appKey, first *
 }
 
 // tasksOfApp encodes the tasks of an app that are shown and wanted.
-func (e *encoder) tasksOfApp(snap *state.Snapshot, a *core.App, first *bool, keep func(*core.Task) bool,
+func (e *encoder) tasksOfApp(snap *state.Snapshot, a *core.App, first *bool, keep func(*core.Instance) bool,
 	form taskForm) {
 	for i := range snap.InstancesOf(a.ID) {
-		if listed(i) && (keep == nil || keep(&i.Tasks[0])) {
+		if listed(i) && (keep == nil || keep(i)) {
 			e.tasksOf(snap, i, first, form)
 			e.spill()
 		}
@@ -80,18 +80,18 @@ func (e *encoder) tasksOfApp(snap *state.Snapshot, a *core.App, first *bool, kee
 func (s *Server) allTasks(r *request) error {
 	q := r.QueryParams()
 	words := slices.Concat(q["status"][:min(1, len(q["status"]))], q["status[]"])
-	want := map[string]bool{}
+	want := map[core.Condition]bool{}
 	for _, w := range words {
 		switch strings.ToLower(w) {
 		case "running":
-			want["TASK_RUNNING"] = true
+			want[core.Running] = true
 		case "staging":
-			want["TASK_STAGING"] = true
+			want[core.Staging] = true
 		}
 	}
-	var keep func(*core.Task) bool
+	var keep func(*core.Instance) bool
 	if len(want) > 0 {
-		keep = func(t *core.Task) bool { return want[taskState(t)] }
+		keep = func(i *core.Instance) bool { return want[i.Condition] }
 	}
 	return s.tasksAnswer(r, r.shownApps(core.Root), keep, true)
 }
@@ -202,7 +202,7 @@ func (s *Server) killAppTasks(r *request) error {
 		if byHost && host != "*" && (i.Agent == nil || i.Agent.Host != host) {
 			continue
 		}
-		if wipe || len(i.Tasks) > 0 {
+		if wipe || len(i.Tasks) > 0 && (!scale || i.Launched()) {
 			victims = append(victims, i)
 		}
 	}
@@ -339,9 +339,6 @@ func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 				return ch, notFound("App '" + string(id) + "' does not exist")
 			}
 			ch.Put = append(ch.Put, spec.WithInstances(max(0, spec.InstanceCount()-less[id])))
-		}
-		if len(order) == 1 {
-			ch.GroupID = order[0].Parent()
 		}
 		return ch, nil
 	})

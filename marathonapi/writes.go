@@ -37,6 +37,7 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 	}
 	ch, err := checked(base)
 	if err != nil {
+		s.reportFailedChange(r, ch.GroupID, err)
 		return machine.UpdateResult{}, err
 	}
 	if r.dry {
@@ -50,6 +51,17 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 	}
 	cmd := machine.UpdateTree{Base: r.snap.RootStamp(), Change: ch, Rebase: rebase, Origin: origin}
 	return submit[machine.UpdateResult](s, r, cmd)
+}
+
+// reportFailedChange publishes group_change_failed if a change below a group failed because its target is missing or
+// already exists. An empty group publishes nothing.
+func (s *Server) reportFailedChange(r *request, group core.PathID, err error) {
+	var e *core.Error
+	if group == "" || r.dry || !errors.As(err, &e) || e.Kind != core.NotFound && e.Kind != core.Conflict {
+		return
+	}
+	// The client must receive the original error, also if the event cannot be published.
+	_, _ = s.loop.Submit(r.Request().Context(), machine.ReportFailedChange{Group: group, Reason: e.Message})
 }
 
 // tree is the snapshot on which the request computes its change.
@@ -96,14 +108,11 @@ func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error
 	return res, nil
 }
 
-// body reads the whole request body and translates it to the form of the newest compatibility version. A body that
-// does not arrive is always reported as an error of the client.
+// body reads the whole body. That it does not arrive is never a fault of the server.
 func (r *request) body() ([]byte, error) {
 	b, err := io.ReadAll(r.Request().Body)
 	var big *http.MaxBytesError
 	switch {
-	case err == nil && r.translator != nil:
-		return r.translator.Body(b)
 	case err == nil:
 		return b, nil
 	case errors.As(err, &big):
@@ -114,10 +123,11 @@ func (r *request) body() ([]byte, error) {
 	return nil, badRequest("The body of the request cannot be read: " + err.Error())
 }
 
-// origin is what the API's own event tells of this request: the URI without its query.
+// origin describes the request for its api_post_event or pod event. The URI has no query.
 func (r *request) origin(event string, spec core.PathID) *machine.Origin {
 	req := r.Request()
-	return &machine.Origin{ClientIP: clientIP(req), URI: req.URL.EscapedPath(), Event: event, App: spec}
+	return &machine.Origin{ClientIP: clientIP(req), URI: req.URL.EscapedPath(), Event: event, App: spec,
+		Creates: req.Method == http.MethodPost}
 }
 
 // clientIP is the address of the other end of the connection, without the port.
@@ -156,6 +166,9 @@ func (s *Server) createApp(r *request) error {
 		return s.definitions.CreateApp(body, tree)
 	})
 	if err != nil {
+		if app == nil {
+			s.reportFailedChange(r, bodyGroupID(core.Root, body).Parent(), err)
+		}
 		return err
 	}
 	shown := *app
@@ -254,7 +267,9 @@ func (s *Server) manyApps(r *request, partial, mayCreate bool) error {
 		for i, a := range list {
 			specs[i] = a
 		}
-		return s.definitions.SpecChange(tree, specs...), nil
+		ch := s.definitions.SpecChange(tree, specs...)
+		ch.GroupID = core.Root
+		return ch, nil
 	})
 	if err != nil {
 		return err

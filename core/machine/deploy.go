@@ -85,6 +85,7 @@ func (m *Machine) settleSpec(id core.PathID) {
 		return
 	}
 	m.endMove(id)
+	delete(m.surplusKeptUntil, id)
 	if a, ok := d.CurrentActionOn(id); ok {
 		m.workOn(d, a)
 		m.advance(d.ID)
@@ -162,7 +163,7 @@ func (m *Machine) view(a core.Action, d *core.Deployment) *deployments.SpecView 
 	return observed.ForAction(&m.st.View, m.now, a, d)
 }
 
-// scaleCheck brings an unlocked spec to its count; it never waits (behaviour.md 2.8, D-06).
+// scaleCheck starts or stops instances of a spec that no deployment locks, until it has the configured number.
 func (m *Machine) scaleCheck(id core.PathID) {
 	spec, ok := m.st.Spec(id)
 	if !ok {
@@ -179,6 +180,12 @@ func (m *Machine) scaleCheck(id core.PathID) {
 	a := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	v := m.view(a, nil)
 	dec := deployments.ScaleCheck(spec.InstanceCount(), v)
+	if until := m.surplusKeptUntil[id]; m.now < until {
+		m.timers.ensure(timerSpec, string(id), until)
+		dec.Stop = nil
+	} else {
+		delete(m.surplusKeptUntil, id)
+	}
 	if m.stopAll(id, dec.Stop, "OverCapacity", false) && dec.Start > 0 {
 		m.schedule(spec, dec.Start)
 	}
@@ -267,25 +274,10 @@ func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
 	return true
 }
 
-// terminated cleans up after the last instance of a removed spec (behaviour.md 1.7, 4.3, Appendix C).
+// terminated cleans up after the last instance of a removed spec has terminated, and publishes app_terminated_event.
 func (m *Machine) terminated(id core.PathID) {
 	m.st.RemoveFailure(id)
 	m.resetBackoff(id)
 	m.st.SetStats(id, nil)
-	for range m.lastHealthChecks(id) {
-		m.publish("remove_health_check_event", id, core.HealthCheckRemoved{AppID: id})
-	}
 	m.publish("app_terminated_event", id, core.AppTerminated{AppID: id})
-}
-
-// lastHealthChecks is how many health checks the newest definition of a removed app has.
-func (m *Machine) lastHealthChecks(id core.PathID) int {
-	versions := m.st.SpecVersions(id)
-	if len(versions) == 0 {
-		return 0
-	}
-	if a, ok := versions[len(versions)-1].(*core.App); ok {
-		return len(a.HealthChecks)
-	}
-	return 0
 }

@@ -31,7 +31,7 @@ func story(b *Batch) (out []string) {
 	return out
 }
 
-// TestEventOrder is behaviour 2.9: one total order per deployment, and the events of an accepted change before it.
+// TestEventOrder checks the order of the events of a deployment. As in Marathon, group_change_success follows its start.
 func TestEventOrder(t *testing.T) {
 	r := newRig(t)
 	_, b := r.put(`{"id":"/g/web"}`)
@@ -39,7 +39,7 @@ func TestEventOrder(t *testing.T) {
 	b = r.offer("a")
 	got = append(got, story(b)...)
 	got = append(got, story(r.status(r.ids("/g/web")[0], "TASK_RUNNING"))...)
-	want := []string{"group_change_success", "deployment_info StartApplication",
+	want := []string{"deployment_info StartApplication", "group_change_success",
 		"deployment_step_success StartApplication",
 		"deployment_info ScaleApplication", "deployment_step_success ScaleApplication", "deployment_success"}
 	if !slices.Equal(got, want) {
@@ -52,7 +52,7 @@ func TestEventOrder(t *testing.T) {
 	}
 	t.Run("a change without difference succeeds at once and has an id (2.6.5)", func(t *testing.T) {
 		res, b := r.put(`{"id":"/g/web"}`)
-		if got := story(b); !slices.Equal(got, []string{"group_change_success", "deployment_success"}) ||
+		if got := story(b); !slices.Equal(got, []string{"deployment_success", "group_change_success"}) ||
 			res.Deployment == "" || r.m.st.DeploymentCount() != 0 {
 			t.Errorf("%v %+v", got, res)
 		}
@@ -97,7 +97,7 @@ func TestConflicts(t *testing.T) {
 	t.Run("forced: the first is cancelled, the other spec stays as it is", func(t *testing.T) {
 		r, first := busy(t)
 		second, b := r.force(`{"id":"/b","cmd":"x"}`)
-		if got := story(b); got[0] != "deployment_failed "+cancelledReason || got[1] != "group_change_success" {
+		if got := story(b); got[0] != "deployment_failed "+cancelledReason || got[2] != "group_change_success" {
 			t.Errorf("%v", got)
 		}
 		if _, ok := r.m.st.Deployment(first.Deployment); ok {
@@ -242,7 +242,7 @@ func TestOutdated(t *testing.T) {
 		t.Errorf("%d outdated for the next leader", n)
 	}
 	_, b := r.put(`{"id":"/web","instances":2,"cmd":"new"}`)
-	if got := story(b); got[1] != "deployment_info RestartApplication" || r.m.st.OutdatedTotal() != 0 {
+	if got := story(b); got[0] != "deployment_info RestartApplication" || r.m.st.OutdatedTotal() != 0 {
 		t.Errorf("%v, %d outdated", got, r.m.st.OutdatedTotal())
 	}
 }

@@ -82,6 +82,14 @@ type Origin struct {
 	URI      string
 	Event    string      // api_post_event, pod_created_event, pod_updated_event, pod_deleted_event
 	App      core.PathID // whose definition api_post_event carries
+	Creates  bool        // the request is a POST, whose api_post_event has no versionInfo
+}
+
+// ReportFailedChange publishes group_change_failed for a change that the API rejected because an app, pod or group is
+// missing or already exists. It has no result.
+type ReportFailedChange struct {
+	Group  core.PathID
+	Reason string
 }
 
 // UpdateResult answers UpdateTree and CancelDeployment.
@@ -127,10 +135,11 @@ type FreeVolume struct {
 	Volume   string // persistence id
 }
 
-func (UpdateTree) command()        {}
-func (KillInstances) command()     {}
-func (CancelDeployment) command()  {}
-func (ResetDelay) command()        {}
-func (ControlDeployment) command() {}
-func (FreeVolume) command()        {}
-func (LeaveSafeMode) command()     {}
+func (UpdateTree) command()         {}
+func (ReportFailedChange) command() {}
+func (KillInstances) command()      {}
+func (CancelDeployment) command()   {}
+func (ResetDelay) command()         {}
+func (ControlDeployment) command()  {}
+func (FreeVolume) command()         {}
+func (LeaveSafeMode) command()      {}

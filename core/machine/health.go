@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -86,8 +87,9 @@ func (m *Machine) recallHealth(i *core.Instance) {
 	m.seedExecutorHealth(i)
 }
 
-// stopProbes ends all probes of an instance and forgets its health, its last one too unless keep is set.
-func (m *Machine) stopProbes(i *core.Instance, keep bool) {
+// stopProbes stops all probes of an instance. The last results stay visible while its task is being killed or is
+// unreachable.
+func (m *Machine) stopProbes(i *core.Instance) {
 	app, ok := m.app(i)
 	if !ok {
 		return
@@ -98,12 +100,23 @@ func (m *Machine) stopProbes(i *core.Instance, keep bool) {
 	for n := range app.ReadinessChecks {
 		m.stopProbe(probeKey{instance: i.ID, check: n, readiness: true})
 	}
-	if len(app.HealthChecks) > 0 {
-		m.st.PutHealth(i.ID, nil)
-		if !keep {
-			m.st.DropLastAlive(i.ID)
+}
+
+// dropPassedChecks removes the passed health checks of a terminated task, so that no load balancer takes it for alive.
+// The results of failed checks stay until the next launch.
+func (m *Machine) dropPassedChecks(i *core.Instance) {
+	m.st.DropLastAlive(i.ID)
+	old := m.st.Health(i.ID)
+	if old == nil {
+		return
+	}
+	failed := &state.HealthResults{Results: make([]state.HealthResult, len(old.Results))}
+	for n, r := range old.Results {
+		if !r.Alive {
+			failed.Results[n] = r
 		}
 	}
+	m.st.PutHealth(i.ID, failed)
 }
 
 func (m *Machine) stopProbe(k probeKey) {
@@ -177,10 +190,10 @@ func (m *Machine) seedExecutorHealth(i *core.Instance) {
 	}
 }
 
-// healthReport takes in one probe result (behaviour.md 8.2, D-27).
+// healthReport records the result of a probe. It ignores a result that arrives after the task has stopped running.
 func (m *Machine) healthReport(r HealthReport) {
 	i, ok := m.st.Instance(r.Instance)
-	if !ok || len(i.Tasks) == 0 || i.Tasks[0].ID != r.Task {
+	if !ok || i.Condition != core.Running || i.Tasks[0].ID != r.Task {
 		return
 	}
 	app, ok := m.app(i)
@@ -216,8 +229,6 @@ func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outco
 			r.FirstSuccess = m.now
 		}
 		r.LastSuccess, r.ConsecutiveFailures, r.GraceCause, r.Alive = m.now, 0, "", true
-	case i.Condition != core.Running:
-		return
 	case outcome == ProbeIgnored, r.FirstSuccess == 0 && !(seeded && was.Alive) &&
 		m.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000)):
 		if was.Reported && (outcome == ProbeIgnored || was.GraceCause == cause) {
@@ -231,7 +242,7 @@ func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outco
 		r.LastFailure, r.LastFailureCause, r.GraceCause, r.Alive = m.now, cause, "", false
 		r.ConsecutiveFailures++
 	}
-	r.Reported = true
+	r.Reported, r.ByEngine = true, !hc.ServerRun()
 	b.Results[check] = r
 	before := old.Aggregate()
 	m.st.PutHealth(i.ID, b)
@@ -292,7 +303,7 @@ func (m *Machine) followHealth(old, c *core.Instance, k int, u offers.StatusUpda
 		return
 	}
 	app, ok := m.app(c)
-	if !ok { // publishStatus tells of a pod
+	if !ok { // pods have no health results
 		return
 	}
 	for n, hc := range app.HealthChecks {
@@ -306,10 +317,15 @@ func (m *Machine) followHealth(old, c *core.Instance, k int, u offers.StatusUpda
 	}
 }
 
-// announceChecks publishes the checks of the versions that a step brings in (behaviour.md 8.3).
+// announceChecks publishes add_health_check_event for the versions that the current step introduces, and
+// remove_health_check_event for the apps that it stops.
 func (m *Machine) announceChecks(d *core.Deployment) {
 	for _, a := range d.CurrentActions() {
-		if a.Kind == core.ActionStop || touchedBefore(d, a.Spec) {
+		if a.Kind == core.ActionStop {
+			m.announceRemovedChecks(a.Spec)
+			continue
+		}
+		if touchedBefore(d, a.Spec) {
 			continue
 		}
 		s, ok := m.st.SpecAt(a.Spec, a.Version)
@@ -320,6 +336,29 @@ func (m *Machine) announceChecks(d *core.Deployment) {
 			for _, hc := range app.HealthChecks {
 				m.publish("add_health_check_event", a.Spec,
 					core.HealthCheckAdded{AppID: a.Spec, HealthCheck: hc, Version: a.Version})
+			}
+		}
+	}
+}
+
+// announceRemovedChecks publishes one remove_health_check_event for each check of each version of a removed app that
+// Marathon would still watch: the newest version, the versions that instances run, and the versions that were replaced
+// since the last reconciliation.
+func (m *Machine) announceRemovedChecks(id core.PathID) {
+	versions := m.st.SpecVersions(id)
+	if !slices.ContainsFunc(versions, core.RunSpec.HasHealthChecks) {
+		return
+	}
+	inUse := make(map[core.Timestamp]bool)
+	for i := range m.st.InstancesOf(id) {
+		inUse[i.Version] = true
+	}
+	reconciledAt := max(m.began, m.now.Add(-ms(m.cfg.ReconcileIntervalMs)))
+	for n, spec := range versions {
+		app, isApp := spec.(*core.App)
+		if isApp && (n == len(versions)-1 || inUse[app.Version] || versions[n+1].SpecVersion() > reconciledAt) {
+			for range app.HealthChecks {
+				m.publish("remove_health_check_event", id, core.HealthCheckRemoved{AppID: id})
 			}
 		}
 	}

@@ -105,8 +105,8 @@ func TestHealthResults(t *testing.T) {
 	look(t, r, id, r.probe(id, ProbeHealthy),
 		want{alive: true, first: true, last: true, failure: true,
 			events: "health_status_changed_event instance_health_changed_event"})
-	r.status(id, "TASK_KILLING") // 2: not Running; its record is purged
-	if b := r.probe(id, ProbeFailed, "x"); len(b.Events) > 0 || r.m.st.Health(id) != nil {
+	r.status(id, "TASK_KILLING") // 2: not Running; its last result stays
+	if b := r.probe(id, ProbeFailed, "x"); len(b.Events) > 0 || !r.m.st.Health(id).Results[0].Alive {
 		t.Errorf("2: %+v", b.Events)
 	}
 	if b := r.do(HealthReport{Instance: id, Task: "web.instance-x._app.9", Outcome: ProbeFailed}); len(b.Events) > 0 {
@@ -285,11 +285,12 @@ func TestCheckRegistration(t *testing.T) {
 		t.Errorf("scale: %v", told(b))
 	}
 	_, b = r.change(core.Change{Remove: []core.PathID{"/web"}, Force: true})
-	if count(b) != 0 {
+	removed := slices.DeleteFunc(told(b), func(kind string) bool { return kind != "remove_health_check_event" })
+	if count(b) != 0 || len(removed) != 2 { // one for each version
 		t.Errorf("delete: %v", told(b))
 	}
 	b = r.status(id, "TASK_KILLED")
-	if !tells(b, "remove_health_check_event") || !tells(b, "app_terminated_event") {
+	if tells(b, "remove_health_check_event") || !tells(b, "app_terminated_event") {
 		t.Errorf("end: %v", told(b))
 	}
 	r.put(`{"id":"/plain","cmd":"sleep 1","instances":1}`)
@@ -390,8 +391,8 @@ func TestHealthOverAbsence(t *testing.T) {
 		for _, id := range old {
 			r.status(id, "TASK_UNREACHABLE")
 		}
-		if n := r.m.st.Counts("/web").Healthy; n != 0 {
-			t.Errorf("%s: %d healthy ones out of reach", c.kind, n)
+		if n := r.m.st.Counts("/web").Healthy; n != 2 {
+			t.Errorf("%s: %d unreachable instances keep their last health, want 2", c.kind, n)
 		}
 		r.crash()
 		r.wait(time.Minute)

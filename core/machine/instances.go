@@ -89,6 +89,7 @@ func (m *Machine) stop(i *core.Instance, reason string, forGood bool) {
 	m.setGoal(i, goal, reason)
 }
 
+// setGoal changes the goal of an instance, and expunges a decommissioned instance that has no task or reservation.
 func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
 	if i.Goal == goal || !i.Goal.MayBecome(goal) {
 		return
@@ -103,7 +104,10 @@ func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
 		return
 	}
 	m.put(c)
-	m.announce(c)
+	// Deleting a resident app stops its instances first and decommissions them later. Clients see that as one change.
+	if i.Goal != core.GoalStopped || i.KillReason != reason {
+		m.announce(c)
+	}
 }
 
 // orphans ends the instances of a spec that is not in the tree and that no deployment removes. They are only

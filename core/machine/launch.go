@@ -36,13 +36,14 @@ func (m *Machine) settleOffers() {
 // planner is the machine as a queue.Planner.
 type planner struct{ *Machine }
 
-// Place notes a launch or a reservation: the intent that must be durable before the ACCEPT goes out (R3).
+// Place records a launch or a reservation. The record is stored before the ACCEPT call is sent.
 func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	c := i.Clone()
 	c.Agent = o.Agent
 	if res.Reservation != nil {
-		c.Reservation = res.Reservation
+		c.Reservation, c.Condition = res.Reservation, core.Scheduled
 		m.put(c)
+		m.announce(c)
 		m.timers.set(timerReservation, string(c.ID), res.Reservation.Deadline)
 		return
 	}
@@ -54,6 +55,9 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 		res.Incarnation, core.HealthUnknown, 0, ""
 	for _, t := range i.Tasks {
 		m.st.DropReadiness(t.ID)
+	}
+	if len(i.Tasks) > 0 {
+		m.st.PutHealth(i.ID, nil)
 	}
 	c.Tasks = make([]core.Task, len(res.TaskIDs))
 	for k, id := range res.TaskIDs {

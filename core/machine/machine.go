@@ -56,6 +56,10 @@ type Machine struct {
 	changed          []core.InstanceChanged       // see next
 	overdue          int                          // launches that took too long when last looked at
 	created          int                          // instances that this Settle has scheduled
+
+	// surplusKeptUntil holds, for specs whose deployment was deleted by force, the time until which the scale check
+	// kills none of their instances. A new deployment or the termination of an instance removes the entry.
+	surplusKeptUntil map[core.PathID]core.Timestamp
 }
 
 // New makes a machine on a loaded state. The first event must be Begin.
@@ -72,6 +76,7 @@ func New(cfg Config, st *state.State) *Machine {
 	m.rnd, m.budget = rand.New(&m.seed), st.NewBudget(cfg.MaxRows)
 	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens, AvoidAfter: cfg.AvoidAfter,
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs}, st, m.budget, m.rnd, planner{m})
+	m.surplusKeptUntil = make(map[core.PathID]core.Timestamp)
 	m.limiter.init()
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
 	return m
@@ -156,7 +161,6 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 func (m *Machine) begin(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.began = m.now
-	m.initCompatVersion()
 	loaded := slices.Collect(m.st.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
@@ -241,6 +245,9 @@ func (m *Machine) request(r Request) {
 	switch c := r.Command.(type) {
 	case UpdateTree:
 		m.updateTree(r.ID, c)
+	case ReportFailedChange:
+		m.publishFailedChange(c.Group, c.Reason)
+		m.reply(r.ID, nil, nil)
 	case KillInstances:
 		m.killInstances(r.ID, c)
 	case CancelDeployment:
@@ -258,8 +265,6 @@ func (m *Machine) request(r Request) {
 		m.reply(r.ID, nil, nil)
 	case LeaveSafeMode:
 		m.endSafeMode(r.ID, c)
-	case SetCompatVersion:
-		m.setCompatVersion(r.ID, c)
 	case jobCommand:
 		result, err := c.apply(m)
 		m.reply(r.ID, result, err)

@@ -300,6 +300,7 @@ var inRunning = []situationCase{
 		r.running(`{"id":"/web","instances":2}`)
 		res, _ := r.put(`{"id":"/web","instances":2,"cmd":"new"}`)
 		r.request(CancelDeployment{ID: res.Deployment, Force: true})
+		r.wait(ms(r.cfg.ScaleIntervalMs)) // the scale check removes the new instances, which still wait for offers
 	}, "update", "instances run an outdated configuration and no deployment replaces them: PUT"},
 	{"a rollout that was stopped before its new instances were healthy", func(r *rig) {
 		const half = `{"id":"/web","instances":2,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0}`

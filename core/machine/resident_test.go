@@ -347,7 +347,7 @@ func TestGoneByOperator(t *testing.T) {
 	id := r.resident(db)
 	r.status(id, "TASK_UNREACHABLE")
 	r.status(id, "TASK_GONE_BY_OPERATOR")
-	if i := r.get(id); i.Reservation != nil || i.Agent != nil || i.Condition != core.Scheduled {
+	if i := r.get(id); i.Reservation != nil || i.Agent != nil || !i.Scheduled() {
 		t.Fatalf("%+v", i)
 	}
 	r.wait(2 * time.Second)

@@ -99,7 +99,7 @@ func (m *Machine) unknownInstance(c *connection, name core.TaskName, u offers.St
 	}
 }
 
-// taskUpdate applies a status to a known task (behaviour.md 7.4, 7.5).
+// taskUpdate applies a status update to task k of an instance.
 func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers.StatusUpdate, cond core.Condition) {
 	old := i.Tasks[k]
 	if old.Condition.Terminal() {
@@ -136,6 +136,8 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 	t.Status = m.keep(status, old.Status, u, cond)
 	if len(u.IPs) > 0 && !ends(cond) {
 		t.IPs = u.IPs
+	} else if cond.Terminal() {
+		t.IPs = old.Addresses()
 	}
 	if cond == core.Running && t.StartedAt == 0 {
 		t.StartedAt = m.now
@@ -200,7 +202,8 @@ func (m *Machine) keep(s, old *core.TaskStatus, u offers.StatusUpdate, cond core
 	return s
 }
 
-// instanceUpdate derives the instance from its tasks, stores it and does what its new condition asks for.
+// instanceUpdate derives the condition of instance c from its tasks, stores it and reacts to the change. old is the
+// instance before the status update u of task k.
 func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUpdate) {
 	c.Condition = core.AggregateCondition(c.Tasks)
 	c.Healthy = aggregateHealth(c.Tasks)
@@ -230,29 +233,24 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 	}
 	m.queue.RecordLaunch(old, c)
 	m.put(c)
-	m.publishStatus(old, c, k, u)
+	m.publishStatus(c, k, u)
+	if c.Condition != old.Condition && c.Condition != core.Unreachable {
+		m.announce(c)
+	}
+	m.recordFailure(old, c, k, u)
 	if broke {
-		m.recordFailure(old, c, k, u)
+		delete(m.surplusKeptUntil, c.Spec)
 		if !neverLeft(old.Tasks[k], u) {
 			m.recordEndedInstance(c)
 		}
 		m.countFailure(c)
 	}
-	m.followHealth(old, c, k, u)
 	if old.Condition == core.Running && c.Condition == core.Unreachable {
 		m.noteLoss(m.connectionOf(c), c)
 	}
-	switch {
-	case c.Condition == core.Running && old.Condition != core.Running:
-		if old.Condition == core.Unreachable || old.Condition == core.UnreachableInactive {
-			m.recallHealth(c)
-		}
-		m.startHealthProbes(c)
-	case c.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, c.Tasks[k].IPs):
-		m.retarget(c)
-	case c.Condition != core.Running && old.Condition == core.Running, broke:
-		m.stopProbes(c, c.Condition == core.Unreachable)
-	}
+	m.updateProbes(old, c, k)
+	published := len(m.b.Events)
+	m.followHealth(old, c, k, u)
 	switch {
 	case ended && c.Goal == core.GoalDecommissioned && c.Reservation == nil:
 		m.expunge(c)
@@ -260,9 +258,52 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 		m.abandonReservation(c)
 	case broke && !ended: // a pod's executor ends the other containers; asking for it makes sure
 		m.connectionOf(c).kills.want(c)
-	case c.Condition == core.Unreachable && known:
-		m.unreachable(c, spec)
+	case c.Condition == core.Unreachable:
+		if known {
+			m.unreachable(c, spec)
+		}
+		// An instance that has become inactive at once was announced as UnreachableInactive only.
+		if now, ok := m.st.Instance(c.ID); ok && now.Condition == core.Unreachable && old.Condition != now.Condition {
+			m.announce(c)
+		}
 	}
+	if c.Healthy != old.Healthy {
+		m.publishReportedHealth(c, m.b.Events[published:])
+	}
+}
+
+// updateProbes starts, redirects or stops the probes of an instance after a status update of its task k.
+func (m *Machine) updateProbes(old, c *core.Instance, k int) {
+	switch {
+	case c.Condition == core.Running && old.Condition != core.Running:
+		if old.Condition.IsUnreachable() && m.st.Health(c.ID) == nil { // it became unreachable in an earlier term
+			m.recallHealth(c)
+		}
+		m.startHealthProbes(c)
+	case c.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, c.Tasks[k].IPs):
+		m.retarget(c)
+	case c.Condition.Terminal() && !old.Condition.Terminal():
+		m.stopProbes(c)
+		m.dropPassedChecks(c)
+	case c.Condition != core.Running && old.Condition == core.Running:
+		m.stopProbes(c)
+	}
+}
+
+// publishReportedHealth publishes a change of the health that the engine reports for an instance. It publishes nothing
+// for an expunged instance, or if the same health is among the events that the status update has already caused.
+func (m *Machine) publishReportedHealth(i *core.Instance, caused []core.Event) {
+	if _, ok := m.st.Instance(i.ID); !ok {
+		return
+	}
+	for _, e := range caused {
+		if body, ok := e.Body.(core.InstanceHealthChanged); ok && same(body.Healthy, i.Healthy.Ptr()) {
+			return
+		}
+	}
+	m.publish("instance_health_changed_event", i.Spec,
+		core.InstanceHealthChanged{InstanceID: i.ID, RunSpecID: i.Spec, Healthy: i.Healthy.Ptr(),
+			RunSpecVersion: i.Version})
 }
 
 func goneByOperator(i *core.Instance) bool {
@@ -271,16 +312,16 @@ func goneByOperator(i *core.Instance) bool {
 	})
 }
 
-// abandonReservation frees an instance of an agent that is gone for good (behaviour.md 5.6, D-48).
+// abandonReservation releases an instance from an agent that an operator has marked as gone. If the instance should
+// run, it reserves a new volume on another agent.
 func (m *Machine) abandonReservation(i *core.Instance) {
 	if i.Goal != core.GoalRunning {
 		m.expunge(i)
 		return
 	}
 	c := i.Clone()
-	c.Reservation, c.Agent, c.Condition, c.Since, c.QueuedAt = nil, nil, core.Scheduled, m.now, m.now
+	c.Reservation, c.Agent, c.Since, c.QueuedAt = nil, nil, m.now, m.now
 	m.put(c)
-	m.announce(c)
 }
 
 func aggregateHealth(tasks []core.Task) core.Health {
@@ -314,12 +355,12 @@ func activeSince(tasks []core.Task) (at core.Timestamp) {
 	return at
 }
 
-// publishStatus publishes what clients see of an update, in the order of behaviour.md 7.7.
-func (m *Machine) publishStatus(old, c *core.Instance, k int, u offers.StatusUpdate) {
+// publishStatus publishes the status_update_event for task k of an instance.
+func (m *Machine) publishStatus(c *core.Instance, k int, u offers.StatusUpdate) {
 	t := c.Tasks[k]
 	body := next(&m.updated)
 	*body = core.StatusUpdated{SlaveID: u.AgentID, TaskID: t.ID, TaskStatus: u.State, Message: u.Message, AppID: c.Spec,
-		IPAddresses: t.IPs, Ports: ports(t.HostPorts), Version: c.Version}
+		IPAddresses: t.Addresses(), Ports: ports(t.HostPorts), Version: c.Version}
 	if c.Agent != nil {
 		body.Host = c.Agent.Host
 		body.SlaveID = c.Agent.ID
@@ -328,14 +369,6 @@ func (m *Machine) publishStatus(old, c *core.Instance, k int, u offers.StatusUpd
 		body.IPAddresses = []core.IPAddress{}
 	}
 	m.publish("status_update_event", c.Spec, body)
-	if c.Condition != old.Condition {
-		m.announce(c)
-	}
-	if c.Pod && c.Healthy != old.Healthy { // of an app its health checks tell, see followHealth
-		m.publish("instance_health_changed_event", c.Spec,
-			core.InstanceHealthChanged{InstanceID: c.ID, RunSpecID: c.Spec, Healthy: c.Healthy.Ptr(),
-				RunSpecVersion: c.Version})
-	}
 }
 
 // ports are the host ports without the empty slots, never nil; not to be changed.
@@ -352,7 +385,8 @@ func ports(slots []int) []int {
 	return out
 }
 
-// recordFailure keeps lastTaskFailure (behaviour.md 1.7).
+// recordFailure stores the lastTaskFailure of the spec if the update has a failure state. As in Marathon, TASK_LOST
+// counts even if it only makes the task unreachable.
 func (m *Machine) recordFailure(old, c *core.Instance, k int, u offers.StatusUpdate) {
 	if !failureStates[u.State] || neverLeft(old.Tasks[k], u) {
 		return

@@ -186,7 +186,7 @@ func TestDecisionTable(t *testing.T) {
 			reason("RECONCILIATION"), message("Reconciliation: Task is unknown to the agent")},
 			want: core.Unknown, relaunch: true, failure: "TASK_LOST"},
 		{name: "Lost, out of sight D.11", state: "TASK_LOST", more: []func(*offers.StatusUpdate){
-			reason("RECONCILIATION")}, want: core.Unreachable},
+			reason("RECONCILIATION")}, want: core.Unreachable, failure: "TASK_LOST"},
 		{name: "Unreachable before inactiveAfter", state: "TASK_UNREACHABLE", want: core.Unreachable},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -254,7 +254,7 @@ func TestUnreachableRows(t *testing.T) {
 				seen = append(seen, x.Condition)
 			}
 		}
-		if !slices.Equal(seen, []string{"Unreachable", "UnreachableInactive"}) || !r.gone(id) ||
+		if !slices.Equal(seen, []string{"UnreachableInactive"}) || !r.gone(id) ||
 			r.m.st.Counts("/web").Waiting != 1 {
 			t.Errorf("%v, %+v", seen, r.m.st.Counts("/web"))
 		}

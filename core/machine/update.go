@@ -30,16 +30,15 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 // rollback names the deployment that a change takes back, and why where nobody asked; it is zero for other changes.
 type rollback struct{ of, reason string }
 
-// apply makes a change of the tree: all of it in one batch, or nothing (D-21).
+// apply stores a change of the tree and starts its deployment, both in the same batch. On an error it changes nothing.
 func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateResult, error) {
-	stamp := max(m.now, m.st.RootStamp()+1) // D-20
 	groupID := ch.GroupID
 	if groupID == "" {
 		groupID = core.Root
 	}
-	u, err := deployments.Prepare(&m.st.View, ch, stamp, m.cfg.Plan)
+	u, err := deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan)
 	if err != nil {
-		m.publish("group_change_failed", "", core.GroupChanged{GroupID: groupID, Version: stamp, Reason: err.Error()})
+		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}
 	d := &core.Deployment{ID: m.uuid(), Version: u.Stamp, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
@@ -49,7 +48,7 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 	}
 	conflicts := deployments.Conflicts(u.Steps, m.st.DeploymentOf)
 	if err := m.admit(ch, d, conflicts); err != nil {
-		m.publish("group_change_failed", "", core.GroupChanged{GroupID: groupID, Version: stamp, Reason: err.Error()})
+		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}
 	m.abandon(back.of, ending{core.ResultRolledBack, ch.By, d.ID, back.reason})
@@ -64,13 +63,21 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 		}
 	}
 	m.storeTree(u)
-	m.publishOrigin(origin, u, created)
-	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Stamp})
-	if ch.NoPlan {
-		return UpdateResult{Version: u.Stamp}, nil
+	res := UpdateResult{Version: u.Stamp}
+	if !ch.NoPlan {
+		m.launchPlan(d)
+		res.Deployment, res.Created = d.ID, created
 	}
-	m.launchPlan(d)
-	return UpdateResult{Version: u.Stamp, Deployment: d.ID, Created: created}, nil
+	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Stamp})
+	m.publishOrigin(origin, u, created)
+	return res, nil
+}
+
+// nextVersion returns the version of the next change. Versions increase even if the clock goes back.
+func (m *Machine) nextVersion() core.Timestamp { return max(m.now, m.st.RootStamp()+1) }
+
+func (m *Machine) publishFailedChange(group core.PathID, reason string) {
+	m.publish("group_change_failed", "", core.GroupChanged{GroupID: group, Version: m.nextVersion(), Reason: reason})
 }
 
 // admit returns an error if a change exceeds the limit on running deployments, or if it needs force to override one.
@@ -150,12 +157,17 @@ func (m *Machine) storeTree(u *deployments.Update) {
 	}
 }
 
-// publishOrigin tells of the request. Whether a PUT makes its pod is known only here: another may have overtaken it.
+// publishOrigin publishes the event that describes the API request. Only the scheduler knows whether a PUT created its
+// pod, because another request may have overtaken it.
 func (m *Machine) publishOrigin(o *Origin, u *deployments.Update, created bool) {
 	switch {
 	case o == nil:
 	case o.Event == "api_post_event":
-		if app, ok := u.Target.Spec(o.App); ok {
+		if app, ok := core.Lookup[*core.App](u.Target, o.App); ok {
+			if o.Creates {
+				sent := *app
+				sent.VersionInfo, app = nil, &sent
+			}
 			m.publish(o.Event, o.App, core.APIPost{ClientIP: o.ClientIP, URI: o.URI, AppDefinition: app})
 		}
 	case created:
@@ -193,7 +205,8 @@ func (m *Machine) abandon(id string, how ending) {
 	}
 }
 
-// cancelDeployment reverts a deployment or, forced, only stops it (behaviour.md 2.5).
+// cancelDeployment rolls a deployment back. With Force it only deletes the deployment, and the instances stay as they
+// are for one interval of the scale check.
 func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 	d, ok := m.st.Deployment(c.ID)
 	if !ok {
@@ -202,6 +215,11 @@ func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 	}
 	if c.Force {
 		m.abandon(c.ID, ending{result: core.ResultStopped, by: c.By})
+		for _, a := range d.AffectedSpecs() {
+			if _, exists := m.st.Spec(a.Spec); exists {
+				m.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
+			}
+		}
 		m.reply(id, UpdateResult{}, nil)
 		return
 	}

@@ -102,7 +102,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	if i.Launched() && !i.Condition.Terminal() { // given up: no status will tell of its end
 		m.recordEndedInstance(i)
 	}
-	m.stopProbes(i, false)
+	m.stopProbes(i)
 	m.st.RemoveInstance(i.ID)
 	m.queue.Forget(i)
 	m.launching.Delete(i.ID)

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"stadion/core/machine"
 )
@@ -43,7 +45,9 @@ func (p *Prober) ask(ctx context.Context, x *machine.Probe) machine.Input {
 func askTCP(ctx context.Context, x *machine.Probe) (machine.Outcome, string) {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(x.Host, strconv.Itoa(x.Port)))
-	if err != nil {
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
+	} else if err != nil {
 		return machine.ProbeFailed, "ConnectException: " + err.Error()
 	}
 	_ = c.Close()
@@ -107,7 +111,7 @@ func (p *Prober) askReady(ctx context.Context, x *machine.Probe) machine.Input {
 	}
 	rep.Ready = slices.Contains(x.Ready, res.StatusCode)
 	if x.Preserve {
-		rep.Status, rep.ContentType, rep.Body = res.StatusCode, res.Header.Get("Content-Type"), string(body)
+		rep.Status, rep.Body = res.StatusCode, string(body) // Marathon leaves the content type empty
 	}
 	return rep
 }

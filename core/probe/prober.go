@@ -89,7 +89,7 @@ func New(post func(machine.Input), slots int) *Prober {
 		Transport: &http.Transport{
 			// as Marathon: names and certificates of tasks are not verified
 			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
-			DisableKeepAlives: true, Proxy: nil,
+			DisableKeepAlives: true, DisableCompression: true, Proxy: nil,
 		},
 	}
 	p.wg.Add(1)

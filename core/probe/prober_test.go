@@ -204,11 +204,9 @@ func TestReadinessAnswers(t *testing.T) {
 		preserve bool
 		want     machine.ReadinessReport
 	}{
-		"ready, kept": {200, true, machine.ReadinessReport{Ready: true, Status: 200, ContentType: "text/plain",
-			Body: "word"}},
-		"ready, not kept": {201, false, machine.ReadinessReport{Ready: true}},
-		"not ready, kept": {503, true, machine.ReadinessReport{Status: 503, ContentType: "text/plain",
-			Body: "word"}},
+		"ready, kept":         {200, true, machine.ReadinessReport{Ready: true, Status: 200, Body: "word"}},
+		"ready, not kept":     {201, false, machine.ReadinessReport{Ready: true}},
+		"not ready, kept":     {503, true, machine.ReadinessReport{Status: 503, Body: "word"}},
 		"not ready, not kept": {404, false, machine.ReadinessReport{}},
 	} {
 		x := target(t, func(w http.ResponseWriter, _ *http.Request) {

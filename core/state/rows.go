@@ -27,6 +27,7 @@ type HealthResult struct {
 	LastSuccess         core.Timestamp
 	LastFailure         core.Timestamp
 	LastFailureCause    string
+	ByEngine            bool   // the check runs on the agent, not in the server
 	GraceCause          string // why it fails while that does not count yet; clients of Marathon are not told
 }
 

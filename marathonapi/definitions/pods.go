@@ -124,7 +124,7 @@ func rulePodIdentity(c *Config, p *core.Pod, v *violations) {
 	c.checkSecretRefs(p.Environment, p.Secrets, "/environment", v)
 	checkLinuxInfo(p.LinuxInfo, "/linuxInfo", v)
 	if p.LinuxInfo != nil && p.LinuxInfo.Seccomp != nil {
-		v.Add("/linuxInfo", "Seccomp configuration on executor level is not supported")
+		v.Add("/linuxInfo/seccomp", "Seccomp configuration on executor level is not supported")
 	}
 }
 

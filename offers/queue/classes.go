@@ -142,7 +142,7 @@ func (q *Queue) rejectForClass(k *schedulingClass, s *heldOffer, no *rejection) 
 	if k.stats.LastOffers == nil {
 		k.stats.LastOffers = make(map[string]state.LastOffer)
 	}
-	keepLastOffer(k.stats.LastOffers, state.LastOffer{Offer: s.offer, Reasons: no.raw, At: q.planner.Now(),
+	keepLastOffer(k.stats.LastOffers, state.LastOffer{Offer: s.remainder(), Reasons: no.raw, At: q.planner.Now(),
 		Number: k.rejections}, s.offer.Agent.ID)
 	k.dirty, q.dirty = true, true
 }

@@ -24,6 +24,16 @@ type heldOffer struct {
 	ops                []offers.Operation
 }
 
+// remainder returns the offer without the resources that its operations have taken so far.
+func (s *heldOffer) remainder() *offers.Offer {
+	if len(s.ops) == 0 {
+		return s.offer
+	}
+	rest := *s.offer
+	rest.Resources = s.free
+	return &rest
+}
+
 // rejectionFor is why the offer fits none of the class, nil while that is not known. It stays true, as an offer only
 // shrinks.
 func (s *heldOffer) rejectionFor(k *schedulingClass) *rejection {

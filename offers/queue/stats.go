@@ -19,7 +19,7 @@ const (
 func (q *Queue) countUnused(d *pendingSpec, s *heldOffer, no *rejection) {
 	q.markStatsDirty(d)
 	tallyOffer(&d.stats.OfferTally, q.planner.Now(), no)
-	keepLastOffer(d.stats.LastOffers, state.LastOffer{Offer: s.offer, Reasons: no.raw, At: q.planner.Now()},
+	keepLastOffer(d.stats.LastOffers, state.LastOffer{Offer: s.remainder(), Reasons: no.raw, At: q.planner.Now()},
 		s.offer.Agent.ID)
 }
 
