@@ -92,10 +92,7 @@ var nounCommands = []command{
 	}},
 	jobCommand,
 	{use: "cluster", short: "leader, engines, problems; abdicate", run: (*call).showCluster, flags: "output",
-		sub: []command{
-			{use: "abdicate", short: "let another server lead", run: (*call).abdicate, flags: "yes"},
-			compatCommand,
-		}},
+		sub: []command{{use: "abdicate", short: "let another server lead", run: (*call).abdicate, flags: "yes"}}},
 	{use: "api [METHOD] PATH [FILE]", short: "any request, with your context", run: (*call).callAPI},
 }
 
