@@ -202,6 +202,8 @@ var routeRights = map[string][2]string{
 	"GET /v2/info":                      {"vwoa", "vwoa"},
 	"GET /v2/safemode":                  {"vwoa", "vwoa"},
 	"DELETE /v2/safemode":               {"oa", "oa"},
+	"GET /v2/compatibility":             {"vwoa", "vwoa"},
+	"PUT /v2/compatibility":             {"oa", "oa"},
 	"GET /v2/leader":                    {"vwoa", "vwoa"},
 	"DELETE /v2/leader":                 {"oa", "oa"},
 	"GET /v2/openapi.json":              {"vwoa", "vwoa"},
@@ -249,6 +251,8 @@ func routeBody(route, team string) string {
 		return `["` + team + `_pod.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000009"]`
 	case "POST /v2/changes":
 		return `{"verb": "restart", "ids": ["/` + team + `/web"]}`
+	case "PUT /v2/compatibility":
+		return `{"version": "1.11"}`
 	case "POST /v2/tasks/delete":
 		return `{"ids": ["` + task + `"]}`
 	}

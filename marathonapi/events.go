@@ -34,7 +34,7 @@ func (s *Server) events(r *request) error {
 	if len(types) == 0 && req.URL.Path == jobEventsPath {
 		types = core.JobEventTypes
 	}
-	return s.streams.Serve(req.Context(), r.Response(), events.Subscription{
+	return s.streams.Serve(req.Context(), s.eventWriter(r), events.Subscription{
 		Types: types, LastID: req.Header.Get("Last-Event-ID"), Actor: r.actor,
 		Remote: clientIP(req), Term: r.snap.Term, Master: r.snap.Connection(s.cfg.Engine).MasterURL})
 }

@@ -24,6 +24,7 @@ var formOf = map[reflect.Type]object{
 		"maxItems": 3},
 	reflect.TypeFor[core.EnvValue](): oneOf(textSchema,
 		object{"type": "object", "required": []string{"secret"}, "properties": object{"secret": textSchema}}),
+	reflect.TypeFor[core.CompatVersion]():  textSchema,
 	reflect.TypeFor[core.Limit]():          oneOf(numberSchema, object{"const": "unlimited"}),
 	reflect.TypeFor[core.ExternalOption](): object{"type": "object"},
 	reflect.TypeFor[core.UnreachableStrategy](): oneOf(object{"const": "disabled"},
@@ -42,6 +43,8 @@ var names = map[string]reflect.Type{
 	"DryRun": reflect.TypeFor[preview](), "DeploymentID": reflect.TypeFor[deploymentID](),
 	"Agent": reflect.TypeFor[client.Agent](), "AgentList": reflect.TypeFor[client.AgentList](),
 	"DrainResult": reflect.TypeFor[client.DrainResult](), "Directory": reflect.TypeFor[client.Directory](),
+	"Compatibility": reflect.TypeFor[client.Compatibility](),
+
 	"Explanation": reflect.TypeFor[explain.Explanation](),
 	"Volume":      reflect.TypeFor[volumeInfo](), "SafeMode": reflect.TypeFor[safeMode](),
 }

@@ -15,6 +15,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/compat"
 )
 
 // request is one call of a route.
@@ -26,6 +27,8 @@ type request struct {
 	reads    *readSet // see tree
 	dry      bool     // only tell what would be (dryRun=true on a route that knows it)
 	actor    *auth.Actor
+	// translator is nil if both the client and the cluster use the newest compatibility version.
+	translator *compat.Translator
 }
 
 // router finds routes. It does what a router of prefix trees cannot: greedy ids before literal ends.
@@ -163,7 +166,7 @@ func (s *Server) dispatch(c echo.Context) error {
 	route, vars, allowed := s.findRoute(req)
 	if route == nil {
 		if len(allowed) == 0 {
-			return errNoRoute
+			return s.unknownRoute(req)
 		}
 		c.Response().Header().Set("Allow", strings.Join(allowed, ","))
 		if req.Method == http.MethodOptions {
@@ -197,7 +200,7 @@ func (s *Server) dispatch(c echo.Context) error {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
 	}
 	s.caches.fit(r.snap)
-	if err := route.handle(s, r); err != nil && !errors.Is(err, errAnswered) {
+	if err := s.handleTranslated(route, r); err != nil && !errors.Is(err, errAnswered) {
 		return err
 	}
 	return nil

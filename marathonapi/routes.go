@@ -433,6 +433,16 @@ var otherRoutes = []Route{
 		Needs: needSystem, handle: (*Server).endSafeMode,
 	},
 	{
+		Method: "GET", Pattern: "/v2/compatibility", Produces: asJSON, Section: "18",
+		Summary: "the Marathon version that the cluster imitates (extension)", Answer: ref("Compatibility"),
+		Needs: needAny, handle: (*Server).getCompatibility,
+	},
+	{
+		Method: "PUT", Pattern: "/v2/compatibility", Query: queryForce, Consumes: typeJSON, Produces: asJSON,
+		Section: "18", Summary: "change the compatibility version (extension)", Body: wrap("version", textSchema),
+		Answer: ref("Compatibility"), Needs: needLeader, handle: (*Server).putCompatibility,
+	},
+	{
 		Method: "GET", Pattern: "/v2/leader", Produces: asJSON, Section: "10.2", Summary: "who leads",
 		Answer: wrap("leader", object{"type": "string"}), Needs: needAny, handle: (*Server).getLeader,
 	},

@@ -16,6 +16,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/chronos"
+	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/metrics"
@@ -123,6 +124,9 @@ type Server struct {
 	inflight    atomic.Int64
 	handler     http.Handler
 	ui          http.Handler
+
+	translatedSpecs     compat.Cache
+	removedRoutesLogged sync.Map // by error message; see unknownRoute
 }
 
 // New makes a server. It starts no goroutine of its own.

@@ -108,11 +108,14 @@ func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error
 	return res, nil
 }
 
-// body reads the whole body. That it does not arrive is never a fault of the server.
+// body reads the whole request body and translates it to the form of the newest compatibility version. A body that
+// does not arrive is always reported as an error of the client.
 func (r *request) body() ([]byte, error) {
 	b, err := io.ReadAll(r.Request().Body)
 	var big *http.MaxBytesError
 	switch {
+	case err == nil && r.translator != nil:
+		return r.translator.Body(b)
 	case err == nil:
 		return b, nil
 	case errors.As(err, &big):

@@ -186,6 +186,8 @@ var flagTable = []flagRow{
 	{"enable_features", "", text, kept, "apps",
 		"vips, task_killing, external_volumes, secrets, gpu_resources, separated by commas"},
 	{"deprecated_features", "", text, ignored, "apps", "none is left"},
+	{"initial_compat_version", "1.11", text, kept, "apps",
+		"Marathon release (1.4 to 1.11) that a new cluster imitates; an existing cluster keeps its stored version"},
 	{"local_port_min", "10000", number, kept, "apps", "first service port"},
 	{"local_port_max", "20000", number, kept, "apps", "last service port"},
 	{"new_group_enforce_role", "off", text, kept, "apps", "enforceRole of new top-level groups: off or top"},

@@ -359,6 +359,9 @@ func machineConfig(f *flagSet, enabled map[string]bool) (machine.Config, error) 
 		ReservationTimeoutMs: f.int64("task_reservation_timeout"),
 		Placement:            f.text("placement_strategy"),
 	}
+	if err := c.InitialCompatVersion.UnmarshalText([]byte(f.text("initial_compat_version"))); err != nil {
+		return c, exitWith(exitFlag, "invalid --initial_compat_version: %v", err)
+	}
 	c.Plan.PortMin, c.Plan.PortMax = f.int("local_port_min"), f.int("local_port_max")
 	c.Plan.MaxApps = f.int("max_apps")
 	c.Plan.NewGroupEnforceRole = f.text("new_group_enforce_role") == "top"

@@ -13,6 +13,8 @@ type Config struct {
 	MesosRole string
 	Features  map[string]bool
 	Jobs      JobConfig
+	// InitialCompatVersion is the compatibility version of a new cluster.
+	InitialCompatVersion core.CompatVersion
 
 	MaxRows               int // rows one batch may change before Settle stops adding (one etcd transaction)
 	MaxRunningDeployments int

@@ -161,6 +161,7 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 func (m *Machine) begin(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.began = m.now
+	m.initCompatVersion()
 	loaded := slices.Collect(m.st.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
@@ -265,6 +266,8 @@ func (m *Machine) request(r Request) {
 		m.reply(r.ID, nil, nil)
 	case LeaveSafeMode:
 		m.endSafeMode(r.ID, c)
+	case SetCompatVersion:
+		m.setCompatVersion(r.ID, c)
 	case jobCommand:
 		result, err := c.apply(m)
 		m.reply(r.ID, result, err)

@@ -21,10 +21,16 @@ func (v *View) RootAt(version core.Timestamp) (core.Tree, bool) {
 	if _, ok := v.roots.Get(version); !ok {
 		return nil, false
 	}
-	t := &oldTree{now: v, stamp: version, specs: map[core.PathID]core.Timestamp{},
-		groups: map[core.PathID]*core.Group{}}
+	return v.TreeAsOf(version), true
+}
+
+// TreeAsOf returns the tree as it was at a point in time. For a time before the oldest stored root version, it returns
+// the tree from just before that version, with a zero RootStamp.
+func (v *View) TreeAsOf(time core.Timestamp) core.Tree {
+	t := &oldTree{now: v, specs: map[core.PathID]core.Timestamp{}, groups: map[core.PathID]*core.Group{}}
 	v.roots.Reverse(func(at core.Timestamp, r *core.RootVersion) bool {
-		if at <= version {
+		if at <= time {
+			t.stamp = at
 			return false
 		}
 		for _, c := range r.Specs {
@@ -35,7 +41,7 @@ func (v *View) RootAt(version core.Timestamp) (core.Tree, bool) {
 		}
 		return true
 	})
-	return t, true
+	return t
 }
 
 func (t *oldTree) RootStamp() core.Timestamp { return t.stamp }

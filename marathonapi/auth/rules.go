@@ -24,7 +24,7 @@ const (
 	Exec          // run commands in tasks
 	Drain         // drain agents
 	System        // /config, /metrics and GET /logging
-	Leader        // make the leader resign, with backup and restore
+	Leader        // make the leader resign, with backup and restore; change the compatibility version
 	Logging       // change log levels
 
 	OfTree = View | Create | Update | Delete | Force | Exec

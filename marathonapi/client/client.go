@@ -28,6 +28,7 @@ type Options struct {
 	User, Password string       // default: those in the first URL
 	CAFile         string       // PEM file with authorities to trust besides those of the system
 	UserAgent      string       // default: Go's
+	CompatVersion  string       // value of CompatVersionHeader; default: the cluster's version
 	HTTP           *http.Client // instead of one that waits a minute for an answer; CAFile is not used then
 }
 
@@ -37,6 +38,7 @@ type Client struct {
 	current        atomic.Uint32 // number of the server that is asked first, modulo their count
 	user, password string
 	userAgent      string
+	compatVersion  string
 	http           *http.Client
 	streams        *http.Client // the same without a limit of time
 	maxSilence     time.Duration
@@ -47,7 +49,8 @@ func New(urls []string, o Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no URL of a server")
 	}
-	c := &Client{user: o.User, password: o.Password, userAgent: o.UserAgent, http: o.HTTP, maxSilence: maxSilence}
+	c := &Client{user: o.User, password: o.Password, userAgent: o.UserAgent, http: o.HTTP, maxSilence: maxSilence,
+		compatVersion: o.CompatVersion}
 	for _, text := range urls {
 		u, err := url.Parse(strings.TrimSuffix(text, "/"))
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -163,6 +166,9 @@ func (c *Client) send(ctx context.Context, by *http.Client, method, path string,
 		req.Header = header.Clone()
 		if c.userAgent != "" {
 			req.Header.Set("User-Agent", c.userAgent)
+		}
+		if c.compatVersion != "" {
+			req.Header.Set(CompatVersionHeader, c.compatVersion)
 		}
 		c.authenticate(req)
 		res, err := by.Do(req)

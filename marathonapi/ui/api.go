@@ -42,6 +42,7 @@ func (t inProcess) RoundTrip(req *http.Request) (*http.Response, error) {
 	for _, name := range []string{"Accept", "Content-Type", "If-None-Match"} {
 		inner.Header[name] = req.Header[name]
 	}
+	inner.Header.Set(client.CompatVersionHeader, client.NewestCompatVersion)
 	answer := &buffered{header: http.Header{}}
 	t.api.ServeHTTP(answer, inner)
 	if id := answer.header.Get("Marathon-Deployment-Id"); id != "" {

@@ -92,7 +92,10 @@ var nounCommands = []command{
 	}},
 	jobCommand,
 	{use: "cluster", short: "leader, engines, problems; abdicate", run: (*call).showCluster, flags: "output",
-		sub: []command{{use: "abdicate", short: "let another server lead", run: (*call).abdicate, flags: "yes"}}},
+		sub: []command{
+			{use: "abdicate", short: "let another server lead", run: (*call).abdicate, flags: "yes"},
+			compatCommand,
+		}},
 	{use: "api [METHOD] PATH [FILE]", short: "any request, with your context", run: (*call).callAPI},
 }
 

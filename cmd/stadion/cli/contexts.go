@@ -35,7 +35,8 @@ type endpoint struct {
 
 func (e endpoint) client() (*client.Client, error) {
 	c, err := client.New(strings.Split(e.Server, ","),
-		client.Options{User: e.User, Password: e.Password, CAFile: e.CAFile, UserAgent: userAgent})
+		client.Options{User: e.User, Password: e.Password, CAFile: e.CAFile, UserAgent: userAgent,
+			CompatVersion: client.NewestCompatVersion})
 	if err != nil {
 		return nil, fail(exitUsage, "%w", err)
 	}

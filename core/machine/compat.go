@@ -1,0 +1,47 @@
+package machine
+
+import "stadion/core"
+
+// SetCompatVersion changes the Marathon release that the cluster imitates. Running tasks are not affected. The result
+// is the previous core.CompatVersion.
+type SetCompatVersion struct {
+	Version core.CompatVersion
+	Force   bool // permits an older version than the current one
+}
+
+func (SetCompatVersion) command() {}
+
+// Check returns an error if the command must not be applied to a cluster with the given version.
+func (c SetCompatVersion) Check(current core.CompatVersion) error {
+	if c.Version.Before(current) && !c.Force {
+		return core.Errorf(core.Conflict, "Cannot lower the compatibility version from %s to %s: clients that rely on "+
+			"%[1]s can break, and tasks keep the IDs they have. Use force to lower it anyway.", current, c.Version)
+	}
+	return nil
+}
+
+func (m *Machine) setCompatVersion(id uint64, c SetCompatVersion) {
+	previous := m.st.CompatVersion()
+	if err := c.Check(previous); err != nil {
+		m.reply(id, nil, err)
+		return
+	}
+	m.st.SetCompatVersion(c.Version)
+	if c.Version != previous {
+		m.log(false, "", "compatibility version changed from %s to %s", previous, c.Version)
+	}
+	m.reply(id, previous, nil)
+}
+
+// initCompatVersion stores the configured initial version if the cluster has no version and never had a definition.
+func (m *Machine) initCompatVersion() {
+	initial, current := m.cfg.InitialCompatVersion, m.st.CompatVersion()
+	switch {
+	case initial == core.CompatNewest || initial == current:
+	case !m.st.HasCompatVersion() && m.st.RootStamp() == 0:
+		m.st.SetCompatVersion(initial)
+	default:
+		m.log(true, "", "--initial_compat_version %s has no effect on this existing cluster, which has version %s",
+			initial, current)
+	}
+}

@@ -1,0 +1,141 @@
+package marathonapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/compat"
+)
+
+// versionFor returns the compatibility version for a request: the one in its header, or else the cluster's.
+func versionFor(req *http.Request, snap *state.Snapshot) (core.CompatVersion, error) {
+	switch selected := req.Header.Get(client.CompatVersionHeader); selected {
+	case "":
+		return snap.CompatVersion(), nil
+	case client.NewestCompatVersion:
+		return core.CompatNewest, nil
+	default:
+		version, err := core.ParseCompatVersion(selected)
+		if err != nil {
+			return version, badRequest(fmt.Sprintf("Invalid header %s: %v", client.CompatVersionHeader, err))
+		}
+		return version, nil
+	}
+}
+
+// handleTranslated calls a route's handler. If the client or the cluster uses an older Marathon release, the request
+// and the response pass through package compat.
+func (s *Server) handleTranslated(route *Route, r *request) error {
+	version, err := versionFor(r.Request(), r.snap)
+	if err != nil {
+		return err
+	}
+	if version == core.CompatNewest && r.snap.CompatVersion() == core.CompatNewest {
+		return route.handle(s, r)
+	}
+	id, _ := r.id()
+	r.translator = &compat.Translator{Version: version, View: &r.snap.View, Route: route.Method + " " + route.Pattern,
+		ID: id, Query: r.QueryParams()}
+	response := r.Response()
+	w := r.translator.Response(response.Writer)
+	if w == nil || r.dry {
+		return r.translator.Error(route.handle(s, r))
+	}
+	response.Writer = w
+	defer func() {
+		w.Close() // Releases the translation after a panic.
+		response.Writer = w.ResponseWriter
+	}()
+	err = route.handle(s, r)
+	return r.translator.Error(cmp.Or(err, w.Close()))
+}
+
+// eventWriter returns the writer for an event stream. It translates events while the client's version is an old one.
+func (s *Server) eventWriter(r *request) http.ResponseWriter {
+	req := r.Request()
+	version, _ := versionFor(req, r.snap) // handleTranslated has checked the header.
+	followsCluster := req.Header.Get(client.CompatVersionHeader) == ""
+	current := func() (core.CompatVersion, *state.View) {
+		snap := s.loop.Snapshot()
+		if snap == nil {
+			return version, nil
+		}
+		if followsCluster {
+			version = snap.CompatVersion()
+		}
+		return version, &snap.View
+	}
+	return &compat.EventWriter{ResponseWriter: r.Response(), Current: current, Actor: r.actor,
+		Light: r.QueryParam("plan-format") == "light", Cache: &s.translatedSpecs}
+}
+
+// unknownRoute returns the error for a path without a route. It logs the first request for a feature of Marathon 1.4
+// that Stadion does not support.
+func (s *Server) unknownRoute(req *http.Request) error {
+	snap := s.loop.Snapshot()
+	if snap == nil {
+		return errNoRoute
+	}
+	version, _ := versionFor(req, snap)
+	err := compat.RemovedRoute(version, req.URL.Path)
+	if err == nil {
+		return errNoRoute
+	}
+	if _, logged := s.removedRoutesLogged.LoadOrStore(err.Error(), true); !logged {
+		s.log.Warn("a client uses an unsupported feature of Marathon 1.4", zap.String("client", clientIP(req)),
+			zap.Error(err))
+	}
+	return err
+}
+
+func compatibilityOf(version core.CompatVersion) client.Compatibility {
+	return client.Compatibility{Version: version, Newest: core.CompatNewest, Warnings: []string{}}
+}
+
+// getCompatibility serves GET /v2/compatibility.
+func (s *Server) getCompatibility(r *request) error {
+	return r.answer(http.StatusOK, compatibilityOf(r.snap.CompatVersion()))
+}
+
+// putCompatibility serves PUT /v2/compatibility. A dry run returns the same response and changes nothing.
+func (s *Server) putCompatibility(r *request) error {
+	body, err := r.body()
+	if err != nil {
+		return err
+	}
+	var wanted struct {
+		Version string `json:"version"`
+	}
+	if err := decodeBody(body, &wanted); err != nil {
+		return err
+	}
+	version, err := core.ParseCompatVersion(wanted.Version)
+	if err != nil {
+		return core.NotValid("/version", err.Error())
+	}
+	cmd, previous := machine.SetCompatVersion{Version: version, Force: r.flag("force")}, r.snap.CompatVersion()
+	if r.dry {
+		err = cmd.Check(previous)
+	} else {
+		auth.AuditRecordOf(r.Request().Context()).Add(auth.Entry{ID: core.Root, Change: "compatibility-version",
+			Diff: map[string]auth.Change{"version": {From: quoted(previous), To: quoted(version)}}})
+		previous, err = submit[core.CompatVersion](s, r, cmd)
+	}
+	if err != nil {
+		return err
+	}
+	result := compatibilityOf(version)
+	result.Warnings = append(result.Warnings, compat.ChangeWarnings(r.snap, previous, version)...)
+	return r.answer(http.StatusOK, result)
+}
+
+func quoted(version core.CompatVersion) json.RawMessage { return fmt.Appendf(nil, "%q", version) }

@@ -1,0 +1,119 @@
+package compat
+
+import (
+	"bufio"
+	"bytes"
+	"net/http"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+)
+
+// EventWriter translates an event stream. Each Write must consist of whole frames.
+type EventWriter struct {
+	http.ResponseWriter
+	// Current returns the client's version and the newest state. It is called for each write, so an open stream
+	// follows a change of the cluster's version. The state is nil when the server has stopped leading.
+	Current func() (core.CompatVersion, *state.View)
+	Actor   *auth.Actor // Plans contain only the definitions that this user may view.
+	Light   bool        // The client asked for plan-format=light.
+	Cache   *Cache
+}
+
+// The parts of a frame: "id: ID\r\nevent: TYPE\r\ndata: JSON\r\n\r\n".
+const (
+	dataPrefix = "\r\ndata: "
+	frameEnd   = "\r\n\r\n"
+)
+
+// Write translates frames and writes them to the client.
+func (w *EventWriter) Write(frames []byte) (int, error) {
+	version, view := w.Current()
+	if version == core.CompatNewest {
+		return w.ResponseWriter.Write(frames)
+	}
+	if view == nil {
+		view = &state.New().View
+	}
+	t := &Translator{Version: version, View: view}
+	out := bufio.NewWriterSize(w.ResponseWriter, min(2*len(frames), outputBufferSize))
+	for frame := range bytes.SplitAfterSeq(frames, []byte(frameEnd)) {
+		w.writeFrame(out, t, string(frame))
+	}
+	if err := out.Flush(); err != nil {
+		return 0, err
+	}
+	return len(frames), nil
+}
+
+// Unwrap returns the underlying writer for http.ResponseController.
+func (w *EventWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// writeFrame translates one frame. A write error stays in out until Flush.
+func (w *EventWriter) writeFrame(out *bufio.Writer, t *Translator, frame string) {
+	head, data, isEvent := strings.Cut(frame, dataPrefix)
+	if !isEvent { // a comment or a keep-alive
+		out.WriteString(frame)
+		return
+	}
+	event := parseObject(data)
+	if !t.event(&event) {
+		return
+	}
+	out.WriteString(head + dataPrefix)
+	if event.isEmpty("plan") || t.Version.AtLeast(core.Compat1_7) || w.Light && t.Version != core.Compat1_4 {
+		out.WriteString(event.String())
+	} else {
+		(&planWriter{Translator: t, out: out, actor: w.Actor, cache: w.Cache}).writeEvent(event)
+	}
+	out.WriteString(frameEnd)
+}
+
+// event translates an event and reports whether the release would have sent it.
+func (t *Translator) event(event *object) bool {
+	switch event.str("eventType") {
+	case "api_post_event":
+		event.edit("appDefinition", t.app)
+	case "add_health_check_event":
+		event.edit("healthCheck", t.eventHealthCheck)
+	case "failed_health_check_event":
+		event.edit("healthCheck", t.eventHealthCheck)
+		if t.Version == core.Compat1_4 {
+			event.rename("taskId", "instanceId")
+		}
+	case "deployment_failed":
+		if t.Version.Before(core.Compat1_6) {
+			event.remove("reason")
+		}
+	case "instance_changed_event":
+		return t.Version.AtLeast(core.Compat1_8) || t.instanceChangedBefore18(event)
+	}
+	return true
+}
+
+func (t *Translator) eventHealthCheck(check *object) {
+	if t.Version.Before(core.Compat1_6) {
+		check.remove("ipProtocol")
+	}
+	if t.Version == core.Compat1_4 {
+		healthCheckAs14(check)
+	}
+}
+
+// instanceChangedBefore18 renames the condition and reports whether the instance existed before 1.8, when an instance
+// began with a launch or a reservation.
+func (t *Translator) instanceChangedBefore18(event *object) bool {
+	if event.isEmpty("host") {
+		return false
+	}
+	condition := event.str("condition")
+	if condition == core.Scheduled.String() {
+		if spec, ok := t.View.Spec(core.PathID(event.str("runSpecId"))); !ok || !spec.Resident() {
+			return false
+		}
+	}
+	event.set("condition", encode(conditionBefore18(condition)))
+	return true
+}

@@ -1,0 +1,126 @@
+package compat
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
+
+// Definition returns a stored app or pod as the body of a PUT request to a real Marathon of the given release. Send an
+// app with partialUpdate=false, or fields that were removed keep their old values. Fields that the release does not
+// have are left out; Unsupported lists those that matter.
+func Definition(spec core.RunSpec, version core.CompatVersion) json.RawMessage {
+	o := parseSpec(spec)
+	o.remove("version", "versionInfo")
+	if spec.IsPod() {
+		hideFields(&o, podFields, version)
+		o.edit("scheduling", func(scheduling *object) { scheduling.removeEmpty("placement") })
+		return json.RawMessage(o.String())
+	}
+	(&Translator{Version: version}).app(&o)
+	if version.AtLeast(core.Compat1_6) {
+		o.remove("residency") // It follows from the volumes, and 1.11 can reject it in a PUT.
+	}
+	if version == core.Compat1_4 {
+		// 1.4 rejects a request that has both "uris" and "fetch", and ignores the ports of a bridged app.
+		o.remove("uris", "storeUrls", "ports")
+		if app := spec.(*core.App); !app.HostNetworking() {
+			o.remove("portDefinitions")
+		}
+		o.edit("ipAddress", func(address *object) {
+			if parseObject(address.get("discovery")).isEmpty("ports") {
+				address.remove("discovery")
+			}
+		})
+	}
+	return json.RawMessage(o.String())
+}
+
+// GroupDefinition returns a group with its apps and subgroups as the body of a PUT request to a real Marathon of the
+// given release. Pods are missing because no release accepts them in a group. The result is nil if the group does not
+// exist. Marathon 1.11 rejects a PUT that names the root or an existing nested group.
+func GroupDefinition(tree core.Tree, id core.PathID, version core.CompatVersion) json.RawMessage {
+	group, ok := tree.Group(id)
+	if !ok {
+		return nil
+	}
+	return json.RawMessage(groupDefinition(group, childrenByGroup(tree, id, nil), version))
+}
+
+func groupDefinition(group core.Group, all map[core.PathID]children, version core.CompatVersion) string {
+	var apps, groups []string
+	for _, app := range all[group.ID].apps {
+		apps = append(apps, string(Definition(app, version)))
+	}
+	for _, child := range all[group.ID].groups {
+		groups = append(groups, groupDefinition(child, all, version))
+	}
+	o := object{{"id", encode(group.ID)}, {"apps", joinList(apps)}, {"groups", joinList(groups)},
+		{"dependencies", encodeDependencies(group)}}
+	if group.EnforceRole != nil && version.AtLeast(core.Compat1_9) {
+		o.set("enforceRole", encode(*group.EnforceRole))
+	}
+	return o.String()
+}
+
+// Unsupported returns the paths of the fields that an app or pod uses and the given release cannot run. defaultRole is
+// the release's --mesos_role, the only role that it can use before 1.9.
+func Unsupported(spec core.RunSpec, version core.CompatVersion, defaultRole string) (paths []string) {
+	o, fields := parseSpec(spec), appFields
+	if spec.IsPod() {
+		fields = podFields
+	}
+	removeDefaults(&o, defaultRole)
+	for _, f := range fields {
+		if version.Before(f.since) && o.removePath(f.path) {
+			paths = append(paths, strings.Join(f.path, "."))
+		}
+	}
+	if version == core.Compat1_4 && !spec.IsPod() {
+		if networksAs14(&o); o.get("networks") != "" {
+			paths = append(paths, "networks")
+		}
+	}
+	return append(paths, unsupportedVolumes(spec, version)...)
+}
+
+// removeDefaults removes the newer fields that have the value that older releases imply.
+func removeDefaults(o *object, defaultRole string) {
+	removeIf := func(key, value string) func(*object) {
+		return func(o *object) {
+			if o.get(key) == value {
+				o.remove(key)
+			}
+		}
+	}
+	removeIf("role", encode(defaultRole))(o)
+	o.remove("legacySharedCgroups") // Older releases always share them.
+	o.edit("healthChecks", removeIf("ipProtocol", `"IPv4"`))
+	o.edit("container", func(container *object) {
+		container.edit("volumes", func(volume *object) { volume.edit("external", removeIf("shared", "false")) })
+	})
+}
+
+// unsupportedVolumes returns the kinds of volumes that a definition uses and a release does not have.
+func unsupportedVolumes(spec core.RunSpec, version core.CompatVersion) (paths []string) {
+	report := func(isUsed bool, since core.CompatVersion, path string) {
+		if isUsed && version.Before(since) && !slices.Contains(paths, path) {
+			paths = append(paths, path)
+		}
+	}
+	if pod, ok := spec.(*core.Pod); ok {
+		for _, v := range pod.Volumes {
+			report(v.Secret != nil, core.Compat1_5, "volumes.secret")
+			report(v.Persistent != nil, core.Compat1_6, "volumes.persistent")
+		}
+	} else if container := spec.(*core.App).Container; container != nil {
+		for _, v := range container.Volumes {
+			report(v.Secret != nil, core.Compat1_5, "container.volumes.secret")
+			report(v.External != nil && v.External.Provider == core.ProviderCSI, core.Compat1_11,
+				"container.volumes.external (CSI)")
+		}
+	}
+	return paths
+}

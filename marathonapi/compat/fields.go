@@ -1,0 +1,69 @@
+package compat
+
+import (
+	"strings"
+
+	"stadion/core"
+)
+
+// field is a field of a definition that Marathon added after 1.4.
+type field struct {
+	since core.CompatVersion
+	path  []string // A list on the path stands for all its elements.
+}
+
+func added(since core.CompatVersion, path string) field {
+	return field{since, strings.Split(path, ".")}
+}
+
+// appFields are the fields that apps gained. The networking fields of 1.5 are missing because they replaced older
+// fields; see networks_1_4.go.
+var appFields = []field{
+	added(core.Compat1_5, "tty"),
+	added(core.Compat1_5, "container.docker.pullConfig"),
+	added(core.Compat1_6, "executorResources"),
+	added(core.Compat1_6, "healthChecks.ipProtocol"),
+	added(core.Compat1_6, "container.volumes.persistent.profileName"),
+	added(core.Compat1_8, "check"),
+	added(core.Compat1_8, "container.linuxInfo"),
+	added(core.Compat1_8, "container.volumes.external.shared"),
+	added(core.Compat1_9, "role"),
+	added(core.Compat1_9, "container.linuxInfo.ipcInfo"),
+	added(core.Compat1_10, "resourceLimits"),
+}
+
+// podFields are the fields that pods gained.
+var podFields = []field{
+	added(core.Compat1_5, "containers.tty"),
+	added(core.Compat1_5, "containers.image.pullConfig"),
+	added(core.Compat1_5, "containers.endpoints.networkNames"),
+	added(core.Compat1_8, "containers.linuxInfo"),
+	added(core.Compat1_9, "role"),
+	added(core.Compat1_9, "linuxInfo"),
+	added(core.Compat1_9, "containers.linuxInfo.ipcInfo"),
+	added(core.Compat1_10, "legacySharedCgroups"),
+	added(core.Compat1_10, "containers.resourceLimits"),
+}
+
+// hideFields removes the fields that a release did not have.
+func hideFields(o *object, fields []field, version core.CompatVersion) {
+	for _, f := range fields {
+		if version.Before(f.since) {
+			o.removePath(f.path)
+		}
+	}
+}
+
+// DefaultMaxLaunchDelay returns the seconds that a release uses when a definition omits its maximum launch delay.
+func DefaultMaxLaunchDelay(version core.CompatVersion) int {
+	if version.Before(core.Compat1_8) {
+		return 3600
+	}
+	return 300
+}
+
+// releases are the full version numbers that /v2/info reports. The newest version reports the server's own.
+var releases = map[core.CompatVersion]string{
+	core.Compat1_4: "1.4.13", core.Compat1_5: "1.5.15", core.Compat1_6: "1.6.590", core.Compat1_7: "1.7.236",
+	core.Compat1_8: "1.8.244", core.Compat1_9: "1.9.109", core.Compat1_10: "1.10.26",
+}

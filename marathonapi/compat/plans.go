@@ -1,0 +1,149 @@
+package compat
+
+import (
+	"bufio"
+	"strings"
+	"sync"
+
+	"stadion/core"
+	"stadion/marathonapi/auth"
+	"stadion/marathonapi/definitions"
+)
+
+// planWriter writes a deployment event in the form that was the default before 1.7. Its plan contains the whole group
+// tree twice: "original" before the deployment and "target" after it.
+type planWriter struct {
+	*Translator
+	out   *bufio.Writer // keeps the first write error
+	actor *auth.Actor
+	cache *Cache
+}
+
+func (w *planWriter) writeEvent(event object) {
+	plan := parseObject(event.get("plan"))
+	event.remove("plan")
+	version, err := core.ParseTimestamp(plan.str("version"))
+	if err != nil {
+		version = w.View.RootStamp()
+	}
+	w.out.WriteString(`{"plan":` + strings.TrimSuffix(plan.String(), "}") + `,"original":`)
+	w.writeTree(w.View.TreeAsOf(version - 1))
+	w.out.WriteString(`,"target":`)
+	w.writeTree(w.View.TreeAsOf(version))
+	w.out.WriteString("}," + strings.TrimPrefix(event.String(), "{"))
+}
+
+// children lists the direct members of a group.
+type children struct {
+	apps, pods []core.RunSpec
+	groups     []core.Group
+}
+
+// childrenByGroup returns the part of a tree below a group that a user may view. A nil user may view everything.
+func childrenByGroup(tree core.Tree, top core.PathID, actor *auth.Actor) map[core.PathID]children {
+	all := map[core.PathID]children{}
+	for spec := range tree.SpecsBelow(top) {
+		if !actor.Allowed(auth.View, spec.SpecID()) {
+			continue
+		}
+		parent := spec.SpecID().Parent()
+		c := all[parent]
+		if spec.IsPod() {
+			c.pods = append(c.pods, spec)
+		} else {
+			c.apps = append(c.apps, spec)
+		}
+		all[parent] = c
+	}
+	for group := range tree.GroupsBelow(top) {
+		if actor.AllowedBelow(auth.View, group.ID) {
+			c := all[group.ID.Parent()]
+			c.groups = append(c.groups, group)
+			all[group.ID.Parent()] = c
+		}
+	}
+	return all
+}
+
+func (w *planWriter) writeTree(tree core.Tree) {
+	root, _ := tree.Group(core.Root)
+	root.ID = core.Root
+	w.writeGroup(root, childrenByGroup(tree, core.Root, w.actor), encode(tree.RootStamp().String()))
+}
+
+func (w *planWriter) writeGroup(group core.Group, all map[core.PathID]children, version string) {
+	c := all[group.ID]
+	w.out.WriteString(`{"id":` + encode(group.ID) + `,"apps":[`)
+	w.writeSpecs(c.apps)
+	w.out.WriteString(`],"pods":[`)
+	w.writeSpecs(c.pods)
+	w.out.WriteString(`],"groups":[`)
+	for n, child := range c.groups {
+		if n > 0 {
+			w.out.WriteByte(',')
+		}
+		w.writeGroup(child, all, version)
+	}
+	w.out.WriteString(`],"dependencies":` + encodeDependencies(group) + `,"version":` + version + "}")
+}
+
+func encodeDependencies(group core.Group) string {
+	return encode(append([]core.PathID{}, group.Dependencies...))
+}
+
+func (w *planWriter) writeSpecs(specs []core.RunSpec) {
+	for n, spec := range specs {
+		if n > 0 {
+			w.out.WriteByte(',')
+		}
+		w.out.WriteString(w.cache.get(cacheKey{spec, w.Version}, func() string { return w.render(spec).String() }))
+	}
+}
+
+// render returns a stored definition as the release shows it.
+func (t *Translator) render(spec core.RunSpec) object {
+	o := parseSpec(spec)
+	if spec.IsPod() {
+		t.pod(&o)
+	} else {
+		t.app(&o)
+	}
+	return o
+}
+
+func parseSpec(spec core.RunSpec) object {
+	return parseObject(string(definitions.PlainNumbers([]byte(encode(spec)))))
+}
+
+// maxCacheBytes limits the JSON that a Cache holds.
+const maxCacheBytes = 32 << 20
+
+// Cache holds translated definitions, which every deployment event repeats on every stream. It is emptied when it is
+// full. The zero value is ready to use, and it is safe for concurrent use.
+type Cache struct {
+	mu      sync.Mutex
+	entries map[cacheKey]string
+	bytes   int
+}
+
+// cacheKey identifies a definition by its address; stored definitions are immutable.
+type cacheKey struct {
+	spec    core.RunSpec
+	version core.CompatVersion
+}
+
+func (c *Cache) get(key cacheKey, render func() string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	encoded, ok := c.entries[key]
+	if ok {
+		return encoded
+	}
+	encoded = render()
+	if c.entries == nil || c.bytes+len(encoded) > maxCacheBytes {
+		c.entries, c.bytes = map[cacheKey]string{}, 0
+	}
+	c.entries[key] = encoded
+	c.bytes += len(encoded)
+	return encoded
+}

@@ -1,0 +1,266 @@
+package compat
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/definitions"
+)
+
+// Body translates a request body to the form of 1.11. A body that is not valid JSON is returned as it is, so that the
+// handler reports the error.
+//
+// The client's version determines the defaults and the known fields. The cluster's version matters as well, because
+// the stored definitions were created with its defaults, and an unchanged file must not restart them whichever client
+// sends it.
+func (t *Translator) Body(body []byte) ([]byte, error) {
+	read := requests[t.Route]
+	var valid json.RawMessage
+	if read == nil || definitions.Parse(body, &valid) != nil {
+		return body, nil
+	}
+	value := decode(string(valid))
+	if err := read(t, value); err != nil {
+		return nil, err
+	}
+	return core.EncodeJSON(value)
+}
+
+// oldest returns the older of the client's and the cluster's version. It determines the meaning of deprecated fields.
+func (t *Translator) oldest() core.CompatVersion {
+	if cluster := t.View.CompatVersion(); cluster.Before(t.Version) {
+		return cluster
+	}
+	return t.Version
+}
+
+// isPartial reports whether the request is merged into existing apps instead of replacing them.
+func (t *Translator) isPartial() bool {
+	flag := strings.TrimSpace(t.Query.Get("partialUpdate"))
+	return strings.HasPrefix(t.Route, "PATCH ") || flag == "" || strings.EqualFold(flag, "true")
+}
+
+func (t *Translator) readNewApp(body any) error { return t.readApp(asDocument(body), "", false) }
+
+func (t *Translator) readAppUpdate(body any) error {
+	return t.readApp(asDocument(body), t.ID, t.isPartial())
+}
+
+func (t *Translator) readAppList(body any) error {
+	for _, app := range asDocuments(body) {
+		if err := t.readApp(app, app.id(core.Root), t.isPartial()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Translator) readGroupBody(body any) error { return t.readGroup(asDocument(body), t.ID) }
+
+func (t *Translator) readGroup(group document, parent core.PathID) error {
+	id := parent
+	if group.str("id") != "" {
+		id = group.id(parent)
+	}
+	if id == "" {
+		return nil // The handler rejects the ID.
+	}
+	if t.Version.Before(core.Compat1_9) {
+		delete(group, "enforceRole")
+	}
+	for _, app := range group.children("apps") {
+		if err := t.readApp(app, app.id(id), false); err != nil {
+			return err
+		}
+	}
+	for _, child := range group.children("groups") {
+		if err := t.readGroup(child, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readChange translates the definitions that "stadion deploy" and the web UI send.
+func (t *Translator) readChange(body any) error {
+	for _, definition := range asDocument(body).children("definitions") {
+		if definition.has("containers") {
+			t.readPod(definition)
+		} else if err := t.readApp(definition, definition.id(core.Root), false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stored returns the current definition of an app or pod, both as a value and as JSON. Both are nil if there is none.
+func stored[T core.RunSpec](t *Translator, id core.PathID) (core.RunSpec, document) {
+	spec, ok := core.Lookup[T](t.View, id)
+	if !ok {
+		return nil, nil
+	}
+	return spec, asDocument(decode(encode(spec)))
+}
+
+// readApp translates the definition of the app with the given ID. partial has an effect only if the app exists.
+func (t *Translator) readApp(app document, id core.PathID, partial bool) error {
+	spec, current := stored[*core.App](t, id)
+	partial = partial && spec != nil
+	if app == nil || partial && app.has("version") { // A rollback must not gain any fields.
+		return nil
+	}
+	if t.oldest() == core.Compat1_4 {
+		if err := readApp14(app, current, partial); err != nil {
+			return err
+		}
+	}
+	if t.oldest().Before(core.Compat1_6) {
+		readURIs15(app, current)
+	}
+	t.restoreFields(app, current, appFields, partial)
+	if !partial {
+		app.fill("maxLaunchDelaySeconds", t.maxLaunchDelay(spec))
+		t.keepUnreachableStrategy(app, spec)
+	}
+	return nil
+}
+
+func (t *Translator) readPodBody(body any) error {
+	if pod := asDocument(body); pod != nil {
+		t.readPod(pod)
+	}
+	return nil
+}
+
+func (t *Translator) readPod(pod document) {
+	spec, current := stored[*core.Pod](t, pod.id(core.Root))
+	if t.oldest() == core.Compat1_4 {
+		readPod14(pod)
+	}
+	t.restoreFields(pod, current, podFields, false)
+	scheduling := pod.ensure("scheduling")
+	scheduling.ensure("backoff").fill("maxLaunchDelay", t.maxLaunchDelay(spec))
+	t.keepUnreachableStrategy(scheduling, spec)
+}
+
+// restoreFields makes a request leave alone the fields that the client's release did not have.
+func (t *Translator) restoreFields(definition, current document, fields []field, partial bool) {
+	for _, f := range fields {
+		switch {
+		case t.Version.AtLeast(f.since):
+		case partial && len(f.path) == 1:
+			delete(definition, f.path[0])
+		default:
+			definition.restore(f.path, current)
+		}
+	}
+}
+
+// maxLaunchDelay returns the value for a definition that omits its maximum launch delay. current may be nil.
+func (t *Translator) maxLaunchDelay(current core.RunSpec) int {
+	ofCluster := DefaultMaxLaunchDelay(t.View.CompatVersion())
+	if current != nil && current.BackoffPolicy().MaxLaunchDelaySec == float64(ofCluster) {
+		return ofCluster
+	}
+	return DefaultMaxLaunchDelay(t.Version)
+}
+
+// earlyUnreachableDefaults are the default strategies of early patch releases of 1.4 and 1.5.
+var earlyUnreachableDefaults = []core.UnreachableStrategy{
+	{InactiveAfterSeconds: 300, ExpungeAfterSeconds: 600},
+	{InactiveAfterSeconds: 900, ExpungeAfterSeconds: 604800},
+}
+
+// keepUnreachableStrategy keeps a stored strategy that an omitted field may have meant. The compatibility version does
+// not say which patch release was taken over.
+func (t *Translator) keepUnreachableStrategy(parent document, current core.RunSpec) {
+	if current != nil && t.oldest().Before(core.Compat1_6) &&
+		slices.Contains(earlyUnreachableDefaults, current.Unreachable()) {
+		parent.fill("unreachableStrategy", current.Unreachable())
+	}
+}
+
+// readApp14 rewrites the forms that 1.4 accepted or returned, and that 1.11 rejects or understands differently.
+func readApp14(app, current document, partial bool) error {
+	if len(app.list("storeUrls")) > 0 {
+		return core.NotValid("/storeUrls", "Stadion has no artifact store; list these URLs in fetch instead")
+	}
+	readNetworks14(app, current, partial)
+	if uris, isList := app["uris"].([]any); isList {
+		sameURI := func(uri any, artifact document) bool { return uri == any(artifact.str("uri")) }
+		if slices.EqualFunc(uris, app.children("fetch"), sameURI) { // A response lists each artifact in both fields.
+			app.fill("fetch", []any{})
+			delete(app, "uris")
+		}
+	}
+	strategy := app.child("upgradeStrategy")
+	strategy.fill("minimumHealthCapacity", 1)
+	strategy.fill("maximumOverCapacity", 1)
+	for _, check := range app.children("healthChecks") {
+		if check["protocol"] == "COMMAND" {
+			delete(check, "path")
+			delete(check, "port")
+			continue
+		}
+		delete(check, "command")
+		if !check.has("port") && (partial || hasPorts14(app)) {
+			check.fill("portIndex", 0)
+		}
+	}
+	return nil
+}
+
+// hasPorts14 reports whether a complete definition gives an app at least one port.
+func hasPorts14(app document) bool {
+	switch {
+	case len(app.child("container").child("docker").list("portMappings")) > 0:
+		return true
+	case app.has("ipAddress"), app.has("networks"):
+		return false
+	case app.has("portDefinitions"):
+		return len(app.list("portDefinitions")) > 0
+	}
+	return !app.has("ports") || len(app.list("ports")) > 0
+}
+
+// archiveSuffixes15 are the endings of the URIs that 1.4 and 1.5 extract. Later releases know more.
+var archiveSuffixes15 = []string{".tgz", ".tar.gz", ".tbz2", ".tar.bz2", ".txz", ".tar.xz", ".zip"}
+
+// readURIs15 converts "uris" to "fetch". An artifact that the app already has keeps its "extract" flag, because in 1.4
+// the flag depends on whether the app was last written with POST or PUT.
+func readURIs15(app, current document) {
+	uris := app.list("uris")
+	if len(uris) == 0 || len(app.list("fetch")) > 0 {
+		return
+	}
+	wasExtracted := map[string]any{}
+	for _, artifact := range current.children("fetch") {
+		wasExtracted[artifact.str("uri")] = artifact["extract"]
+	}
+	fetch := make([]any, len(uris))
+	for n, value := range uris {
+		uri, isString := value.(string)
+		if !isString {
+			return
+		}
+		artifact := document{"uri": uri, "extract": wasExtracted[uri]}
+		artifact.fill("extract", slices.ContainsFunc(archiveSuffixes15, func(suffix string) bool {
+			return strings.HasSuffix(uri, suffix)
+		}))
+		fetch[n] = map[string]any(artifact)
+	}
+	app["fetch"] = fetch
+	delete(app, "uris")
+}
+
+// readPod14 removes the empty lists that 1.4 returns and 1.11 rejects.
+func readPod14(pod document) {
+	for _, container := range pod.children("containers") {
+		for _, endpoint := range container.children("endpoints") {
+			endpoint.removeEmptyList("protocol")
+		}
+	}
+	pod.child("scheduling").child("placement").removeEmptyList("acceptedResourceRoles")
+}

@@ -1,0 +1,151 @@
+package compat
+
+import (
+	"errors"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// Translator translates one request and its response.
+type Translator struct {
+	Version core.CompatVersion // of the client; the cluster's version is in View
+	View    *state.View        // the state before the request
+	Route   string             // method and pattern, as in "GET /v2/apps/{id+}"
+	ID      core.PathID        // the app, pod or group in the URL path; the root if there is none
+	Query   url.Values
+}
+
+var (
+	appShape       = one((*Translator).app)
+	podShape       = one((*Translator).pod)
+	podStatusShape = one((*Translator).podStatus)
+	tasksShape     = under("tasks", taskList)
+)
+
+// responses lists the routes whose responses differ between releases.
+var responses = map[string]shape{
+	"GET /v2/apps":                          under("apps", listOf(appShape)),
+	"POST /v2/apps":                         one((*Translator).createdApp),
+	"GET /v2/apps/*":                        under("*", listOf(appShape)),
+	"GET /v2/apps/{id+}/*":                  under("*", listOf(appShape)),
+	"GET /v2/apps/{id+}":                    under("app", appShape),
+	"GET /v2/apps/{id+}/explain":            under("app", appShape), // for an app that is named "explain"
+	"GET /v2/apps/{id+}/versions/{version}": appShape,
+
+	"GET /v2/tasks":                      tasksShape,
+	"GET /v2/apps/*/tasks":               tasksShape,
+	"GET /v2/apps/{id+}/*/tasks":         tasksShape,
+	"GET /v2/apps/{id+}/tasks":           tasksShape,
+	"POST /v2/tasks/delete":              tasksShape,
+	"DELETE /v2/apps/{id+}/tasks":        under("tasks", listOf(one((*Translator).killedTask))),
+	"DELETE /v2/apps/{id+}/tasks/{task}": under("task", one((*Translator).killedTask)),
+
+	"GET /v2/groups":                          groupShape,
+	"GET /v2/groups/{id+}":                    groupShape,
+	"GET /v2/groups/versions/{version}":       groupShape,
+	"GET /v2/groups/{id+}/versions/{version}": groupShape,
+	"GET /v2/groups/apps":                     listOf(appShape),
+	"GET /v2/groups/{id+}/apps":               listOf(appShape),
+
+	"GET /v2/pods":                                listOf(podShape),
+	"POST /v2/pods":                               podShape,
+	"GET /v2/pods/{id+}":                          podShape,
+	"PUT /v2/pods/{id+}":                          podShape,
+	"GET /v2/pods/{id+}::versions/{version}":      podShape,
+	"GET /v2/pods/::status":                       listOf(podStatusShape),
+	"GET /v2/pods/{id+}::status":                  podStatusShape,
+	"DELETE /v2/pods/{id+}::instances":            listOf(one((*Translator).killedPodInstance)),
+	"DELETE /v2/pods/{id+}::instances/{instance}": one((*Translator).killedPodInstance),
+
+	"GET /v2/queue": under("queue", listOf(one((*Translator).queueItem))),
+	"GET /v2/info":  one((*Translator).info),
+}
+
+// requests lists the routes whose bodies contain definitions.
+var requests = map[string]func(*Translator, any) error{
+	"POST /v2/apps":         (*Translator).readNewApp,
+	"PUT /v2/apps":          (*Translator).readAppList,
+	"PATCH /v2/apps":        (*Translator).readAppList,
+	"PUT /v2/apps/{id+}":    (*Translator).readAppUpdate,
+	"PATCH /v2/apps/{id+}":  (*Translator).readAppUpdate,
+	"POST /v2/groups":       (*Translator).readGroupBody,
+	"PUT /v2/groups":        (*Translator).readGroupBody,
+	"POST /v2/groups/{id+}": (*Translator).readGroupBody,
+	"PUT /v2/groups/{id+}":  (*Translator).readGroupBody,
+	"POST /v2/pods":         (*Translator).readPodBody,
+	"PUT /v2/pods/{id+}":    (*Translator).readPodBody,
+	"POST /v2/changes":      (*Translator).readChange,
+}
+
+// Routes returns the routes that are translated, in the form of Translator.Route.
+func Routes() []string {
+	return slices.AppendSeq(slices.Collect(maps.Keys(responses)), maps.Keys(requests))
+}
+
+// Response returns a writer that translates the response and passes it to w, or nil if the response needs no
+// translation. The caller must close the writer. Dry runs are Stadion's own and must not be translated.
+func (t *Translator) Response(w http.ResponseWriter) *ResponseWriter {
+	shape := responses[t.Route]
+	if shape == nil || t.Version == core.CompatNewest {
+		return nil
+	}
+	return &ResponseWriter{ResponseWriter: w, translator: t, shape: shape}
+}
+
+// Error translates the error of a request. Before 1.9, an error without details had no "details" field.
+func (t *Translator) Error(err error) error {
+	if e, ok := errors.AsType[*core.Error](err); ok && e.Direct && t.Version.Before(core.Compat1_9) {
+		plain := *e
+		plain.Direct = false
+		return &plain
+	}
+	return err
+}
+
+// groupShape translates a group. Before 1.9, the lists that the request did not embed were omitted, not empty.
+func groupShape(s *stream) {
+	embeds, isOld := s.Query["embed"], s.Version.Before(core.Compat1_9)
+	s.members(func(key string) shape {
+		var element shape
+		switch key {
+		case "apps":
+			element = appShape
+		case "pods":
+			element = podStatusShape
+		case "groups":
+			element = groupShape
+		case "enforceRole":
+			if isOld {
+				return nil
+			}
+			return unchanged
+		default:
+			return unchanged
+		}
+		if isOld && len(embeds) > 0 && !slices.Contains(embeds, "group."+key) {
+			return nil
+		}
+		return listOf(element)
+	})
+}
+
+// RemovedRoute returns the error for a route that only Marathon 1.4 had and Stadion does not support. It returns nil
+// for other paths and other versions.
+func RemovedRoute(version core.CompatVersion, path string) error {
+	switch path = strings.TrimRight(path, "/") + "/"; {
+	case version != core.Compat1_4:
+		return nil
+	case path == "/v2/eventSubscriptions/":
+		return core.Errorf(core.BadRequest, "http event callback system is not running on this Marathon instance. "+
+			"Stadion does not support event callbacks; read the event stream at /v2/events instead.")
+	case strings.HasPrefix(path, "/v2/artifacts/"):
+		return core.Errorf(core.NotFound, "Stadion has no artifact store; serve the file from another web server.")
+	}
+	return nil
+}

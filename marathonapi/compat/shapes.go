@@ -1,0 +1,208 @@
+package compat
+
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
+
+// The functions in this file change an object from the shape of 1.11 to the shape of the translator's version.
+
+// app translates an app together with its embedded tasks and statistics.
+func (t *Translator) app(app *object) {
+	hideFields(app, appFields, t.Version)
+	if t.Version.Before(core.Compat1_9) {
+		app.rename("tasksStats", "taskStats")
+		app.filter("tasks", t.listedTask)
+	}
+	if t.Version == core.Compat1_4 {
+		appAs14(app)
+	}
+}
+
+// createdApp translates the response to POST /v2/apps, which had an empty list of tasks before 1.9.
+func (t *Translator) createdApp(app *object) {
+	if t.Version.Before(core.Compat1_9) {
+		app.fill(emptyList, "tasks")
+	}
+	t.app(app)
+}
+
+// appAs14 adds the fields that 1.5 replaced, and writes out the empty fields that later releases omit.
+func appAs14(app *object) {
+	networksAs14(app)
+	app.edit("healthChecks", healthCheckAs14)
+	app.edit("portDefinitions", func(port *object) { port.fill(emptyObject, "labels") })
+	app.edit("container", func(container *object) {
+		if container.str("type") == engineMesos {
+			container.edit("docker", func(docker *object) {
+				docker.remove("parameters", "privileged")
+				docker.fill(null, "credential")
+			})
+		}
+		container.edit("volumes", func(volume *object) {
+			volume.edit("external", func(external *object) { external.fill(emptyObject, "options") })
+		})
+	})
+	app.set("uris", pluck(parseObjects(app.get("fetch")), "uri"))
+	app.fill(null, "cmd", "args", "user", "container", "ipAddress", "residency", "taskKillGracePeriodSeconds")
+	app.fill(emptyList, "constraints", "fetch", "storeUrls", "healthChecks", "readinessChecks", "dependencies")
+	app.fill(emptyObject, "env", "secrets")
+}
+
+// healthCheckAs14 removes the delay from the checks that Marathon runs itself.
+func healthCheckAs14(check *object) {
+	if (core.HealthCheck{Protocol: check.str("protocol")}).ServerRun() {
+		check.remove("delaySeconds")
+	}
+}
+
+// listedTask translates a task and reports whether the release lists it. Before 1.8, an instance without volumes was
+// removed when its task terminated, and an instance with volumes went back to a state that is shown as TASK_STAGING.
+func (t *Translator) listedTask(task *object) bool {
+	if t.Version.Before(core.Compat1_8) && isTerminal(task.str("state")) {
+		if task.isEmpty("localVolumes") {
+			return false
+		}
+		task.set("state", `"TASK_STAGING"`)
+	}
+	t.task(task)
+	return true
+}
+
+func isTerminal(state string) bool {
+	return slices.Contains([]string{"TASK_FINISHED", "TASK_FAILED", "TASK_KILLED", "TASK_ERROR", "TASK_DROPPED",
+		"TASK_GONE", "TASK_GONE_BY_OPERATOR", "TASK_UNKNOWN"}, state)
+}
+
+func (t *Translator) task(task *object) {
+	if t.Version.Before(core.Compat1_9) {
+		task.remove("role")
+	}
+	if t.Version.Before(core.Compat1_8) {
+		task.remove("checkResult")
+	}
+	if t.Version.AtLeast(core.Compat1_6) {
+		return
+	}
+	task.remove("region", "zone")
+	task.removeEmpty("healthCheckResults", "servicePorts", "localVolumes", "ipAddresses")
+	if task.get("version") != "" { // Only active tasks have a version.
+		task.fill(null, "startedAt")
+	} else {
+		task.removeEmpty("ports")
+	}
+	task.edit("healthCheckResults", func(result *object) {
+		result.fill(null, "firstSuccess", "lastFailure", "lastSuccess", "lastFailureCause")
+		id := strings.TrimSuffix(strings.TrimPrefix(result.str("instanceId"), "instance ["), "]")
+		result.set("instanceId", encode(id))
+	})
+}
+
+func (t *Translator) pod(pod *object) {
+	hideFields(pod, podFields, t.Version)
+	if t.Version == core.Compat1_4 {
+		podAs14(pod)
+	} else if t.Version.Before(core.Compat1_9) {
+		pod.edit("scheduling", func(scheduling *object) { scheduling.removeEmpty("placement") })
+	}
+}
+
+// podAs14 writes out the empty fields that later releases omit.
+func podAs14(pod *object) {
+	pod.fill(emptyObject, "labels", "environment", "secrets")
+	pod.fill(emptyList, "volumes", "networks")
+	pod.edit("networks", func(network *object) { network.fill(emptyObject, "labels") })
+	pod.edit("containers", func(container *object) {
+		container.fill(emptyObject, "environment", "labels")
+		container.fill(emptyList, "endpoints", "volumeMounts", "artifacts")
+		container.edit("endpoints", func(endpoint *object) {
+			endpoint.fill(emptyList, "protocol")
+			endpoint.fill(emptyObject, "labels")
+		})
+	})
+	pod.edit("scheduling", func(scheduling *object) {
+		scheduling.fill(emptyObject, "placement")
+		scheduling.edit("placement", func(placement *object) {
+			placement.fill(emptyList, "constraints", "acceptedResourceRoles")
+		})
+	})
+}
+
+func (t *Translator) podStatus(status *object) {
+	status.edit("spec", t.pod)
+	status.filter("instances", func(instance *object) bool {
+		if t.Version.Before(core.Compat1_8) && isWaitingForLaunch(*instance) {
+			return false
+		}
+		t.podInstance(instance)
+		return true
+	})
+}
+
+// isWaitingForLaunch reports whether a pod instance has neither a live container nor a volume. Such instances did not
+// exist before 1.8.
+func isWaitingForLaunch(instance object) bool {
+	isLive := func(container object) bool { return !isTerminal(container.str("status")) }
+	return instance.isEmpty("localVolumes") &&
+		(instance.isEmpty("agentHostname") || !slices.ContainsFunc(parseObjects(instance.get("containers")), isLive))
+}
+
+func (t *Translator) podInstance(instance *object) {
+	if t.Version.Before(core.Compat1_9) {
+		instance.remove("role")
+	}
+	if t.Version.Before(core.Compat1_6) {
+		instance.remove("localVolumes", "agentRegion", "agentZone")
+	}
+}
+
+func (t *Translator) queueItem(item *object) {
+	if t.Version.Before(core.Compat1_9) {
+		item.remove("role")
+	}
+	item.edit("pod", t.pod)
+	item.edit("app", func(app *object) {
+		hideFields(app, appFields, t.Version)
+		if t.Version == core.Compat1_4 { // The queue of 1.4 already omitted empty fields.
+			networksAs14(app)
+			app.remove("ports")
+		}
+	})
+	item.edit("processedOffersSummary", func(summary *object) {
+		summary.filter("rejectSummaryLastOffers", t.knowsRejectReason)
+		summary.filter("rejectSummaryLaunchAttempt", t.knowsRejectReason)
+	})
+}
+
+// knowsRejectReason reports whether the release has the reason that a row of a reject summary counts.
+func (t *Translator) knowsRejectReason(row *object) bool {
+	switch row.str("reason") {
+	case "DeclinedScarceResources":
+		return t.Version.AtLeast(core.Compat1_5)
+	case "AgentMaintenance":
+		return t.Version.AtLeast(core.Compat1_6)
+	}
+	return true
+}
+
+func (t *Translator) info(info *object) {
+	info.set("version", encode(releases[t.Version]))
+	if t.Version == core.Compat1_4 {
+		info.fill(null, "event_subscriber")
+	}
+	info.edit("marathon_config", func(config *object) {
+		if t.Version.Before(core.Compat1_9) {
+			config.remove("new_group_enforce_role")
+			config.fill("true", "revive_offers_for_new_apps")
+			config.fill("3", "revive_offers_repetitions")
+		}
+		if t.Version.Before(core.Compat1_7) {
+			config.remove("maintenance_mode")
+		}
+		if t.Version.Before(core.Compat1_5) {
+			config.remove("mesos_bridge_name")
+		}
+	})
+}
