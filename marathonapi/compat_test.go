@@ -24,13 +24,8 @@ type oldRig struct{ *rig }
 
 func newOldRig(t *testing.T, version core.CompatVersion) oldRig {
 	features := map[string]bool{definitions.FeatureSecrets: true, definitions.FeatureExternalVolumes: true}
-	r := oldRig{newRig(t, Config{Definitions: definitions.Config{MesosRole: "prod", Features: features}},
+	return oldRig{newRig(t, Config{Definitions: definitions.Config{MesosRole: "prod", Features: features}},
 		func(c *machine.Config) { c.InitialCompatVersion = version })}
-	// The reply to any command comes after the first batch, which stores the version.
-	if _, err := r.loop.Submit(t.Context(), machine.EndDrain{AgentID: "none"}); err != nil {
-		t.Fatal(err)
-	}
-	return r
 }
 
 // try sends a request. An empty version selects the cluster's.

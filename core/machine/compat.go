@@ -33,14 +33,18 @@ func (m *Machine) setCompatVersion(id uint64, c SetCompatVersion) {
 	m.reply(id, previous, nil)
 }
 
-// initCompatVersion stores the configured initial version if the cluster has no version and never had a definition.
+// initCompatVersion stores the configured initial version if the cluster has no version and never had a definition. It
+// runs before the first snapshot is taken, so that the first request already gets the defaults of that version.
 func (m *Machine) initCompatVersion() {
-	initial, current := m.cfg.InitialCompatVersion, m.st.CompatVersion()
-	switch {
-	case initial == core.CompatNewest || initial == current:
-	case !m.st.HasCompatVersion() && m.st.RootStamp() == 0:
+	if initial := m.cfg.InitialCompatVersion; initial != core.CompatNewest && !m.st.HasCompatVersion() &&
+		m.st.RootStamp() == 0 {
 		m.st.SetCompatVersion(initial)
-	default:
+	}
+}
+
+func (m *Machine) warnOfUnusedInitialVersion() {
+	if initial, current := m.cfg.InitialCompatVersion, m.st.CompatVersion(); initial != core.CompatNewest &&
+		initial != current {
 		m.log(true, "", "--initial_compat_version %s has no effect on this existing cluster, which has version %s",
 			initial, current)
 	}

@@ -77,6 +77,7 @@ func New(cfg Config, st *state.State) *Machine {
 	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens, AvoidAfter: cfg.AvoidAfter,
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs}, st, m.budget, m.rnd, planner{m})
 	m.surplusKeptUntil = make(map[core.PathID]core.Timestamp)
+	m.initCompatVersion()
 	m.limiter.init()
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
 	return m
@@ -161,7 +162,7 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 func (m *Machine) begin(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.began = m.now
-	m.initCompatVersion()
+	m.warnOfUnusedInitialVersion()
 	loaded := slices.Collect(m.st.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
