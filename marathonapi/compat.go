@@ -44,7 +44,7 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 	}
 	id, _ := r.id()
 	r.translator = &compat.Translator{Version: version, View: &r.snap.View, Route: route.Method + " " + route.Pattern,
-		ID: id, Query: r.QueryParams()}
+		ID: id, Query: r.QueryParams(), DefaultRole: s.definitions.MesosRole}
 	response := r.Response()
 	w := r.translator.Response(response.Writer)
 	if w == nil || r.dry {

@@ -147,7 +147,7 @@ func (r *request) plainApp(e *encoder, a *core.App, networks []string) {
 	for n, port := range ports {
 		e.raw(fmt.Sprintf("%s\t%d\t", name, port))
 		for _, i := range running {
-			if at := plainAddress(a, i, n, networks); at != "" {
+			if at := r.plainAddress(a, i, n, networks); at != "" {
 				e.raw(at + "\t")
 			}
 		}
@@ -155,8 +155,9 @@ func (r *request) plainApp(e *encoder, a *core.App, networks []string) {
 	}
 }
 
-// plainAddress is host:port of the n-th port of a task, or its container's address for the named networks.
-func plainAddress(a *core.App, i *core.Instance, n int, networks []string) string {
+// plainAddress returns the host:port of a task's nth port, or "" if it has none. For an app on one of the named
+// networks, it returns the container's address.
+func (r *request) plainAddress(a *core.App, i *core.Instance, n int, networks []string) string {
 	t := &i.Tasks[0]
 	if onNetwork(a, networks) && len(t.IPs) > 0 && n < len(a.Container.PortMappings) {
 		return fmt.Sprintf("%s:%d", t.IPs[0].Address, a.Container.PortMappings[n].ContainerPort)
@@ -164,7 +165,10 @@ func plainAddress(a *core.App, i *core.Instance, n int, networks []string) strin
 	if n < len(t.HostPorts) && t.HostPorts[n] != 0 {
 		return fmt.Sprintf("%s:%d", i.Agent.Host, t.HostPorts[n])
 	}
-	return ""
+	if a.HostNetworking() {
+		return ""
+	}
+	return r.translator.AddressWithoutHostPort(i, a.Container.PortMappings[n])
 }
 
 func onNetwork(a *core.App, names []string) bool {

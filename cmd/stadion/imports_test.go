@@ -51,7 +51,7 @@ var mayImport = map[string][]string{
 	"marathonapi/events":           {"core", "marathonapi/auth", "marathonapi/definitions"},
 	"marathonapi/internal/fixture": {},
 	"marathonapi/metrics":          {},
-	"marathonapi/migrate": {"core", "core/state", "deployments", "marathonapi/client",
+	"marathonapi/migrate": {"core", "core/state", "deployments", "marathonapi/client", "marathonapi/compat",
 		"marathonapi/definitions", "offers"},
 	"marathonapi/definitions": {"core", "offers", "deployments"},
 	"cmd/stadion/cli": {"core", "core/explain", "core/state", "core/words", "marathonapi/client",

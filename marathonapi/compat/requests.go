@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -120,6 +121,7 @@ func (t *Translator) readApp(app document, id core.PathID, partial bool) error {
 		readURIs15(app, current)
 	}
 	t.restoreFields(app, current, appFields, partial)
+	t.dropForeignRoles19(app, app, id)
 	if !partial {
 		app.fill("maxLaunchDelaySeconds", t.maxLaunchDelay(spec))
 		t.keepUnreachableStrategy(app, spec)
@@ -141,6 +143,7 @@ func (t *Translator) readPod(pod document) {
 	}
 	t.restoreFields(pod, current, podFields, false)
 	scheduling := pod.ensure("scheduling")
+	t.dropForeignRoles19(scheduling.child("placement"), pod, pod.id(core.Root))
 	scheduling.ensure("backoff").fill("maxLaunchDelay", t.maxLaunchDelay(spec))
 	t.keepUnreachableStrategy(scheduling, spec)
 }
@@ -155,6 +158,27 @@ func (t *Translator) restoreFields(definition, current document, fields []field,
 		default:
 			definition.restore(f.path, current)
 		}
+	}
+}
+
+// dropForeignRoles19 removes the roles from acceptedResourceRoles that the app or pod cannot use, as 1.9 does. Older
+// releases keep them and newer ones reject them. placement is the object of the definition that holds the list.
+func (t *Translator) dropForeignRoles19(placement, definition document, id core.PathID) {
+	if t.oldest() != core.Compat1_9 || id == "" {
+		return
+	}
+	role := t.DefaultRole
+	if spec, exists := t.View.Spec(id); exists {
+		role = spec.SpecRole()
+	} else if top, _ := t.View.Group(id.Top()); top.EnforceRole != nil && *top.EnforceRole {
+		role = top.ID.Name()
+	}
+	role = cmp.Or(definition.str("role"), role)
+	usable := slices.DeleteFunc(slices.Clone(placement.list("acceptedResourceRoles")), func(accepted any) bool {
+		return accepted != "*" && accepted != role
+	})
+	if len(usable) > 0 {
+		placement["acceptedResourceRoles"] = usable
 	}
 }
 

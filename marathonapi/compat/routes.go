@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -19,6 +20,8 @@ type Translator struct {
 	Route   string             // method and pattern, as in "GET /v2/apps/{id+}"
 	ID      core.PathID        // the app, pod or group in the URL path; the root if there is none
 	Query   url.Values
+	// DefaultRole is the value of --mesos_role.
+	DefaultRole string
 }
 
 var (
@@ -106,6 +109,18 @@ func (t *Translator) Error(err error) error {
 		return &plain
 	}
 	return err
+}
+
+// AddressWithoutHostPort returns the entry in the plain text task list for a port mapping that has no host port, or ""
+// for no entry. t may be nil.
+func (t *Translator) AddressWithoutHostPort(instance *core.Instance, mapping core.PortMapping) string {
+	switch ips := instance.Tasks[0].IPs; {
+	case t == nil || t.Version.AtLeast(core.Compat1_7):
+		return ""
+	case t.Version == core.Compat1_4 && len(ips) > 0:
+		return ips[0].Address + ":" + strconv.Itoa(mapping.ContainerPort)
+	}
+	return instance.Agent.Host + ":0"
 }
 
 // groupShape translates a group. Before 1.9, the lists that the request did not embed were omitted, not empty.

@@ -192,7 +192,14 @@ func (t *Translator) info(info *object) {
 	if t.Version == core.Compat1_4 {
 		info.fill(null, "event_subscriber")
 	}
+	alwaysString := func(config *object, flag string) { // Marathon has a value for these flags even if they are unset.
+		if config.isEmpty(flag) {
+			config.set(flag, `""`)
+		}
+	}
+	info.edit("zookeeper_config", func(config *object) { alwaysString(config, "zk") })
 	info.edit("marathon_config", func(config *object) {
+		alwaysString(config, "mesos_user")
 		if t.Version.Before(core.Compat1_9) {
 			config.remove("new_group_enforce_role")
 			config.fill("true", "revive_offers_for_new_apps")

@@ -13,8 +13,8 @@ import (
 // store, which Marathon removed in 1.5. info and subscriptions are Marathon's responses to GET /v2/info and
 // GET /v2/eventSubscriptions; subscriptions may be nil. tree holds Marathon's definitions.
 func Warnings(info, subscriptions []byte, tree core.Tree) (warnings []string) {
-	if subscriber := gjson.GetBytes(info, "event_subscriber"); subscriber.Get("type").Str != "" {
-		receivers := subscriber.Get("http_endpoints").Array()
+	if HasEventCallbacks(info) {
+		receivers := gjson.GetBytes(info, "event_subscriber.http_endpoints").Array()
 		if gjson.GetBytes(subscriptions, "callbackUrls").IsArray() { // These include the configured endpoints.
 			receivers = gjson.GetBytes(subscriptions, "callbackUrls").Array()
 		}
@@ -30,6 +30,11 @@ func Warnings(info, subscriptions []byte, tree core.Tree) (warnings []string) {
 		}
 	}
 	return warnings
+}
+
+// HasEventCallbacks reports whether Marathon's response to GET /v2/info shows that event callbacks are enabled.
+func HasEventCallbacks(info []byte) bool {
+	return gjson.GetBytes(info, "event_subscriber.type").Str != ""
 }
 
 func callbackWarning(receivers []gjson.Result) string {

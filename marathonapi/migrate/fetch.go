@@ -14,6 +14,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/compat"
 )
 
 const (
@@ -36,6 +37,7 @@ type Options struct {
 type Source struct {
 	Info, Groups, Tasks, Deployments []byte
 	Pods, PodStatuses                []byte // empty if this Marathon has no pod API
+	EventSubscriptions               []byte // empty unless this Marathon has event callbacks enabled
 	// Versions holds earlier definitions of each app and pod.
 	Versions map[core.PathID]map[core.Timestamp][]byte
 	// Failures holds the lastTaskFailure of each app that has one.
@@ -79,6 +81,11 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 	info, err := parseInfo(src.Info)
 	if err != nil {
 		return nil, err
+	}
+	if compat.HasEventCallbacks(src.Info) {
+		if src.EventSubscriptions, err = get(ctx, f.marathon, "/v2/eventSubscriptions"); err != nil {
+			return nil, err
+		}
 	}
 	master := newMesosMaster(cmp.Or(f.options.MesosURL, info.MesosURL), f.options.CAFile, info.FrameworkID)
 	before := master.runningTasks(ctx)

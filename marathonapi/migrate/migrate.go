@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 )
 
@@ -32,6 +33,7 @@ func Build(src *Source) (*state.State, *Report, error) {
 		b.reportInstances(spec)
 	}
 	b.reportUnlistedTasks()
+	b.report.Warnings = append(b.report.Warnings, compat.Warnings(src.Info, src.EventSubscriptions, &b.st.View)...)
 	return b.st, b.report, nil
 }
 

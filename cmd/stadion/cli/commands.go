@@ -91,7 +91,7 @@ var nounCommands = []command{
 		{use: "create ID", short: "an empty one", run: (*call).createGroup, complete: appIDs},
 	}},
 	jobCommand,
-	{use: "cluster", short: "leader, engines, problems; abdicate", run: (*call).showCluster, flags: "output",
+	{use: "cluster", short: "leader, engines, problems; abdicate, compat-version", run: (*call).showCluster, flags: "output",
 		sub: []command{
 			{use: "abdicate", short: "let another server lead", run: (*call).abdicate, flags: "yes"},
 			compatCommand,
