@@ -58,7 +58,7 @@ var decided = []mutation{
 	{"let changes overtake a running deployment", "behaviour 2.4", "core/machine/update.go",
 		"if len(conflicts) > 0 && !force {", "if len(conflicts) > 100 && !force {", []string{machine}},
 	{"let a clock that goes back stamp versions", "F4 E.1.3", "core/machine/update.go",
-		"stamp := max(m.now, m.st.RootStamp()+1)", "stamp := m.now", []string{machine, simulation}},
+		"return max(m.now, m.st.RootStamp()+1)", "return m.now", []string{machine, simulation}},
 	{"believe stamps of the future", "F4", "core/machine/machine.go",
 		"\tif !ahead {\n\t\treturn i\n\t}\n", "\tif !ahead || m.now > 0 {\n\t\treturn i\n\t}\n", []string{machine, simulation}},
 	{"count unreachable time from when we heard of it", "D-18", "core/machine/unreachable.go",

@@ -30,10 +30,6 @@ spec:
       value: "21000"
     - name: ENDPOINT_API
       value: "8080"
-    - name: EP_CONTAINER_ADMIN
-      value: "21000"
-    - name: EP_CONTAINER_API
-      value: "8080"
     - name: EP_HOST_ADMIN
       value: "21000"
     - name: EP_HOST_API
@@ -133,10 +129,6 @@ spec:
     - name: ENDPOINT_ADMIN
       value: "21000"
     - name: ENDPOINT_API
-      value: "8080"
-    - name: EP_CONTAINER_ADMIN
-      value: "21000"
-    - name: EP_CONTAINER_API
       value: "8080"
     - name: EP_HOST_ADMIN
       value: "21000"
