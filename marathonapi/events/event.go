@@ -42,6 +42,8 @@ type event struct {
 	frame     []byte     // nil until some stream may want it; lies in a buffer, before the frames that were made next
 	buffer    uint64     // number of that buffer
 	offset    int        // of the frame in it
+	large     int        // bytes that count against maxLargeBytes; 0 for a small event
+	dropped   bool       // the payload was dropped to stay within maxLargeBytes
 }
 
 // after reports whether the event is later than event n of batch seq. n 0 means the whole batch was seen.
@@ -51,10 +53,11 @@ func (e *event) after(seq uint64, n uint32) bool {
 
 // subject is what an event is about, for streams that do not see all (S5). The zero value is the server.
 type subject struct {
-	id    core.PathID   // an app, pod or group
-	specs []core.PathID // of a deployment
-	own   *stream       // the stream that begins with this event
-	group bool          // id is a group: whoever sees a part of it sees this
+	id      core.PathID   // an app, pod or group
+	specs   []core.PathID // of a deployment
+	own     *stream       // the stream that begins with this event
+	group   bool          // id is a group: whoever sees a part of it sees this
+	unknown bool          // specs was dropped, so the event may concern any stream
 }
 
 func subjectOf(e *core.Event) subject {
@@ -85,7 +88,7 @@ func specsOf(p core.Plan) []core.PathID {
 // it, but each client learns of its own stream.
 func (s *subject) shownTo(who *auth.Actor, by *stream) bool {
 	switch {
-	case !who.Restricted(), s.own != nil && s.own == by:
+	case !who.Restricted(), s.unknown, s.own != nil && s.own == by:
 		return true
 	case s.group:
 		return who.AllowedBelow(auth.View, s.id)

@@ -56,6 +56,9 @@ type Hub struct {
 	buffer  []byte // frames stand in it one behind the other, so that a run of them is written without copying
 	buffers uint64 // made so far
 
+	largeBytes int    // of the large events in the ring
+	trimmed    uint64 // the events before this number are small or dropped
+
 	streams map[*stream]struct{}
 	closed  bool
 	waiting []*stream // for events, the longest first, and some that have gone since
@@ -70,6 +73,7 @@ type stream struct {
 	all    bool            // it wants and sees all events of Marathon
 	wake   chan struct{}   // holds one token when there is something new
 	cursor uint64          // next event to send
+	sent   int             // bytes of that event's frame that have been sent; only large frames are sent in pieces
 	mark   uint64          // end of the ring when the last write began; 0 while the stream waits for events
 	cut    string          // why the hub wants it gone
 }
@@ -112,10 +116,11 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	for i := range events {
 		switch {
 		case texts == nil:
-			h.put(seq, event{kind: events[i].Type, subject: subjectOf(&events[i]), source: events[i]})
+			h.keepSource(h.put(seq, event{kind: events[i].Type, subject: subjectOf(&events[i])}), events[i])
 		case texts[i] != nil:
 			h.add(seq, events[i].Type, subjectOf(&events[i]), texts[i])
 		}
+		h.trim()
 	}
 	h.wakeAll()
 	failed = errors.Join(failed, h.late)
@@ -168,6 +173,7 @@ func (h *Hub) put(seq uint64, ev event) *event {
 	h.n++
 	ev.seq, ev.n, ev.extension = seq, h.n, !marathonKinds[ev.kind]
 	at := h.at(h.next)
+	h.setLarge(at, 0)
 	*at = ev
 	h.next++
 	if h.next-h.first > uint64(len(h.ring)) {
@@ -180,8 +186,12 @@ func (h *Hub) at(number uint64) *event { return &h.ring[number%uint64(len(h.ring
 
 func (h *Hub) full() bool { return h.next-h.first == uint64(len(h.ring)) }
 
-// frame makes what streams send of an event.
+// frame builds the bytes that streams send for an event. A large frame does not share a buffer, so it can be freed alone.
 func (h *Hub) frame(ev *event, text []byte) {
+	if h.setLarge(ev, len(text)); ev.large > 0 {
+		ev.frame = appendFrame(nil, ID(h.term, ev.seq, ev.n), ev.kind, text)
+		return
+	}
 	if need := len(text) + len(ev.kind) + 64; cap(h.buffer)-len(h.buffer) < need {
 		h.buffer = make([]byte, 0, max(bufferSize, need))
 		h.buffers++
@@ -193,7 +203,7 @@ func (h *Hub) frame(ev *event, text []byte) {
 
 // encoded is the frame of an event, made now if nobody listened when it was published; empty when it has none.
 func (h *Hub) encoded(ev *event) []byte {
-	if ev.frame != nil {
+	if ev.frame != nil || ev.dropped {
 		return ev.frame
 	}
 	text, err := encode(&ev.source)
@@ -202,7 +212,10 @@ func (h *Hub) encoded(ev *event) []byte {
 		h.late, ev.frame = errors.Join(h.late, err), []byte{}
 		return nil
 	}
-	h.frame(ev, text)
+	wasSmall := ev.large == 0
+	if h.frame(ev, text); wasSmall && ev.large > 0 {
+		h.trimmed = 0 // trim may have passed it while it was small.
+	}
 	return ev.frame
 }
 
@@ -254,7 +267,8 @@ func (h *Hub) attach(s *stream, term int64, lastID string, hello core.Event) (lo
 	h.streams[s] = struct{}{}
 	h.add(h.seq, hello.Type, subject{own: s}, text)
 	if gap {
-		s.cursor, lost = h.first, h.beginning()
+		s.cursor = h.afterLastDropped(s, h.first)
+		lost = h.idBefore(s.cursor)
 	}
 	h.wakeAll()
 	return lost, nil
@@ -275,9 +289,9 @@ func (h *Hub) hasRoomFor(who *auth.Actor) bool {
 	})
 }
 
-// beginning is the id right before the first event that is still there.
-func (h *Hub) beginning() string {
-	ev := h.at(h.first)
+// idBefore returns the ID that precedes an event of the ring.
+func (h *Hub) idBefore(number uint64) string {
+	ev := h.at(number)
 	if ev.n > 1 || ev.seq == 0 {
 		return ID(h.term, ev.seq, ev.n-1)
 	}
@@ -298,7 +312,7 @@ func (h *Hub) rewind(s *stream, lastID string) bool {
 		return false // what came right after the given event may have been overwritten
 	}
 	s.cursor = number
-	return true
+	return h.afterLastDropped(s, number) == number
 }
 
 func (h *Hub) detach(s *stream, bye core.Event) {
@@ -321,7 +335,7 @@ func (h *Hub) take(s *stream, buf []byte) (frames []byte, more bool, reason stri
 	if s.cut != "" {
 		return nil, false, s.cut
 	}
-	if s.cursor < h.first && h.full() {
+	if s.cursor < h.first && (h.full() || s.sent > 0) {
 		return nil, false, tooSlow
 	}
 	s.cursor = max(s.cursor, h.first)
@@ -330,12 +344,13 @@ func (h *Hub) take(s *stream, buf []byte) (frames []byte, more bool, reason stri
 	}
 	if s.all {
 		buf = h.run(s)
-	} else {
-		for ; s.cursor < h.next && len(buf) < maxWrite; s.cursor++ {
-			if ev := h.at(s.cursor); s.wants(ev) {
-				buf = append(buf, h.encoded(ev)...)
-			}
-		}
+	}
+	if !s.all || buf == nil {
+		buf = h.copyFrames(s, buf)
+		h.trim() // Encoding may have made events larger.
+	}
+	if len(buf) == 0 && s.cursor < h.next { // The next event that the stream wants was dropped.
+		return nil, false, tooSlow
 	}
 	if len(buf) > 0 {
 		s.mark = h.next
@@ -343,8 +358,8 @@ func (h *Hub) take(s *stream, buf []byte) (frames []byte, more bool, reason stri
 	return buf, s.cursor < h.next, ""
 }
 
-// run is the frames that wait for a stream which sees all, as far as they stand one behind the other in a buffer. They
-// are shared: nobody may write to them.
+// run returns the next small frames for a stream that sees all events, as far as they are adjacent in one buffer. The
+// result is shared and must not be modified.
 func (h *Hub) run(s *stream) (out []byte) {
 	var buffer uint64
 	end := 0 // of out, in the buffer
@@ -355,6 +370,8 @@ func (h *Hub) run(s *stream) (out []byte) {
 		}
 		frame := h.encoded(ev)
 		switch {
+		case ev.large > 0 || ev.dropped:
+			return out
 		case len(frame) == 0:
 		case out == nil:
 			out, buffer, end = frame, ev.buffer, ev.offset+len(frame)

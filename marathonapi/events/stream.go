@@ -89,7 +89,9 @@ func (h *Hub) send(ctx context.Context, s *stream, w *streamWriter) {
 	for {
 		frames, more, reason := h.take(s, buf[:0])
 		if reason != "" {
-			w.writeReason(reason)
+			if s.sent == 0 { // Within a frame, the blank line after the reason would complete a truncated event.
+				w.writeReason(reason)
+			}
 			return
 		}
 		if !s.all {
