@@ -12,7 +12,7 @@ ARGS    ?=
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload
+.PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload overload-budgets
 
 run: build
 	bin/stadion dev $(ARGS)
@@ -120,6 +120,11 @@ soak-churn: build
 overload: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./overload -count=1 -v -timeout 1h -test.parallel 1 \
 		-overload.offers 300000 -overload.agents 500 -overload.updates 200000
+
+# A restricted user sends the largest accepted requests for two minutes to a leader with 1 GiB of memory and a 256 MiB etcd.
+overload-budgets: build
+	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./overload -count=1 -v -run TestLargestRequests \
+		-overload.duration 2m
 
 FUZZTIME ?= 10m
 fuzz:

@@ -24,6 +24,7 @@ const (
 	Forbidden                       // 403
 	TooLarge                        // 413
 	NotImplemented                  // 501: not there yet
+	NoStorage                       // the state budget is exhausted: 507
 )
 
 // Detail is one entry of a 422: all texts that belong to one path of the request body.

@@ -68,6 +68,9 @@ func (d *EndedDeployment) ChangeOf(id PathID) (SpecChange, bool) { return change
 // ChangeOf is what the deployment does to a spec.
 func (d *Deployment) ChangeOf(id PathID) (SpecChange, bool) { return changeOf(d.Specs, id) }
 
+// ChangeOf returns how the update of the tree changed a spec.
+func (r *RootVersion) ChangeOf(id PathID) (SpecChange, bool) { return changeOf(r.Specs, id) }
+
 func changeOf(sorted []SpecChange, id PathID) (SpecChange, bool) {
 	n, found := slices.BinarySearchFunc(sorted, id, func(c SpecChange, id PathID) int { return cmp.Compare(c.ID, id) })
 	if !found {

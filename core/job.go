@@ -2,7 +2,6 @@ package core
 
 import (
 	"encoding/json"
-	"maps"
 	"strings"
 	"time"
 
@@ -123,13 +122,12 @@ type Retry struct {
 	WithinMs   int64   `json:"withinMs,omitempty"` // from the creation of the run; 0: no end
 }
 
-// App is the task as the definition of one instance. Its Env is a copy, the rest is shared.
+// App returns the task as the definition of one instance. Its maps and slices are shared with the task.
 func (t *JobTask) App(id PathID) *App {
 	a := &App{ID: id, Instances: 1, Cmd: t.Cmd, Args: t.Args, User: t.User, CPUs: t.CPUs, Mem: t.Mem, Disk: t.Disk,
-		GPUs: t.GPUs, Env: map[string]EnvValue{}, Secrets: t.Secrets, Labels: t.Labels, Constraints: t.Constraints,
+		GPUs: t.GPUs, Env: t.Env, Secrets: t.Secrets, Labels: t.Labels, Constraints: t.Constraints,
 		Fetch: t.Fetch, Container: t.Container, Networks: t.Networks, Executor: t.Executor,
 		TaskKillGracePeriodSeconds: t.GraceSeconds}
-	maps.Copy(a.Env, t.Env)
 	if len(a.Networks) == 0 {
 		a.Networks = []Network{{Mode: NetworkHost}}
 	}
@@ -232,6 +230,9 @@ type JobState struct {
 	// jobs share: the clocks of two leaders could not say which came first.
 	Started   uint64 `json:"started,omitempty"`
 	Succeeded uint64 `json:"succeeded,omitempty"`
+	// Scope is that of the last restricted user who changed or started the job. Runs and workflow steps that start
+	// without a request count against that user's share of the state budget.
+	Scope Scope `json:"scope,omitempty"`
 }
 
 // IsAheadOf reports whether the schedule has advanced to a time more than a minute after now. That happens only when a

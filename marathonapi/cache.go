@@ -2,6 +2,7 @@ package marathonapi
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ const (
 	cachedSpare     = 64       // items beyond what there is, so that a small state is no special case
 	maxPartBytes    = 32 << 20 // of definitions and of tasks, each per generation
 	maxAppBytes     = 48 << 20 // of apps and of runs of lists, each per generation
+	cacheShare      = 128      // the part (1/n) of the memory limit for one generation of one cache
 	maxAppInstances = 500      // an app with more is written piece by piece
 	maxRunApps      = 1024
 	maxRunBytes     = 1 << 20
@@ -37,9 +39,12 @@ func newCaches() *caches {
 		newTextCache[appKey](maxAppBytes), newListCache(maxRunApps)}
 }
 
-// fit lets the caches hold what there is to show: with bounds of bytes alone a small state that changes often would
-// fill them with texts of the past.
-func (c *caches) fit(snap *state.Snapshot) {
+// fit sizes the caches for the state and for the server's memory limit in bytes. With a limit in bytes alone, a small
+// state that changes often would fill them with outdated entries.
+func (c *caches) fit(snap *state.Snapshot, memoryLimit int) {
+	for _, share := range []*atomic.Int64{&c.appPrefix.share, &c.taskSuffix.share, &c.app.share, &c.list.share} {
+		share.Store(int64(memoryLimit / cacheShare))
+	}
 	specs := snap.SpecCount() + cachedSpare
 	c.appPrefix.maxItems.Store(int64(specs))
 	c.taskSuffix.maxItems.Store(int64(snap.InstanceTotal() + cachedSpare))
@@ -51,6 +56,7 @@ func (c *caches) fit(snap *state.Snapshot) {
 // is full, it becomes the old one, and the old one is dropped.
 type twoGenerationCache[K comparable, V any] struct {
 	maxBytes int
+	share    atomic.Int64 // lowers maxBytes on a server with little memory; 0: not set
 	maxItems atomic.Int64
 	size     func(V) (bytes, items int)
 
@@ -103,7 +109,8 @@ func (c *twoGenerationCache[K, V]) put(k K, v V, outdated func(V) bool) {
 		c.bytes, c.items = c.bytes-bytes, c.items-items
 	}
 	bytes, items := c.size(v)
-	if c.bytes+bytes > c.maxBytes || c.items+items > int(c.maxItems.Load()) {
+	maxBytes := min(c.maxBytes, cmp.Or(int(c.share.Load()), c.maxBytes))
+	if c.bytes+bytes > maxBytes || c.items+items > int(c.maxItems.Load()) {
 		c.old, c.young, c.bytes, c.items = c.young, map[K]V{}, 0, 0
 	}
 	c.young[k] = v

@@ -141,6 +141,9 @@ func appendString(b []byte, s string) []byte {
 
 // answer sends a small value.
 func (r *request) answer(status int, v any) error {
+	if err := r.memory().reserveForEncoding(v); err != nil {
+		return err
+	}
 	t, err := core.EncodeJSON(v)
 	if err != nil {
 		return err

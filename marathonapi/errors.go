@@ -36,6 +36,7 @@ var statusOf = map[core.ErrorKind]int{
 	core.Unavailable:  http.StatusServiceUnavailable,
 	core.Unauthorized: http.StatusUnauthorized,
 	core.Forbidden:    http.StatusForbidden,
+	core.NoStorage:    http.StatusInsufficientStorage,
 	core.TooLarge:     http.StatusRequestEntityTooLarge,
 }
 
@@ -81,7 +82,9 @@ func (s *Server) onError(err error, c echo.Context) {
 		return
 	}
 	status, body := refusal(c.Request(), err)
-	if status >= http.StatusInternalServerError && status != http.StatusServiceUnavailable {
+	if status == http.StatusInsufficientStorage {
+		s.stats.to.Count("stadion.state.rejected.counter", 1)
+	} else if status >= http.StatusInternalServerError && status != http.StatusServiceUnavailable {
 		s.log.Error("request failed", zap.String("method", c.Request().Method),
 			zap.String("path", c.Request().URL.Path), zap.Error(err))
 	}

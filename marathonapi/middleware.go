@@ -16,7 +16,7 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	if s.cfg.MaxConcurrent > 0 {
 		chain = append(chain, s.limitConcurrency)
 	}
-	chain = append(chain, s.headers, s.limitBody)
+	chain = append(chain, s.headers, s.limitBody, s.limitMemory)
 	if !s.cfg.NoCompression {
 		chain = append(chain, middleware.GzipWithConfig(middleware.GzipConfig{
 			Level: 1, MinLength: compressionMinLength,

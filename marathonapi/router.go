@@ -199,7 +199,7 @@ func (s *Server) dispatch(c echo.Context) error {
 	if r.snap = s.loop.Snapshot(); r.snap == nil {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
 	}
-	s.caches.fit(r.snap)
+	s.caches.fit(r.snap, s.memoryLimit())
 	if err := s.handleTranslated(route, r); err != nil && !errors.Is(err, errAnswered) {
 		return err
 	}

@@ -2,6 +2,7 @@ package marathonapi
 
 import (
 	"context"
+	"math"
 	"net/http"
 	"regexp"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/status"
 	"stadion/offers"
 	"stadion/offers/inspect"
 )
@@ -95,10 +97,12 @@ type Deps struct {
 	Logging    Logging           // nil: /logging answers 501
 	Metrics    *metrics.Registry // of the process; nil: one of its own
 	// Engines are those of the present term; nil: there are none.
-	Engines  func() map[core.Engine]inspect.Engine
-	Standbys func(context.Context) []string // host:port of the other servers; nil: not known
-	Log      *zap.Logger
-	Now      func() time.Time
+	Engines     func() map[core.Engine]inspect.Engine
+	Standbys    func(context.Context) []string // host:port of the other servers; nil: not known
+	Etcd        func() status.Etcd             // nil: not known
+	MemoryLimit func() int                     // bytes that the process may use; nil: unlimited
+	Log         *zap.Logger
+	Now         func() time.Time
 }
 
 // Server is the HTTP API of one process. It serves as leader; a standby puts a Proxy in front of it.
@@ -127,6 +131,10 @@ type Server struct {
 
 	translatedSpecs     compat.Cache
 	removedRoutesLogged sync.Map // by error message; see unknownRoute
+
+	etcd                     func() status.Etcd
+	memoryLimit              func() int
+	uploadMemory, workMemory *memoryPool // see requestMemory
 }
 
 // New makes a server. It starts no goroutine of its own.
@@ -138,7 +146,16 @@ func New(cfg Config, deps Deps) *Server {
 	if s.stats.to == nil {
 		s.stats.to = metrics.New("")
 	}
+	if s.etcd = deps.Etcd; s.etcd == nil {
+		s.etcd = func() status.Etcd { return status.Etcd{} }
+	}
+	if s.memoryLimit = deps.MemoryLimit; s.memoryLimit == nil {
+		s.memoryLimit = func() int { return math.MaxInt }
+	}
+	s.uploadMemory = newMemoryPool(func() int { return s.memoryLimit() / uploadShare })
+	s.workMemory = newMemoryPool(func() int { return s.memoryLimit() / workShare })
 	s.setGauges()
+	s.setStorageGauges()
 	if s.log == nil {
 		s.log = zap.NewNop()
 	}

@@ -61,6 +61,11 @@ var statusRoutes = []Route{
 			return in.Diff(r.QueryParam("a"), r.QueryParam("b"))
 		}, "a", "b", "offset", "limit"),
 	{
+		Method: "GET", Pattern: "/v2/health", Produces: asJSON, Section: "18",
+		Summary: "whether the leader can store new work; 503 if not (extension)",
+		Answer:  schemaOf(reflect.TypeFor[status.Health](), true), Needs: needAny, handle: (*Server).health,
+	},
+	{
 		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed"}, Consumes: typeJSON,
 		Produces: asJSON, Section: "18", Summary: "one verb for any apps, pods and groups, as one deployment (extension)",
 		Body:   schemaOf(reflect.TypeFor[status.Change](), false),
@@ -141,7 +146,12 @@ func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error)
 		c.SafeMode = true
 		c.Problems = append(c.Problems, words.Sentence(mode.Describe(in.Now)))
 	}
+	storage := s.storage(r.snap)
+	c.Problems = append(c.Problems, storageProblems(storage)...)
 	if r.embeds("details") && r.actor.AllowedOnServer(auth.System) {
+		if c.Storage = &storage; r.mayView(core.Root) {
+			storage.Largest = largestUsage(r.snap)
+		}
 		c.Samples = s.samples.lastHour(r.snap, in.Now)
 		if s.standbys != nil {
 			c.Standbys = s.standbys(r.Request().Context())

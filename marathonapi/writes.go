@@ -94,9 +94,17 @@ func putSpec[T core.RunSpec](
 	return sent, res, err
 }
 
+// scoped makes a command count against the user's share of the state budget, if the user has one.
+func (r *request) scoped(cmd machine.Command) machine.Command {
+	if scope := r.actor.Scope(); scope != core.WholeTree {
+		return machine.Scoped{Command: cmd, Scope: scope}
+	}
+	return cmd
+}
+
 // submit hands a command to the loop and takes the snapshot that shows its effect.
 func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error) {
-	got, err := s.loop.Submit(r.Request().Context(), cmd)
+	got, err := s.loop.Submit(r.Request().Context(), r.scoped(cmd))
 	if err != nil {
 		return res, err
 	}
@@ -108,17 +116,21 @@ func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error
 	return res, nil
 }
 
-// body reads the whole request body and translates it to the form of the newest compatibility version. A body that
-// does not arrive is always reported as an error of the client.
+// body reads the whole request body, reserves the memory to decode it, and translates it to the form of the newest
+// compatibility version. A body that does not arrive is always reported as an error of the client.
 func (r *request) body() ([]byte, error) {
 	b, err := io.ReadAll(r.Request().Body)
+	if err == nil {
+		err = r.memory().reserveForDecoding(b)
+	}
 	var big *http.MaxBytesError
+	var noMemory *core.Error
 	switch {
 	case err == nil && r.translator != nil:
 		return r.translator.Body(b)
 	case err == nil:
 		return b, nil
-	case errors.As(err, &big):
+	case errors.As(err, &big), errors.As(err, &noMemory):
 		return nil, err
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return nil, errSlowBody

@@ -64,6 +64,10 @@ type Need struct {
 	Placed           []Placed       // known instances for constraints, before the version filter
 	InstancesOfFirst int            // instance count of the spec of Placed[0] (behaviour.md 5.5.2a); 0: use Spec's
 
+	// LaunchSpec, if set, returns the complete definition once an offer fits. Spec then only has to request the same
+	// resources and placement, and may be shared between instances with different IDs.
+	LaunchSpec func() core.RunSpec
+
 	Compiled *Compiled // of Spec; TryMatch fills it in where it is missing, so keep the Need
 	Counts   *Counts   // of Placed, kept up to date by the caller; nil: counted anew from Placed for every offer
 }
@@ -310,7 +314,10 @@ func (t *attempt) launch(f *filter, volumes []Resource) Match {
 	if !ok {
 		return Match{Reasons: reasonSet(1 << InsufficientPorts).list()}
 	}
-	*t.c.spent += t.c.size
+	if t.need.LaunchSpec != nil {
+		t.c = Compile(t.cfg, t.need.LaunchSpec())
+	}
+	*t.need.Compiled.spent += t.c.size
 	got := t.take(f)
 	m := Match{Incarnation: t.inst.Incarnation + 1}
 	portRes := portResources(t.left, ports)

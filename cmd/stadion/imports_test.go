@@ -63,7 +63,7 @@ var mayImport = map[string][]string{
 	"marathonapi/workflows": append([]string{"marathonapi/metronome"}, ofDialects...),
 	"cmd/stadion/pkitest":   {},
 	"cmd/stadion/server": {"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store",
-		"marathonapi/chronos", "marathonapi/workflows",
+		"marathonapi/chronos", "marathonapi/workflows", "marathonapi/status",
 		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 }
 

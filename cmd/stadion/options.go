@@ -66,6 +66,9 @@ func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
 		return o, err
 	}
 	o.Store.BackupLocation = f.text("backup_location")
+	if o.Budget, err = budgetOptions(f); err != nil {
+		return o, err
+	}
 	if o.Hostname, err = hostname(f); err != nil {
 		return o, err
 	}
@@ -153,6 +156,23 @@ func accessOptions(f *flagSet) (server.Access, error) {
 
 // authPlugins is the Java package of the interfaces that plugins implement to check users and their rights.
 const authPlugins = "mesosphere.marathon.plugin.auth."
+
+// budgetOptions reads the limits of the stored state and of the server's memory.
+func budgetOptions(f *flagSet) (server.Budget, error) {
+	b := server.Budget{State: f.int("state_budget_bytes"), UserPercent: f.int("state_budget_user_percent"),
+		EtcdQuota: f.int("etcd_quota_bytes"), Memory: f.int("memory_limit_bytes")}
+	if b.UserPercent < 1 || b.UserPercent > 100 {
+		return b, exitWith(exitFlag, "invalid value %d of --state_budget_user_percent: expected 1 to 100", b.UserPercent)
+	}
+	const smallest, largest = 1 << 20, 1 << 50
+	for _, name := range []string{"state_budget_bytes", "etcd_quota_bytes", "memory_limit_bytes"} {
+		if n := f.int(name); n != 0 && (n < smallest || n > largest) {
+			return b, exitWith(exitFlag, "invalid value %d of --%s: expected 0 or a number of bytes from %d to %d", n,
+				name, smallest, largest)
+		}
+	}
+	return b, nil
+}
 
 // storeOptions says where the state lies. Only endpoints may be missing.
 func storeOptions(f *flagSet) (server.Store, error) {

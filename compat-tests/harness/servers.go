@@ -78,9 +78,9 @@ const (
 // StartEtcd runs one etcd member on free ports in a directory of the test until the
 // test ends. It never dies but in order, so it need not wait for the disk (no fsync),
 // which may be slow for seconds where others use it as well.
-func StartEtcd(t testing.TB, ports *Ports) *Etcd {
+func StartEtcd(t testing.TB, ports *Ports, configure ...func(*embed.Config)) *Etcd {
 	t.Helper()
-	e := startEtcds(t, ports, 1)
+	e := startEtcds(t, ports, 1, configure...)
 	return &Etcd{Endpoint: e.Endpoints[0], Client: e.Client}
 }
 
@@ -90,7 +90,7 @@ func StartEtcds(t testing.TB, n int) *Etcds {
 	return startEtcds(t, NewPorts(t), n)
 }
 
-func startEtcds(t testing.TB, ports *Ports, n int) *Etcds {
+func startEtcds(t testing.TB, ports *Ports, n int, configure ...func(*embed.Config)) *Etcds {
 	t.Helper()
 	e := &Etcds{t: t, running: make([]*embed.Etcd, n)}
 	var initial []string
@@ -107,6 +107,9 @@ func startEtcds(t testing.TB, ports *Ports, n int) *Etcds {
 		}
 		cfg.LogLevel, cfg.UnsafeNoFsync = "error", true
 		cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
+		for _, change := range configure {
+			change(cfg)
+		}
 		initial = append(initial, cfg.Name+"="+peer.String())
 		e.members, e.Endpoints = append(e.members, cfg), append(e.Endpoints, client.String())
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
 // controlDeployment pauses, resumes or promotes a deployment (extension; state rides in the deployment's record).
@@ -11,6 +12,10 @@ func (m *Machine) controlDeployment(id uint64, c ControlDeployment) {
 	d, ok := m.st.Deployment(c.ID)
 	if !ok {
 		m.reply(id, nil, NoDeployment(c.ID))
+		return
+	}
+	if err := m.checkStore(m.scope, state.RowSize(d)); err != nil {
+		m.reply(id, nil, err)
 		return
 	}
 	n := *d

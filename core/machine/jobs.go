@@ -33,10 +33,11 @@ const (
 
 // jobWork is what Settle has to look at. It is derived from the rows when a term begins.
 type jobWork struct {
-	jobs   workQueue[core.JobKey]
-	runs   workQueue[core.PathID]
-	oldest timers // of each job the end of the first run that the bound over all jobs may take
-	clock  uint64 // logical; see core.JobState.Started
+	jobs       workQueue[core.JobKey]
+	runs       workQueue[core.PathID]
+	oldest     timers    // of each job the end of the first run that the bound over all jobs may take
+	unfinished []Request // deletions that continue in the next batch
+	clock      uint64    // logical; see core.JobState.Started
 }
 
 // workQueue holds each key once, first in, first out.
@@ -153,7 +154,7 @@ func (m *Machine) busy(e *state.JobEntry) string {
 	switch {
 	case e.Forbid && e.BlockingRun() != nil:
 		return core.SkipConcurrency
-	case len(e.Live) >= m.cfg.Jobs.MaxRuns:
+	case len(e.Live) >= m.cfg.Jobs.MaxRuns, !m.hasBudgetFor(e, acceptedPercent):
 		return core.SkipLimit
 	}
 	return ""

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -84,6 +85,42 @@ func conflict(format string, args ...any) error {
 	return &core.Error{Kind: core.Conflict, Message: fmt.Sprintf(format, args...)}
 }
 
+// errUnfinished is returned by a command that did a part of its work and has to be applied again in the next batch.
+var errUnfinished = errors.New("the command continues in the next batch")
+
+// applyJobCommand applies a command and replies to it, unless it has to continue in the next batch.
+func (m *Machine) applyJobCommand(r Request, c jobCommand) {
+	if result, err := c.apply(m); errors.Is(err, errUnfinished) {
+		m.jobs.unfinished = append(m.jobs.unfinished, r)
+	} else {
+		m.reply(r.ID, result, err)
+	}
+}
+
+// resumeJobCommands continues the commands that did not fit into earlier batches.
+func (m *Machine) resumeJobCommands() {
+	requests := m.jobs.unfinished
+	m.jobs.unfinished = nil
+	for _, r := range requests {
+		m.request(r)
+	}
+	if len(m.jobs.unfinished) > 0 {
+		m.budget.Continue()
+	}
+}
+
+// stopWorkflowRuns stops the runs of a workflow that is being deleted, and reports whether all have been stopped. Each
+// run can have a thousand elements, so it uses at most half a batch and one run.
+func (m *Machine) stopWorkflowRuns(e *state.JobEntry) bool {
+	for _, r := range e.Active() {
+		if m.st.Pending() > m.budget.MaxRows/2 {
+			return false
+		}
+		m.endRun(*r, core.StateStopped, "the job was deleted")
+	}
+	return true
+}
+
 func (edit EditJobs) apply(m *Machine) (any, error) {
 	ch, err := edit(&m.st.View, m.now)
 	if err != nil {
@@ -94,8 +131,15 @@ func (edit EditJobs) apply(m *Machine) (any, error) {
 			return nil, conflict("There are %d jobs already: delete some, or raise --max_jobs.", m.cfg.Jobs.MaxJobs)
 		}
 	}
+	if err := m.admitJobChange(ch); err != nil {
+		return nil, err
+	}
+	if ch.Remove != nil && ch.Remove.Workflow != nil && !m.stopWorkflowRuns(m.job(ch.Remove.Key)) {
+		return nil, errUnfinished
+	}
 	for _, j := range ch.Put {
 		m.putJob(*j, &ch)
+		m.chargeJobToUser(j.Key)
 	}
 	if ch.Remove != nil {
 		m.removeJob(ch.Remove.Key)
@@ -155,8 +199,13 @@ func (c StartRun) apply(m *Machine) (any, error) {
 	if len(e.Live) >= MaxRunsByHand {
 		return nil, conflict("The job has %d runs already: stop some, or wait for their end.", len(e.Live))
 	}
-	return m.startRun(c.Job, core.Run{Reason: core.ByUser, Arguments: c.Arguments, Scheduled: c.Scheduled,
-		Parameters: c.Parameters, IdempotencyKey: c.IdempotencyKey}), nil
+	r := core.Run{Job: c.Job, Reason: core.ByUser, Arguments: c.Arguments, Scheduled: c.Scheduled,
+		Parameters: c.Parameters, IdempotencyKey: c.IdempotencyKey}
+	if err := m.admitRows(state.RowSize(&r)); err != nil {
+		return nil, err
+	}
+	m.chargeJobToUser(c.Job)
+	return m.startRun(c.Job, r), nil
 }
 
 func (m *Machine) dropsRun(e *state.JobEntry) (why string) {
@@ -204,6 +253,13 @@ func (c ImportHistory) apply(m *Machine) (any, error) {
 	if e.State.Latest != "" || e.Workflow != nil {
 		return nil, conflict("The job has a history of its own: only one that has not run here takes another.")
 	}
+	size := 0
+	for _, r := range c.Runs {
+		size += state.RowSize(r)
+	}
+	if err := m.admitRows(size); err != nil {
+		return nil, err
+	}
 	for _, r := range e.History {
 		m.st.RemoveRun(r)
 	}
@@ -222,6 +278,11 @@ func (c ReportTask) apply(m *Machine) (any, error) {
 	}
 	if j, _ := m.st.TaskOf(found); j == nil {
 		return nil, ErrNoJob
+	}
+	if c.StatusCode == nil && c.Outputs == nil { // A progress report can be repeated; a result must not be lost.
+		if err := m.checkStore(m.scope, state.RowSize(found)); err != nil {
+			return nil, err
+		}
 	}
 	r := *found
 	r.Processed, r.Reported = r.Processed+c.Processed, cmp.Or(c.StatusCode, r.Reported)

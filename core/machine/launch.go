@@ -76,6 +76,8 @@ func (m planner) Now() core.Timestamp { return m.now }
 
 func (m planner) Spec(i *core.Instance) (core.RunSpec, bool) { return m.specFor(i) }
 
+func (m planner) LaunchSpec(i *core.Instance) core.RunSpec { return m.launchSpecOfRun(i) }
+
 func (m planner) Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation) {
 	ids = offers.ReservationIDs(m.isOwnReservation, o)
 	m.notOffered(o, ids)

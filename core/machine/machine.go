@@ -24,6 +24,10 @@ type Machine struct {
 	now    core.Timestamp // of the event in work
 	b      *Batch         // being filled
 	budget *state.Budget  // of the running Settle
+	scope  core.Scope     // of the user whose request is being handled
+
+	reclaim     reclaimer
+	writePeriod core.Timestamp // number of the current period of state.RecentWrites
 
 	timers         timers
 	dirty          btree.Set[core.PathID] // specs to look at in Settle
@@ -95,10 +99,13 @@ func (m *Machine) Pending() bool { return m.budget.Unfinished() }
 // Step applies one event. What follows from the new state is derived later, by Settle.
 func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	m.now, m.b = now, b
+	m.ageWrites()
 	switch e := ev.(type) {
 	case Begin:
 		m.begin(e)
 	case Tick:
+	case CapacityReport:
+		m.st.SetCapacity(state.Capacity(e))
 	case Request:
 		m.request(e)
 	case EngineEvent:
@@ -117,8 +124,10 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.now, m.b, m.created = now, b, 0
 	m.budget.Reset()
+	m.ageWrites()
 	m.runTimers()
 	m.settleSpecs()
+	m.resumeJobCommands()
 	m.settleJobs()
 	for _, c := range m.connections {
 		m.settleKills(c)
@@ -130,6 +139,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	}
 	m.settleWipes()
 	m.settleHistory()
+	m.reclaimHistory()
 	m.gauge()
 	b.Writes = append(b.Writes, m.st.Flush()...)
 }
@@ -245,6 +255,11 @@ func (m *Machine) resume(i *core.Instance) {
 // request dispatches a command.
 func (m *Machine) request(r Request) {
 	switch c := r.Command.(type) {
+	case Scoped:
+		m.scope = c.Scope
+		m.request(Request{ID: r.ID, Command: c.Command})
+		m.scope = core.WholeTree
+		m.watchUsage(c.Scope)
 	case UpdateTree:
 		m.updateTree(r.ID, c)
 	case ReportFailedChange:
@@ -270,8 +285,7 @@ func (m *Machine) request(r Request) {
 	case SetCompatVersion:
 		m.setCompatVersion(r.ID, c)
 	case jobCommand:
-		result, err := c.apply(m)
-		m.reply(r.ID, result, err)
+		m.applyJobCommand(r, c)
 	default:
 		panic(fmt.Sprintf("command of type %T", r.Command))
 	}

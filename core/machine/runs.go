@@ -123,11 +123,19 @@ func (m *Machine) settleReport(r *core.Run, t *core.JobTask) {
 	}
 }
 
-// runSpec is the definition of a run's instance, with what the server's flags add.
+// runSpec returns the definition of a run's instance without the run's environment.
 func (m *Machine) runSpec(i *core.Instance) *core.App {
-	a := m.st.AppOfRun(i)
+	a := m.st.RequirementsOfRun(i)
 	seconds := int(ms(m.cfg.Jobs.UnreachableMs).Seconds())
 	a.UnreachableStrategy = core.UnreachableStrategy{InactiveAfterSeconds: seconds, ExpungeAfterSeconds: seconds}
+	return a
+}
+
+// launchSpecOfRun returns the definition that a run's instance is launched with. The environment can be large, so it
+// is built only when an offer fits, and is not kept.
+func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
+	a := m.st.AppOfRun(i)
+	a.UnreachableStrategy = m.runSpec(i).UnreachableStrategy
 	if r, ok := m.st.LiveRun(i.Spec); ok && r.Element != nil && a.Env != nil {
 		task := i.ID.Task(core.AppContainer, r.Launches+1)
 		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL,

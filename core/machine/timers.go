@@ -37,6 +37,7 @@ const (
 	timerOrphan                                // key: instance id; its volumes are kept for nobody until then
 	timerJob                                   // key: job; its next instant
 	timerRun                                   // key: path of a run; a pause, a deadline or a time limit is over
+	timerReclaim                               // the next pass of reclaimHistory may start
 )
 
 type timer struct {
@@ -189,7 +190,7 @@ func (m *Machine) onTimer(t timer) {
 		m.jobs.runs.add(core.PathID(t.key))
 	case timerGC:
 		m.collectVersions()
-	case timerRevive, timerPublishStats:
+	case timerRevive, timerPublishStats, timerReclaim:
 		// Being due is all: Settle looks at offers and roles after every event.
 	}
 }

@@ -47,7 +47,10 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 		d.Settings = &core.Rollout{Revert: true}
 	}
 	conflicts := deployments.Conflicts(u.Steps, m.st.DeploymentOf)
-	if err := m.admit(ch, d, conflicts); err != nil {
+	if err = m.admit(ch, d, conflicts); err == nil {
+		err = m.admitTreeChange(ch, u, d)
+	}
+	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}

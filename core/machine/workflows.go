@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
 const (
@@ -54,11 +55,14 @@ func (c PauseRun) apply(m *Machine) (any, error) {
 	if r.Ended != 0 {
 		return nil, conflict("The run has ended.")
 	}
-	state := core.StateRunning
-	if r.Paused = c.Paused; r.Paused {
-		state = core.StatePaused
+	if err := m.checkStore(m.scope, state.RowSize(&r)); err != nil {
+		return nil, err
 	}
-	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(state)})
+	now := core.StateRunning
+	if r.Paused = c.Paused; r.Paused {
+		now = core.StatePaused
+	}
+	m.publishRun(core.WorkflowUpdated, &r, core.JobEvent{State: string(now)})
 	return m.putRun(r), nil
 }
 
@@ -74,6 +78,11 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 	case len(m.job(c.Job).Live) >= MaxRunsByHand:
 		return nil, conflict("The workflow has %d runs already: stop some, or wait for their end.", MaxRunsByHand)
 	}
+	d := demand{growth: state.LiveRunSize, written: state.RowSize(&r), percent: requestPercent}
+	if err := m.admitDemand(d); err != nil {
+		return nil, err
+	}
+	m.chargeJobToUser(c.Job)
 	anew := map[string]bool{}
 	for _, id := range c.From {
 		if anew[id] = true; w.Step(id) == nil {
@@ -198,6 +207,10 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 	if s.State = m.triggered(r, step); s.State != core.StateRunning {
 		return
 	}
+	if !m.mayExpand(r, s) {
+		s.State = core.StateWaiting
+		return
+	}
 	// Before the condition, which must be paid for only once.
 	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.st.Step(r, source).Done() {
 		s.State = core.StateWaiting
@@ -272,7 +285,7 @@ func (m *Machine) operand(w *core.Workflow, r *core.Run, reference string, s *co
 func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun,
 	free int) (started int) {
 	list, _ := m.st.Resolve(w, r, step.ForEach)
-	for ; s.Next < s.Total && started < free; s.Next++ {
+	for ; s.Next < s.Total && started < free && m.mayExpand(r, s); s.Next++ {
 		if m.budget.Spend(1); !m.budget.HasRoom() {
 			m.jobs.runs.add(r.Path())
 			break

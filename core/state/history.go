@@ -131,7 +131,7 @@ func (s *State) setEndedDeployment(d *core.EndedDeployment) {
 	for _, c := range d.Specs {
 		s.ended.changes.Set(changeKey(c.ID, d), d)
 		if c.To == 0 {
-			s.use(c.ID, c.From, 1)
+			s.useInHistory(versionRef{c.ID, c.From}, 1)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func (s *State) dropEndedDeployment(d *core.EndedDeployment) {
 	for _, c := range d.Specs {
 		s.ended.changes.Delete(changeKey(c.ID, d))
 		if c.To == 0 {
-			s.use(c.ID, c.From, -1)
+			s.useInHistory(versionRef{c.ID, c.From}, -1)
 		}
 	}
 	s.record(TableEndedDeployment, EndedDeploymentKey(d), nil)

@@ -142,6 +142,7 @@ func (s *State) recount(spec core.PathID, minus, plus Counts) {
 	c.Ending += plus.Ending - minus.Ending
 	if spec.IsRun() {
 		s.jobs.totals.Waiting += plus.Waiting - minus.Waiting
+		s.countWaitingElements(spec, (minus.Instances-minus.Waiting)-(plus.Instances-plus.Waiting))
 	} else {
 		s.staged += plus.Staged - minus.Staged
 		s.running += plus.Running - minus.Running

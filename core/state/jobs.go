@@ -91,6 +91,17 @@ func (e *JobEntry) BlockingRun() *core.Run {
 // childKey returns a key of the index of children. The separator is a character that no job name contains.
 func childKey(parent, child core.JobKey) string { return string(parent + "\n" + child) }
 
+// JobsAt iterates over the jobs with a path, as core.JobKey.Path returns it.
+func (v *View) JobsAt(path core.PathID) iter.Seq[*JobEntry] {
+	return func(yield func(*JobEntry) bool) {
+		for key := range values(&v.jobs.named, string(path)+" ") {
+			if e, ok := v.Job(key); ok && !yield(e) {
+				return
+			}
+		}
+	}
+}
+
 // Children are the jobs that depend on one, in order of their keys.
 func (v *View) Children(parent core.JobKey) []core.JobKey {
 	return slices.Collect(values(&v.jobs.children, childKey(parent, "")))

@@ -163,10 +163,26 @@ func (s *State) countRun(r *core.Run, by int) {
 	} else if r.Live() {
 		s.jobs.live.Delete(r.Path())
 	}
+	if r.Live() && r.Element != nil {
+		s.countWaitingElements(r.Path(), by)
+	}
 	if r.Ended != 0 {
 		s.jobs.totals.History += by * weight(r)
 	} else if r.Element == nil {
 		s.jobs.totals.Active += by
+	}
+}
+
+// WaitingElements returns how many elements of all runs of a workflow are live and have no task.
+func (s *State) WaitingElements(workflow core.JobKey) int { return s.waitingElements[workflow.Path()] }
+
+// countWaitingElements adjusts WaitingElements for the element at a path. It ignores the paths of other runs.
+func (s *State) countWaitingElements(element core.PathID, by int) {
+	if run := element.Parent().Parent(); by != 0 && run.IsRun() {
+		workflow := core.JobsRoot + run.Parent()
+		if s.waitingElements[workflow] += by; s.waitingElements[workflow] == 0 {
+			delete(s.waitingElements, workflow)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,19 +46,45 @@ func (v *View) TaskOfStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep
 	return v.Step(r, w.FirstWith(step.Job)).Task
 }
 
-// AppOfRun is the definition of a run's instance. It is derived for each caller, who may change its Env, and never
-// stored. Of a run that is gone it is empty.
+// SharedTaskOf is like TaskOf, but ignores the retry policy and timeout of a step. It returns the same pointer for all
+// runs or elements that launch the same stored task.
+func (v *View) SharedTaskOf(r *core.Run) *core.JobTask {
+	j, t := v.TaskOf(r)
+	if t == nil || r.Element == nil {
+		return t
+	}
+	e, _ := v.Job(r.Job)
+	parent, _ := e.Run(r.Element.Run)
+	return v.TaskOfStep(j.Workflow, parent, j.Workflow.Step(r.Element.Step))
+}
+
+// RequirementsOfRun returns the definition of a run's instance without the run's own variables and arguments, which
+// can be large. It is sufficient for everything except the launch. For a run that is gone it has only an ID.
+func (v *View) RequirementsOfRun(i *core.Instance) *core.App {
+	if r, ok := v.LiveRun(i.Spec); ok {
+		if _, t := v.TaskOf(r); t != nil {
+			a := t.App(i.Spec)
+			a.Version, a.Role = i.Version, i.Role
+			return a
+		}
+	}
+	return &core.App{ID: i.Spec}
+}
+
+// AppOfRun returns the complete definition that a run's instance is launched with. The caller may change its Env, which
+// is nil for a run that is gone.
 func (v *View) AppOfRun(i *core.Instance) *core.App {
+	a := v.RequirementsOfRun(i)
 	r, ok := v.LiveRun(i.Spec)
 	if !ok {
-		return &core.App{ID: i.Spec}
+		return a
 	}
 	j, t := v.TaskOf(r)
 	if t == nil {
-		return &core.App{ID: i.Spec}
+		return a
 	}
-	a := t.App(i.Spec)
-	a.Version, a.Role = i.Version, i.Role
+	a.Env = map[string]core.EnvValue{}
+	maps.Copy(a.Env, t.Env)
 	set := func(name, value string) { a.Env[name] = core.EnvValue{Value: value} }
 	due := cmp.Or(r.Scheduled, r.Created)
 	set("STADION_JOB_ID", r.Job.Name())

@@ -38,6 +38,8 @@ type View struct {
 	portsFrom   int                              // from here on
 	portsTo     int                              // up to here, excluded, every service port is used
 	revisions   btree.Map[core.PathID, uint64]
+	usage       btree.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
+	capacity    Capacity
 	ended       history
 	jobs        jobTables
 	rootStamp   core.Timestamp
@@ -73,6 +75,10 @@ type State struct {
 
 	runningOn map[core.Engine]int // see RunningOn
 
+	accounting
+	historyUses     map[versionRef]int  // the part of uses that comes from roots and ended deployments
+	waitingElements map[core.PathID]int // by the path of the workflow; see WaitingElements
+
 	removedRuns btree.Set[string]           // see SweepRun
 	strayRuns   map[core.JobKey][]*core.Run // see finishJobs
 }
@@ -80,7 +86,10 @@ type State struct {
 // New returns an empty state: a root group and nothing else.
 func New() *State {
 	s := &State{dirty: make(map[rowKey]int), created: make(map[rowKey]bool), changed: make(map[core.PathID]struct{}),
-		uses: make(map[versionRef]int), runningOn: make(map[core.Engine]int)}
+		uses: make(map[versionRef]int), historyUses: make(map[versionRef]int),
+		waitingElements: make(map[core.PathID]int), runningOn: make(map[core.Engine]int)}
+	s.charges = make(map[rowKey]charge)
+	s.StartWritePeriod()
 	s.groups.Set(core.Root, &core.Group{ID: core.Root})
 	return s
 }
@@ -102,6 +111,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.rootStamp, v.gauges = s.rootStamp, s.gauges
 	v.safeModes, v.massLosses, v.drains = s.safeModes, *s.massLosses.Copy(), *s.drains.Copy()
 	v.jobs = s.jobs.copy()
+	v.usage, v.capacity = *s.usage.Copy(), s.capacity
 	v.compat = s.compat
 	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
 	return n
@@ -437,10 +447,11 @@ func (v *View) Gauges() Gauges { return v.gauges }
 
 func delayKey(ref core.ConfigRef) string { return versionKey(ref.Spec, ref.ConfigChange) }
 
-// SpecOf is the definition an instance runs or will run: its own version, else the newest known (D-45).
+// SpecOf returns the definition that an instance runs or will run: its own version, else the newest known one. For a
+// run it returns RequirementsOfRun.
 func (v *View) SpecOf(i *core.Instance) (core.RunSpec, bool) {
 	if i.Spec.IsRun() {
-		return v.AppOfRun(i), true
+		return v.RequirementsOfRun(i), true
 	}
 	now, known := v.Spec(i.Spec)
 	if known && now.SpecVersion() == i.Version {

@@ -81,6 +81,7 @@ func (t schema[V]) loadRow(s *State, w Write) error {
 		return fmt.Errorf("table %s: value of type %T", w.Table, w.Value)
 	}
 	t.load(s, w.Key, v)
+	s.account(rowKey{w.Table, w.Key}, v)
 	return nil
 }
 

@@ -24,12 +24,14 @@ type rowKey struct {
 // size.
 const keptDirty = 4096
 
-// record notes a changed durable row; the last change of a row in a batch wins.
+// record adds a changed durable row to the journal and updates the usage. The last change of a row in a batch wins.
 func (s *State) record(t Table, key string, value any) {
 	k := rowKey{t, key}
+	owner, size := s.account(k, value)
 	n, ok := s.dirty[k]
 	switch {
 	case !ok:
+		s.addWritten(owner, size)
 		s.dirty[k] = len(s.order)
 		s.order = append(s.order, Write{t, key, value})
 	case value == nil && s.created[k]:
@@ -108,6 +110,9 @@ func (s *State) Finish() (broken []core.PathID) {
 			s.specs.Delete(id)
 		}
 	}
+	for spec := range values(&s.specs, "") {
+		s.accountInstances(spec.SpecID(), spec)
+	}
 	for spec := range values(&s.versions, "") {
 		s.garbage.Insert(spec.SpecID())
 	}
@@ -127,16 +132,16 @@ func (s *State) SetRoot(r *core.RootVersion) {
 }
 
 func (s *State) setRoot(r *core.RootVersion) {
-	s.useAll(refsOfChanges(r.Specs), 1)
+	s.useInRoot(r, 1)
 	if old, had := s.roots.Set(r.Version, r); had {
-		s.useAll(refsOfChanges(old.Specs), -1)
+		s.useInRoot(old, -1)
 	}
 }
 
 // DropRoot forgets an old root version.
 func (s *State) DropRoot(v core.Timestamp) {
 	if old, had := s.roots.Delete(v); had {
-		s.useAll(refsOfChanges(old.Specs), -1)
+		s.useInRoot(old, -1)
 	}
 	s.record(TableRoot, v.String(), nil)
 }
@@ -149,6 +154,7 @@ func (s *State) PutSpec(r core.RunSpec) {
 	// first: a port that stays in use must not look free, or its next holder is searched for among all
 	s.countPorts(r, 1)
 	s.countPorts(old, -1)
+	s.accountInstances(r.SpecID(), r)
 	s.record(TableSpec, string(r.SpecID()), r.SpecVersion())
 }
 
@@ -206,6 +212,7 @@ func (s *State) RemoveSpec(id core.PathID) {
 		s.markChanged(id)
 		s.garbage.Insert(id)
 		s.countPorts(old, -1)
+		s.accountInstances(id, nil)
 		s.record(TableSpec, string(id), nil)
 	}
 }

@@ -158,3 +158,6 @@ var violations = strings.NewReplacer("error.expected.jsarray", "must be a list",
 
 // Violation is what the API says of a field, with words for Marathon's keys.
 func Violation(text string) string { return violations.Replace(text) }
+
+// Bytes formats a number of bytes like Size.
+func Bytes(n int) string { return Size(float64(n) / (1 << 20)) }

@@ -152,6 +152,21 @@ func (a *Actor) Home() core.PathID {
 	return core.Root
 }
 
+// Scope returns the part of the tree in which the actor may create or update apps, pods and jobs. It returns
+// core.WholeTree for an actor who may do so everywhere, or nowhere.
+func (a *Actor) Scope() core.Scope {
+	if !a.Restricted() {
+		return core.WholeTree
+	}
+	var paths []core.PathID
+	for _, r := range a.rules {
+		if r.rights&(Create|Update) != 0 {
+			paths = append(paths, r.below)
+		}
+	}
+	return core.NewScope(paths)
+}
+
 // HasAny reports whether the actor has any right at all.
 func (a *Actor) HasAny() bool { return !a.Restricted() || len(a.rules) > 0 }
 

@@ -47,6 +47,8 @@ type Call struct {
 	Dry         bool
 	Definitions *definitions.Config
 	Body        func() ([]byte, error)
+	// Reserve waits until there is memory to encode a response.
+	Reserve func(response any) error
 	// Submit waits until the result of a command is durable; from then on View shows it.
 	Submit func(machine.Command) (any, error)
 }
@@ -77,8 +79,11 @@ func (c *Call) Page(limit, most int) (jobs.Page, error) {
 	return p, nil
 }
 
-// JSON answers with a value on one line.
+// JSON responds with a value encoded on one line.
 func (c *Call) JSON(status int, v any) error {
+	if err := c.Reserve(v); err != nil {
+		return err
+	}
 	text, err := core.EncodeJSON(v)
 	if err != nil {
 		return err

@@ -96,7 +96,7 @@ func (r *Reader) offers(i *core.Instance) *explain.Explanation {
 		r.explained = map[*core.Instance]*explain.Explanation{}
 	}
 	if r.explained[i] == nil && len(r.explained) < maxExplained {
-		r.explained[i] = explain.Explain(r.View, r.Offers, r.View.AppOfRun(i), r.Now, r.Sees)
+		r.explained[i] = explain.Explain(r.View, r.Offers, r.View.RequirementsOfRun(i), r.Now, r.Sees)
 		r.explained[i].Answer = nil // it speaks of serving, and advises what only apps can do
 	}
 	return r.explained[i]
@@ -108,6 +108,9 @@ func (r *Reader) stepWaitsFor(w *core.Workflow, run *core.Run, s *core.StepRun) 
 		return ""
 	case run.Paused:
 		return "the run is paused"
+	case s.State == core.StateRunning && underway(r.View, w, run) < w.Parallelism:
+		return fmt.Sprintf("%d elements wait until other runs of the workflow have launched theirs, or until the "+
+			"state budget has room", s.Total-s.Next)
 	case s.State == core.StateRunning:
 		return fmt.Sprintf("%d elements wait for their turn: the parallelism is %d", s.Total-s.Next, w.Parallelism)
 	}
@@ -118,5 +121,16 @@ func (r *Reader) stepWaitsFor(w *core.Workflow, run *core.Run, s *core.StepRun) 
 			open = append(open, other.ID)
 		}
 	}
+	if len(open) == 0 {
+		return "it waits until the state budget has room"
+	}
 	return "it waits for the end of " + strings.Join(open, ", ")
+}
+
+// underway counts the elements of a run that have been created and have not ended.
+func underway(v *state.View, w *core.Workflow, run *core.Run) (n int) {
+	for _, step := range w.Steps {
+		n += v.Step(run, step.ID).Underway()
+	}
+	return n
 }

@@ -37,6 +37,8 @@ type rig struct {
 	killed   []core.TaskID
 	events   []core.Event
 	writes   int
+
+	largestBatch int // in rows
 }
 
 func newRig(t testing.TB, settings ...func(*machine.JobConfig)) *rig {
@@ -81,6 +83,7 @@ func (r *rig) step(ev machine.Input) (replies []machine.Reply) {
 		r.check(r.store.Commit(context.Background(), r.store.Seq()+1, b.Writes))
 		replies, r.events = append(replies, b.Replies...), append(r.events, b.Events...)
 		r.writes += len(b.Writes)
+		r.largestBatch = max(r.largestBatch, len(b.Writes))
 		for c := range b.AllCalls() {
 			switch c := c.(type) {
 			case offers.Kill:

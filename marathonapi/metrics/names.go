@@ -134,6 +134,13 @@ var table = []Metric{
 	{"stadion.store.rows.counter", CounterKind, "rows that etcd has taken"},
 	{"stadion.store.commit-time.counter.microseconds", CounterKind, "time that commits to etcd have taken"},
 	{"stadion.store.unavailable.gauge", GaugeKind, "1 while etcd takes no writes"},
+	{"stadion.store.used.gauge.bytes", GaugeKind, "space in use in etcd, including history that is not compacted"},
+	{"stadion.store.file.gauge.bytes", GaugeKind, "size of etcd's database file, which its quota limits"},
+	{"stadion.store.quota.gauge.bytes", GaugeKind, "etcd's quota; 0 while it is unknown"},
+	{"stadion.store.full.gauge", GaugeKind, "1 while etcd's NOSPACE alarm is raised"},
+	{"stadion.state.size.gauge.bytes", GaugeKind, "size of all apps, pods, jobs and their history"},
+	{"stadion.state.budget.gauge.bytes", GaugeKind, "size of the state from which new work is rejected"},
+	{"stadion.state.rejected.counter", CounterKind, "requests rejected because the state budget was exhausted"},
 	{"stadion.files.refused.gauge", GaugeKind,
 		"files of users, rights and certificates whose new contents cannot be used, so that the old ones stay in force"},
 }

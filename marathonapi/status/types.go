@@ -5,6 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/explain"
+	"stadion/core/state"
 )
 
 // Kind is what an id stands for.
@@ -193,6 +194,32 @@ type Cluster struct {
 	Deployments int            `json:"deployments"`
 	Standbys    []string       `json:"standbys,omitempty"` // with embed=details
 	Samples     []Sample       `json:"samples,omitempty"`  // the same, for those who may see metrics
+	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
+}
+
+// Health is the response of GET /v2/health.
+type Health struct {
+	Healthy  bool     `json:"healthy"`
+	Problems []string `json:"problems,omitempty"` // sentences that name a problem and its remedy
+	Storage  Storage  `json:"storage"`
+}
+
+// Storage is the usage of the state budget and of etcd. A limit of 0 is not known yet.
+type Storage struct {
+	StateBytes      int               `json:"stateBytes"`
+	BudgetBytes     int               `json:"budgetBytes"`
+	UserBudgetBytes int               `json:"userBudgetBytes"`
+	Largest         []state.PathUsage `json:"largest,omitempty"` // only in Cluster
+	Etcd            Etcd              `json:"etcd"`
+}
+
+// Etcd is the disk usage of etcd and whether it accepts writes.
+type Etcd struct {
+	UsedBytes  int    `json:"usedBytes"` // including history that has not been compacted
+	FileBytes  int    `json:"fileBytes"` // of the database file, which the quota limits
+	QuotaBytes int    `json:"quotaBytes"`
+	Full       bool   `json:"full"`                 // the NOSPACE alarm is raised
+	WriteError string `json:"writeError,omitempty"` // of the last commit, if it failed
 }
 
 // Engine is one that runs tasks.

@@ -57,12 +57,10 @@ func (q *Queue) candidate(d *pendingSpec, role string, s *heldOffer, skip []core
 func (q *Queue) need(d *pendingSpec, i *core.Instance) (*offers.Need, bool) {
 	n, ok := d.needs[i.Version]
 	if !ok {
-		spec, known := q.planner.Spec(i)
-		if !known {
+		if n, ok = q.newNeed(d, i); !ok {
 			return nil, false
 		}
-		n = &offers.Need{Spec: spec, EnforceRole: q.enforces(i.Spec)}
-		n.Compiled = offers.Compile(&q.cfg.Offers, spec)
+		spec := n.Spec
 		q.budget.Spend(n.Compiled.Spent())
 		d.needs[i.Version] = n
 		d.strategy, d.scoredUpTo = q.strategy(d.spec), 0

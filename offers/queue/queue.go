@@ -27,6 +27,8 @@ type Planner interface {
 	Now() core.Timestamp
 	// Spec is the definition that an instance is to run.
 	Spec(i *core.Instance) (core.RunSpec, bool)
+	// LaunchSpec returns the definition of a run's instance including its environment, which Spec omits.
+	LaunchSpec(i *core.Instance) core.RunSpec
 	// Reservations lists the ids of our reservations in an offer, and the operations that free unwanted ones. It is
 	// called once for each offer.
 	Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation)
@@ -69,6 +71,7 @@ type Queue struct {
 	dirty        bool           // some statistics are to be published
 	publishAt    core.Timestamp // when that may happen again
 
+	templates  map[templateKey]*runTemplate
 	penalties  map[penaltyKey]*agentPenalty
 	lastOffers btree.Map[string, *offers.Offer] // by role and agent; see recordAgent
 	agents     map[string]knownAgent            // by agent ID; see rememberAgent
@@ -77,7 +80,8 @@ type Queue struct {
 // New makes an empty queue; Follow fills it. Of the state it writes only statistics and penalties.
 func New(cfg Config, st *state.State, budget *state.Budget, rnd *rand.Rand, p Planner) *Queue {
 	return &Queue{cfg: cfg, st: st, budget: budget, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
-		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent)}
+		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent),
+		templates: make(map[templateKey]*runTemplate)}
 }
 
 // Size counts what a queue holds.
@@ -109,6 +113,7 @@ type pendingSpec struct {
 	class      *schedulingClass // nil: unclassed, or not known yet
 	first      *core.Instance   // while classified and with a class: the one that is launched next
 	firstNeed  *offers.Need
+	template   *runTemplate                      // of a run; nil for apps and pods
 	strategy   string                            // offers.Strategy of its present definition
 	scoredUpTo uint64                            // with a strategy: no offer up to this one fits
 	needs      map[core.Timestamp]*offers.Need   // by spec version; Instance is set per attempt
@@ -168,6 +173,7 @@ func (q *Queue) Follow(old, i *core.Instance) {
 func (q *Queue) remove(d *pendingSpec) {
 	q.waiting.Delete(d.spec)
 	d.removed = true
+	q.releaseTemplate(d)
 	q.delay(d)
 	if d.spec.IsRun() { // nobody can ask for them any more
 		q.DropStats(d.spec)

@@ -283,8 +283,27 @@ func (c *call) showCluster([]string) error {
 	for _, e := range c.cluster.Engines {
 		facts = append(facts, status.Fact{Name: e.Name, Text: e.URL})
 	}
+	facts = append(facts, storageFacts(c.cluster.Storage)...)
 	c.out.table(factTable(slices.DeleteFunc(facts, func(f status.Fact) bool { return f.Text == "" })))
 	return nil
+}
+
+// storageFacts describes the usage of the state budget and of etcd, as far as the server reported it.
+func storageFacts(s *status.Storage) (facts []status.Fact) {
+	if s == nil || s.BudgetBytes == 0 {
+		return nil
+	}
+	var largest []string
+	for _, u := range s.Largest {
+		largest = append(largest, fmt.Sprintf("%s %s", u.Path, words.Bytes(u.Bytes)))
+	}
+	facts = []status.Fact{{Name: "state", Text: words.Bytes(s.StateBytes) + " of " + words.Bytes(s.BudgetBytes)},
+		{Name: "largest", Text: strings.Join(largest, ", ")}}
+	if e := s.Etcd; e.QuotaBytes > 0 {
+		facts = append(facts, status.Fact{Name: "etcd", Text: fmt.Sprintf("%s of %s in use, database file %s",
+			words.Bytes(e.UsedBytes), words.Bytes(e.QuotaBytes), words.Bytes(e.FileBytes))})
+	}
+	return facts
 }
 
 // open prints the address in any case: there may be no browser where the command runs.

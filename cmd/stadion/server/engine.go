@@ -123,7 +123,8 @@ func (t *term) withoutRoom(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 		snap, now := t.loop.Snapshot(), core.At(time.Now())
 		for r := range snap.LiveRunsBelow(core.Root) {
 			if i := snap.InstanceOfRun(r); i != nil && i.Scheduled() && now.Sub(i.QueuedAt) >= noRoomAfter {
-				if a := snap.AppOfRun(i); offers.Compile(&t.o.Machine.Offers, a).RunsOn(engine, i) && !yield(a, 1) {
+				a := snap.RequirementsOfRun(i)
+				if offers.Compile(&t.o.Machine.Offers, a).RunsOn(engine, i) && !yield(a, 1) {
 					return
 				}
 			}

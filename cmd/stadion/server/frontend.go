@@ -23,6 +23,7 @@ type frontend struct {
 	metrics  *metrics.Registry
 	log      *zap.Logger
 
+	memoryLimit  func() int   // in bytes
 	refusedFiles atomic.Int64 // whose new contents cannot be used
 }
 
@@ -31,13 +32,14 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 	f.notifier = chronos.NewNotifier(o.Notifications, func(err error) {
 		o.Log.Warn("a notification is given up", zap.Error(err))
 	})
+	f.memoryLimit = newMemoryLimit(o.Budget.Memory)
 	f.current = newCurrentTerm(identity, e, f.metrics)
 	f.metrics.Gauge("debug.root-group.updates.active.gauge",
 		func() float64 { return float64(f.current.submits.Load()) })
 	f.metrics.Gauge("stadion.files.refused.gauge", func() float64 { return float64(f.refusedFiles.Load()) })
 	o.API.HostPort, o.API.Scheme, o.API.Secret = identity, l.scheme, o.Access.AuditMask
 	f.api = marathonapi.New(o.API, marathonapi.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
-		Engines: f.current.engines,
+		Engines: f.current.engines, Etcd: f.current.etcdStatus, MemoryLimit: f.memoryLimit,
 		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics})
 	// Streams are judged when they begin: those of users who may have lost their rights begin anew.
 	a.users.after = func() { f.api.CutStreams("the users have changed") }

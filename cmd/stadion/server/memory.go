@@ -59,14 +59,18 @@ func isIdle(before, now memory) bool {
 		now.unused > now.held/minUnusedShare
 }
 
-// manageMemory samples the memory until ctx ends. It follows the size of the heap with gcPercent, unless the operator
-// has set GOGC, and returns unused memory after two idle intervals in a row.
-func manageMemory(ctx context.Context) {
+// manageMemory tunes the garbage collector until ctx ends. It derives GOGC from the size of the heap and GOMEMLIMIT
+// from the memory limit, unless the operator has set them, and returns unused memory after two idle intervals in a row.
+func manageMemory(ctx context.Context, memoryLimit func() int) {
 	tick := time.NewTicker(memoryInterval)
 	defer tick.Stop()
 	var released time.Time
-	last, wasIdle, percent := sampleMemory(), false, 0
+	last, wasIdle, percent, limit := sampleMemory(), false, 0, 0
 	for {
+		if want := memoryLimit(); want != limit && os.Getenv("GOMEMLIMIT") == "" {
+			limit = want
+			debug.SetMemoryLimit(int64(limit) * softLimitPercent / 100)
+		}
 		if want := gcPercent(last.live); want != percent && os.Getenv("GOGC") == "" { // setting it stops the world
 			percent = want
 			debug.SetGCPercent(percent)

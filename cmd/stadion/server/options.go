@@ -21,6 +21,7 @@ type Options struct {
 	LogLevel zap.AtomicLevel // of Log; POST /logging changes it
 
 	Store         Store
+	Budget        Budget
 	Access        Access
 	Metrics       Metrics
 	Machine       machine.Config

@@ -51,7 +51,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	var watch sync.WaitGroup
 	watch.Go(func() { election.Observe(watching) })
-	watch.Go(func() { manageMemory(watching) })
+	watch.Go(func() { manageMemory(watching, front.memoryLimit) })
 	watch.Go(func() { front.notifier.Run(watching) })
 	watch.Go(func() {
 		watchFiles(watching, append(l.files, access.users, access.rights), o.Log, front.refusedFiles.Store)

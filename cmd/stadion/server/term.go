@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -47,6 +48,7 @@ type term struct {
 	took      *phaseTimes
 	outage    int // seconds for which the store has taken no writes
 	fresh     freshness
+	space     atomic.Pointer[store.Space] // as last read by watchCapacity
 
 	compacted time.Time // when etcd was compacted last
 }
@@ -63,6 +65,7 @@ func (t *term) run(ctx context.Context) error {
 	<-t.loop.Ready()
 	st := t.loop.Snapshot()
 	t.drivers.start(st, t.o.Machine.MesosRole)
+	go t.watchCapacity(leading)
 	go t.fresh.follow(leading, t.lease)
 	go logWaiting(leading, t.loop, t.o.Machine.Offers, t.log)
 	t.front.startLeading(t)

@@ -1,0 +1,91 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core/machine"
+	"stadion/core/store"
+	"stadion/marathonapi/status"
+)
+
+const (
+	spaceInterval = time.Second // between two requests for etcd's disk usage, and the timeout of each
+	// The default state budget is the smaller of these parts (1/n) of the memory limit and of etcd's quota. The rest of
+	// the quota is for history that has not been compacted yet.
+	stateMemoryShare = 8
+	stateQuotaShare  = 3
+	reportedSteps    = 256 // between an empty and a full etcd
+)
+
+// Budget holds the limits of the stored state and of the server's memory. Sizes are bytes, and 0 selects the default.
+type Budget struct {
+	State       int // default: derived from Memory and EtcdQuota
+	UserPercent int // share of State for one user who may change only a part of the tree
+	EtcdQuota   int // default: as reported by etcd
+	Memory      int // default: detected; see newMemoryLimit
+}
+
+// capacity returns the limits for the scheduler, given the memory limit and etcd's disk usage.
+func (b Budget) capacity(memory int, space store.Space) machine.CapacityReport {
+	budget := memory / stateMemoryShare
+	if space.Quota > 0 {
+		budget = min(budget, space.Quota/stateQuotaShare)
+	}
+	budget = cmp.Or(b.State, budget)
+	c := machine.CapacityReport{Budget: budget, UserBudget: budget * b.UserPercent / 100, StoreQuota: space.Quota}
+	// Each report starts a batch, which changes the ETag of all lists, so small changes are not reported.
+	c.StoreUsed = space.Used - space.Used%max(space.Quota/reportedSteps, 1)
+	if space.Full {
+		c.StoreUsed = max(space.Used, space.Quota)
+	}
+	return c
+}
+
+// watchCapacity reports etcd's disk usage and the limits that follow from it to the scheduler until ctx ends.
+func (t *term) watchCapacity(ctx context.Context) {
+	tick := time.NewTicker(spaceInterval)
+	defer tick.Stop()
+	var reported machine.CapacityReport
+	// If etcd never answers, the quota stays unknown. Assuming a small one would drop history without need.
+	space, failing := store.Space{Quota: t.o.Budget.EtcdQuota}, false
+	for {
+		attempt, cancel := context.WithTimeout(ctx, spaceInterval)
+		current, err := store.ReadSpace(attempt, t.client)
+		cancel()
+		if err == nil {
+			space, space.Quota = current, cmp.Or(t.o.Budget.EtcdQuota, current.Quota, store.DefaultQuota)
+		} else if !failing && ctx.Err() == nil {
+			t.log.Warn("cannot read etcd's disk usage; using the last known values", zap.Error(err))
+		}
+		failing = err != nil
+		t.space.Store(new(space))
+		if c := t.o.Budget.capacity(t.front.memoryLimit(), space); c != reported && t.loop.Post(c) {
+			reported = c
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// etcdStatus returns what the current term knows about etcd. It is zero on a standby.
+func (c *currentTerm) etcdStatus() (e status.Etcd) {
+	t := c.term.Load()
+	if t == nil {
+		return e
+	}
+	if s := t.space.Load(); s != nil {
+		e = status.Etcd{UsedBytes: s.Used, FileBytes: s.File, QuotaBytes: s.Quota, Full: s.Full}
+	}
+	if err := t.loop.StoreError(); err != nil {
+		e.WriteError, e.Full = err.Error(), e.Full || errors.Is(err, store.ErrNoSpace)
+	}
+	return e
+}

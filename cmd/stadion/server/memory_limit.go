@@ -1,0 +1,65 @@
+package server
+
+import (
+	"io/fs"
+	"math"
+	"os"
+	"path"
+	"runtime/debug"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+const (
+	// noMemoryLimit stands for an unknown limit. It is small enough to be multiplied by a percentage.
+	noMemoryLimit = math.MaxInt / 1024
+	// softLimitPercent is the part of the memory limit within which the garbage collector tries to keep the process.
+	softLimitPercent = 70
+)
+
+// newMemoryLimit returns a function that reports the bytes of memory that the server may use. Without a configured
+// value, that is the smallest of GOMEMLIMIT, the limit of the container, the machine's memory and RLIMIT_DATA.
+func newMemoryLimit(configured int) func() int {
+	if configured > 0 {
+		return func() int { return configured }
+	}
+	fixed := systemMemory(os.DirFS("/"))
+	if os.Getenv("GOMEMLIMIT") != "" {
+		fixed = int(min(int64(fixed), debug.SetMemoryLimit(-1)))
+	}
+	return func() int {
+		var data syscall.Rlimit // prlimit(1) can change it while the process runs.
+		if syscall.Getrlimit(syscall.RLIMIT_DATA, &data) == nil && uint64(data.Cur) < uint64(fixed) {
+			return int(data.Cur)
+		}
+		return fixed
+	}
+}
+
+// systemMemory returns the smallest of the machine's memory and the limits of the process's cgroup and its ancestors.
+func systemMemory(root fs.FS) int {
+	read := func(name string) string {
+		text, _ := fs.ReadFile(root, name) // A missing file sets no limit.
+		return string(text)
+	}
+	limit := noMemoryLimit
+	lower := func(text string, unit int) {
+		if n, err := strconv.Atoi(strings.TrimSpace(text)); err == nil && n > 0 && n < limit/unit {
+			limit = n * unit
+		}
+	}
+	_, total, _ := strings.Cut(read("proc/meminfo"), "MemTotal:")
+	total, _, _ = strings.Cut(total, "kB")
+	lower(total, 1<<10)
+	for line := range strings.Lines(read("proc/self/cgroup")) {
+		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
+		controller, group, _ := strings.Cut(line, ":")
+		file, ok := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
+		for group = path.Join("/", group); ok; group = path.Dir(group) {
+			lower(read(path.Join("sys/fs/cgroup", controller, group, file)), 1)
+			ok = group != "/"
+		}
+	}
+	return limit
+}

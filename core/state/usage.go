@@ -1,0 +1,236 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"stadion/core"
+)
+
+// Estimated memory, in bytes, of data that core.Footprint does not see.
+const (
+	rowOverhead = 256     // the key, index entries and accounting of one row
+	taskBytes   = 512     // one task of an instance, excluding its ID and ports
+	portBytes   = 8       // one host port of an instance
+	LiveRunSize = 4 << 10 // the instance and the launch queue entry of a run that has not ended
+)
+
+// charge is what one row contributes to the usage of the path that owns it.
+type charge struct {
+	owner core.PathID
+	bytes int
+}
+
+// accounting is the writer's part of the usage data. The totals per path are in View.usage.
+type accounting struct {
+	charges   map[rowKey]charge
+	rootBytes int // of all rows of TableRoot
+	// Bytes written in the current and in the previous period, by path. A path includes everything below it.
+	written, writtenBefore map[core.PathID]int
+}
+
+// ownerOf returns the path that a row counts against, and the memory that the row causes beyond its own size. The
+// owner is empty for rows that are not counted: small rows of fixed size, the bounded list of ended deployments, and
+// instances, which are counted in advance through their spec.
+func ownerOf(value any) (owner core.PathID, reserved int) {
+	switch v := value.(type) {
+	case core.RunSpec:
+		return v.SpecID(), 0
+	case *core.Group:
+		return v.ID, 0
+	case *core.RootVersion:
+		return commonOwner(v.Specs, v.Groups), 0
+	case *core.Deployment:
+		return commonOwner(v.Specs, v.Groups), 0
+	case *core.TaskFailure:
+		return v.AppID, 0
+	case *core.EndedInstance:
+		return v.Spec, 0
+	case *core.Job:
+		return v.Key.Path(), jobPatternBytes(v)
+	case *core.StepRun:
+		return core.JobKey(core.PathID(v.Run).Parent()).Path(), 0
+	case *core.Run:
+		if v.Live() {
+			reserved = LiveRunSize
+		}
+		return v.Job.Path(), reserved
+	}
+	return "", 0
+}
+
+// commonOwner returns the deepest path that contains all specs and groups of a change.
+func commonOwner(specs []core.SpecChange, groups []core.GroupChange) (owner core.PathID) {
+	include := func(id core.PathID) {
+		for owner = cmp.Or(owner, id); !id.Within(owner); {
+			owner = owner.Parent()
+		}
+	}
+	for _, c := range specs {
+		include(c.ID)
+	}
+	for _, c := range groups {
+		include(c.ID)
+	}
+	return cmp.Or(owner, core.Root)
+}
+
+func jobPatternBytes(j *core.Job) (n int) {
+	if j.Task != nil {
+		return core.PatternFootprint(j.Task.Constraints)
+	}
+	if j.Workflow != nil {
+		for _, step := range j.Workflow.Steps {
+			if step.Task != nil {
+				n += core.PatternFootprint(step.Task.Constraints)
+			}
+		}
+	}
+	return n
+}
+
+// RowSize returns the bytes that a row with this value counts against the state budget.
+func RowSize(value any) int {
+	_, reserved := ownerOf(value)
+	return rowOverhead + core.Footprint(value) + reserved
+}
+
+// InstancesSize returns the bytes that the requested instances of a spec count against the state budget, whether they
+// exist yet or not. It returns 0 for a nil spec.
+func InstancesSize(spec core.RunSpec) int {
+	if spec == nil || spec.InstanceCount() == 0 {
+		return 0
+	}
+	tasks := 1
+	if pod, ok := spec.(*core.Pod); ok {
+		tasks = len(pod.Containers)
+	}
+	each := tasks*(taskBytes+2*len(spec.SpecID())) + portBytes*len(core.HostPorts(spec))
+	return spec.InstanceCount()*each + core.PatternFootprint(spec.PlacementConstraints())
+}
+
+// account updates the usage for a row that was stored or, with a nil value, deleted. It returns the owner and the
+// approximate size of the stored value.
+func (s *State) account(k rowKey, value any) (owner core.PathID, size int) {
+	if k.table == TableInstance || k.table == TableHealth || k.table == TableSpec {
+		return "", 0
+	}
+	owner, reserved := ownerOf(value)
+	if owner == "" {
+		s.setCharge(k, charge{})
+		return "", 0
+	}
+	size = rowOverhead + core.Footprint(value)
+	s.setCharge(k, charge{owner, size + reserved})
+	return owner, size
+}
+
+// accountInstances updates the usage for the requested instances of a spec. A nil spec was removed.
+func (s *State) accountInstances(id core.PathID, spec core.RunSpec) {
+	s.setCharge(rowKey{TableSpec, string(id)}, charge{id, InstancesSize(spec)})
+}
+
+func (s *State) setCharge(k rowKey, c charge) {
+	old := s.charges[k]
+	if c.bytes == 0 {
+		delete(s.charges, k)
+	} else {
+		s.charges[k] = c
+	}
+	if k.table == TableRoot {
+		s.rootBytes += c.bytes - old.bytes
+	}
+	if old.owner == c.owner {
+		s.addUsage(c.owner, c.bytes-old.bytes)
+		return
+	}
+	s.addUsage(old.owner, -old.bytes)
+	s.addUsage(c.owner, c.bytes)
+}
+
+// addUsage adds bytes to a path and to all its ancestors.
+func (s *State) addUsage(path core.PathID, bytes int) {
+	for ; bytes != 0; path = path.Parent() {
+		if n, _ := s.usage.Get(path); n+bytes == 0 {
+			s.usage.Delete(path)
+		} else {
+			s.usage.Set(path, n+bytes)
+		}
+		if path == core.Root {
+			return
+		}
+	}
+}
+
+// addWritten counts bytes that are about to be written for a path and for all its ancestors.
+func (s *State) addWritten(path core.PathID, bytes int) {
+	for ; bytes != 0; path = path.Parent() {
+		if s.written[path] += bytes; path == core.Root {
+			return
+		}
+	}
+}
+
+// Usage returns the bytes that the rows in a scope count against the state budget.
+func (v *View) Usage(scope core.Scope) (bytes int) {
+	for path := range scope.Paths() {
+		n, _ := v.usage.Get(path)
+		bytes += n
+	}
+	return bytes
+}
+
+// PathUsage is the usage of a path and everything below it.
+type PathUsage struct {
+	Path  core.PathID `json:"path"`
+	Bytes int         `json:"bytes"`
+}
+
+// UsageByPath lists the groups, apps, pods and jobs in a scope, largest first. It includes deleted apps and pods whose
+// versions are still stored.
+func (v *View) UsageByPath(scope core.Scope) (list []PathUsage) {
+	for top := range scope.Paths() {
+		for path, n := range prefixed(&v.usage, string(top)) {
+			if path.Within(top) {
+				list = append(list, PathUsage{path, n})
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b PathUsage) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return list
+}
+
+// RecentWrites returns the bytes written in a scope since the call of StartWritePeriod before the last one.
+func (s *State) RecentWrites(scope core.Scope) (bytes int) {
+	for path := range scope.Paths() {
+		bytes += s.written[path] + s.writtenBefore[path]
+	}
+	return bytes
+}
+
+// StartWritePeriod starts a new period for RecentWrites.
+func (s *State) StartWritePeriod() { s.written, s.writtenBefore = map[core.PathID]int{}, s.written }
+
+// RootsSize returns the bytes that the stored versions of the tree count against the state budget.
+func (s *State) RootsSize() int { return s.rootBytes }
+
+// Capacity describes the storage that is available to the leader. All sizes are bytes, and 0 means unknown or
+// unlimited.
+type Capacity struct {
+	Budget     int // limit of Usage for the whole tree
+	UserBudget int // limit of Usage for any other scope
+	StoreQuota int // size at which the store rejects all writes
+	StoreUsed  int // part of the quota that is in use, including history that has not been compacted
+}
+
+// Thresholds for the store, in percent of its quota. The space above them is kept for status updates and deletions.
+const (
+	StoreThrottlePercent = 50 // users who wrote much recently have to wait
+	StoreRejectPercent   = 80 // all new work is rejected
+)
+
+// Capacity returns the storage that is available to the leader.
+func (v *View) Capacity() Capacity { return v.capacity }
+
+// SetCapacity records the available storage. It is not stored.
+func (s *State) SetCapacity(c Capacity) { s.capacity = c }

@@ -1,0 +1,92 @@
+package marathonapi
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/core/words"
+	"stadion/marathonapi/status"
+)
+
+const (
+	// budgetFullPercent is the usage from which the state budget is reported as exhausted. Requests are rejected before
+	// they reach the limit, so the usage may never reach 100%.
+	budgetFullPercent = 95
+	// fileFullPercent is the part of etcd's quota from which the size of its database file is reported.
+	fileFullPercent = 90
+	largestPaths    = 5 // listed in status.Storage
+)
+
+// health is GET /v2/health. It responds with 503 while the leader cannot store new work.
+func (s *Server) health(r *request) error {
+	h := status.Health{Storage: s.storage(r.snap)}
+	h.Problems = storageProblems(h.Storage)
+	if h.Healthy = len(h.Problems) == 0; !h.Healthy {
+		return r.answer(http.StatusServiceUnavailable, h)
+	}
+	return r.answer(http.StatusOK, h)
+}
+
+func (s *Server) storage(snap *state.Snapshot) status.Storage {
+	c := snap.Capacity()
+	return status.Storage{StateBytes: snap.Usage(core.WholeTree), BudgetBytes: c.Budget, UserBudgetBytes: c.UserBudget,
+		Etcd: s.etcd()}
+}
+
+// largestUsage lists the top-level groups, apps and job prefixes that use the most of the state budget.
+func largestUsage(snap *state.Snapshot) []state.PathUsage {
+	list := slices.DeleteFunc(snap.UsageByPath(core.WholeTree), func(u state.PathUsage) bool {
+		parent := u.Path.Parent()
+		return u.Path == core.Root || u.Path == core.JobsRoot || parent != core.Root && parent != core.JobsRoot
+	})
+	return list[:min(len(list), largestPaths)]
+}
+
+// storageProblems describes what keeps the leader from storing new work, and how to fix it.
+func storageProblems(s status.Storage) (problems []string) {
+	const guide = `See "Recovering from a full etcd" in the manual.`
+	e := s.Etcd
+	switch {
+	case e.Full:
+		problems = append(problems, "etcd is full (NOSPACE alarm) and rejects all writes, so failed tasks are not "+
+			"replaced. Compact and defragment it, then disarm the alarm. "+guide)
+	case e.WriteError != "":
+		problems = append(problems, words.Sentence("etcd does not accept writes: "+e.WriteError))
+	case e.QuotaBytes == 0:
+	case e.UsedBytes > e.QuotaBytes*state.StoreRejectPercent/100:
+		problems = append(problems, fmt.Sprintf("etcd is almost full: %s of its quota of %s are in use, so new work is "+
+			"rejected. %s", words.Bytes(e.UsedBytes), words.Bytes(e.QuotaBytes), guide))
+	case e.FileBytes > e.QuotaBytes*fileFullPercent/100:
+		problems = append(problems, fmt.Sprintf("etcd's database file is close to its quota (%s of %s), although only "+
+			"%s are in use. Defragment it. %s", words.Bytes(e.FileBytes), words.Bytes(e.QuotaBytes),
+			words.Bytes(e.UsedBytes), guide))
+	}
+	if s.BudgetBytes > 0 && s.StateBytes > s.BudgetBytes*budgetFullPercent/100 {
+		problems = append(problems, fmt.Sprintf("The state budget is exhausted: %s of %s are in use, so new work is "+
+			"rejected. Delete apps, jobs or runs, or raise the budget.", words.Bytes(s.StateBytes),
+			words.Bytes(s.BudgetBytes)))
+	}
+	return problems
+}
+
+// setStorageGauges exports the usage of the state budget and of etcd.
+func (s *Server) setStorageGauges() {
+	for name, value := range map[string]func(status.Storage) int{
+		"stadion.state.size.gauge.bytes":   func(s status.Storage) int { return s.StateBytes },
+		"stadion.state.budget.gauge.bytes": func(s status.Storage) int { return s.BudgetBytes },
+		"stadion.store.used.gauge.bytes":   func(s status.Storage) int { return s.Etcd.UsedBytes },
+		"stadion.store.file.gauge.bytes":   func(s status.Storage) int { return s.Etcd.FileBytes },
+		"stadion.store.quota.gauge.bytes":  func(s status.Storage) int { return s.Etcd.QuotaBytes },
+		"stadion.store.full.gauge": func(s status.Storage) int {
+			if s.Etcd.Full {
+				return 1
+			}
+			return 0
+		},
+	} {
+		s.stats.to.Gauge(name, func() float64 { return float64(value(s.storage(s.loop.Snapshot()))) })
+	}
+}

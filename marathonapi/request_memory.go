@@ -1,0 +1,203 @@
+package marathonapi
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"stadion/core"
+	"stadion/marathonapi/auth"
+)
+
+// The parts (1/n) of the server's memory limit that requests may use.
+const (
+	uploadShare = 8 // for bodies that have been received, or are being received
+	workShare   = 4 // for decoding bodies and encoding responses
+	userShare   = 2 // of each of these for one user who is not an operator
+)
+
+// Estimates of the memory that a request needs, in bytes.
+const (
+	uploadCostPerByte   = 2   // a growing buffer
+	decodeCostPerByte   = 10  // copies for decoding, validation, storage, events, the response and the audit log
+	decodeCostPerToken  = 160 // each member and element is decoded into a separate value
+	responseCostPerByte = 3
+	// freeUploadCost and freeWorkCost are not counted, so that ordinary requests never wait for large ones.
+	freeUploadCost = 32 << 10
+	freeWorkCost   = 256 << 10
+)
+
+// memoryWait is how long a request waits for memory before it is rejected.
+const memoryWait = 5 * time.Second
+
+var errNoRequestMemory = core.Errorf(core.Unavailable,
+	"Too many large requests are in progress. Retry later, or send fewer at a time.")
+
+// memoryPool limits the memory that requests hold together, and the part of it that one user holds.
+type memoryPool struct {
+	size func() int // in bytes; may change at any time
+
+	mu       sync.Mutex
+	used     int
+	byUser   map[string]int
+	released chan struct{} // closed and replaced whenever memory is released
+}
+
+func newMemoryPool(size func() int) *memoryPool {
+	return &memoryPool{size: size, byUser: map[string]int{}, released: make(chan struct{})}
+}
+
+// limitFor returns the bytes that all requests of a user may hold.
+func (p *memoryPool) limitFor(user *auth.Actor) int {
+	if !user.IsOperator() {
+		return p.size() / userShare
+	}
+	return p.size()
+}
+
+// acquire waits until the bytes are available to the user. It fails when ctx ends.
+func (p *memoryPool) acquire(ctx context.Context, user *auth.Actor, bytes int) error {
+	for {
+		p.mu.Lock()
+		fits := p.used+bytes <= p.size() && p.byUser[nameOf(user)]+bytes <= p.limitFor(user)
+		if fits {
+			p.used += bytes
+			p.byUser[nameOf(user)] += bytes
+		}
+		released := p.released
+		p.mu.Unlock()
+		if fits {
+			return nil
+		}
+		select {
+		case <-released:
+		case <-ctx.Done():
+			return errNoRequestMemory
+		}
+	}
+}
+
+func (p *memoryPool) release(user *auth.Actor, bytes int) {
+	if bytes == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.used -= bytes
+	if p.byUser[nameOf(user)] -= bytes; p.byUser[nameOf(user)] == 0 {
+		delete(p.byUser, nameOf(user))
+	}
+	close(p.released)
+	p.released = make(chan struct{})
+}
+
+func nameOf(user *auth.Actor) string {
+	if user == nil {
+		return ""
+	}
+	return user.Name
+}
+
+// requestMemory is the memory that one request holds. Uploads and work use separate pools, so that requests which wait
+// with a complete body cannot keep each other from being decoded.
+type requestMemory struct {
+	io.ReadCloser // the body
+
+	ctx              context.Context
+	user             *auth.Actor
+	uploads, work    *memoryPool
+	received         int // bytes of the body
+	uploaded, worked int // bytes held in the two pools
+}
+
+type requestMemoryKey struct{}
+
+// limitMemory gives each request a requestMemory, and releases it when the request is complete.
+func (s *Server) limitMemory(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		r := c.Request()
+		m := &requestMemory{ReadCloser: r.Body, ctx: r.Context(), user: auth.ActorOf(r.Context()),
+			uploads: s.uploadMemory, work: s.workMemory}
+		r = r.WithContext(context.WithValue(r.Context(), requestMemoryKey{}, m))
+		r.Body = m
+		c.SetRequest(r)
+		defer m.release()
+		return next(c)
+	}
+}
+
+// memory returns what the request holds. The requests that a page of the UI makes share that of the page.
+func (r *request) memory() *requestMemory {
+	m, _ := r.Request().Context().Value(requestMemoryKey{}).(*requestMemory)
+	return m
+}
+
+// Read reads the body and counts it as it arrives, so that a client cannot reserve memory by announcing a length.
+func (m *requestMemory) Read(p []byte) (int, error) {
+	n, err := m.ReadCloser.Read(p)
+	m.received += n
+	if missing := uploadCostPerByte*m.received - freeUploadCost - m.uploaded; missing > 0 {
+		if failure := m.hold(m.uploads, &m.uploaded, missing); failure != nil {
+			return 0, failure
+		}
+	}
+	return n, err
+}
+
+// reserveForDecoding waits until there is memory to decode and process a JSON body.
+func (m *requestMemory) reserveForDecoding(body []byte) error {
+	tokens := 0
+	for _, separator := range []byte(",:[{") {
+		tokens += bytes.Count(body, []byte{separator})
+	}
+	cost := decodeCostPerByte*len(body) + decodeCostPerToken*tokens
+	if m == nil || cost <= max(freeWorkCost, m.worked) {
+		return nil
+	}
+	return m.hold(m.work, &m.worked, cost-m.worked)
+}
+
+// hold adds bytes from a pool to those that the request holds in it.
+func (m *requestMemory) hold(pool *memoryPool, held *int, bytes int) error {
+	if limit := pool.limitFor(m.user); *held+bytes > limit {
+		return core.Errorf(core.TooLarge, "The request needs more than the %d MiB of memory that the server can give "+
+			"it. Split it into smaller requests, or give the server more memory.", limit>>20)
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, memoryWait)
+	defer cancel()
+	if err := pool.acquire(ctx, m.user, bytes); err != nil {
+		return err
+	}
+	*held += bytes
+	return nil
+}
+
+// reserveForEncoding waits until there is memory to encode a response. A change may already have been made, so it
+// fails only if the client has gone.
+func (m *requestMemory) reserveForEncoding(response any) error {
+	if m == nil || m.worked > 0 {
+		return nil
+	}
+	cost := responseCostPerByte * core.Footprint(response)
+	if cost <= freeWorkCost {
+		return nil
+	}
+	cost = min(cost, m.work.limitFor(m.user))
+	if err := m.work.acquire(m.ctx, m.user, cost); err != nil {
+		return err
+	}
+	m.worked = cost
+	return nil
+}
+
+func (m *requestMemory) release() {
+	if record := auth.AuditRecordOf(m.ctx); record != nil && m.worked > 0 {
+		record.Taken() // Comparing large definitions for the audit log needs the memory too.
+	}
+	m.uploads.release(m.user, m.uploaded)
+	m.work.release(m.user, m.worked)
+}
