@@ -149,6 +149,15 @@ func TestEtcdOutOfSpace(t *testing.T) { // F10, R13
 	if got := s.tasks("/app"); len(got) != len(running) {
 		t.Errorf("reads see %v", got)
 	}
+	within(t, atMost, "the health endpoint reports the full etcd", func() bool {
+		status, _, text := s.call("GET", "/v2/health", "")
+		return status == 503 && strings.Contains(text, "NOSPACE")
+	})
+	for path, want := range map[string]string{"/v2/status": "NOSPACE", "/metrics/prometheus": "store_full_gauge 1"} {
+		if _, _, text := s.call("GET", path, ""); !strings.Contains(text, want) {
+			t.Errorf("%s does not contain %q", path, want)
+		}
+	}
 	if _, err := client.Delete(ctx, "/foreign/", clientv3.WithPrefix()); err != nil {
 		t.Fatal(err)
 	}

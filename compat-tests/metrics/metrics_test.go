@@ -33,6 +33,8 @@ var still = map[string]string{
 	"stadion.inbox.events.gauge":                        "events wait for a moment only",
 	"stadion.snapshot.age.gauge.seconds":                "readers are behind for a moment only",
 	"stadion.store.unavailable.gauge":                   "etcd takes all writes",
+	"stadion.store.full.gauge":                          "etcd has room; a test of cmd/stadion moves it",
+	"stadion.state.rejected.counter":                    "the state budget is not exhausted",
 	"stadion.files.refused.gauge":                       "no file changes; a test of cmd/stadion moves it",
 	"stadion.gc.longest-pause.gauge.seconds":            "there may be no garbage collection for 20 s",
 	"stadion.instances.outdated.gauge":                  "no rollout is stopped; a test of core/machine moves it",

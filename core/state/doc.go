@@ -18,6 +18,8 @@ which is what the store commits. Counters that lists need (Counts) are kept with
  2. Its declaration in tables.go, if it is durable. The store then keeps its values, which are pointers, as JSON under
     <name>/<key>, loads them and backs them up. core/store/doc.go lists the directories.
  3. The accessors that it needs, as in drains.go.
+ 4. A case in ownerOf (usage.go) if users choose the size or number of its rows, so that they count against the state
+    budget.
 
 A plain ordered map per table is enough: the keys are strings that already order instances by spec, a change costs one path
 copy instead of one per index, and accessors are typed.

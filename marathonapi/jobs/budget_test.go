@@ -68,10 +68,10 @@ func TestOneUserCannotTakeTheWholeBudget(t *testing.T) {
 		"waiting runs": {"POST /v1/workflows/team-a.w/runs", func(int) string { return `{"parameters":{"p":"` + text + `"}}` }},
 		"apps":         {"POST /v2/apps", func(n int) string { return largeApp(fmt.Sprint("/team-a/", n), 0, 0) }},
 		"instances": {"POST /v2/apps", func(n int) string {
-			return fmt.Sprintf(`{"id":"/team-a/%d","cmd":"x","instances":3000}`, n)
+			return fmt.Sprintf(`{"id":"/team-a/%d","cmd":"true","instances":3000}`, n)
 		}},
 		"patterns": {"POST /v2/apps", func(n int) string {
-			return fmt.Sprintf(`{"id":"/team-a/%d","cmd":"x","constraints":[["a","LIKE","(?:.?){1000}(?:.?){1000}"]]}`, n)
+			return fmt.Sprintf(`{"id":"/team-a/%d","cmd":"true","constraints":[["a","LIKE","(?:.?){1000}(?:.?){1000}"]]}`, n)
 		}},
 		"jobs": {"POST /v1/jobs", func(n int) string { return job(fmt.Sprint("team-a.j", n), "", `,"env":{"A":"`+text+`"}`) }},
 		"Chronos jobs": {"POST /v1/scheduler/iso8601", func(n int) string {
@@ -96,14 +96,14 @@ func TestOneUserCannotTakeTheWholeBudget(t *testing.T) {
 
 func TestFullBudgetAllowsRemediesAndReplacesTasks(t *testing.T) {
 	r, _, _ := withBudget(t)
-	r.must(201, "POST /v2/apps", `{"id":"/web","cmd":"x","instances":2,"portDefinitions":[],"backoffSeconds":0}`)
+	r.must(201, "POST /v2/apps", `{"id":"/web","cmd":"true","instances":2,"portDefinitions":[],"backoffSeconds":0}`)
 	tasks := r.launch(2)
 	r.create("cron", eachMinute(""), "")
 	r.holds(r.fill("POST /v2/apps", func(n int) string { return largeApp(fmt.Sprint("/a/", n), 0, 0) }),
 		"The state budget is exhausted")
 	r.step(machine.CapacityReport{Budget: r.snap.Usage(core.WholeTree) - 1})
 	r.holds(r.must(503, "GET /v2/health", ""), "The state budget is exhausted")
-	r.must(507, "POST /v2/apps", `{"id":"/small","cmd":"x"}`)
+	r.must(507, "POST /v2/apps", `{"id":"/small","cmd":"true"}`)
 
 	r.tell("FAILED", tasks[0])
 	r.wait(time.Minute)
@@ -146,13 +146,16 @@ func TestScheduledRunsCountAgainstTheUsersShare(t *testing.T) {
 	r, alice, bob := withBudget(t)
 	r.actor = alice
 	r.create("team-a.big", "", `,"env":{"A":"`+strings.Repeat("x", 400_000)+`"}`)
-	r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", `,"schedule":{"id":"s","cron":"* * * * *"}`,
+	r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", `,"schedule":{"cron":"* * * * *"}`,
 		`{"id":"s","job":"team-a.big"}`))
 	r.actor = bob
 	r.create("team-b.cron", eachMinute(""), "")
 	r.wait(time.Hour)
 	r.atMost("usage", r.snap.Usage(aliceOwn), 10*mebibyte+500_000)
-	r.shows("/v1/jobs/team-b.cron/runs", "#", "60")
+	alicesJob, _ := r.snap.Job(core.Workflows.Key("team-a.w"))
+	bobsJob, _ := r.snap.Job(core.Metronome.Key("team-b.cron"))
+	r.equal(alicesJob.State.Skipped > 0, true)
+	r.equal(bobsJob.State.Fired, 60)
 }
 
 func TestWritesAreThrottledBeforeEtcdIsFull(t *testing.T) {
@@ -173,7 +176,7 @@ func TestWritesAreThrottledBeforeEtcdIsFull(t *testing.T) {
 
 	r.step(machine.CapacityReport{StoreQuota: 64 * mebibyte, StoreUsed: 52 * mebibyte})
 	r.actor = nil
-	r.holds(r.must(503, "POST /v2/apps", `{"id":"/web","cmd":"x"}`), "etcd is running out of space")
+	r.holds(r.must(503, "POST /v2/apps", `{"id":"/web","cmd":"true"}`), "etcd is running out of space")
 	r.must(200, "DELETE /v1/workflows/team-a.w", "")
 }
 
@@ -218,7 +221,7 @@ func TestBackfillIsCreatedAndDeletedInBatches(t *testing.T) {
 
 	r.largestBatch = 0
 	r.must(200, "DELETE /v1/workflows/w?stopCurrentJobRuns=true", "")
-	r.atMost("rows in one batch", r.largestBatch, 1000+r.cfg.MaxRows)
+	r.atMost("rows in one batch", r.largestBatch, 2000) // the elements and instances of one run
 	r.equal(r.stored("workflow/w"), 0)
 	r.equal(r.snap.Usage(core.WholeTree), 0)
 }

@@ -40,6 +40,17 @@ groups:
         expr: marathon_stadion_store_unavailable_gauge > 0
         for: 30s
         annotations: {summary: etcd takes no writes. Tasks run on, changes wait or are refused.}
+      - alert: StadionStoreFull
+        expr: marathon_stadion_store_full_gauge > 0
+        annotations: {summary: 'etcd is full, so failed tasks are not replaced. See "Recovering from a full etcd" in the manual.'}
+      - alert: StadionStoreAlmostFull
+        expr: marathon_stadion_store_file_gauge_bytes > 0.8 * (marathon_stadion_store_quota_gauge_bytes > 0)
+        for: 5m
+        annotations: {summary: The database file of etcd is close to its quota. Defragment etcd or raise the quota.}
+      - alert: StadionStateBudgetAlmostExhausted
+        expr: marathon_stadion_state_size_gauge_bytes > 0.8 * (marathon_stadion_state_budget_gauge_bytes > 0)
+        for: 15m
+        annotations: {summary: 'The state is close to its budget. Run "stadion cluster" to see the largest groups.'}
       - alert: StadionFilesRefused
         expr: marathon_stadion_files_refused_gauge > 0
         for: 1m

@@ -51,6 +51,8 @@ type term struct {
 	space     atomic.Pointer[store.Space] // as last read by watchCapacity
 
 	compacted time.Time // when etcd was compacted last
+	// grownBefore is set if much was written before the last compaction. Only the next one removes that history.
+	grownBefore bool
 }
 
 // run leads until ctx ends, the lease is lost or Mesos refuses this framework for good.
@@ -128,17 +130,18 @@ func (t *term) watchStore() {
 	}
 }
 
-// compact makes etcd forget old revisions when that is due.
+// compact removes old revisions from etcd if a compaction is due.
 func (t *term) compact(ctx context.Context) {
 	began := time.Now()
-	due := t.o.Store.compactionDue(began.Sub(t.compacted), t.failpoint.compactEvery(), t.store.CompactionDue())
+	grown := t.store.CompactionDue()
+	due := t.o.Store.compactionDue(began.Sub(t.compacted), t.failpoint.compactEvery(), grown || t.grownBefore)
 	if !due || t.loop.StoreError() != nil {
 		return
 	}
 	if err := t.store.Compact(ctx); err != nil {
 		t.log.Warn("compact etcd", zap.Error(err))
 	}
-	t.compacted = time.Now()
+	t.compacted, t.grownBefore = time.Now(), grown
 	t.front.metrics.Time("persistence.gc.compaction.duration.timer.seconds", t.compacted.Sub(began))
 }
 
