@@ -130,6 +130,7 @@ var routeRights = map[string][2]string{
 	"GET /config":              {"oa", "oa"},
 
 	"GET /v2/status":                      {"vwoa", "vwoa"}, // filtered
+	"GET /v2/health":                      {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/apps":                 {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/apps/{id+}":           {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/instances":            {"vwoa", "vwoa"}, // filtered

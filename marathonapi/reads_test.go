@@ -24,6 +24,9 @@ type still struct {
 
 func (l *still) Snapshot() *state.Snapshot { return l.snap }
 func (l *still) Submit(_ context.Context, c machine.Command) (any, error) {
+	if scoped, ok := c.(machine.Scoped); ok {
+		c = scoped.Command
+	}
 	l.asked = append(l.asked, c)
 	switch c := c.(type) {
 	case machine.FreeVolume:

@@ -152,14 +152,17 @@ func largeRequests() map[string]largeRequest {
 			for k := range 64 >> (n % 4) { // The server's memory decides which size it accepts.
 				body = append(body, `{"id":"a`+item(k)+`","instances":0,"cmd":"`+item(n), text[:500_000], `"},`)
 			}
-			return "PUT /v2/groups/team-a/group?force=true", append(body, `{"id":"last","instances":0,"cmd":"x"}]}`)
+			return "PUT /v2/groups/team-a/group?force=true", append(body, `{"id":"last","instances":0,"cmd":"true"}]}`)
 		},
 	}
 }
 
 // flood repeats a kind of request as alice until ctx ends.
 func (c *teams) flood(ctx context.Context, kind string, next largeRequest) {
+	tick := time.NewTicker(5 * pace) // Otherwise the cheapest kind would take most of the CPU time.
+	defer tick.Stop()
 	for n := rand.IntN(1000); ; n++ {
+		<-tick.C
 		request, body := next(n)
 		status := c.send(ctx, "alice", request, io.Discard, body...)
 		if ctx.Err() != nil {

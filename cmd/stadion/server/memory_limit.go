@@ -15,7 +15,7 @@ const (
 	// noMemoryLimit stands for an unknown limit. It is small enough to be multiplied by a percentage.
 	noMemoryLimit = math.MaxInt / 1024
 	// softLimitPercent is the part of the memory limit within which the garbage collector tries to keep the process.
-	softLimitPercent = 70
+	softLimitPercent = 60
 )
 
 // newMemoryLimit returns a function that reports the bytes of memory that the server may use. Without a configured
