@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// EventWriter translates an event stream. Each Write must consist of whole frames.
+// EventWriter translates an event stream. A large frame may arrive in several writes.
 type EventWriter struct {
 	http.ResponseWriter
 	// Current returns the client's version and the newest state. It is called for each write, so an open stream
@@ -20,20 +20,24 @@ type EventWriter struct {
 	Actor   *auth.Actor // Plans contain only the definitions that this user may view.
 	Light   bool        // The client asked for plan-format=light.
 	Cache   *Cache
+
+	partial []byte // the beginning of a frame whose end has not been written yet
 }
 
 // The parts of a frame: "id: ID\r\nevent: TYPE\r\ndata: JSON\r\n\r\n".
 const (
 	dataPrefix = "\r\ndata: "
 	frameEnd   = "\r\n\r\n"
+	keepAlive  = "\r\n" // sent between frames
 )
 
 // Write translates frames and writes them to the client.
-func (w *EventWriter) Write(frames []byte) (int, error) {
+func (w *EventWriter) Write(p []byte) (int, error) {
 	version, view := w.Current()
-	if version == core.CompatNewest {
-		return w.ResponseWriter.Write(frames)
+	if version == core.CompatNewest && w.partial == nil {
+		return w.ResponseWriter.Write(p)
 	}
+	frames := w.completeFrames(p)
 	if view == nil {
 		view = &state.New().View
 	}
@@ -45,7 +49,24 @@ func (w *EventWriter) Write(frames []byte) (int, error) {
 	if err := out.Flush(); err != nil {
 		return 0, err
 	}
-	return len(frames), nil
+	return len(p), nil
+}
+
+// completeFrames returns the frames that p completes, and keeps an incomplete last frame for the next call.
+func (w *EventWriter) completeFrames(p []byte) []byte {
+	if w.partial == nil && (bytes.HasSuffix(p, []byte(frameEnd)) || string(p) == keepAlive) {
+		return p
+	}
+	searchFrom := max(len(w.partial)-len(frameEnd), 0)
+	all := append(w.partial, p...)
+	end := 0
+	if n := bytes.LastIndex(all[searchFrom:], []byte(frameEnd)); n >= 0 {
+		end = searchFrom + n + len(frameEnd)
+	}
+	if w.partial = all[end:]; end == len(all) {
+		w.partial = nil
+	}
+	return all[:end]
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
