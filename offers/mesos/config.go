@@ -56,7 +56,6 @@ const (
 	unusedOfferRefuseSeconds = 5.0
 	schedulerPath            = "/api/v1/scheduler"
 	defaultPort              = "5050"
-	minMajor, minMinor       = 1, 5
 )
 
 // FrameworkInfo is what the framework tells the master of itself (behaviour 9.4).

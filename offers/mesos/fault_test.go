@@ -264,7 +264,7 @@ func TestF22ErrorEvents(t *testing.T) {
 	}{
 		{"Framework has been removed", false, 110, "--recover_framework"},
 		{"Framework has been removed", true, 110, "f1"},
-		{"Framework failed over", true, 106, "Another scheduler"},
+		{"Framework failed over", true, 106, "an old Marathon may have been restarted"},
 		{"The framework failover_timeout (1e+300) is invalid", false, 106, "failover_timeout"},
 		{"'FrameworkInfo.role' must not be set when the framework is MULTI_ROLE capable", false, 106, "role"},
 		{"Changing framework's principal is not allowed.", false, 106, "--mesos_authentication_principal"},
@@ -300,8 +300,8 @@ func TestF22ErrorEvents(t *testing.T) {
 func TestMinimumVersion(t *testing.T) {
 	for version, old := range map[string]bool{"1.4.2": true, "0.28.1": true, "1.5.0": false, "1.12.0": false,
 		"2.0": false, "": false, "x": false} {
-		if tooOld(version) != old {
-			t.Errorf("tooOld(%q) is %v", version, !old)
+		if err := checkVersion(version); (err != nil) != old {
+			t.Errorf("checkVersion(%q) = %v", version, err)
 		}
 	}
 }

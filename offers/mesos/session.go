@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -163,11 +162,8 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	if s.subscribed {
 		return errors.New("a second SUBSCRIBED on one stream")
 	}
-	if v := e.GetMasterInfo().GetVersion(); tooOld(v) {
-		return &fatalError{offers.FatalError{
-			Message:  fmt.Sprintf("Mesos master %s is too old: at least %d.%d.0 is needed", v, minMajor, minMinor),
-			ExitCode: exitSchedulerError,
-		}}
+	if err := checkVersion(e.GetMasterInfo().GetVersion()); err != nil {
+		return &fatalError{offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError}}
 	}
 	if seconds := e.GetHeartbeatIntervalSeconds(); seconds > 0 && seconds < 3600 {
 		s.silenceTimeout = time.Duration(seconds * float64(s.d.cfg.HeartbeatFailures) * float64(time.Second))
@@ -200,20 +196,6 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	return nil
 }
 
-// tooOld compares with the oldest master that is supported; a version that cannot be read passes.
-func tooOld(version string) bool {
-	parts := strings.SplitN(version, ".", 3)
-	if len(parts) < 2 {
-		return false
-	}
-	major, err1 := strconv.Atoi(parts[0])
-	minor, err2 := strconv.Atoi(parts[1])
-	if err1 != nil || err2 != nil {
-		return false
-	}
-	return major < minMajor || major == minMajor && minor < minMinor
-}
-
 // handleError decides by the text of an ERROR event whether to subscribe again or to end the driver (behaviour 9.4).
 func (s *session) handleError(message string) error {
 	lower := strings.ToLower(message)
@@ -232,7 +214,9 @@ func (s *session) handleError(message string) error {
 			s.subscription.id)}}
 	case strings.Contains(lower, "framework failed over"):
 		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: fmt.Sprintf(
-			"%s. Another scheduler has subscribed as framework %s", message, s.subscription.id)}}
+			"%s. Another scheduler has subscribed as framework %s. If this cluster was taken over from Marathon, an old "+
+				"Marathon may have been restarted. Stop and disable it, because it kills the tasks and destroys the "+
+				"volumes that it does not know", message, s.subscription.id)}}
 	case strings.Contains(lower, "changing framework's principal"):
 		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: fmt.Sprintf(
 			"%s Framework %s was registered with another --mesos_authentication_principal, or without one: start with that one again",
