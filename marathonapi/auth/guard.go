@@ -71,10 +71,9 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// foreign reports a change that a browser sends on behalf of a page of another site, with the password it remembers for
-// this one (S10). Only browsers say where a page is from, and no page can make them say otherwise. Where a browser
-// talks plain HTTP to a name it says so in Origin alone, which then has to name the host that it asked. Behind a proxy
-// that is the one of X-Forwarded-Host, a header that pages of other sites cannot send.
+// foreign reports whether a browser sent a change on behalf of a page of another site, using the password that it
+// remembers for this site. Over plain HTTP, a browser identifies the page only by the Origin header, which must then
+// name the host that the browser contacted. Behind a proxy, that host comes from requestedHost.
 func (g *Guard) foreign(r *http.Request) bool {
 	if Upgrades(r) { // browsers open them from any page, and no origin is trusted with a shell
 		r = r.Clone(r.Context())
@@ -88,13 +87,21 @@ func (g *Guard) foreign(r *http.Request) bool {
 	if g.sites.Check(r) == nil {
 		return false
 	}
-	asked, _, _ := strings.Cut(r.Header.Get("X-Forwarded-Host"), ",")
-	if asked == "" {
-		return true
-	}
 	forwarded := *r
-	forwarded.Host = strings.TrimSpace(asked)
-	return g.sites.Check(&forwarded) != nil
+	forwarded.Host = requestedHost(r)
+	return forwarded.Host == "" || g.sites.Check(&forwarded) != nil
+}
+
+// requestedHost returns the host that the client of a forwarded request contacted, or "" if it is unknown. A Marathon
+// standby does not set X-Forwarded-Host, but it names itself in X-Marathon-Via. Pages of other sites can send neither
+// header.
+func requestedHost(r *http.Request) string {
+	hosts := r.Header.Get("X-Forwarded-Host")
+	if hosts == "" {
+		hosts = strings.TrimPrefix(r.Header.Get("X-Marathon-Via"), "1.1 ")
+	}
+	first, _, _ := strings.Cut(hosts, ",")
+	return strings.TrimSpace(first)
 }
 
 // rebound reports a page under a name that OnlyName does not allow.
