@@ -19,6 +19,7 @@ Below "<prefix>/v1/" (behaviour.md E.2; keys.go is the one place that builds and
 	safe-mode/mass-loss[-engine] while more than half of the instances of an engine are missing
 	ended/deployments/<n>  ended/instances/<safe path>/<n>      ring buffers of what has ended (U-24)
 	jobs/<job>  job-state/<job>  job-versions/<job>@<stamp>  runs/<job>/<run>  steps/…    jobs.md 8
+	takeover/record  takeover/baseline/<n>      the takeover from Marathon; not part of the state (takeover.go)
 	parts/<key>/<n>              the pieces of a value too large for one key (D-38, compress.go)
 	redo, redo/<batch>/<n>       a batch too large for one transaction (redo.go)
 

@@ -33,7 +33,7 @@ const (
 )
 
 // reserved are names that hold no row.
-var reserved = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime}
+var reserved = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime, dirTakeover}
 
 // rootName stands for the root group, whose safe path is empty.
 const rootName = "_"

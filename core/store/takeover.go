@@ -1,0 +1,110 @@
+package store
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"stadion/core/state"
+)
+
+// The keys that describe a takeover from Marathon. They are part of backups but not of the state, because servers read
+// them before they are elected. Their values are opaque to this package.
+const (
+	dirTakeover = "takeover/"
+	keyTakeover = dirTakeover + "record"
+	dirBaseline = dirTakeover + "baseline/"
+)
+
+// ErrTakeoverChanged is returned by SwapTakeover when another process has changed the takeover record.
+var ErrTakeoverChanged = errors.New("another process has changed the takeover record")
+
+// Takeover returns the takeover record, or nil if there is none. It needs no fence.
+func (s *Store) Takeover(ctx context.Context) ([]byte, error) {
+	p, err := s.db.scan(ctx, s.root+keyTakeover, s.root+keyTakeover+"\x00", 0, 1)
+	if err != nil {
+		return nil, fmt.Errorf("read the takeover record: %w", err)
+	}
+	if len(p.pairs) == 0 {
+		return nil, nil
+	}
+	return p.pairs[0].value, nil
+}
+
+// SwapTakeover replaces the takeover record if it still equals old, which is nil for a missing record. A store with a
+// fence also has to be the leader's. A store without a fence may write, because that is how a command asks the leader
+// to stop.
+func (s *Store) SwapTakeover(ctx context.Context, old, record []byte) error {
+	fence := s.fence
+	if fence.Key == "" {
+		fence.Key = s.root + dirTakeover // This key never exists, so it matches create revision 0.
+	}
+	v, err := s.db.apply(ctx, guard{fence, s.root + keyTakeover, string(old)},
+		[]op{{opPut, s.root + keyTakeover, record}})
+	switch {
+	case err != nil:
+		return fmt.Errorf("write the takeover record: %w", err)
+	case v.fenced:
+		return fmt.Errorf("write the takeover record: %w", ErrFenced)
+	case !v.ok && v.found != string(record):
+		return ErrTakeoverChanged
+	}
+	return nil
+}
+
+// NewImported returns an in-memory store that holds the unflushed rows of st, a takeover record, and a baseline of any
+// size.
+func NewImported(ctx context.Context, st *state.State, record, baseline []byte) (*Store, error) {
+	m := NewMemory()
+	s := m.Open(Options{})
+	if _, err := s.Load(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.Commit(ctx, 1, st.Flush()); err != nil {
+		return nil, err
+	}
+	packed, err := compress(baseline)
+	if err != nil {
+		return nil, fmt.Errorf("compress the takeover baseline: %w", err)
+	}
+	m.Set(s.root+keyTakeover, record)
+	for n, part := range split(packed) {
+		m.Set(s.root+baselineKey(n), part)
+	}
+	return s, nil
+}
+
+func baselineKey(part int) string { return fmt.Sprintf("%s%06d", dirBaseline, part) }
+
+// Archive returns a copy of everything in the store at one revision. It needs no fence and writes nothing.
+func (s *Store) Archive(ctx context.Context) (*Archive, error) {
+	var backup bytes.Buffer
+	if _, _, _, err := s.Backup(ctx, &backup); err != nil {
+		return nil, err
+	}
+	return ReadBackup(&backup)
+}
+
+// Load returns the state that a leader would load from the archive, and the rows that it could not read.
+func (a *Archive) Load(ctx context.Context) (*state.State, []Quarantined, error) {
+	m := NewMemory()
+	s := m.Open(Options{Prefix: a.Prefix})
+	for key, value := range a.pairs {
+		m.Set(s.root+key, value)
+	}
+	st, err := s.Load(ctx)
+	return st, s.Quarantined(), err
+}
+
+// TakeoverBaseline returns the baseline that was passed to NewImported, or nil if the archive has none.
+func (a *Archive) TakeoverBaseline() ([]byte, error) {
+	var packed []byte
+	for n := 0; ; n++ {
+		part, ok := a.pairs[baselineKey(n)]
+		if !ok {
+			return decompress(packed)
+		}
+		packed = append(packed, part...)
+	}
+}
