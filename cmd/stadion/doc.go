@@ -6,6 +6,7 @@ Command stadion is the whole of Stadion in one static binary:
 	stadion minimesos  the emulated Mesos alone
 	stadion backup     write everything the servers store into a file
 	stadion restore    replace what they store by a backup
+	stadion takeover   rehearse or revert a takeover from Marathon
 	stadion move       bring apps to another engine: Mesos or Kubernetes
 	stadion export     plain Kubernetes manifests of what runs
 	stadion version    what this binary is

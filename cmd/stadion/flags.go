@@ -123,7 +123,8 @@ var flagTable = []flagRow{
 	{"etcd_early_takeover", "true", toggle, kept, "store",
 		"replace a leader whose process is gone before its lease ends"},
 	{"backup_location", "", text, kept, "store", "file:// URI: a backup is made there before stored data is migrated"},
-	{"zk", "", text, mapped, "store", "state lives in etcd now, at --etcd_endpoints; of this only the path counts, as --etcd_prefix"},
+	{"zk", "", text, mapped, "store",
+		"state is stored at --etcd_endpoints; the path is the default of --etcd_prefix, and a takeover fences Marathon here"},
 	{"zk_timeout", "10000", millis, ignored, "store", "etcd requests have their own bound"},
 	{"zk_session_timeout", "10000", millis, mapped, "store", "see --etcd_lease_ttl"},
 	{"zk_connection_timeout", "10000", millis, kept, "store", "longest wait for etcd at the start"},
@@ -468,7 +469,7 @@ func (s *flagSet) list(name string) []string {
 
 // secretFlags never leave the process (S4).
 var secretFlags = map[string]bool{"mesos_authentication_secret": true, "http_credentials": true,
-	"ssl_keystore_password":   true,
+	"ssl_keystore_password": true, "takeover_from": true, "takeover_mesos_url": true,
 	"metrics_datadog_api_key": true, "mail_password": true, "slack_url": true, "mattermost_url": true,
 	"http_notification_url": true, "http_notification_credentials": true, "cassandra_password": true}
 

@@ -218,7 +218,8 @@ func TestFlagGroups(t *testing.T) {
 func TestPackagingFlags(t *testing.T) {
 	rows := newFlagSet("server", serverRows()).rows
 	maps.Copy(rows, newFlagSet("import", importRows()).rows)
-	for _, file := range []string{"compose.yaml", "stadion.service", "MOVING.md"} {
+	maps.Copy(rows, newFlagSet("revert", revertRows()).rows)
+	for _, file := range []string{"compose.yaml", "stadion.service", "../docs/migrate-from-marathon.md"} {
 		text, err := os.ReadFile("packaging/" + file)
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 
-	"stadion/core/store"
+	"stadion/cmd/stadion/takeover"
 	"stadion/marathonapi/migrate"
 )
 
@@ -49,10 +49,7 @@ func runImport(ctx context.Context, f *flagSet) error {
 		return exitWith(exitFlag, "cannot import this Marathon without loss; fix these problems, or accept them with "+
 			"--force:\n%w", err)
 	}
-	s := store.NewMemory().Open(store.Options{})
-	if _, err = s.Load(ctx); err == nil {
-		err = s.Commit(ctx, 1, st.Flush())
-	}
+	s, err := takeover.NewImport(ctx, f.text("from"), src, st, report.Info)
 	if err != nil {
 		return fmt.Errorf("write the state: %w", err)
 	}

@@ -62,7 +62,11 @@ var mayImport = map[string][]string{
 	"marathonapi/chronos":   ofDialects,
 	"marathonapi/workflows": append([]string{"marathonapi/metronome"}, ofDialects...),
 	"cmd/stadion/pkitest":   {},
-	"cmd/stadion/server": {"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store",
+	"cmd/stadion/takeover": {"cmd/stadion/takeover/latch", "core", "core/state", "core/store",
+		"marathonapi", "marathonapi/client", "marathonapi/compat", "marathonapi/migrate"},
+	"cmd/stadion/takeover/latch": {},
+	"cmd/stadion/server": {"cmd/stadion/takeover",
+		"core", "core/state", "core/machine", "core/explain", "core/loop", "core/store",
 		"marathonapi/chronos", "marathonapi/workflows", "marathonapi/status",
 		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 }
@@ -89,7 +93,7 @@ var onlyIn = map[string][]string{
 	"google.golang.org/grpc":         {"leader"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"cmd/stadion", "cmd/stadion/server", "core/loop", "core/store", "core/probe",
 		"leader", "marathonapi", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
-		"core/store/etcdtest"},
+		"core/store/etcdtest", "cmd/stadion/takeover"},
 }
 
 // pure packages know no clock, no randomness of their own, no network and no context (design.md 2.1).

@@ -54,6 +54,7 @@ func rootCommand() *cobra.Command {
 		sub("import FILE", "a backup of a running Marathon, to take over from it",
 			importRows(), runImport),
 		sub("restore FILE", "replace what the servers store by a backup", storeRows(), runRestore),
+		takeoverCommand(),
 		exportCommand(),
 		versionCommand(),
 	)

@@ -34,7 +34,7 @@ var features = map[string]bool{"vips": true, "task_killing": true, "external_vol
 	"gpu_resources": true}
 
 // serverRows are the flags of stadion server.
-func serverRows() []flagRow { return slices.Concat(flagTable, jobFlags) }
+func serverRows() []flagRow { return slices.Concat(flagTable, takeoverFlags, jobFlags) }
 
 // serverOptions turns flags into the options of a server. Every mistake names its flag and asks for exit code 112.
 func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
@@ -73,6 +73,9 @@ func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
 		return o, err
 	}
 	if o.Engines, err = engines(f, o.Hostname, enabled); err != nil {
+		return o, err
+	}
+	if o.Takeover, err = takeoverOptions(f, o.Hostname); err != nil {
 		return o, err
 	}
 	if o.Machine, err = machineConfig(f, enabled); err != nil {

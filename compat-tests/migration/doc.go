@@ -1,5 +1,6 @@
-// Package migration does what the guide for moving over from Marathon says (cmd/stadion/packaging/MOVING.md): it runs
-// the commands of both of its parts word for word, with other host names, on a cluster with real processes and with a
-// server of this kind in Marathon's place. Databases in every state find their files after a move, and after the
-// restoration of a backup that is older than they are.
+// Package migration tests the migration from Marathon with real processes and a real ZooKeeper. It runs the commands of
+// cmd/stadion/docs/migrate-from-marathon.md verbatim, except for host names, and it interrupts takeovers and reverts.
+//
+// Marathon is replaced by a stand-in (marathon_test.go). The stand-in follows Curator's leader latch and Marathon's
+// forwarding rules, and it runs a Stadion server with its own state as its scheduler.
 package migration

@@ -1,134 +1,247 @@
 package migration
 
 import (
-	"encoding/json"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
-	"maps"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/cmd/stadion/pkitest"
 	"stadion/compat-tests/harness"
 )
 
-// principal is the one that the guide names.
-const principal = "marathon"
+const (
+	oldVersion = "1.4.13" // keeps leading until DELETE /v2/leader
+	newVersion = "1.11.30"
+)
 
-// path is a directory to be first in PATH: with stadion, and with a host name that is an address of this machine.
-func path(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	if err := os.Symlink(harness.Binary(t), filepath.Join(dir, "stadion")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "hostname"), []byte("#!/bin/sh\necho 127.0.0.1\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-// TestTakeThePlace runs part A of the guide word for word, with a server of this kind in Marathon's place: every
-// process of before lives on, volumes included, and the way back is open (U3).
-func TestTakeThePlace(t *testing.T) {
+// TestTakeover runs the tests that need ZooKeeper. They share one server, because it takes long to start.
+func TestTakeover(t *testing.T) {
 	t.Parallel()
-	needPrograms(t)
-	dir := t.TempDir()
-	harness.KillLeftovers(t, dir)
-	ports := harness.NewPorts(t)
-	_, master := harness.Minimesos(t, dir)
-	etcd, theirs := harness.StartEtcd(t, ports), harness.StartEtcd(t, ports)
-	bin, port := path(t), ports.Next(t)
-	m := &move{T: t, dir: t.TempDir(), blocks: commands(t, "A. Take Marathon's place"),
-		env: []string{"PATH=" + bin + ":" + os.Getenv("PATH")},
-		hosts: map[string]string{"zk://mesos1:2181,mesos2:2181/mesos": master,
-			"http://etcd1:2379,http://etcd2:2379,http://etcd3:2379": etcd.Endpoint}}
-	flags := []string{"server", "--master", master, "--etcd_endpoints", theirs.Endpoint, "--hostname", "127.0.0.1",
-		"--http_address", "127.0.0.1", "--http_port", fmt.Sprint(ports.Next(t)),
-		"--framework_name", "prod", "--mesos_role", "prod", "--mesos_authentication_principal", principal,
-		"--mesos_leader_ui_url", "http://" + master}
-	marathon := harness.Start(t, flags...)
-	m.old, m.new = harness.NewAPI(t, marathon.Ready()), harness.NewAPI(t, fmt.Sprint("http://127.0.0.1:", port))
-	furnish(t, m.old)
-	m.old.Must(http.MethodPost, "/v2/apps", map[string]any{"id": "/resident",
-		"cmd": "echo begun >> data/begun; exec sleep 1000", "cpus": 0.1, "mem": 16,
-		"container": map[string]any{"type": "MESOS",
-			"volumes": []any{map[string]any{"containerPath": "data", "mode": "RW",
-				"persistent": map[string]any{"size": 10}}}}}, 201)
-	quiet(t, m.old)
-	before, shown := harness.TaskPids(t, dir), shape(t, m.old)
-
-	if out := m.run("curl -s http://marathon:8080/v2/deployments"); out != "[]" {
-		t.Errorf("a deployment runs: %s", out)
+	zooKeeper := harness.StartZooKeeper(t)
+	for _, test := range []struct {
+		name, version, password string
+		run                     func(*cluster)
+	}{
+		{"guide", newVersion, "", testGuideTakeOver},
+		{"killed_at_each_step", newVersion, "", testKilledAtEachStep},
+		{"killed_at_each_step_1.4", oldVersion, "", testKilledAtEachStep},
+		{"concurrent_changes", newVersion, "", testConcurrentChanges},
+		{"unfinished_1.4", oldVersion, "", testUnfinishedTakeover},
+		{"revert_with_losses", newVersion, "", testRevertWithLosses},
+		{"passwords_and_https_1.4", oldVersion, "secret", testPasswordsAndHTTPS},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			c := (&cluster{T: t, version: test.version, password: test.password, zooKeeper: zooKeeper}).start()
+			defer c.stop()
+			test.run(c)
+		})
 	}
-	if out := m.run("stadion import"); strings.Contains(out, "warning") || strings.Contains(out, "not taken over") ||
-		!strings.Contains(out, " 5 apps, 2 pods, 7 tasks") {
-		t.Errorf("import says %s", out)
-	}
-	marathon.Stop()
-	m.run("stadion restore")
-	stadion := harness.StartBinary(t, "/bin/bash", append(m.env, // as in a start script of Marathon
-		"MARATHON_HTTP_ADDRESS=127.0.0.1", fmt.Sprint("MARATHON_HTTP_PORT=", port), "MARATHON_FRAMEWORK_NAME=prod",
-		"MARATHON_MESOS_ROLE=prod", "MARATHON_MESOS_AUTHENTICATION_PRINCIPAL="+principal),
-		"-c", "exec "+m.here(m.take("stadion server")))
-	stadion.Ready()
-	reconciled(t, m.new)
-	if out := m.run("curl -s http://stadion:8080/v2/deployments"); out != "[]{\"queue\":[]}no task has restarted\n" {
-		t.Errorf("afterwards: %s", out)
-	}
-	if got := shape(t, m.new); !slices.Equal(got, shown) {
-		t.Errorf("there was %v, here is %v", shown, got)
-	}
-	if now := harness.TaskPids(t, dir); !maps.EqualFunc(now, before, slices.Equal) {
-		t.Errorf("processes were %v and are %v", before, now)
-	}
-
-	// What was taken over can be changed, and the change taken back to Marathon.
-	m.new.Must(http.MethodPut, "/v2/apps/alone", map[string]any{"instances": 2})
-	m.new.Must(http.MethodPost, "/v2/pods", map[string]any{"id": "/fresh/pod",
-		"containers": []any{map[string]any{"name": "one",
-			"exec":      map[string]any{"command": map[string]any{"shell": "sleep 1000"}},
-			"resources": map[string]any{"cpus": 0.1, "mem": 16}}}}, 201)
-	quiet(t, m.new)
-	changed := shape(t, m.new)
-	m.run("curl -s http://stadion:8080/v2/groups")
-	m.accepted("changed.json")
-	stadion.Stop()
-	marathon = harness.Start(t, flags...)
-	m.old = harness.NewAPI(t, marathon.Ready())
-	if got := shape(t, m.old); !slices.Equal(got, shown) {
-		t.Errorf("back again there is %v", got)
-	}
-	if out := m.run("curl -s -X PUT http://marathon:8080/v2/groups"); !strings.Contains(out, "deploymentId") {
-		t.Errorf("putting the change back: %s", out)
-	}
-	quiet(t, m.old)
-	if got := shape(t, m.old); !slices.Equal(got, changed) {
-		t.Errorf("the change was %v and came back as %v", changed, got)
-	}
-	after := harness.TaskPids(t, dir)
-	for id, pids := range before {
-		if !slices.Equal(after[id], pids) {
-			t.Errorf("%s had processes %v and has %v", id, pids, after[id])
-		}
-	}
-	m.noneLeft()
 }
 
-// reconciled waits until Mesos has told of every task: until then a server goes by what it remembers.
-func reconciled(t *testing.T, api *harness.API) {
-	t.Helper()
-	harness.Await(t, limit, "every task was reconciled", func() (bool, string) {
-		var m struct {
-			Counters map[string]struct{ Count int }
+// prepareTakeover starts a Marathon with one app, and returns it with the arguments and address of a server that takes
+// it over.
+func (c *cluster) prepareTakeover() (m *marathon, args []string, address string) {
+	m, port := c.startMarathon(), c.ports.Next(c)
+	m.Must(http.MethodPost, "/v2/apps", sleeper("/first", 1, nil))
+	quiet(c.T, m.API)
+	return m, c.serverArgs(port, "--takeover_from", "http://"+m.address), fmt.Sprint("127.0.0.1:", port)
+}
+
+// killAfter runs a server until it kills itself after the given step of the takeover.
+func (c *cluster) killAfter(step string, args []string) {
+	c.Helper()
+	p := harness.StartEnv(c, []string{"STADION_FAILPOINT=takeover " + step + ":1"}, args...)
+	if code := p.Exit(limit); code != 128+int(syscall.SIGKILL) {
+		c.Fatalf("the server exited with code %d before the step %q", code, step)
+	}
+}
+
+func (c *cluster) revertArgs(flags ...string) []string {
+	return append([]string{"takeover", "revert", "--etcd_endpoints", c.etcd.Endpoint}, flags...)
+}
+
+// testKilledAtEachStep also deploys an app after each interruption that leaves Marathon in charge, and finally switches
+// ZooKeeper off.
+func testKilledAtEachStep(c *cluster) {
+	m, args, address := c.prepareTakeover()
+	m.Must(http.MethodPost, "/v2/apps", database("/resident", 1, ".*"))
+	quiet(c.T, m.API)
+	before := c.processes(2)
+	for n, step := range []string{"read Marathon", "stored the record", "stored the state", "found no changes",
+		"placed the fence", "saw Marathon exit", "finished"} {
+		c.killAfter(step, args)
+		if isFenced := c.fence() == address; isFenced != (n >= 4) {
+			c.Fatalf("after the step %q the fence is %q", step, c.fence())
 		}
-		res := api.Must(http.MethodGet, "/metrics", nil)
-		if err := json.Unmarshal(res.Body, &m); err != nil {
-			t.Fatal(err)
+		if n < 4 || n == 4 && c.ignoresFence() {
+			m.Must(http.MethodPost, "/v2/apps", sleeper(fmt.Sprint("/after-step-", n), 1, nil))
+			quiet(c.T, m.API)
+			c.expectNoRestart(m.API, before, len(before)+1)
+			before = c.processes(len(before) + 1)
 		}
-		n := m.Counters["marathon.mesos.task-updates.task-running.counter"].Count
-		return n >= 7, fmt.Sprint(n, " of 7")
-	})
+	}
+	server := harness.Start(c, args...)
+	server.Ready()
+	c.awaitLeader(m.API, address)
+	c.expectNoRestart(m.API, before, len(before))
+	var listed struct{ Tasks []struct{ ID string } }
+	if m.Get("/v2/tasks", &listed); len(listed.Tasks) != len(before) {
+		c.Errorf("Stadion lists the tasks %v, want those in %v", listed.Tasks, before)
+	}
+
+	server.Kill()
+	c.zkLink.Cut()
+	port := c.ports.Next(c)
+	api := harness.NewAPI(c, harness.Start(c, c.serverArgs(port, "--takeover_from", "http://127.0.0.1:1")...).Ready())
+	api.Must(http.MethodPost, "/v2/apps", sleeper("/without-zookeeper", 1, nil))
+	c.expectNoRestart(api, before, len(before)+1)
+	c.zkLink.Mend()
+	c.awaitLeader(m.API, fmt.Sprint("127.0.0.1:", port))
+	if n := m.terms.Load(); n != 1 {
+		c.Errorf("Marathon has been the leader %d times, want 1", n)
+	}
+}
+
+// testConcurrentChanges changes Marathon while it is being read, and again between the fence and its exit.
+func testConcurrentChanges(c *cluster) {
+	m, args, address := c.prepareTakeover()
+	before := c.processes(1)
+	create := func(id string) *func() {
+		return new(func() {
+			if res, err := m.Try(http.MethodPost, "/v2/apps", sleeper(id, 0, nil)); res.Status != http.StatusCreated {
+				c.Errorf("create %s: status %d, %v", id, res.Status, err)
+			}
+		})
+	}
+	m.afterRead.Store(create("/during-the-read"))
+	m.beforeExit.Store(create("/after-the-fence"))
+	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
+	api.Must(http.MethodGet, "/v2/apps/during-the-read", nil)
+	api.Must(http.MethodGet, "/v2/apps/after-the-fence", nil)
+	if n := m.terms.Load(); n != 2 {
+		c.Errorf("Marathon has been the leader %d times, want 2: only the second change requires a new term", n)
+	}
+	c.awaitLeader(m.API, address)
+	c.expectNoRestart(api, before, 1)
+
+	// A second cluster must not take over the first one through Marathon's address.
+	c.expectExit(exitFlag, c.serverArgs(c.ports.Next(c), "--takeover_from", "http://"+m.address, "--etcd_prefix",
+		"/second", "--zk", "zk://"+c.zooKeeper+c.zkPath), "already been taken over", address)
+}
+
+// testUnfinishedTakeover checks that Marathon stays in charge when a takeover is rejected or canceled.
+func testUnfinishedTakeover(c *cluster) {
+	m, args, _ := c.prepareTakeover()
+	before := c.processes(1)
+	c.expectExit(exitFlag, slices.Concat(args, []string{"--mesos_role", "*"}), "set --mesos_role prod")
+	c.expectExit(exitFlag, slices.Concat(args, []string{"--etcd_prefix", "/marathons-state"}), "needs an empty store")
+	c.expectExit(104, slices.Concat(args, []string{"--master", "127.0.0.1:1"}), "check --master")
+
+	m.rejectsAbdication.Store(true)
+	c.expectExit(exitFlag, args, "DELETE /v2/leader", "the fence has been removed")
+	if got := c.fence(); got != "" {
+		c.Fatalf("the failed takeover left the fence %q", got)
+	}
+
+	c.killAfter("placed the fence", args)
+	c.expectExit(exitFlag, args[:len(args)-2], "has not finished")
+	m.Must(http.MethodPut, "/v2/apps/first", object{"instances": 2})
+	c.expectExit(0, c.revertArgs(), "Nothing has changed", "Marathon is in charge again")
+	c.expectNoRestart(m.API, before, 2)
+	if n := m.terms.Load(); n != 1 || c.fence() != "" {
+		c.Errorf("Marathon has been the leader %d times and the fence is %q, want 1 and none", n, c.fence())
+	}
+}
+
+// testRevertWithLosses reverts a cluster with a new volume and with a definition that Marathon rejects at first.
+func testRevertWithLosses(c *cluster) {
+	m, args, address := c.prepareTakeover()
+	before := c.processes(1)
+	server := harness.Start(c, args...)
+	api := harness.NewAPI(c, server.Ready())
+	api.Must(http.MethodPost, "/v2/apps", database("/resident", 1, ".*"))
+	api.Must(http.MethodPost, "/v2/apps", sleeper("/rejected", 0, nil))
+	quiet(c.T, api)
+
+	c.expectExit(exitFlag, c.revertArgs(), "Volumes that Marathon will destroy (1)", "resident#data#", "--force")
+	if server.Ended() || c.fence() != address {
+		c.Fatal("the rejected revert has stopped the server or removed the fence")
+	}
+
+	m.rejectsApp.Store("/rejected")
+	c.expectExit(104, c.revertArgs("--force"), "update app /rejected", `"cmd":"exec sleep 1000"`,
+		"run this command again")
+	m.Must(http.MethodGet, "/v2/apps/resident", nil)
+	c.expectExit(exitFlag, args, "handed back to Marathon")
+
+	m.rejectsApp.Store("")
+	c.expectExit(0, c.revertArgs(), "Marathon is in charge again")
+	m.Must(http.MethodGet, "/v2/apps/rejected", nil)
+	c.expectExit(0, c.revertArgs(), "already been handed back")
+	c.expectNoRestart(m.API, before, 2)
+}
+
+// testPasswordsAndHTTPS takes over from a Marathon with a password, ZooKeeper ACLs and --disable_http.
+func testPasswordsAndHTTPS(c *cluster) {
+	authority := pkitest.New(c.T)
+	pem := authority.Issue("server", time.Hour, "127.0.0.1")
+	certificate, err := tls.LoadX509KeyPair(pem, pem)
+	c.must(err)
+	ca, err := os.ReadFile(authority.File)
+	c.must(err)
+	c.tls = &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool()}
+	c.tls.RootCAs.AppendCertsFromPEM(ca)
+	m, args, address := c.prepareTakeover()
+	before := c.processes(1)
+	credentials := user + ":" + c.password
+	marathonURL, zk := "https://"+credentials+"@"+m.address, "zk://"+credentials+"@"+c.zooKeeper+c.zkPath
+
+	rehearsal := c.expectExit(0, []string{"takeover", "rehearse", "--from", marathonURL,
+		"--from_ca_file", authority.File, "--zk", zk}, "--http_credentials_file", "Add --zk", "Add --disable_http")
+
+	// Each error names the flags that the next attempt adds.
+	args = append(args, "--takeover_from", "https://"+m.address, "--takeover_ca_file", authority.File, "--etcd_prefix",
+		"/secure")
+	for _, next := range []struct {
+		phrase string
+		flags  []string
+	}{
+		{"user and password of an administrator", []string{"--takeover_from", marathonURL}},
+		{"as --zk", []string{"--zk", zk}},
+		{"with --disable_http", []string{"--disable_http", "--ssl_cert_file", pem, "--https_address", "127.0.0.1",
+			"--https_port", strings.TrimPrefix(address, "127.0.0.1:")}},
+		{"--http_credentials", []string{"--http_credentials", credentials}},
+	} {
+		c.expectExit(exitFlag, args, next.phrase)
+		args = append(args, next.flags...)
+	}
+	server := harness.Start(c, args...)
+	server.Ready()
+	c.awaitLeader(m.API, address)
+	c.expectNoRestart(m.API, before, 1)
+
+	stored, err := c.etcd.Client.Get(c.Context(), "/secure/", clientv3.WithPrefix())
+	c.must(err)
+	for place, text := range map[string]string{"the rehearsal": rehearsal, "the log": server.Stderr(),
+		"etcd": fmt.Sprint(stored.Kvs), "/config": string(m.Must(http.MethodGet, "/config", nil).Body)} {
+		if strings.Contains(text, ":"+c.password) {
+			c.Errorf("%s contains the password: %s", place, text)
+		}
+	}
+
+	revert := c.revertArgs("--etcd_prefix", "/secure", "--to_ca_file", authority.File)
+	c.expectExit(exitFlag, revert, "check --to")
+	c.expectExit(exitFlag, append(revert, "--to", marathonURL), "as --zk")
+	c.expectExit(0, append(revert, "--to", marathonURL, "--zk", zk), "Nothing has changed")
+	c.expectNoRestart(m.API, before, 1)
 }

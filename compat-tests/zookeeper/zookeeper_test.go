@@ -3,14 +3,9 @@ package zookeeper
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,94 +16,7 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-const (
-	jarsPattern = "/usr/share/java/*.jar"
-	session     = time.Minute      // a busy machine must not cost the masters their nodes
-	try         = 10 * time.Second // for one connection to a server that may still be starting
-	limit       = 3 * time.Minute  // until a JVM has started, or something is seen
-)
-
-// install makes sure that Debian's ZooKeeper is there.
-func install(t *testing.T) {
-	if _, err := os.Stat("/usr/share/java/zookeeper.jar"); err == nil {
-		return
-	}
-	if why := harness.Install(t, "zookeeper"); why != "" {
-		t.Skip("Debian's zookeeper cannot be installed here: " + why)
-	}
-}
-
-// start runs one ZooKeeper server on loopback and returns its address.
-func start(t *testing.T) string {
-	install(t)
-	dir := t.TempDir()
-	port := harness.NewPorts(t).Next(t)
-	cfg := filepath.Join(dir, "zoo.cfg")
-	text := fmt.Sprintf("tickTime=3000\ndataDir=%s\nclientPort=%d\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n", dir, port)
-	if err := os.WriteFile(cfg, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	jars, err := filepath.Glob(jarsPattern)
-	if err != nil || len(jars) == 0 {
-		t.Fatalf("no jars in %s: %v", jarsPattern, err)
-	}
-	cmd := exec.Command("java", "-Xmx128m", "-cp", strings.Join(jars, ":"),
-		"org.apache.zookeeper.server.quorum.QuorumPeerMain", cfg)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		if t.Failed() {
-			b, _ := os.ReadFile(log.Name())
-			t.Logf("zookeeper:\n%s", b[max(0, len(b)-2000):])
-		}
-	})
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-}
-
-// connect opens a session as soon as the server grants one. A server that is still starting may take a connection
-// and never answer it, so each try has its own.
-func connect(t *testing.T, addr string) *zk.Conn {
-	for over := time.Now().Add(limit); time.Now().Before(over); {
-		c, events, err := zk.Connect([]string{addr}, session, zk.WithLogInfo(false), zk.WithLogger(quiet{}))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if granted(events) {
-			t.Cleanup(c.Close)
-			return c
-		}
-		c.Close()
-	}
-	t.Fatal("ZooKeeper does not answer")
-	return nil
-}
-
-// granted says whether the session begins within one try.
-func granted(events <-chan zk.Event) bool {
-	for over := time.After(try); ; {
-		select {
-		case e := <-events:
-			if e.State == zk.StateHasSession {
-				return true
-			}
-		case <-over:
-			return false
-		}
-	}
-}
-
-type quiet struct{}
-
-func (quiet) Printf(string, ...any) {}
+const limit = 3 * time.Minute
 
 // publish makes a node as Mesos masters do: the smallest sequence leads.
 func publish(t *testing.T, c *zk.Conn, master string) string {
@@ -130,8 +38,8 @@ func publish(t *testing.T, c *zk.Conn, master string) string {
 // TestMasterThroughZooKeeper: --master zk://…/mesos finds the leading master, and when another one takes over the
 // server follows it; tasks are launched through either (behaviour 9.4, D-25, F15).
 func TestMasterThroughZooKeeper(t *testing.T) {
-	addr := start(t)
-	c := connect(t, addr)
+	addr := harness.StartZooKeeper(t)
+	c := harness.ConnectZooKeeper(t, addr)
 	if _, err := c.Create("/mesos", nil, 0, zk.WorldACL(zk.PermAll)); err != nil {
 		t.Fatal(err)
 	}

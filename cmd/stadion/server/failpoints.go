@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/cmd/stadion/takeover"
 	"stadion/core"
 	"stadion/core/loop"
 	"stadion/core/machine"
@@ -25,11 +26,11 @@ import (
 const failpointVariable = "STADION_FAILPOINT"
 
 // failpoints are the places.
-var failpoints = []string{"inside the load", "after a step", "after settling", "before the commit",
+var failpoints = append([]string{"inside the load", "after a step", "after settling", "before the commit",
 	"inside the commit", "after the transaction",
 	"after the commit", "before the events", "before a launch", "between launches", "after a launch", "before a kill",
 	"after a kill", "after an update",
-	"before an ack", "after a reconciliation", "inside a compaction", "before resigning"}
+	"before an ack", "after a reconciliation", "inside a compaction", "before resigning"}, takeover.Steps...)
 
 // failpoint kills the process when it comes to a place for the nth time. A nil one does nothing.
 type failpoint struct {

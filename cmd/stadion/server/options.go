@@ -6,6 +6,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/takeover"
 	"stadion/core/machine"
 	"stadion/leader"
 	"stadion/marathonapi"
@@ -24,6 +25,7 @@ type Options struct {
 	Budget        Budget
 	Access        Access
 	Metrics       Metrics
+	Takeover      takeover.Options
 	Machine       machine.Config
 	Engines       []Engine // that run tasks
 	API           marathonapi.Config

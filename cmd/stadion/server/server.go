@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"stadion/core/store"
 	"stadion/leader"
 	"stadion/marathonapi/workflows"
 )
@@ -41,6 +42,10 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	defer client.Close()
 	if points != nil {
 		client.KV = failpointKV{client.KV, points}
+	}
+	unfenced := store.New(client, store.Fence{}, store.Options{Prefix: o.Store.Prefix})
+	if err := checkTakeoverRecord(ctx, unfenced, o.Takeover); err != nil {
+		return err
 	}
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
 	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/takeover"
 	"stadion/core"
 	"stadion/core/loop"
 	"stadion/core/machine"
@@ -71,6 +72,7 @@ func (t *term) run(ctx context.Context) error {
 	go t.fresh.follow(leading, t.lease)
 	go logWaiting(leading, t.loop, t.o.Machine.Offers, t.log)
 	t.front.startLeading(t)
+	t.followTakeover(leading)
 	t.took.done("begun")
 	t.log.Info("leading", t.took.fields...)
 	fmt.Printf("ready: %s://127.0.0.1:%d\n", t.listeners.scheme, t.listeners.port)
@@ -172,9 +174,9 @@ func (t *term) handOver(stop func(), ended <-chan error, lost bool) {
 	t.log.Info("leadership is given back", took.fields...)
 }
 
-// prepare loads the state under the fence and wires the parts of the term together (behaviour.md 9.2).
-func (t *term) prepare(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, t.o.PrepareTimeout)
+// prepare finishes a takeover from Marathon if there is one, loads the state, and connects the parts of the term.
+func (t *term) prepare(serving context.Context) error {
+	ctx, cancel := context.WithTimeout(serving, t.o.PrepareTimeout)
 	defer cancel()
 	t.took = newPhaseTimes()
 	t.fatal, t.abdicate = make(chan error, 1), make(chan struct{}, 1)
@@ -183,6 +185,11 @@ func (t *term) prepare(ctx context.Context) error {
 	if err := t.runRequests(ctx); err != nil {
 		return err
 	}
+	if err := takeover.Run(serving, t.takeoverServer(), t.o.Takeover); err != nil {
+		return TakeoverError(err)
+	}
+	ctx, cancel = context.WithTimeout(serving, t.o.PrepareTimeout) // A takeover has its own timeouts.
+	defer cancel()
 	t.took.done("requests of the last leader")
 	began := time.Now()
 	if t.failpoint != nil {

@@ -1,0 +1,56 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"stadion/cmd/stadion/takeover"
+	"stadion/core/store"
+)
+
+// TakeoverError adds an exit code to an error of package takeover. It returns nil for nil. Errors that only the
+// operator can resolve get ExitFlag, so that a supervisor does not restart the process.
+func TakeoverError(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, takeover.ErrStopping):
+		return &Error{ExitAbdicated, err}
+	case takeover.IsRejected(err):
+		return &Error{ExitFlag, err}
+	case errors.Is(err, store.ErrFenced):
+		return &Error{ExitLeadershipLost, err}
+	case errors.Is(err, store.ErrUnavailable):
+		return &Error{ExitStoreLost, err}
+	}
+	return &Error{ExitPrepareFailed, err}
+}
+
+// checkTakeoverRecord rejects a server that could never lead. Outages of etcd are ignored, because the check is
+// repeated after the election.
+func checkTakeoverRecord(ctx context.Context, s *store.Store, o takeover.Options) error {
+	if err := takeover.CheckRecord(ctx, s, o); !errors.Is(err, store.ErrUnavailable) {
+		return TakeoverError(err)
+	}
+	return nil
+}
+
+func (t *term) takeoverServer() takeover.Server {
+	access := t.o.Access
+	return takeover.Server{Store: t.store, Scheme: t.listeners.scheme, Address: t.address, Log: t.log,
+		RequiresPassword: access.Credentials != "" || access.CredentialsFile != "", AfterStep: t.failpoint.at}
+}
+
+// followTakeover keeps Marathon's standbys forwarding to this server, and ends the term when a revert begins. It stops
+// when ctx is canceled.
+func (t *term) followTakeover(ctx context.Context) {
+	go takeover.MaintainFence(ctx, t.takeoverServer(), t.o.Takeover, t.lease.Confirm)
+	go func() {
+		if err := takeover.WatchRecord(ctx, t.store); err != nil {
+			select {
+			case t.fatal <- TakeoverError(err):
+			default: // The term is already ending.
+			}
+		}
+	}()
+}

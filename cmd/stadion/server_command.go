@@ -1,0 +1,146 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/cmd/stadion/takeover"
+)
+
+// inheritedFlags are the settings in Marathon's /v2/info that a takeover carries over. Limits that only exist to
+// protect Marathon, such as --launch_tokens, and settings of a single host are left out.
+var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_user", "checkpoint", "failover_timeout",
+	"webui_url", "enable_features", "default_network_name", "mesos_bridge_name", "env_vars_prefix", "executor",
+	"local_port_min", "local_port_max", "new_group_enforce_role", "maintenance_mode", "access_control_allow_origin",
+	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
+	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions"}
+
+// serverCommand is the command line of a server that takes over from a rehearsed Marathon. It contains no credentials.
+type serverCommand struct {
+	flags         [][]string // each flag with its value, if it has one
+	etcdEndpoints string     // empty if the operator has not named them
+	notes         []string   // what the operator has to add
+}
+
+// newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.
+func newServerCommand(r *takeover.Rehearsal, rehearsal *flagSet) (*serverCommand, error) {
+	var info struct {
+		Marathon  map[string]any `json:"marathon_config"`
+		ZooKeeper map[string]any `json:"zookeeper_config"`
+	}
+	if err := json.Unmarshal(r.Info.Raw, &info); err != nil {
+		return nil, fmt.Errorf("decode Marathon's /v2/info: %w", err)
+	}
+	c := &serverCommand{etcdEndpoints: rehearsal.text("etcd_endpoints")}
+	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.text("from")))
+	c.add("takeover_ca_file", rehearsal.text("from_ca_file"))
+	c.add("takeover_mesos_url", takeover.WithoutCredentials(rehearsal.text("mesos_url")))
+	for _, name := range inheritedFlags {
+		value := flagText(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
+		switch name {
+		case "master":
+			value = c.withoutMasterCredentials(cmp.Or(rehearsal.text("master"), value, r.Info.MesosURL))
+		case "new_group_enforce_role":
+			value = strings.ToLower(value)
+		case "enable_features":
+			value = strings.Join(slices.DeleteFunc(strings.Split(flagText(info.Marathon["features"]), ","),
+				func(feature string) bool { return !features[feature] }), ",")
+		}
+		c.add(name, value)
+	}
+	if p := r.Identity.Principal; p != nil {
+		c.add("mesos_authentication_principal", *p)
+	}
+	c.addNotes(r, rehearsal)
+	return c, nil
+}
+
+// flagText returns a JSON value in the form of a flag's value, and "" for null.
+func flagText(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return ""
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case []any:
+		words := make([]string, len(v))
+		for n := range v {
+			words[n] = flagText(v[n])
+		}
+		return strings.Join(words, ",")
+	}
+	return fmt.Sprint(v)
+}
+
+// add appends a flag unless its value is empty or the default.
+func (c *serverCommand) add(name, value string) {
+	rows := serverRows()
+	row := rows[slices.IndexFunc(rows, func(r flagRow) bool { return r.name == name })]
+	switch {
+	case value == "" || value == row.def:
+	case row.kind != toggle:
+		c.flags = append(c.flags, []string{"--" + name, value})
+	case value == "true":
+		c.flags = append(c.flags, []string{"--" + name})
+	default:
+		c.flags = append(c.flags, []string{"--disable_" + name})
+	}
+}
+
+func (c *serverCommand) withoutMasterCredentials(master string) string {
+	scheme, _, hasScheme := strings.Cut(master, "://")
+	at := strings.LastIndexByte(master, '@')
+	if !hasScheme || at < 0 {
+		return master
+	}
+	c.notes = append(c.notes, "Marathon's --master contains credentials. Add them to --master.")
+	return scheme + "://" + master[at+1:]
+}
+
+// addNotes lists the settings that /v2/info does not reveal.
+func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flagSet) {
+	note := func(applies bool, text string) {
+		if applies {
+			c.notes = append(c.notes, text)
+		}
+	}
+	note(c.etcdEndpoints == "", "Set ETCD_ENDPOINTS to the URLs of your etcd.")
+	note(r.RequiresPassword, "Marathon requires a password. Add user:password@ to --takeover_from, and give Stadion "+
+		"the same users with --http_credentials_file.")
+	note(r.ZooKeeper.Redacted || rehearsal.given("zk"), "Add --zk with Marathon's ZooKeeper URL, including its "+
+		"credentials.")
+	note(r.ForwardsHTTPS, "Marathon forwards requests over HTTPS. Add --disable_http, --ssl_cert_file and "+
+		"--ssl_key_file.")
+	note(r.Identity.Principal == nil, "Mesos did not report Marathon's principal. If Marathon has one, add "+
+		"--mesos_authentication_principal.")
+	note(true, "Marathon does not report --mesos_authentication, its secret file, "+
+		"--accepted_resource_roles_default_behavior or --gpu_scheduling_behavior. Add them if Marathon uses them.")
+}
+
+// args returns the arguments that come from Marathon's configuration.
+func (c *serverCommand) args() []string { return slices.Concat(c.flags...) }
+
+func (c *serverCommand) print(out io.Writer) {
+	endpoints := `"$ETCD_ENDPOINTS"`
+	if c.etcdEndpoints != "" {
+		endpoints = takeover.ShellQuote(c.etcdEndpoints)
+	}
+	fmt.Fprint(out, "To take over, run this command on each Stadion host:\n\n  stadion server \\\n")
+	for _, flag := range c.flags {
+		fmt.Fprint(out, "   ")
+		for _, word := range flag {
+			fmt.Fprint(out, " ", takeover.ShellQuote(word))
+		}
+		fmt.Fprint(out, " \\\n")
+	}
+	fmt.Fprintf(out, "    --etcd_endpoints %s \\\n    --hostname \"$(hostname -f)\"\n\n", endpoints)
+	for _, note := range c.notes {
+		fmt.Fprintln(out, "Note:", note)
+	}
+	fmt.Fprintln(out)
+}

@@ -1,0 +1,56 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	"stadion/cmd/stadion/takeover"
+	"stadion/marathonapi/migrate"
+)
+
+func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
+	const info = `{"marathon_config": {"master": "zk://xxxxxxxx:xxxxxxxx@m1:2181/mesos", "hostname": "m1",
+		"framework_name": "my marathon", "mesos_role": null, "mesos_user": "root", "checkpoint": false,
+		"failover_timeout": 6048000,
+		"features": ["vips", "maintenance_mode"], "new_group_enforce_role": "Top", "launch_token": 100,
+		"access_control_allow_origin": ["http://a", "http://b"], "local_port_min": 10000},
+		"zookeeper_config": {"zk_max_versions": 25}}`
+	rehearsal := newFlagSet("rehearse", rehearseRows())
+	if err := rehearsal.parse([]string{"--from", "https://admin:secret@m1:8443"}, nil); err != nil {
+		t.Fatal(err)
+	}
+	command, err := newServerCommand(&takeover.Rehearsal{Info: migrate.Info{Raw: []byte(info)},
+		Identity: takeover.Identity{Principal: new("p")}}, rehearsal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var printed strings.Builder
+	command.print(&printed)
+	const want = `
+  stadion server \
+    --takeover_from https://m1:8443 \
+    --master zk://m1:2181/mesos \
+    --framework_name 'my marathon' \
+    --mesos_user root \
+    --disable_checkpoint \
+    --failover_timeout 6048000 \
+    --enable_features vips \
+    --new_group_enforce_role top \
+    --access_control_allow_origin http://a,http://b \
+    --zk_max_versions 25 \
+    --mesos_authentication_principal p \
+    --etcd_endpoints "$ETCD_ENDPOINTS" \
+    --hostname "$(hostname -f)"
+
+Note: Marathon's --master contains credentials.`
+	if !strings.Contains(printed.String(), want) {
+		t.Errorf("the output is\n%s\nwant%s", &printed, want)
+	}
+	flags := newFlagSet("server", serverRows())
+	if err = flags.parse(command.args(), nil); err == nil {
+		_, err = serverOptions(flags, nil)
+	}
+	if err != nil {
+		t.Errorf("a server rejects the command: %v", err)
+	}
+}

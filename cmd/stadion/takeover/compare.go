@@ -1,0 +1,161 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"reflect"
+	"slices"
+
+	"stadion/marathonapi"
+)
+
+// maxShownValue is the number of characters of a differing value that a rehearsal prints.
+const maxShownValue = 80
+
+// PrintComparison compares Marathon's responses with those that a server with the given configuration would give right
+// after the takeover, and prints the fields that differ.
+func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg marathonapi.Config) error {
+	var apps json.RawMessage
+	if err := r.marathon.Get(ctx, "/v2/apps", &apps); err != nil {
+		return fmt.Errorf("list Marathon's apps: %w", err)
+	}
+	stadion := marathonapi.NewOffline(cfg, r.reading.state)
+	src := r.reading.source
+	fmt.Fprintln(out, "Marathon's responses compared with Stadion's:")
+	for _, route := range []struct {
+		path     string
+		marathon []byte
+	}{
+		{"/v2/apps", apps},
+		{"/v2/groups?embed=group.groups&embed=group.apps", src.Groups},
+		{"/v2/tasks", src.Tasks},
+		{"/v2/pods", src.Pods},
+		{"/v2/pods/::status", src.PodStatuses},
+	} {
+		if len(route.marathon) == 0 {
+			continue
+		}
+		_, body, err := stadion.Get(ctx, route.path)
+		if err != nil {
+			return err
+		}
+		lines, err := compareJSON(route.marathon, body)
+		if err != nil {
+			return fmt.Errorf("compare the responses to GET %s: %w", route.path, err)
+		}
+		if len(lines) == 0 {
+			fmt.Fprintf(out, "  GET %s: identical\n", route.path)
+			continue
+		}
+		fmt.Fprintf(out, "  GET %s: differs\n", route.path)
+		for _, line := range lines {
+			fmt.Fprintf(out, "    %s\n", line)
+		}
+	}
+	fmt.Fprintln(out)
+	return nil
+}
+
+// compareJSON returns one line for each field that differs, with the number of occurrences and an example.
+func compareJSON(marathon, stadion []byte) ([]string, error) {
+	var a, b any
+	if err := errors.Join(json.Unmarshal(marathon, &a), json.Unmarshal(stadion, &b)); err != nil {
+		return nil, err
+	}
+	found := differences{}
+	found.compare("", "the response", a, b)
+	var lines []string
+	for _, field := range slices.Sorted(maps.Keys(found)) {
+		lines = append(lines, fmt.Sprintf("%s (%d): %s", field, found[field].count, found[field].example))
+	}
+	return lines, nil
+}
+
+// differences maps the path of a field, such as ".apps[].cpus", to the places where the field differs.
+type differences map[string]difference
+
+type difference struct {
+	count   int
+	example string
+}
+
+// absent represents a field or element that a response does not have, as opposed to null.
+type absent struct{}
+
+// compare adds the differences between two decoded values. owner is the ID of the closest enclosing object.
+func (d differences) compare(field, owner string, marathon, stadion any) {
+	a, b := members(marathon), members(stadion)
+	if a == nil || b == nil || reflect.TypeOf(marathon) != reflect.TypeOf(stadion) {
+		if !reflect.DeepEqual(marathon, stadion) {
+			d.add(field, fmt.Sprintf("%s has %s in Marathon and %s in Stadion", owner, show(marathon), show(stadion)))
+		}
+		return
+	}
+	keys := slices.Concat(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b)))
+	slices.Sort(keys)
+	_, isList := marathon.([]any)
+	for _, key := range slices.Compact(keys) {
+		if !isList {
+			d.compare(field+"."+key, owner, member(a, key), member(b, key))
+		} else if idOf(a[key]) != "" || idOf(b[key]) != "" {
+			d.compare(field+"[]", key, member(a, key), member(b, key))
+		} else {
+			d.compare(field+"[]", owner, member(a, key), member(b, key))
+		}
+	}
+}
+
+func (d differences) add(field, example string) {
+	entry, exists := d[field]
+	if entry.count++; !exists {
+		entry.example = example
+	}
+	d[field] = entry
+}
+
+// members returns the fields of an object or the elements of a list, and nil for other values. Elements are keyed by
+// their ID if they have one, because Marathon does not sort its lists.
+func members(v any) map[string]any {
+	list, isList := v.([]any)
+	if !isList {
+		object, _ := v.(map[string]any)
+		return object
+	}
+	elements := make(map[string]any, len(list))
+	for n, element := range list {
+		if id := idOf(element); id != "" {
+			elements[id] = element
+		} else {
+			elements[fmt.Sprint(n)] = element
+		}
+	}
+	return elements
+}
+
+func member(members map[string]any, key string) any {
+	if v, exists := members[key]; exists {
+		return v
+	}
+	return absent{}
+}
+
+func idOf(v any) string {
+	object, _ := v.(map[string]any)
+	id, _ := object["id"].(string)
+	return id
+}
+
+func show(v any) string {
+	if _, isAbsent := v.(absent); isAbsent {
+		return "no value"
+	}
+	encoded, _ := json.Marshal(v) // v has been decoded from JSON
+	if text := []rune(string(encoded)); len(text) > maxShownValue {
+		return string(text[:maxShownValue]) + "…"
+	}
+	return string(encoded)
+}

@@ -1,0 +1,31 @@
+/*
+Package takeover replaces a running Marathon with Stadion, rehearses that replacement, and reverts it.
+
+# Takeover
+
+The elected server calls Run before it loads the state and subscribes to Mesos:
+
+ 1. Read Marathon and check that nothing would be lost.
+ 2. Store the state together with a record in phase pending.
+ 3. Place the fence in Marathon's leader election (package latch), unless Marathon's definitions have changed.
+ 4. Wait until Marathon's leader has exited.
+ 5. If Marathon stored a change before it exited, remove the fence and start again. Otherwise enter phase active.
+
+The process may be killed at any point. A pending record without a fence means that Marathon is still in charge, so the
+next attempt reads it again. A pending record with a fence means that the stored state is complete, so the next attempt
+continues at step 4. In phase active, the leader keeps the fence pointing at itself (MaintainFence), but nothing waits
+for ZooKeeper.
+
+# Revert
+
+Revert compares the state with the baseline, which describes what Marathon knew at the takeover. It then moves the
+record through the remaining phases:
+
+	active ──► stopping ──► reverting ──► reverted
+	   ▲           │
+	   └───────────┘ a volume would be lost after all, or the servers do not stop
+
+Servers exit when they see one of these phases (WatchRecord, CheckRecord). The command takes the leadership in etcd
+before it removes the fence, so Stadion and Marathon never schedule at the same time.
+*/
+package takeover

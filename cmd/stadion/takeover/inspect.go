@@ -1,0 +1,147 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/migrate"
+)
+
+// minFailoverTimeout is the shortest --failover_timeout of Marathon that leaves time to recover from a failed takeover.
+const minFailoverTimeout = 15 * time.Minute
+
+// errChanged means that Marathon has changed since it was read, so it has to be read again.
+var errChanged = errors.New("definitions in Marathon changed during the takeover")
+
+// election is Marathon's leader election as it was before Marathon was read.
+type election struct {
+	fence        fenceRecord
+	participants []latch.Participant
+}
+
+// inspectElection checks that a fence in the given latch would stop the Marathon that info describes.
+func inspectElection(l *latch.Latch, u latch.URL, info marathonInfo) (*election, error) {
+	if _, err := core.ParseCompatVersion(info.Version); err != nil {
+		return nil, rejectf(`%w; use "stadion import" for this Marathon`, err)
+	}
+	if ha := info.Config.HA; ha != nil && !*ha {
+		return nil, rejectf(`Marathon runs with --disable_ha, so it has no leader election and cannot be fenced ` +
+			`off; use "stadion import"`)
+	}
+	if address, err := l.Fence(); err != nil {
+		return nil, err
+	} else if address != "" {
+		return nil, rejectf("Marathon has already been taken over by the Stadion server at %s; check that "+
+			"--etcd_endpoints and --etcd_prefix are those of that server", address)
+	}
+	participants, err := l.Participants()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(participants) == 0:
+		return nil, rejectf("no Marathon takes part in the leader election at %s; pass Marathon's ZooKeeper URL as "+
+			"--zk", u)
+	case participants[0].Address != info.Leader:
+		return nil, fmt.Errorf("the leader is %s according to Marathon, but %s leads in %s; check that --zk is "+
+			"Marathon's ZooKeeper URL", info.Leader, participants[0].Address, u)
+	}
+	if err := l.CheckWritable(); err != nil {
+		return nil, err
+	}
+	revision, err := l.DefinitionsRevision()
+	return &election{participants: participants, fence: fenceRecord{ZooKeeper: u.String(),
+		Scheme: info.forwardingScheme(), Leader: participants[0], Revision: revision}}, err
+}
+
+// checkForwarding returns an error if Marathon's standbys could not forward requests to a server at the given address.
+func (e *election) checkForwarding(scheme, address string) error {
+	switch {
+	case e.fence.Scheme == "https" && scheme != "https":
+		return rejectf("Marathon runs with --disable_http and will forward requests over HTTPS; start this server " +
+			"with --disable_http, --ssl_cert_file and --ssl_key_file, using a certificate that Marathon trusts")
+	case e.fence.Scheme != scheme:
+		return rejectf("Marathon will forward requests over plain HTTP; remove --disable_http from this server")
+	}
+	for _, p := range e.participants {
+		if p.Address == address {
+			return rejectf("a Marathon server already uses the address %s; change --hostname or the port", address)
+		}
+		if isLoopback(address) && !isLoopback(p.Address) {
+			return rejectf("the Marathon at %s cannot forward requests to %s; set --hostname to a name that "+
+				"Marathon's hosts can reach", p.Address, address)
+		}
+	}
+	return nil
+}
+
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// checkLeaderReachable returns an error if the takeover could not ask Marathon's leader to exit.
+func (e *election) checkLeaderReachable(ctx context.Context, s Source, version core.CompatVersion) error {
+	if exitsWhenFenced(version) {
+		return nil
+	}
+	leader, err := e.fence.leaderClient(s)
+	if err == nil {
+		err = leader.Get(ctx, "/v2/leader", nil)
+	}
+	if err != nil {
+		return fmt.Errorf("the leader of Marathon %s has to be stopped with DELETE /v2/leader, but %s cannot be "+
+			"reached directly: %w", version, e.fence.Leader.Address, err)
+	}
+	return nil
+}
+
+// exitsWhenFenced reports whether a leading Marathon notices the fence. Older versions keep scheduling.
+func exitsWhenFenced(version core.CompatVersion) bool { return version.AtLeast(core.Compat1_6) }
+
+// leaderClient returns a client for the leader itself. A standby would forward its requests to Stadion.
+func (f *fenceRecord) leaderClient(s Source) (*client.Client, error) {
+	return s.newClient(f.Scheme + "://" + f.Leader.Address)
+}
+
+// reading is the result of reading Marathon once.
+type reading struct {
+	source   *migrate.Source
+	state    *state.State
+	report   *migrate.Report
+	identity Identity
+}
+
+// read builds a state from Marathon's responses. principal is used if the Mesos master does not report one.
+func (s Source) read(ctx context.Context, principal string) (*reading, error) {
+	fetcher, err := migrate.NewFetcher(migrate.Options{From: s.URL, CAFile: s.CAFile, MesosURL: s.MesosURL,
+		Principal: principal})
+	if err != nil {
+		return nil, RejectedError{err}
+	}
+	src, err := fetcher.Fetch(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read Marathon: %w", err)
+	}
+	st, report, err := migrate.Build(src)
+	if err != nil {
+		return nil, rejectf("read Marathon: %w", err)
+	}
+	return &reading{source: src, state: st, report: report, identity: identityOf(src, report.Info)}, nil
+}
+
+// risks returns what the takeover would lose or endanger, one line each, or nil. The operator may accept these risks.
+func (r *reading) risks(info marathonInfo) error {
+	var shortTimeout error
+	if t := info.Config.FailoverTimeout; t != nil && *t < minFailoverTimeout.Seconds() {
+		shortTimeout = fmt.Errorf("--failover_timeout is %g seconds in Marathon, so Mesos kills all tasks if the "+
+			"takeover is interrupted for longer; restart Marathon with at least %g", *t, minFailoverTimeout.Seconds())
+	}
+	return errors.Join(r.report.Err(), shortTimeout)
+}

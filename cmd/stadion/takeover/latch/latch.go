@@ -1,0 +1,249 @@
+package latch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-zookeeper/zk"
+)
+
+const (
+	fenceName   = "stadion-latch-0"
+	refreshName = "stadion-latch-refresh" // exists only inside a transaction
+	latchDir    = "/leader-curator"
+	// rootGroupNode is where Marathon 1.4 to 1.11 store the root group. Every change of a definition rewrites it.
+	rootGroupNode = "/state/group/2/root"
+
+	sessionTimeout = 30 * time.Second
+	connectTimeout = 15 * time.Second
+)
+
+// Errors of PlaceFence and of the other operations that write.
+var (
+	ErrLeaderChanged = errors.New("another Marathon has become the leader")
+	ErrNotPermitted  = errors.New("ZooKeeper denied access; pass Marathon's ZooKeeper URL, including the user and " +
+		"password, as --zk")
+)
+
+// Latch is a ZooKeeper session on the leader election of one Marathon cluster.
+type Latch struct {
+	conn    *zk.Conn
+	url     URL
+	dir     string
+	acl     []zk.ACL
+	release func() bool
+}
+
+// Participant is a Marathon process that takes part in the election.
+type Participant struct {
+	Node    string // name of its ephemeral node
+	Address string // host:port
+}
+
+type discardLogger struct{}
+
+func (discardLogger) Printf(string, ...any) {}
+
+// Dial opens a session. The session is closed when ctx is canceled, which also interrupts running operations.
+func Dial(ctx context.Context, u URL) (*Latch, error) {
+	conn, events, err := zk.Connect(u.Servers, sessionTimeout, zk.WithLogger(discardLogger{}))
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s: %w", u, err)
+	}
+	l := &Latch{conn: conn, url: u, dir: u.Path + latchDir, acl: zk.WorldACL(zk.PermAll),
+		release: context.AfterFunc(ctx, conn.Close)}
+	err = awaitSession(ctx, events)
+	if err == nil && u.credentials != "" {
+		// Marathon protects its own nodes with the same ACL.
+		l.acl = append(zk.AuthACL(zk.PermAll), zk.WorldACL(zk.PermRead)...)
+		err = conn.AddAuth("digest", []byte(u.credentials))
+	}
+	if err != nil {
+		l.Close()
+		return nil, fmt.Errorf("connect to %s: %w", u, err)
+	}
+	return l, nil
+}
+
+func awaitSession(ctx context.Context, events <-chan zk.Event) error {
+	timeout := time.After(connectTimeout)
+	for {
+		select {
+		case e := <-events:
+			if e.State == zk.StateHasSession {
+				return nil
+			}
+		case <-timeout:
+			return fmt.Errorf("no ZooKeeper server responded within %s", connectTimeout)
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// Close closes the session. The fence stays in place.
+func (l *Latch) Close() {
+	l.release()
+	l.conn.Close()
+}
+
+// FencePath returns the path of the fence node.
+func (l *Latch) FencePath() string { return l.dir + "/" + fenceName }
+
+// wrap adds the operation to an error of the ZooKeeper client. It returns nil for nil.
+func (l *Latch) wrap(operation string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if errors.Is(err, zk.ErrNoAuth) {
+		err = ErrNotPermitted
+	}
+	return fmt.Errorf("%s in %s%s: %w", operation, l.url, latchDir, err)
+}
+
+// sync makes the following reads see every write that has been committed, even on a ZooKeeper follower.
+func (l *Latch) sync() error {
+	_, err := l.conn.Sync(l.dir)
+	return err
+}
+
+// Participants returns the Marathon processes in the order of the election, ignoring the fence. Without a fence, the
+// first one leads.
+func (l *Latch) Participants() ([]Participant, error) {
+	if err := l.sync(); err != nil {
+		return nil, l.wrap("list Marathon servers", err)
+	}
+	names, _, err := l.conn.Children(l.dir)
+	if err != nil && !errors.Is(err, zk.ErrNoNode) {
+		return nil, l.wrap("list Marathon servers", err)
+	}
+	slices.SortFunc(names, func(a, b string) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	var all []Participant
+	for _, name := range names {
+		if name == fenceName {
+			continue
+		}
+		address, _, err := l.conn.Get(l.dir + "/" + name)
+		if errors.Is(err, zk.ErrNoNode) {
+			continue
+		}
+		if err != nil {
+			return nil, l.wrap("read a Marathon server's address", err)
+		}
+		all = append(all, Participant{Node: name, Address: string(address)})
+	}
+	return all, nil
+}
+
+// sortKey returns the part of a node name by which Curator orders the participants.
+func sortKey(name string) string {
+	const marker = "latch-"
+	if at := strings.LastIndex(name, marker); at >= 0 {
+		return name[at+len(marker):]
+	}
+	return name
+}
+
+// DefinitionsRevision returns a number that changes whenever Marathon stores a change to an app, a pod or a group. It
+// can be read after Marathon has exited. It is 0 if Marathon has not stored a root group.
+func (l *Latch) DefinitionsRevision() (int64, error) {
+	if err := l.sync(); err != nil {
+		return 0, l.wrap("check for changed definitions", err)
+	}
+	exists, stat, err := l.conn.Exists(l.url.Path + rootGroupNode)
+	if err != nil || !exists {
+		return 0, l.wrap("check for changed definitions", err)
+	}
+	return stat.Mzxid, nil
+}
+
+// Fence returns the host:port that the fence names, or "" if there is no fence.
+func (l *Latch) Fence() (string, error) {
+	if err := l.sync(); err != nil {
+		return "", l.wrap("read the fence", err)
+	}
+	address, _, err := l.conn.Get(l.FencePath())
+	if errors.Is(err, zk.ErrNoNode) {
+		return "", nil
+	}
+	return string(address), l.wrap("read the fence", err)
+}
+
+// CheckWritable returns an error if the session may not create and delete the fence. It changes nothing.
+func (l *Latch) CheckWritable() error {
+	entries, _, err := l.conn.GetACL(l.dir)
+	if err != nil {
+		return l.wrap("check permissions", err)
+	}
+	user, password, _ := strings.Cut(l.url.credentials, ":")
+	own := zk.DigestACL(zk.PermAll, user, password)[0]
+	const needed = zk.PermCreate | zk.PermDelete
+	for _, e := range entries {
+		// Only ZooKeeper can evaluate schemes other than digest, such as ip, so they are assumed to match.
+		if e.Perms&needed == needed && (e.Scheme != own.Scheme || e.ID == own.ID) {
+			return nil
+		}
+	}
+	return l.wrap("check permissions", zk.ErrNoAuth)
+}
+
+// PlaceFence creates the fence with the given host:port, provided that leader still takes part in the election.
+// Otherwise it returns ErrLeaderChanged.
+func (l *Latch) PlaceFence(address string, leader Participant) error {
+	_, err := l.conn.Multi(&zk.CheckVersionRequest{Path: l.dir + "/" + leader.Node, Version: -1},
+		&zk.CreateRequest{Path: l.FencePath(), Data: []byte(address), Acl: l.acl})
+	if errors.Is(err, zk.ErrNoNode) {
+		return ErrLeaderChanged
+	}
+	return l.wrap("place the fence", err)
+}
+
+// RemoveFence deletes the fence if it exists, so that the first Marathon becomes the leader.
+func (l *Latch) RemoveFence() error {
+	if err := l.conn.Delete(l.FencePath(), -1); !errors.Is(err, zk.ErrNoNode) {
+		return l.wrap("remove the fence", err)
+	}
+	return nil
+}
+
+// UpdateFence makes the fence name address, and creates it if it has been deleted. It returns a channel that receives a
+// value when the fence changes or the session is lost.
+//
+// confirmLeadership is called between reading the fence and writing it, and the write is conditional on what was read.
+// A former leader therefore cannot overwrite the address of its successor.
+func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (<-chan zk.Event, error) {
+	for {
+		current, stat, changed, err := l.conn.GetW(l.FencePath())
+		isMissing := errors.Is(err, zk.ErrNoNode)
+		if err != nil && !isMissing {
+			return nil, l.wrap("read the fence", err)
+		}
+		if string(current) == address {
+			return changed, nil
+		}
+		if err := confirmLeadership(); err != nil {
+			return nil, err
+		}
+		if isMissing {
+			_, err = l.conn.Create(l.FencePath(), []byte(address), 0, l.acl)
+		} else {
+			err = l.setFence(address, stat.Version)
+		}
+		if err != nil && !errors.Is(err, zk.ErrBadVersion) && !errors.Is(err, zk.ErrNodeExists) {
+			return nil, l.wrap("update the fence", err)
+		}
+	}
+}
+
+// setFence changes the address in the fence. Marathon 1.6 and later look up the leader only when the list of children
+// changes, so the same transaction creates and deletes another child.
+func (l *Latch) setFence(address string, version int32) error {
+	refresh := l.dir + "/" + refreshName
+	_, err := l.conn.Multi(&zk.SetDataRequest{Path: l.FencePath(), Data: []byte(address), Version: version},
+		&zk.CreateRequest{Path: refresh, Acl: l.acl}, &zk.DeleteRequest{Path: refresh, Version: -1})
+	return err
+}

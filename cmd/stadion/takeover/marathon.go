@@ -1,0 +1,153 @@
+package takeover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core"
+	"stadion/marathonapi/client"
+)
+
+// Source says how to reach a Marathon.
+type Source struct {
+	URL       string // http(s)://[user:password@]host:port of any Marathon server or of a load balancer
+	CAFile    string // PEM file with additional CAs
+	MesosURL  string // overrides the master's URL in Marathon's /v2/info
+	ZooKeeper string // overrides the zk:// URL in Marathon's /v2/info, which has no credentials
+}
+
+// marathonInfo is the part of /v2/info that describes Marathon's leader election.
+type marathonInfo struct {
+	Version     string
+	Elected     bool
+	Leader      string
+	FrameworkID string
+	Config      struct {
+		HA              *bool
+		FailoverTimeout *float64 `json:"failover_timeout"` // seconds
+	} `json:"marathon_config"`
+	ZooKeeper struct {
+		URL string `json:"zk"`
+	} `json:"zookeeper_config"`
+	HTTP struct {
+		HTTPPort  int `json:"http_port"`
+		HTTPSPort int `json:"https_port"`
+	} `json:"http_config"`
+}
+
+// forwardingScheme returns the scheme that Marathon's standbys use to reach the leader. Marathon announces its HTTPS
+// port in the election if and only if it runs with --disable_http.
+func (i marathonInfo) forwardingScheme() string {
+	if _, port, _ := net.SplitHostPort(i.Leader); port == strconv.Itoa(i.HTTP.HTTPSPort) &&
+		i.HTTP.HTTPSPort != i.HTTP.HTTPPort {
+		return "https"
+	}
+	return "http"
+}
+
+// newClient returns a client for the given URL with the source's credentials and CAs.
+func (s Source) newClient(address string) (*client.Client, error) {
+	o := client.Options{CAFile: s.CAFile}
+	if u, err := url.Parse(s.URL); err == nil && u.User != nil {
+		o.User = u.User.Username()
+		o.Password, _ = u.User.Password()
+	}
+	c, err := client.New([]string{address}, o)
+	if err != nil {
+		return nil, rejectf("invalid URL or CA file for Marathon: %w", err)
+	}
+	return c, nil
+}
+
+// Validate returns an error if the URLs or the CA file are invalid. It does not connect.
+func (s Source) Validate() error {
+	if _, err := s.newClient(s.URL); err != nil {
+		return err
+	}
+	if s.ZooKeeper != "" {
+		if _, err := latch.ParseURL(s.ZooKeeper); err != nil {
+			return rejectf("--zk: %w", err)
+		}
+	}
+	return nil
+}
+
+// requiresPassword reports whether Marathon rejects requests that have no credentials.
+func (s Source) requiresPassword(ctx context.Context) (bool, error) {
+	anonymous, err := client.New([]string{WithoutCredentials(s.URL)}, client.Options{CAFile: s.CAFile})
+	if err != nil {
+		return false, err
+	}
+	res, err := anonymous.Send(ctx, http.MethodGet, "/v2/deployments", nil)
+	if err != nil {
+		return false, fmt.Errorf("check whether Marathon requires a password: %w", err)
+	}
+	return res.Status == http.StatusUnauthorized || res.Status == http.StatusForbidden, nil
+}
+
+// dialLatch connects to the ZooKeeper that the operator has named, or else to the one that Marathon has named.
+func (s Source) dialLatch(ctx context.Context, marathons string) (*latch.Latch, latch.URL, error) {
+	u, err := latch.ParseURL(cmp.Or(s.ZooKeeper, marathons))
+	if err != nil {
+		return nil, u, rejectf("%w; pass Marathon's ZooKeeper URL as --zk", err)
+	}
+	l, err := latch.Dial(ctx, u)
+	return l, u, err
+}
+
+// getInfo requests /v2/info.
+func getInfo(ctx context.Context, marathon *client.Client) (info marathonInfo, err error) {
+	switch err = marathon.Get(ctx, "/v2/info", &info); {
+	case isDenied(err):
+		return info, rejectf("Marathon denied GET /v2/info: %w; put the user and password of an administrator into "+
+			"the URL", err)
+	case err != nil:
+		return info, fmt.Errorf("read Marathon's /v2/info: %w", err)
+	}
+	return info, nil
+}
+
+// getRootVersion returns the version of Marathon's root group, which changes with every change of a definition.
+func getRootVersion(ctx context.Context, marathon *client.Client) (string, error) {
+	var root struct{ Version string }
+	if err := marathon.Get(ctx, "/v2/groups?embed=group.groups", &root); err != nil {
+		return "", fmt.Errorf("read the version of Marathon's root group: %w", err)
+	}
+	return root.Version, nil
+}
+
+func isDenied(err error) bool { return hasKind(err, core.Unauthorized) || hasKind(err, core.Forbidden) }
+
+func hasKind(err error, kind core.ErrorKind) bool {
+	e, ok := errors.AsType[*core.Error](err)
+	return ok && e.Kind == kind
+}
+
+// WithoutCredentials returns an HTTP URL without its user and password, or "" if the URL is invalid.
+func WithoutCredentials(address string) string {
+	u, err := url.Parse(address)
+	if err != nil {
+		return ""
+	}
+	u.User = nil
+	return u.String()
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// ShellQuote returns s in a form that a POSIX shell reads as one word.
+func ShellQuote(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

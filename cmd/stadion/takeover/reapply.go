@@ -1,0 +1,127 @@
+package takeover
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"stadion/core"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/compat"
+)
+
+// replaceQuery makes a PUT replace the whole definition and cancel the deployments that hold a lock on it.
+const replaceQuery = "?force=true&partialUpdate=false"
+
+// reapply sends the changes of a plan to Marathon. It continues after a rejected change and returns all errors. Every
+// request can be repeated. The root group is never sent as a whole, because Marathon 1.11 rejects that.
+func reapply(ctx context.Context, marathon *client.Client, p *revertPlan, version core.CompatVersion) error {
+	r := &reapplier{marathon: marathon, version: version}
+	for _, d := range p.deleted {
+		path := "/v2/" + d.kind + "s" + string(d.id) + "?force=true"
+		if err := marathon.Do(ctx, http.MethodDelete, path, nil, nil); !hasKind(err, core.NotFound) {
+			r.note(err, "delete %s %s", d.kind, d.id)
+		}
+	}
+	for _, g := range p.createdGroups {
+		r.note(r.createGroup(ctx, g), "create group %s", g.ID)
+	}
+	for _, g := range p.changedGroups {
+		r.note(r.updateGroup(ctx, g), "update group %s", g.ID)
+	}
+	var apps []core.RunSpec
+	for _, spec := range p.changedSpecs {
+		if spec.IsPod() {
+			r.note(r.putSpec(ctx, spec), "update pod %s", spec.SpecID())
+		} else {
+			apps = append(apps, spec)
+		}
+	}
+	// A single request respects dependencies and lets apps exchange service ports. If Marathon rejects it, separate
+	// requests save the valid apps and identify the invalid ones.
+	if len(apps) > 0 && r.putApps(ctx, apps) != nil {
+		for _, app := range apps {
+			r.note(r.putSpec(ctx, app), "update app %s", app.SpecID())
+		}
+	}
+	return errors.Join(r.errs...)
+}
+
+type reapplier struct {
+	marathon *client.Client
+	version  core.CompatVersion
+	errs     []error
+}
+
+// note records err together with the operation, unless err is nil.
+func (r *reapplier) note(err error, format string, args ...any) {
+	if err != nil {
+		r.errs = append(r.errs, fmt.Errorf("%s in Marathon: %w", fmt.Sprintf(format, args...), err))
+	}
+}
+
+// hasEnforceRole reports whether Marathon accepts the field enforceRole for a group.
+func (r *reapplier) hasEnforceRole(g core.Group) bool {
+	return r.version.AtLeast(core.Compat1_9) && g.ID.Parent() == core.Root
+}
+
+func (r *reapplier) createGroup(ctx context.Context, g core.Group) error {
+	body := map[string]any{"id": g.ID, "dependencies": append([]core.PathID{}, g.Dependencies...)}
+	if r.hasEnforceRole(g) {
+		body["enforceRole"] = enforcesRole(g)
+	}
+	err := r.marathon.Do(ctx, http.MethodPost, "/v2/groups?force=true", body, nil)
+	if hasKind(err, core.Conflict) { // An earlier attempt may have created it.
+		return r.updateGroup(ctx, g)
+	}
+	return err
+}
+
+// updateGroup sends only the fields that differ, because Marathon 1.11 rejects most PUT requests for groups.
+func (r *reapplier) updateGroup(ctx context.Context, g core.Group) error {
+	path := "/v2/groups" + string(g.ID)
+	var current core.Group
+	if err := r.marathon.Get(ctx, path+"?embed=group.groups", &current); err != nil {
+		return err
+	}
+	if r.hasEnforceRole(g) && enforcesRole(current) != enforcesRole(g) {
+		body := map[string]any{"enforceRole": enforcesRole(g)}
+		if err := r.marathon.Do(ctx, http.MethodPatch, path, body, nil); err != nil {
+			return err
+		}
+	}
+	if sameElements(current.Dependencies, g.Dependencies) {
+		return nil
+	}
+	body := map[string]any{"dependencies": append([]core.PathID{}, g.Dependencies...)}
+	return r.marathon.Do(ctx, http.MethodPut, path+"?force=true", body, nil)
+}
+
+func sameElements(a, b []core.PathID) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
+}
+
+func (r *reapplier) putApps(ctx context.Context, apps []core.RunSpec) error {
+	definitions := make([]json.RawMessage, len(apps))
+	for n, app := range apps {
+		definitions[n] = compat.Definition(app, r.version)
+	}
+	return r.marathon.Do(ctx, http.MethodPut, "/v2/apps"+replaceQuery, definitions, nil)
+}
+
+// putSpec creates or replaces one app or pod. The error of a rejected definition includes the definition, because the
+// stopped Stadion servers can no longer show it.
+func (r *reapplier) putSpec(ctx context.Context, spec core.RunSpec) error {
+	body, collection := compat.Definition(spec, r.version), "/v2/"+kindOf(spec.IsPod())+"s"
+	err := r.marathon.Do(ctx, http.MethodPut, collection+string(spec.SpecID())+replaceQuery, body, nil)
+	if spec.IsPod() && hasKind(err, core.NotFound) {
+		err = r.marathon.Do(ctx, http.MethodPost, collection+"?force=true", body, nil)
+	}
+	if hasKind(err, core.Invalid) || hasKind(err, core.BadRequest) {
+		return fmt.Errorf("%w\n  %s", err, body)
+	}
+	return err
+}

@@ -1,0 +1,236 @@
+package takeover
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/core/store"
+	"stadion/marathonapi/migrate"
+)
+
+// phase says which scheduler is in charge of the cluster.
+type phase string
+
+const (
+	phasePending   phase = "pending"   // Marathon may still be scheduling, and Stadion has not started to.
+	phaseActive    phase = "active"    // Stadion is scheduling.
+	phaseStopping  phase = "stopping"  // A revert waits for the servers to stop and can still be canceled.
+	phaseReverting phase = "reverting" // Marathon may be scheduling again, and definitions are being reapplied.
+	phaseReverted  phase = "reverted"  // Marathon is scheduling.
+)
+
+// record is the stored description of a takeover or an import. It contains no credentials.
+type record struct {
+	Phase    phase              `json:"phase"`
+	Version  core.CompatVersion `json:"marathonVersion"`
+	URL      string             `json:"marathonUrl"`
+	Identity Identity           `json:"identity"`
+	Fence    *fenceRecord       `json:"fence,omitempty"` // nil after "stadion import" and after a revert
+
+	stored []byte // the value in etcd; nil if the record has not been stored
+}
+
+// fenceRecord holds what a server needs to continue an interrupted takeover.
+type fenceRecord struct {
+	ZooKeeper string            `json:"zookeeper"`
+	PlacedBy  string            `json:"placedBy"` // host:port in the fence while the takeover is pending
+	Scheme    string            `json:"scheme"`   // that Marathon's servers use among themselves
+	Leader    latch.Participant `json:"leader"`   // the Marathon that was read
+	Revision  int64             `json:"revision"` // latch.DefinitionsRevision before Marathon was read
+}
+
+// Identity holds the settings by which Mesos and the stored definitions know a framework. A nil field is unknown.
+type Identity struct {
+	FrameworkName *string `json:"frameworkName,omitempty"`
+	Role          *string `json:"role,omitempty"`
+	Principal     *string `json:"principal,omitempty"` // empty if the framework has no principal
+}
+
+// identityOf returns the identity of the Marathon that has been read.
+func identityOf(src *migrate.Source, info migrate.Info) Identity {
+	id := Identity{Role: new(cmp.Or(info.Role, "*"))}
+	if info.FrameworkName != "" {
+		id.FrameworkName = &info.FrameworkName
+	}
+	// A master that shows tasks of the framework also shows its principal, so an empty principal is then reliable.
+	if m := src.Mesos; m != nil && (m.Principal != "" || len(m.Running) > 0) {
+		id.Principal = &m.Principal
+	} else if info.Principal != "" {
+		id.Principal = &info.Principal
+	}
+	return id
+}
+
+// check returns an error that names every flag of the server that contradicts Marathon's identity.
+func (marathon Identity) check(server Identity) error {
+	var remedies []string
+	for _, setting := range []struct {
+		flag       string
+		want, have *string
+	}{
+		{"framework_name", marathon.FrameworkName, server.FrameworkName},
+		{"mesos_role", marathon.Role, server.Role},
+		{"mesos_authentication_principal", marathon.Principal, server.Principal},
+	} {
+		switch want, have := setting.want, setting.have; {
+		case want == nil || have == nil || *want == *have:
+		case *want == "":
+			remedies = append(remedies, fmt.Sprintf("remove --%s %s", setting.flag, ShellQuote(*have)))
+		default:
+			remedies = append(remedies, fmt.Sprintf("set --%s %s (it is %q)", setting.flag, ShellQuote(*want), *have))
+		}
+	}
+	if len(remedies) == 0 {
+		return nil
+	}
+	return rejectf("this server's flags contradict those of the Marathon that it replaces: %s. If the change is "+
+		"intended, add --disable_takeover_identity_check", strings.Join(remedies, "; "))
+}
+
+// RejectedError is an error that only the operator can resolve, so trying again with the same flags does not help.
+type RejectedError struct{ error }
+
+// Unwrap returns the cause.
+func (e RejectedError) Unwrap() error { return e.error }
+
+func rejectf(format string, args ...any) error { return RejectedError{fmt.Errorf(format, args...)} }
+
+// IsRejected reports whether err is a RejectedError or a missing permission in ZooKeeper.
+func IsRejected(err error) bool {
+	_, ok := errors.AsType[RejectedError](err)
+	return ok || errors.Is(err, latch.ErrNotPermitted)
+}
+
+// ErrStopping means that a revert has asked the servers to stop. The revert may still be canceled.
+var ErrStopping = errors.New(`"stadion takeover revert" is handing the cluster back to Marathon; if that command ` +
+	"was interrupted, run it again")
+
+// readRecord returns the stored record, or nil if there is none.
+func readRecord(ctx context.Context, s *store.Store) (*record, error) {
+	stored, err := s.Takeover(ctx)
+	if stored == nil || err != nil {
+		return nil, err
+	}
+	r := &record{stored: stored}
+	if err := json.Unmarshal(stored, r); err != nil {
+		return nil, rejectf("decode the takeover record in etcd: %w", err)
+	}
+	return r, nil
+}
+
+// setPhase stores the record with a new phase. It fails if another process has changed the record since it was read.
+func (r *record) setPhase(ctx context.Context, s *store.Store, p phase) error {
+	next := *r
+	next.Phase = p
+	encoded, err := json.Marshal(next)
+	if err != nil {
+		return err
+	}
+	if err := s.SwapTakeover(ctx, r.stored, encoded); err != nil {
+		return err
+	}
+	r.Phase, r.stored = p, encoded
+	return nil
+}
+
+// checkNotReverted returns an error if a revert has begun, so that no server may schedule.
+func (r *record) checkNotReverted() error {
+	switch r.Phase {
+	case phaseStopping:
+		return ErrStopping
+	case phaseReverting, phaseReverted:
+		return rejectf("this cluster has been handed back to Marathon, so the state in etcd is out of date. To take " +
+			"it over again, use --takeover_from with a new --etcd_prefix")
+	}
+	return nil
+}
+
+// CheckRecord returns an error if a server with these options must not run on the stored state. It needs no leadership,
+// so that a standby with wrong flags fails when it starts and not when it is elected.
+func CheckRecord(ctx context.Context, s *store.Store, o Options) error {
+	_, err := checkedRecord(ctx, s, o)
+	return err
+}
+
+func checkedRecord(ctx context.Context, s *store.Store, o Options) (r *record, err error) {
+	isEmpty := true
+	if o.URL != "" { // The record is the first key that a takeover writes, so it has to be read second.
+		if isEmpty, err = s.Empty(ctx); err != nil {
+			return nil, err
+		}
+	}
+	r, err = readRecord(ctx, s)
+	switch {
+	case err != nil || r == nil && isEmpty:
+		return nil, err
+	case r == nil:
+		return nil, rejectf("--takeover_from needs an empty store, but etcd already holds the state of another " +
+			"cluster; use a different --etcd_prefix")
+	case r.Phase == phasePending && o.URL == "":
+		return nil, rejectf("the takeover from %s has not finished; start this server with --takeover_from to "+
+			`continue it, or run "stadion takeover revert" to cancel it`, r.URL)
+	case r.Phase == phaseActive && r.Fence == nil && o.URL != "":
+		return nil, rejectf(`the state in etcd comes from "stadion import", so --takeover_from would not fence ` +
+			"Marathon off; remove the flag, or use a new --etcd_prefix")
+	}
+	if err := r.checkNotReverted(); err != nil || o.SkipIdentityCheck {
+		return r, err
+	}
+	return r, r.Identity.check(o.Identity)
+}
+
+// WatchRecord returns an error as soon as a revert asks the servers to stop, and nil when ctx is canceled. It returns
+// nil at once if the state does not come from Marathon.
+func WatchRecord(ctx context.Context, s *store.Store) error {
+	for {
+		if r, err := readRecord(ctx, s); err == nil { // The store reports outages of etcd itself.
+			if r == nil {
+				return nil
+			}
+			if err := r.checkNotReverted(); err != nil {
+				return err
+			}
+		}
+		if sleep(ctx, time.Second) != nil {
+			return nil
+		}
+	}
+}
+
+// NewImport returns an in-memory store with a state that has been built from src. The store also records Marathon's
+// identity and the baseline for a revert.
+func NewImport(ctx context.Context, marathonURL string, src *migrate.Source, st *state.State, info migrate.Info) (
+	*store.Store, error) {
+	return newStore(ctx, st, &record{Phase: phaseActive, Version: st.CompatVersion(),
+		URL: WithoutCredentials(marathonURL), Identity: identityOf(src, info)})
+}
+
+func newStore(ctx context.Context, st *state.State, r *record) (*store.Store, error) {
+	encodedRecord, err := json.Marshal(r)
+	if err != nil {
+		return nil, err
+	}
+	encodedBaseline, err := json.Marshal(baselineOf(&st.View))
+	if err != nil {
+		return nil, err
+	}
+	return store.NewImported(ctx, st, encodedRecord, encodedBaseline)
+}
+
+// sleep waits for d and returns the error of ctx if it is canceled first.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,237 @@
+package takeover
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"time"
+
+	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core"
+	"stadion/core/store"
+	"stadion/marathonapi/client"
+)
+
+const (
+	stopTimeout     = 2 * time.Minute // for all Stadion servers to leave their election
+	electionTimeout = 5 * time.Minute // for a Marathon to become the leader
+)
+
+// RevertOptions are the settings of Revert.
+type RevertOptions struct {
+	Source              // an empty URL stands for the URL that the takeover used
+	Store  *store.Store // without a fence
+	// Campaign waits until the caller is the leader of Stadion's election and returns the function that resigns.
+	Campaign func(context.Context) (resign func(), err error)
+	DryRun   bool // only print the plan
+	Force    bool // accept the loss of volumes
+	Out      io.Writer
+}
+
+// Revert hands the cluster back to Marathon. If it fails or is interrupted, it can be called again.
+func Revert(ctx context.Context, o RevertOptions) error {
+	r, err := readRecord(ctx, o.Store)
+	switch {
+	case err != nil:
+		return err
+	case r == nil:
+		return rejectf("etcd holds no state that was taken over from Marathon; check --etcd_prefix")
+	case r.Phase == phaseReverted:
+		fmt.Fprintln(o.Out, "The cluster has already been handed back to Marathon.")
+		return nil
+	}
+	o.URL = cmp.Or(o.URL, r.URL)
+	rv := &reverter{RevertOptions: o, record: r}
+	if err := rv.updatePlan(ctx); err != nil {
+		return err
+	}
+	if rv.marathon, err = o.newClient(o.URL); err != nil {
+		return err
+	}
+	if r.Fence != nil {
+		if rv.latch, _, err = o.dialLatch(ctx, r.Fence.ZooKeeper); err != nil {
+			return err
+		}
+		defer rv.latch.Close()
+	}
+	if err := errors.Join(rv.checkPlan(), rv.checkMarathon(ctx)); err != nil {
+		return rv.cancel(ctx, err)
+	}
+	if o.DryRun {
+		fmt.Fprintln(o.Out, "This was a dry run, so nothing has been changed.")
+		return nil
+	}
+	return rv.run(ctx)
+}
+
+type reverter struct {
+	RevertOptions
+	record      *record
+	plan        *revertPlan
+	frameworkID string
+	marathon    *client.Client
+	latch       *latch.Latch // nil if there is no fence to remove
+}
+
+// updatePlan computes the plan from the stored state, and prints it unless it has been printed before.
+func (rv *reverter) updatePlan(ctx context.Context) error {
+	archive, err := rv.Store.Archive(ctx)
+	if err != nil {
+		return err
+	}
+	st, unreadable, err := archive.Load(ctx)
+	if err != nil {
+		return err
+	}
+	if len(unreadable) > 0 && !rv.Force {
+		return rejectf("the stored row %s cannot be read, so the revert may delete or lose more than it lists: %w. "+
+			"To continue anyway, add --force", unreadable[0].Key, unreadable[0].Err)
+	}
+	var known baseline
+	encoded, err := archive.TakeoverBaseline()
+	if err == nil && encoded != nil { // A takeover that was interrupted early has neither a baseline nor a state.
+		err = json.Unmarshal(encoded, &known)
+	}
+	if err != nil {
+		return fmt.Errorf("decode the takeover baseline: %w", err)
+	}
+	plan := planRevert(known, &st.View, rv.record.Version, *cmp.Or(rv.record.Identity.Role, new("*")))
+	if !reflect.DeepEqual(plan, rv.plan) {
+		if rv.plan != nil {
+			fmt.Fprint(rv.Out, "The cluster changed while the servers were stopping. This is the new plan.\n\n")
+		}
+		plan.print(rv.Out)
+	}
+	rv.plan, rv.frameworkID = plan, st.Connection(core.Mesos).FrameworkID
+	return nil
+}
+
+// isScheduling reports whether Stadion is in charge of the cluster, or can still be put back in charge.
+func (rv *reverter) isScheduling() bool {
+	return rv.record.Phase == phaseActive || rv.record.Phase == phaseStopping
+}
+
+func (rv *reverter) checkPlan() error {
+	if rv.Force || !rv.isScheduling() {
+		return nil
+	}
+	return rv.plan.check()
+}
+
+// checkMarathon returns an error if Stadion would stop without a Marathon that can succeed it.
+func (rv *reverter) checkMarathon(ctx context.Context) error {
+	if rv.latch == nil || rv.record.Phase == phaseReverting {
+		return nil
+	}
+	if rv.record.Phase == phasePending {
+		address, err := rv.latch.Fence()
+		if err == nil && address != "" && address != rv.record.Fence.PlacedBy {
+			return rejectf("Marathon has been taken over by another Stadion cluster at %s; check --etcd_prefix",
+				address)
+		}
+		return err
+	}
+	participants, err := rv.latch.Participants()
+	if err != nil {
+		return err
+	}
+	if len(participants) == 0 {
+		return rejectf("no Marathon is running; start Marathon, which remains a standby, and run this command again")
+	}
+	// A standby forwards this request, so it fails with a 5xx status if Stadion is down. That does not matter here.
+	if _, err := getInfo(ctx, rv.marathon); err != nil && !hasKind(err, core.Unavailable) {
+		return fmt.Errorf("%w; check --to", err)
+	}
+	return rv.latch.CheckWritable()
+}
+
+// cancel lets the servers schedule again if the revert has only asked them to stop. It returns cause.
+func (rv *reverter) cancel(ctx context.Context, cause error) error {
+	if rv.DryRun || rv.record.Phase != phaseStopping {
+		return cause
+	}
+	if err := rv.record.setPhase(context.WithoutCancel(ctx), rv.Store, phaseActive); err != nil {
+		return errors.Join(cause, err)
+	}
+	return fmt.Errorf("%w\nStadion remains in charge; start its servers again if no supervisor does", cause)
+}
+
+func (rv *reverter) run(ctx context.Context) error {
+	next := phaseReverting
+	if rv.isScheduling() {
+		next = phaseStopping
+	}
+	if err := rv.record.setPhase(ctx, rv.Store, next); err != nil {
+		return err
+	}
+	fmt.Fprintln(rv.Out, "Waiting for the Stadion servers to stop. Tasks keep running.")
+	stopping, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	resign, err := rv.Campaign(stopping)
+	if err != nil {
+		return rv.cancel(ctx, fmt.Errorf("wait for the Stadion servers to stop: %w", err))
+	}
+	defer resign()
+	if err = rv.updatePlan(ctx); err == nil {
+		err = rv.checkPlan()
+	}
+	if err != nil {
+		return rv.cancel(ctx, err)
+	}
+	if err := rv.record.setPhase(ctx, rv.Store, phaseReverting); err != nil {
+		return err
+	}
+	if err := rv.handOver(ctx); err != nil {
+		return fmt.Errorf("%w\nStadion has stopped scheduling; run this command again to finish the revert", err)
+	}
+	if err := rv.record.setPhase(ctx, rv.Store, phaseReverted); err != nil {
+		return err
+	}
+	fmt.Fprintln(rv.Out, "Marathon is in charge again. Disable the Stadion servers.")
+	return nil
+}
+
+// handOver lets Marathon lead and reapplies the definitions that have changed.
+func (rv *reverter) handOver(ctx context.Context) error {
+	if rv.latch != nil {
+		if err := rv.latch.RemoveFence(); err != nil {
+			return err
+		}
+		rv.record.Fence = nil // A later attempt must not remove the fence of a new takeover.
+		if err := rv.record.setPhase(ctx, rv.Store, phaseReverting); err != nil {
+			return err
+		}
+		fmt.Fprintln(rv.Out, "Removed the fence.")
+	}
+	fmt.Fprintln(rv.Out, "Waiting for Marathon to become the leader. Start it if it is not running.")
+	if err := rv.awaitMarathon(ctx); err != nil {
+		return err
+	}
+	return reapply(ctx, rv.marathon, rv.plan, rv.record.Version)
+}
+
+// awaitMarathon waits until the Marathon that was taken over responds as the leader.
+func (rv *reverter) awaitMarathon(ctx context.Context) error {
+	deadline := time.Now().Add(electionTimeout)
+	for {
+		info, err := getInfo(ctx, rv.marathon)
+		switch {
+		case IsRejected(err):
+			return err
+		case err == nil && info.Elected && rv.frameworkID != "" && info.FrameworkID != rv.frameworkID:
+			return rejectf("the Marathon at %s is framework %q, not %s; check --to", WithoutCredentials(rv.URL),
+				info.FrameworkID, rv.frameworkID)
+		case err == nil && info.Elected:
+			return nil
+		case time.Now().After(deadline):
+			return errors.Join(fmt.Errorf("no Marathon became the leader within %s", electionTimeout), err)
+		}
+		if err := sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}

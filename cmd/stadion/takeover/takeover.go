@@ -1,0 +1,333 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core"
+	"stadion/core/store"
+	"stadion/marathonapi/client"
+)
+
+const (
+	retryTimeout      = 5 * time.Minute // for all attempts together; a running attempt is not interrupted
+	retryInterval     = time.Second
+	deploymentTimeout = time.Minute     // for Marathon's running deployments to finish
+	exitTimeout       = 2 * time.Minute // for Marathon's leader to leave the election
+	pollInterval      = 100 * time.Millisecond
+)
+
+// The steps of a takeover, in order. Tests kill the process after each of them.
+const (
+	stepRead      = "takeover read Marathon"
+	stepRecorded  = "takeover stored the record"
+	stepStored    = "takeover stored the state"
+	stepConfirmed = "takeover found no changes"
+	stepFenced    = "takeover placed the fence"
+	stepExited    = "takeover saw Marathon exit"
+	stepActive    = "takeover finished"
+)
+
+// Steps lists the values that Server.AfterStep is called with.
+var Steps = []string{stepRead, stepRecorded, stepStored, stepConfirmed, stepFenced, stepExited, stepActive}
+
+// Options are the settings of a server that concern a takeover.
+type Options struct {
+	Source                     // URL is empty if the server does not start a takeover
+	Force             bool     // accept the risks that the checks report
+	Identity          Identity // of this server
+	SkipIdentityCheck bool
+	SkipFenceUpdates  bool // do not connect to ZooKeeper after the takeover
+	// CheckMesos returns an error if this server's Mesos master is unreachable or too old.
+	CheckMesos func(context.Context) error
+}
+
+// Server describes the elected server.
+type Server struct {
+	Store            *store.Store // with the fence of the current term
+	Scheme, Address  string       // how Marathon reaches the server; Address is host:port
+	RequiresPassword bool
+	Log              *zap.Logger
+	AfterStep        func(step string)
+}
+
+// Run checks the server against the stored record, and then performs or continues the takeover if it has not finished.
+// When Run returns nil, the server may load the state and subscribe to Mesos.
+func Run(ctx context.Context, server Server, o Options) error {
+	t := &takeover{server: server, options: o}
+	deadline, lastLogged := time.Now().Add(retryTimeout), ""
+	for {
+		r, err := checkedRecord(ctx, server.Store, o)
+		if err != nil || o.URL == "" || r != nil && r.Phase == phaseActive {
+			return err
+		}
+		switch err = t.attempt(ctx, r); {
+		case err == nil:
+			return nil
+		case IsRejected(err), errors.Is(err, store.ErrFenced), ctx.Err() != nil, time.Now().After(deadline):
+			return err
+		case r == nil && !t.hasReadMarathon: // A wrong URL should fail at once.
+			return err
+		case err.Error() != lastLogged:
+			lastLogged = err.Error()
+			server.Log.Warn("the takeover did not succeed and will be retried", zap.Error(err))
+		}
+		if err := sleep(ctx, retryInterval); err != nil {
+			return err
+		}
+	}
+}
+
+type takeover struct {
+	server          Server
+	options         Options
+	hasReadMarathon bool
+}
+
+// attempt continues the takeover that pending describes if its fence is in place, and otherwise starts from the
+// beginning. pending is nil before the first record is stored.
+func (t *takeover) attempt(ctx context.Context, pending *record) error {
+	if pending != nil {
+		l, _, err := t.options.dialLatch(ctx, pending.Fence.ZooKeeper)
+		if err != nil {
+			return err
+		}
+		defer l.Close()
+		address, err := l.Fence()
+		if err != nil {
+			return err
+		}
+		if address == pending.Fence.PlacedBy {
+			t.server.Log.Info("continuing the takeover; Marathon is already fenced off")
+			return t.finish(ctx, l, pending)
+		}
+	}
+	marathon, err := t.options.newClient(t.options.URL)
+	if err != nil {
+		return err
+	}
+	info, err := getInfo(ctx, marathon)
+	if err != nil {
+		return err
+	}
+	l, u, err := t.options.dialLatch(ctx, info.ZooKeeper.URL)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	if err := t.awaitDeployments(ctx, marathon); err != nil {
+		return err
+	}
+	e, err := inspectElection(l, u, info)
+	if err != nil {
+		return err
+	}
+	r, err := t.storeState(ctx, marathon, info, e, pending)
+	if err != nil {
+		return err
+	}
+	if err := l.PlaceFence(r.Fence.PlacedBy, r.Fence.Leader); err != nil {
+		return err
+	}
+	t.server.Log.Info("fenced Marathon off", zap.String("node", l.FencePath()))
+	t.server.AfterStep(stepFenced)
+	return t.finish(ctx, l, r)
+}
+
+// awaitDeployments gives Marathon's running deployments some time to finish. The checks report those that remain.
+func (t *takeover) awaitDeployments(ctx context.Context, marathon *client.Client) error {
+	deadline := time.Now().Add(deploymentTimeout)
+	for logged := false; !t.options.Force && time.Now().Before(deadline); logged = true {
+		var running []struct{ ID string }
+		if err := marathon.Get(ctx, "/v2/deployments", &running); err != nil {
+			return fmt.Errorf("list Marathon's deployments: %w", err)
+		}
+		if len(running) == 0 {
+			break
+		}
+		if !logged {
+			t.server.Log.Info("waiting for Marathon's deployments to finish", zap.Int("deployments", len(running)))
+		}
+		if err := sleep(ctx, retryInterval); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// storeState reads Marathon, checks the result and stores it. It returns errChanged if Marathon's definitions have
+// changed by the time that the state is stored.
+func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info marathonInfo, e *election,
+	pending *record) (*record, error) {
+	version, _ := core.ParseCompatVersion(info.Version) // checked by inspectElection
+	if err := errors.Join(e.checkForwarding(t.server.Scheme, t.server.Address),
+		e.checkLeaderReachable(ctx, t.options.Source, version), t.options.CheckMesos(ctx)); err != nil {
+		return nil, err
+	}
+	rootVersion, err := getRootVersion(ctx, marathon)
+	if err != nil {
+		return nil, err
+	}
+	checkUnchanged := func() error {
+		now, err := getRootVersion(ctx, marathon)
+		if err == nil && now != rootVersion {
+			return errChanged
+		}
+		return err
+	}
+	read, err := t.options.read(ctx, *t.options.Identity.Principal)
+	if err != nil {
+		return nil, err
+	}
+	t.hasReadMarathon = true
+	t.server.AfterStep(stepRead)
+	if err := checkUnchanged(); err != nil { // A change can also cause the problems that check reports.
+		return nil, err
+	}
+	if err := t.check(ctx, info, read); err != nil {
+		return nil, err
+	}
+	e.fence.PlacedBy = t.server.Address
+	r := &record{Version: version, URL: WithoutCredentials(t.options.URL), Identity: read.identity, Fence: &e.fence}
+	if pending != nil {
+		r.stored = pending.stored
+	}
+	if err := t.write(ctx, r, read); err != nil {
+		return nil, err
+	}
+	if err := checkUnchanged(); err != nil {
+		return nil, err
+	}
+	t.server.AfterStep(stepConfirmed)
+	return r, nil
+}
+
+// check returns an error if this server must not take over what has been read.
+func (t *takeover) check(ctx context.Context, info marathonInfo, read *reading) error {
+	if err := read.identity.check(t.options.Identity); err != nil && !t.options.SkipIdentityCheck {
+		return err
+	}
+	for _, warning := range read.report.Warnings {
+		t.server.Log.Warn("takeover warning", zap.String("warning", warning))
+	}
+	requiresPassword, err := t.options.requiresPassword(ctx)
+	if err != nil {
+		return err
+	}
+	risks := read.risks(info)
+	switch {
+	case requiresPassword && !t.server.RequiresPassword:
+		risks = errors.Join(risks, errors.New("unlike Marathon, this server would accept requests without a "+
+			"password; set --http_credentials_file or --http_credentials"))
+	case !requiresPassword && t.server.RequiresPassword:
+		t.server.Log.Warn("this server requires a password and Marathon does not; clients without one will get 401")
+	}
+	if risks != nil && !t.options.Force {
+		return rejectf("Marathon has not been taken over and keeps running. Resolve these problems, or accept them "+
+			"with --takeover_force:\n%w", risks)
+	}
+	if risks != nil {
+		t.server.Log.Warn("continuing because of --takeover_force", zap.Error(risks))
+	}
+	return nil
+}
+
+// write stores the record and the state. The record is written first, so that the next attempt recognizes whatever an
+// interrupted write leaves behind.
+func (t *takeover) write(ctx context.Context, r *record, read *reading) error {
+	if err := r.setPhase(ctx, t.server.Store, phasePending); err != nil {
+		return err
+	}
+	t.server.AfterStep(stepRecorded)
+	imported, err := newStore(ctx, read.state, r)
+	if err != nil {
+		return rejectf("encode the state: %w", err)
+	}
+	archive, err := imported.Archive(ctx)
+	if err != nil {
+		return rejectf("encode the state: %w", err)
+	}
+	if _, err := t.server.Store.Restore(ctx, archive); err != nil {
+		return err
+	}
+	t.server.Log.Info("stored Marathon's state", zap.Int("appsAndPods", read.state.SpecCount()),
+		zap.Int("instances", read.state.InstanceTotal()))
+	t.server.AfterStep(stepStored)
+	return nil
+}
+
+// finish waits for Marathon's leader to exit and activates the takeover. If the stored state has become out of date or
+// the leader cannot be stopped, finish removes the fence, which puts Marathon back in charge.
+func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error {
+	err := t.awaitExit(ctx, l, r)
+	if errors.Is(err, errChanged) || IsRejected(err) {
+		if err := l.RemoveFence(); err != nil {
+			return err
+		}
+		return fmt.Errorf("%w; the fence has been removed, so start Marathon if it is not running", err)
+	}
+	if err != nil {
+		return err
+	}
+	t.server.AfterStep(stepExited)
+	if err := r.setPhase(ctx, t.server.Store, phaseActive); err != nil {
+		return err
+	}
+	t.server.Log.Info("took over from Marathon", zap.Stringer("version", r.Version))
+	t.server.AfterStep(stepActive)
+	return nil
+}
+
+// awaitExit returns nil when Marathon's leader has left the election without storing another change.
+func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) error {
+	deadline, mustAsk := time.Now().Add(exitTimeout), !exitsWhenFenced(r.Version)
+	var askErr error
+	for {
+		participants, err := l.Participants()
+		if err != nil {
+			return err
+		}
+		revision, err := l.DefinitionsRevision() // read second, so that it is final once the leader is gone
+		isChanged := revision != r.Fence.Revision
+		switch {
+		case err != nil:
+			return err
+		case isChanged && !t.options.Force:
+			return errChanged
+		case !slices.Contains(participants, r.Fence.Leader):
+			if isChanged {
+				t.server.Log.Warn("Marathon accepted a change that is lost because of --takeover_force")
+			}
+			return nil
+		case time.Now().After(deadline):
+			return RejectedError{errors.Join(fmt.Errorf("the Marathon at %s did not exit within %s",
+				r.Fence.Leader.Address, exitTimeout), askErr)}
+		case mustAsk:
+			askErr = t.askLeaderToExit(ctx, r.Fence)
+			if mustAsk = askErr != nil; isDenied(askErr) {
+				return rejectf("%w; put the user and password of an administrator into --takeover_from", askErr)
+			}
+		}
+		if err := sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+func (t *takeover) askLeaderToExit(ctx context.Context, f *fenceRecord) error {
+	leader, err := f.leaderClient(t.options.Source)
+	if err == nil {
+		err = leader.Do(ctx, http.MethodDelete, "/v2/leader", nil, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("DELETE /v2/leader at %s: %w", f.Leader.Address, err)
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package takeover
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/migrate"
+)
+
+// expectError checks that err contains want, or that it is nil if want is empty.
+func expectError(t *testing.T, name string, err error, want string) {
+	t.Helper()
+	if (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("%s: got the error %v, want %q", name, err, want)
+	}
+}
+
+func TestIdentityCheckNamesTheFlag(t *testing.T) {
+	server := Identity{FrameworkName: new("marathon"), Role: new("prod"), Principal: new("p")}
+	running := map[core.TaskID]bool{"task": true}
+	for name, test := range map[string]struct {
+		info  migrate.Info
+		mesos *migrate.MesosView
+		want  string
+	}{
+		"unknown name and principal": {migrate.Info{Role: "prod"}, nil, ""},
+		"master shows nothing":       {migrate.Info{Role: "prod"}, &migrate.MesosView{}, ""},
+		"default role":               {migrate.Info{}, nil, "set --mesos_role '*'"},
+		"other name":                 {migrate.Info{Role: "prod", FrameworkName: "m2"}, nil, "set --framework_name m2"},
+		"master overrides the flag": {migrate.Info{Role: "prod", Principal: "p"}, &migrate.MesosView{Principal: "q"},
+			"set --mesos_authentication_principal q"},
+		"no principal": {migrate.Info{Role: "prod", Principal: "p"}, &migrate.MesosView{Running: running},
+			"remove --mesos_authentication_principal p"},
+	} {
+		expectError(t, name, identityOf(&migrate.Source{Mesos: test.mesos}, test.info).check(server), test.want)
+	}
+}
+
+func TestCheckForwarding(t *testing.T) {
+	e := &election{fence: fenceRecord{Scheme: "http"}, participants: []latch.Participant{{Address: "m1:8080"}}}
+	for server, want := range map[string]string{
+		"http s1:8080":        "",
+		"https s1:8443":       "remove --disable_http",
+		"http m1:8080":        "already uses the address",
+		"http localhost:8080": "set --hostname",
+	} {
+		scheme, address, _ := strings.Cut(server, " ")
+		expectError(t, server, e.checkForwarding(scheme, address), want)
+	}
+}
+
+func TestUnsuitableMarathonsAreRejected(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"version":"1.3.14"}`:                                           "not a supported Marathon version",
+		`{"version":"1.8.244","marathon_config":{"ha":false}}`:           "--disable_ha",
+		`{"version":"1.8.244","marathon_config":{"failover_timeout":0}}`: "--failover_timeout is 0 seconds",
+	} {
+		var info marathonInfo
+		if err := json.Unmarshal([]byte(text), &info); err != nil {
+			t.Fatal(err)
+		}
+		err := (&reading{report: &migrate.Report{}}).risks(info)
+		if err == nil {
+			_, err = inspectElection(nil, latch.URL{}, info)
+		}
+		expectError(t, text, err, want)
+	}
+}
+
+func TestCompareJSON(t *testing.T) {
+	got, err := compareJSON(
+		[]byte(`{"apps":[{"id":"/a","cmd":null,"ports":[1,2]},{"id":"/b","cmd":null,"env":{}},{"id":"/c"}]}`),
+		[]byte(`{"apps":[{"id":"/b","env":[]},{"id":"/a","ports":[1,3]}]}`))
+	want := []string{
+		`.apps[] (1): /c has {"id":"/c"} in Marathon and no value in Stadion`,
+		`.apps[].cmd (2): /a has null in Marathon and no value in Stadion`,
+		`.apps[].env (1): /b has {} in Marathon and [] in Stadion`,
+		`.apps[].ports[] (1): /a has 2 in Marathon and 3 in Stadion`,
+	}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("compareJSON() = %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestRevertPlanForNewInstances(t *testing.T) {
+	const oldID, newID = "db.0b6c7e52", "db.instance-0b6c7e52._app.1"
+	for name, test := range map[string]struct {
+		version core.CompatVersion
+		task    core.TaskID
+		engine  core.Engine
+		volume  string
+		killed  int
+		want    string
+	}{
+		"known task":             {version: core.Compat1_6, task: "known"},
+		"old ID":                 {version: core.Compat1_6, task: oldID, killed: 1},
+		"new ID in 1.5":          {version: core.Compat1_5, task: newID, killed: 1},
+		"new ID in 1.6":          {version: core.Compat1_6, task: newID, want: "duplicates of 1 tasks"},
+		"new ID in 1.7":          {version: core.Compat1_7, task: newID, want: "duplicates of 1 tasks"},
+		"new ID in 1.8":          {version: core.Compat1_8, task: newID, killed: 1},
+		"on Kubernetes":          {task: newID, engine: "kubernetes", volume: "new", want: "duplicates"},
+		"relaunch, known volume": {task: newID, volume: "known", killed: 1},
+		"new volume":             {task: newID, volume: "new", killed: 1, want: "destroy 1 persistent volumes"},
+	} {
+		i := &core.Instance{Agent: &core.AgentInfo{Engine: test.engine},
+			Tasks: []core.Task{{ID: test.task, Condition: core.Running}}}
+		if test.volume != "" {
+			i.Reservation = &core.Reservation{Volumes: []core.Volume{{ID: test.volume}}}
+		}
+		p := &revertPlan{}
+		p.addInstance(baseline{Tasks: map[core.TaskID]bool{"known": true},
+			Volumes: map[string]core.PathID{"known": "/db"}}, i, test.version)
+		if expectError(t, name, p.check(), test.want); len(p.killedTasks) != test.killed {
+			t.Errorf("%s: Marathon kills %q, want %d tasks", name, p.killedTasks, test.killed)
+		}
+	}
+}
+
+func TestRevertPlanForDefinitions(t *testing.T) {
+	before, after := state.New(), state.New()
+	for _, id := range []core.PathID{"/same", "/changed", "/deleted", "/now-a-pod"} {
+		before.PutSpec(&core.App{ID: id, Version: 1})
+	}
+	for _, id := range []core.PathID{"/kept", "/gone", "/gone/nested"} {
+		before.PutGroup(&core.Group{ID: id})
+	}
+	after.PutSpec(&core.App{ID: "/same", Version: 1})
+	after.PutSpec(&core.App{ID: "/changed", Version: 2})
+	after.PutSpec(&core.Pod{ID: "/now-a-pod", Version: 2})
+	after.PutGroup(&core.Group{ID: "/kept", Dependencies: []core.PathID{"/same"}})
+	known := baselineOf(&before.View)
+	known.Volumes = map[string]core.PathID{"wiped": "/same", "of a deleted app": "/deleted"}
+
+	var got strings.Builder
+	planRevert(known, &after.View, core.CompatNewest, "").print(&got)
+	const want = `Deleted volumes that Marathon will wait for until their instances are wiped (1):
+  wiped
+
+Definitions that will be reapplied (3):
+  group /kept
+  app /changed
+  pod /now-a-pod
+
+Definitions that will be deleted again (3):
+  app /deleted
+  app /now-a-pod
+  group /gone
+
+`
+	if got.String() != want {
+		t.Errorf("the plan is\n%s\nwant\n%s", &got, want)
+	}
+}

@@ -1,0 +1,240 @@
+package migration
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/compat-tests/harness"
+)
+
+// guide runs the shell commands of one section of the migration guide in order.
+type guide struct {
+	*cluster
+	dir, marathonURL string
+	port             int      // of the server that the guide starts
+	blocks           []string // not yet run
+}
+
+// openGuide fails the test at its end unless every command of the section has been run.
+func (c *cluster) openGuide(section, marathonURL string) *guide {
+	for _, name := range []string{"bash", "curl", "jq"} {
+		if why := harness.Program(c.T, name); why != "" {
+			c.Skip(why)
+		}
+	}
+	page, err := os.ReadFile("../../cmd/stadion/docs/migrate-from-marathon.md")
+	c.must(err)
+	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	g := &guide{cluster: c, dir: c.TempDir(), marathonURL: marathonURL, port: c.ports.Next(c)}
+	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
+		g.blocks = append(g.blocks, block[1])
+	}
+	c.must(os.Symlink(harness.Binary(c), filepath.Join(g.dir, "stadion")))
+	c.must(os.WriteFile(filepath.Join(g.dir, "hostname"), []byte("#!/bin/sh\necho 127.0.0.1\n"), 0o755))
+	c.Cleanup(func() {
+		if len(g.blocks) > 0 && !c.Failed() {
+			c.Errorf("these commands have not been run: %q", g.blocks)
+		}
+	})
+	return g
+}
+
+// next returns the next block, which has to start with prefix, with the addresses of the test.
+func (g *guide) next(prefix string) string {
+	g.Helper()
+	if len(g.blocks) == 0 || !strings.HasPrefix(g.blocks[0], prefix) {
+		g.Fatalf("the guide continues with %q, not with %q", g.blocks, prefix)
+	}
+	block := g.blocks[0]
+	g.blocks = g.blocks[1:]
+	return strings.NewReplacer("http://marathon:8080", g.marathonURL, "http://etcd1:2379", g.etcd.Endpoint,
+		"http://stadion:8080", fmt.Sprint("http://127.0.0.1:", g.port),
+		"zk://mesos1:2181/mesos", g.master).Replace(block)
+}
+
+func (g *guide) path() string { return "PATH=" + g.dir + ":" + os.Getenv("PATH") }
+
+// run runs the next block and returns its output.
+func (g *guide) run(prefix string) string {
+	g.Helper()
+	block := g.next(prefix)
+	cmd := exec.Command("bash", "-euo", "pipefail", "-c", block)
+	cmd.Dir, cmd.Env = g.dir, append(os.Environ(), g.path())
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		g.Fatalf("%s: %v\n%s", block, err, out)
+	}
+	return string(out)
+}
+
+// start runs a shell command in the background. A server listens on the given port.
+func (g *guide) start(command string, port int) *harness.Process {
+	return harness.StartBinary(g, "/bin/bash", []string{g.path(), "MARATHON_HTTP_ADDRESS=127.0.0.1",
+		fmt.Sprint("MARATHON_HTTP_PORT=", port)}, "-c", "exec "+command)
+}
+
+// changeDefinitions makes one change of every kind that a revert has to reapply. It ends as many tasks as it starts.
+func changeDefinitions(t *testing.T, api *harness.API) {
+	api.Must(http.MethodPut, "/v2/apps/alone", object{"instances": 2})
+	api.Must(http.MethodPost, "/v2/pods", sleepingPod("/fresh/pod"))
+	api.Must(http.MethodPost, "/v2/groups", object{"id": "/empty", "dependencies": []string{"/shop"}})
+	api.Must(http.MethodDelete, "/v2/pods/pod", nil)
+	api.Must(http.MethodDelete, "/v2/groups/shop/jobs", nil)
+	quiet(t, api)
+}
+
+// survivors removes the tasks that changeDefinitions ends.
+func survivors(pids map[string][]int) map[string][]int {
+	for id := range pids {
+		if strings.HasPrefix(id, "pod.") || strings.HasPrefix(id, "shop_jobs_pod.") {
+			delete(pids, id)
+		}
+	}
+	return pids
+}
+
+// testGuideTakeOver follows the guide with two Marathons, and addresses the standby.
+func testGuideTakeOver(c *cluster) {
+	leader, standby := c.startMarathon(), c.startMarathon()
+	furnish(c.T, leader.API)
+	before, defined := c.processes(furnishedTasks), definitions(c.T, leader.API)
+	g := c.openGuide("Take over", "http://"+standby.address)
+
+	rehearsal := g.run("stadion takeover rehearse")
+	c.expectPhrases(rehearsal, "/shop/web", "/shop/jobs/pod", "resident#data#", "GET /v2/pods", "found no problems")
+	for id := range before {
+		if !regexp.MustCompile(`(?m)^task +` + regexp.QuoteMeta(id) + ` .* kept$`).MatchString(rehearsal) {
+			c.Errorf("the rehearsal does not list %s as kept:\n%s", id, rehearsal)
+		}
+	}
+	stored, err := c.etcd.Client.Get(c.Context(), "/marathon/", clientv3.WithPrefix())
+	if c.must(err); stored.Count > 0 || c.fence() != "" {
+		c.Fatalf("the rehearsal stored %d keys and the fence %q", stored.Count, c.fence())
+	}
+
+	// The first server runs the command that the rehearsal printed, and the second one the example in the guide.
+	printed := regexp.MustCompile(`(?s)stadion server.*?\n\n`).FindString(rehearsal)
+	first := g.start(printed, g.port)
+	firstAddress := strings.TrimPrefix(first.Ready(), "http://")
+	second := g.start(g.next("stadion server"), c.ports.Next(c))
+	c.awaitLeader(standby.API, firstAddress)
+	if out := g.run("curl"); out != `{"leader":"`+firstAddress+`"}[]` {
+		c.Errorf("Marathon's address returns %s", out)
+	}
+	c.expectNoRestart(leader.API, before, furnishedTasks)
+	c.expectDefinitions(leader.API, defined)
+
+	first.Kill()
+	secondAddress := strings.TrimPrefix(second.Ready(), "http://")
+	c.awaitLeader(standby.API, secondAddress)
+	if got := c.fence(); got != secondAddress {
+		c.Errorf("after the failover the fence names %q, want %q", got, secondAddress)
+	}
+	changeDefinitions(c.T, standby.API)
+	changed := definitions(c.T, standby.API)
+	if n := leader.terms.Load() + standby.terms.Load(); n != 1 {
+		c.Errorf("a Marathon has been the leader %d times, want only the term before the takeover", n)
+	}
+
+	c.expectPhrases(g.run("stadion takeover revert"), "Tasks that Marathon will kill (2)", "app /alone",
+		"pod /fresh/pod", "group /shop/jobs", "dry run")
+	if second.Ended() || c.fence() == "" {
+		c.Fatal("the dry run has stopped the server or removed the fence")
+	}
+	c.expectPhrases(g.run("stadion takeover revert"), "Marathon is in charge again")
+	second.Exit(limit)
+	if got := c.fence(); got != "" {
+		c.Errorf("after the revert the fence names %q", got)
+	}
+	c.expectNoRestart(standby.API, survivors(before), furnishedTasks)
+	c.expectDefinitions(standby.API, changed)
+
+	restarted := g.start(printed, g.port)
+	if code := restarted.Exit(limit); code != exitFlag || c.fence() != "" {
+		c.Errorf("a server that is restarted after the revert exits with %d, and the fence is %q", code, c.fence())
+	}
+}
+
+// startPlainMarathon starts a Stadion server in place of a Marathon that needs no election.
+func (c *cluster) startPlainMarathon(port int) (*harness.Process, *harness.API) {
+	p := harness.Start(c, c.serverArgs(port, "--etcd_prefix", "/marathons-state", "--mesos_leader_ui_url",
+		"http://"+c.master, "--reconciliation_initial_delay", "100")...)
+	return p, harness.NewAPI(c, p.Ready())
+}
+
+func TestGuideImportAndRestore(t *testing.T) {
+	t.Parallel()
+	c := (&cluster{T: t}).start()
+	marathonPort := c.ports.Next(t)
+	marathon, old := c.startPlainMarathon(marathonPort)
+	furnish(t, old)
+	before, defined := c.processes(furnishedTasks), definitions(t, old)
+	g := c.openGuide("Import and restore", old.URL)
+
+	if out := g.run("stadion import"); strings.Contains(out, "not taken over") ||
+		!strings.Contains(out, " 5 apps, 2 pods, 7 tasks") {
+		t.Errorf("the import prints %s", out)
+	}
+	marathon.Stop()
+	g.run("stadion restore")
+	for flag, remedy := range map[string]string{"--mesos_role": "prod", "--framework_name": "marathon",
+		"--mesos_authentication_principal": principal} {
+		c.expectExit(exitFlag, c.serverArgs(g.port, flag, "other"), "set "+flag+" "+remedy)
+	}
+	server := g.start(g.next("stadion server"), g.port)
+	api := harness.NewAPI(t, server.Ready())
+	c.expectNoRestart(api, before, furnishedTasks)
+	c.expectDefinitions(api, defined)
+
+	changeDefinitions(t, api)
+	changed := definitions(t, api)
+	revert := g.start(g.next("stadion takeover revert"), 0)
+	server.Exit(limit)
+	_, old = c.startPlainMarathon(marathonPort)
+	if code := revert.Exit(limit); code != 0 {
+		t.Fatalf("the revert exited with code %d", code)
+	}
+	c.expectNoRestart(old, survivors(before), furnishedTasks)
+	c.expectDefinitions(old, changed)
+}
+
+func TestGuideSideBySide(t *testing.T) {
+	t.Parallel()
+	c := (&cluster{T: t}).start()
+	_, old := c.startPlainMarathon(c.ports.Next(t))
+	furnish(t, old)
+	residentPod := databasePod(0, ".*")
+	residentPod["id"] = "/resident-pod"
+	old.Must(http.MethodPost, "/v2/pods", residentPod)
+	quiet(t, old)
+	before := c.processes(furnishedTasks)
+	g := c.openGuide("Run side by side", old.URL)
+
+	api := harness.NewAPI(t, g.start(g.next("stadion server"), g.port).Ready())
+	empty := definitions(t, api)
+	g.run("curl -fsS")
+	c.expectPhrases(g.run("curl -sS -X PUT"), `"/shop/web"`, `"/shop/db"`, `"/alone"`)
+	c.expectDefinitions(api, empty)
+	c.expectPhrases(g.run("curl -sS -X PUT"), "deploymentId")
+	quiet(t, api)
+	c.expectDefinitions(api, slices.DeleteFunc(definitions(t, old), func(line string) bool {
+		return strings.Contains(line, "/resident")
+	}))
+	c.processes(2*furnishedTasks - 1)
+	now := harness.TaskPids(t, c.workDir)
+	for id, pids := range before {
+		if !slices.Equal(now[id], pids) {
+			t.Errorf("Marathon's task %s had the processes %v and now has %v", id, pids, now[id])
+		}
+	}
+}
