@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 )
 
@@ -336,10 +337,22 @@ func sameApp(x, y App) bool { return reflect.DeepEqual(canonical(x), canonical(y
 func canonical(a App) App {
 	a.Version, a.VersionInfo = 0, nil
 	a.Constraints = sortedConstraints(a.Constraints)
-	a.Dependencies = sortedPaths(a.Dependencies)
+	a.Dependencies = sortedSet(a.Dependencies)
 	a.HealthChecks = sortedChecks(a.HealthChecks)
 	a.Args, a.Fetch, a.ReadinessChecks = nilSlice(a.Args), nilSlice(a.Fetch), nilSlice(a.ReadinessChecks)
-	a.AcceptedResourceRoles, a.PortDefinitions = nilSlice(a.AcceptedResourceRoles), nilSlice(a.PortDefinitions)
+	a.AcceptedResourceRoles, a.PortDefinitions = sortedSet(a.AcceptedResourceRoles), nilSlice(a.PortDefinitions)
+	a.ReadinessChecks = slices.Clone(a.ReadinessChecks)
+	for i, r := range a.ReadinessChecks {
+		a.ReadinessChecks[i].HTTPStatusCodesForReady = sortedSet(r.HTTPStatusCodesForReady)
+	}
+	if a.Resident() {
+		c := *a.Container
+		c.Volumes = slices.Clone(c.Volumes)
+		for i, v := range c.Volumes {
+			c.Volumes[i].Persistent = canonicalPersistent(v.Persistent)
+		}
+		a.Container = &c
+	}
 	a.Env, a.Labels, a.Secrets = nilMap(a.Env), nilMap(a.Labels), nilMap(a.Secrets)
 	return a
 }

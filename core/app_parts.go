@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 )
 
 // Container is the container of an app (http-api.md 4.8).
@@ -101,7 +103,7 @@ type AppVolume struct {
 	HostPath      *string           `json:"hostPath,omitempty" validate:"omitnil,min=1"`
 	Persistent    *PersistentVolume `json:"persistent,omitempty"`
 	External      *ExternalVolume   `json:"external,omitempty"`
-	Secret        *string           `json:"secret,omitempty"`
+	Secret        *string           `json:"secret,omitempty" validate:"omitnil,min=1"`
 	Mode          string            `json:"mode,omitempty"` // RO, RW; absent for secrets
 }
 
@@ -123,20 +125,36 @@ type ExternalVolume struct {
 	Shared   *bool          `json:"shared,omitempty"`
 }
 
-// IsShared reports whether several instances may mount a DVDI volume.
+// IsShared reports whether several apps may mount a DVDI volume.
 func (e *ExternalVolume) IsShared() bool { return e.Shared != nil && *e.Shared }
 
-// UnsharedVolumes names the DVDI volumes of an app that no other instance may mount (http-api.md 4.11.7).
-func (a *App) UnsharedVolumes() (names []string) {
+// IsExclusive reports whether an external volume may be used by only one app, given how it is mounted.
+func (v AppVolume) IsExclusive() bool {
+	switch e := v.External; {
+	case e == nil:
+		return false
+	case e.Options.CSI == nil:
+		return !e.IsShared()
+	default:
+		mode := e.Options.CSI.Capability.AccessMode
+		return strings.HasPrefix(mode, "SINGLE_NODE_") || mode == CSISingleWriter && v.Mode != "RO"
+	}
+}
+
+// CSISingleWriter is the CSI access mode that allows one writer and any number of readers.
+const CSISingleWriter = "MULTI_NODE_SINGLE_WRITER"
+
+// ExternalVolumes returns the DVDI and CSI volumes of an app.
+func (a *App) ExternalVolumes() (volumes []AppVolume) {
 	if a.Container == nil {
 		return nil
 	}
 	for _, v := range a.Container.Volumes {
-		if e := v.External; e != nil && e.Provider == ProviderDVDI && !e.IsShared() {
-			names = append(names, e.Name)
+		if v.External != nil {
+			volumes = append(volumes, v)
 		}
 	}
-	return names
+	return volumes
 }
 
 // The providers of external volumes: Docker volume driver interface, container storage interface.
@@ -262,7 +280,7 @@ type ReadinessCheck struct {
 	PortName                string `json:"portName" default:"http-api" validate:"legacyname"`
 	IntervalSeconds         int    `json:"intervalSeconds" default:"30" validate:"min=0"`
 	TimeoutSeconds          int    `json:"timeoutSeconds" default:"10" validate:"min=1"`
-	HTTPStatusCodesForReady []int  `json:"httpStatusCodesForReady" default:"200" validate:"min=1,dive,min=100,max=999"`
+	HTTPStatusCodesForReady []int  `json:"httpStatusCodesForReady" default:"200" validate:"min=1"`
 	PreserveLastResponse    bool   `json:"preserveLastResponse"`
 }
 
@@ -294,16 +312,38 @@ func sortedChecks(in []HealthCheck) []HealthCheck {
 	for i, o := range order {
 		out[i] = in[o]
 	}
-	return out
+	return slices.CompactFunc(out, func(a, b HealthCheck) bool { return reflect.DeepEqual(a, b) })
 }
 
-func sortedPaths(in []PathID) []PathID {
+// sortedSet returns a sorted copy of a list without duplicates; nil if the list is empty.
+func sortedSet[T cmp.Ordered](in []T) []T {
 	if len(in) == 0 {
 		return nil
 	}
 	out := slices.Clone(in)
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// canonicalPersistent returns a persistent volume whose constraints compare as a set.
+func canonicalPersistent(p *PersistentVolume) *PersistentVolume {
+	if p == nil || len(p.Constraints) < 2 {
+		return p
+	}
+	c := *p
+	c.Constraints = sortedConstraints(c.Constraints)
+	return &c
+}
+
+// WithDefaultPortIndex returns health checks in which those that name no port refer to the first port.
+func WithDefaultPortIndex(checks []HealthCheck) []HealthCheck {
+	checks = slices.Clone(checks)
+	for i := range checks {
+		if h := &checks[i]; h.Protocol != "COMMAND" && h.Port == nil && h.PortIndex == nil {
+			h.PortIndex = new(0)
+		}
+	}
+	return checks
 }
 
 // HostNetworking reports whether the app's tasks use the agent's network.

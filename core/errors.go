@@ -52,6 +52,13 @@ func (v *Violations) Add(path string, text ...string) {
 	}
 }
 
+// Merge adds all violations of another list.
+func (v *Violations) Merge(other Violations) {
+	for _, d := range other {
+		v.Add(d.Path, slices.Clone(d.Errors)...)
+	}
+}
+
 // Has reports a violation of the value at a path, or of an element of it.
 func (v Violations) Has(path string) bool {
 	return slices.ContainsFunc(v, func(d Detail) bool { return d.Path == path || strings.HasPrefix(d.Path, path+"(") })
@@ -83,6 +90,7 @@ type Error struct {
 	Kind        ErrorKind
 	Message     string
 	Details     []Detail // violations by path; nil unless Kind is Invalid
+	Hints       []Detail // causes of the violations that Marathon's routes leave out of their response
 	DetailText  string   // what the JSON parser said; only with BadRequest, where the body's "details" is a string
 	Deployments []string // ids of the deployments that hold the lock; nil unless Kind is Locked
 	Direct      bool     // raised by the endpoint itself: the body then carries an empty "details" (http-api.md 1.14)
@@ -94,7 +102,7 @@ func (e *Error) Error() string {
 	}
 	var b strings.Builder
 	b.WriteString(e.Message)
-	for i, d := range e.Details {
+	for i, d := range slices.Concat(e.Hints, e.Details) {
 		b.WriteString(map[bool]string{true: ": ", false: "; "}[i == 0])
 		b.WriteString(d.Path + " " + strings.Join(d.Errors, ", "))
 	}

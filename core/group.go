@@ -15,6 +15,9 @@ type RootVersion struct {
 	Version Timestamp     `json:"version"`
 	Specs   []SpecChange  `json:"specs,omitempty"`
 	Groups  []GroupChange `json:"groups,omitempty"`
+	// Amends is the earlier version that clients keep seeing after this update, or zero. A PATCH of a group changes
+	// the current version of the tree instead of creating one.
+	Amends Timestamp `json:"amends,omitzero"`
 }
 
 // SpecChange is the change of one spec by an update. A zero From means "was not there", a zero To "removed".

@@ -19,6 +19,9 @@ const MaxPathDepth = 256
 
 var segment = regexp.MustCompile(`^(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])$`)
 
+// IsPathSegment reports whether a name is a valid segment of an ID.
+func IsPathSegment(name string) bool { return segment.MatchString(name) }
+
 // ParsePath makes an absolute id of text, resolving relative ids and "." and ".." against base. It reports an
 // error when a segment is no valid name or the result climbs above the root.
 func ParsePath(text string, base PathID) (PathID, error) {

@@ -56,8 +56,8 @@ type PodExec struct {
 
 // PodResources are what one container of a pod asks for.
 type PodResources struct {
-	CPUs Num `json:"cpus" need:"value" validate:"min=0"`
-	Mem  Num `json:"mem" need:"value" validate:"min=0"`
+	CPUs Num `json:"cpus" default:"1" validate:"min=0"`
+	Mem  Num `json:"mem" default:"128" validate:"min=0"`
 	Disk Num `json:"disk" validate:"min=0"`
 	GPUs int `json:"gpus" validate:"min=0"`
 }
@@ -121,16 +121,16 @@ type PodLifecycle struct {
 
 // PodVolume is a volume of a pod: ephemeral where none of Host, Secret and Persistent is set.
 type PodVolume struct {
-	Name       string            `json:"name" validate:"name"`
+	Name       string            `json:"name"`
 	Host       *string           `json:"host,omitempty" validate:"omitnil,min=1,max=1024"`
-	Secret     *string           `json:"secret,omitempty"`
+	Secret     *string           `json:"secret,omitempty" validate:"omitnil,min=1"`
 	Persistent *PersistentVolume `json:"persistent,omitempty"`
 }
 
 // PodScaling is the wanted number of instances.
 type PodScaling struct {
 	Kind         string `json:"kind"` // fixed
-	Instances    int    `json:"instances" validate:"min=0"`
+	Instances    int    `json:"instances"`
 	MaxInstances *int   `json:"maxInstances,omitempty" validate:"omitnil,min=0"`
 }
 
@@ -304,19 +304,33 @@ func (p *Pod) SameAll(o RunSpec) bool {
 
 func samePod(x, y Pod) bool { return reflect.DeepEqual(canonicalPod(x), canonicalPod(y)) }
 
-// canonicalPod drops the stamps and makes empty and absent collections equal and constraints order-free. Collections
-// inside containers are normalised at the edge already.
+// canonicalPod returns the form in which pods are compared: without timestamps, with sets sorted, and with empty
+// collections absent. The API has already normalized the collections inside containers.
 func canonicalPod(p Pod) Pod {
 	p.Version, p.VersionInfo = 0, nil
 	p.Labels, p.Environment, p.Secrets = nilMap(p.Labels), nilMap(p.Environment), nilMap(p.Secrets)
 	p.Volumes, p.Networks = nilSlice(p.Volumes), nilSlice(p.Networks)
-	p.Scheduling.Placement.AcceptedResourceRoles = nilSlice(p.Scheduling.Placement.AcceptedResourceRoles)
+	p.Scheduling.Placement.AcceptedResourceRoles = sortedSet(p.Scheduling.Placement.AcceptedResourceRoles)
+	p.Containers, p.Volumes = slices.Clone(p.Containers), slices.Clone(p.Volumes)
+	for i := range p.Containers {
+		// Earlier releases stored no scheme where the request had none.
+		if h := p.Containers[i].HealthCheck; h != nil && h.HTTP != nil && h.HTTP.Scheme == nil {
+			check, http := *h, *h.HTTP
+			http.Scheme, check.HTTP = new("HTTP"), &http
+			p.Containers[i].HealthCheck = &check
+		}
+	}
+	for i := range p.Volumes {
+		p.Volumes[i].Persistent = canonicalPersistent(p.Volumes[i].Persistent)
+	}
 	c := slices.Clone(nilSlice(p.Scheduling.Placement.Constraints))
 	slices.SortFunc(c, func(a, b PodConstraint) int {
 		return cmp.Or(cmp.Compare(a.FieldName, b.FieldName), cmp.Compare(a.Operator, b.Operator),
 			comparePtr(a.Value, b.Value))
 	})
-	p.Scheduling.Placement.Constraints = c
+	p.Scheduling.Placement.Constraints = slices.CompactFunc(c, func(a, b PodConstraint) bool {
+		return reflect.DeepEqual(a, b)
+	})
 	return p
 }
 

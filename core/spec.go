@@ -83,6 +83,22 @@ func Canonical(spec RunSpec) RunSpec {
 	return spec
 }
 
+// SameTasks reports whether two definitions launch identical tasks. It is SameConfig, except that a health check
+// without a port equals one with portIndex 0. Marathon adds that index on some routes and not on others, and the
+// difference must not replace running tasks.
+func SameTasks(a, b RunSpec) bool {
+	indexed := func(s RunSpec) RunSpec {
+		app, ok := s.(*App)
+		if !ok {
+			return s
+		}
+		c := *app
+		c.HealthChecks = WithDefaultPortIndex(c.HealthChecks)
+		return &c
+	}
+	return indexed(a).SameConfig(indexed(b))
+}
+
 // ConfigRef names one configuration of a spec: scaling keeps it, a config change makes a new one (behaviour.md 4.3).
 type ConfigRef struct {
 	Spec         PathID

@@ -3,6 +3,7 @@ package deployments
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -133,33 +134,76 @@ func (p *preparer) checkMaxApps(v *core.Violations) {
 	}
 }
 
-// checkVolumeNames refuses equal names of external volumes that only one app can mount (http-api.md 4.11.7).
+// volumeName identifies an external volume.
+type volumeName struct{ provider, name string }
+
+func nameOf(v core.AppVolume) volumeName { return volumeName{v.External.Provider, v.External.Name} }
+
+// checkVolumeNames rejects a change that lets an app use an external volume which another app needs exclusively. As
+// in Marathon, the violation is reported for every app involved. A conflict that is already stored blocks only the
+// changes that add instances or volumes to one of its apps.
 func (p *preparer) checkVolumeNames(v *core.Violations) {
-	var fresh []*core.App
-	for _, s := range p.puts {
-		if a, ok := s.(*core.App); ok && len(a.UnsharedVolumes()) > 0 {
-			fresh = append(fresh, a)
-		}
-	}
-	if len(fresh) == 0 {
+	claimed := p.claimedVolumes()
+	if len(claimed) == 0 {
 		return
 	}
-	users := make(map[string][]string)
+	isClaimed := func(v core.AppVolume) bool { return claimed[nameOf(v)] }
+	var users []*core.App
+	owners := make(map[volumeName][]string)
 	for s := range p.tree.SpecsBelow(core.Root) {
-		if a, ok := s.(*core.App); ok {
-			for _, name := range a.UnsharedVolumes() {
-				users[name] = append(users[name], string(a.ID))
+		a, ok := s.(*core.App)
+		if !ok || !slices.ContainsFunc(a.ExternalVolumes(), isClaimed) {
+			continue
+		}
+		users = append(users, a)
+		for _, vol := range a.ExternalVolumes() {
+			if isClaimed(vol) && vol.IsExclusive() {
+				owners[nameOf(vol)] = append(owners[nameOf(vol)], string(a.ID))
 			}
 		}
 	}
-	for _, a := range fresh {
-		for _, name := range a.UnsharedVolumes() {
-			others := slices.DeleteFunc(slices.Clone(users[name]), func(id string) bool { return id == string(a.ID) })
-			if len(others) > 0 {
-				v.Add(p.placeOf(a.ID)+"/container", fmt.Sprintf(volumeNameText, name, a.ID, strings.Join(others, ", ")))
+	for _, a := range users {
+		for _, vol := range a.ExternalVolumes() {
+			others := slices.DeleteFunc(slices.Clone(owners[nameOf(vol)]),
+				func(id string) bool { return id == string(a.ID) })
+			if len(others) > 0 && !isReaderOfSingleWriter(vol) {
+				v.Add(p.placeOf(a.ID)+"/container",
+					fmt.Sprintf(volumeNameText, vol.External.Name, a.ID, strings.Join(others, ", ")))
 			}
 		}
+		if len(*v) >= maxVolumeConflicts {
+			return
+		}
 	}
+}
+
+// maxVolumeConflicts limits how many apps a response lists, because finding each one's position scans its group.
+const maxVolumeConflicts = 20
+
+// claimedVolumes returns the external volumes of the apps that get more instances or different volumes.
+func (p *preparer) claimedVolumes() (claimed map[volumeName]bool) {
+	for _, s := range p.puts {
+		a, ok := s.(*core.App)
+		if !ok || len(a.ExternalVolumes()) == 0 {
+			continue
+		}
+		old, had := core.Lookup[*core.App](p.now, a.ID)
+		if had && a.Instances <= old.Instances && reflect.DeepEqual(a.ExternalVolumes(), old.ExternalVolumes()) {
+			continue
+		}
+		if claimed == nil {
+			claimed = make(map[volumeName]bool)
+		}
+		for _, vol := range a.ExternalVolumes() {
+			claimed[nameOf(vol)] = true
+		}
+	}
+	return claimed
+}
+
+func isReaderOfSingleWriter(v core.AppVolume) bool {
+	csi := v.External.Options.CSI
+	return csi != nil && csi.Capability.AccessMode == core.CSISingleWriter && v.Mode == "RO"
 }
 
 // placeOf is where an app stands in the tree as it will be, by position: "/groups(0)/apps(1)".
@@ -213,6 +257,9 @@ func (p *preparer) checkResidents(v *core.Violations) {
 		case *core.Pod:
 			checkResidentPod(old.(*core.Pod), next, at, v)
 		}
+		if over := s.Upgrade().MaximumOverCapacity; over != 0 {
+			v.Add(at+"/upgradeStrategy/maximumOverCapacity", "got "+string(over.Append(nil))+", expected 0.0")
+		}
 	}
 }
 
@@ -226,7 +273,7 @@ func checkResidentApp(a, b *core.App, at string, v *core.Violations) {
 	if a.RequirePorts != b.RequirePorts {
 		v.Add(at+"/requirePorts", resourcesText)
 	}
-	if !maps.Equal(claimedPorts(a), claimedPorts(b)) {
+	if !keepsPorts(a, b) {
 		v.Add(at, hostPortsText)
 	}
 }
@@ -238,7 +285,7 @@ func checkResidentPod(a, b *core.Pod, at string, v *core.Violations) {
 	for _, name := range changedResources(a, b) {
 		v.Add(at, fmt.Sprintf(podResourceText, name))
 	}
-	if !maps.Equal(claimedPorts(a), claimedPorts(b)) {
+	if !keepsPorts(a, b) {
 		v.Add(at, podHostPortsText)
 	}
 }
@@ -267,14 +314,23 @@ func sameVolume(a, b *core.PersistentVolume) bool {
 
 func samePtr[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// claimedPorts are the host ports that a spec names. Port definitions name none unless they are required.
-func claimedPorts(s core.RunSpec) map[int]bool {
-	if a, ok := s.(*core.App); ok && a.HostNetworking() && !a.RequirePorts {
-		return nil
+// keepsPorts reports whether a new definition fits the ports that were reserved for the old one. Marathon compares
+// the sets of port numbers. That misses an additional dynamic port, which the reservation does not have either.
+func keepsPorts(old, next core.RunSpec) bool {
+	before, after := reservedPorts(old), reservedPorts(next)
+	if a, ok := old.(*core.App); ok && a.HostNetworking() && slices.Contains(before, 0) {
+		return len(after) == len(before) // an imported definition can still lack its service ports
 	}
-	out := setOf(core.HostPorts(s))
-	delete(out, core.NoHostPort)
-	return out
+	return len(after) <= len(before) && maps.Equal(setOf(before), setOf(after))
+}
+
+// reservedPorts returns a number for each host port that an instance reserves. For a port definition that is its
+// service port, as in Marathon.
+func reservedPorts(s core.RunSpec) []int {
+	if a, ok := s.(*core.App); ok && a.HostNetworking() {
+		return a.ServicePorts()
+	}
+	return slices.DeleteFunc(slices.Clone(core.HostPorts(s)), func(port int) bool { return port == core.NoHostPort })
 }
 
 func setOf[T comparable](list []T) map[T]bool {

@@ -27,7 +27,8 @@ func (p *preparer) sameAs(s core.RunSpec, restartedAt core.Timestamp) (same []co
 			continue
 		}
 		seen[i.Version] = true
-		if was, ok := p.now.SpecAt(id, i.Version); ok && was.Stamps().RestartedAt >= restartedAt && was.SameConfig(s) {
+		was, ok := p.now.SpecAt(id, i.Version)
+		if ok && was.Stamps().RestartedAt >= restartedAt && core.SameTasks(was, s) {
 			same = append(same, i.Version)
 		}
 	}

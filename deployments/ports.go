@@ -23,8 +23,8 @@ func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 	puts = p.releaseTakenPorts(puts)
 	var ports *servicePorts
 	out := puts
-	for i, s := range puts {
-		app, ok := s.(*core.App)
+	for _, i := range p.treeOrder(puts) {
+		app, ok := puts[i].(*core.App)
 		if !ok || !slices.Contains(app.ServicePorts(), 0) {
 			continue
 		}
@@ -39,6 +39,39 @@ func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 		out[i] = filled
 	}
 	return out, nil
+}
+
+// treeOrder returns the indexes of the definitions in the order in which Marathon assigns their service ports: the
+// apps of a group before its subgroups, existing ones before new ones, and otherwise as in the request.
+func (p *preparer) treeOrder(puts []core.RunSpec) []int {
+	order := make([]int, len(puts))
+	for i := range order {
+		order[i] = i
+	}
+	if len(puts) < 2 {
+		return order
+	}
+	const isNew, isGroup = 1 << 28, 1 << 29
+	ranks, keys := make(map[core.PathID]int), make([][]int, len(puts))
+	for i, s := range puts {
+		own := i
+		if _, exists := p.now.Spec(s.SpecID()); !exists {
+			own += isNew
+		}
+		keys[i] = []int{own}
+		for id := s.SpecID().Parent(); id != core.Root; id = id.Parent() {
+			if _, known := ranks[id]; !known {
+				ranks[id] = isGroup + i
+				if _, exists := p.now.Group(id); !exists {
+					ranks[id] += isNew
+				}
+			}
+			keys[i] = append(keys[i], ranks[id])
+		}
+		slices.Reverse(keys[i])
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return slices.Compare(keys[a], keys[b]) })
+	return order
 }
 
 // portsHeldBy are the service ports of the app with an id. A resident one holds them until its removal has ended.

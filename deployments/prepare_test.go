@@ -344,7 +344,7 @@ func TestResidentChanges(t *testing.T) {
 		"mem":           {appWith(func(a *core.App) { a.Mem = 5 }), resourcesText},
 		"gpus":          {appWith(func(a *core.App) { a.GPUs = 5 }), resourcesText},
 		"requirePorts":  {appWith(func(a *core.App) { a.RequirePorts = true }), resourcesText},
-		"service ports": {appWith(func(a *core.App) { a.PortDefinitions[0].Port = 31001 }), ""},
+		"service ports": {appWith(func(a *core.App) { a.PortDefinitions[0].Port = 31001 }), hostPortsText},
 		"host ports":    {claiming(10005), hostPortsText},
 		"dynamic again": {claiming(0), ""},
 		"size":          {appWith(func(a *core.App) { a.Container.Volumes[0].Persistent.Size = 11 }), volumesText},

@@ -156,6 +156,7 @@ var routeRights = map[string][2]string{
 	"GET /v2/apps/{id+}/versions":                 {"vwoa", "voa"},
 	"GET /v2/apps/{id+}/versions/{version}":       {"vwoa", "voa"},
 	"POST /v2/apps/{id+}/restart":                 {"woa", "oa"},
+	"DELETE /v2/apps/{id+}/restart":               {"wa", "a"},
 	"GET /v2/apps/{id+}/explain":                  {"vwoa", "voa"},
 	"GET /v2/apps/{id+}":                          {"vwoa", "voa"},
 	"PUT /v2/apps/{id+}":                          {"woa", "oa"},
@@ -328,7 +329,8 @@ func expected(route string, status int) bool {
 		return true
 	}
 	switch {
-	case strings.Contains(route, "/plugins/"), strings.Contains(route, "{file+}"):
+	case strings.Contains(route, "/plugins/"), strings.Contains(route, "{file+}"),
+		route == "DELETE /v2/apps/{id+}/restart":
 		return status == http.StatusNotFound
 	case strings.Contains(route, "/logging"):
 		return status == http.StatusNotImplemented

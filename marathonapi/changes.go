@@ -187,6 +187,9 @@ func (c *changer) remove(tree core.Tree) (core.Change, error) {
 	ch := core.Change{GroupID: core.Root}
 	for _, id := range ids {
 		part := core.Change{Remove: []core.PathID{id}}
+		if id == core.Root {
+			return c.s.definitions.RemoveGroup(id, tree)
+		}
 		if _, ok := tree.Spec(id); !ok {
 			if part, err = c.s.definitions.RemoveGroup(id, tree); err != nil {
 				return ch, notFound("There is no app, pod or group " + string(id) + ".")
@@ -244,9 +247,12 @@ func (c *changer) deploy(tree core.Tree) (core.Change, error) {
 		if err == nil && named[spec.SpecID()] {
 			err = core.NotValid("/id", "is given twice")
 		}
-		if e, ok := errors.AsType[*core.Error](err); ok && len(specs) > 1 {
+		if e, ok := errors.AsType[*core.Error](err); ok {
 			which := *e
-			which.Message = fmt.Sprintf("Definition %d (%s): %s", n+1, gjson.GetBytes(text, "id").Str, e.Message)
+			which.Details, which.Hints = slices.Concat(e.Hints, e.Details), nil
+			if len(specs) > 1 {
+				which.Message = fmt.Sprintf("Definition %d (%s): %s", n+1, gjson.GetBytes(text, "id").Str, e.Message)
+			}
 			err = &which
 		}
 		if err != nil {

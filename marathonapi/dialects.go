@@ -73,7 +73,7 @@ func (s *Server) findRoute(r *http.Request) (*Route, map[string]string, []string
 		route, vars, _ := s.dialects.find(r.Method, strings.ReplaceAll(r.URL.Path, "//", "/"))
 		return route, vars, nil
 	}
-	return s.router.find(r.Method, r.URL.Path)
+	return s.router.findURL(r.Method, r.URL)
 }
 
 var errNoRoute = notFound("URI not found")

@@ -91,7 +91,8 @@ func (s *Server) group(e *encoder, r *request, tree core.Tree, g core.Group, m e
 	if m.pods {
 		for _, p := range n.pods[g.ID] {
 			e.comma(&first)
-			s.podStatusText(e, r.snap, p)
+			e.json(podInfoOf(r.snap, p))
+			e.spill()
 		}
 	}
 	e.raw(`],"groups":[`)
@@ -110,7 +111,7 @@ func (s *Server) group(e *encoder, r *request, tree core.Tree, g core.Group, m e
 		e.text(string(d))
 	}
 	e.raw(`],"version":`)
-	e.stamp(tree.RootStamp()) // each change gives its version to every group of the tree (behaviour.md 1.2)
+	e.stamp(r.snap.ShownVersion(tree.RootStamp())) // every group has the version of the whole tree
 	if g.EnforceRole != nil {
 		e.raw(`,"enforceRole":`)
 		e.json(*g.EnforceRole)
@@ -139,6 +140,9 @@ func (s *Server) groupVersions(r *request) error {
 	}
 	out := []core.Timestamp{}
 	for root := range r.snap.Roots() {
+		if root.Amends != 0 {
+			continue
+		}
 		if id != core.Root {
 			tree, _ := r.snap.RootAt(root.Version)
 			if _, had := tree.Group(id); !had {
@@ -159,7 +163,8 @@ func (s *Server) groupVersion(r *request) error {
 	id, _ := r.id()
 	if tree, ok := r.snap.RootAt(at); ok {
 		if g, ok := tree.Group(id); ok {
-			return s.groupAnswer(r, tree, g, r.groupEmbeds())
+			m := r.groupEmbeds() // the apps of an old version have no embedded state
+			return s.groupAnswer(r, tree, g, embeds{groups: m.groups, apps: m.apps, pods: m.pods})
 		}
 	}
 	return missing("Group", id)
@@ -219,7 +224,8 @@ func (s *Server) putGroup(r *request) error {
 }
 
 func (s *Server) patchGroup(r *request) error {
-	id, body, err := r.target(badGroupID)
+	id, _ := r.id()
+	body, err := r.body()
 	if err != nil {
 		return err
 	}
@@ -238,7 +244,11 @@ func (s *Server) patchGroup(r *request) error {
 
 func (s *Server) deleteGroup(r *request) error {
 	id, _ := r.id()
+	_, named := r.vars["id"]
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
+		if !named {
+			return s.definitions.ClearRoot(tree), nil
+		}
 		return s.definitions.RemoveGroup(id, tree)
 	})
 	if err != nil {

@@ -20,8 +20,11 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	if !s.cfg.NoCompression {
 		chain = append(chain, middleware.GzipWithConfig(middleware.GzipConfig{
 			Level: 1, MinLength: compressionMinLength,
-			// go-metronome reads no compressed answer
-			Skipper: func(c echo.Context) bool { return isStream(c.Request()) || dialectOf(c.Request().URL.Path) != "" },
+			// Marathon compresses only responses to GET, and go-metronome cannot read compressed responses.
+			Skipper: func(c echo.Context) bool {
+				r := c.Request()
+				return r.Method != http.MethodGet || isStream(r) || dialectOf(r.URL.Path) != ""
+			},
 		}))
 	}
 	return chain
@@ -87,14 +90,11 @@ func (s *Server) cors(r *http.Request, h http.Header) {
 	h.Set("Access-Control-Max-Age", "86400")
 }
 
-// limitBody makes reading beyond the limit an error that becomes a 413. Compressed bodies are refused, as nobody sends
-// them to Marathon and what they unfold to has no bound (F25).
+// limitBody makes reading beyond the size limit fail with 413. As in Marathon, Content-Encoding is ignored: a body is
+// never decompressed, so a compressed one is invalid JSON.
 func (s *Server) limitBody(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		r := c.Request()
-		if coding := r.Header.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
-			return echo.NewHTTPError(http.StatusUnsupportedMediaType)
-		}
 		if r.ContentLength > s.cfg.MaxBody {
 			return &http.MaxBytesError{Limit: s.cfg.MaxBody}
 		}

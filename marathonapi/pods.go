@@ -1,6 +1,7 @@
 package marathonapi
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 
@@ -9,13 +10,29 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// thePod finds the pod of the path.
-func (r *request) thePod() (*core.Pod, error) {
+// podID returns the ID in the path of a pod route. Unlike the routes of apps, these reject an invalid ID with 422.
+func (r *request) podID() (core.PathID, error) {
 	id, _ := r.id()
+	var v core.Violations
+	definitions.CheckPath(string(id), "/", &v)
+	return id, v.Err(core.NotValidMessage)
+}
+
+// thePod returns the pod that the path names.
+func (r *request) thePod() (*core.Pod, error) {
+	return r.findPod(func(id core.PathID) error { return missing("Pod", id) })
+}
+
+// findPod returns the pod that the path names. Marathon's routes differ in the error for a missing pod.
+func (r *request) findPod(whenMissing func(core.PathID) error) (*core.Pod, error) {
+	id, err := r.podID()
+	if err != nil {
+		return nil, err
+	}
 	if p, ok := core.Lookup[*core.Pod](r.snap, id); ok {
 		return p, nil
 	}
-	return nil, missing("Pod", id)
+	return nil, whenMissing(id)
 }
 
 func (s *Server) listPods(r *request) error {
@@ -36,10 +53,11 @@ func (s *Server) listPods(r *request) error {
 
 // getPod: the message of a 404 is itself JSON text, as in Marathon (http-api.md 7.2).
 func (s *Server) getPod(r *request) error {
-	p, err := r.thePod()
-	if err != nil {
-		id, _ := r.id()
+	p, err := r.findPod(func(id core.PathID) error {
 		return missingText(fmt.Sprintf(`{"message": "pod with %s does not exist"}`, id))
+	})
+	if err != nil {
+		return err
 	}
 	return r.answer(http.StatusOK, p)
 }
@@ -90,7 +108,10 @@ func (s *Server) putPod(r *request) error {
 }
 
 func (s *Server) deletePod(r *request) error {
-	id, _ := r.id()
+	id, err := r.podID()
+	if err != nil {
+		return err
+	}
 	res, err := s.update(r, r.flag("force"), r.origin("pod_deleted_event", id),
 		func(tree core.Tree) (core.Change, error) {
 			if spec, ok := tree.Spec(id); !ok || !spec.IsPod() {
@@ -112,7 +133,13 @@ func (r *request) plain(v any) error {
 	if err != nil {
 		return err
 	}
-	return r.Blob(http.StatusOK, typeJSON, definitions.PlainNumbers(t))
+	return r.Blob(http.StatusOK, typeJSON, plainForm(t))
+}
+
+// plainForm converts JSON to the form of Marathon's alternative writer: whole numbers have no fraction, and the
+// empty placement of a pod is left out.
+func plainForm(json []byte) []byte {
+	return bytes.ReplaceAll(definitions.PlainNumbers(json), []byte(`,"placement":{}`), nil)
 }
 
 func (s *Server) podVersions(r *request) error {
@@ -128,22 +155,20 @@ func (s *Server) podVersion(r *request) error {
 	if err != nil {
 		return err
 	}
-	id, _ := r.id()
+	id, err := r.podID()
+	if err != nil {
+		return err
+	}
 	spec, ok := r.snap.SpecAt(id, at)
 	if p, isPod := spec.(*core.Pod); ok && isPod {
-		return r.plain(p)
+		return r.answer(http.StatusOK, p)
 	}
 	return missing("Pod", id)
 }
 
-// podPath is the 404 of the ::instances calls (http-api.md 7.2).
+// podPath returns the pod of an ::instances route.
 func (r *request) podPath() (*core.Pod, error) {
-	p, err := r.thePod()
-	if err != nil {
-		id, _ := r.id()
-		return nil, notFound("Path '" + string(id) + "' does not exist")
-	}
-	return p, nil
+	return r.findPod(func(id core.PathID) error { return notFound("Path '" + string(id) + "' does not exist") })
 }
 
 func (s *Server) killPodInstances(r *request) error {

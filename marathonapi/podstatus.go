@@ -6,7 +6,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/definitions"
 )
 
 // The states of pods and their instances (http-api.md 7.7, behaviour.md 11.5).
@@ -127,7 +126,7 @@ func (s *Server) podStatusText(e *encoder, snap *state.Snapshot, p *core.Pod) {
 		e.err = err
 		return
 	}
-	e.b = append(e.b, definitions.PlainNumbers(t)...)
+	e.b = append(e.b, plainForm(t)...)
 	e.spill()
 }
 

@@ -2,13 +2,12 @@ package marathonapi
 
 import (
 	"errors"
-	"mime"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/labstack/echo/v4"
 
@@ -36,11 +35,12 @@ type router struct{ patterns []*pattern }
 
 // pattern is all routes of one path.
 type pattern struct {
-	prefix  string // literal begin
-	form    *regexp.Regexp
-	names   []string
-	methods map[string]*Route
-	final   bool
+	prefix    string // literal begin
+	form      *regexp.Regexp
+	names     []string
+	methods   map[string]*Route
+	final     bool
+	hasColons bool // the pattern has "::", which does not match if the client has escaped it
 }
 
 func newRouter(table []Route) *router {
@@ -50,7 +50,7 @@ func newRouter(table []Route) *router {
 		t := &table[i]
 		p := known[t.Pattern]
 		if p == nil {
-			p = compilePattern(t.Pattern)
+			p = compilePattern(t.Pattern, t.Exact)
 			known[t.Pattern] = p
 			r.patterns = append(r.patterns, p)
 		}
@@ -62,15 +62,14 @@ func newRouter(table []Route) *router {
 
 var variable = regexp.MustCompile(`\{(\w+)(\+?)\}`)
 
-// compilePattern makes an expression of a pattern. Beside variables and "*" any number of slashes may stand, and any
-// number at the end (http-api.md 1.7).
-func compilePattern(text string) *pattern {
-	p := &pattern{methods: map[string]*Route{}}
+// compilePattern turns a route's pattern into a regular expression. A variable may be preceded by any number of
+// slashes. Unless exact is set, the path may end with one additional slash.
+func compilePattern(text string, exact bool) *pattern {
+	p := &pattern{methods: map[string]*Route{}, hasColons: strings.Contains(text, "::")}
 	var b strings.Builder
 	b.WriteString("^")
 	literal := func(s string, beforeVariable bool) {
-		s = strings.ReplaceAll(s, "/*", "/+*")
-		q := strings.ReplaceAll(regexp.QuoteMeta(s), `/\+\*`, `/+\*`)
+		q := regexp.QuoteMeta(s)
 		if beforeVariable {
 			q = strings.TrimSuffix(q, "/") + "/+"
 		}
@@ -103,8 +102,8 @@ func compilePattern(text string) *pattern {
 			p.prefix = text[:i]
 		}
 	}
-	if text != "/" {
-		b.WriteString("/*")
+	if text != "/" && !exact {
+		b.WriteString("/?")
 	}
 	b.WriteString("$")
 	p.form = regexp.MustCompile(b.String())
@@ -129,14 +128,35 @@ func (p *pattern) match(path string) (map[string]string, bool) {
 	return vars, true
 }
 
-// find returns the route of a call; without one, the methods that the path knows, none for an unknown path.
-func (r *router) find(method, path string) (route *Route, vars map[string]string, allowed []string) {
+// matrixParameters finds the parameters of a path segment, as in /v2/apps/web;x=1.
+var matrixParameters = regexp.MustCompile(`([^/]);[^/]*`)
+
+// findURL is find for the URL of a request to Marathon's API. It ignores the parameters of path segments, except
+// below /v2/tasks/, where a path may name a file.
+func (r *router) findURL(method string, u *url.URL) (*Route, map[string]string, []string) {
+	path := u.Path
+	if strings.Contains(path, ";") && strings.HasPrefix(path, "/v2/") && !strings.HasPrefix(path, "/v2/tasks/") {
+		// Removing parameters from a validly escaped path leaves it valid.
+		path, _ = url.PathUnescape(matrixParameters.ReplaceAllString(u.EscapedPath(), "$1"))
+	}
+	return r.search(method, path, u.RawPath != "" && !strings.Contains(u.RawPath, "::"))
+}
+
+// find returns the route for a request. If there is none, it returns the methods that the path allows, which are
+// none for an unknown path.
+func (r *router) find(method, path string) (*Route, map[string]string, []string) {
+	return r.search(method, path, false)
+}
+
+func (r *router) search(
+	method, path string, escapedColons bool,
+) (route *Route, vars map[string]string, allowed []string) {
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
 	for _, p := range r.patterns {
 		v, ok := p.match(path)
-		if !ok {
+		if !ok || p.hasColons && escapedColons {
 			continue
 		}
 		if t := p.methods[method]; t != nil {
@@ -188,13 +208,15 @@ func (s *Server) dispatch(c echo.Context) error {
 	if r.dry {
 		auth.AuditRecordOf(req.Context()).DryRun()
 	}
-	if len(route.Produces) > 0 {
-		if r.produces = negotiate(req.Header.Values("Accept"), route.Produces); r.produces == "" {
-			return echo.NewHTTPError(http.StatusNotAcceptable)
-		}
+	if err := r.checkContentType(route); errors.Is(err, errAnswered) {
+		return nil
+	} else if err != nil {
+		return err
 	}
-	if route.Consumes != "" && !consumable(req, route.Consumes) {
-		return echo.NewHTTPError(http.StatusUnsupportedMediaType)
+	if len(route.Produces) > 0 {
+		if err := r.negotiateResponse(route.Produces); err != nil {
+			return err
+		}
 	}
 	if r.snap = s.loop.Snapshot(); r.snap == nil {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
@@ -213,67 +235,10 @@ func readableQuery(u *url.URL) error {
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
 		return badRequest("The query cannot be read: " + err.Error())
 	}
+	if text, _ := url.QueryUnescape(u.RawQuery); !utf8.ValidString(text) {
+		return badRequest("The query cannot be read: invalid UTF-8")
+	}
 	return nil
-}
-
-// consumable: a body without a content type is accepted (http-api.md 1.9).
-func consumable(r *http.Request, want string) bool {
-	given := r.Header.Get("Content-Type")
-	if given == "" || r.ContentLength == 0 {
-		return true
-	}
-	t, _, err := mime.ParseMediaType(given)
-	return err == nil && t == want
-}
-
-// negotiate picks the offered type the client likes best; empty when it takes none. The first of equals wins, so
-// what is offered first is the default.
-func negotiate(accept []string, offered []string) string {
-	if strings.Join(accept, "") == "" { // an empty line says as little as none
-		return offered[0]
-	}
-	best, bestQ := "", 0.0
-	for _, o := range offered {
-		if q := quality(accept, o); q > bestQ {
-			best, bestQ = o, q
-		}
-	}
-	return best
-}
-
-// quality is the weight of a type in Accept lines: that of the most specific range that covers it.
-func quality(accept []string, offered string) float64 {
-	kind, _, _ := strings.Cut(offered, "/")
-	q, rank := 0.0, 0
-	for _, line := range accept {
-		for part := range strings.SplitSeq(line, ",") {
-			name, params, _ := strings.Cut(part, ";")
-			r := 0
-			switch strings.ToLower(strings.TrimSpace(name)) {
-			case offered:
-				r = 3
-			case kind + "/*":
-				r = 2
-			case "*/*", "*":
-				r = 1
-			}
-			if r > rank {
-				rank, q = r, weight(params)
-			}
-		}
-	}
-	return q
-}
-
-func weight(params string) float64 {
-	for p := range strings.SplitSeq(params, ";") {
-		if v, ok := strings.CutPrefix(strings.TrimSpace(p), "q="); ok {
-			if f, err := strconv.ParseFloat(v, 64); err == nil {
-				return f
-			}
-		}
-	}
-	return 1
 }
 
 // flag reads a boolean parameter: only the word true, in any case, is true (http-api.md 1.8).

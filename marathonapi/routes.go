@@ -26,13 +26,14 @@ type Route struct {
 	Success  []int      // status codes; nil: 200 alone (http-api.md 2)
 	// Final: another method on this path is a 405, never a look at the next pattern.
 	Final  bool
+	Exact  bool // the pattern does not match a path with a trailing slash
 	handle func(*Server, *request) error
 }
 
 var asJSON = []string{typeJSON}
 
 // Routes is the table of all routes. Where several patterns match a path the first one wins; if it lacks the method
-// and is not Final, the next one is asked: DELETE /v2/apps/a/restart deletes the app /a/restart (http-api.md 4.1).
+// and is not Final, the next one is tried: DELETE /v2/groups/a/apps deletes the group /a/apps.
 func Routes() []Route {
 	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
 		statusRoutes, jobRoutes)
@@ -49,7 +50,7 @@ var (
 var systemRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/", Section: "3.1", Summary: "redirect to the web UI", Success: []int{302},
-		Needs: needNothing, handle: toUI,
+		Needs: needNothing, handle: (*Server).rootToUI,
 	},
 	{
 		Method: "GET", Pattern: "/ui", Section: "3.1", Summary: "/ui redirects to the web UI, /ui/",
@@ -137,23 +138,23 @@ var appRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/*/tasks", Produces: taskTypes, Section: "5.2",
-		Summary: "tasks of all apps", Final: true, Answer: taskList, Needs: needViewIn,
+		Summary: "tasks of all apps", Answer: taskList, Needs: needViewIn,
 		handle: (*Server).groupTasks,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/*", Query: queryEmbed, Produces: asJSON, Section: "4.1",
 		Summary: "all apps", Answer: wrap("*", listOf(ref("AppInfo"))), Needs: needViewIn,
-		handle: (*Server).wildcardApps,
+		Exact: true, handle: (*Server).wildcardApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/*/tasks", Produces: taskTypes, Section: "5.2",
-		Summary: "tasks of the apps below a group", Final: true, Answer: taskList,
+		Summary: "tasks of the apps below a group", Answer: taskList,
 		Needs: needViewIn, handle: (*Server).groupTasks,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/*", Query: queryEmbed, Produces: asJSON, Section: "4.1",
 		Summary: "apps below a group", Answer: wrap("*", listOf(ref("AppInfo"))), Needs: needViewIn,
-		handle: (*Server).wildcardApps,
+		Exact: true, handle: (*Server).wildcardApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/tasks", Query: []string{"containerNetworks"}, Produces: taskTypes,
@@ -185,7 +186,12 @@ var appRoutes = []Route{
 	{
 		Method: "POST", Pattern: "/v2/apps/{id+}/restart", Query: queryForce, Produces: asJSON, Section: "4.6",
 		Summary: "replace all instances", Answer: deployed,
-		Needs: needUpdate, handle: (*Server).restartApp,
+		Final: true, Needs: needUpdate, handle: (*Server).restartApp,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/apps/{id+}/restart", Query: queryForce, Produces: asJSON, Section: "4.6",
+		Summary: "remove an app whose name is restart", Answer: deployed,
+		Needs: needDelete, handle: (*Server).deleteAppNamedRestart,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/explain", Produces: asJSON, Section: "18",
@@ -226,11 +232,12 @@ var groupRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/groups/versions", Produces: asJSON, Section: "6.3",
 		Summary: "versions of the tree", Answer: listOf(stampSchema), Needs: needViewIn,
-		handle: (*Server).groupVersions,
+		Exact: true, handle: (*Server).groupVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/apps", Query: queryEmbed, Produces: asJSON, Section: "6.3",
-		Summary: "all apps", Answer: listOf(ref("AppInfo")), Needs: needViewIn, handle: (*Server).groupApps,
+		Summary: "all apps", Answer: listOf(ref("AppInfo")), Needs: needViewIn,
+		Exact: true, handle: (*Server).groupApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/versions/{version}", Query: queryEmbed, Produces: asJSON,
@@ -240,12 +247,12 @@ var groupRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/versions", Produces: asJSON, Section: "6.3",
 		Summary: "versions of a group", Answer: listOf(stampSchema), Needs: needViewIn,
-		handle: (*Server).groupVersions,
+		Exact: true, handle: (*Server).groupVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/apps", Query: queryEmbed, Produces: asJSON, Section: "6.3",
 		Summary: "apps of a group and below", Answer: listOf(ref("AppInfo")), Needs: needViewIn,
-		handle: (*Server).groupApps,
+		Exact: true, handle: (*Server).groupApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups", Query: queryEmbed, Produces: asJSON, Section: "6.3",

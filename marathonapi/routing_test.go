@@ -51,7 +51,9 @@ func TestRouting(t *testing.T) {
 		{"GET", "/v2/groups/apps", "", 200, `[{"id":"/group-0/app-0"`},
 		{"GET", "/v2/groups//group-0/apps", "", 200, `[{"id":"/group-0/app-0"`},
 		{"GET", "/v2/pods/::status", "", 200, `[]`},
-		{"GET", "/v2/pods/x%3A%3Astatus", "", 404, `Pod '/x' does not exist`},
+		{"GET", "/v2/pods/x::status", "", 404, `Pod '/x' does not exist`},
+		{"GET", "/v2/pods/x%3A%3Astatus", "", 422, `must fully match`},
+		{"GET", "/v2/apps;x=1/group-0/app-0;y", "", 200, `{"app":{"id":"/group-0/app-0"`},
 		{"GET", "/v2/plugins/a/b/c", "", 404, `No plugin with this pluginId: a`},
 		{"GET", "/ping", "", 200, `pong`},
 		{"GET", "/ping", "Accept=application/json", 200, `"pong"`},
@@ -106,7 +108,7 @@ func TestBodies(t *testing.T) {
 		`{"logger":"ROOT","level":"info","durationSeconds":"1"}`: `422 {"message":"Invalid JSON","details":[{"path":"/durationSeconds","errors":["error.expected.jsnumber"]}]}`,
 		`{"logger":"ROOT","level":"info","durationSeconds":-1}`:  `422 {"message":"Invalid JSON","details":[{"path":"/durationSeconds","errors":["error.min"]}]}`,
 		`{"level":"info"}`: `422 {"message":"Object is not valid","details":[{"path":"/logger"`,
-		`[]`:               `422 {"message":"Invalid JSON","details":[{"path":"/","errors":["error.expected.jsobject"]}]}`,
+		`[]`:               `422 {"message":"Invalid JSON","details":[{"path":"","errors":["error.expected.jsobject"]}]}`,
 	} {
 		got := r.do("POST", "/logging", body)
 		if text := fmt.Sprint(got.StatusCode, " ", got.body); !strings.HasPrefix(text, want) {

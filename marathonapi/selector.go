@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"stadion/core"
 )
@@ -134,8 +135,9 @@ func (p *selectorParser) word() (string, error) {
 	for i < len(p.rest) {
 		c := p.rest[i]
 		if c == '\\' && i+1 < len(p.rest) {
-			b.WriteByte(p.rest[i+1])
-			i += 2
+			_, n := utf8.DecodeRuneInString(p.rest[i+1:])
+			b.WriteString(p.rest[i+1 : i+1+n])
+			i += 1 + n
 			continue
 		}
 		if !wordByte(c) {

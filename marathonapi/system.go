@@ -23,7 +23,7 @@ func redirectTo(target string) func(*Server, *request) error {
 
 // ping answers in the form the client asks for; plain by default, because load balancers compare the body (3.2).
 func (s *Server) ping(r *request) error {
-	switch negotiate(r.Request().Header.Values("Accept"), []string{typeText, typeHTML, typeJSON}) {
+	switch pingType(r.Request().Header.Values("Accept")) {
 	case typeText:
 		return r.Blob(http.StatusOK, typeText, []byte("pong"))
 	case typeHTML:

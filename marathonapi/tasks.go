@@ -390,7 +390,8 @@ func (s *Server) killTasks(r *request) error {
 	seen := map[core.InstanceID]bool{}
 	for _, id := range ids {
 		if _, err := core.ParseTaskID(core.TaskID(id)); err != nil {
-			return badRequest(fmt.Sprintf("Invalid task id '%s'. [%s (of class java.lang.String)]", id, id))
+			return badRequest(fmt.Sprintf(
+				"Invalid task id '%s'. [taskId %s no valid identifier (of class java.lang.String)]", id, id))
 		}
 		i := instanceOfTask(r.snap, core.TaskID(id))
 		if i != nil && !seen[i.ID] && (scale || !i.Pod) {
@@ -443,7 +444,7 @@ func decodeBody(body []byte, into any) error {
 		return err
 	}
 	if kind.Field == "" {
-		return invalidJSON("/", expectedKind(reflect.TypeOf(into).Elem()))
+		return invalidJSON("", expectedKind(reflect.TypeOf(into).Elem()))
 	}
 	return invalidJSON("/"+strings.ReplaceAll(kind.Field, ".", "/"), expectedKind(kind.Type))
 }

@@ -3,6 +3,7 @@ package marathonapi
 import (
 	"crypto/rand"
 	"net/http"
+	"strings"
 
 	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
@@ -29,6 +30,18 @@ func (s *Server) pageFailed(r *http.Request, err error) (code int, id string) {
 
 // toUI is relative, for proxies with a prefix (U-07).
 var toUI = redirectTo("./ui/")
+
+// rootToUI redirects / to the web UI with an absolute URL, as Marathon does. Behind a proxy, which may add a prefix
+// or terminate TLS, the URL is relative.
+func (s *Server) rootToUI(r *request) error {
+	for name := range r.Request().Header {
+		if name == "Forwarded" || strings.HasPrefix(name, "X-Forwarded-") {
+			return toUI(s, r)
+		}
+	}
+	s.located(r, "/ui/")
+	return r.NoContent(http.StatusFound)
+}
 
 // page is everything below /ui (http-api.md 3.1).
 func (s *Server) page(r *request) error {

@@ -33,7 +33,10 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 		if tree == base {
 			r.recordChange(base.tree, ch)
 		}
-		return ch, r.mayChange(tree, ch)
+		if err := r.mayChange(tree, ch); err != nil {
+			return ch, err
+		}
+		return ch, s.definitions.CheckChange(tree, ch)
 	}
 	ch, err := checked(base)
 	if err != nil {
@@ -310,6 +313,12 @@ func (s *Server) deleteApp(r *request) error {
 		return err
 	}
 	return r.deployed(http.StatusOK, res)
+}
+
+// deleteAppNamedRestart deletes an app whose ID ends with /restart, which old versions of Marathon allowed.
+func (s *Server) deleteAppNamedRestart(r *request) error {
+	r.vars["id"] += "/restart"
+	return s.deleteApp(r)
 }
 
 func (s *Server) restartApp(r *request) error {

@@ -200,7 +200,8 @@ var flagTable = []flagRow{
 	{"new_group_enforce_role", "off", text, kept, "apps", "enforceRole of new top-level groups: off or top"},
 	{"accepted_resource_roles_default_behavior", "any", text, kept, "apps", "any, unreserved or reserved"},
 	{"default_accepted_resource_roles", "", text, mapped, "apps", "use --accepted_resource_roles_default_behavior"},
-	{"max_apps", "0", number, kept, "apps", "limit of apps and pods; 0: none"},
+	{"max_apps", "0", number, mapped, "apps",
+		"Maximum number of apps, or 0 for no limit. Marathon 1.11 ignores this flag, but Stadion enforces it"},
 	{"max_running_deployments", "100", number, kept, "apps", "403 beyond"},
 	{"gpu_scheduling_behavior", "restricted", text, kept, "apps", "restricted or unrestricted"},
 	{"maintenance_mode", "true", toggle, kept, "apps", "decline offers of agents in maintenance"},
@@ -246,9 +247,9 @@ var flagTable = []flagRow{
 	{"min_mesos_offer_constraints_update_interval", "1000", millis, ignored, "launching",
 		"see mesos_offer_constraints"},
 
-	{"logging_level", "info", text, kept, "process", "debug, info, warn or error"},
 	{"memory_limit_bytes", "0", number, kept, "process",
 		"Memory that the server may use in bytes; 0: the smallest of GOMEMLIMIT, the container's limit, RLIMIT_DATA and the machine's memory"},
+	{"logging_level", "info", text, kept, "process", "Log level: off, error, warn, info, debug, trace or all"},
 	{"graceful_shutdown_timeout", "45000", millis, kept, "process", "longest wait for an orderly end"},
 	{"on_elected_prepare_timeout", "180000", millis, kept, "process", "longest time from the election to readiness"},
 	{"metrics_name_prefix", "marathon", text, kept, "process", "prefix of metric names"},
@@ -331,6 +332,9 @@ func newFlagSet(command string, rows []flagRow) *flagSet {
 		s.fs.Bool("disable_"+r.name, false, "turns "+r.name+" off")
 		_ = s.fs.MarkHidden("disable_" + r.name)
 	}
+	if _, isServer := s.rows["failover_timeout"]; isServer {
+		s.addShortFlags()
+	}
 	s.fs.Usage = func() {}
 	return s
 }
@@ -343,7 +347,7 @@ func (s *flagSet) hint(err error) string {
 	}
 	best, nearest := "", 3
 	s.fs.VisitAll(func(f *pflag.Flag) {
-		if d := core.Edits(unknown.GetSpecifiedName(), f.Name); d < nearest {
+		if d := core.Edits(unknown.GetSpecifiedName(), f.Name); d < nearest && len(f.Name) > 1 {
 			best, nearest = f.Name, d
 		}
 	})
@@ -362,7 +366,7 @@ var fallbackEnv = map[string]string{"MESOSPHERE_HTTP_CREDENTIALS": "http_credent
 // parse reads the arguments and, for what they leave open, the environment. Every mistake names the flag and asks for
 // exit code 112.
 func (s *flagSet) parse(args []string, environ []string) error {
-	if err := s.fs.Parse(args); err != nil {
+	if err := s.parseArguments(args); err != nil {
 		if err == pflag.ErrHelp {
 			return err
 		}
@@ -394,7 +398,7 @@ func (s *flagSet) parse(args []string, environ []string) error {
 			return err
 		}
 	}
-	return nil
+	return s.lowerKeywords()
 }
 
 // fromEnv takes MARATHON_<NAME>=value; an empty value turns a toggle on.

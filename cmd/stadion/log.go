@@ -10,12 +10,18 @@ import (
 // logLevel is the level of the whole process; POST /logging changes it.
 var logLevel = zap.NewAtomicLevel()
 
-// newLogger makes the logger of the process: one line per entry on standard error.
+// logLevels maps the names that Marathon accepts for --logging_level to levels.
+var logLevels = map[string]zapcore.Level{
+	"all": zap.DebugLevel, "trace": zap.DebugLevel, "debug": zap.DebugLevel, "info": zap.InfoLevel,
+	"warn": zap.WarnLevel, "error": zap.ErrorLevel, "fatal": zap.FatalLevel, "off": zap.FatalLevel,
+}
+
+// newLogger returns the logger of the process, which writes one line per entry to standard error.
 func newLogger(level string) (*zap.Logger, error) {
-	l, err := zapcore.ParseLevel(strings.ToLower(level))
-	if err != nil {
-		return nil, exitWith(exitFlag, "invalid value %q of --logging_level: expected debug, info, warn or error",
-			level)
+	l, known := logLevels[strings.ToLower(level)]
+	if !known {
+		return nil, exitWith(exitFlag,
+			"invalid value %q of --logging_level: expected off, error, warn, info, debug, trace or all", level)
 	}
 	logLevel.SetLevel(l)
 	cfg := zap.NewProductionConfig()

@@ -65,7 +65,7 @@ func (m *Machine) apply(ch core.Change, origin *Origin, back rollback) (UpdateRe
 			u.Changes[n].Failing = observed.KeepsFailing(&m.st.View, from, m.now)
 		}
 	}
-	m.storeTree(u)
+	m.storeTree(u, ch.NoPlan)
 	res := UpdateResult{Version: u.Stamp}
 	if !ch.NoPlan {
 		m.launchPlan(d)
@@ -130,8 +130,9 @@ func (m *Machine) checkDeploymentLimit(ch core.Change, replaced []string) error 
 	return nil
 }
 
-// storeTree writes the stamped versions, groups and the new root.
-func (m *Machine) storeTree(u *deployments.Update) {
+// storeTree writes the new versions of specs, groups and the root. If amend is set, clients keep seeing the current
+// version of the tree.
+func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 	if u.Stamp == m.st.RootStamp() {
 		return // nothing changed
 	}
@@ -153,7 +154,11 @@ func (m *Machine) storeTree(u *deployments.Update) {
 	for _, id := range u.RemovedGroups {
 		m.st.RemoveGroup(id)
 	}
-	m.st.SetRoot(&core.RootVersion{Version: u.Stamp, Specs: u.Changes, Groups: u.GroupChanges})
+	root := &core.RootVersion{Version: u.Stamp, Specs: u.Changes, Groups: u.GroupChanges}
+	if amend {
+		root.Amends = m.st.ShownVersion(m.st.RootStamp())
+	}
+	m.st.SetRoot(root)
 	m.writes++
 	if m.writes >= gcAfterWrites {
 		m.timers.ensure(timerSweep, "", m.now)

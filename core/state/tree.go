@@ -16,7 +16,16 @@ type oldTree struct {
 	groups map[core.PathID]*core.Group    // nil: was absent
 }
 
-// RootAt returns the tree at a stored root version. It is rebuilt by undoing every later update, newest first.
+// ShownVersion returns the version under which clients see a version of the tree; see core.RootVersion.Amends.
+func (v *View) ShownVersion(version core.Timestamp) core.Timestamp {
+	if r, ok := v.roots.Get(version); ok && r.Amends != 0 {
+		return r.Amends
+	}
+	return version
+}
+
+// RootAt returns the tree at a stored root version, including the updates that amend that version. It is rebuilt by
+// undoing every later update, newest first.
 func (v *View) RootAt(version core.Timestamp) (core.Tree, bool) {
 	if _, ok := v.roots.Get(version); !ok {
 		return nil, false
@@ -29,6 +38,9 @@ func (v *View) RootAt(version core.Timestamp) (core.Tree, bool) {
 func (v *View) TreeAsOf(time core.Timestamp) core.Tree {
 	t := &oldTree{now: v, specs: map[core.PathID]core.Timestamp{}, groups: map[core.PathID]*core.Group{}}
 	v.roots.Reverse(func(at core.Timestamp, r *core.RootVersion) bool {
+		if r.Amends != 0 && r.Amends <= time && at > time {
+			at = r.Amends // the update counts as part of the version that it amends
+		}
 		if at <= time {
 			t.stamp = at
 			return false

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net"
 	"net/http"
@@ -45,7 +46,7 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	user := ""
 	if users := g.Users(); users != nil && !g.Open[r.URL.Path] {
-		name, password, ok := r.BasicAuth()
+		name, password, ok := basicCredentials(r)
 		if !ok || !users.Check(name, password) {
 			g.refuse(w, r, name)
 			return
@@ -189,3 +190,14 @@ func (w *statusWriter) code() int {
 
 // Unwrap lets http.ResponseController reach the connection.
 func (w *statusWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// basicCredentials returns the user name and password of a request. Unlike http.Request.BasicAuth, it accepts extra
+// spaces and missing padding, as Marathon does.
+func basicCredentials(r *http.Request) (name, password string, ok bool) {
+	scheme, encoded, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	decoded, err := base64.RawStdEncoding.DecodeString(strings.Trim(encoded, " ="))
+	if err != nil || !strings.EqualFold(scheme, "Basic") {
+		return "", "", false
+	}
+	return strings.Cut(string(decoded), ":")
+}

@@ -7,150 +7,112 @@ import (
 	"stadion/core"
 )
 
-// CreateApp reads the body of POST /v2/apps: a full definition whose id is new (http-api.md 4.5, 4.6). The result has
-// no version stamps.
+// CreateApp reads the body of POST /v2/apps, a complete definition with a new ID. The result has no version.
 func (c *Config) CreateApp(body []byte, tree core.Tree) (*core.App, error) {
-	v, err := parse(body)
+	d, err := decodeApp(body, idRequired)
 	if err != nil {
 		return nil, err
 	}
-	d, err := decodeApp(v, &path{}, true)
+	id := canonicalPath(d.legacy.ID, core.Root)
+	a, err := c.build(id, d, core.Root, c.rolesFor(id, tree, nil))
 	if err != nil {
 		return nil, err
 	}
-	a, err := c.build(d, core.Root, tree, nil)
-	if err != nil {
+	if err := c.checkNormalizedApp(a); err != nil {
 		return nil, err
 	}
-	if _, ok := core.Lookup[*core.App](tree, a.ID); ok {
-		return nil, core.Errorf(core.Conflict, "An app with id [%s] already exists.", a.ID)
+	if _, ok := core.Lookup[*core.App](tree, id); ok {
+		return nil, core.Errorf(core.Conflict, "An app with id [%s] already exists.", id)
 	}
-	return a, c.checkSize(a, len(body))
+	return a.App, c.checkSize(a.App, len(body))
 }
 
-// decodeApp reads one app of a body and stops at violations of the schema.
-func decodeApp(v any, p *path, needID bool) (*draft, error) {
-	r := &decoder{}
-	o, ok := r.object(v, p)
+// idRule says how the schema treats the id field of an app's body.
+type idRule int
+
+const (
+	idRequired idRule = iota
+	idOptional        // the URL names the app, but the field must be well-formed
+	idIgnored         // the URL names the app, and the field is not read
+)
+
+// decodeApp reads a body that holds one app. It fails if the body violates the schema.
+func decodeApp(body []byte, id idRule) (*draft, error) {
+	r, v, err := newDecoder(body)
+	if err != nil {
+		return nil, err
+	}
+	o, ok := r.rootObject(v)
 	if !ok {
-		return nil, r.schema.Err(msgInvalidJSON)
+		return nil, r.err()
 	}
-	d := readDraft(o)
-	if needID {
-		o.requireText("id")
+	switch id {
+	case idRequired:
+		o.require("id", errString)
+	case idIgnored:
+		delete(o.m, "id")
 	}
-	return d, r.err()
+	return readDraft(o), r.err()
 }
 
-// err is the answer to violations of the schema.
-func (r *decoder) err() error { return r.schema.Err(msgInvalidJSON) }
-
-// build makes an app of a full definition: legacy rules, translation, defaults, all rules (stages 4 to 11 of
-// http-api.md 4.5). Relative ids and dependencies resolve against base; enforce is what the same request says about
-// the top-level group.
-func (c *Config) build(d *draft, base core.PathID, tree core.Tree, enforce *bool) (*core.App, error) {
-	a := plainApp
-	id, err := appID(d, base)
-	if err != nil {
-		return nil, err
+// err returns the error for the schema violations that were found, or nil if there are none.
+func (r *decoder) err() error {
+	if len(r.schema) == 0 {
+		return nil
 	}
-	a.ID = id
-	if err := c.canonical(d, base, legacyRules); err != nil {
-		return nil, err
-	}
-	return c.finish(&a, d, false, c.rolesFor(id, tree, enforce))
+	return &core.Error{Kind: core.Invalid, Message: msgInvalidJSON, Details: r.schema, Hints: r.hints}
 }
 
-// appID resolves the id of a draft.
-func appID(d *draft, base core.PathID) (core.PathID, error) {
-	id, err := resolve(d.legacy.ID, base)
-	if err != nil {
-		return "", core.NotValid("/id", err.Error())
+// build turns a complete definition into a normalized app that satisfies the request rules. Relative dependencies
+// are resolved against base. The caller still has to run checkNormalizedApp or CheckChange.
+func (c *Config) build(id core.PathID, d *draft, base core.PathID, r roles) (appUnderCheck, error) {
+	if err := checkDraft(d, legacyRules, translationRules); err != nil {
+		return appUnderCheck{}, err
 	}
-	if id == core.Root {
-		var v violations
-		v.Add("/id", "Path must contain at least one path element")
-		v.Add("/", "must not be root")
-		return "", v.Err(core.NotValidMessage)
-	}
-	return id, nil
-}
-
-// canonical runs rules on the old forms of a draft and translates it. What is wrong with constraints is kept for later.
-func (c *Config) canonical(d *draft, base core.PathID, rules []func(*draft, *violations)) error {
-	v := d.ruleViolations
-	for _, rule := range rules {
-		rule(d, &v)
-	}
-	deps := make([]core.PathID, 0, len(d.legacy.Dependencies))
-	for i, text := range d.legacy.Dependencies {
-		id, err := resolve(text, base)
-		if err != nil {
-			v.Add(fmt.Sprintf("/dependencies(%d)", i), TextPathPattern)
+	namesPorts := len(d.app.PortDefinitions) > 0
+	c.translate(d, base)
+	a := d.newApp(id, r)
+	err := c.normalize(a, namesPorts)
+	if err != nil && !namesPorts && len(d.legacy.Ports) > 1 {
+		// Marathon rejects a health check without a port if the ports are given in the old form. Accept it if
+		// nothing else is wrong.
+		if indexed := d.newApp(id, r); c.normalize(indexed, true) == nil && c.checkNormalizedApp(indexed) == nil {
+			return indexed, nil
 		}
-		deps = append(deps, id)
 	}
-	if err := v.Err(core.NotValidMessage); err != nil {
-		return err
-	}
-	d.app.Dependencies = deps
-	c.translate(d)
-	return nil
+	return a, err
 }
 
-// TextPathPattern is the violation of a path with a segment that no id can have.
+// newApp merges a translated draft into the default app.
+func (d *draft) newApp(id core.PathID, r roles) appUnderCheck {
+	a := d.mergeInto(plainApp, r)
+	a.ID = id
+	a.omitsUpgrade, a.omitsUnreachable = !d.given.has("upgradeStrategy"), !d.given.has("unreachableStrategy")
+	defaultStrategies(a)
+	return a
+}
+
+// TextPathPattern is the violation for a path with an invalid segment.
 const TextPathPattern = `must fully match regular expression '^(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*` +
 	`([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])|(\.|\.\.)$'`
 
-// resolve makes a path of a body absolute. One that climbs above the root stays there, as in Marathon: "../../db" at
-// the root is "/db". Published examples rely on it.
-func resolve(text string, base core.PathID) (core.PathID, error) {
+// canonicalPath makes a path absolute without validating its segments. As in Marathon, a path that climbs above the
+// root stays at the root: "../../db" is "/db". Published examples rely on that.
+func canonicalPath(text string, base core.PathID) core.PathID {
 	if !strings.HasPrefix(text, "/") {
 		text = string(base) + "/" + text
 	}
 	var kept []string
-	for _, s := range strings.Split(text, "/") {
-		if s != ".." {
+	for s := range strings.SplitSeq(text, "/") {
+		switch s {
+		case "", ".":
+		case "..":
+			kept = kept[:max(len(kept)-1, 0)]
+		default:
 			kept = append(kept, s)
-		} else if len(kept) > 0 {
-			kept = kept[:len(kept)-1]
 		}
 	}
-	return core.ParsePath("/"+strings.Join(kept, "/"), core.Root)
-}
-
-// finish merges a draft into an app and runs normalisation and all rules (stages 7 to 11).
-func (c *Config) finish(a *core.App, d *draft, update bool, r roles) (*core.App, error) {
-	d.move(a)
-	bad := mergeConstraints(a, d)
-	c.checkSteering(d.app.Labels, &bad)
-	c.normalize(a, d.given, update, r)
-	if err := c.checkApp(a, r); err != nil {
-		return nil, err
-	}
-	return a, bad.Err(core.NotValidMessage)
-}
-
-// mergeConstraints converts the constraints of a draft; its violations belong to the last stage (http-api.md 4.5).
-func mergeConstraints(a *core.App, d *draft) violations {
-	var v violations
-	if !d.given.has("constraints") {
-		return nil
-	}
-	if n := len(d.constraints); n > MaxConstraints {
-		v.Add("/constraints", tooMany(n, "constraints", MaxConstraints))
-		return v
-	}
-	a.Constraints = make([]core.Constraint, 0, len(d.constraints))
-	check := constraintChecks()
-	for i, words := range d.constraints {
-		con, text := makeConstraint(words, check)
-		if text != "" {
-			v.Add(fmt.Sprintf("/constraints(%d)", i), text)
-		}
-		a.Constraints = append(a.Constraints, con)
-	}
-	return v
+	return core.PathID("/" + strings.Join(kept, "/"))
 }
 
 // The stored form of a definition is at most about forty times as long as its body ("{}" as a port mapping becomes

@@ -1,26 +1,25 @@
 package definitions
 
 import (
-	"maps"
-
 	"stadion/core"
 )
 
-// PutApp reads the body of PUT /v2/apps/{id} (http-api.md 4.6). A missing app is created from a full definition, an
-// existing one is changed by the given fields, or replaced as a whole when partial is false. A body of nothing but
-// version (and id) asks for that version again.
+// PutApp reads the body of PUT /v2/apps/{id}. It creates a missing app from a complete definition. It updates the
+// given fields of an existing app, or replaces the app if partial is false. A body that holds only a version asks
+// for a rollback to that version.
 func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tree) (*core.App, error) {
-	v, err := parse(body)
-	if err != nil {
-		return nil, err
+	old, exists := core.Lookup[*core.App](tree, id)
+	rule := idIgnored
+	if partial = partial && exists; partial {
+		rule = idOptional
 	}
-	d, err := decodeApp(withoutID(v), &path{}, false)
+	d, err := decodeApp(body, rule)
 	if err != nil {
 		return nil, err
 	}
 	var app *core.App
-	if old, existed := core.Lookup[*core.App](tree, id); existed {
-		app, err = c.change(id, old, d, partial, tree)
+	if partial {
+		app, err = c.update(id, old, d, tree)
 	} else {
 		app, err = c.replace(id, d, tree)
 	}
@@ -30,32 +29,26 @@ func (c *Config) PutApp(id core.PathID, body []byte, partial bool, tree core.Tre
 	return app, c.checkSize(app, len(body))
 }
 
-// PatchApp reads the body of PATCH /v2/apps/{id}: a partial update that never creates. For a missing app the body is
-// read as a full definition first, so that its mistakes are told before the 404.
+// PatchApp reads the body of PATCH /v2/apps/{id}, a partial update that never creates an app. For a missing app,
+// Marathon reports violations of the request rules before the 404.
 func (c *Config) PatchApp(id core.PathID, body []byte, tree core.Tree) (*core.App, error) {
-	a, err := c.PutApp(id, body, true, tree)
+	if _, exists := core.Lookup[*core.App](tree, id); exists {
+		return c.PutApp(id, body, true, tree)
+	}
+	d, err := decodeApp(body, idIgnored)
 	if err != nil {
 		return nil, err
 	}
-	if _, existed := core.Lookup[*core.App](tree, id); !existed {
-		return nil, notFound("App", id)
+	if _, err := c.build(id, d, core.Root, c.rolesFor(id, tree, nil)); err != nil {
+		return nil, err
 	}
-	return a, nil
+	return nil, notFound("App", id)
 }
 
-// PutApps reads the array forms of PUT and PATCH /v2/apps: one partial update (or full definition, when partial is
-// false) per element, each with its own id, which may be relative to the root. Missing apps are created if mayCreate.
-// Several elements for one app apply one after the other.
+// PutApps reads the body of PUT and PATCH /v2/apps: a list of partial updates, or of complete definitions if partial
+// is false. Missing apps are created if mayCreate is set. Several elements for one app are applied in order.
 func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) ([]*core.App, error) {
-	v, err := parse(body)
-	if err != nil {
-		return nil, err
-	}
-	list, ok := v.([]any)
-	if !ok {
-		return nil, violations{{Path: "/", Errors: []string{errArray}}}.Err(msgInvalidJSON)
-	}
-	drafts, err := decodeApps(list)
+	drafts, err := decodeApps(body, partial)
 	if err != nil {
 		return nil, err
 	}
@@ -65,16 +58,21 @@ func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) (
 		if !d.idGiven {
 			return nil, &core.Error{Kind: core.Invalid, Message: "requirement failed: App Update must have app id set"}
 		}
-		id, err := appID(d, core.Root)
-		if err != nil {
-			return nil, err
-		}
+		id := canonicalPath(d.legacy.ID, core.Root)
 		old, exists := done[id]
 		if !exists {
 			order = append(order, id)
 			old, exists = core.Lookup[*core.App](tree, id)
 		}
-		if done[id], err = c.putOne(id, old, exists, d, partial, mayCreate, tree); err != nil {
+		switch {
+		case !partial:
+			done[id], err = c.replace(id, d, tree)
+		case exists:
+			done[id], err = c.update(id, old, d, tree)
+		default:
+			done[id], err = c.createByUpdate(id, d, mayCreate, tree)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -88,83 +86,124 @@ func (c *Config) PutApps(body []byte, partial, mayCreate bool, tree core.Tree) (
 	return out, checkTotal(all)
 }
 
-func (c *Config) putOne(id core.PathID, old *core.App, exists bool, d *draft, partial, mayCreate bool,
-	tree core.Tree) (*core.App, error) {
-	if exists {
-		return c.change(id, old, d, partial, tree)
+func decodeApps(body []byte, partial bool) ([]*draft, error) {
+	r, v, err := newDecoder(body)
+	if err != nil {
+		return nil, err
 	}
-	a, err := c.replace(id, d, tree)
-	if err == nil && !mayCreate {
-		return nil, notFound("App", id)
+	list, ok := v.([]any)
+	if !ok {
+		r.schema.Add("", errArray)
 	}
-	return a, err
-}
-
-func decodeApps(list []any) ([]*draft, error) {
-	r := &decoder{}
 	out := make([]*draft, 0, len(list))
 	for i, v := range list {
 		if o, ok := r.object(v, (&path{}).at(i)); ok {
+			if !partial {
+				o.require("id", errString)
+			}
 			out = append(out, readDraft(o))
 		}
 	}
 	return out, r.err()
 }
 
-// withoutID drops the id of a body whose URL names the app: the URL wins, whatever the body says.
-func withoutID(v any) any {
-	m, ok := v.(map[string]any)
-	if _, has := m["id"]; !ok || !has {
-		return v
-	}
-	m = maps.Clone(m)
-	delete(m, "id")
-	return m
-}
-
-// replace builds the app id from a full definition.
+// replace builds an app from the complete definition in a PUT. Unlike POST, Marathon normalizes such a definition
+// twice, so the second pass sees the default ports and strategies as if the body had given them.
 func (c *Config) replace(id core.PathID, d *draft, tree core.Tree) (*core.App, error) {
-	d.legacy.ID = string(id)
-	return c.build(d, core.Root, tree, nil)
-}
-
-// change applies a draft to a stored app: rollback, merge or replacement.
-func (c *Config) change(id core.PathID, old *core.App, d *draft, partial bool, tree core.Tree) (*core.App, error) {
-	if !partial {
-		return c.replace(id, d, tree)
-	}
-	if d.version != nil {
-		return rollback(id, d, tree)
-	}
-	keepContainer(d, old)
-	if err := c.canonical(d, core.Root, mergeRules); err != nil {
+	a, err := c.build(id, d, core.Root, c.rolesFor(id, tree, nil))
+	if err != nil {
 		return nil, err
 	}
-	a := *old
-	return c.finish(&a, d, true, c.rolesFor(id, tree, nil))
+	a.omitsUpgrade, a.asksResidency = false, false
+	return c.finish(a)
 }
 
-// keepContainer gives a draft that only names ports in the oldest form the stored container to put them into.
+// update applies a partial update to a stored app, or rolls the app back.
+func (c *Config) update(id core.PathID, old *core.App, d *draft, tree core.Tree) (*core.App, error) {
+	keepContainer(d, old)
+	if err := c.translateUpdate(d); err != nil {
+		return nil, err
+	}
+	if d.version != nil {
+		return rollback(id, *d.version, tree)
+	}
+	a := d.mergeInto(*old, c.rolesFor(id, tree, nil))
+	a.keepsConstraints, a.keepsLabels = !d.given.has("constraints"), !d.given.has("labels")
+	if old.Resident() {
+		a.asksResidency = true
+	} else if !a.Resident() && a.asksResidency {
+		// Without a persistent volume the field has no effect, so it restricts only what the same body sets.
+		a.asksResidency = d.given.has("upgradeStrategy") && d.given.has("unreachableStrategy")
+	}
+	return c.finish(a)
+}
+
+// createByUpdate builds a missing app from an element of a list of partial updates.
+func (c *Config) createByUpdate(id core.PathID, d *draft, mayCreate bool, tree core.Tree) (*core.App, error) {
+	if err := c.translateUpdate(d); err != nil {
+		return nil, err
+	}
+	if !mayCreate {
+		return nil, notFound("App", id)
+	}
+	a := d.newApp(id, c.rolesFor(id, tree, nil))
+	a.omitsUpgrade = a.omitsUpgrade && a.asksResidency
+	return c.finish(a)
+}
+
+// finish normalizes the result of a PUT or PATCH and checks it against all rules.
+func (c *Config) finish(a appUnderCheck) (*core.App, error) {
+	var v violations
+	checkDockerFields(a.Container, &v)
+	if err := v.Err(core.NotValidMessage); err != nil {
+		return nil, err
+	}
+	if err := c.normalize(a, len(a.PortDefinitions) > 0); err != nil {
+		return nil, err
+	}
+	return a.App, c.checkNormalizedApp(a)
+}
+
+// translateUpdate replaces the old forms in a partial update and fills in the defaults that Marathon applies before
+// it merges the update into the app.
+func (c *Config) translateUpdate(d *draft) error {
+	if err := checkDraft(d, updateRules, translationRules); err != nil {
+		return err
+	}
+	c.translate(d, core.Root)
+	if d.version != nil && (d.given != 0 || d.hasVersionInfo) {
+		return core.NotValid("/", "The 'version' field may only be combined with the 'id' field.")
+	}
+	d.app.HealthChecks = core.WithDefaultPortIndex(d.app.HealthChecks)
+	d.app.Networks = c.nameNetworks(d.app.Networks)
+	if d.app.Container == nil && hasContainerNetwork(d.app.Networks) {
+		d.app.Container = emptyContainer()
+		d.given.set("container")
+	}
+	return nil
+}
+
+// keepContainer copies the stored container into an update that changes the network and has no container. Marathon
+// would replace it with an empty one, dropping the image and the volumes.
 func keepContainer(d *draft, old *core.App) {
 	ip := d.legacy.IPAddress
-	if ip == nil || len(ip.Discovery) == 0 || d.given.has("container") || old.Container == nil {
+	if d.given.has("container") || old.Container == nil || ip == nil && !hasContainerNetwork(d.app.Networks) {
 		return
 	}
 	k := *old.Container
-	k.PortMappings = nil
+	if ip != nil && len(ip.Discovery) > 0 {
+		k.PortMappings = nil
+	}
 	d.app.Container = &k
 	d.given.set("container")
 }
 
-// rollback finds the version that a body of nothing but version and id names: one of the app, or one of the tree, as
-// an update without effect answers it.
-func rollback(id core.PathID, d *draft, tree core.Tree) (*core.App, error) {
-	if l := d.legacy; d.given != 0 || len(l.URIs) > 0 || l.Ports != nil || l.IPAddress != nil {
-		return nil, core.NotValid("/", "The 'version' field may only be combined with the 'id' field.")
-	}
-	s, ok := tree.SpecAt(id, *d.version)
+// rollback returns an app as it was at a version of the app or of the tree. An update without effect responds with
+// the latter.
+func rollback(id core.PathID, version core.Timestamp, tree core.Tree) (*core.App, error) {
+	s, ok := tree.SpecAt(id, version)
 	if !ok {
-		if then, ok := tree.RootAt(*d.version); ok {
+		if then, ok := tree.RootAt(version); ok {
 			s, _ = then.Spec(id)
 		}
 	}

@@ -83,7 +83,7 @@ func checkBounds(o object, value any) {
 	if !errors.As(err, &list) {
 		panic("definitions: " + err.Error()) // not a struct: a mistake of this package
 	}
-	prefix := strings.TrimSuffix(o.path.String(), "/")
+	prefix := o.path.String()
 	for _, e := range list {
 		p := prefix + pathOf(e.Namespace())
 		if !o.r.schema.Has(p) {

@@ -3,6 +3,7 @@ package definitions
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 )
@@ -26,4 +27,87 @@ func (c *Config) SpecChange(tree core.Tree, specs ...core.RunSpec) core.Change {
 			EnforceRole: new(c.NewGroupEnforceRole)})
 	}
 	return ch
+}
+
+// CheckChange checks every app and pod that a change puts against all rules for a single definition. The API calls
+// it for every change, so that scaling a group or rolling back cannot store a definition that POST would reject.
+//
+// A stored definition may violate rules, because it was imported or the server's flags have changed. It can always
+// be scaled down, and other changes are rejected only for violations that they introduce.
+func (c *Config) CheckChange(tree core.Tree, ch core.Change) error {
+	var v violations
+	for _, spec := range ch.Put {
+		old, exists := tree.Spec(spec.SpecID())
+		if exists && spec.InstanceCount() <= old.InstanceCount() && old.SameConfig(spec) {
+			continue
+		}
+		var inherited [][]core.Detail
+		for stage, found := range c.checkStages(spec) {
+			if len(found) > 0 && exists && old.IsPod() == spec.IsPod() {
+				if inherited == nil {
+					// With no instances, only the violations that do not depend on their number remain.
+					inherited = c.checkStages(old.WithInstances(0))
+				}
+				found = without(found, inherited[stage])
+			}
+			for _, d := range found {
+				v.Add(treePath(spec, d.Path), d.Errors...)
+			}
+			if len(found) > 0 {
+				break
+			}
+		}
+	}
+	if len(v) > 0 {
+		return v.Err(core.NotValidMessage)
+	}
+	return checkTotal(ch.Put)
+}
+
+// checkStages returns the violations of a normalized app or pod for each stage of rules. The model rules come before
+// the request rules because they are the ones that Marathon reports for a change of the tree.
+func (c *Config) checkStages(spec core.RunSpec) (found [][]core.Detail) {
+	switch s := spec.(type) {
+	case *core.App:
+		// Whether a role is allowed is decided when a request sets it.
+		a := appUnderCheck{App: s, roles: roles{allowed: []string{s.Role}}}
+		for _, stage := range [][]appRule{limitRules, modelRules, requestRules, ownRules} {
+			found = append(found, c.checkApp(a, stage))
+		}
+	case *core.Pod:
+		for _, stage := range [][]podRule{podLimitRules, podModelRules, podRequestRules, podOwnRules} {
+			found = append(found, c.checkPod(s, stage))
+		}
+	}
+	return found
+}
+
+// without returns the violations that are not among the known ones.
+func without(found, known []core.Detail) (rest []core.Detail) {
+	for _, d := range found {
+		if n := slices.IndexFunc(known, func(k core.Detail) bool { return k.Path == d.Path }); n >= 0 {
+			d.Errors = slices.DeleteFunc(d.Errors,
+				func(text string) bool { return slices.Contains(known[n].Errors, text) })
+		}
+		if len(d.Errors) > 0 {
+			rest = append(rest, d)
+		}
+	}
+	return rest
+}
+
+// treePath returns the path under which Marathon reports a violation that it finds by validating the whole tree. For
+// most rules that path names only the app.
+func treePath(spec core.RunSpec, at string) string {
+	prefix := "/apps/" + string(spec.SpecID())
+	if spec.IsPod() {
+		prefix = "/pods/" + string(spec.SpecID())
+	}
+	switch {
+	case at == pathSingleInstance, at == pathOverCapacity, at == pathHealthCapacity, strings.HasPrefix(at, "/labels/"):
+		return prefix + at
+	case strings.HasPrefix(at, "/unreachableStrategy/"):
+		return prefix + strings.TrimPrefix(at, "/unreachableStrategy")
+	}
+	return prefix
 }

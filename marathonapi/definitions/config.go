@@ -52,6 +52,7 @@ func featureText(f string) string {
 type roles struct {
 	fallback string
 	allowed  []string
+	listed   []string // the roles that Marathon's error message lists, if they differ from allowed
 }
 
 // rolesFor computes the roles of a spec. enforce overrides what the tree says about the top-level group, for groups

@@ -1,6 +1,8 @@
 package definitions
 
 import (
+	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,56 +12,76 @@ import (
 
 const textConstraintLength = "Each constraint must have either 2 or 3 fields"
 
-// patternText says what is wrong with a pattern, beside those that the definition has already. The dialect is RE2,
-// matched against the whole value (D-15).
-func patternText(value string, all *core.Patterns) string {
-	if err := all.Add(value); err != nil {
-		return err.Error()
+// readAppConstraints reads the constraints of an app. Only their length is checked here.
+func readAppConstraints(o object, d *draft) {
+	for _, words := range readConstraints(o, "constraints") {
+		switch len(words) {
+		case 2:
+			d.app.Constraints = append(d.app.Constraints, core.Constraint{Field: words[0], Operator: words[1]})
+		case 3:
+			d.app.Constraints = append(d.app.Constraints,
+				core.Constraint{Field: words[0], Operator: words[1], Value: words[2], HasValue: true})
+		default:
+			o.r.ruleViolations.Add(o.path.field("constraints").String(), textConstraintLength)
+		}
 	}
-	return ""
 }
 
-// makeConstraint builds a constraint from its list form, or says what is wrong with it.
-func makeConstraint(c []string, check func(core.Constraint) string) (core.Constraint, string) {
-	if len(c) < 2 || len(c) > 3 {
-		return core.Constraint{}, textConstraintLength
-	}
-	out := core.Constraint{Field: c[0], Operator: c[1]}
-	if len(c) == 3 {
-		out.Value, out.HasValue = c[2], true
-	}
-	return out, check(out)
-}
-
-// constraintChecks is offers.CheckConstraint for the constraints of one definition, whose patterns are bounded
-// together.
+// constraintChecks returns a function that checks the constraints of one definition, whose patterns share one limit.
+// The function returns the violation, or an empty string for a valid constraint.
 func constraintChecks() func(core.Constraint) string {
 	var patterns core.Patterns
 	return func(c core.Constraint) string {
-		text := offers.CheckConstraint(c)
-		if text == "" && c.HasPattern() {
-			text = patternText(c.Value, &patterns)
+		if text := offers.CheckConstraint(c); text != "" || !c.HasPattern() {
+			return text
 		}
-		return text
+		if err := addPattern(&patterns, c.Value); err != nil {
+			return err.Error()
+		}
+		return ""
 	}
 }
 
-// volumeConstraint builds a constraint on where a persistent volume may lie. Only its path can be asked for.
-func volumeConstraint(c []string, patterns *core.Patterns) (core.Constraint, string) {
-	if len(c) == 0 {
-		return core.Constraint{}, "Missing field and operator"
+// addPattern is core.Patterns.Add for a request. It also rejects the syntax that Go accepts and Java does not, so
+// that Marathon can still read every definition.
+func addPattern(patterns *core.Patterns, pattern string) error {
+	if err := patterns.Add(pattern); err != nil {
+		return err
 	}
-	if len(c) < 3 || c[0] != "path" {
-		return core.Constraint{}, "Unsupported constraint " + strings.Join(c, ",")
+	if rest := literalOrRepeat.ReplaceAllString(pattern, "x"); strings.Contains(rest, "{") ||
+		strings.Contains(rest, "(?P") {
+		return core.ErrPattern
 	}
-	switch op := c[1]; {
-	case !slices.Contains(offers.Operators(), op):
-		return core.Constraint{}, "unknown constraint operator " + op
-	case op != core.Like && op != core.Unlike:
-		return core.Constraint{}, "Operator must be one of LIKE, UNLIKE"
-	case op == core.Unlike:
-		// Marathon's rules let it pass and its conversion then fails (http-api.md 18).
-		return core.Constraint{}, "illegal volume constraint " + strings.Join(c, ",")
+	return nil
+}
+
+// literalOrRepeat matches the parts of a pattern in which Java allows an opening brace.
+var literalOrRepeat = regexp.MustCompile(
+	`(?s)\\Q.*?(\\E|$)|\\[pPx]\{[^}]*\}|\\.|\[\^?\]?(\\.|[^\]\\])*\]|\{\d+(,\d*)?\}`)
+
+// readVolumeConstraint converts a constraint on the path of a persistent volume and records its rule violations.
+func readVolumeConstraint(volume object, words []string) core.Constraint {
+	at, text := volume.path.field("constraints"), ""
+	c := core.Constraint{Field: "path", Operator: core.Like, HasValue: true}
+	switch {
+	case len(words) == 0:
+		text = "Missing field and operator"
+	case len(words) < 3 || words[0] != "path":
+		text = "Unsupported constraint " + strings.Join(words, ",")
+	case !slices.Contains(offers.Operators(), words[1]):
+		text = "unknown constraint operator " + words[1]
+	case words[1] != core.Like && words[1] != core.Unlike:
+		text = "Operator must be one of LIKE, UNLIKE"
+	default:
+		c.Operator, c.Value = words[1], words[2]
+		if err := addPattern(&volume.r.patterns, c.Value); errors.Is(err, core.ErrPattern) {
+			at, text = at.field(c.Value), "Invalid regular expression"
+		} else if err != nil {
+			text = err.Error()
+		}
 	}
-	return core.Constraint{Field: c[0], Operator: c[1], Value: c[2], HasValue: true}, patternText(c[2], patterns)
+	if text != "" {
+		volume.r.ruleViolations.Add(at.String(), text)
+	}
+	return c
 }

@@ -24,9 +24,10 @@ returns is normalised, so nothing behind it ever sees an old form.
 
   - Which fields a definition has is said by the structs of package core (shape.go). A full parse is a merge into the default
     app, a partial update is a merge into the stored app; there is no second path.
-  - Bounds of single fields stand at the field and are checked by validator; rules between fields stand in
-    tables of functions (rules*.go, pods.go). Texts are Marathon's, because clients and people search for them.
-  - Each stage collects all its violations and stops the request (http-api.md 4.5).
+  - The bounds of a single field are declared in its tags. Rules that involve several fields are functions in tables
+    (rules.go, pods.go). The messages are Marathon's, because clients and users search for them.
+  - The rules run in Marathon's stages. Each stage collects all of its violations and ends the request.
+  - CheckChange applies all rules to every definition that a change stores, whichever route built the change.
   - Whatever Marathon answers with 500 for bad input is a 422 with the path of the offending field (http-api.md 18).
   - Answers and the time to find them are bounded whatever a body holds (core.MaxViolations, core.MaxPathDepth).
   - No clock, no state: the tree is an argument, version stamps are the machine's business.

@@ -30,34 +30,32 @@ const (
 	errLong      = "error.expected.long"
 	errDate      = "error.expected.date"
 	errDateForm  = "error.expected.date.isoformat"
+	errMissing   = "error.path.missing"
 )
 
 // path is the place of a value in a body. It is a list from the leaf up, because only violations need the text.
 type path struct {
 	up    *path
 	name  string
-	index int // used when name is empty and up is not nil
+	index int // position in a list, or -1 for a field of an object
 }
 
-func (p *path) field(name string) *path { return &path{up: p, name: name} }
+func (p *path) field(name string) *path { return &path{up: p, name: name, index: -1} }
 func (p *path) at(i int) *path          { return &path{up: p, index: i} }
 
-// String is the form of http-api.md 1.14: "/a/b(0)/c", and "/" for the whole body.
+// String formats the path as Marathon does: "/a/b(0)/c". The path of the whole body is empty.
 func (p *path) String() string {
-	if p == nil || p.up == nil {
-		return "/"
-	}
 	var b strings.Builder
 	p.write(&b)
 	return b.String()
 }
 
 func (p *path) write(b *strings.Builder) {
-	if p.up == nil {
+	if p == nil || p.up == nil {
 		return
 	}
 	p.up.write(b)
-	if p.name == "" {
+	if p.index >= 0 {
 		b.WriteString("(" + strconv.Itoa(p.index) + ")")
 		return
 	}

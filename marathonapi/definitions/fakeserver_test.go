@@ -92,6 +92,9 @@ func (s *fakeServer) put(specs ...core.RunSpec) error {
 }
 
 func (s *fakeServer) change(ch core.Change) error {
+	if err := s.conf.CheckChange(s.tree, ch); err != nil {
+		return err
+	}
 	if err := validate(s.tree, ch); err != nil {
 		return err
 	}

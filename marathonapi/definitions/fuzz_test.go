@@ -76,7 +76,7 @@ func FuzzApp(f *testing.F) {
 			t.Fatalf("replaced by itself: %v\n%s", err, text)
 		}
 		same, err := c.PutApp(a.ID, []byte(`{}`), true, tree)
-		if err != nil || !same.SameAll(a) {
+		if err != nil || !core.SameTasks(same, a) {
 			t.Fatalf("empty update: %v\nbefore %s\nafter  %s", err, text, mustJSON(same))
 		}
 	})

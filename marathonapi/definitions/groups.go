@@ -7,66 +7,69 @@ import (
 	"stadion/core"
 )
 
-// PutGroup reads the body of POST (create) and PUT of /v2/groups and /v2/groups/{id} (http-api.md 6.4): nested
-// creation, replacement and removal, scaleBy, or rollback to a version. id is the path of the URL. The change puts
-// only what differs from the tree; deployments.Prepare checks the merged result.
+// PutGroup reads the body of POST (create is true) and PUT on /v2/groups/{id}. The body defines nested groups and
+// apps, scales the group, or rolls it back. The change holds only what differs from the tree. CheckChange applies
+// the remaining rules to its apps.
 func (c *Config) PutGroup(id core.PathID, body []byte, create bool, tree core.Tree) (core.Change, error) {
 	none := core.Change{}
-	v, err := parse(body)
+	var v violations
+	if CheckPath(string(id), "/", &v); len(v) > 0 {
+		return none, v.Err(core.NotValidMessage)
+	}
+	d, err := decodeGroup(body)
 	if err != nil {
 		return none, err
 	}
-	d, err := decodeGroup(v)
-	if err != nil {
-		return none, err
-	}
-	var reserved violations
-	checkID(id, "/", &reserved)
-	if create || !d.alone() {
-		if id, err = d.target(id); err != nil {
-			return none, err
+	if d.idText != nil {
+		if CheckPath(*d.idText, "/", &v); len(v) > 0 {
+			return none, v.Err(core.NotValidMessage)
 		}
-		checkID(id, "/", &reserved)
-	}
-	if err := reserved.Err(core.NotValidMessage); err != nil {
-		return none, err
-	}
-	if err := d.check(id); err != nil {
-		return none, err
-	}
-	_, exists := tree.Group(id)
-	switch {
-	case d.scaleBy != nil && !exists:
-		return none, notFound("Group", id)
-	case d.scaleBy != nil:
-		return c.scale(id, float64(*d.scaleBy), tree)
-	case d.version != nil:
-		return rollbackGroup(id, *d.version, tree)
+		id = canonicalPath(*d.idText, id)
 	}
 	m := &groupMerge{conf: c, tree: tree, bytes: len(body), change: core.Change{GroupID: id.Parent()}}
-	if err := m.merge(d, c.enforceOf(d, id)); err != nil {
+	d.resolve(id, &v)
+	if !d.alone() {
+		if err := m.buildApps(d, c.enforceOf(d, id)); err != nil {
+			return none, err
+		}
+	}
+	if err := v.Err(core.NotValidMessage); err != nil {
 		return none, err
 	}
-	if create {
-		if exists {
-			return none, core.Errorf(core.Conflict, "Group %s is already created. Use PUT to change this group.", id)
-		}
-		if _, ok := tree.Spec(id); ok {
-			return none, core.Errorf(core.Conflict, "An app with the path %s already exists.", id)
-		}
+	switch {
+	case d.scaleBy != nil:
+		err = m.scale(id, float64(*d.scaleBy))
+	case d.version != nil:
+		m.change, err = rollbackGroup(id, *d.version, tree)
+	default:
+		err = m.merge(d)
 	}
-	m.addTops(id)
+	if err == nil && create {
+		err = checkGroupIsNew(id, tree)
+	}
+	if err != nil {
+		return none, err
+	}
 	return m.change, checkTotal(m.change.Put)
+}
+
+func checkGroupIsNew(id core.PathID, tree core.Tree) error {
+	if _, exists := tree.Group(id); exists {
+		return core.Errorf(core.Conflict, "Group %s is already created. Use PUT to change this group.", id)
+	}
+	if _, exists := core.Lookup[*core.App](tree, id); exists {
+		return core.Errorf(core.Conflict, "An app with the path %s already exists.", id)
+	}
+	return nil
 }
 
 // PatchGroup reads the body of PATCH /v2/groups/{id}: enforceRole of a top-level group, by a change without a
 // deployment (http-api.md 6.6).
 func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.Change, error) {
-	v, err := parse(body)
+	r, v, err := newDecoder(body)
 	if err != nil {
 		return core.Change{}, err
 	}
-	r := &decoder{}
 	o, ok := r.rootObject(v)
 	if ok {
 		o.boolean("enforceRole", false)
@@ -86,17 +89,28 @@ func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.C
 	return core.Change{PutGroups: []core.Group{g}, GroupID: core.Root, NoPlan: true}, nil
 }
 
-// RemoveGroup is DELETE of /v2/groups and /v2/groups/{id}: everything below goes; the root itself stays.
+// RemoveGroup returns the change that removes a group and everything below it. The root group cannot be removed, so
+// that an ID which happens to resolve to "/" never empties the cluster; see ClearRoot.
 func (c *Config) RemoveGroup(id core.PathID, tree core.Tree) (core.Change, error) {
+	if id == core.Root {
+		return core.Change{}, core.Errorf(core.Invalid, "requirement failed: The root group cannot be removed.")
+	}
 	if _, ok := tree.Group(id); !ok {
 		return core.Change{}, notFound("Group", id)
 	}
 	ch := core.Change{GroupID: id.Parent()}
 	removeBelow(&ch, id, tree)
-	if id != core.Root {
-		ch.RemoveGroups = append(ch.RemoveGroups, id)
-	}
+	ch.RemoveGroups = append(ch.RemoveGroups, id)
 	return ch, nil
+}
+
+// ClearRoot returns the change for DELETE /v2/groups, which removes all apps, pods and groups and the root's
+// dependencies.
+func (c *Config) ClearRoot(tree core.Tree) core.Change {
+	ch := core.Change{GroupID: core.Root}
+	removeBelow(&ch, core.Root, tree)
+	putIfChanged(&ch, core.Group{ID: core.Root, Dependencies: []core.PathID{}}, tree)
+	return ch
 }
 
 func removeBelow(ch *core.Change, id core.PathID, tree core.Tree) {
@@ -108,30 +122,29 @@ func removeBelow(ch *core.Change, id core.PathID, tree core.Tree) {
 	}
 }
 
-// scale multiplies the instances of all apps below a group, rounding up. Pods keep theirs, as in Marathon.
-func (c *Config) scale(id core.PathID, by float64, tree core.Tree) (core.Change, error) {
-	ch := core.Change{GroupID: id.Parent()}
-	for s := range tree.SpecsBelow(id) {
+// scale multiplies the instances of all apps below a group, rounding up. As in Marathon, pods keep their number of
+// instances and a missing group is created.
+func (m *groupMerge) scale(id core.PathID, by float64) error {
+	if _, exists := m.tree.Group(id); !exists {
+		if id.Top() != id {
+			m.change.PutGroups = append(m.change.PutGroups, core.Group{ID: id, Dependencies: []core.PathID{}})
+		}
+		m.addTops(id)
+	}
+	for s := range m.tree.SpecsBelow(id) {
 		if s.IsPod() {
 			continue
 		}
-		n := math.Ceil(float64(s.InstanceCount()) * by)
-		if n > math.MaxInt32 {
-			return core.Change{}, core.NotValid("/scaleBy", fmt.Sprintf("%s would have %g instances", s.SpecID(), n))
-		}
-		scaled := s.WithInstances(int(n)).(*core.App)
-		var v violations
-		ruleSingleInstance(c, scaled, &v)
-		if err := v.Err(core.NotValidMessage); err != nil {
-			return core.Change{}, err
-		}
-		if scaled.SameAll(s) {
-			ch.Repeated = append(ch.Repeated, s.SpecID())
-		} else {
-			ch.Put = append(ch.Put, scaled)
+		switch n := math.Ceil(float64(s.InstanceCount()) * by); {
+		case n > math.MaxInt32:
+			return core.NotValid("/scaleBy", fmt.Sprintf("%s would have %g instances", s.SpecID(), n))
+		case int(n) == s.InstanceCount():
+			m.change.Repeated = append(m.change.Repeated, s.SpecID())
+		default:
+			m.change.Put = append(m.change.Put, s.WithInstances(int(n)))
 		}
 	}
-	return ch, checkTotal(ch.Put)
+	return nil
 }
 
 // rollbackGroup brings back what a group was at a stored version of the tree.

@@ -19,12 +19,48 @@ type groupMerge struct {
 	enforce []string // places that change enforceRole of an existing group
 }
 
-// merge applies a checked body; enforce is the value that the request gives to the top-level group, nil where the
-// tree decides.
-func (m *groupMerge) merge(d *groupDraft, enforce *bool) error {
-	if err := m.group(d, enforce); err != nil {
+// buildApps normalizes the apps of a body in Marathon's order, nested groups first. enforce is the enforceRole that
+// the request gives to the top-level group, or nil if the stored value applies.
+func (m *groupMerge) buildApps(d *groupDraft, enforce *bool) error {
+	for _, g := range d.groups {
+		if d.id == core.Root {
+			enforce = m.conf.enforceOf(g, g.id)
+		}
+		if err := m.buildApps(g, enforce); err != nil {
+			return err
+		}
+	}
+	for i, id := range d.appIDs {
+		a, err := m.conf.build(id, d.apps[i], d.id, m.rolesFor(id, enforce))
+		if err != nil {
+			return err
+		}
+		d.built = append(d.built, a.App)
+	}
+	return nil
+}
+
+// rolesFor returns the roles for an app in a group body. They are the same as on the other routes, but Marathon's
+// error message lists a different set here.
+func (m *groupMerge) rolesFor(id core.PathID, enforce *bool) roles {
+	r := m.conf.rolesFor(id, m.tree, enforce)
+	r.listed = []string{r.fallback}
+	if id.Parent() != id.Top() {
+		r.listed = append(r.listed, m.conf.mesosRole())
+	}
+	if old, ok := m.tree.Spec(id); ok {
+		r.listed = append(r.listed, old.SpecRole())
+	}
+	r.listed = unique(r.listed)
+	return r
+}
+
+// merge adds the groups and apps of a body to the change. The apps must have been built.
+func (m *groupMerge) merge(d *groupDraft) error {
+	if err := m.group(d); err != nil {
 		return err
 	}
+	m.addTops(d.id)
 	if !d.namesServices() {
 		return nil
 	}
@@ -47,7 +83,7 @@ func (c *Config) enforceOf(d *groupDraft, id core.PathID) *bool {
 	return new(c.NewGroupEnforceRole)
 }
 
-func (m *groupMerge) group(d *groupDraft, enforce *bool) error {
+func (m *groupMerge) group(d *groupDraft) error {
 	g, exists := m.tree.Group(d.id)
 	if !exists {
 		g = core.Group{ID: d.id, Dependencies: []core.PathID{}}
@@ -66,14 +102,14 @@ func (m *groupMerge) group(d *groupDraft, enforce *bool) error {
 	}
 	putIfChanged(&m.change, g, m.tree)
 	if d.apps != nil {
-		if err := m.apps(d, enforce); err != nil {
+		if err := m.apps(d); err != nil {
 			return err
 		}
 	}
 	if d.groups == nil {
 		return nil
 	}
-	return m.children(d, enforce)
+	return m.children(d)
 }
 
 func putIfChanged(ch *core.Change, g core.Group, tree core.Tree) {
@@ -87,16 +123,12 @@ func putIfChanged(ch *core.Change, g core.Group, tree core.Tree) {
 }
 
 // apps replaces the apps directly in a group; its pods stay. Of several apps with one id the last counts.
-func (m *groupMerge) apps(d *groupDraft, enforce *bool) error {
+func (m *groupMerge) apps(d *groupDraft) error {
 	last := make(map[core.PathID]int, len(d.apps))
 	for i, id := range d.appIDs {
 		last[id] = i
 	}
-	for i, a := range d.apps {
-		app, err := m.conf.build(a, d.id, m.tree, enforce)
-		if err != nil {
-			return err
-		}
+	for i, app := range d.built {
 		if last[app.ID] != i {
 			continue
 		}
@@ -118,7 +150,7 @@ func (m *groupMerge) apps(d *groupDraft, enforce *bool) error {
 }
 
 // children replaces the groups directly in a group. Of several with one id the last counts, as among apps.
-func (m *groupMerge) children(d *groupDraft, enforce *bool) error {
+func (m *groupMerge) children(d *groupDraft) error {
 	last := make(map[core.PathID]int, len(d.groups))
 	for i, g := range d.groups {
 		last[g.id] = i
@@ -127,11 +159,7 @@ func (m *groupMerge) children(d *groupDraft, enforce *bool) error {
 		if last[g.id] != i {
 			continue
 		}
-		e := enforce
-		if d.id == core.Root {
-			e = m.conf.enforceOf(g, g.id)
-		}
-		if err := m.group(g, e); err != nil {
+		if err := m.group(g); err != nil {
 			return err
 		}
 		if slices.Contains(d.appIDs, g.id) {

@@ -22,13 +22,17 @@ type groupDraft struct {
 	id     core.PathID   // resolved
 	deps   []core.PathID // resolved
 	appIDs []core.PathID // resolved, in the order of apps
+	built  []*core.App   // normalized, in the order of apps
 }
 
 var groupFields = []string{"id", "apps", "groups", "dependencies", "scaleBy", "version", "enforceRole"}
 
 // decodeGroup reads a group body and stops at violations of the schema.
-func decodeGroup(v any) (*groupDraft, error) {
-	r := &decoder{}
+func decodeGroup(body []byte) (*groupDraft, error) {
+	r, v, err := newDecoder(body)
+	if err != nil {
+		return nil, err
+	}
 	o, ok := r.rootObject(v)
 	if !ok {
 		return nil, r.err()
@@ -48,16 +52,11 @@ func readGroup(o object, depth int) *groupDraft {
 			d.fields++
 		}
 	}
-	d.idText = o.optText("id")
-	if d.idText != nil && *d.idText != "" && !pathPattern.MatchString(*d.idText) {
-		o.fail("id", errPattern)
-	}
-	d.apps = objects(o, "apps", readDraft)
-	for _, a := range d.apps {
-		if !a.idGiven {
-			o.r.schema.Add(a.place.field("id").String(), "'id' is undefined on object")
-		}
-	}
+	d.idText = readID(o)
+	d.apps = objects(o, "apps", func(app object) *draft {
+		app.require("id", errString)
+		return readDraft(app)
+	})
 	d.groups = objects(o, "groups", func(g object) *groupDraft { return readGroup(g, depth+1) })
 	d.dependencies = o.texts("dependencies")
 	if o.has("scaleBy") {
@@ -66,7 +65,7 @@ func readGroup(o object, depth int) *groupDraft {
 			o.fail("scaleBy", errMin)
 		}
 	}
-	d.version = readVersion(o)
+	d.version = o.timestamp("version")
 	d.enforceRole = o.optBoolean("enforceRole")
 	return d
 }
@@ -79,72 +78,63 @@ func (d *groupDraft) namesServices() bool {
 	return d.apps != nil || slices.ContainsFunc(d.groups, (*groupDraft).namesServices)
 }
 
-// target is the group that a request is about: the id of the body resolved against the path of the URL.
-func (d *groupDraft) target(base core.PathID) (core.PathID, error) {
-	if d.idText == nil {
-		return base, nil
-	}
-	id, err := resolve(*d.idText, base)
-	if err != nil {
-		return "", core.NotValid("/id", err.Error())
-	}
-	return id, nil
-}
-
-// check resolves all ids and collects what is wrong with the structure (http-api.md 6.4, 6.6).
-func (d *groupDraft) check(id core.PathID) error {
-	var v violations
-	const text = "not allowed in conjunction with other properties."
-	if d.scaleBy != nil && d.fields > 1 {
-		v.Add("/scaleBy", text)
-	}
-	if d.version != nil && d.fields > 1 {
-		v.Add("/version", text)
-	}
-	d.resolve(id, &v)
-	return v.Err(core.NotValidMessage)
-}
-
+// resolve makes the IDs of a group and of everything in it absolute, and collects the violations of its structure.
 func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	d.id = id
-	if d.enforceRole != nil && *d.enforceRole && (id == core.Root || id.Top() != id) {
+	if d.enforceRole != nil && *d.enforceRole && id.Top() != id {
 		v.Add(d.place.field("enforceRole").String(),
 			fmt.Sprintf("enforceRole can only be set for top-level groups, and %s is not top-level", id))
 	}
-	if d.dependencies != nil {
-		d.deps = []core.PathID{}
+	const notAlone = "not allowed in conjunction with other properties."
+	if d.version != nil && d.fields > 1 && d.place.up == nil {
+		v.Add("/version", notAlone)
 	}
-	for i, t := range d.dependencies {
-		dep, err := resolve(t, id)
-		if err != nil {
-			v.Add(d.place.field("dependencies").at(i).String(), TextPathPattern)
-		}
-		d.deps = append(d.deps, dep)
+	if d.scaleBy != nil && d.fields > 1 {
+		v.Add(d.place.field("scaleBy").String(), notAlone)
 	}
+	checkSizes([]size{
+		{d.place.field("id").String(), "characters", len(id), maxIDLength},
+		{d.place.field("id").String(), "segments", len(id.Segments()), core.MaxPathDepth},
+	}, v)
+	d.resolveDependencies(v)
 	for _, a := range d.apps {
 		d.appIDs = append(d.appIDs, childID(a.legacy.ID, id, a.place, v))
 	}
 	for _, g := range d.groups {
+		at := g.place.field("id").String()
 		if g.idText == nil {
-			v.Add(g.place.field("id").String(), "'id' is undefined on object: a nested group must have an id")
+			v.Add(at, "'id' is undefined on object: a nested group must have an id")
+			g.apps, g.groups = nil, nil
 			continue
 		}
-		if g.scaleBy != nil {
-			v.Add(g.place.field("scaleBy").String(), "not allowed in conjunction with other properties.")
+		if CheckPath(*g.idText, at, v); v.Has(at) {
+			g.resolve(canonicalPath(*g.idText, id), v)
+		} else {
+			g.resolve(childID(*g.idText, id, g.place, v), v)
 		}
-		child := childID(*g.idText, id, g.place, v)
-		checkID(child, g.place.field("id").String(), v)
-		g.resolve(child, v)
 	}
 }
 
+// resolveDependencies makes the dependencies of a group absolute. Marathon does not validate them: one that is not a
+// valid ID has no effect, like any dependency on something that does not exist.
+func (d *groupDraft) resolveDependencies(v *violations) {
+	if d.dependencies == nil {
+		return
+	}
+	d.deps = make([]core.PathID, len(d.dependencies))
+	for i, text := range d.dependencies {
+		d.deps[i] = canonicalPath(text, d.id)
+		if n := len(d.deps[i]); n > maxIDLength {
+			v.Add(d.place.field("dependencies").at(i).String(), tooMany(n, "characters", maxIDLength))
+		}
+	}
+	d.deps = unique(d.deps)
+}
+
 func childID(text string, group core.PathID, place *path, v *violations) core.PathID {
-	id, err := resolve(text, group)
-	switch {
-	case err != nil:
-		v.Add(place.field("id").String(), err.Error())
-	case id == core.Root || id.Parent() != group:
-		v.Add(place.field("id").String(), fmt.Sprintf("Identifier is not child of '%s'", group))
+	id := canonicalPath(text, group)
+	if id == core.Root || id.Parent() != group {
+		v.Add(place.field("id").String(), fmt.Sprintf(textNotChild, group))
 	}
 	return id
 }

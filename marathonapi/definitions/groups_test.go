@@ -118,12 +118,10 @@ func TestGroupRefusals(t *testing.T) {
 		{"/shop", `{"groups":[{"id":"/x"}]}`, "/groups(0)/id", "Identifier is not child of '/shop'"},
 		{"/shop/db", `{"enforceRole":true}`, "/enforceRole",
 			"enforceRole can only be set for top-level groups, and /shop/db is not top-level"},
-		{"/", `{"enforceRole":true}`, "/enforceRole",
-			"enforceRole can only be set for top-level groups, and / is not top-level"},
 		{"/shop", `{"id":"/shop","enforceRole":true,"apps":[]}`, "/enforceRole", textEnforceServices},
 		{"/", `{"groups":[{"id":"other"},{"id":"shop","enforceRole":true,"apps":[]}]}`, "/groups(1)/enforceRole",
 			textEnforceServices},
-		{"/shop", `{"apps":[{"id":"a","cmd":"run","role":"x"}]}`, "/role", "got x, expected one of: [*, shop]"},
+		{"/shop", `{"apps":[{"id":"a","cmd":"run","role":"x"}]}`, "/role", "got x, expected one of: [*]"},
 		{"/shop", `{"apps":[{"id":"a","cmd":"run","resourceLimits":{"mem":"max"}}]}`, "/resourceLimits/mem",
 			"'max' is an invalid resource limit. It must be 'unlimited' or a number"},
 		{"/shop", `{"scaleBy":2,"version":"2001-01-01T00:00:00.000Z"}`, "/version",
@@ -137,14 +135,14 @@ func TestGroupRefusals(t *testing.T) {
 		}
 	}
 	for _, x := range []struct{ body, path, key string }{
-		{`{"apps":[{"cmd":"run"}]}`, "/apps(0)/id", "'id' is undefined on object"},
+		{`{"apps":[{"cmd":"run"}]}`, "/apps(0)/id", `'id' is undefined on object: {"cmd":"run"}`},
 		{`{"apps":[{"id":"a","mem":"x"}]}`, "/apps(0)/mem", errNumber},
 		{`{"groups":[{"id":"g","apps":[{"id":"a","fetch":[{}]}]}]}`, "/groups(0)/apps(0)/fetch(0)/uri",
 			"'uri' is undefined on object: {}"},
 		{`{"apps":{}}`, "/apps", errArray}, {`{"groups":1}`, "/groups", errArray},
 		{`{"groups":[1]}`, "/groups(0)", errObject},
 		{`{"scaleBy":"x"}`, "/scaleBy", errNumber}, {`{"scaleBy":-1}`, "/scaleBy", errMin},
-		{`{"enforceRole":"x"}`, "/enforceRole", errBoolean}, {`{"id":"A"}`, "/id", errPattern}, {`[]`, "/", errObject},
+		{`{"enforceRole":"x"}`, "/enforceRole", errBoolean}, {`{"id":"A"}`, "/id", errPattern}, {`[]`, "", errObject},
 	} {
 		_, err := c.PutGroup("/shop", []byte(x.body), false, shop(t, c))
 		if msg, d := details(err); msg != msgInvalidJSON || !d.holds(x.path, x.key) {
@@ -193,9 +191,11 @@ func TestRemoveGroup(t *testing.T) {
 		summary(ch) != want {
 		t.Error(summary(ch), err)
 	}
-	ch, err = c.RemoveGroup(core.Root, tree)
-	if err != nil || slices.Contains(ch.RemoveGroups, core.Root) || len(ch.Remove) != 5 {
-		t.Error(summary(ch), err)
+	if ch, err = c.RemoveGroup(core.Root, tree); err == nil {
+		t.Error("the root group was removed:", summary(ch))
+	}
+	if ch = c.ClearRoot(tree); slices.Contains(ch.RemoveGroups, core.Root) || len(ch.Remove) != 5 {
+		t.Error(summary(ch))
 	}
 }
 

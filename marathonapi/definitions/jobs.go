@@ -6,17 +6,17 @@ import "stadion/core"
 // cost, what is fetched, labels that steer. Paths are those of an app.
 func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 	var v violations
-	a := t.App(core.JobsRoot)
+	a := appUnderCheck{App: t.App(core.JobsRoot)}
 	ruleSizes(c, a, &v)
 	ruleFetch(c, a, &v)
 	c.checkSteering(a.Labels, &v)
-	if n := len(a.Constraints); n > MaxConstraints {
-		v.Add("/constraints", tooMany(n, "constraints", MaxConstraints))
+	if v.Has("/constraints") {
 		return v
 	}
 	check := constraintChecks()
 	for _, con := range a.Constraints {
-		if _, text := makeConstraint([]string{con.Field, con.Operator, con.Value}, check); text != "" {
+		con.HasValue = true
+		if text := check(con); text != "" {
 			v.Add("/constraints", con.Field+": "+text)
 		}
 	}

@@ -9,44 +9,64 @@ import (
 	"stadion/core"
 )
 
-// legacyRules refuse contradicting or misplaced old forms (http-api.md 4.9, 4.11.2). They see one draft as it was
-// given.
-var legacyRules = []func(*draft, *violations){
-	ruleURIs, rulePorts, ruleLegacyNetworks, ruleDiscovery, ruleDockerFields,
+// draftRule checks one rule on a definition as it was written.
+type draftRule func(*draft, *violations)
+
+var (
+	// legacyRules reject contradictory or misplaced old forms in a complete definition.
+	legacyRules = []draftRule{ruleDockerFields, ruleDiscovery, ruleURIs, ruleLegacyNetworks, rulePorts}
+	// updateRules take their place for a partial update. Marathon checks the others only on the merged app, which no
+	// longer has old forms.
+	updateRules = []draftRule{ruleURIsOrFetch, ruleLegacyNetworks}
+	// translationRules reject old forms that cannot be translated. Marathon responds to them with 500.
+	translationRules = []draftRule{ruleTranslatable}
+)
+
+// checkDraft runs stages of rules on a draft and returns the violations of the first stage that has any.
+func checkDraft(d *draft, stages ...[]draftRule) error {
+	for _, stage := range stages {
+		var v violations
+		for _, rule := range stage {
+			rule(d, &v)
+		}
+		if len(v) > 0 {
+			return v.Err(core.NotValidMessage)
+		}
+	}
+	return nil
 }
 
-// mergeRules are those of them that hold for a partial update too; Marathon looks for the others only in the merged
-// app, where the old forms are gone.
-var mergeRules = []func(*draft, *violations){ruleURIs, ruleLegacyNetworks, ruleDiscovery, ruleDockerFields}
-
 func ruleURIs(d *draft, v *violations) {
-	if len(d.legacy.URIs) > 0 && len(d.app.Fetch) > 0 {
-		v.Add("/uris", "may not be set in conjunction with fetch")
-	}
 	for i, u := range d.legacy.URIs {
 		if !validURI(u) {
 			v.Add(fmt.Sprintf("/uris(%d)", i), textBadURI)
 		}
 	}
+	ruleURIsOrFetch(d, v)
+}
+
+func ruleURIsOrFetch(d *draft, v *violations) {
+	if len(d.legacy.URIs) > 0 && len(d.app.Fetch) > 0 {
+		v.Add("/uris", "may not be set in conjunction with fetch")
+	}
 }
 
 func rulePorts(d *draft, v *violations) {
 	l := &d.legacy
-	if d.given.has("portDefinitions") && l.Ports != nil && !slices.EqualFunc(d.app.PortDefinitions, l.Ports,
-		func(d core.PortDefinition, p int) bool { return d.Port == p }) {
-		v.Add("/", "cannot specify both ports and port definitions")
+	if fixed := slices.DeleteFunc(slices.Clone(l.Ports), func(p int) bool { return p == 0 }); hasDuplicates(fixed) {
+		v.Add("/", "ports must be unique")
 	}
 	if l.IPAddress != nil && (len(l.Ports) > 0 || len(d.app.PortDefinitions) > 0) {
 		v.Add("/", "cannot specify both an IP address and port")
 	}
-	seen := map[int]bool{}
-	for _, p := range l.Ports {
-		if p != 0 && seen[p] {
-			v.Add("/", "ports must be unique")
-			return
-		}
-		seen[p] = true
+	if d.given.has("portDefinitions") && l.Ports != nil && !slices.EqualFunc(d.app.PortDefinitions, l.Ports,
+		func(d core.PortDefinition, p int) bool { return d.Port == p }) {
+		v.Add("/", "cannot specify both ports and port definitions")
 	}
+}
+
+func hasDuplicates[T comparable](list []T) bool {
+	return len(list) > 1 && len(unique(list)) < len(list)
 }
 
 func ruleLegacyNetworks(d *draft, v *violations) {
@@ -56,6 +76,9 @@ func ruleLegacyNetworks(d *draft, v *violations) {
 	if len(d.app.Networks) > 0 && d.legacy.IPAddress != nil {
 		v.Add("/", "must not specify both networks and ipAddress")
 	}
+}
+
+func ruleTranslatable(d *draft, v *violations) {
 	if d.legacy.DockerNetwork == "NONE" {
 		v.Add("/container/docker/network", "unsupported docker network type NONE")
 	}
@@ -66,7 +89,11 @@ func ruleLegacyNetworks(d *draft, v *violations) {
 	if c.PortMappings != nil && len(d.legacy.DockerMappings) > 0 {
 		v.Add("/container/portMappings", "cannot specify both portMappings and docker.portMappings")
 	}
-	if c.PortMappings != nil && d.legacy.IPAddress != nil && len(d.legacy.IPAddress.Discovery) > 0 {
+	if d.legacy.IPAddress == nil || len(d.legacy.IPAddress.Discovery) == 0 {
+		return
+	}
+	ruleDiscovery(d, v)
+	if c.PortMappings != nil {
 		v.Add("/ipAddress/discovery/ports", "container.portMappings and ipAddress.discovery.ports must not both be set")
 	}
 }
@@ -78,38 +105,41 @@ func ruleDiscovery(d *draft, v *violations) {
 	}
 }
 
+// ruleDockerFields checks the fields below container.docker that are deprecated or need the Docker containerizer.
 func ruleDockerFields(d *draft, v *violations) {
-	const empty = "must be empty"
 	c := d.app.Container
-	if c == nil {
-		return
+	checkDockerFields(c, v)
+	if c != nil && c.Type == "MESOS" && d.legacy.DockerNetwork != "" {
+		v.Add("/container/docker/network", textEmpty)
 	}
-	if c.Docker == nil {
-		if c.Type == "DOCKER" {
-			v.Add("/container/docker", "not defined")
-		}
-		return
+	if c != nil && c.Type == "MESOS" && d.legacy.DockerMappings != nil {
+		v.Add("/container/docker/portMappings", textEmpty)
 	}
-	if c.Docker.Credential != nil {
-		v.Add("/container/docker/credential", empty)
-	}
-	if c.Type != "MESOS" {
-		return
-	}
-	if d.legacy.DockerNetwork != "" {
-		v.Add("/container/docker/network", empty)
-	}
-	if len(c.Docker.Parameters) > 0 {
-		v.Add("/container/docker/parameters", empty)
-	}
-	if d.legacy.DockerMappings != nil {
-		v.Add("/container/docker/portMappings", empty)
+	if hasDuplicateNames(d.legacy.DockerMappings) {
+		v.Add("/container/flatMap(_.docker.flatMap(_.portMappings))", textPortNames)
 	}
 }
 
-// translate replaces the old forms of a draft that passed the legacy rules by canonical ones (http-api.md 4.9).
-func (c *Config) translate(d *draft) {
-	if l := d.legacy.URIs; l != nil && len(d.app.Fetch) == 0 {
+// checkDockerFields is the part of ruleDockerFields that also applies after a partial update has been merged.
+func checkDockerFields(c *core.Container, v *violations) {
+	if c == nil || c.Docker == nil {
+		return
+	}
+	if c.Docker.Credential != nil {
+		v.Add("/container/docker/credential", textEmpty)
+	}
+	if c.Type == "MESOS" && len(c.Docker.Parameters) > 0 {
+		v.Add("/container/docker/parameters", textEmpty)
+	}
+}
+
+// translate replaces the old forms in a draft with canonical ones and resolves its dependencies against base. An
+// empty list of uris says nothing about fetch.
+func (c *Config) translate(d *draft, base core.PathID) {
+	for _, text := range d.legacy.Dependencies {
+		d.app.Dependencies = append(d.app.Dependencies, canonicalPath(text, base))
+	}
+	if l := d.legacy.URIs; len(l) > 0 {
 		d.app.Fetch = make([]core.Artifact, len(l))
 		for i, u := range l {
 			d.app.Fetch[i] = core.Artifact{URI: u, Extract: isArchive(u)}
@@ -153,17 +183,16 @@ func (c *Config) translateNetworks(d *draft) {
 	}
 	d.app.Networks = []core.Network{n}
 	d.given.set("networks")
-	if ip == nil || n.Mode == core.NetworkHost {
-		return
-	}
-	if len(ip.Discovery) == 0 {
+	if ip == nil {
 		return
 	}
 	if d.app.Container == nil {
 		d.app.Container = emptyContainer()
 		d.given.set("container")
 	}
-	d.app.Container.PortMappings = ip.Discovery
+	if len(ip.Discovery) > 0 {
+		d.app.Container.PortMappings = ip.Discovery
+	}
 }
 
 func emptyContainer() *core.Container {

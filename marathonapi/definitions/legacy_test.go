@@ -56,7 +56,7 @@ func TestTranslation(t *testing.T) {
 			`{"networks":[{"mode":"container/bridge"}],"portDefinitions":[{"port":7}],"requirePorts":true}`,
 			`{"requirePorts":false,"container":{"type":"MESOS","portMappings":[{"servicePort":0,"name":"default"}]}}`,
 			[]string{"portDefinitions"}},
-		{"check on mappings", `{"networks":[{"mode":"container/bridge"}],"healthChecks":[{"protocol":"MESOS_HTTP"},{"protocol":"COMMAND","command":{"value":"x"}}]}`,
+		{"check on mappings", `{"networks":[{"mode":"container/bridge"}],"container":{"type":"MESOS"},"healthChecks":[{"protocol":"MESOS_HTTP"},{"protocol":"COMMAND","command":{"value":"x"}}]}`,
 			`{"healthChecks":[{"portIndex":0},{"protocol":"COMMAND","ipProtocol":"IPv4"}]}`,
 			[]string{"healthChecks[1].portIndex"}},
 		{"command check with the empty path of go-marathon's defaults",

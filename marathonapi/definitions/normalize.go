@@ -6,42 +6,113 @@ import (
 	"stadion/core"
 )
 
-// normalize brings an app into the one canonical form (http-api.md 4.10). given says which fields the request named,
-// update whether the rest comes from a stored app. It changes no value that a stored app shares.
-func (c *Config) normalize(a *core.App, given fieldSet, update bool, r roles) {
-	c.normalizeNetworks(a)
-	if a.HostNetworking() {
-		hostPorts(a)
-	} else {
-		containerPorts(a)
+// normalize brings an app into its canonical form. Like Marathon, it checks the request rules halfway, before the
+// default network and container are filled in. namesPorts says whether the definition had portDefinitions; health
+// checks get a default port index only then, or if there are port mappings.
+//
+// It does not modify values that the app shares with a stored version.
+func (c *Config) normalize(a appUnderCheck, namesPorts bool) error {
+	normalizeBeforeRules(a, namesPorts)
+	if err := c.checkApp(a, limitRules, requestRules).Err(core.NotValidMessage); err != nil {
+		return err
 	}
-	normalizeVolumes(a, given, update)
-	if given.has("healthChecks") {
-		fillPortIndex(a, given, update)
-		for i := range a.HealthChecks {
-			trimHealthCheck(&a.HealthChecks[i])
-		}
-	}
-	if given.has("container") {
-		trimContainer(a)
-	}
-	if a.Role == "" {
-		a.Role = r.fallback
-	}
-	a.Constraints = nonEmpty(unique(a.Constraints))
-	a.Dependencies = nonEmpty(unique(a.Dependencies))
-	a.Args, a.Fetch, a.HealthChecks, a.ReadinessChecks = nonEmpty(a.Args), nonEmpty(a.Fetch), nonEmpty(a.HealthChecks),
-		nonEmpty(a.ReadinessChecks)
-	a.Env, a.Secrets = omitEmpty(a.Env), omitEmpty(a.Secrets)
-	a.Labels = orEmpty(a.Labels)
+	c.normalizeAfterRules(a)
+	return nil
 }
 
+func normalizeBeforeRules(a appUnderCheck, namesPorts bool) {
+	normalizePorts(a.App)
+	if namesPorts || a.Container != nil && a.Container.PortMappings != nil {
+		a.HealthChecks = core.WithDefaultPortIndex(a.HealthChecks)
+	}
+	a.HealthChecks = distinct(a.HealthChecks)
+	a.Constraints, a.Dependencies = nonEmpty(unique(a.Constraints)), nonEmpty(unique(a.Dependencies))
+	if a.Role == "" {
+		a.Role = a.roles.fallback
+	}
+}
+
+func (c *Config) normalizeAfterRules(a appUnderCheck) {
+	c.normalizeNetworks(a.App)
+	trimContainer(a.App)
+	a.HealthChecks = slices.Clone(a.HealthChecks)
+	for i := range a.HealthChecks {
+		trimHealthCheck(&a.HealthChecks[i])
+	}
+	a.Residency = nil
+	if a.Resident() {
+		a.Residency = &core.Residency{RelaunchEscalationTimeoutSeconds: 3600, TaskLostBehavior: "WAIT_FOREVER"}
+	}
+	a.Args, a.Fetch, a.ReadinessChecks = nonEmpty(a.Args), nonEmpty(a.Fetch), nonEmpty(a.ReadinessChecks)
+	a.HealthChecks = nonEmpty(distinct(a.HealthChecks))
+	a.Env, a.Secrets, a.Labels = omitEmpty(a.Env), omitEmpty(a.Secrets), orEmpty(a.Labels)
+}
+
+func countNetworks(networks []core.Network, mode string) (n int) {
+	for _, network := range networks {
+		if network.Mode == mode {
+			n++
+		}
+	}
+	return n
+}
+
+// hasContainerNetwork reports whether a list has a bridge or container network.
+func hasContainerNetwork(networks []core.Network) bool {
+	return countNetworks(networks, core.NetworkHost) < len(networks)
+}
+
+// normalizePorts keeps port definitions on the host network and port mappings on other networks. An app that names
+// no ports gets one dynamic port. On other networks, port definitions beyond the mappings become further mappings.
+func normalizePorts(a *core.App) {
+	definitions := len(a.PortDefinitions)
+	switch {
+	case hasContainerNetwork(a.Networks):
+		a.PortDefinitions = nil
+	case a.PortDefinitions == nil:
+		a.PortDefinitions = []core.PortDefinition{{Name: new(defaultPortName), Protocol: "tcp"}}
+	}
+	if a.Container == nil {
+		return
+	}
+	k := *a.Container
+	a.Container = &k
+	switch {
+	case len(a.Networks) == 0 || countNetworks(a.Networks, core.NetworkHost) > 0:
+		k.PortMappings = nil
+	case k.PortMappings == nil:
+		k.PortMappings = defaultPortMappings()
+	default:
+		k.PortMappings = slices.Clone(k.PortMappings)
+	}
+	for hasContainerNetwork(a.Networks) && len(k.PortMappings) < definitions {
+		k.PortMappings = append(k.PortMappings, core.PortMapping{Protocol: "tcp", Labels: map[string]string{}})
+	}
+}
+
+func defaultPortMappings() []core.PortMapping {
+	return []core.PortMapping{{Name: new(defaultPortName), Protocol: "tcp", Labels: map[string]string{}}}
+}
+
+// normalizeNetworks fills in the default network, and the container and host ports that other networks need.
 func (c *Config) normalizeNetworks(a *core.App) {
 	if len(a.Networks) == 0 {
 		a.Networks = []core.Network{{Mode: core.NetworkHost}}
-		return
 	}
 	a.Networks = c.nameNetworks(a.Networks)
+	if a.HostNetworking() {
+		return
+	}
+	a.RequirePorts = false
+	if a.Container == nil {
+		a.Container = emptyContainer()
+		a.Container.PortMappings = defaultPortMappings()
+	}
+	for i := range a.Container.PortMappings {
+		if m := &a.Container.PortMappings[i]; m.HostPort == nil && a.Networks[0].Mode == core.NetworkBridge {
+			m.HostPort = new(0)
+		}
+	}
 }
 
 // nameNetworks fills in --default_network_name.
@@ -58,94 +129,25 @@ func (c *Config) nameNetworks(in []core.Network) []core.Network {
 	return out
 }
 
-func hostPorts(a *core.App) {
-	if a.Container != nil && a.Container.PortMappings != nil {
-		k := *a.Container
-		k.PortMappings = nil
-		a.Container = &k
-	}
-	if a.PortDefinitions == nil {
-		a.PortDefinitions = []core.PortDefinition{{Name: new(defaultPortName), Protocol: "tcp"}}
-	}
-}
-
-// trimContainer drops what the container's engine has no use for, as Marathon's model does.
+// trimContainer drops the settings that the container's engine does not use, as Marathon's model does.
 func trimContainer(a *core.App) {
-	if a.Container == nil {
-		return
-	}
-	k := *a.Container
-	if k.Type == "DOCKER" {
+	switch k := a.Container; {
+	case k == nil:
+	case k.Type == "DOCKER":
 		k.LinuxInfo = nil
-	} else if k.Docker != nil {
+	case k.Docker != nil:
 		d := *k.Docker
 		d.Privileged = false
 		k.Docker = &d
 	}
-	a.Container = &k
 }
 
-// containerPorts gives a bridge or container app its mappings: none at all means one dynamic port, and definitions
-// beyond the mappings, be they given or those of an app that leaves host networking, become further mappings, of which
-// only the number counts.
-func containerPorts(a *core.App) {
-	k, surplus := emptyContainer(), a.Container != nil
-	if a.Container != nil {
-		*k = *a.Container
-	}
-	a.Container = k
-	bridge := a.Networks[0].Mode == core.NetworkBridge
-	k.PortMappings = slices.Clone(k.PortMappings)
-	if k.PortMappings == nil {
-		k.PortMappings = []core.PortMapping{{Name: new(defaultPortName), Protocol: "tcp", Labels: map[string]string{}}}
-	}
-	for surplus && len(a.PortDefinitions) > len(k.PortMappings) {
-		k.PortMappings = append(k.PortMappings, core.PortMapping{Protocol: "tcp", Labels: map[string]string{}})
-	}
-	if bridge {
-		for i := range k.PortMappings {
-			if k.PortMappings[i].HostPort == nil {
-				k.PortMappings[i].HostPort = new(0)
-			}
-		}
-	}
-	a.PortDefinitions, a.RequirePorts = nil, false
-}
-
-// normalizeVolumes sets what depends on the kinds of volumes (http-api.md 4.10.3).
-func normalizeVolumes(a *core.App, given fieldSet, update bool) {
-	resident, external := a.Resident(), hasExternal(a)
-	a.Residency = nil
-	if resident {
-		a.Residency = &core.Residency{RelaunchEscalationTimeoutSeconds: 3600, TaskLostBehavior: "WAIT_FOREVER"}
-	}
-	if update {
-		return
-	}
-	if (resident || external) && !given.has("upgradeStrategy") {
+// defaultStrategies sets the strategies that a new app with persistent or external volumes has omitted.
+func defaultStrategies(a appUnderCheck) {
+	if a.omitsUpgrade && (a.Resident() || len(a.ExternalVolumes()) > 0) {
 		a.UpgradeStrategy = core.UpgradeStrategy{MaximumOverCapacity: 0, MinimumHealthCapacity: 0.5}
 	}
-	if resident && !given.has("unreachableStrategy") {
+	if a.omitsUnreachable && a.Resident() {
 		a.UnreachableStrategy = core.UnreachableStrategy{Disabled: true}
-	}
-}
-
-func hasExternal(a *core.App) bool {
-	return a.Container != nil && slices.ContainsFunc(a.Container.Volumes, func(v core.AppVolume) bool {
-		return v.External != nil
-	})
-}
-
-// fillPortIndex points checks without a port at the first port (http-api.md 4.10.4).
-func fillPortIndex(a *core.App, given fieldSet, update bool) {
-	explicit := given.has("portDefinitions") && len(a.PortDefinitions) > 0
-	if !update && !explicit && (a.Container == nil || len(a.Container.PortMappings) == 0) {
-		return
-	}
-	for i := range a.HealthChecks {
-		h := &a.HealthChecks[i]
-		if h.Protocol != protocolCommand && h.Port == nil && h.PortIndex == nil {
-			h.PortIndex = new(0)
-		}
 	}
 }

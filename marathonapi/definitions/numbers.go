@@ -50,7 +50,7 @@ func isNumberByte(c byte) bool {
 
 // The bounds between which that writer shows no exponent.
 const (
-	leastPlain = 1e-10
+	leastPlain = 1e-6
 	mostPlain  = 1e20
 )
 
@@ -58,8 +58,10 @@ const (
 func plainNumber(n []byte) []byte {
 	if bytes.ContainsAny(n, "eE") {
 		f, err := strconv.ParseFloat(string(n), 64)
-		if abs := math.Abs(f); err == nil && abs > leastPlain && abs < mostPlain {
+		if abs := math.Abs(f); err == nil && abs >= leastPlain && abs < mostPlain {
 			return strconv.AppendFloat(nil, f, 'f', -1, 64)
+		} else if err == nil && abs > 0 && abs < leastPlain {
+			return bytes.Replace(strconv.AppendFloat(nil, f, 'E', -1, 64), []byte("E-0"), []byte("E-"), 1)
 		}
 		return n
 	}

@@ -49,10 +49,10 @@ func Parse(body []byte, into any) error {
 // text is the JSON text of a body. Bytes that are no UTF-8 would silently become other characters of a command or
 // label.
 func text(body []byte) ([]byte, error) {
-	body = bytes.TrimPrefix(body, []byte("\ufeff")) // what editors of some systems put before UTF-8
+	body = trimBOM(body)
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil, &core.Error{Kind: core.BadRequest, Message: msgNoBody,
-			DetailText: "No content to map due to end-of-input\n at [Source: (String)\"\"; line: 1, column: 0]"}
+			DetailText: "No content to map due to end-of-input\n at [Source: (byte[])\"\"; line: 1, column: 0]"}
 	}
 	if !utf8.Valid(body) {
 		good := 0
@@ -109,3 +109,6 @@ func malformed(err error, offset int64) error {
 	return &core.Error{Kind: core.BadRequest, Message: msgInvalidJSON,
 		DetailText: fmt.Sprintf("%v at offset %d", err, offset)}
 }
+
+// trimBOM removes the byte order mark that some editors write before UTF-8 text.
+func trimBOM(body []byte) []byte { return bytes.TrimPrefix(body, []byte("\ufeff")) }

@@ -26,15 +26,14 @@ func TestPodRuleTexts(t *testing.T) {
 			"contained in the container endpoints"},
 		{pod(`,"healthCheck":{"exec":{"command":{"shell":"x"}},"timeoutSeconds":60}`, ``),
 			"/containers(0)/healthCheck/timeoutSeconds", "got 60, expected less than 60"},
-		{pod(`,"check":{"http":{"endpoint":"x","scheme":"HTTPS"}}`, ``), "/containers(0)/check/http/scheme",
-			"a check must use the scheme HTTP"},
+		{pod(``, `,"scaling":{"kind":"fixed","instances":-1}`), "/scaling/instances", "got -1, expected 0 or more"},
 		{pod(`,"endpoints":[{"name":"e","containerPort":1,"networkNames":["z"]}]`,
 			`,"networks":[{"mode":"container","name":"n"}]`),
 			"/containers(0)/endpoints(0)/networkNames(0)", "is not one of (n)"},
 		{pod(`,"environment":{"A":{"secret":"s"}}`, ``), "/containers(0)/environment/A/secret",
 			"references an undefined secret"},
 		{pod(`,"volumeMounts":[{"name":"v","mountPath":"m"}]`, `,"volumes":[{"name":"v","secret":"s"}]`),
-			"/volumes(0)", "volume.secret must refer to an existing secret"},
+			"/podSecretVolumes(pod)(0)/secret", "volume.secret must refer to an existing secret"},
 		{pod(``, `,"scheduling":{"placement":{"constraints":[{"fieldName":"a","operator":"LIKE"}]}}`),
 			"/scheduling/placement/constraints(0)", "LIKE and UNLIKE require a non-empty, regular expression value"},
 		{pod(``, `,"networks":[{"mode":"host"},{"mode":"container/bridge"}]`), "/networks",
@@ -58,7 +57,7 @@ func TestPodSchemaAnswers(t *testing.T) {
 		{pod(`,"environment":{"9x":"y"}`, ``), "/containers(0)/environment/9x", errPattern},
 		{pod(``, `,"environment":{"a-b":"y"}`), "/environment/a-b", errPattern},
 		{pod(``, `,"scaling":{"kind":"auto"}`), "/scaling", errString},
-		{pod(``, `,"scaling":{"kind":"fixed","instances":-1}`), "/scaling/instances", errMin},
+		{pod(``, `,"scaling":{"kind":"FIXED"}`), "/scaling", errString},
 		{pod(``, `,"scaling":{"kind":"fixed","instances":1.5}`), "/scaling/instances", errInt},
 		{pod(``, `,"executorResources":{"mem":31}`), "/executorResources/mem", errMin},
 		{pod(``, `,"executorResources":{"disk":9}`), "/executorResources/disk", errMin},
@@ -66,15 +65,14 @@ func TestPodSchemaAnswers(t *testing.T) {
 		{pod(`,"endpoints":[{"name":"e","protocol":[]}]`, ``), "/containers(0)/endpoints(0)/protocol", errMinLength},
 		{pod(`,"image":{"id":"x"}`, ``), "/containers(0)/image/kind", `'kind' is undefined on object: {"id":"x"}`},
 		{`{"id":"/p","containers":[{"name":"C","resources":{"cpus":1,"mem":1}}]}`, "/containers(0)/name", errPattern},
-		{`{"id":"/p","containers":[{"name":"c","resources":{"cpus":1}}]}`, "/containers(0)/resources/mem",
-			`'mem' is undefined on object: {"cpus":1}`},
+		{pod(`,"check":{"exec":{}}`, ``), "/containers(0)/check/exec/command", errMissing},
 	} {
 		_, err := (&Config{}).CreatePod([]byte(c.body), newTree())
 		if msg, d := details(err); msg != msgInvalidJSON || !d.holds(c.path, c.key) {
 			t.Errorf("%s: got %s %v, want %s %s", c.body, msg, d, c.path, c.key)
 		}
 	}
-	p, err := (&Config{}).CreatePod([]byte(pod(``, `,"scaling":{"kind":"FIXED"}`)), newTree())
+	p, err := (&Config{}).CreatePod([]byte(pod(``, `,"scaling":{"kind":"fixed"}`)), newTree())
 	if err != nil || p.Scaling.Instances != 1 || p.Scaling.Kind != "fixed" {
 		t.Error(p, err)
 	}

@@ -11,7 +11,7 @@ import (
 // CreatePod reads the body of POST /v2/pods: a full definition whose id is new (http-api.md 7.1, 7.5). The result has
 // no version stamps.
 func (c *Config) CreatePod(body []byte, tree core.Tree) (*core.Pod, error) {
-	p, err := c.readPod(body, tree)
+	p, err := c.readPod("", body, tree)
 	if err != nil {
 		return nil, err
 	}
@@ -21,57 +21,53 @@ func (c *Config) CreatePod(body []byte, tree core.Tree) (*core.Pod, error) {
 	return p, nil
 }
 
-// PutPod reads the body of PUT /v2/pods/{id}: a full definition that replaces or creates the pod. There is no partial
-// update.
+// PutPod reads the body of PUT /v2/pods/{id}, a complete definition that replaces or creates the pod.
 func (c *Config) PutPod(id core.PathID, body []byte, tree core.Tree) (*core.Pod, error) {
-	pod, err := c.readPod(body, tree)
+	return c.readPod(id, body, tree)
+}
+
+// readPod decodes, checks and normalizes a pod. If urlID is not empty, the body must have that ID.
+func (c *Config) readPod(urlID core.PathID, body []byte, tree core.Tree) (*core.Pod, error) {
+	d, err := decodePod(body)
 	if err != nil {
 		return nil, err
 	}
-	if pod.ID != id {
-		return nil, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", id, pod.ID)
-	}
-	return pod, nil
-}
-
-// readPod decodes, checks and normalises a pod. Rules on the request come before defaults (http-api.md 7.5).
-func (c *Config) readPod(body []byte, tree core.Tree) (*core.Pod, error) {
-	v, err := parse(body)
-	if err != nil {
-		return nil, err
-	}
-	d, err := decodePod(v)
-	if err != nil {
-		return nil, err
-	}
-	if d.pod.ID, err = podID(d.idText); err != nil {
-		return nil, err
-	}
-	r := c.rolesFor(d.pod.ID, tree, nil)
-	c.normalizePod(d, r)
-	if err := c.checkPod(d, r); err != nil {
-		return nil, err
-	}
-	return &d.pod, c.checkSize(&d.pod, len(body))
-}
-
-func podID(text string) (core.PathID, error) {
-	if !strings.HasPrefix(text, "/") {
-		return "", core.NotValid("/id", "Path needs to be absolute")
-	}
-	id, err := core.ParsePath(text, core.Root)
-	switch {
-	case err != nil:
-		return "", core.NotValid("/id", err.Error())
-	case id == core.Root:
-		return "", core.NotValid("/id", "Path must contain at least one path element")
-	}
-	return id, nil
-}
-
-// normalizePod fills in what depends on other fields.
-func (c *Config) normalizePod(d *podDraft, r roles) {
 	p := &d.pod
+	p.ID = core.PathID(d.idText)
+	defaultPodStrategies(d)
+	decoded := func(_ *Config, _ *core.Pod, v *violations) { v.Merge(d.ruleViolations) }
+	if v := c.checkPod(p, podLimitRules, append([]podRule{decoded}, podRequestRules...)); len(v) > 0 {
+		return nil, &core.Error{Kind: core.Invalid, Message: core.NotValidMessage, Details: v, Hints: d.ignored}
+	}
+	p.ID = canonicalPath(d.idText, core.Root)
+	if urlID != "" && p.ID != urlID {
+		return nil, core.Errorf(core.BadRequest, "'%s' does not match definition's id ('%s')", urlID, d.idText)
+	}
+	r := c.rolesFor(p.ID, tree, nil)
+	c.normalizePod(p, r)
+	allowed := func(_ *Config, p *core.Pod, v *violations) { checkRole(p.Role, r, v) }
+	if v := c.checkPod(p, append([]podRule{allowed}, podModelRules...), podOwnRules); len(v) > 0 {
+		return nil, v.Err(core.NotValidMessage)
+	}
+	if err := d.ignored.Err(msgInvalidJSON); err != nil {
+		return nil, err
+	}
+	return p, c.checkSize(p, len(body))
+}
+
+// defaultPodStrategies sets the strategies that a pod with persistent volumes has omitted.
+func defaultPodStrategies(d *podDraft) {
+	p := &d.pod
+	if p.Resident() && !d.upgradeGiven {
+		p.Scheduling.Upgrade = core.PodUpgrade{MinimumHealthCapacity: 0.5, MaximumOverCapacity: 0}
+	}
+	if p.Resident() && !d.unreachableGiven {
+		p.Scheduling.UnreachableStrategy = core.UnreachableStrategy{Disabled: true}
+	}
+}
+
+// normalizePod fills in the default network name, host ports and role.
+func (c *Config) normalizePod(p *core.Pod, r roles) {
 	p.Networks = c.nameNetworks(p.Networks)
 	if p.NeedsHostPorts() {
 		for i := range p.Containers {
@@ -85,47 +81,89 @@ func (c *Config) normalizePod(d *podDraft, r roles) {
 	if p.Role == "" {
 		p.Role = r.fallback
 	}
-	if !p.Resident() {
-		return
-	}
-	if !d.upgradeGiven {
-		p.Scheduling.Upgrade = core.PodUpgrade{MinimumHealthCapacity: 0.5, MaximumOverCapacity: 0}
-	}
-	if !d.unreachableGiven {
-		p.Scheduling.UnreachableStrategy = core.UnreachableStrategy{Disabled: true}
-	}
 }
 
-// podRules are the rules between fields of a normalised pod (http-api.md 7.6).
-var podRules = []func(c *Config, p *core.Pod, v *violations){
-	rulePodSizes, rulePodIdentity, rulePodPorts, rulePodContainers, rulePodVolumes, rulePodMounts, rulePodScheduling,
-	rulePodResident,
+// podRule checks one rule on a pod.
+type podRule func(c *Config, p *core.Pod, v *violations)
+
+// The stages of rules for pods correspond to those for apps; see requestRules.
+var (
+	podLimitRules   = []podRule{rulePodSizes}
+	podRequestRules = []podRule{
+		rulePodIdentity, rulePodSecrets, rulePodVolumes, rulePodContainers, rulePodMounts, rulePodScheduling,
+		rulePodPorts, rulePodResident,
+	}
+	podModelRules = []podRule{rulePodRole}
+	podOwnRules   = []podRule{rulePodPersistentVolumes, rulePodSteering}
+)
+
+// checkPod runs stages of rules and returns the violations of the first stage that has any.
+func (c *Config) checkPod(p *core.Pod, stages ...[]podRule) violations {
+	for _, stage := range stages {
+		var v violations
+		for _, rule := range stage {
+			rule(c, p, &v)
+		}
+		if len(v) > 0 {
+			return v
+		}
+	}
+	return nil
 }
 
-func (c *Config) checkPod(d *podDraft, r roles) error {
-	v := d.ruleViolations
-	p := &d.pod
-	for _, rule := range podRules {
-		rule(c, p, &v)
+// addUnlessEmpty adds the violations of a list that Marathon validates as "empty or valid". If there are any, its
+// response also says that the list must be empty.
+func addUnlessEmpty(at string, found violations, v *violations) {
+	if len(found) > 0 {
+		v.Add(at, textEmpty)
+		v.Merge(found)
 	}
-	c.checkSteering(p.Labels, &v)
-	checkRole(p.Role, r, &v)
-	checkAcceptedRoles(p.Scheduling.Placement.AcceptedResourceRoles, p.Role, p.Resident(), "pod", &v)
-	return v.Err(core.NotValidMessage)
 }
 
 func rulePodIdentity(c *Config, p *core.Pod, v *violations) {
-	checkID(p.ID, "/id", v)
+	id := string(p.ID)
+	CheckPath(id, "/id", v)
+	if !strings.HasPrefix(id, "/") {
+		v.Add("/id", "Path needs to be absolute")
+	}
+	if strings.Trim(id, "/") == "" {
+		v.Add("/id", textEmptyPath)
+	}
 	if p.User != nil && *p.User == "" {
-		v.Add("/user", "must not be empty")
+		v.Add("/user", textNotEmpty)
 	}
-	checkNetworks(p.Networks, v)
-	c.checkSecrets(p.Secrets, v)
+	c.checkNetworks(p.Networks, v)
+	if l := p.LinuxInfo; l != nil {
+		if l.Seccomp != nil {
+			v.Add("/linuxInfo/seccomp", "Seccomp configuration on executor level is not supported")
+		}
+		checkLinuxInfo(&core.LinuxInfo{IPCInfo: l.IPCInfo}, "/linuxInfo", v)
+	}
+}
+
+func rulePodSecrets(c *Config, p *core.Pod, v *violations) {
+	const volumes = "/podSecretVolumes(pod)"
 	c.checkSecretRefs(p.Environment, p.Secrets, "/environment", v)
-	checkLinuxInfo(p.LinuxInfo, "/linuxInfo", v)
-	if p.LinuxInfo != nil && p.LinuxInfo.Seccomp != nil {
-		v.Add("/linuxInfo/seccomp", "Seccomp configuration on executor level is not supported")
+	var undefined, secrets violations
+	n := 0
+	for _, vol := range p.Volumes {
+		if vol.Secret == nil {
+			continue
+		}
+		if _, ok := p.Secrets[*vol.Secret]; !ok {
+			undefined.Add(fmt.Sprintf("%s(%d)/secret", volumes, n), textSecretVolume)
+		}
+		n++
 	}
+	checkSecretNames(p.Secrets, &secrets)
+	if !c.Features[FeatureSecrets] && n > 0 {
+		v.Add(volumes, textEmpty, featureText(FeatureSecrets))
+	}
+	if !c.Features[FeatureSecrets] && len(p.Secrets) > 0 {
+		secrets.Add("/secrets", featureText(FeatureSecrets))
+	}
+	addUnlessEmpty(volumes, undefined, v)
+	addUnlessEmpty("/secrets", secrets, v)
 }
 
 // rulePodPorts checks the endpoints of all containers together.
@@ -158,12 +196,10 @@ func rulePodPorts(_ *Config, p *core.Pod, v *violations) {
 }
 
 func rulePodContainers(c *Config, p *core.Pod, v *violations) {
-	names, nets := map[string]bool{}, newKnownNetworks(p.Networks)
+	var names []string
+	nets := newKnownNetworks(p.Networks)
 	for i, k := range p.Containers {
-		if names[k.Name] && !v.Has("/containers") {
-			v.Add("/containers", "container names must be unique")
-		}
-		names[k.Name] = true
+		names = append(names, k.Name)
 		at := fmt.Sprintf("/containers(%d)", i)
 		c.checkSecretRefs(k.Environment, p.Secrets, at+"/environment", v)
 		if k.Image != nil {
@@ -181,16 +217,17 @@ func rulePodContainers(c *Config, p *core.Pod, v *violations) {
 		}
 		checkPodHealth(k, at+"/healthCheck", v)
 	}
+	if hasDuplicates(names) {
+		v.Add("/containers", "container names must be unique")
+	}
 }
 
 func checkEndpoint(p *core.Pod, e core.Endpoint, at string, v *violations) {
 	switch {
-	case len(p.Networks) == 0:
-		// Marathon judges the request: without a word about networks any port is taken, though such a pod is on the
-		// host's.
-	case p.HostNetworking() && e.ContainerPort != nil:
+	// A pod without networks runs on the host network, but Marathon allows it to have container ports.
+	case countNetworks(p.Networks, core.NetworkHost) > 0 && e.ContainerPort != nil:
 		v.Add(at+"/containerPort", "is not allowed when using host-mode networking")
-	case p.Networks[0].Mode == core.NetworkContainer && e.ContainerPort == nil:
+	case countNetworks(p.Networks, core.NetworkContainer) > 0 && e.ContainerPort == nil:
 		v.Add(at+"/containerPort", "is required when using container-mode networking")
 	}
 	if len(unique(e.Protocol)) != len(e.Protocol) {
@@ -227,8 +264,9 @@ func checkPodHealth(k core.PodContainer, at string, v *violations) {
 	}
 }
 
-func rulePodVolumes(c *Config, p *core.Pod, v *violations) {
-	mounted, names := map[string]bool{}, map[string]bool{}
+func rulePodVolumes(_ *Config, p *core.Pod, v *violations) {
+	var names []string
+	mounted := map[string]bool{}
 	for _, k := range p.Containers {
 		for _, m := range k.VolumeMounts {
 			mounted[m.Name] = true
@@ -236,19 +274,13 @@ func rulePodVolumes(c *Config, p *core.Pod, v *violations) {
 	}
 	for i, vol := range p.Volumes {
 		at := fmt.Sprintf("/volumes(%d)", i)
-		if names[vol.Name] && !v.Has("/volumes") {
-			v.Add("/volumes", "volume names must be unique")
-		}
-		names[vol.Name] = true
-		if vol.Secret != nil {
-			c.checkSecretVolume(*vol.Secret, p.Secrets, at, v)
-		}
-		if vol.Persistent != nil {
-			checkPersistent(vol.Persistent, at+"/persistent", v)
-		}
+		names = append(names, vol.Name)
 		if !mounted[vol.Name] {
 			v.Add(at, "volume must be referenced by at least one container")
 		}
+	}
+	if hasDuplicates(names) {
+		v.Add("/volumes", "volume names must be unique")
 	}
 }
 
@@ -268,10 +300,11 @@ func rulePodMounts(_ *Config, p *core.Pod, v *violations) {
 }
 
 func rulePodScheduling(_ *Config, p *core.Pod, v *violations) {
-	if n := len(p.PlacementConstraints()); n > MaxConstraints {
-		v.Add("/scheduling/placement/constraints", tooMany(n, "constraints", MaxConstraints))
-		return
-	}
+	const placement = "/scheduling/placement"
+	var roles, constraints violations
+	checkAcceptedRoles(p.Scheduling.Placement.AcceptedResourceRoles, false, "pod",
+		placement+"/acceptedResourceRoles/toSet", &roles)
+	addUnlessEmpty(placement+"/acceptedResourceRoles/toSet", roles, v)
 	check := constraintChecks()
 	for i, con := range p.PlacementConstraints() {
 		text := check(con)
@@ -279,20 +312,47 @@ func rulePodScheduling(_ *Config, p *core.Pod, v *violations) {
 			text = "missing field for constraint declaration"
 		}
 		if text != "" {
-			v.Add(fmt.Sprintf("/scheduling/placement/constraints(%d)", i), text)
+			constraints.Add(fmt.Sprintf("%s/constraints(%d)", placement, i), text)
 		}
+	}
+	addUnlessEmpty(placement+"/constraints", constraints, v)
+	if n := p.Scaling.Instances; n < 0 {
+		v.Add("/scaling/instances", fmt.Sprintf("got %d, expected 0 or more", n))
 	}
 }
 
 func rulePodResident(_ *Config, p *core.Pod, v *violations) {
+	if accepted := p.Scheduling.Placement.AcceptedResourceRoles; len(accepted) > 0 {
+		var found violations
+		checkAcceptedRoles(accepted, p.Resident(), "pod", pathAcceptedRoles, &found)
+		addUnlessEmpty(pathAcceptedRoles, found, v)
+	}
 	if !p.Resident() {
 		return
-	}
-	if p.Role == "*" {
-		v.Add("/role", "Resident pods cannot have the role *")
 	}
 	expectZero(p.Scheduling.Upgrade.MaximumOverCapacity, "/upgrade/maximumOverCapacity", v)
 	if !p.Scheduling.UnreachableStrategy.Disabled {
 		v.Add("/", "unreachableStrategy must be disabled for pods with persistent volumes")
 	}
 }
+
+func rulePodRole(_ *Config, p *core.Pod, v *violations) {
+	if p.Resident() && p.Role == "*" {
+		v.Add("/role", "Resident pods cannot have the role *")
+	}
+	checkRolesMatch(p.Scheduling.Placement.AcceptedResourceRoles, p.Role, v)
+}
+
+// rulePodPersistentVolumes rejects the volumes that Mesos cannot create. Marathon does not apply its rules for the
+// persistent volumes of apps to pods.
+func rulePodPersistentVolumes(_ *Config, p *core.Pod, v *violations) {
+	for i, vol := range p.Volumes {
+		if vol.Persistent != nil {
+			at := fmt.Sprintf("/volumes(%d)", i)
+			checkPositive(vol.Persistent.Size, at+"/persistent/size", v)
+			checkVolumeOperators(vol.Persistent, at, v)
+		}
+	}
+}
+
+func rulePodSteering(c *Config, p *core.Pod, v *violations) { c.checkSteering(p.Labels, v) }

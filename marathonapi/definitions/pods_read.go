@@ -2,7 +2,6 @@ package definitions
 
 import (
 	"reflect"
-	"strings"
 
 	"stadion/core"
 	"stadion/offers"
@@ -15,40 +14,36 @@ type podDraft struct {
 	upgradeGiven     bool
 	unreachableGiven bool
 	ruleViolations   violations
+	ignored          violations // see decoder.ignored
 }
 
-// decodePod reads a pod and stops at violations of the schema (http-api.md 7.3, 7.4).
-func decodePod(v any) (*podDraft, error) {
-	r := &decoder{}
+// decodePod reads a pod from a request body. It fails if the body violates the schema.
+func decodePod(body []byte) (*podDraft, error) {
+	r, v, err := newDecoder(body)
+	if err != nil {
+		return nil, err
+	}
 	o, ok := r.rootObject(v)
 	if !ok {
 		return nil, r.err()
 	}
 	d := &podDraft{}
-	d.readID(o)
+	if o.require("id", errString) {
+		if id := readID(o); id != nil {
+			d.idText = *id
+		}
+	}
+	o.timestamp("version")
 	fill(o, reflect.ValueOf(&d.pod).Elem())
+	if o.m["role"] == "" {
+		o.fail("role", errMinLength)
+	}
 	scheduling, _ := o.m["scheduling"].(map[string]any)
 	_, d.upgradeGiven = scheduling["upgrade"].(map[string]any)
 	d.unreachableGiven = scheduling["unreachableStrategy"] != nil
 	checkBounds(o, &d.pod)
-	d.ruleViolations = r.ruleViolations
-	return d, r.schema.Err(msgInvalidJSON)
-}
-
-func (d *podDraft) readID(o object) {
-	d.idText = o.requiredText("id")
-	text, isText := o.m["id"].(string)
-	switch {
-	case isText && text == "":
-		o.fail("id", errMinLength)
-	case isText && !pathPattern.MatchString(text):
-		o.fail("id", errPattern)
-	}
-	if v, ok := o.get("version"); ok {
-		if _, isText := v.(string); !isText {
-			o.fail("version", errDate)
-		}
-	}
+	d.ruleViolations, d.ignored = r.ruleViolations, r.ignored
+	return d, r.err()
 }
 
 func omitEmpty[V any](m map[string]V) map[string]V {
@@ -72,32 +67,74 @@ func readVariables(o object, name string) map[string]core.EnvValue {
 	return omitEmpty(env)
 }
 
-// discardCheck looks at a general check of a container, which Marathon reads and drops; a scheme it cannot convert
-// is refused (http-api.md 7.3, 18).
-func discardCheck(o object) {
-	k, ok := o.child("check")
-	if !ok {
-		return
+// podCheck is the general check of a pod's container. Marathon validates its schema and then drops it.
+type podCheck struct {
+	HTTP            *core.PodHTTPCheck `json:"http"`
+	TCP             *core.PodTCPCheck  `json:"tcp"`
+	Exec            *core.CheckExec    `json:"exec"`
+	IntervalSeconds int                `json:"intervalSeconds" validate:"min=0"`
+	TimeoutSeconds  int                `json:"timeoutSeconds" validate:"min=0"`
+	DelaySeconds    int                `json:"delaySeconds" validate:"min=0"`
+}
+
+// checkContainerSchema checks the parts of a container's schema that core.PodContainer does not declare.
+func checkContainerSchema(o object) {
+	if check, ok := o.child("check"); ok {
+		checkBounds(check, new(readStruct[podCheck](check)))
 	}
-	h, ok := k.child("http")
-	if ok && strings.EqualFold(h.text("scheme", "HTTP"), "HTTPS") {
-		o.r.ruleViolations.Add(h.path.field("scheme").String(), "a check must use the scheme HTTP")
+	artifacts, _ := o.m["artifacts"].([]any)
+	for i, artifact := range artifacts {
+		m, _ := artifact.(map[string]any)
+		checkLength(object{r: o.r, path: o.path.field("artifacts").at(i), m: m}, "uri")
 	}
 }
 
+// readPodVolume reads the first kind of volume that fits the object, trying them in Marathon's order. Marathon turns
+// a volume that fits no kind into an ephemeral one, which would lose data, so its violations are kept as ignored.
 func readPodVolume(o object) core.PodVolume {
-	v := core.PodVolume{Name: o.requiredText("name")}
-	switch {
-	case o.has("persistent"):
-		if p, ok := o.child("persistent"); ok {
+	name := o.requiredText("name")
+	for _, kind := range []string{"persistent", "secret", "host"} {
+		if !o.has(kind) {
+			continue
+		}
+		v := core.PodVolume{Name: name}
+		found := o.attempt(func(o object) {
+			readPodVolumeKind(o, kind, &v)
+			checkBounds(o, &v)
+		})
+		if len(found) > 0 {
+			o.r.ignored.Merge(found)
+			continue
+		}
+		if kind != "host" && name != "" {
+			return v // the name is checked against the mounts
+		}
+		checkVolumeName(o)
+		return v
+	}
+	checkVolumeName(o)
+	return core.PodVolume{Name: name}
+}
+
+func readPodVolumeKind(o object, kind string, v *core.PodVolume) {
+	switch kind {
+	case "secret":
+		v.Secret = o.optText(kind)
+	case "host":
+		v.Host = o.optText(kind)
+	default:
+		if p, ok := o.child(kind); ok {
 			v.Persistent = readPersistent(p)
 		}
-	case o.has("secret"):
-		v.Secret = o.optText("secret")
-	case o.has("host"):
-		v.Host = o.optText("host")
 	}
-	return v
+}
+
+func checkVolumeName(o object) {
+	if name, ok := o.m["name"].(string); ok {
+		if keys := forms["name"].broken(name); len(keys) > 0 {
+			o.r.schema.Add(o.path.field("name").String(), keys...)
+		}
+	}
 }
 
 // readScaling reads the count. A missing or unknown kind is told at the object, as Marathon does (http-api.md 1.13).
@@ -107,17 +144,20 @@ func readScaling(o object) core.PodScaling {
 	if !ok {
 		return out
 	}
-	if kind, ok := s.m["kind"].(string); !ok || !strings.EqualFold(kind, "fixed") {
+	if s.m["kind"] != "fixed" {
 		o.fail("scaling", errString)
 		return out
 	}
-	out.Instances = s.integer("instances", 1)
-	out.MaxInstances = s.optInteger("maxInstances")
+	o.r.ignored.Merge(s.attempt(func(s object) {
+		out.Instances = s.integer("instances", 1)
+		out.MaxInstances = s.optInteger("maxInstances")
+	}))
 	return out
 }
 
 func readPodConstraint(o object) core.PodConstraint {
-	o.require("operator")
+	o.terse = true
+	o.require("operator", errEnum)
 	return core.PodConstraint{FieldName: o.requiredText("fieldName"),
 		Operator: o.enum("operator", "", offers.Operators()), Value: o.optText("value")}
 }

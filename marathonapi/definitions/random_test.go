@@ -120,11 +120,11 @@ func checkStored(t *rapid.T, c *Config, a *core.App) {
 	if err != nil {
 		t.Fatalf("replaced by itself: %v\n%s", err, text)
 	}
-	if len(a.HealthChecks) == 0 && !again.SameAll(a) {
+	if !core.SameTasks(again, a) {
 		t.Fatalf("replaced by itself\nbefore %s\nafter  %s", text, mustJSON(again))
 	}
 	same, err := c.PutApp(a.ID, []byte(`{}`), true, tree)
-	if err != nil || !same.SameAll(a) {
+	if err != nil || !core.SameTasks(same, a) {
 		t.Fatalf("empty update: %v\nbefore %s\nafter  %s", err, text, mustJSON(same))
 	}
 }

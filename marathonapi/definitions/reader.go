@@ -2,9 +2,9 @@ package definitions
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,19 +12,26 @@ import (
 	"stadion/core"
 )
 
-// decoder is the state of one decoding: schema violations by path, and violations of rules that are visible only
-// here (a word where a number belongs) and count in the next stage.
+// decoder holds the state of decoding one request body.
 type decoder struct {
-	schema         violations
+	source *source
+	schema violations // missing fields, wrong types and values out of bounds
+	// ruleViolations are visible only in the body (a word where a number belongs), but Marathon reports them together
+	// with the request rules.
 	ruleViolations violations
-	patterns       core.Patterns // of the volumes of the app or pod being read
+	// ignored are schema violations that Marathon silently drops. Stadion reports them if nothing else is wrong.
+	ignored  violations
+	hints    violations    // causes of schema violations that Marathon's response leaves out
+	patterns core.Patterns // of the volumes of the app or pod being read
 }
 
-// object is a JSON object under reading. Its getters report wrong types and return the given default then.
+// object is a JSON object being decoded. Its getters report a value of the wrong type and return the default.
 type object struct {
 	r    *decoder
 	path *path
 	m    map[string]any
+	// terse is set for the types whose missing fields Marathon reports without quoting the object.
+	terse bool
 }
 
 // rootObject starts reading a body that has to be an object.
@@ -35,7 +42,7 @@ func (r *decoder) object(v any, p *path) (object, bool) {
 	if !ok {
 		r.schema.Add(p.String(), errObject)
 	}
-	return object{r, p, m}, ok
+	return object{r: r, path: p, m: m}, ok
 }
 
 // get returns a field that is present and not null.
@@ -46,22 +53,40 @@ func (o object) get(name string) (any, bool) {
 
 func (o object) fail(name, key string) { o.r.schema.Add(o.path.field(name).String(), key) }
 
-// missing reports an absent required field; clients look for the word "undefined" only.
+// missing reports an absent required field.
 func (o object) missing(name string) {
-	text, err := json.Marshal(o.m)
-	const longest = 200
-	if err != nil || len(text) > longest {
-		text = []byte("{…}")
+	if o.terse {
+		o.fail(name, errMissing)
+		return
 	}
-	o.fail(name, fmt.Sprintf("'%s' is undefined on object: %s", name, text))
+	o.fail(name, "'"+name+"' is undefined on object: "+o.r.source.quote(o.path))
 }
 
-func (o object) require(name string) bool {
-	if o.has(name) {
+// require reports whether a required field has a value. It records an absent field as missing, and null as the
+// violation wrongType.
+func (o object) require(name, wrongType string) bool {
+	switch v, given := o.m[name]; {
+	case !given:
+		o.missing(name)
+	case v == nil:
+		o.fail(name, wrongType)
+	default:
 		return true
 	}
-	o.missing(name)
 	return false
+}
+
+// attempt reads the object as one alternative of a union type. It returns the schema violations of that alternative
+// without recording them. Rule violations are recorded only if the alternative fits.
+func (o object) attempt(read func(object)) violations {
+	outer := o.r
+	o.r = &decoder{source: outer.source, patterns: outer.patterns}
+	read(o)
+	outer.patterns = o.r.patterns
+	if len(o.r.schema) == 0 {
+		outer.ruleViolations.Merge(o.r.ruleViolations)
+	}
+	return o.r.schema
 }
 
 // typed reads a field that is of one of JSON's types. key is the violation where it is of another.
@@ -90,17 +115,8 @@ func (o object) optText(name string) *string {
 	return nil
 }
 
-// requireText reports a required text that is absent; null counts as a value of the wrong type.
-func (o object) requireText(name string) bool {
-	if v, given := o.m[name]; given && v == nil {
-		o.fail(name, errString)
-		return false
-	}
-	return o.require(name)
-}
-
 func (o object) requiredText(name string) string {
-	if !o.requireText(name) {
+	if !o.require(name, errString) {
 		return ""
 	}
 	return o.text(name, "")
@@ -294,3 +310,25 @@ func (o object) textMap(name string) map[string]string {
 
 // keys are the object's field names in order, so that equal bodies give equal answers.
 func (o object) keys() []string { return slices.Sorted(maps.Keys(o.m)) }
+
+// timestamp reads an ISO-8601 date and time with a zone offset; nil if the field is absent or invalid.
+func (o object) timestamp(name string) *core.Timestamp {
+	v, ok := o.get(name)
+	if !ok {
+		return nil
+	}
+	text, ok := v.(string)
+	if !ok {
+		o.fail(name, errDate)
+		return nil
+	}
+	text = strings.ToUpper(text)
+	stamp, err := core.ParseTimestamp(text)
+	if err != nil || !zoneSuffix.MatchString(text) {
+		o.fail(name, errDateForm)
+		return nil
+	}
+	return &stamp
+}
+
+var zoneSuffix = regexp.MustCompile(`T.*(Z|[+-]\d\d:\d\d)$`)

@@ -3,7 +3,6 @@ package definitions
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -35,27 +34,19 @@ func (c *Config) ImportApp(response []byte) (Imported, error) {
 	if d.legacy.DockerNetwork == "NONE" {
 		return Imported{}, errors.New("the Docker network NONE is not supported")
 	}
-	a := plainApp
-	if a.ID, err = appID(d, core.Root); err != nil {
+	id, err := importedID(d.legacy.ID)
+	if err != nil {
 		return Imported{}, err
 	}
-	d.ruleViolations = nil // they are reported below
-	if err := c.canonical(d, core.Root, nil); err != nil {
+	namesPorts := len(d.app.PortDefinitions) > 0
+	c.translate(d, core.Root)
+	a := d.newApp(id, roles{fallback: c.mesosRole()})
+	if err := readStoredConstraints(response, a.App); err != nil {
 		return Imported{}, err
 	}
-	d.move(&a)
-	if err := readStoredConstraints(response, &a); err != nil {
-		return Imported{}, err
-	}
-	c.normalize(&a, d.given, false, roles{fallback: c.mesosRole()})
-	v := slices.Concat(r.schema, r.ruleViolations)
-	check := constraintChecks()
-	for n, con := range a.Constraints {
-		if text := check(con); text != "" {
-			v.Add(fmt.Sprintf("/constraints(%d)", n), text)
-		}
-	}
-	return Imported{&a, joinViolations(v, c.checkApp(&a, roles{allowed: []string{a.Role}}))}, nil
+	normalizeBeforeRules(a, namesPorts)
+	c.normalizeAfterRules(a)
+	return c.imported(a.App, r), nil
 }
 
 // ImportPod is like ImportApp for a pod.
@@ -68,17 +59,38 @@ func (c *Config) ImportPod(response []byte) (Imported, error) {
 	removeEmptyPodLists(o.m)
 	scheduling := childMap(o.m, "scheduling")
 	d := &podDraft{upgradeGiven: scheduling["upgrade"] != nil, unreachableGiven: scheduling["unreachableStrategy"] != nil}
-	d.readID(o)
+	d.idText = o.requiredText("id")
 	fill(o, reflect.ValueOf(&d.pod).Elem())
+	r.schema.Merge(r.ignored)
 	if err := r.typeErr(); err != nil {
 		return Imported{}, err
 	}
-	if d.pod.ID, err = podID(d.idText); err != nil {
+	if d.pod.ID, err = importedID(d.idText); err != nil {
 		return Imported{}, err
 	}
-	c.normalizePod(d, roles{fallback: c.mesosRole()})
-	v := slices.Concat(r.schema, r.ruleViolations)
-	return Imported{&d.pod, joinViolations(v, c.checkPod(d, roles{allowed: []string{d.pod.Role}}))}, nil
+	defaultPodStrategies(d)
+	c.normalizePod(&d.pod, roles{fallback: c.mesosRole()})
+	return c.imported(&d.pod, r), nil
+}
+
+func importedID(text string) (core.PathID, error) {
+	id, err := core.ParsePath(text, core.Root)
+	if err != nil {
+		return "", core.NotValid("/id", err.Error())
+	}
+	if id == core.Root {
+		return "", core.NotValid("/id", textEmptyPath)
+	}
+	return id, nil
+}
+
+// imported returns a definition with the violations that the decoder found and those of all rules.
+func (c *Config) imported(spec core.RunSpec, r *decoder) Imported {
+	var v violations
+	for _, found := range append(c.checkStages(spec), r.schema, r.ruleViolations) {
+		v.Merge(without(found, v))
+	}
+	return Imported{spec, v.Err(core.NotValidMessage)}
 }
 
 // response parses a response that must be a JSON object.
@@ -103,14 +115,6 @@ func (r *decoder) typeErr() error {
 		}
 	}
 	return v.Err(msgInvalidJSON)
-}
-
-// joinViolations returns one error with the violations of v and those of err.
-func joinViolations(v violations, err error) error {
-	if e, ok := errors.AsType[*core.Error](err); ok {
-		v = append(v, e.Details...)
-	}
-	return v.Err(core.NotValidMessage)
 }
 
 // readStoredConstraints sets the constraints of an app and its volumes exactly as the response lists them. The reader

@@ -3,62 +3,145 @@ package definitions
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"unicode/utf8"
 
 	"stadion/core"
+	"stadion/offers"
 )
 
-// appRule checks one rule between fields of a normalised app; paths are relative to the app (http-api.md 4.11).
-type appRule func(c *Config, a *core.App, v *violations)
+// appUnderCheck is an app together with what the rules need to know about the request that produced it. With all
+// other fields zero it describes a complete, normalized app.
+type appUnderCheck struct {
+	*core.App
+	roles roles
+	found violations // of request rules, found while decoding
 
-// appRules are all of them; tree-wide rules stand in package deployments, rules on old forms in legacy.go.
-var appRules = []appRule{
-	ruleSizes, ruleID, ruleWhatToRun, ruleFetch, ruleNetworks, rulePortDefinitions, rulePortMappings,
-	ruleHealthChecks, ruleCheck, ruleReadiness,
-	ruleGPUs, ruleAppLimits, ruleUnreachable, ruleSingleInstance, ruleMigrationLabels,
-	ruleAppSecrets, rulePullConfig, ruleAppLinuxInfo, ruleVolumes, ruleResident,
+	omitsUpgrade, omitsUnreachable bool // the strategy is a default, which the request rules do not check
+	asksResidency                  bool // the definition has the field residency
+	// A partial update does not check stored constraints and labels again: an earlier release may have accepted them.
+	keepsConstraints, keepsLabels bool
 }
 
-// checkApp runs all rules on a normalised app.
-func (c *Config) checkApp(a *core.App, r roles) error {
-	var v violations
-	for _, rule := range appRules {
-		rule(c, a, &v)
+// isResident reports whether the request rules for resident apps apply.
+func (a appUnderCheck) isResident() bool { return a.asksResidency || a.Resident() }
+
+// appRule checks one rule on an app. Paths are relative to the app.
+type appRule func(c *Config, a appUnderCheck, v *violations)
+
+// The rules run in stages, and the first stage with a violation ends the request. The middle two stages and the
+// order within them are Marathon's, so that a response lists the same violations. Rules that involve several
+// definitions are in package deployments.
+var (
+	// limitRules come first because they limit the cost of the others.
+	limitRules = []appRule{ruleSizes}
+	// requestRules are those that Marathon checks on the request.
+	requestRules = []appRule{
+		ruleDecoded, rulePortMappings, ruleVolumes, ruleImage, rulePortDefinitions, ruleCommandOrContainer,
+		ruleServerCheckPorts, ruleMesosHealthChecks, ruleFetch, ruleAppLimits, ruleAppSecrets, ruleAcceptedRoles,
+		ruleGPUs, ruleMigrationLabels, ruleReadiness, ruleSingleInstance, ruleUpgradeStrategy, ruleDockerNetworks,
+		ruleResidentUnreachable, ruleConstraints, ruleNetworks, ruleRole, ruleDVDIApp, ruleID, ruleCommandLength,
 	}
-	checkRole(a.Role, r, &v)
-	checkAcceptedRoles(a.AcceptedResourceRoles, a.Role, a.Resident(), "app", &v)
-	return v.Err(core.NotValidMessage)
+	// modelRules are those that Marathon checks on the normalized app, and again on every change of the tree.
+	modelRules = []appRule{
+		ruleResidentRole, ruleVolumeValues, ruleAppLinuxInfo, ruleCommandOrImage, ruleCheck, ruleHealthCheckPorts,
+		ruleSingleInstance, ruleSingleInstanceStrategy, ruleUnreachable, ruleExternalInstances,
+	}
+	// ownRules reject the definitions on which Marathon fails with 500, and invalid values of Stadion's labels.
+	ownRules = []appRule{ruleHealthCheckFields, ruleCheckKind, ruleOperatorCase, ruleVolumeKinds, ruleSteering}
+)
+
+// checkApp runs stages of rules and returns the violations of the first stage that has any.
+func (c *Config) checkApp(a appUnderCheck, stages ...[]appRule) violations {
+	for _, stage := range stages {
+		var v violations
+		for _, rule := range stage {
+			rule(c, a, &v)
+		}
+		if len(v) > 0 {
+			return v
+		}
+	}
+	return nil
 }
 
-var reservedNames = []string{"restart", "tasks", "versions"}
+// checkNormalizedApp runs the stages that follow normalization.
+func (c *Config) checkNormalizedApp(a appUnderCheck) error {
+	return c.checkApp(a, modelRules, ownRules).Err(core.NotValidMessage)
+}
 
-// maxIDLength bounds ids: agents name a task's directory by the id, its UUID and its number, and no name may have more
-// than 255 characters.
-const maxIDLength = 190
+func ruleDecoded(_ *Config, a appUnderCheck, v *violations) { v.Merge(a.found) }
 
-// checkID says what is wrong with the id of an app, pod or group that has the right form.
-func checkID(id core.PathID, at string, v *violations) {
-	if n := len(id); n > maxIDLength {
-		v.Add(at, fmt.Sprintf("has %d characters, more than the allowed %d", n, maxIDLength))
+var reservedNames = []string{"restart", "tasks", "versions", ".", ".."}
+
+// maxIDLength is the maximum length of an ID in bytes. IDs are part of the keys in etcd.
+const maxIDLength = 2048
+
+// CheckPath checks the ID of an app, pod or group as it is written, which may be relative.
+func CheckPath(text, at string, v *core.Violations) {
+	segments := strings.FieldsFunc(text, func(r rune) bool { return r == '/' })
+	switch {
+	case len(text) > maxIDLength:
+		v.Add(at, tooMany(len(text), "characters", maxIDLength))
+		return
+	case len(segments) > core.MaxPathDepth:
+		v.Add(at, tooMany(len(segments), "segments", core.MaxPathDepth))
+		return
+	case len(segments) == 0:
+		return
 	}
-	if slices.Contains(reservedNames, id.Name()) {
-		v.Add(at, "must not end with any of the following reserved keywords: restart, tasks, versions, ., ..")
+	if slices.ContainsFunc(segments, func(s string) bool { return s != "." && s != ".." && !core.IsPathSegment(s) }) {
+		v.Add(at, TextPathPattern)
+	}
+	last := len(segments) - 1
+	if slices.Contains(reservedNames, segments[last]) {
+		v.Add(at, "must not end with any of the following reserved keywords: "+strings.Join(reservedNames, ", "))
+	}
+	parent := core.PathID("/" + strings.Join(segments[:last], "/"))
+	if (text[0] == '/' || last == 0) && canonicalPath(text, core.Root).Parent() != parent {
+		v.Add(at, fmt.Sprintf(textNotChild, parent))
 	}
 }
 
-func ruleID(_ *Config, a *core.App, v *violations) { checkID(a.ID, "/id", v) }
+const (
+	textNotChild  = "Identifier is not child of '%s'"
+	textEmptyPath = "Path must contain at least one path element"
+)
 
-func ruleWhatToRun(_ *Config, a *core.App, v *violations) {
-	cmd, args := a.Cmd != nil, len(a.Args) > 0
-	if cmd && args || !cmd && !args && (a.Container == nil || a.Container.Docker == nil) {
+func ruleID(_ *Config, a appUnderCheck, v *violations) {
+	CheckPath(string(a.ID), "/id", v)
+	for i, id := range a.Dependencies {
+		CheckPath(string(id), fmt.Sprintf("/dependencies(%d)", i), v)
+	}
+	if a.ID == core.Root {
+		v.Add("/id", textEmptyPath)
+		v.Add("/", "must not be root")
+	}
+}
+
+// ruleCommandOrContainer is the weaker form of ruleCommandOrImage that Marathon checks first.
+func ruleCommandOrContainer(_ *Config, a appUnderCheck, v *violations) {
+	checkCommand(a.App, a.Container != nil && (a.Container.Docker != nil || a.Container.Type == "MESOS"), v)
+}
+
+func ruleCommandOrImage(_ *Config, a appUnderCheck, v *violations) {
+	checkCommand(a.App, a.Container != nil && a.Container.Docker != nil, v)
+}
+
+func checkCommand(a *core.App, containerSuffices bool, v *violations) {
+	if cmd, args := a.Cmd != nil, len(a.Args) > 0; cmd && args || !cmd && !args && !containerSuffices {
 		v.Add("/", "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.")
 	}
-	// Marathon's check demands more than one character (bug-compatible, http-api.md 4.11.2).
-	if cmd && len(*a.Cmd) == 1 {
+}
+
+// ruleCommandLength rejects a command of one character, which Marathon calls empty.
+func ruleCommandLength(_ *Config, a appUnderCheck, v *violations) {
+	if a.Cmd != nil && utf8.RuneCountInString(*a.Cmd) == 1 {
 		v.Add("/", "must not be an empty string")
 	}
 }
 
-func ruleFetch(_ *Config, a *core.App, v *violations) {
+func ruleFetch(_ *Config, a appUnderCheck, v *violations) {
 	for i, f := range a.Fetch {
 		if !validURI(f.URI) {
 			v.Add(fmt.Sprintf("/fetch(%d)/uri", i), textBadURI)
@@ -66,7 +149,7 @@ func ruleFetch(_ *Config, a *core.App, v *violations) {
 	}
 }
 
-func ruleGPUs(c *Config, a *core.App, v *violations) {
+func ruleGPUs(c *Config, a appUnderCheck, v *violations) {
 	if a.GPUs == 0 {
 		return
 	}
@@ -78,7 +161,7 @@ func ruleGPUs(c *Config, a *core.App, v *violations) {
 	}
 }
 
-func ruleAppLimits(_ *Config, a *core.App, v *violations) {
+func ruleAppLimits(_ *Config, a appUnderCheck, v *violations) {
 	checkLimits(a.ResourceLimits, a.CPUs, a.Mem, "/resourceLimits", v)
 }
 
@@ -96,7 +179,7 @@ func checkLimits(l *core.ResourceLimits, cpus, mem core.Num, at string, v *viola
 	check("mem", l.Mem, mem)
 }
 
-func ruleUnreachable(_ *Config, a *core.App, v *violations) {
+func ruleUnreachable(_ *Config, a appUnderCheck, v *violations) {
 	if u := a.UnreachableStrategy; !u.Disabled && u.InactiveAfterSeconds > u.ExpungeAfterSeconds {
 		v.Add("/unreachableStrategy/inactiveAfterSeconds",
 			fmt.Sprintf("inactiveAfterSeconds (%d) must be less or equal to expungeAfterSeconds, which is %d",
@@ -104,17 +187,41 @@ func ruleUnreachable(_ *Config, a *core.App, v *violations) {
 	}
 }
 
-const labelSingleInstance = "MARATHON_SINGLE_INSTANCE_APP"
+func isSingleInstance(a *core.App) bool { return a.Labels["MARATHON_SINGLE_INSTANCE_APP"] == "true" }
 
-func ruleSingleInstance(_ *Config, a *core.App, v *violations) {
-	if a.Labels[labelSingleInstance] != "true" {
-		return
-	}
-	if a.Instances > 1 {
+func ruleSingleInstance(_ *Config, a appUnderCheck, v *violations) {
+	if isSingleInstance(a.App) && a.Instances > 1 {
 		v.Add("/", "Single instance app may only have one instance")
 	}
-	expectZero(a.UpgradeStrategy.MaximumOverCapacity, "/upgradeStrategy/maximumOverCapacity", v)
-	expectZero(a.UpgradeStrategy.MinimumHealthCapacity, "/upgradeStrategy/minimumHealthCapacity", v)
+}
+
+const (
+	pathOverCapacity   = "/upgradeStrategy/maximumOverCapacity"
+	pathHealthCapacity = "/upgradeStrategy/minimumHealthCapacity"
+	pathSingleInstance = "/isSingleInstance"
+)
+
+// ruleUpgradeStrategy checks the upgrade strategy of the apps that cannot run an additional instance.
+func ruleUpgradeStrategy(_ *Config, a appUnderCheck, v *violations) {
+	if a.omitsUpgrade {
+		return
+	}
+	single := isSingleInstance(a.App)
+	if single {
+		expectZero(a.UpgradeStrategy.MinimumHealthCapacity, pathHealthCapacity, v)
+	}
+	if single || a.isResident() || hasDVDIVolume(a.App) {
+		expectZero(a.UpgradeStrategy.MaximumOverCapacity, pathOverCapacity, v)
+	}
+}
+
+// ruleSingleInstanceStrategy rejects the default upgrade strategy for a single instance app.
+func ruleSingleInstanceStrategy(_ *Config, a appUnderCheck, v *violations) {
+	if isSingleInstance(a.App) && a.UpgradeStrategy != (core.UpgradeStrategy{}) {
+		v.Add(pathSingleInstance, "must be false")
+		expectZero(a.UpgradeStrategy.MinimumHealthCapacity, pathHealthCapacity, v)
+		expectZero(a.UpgradeStrategy.MaximumOverCapacity, pathOverCapacity, v)
+	}
 }
 
 func expectZero(n core.Num, path string, v *violations) {
@@ -123,14 +230,7 @@ func expectZero(n core.Num, path string, v *violations) {
 	}
 }
 
-// expectZeroOnce is expectZero for rules that several parts of an app may break.
-func expectZeroOnce(n core.Num, path string, v *violations) {
-	if !v.Has(path) {
-		expectZero(n, path, v)
-	}
-}
-
-func ruleMigrationLabels(_ *Config, a *core.App, v *violations) {
+func ruleMigrationLabels(_ *Config, a appUnderCheck, v *violations) {
 	version := a.Labels["DCOS_MIGRATION_API_VERSION"]
 	if version != "" && (version != "v1" || a.Labels["DCOS_PACKAGE_FRAMEWORK_NAME"] == "" ||
 		a.Labels["DCOS_MIGRATION_API_PATH"] == "") {
@@ -138,18 +238,40 @@ func ruleMigrationLabels(_ *Config, a *core.App, v *violations) {
 	}
 }
 
-const textResidentUnreachable = "unreachableStrategy must be disabled for resident tasks"
+func ruleResidentUnreachable(_ *Config, a appUnderCheck, v *violations) {
+	if a.isResident() && !a.omitsUnreachable && !a.UnreachableStrategy.Disabled {
+		v.Add("/", "unreachableStrategy must be disabled for resident tasks")
+	}
+}
 
-// ruleResident checks an app with persistent volumes (http-api.md 4.12).
-func ruleResident(_ *Config, a *core.App, v *violations) {
-	if !a.Resident() {
+// ruleConstraints checks the constraints regardless of the case of their operators; see ruleOperatorCase.
+func ruleConstraints(_ *Config, a appUnderCheck, v *violations) {
+	if a.keepsConstraints {
 		return
 	}
-	if a.Role == "*" {
-		v.Add("/role", "Resident apps cannot have the role *")
+	check := constraintChecks()
+	for _, con := range a.Constraints {
+		con.Operator = strings.ToUpper(con.Operator)
+		text := check(con)
+		if con.Field == "" {
+			text = "illegal constraint specification"
+		}
+		if text != "" {
+			v.Add("/constraints", text)
+		}
 	}
-	expectZeroOnce(a.UpgradeStrategy.MaximumOverCapacity, "/upgradeStrategy/maximumOverCapacity", v)
-	if !a.UnreachableStrategy.Disabled {
-		v.Add("/", textResidentUnreachable)
+}
+
+func ruleOperatorCase(_ *Config, a appUnderCheck, v *violations) {
+	for _, con := range a.Constraints {
+		if con.Operator != strings.ToUpper(con.Operator) {
+			v.Add("/constraints", offers.CheckConstraint(con))
+		}
+	}
+}
+
+func ruleSteering(c *Config, a appUnderCheck, v *violations) {
+	if !a.keepsLabels {
+		c.checkSteering(a.Labels, v)
 	}
 }

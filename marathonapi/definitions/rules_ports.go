@@ -2,28 +2,29 @@ package definitions
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"stadion/core"
 )
 
-const textPortIndex = "Health check port indices must address an element of the ports array or container port mappings."
+const (
+	textPortIndex = "Health check port indices must address an element of the ports array or container port mappings."
+	textPortNames = "Port names must be unique."
+)
 
-func ruleNetworks(_ *Config, a *core.App, v *violations) {
-	checkNetworks(a.Networks, v)
-	containers := 0
-	for _, n := range a.Networks {
-		if n.Mode == core.NetworkContainer {
-			containers++
-		}
-	}
-	if containers > 1 && a.Container != nil && a.Container.Type == "DOCKER" {
+func ruleNetworks(c *Config, a appUnderCheck, v *violations) { c.checkNetworks(a.Networks, v) }
+
+func isDocker(a *core.App) bool { return a.Container != nil && a.Container.Type == "DOCKER" }
+
+func ruleDockerNetworks(_ *Config, a appUnderCheck, v *violations) {
+	if isDocker(a.App) && countNetworks(a.Networks, core.NetworkContainer) > 1 {
 		v.Add("/", "may only specify a single container network when using the Docker container engine")
 	}
 }
 
-// checkNetworks checks the combination of networks of an app or pod (http-api.md 4.11.3).
-func checkNetworks(nets []core.Network, v *violations) {
+// checkNetworks checks the combination of networks of an app or pod, before the default network name is filled in.
+func (c *Config) checkNetworks(nets []core.Network, v *violations) {
 	var hosts, bridges, containers, unnamed int
 	names := map[string]bool{}
 	duplicate, hostNamed, bridgeNamed := false, false, false
@@ -52,10 +53,11 @@ func checkNetworks(nets []core.Network, v *violations) {
 	}{
 		{hostNamed, "Host networks may not have names or labels"},
 		{bridgeNamed, "Bridge networks may not have names"},
-		{duplicate || unnamed > 1, "Duplicate networks are not allowed"},
+		{duplicate || unnamed > 1 || unnamed > 0 && names[c.DefaultNetworkName], "Duplicate networks are not allowed"},
 		{hosts > 1 || bridges > 1 || hosts*bridges+hosts*containers+bridges*containers > 0,
 			"May specify a single host network, single bridge network, or else 1-to-n container networks"},
-		{unnamed > 0, "Network name must be specified when container network is selected."},
+		{unnamed > 0 && c.DefaultNetworkName == "",
+			"Network name must be specified when container network is selected."},
 	} {
 		if r.broken {
 			v.Add("/networks", r.text)
@@ -66,6 +68,7 @@ func checkNetworks(nets []core.Network, v *violations) {
 // knownNetworks are the names that ports of a spec may refer to.
 type knownNetworks struct {
 	names map[string]bool
+	count int    // of container networks, including those without a name
 	text  string // the violation of naming another
 }
 
@@ -73,7 +76,7 @@ type knownNetworks struct {
 const mostNames = 20
 
 func newKnownNetworks(nets []core.Network) knownNetworks {
-	k := knownNetworks{names: map[string]bool{}}
+	k := knownNetworks{names: map[string]bool{}, count: countNetworks(nets, core.NetworkContainer)}
 	var list []string
 	for _, n := range nets {
 		if n.Name != nil && !k.names[*n.Name] {
@@ -90,7 +93,7 @@ func newKnownNetworks(nets []core.Network) knownNetworks {
 
 // check checks the networks that a port refers to.
 func (k knownNetworks) check(refs []string, hostPort *int, at string, v *violations) {
-	if hostPort != nil && len(k.names) > 1 && len(refs) != 1 {
+	if hostPort != nil && k.count > 1 && len(refs) != 1 {
 		v.Add(at, "networkNames must be a single item list when hostPort is specified and more than 1 container network is defined")
 	}
 	for i, n := range refs {
@@ -100,7 +103,7 @@ func (k knownNetworks) check(refs []string, hostPort *int, at string, v *violati
 	}
 }
 
-func rulePortDefinitions(_ *Config, a *core.App, v *violations) {
+func rulePortDefinitions(_ *Config, a appUnderCheck, v *violations) {
 	names, ports := map[string]bool{}, map[int]bool{}
 	var sameName, samePort bool
 	for _, p := range a.PortDefinitions {
@@ -112,53 +115,87 @@ func rulePortDefinitions(_ *Config, a *core.App, v *violations) {
 		ports[p.Port] = true
 	}
 	if sameName {
-		v.Add("/portDefinitions", "Port names must be unique.")
+		v.Add("/portDefinitions", textPortNames)
 	}
 	if samePort {
 		v.Add("/portDefinitions", "Ports must be unique.")
 	}
 }
 
-func rulePortMappings(_ *Config, a *core.App, v *violations) {
-	if a.Container == nil {
+func hasDuplicateNames(mappings []core.PortMapping) bool {
+	var names []string
+	for _, m := range mappings {
+		if m.Name != nil {
+			names = append(names, *m.Name)
+		}
+	}
+	return hasDuplicates(names)
+}
+
+func rulePortMappings(_ *Config, a appUnderCheck, v *violations) {
+	if a.Container == nil || len(a.Container.PortMappings) == 0 {
 		return
 	}
-	names, known := map[string]bool{}, newKnownNetworks(a.Networks)
+	if hasDuplicateNames(a.Container.PortMappings) {
+		v.Add("/container/portMappings", textPortNames)
+	}
+	known := newKnownNetworks(a.Networks)
 	for i, p := range a.Container.PortMappings {
-		if p.Name != nil {
-			if names[*p.Name] && !v.Has("/container/portMappings") {
-				v.Add("/container/portMappings", "Port names must be unique.")
-			}
-			names[*p.Name] = true
-		}
 		known.check(p.NetworkNames, p.HostPort, fmt.Sprintf("/container/portMappings(%d)", i), v)
+	}
+	if countNetworks(a.Networks, core.NetworkHost) > 0 {
+		v.Add("/", "portMappings are not allowed with host-networking")
 	}
 }
 
-func ruleHealthChecks(_ *Config, a *core.App, v *violations) {
-	ports, mesos := len(a.ServicePorts()), 0
-	docker := a.Container != nil && a.Container.Type == "DOCKER"
+// portNames returns the name of each port mapping, or else of each port definition. Unnamed ports have nil.
+func portNames(a *core.App) (names []*string) {
+	if a.Container != nil && a.Container.PortMappings != nil {
+		for _, m := range a.Container.PortMappings {
+			names = append(names, m.Name)
+		}
+		return names
+	}
+	for _, d := range a.PortDefinitions {
+		names = append(names, d.Name)
+	}
+	return names
+}
+
+// addressesPort reports whether a check has a port: a fixed one, an existing index, or the app's only port.
+func addressesPort(a *core.App, index, port *int) bool {
+	if index != nil {
+		return *index < len(portNames(a))
+	}
+	return port != nil || len(portNames(a)) == 1
+}
+
+// ruleServerCheckPorts is ruleHealthCheckPorts for the checks that the server runs, which Marathon checks first.
+func ruleServerCheckPorts(_ *Config, a appUnderCheck, v *violations) {
 	for i, h := range a.HealthChecks {
-		at := fmt.Sprintf("/healthChecks(%d)", i)
-		command := h.Protocol == protocolCommand
-		executorRun := !h.ServerRun() && !command
-		if executorRun {
+		if h.ServerRun() && h.Command == nil && !addressesPort(a.App, h.PortIndex, h.Port) {
+			v.Add(fmt.Sprintf("/healthChecks(%d)", i), textPortIndex)
+		}
+	}
+}
+
+func ruleHealthCheckPorts(_ *Config, a appUnderCheck, v *violations) {
+	for i, h := range a.HealthChecks {
+		if h.Protocol != protocolCommand && !addressesPort(a.App, h.PortIndex, h.Port) {
+			v.Add(fmt.Sprintf("/healthChecks(%d)", i), textPortIndex)
+		}
+	}
+}
+
+func ruleMesosHealthChecks(_ *Config, a appUnderCheck, v *violations) {
+	mesos := 0
+	for i, h := range a.HealthChecks {
+		if !h.ServerRun() && h.Command == nil {
 			mesos++
 		}
-		switch {
-		case command && h.Command == nil:
-			v.Add(at, "illegal protocol COMMAND for non-command health check")
-		case !command && h.Command != nil:
-			v.Add(at, "illegal protocol "+h.Protocol+" specified with command")
-		case command && (h.Path != nil || h.Port != nil):
-			v.Add(at, "Invalid combination of HealthCheck parameters: a command has neither path nor port")
-		}
-		if !command && (h.PortIndex != nil && *h.PortIndex >= ports ||
-			h.PortIndex == nil && h.Port == nil && ports != 1) {
-			v.Add(at, textPortIndex)
-		}
-		if h.IPProtocol == "IPv6" && !(docker && executorRun) {
-			v.Add(at, "IPv6 can only be used for container type DOCKER and Mesos http/https/tcp health checks")
+		if h.IPProtocol == "IPv6" && (!isDocker(a.App) || !strings.HasPrefix(h.Protocol, "MESOS_")) {
+			v.Add(fmt.Sprintf("/healthChecks(%d)", i),
+				"IPv6 can only be used for container type DOCKER and Mesos http/https/tcp health checks")
 		}
 	}
 	if mesos > 1 {
@@ -166,54 +203,64 @@ func ruleHealthChecks(_ *Config, a *core.App, v *violations) {
 	}
 }
 
-func ruleCheck(_ *Config, a *core.App, v *violations) {
+func ruleHealthCheckFields(_ *Config, a appUnderCheck, v *violations) {
+	for i, h := range a.HealthChecks {
+		at := fmt.Sprintf("/healthChecks(%d)", i)
+		switch command := h.Protocol == protocolCommand; {
+		case command && h.Command == nil:
+			v.Add(at, "illegal protocol COMMAND for non-command health check")
+		case !command && h.Command != nil:
+			v.Add(at, "illegal protocol "+h.Protocol+" specified with command")
+		case command && (h.Path != nil || h.Port != nil):
+			v.Add(at, "Invalid combination of HealthCheck parameters: a command has neither path nor port")
+		}
+	}
+}
+
+func ruleCheck(_ *Config, a appUnderCheck, v *violations) {
 	c := a.Check
 	if c == nil {
 		return
 	}
-	if a.Container != nil && a.Container.Type == "DOCKER" {
+	if isDocker(a.App) {
 		v.Add("/", "AppDefinition must not use 'checks' if using docker")
 	}
+	if c.HTTP != nil && !addressesPort(a.App, c.HTTP.PortIndex, c.HTTP.Port) ||
+		c.TCP != nil && !addressesPort(a.App, c.TCP.PortIndex, c.TCP.Port) {
+		v.Add("/check/get", "check port index must address an element of the ports array or container port mappings.")
+	}
+}
+
+func ruleCheckKind(_ *Config, a appUnderCheck, v *violations) {
+	c := a.Check
+	if c == nil {
+		return
+	}
+	if c.HTTP != nil && c.HTTP.Scheme != "HTTP" {
+		v.Add("/check/http/scheme", "a check must use the scheme HTTP")
+	}
 	kinds := 0
-	var index, port *int
-	ported := true
-	switch {
-	case c.HTTP != nil:
-		kinds++
-		index, port = c.HTTP.PortIndex, c.HTTP.Port
-		if c.HTTP.Scheme != "HTTP" {
-			v.Add("/check/http/scheme", "a check must use the scheme HTTP")
+	for _, given := range []bool{c.HTTP != nil, c.TCP != nil, c.Exec != nil} {
+		if given {
+			kinds++
 		}
-	case c.TCP != nil:
-		index, port = c.TCP.PortIndex, c.TCP.Port
-	default:
-		ported = false
-	}
-	if c.TCP != nil {
-		kinds++
-	}
-	if c.Exec != nil {
-		kinds++
 	}
 	if kinds != 1 {
 		v.Add("/check", "a check must have exactly one of exec, http and tcp")
 	}
-	ports := len(a.ServicePorts())
-	if ported && (index != nil && *index >= ports || index == nil && port == nil && ports != 1) {
-		v.Add("/check", "check port index must address an element of the ports array or container port mappings.")
-	}
 }
 
-func ruleReadiness(_ *Config, a *core.App, v *violations) {
+func ruleReadiness(_ *Config, a appUnderCheck, v *violations) {
 	if len(a.ReadinessChecks) == 0 {
 		return
 	}
 	if n := len(a.ReadinessChecks); n > 1 {
 		v.Add("/readinessChecks/size", fmt.Sprintf("got %d, expected 1 or less", n))
 	}
+	names := portNames(a.App)
 	for i, r := range a.ReadinessChecks {
 		at := fmt.Sprintf("/readinessChecks(%d)", i)
-		if a.PortIndex(r.PortName) < 0 {
+		if !slices.ContainsFunc(names, func(name *string) bool { return name != nil && *name == r.PortName }) {
 			v.Add(at+"/portName", "No port definition reference for portName "+r.PortName)
 		}
 		if r.TimeoutSeconds >= r.IntervalSeconds {

@@ -6,34 +6,56 @@ import (
 	"strings"
 )
 
-// checkRole checks that a spec may have its role (http-api.md 4.10.5).
-func checkRole(role string, r roles, v *violations) {
-	if !slices.Contains(r.allowed, role) {
-		v.Add("/role", fmt.Sprintf("got %s, expected one of: [%s]", role, strings.Join(r.allowed, ", ")))
+func ruleRole(_ *Config, a appUnderCheck, v *violations) {
+	checkRole(a.Role, a.roles, v)
+	checkRolesMatch(a.AcceptedResourceRoles, a.Role, v)
+}
+
+func ruleResidentRole(_ *Config, a appUnderCheck, v *violations) {
+	if a.Resident() && a.Role == "*" {
+		v.Add("/role", "Resident apps cannot have the role *")
 	}
 }
 
-// checkAcceptedRoles checks acceptedResourceRoles of an app or pod; nil means not given.
-func checkAcceptedRoles(accepted []string, role string, resident bool, kind string, v *violations) {
-	const at = "/acceptedResourceRoles"
-	if accepted == nil {
+// checkRole checks that an app or pod may have its role.
+func checkRole(role string, r roles, v *violations) {
+	if slices.Contains(r.allowed, role) {
 		return
 	}
-	if len(accepted) == 0 {
-		v.Add(at, textNotEmpty)
+	listed := r.allowed
+	if r.listed != nil && !slices.Contains(r.listed, role) {
+		listed = r.listed
 	}
-	for i, name := range accepted {
-		checkRoleName(name, fmt.Sprintf("%s(%d)", at, i), v)
+	v.Add("/role", fmt.Sprintf("got %s, expected one of: [%s]", role, strings.Join(listed, ", ")))
+}
+
+const pathAcceptedRoles = "/acceptedResourceRoles"
+
+func ruleAcceptedRoles(_ *Config, a appUnderCheck, v *violations) {
+	if a.AcceptedResourceRoles == nil {
+		return
+	}
+	if len(a.AcceptedResourceRoles) == 0 {
+		v.Add(pathAcceptedRoles, textNotEmpty)
+	}
+	checkAcceptedRoles(a.AcceptedResourceRoles, a.isResident(), "app", pathAcceptedRoles, v)
+}
+
+// checkAcceptedRoles checks the names in acceptedResourceRoles. kind is "app" or "pod".
+func checkAcceptedRoles(accepted []string, resident bool, kind, at string, v *violations) {
+	for _, name := range accepted {
+		checkRoleName(name, at, v)
 	}
 	if resident && !slices.Equal(accepted, []string{"*"}) {
-		v.Add(at, residentRoles(kind))
+		v.Add(at, "A resident "+kind+" must have `acceptedResourceRoles = [\"*\"]`.")
 	}
+}
+
+// checkRolesMatch checks that acceptedResourceRoles names only unreserved resources and those of the given role.
+func checkRolesMatch(accepted []string, role string, v *violations) {
 	if slices.ContainsFunc(accepted, func(n string) bool { return n != "*" && n != role }) {
-		text := "acceptedResourceRoles can only contain *"
-		if role != "*" {
-			text += " and " + role
-		}
-		v.Add(at, text)
+		names := unique(slices.Sorted(slices.Values([]string{"*", role})))
+		v.Add(pathAcceptedRoles, "acceptedResourceRoles can only contain "+strings.Join(names, " and "))
 	}
 }
 
@@ -58,8 +80,4 @@ func checkRoleName(name, at string, v *violations) {
 		}
 		n++
 	}
-}
-
-func residentRoles(kind string) string {
-	return "A resident " + kind + " must have `acceptedResourceRoles = [\"*\"]`."
 }

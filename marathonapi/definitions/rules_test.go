@@ -33,8 +33,8 @@ func TestRuleTexts(t *testing.T) {
 			"ipAddress/discovery is not allowed for Docker containers"},
 		{`{"id":"/a/tasks","cmd":"run"}`, "/id",
 			"must not end with any of the following reserved keywords: restart, tasks, versions, ., .."},
-		{`{"id":"/` + strings.Repeat("a", 190) + `","cmd":"run"}`, "/id",
-			"has 191 characters, more than the allowed 190"},
+		{`{"id":"/` + strings.Repeat("a", maxIDLength) + `","cmd":"run"}`, "/id",
+			"has 2049 characters, more than the allowed 2048"},
 		{`{"id":"/a/versions","cmd":"run"}`, "/id",
 			"must not end with any of the following reserved keywords: restart, tasks, versions, ., .."},
 		{`{"id":"/a","container":{"type":"MESOS"}}`, "/",
@@ -63,7 +63,7 @@ func TestRuleTexts(t *testing.T) {
 		{app(`"check":{}`), "/check", "a check must have exactly one of exec, http and tcp"},
 		{app(`"check":{"tcp":{},"http":{}}`), "/check", "a check must have exactly one of exec, http and tcp"},
 		{app(`"check":{"http":{"scheme":"HTTPS"}}`), "/check/http/scheme", "a check must use the scheme HTTP"},
-		{app(`"check":{"tcp":{"portIndex":1}}`), "/check",
+		{app(`"check":{"tcp":{"portIndex":1}}`), "/check/get",
 			"check port index must address an element of the ports array or container port mappings."},
 		{app(`"readinessChecks":[{"portName":"default"},{"portName":"default"}]`), "/readinessChecks/size",
 			"got 2, expected 1 or less"},
@@ -87,10 +87,10 @@ func TestRuleTexts(t *testing.T) {
 		{app(`"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":10,"constraints":[["path","LIKE","x"]]}}]}`),
 			"/container/volumes(0)/persistent", "Constraints on root volumes are not supported"},
 		{app(`"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":10,"type":"mount","constraints":[["path"]]}}]}`),
-			"/container/volumes(0)/persistent/constraints(0)", "Unsupported constraint path"},
+			"/container/volumes(0)/persistent/constraints", "Unsupported constraint path"},
 		{app(`"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":10,"maxSize":20}}]}`), "/container/volumes(0)/persistent", "Only mount volumes can have maxSize"},
 		{app(`"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"type":"mount","size":10,"maxSize":10}}]}`), "/container/volumes(0)/persistent", "Max size must be larger than size"},
-		{app(`"instances":2,"container":{"type":"MESOS","volumes":[` + dvdi("v") + `]}`), "/instances",
+		{app(`"instances":2,"container":{"type":"MESOS","volumes":[` + dvdi("v") + `]}`), "/",
 			"Number of instances is limited to 1 when declaring DVDI volumes in app [/a]"},
 		{app(`"container":{"type":"MESOS","volumes":[` + dvdi("v") + `,` + dvdi("v") + `]}`), "/container/volumes",
 			"Volume names must be unique"},
@@ -98,20 +98,23 @@ func TestRuleTexts(t *testing.T) {
 			"/container/volumes(0)/external/options", "must only contain dvdi/driver"},
 		{app(`"acceptedResourceRoles":["*","other"]`), "/acceptedResourceRoles",
 			"acceptedResourceRoles can only contain * and dev"},
-		{app(`"acceptedResourceRoles":[""]`), "/acceptedResourceRoles(0)", `A role name must not be "".`},
-		{app(`"acceptedResourceRoles":["-x"]`), "/acceptedResourceRoles(0)", "A role name must not start with a '-'."},
-		{app(`"acceptedResourceRoles":["a b"]`), "/acceptedResourceRoles(0)(1)",
+		{app(`"acceptedResourceRoles":[""]`), "/acceptedResourceRoles", `A role name must not be "".`},
+		{app(`"acceptedResourceRoles":["-x"]`), "/acceptedResourceRoles", "A role name must not start with a '-'."},
+		{app(`"acceptedResourceRoles":["a b"]`), "/acceptedResourceRoles(1)",
 			`A role name must not include a space (\x20) character.`},
 		{`{"id":"/g/a","cmd":"run","role":"x"}`, "/role", "got x, expected one of: [dev, g]"},
-		{app(`"constraints":[["a","CLUSTER"],["hostname"]]`), "/constraints(1)", textConstraintLength},
-		{app(`"constraints":[["a","unique"]]`), "/constraints(0)",
+		{app(`"constraints":[["a","CLUSTER"],["hostname"]]`), "/constraints", textConstraintLength},
+		{app(`"constraints":[["a","unique"]]`), "/constraints",
 			"illegal constraint specification: operator unique must be written in upper case"},
-		{app(`"constraints":[["a","LIKE","("]]`), "/constraints(0)", core.ErrPattern.Error()},
+		{app(`"constraints":[["a","LIKE","("]]`), "/constraints", core.ErrPattern.Error()},
 		// D-15: look-ahead is not RE2
-		{app(`"constraints":[["a","LIKE","(?=x)"]]`), "/constraints(0)", core.ErrPattern.Error()},
-		{app(`"constraints":[["a","IS","[1-2]"]]`), "/constraints(0)",
+		{app(`"constraints":[["a","LIKE","(?=x)"]]`), "/constraints", core.ErrPattern.Error()},
+		// Go accepts these two patterns, but Java does not.
+		{app(`"constraints":[["a","LIKE","a{"]]`), "/constraints", core.ErrPattern.Error()},
+		{app(`"constraints":[["a","LIKE","(?P<n>a)"]]`), "/constraints", core.ErrPattern.Error()},
+		{app(`"constraints":[["a","IS","[1-2]"]]`), "/constraints",
 			"IS only supports Mesos text and float values (see http://mesos.apache.org/documentation/latest/attributes-resources/)"},
-		{app(`"constraints":[["a","MAX_PER","x"]]`), "/constraints(0)", "MAX_PER requires an integer value"},
+		{app(`"constraints":[["a","MAX_PER","x"]]`), "/constraints", "MAX_PER requires an integer value"},
 	} {
 		_, err := all().CreateApp([]byte(c.body), newTree())
 		if msg, d := details(err); msg != core.NotValidMessage || !d.holds(c.path, c.text) {
@@ -132,7 +135,7 @@ func TestFeatureTexts(t *testing.T) {
 		{app(`"secrets":{"s":{"source":"x"}}`), "/secrets", featureText(FeatureSecrets)},
 		{app(`"env":{"A":{"secret":"s"}}`), "/env",
 			"use of secret-references in the environment requires the secrets feature to be enabled"},
-		{app(`"secrets":{"s":{"source":"x"}},"container":{"type":"MESOS","volumes":[{"containerPath":"p","secret":"s"}]}`), "/container/volumes(0)", featureText(FeatureSecrets)},
+		{app(`"secrets":{"s":{"source":"x"}},"container":{"type":"MESOS","volumes":[{"containerPath":"p","secret":"s"}]}`), "/container/secretVolumes(container)", featureText(FeatureSecrets)},
 	} {
 		_, err := (&Config{}).CreateApp([]byte(c.body), newTree())
 		if msg, d := details(err); msg != core.NotValidMessage || !d.holds(c.path, c.text) {
@@ -141,11 +144,10 @@ func TestFeatureTexts(t *testing.T) {
 	}
 }
 
-// TestStagesStop: rules on constraints are reached only when the others are satisfied (http-api.md 4.5).
+// TestStagesStop checks that a violation of the request rules hides those of the later stages.
 func TestStagesStop(t *testing.T) {
-	_, err := (&Config{}).CreateApp([]byte(`{"id":"/a","cmd":"x","constraints":[["a"]]}`), newTree())
-	if _, d := details(err); !d.holds("/", "must not be an empty string") ||
-		violations(d).Has("/constraints(0)") {
+	_, err := (&Config{}).CreateApp([]byte(`{"id":"/a","cmd":"x","check":{}}`), newTree())
+	if _, d := details(err); !d.holds("/", "must not be an empty string") || violations(d).Has("/check") {
 		t.Error(d)
 	}
 }

@@ -3,6 +3,7 @@ package definitions
 import (
 	"cmp"
 	"reflect"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -39,9 +40,9 @@ var (
 
 // inDraft are the fields that a draft keeps in another form than the app.
 var inDraft = map[string]func(object, *draft){
-	"constraints":  func(o object, d *draft) { d.constraints = readConstraints(o, "constraints") },
+	"constraints":  readAppConstraints,
 	"container":    readContainer,
-	"dependencies": func(o object, d *draft) { d.legacy.Dependencies = o.texts("dependencies") },
+	"dependencies": func(o object, d *draft) { d.legacy.Dependencies = unique(o.texts("dependencies")) },
 	"residency":    readResidency,
 	"role":         readRole,
 }
@@ -68,31 +69,32 @@ func addAppFields() {
 	plainApp.UpgradeStrategy = core.UpgradeStrategy{MaximumOverCapacity: 1, MinimumHealthCapacity: 1}
 }
 
-// move takes the given fields of a draft over into an app.
-func (d *draft) move(a *core.App) {
-	to, from := reflect.ValueOf(a).Elem(), reflect.ValueOf(&d.app).Elem()
+// mergeInto returns a copy of an app in which the fields that the draft gives are replaced.
+func (d *draft) mergeInto(a core.App, r roles) appUnderCheck {
+	to, from := reflect.ValueOf(&a).Elem(), reflect.ValueOf(&d.app).Elem()
 	for _, f := range appFields {
 		if d.given&(1<<f.index) != 0 {
 			to.Field(f.index).Set(from.Field(f.index))
 		}
 	}
+	return appUnderCheck{App: &a, roles: r, found: d.ruleViolations, asksResidency: d.given.has("residency")}
 }
 
 // draft is what one body says about one app: the given fields, the legacy forms, and nothing more.
 type draft struct {
 	given          fieldSet
 	app            core.App // fields not in given hold defaults
-	constraints    [][]string
 	legacy         legacyForms
 	idGiven        bool
 	version        *core.Timestamp
+	hasVersionInfo bool
 	place          *path // where the app stands in the body
 	ruleViolations violations
 }
 
 // legacyForms are the inputs of Marathon 1.4 and older (http-api.md 4.9), and the paths still in text form.
 type legacyForms struct {
-	ID           string   `json:"id" validate:"omitempty,pathid"`
+	ID           string   `json:"id"`
 	Dependencies []string `json:"-"`
 	// of any length: Marathon does not bound the items of this list (http-api.md 4.7)
 	URIs      []string   `json:"-"`
@@ -114,28 +116,24 @@ type ipAddress struct {
 // readDraft reads one app of a body. The schema violations go to o's decoder.
 func readDraft(o object) *draft {
 	d := &draft{app: plainApp, place: o.path}
-	before := len(o.r.ruleViolations)
-	o.r.patterns = core.Patterns{}
+	o.r.ruleViolations, o.r.patterns = nil, core.Patterns{}
 	for _, f := range appFields {
 		if o.has(f.name) {
 			d.given |= 1 << f.index
 			f.read(o, d)
 		}
 	}
-	if o.has("id") {
-		d.idGiven = true
-		d.legacy.ID = o.text("id", "")
-		if id, ok := o.m["id"].(string); ok && id == "" {
-			o.fail("id", errMinLength)
-		}
+	if id := readID(o); id != nil {
+		d.idGiven, d.legacy.ID = true, *id
 	}
 	readLegacy(o, &d.legacy)
-	d.version = readVersion(o)
+	d.version = o.timestamp("version")
+	d.hasVersionInfo = readVersionInfo(o)
 	checkBounds(o, &d.app)
 	checkBounds(o, &d.legacy)
-	for _, l := range o.r.ruleViolations[before:] {
+	for _, l := range o.r.ruleViolations {
 		// Violations of rules are told relative to the app, wherever it stands in the body (http-api.md 6.4).
-		at := strings.TrimPrefix(l.Path, strings.TrimSuffix(o.path.String(), "/"))
+		at := strings.TrimPrefix(l.Path, o.path.String())
 		d.ruleViolations.Add(cmp.Or(at, "/"), l.Errors...)
 	}
 	return d
@@ -148,6 +146,7 @@ func readLegacy(o object, l *legacyForms) {
 		return
 	}
 	l.IPAddress = &ipAddress{NetworkName: ip.optText("networkName"), Labels: ip.textMap("labels")}
+	ip.texts("groups") // checked and ignored
 	if disc, ok := ip.child("discovery"); ok {
 		l.IPAddress.HasPorts = true
 		l.IPAddress.Discovery = objects(disc, "ports", readDiscoveryPort)
@@ -161,21 +160,44 @@ func readRole(o object, d *draft) {
 	}
 }
 
-func readVersion(o object) *core.Timestamp {
-	if !o.has("version") {
-		return nil
+// readID reads the id of an app, pod or group as it is written; nil if it is absent.
+func readID(o object) *string {
+	id := o.optText("id")
+	if id != nil {
+		if keys := forms["pathid"].broken(*id); len(keys) > 0 {
+			o.r.schema.Add(o.path.field("id").String(), keys...)
+		}
 	}
-	s, ok := o.m["version"].(string)
+	return id
+}
+
+// readVersionInfo checks the versionInfo of an app and reports whether it is present. Its values are ignored.
+func readVersionInfo(o object) bool {
+	info, ok := o.child("versionInfo")
 	if !ok {
-		o.fail("version", errDate)
-		return nil
+		return false
 	}
-	v, err := core.ParseTimestamp(s)
-	if err != nil {
-		o.fail("version", errDateForm)
-		return nil
+	info.terse = true
+	for _, name := range []string{"lastScalingAt", "lastConfigChangeAt"} {
+		if info.require(name, errDate) {
+			info.timestamp(name)
+		}
 	}
-	return &v
+	return true
+}
+
+// distinct is unique for values that hold pointers or maps. It compares them by their JSON form.
+func distinct[T any](in []T) []T {
+	if len(in) < 2 {
+		return in
+	}
+	seen := make(map[string]bool, len(in))
+	return slices.DeleteFunc(slices.Clone(in), func(v T) bool {
+		key, _ := core.EncodeJSON(v) // parts of a definition hold only strings and finite numbers
+		duplicate := seen[string(key)]
+		seen[string(key)] = true
+		return duplicate
+	})
 }
 
 // unique drops later duplicates, for lists that are sets.

@@ -28,7 +28,7 @@ func readContainer(o object, d *draft) {
 	}
 	d.app.Container = new(readStruct[core.Container](c))
 	if docker, ok := c.m["docker"].(map[string]any); ok {
-		old := object{c.r, c.path.field("docker"), docker}
+		old := object{r: c.r, path: c.path.field("docker"), m: docker}
 		d.legacy.DockerNetwork = old.enum("network", "", dockerNetworks)
 		d.legacy.DockerMappings = objects(old, "portMappings", readStruct[core.PortMapping])
 	}
@@ -72,30 +72,57 @@ func readVolumes(o object, name string) []core.AppVolume {
 	return []core.AppVolume{}
 }
 
-// readVolume takes the first kind that the object names. Where that kind is incomplete Marathon goes on to the next
-// and ends by missing hostPath; both the precise violation and that one are reported (http-api.md 1.13).
+// readVolume reads the first kind of volume that fits the object, trying them in Marathon's order. If none fits,
+// Marathon reports only why the last kind, a host volume, does not fit. The real cause is recorded as a hint.
 func readVolume(o object) core.AppVolume {
-	v := core.AppVolume{ContainerPath: o.requiredText("containerPath")}
-	before := len(o.r.schema)
-	switch {
-	case o.has("persistent"):
-		if p, ok := o.child("persistent"); ok {
-			v.Persistent = readPersistent(p)
+	var cause violations
+	for _, kind := range []string{"persistent", "external", "secret"} {
+		if !o.has(kind) {
+			continue
 		}
-	case o.has("external"):
-		if e, ok := o.child("external"); ok {
+		var v core.AppVolume
+		found := o.attempt(func(o object) {
+			v = readVolumeKind(o, kind)
+			checkBounds(o, &v)
+		})
+		if len(found) == 0 {
+			return v
+		}
+		cause.Merge(found)
+	}
+	before := len(o.r.schema)
+	v := readVolumeKind(o, "hostPath")
+	for _, d := range cause {
+		// Marathon would silently turn a broken volume that also has a hostPath into a host volume.
+		if len(o.r.schema) == before || d.Errors[0] == errObject {
+			o.r.schema.Merge(cause)
+			return v
+		}
+	}
+	o.r.hints.Merge(cause)
+	return v
+}
+
+func readVolumeKind(o object, kind string) core.AppVolume {
+	v := core.AppVolume{ContainerPath: o.requiredText("containerPath")}
+	switch kind {
+	case "persistent":
+		if p, ok := o.child(kind); ok {
+			v.Persistent = readPersistent(p)
+			checkWrittenDisk(p, v.Persistent)
+		}
+	case "external":
+		if e, ok := o.child(kind); ok {
 			v.External = readExternal(e)
 		}
-	case o.has("secret"):
-		v.Secret = new(o.text("secret", ""))
+	case "secret":
+		v.Secret = new(o.text(kind, ""))
+		return v
 	default:
-		v.HostPath = new(o.requiredText("hostPath"))
+		v.HostPath = new(o.requiredText(kind))
 	}
-	if v.Secret == nil && o.require("mode") {
+	if o.require("mode", errEnum) {
 		v.Mode = o.enum("mode", "RW", volumeModes)
-	}
-	if v.HostPath == nil && len(o.r.schema) > before && !o.has("hostPath") {
-		o.missing("hostPath")
 	}
 	return v
 }
@@ -112,45 +139,84 @@ func readPersistent(o object) *core.PersistentVolume {
 		def = "mount"
 	}
 	p.Type = o.enum("type", def, persistentTypes)
-	if o.require("size") {
+	if o.require("size", errNumber) {
 		p.Size = o.long("size", 0)
 	}
 	if o.has("maxSize") {
 		p.MaxSize = new(o.long("maxSize", 0))
 	}
 	p.Constraints = []core.Constraint{}
-	for i, c := range readConstraints(o, "constraints") {
-		if con, text := volumeConstraint(c, &o.r.patterns); text != "" {
-			o.r.ruleViolations.Add(o.path.field("constraints").at(i).String(), text)
-		} else {
-			p.Constraints = append(p.Constraints, con)
-		}
+	for _, words := range readConstraints(o, "constraints") {
+		p.Constraints = append(p.Constraints, readVolumeConstraint(o, words))
 	}
-	// A profile makes the type mount, but Marathon's rules look at what was written.
+	p.Constraints = unique(p.Constraints)
+	return p
+}
+
+// checkWrittenDisk applies the rules of root disks to a volume that has a profile but no type. The profile makes it
+// a mount disk, but Marathon validates the type as it was written.
+func checkWrittenDisk(o object, p *core.PersistentVolume) {
 	if !o.has("type") && p.ProfileName != nil {
 		written := *p
 		written.Type = "root"
 		checkDisk(&written, o.path.String(), &o.r.ruleViolations)
 	}
-	return p
 }
 
-func readExternal(o object) *core.ExternalVolume {
-	e := &core.ExternalVolume{Name: o.text("name", ""), Provider: o.text("provider", "")}
-	if e.Provider == core.ProviderCSI {
-		if opt, ok := o.child("options"); ok {
-			e.Options.CSI = readCSI(opt)
-		} else if !o.has("options") {
-			o.missing("options")
-		}
+// readExternal reads an external volume. As in Marathon, the shape of the options decides between DVDI and CSI,
+// whatever the provider is.
+func readExternal(o object) (e *core.ExternalVolume) {
+	asDVDI := o.attempt(func(o object) { e = readDVDI(o) })
+	if len(asDVDI) == 0 {
 		return e
 	}
+	if o.m["provider"] != core.ProviderCSI && !hasCSIShape(o) {
+		o.r.schema.Merge(asDVDI)
+		return e
+	}
+	e = &core.ExternalVolume{Name: o.requiredText("name"), Provider: o.requiredText("provider")}
+	if o.require("options", errObject) {
+		if options, ok := o.child("options"); ok {
+			e.Options.CSI = readCSI(options)
+		}
+	}
+	checkProvider(o, e.Provider)
+	return e
+}
+
+func hasCSIShape(o object) bool {
+	options, _ := o.m["options"].(map[string]any)
+	return options["capability"] != nil
+}
+
+// readDVDI reads a DVDI volume and checks the rules that distinguish an absent name or provider from an empty one.
+func readDVDI(o object) *core.ExternalVolume {
+	e := &core.ExternalVolume{Name: o.text("name", ""), Provider: o.text("provider", ""),
+		Shared: new(o.boolean("shared", false))}
 	if o.has("size") {
 		e.Size = new(int(o.long("size", 0)))
 	}
-	e.Shared = new(o.boolean("shared", false))
 	e.Options.DVDI = omitEmpty(o.textMap("options"))
+	v, name, provider := &o.r.ruleViolations, o.path.field("name").String(), o.path.field("provider").String()
+	if !o.has("name") || e.Name == "" && e.Provider == core.ProviderDVDI {
+		v.Add(name, textNotEmpty)
+	}
+	if !o.has("name") && e.Provider == core.ProviderDVDI {
+		v.Add(name, textNotDefined)
+	}
+	if !o.has("provider") {
+		v.Add(provider, textNotDefined)
+		return e
+	}
+	checkPattern(e.Provider, labelPattern, provider, v)
+	checkProvider(o, e.Provider)
 	return e
+}
+
+func checkProvider(o object, provider string) {
+	if provider != core.ProviderDVDI && provider != core.ProviderCSI {
+		o.r.ruleViolations.Add(o.path.field("provider").String(), "is unknown provider")
+	}
 }
 
 func readCSI(o object) *core.CSIOptions {
@@ -158,19 +224,14 @@ func readCSI(o object) *core.CSIOptions {
 		NodeStageSecret:   omitEmpty(o.textMap("nodeStageSecret")),
 		NodePublishSecret: omitEmpty(o.textMap("nodePublishSecret")),
 		VolumeContext:     omitEmpty(o.textMap("volumeContext"))}
-	cp, ok := o.child("capability")
-	if !ok {
-		if !o.has("capability") {
-			o.missing("capability")
-		}
+	if !o.require("capability", errObject) {
 		return c
 	}
-	if cp.require("accessType") {
-		c.Capability.AccessType = cp.enum("accessType", "", csiAccessTypes)
+	cp, ok := o.child("capability")
+	if !ok {
+		return c
 	}
-	if cp.require("accessMode") {
-		c.Capability.AccessMode = cp.enum("accessMode", "", csiAccessModes)
-	}
+	c.Capability.AccessType, c.Capability.AccessMode = cp.requiredText("accessType"), cp.requiredText("accessMode")
 	fsType, flags := cp.optText("fsType"), nonEmpty(cp.texts("mountFlags"))
 	if c.Capability.AccessType == csiMount {
 		c.Capability.FSType, c.Capability.MountFlags = fsType, flags

@@ -1,9 +1,8 @@
 package definitions
 
 import (
-	"encoding/json"
-	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"stadion/core"
 )
@@ -44,13 +43,43 @@ func trimHealthCheck(h *core.HealthCheck) {
 	}
 }
 
-func readCommand(o object, name string) (out core.ShellOrArgv) {
-	if o.require(name) {
-		if c, ok := o.child(name); ok {
-			out = readShellOrArgv(c)
-		}
+// readCommand reads a required command. A value that is not an object is reported as Marathon reports it: as a
+// violation of the last alternative, argv.
+func readCommand(o object, name string) core.ShellOrArgv {
+	v, given := o.m[name]
+	if !given {
+		o.missing(name)
+		return core.ShellOrArgv{}
 	}
-	return out
+	at := o.path.field(name)
+	m, ok := v.(map[string]any)
+	if !ok {
+		o.r.schema.Add(at.field("argv").String(), o.r.source.quote(at)+" is not an object")
+		return core.ShellOrArgv{}
+	}
+	return readShellOrArgv(object{r: o.r, path: at, m: m})
+}
+
+// maxPathLength is the maximum length of paths and URIs in Marathon's schema, in characters.
+const maxPathLength = 1024
+
+// checkLength checks the length of an optional path or URI for which the core type has no bounds.
+func checkLength(o object, name string) {
+	switch text, ok := o.m[name].(string); {
+	case ok && text == "":
+		o.fail(name, errMinLength)
+	case ok && utf8.RuneCountInString(text) > maxPathLength:
+		o.fail(name, errMaxLength)
+	}
+}
+
+// readSeccomp reads a seccomp configuration. As in Marathon, any value of unconfined other than true means false.
+func readSeccomp(o object, name string) *core.Seccomp {
+	s, ok := o.child(name)
+	if !ok {
+		return nil
+	}
+	return &core.Seccomp{ProfileName: s.optText("profileName"), Unconfined: s.m["unconfined"] == true}
 }
 
 // readShellOrArgv tries the shell form first and reports the violation of the other form last.
@@ -58,7 +87,7 @@ func readShellOrArgv(o object) core.ShellOrArgv {
 	if shell, ok := o.m["shell"].(string); ok && shell != "" {
 		return core.ShellOrArgv{Shell: &shell}
 	}
-	if !o.require("argv") {
+	if !o.require("argv", errArray) {
 		return core.ShellOrArgv{}
 	}
 	argv := o.texts("argv")
@@ -84,27 +113,30 @@ func readConstraints(o object, name string) [][]string {
 		}
 		out = append(out, o.r.strings(e, p.at(i)))
 	}
-	return out
+	return distinct(out)
 }
 
-// readEnv reads values and references to secrets; of a value that is neither, the violation of the second form is
-// reported (http-api.md 1.13).
+// readEnv reads environment variables, whose values are strings or references to secrets. It also records the rule
+// violations that core.EnvValue cannot represent.
 func readEnv(o object, name string) map[string]core.EnvValue {
 	c, ok := o.child(name)
 	if !ok {
 		return nil
 	}
+	if _, has := c.m[""]; has {
+		at := c.path.field("keys").at(o.r.source.keyPosition(c.path, ""))
+		o.r.ruleViolations.Add(at.String(), textNotEmpty)
+	}
 	out := make(map[string]core.EnvValue, len(c.m))
 	for _, k := range c.keys() {
-		switch v := c.m[k].(type) {
-		case string:
-			out[k] = core.EnvValue{Value: v}
-		case map[string]any:
-			e := object{c.r, c.path.field(k), v}
-			out[k] = core.EnvValue{Secret: e.requiredText("secret")}
-		default:
-			text, _ := json.Marshal(v)
-			c.r.schema.Add(c.path.field(k).field("secret").String(), "'secret' is undefined on object: "+string(text))
+		if value, ok := c.m[k].(string); ok {
+			out[k] = core.EnvValue{Value: value}
+		} else if ref, ok := c.r.object(c.m[k], c.path.field(k)); ok {
+			ref.terse = true
+			out[k] = core.EnvValue{Secret: ref.requiredText("secret")}
+			if ref.m["secret"] == "" {
+				o.r.ruleViolations.Add(ref.path.field("secret").String(), textUndefinedSecret)
+			}
 		}
 	}
 	return out
@@ -141,11 +173,7 @@ func readLimit(o object, name string) *core.Limit {
 	if !o.has(name) {
 		return nil
 	}
-	l := &core.Limit{Value: o.number(name, 0)}
-	if l.Value < 0 {
-		o.fail(name, errMin)
-	}
-	return l
+	return &core.Limit{Value: o.number(name, 0)}
 }
 
 func readUnreachable(o object) core.UnreachableStrategy {
@@ -170,33 +198,4 @@ func readResidency(o object, _ *draft) {
 		r.fail("relaunchEscalationTimeoutSeconds", errMin)
 	}
 	r.enum("taskLostBehavior", "WAIT_FOREVER", taskLostBehaviors)
-	if !hasPersistent(o) {
-		checkWishedResidency(o)
-	}
-}
-
-// hasPersistent tells whether the body of an app gives it a persistent volume.
-func hasPersistent(o object) bool {
-	k, _ := o.m["container"].(map[string]any)
-	list, _ := k["volumes"].([]any)
-	return slices.ContainsFunc(list, func(v any) bool {
-		m, _ := v.(map[string]any)
-		return m["persistent"] != nil
-	})
-}
-
-// checkWishedResidency holds an app that asks for residency to its rules even when it has no persistent volume, without
-// which the wish has no other effect (http-api.md 4.12). With one, the rules on resident apps say the same.
-func checkWishedResidency(o object) {
-	broken := &o.r.ruleViolations
-	if u, ok := o.m["upgradeStrategy"].(map[string]any); ok {
-		over := object{&decoder{}, o.path, u}.number("maximumOverCapacity", 0)
-		expectZero(over, o.path.field("upgradeStrategy").field("maximumOverCapacity").String(), broken)
-	}
-	if v, ok := o.get("unreachableStrategy"); ok && v != unreachableDisabled {
-		broken.Add(o.path.String(), textResidentUnreachable)
-	}
-	if l, ok := o.m["acceptedResourceRoles"].([]any); ok && (len(l) != 1 || l[0] != "*") {
-		broken.Add(o.path.field("acceptedResourceRoles").String(), residentRoles("app"))
-	}
 }

@@ -83,6 +83,13 @@ func details(err error) (string, refused) {
 	return e.Message, e.Details
 }
 
+// violatesSchema reports whether an error names a schema violation, in its details or as a hint.
+func violatesSchema(err error, path, key string) bool {
+	e, ok := errors.AsType[*core.Error](err)
+	return ok && (e.Message == msgInvalidJSON && refused(e.Details).holds(path, key) ||
+		refused(e.Hints).holds(path, key))
+}
+
 // refused are the details of an error.
 type refused []core.Detail
 
@@ -113,7 +120,7 @@ func TestEveryFieldPassesTheSchema(t *testing.T) {
 }
 
 // wordFields are the texts of which only some words are allowed, and what a value of another type is to them.
-var wordFields = map[string]string{"accessMode": errEnum, "accessType": errEnum, "ipProtocol": errEnum,
+var wordFields = map[string]string{"ipProtocol": errEnum,
 	"killSelection": errEnum, "kind": errEnum,
 	"mode": errEnum, "network": errEnum, "operator": errEnum, "protocol": errEnum, "scheme": errEnum,
 	"taskLostBehavior": errEnum, "type": errEnum,
@@ -123,7 +130,7 @@ func TestEveryFieldOfWrongType(t *testing.T) {
 	for _, e := range every {
 		root, n := loadTree(t, e.file), 0
 		walk(root, &path{}, func(p *path, v any, replace func(any)) {
-			if otherAnswer[p.String()] {
+			if otherAnswer[p.String()] || p.name == "unconfined" { // anything but true means false
 				return
 			}
 			n++
@@ -132,8 +139,12 @@ func TestEveryFieldOfWrongType(t *testing.T) {
 				key = wordFields[p.name]
 			}
 			replace(bad)
-			if msg, d := details(e.read(mustJSON(root))); msg != msgInvalidJSON || !d.holds(p.String(), key) {
-				t.Errorf("%s = %v: %s %v, want %s", p, bad, msg, d, key)
+			at := p.String()
+			if strings.HasSuffix(at, "/exec/command") {
+				at, key = at+"/argv", "[] is not an object"
+			}
+			if err := e.read(mustJSON(root)); !violatesSchema(err, at, key) {
+				t.Errorf("%s = %v: %v, want %s", p, bad, err, key)
 			}
 		})
 		if n < 90 {
@@ -142,17 +153,20 @@ func TestEveryFieldOfWrongType(t *testing.T) {
 	}
 }
 
-// TestEveryNumberBelowItsMinimum: no field of the API takes a negative number.
+// TestEveryNumberBelowItsMinimum checks that the schema rejects negative numbers. As in Marathon, resource limits and
+// the instances of a pod are checked by rules instead, and the status codes of a readiness check not at all.
 func TestEveryNumberBelowItsMinimum(t *testing.T) {
 	for _, e := range every {
 		root := loadTree(t, e.file)
 		walk(root, &path{}, func(p *path, v any, replace func(any)) {
-			if _, ok := v.(float64); !ok {
+			_, isNumber := v.(float64)
+			if !isNumber || p.up.name == "resourceLimits" || p.up.name == "httpStatusCodesForReady" ||
+				p.String() == "/scaling/instances" {
 				return
 			}
 			replace(-1)
-			if msg, d := details(e.read(mustJSON(root))); msg != msgInvalidJSON || !d.holds(p.String(), errMin) {
-				t.Errorf("%s = -1: %s %v", p, msg, d)
+			if err := e.read(mustJSON(root)); !violatesSchema(err, p.String(), errMin) {
+				t.Errorf("%s = -1: %v", p, err)
 			}
 		})
 	}
@@ -194,7 +208,7 @@ func TestEveryFieldNull(t *testing.T) {
 			m := parentOf(root, p)
 			delete(m, p.name)
 			_, without := details(e.read(mustJSON(root)))
-			if a, b := undefinedPaths(withNull), undefinedPaths(without); a != b {
+			if a, b := undefinedPaths(withNull), undefinedPaths(without); a != b && a != b+"/argv" {
 				t.Errorf("%s = null: %s, absent: %s", p, a, b)
 			}
 		})
@@ -254,8 +268,8 @@ func TestSchemaAnswers(t *testing.T) {
 		{`{"id":"","cmd":"run"}`, "/id", errMinLength},
 		{`{"id":"/a//B","cmd":"run"}`, "/id", errPattern},
 		{`{"cmd":"run"}`, "/id", "'id' is undefined on object: {\"cmd\":\"run\"}"},
-		{`[]`, "/", errObject},
-		{`"x"`, "/", errObject},
+		{`[]`, "", errObject},
+		{`"x"`, "", errObject},
 		{`{"id":"/a","instances":1.5}`, "/instances", errInt},
 		{`{"id":"/a","instances":4294967296}`, "/instances", errInt},
 		{`{"id":"/a","mem":1e999}`, "/mem", errNumber},
@@ -264,7 +278,7 @@ func TestSchemaAnswers(t *testing.T) {
 		{`{"id":null,"cmd":"run"}`, "/id", errString},
 		{`{"id":"/a","version":"yesterday"}`, "/version", errDateForm},
 		{`{"id":"/a","executor":"a//b"}`, "/executor", errPattern},
-		{`{"id":"/a","env":{"K":1}}`, "/env/K/secret", "'secret' is undefined on object: 1"},
+		{`{"id":"/a","env":{"K":1}}`, "/env/K", errObject},
 		{`{"id":"/a","env":{"K":{"secret":1}}}`, "/env/K/secret", errString},
 		{`{"id":"/a","secrets":{"s":{"source":""}}}`, "/secrets/s/source", errMinLength},
 		{`{"id":"/a","labels":{"K":null}}`, "/labels/K", errString},
@@ -291,8 +305,7 @@ func TestSchemaAnswers(t *testing.T) {
 		{`{"id":"/a","ipAddress":{"networkName":""}}`, "/ipAddress/networkName", errMinLength},
 		{`{"id":"/a","ipAddress":{"discovery":{"ports":[{}]}}}`, "/ipAddress/discovery/ports(0)/name",
 			"'name' is undefined on object: {}"},
-		{`{"id":"/a","healthChecks":[{"command":{}}]}`, "/healthChecks(0)/command/value",
-			"'value' is undefined on object: {}"},
+		{`{"id":"/a","healthChecks":[{"command":{}}]}`, "/healthChecks(0)/command/value", errMissing},
 		{`{"id":"/a","check":{"exec":{"command":{}}}}`, "/check/exec/command/argv",
 			"'argv' is undefined on object: {}"},
 		{`{"id":"/a","container":{"docker":{}}}`, "/container/docker/image", "'image' is undefined on object: {}"},

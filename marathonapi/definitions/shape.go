@@ -14,8 +14,8 @@ import (
 //	json      the name in a body; omitempty: what is empty is left out of answers, so it is kept as absent
 //	default   the value when a body does not give one
 //	enum      the words that it may be, in any case
-//	need      "value": it must be there; "text": and null is a mistake as well (http-api.md 1.13)
-//	set       later duplicates of a list do not count
+//	need      the field is required; null counts as a value of the wrong type
+//	set       the list is a set: later duplicates are dropped
 //	validate  bounds, in the words of the validator (bounds.go)
 //
 // Types whose JSON is not what their fields say have a reader of their own in readers.
@@ -44,22 +44,32 @@ func init() {
 		reflect.TypeFor[*core.Limit]():              func(o object, name string) any { return readLimit(o, name) },
 		reflect.TypeFor[core.UnreachableStrategy](): func(o object, _ string) any { return readUnreachable(o) },
 		reflect.TypeFor[core.ShellOrArgv]():         func(o object, name string) any { return readCommand(o, name) },
+		reflect.TypeFor[*core.Seccomp]():            func(o object, name string) any { return readSeccomp(o, name) },
 		reflect.TypeFor[core.PodScaling]():          func(o object, _ string) any { return readScaling(o) },
 		reflect.TypeFor[[]core.AppVolume]():         func(o object, name string) any { return readVolumes(o, name) },
 		reflect.TypeFor[[]core.PodVolume](): func(o object, name string) any {
 			return nonEmpty(objects(o, name, readPodVolume))
 		},
 		reflect.TypeFor[[]core.PodConstraint](): func(o object, name string) any {
-			return nonEmpty(objects(o, name, readPodConstraint))
+			return nonEmpty(distinct(objects(o, name, readPodConstraint)))
 		},
 	}
 	finishers = map[reflect.Type]func(object, any){
 		reflect.TypeFor[core.HealthCheck]():  func(_ object, v any) { finishHealthCheck(v.(*core.HealthCheck)) },
-		reflect.TypeFor[core.PodContainer](): func(o object, _ any) { discardCheck(o) },
+		reflect.TypeFor[core.PodContainer](): func(o object, _ any) { checkContainerSchema(o) },
+		reflect.TypeFor[core.CheckHTTP]():    func(o object, _ any) { checkLength(o, "path") },
 	}
 	addShape(reflect.TypeFor[core.Pod]())
 	addShape(reflect.TypeFor[discoveryPort]())
+	addShape(reflect.TypeFor[podCheck]())
 	addAppFields()
+}
+
+// terseTypes are the types whose missing fields Marathon reports as "error.path.missing".
+var terseTypes = map[reflect.Type]bool{
+	reflect.TypeFor[core.IPCInfo](): true, reflect.TypeFor[core.CheckExec](): true,
+	reflect.TypeFor[core.PodExec](): true, reflect.TypeFor[core.CommandValue](): true,
+	reflect.TypeFor[core.Credential](): true,
 }
 
 // assigned are types of fields that no body sets as they are: ids are resolved, stamps are made.
@@ -94,6 +104,7 @@ func addShape(t reflect.Type) {
 // fill reads a struct. Without an object it gets its defaults.
 func fill(o object, into reflect.Value) {
 	t := into.Type()
+	o.terse = terseTypes[t]
 	for _, f := range shapes[t] {
 		field := into.Field(f.index)
 		if o.m == nil {
@@ -164,11 +175,27 @@ func readerOf(f reflect.StructField, name string, drops bool) func(object, refle
 	if needed == "" {
 		return value
 	}
+	wrongType := wrongTypeKey(f)
 	return func(o object, into reflect.Value) {
-		if needed == "text" && o.requireText(name) || needed == "value" && o.require(name) {
+		if o.require(name, wrongType) {
 			value(o, into)
 		}
 	}
+}
+
+// wrongTypeKey returns the violation for a value that does not have the type of a required field.
+func wrongTypeKey(f reflect.StructField) string {
+	switch kind := f.Type.Kind(); {
+	case f.Tag.Get("enum") != "":
+		return errEnum
+	case kind == reflect.String:
+		return errString
+	case kind == reflect.Slice:
+		return errArray
+	case kind == reflect.Struct:
+		return errObject
+	}
+	return errNumber
 }
 
 func valueReader(f reflect.StructField, name string, drops bool) func(object, reflect.Value) {
@@ -188,7 +215,7 @@ func valueReader(f reflect.StructField, name string, drops bool) func(object, re
 		return func(o object, into reflect.Value) {
 			if words == nil {
 				into.Set(reflect.ValueOf(o.optText(name)))
-			} else if o.has(name) {
+			} else {
 				into.Set(reflect.ValueOf(new(o.enum(name, f.Tag.Get("default"), words))))
 			}
 		}
@@ -219,7 +246,7 @@ func valueReader(f reflect.StructField, name string, drops bool) func(object, re
 	case reflect.TypeFor[[]int]():
 		return func(o object, into reflect.Value) {
 			if list := o.integers(name); list != nil {
-				into.Set(reflect.ValueOf(list))
+				into.Set(reflect.ValueOf(unique(list)))
 			} else {
 				into.Set(def)
 			}

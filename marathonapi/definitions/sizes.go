@@ -44,11 +44,15 @@ func checkSizes(list []size, v *violations) {
 	}
 }
 
+// instanceWeight returns how many times each instance counts toward MaxInstances. Every instance and task repeats the
+// ID, so the weight keeps very long IDs from multiplying the memory that one request can claim.
+func instanceWeight(id core.PathID) int { return 1 + len(id)/256 }
+
 // checkTotal bounds the instances and the dependencies of all specs of one change together.
 func checkTotal(list []core.RunSpec) error {
 	n, dependencies := 0, 0
 	for _, s := range list {
-		n += s.InstanceCount()
+		n += s.InstanceCount() * instanceWeight(s.SpecID())
 		dependencies += len(s.DependsOn())
 	}
 	if dependencies > AllDependencies {
@@ -69,12 +73,13 @@ func volumeConstraints(s core.RunSpec) (n int) {
 	return n
 }
 
-func ruleSizes(_ *Config, a *core.App, v *violations) {
+func ruleSizes(_ *Config, a appUnderCheck, v *violations) {
 	list := []size{
+		{"/constraints", "constraints", len(a.Constraints), MaxConstraints},
 		{"/dependencies", "dependencies", len(a.Dependencies), MaxDependencies},
 		{"/env", "variables", len(a.Env), MaxEnv},
 		{"/fetch", "URIs", len(a.Fetch), MaxFetch},
-		{"/instances", "instances", a.Instances, MaxInstances},
+		{"/instances", "instances", a.Instances, MaxInstances / instanceWeight(a.ID)},
 		{"/healthChecks", "health checks", len(a.HealthChecks), MaxHealthChecks},
 		{"/labels", "labels", len(a.Labels), MaxLabels},
 		{"/portDefinitions", "ports", len(a.PortDefinitions), MaxPorts},
@@ -82,10 +87,10 @@ func ruleSizes(_ *Config, a *core.App, v *violations) {
 	if a.Container != nil {
 		list = append(list, size{"/container/portMappings", "ports", len(a.Container.PortMappings), MaxPorts},
 			size{"/container/volumes", "volumes", len(a.Container.Volumes), MaxVolumes},
-			size{"/container/volumes", "constraints", volumeConstraints(a), MaxConstraints})
+			size{"/container/volumes", "constraints", volumeConstraints(a.App), MaxConstraints})
 	}
 	checkSizes(list, v)
-	if n := probesPerSecond(a); n > MaxProbes {
+	if n := probesPerSecond(a.App); n > MaxProbes {
 		v.Add("/healthChecks", tooMany(n, "probes per second", MaxProbes)+": make their intervalSeconds longer")
 	}
 }
@@ -112,7 +117,8 @@ func rulePodSizes(_ *Config, p *core.Pod, v *violations) {
 			MaxPodVariables},
 		{"/containers", "bytes in all containers together, each with the environment and labels of the pod",
 			core.LaunchBytes(p), MaxPodBytes},
-		{"/scaling/instances", "instances", p.Scaling.Instances, MaxInstances},
+		{"/scaling/instances", "instances", p.Scaling.Instances, MaxInstances / instanceWeight(p.ID)},
+		{"/scheduling/placement/constraints", "constraints", len(p.Scheduling.Placement.Constraints), MaxConstraints},
 		{"/containers", "artifacts", fetch, MaxFetch},
 		{"/containers", "endpoints", ports, MaxPorts},
 		{"/labels", "labels", len(p.Labels), MaxLabels},

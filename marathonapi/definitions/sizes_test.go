@@ -132,10 +132,14 @@ func TestPatternsAreBoundedTogether(t *testing.T) {
 		return app(`"container":{"type":"MESOS","volumes":[` + strings.Join(out, ",") + `]}`)
 	}
 	constraints := func(n int) string {
-		return app(`"constraints":[` + strings.TrimSuffix(strings.Repeat(dear+",", n), ",") + `]`)
+		out := make([]string, n)
+		for i := range out {
+			out[i] = strings.Replace(dear, `["`, fmt.Sprintf(`["f%d`, i), 1) // equal constraints count once
+		}
+		return app(`"constraints":[` + strings.Join(out, ",") + `]`)
 	}
 	for path, body := range map[string]func(int) string{
-		"/constraints(20)": constraints, "/container/volumes(20)/persistent/constraints(0)": volumes} {
+		"/constraints": constraints, "/container/volumes(20)/persistent/constraints": volumes} {
 		if _, err := all().CreateApp([]byte(body(20)), newTree()); err != nil {
 			t.Errorf("%.300v", err)
 		}
@@ -148,7 +152,7 @@ func TestPatternsAreBoundedTogether(t *testing.T) {
 
 // TestProbesAreBounded: what every instance is asked, together.
 func TestProbesAreBounded(t *testing.T) {
-	const check = `{"protocol":"%s","port":80,"intervalSeconds":%d}`
+	const check = `{"protocol":"%s","port":%d,"intervalSeconds":%d}`
 	for _, x := range []struct {
 		protocol                   string
 		checks, seconds, instances int
@@ -156,9 +160,12 @@ func TestProbesAreBounded(t *testing.T) {
 	}{
 		{"HTTP", 2, 1, 5000, true}, {"HTTP", 2, 1, 5001, false}, {"TCP", 50, 1, 5000, false},
 		{"TCP", 50, 30, 5000, true}, {"HTTP", 1, 0, 10001, false}, {"MESOS_HTTP", 1, 1, 50000, true}} {
-		one := fmt.Sprintf(check, x.protocol, x.seconds)
+		checks := make([]string, x.checks)
+		for i := range checks {
+			checks[i] = fmt.Sprintf(check, x.protocol, 80+i, x.seconds)
+		}
 		_, err := all().CreateApp([]byte(fmt.Sprintf(`{"id":"/b","cmd":"run","instances":%d,"healthChecks":[%s]}`,
-			x.instances, strings.Repeat(one+",", x.checks-1)+one)), newTree())
+			x.instances, strings.Join(checks, ","))), newTree())
 		if _, d := details(err); (err == nil) != x.good ||
 			err != nil && !d.holds("/healthChecks", fmt.Sprintf("has %d probes per second, more than the allowed 10000: make their intervalSeconds longer", x.checks*x.instances/max(1, x.seconds))) {
 			t.Errorf("%+v: %v", x, err)

@@ -25,7 +25,6 @@ func TestPartialUpdates(t *testing.T) {
 		{"D-32 keeps limits", host, `{"instances":2}`,
 			`{"executorResources":{"cpus":0.2,"mem":32,"disk":10},"resourceLimits":{"mem":256},"instances":2}`, nil},
 		{"the URL wins", host, `{"id":"/other"}`, `{"id":"/a"}`, nil},
-		{"the URL wins over nonsense", host, `{"id":17}`, `{"id":"/a"}`, nil},
 		{"legacy ports", host, `{"ports":[1,2]}`,
 			`{"portDefinitions":[{"port":1,"protocol":"tcp"},{"port":2,"protocol":"tcp"}]}`, nil},
 		{"legacy uris", host, `{"uris":["http://x/a.zip"]}`, `{"fetch":[{"uri":"http://x/a.zip","extract":true}]}`,
@@ -45,7 +44,7 @@ func TestPartialUpdates(t *testing.T) {
 		{"checks always get an index", host, `{"healthChecks":[{"path":"/x"}]}`,
 			`{"healthChecks":[{"path":"/x","portIndex":0}]}`, nil},
 		{"dependencies", host, `{"dependencies":["db","/x/y"]}`, `{"dependencies":["/db","/x/y"]}`, nil},
-		{"counters are ignored", host, `{"tasksRunning":3,"tasks":[],"deployments":[],"versionInfo":{}}`,
+		{"counters are ignored", host, `{"tasksRunning":3,"tasks":[],"deployments":[]}`,
 			`{"cmd":"run"}`, nil},
 		{"cmd to args is refused by rules elsewhere, docker image is not", host,
 			`{"container":{"docker":{"image":"x"}}}`, `{"cmd":"run"}`, nil},
@@ -154,7 +153,7 @@ func TestArrays(t *testing.T) {
 		{`[{"id":"/a","mem":"x"}]`, true, core.Invalid, msgInvalidJSON},
 		{`[{"cmd":"run"}]`, true, core.Invalid, "requirement failed: App Update must have app id set"},
 		{`[{"id":"/b","cmd":"two"}]`, false, core.NotFound, "App '/b' does not exist"},
-		{`[{"id":"/b"}]`, false, core.Invalid, core.NotValidMessage},
+		{`[{"id":"/b"}]`, false, core.NotFound, "App '/b' does not exist"},
 		{`[`, true, core.BadRequest, msgInvalidJSON},
 	} {
 		_, err := c.PutApps([]byte(x.body), true, x.create, tree)

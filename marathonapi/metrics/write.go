@@ -29,7 +29,7 @@ var mapNames = map[Kind]string{CounterKind: "counters", GaugeKind: "gauges", Met
 	HistogramKind: "histograms"}
 
 // TextFormat is the content type of what Prometheus writes (http-api.md 3.4).
-const TextFormat = "text/plain; version=0.0.4"
+const TextFormat = "text/plain"
 
 // Prometheus writes the text exposition (behaviour.md 10.1).
 func (r *Registry) Prometheus(w io.Writer) error {

@@ -251,7 +251,10 @@ func (d definition) check() (err error) {
 	}
 	switch empty := state.New(); d.kind() {
 	case status.Group:
-		_, err = rules.PutGroup(core.Root, d.json(), false, empty)
+		var change core.Change
+		if change, err = rules.PutGroup(core.Root, d.json(), false, empty); err == nil {
+			err = rules.CheckChange(empty, change)
+		}
 	case status.Pod:
 		_, err = rules.CreatePod(d.json(), empty)
 	default:

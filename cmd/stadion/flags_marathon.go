@@ -1,0 +1,89 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+)
+
+// shortFlagCandidates are the flags that can have a short form in Marathon. Marathon gives each letter to one of the
+// flags that start with it, and which one depends on the order in which the JVM lists the methods of a class.
+var shortFlagCandidates = strings.Fields(`
+	accepted_resource_roles_default_behavior decline_offer_duration default_accepted_resource_roles draining_seconds
+	executor failover_timeout framework_name graceful_shutdown_timeout group_versions_cache_size hostname
+	launch_token_refresh_interval launch_tokens leader_proxy_connection_timeout leader_proxy_read_timeout
+	local_port_max local_port_min max_instances_per_offer mesos_role mesos_user min_revive_offers_interval
+	new_group_enforce_role offer_matching_timeout on_elected_prepare_timeout reconciliation_initial_delay
+	reconciliation_interval scale_apps_initial_delay scale_apps_interval sentry_tags storage_compaction_interval
+	task_launch_confirm_timeout task_launch_timeout task_reservation_timeout zk zk_connection_timeout zk_max_versions
+	zk_session_timeout zk_timeout`)
+
+// knownShortFlags are the short forms that were observed with Marathon 1.11.
+var knownShortFlags = map[string]string{"h": "hostname", "m": "mesos_role"}
+
+// shortFlag is the value of one of Marathon's single-letter flags. Setting it sets the long flag that it stands for.
+type shortFlag struct {
+	flags  *flagSet
+	letter string
+}
+
+func (shortFlag) String() string { return "" }
+func (shortFlag) Type() string   { return "string" }
+
+// Set sets the only candidate whose type fits the value. If several fit, it fails instead of guessing.
+func (f shortFlag) Set(value string) error {
+	if name, known := knownShortFlags[f.letter]; known {
+		return f.flags.fs.Set(name, value)
+	}
+	_, err := strconv.ParseFloat(value, 64)
+	var all, fitting []string
+	for _, name := range shortFlagCandidates {
+		if row, exists := f.flags.rows[name]; exists && strings.HasPrefix(name, f.letter) {
+			all = append(all, name)
+			if (row.kind == text) == (err != nil) {
+				fitting = append(fitting, name)
+			}
+		}
+	}
+	if len(fitting) == 1 {
+		return f.flags.fs.Set(fitting[0], value)
+	}
+	return errors.New("the short form is ambiguous; write one of --" + strings.Join(all, ", --"))
+}
+
+// addShortFlags adds Marathon's single-letter flags to the flags of a server.
+func (s *flagSet) addShortFlags() {
+	for _, name := range shortFlagCandidates {
+		if letter := name[:1]; s.fs.Lookup(letter) == nil {
+			s.fs.VarPF(shortFlag{s, letter}, letter, letter, "").Hidden = true
+		}
+	}
+}
+
+// parseArguments parses the command line. -h asks for help unless it is followed by a host name.
+func (s *flagSet) parseArguments(args []string) error {
+	if n := slices.Index(args, "-h"); n >= 0 && (n == len(args)-1 || strings.HasPrefix(args[n+1], "-")) {
+		return pflag.ErrHelp
+	}
+	return s.fs.Parse(args)
+}
+
+// caseInsensitiveFlags are the flags whose values are keywords, which Marathon accepts in any case.
+var caseInsensitiveFlags = []string{"accepted_resource_roles_default_behavior", "gpu_scheduling_behavior",
+	"new_group_enforce_role"}
+
+// lowerKeywords converts the values of caseInsensitiveFlags to lower case.
+func (s *flagSet) lowerKeywords() error {
+	for _, name := range caseInsensitiveFlags {
+		if f := s.fs.Lookup(name); f != nil {
+			if err := f.Value.Set(strings.ToLower(f.Value.String())); err != nil {
+				return fmt.Errorf("set --%s: %w", name, err)
+			}
+		}
+	}
+	return nil
+}

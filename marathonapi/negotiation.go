@@ -1,0 +1,155 @@
+package marathonapi
+
+import (
+	"cmp"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+)
+
+// mediaRange is a Content-Type, or one element of an Accept header.
+type mediaRange struct {
+	name    string // in lower case, without parameters; may contain wildcards
+	quality float64
+	charset string
+}
+
+func parseMediaRange(text string) mediaRange {
+	name, params, _ := strings.Cut(text, ";")
+	m := mediaRange{name: strings.ToLower(strings.TrimSpace(name)), quality: 1}
+	for p := range strings.SplitSeq(params, ";") {
+		switch key, value, _ := strings.Cut(strings.TrimSpace(p), "="); strings.ToLower(key) {
+		case "q":
+			if q, err := strconv.ParseFloat(value, 64); err == nil {
+				m.quality = q
+			}
+		case "charset":
+			m.charset = value
+		}
+	}
+	return m
+}
+
+// specificity returns 3 if the range names the media type, 2 or 1 if it covers it with one or two wildcards, and 0
+// if it does not cover it.
+func (m mediaRange) specificity(mediaType string) int {
+	kind, isWildcard := strings.CutSuffix(m.name, "*")
+	switch {
+	case m.name == mediaType:
+		return 3
+	case m.name == "*/*" || m.name == "*":
+		return 1
+	case isWildcard && strings.HasSuffix(kind, "/") && strings.HasPrefix(mediaType, kind):
+		return 2
+	}
+	return 0
+}
+
+// acceptedRanges parses Accept headers. No header, or an empty one, accepts everything.
+func acceptedRanges(accept []string) (ranges []mediaRange) {
+	joined := strings.Join(accept, ",")
+	if strings.Trim(joined, ",") == "" {
+		return []mediaRange{{name: "*/*", quality: 1}}
+	}
+	for part := range strings.SplitSeq(joined, ",") {
+		ranges = append(ranges, parseMediaRange(part))
+	}
+	return ranges
+}
+
+// negotiate returns the offered type that the client prefers and the range that selected it. The type is empty if the
+// client accepts none. Of equally preferred types the first wins. As in Marathon, q=0 does not exclude a type.
+func negotiate(accept []string, offered []string) (best string, by mediaRange) {
+	ranges := acceptedRanges(accept)
+	for _, o := range offered {
+		m := slices.MaxFunc(ranges, func(a, b mediaRange) int { return a.specificity(o) - b.specificity(o) })
+		if m.specificity(o) > 0 && (best == "" || m.quality > by.quality) {
+			best, by = o, m
+		}
+	}
+	return best, by
+}
+
+// pingType returns the type of the response to /ping, or an empty string if the client accepts none. Unlike on the
+// other routes, the client's order decides between equally preferred types, and any text type gets plain text.
+func pingType(accept []string) string {
+	ranges := acceptedRanges(accept)
+	slices.SortStableFunc(ranges, func(a, b mediaRange) int {
+		return cmp.Or(cmp.Compare(b.quality, a.quality), strings.Count(a.name, "*")-strings.Count(b.name, "*"))
+	})
+	for _, m := range ranges {
+		for _, offered := range []string{typeText, typeHTML, typeJSON} {
+			if m.specificity(offered) > 0 {
+				return offered
+			}
+		}
+		if strings.HasPrefix(m.name, "text/") {
+			return typeText
+		}
+	}
+	return ""
+}
+
+// negotiateResponse sets r.produces. If the client asks for JSON in UTF-8, the response's Content-Type repeats that.
+func (r *request) negotiateResponse(offered []string) error {
+	var by mediaRange
+	if r.produces, by = negotiate(r.Request().Header.Values("Accept"), offered); r.produces == "" {
+		return echo.NewHTTPError(http.StatusNotAcceptable)
+	}
+	if res := r.Response(); strings.EqualFold(by.charset, "utf-8") {
+		res.Before(func() {
+			if res.Status < http.StatusBadRequest && res.Header().Get(echo.HeaderContentType) == typeJSON {
+				res.Header().Set(echo.HeaderContentType, typeJSON+";charset="+by.charset)
+			}
+		})
+	}
+	return nil
+}
+
+// jsonResources are the paths below which Marathon rejects any other Content-Type, even on a request without a body.
+var jsonResources = []string{"/v2/apps", "/v2/pods", "/v2/deployments", "/v2/info", "/v2/plugins", "/v2/queue"}
+
+func isJSONResource(pattern string) bool {
+	return slices.ContainsFunc(jsonResources, func(prefix string) bool { return strings.HasPrefix(pattern, prefix) })
+}
+
+// checkContentType rejects a request whose Content-Type is malformed or is not one that the route consumes. A request
+// without a Content-Type is accepted.
+func (r *request) checkContentType(route *Route) error {
+	req := r.Request()
+	values := req.Header.Values(echo.HeaderContentType)
+	if len(values) == 0 {
+		return nil
+	}
+	given, want := parseMediaRange(values[0]), route.Consumes
+	isMarathon := route.Section != "18" && strings.HasPrefix(route.Pattern, "/v2/")
+	switch {
+	case !isMarathon && req.ContentLength == 0:
+		return nil
+	case isMarathon && !strings.Contains(given.name, "/"):
+		return r.rejectMalformedType()
+	case isMarathon && isJSONResource(route.Pattern):
+		want = typeJSON
+	}
+	if want != "" && given.name != "" && given.specificity(want) == 0 {
+		return echo.NewHTTPError(http.StatusUnsupportedMediaType)
+	}
+	return nil
+}
+
+// rejectMalformedType responds with 400. As in Marathon, only responses to GET and POST have a body and
+// caching headers.
+func (r *request) rejectMalformedType() error {
+	if method := r.Request().Method; method == http.MethodGet || method == http.MethodPost {
+		return badRequest("The Content-Type header is not a media type. Send application/json.")
+	}
+	r.Response().Header().Del("Cache-Control")
+	r.Response().Header().Del("Expires")
+	if err := r.NoContent(http.StatusBadRequest); err != nil {
+		return err
+	}
+	return errAnswered
+}
