@@ -194,6 +194,10 @@ func keepContainer(d *draft, old *core.App) {
 	if ip != nil && len(ip.Discovery) > 0 {
 		k.PortMappings = nil
 	}
+	if !old.HostNetworking() {
+		// The same body would not add mappings for its ports if it created the app, so repeating it must not either.
+		d.app.PortDefinitions, d.legacy.Ports = nil, nil
+	}
 	d.app.Container = &k
 	d.given.set("container")
 }
