@@ -253,9 +253,9 @@ func (p *preparer) checkResidents(v *core.Violations) {
 		}
 		switch next := s.(type) {
 		case *core.App:
-			checkResidentApp(old.(*core.App), next, at, v)
+			checkResidentApp(old.(*core.App), next, p.keepsPorts(old, s), at, v)
 		case *core.Pod:
-			checkResidentPod(old.(*core.Pod), next, at, v)
+			checkResidentPod(old.(*core.Pod), next, p.keepsPorts(old, s), at, v)
 		}
 		if over := s.Upgrade().MaximumOverCapacity; over != 0 {
 			v.Add(at+"/upgradeStrategy/maximumOverCapacity", "got "+string(over.Append(nil))+", expected 0.0")
@@ -263,7 +263,7 @@ func (p *preparer) checkResidents(v *core.Violations) {
 	}
 }
 
-func checkResidentApp(a, b *core.App, at string, v *core.Violations) {
+func checkResidentApp(a, b *core.App, keepsPorts bool, at string, v *core.Violations) {
 	if !maps.EqualFunc(volumesOf(a), volumesOf(b), sameVolume) {
 		v.Add(at, volumesText)
 	}
@@ -273,19 +273,19 @@ func checkResidentApp(a, b *core.App, at string, v *core.Violations) {
 	if a.RequirePorts != b.RequirePorts {
 		v.Add(at+"/requirePorts", resourcesText)
 	}
-	if !keepsPorts(a, b) {
+	if !keepsPorts {
 		v.Add(at, hostPortsText)
 	}
 }
 
-func checkResidentPod(a, b *core.Pod, at string, v *core.Violations) {
+func checkResidentPod(a, b *core.Pod, keepsPorts bool, at string, v *core.Violations) {
 	if !maps.EqualFunc(volumesOf(a), volumesOf(b), sameVolume) {
 		v.Add(at, podVolumesText)
 	}
 	for _, name := range changedResources(a, b) {
 		v.Add(at, fmt.Sprintf(podResourceText, name))
 	}
-	if !keepsPorts(a, b) {
+	if !keepsPorts {
 		v.Add(at, podHostPortsText)
 	}
 }
@@ -315,13 +315,19 @@ func sameVolume(a, b *core.PersistentVolume) bool {
 func samePtr[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
 // keepsPorts reports whether a new definition fits the ports that were reserved for the old one. Marathon compares
-// the sets of port numbers. That misses an additional dynamic port, which the reservation does not have either.
-func keepsPorts(old, next core.RunSpec) bool {
+// the sets of port numbers. That misses an additional dynamic port, which the reservation of an existing instance
+// does not have either.
+func (p *preparer) keepsPorts(old, next core.RunSpec) bool {
 	before, after := reservedPorts(old), reservedPorts(next)
 	if a, ok := old.(*core.App); ok && a.HostNetworking() && slices.Contains(before, 0) {
 		return len(after) == len(before) // an imported definition can still lack its service ports
 	}
-	return len(after) <= len(before) && maps.Equal(setOf(before), setOf(after))
+	if len(after) > len(before) {
+		for range p.now.InstancesOf(old.SpecID()) {
+			return false
+		}
+	}
+	return maps.Equal(setOf(before), setOf(after))
 }
 
 // reservedPorts returns a number for each host port that an instance reserves. For a port definition that is its

@@ -89,7 +89,8 @@ var acceptedDifferences = []rule{
 	{"exact-dry-run", func(f finding) bool { return f.excusedBy("dry run announces restarts") }},
 	{"force-exceeds-deployment-limit", func(f finding) bool { return f.excusedBy("D-29") }},
 	{"regular-expression-dialect", func(f finding) bool {
-		return f.rejectedWith("not a valid regular expression") && f.sends(`"LIKE", "[^"]*(\\\\[ph]|\+\+|1001)`)
+		return f.rejectedWith("not a valid regular expression") &&
+			f.sends(`"LIKE", "[^"]*(\(\?!|\\\\[1ph]|\+\+|1001)`)
 	}},
 	{"dvdi-message-names-app", func(f finding) bool {
 		const message = "Number of instances is limited to 1 when declaring DVDI volumes in app ["

@@ -203,6 +203,9 @@ func recordedHeaders(header http.Header) map[string]any {
 			out[name] = strings.Join(values, ", ")
 		}
 	}
+	if out["cache-control"] == "no-cache" && out["pragma"] == "no-cache" {
+		delete(out, "cache-control") // Go's client derives it from Pragma if the server sent none
+	}
 	return out
 }
 
