@@ -133,7 +133,8 @@ func addFields(t reflect.Type, props object, answer bool) (required []string) {
 			schema = object{"anyOf": []object{schema, {"type": "null"}}}
 		}
 		props[name] = schema
-		if options == "" {
+		// Responses omit a pod's empty placement, as Marathon's do.
+		if options == "" && f.Type != reflect.TypeFor[core.PodPlacement]() {
 			required = append(required, name)
 		}
 	}
