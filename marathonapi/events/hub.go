@@ -186,7 +186,7 @@ func (h *Hub) at(number uint64) *event { return &h.ring[number%uint64(len(h.ring
 
 func (h *Hub) full() bool { return h.next-h.first == uint64(len(h.ring)) }
 
-// frame builds the bytes that streams send for an event. A large frame does not share a buffer, so it can be freed alone.
+// frame builds the bytes that streams send for an event. A large frame has its own buffer, so it can be freed alone.
 func (h *Hub) frame(ev *event, text []byte) {
 	if h.setLarge(ev, len(text)); ev.large > 0 {
 		ev.frame = appendFrame(nil, ID(h.term, ev.seq, ev.n), ev.kind, text)
