@@ -50,7 +50,8 @@ func TestTaskListsShowTerminatedAndUnreachableTasks(t *testing.T) {
 		if got := list("/v2/tasks?status=running"); len(got) != c.wantRunning {
 			t.Errorf("%s: running tasks are %+v", c.condition, got)
 		}
-		for _, tasks := range [][]shownTask{app.Tasks, list("/v2/tasks"), list("/v2/apps" + string(i.Spec) + "/tasks")} {
+		ofApp := list("/v2/apps" + string(i.Spec) + "/tasks")
+		for _, tasks := range [][]shownTask{app.Tasks, ofApp, list("/v2/tasks")} {
 			if len(tasks) != 1 {
 				t.Fatalf("%s: tasks are %+v, want one", c.condition, tasks)
 			}

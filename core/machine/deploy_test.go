@@ -31,7 +31,8 @@ func story(b *Batch) (out []string) {
 	return out
 }
 
-// TestEventOrder checks the order of the events of a deployment. As in Marathon, group_change_success follows its start.
+// TestEventOrder checks the order of the events of a deployment. As in Marathon, group_change_success follows its
+// start.
 func TestEventOrder(t *testing.T) {
 	r := newRig(t)
 	_, b := r.put(`{"id":"/g/web"}`)
