@@ -117,6 +117,9 @@ func (i *Instance) NextTaskNumber(v CompatVersion) int {
 	if !v.RelaunchesInstances() && i.Reservation == nil && len(i.Tasks) == 0 && (i.Pod || i.ID.IsLegacy()) {
 		return 0
 	}
+	if v.RelaunchesInstances() && i.Pod && i.Reservation != nil && i.Incarnation == 0 {
+		return 2 // Marathon counts the reservation of a pod as its first incarnation.
+	}
 	return i.Incarnation + 1
 }
 

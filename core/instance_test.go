@@ -187,7 +187,8 @@ func TestNextTaskID(t *testing.T) {
 		{Instance{ID: "a.marathon-" + u, Incarnation: 3}, AppContainer, Compat1_7, "a." + u},
 		{Instance{ID: "a.marathon-" + u, Tasks: launched}, AppContainer, Compat1_7, "a." + u + ".1"},
 		{Instance{ID: "a.marathon-" + u, Tasks: launched}, AppContainer, Compat1_11, "a." + u + ".1"},
-		{Instance{ID: "a.marathon-" + u, Reservation: volume, Incarnation: 2}, AppContainer, Compat1_4, "a." + u + ".3"},
+		{Instance{ID: "a.marathon-" + u, Reservation: volume, Incarnation: 2}, AppContainer, Compat1_4,
+			"a." + u + ".3"},
 		{Instance{ID: "a.instance-" + u, Pod: true}, "c", Compat1_6, "a.instance-" + u + ".c"},
 		{Instance{ID: "a.instance-" + u, Pod: true, Reservation: volume}, "c", Compat1_6, "a.instance-" + u + ".c.1"},
 		{Instance{ID: "a.instance-" + u, Pod: true}, "c", Compat1_8, "a.instance-" + u + ".c.1"},
@@ -202,7 +203,8 @@ func TestNextTaskID(t *testing.T) {
 
 func TestReservationLabelNamesItsInstance(t *testing.T) {
 	const u = "3f0c5a1e-9d1b-11ec-8d5d-0242ac110002"
-	for id, label := range map[InstanceID]string{"a.b.instance-" + u: "a.b.instance-" + u, "a.b.marathon-" + u: "a.b." + u} {
+	for id, label := range map[InstanceID]string{"a.b.instance-" + u: "a.b.instance-" + u,
+		"a.b.marathon-" + u: "a.b." + u} {
 		if back, ok := InstanceOfReservation(label); id.ReservationLabel() != label || back != id || !ok {
 			t.Errorf("%s has the label %s, and %s names %s", id, id.ReservationLabel(), label, back)
 		}

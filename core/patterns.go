@@ -18,9 +18,11 @@ const (
 	MaxPatternSteps = 20000
 	// storedSlack is by how much stored patterns may exceed both: an earlier release took them, and their app runs.
 	storedSlack = 4
+	// backtrackingSteps is the size that a pattern outside RE2 counts for, besides its length.
+	backtrackingSteps = 2000
 )
 
-// ErrPattern says that a text is no regular expression of RE2's syntax (D-15).
+// ErrPattern means that a string is not a valid regular expression.
 var ErrPattern = errors.New("is not a valid regular expression")
 
 // Patterns adds up what the patterns of one definition cost. The zero value has the bounds of new definitions.
@@ -29,8 +31,8 @@ type Patterns struct {
 	bytes, steps int
 }
 
-// Add takes one more pattern. Its error is ErrPattern or names the bound that is exceeded. What it costs is bounded
-// too: a pattern is only parsed while the length allows it, and never compiled.
+// Add adds the cost of a pattern. It returns ErrPattern or an error that names the exceeded limit. A pattern is parsed
+// only if its length is within the limit.
 func (p *Patterns) Add(pattern string) error {
 	slack := max(p.slack, 1)
 	if p.bytes += readingCost(pattern); p.bytes > slack*MaxPatternBytes {
@@ -40,11 +42,13 @@ func (p *Patterns) Add(pattern string) error {
 	if p.steps > slack*MaxPatternSteps {
 		return errTooManySteps
 	}
-	re, err := syntax.Parse(pattern, syntax.Perl)
-	if err != nil {
-		return ErrPattern
+	steps := backtrackingSteps + len(pattern)
+	if re, err := syntax.Parse(pattern, syntax.Perl); err == nil {
+		steps = PatternSteps(re)
+	} else if _, err := CompileBacktracking(pattern); err != nil {
+		return err
 	}
-	if p.steps += PatternSteps(re); p.steps > slack*MaxPatternSteps {
+	if p.steps += steps; p.steps > slack*MaxPatternSteps {
 		return errTooManySteps
 	}
 	return nil

@@ -94,3 +94,14 @@ func TestCheckStored(t *testing.T) {
 		}
 	}
 }
+
+func TestBacktrackingPatternsAreLimited(t *testing.T) {
+	var p Patterns
+	accepted := 0
+	for p.Add(`(?!db)(((a{1000}){1000}){1000})`) == nil {
+		accepted++
+	}
+	if want := MaxPatternSteps/backtrackingSteps - 1; accepted != want {
+		t.Errorf("accepted %d patterns, want %d", accepted, want)
+	}
+}

@@ -67,6 +67,7 @@ func twoTeams() *state.State {
 			Specs: []core.SpecChange{{ID: app.ID, To: start}},
 			Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: app.ID}}}}})
 		st.PutInstance(orphaned(team.Child("db"), "d"+team.Name()))
+		st.PutUnknownTask(core.UnknownTask{ID: core.TaskID("d" + team.Name()), Spec: team.Child("gone")})
 		root.Specs = append(root.Specs, core.SpecChange{ID: app.ID, To: start}, core.SpecChange{ID: pod.ID, To: start})
 	}
 	st.SetRoot(root)
@@ -201,6 +202,8 @@ var routeRights = map[string][2]string{
 	"DELETE /v2/queue/{id+}/delay":      {"woa", "oa"},
 	"GET /v2/volumes":                   {"nvwoa", "nvwoa"}, // filtered
 	"DELETE /v2/volumes/{id}":           {"wa", "a"},
+	"GET /v2/unknowntasks":              {"nvwoa", "nvwoa"}, // filtered
+	"DELETE /v2/unknowntasks/{id}":      {"wa", "a"},
 	"GET /v2/info":                      {"vwoa", "vwoa"},
 	"GET /v2/safemode":                  {"vwoa", "vwoa"},
 	"DELETE /v2/safemode":               {"oa", "oa"},
@@ -345,7 +348,7 @@ func TestListsAreFiltered(t *testing.T) {
 	for _, path := range []string{"/v2/apps", "/v2/apps?embed=apps.tasks", "/v2/apps/*", "/v2/apps/*/tasks",
 		"/v2/groups", "/v2/groups?embed=group.groups&embed=group.apps&embed=group.pods",
 		"/v2/groups/apps", "/v2/groups/versions/" + start.String(), "/v2/pods", "/v2/pods/::status", "/v2/deployments",
-		"/v2/tasks", "/v2/tasks?status=running", "/v2/queue", "/v2/volumes"} {
+		"/v2/tasks", "/v2/tasks?status=running", "/v2/queue", "/v2/volumes", "/v2/unknowntasks"} {
 		for user, sees := range map[string][2]bool{"none": {}, "viewer": {true, true}, "owner": {true, false},
 			"operator": {true, true}} {
 			w := askAs(h, user, "GET", path, "")

@@ -46,6 +46,7 @@ var names = map[string]reflect.Type{
 	"Compatibility": reflect.TypeFor[client.Compatibility](),
 
 	"Explanation": reflect.TypeFor[explain.Explanation](),
+	"UnknownTask": reflect.TypeFor[core.UnknownTask](),
 	"Volume":      reflect.TypeFor[volumeInfo](), "SafeMode": reflect.TypeFor[safeMode](),
 }
 

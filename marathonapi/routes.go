@@ -425,6 +425,16 @@ var otherRoutes = []Route{
 		Needs: needAny, handle: (*Server).freeVolume,
 	},
 	{
+		Method: "GET", Pattern: "/v2/unknowntasks", Produces: asJSON, Section: "18",
+		Summary: "list the unknown tasks that a takeover left running (extension)",
+		Answer:  wrap("tasks", listOf(ref("UnknownTask"))), Needs: needFilter, handle: (*Server).listUnknownTasks,
+	},
+	{
+		Method: "DELETE", Pattern: "/v2/unknowntasks/{id}", Query: []string{"dryRun"}, Produces: asJSON, Section: "18",
+		Summary: "kill an unknown task (extension)", Success: []int{202}, Answer: wrap("task", ref("UnknownTask")),
+		Needs: needAny, handle: (*Server).killUnknownTask,
+	},
+	{
 		Method: "GET", Pattern: "/v2/info", Query: queryEmbed, Produces: asJSON, Section: "10.1", Summary: "about the server",
 		Differs: "flags that have no meaning here are null", Answer: ref("Info"), Needs: needAny,
 		handle: (*Server).info,

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -145,6 +146,10 @@ func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error)
 	for _, mode := range r.snap.SafeModes() {
 		c.SafeMode = true
 		c.Problems = append(c.Problems, words.Sentence(mode.Describe(in.Now)))
+	}
+	if n := len(unknownTasksOf(r)); n > 0 {
+		c.Problems = append(c.Problems, "Unknown tasks left running by the takeover: "+strconv.Itoa(n)+
+			`. Run "stadion task unknown" to list them.`)
 	}
 	storage := s.storage(r.snap)
 	c.Problems = append(c.Problems, storageProblems(storage)...)

@@ -65,7 +65,7 @@ func sortedLabels(m map[string]string) []Label {
 // launchApp builds the task of an app (behaviour.md 6.2).
 func (t *attempt) launchApp(m *Match, got pieces, ports, volumes []Resource, host []int) {
 	a := t.c.app
-	id := t.inst.ID.Task(core.AppContainer, m.Incarnation)
+	id := t.inst.NextTaskID(core.AppContainer, t.cfg.Compat)
 	list := appPorts(a, host)
 	custom := t.customExecutor(a)
 	taskRes, executorRes := m.Consumed, []Resource(nil)

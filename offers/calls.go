@@ -117,6 +117,8 @@ type Subscribed struct {
 	MasterID    string
 	HomeRegion  string // region of the master's domain, empty if unknown
 	Principal   string // under which the engine keeps reservations, where it needs none of ours
+	// Running lists the tasks of the framework at the first subscription after an import, if they could be read.
+	Running []RunningTask
 }
 
 // Disconnected ends a stream: offers of it are void, calls must wait for the next Subscribed (D-25).

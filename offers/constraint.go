@@ -66,13 +66,12 @@ func compileConstraints(list []core.Constraint, spent *int) []constraint {
 // agents.
 const dearSteps = 500
 
-// wholeMatch compiles an RE2 pattern that must match the whole string (D-15). Plain text is compared directly. The
-// result is nil when RE2 does not know the syntax. What it costs is bounded by core.Patterns and added to spent, also
-// later.
-func wholeMatch(pattern string, spent *int) func(string) bool {
+// wholeMatch compiles a pattern that must match the whole string. It returns nil if the pattern is invalid. The cost of
+// compiling and matching is added to spent. onTimeout is the result of a match that exceeds its time limit.
+func wholeMatch(pattern string, onTimeout bool, spent *int) func(string) bool {
 	plain, err := syntax.Parse(pattern, syntax.Perl)
 	if err != nil {
-		return nil
+		return backtrackingMatch(pattern, onTimeout, spent)
 	}
 	if plain.Op == syntax.OpLiteral && plain.Flags&syntax.FoldCase == 0 {
 		text := string(plain.Rune)
@@ -95,6 +94,40 @@ func wholeMatch(pattern string, spent *int) func(string) bool {
 			known[s] = fits
 		}
 		return fits
+	}
+}
+
+const (
+	// backtrackingEffort is the estimated cost of one backtracking match, in microseconds.
+	backtrackingEffort = 1000
+	// maxTimeouts is the number of timeouts after which a pattern is no longer tried on new values.
+	maxTimeouts = 10
+)
+
+// backtrackingMatch is wholeMatch for patterns that RE2 does not support. It remembers the result for each value.
+func backtrackingMatch(pattern string, onTimeout bool, spent *int) func(string) bool {
+	match, err := core.CompileBacktracking(pattern)
+	if err != nil {
+		return nil
+	}
+	*spent += backtrackingEffort + len(pattern)
+	known, timeouts := make(map[string]bool), 0
+	return func(s string) bool {
+		if matches, ok := known[s]; ok {
+			return matches
+		}
+		if timeouts == maxTimeouts {
+			return onTimeout
+		}
+		*spent += backtrackingEffort
+		matches, err := match(s)
+		if err != nil {
+			timeouts++
+			*spent += int(core.BacktrackingTimeout.Microseconds())
+			return onTimeout
+		}
+		known[s] = matches
+		return matches
 	}
 }
 

@@ -21,6 +21,9 @@ func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *Co
 	c.Volumes = appVolumes(a.Container.Volumes)
 	if a.Container.Type == "DOCKER" && a.Container.Docker != nil {
 		dockerContainer(c, a, taskID, ports)
+		if cfg.Compat.Before(core.Compat1_5) && hasOnlyImplicitMappings(a) {
+			c.DockerInfo.PortMappings = nil
+		}
 		return c
 	}
 	c.Networks = appNetworks(cfg, a.Networks, ports)
@@ -35,6 +38,14 @@ func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *Co
 		}
 	}
 	return c
+}
+
+// hasOnlyImplicitMappings reports whether an app has the port mappings that stand in for its port definitions when it
+// defines no mappings. Marathon 1.4 allocates host ports for such an app, but does not publish them.
+func hasOnlyImplicitMappings(a *core.App) bool {
+	mappings := a.Container.PortMappings
+	return len(mappings) > 0 && text(mappings[0].Name) == "default" &&
+		!slices.ContainsFunc(mappings, func(m core.PortMapping) bool { return m.ContainerPort != 0 })
 }
 
 // dockerContainer fills in what Docker's own containerizer needs.

@@ -12,12 +12,13 @@ import (
 // Config holds the flags that matching and task building depend on (behaviour.md Appendix A).
 type Config struct {
 	FrameworkID          string
-	Principal            string // needed for reservations
-	DefaultExecutor      string // flag executor, "//cmd"
-	EnvPrefix            string // flag env_vars_prefix
-	BridgeName           string // flag mesos_bridge_name
-	AcceptedRolesDefault string // any, reserved, unreserved
-	GPUBehavior          string // restricted, unrestricted
+	Principal            string             // needed for reservations
+	Compat               core.CompatVersion // determines the form of task IDs
+	DefaultExecutor      string             // flag executor, "//cmd"
+	EnvPrefix            string             // flag env_vars_prefix
+	BridgeName           string             // flag mesos_bridge_name
+	AcceptedRolesDefault string             // any, reserved, unreserved
+	GPUBehavior          string             // restricted, unrestricted
 	MaintenanceMode      bool
 	IgnoreDrains         bool // to find out what would fit without them
 	DrainingSeconds      int
@@ -77,6 +78,7 @@ type Match struct {
 	Operations  []Operation      // nil when it did not fit
 	Reasons     []Reason         // all reasons, in funnel order, when it did not fit; shared, not to be changed
 	Consumed    []Resource       // what was taken from the offer, as it was offered
+	Instance    core.InstanceID  // of a launch; it differs from the waiting instance if that is replaced
 	HostPorts   map[string][]int // per container (core.AppContainer for apps), in order of the requested ports
 	TaskIDs     []core.TaskID    // of the tasks launched
 	Incarnation int
@@ -319,7 +321,8 @@ func (t *attempt) launch(f *filter, volumes []Resource) Match {
 	}
 	*t.need.Compiled.spent += t.c.size
 	got := t.take(f)
-	m := Match{Incarnation: t.inst.Incarnation + 1}
+	t.replaceLaunchedInstance()
+	m := Match{Instance: t.inst.ID, Incarnation: t.inst.Incarnation + 1}
 	portRes := portResources(t.left, ports)
 	m.Consumed = got.with(portRes, volumes)
 	if t.c.app != nil {
@@ -328,4 +331,17 @@ func (t *attempt) launch(f *filter, volumes []Resource) Match {
 		t.launchPod(&m, got, portRes, volumes, hostPorts(ports))
 	}
 	return m
+}
+
+// replaceLaunchedInstance gives an instance a new ID for its next launch if the compatibility version does not relaunch
+// instances. Marathon 1.7 and older would take a second task of the same instance for the first one.
+func (t *attempt) replaceLaunchedInstance() {
+	if t.cfg.Compat.RelaunchesInstances() || t.inst.Reservation != nil || len(t.inst.Tasks) == 0 ||
+		t.inst.Spec.IsRun() {
+		return
+	}
+	replacement := *t.inst
+	replacement.ID = core.NewInstanceIDFor(t.inst.Spec, t.inst.Pod, timeUUID(t.now, t.rnd), t.cfg.Compat)
+	replacement.Tasks = nil
+	t.inst = &replacement
 }

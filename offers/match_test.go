@@ -287,9 +287,9 @@ func TestConstraintKillsKeepAllEven(t *testing.T) {
 
 // D-15: what LIKE and UNLIKE can use as a pattern; the API refuses others (core.Patterns).
 func TestValidPattern(t *testing.T) {
-	for p, want := range map[string]bool{"r[12]": true, "(?i)x": true, "a|b": true, "": true, "(?<!x)y": false,
-		"a)|(b": false, "[": false, `(a)\1`: false} {
-		if (wholeMatch(p, new(int)) != nil) != want || (new(core.Patterns).Add(p) == nil) != want {
+	for p, want := range map[string]bool{"r[12]": true, "(?i)x": true, "a|b": true, "": true, "(?<!x)y": true,
+		"a)|(b": false, "[": false, `(a)\1`: true, `a\1`: false, `\y`: false, `\p{Alpha}+`: true} {
+		if (wholeMatch(p, false, new(int)) != nil) != want || (new(core.Patterns).Add(p) == nil) != want {
 			t.Errorf("%q", p)
 		}
 	}

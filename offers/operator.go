@@ -129,7 +129,10 @@ func prepareNumber(c *constraint, _ *int) {
 	}
 }
 
-func prepareRegex(c *constraint, spent *int) { c.regex = wholeMatch(c.value, spent) }
+// prepareRegex compiles the pattern so that a match that times out rejects the agent, for both LIKE and UNLIKE.
+func prepareRegex(c *constraint, spent *int) {
+	c.regex = wholeMatch(c.value, c.op.name == core.Unlike, spent)
+}
 
 var plainNumber = regexp.MustCompile(`^\d+(\.\d+)?$`)
 

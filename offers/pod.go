@@ -34,10 +34,9 @@ type podLaunch struct {
 // launchPod builds the task group of a pod. All host ports and volumes belong to the executor.
 func (t *attempt) launchPod(m *Match, got pieces, ports, volumes []Resource, host []int) {
 	own := *t // so that t itself need not live on the heap for every offer that does not fit
-	l := podLaunch{attempt: &own, pod: t.c.pod, executor: executorID(t.inst.ID, m.Incarnation)}
-	if t.inst.Reservation != nil && m.Incarnation == 1 {
-		m.Incarnation = 2 // Marathon counts the reservation of a pod as its first incarnation.
-	}
+	number := t.inst.NextTaskNumber(t.cfg.Compat)
+	l := podLaunch{attempt: &own, pod: t.c.pod, executor: executorID(t.inst.ID, min(number, m.Incarnation))}
+	m.Incarnation = max(m.Incarnation, number)
 	m.HostPorts = make(map[string][]int, len(l.pod.Containers))
 	for i := range l.pod.Containers {
 		k := &l.pod.Containers[i]
@@ -50,7 +49,7 @@ func (t *attempt) launchPod(m *Match, got pieces, ports, volumes []Resource, hos
 		Container: l.executorContainer()}}
 	group.Executor.Resources = slices.Concat(got.split(t.c.executor), ports, volumes)
 	for i := range l.pod.Containers {
-		id := t.inst.ID.Task(l.pod.Containers[i].Name, m.Incarnation)
+		id := t.inst.NextTaskID(l.pod.Containers[i].Name, t.cfg.Compat)
 		m.TaskIDs = append(m.TaskIDs, id)
 		group.Tasks = append(group.Tasks, l.task(i, id, got.split(t.c.parts[i])))
 	}

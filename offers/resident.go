@@ -96,8 +96,8 @@ func (t *attempt) reserve() Match {
 }
 
 func (t *attempt) newReservation() *core.Reservation {
-	r := &core.Reservation{ID: string(t.inst.ID), New: true, Principal: t.cfg.Principal, Framework: t.cfg.FrameworkID,
-		Deadline: t.now + core.Timestamp(t.cfg.ReservationTimeoutMs)}
+	r := &core.Reservation{ID: t.inst.ID.ReservationLabel(), New: true, Principal: t.cfg.Principal,
+		Framework: t.cfg.FrameworkID, Deadline: t.now + core.Timestamp(t.cfg.ReservationTimeoutMs)}
 	for i := range t.c.volumes {
 		v := &t.c.volumes[i]
 		id := t.c.spec.SpecID().SafePath() + "#" + v.name + "#" + timeUUID(t.now, t.rnd)

@@ -88,6 +88,7 @@ var onlyIn = map[string][]string{
 		"marathonapi/compat"},
 	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes", "marathonapi/ui"},
 	"github.com/coder/websocket":     {"marathonapi", "marathonapi/client"},
+	"github.com/dlclark/regexp2":     {"core"},
 	"github.com/netresearch/go-cron": {"core/calendar"},
 	"k8s.io":                         {"offers/kubernetes"},
 	"google.golang.org/grpc":         {"leader"}, // settings of the etcd client's connection

@@ -95,6 +95,7 @@ func (m *Machine) subscribed(c *connection, e offers.Subscribed) {
 		m.publish("scheduler_reregistered_event", "", core.SchedulerRegistered{Master: e.MasterURL})
 	}
 	c.registered()
+	m.beginAdoption(c, e.Running)
 	m.reconcileAll(c)
 	m.resendKills(c)
 }

@@ -20,9 +20,9 @@ func (m *Machine) schedule(spec core.RunSpec, n int) {
 		n -= m.stillEnding(spec.SpecID())
 	}
 	for uuid := m.uuidsFor(spec.InstanceCount()); n > 0; n-- {
-		i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), uuid()), Spec: spec.SpecID(), Pod: spec.IsPod(),
-			Version: spec.SpecVersion(),
-			Role:    spec.SpecRole(), Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}
+		id := core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), uuid(), m.st.CompatVersion())
+		i := &core.Instance{ID: id, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion(),
+			Role: spec.SpecRole(), Goal: core.GoalRunning, Condition: core.Scheduled, Since: m.now, QueuedAt: m.now}
 		m.put(i)
 		m.announce(i)
 	}

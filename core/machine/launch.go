@@ -20,6 +20,7 @@ func (m *Machine) settleOffers() {
 	m.queue.DeclineLate()
 	undecided := false
 	for _, c := range m.connections {
+		c.match.Compat = m.st.CompatVersion()
 		if c.doubt.unconfirmed && m.declineUnconfirmed(c) {
 			undecided = true
 		}
@@ -68,7 +69,11 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 		c.Tasks[k] = core.Task{ID: id, Container: name.Container, Condition: core.Provisioned, StagedAt: m.now,
 			HostPorts: res.HostPorts[name.Container]}
 	}
+	c.ID = res.Instance
 	m.put(c)
+	if c.ID != i.ID {
+		m.discard(i)
+	}
 	m.announce(c)
 }
 

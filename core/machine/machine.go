@@ -275,6 +275,8 @@ func (m *Machine) request(r Request) {
 		m.controlDeployment(r.ID, c)
 	case FreeVolume:
 		m.freeVolume(r.ID, c)
+	case KillUnknownTask:
+		m.reply(r.ID, nil, m.killUnknownTask(c.ID))
 	case BeginDrain:
 		m.reply(r.ID, nil, m.beginDrain(c.Drain))
 	case EndDrain:

@@ -76,6 +76,7 @@ func (m *Machine) unknownTooEarly(c *connection, i *core.Instance, t *core.Task,
 func (m *Machine) reconcileAll(c *connection) {
 	r := &c.reconciling
 	r.open.Clear()
+	m.reconcileUnknownTasks(c)
 	r.looking, r.instance, r.asking, r.due, r.waitMs = true, "", false, true, reconcileFirstMs
 	m.timers.set(timerReconcile, string(c.engine), m.now.Add(ms(m.cfg.ReconcileIntervalMs)))
 	m.timers.set(timerLook, "", m.now+lookAfterMs)

@@ -25,6 +25,9 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 			}
 		}
 	}
+	if m.updateUnknownTask(c, u) {
+		return
+	}
 	name, err := core.ParseTaskID(u.TaskID)
 	if err != nil { // D-17
 		if !m.loggedTaskIDs[u.TaskID] && len(m.loggedTaskIDs) < maxLoggedTaskIDs {
@@ -42,8 +45,8 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 		}
 	}
 	k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID })
-	if k < 0 { // an older incarnation, behaviour.md 7.8
-		if lives(cond) {
+	if k < 0 { // another incarnation, behaviour.md 7.8
+		if lives(cond) && !m.adoptFromStatus(c, i, name, u) && !m.leaveRunning(c, u) {
 			m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
 		}
 		return
@@ -92,7 +95,7 @@ func (m *Machine) unknownInstance(c *connection, name core.TaskName, u offers.St
 			core.UnknownInstanceTerminated{InstanceID: name.Instance, RunSpecID: name.Spec, Condition: cond.String()})
 	case m.cfg.UnreadableInstances[name.Instance]:
 		m.log(true, name.Spec, "task %s is %s; its stored row cannot be read, so it is left alone", u.TaskID, u.State)
-	case cond != core.Killing:
+	case cond != core.Killing && !m.leaveRunning(c, u):
 		m.log(true, name.Spec, "task %s is %s but belongs to no instance: killing it", u.TaskID, u.State)
 		m.measure(UnknownTaskKilled, 0)
 		m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})

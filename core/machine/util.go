@@ -145,3 +145,11 @@ func next[T any](of *[]T) *T {
 	*of = (*of)[:len(*of)+1]
 	return &(*of)[len(*of)-1]
 }
+
+// discard removes an instance without a reservation whose place another instance has taken.
+func (m *Machine) discard(i *core.Instance) {
+	c := i.Clone()
+	c.Goal = core.GoalDecommissioned
+	m.put(c) // takes it out of the launch queue
+	m.expunge(c)
+}

@@ -34,9 +34,11 @@ type View struct {
 	penalties   btree.Map[core.PathID, Penalty]
 	outdated    btree.Map[core.PathID, int]
 	doubts      btree.Map[core.TaskID, struct{}] // see Doubted
-	ports       btree.Map[int, int]              // service ports of the tree: how many specs use each
-	portsFrom   int                              // from here on
-	portsTo     int                              // up to here, excluded, every service port is used
+	unknown     btree.Map[core.TaskID, *core.UnknownTask]
+	adoption    *core.Adoption
+	ports       btree.Map[int, int] // service ports of the tree: how many specs use each
+	portsFrom   int                 // from here on
+	portsTo     int                 // up to here, excluded, every service port is used
 	revisions   btree.Map[core.PathID, uint64]
 	usage       btree.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
 	capacity    Capacity
@@ -112,6 +114,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.safeModes, v.massLosses, v.drains = s.safeModes, *s.massLosses.Copy(), *s.drains.Copy()
 	v.jobs = s.jobs.copy()
 	v.usage, v.capacity = *s.usage.Copy(), s.capacity
+	v.unknown, v.adoption = *s.unknown.Copy(), s.adoption
 	v.compat = s.compat
 	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
 	return n

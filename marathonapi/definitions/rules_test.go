@@ -107,8 +107,6 @@ func TestRuleTexts(t *testing.T) {
 		{app(`"constraints":[["a","unique"]]`), "/constraints",
 			"illegal constraint specification: operator unique must be written in upper case"},
 		{app(`"constraints":[["a","LIKE","("]]`), "/constraints", core.ErrPattern.Error()},
-		// D-15: look-ahead is not RE2
-		{app(`"constraints":[["a","LIKE","(?=x)"]]`), "/constraints", core.ErrPattern.Error()},
 		// Go accepts these two patterns, but Java does not.
 		{app(`"constraints":[["a","LIKE","a{"]]`), "/constraints", core.ErrPattern.Error()},
 		{app(`"constraints":[["a","LIKE","(?P<n>a)"]]`), "/constraints", core.ErrPattern.Error()},

@@ -14,7 +14,7 @@ state continues where Marathon stopped: it uses the same framework ID and keeps 
   - Tasks keep their IDs, and every resident instance keeps its own volumes, whether it runs or not.
   - The report lists every app, pod, running task and volume, and nothing is lost without an item that says so.
 
-Marathon keeps working between Fetch and the server's first subscription. The state therefore holds a core.Takeover,
+Marathon keeps working between Fetch and the server's first subscription. The state therefore holds a core.Adoption,
 which makes the scheduler adopt the tasks that were relaunched in that time and leave other unknown tasks running.
 */
 package migrate

@@ -40,6 +40,8 @@ type Source struct {
 	EventSubscriptions               []byte // empty unless this Marathon has event callbacks enabled
 	// Versions holds earlier definitions of each app and pod.
 	Versions map[core.PathID]map[core.Timestamp][]byte
+	// Trees holds the versions of the root group, oldest first.
+	Trees []TreeVersion
 	// Failures holds the lastTaskFailure of each app that has one.
 	Failures map[core.PathID]*core.TaskFailure
 	// Mesos is nil if the master could not be queried.
@@ -76,6 +78,9 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 		return nil, err
 	}
 	if err := f.fetchHistory(ctx, src); err != nil {
+		return nil, err
+	}
+	if err := f.fetchTrees(ctx, src); err != nil {
 		return nil, err
 	}
 	info, err := parseInfo(src.Info)

@@ -119,3 +119,37 @@ func TestFetchLimitsHistoryButKeepsVersionsInUse(t *testing.T) {
 		t.Errorf("got %d versions, want the newest %d and the one that a task runs", len(got), maxVersions)
 	}
 }
+
+func TestEarlierVersionsOfTheRootGroupAreImported(t *testing.T) {
+	const withDeletedPod = "2020-05-07T08:00:00.000Z"
+	small := newSource()
+	deleted := `{"id":"/old/app","cmd":"sleep 1","version":"` + earlier + `"}`
+	st, report := mustBuild(t, serve(t, map[string]json.RawMessage{
+		"/v2/info": small.Info, "/v2/deployments": small.Deployments, "/v2/groups": small.Groups,
+		"/v2/tasks": small.Tasks, "/v2/pods": small.Pods,
+		"/v2/pods/pod::versions":            []byte(`["` + earlier + `"]`),
+		"/v2/pods/pod::versions/" + earlier: small.Versions["/pod"][timestamp(earlier)],
+		"/v2/groups/versions":               []byte(`["` + current + `","` + withDeletedPod + `","` + earlier + `"]`),
+		"/v2/groups/versions/" + earlier: []byte(`{"id":"/","pods":[{"id":"/pod"}],
+			"groups":[{"id":"/old","apps":[` + deleted + `]}]}`),
+		"/v2/groups/versions/" + withDeletedPod: []byte(`{"id":"/","pods":[{"id":"/deleted-pod"}]}`),
+	}))
+	old, ok := st.RootAt(timestamp(earlier))
+	if !ok || st.RootStamp() != timestamp(current) {
+		t.Fatalf("the earlier version is stored: %v; the current version is %s", ok, st.RootStamp())
+	}
+	var content []string
+	for g := range old.GroupsBelow(core.Root) {
+		content = append(content, string(g.ID))
+	}
+	for spec := range old.SpecsBelow(core.Root) {
+		content = append(content, string(spec.SpecID())+"@"+spec.SpecVersion().String())
+	}
+	if got, want := strings.Join(content, " "), "/old /old/app@"+earlier+" /pod@"+earlier; got != want {
+		t.Errorf("the earlier version has %s, want %s", got, want)
+	}
+	if _, ok := st.RootAt(timestamp(withDeletedPod)); ok ||
+		!strings.Contains(strings.Join(report.Warnings, ""), "1 earlier") {
+		t.Errorf("an incomplete version is stored: %v; warnings %q", ok, report.Warnings)
+	}
+}

@@ -79,7 +79,8 @@ func (m mesosMaster) runningTasks(ctx context.Context) map[core.TaskID]bool {
 		} `json:"tasks"`
 	}
 	const all = "1000000" // the master's default limit is 100
-	if json.Unmarshal(m.get(ctx, "/master/tasks?limit="+all+"&framework_id="+url.QueryEscape(m.framework)), &list) != nil {
+	if json.Unmarshal(m.get(ctx, "/master/tasks?limit="+all+"&framework_id="+url.QueryEscape(m.framework)), &list) !=
+		nil {
 		return nil
 	}
 	running := map[core.TaskID]bool{}

@@ -19,7 +19,7 @@ import (
 // taken over is not an error here: it appears in the report, and callers must check Report.Err.
 func Build(src *Source) (*state.State, *Report, error) {
 	b := &builder{src: src, st: state.New(), report: &Report{}, agents: map[string]*core.AgentInfo{},
-		listed: map[core.TaskID]bool{}}
+		listed: map[core.TaskID]bool{}, groups: map[core.PathID]*core.Group{}}
 	for _, step := range []func() error{
 		b.readInfo, b.readDeployments, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
 		b.readPodStatuses,
@@ -43,10 +43,10 @@ type builder struct {
 	st          *state.State
 	report      *Report
 	definitions definitions.Config
-	specs       []core.RunSpec             // current definitions, until finishTree stores them
-	agents      map[string]*core.AgentInfo // by ID; instances on one agent share the value
-	listed      map[core.TaskID]bool       // tasks that have an item in the report
-	newest      core.Timestamp             // newest version of any group or spec
+	groups      map[core.PathID]*core.Group // current groups, including the root
+	agents      map[string]*core.AgentInfo  // by ID; instances on one agent share the value
+	listed      map[core.TaskID]bool        // tasks that have an item in the report
+	newest      core.Timestamp              // newest version of any group or spec
 }
 
 func (b *builder) warn(format string, args ...any) {
@@ -80,13 +80,14 @@ func (b *builder) readInfo() error {
 		info.Principal = cmp.Or(b.src.Mesos.Principal, info.Principal)
 	}
 	if b.src.Principal == "" && info.Principal != "" {
-		b.warn("Marathon registered with the principal %s; start the server with --mesos_authentication_principal %[1]s, "+
-			"or Mesos rejects it", info.Principal)
+		b.warn("Marathon registered with the principal %s; start the server with "+
+			"--mesos_authentication_principal %[1]s, or Mesos rejects it", info.Principal)
 	}
 	info.Principal = cmp.Or(b.src.Principal, info.Principal)
 	b.report.Info, b.report.CompatVersion = info, b.compatVersion(info.Version)
 	b.st.SetFrameworkID(core.Mesos, info.FrameworkID)
 	b.st.SetCompatVersion(b.report.CompatVersion)
+	b.st.SetAdoption(core.Adoption{})
 	b.definitions = definitions.Config{MesosRole: info.Role, DefaultNetworkName: info.defaultNetwork,
 		MesosBridgeName: info.bridgeName, Features: map[string]bool{definitions.FeatureSecrets: true,
 			definitions.FeatureExternalVolumes: true, definitions.FeatureGPUs: true}}
@@ -100,7 +101,8 @@ func (b *builder) compatVersion(version string) core.CompatVersion {
 		return v
 	}
 	var major, minor int
-	if _, scanErr := fmt.Sscanf(version, "%d.%d", &major, &minor); scanErr == nil && (major == 0 || major == 1 && minor < 4) {
+	if _, scanErr := fmt.Sscanf(version, "%d.%d", &major, &minor); scanErr == nil && (major == 0 || major == 1 &&
+		minor < 4) {
 		v = core.CompatOldest
 	}
 	b.warn("%v; the compatibility version is set to %s", err, v)
@@ -120,12 +122,13 @@ func (b *builder) readDeployments() error {
 
 // groupJSON is a group in Marathon's responses.
 type groupJSON struct {
-	ID           core.PathID       `json:"id"`
-	Apps         []json.RawMessage `json:"apps"`
-	Groups       []groupJSON       `json:"groups"`
-	Dependencies []core.PathID     `json:"dependencies"`
-	EnforceRole  *bool             `json:"enforceRole"`
-	Version      core.Timestamp    `json:"version"`
+	ID           core.PathID                `json:"id"`
+	Apps         []json.RawMessage          `json:"apps"`
+	Pods         []struct{ ID core.PathID } `json:"pods"`
+	Groups       []groupJSON                `json:"groups"`
+	Dependencies []core.PathID              `json:"dependencies"`
+	EnforceRole  *bool                      `json:"enforceRole"`
+	Version      core.Timestamp             `json:"version"`
 }
 
 // flatten returns the group and all groups below it.
@@ -149,7 +152,8 @@ func (b *builder) readGroups() error {
 	}
 	for _, g := range root.flatten() {
 		b.newest = max(b.newest, g.Version)
-		b.st.PutGroup(g.group())
+		b.groups[g.ID] = g.group()
+		b.st.PutGroup(b.groups[g.ID])
 		if g.ID != core.Root {
 			b.addItem(Item{Kind: KindGroup, ID: string(g.ID), Outcome: Kept})
 		}
@@ -223,25 +227,24 @@ func (b *builder) addSpec(kind Kind, text []byte) {
 		b.warn("app %s uses storeUrls, which Stadion does not support; add these URLs to fetch before a task is "+
 			"relaunched: %s", raw.ID, strings.Join(raw.StoreURLs, " "))
 	}
-	b.specs = append(b.specs, def.Spec)
 	b.st.PutSpec(def.Spec)
 	b.newest = max(b.newest, def.Spec.SpecVersion())
 	b.addItem(Item{Kind: kind, ID: string(def.Spec.SpecID()), Outcome: Kept})
 }
 
-// finishTree completes the definitions, and stores their history and the version of the root group.
+// finishTree completes the definitions, and stores their history and the versions of the root group.
 func (b *builder) finishTree() error {
 	if b.newest == 0 {
 		return errors.New("/v2/groups has no version")
 	}
-	root := &core.RootVersion{Version: b.newest}
-	for _, spec := range b.specs {
+	current := tree{version: b.newest, groups: b.groups, specs: map[core.PathID]core.RunSpec{}}
+	for _, spec := range slices.Collect(b.st.SpecsBelow(core.Root)) {
 		spec = b.withServicePorts(spec, nil)
 		b.st.PutSpec(spec)
 		b.addHistory(spec)
-		root.Specs = append(root.Specs, core.SpecChange{ID: spec.SpecID(), Pod: spec.IsPod(), To: spec.SpecVersion()})
+		current.specs[spec.SpecID()] = spec
 	}
-	b.st.SetRoot(root)
+	b.storeTrees(current)
 	return nil
 }
 

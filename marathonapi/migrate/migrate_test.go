@@ -16,7 +16,8 @@ const (
 
 	webApp = `{"id":"/team/web","cmd":"sleep 1","instances":3,"cpus":0.1,"mem":32,"role":"prod",
 		"portDefinitions":[{"port":10000,"protocol":"tcp"}],
-		"version":"` + current + `","versionInfo":{"lastScalingAt":"` + current + `","lastConfigChangeAt":"` + earlier + `"}}`
+		"version":"` + current + `",
+		"versionInfo":{"lastScalingAt":"` + current + `","lastConfigChangeAt":"` + earlier + `"}}`
 	endpointE = `{"name":"e","hostPort":0,"containerPort":2}`
 	endpointF = `{"name":"f","containerPort":1}`
 	samplePod = `{"id":"/pod","version":"` + current + `","scaling":{"kind":"fixed","instances":2},
@@ -189,11 +190,13 @@ func TestReportNamesEveryLoss(t *testing.T) { // U3
 		"hidden task":        {hidden, []string{"task hidden." + uuid(1) + ": unmanaged"}},
 		"unreadable app": {newSource(`"mem":32,"role"`, `"mem":"x","role"`), []string{"app /team/web: dropped: /mem",
 			string(webTask(1)) + ": unmanaged", string(webTask(2)), string(webTask(3))}},
-		"Docker without a network": {newSource(`"cmd":`, `"container":{"docker":{"image":"a","network":"NONE"}},"cmd":`),
+		"Docker without a network": {newSource(`"cmd":`,
+			`"container":{"docker":{"image":"a","network":"NONE"}},"cmd":`),
 			[]string{"app /team/web: dropped", "unmanaged", "unmanaged", "unmanaged"}},
 		"unreadable pod": {newSource(`"resources":{"cpus":0.1`, `"resources":{"cpus":"x"`),
 			[]string{"pod /pod: dropped", uuid(1) + ".c.1: unmanaged", uuid(2) + ".c.1: unmanaged"}},
-		"unreadable task with a volume": {newSource(`"ports":[31001]`, `"ports":"x","localVolumes":[{"persistenceId":"v"}]`),
+		"unreadable task with a volume": {newSource(`"ports":[31001]`,
+			`"ports":"x","localVolumes":[{"persistenceId":"v"}]`),
 			[]string{string(webTask(1)) + ": unmanaged", "volume v: orphaned"}},
 		"more tasks than instances": {newSource(`"instances":3`, `"healthChecks":[{"protocol":"TCP"}],"instances":1`),
 			[]string{string(webTask(2)) + ": killed"}},
@@ -223,7 +226,8 @@ func TestDefinitionThatViolatesARuleIsKept(t *testing.T) {
 		if name == "volume with UNLIKE" {
 			value = `["path","UNLIKE","/slow"]`
 		}
-		if report.Err() != nil || !strings.Contains(fmt.Sprint(report.Warnings), "app /team/web is imported unchanged") ||
+		if report.Err() != nil ||
+			!strings.Contains(fmt.Sprint(report.Warnings), "app /team/web is imported unchanged") ||
 			!strings.Contains(string(text), value) || spec.SpecRole() != "prod" {
 			t.Errorf("%s: %v, %q, %s", name, report.Err(), report.Warnings, text)
 		}
@@ -293,7 +297,8 @@ func TestResidentTaskKeepsItsIDAndReservation(t *testing.T) { // U3
 				t.Fatalf("%s in %s: %d instances, %+v", id, state, len(list), report)
 			}
 			i, r := list[0], list[0].Reservation
-			if string(i.Tasks[0].ID) != id || i.Launched() != (count == 1) || (i.Goal == core.GoalRunning) != (count == 1) ||
+			if string(i.Tasks[0].ID) != id || i.Launched() != (count == 1) ||
+				(i.Goal == core.GoalRunning) != (count == 1) ||
 				r.ID != label || r.New || r.Principal != "marathon" || r.Volumes[0].ID != "team_web#data#1" {
 				t.Errorf("%s in %s: %+v with %+v", id, state, i, r)
 			}
@@ -317,7 +322,8 @@ func TestCrashedResidentReturnsToItsOwnVolume(t *testing.T) {
 		st, report := mustBuild(t, src)
 		waiting := slices.Collect(st.WaitingOf("/team/web"))
 		warned := strings.Contains(fmt.Sprint(report.Warnings), "does not show which")
-		if len(waiting) != 1 || warned == c.certain || c.certain && waiting[0].Reservation.Volumes[0].ID != "team_web#data#2" {
+		if len(waiting) != 1 || warned == c.certain || c.certain &&
+			waiting[0].Reservation.Volumes[0].ID != "team_web#data#2" {
 			t.Errorf("%s: waiting %+v, warnings %q", name, waiting, report.Warnings)
 		}
 	}
@@ -329,7 +335,8 @@ func TestStoppedResidentPodKeepsItsVolume(t *testing.T) {
 			`"containerId":"pod.instance-`+uuid(1)+`.c.1","status":"TASK_RUNNING"`, `"status":"`+state+`"`,
 			`"instances":2`, `"instances":1`))
 		i := slices.Collect(st.InstancesOf("/pod"))[0]
-		if i.Goal != core.GoalStopped || i.Launched() || i.Reservation.Volumes[0].ID != "pod#data#u" || i.Incarnation < 1e6 {
+		if i.Goal != core.GoalStopped || i.Launched() || i.Reservation.Volumes[0].ID != "pod#data#u" ||
+			i.Incarnation < 1e6 {
 			t.Errorf("%s: %+v", state, i)
 		}
 	}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,8 +29,9 @@ func (b *builder) setGoals(spec core.RunSpec) {
 	b.stopSurplus(spec, launched, max(0, -missing))
 	b.chooseResting(spec, resting, max(0, missing))
 	if spec.Resident() && missing > len(resting) {
-		b.warn("%s has persistent volumes, but Marathon shows only %d of its %d instances; any other volumes appear in "+
-			"GET /v2/volumes when their agents offer them", spec.SpecID(), len(launched)+len(resting), spec.InstanceCount())
+		b.warn("%s has persistent volumes, but Marathon shows only %d of its %d instances; any other volumes "+
+			"appear in GET /v2/volumes when their agents offer them",
+			spec.SpecID(), len(launched)+len(resting), spec.InstanceCount())
 	}
 }
 
@@ -77,9 +79,9 @@ func (b *builder) chooseResting(spec core.RunSpec, resting []*core.Instance, n i
 		for _, i := range resting[:n] {
 			volumes = append(volumes, i.Reservation.Volumes[0].ID)
 		}
-		b.warn("%s is waiting to launch %d of %d stopped instances, and Marathon does not show which; Stadion will use "+
-			"%s. To be sure, import again when all of its instances are running", spec.SpecID(), n, len(resting),
-			strings.Join(volumes, ", "))
+		b.warn("%s is waiting to launch %d of %d stopped instances, and Marathon does not show which; "+
+			"Stadion will use %s. To be sure, import again when all of its instances are running",
+			spec.SpecID(), n, len(resting), strings.Join(volumes, ", "))
 	}
 	for k, i := range resting {
 		i = i.Clone()
@@ -137,8 +139,11 @@ func outcomeOf(spec core.RunSpec, i *core.Instance, t core.Task) (outcome Outcom
 	return Kept, ""
 }
 
-// reportUnmanaged reports a running task for which the state has no instance.
+// reportUnmanaged reports a running task for which the state has no instance, and stores it as an unknown task.
 func (b *builder) reportUnmanaged(id core.TaskID, spec core.PathID, host string, reason error) {
+	if id != "" {
+		b.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: spec, Host: host, Since: b.src.ReadAt})
+	}
 	b.addItem(Item{Kind: KindTask, ID: string(id), Spec: spec, Host: host, Outcome: Unmanaged, Reason: reason.Error()})
 }
 
@@ -160,8 +165,8 @@ func (b *builder) reportUnlistedTasks() {
 	for _, id := range slices.Sorted(maps.Keys(b.src.Mesos.Running)) {
 		if !b.listed[id] {
 			name, _ := core.ParseTaskID(id)
-			b.addItem(Item{Kind: KindTask, ID: string(id), Spec: name.Spec, Outcome: Unmanaged,
-				Reason: "Mesos runs it, but Marathon does not list it; use an account that may view every app"})
+			b.reportUnmanaged(id, name.Spec, "",
+				errors.New("it runs on Mesos, but Marathon does not list it; use an account that may view every app"))
 		}
 	}
 }

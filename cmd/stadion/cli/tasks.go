@@ -13,9 +13,10 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// shortName is what people call an instance; the tasks of an old Marathon have no such name.
+// shortName returns the short name of an instance. A Marathon server lists task IDs instead, which are not shortened if
+// they have a legacy form.
 func shortName(i status.Instance) string {
-	if !strings.Contains(string(i.ID), ".instance-") {
+	if !i.ID.IsLegacy() && !strings.Contains(string(i.ID), ".instance-") {
 		return string(i.ID)
 	}
 	return words.Short(i.ID)

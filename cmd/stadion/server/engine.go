@@ -169,5 +169,8 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 	if _, ok := e.(offers.StatusUpdate); ok {
 		t.failpoint.at("after an update")
 	}
+	if subscribed, ok := e.(offers.Subscribed); ok {
+		e = t.withRunningTasks(engine, subscribed)
+	}
 	t.loop.Post(machine.EngineEvent{Engine: engine, Event: e})
 }

@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+
+	"stadion/core"
+)
+
+const unknownTasksPath = "/v2/unknowntasks"
+
+// listUnknownTasks implements stadion task unknown.
+func (c *call) listUnknownTasks([]string) error {
+	var list struct {
+		Tasks []core.UnknownTask `json:"tasks"`
+	}
+	if err := c.api.Get(c.ctx, unknownTasksPath, &list); err != nil {
+		return err
+	}
+	t := &table{head: "TASK APP AGENT STATUS"}
+	for _, task := range list.Tasks {
+		status := "left running"
+		if task.KillRequested {
+			status = "being killed"
+		}
+		t.add(string(task.ID), task.Spec, cmp.Or(task.Host, task.AgentID), status)
+	}
+	return c.list(list, t, "There are no unknown tasks.")
+}
+
+// killUnknownTasks implements stadion task kill-unknown. It checks every ID before it kills any task.
+func (c *call) killUnknownTasks(ids []string) error {
+	kill := func(query string) error {
+		for _, id := range ids {
+			if err := c.api.Do(c.ctx, http.MethodDelete, unknownTasksPath+"/"+url.PathEscape(id)+query, nil,
+				nil); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := kill("?dryRun=true"); err != nil {
+		return err
+	}
+	if err := c.confirm("Kill", ""); err != nil {
+		return err
+	}
+	if err := kill(""); err != nil {
+		return err
+	}
+	c.log.line(`The kill is requested. A task leaves "stadion task unknown" when it has terminated.`)
+	return nil
+}

@@ -1,0 +1,36 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+// listTasksTimeout limits how long the first subscription after an import waits for the list of running tasks.
+const listTasksTimeout = 20 * time.Second
+
+// taskLister is a driver that can list the running tasks of the framework.
+type taskLister interface {
+	RunningTasks(context.Context) ([]offers.RunningTask, error)
+}
+
+// withRunningTasks adds the running tasks to the first subscription after an import. The subscription has disconnected
+// the old Marathon, so the list is final, and the scheduler receives it before any offer or status update.
+func (t *term) withRunningTasks(engine core.Engine, e offers.Subscribed) offers.Subscribed {
+	lister, canList := t.drivers[engine].(taskLister)
+	if !canList || !t.loop.Snapshot().IsAdoptionPending() {
+		return e
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), listTasksTimeout)
+	defer cancel()
+	var err error
+	if e.Running, err = lister.RunningTasks(ctx); err != nil {
+		t.log.Warn("cannot list the running tasks; tasks that Marathon relaunched after the import may be reported "+
+			"as unknown instead of being adopted", zap.Error(err))
+	}
+	return e
+}

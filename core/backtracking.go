@@ -1,0 +1,62 @@
+package core
+
+import (
+	"strings"
+	"time"
+
+	"github.com/dlclark/regexp2/v2"
+)
+
+// BacktrackingTimeout is the time limit for matching one value against a pattern that RE2 does not support.
+const BacktrackingTimeout = 20 * time.Millisecond
+
+func init() {
+	// The library's clock ticks every 100 ms by default, which would be the effective time limit.
+	regexp2.SetTimeoutCheckPeriod(BacktrackingTimeout / 4)
+}
+
+// CompileBacktracking compiles a pattern that uses Java syntax beyond RE2, such as lookahead, backreferences or
+// possessive quantifiers. The returned function reports whether the whole value matches. It fails if the match takes
+// longer than BacktrackingTimeout, which is the only place where the scheduler depends on real time.
+func CompileBacktracking(pattern string) (func(value string) (bool, error), error) {
+	pattern = expandPOSIXClasses(pattern)
+	// A pattern such as "a)(b" is invalid, although it compiles inside the group below.
+	if _, err := regexp2.Compile(pattern); err != nil {
+		return nil, ErrPattern
+	}
+	re, err := regexp2.Compile(`\A(?:` + pattern + `)\z`)
+	if err != nil {
+		return nil, ErrPattern
+	}
+	re.MatchTimeout = BacktrackingTimeout
+	return re.MatchString, nil
+}
+
+// posixClasses holds the characters of Java's classes such as \p{Alpha}, which neither engine supports.
+var posixClasses = map[string]string{"Lower": "a-z", "Upper": "A-Z", "Alpha": "a-zA-Z", "Digit": "0-9",
+	"Alnum": "a-zA-Z0-9", "XDigit": "0-9a-fA-F", "Punct": `!-/:-@\[-\x60{-~`, "Graph": "!-~", "Print": " -~",
+	"Blank": ` \t`, "Space": ` \t-\r`}
+
+// expandPOSIXClasses replaces each of the posixClasses in a pattern with its characters.
+func expandPOSIXClasses(pattern string) string {
+	var out strings.Builder
+	inClass := false
+	for pattern != "" {
+		token := pattern[:1]
+		if token == `\` && len(pattern) > 1 {
+			token = pattern[:2]
+		}
+		pattern = pattern[len(token):]
+		inClass = token == "[" || inClass && token != "]"
+		if token == `\p` {
+			name, rest, _ := strings.Cut(strings.TrimPrefix(pattern, "{"), "}")
+			if characters, ok := posixClasses[name]; ok && inClass {
+				token, pattern = characters, rest
+			} else if ok {
+				token, pattern = "["+characters+"]", rest
+			}
+		}
+		out.WriteString(token)
+	}
+	return out.String()
+}

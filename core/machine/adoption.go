@@ -1,0 +1,186 @@
+package machine
+
+import (
+	"maps"
+	"slices"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+// launch holds the running tasks of one launch of an instance.
+type launch struct {
+	name  core.TaskName                 // of any of the tasks
+	tasks map[string]offers.RunningTask // by container
+}
+
+// beginAdoption starts the adoption period at the first subscription after an import. It adopts the tasks that Marathon
+// has launched since the import was read, and records the remaining unknown tasks.
+func (m *Machine) beginAdoption(c *connection, running []offers.RunningTask) {
+	if c.engine != core.Mesos || !m.st.IsAdoptionPending() {
+		return
+	}
+	m.st.SetAdoption(core.Adoption{Until: m.now + adoptionPeriodMs})
+	alive := map[core.InstanceID]bool{} // instances whose imported tasks still run
+	launches := map[core.InstanceID]*launch{}
+	for _, t := range running {
+		name, err := core.ParseTaskID(t.ID)
+		_, reported := m.st.UnknownTask(t.ID) // by the import, which promised that the task is left alone
+		switch l := launches[name.Instance]; {
+		case err != nil || reported:
+		case m.hasTask(name.Instance, t.ID):
+			alive[name.Instance] = true
+		case l == nil || l.name.Incarnation < name.Incarnation:
+			launches[name.Instance] = &launch{name, map[string]offers.RunningTask{name.Container: t}}
+		case l.name.Incarnation == name.Incarnation:
+			l.tasks[name.Container] = t
+		}
+	}
+	// Relaunches come first, so that an instance is not given away while its own task is in the list.
+	var replacements []*launch
+	for _, id := range slices.Sorted(maps.Keys(launches)) {
+		switch i, known := m.st.Instance(id); {
+		case alive[id]:
+		case known && i.Goal == core.GoalRunning:
+			alive[id] = m.adoptLaunch(i, launches[id])
+		default:
+			replacements = append(replacements, launches[id])
+		}
+	}
+	for _, l := range replacements {
+		alive[l.name.Instance] = m.adoptReplacement(l, alive)
+	}
+	for _, t := range running {
+		if name, _ := core.ParseTaskID(t.ID); !m.hasTask(name.Instance, t.ID) {
+			m.recordUnknownTask(t.ID, t.Agent.ID, t.Agent.Host)
+		}
+	}
+}
+
+// hasTask reports whether a task belongs to the current launch of an instance.
+func (m *Machine) hasTask(id core.InstanceID, task core.TaskID) bool {
+	i, ok := m.st.Instance(id)
+	return ok && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == task })
+}
+
+// adoptReplacement adopts a launch of an instance that is new or was stopped, in place of an instance of the same spec
+// that does not run. Marathon 1.7 and older replace a failed task with a new instance.
+func (m *Machine) adoptReplacement(l *launch, alive map[core.InstanceID]bool) bool {
+	spec, ok := m.st.Spec(l.name.Spec)
+	if !ok {
+		return false
+	}
+	i, known := m.st.Instance(l.name.Instance)
+	switch {
+	case known && i.Goal == core.GoalStopped && !i.Orphaned():
+		i = i.Clone()
+		i.Goal, i.Version = core.GoalRunning, spec.SpecVersion()
+	case !known && !spec.Resident(): // the volumes of a new resident instance are not known
+		i = &core.Instance{ID: l.name.Instance, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion(),
+			Role: spec.SpecRole()}
+	default:
+		return false
+	}
+	vacant := m.findVacantInstance(spec.SpecID(), alive)
+	if vacant == nil || !m.adoptLaunch(i, l) {
+		return false
+	}
+	if vacant.Reservation != nil {
+		m.stop(vacant, "Replaced", false)
+	} else {
+		m.discard(vacant)
+	}
+	return true
+}
+
+// findVacantInstance returns an instance of a spec that should run and does not, or nil. It prefers an instance whose
+// task has disappeared to one that is waiting for an offer.
+func (m *Machine) findVacantInstance(spec core.PathID, alive map[core.InstanceID]bool) (waiting *core.Instance) {
+	for i := range m.st.InstancesOf(spec) {
+		switch {
+		case alive[i.ID] || i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:
+		case i.Scheduled():
+			waiting = i
+		case i.Condition != core.Unreachable:
+			return i
+		}
+	}
+	return waiting
+}
+
+// adoptLaunch makes a later launch the current one of an instance. It returns false if the launch does not fit the
+// definition or its host ports cannot be determined. The tasks count as staging until Mesos reports their state.
+func (m *Machine) adoptLaunch(i *core.Instance, l *launch) bool {
+	spec, ok := m.specFor(i)
+	containers := containerNames(spec)
+	if !ok || len(containers) != len(l.tasks) || l.name.Incarnation <= lastIncarnation(i) {
+		return false
+	}
+	ports, ok := offers.RecoverHostPorts(spec, l.tasks)
+	if !ok {
+		return false
+	}
+	c := i.Clone()
+	c.Tasks = nil
+	for _, container := range containers {
+		t, runs := l.tasks[container]
+		if !runs || i.Reservation != nil && t.Agent.ID != i.Agent.ID {
+			return false
+		}
+		c.Agent = t.Agent
+		c.Tasks = append(c.Tasks, core.Task{ID: t.ID, Container: container, Condition: core.Staging, StagedAt: m.now,
+			HostPorts: ports[container]})
+	}
+	c.Condition, c.Since, c.Incarnation = core.Staging, m.now, max(l.name.Incarnation, 1)
+	c.Healthy, c.ActiveSince, c.KillReason = core.HealthUnknown, 0, ""
+	m.stopProbes(i)
+	m.st.PutHealth(i.ID, nil)
+	m.st.DropLastAlive(i.ID)
+	for _, t := range i.Tasks {
+		m.st.SetDoubt(t.ID, false)
+	}
+	m.put(c)
+	m.markDirty(c.Spec)
+	m.announce(c)
+	m.log(false, c.Spec, "adopted task %s, which Marathon launched after the import", c.Tasks[0].ID)
+	return true
+}
+
+// lastIncarnation returns the incarnation in the IDs of an instance's tasks, or -1 if it has no tasks. Marathon does
+// not show the task IDs of a stopped pod, so for such a pod every incarnation counts as a later one.
+func lastIncarnation(i *core.Instance) int {
+	if len(i.Tasks) == 0 || i.Pod && !i.Launched() {
+		return -1
+	}
+	name, _ := core.ParseTaskID(i.Tasks[0].ID)
+	return name.Incarnation
+}
+
+func containerNames(spec core.RunSpec) (names []string) {
+	pod, isPod := spec.(*core.Pod)
+	if !isPod {
+		return []string{core.AppContainer}
+	}
+	for _, c := range pod.Containers {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// adoptFromStatus adopts a later launch of an instance that was missing from the list of running tasks. A status update
+// has no ports, so this succeeds only on the same agent, and only if the ports are fixed or there is one reserved port.
+func (m *Machine) adoptFromStatus(c *connection, i *core.Instance, name core.TaskName, u offers.StatusUpdate) bool {
+	if !m.isAdopting(c, u.TaskID) || i.Goal != core.GoalRunning || i.Agent == nil || i.Agent.ID != u.AgentID {
+		return false
+	}
+	task := offers.RunningTask{ID: u.TaskID, Agent: i.Agent}
+	if i.Reservation != nil && len(i.Tasks) == 1 {
+		task.Allocated = ports(i.Tasks[0].HostPorts)
+	}
+	if !m.adoptLaunch(i, &launch{name, map[string]offers.RunningTask{name.Container: task}}) {
+		return false
+	}
+	adopted, _ := m.st.Instance(i.ID)
+	m.taskUpdate(c, adopted, 0, u, conditionOf(u))
+	return true
+}

@@ -1,0 +1,229 @@
+package machine
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+const (
+	strangerUUID = "0ab6b7c1-9a3b-11ea-8d8e-7085c2d6b5a1"
+	stranger     = core.TaskID("gone." + strangerUUID)
+	twoPorts     = `{"id":"/web","instances":2,"portDefinitions":[{"port":0,"protocol":"udp,tcp"},{"port":0}]}`
+)
+
+// takeOver restarts the machine as if its state had been imported, with a master that lists the given tasks.
+func (r *rig) takeOver(running ...offers.RunningTask) *Batch {
+	r.m.st.SetAdoption(core.Adoption{})
+	r.reload()
+	b := r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", Running: running}})
+	r.m.trust(r.m.connections[0])
+	return b
+}
+
+// runningTask returns a task on an agent that has allocated and announced the given ports.
+func (r *rig) runningTask(id core.TaskID, agent string, ports ...int) offers.RunningTask {
+	t := offers.RunningTask{ID: id, Agent: r.agent(agent), Allocated: slices.Sorted(slices.Values(ports))}
+	for _, p := range ports {
+		t.Announced = append(t.Announced, offers.AnnouncedPort{Number: p})
+	}
+	return t
+}
+
+// reportTask sends a status update for any task on agent a.
+func (r *rig) reportTask(id core.TaskID, state string) *Batch {
+	return r.do(EngineEvent{Event: offers.StatusUpdate{TaskID: id, AgentID: "S-a", State: state, Timestamp: r.now}})
+}
+
+func (r *rig) unknownTasks() (ids []core.TaskID) {
+	for t := range r.m.st.UnknownTasks() {
+		ids = append(ids, t.ID)
+	}
+	return ids
+}
+
+func TestTaskRelaunchedAfterImportIsAdopted(t *testing.T) {
+	for _, version := range []core.CompatVersion{core.Compat1_6, core.Compat1_11} {
+		r := newRig(t)
+		r.m.st.SetCompatVersion(version)
+		ids := r.running(twoPorts)
+		crashed, kept := r.get(ids[0]).Tasks[0].ID, r.get(ids[1]).Tasks[0].ID
+		relaunched := ids[0].Task(core.AppContainer, 2)
+		if version == core.Compat1_6 {
+			relaunched = "web." + strangerUUID
+		}
+		b := r.takeOver(r.runningTask(kept, "a"), r.runningTask(relaunched, "b", 31900, 31900, 31800))
+		b.add(r.reportTask(crashed, "TASK_UNKNOWN"))
+		b.add(r.reportTask(relaunched, "TASK_RUNNING"))
+		b.add(r.wait(time.Minute))
+		b.add(r.offer("c"))
+		name, _ := core.ParseTaskID(relaunched)
+		i := r.get(name.Instance)
+		if i.Condition != core.Running || i.Agent.Host != "b" ||
+			!slices.Equal(i.Tasks[0].HostPorts, []int{31900, 31800}) {
+			t.Errorf("%s: adopted as %+v", version, i)
+		}
+		if len(kills(b))+len(launches(b))+len(r.unknownTasks()) > 0 || len(r.ids("/web")) != 2 || r.gone(ids[1]) {
+			t.Errorf("%s: kills %v, launches %v, unknown %v, instances %v", version, kills(b), launches(b),
+				r.unknownTasks(), r.ids("/web"))
+		}
+	}
+}
+
+func TestTaskThatCannotBeAdoptedIsLeftRunning(t *testing.T) {
+	r := newRig(t)
+	ids := r.running(twoPorts)
+	// The first launch has no known port order, and the app has no vacancy for the second one.
+	ambiguous := offers.RunningTask{ID: ids[0].Task(core.AppContainer, 5), Agent: r.agent("a"), Allocated: []int{1, 2}}
+	surplus := r.runningTask("web."+strangerUUID, "a", 3, 4)
+	b := r.takeOver(r.runningTask(r.get(ids[0]).Tasks[0].ID, "a"), r.runningTask(r.get(ids[1]).Tasks[0].ID, "a"),
+		ambiguous, surplus)
+	b.add(r.reportTask(ambiguous.ID, "TASK_RUNNING"))
+	b.add(r.reportTask(surplus.ID, "TASK_RUNNING"))
+	if len(kills(b)) > 0 || len(r.unknownTasks()) != 2 || !slices.Equal(r.ids("/web"), ids) {
+		t.Errorf("kills %v, unknown %v, instances %v", kills(b), r.unknownTasks(), r.ids("/web"))
+	}
+	r.status(ids[0], "TASK_FAILED")
+	r.wait(time.Minute)
+	if got := launches(r.offer("a")); !slices.Equal(got, []core.TaskID{ids[0].Task(core.AppContainer, 6)}) {
+		t.Errorf("launched %v, which may repeat the ID of an unknown task", got)
+	}
+}
+
+// runResident starts an app with a persistent volume on agent a.
+func (r *rig) runResident(instances int) []core.InstanceID {
+	r.put(`{"id":"/db","instances":` + strconv.Itoa(instances) + `,` + volume + `}`)
+	r.give(r.dbOffer("a"))
+	ids := r.ids("/db")
+	r.give(r.dbOffer("a", ids...))
+	for _, id := range ids {
+		r.status(id, "TASK_RUNNING")
+	}
+	return ids
+}
+
+func TestResidentRelaunchIsAdoptedWithoutTheTaskList(t *testing.T) {
+	r := newRig(t)
+	id := r.runResident(1)[0]
+	reservation := r.get(id).Reservation
+	r.takeOver()
+	b := r.reportTask(id.Task(core.AppContainer, 3), "TASK_RUNNING")
+	if i := r.get(id); len(kills(b)) > 0 || i.Incarnation != 3 || i.Condition != core.Running ||
+		i.Reservation != reservation {
+		t.Errorf("kills %v, instance %+v", kills(b), i)
+	}
+}
+
+func TestStoppedResidentThatMarathonRelaunchedKeepsRunning(t *testing.T) {
+	r := newRig(t)
+	ids := r.runResident(2)
+	for n, goal := range []core.Goal{core.GoalRunning, core.GoalStopped} { // the import guessed wrong
+		i := r.get(ids[n]).Clone()
+		i.Goal, i.Condition, i.Tasks[0].Condition = goal, core.Killed, core.Killed
+		r.m.st.PutInstance(i)
+	}
+	spec, _ := r.m.st.Spec("/db")
+	r.m.st.PutSpec(spec.WithInstances(1))
+	relaunched := ids[1].Task(core.AppContainer, 2)
+	b := r.takeOver(r.runningTask(relaunched, "a"))
+	b.add(r.reportTask(relaunched, "TASK_RUNNING"))
+	b.add(r.give(r.dbOffer("a", ids[0])))
+	if len(kills(b))+len(launches(b)) > 0 || r.get(ids[0]).Goal != core.GoalStopped ||
+		r.get(ids[1]).Condition != core.Running {
+		t.Errorf("kills %v, launches %v, instances %+v and %+v", kills(b), launches(b), r.get(ids[0]), r.get(ids[1]))
+	}
+}
+
+func TestUnknownTaskRunsUntilAnOperatorKillsIt(t *testing.T) {
+	r := newRig(t)
+	r.takeOver()
+	b := r.reportTask(stranger, "TASK_RUNNING")
+	r.wait(24 * time.Hour)
+	b.add(r.crash())
+	b.add(r.reportTask(stranger, "TASK_UNKNOWN")) // from a master that has not heard from the agent yet
+	b.add(r.reportTask(stranger, "TASK_RUNNING"))
+	if len(kills(b)) > 0 || !slices.Equal(r.unknownTasks(), []core.TaskID{stranger}) {
+		t.Fatalf("kills %v, unknown %v", kills(b), r.unknownTasks())
+	}
+	if _, _, err := r.request(KillUnknownTask{ID: "other"}); err == nil {
+		t.Error("killed a task that is not listed")
+	}
+	if _, b, err := r.request(KillUnknownTask{ID: stranger}); err != nil || len(kills(b)) != 1 {
+		t.Errorf("kills %v, error %v", kills(b), err)
+	}
+	reconciled := calls[offers.Reconcile](r.crash())[0].Tasks
+	if len(reconciled) != 1 || len(kills(r.reportTask(reconciled[0].TaskID, "TASK_RUNNING"))) != 1 {
+		t.Errorf("the next leader reconciles %v and does not repeat the kill", reconciled)
+	}
+	if r.reportTask(stranger, "TASK_KILLED"); len(r.unknownTasks()) > 0 {
+		t.Errorf("still listed: %v", r.unknownTasks())
+	}
+}
+
+func TestTasksThatStadionReplacedAreStillKilledAfterATakeover(t *testing.T) {
+	r := newRig(t)
+	id := r.running(`{"id":"/web"}`)[0]
+	task := r.get(id).Tasks[0].ID
+	r.takeOver(r.runningTask(task, "a"))
+	r.status(id, "TASK_UNREACHABLE")
+	r.offer("b")
+	if !r.gone(id) || len(kills(r.reportTask(task, "TASK_RUNNING"))) != 1 {
+		t.Error("an expunged task that returns is not killed")
+	}
+	r.wait(adoptionPeriodMs * time.Millisecond)
+	if len(kills(r.reportTask(stranger, "TASK_RUNNING"))) != 1 {
+		t.Error("a task that appears after the adoption period is not killed")
+	}
+}
+
+func TestUnknownTasksBeyondTheLimitKeepRunning(t *testing.T) {
+	r := newRig(t)
+	var running []offers.RunningTask
+	for n := range maxUnknownTasks + 1 {
+		running = append(running, r.runningTask(core.TaskID(fmt.Sprintf("app%d.%s", n, strangerUUID)), "a"))
+	}
+	r.takeOver(running...)
+	for range 4 {
+		r.wait(ms(r.cfg.ReconcileIntervalMs))
+		if b := r.reportTask(running[maxUnknownTasks].ID, "TASK_RUNNING"); len(kills(b)) > 0 {
+			t.Fatal("the task that did not fit into the list is killed")
+		}
+	}
+	if n := r.m.st.UnknownTaskCount(); n != maxUnknownTasks {
+		t.Errorf("%d tasks are listed", n)
+	}
+}
+
+func TestOldCompatVersionLaunchesOldTaskIDs(t *testing.T) {
+	r := newRig(t)
+	r.m.st.SetCompatVersion(core.Compat1_6)
+	first := r.running(`{"id":"/web"}`)[0]
+	if task := r.get(first).Tasks[0].ID; string(task) != "web."+first.UUID() {
+		t.Errorf("first task: %s", task)
+	}
+	r.status(first, "TASK_FAILED")
+	r.wait(time.Minute)
+	ids := r.up("/web", "a")
+	if len(ids) != 1 || ids[0] == first || string(r.get(ids[0]).Tasks[0].ID) != "web."+ids[0].UUID() ||
+		r.m.st.Waits("/web") || len(launches(r.offer("a"))) > 0 {
+		t.Errorf("after a failure: %v", ids)
+	}
+
+	db := r.get(r.runResident(1)[0])
+	if label := "db." + db.ID.UUID(); db.Reservation.ID != label || string(db.Tasks[0].ID) != label+".1" {
+		t.Errorf("resident task %s on reservation %s", db.Tasks[0].ID, db.Reservation.ID)
+	}
+
+	r.m.st.SetCompatVersion(core.CompatNewest)
+	r.crash()
+	r.status(ids[0], "TASK_FAILED")
+	r.wait(time.Minute)
+	if got := launches(r.offer("a")); len(got) != 1 || string(got[0]) != "web."+ids[0].UUID()+".3" {
+		t.Errorf("after raising the version: %v", got)
+	}
+}

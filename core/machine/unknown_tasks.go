@@ -1,0 +1,120 @@
+package machine
+
+import (
+	"stadion/core"
+	"stadion/offers"
+)
+
+const (
+	// adoptionPeriodMs is longer than the 10 minutes that Mesos gives an agent to register again. After the period, an
+	// unknown task is killed as usual: it is then one that this scheduler has already replaced.
+	adoptionPeriodMs = 15 * minuteMs
+	// maxUnknownTasks limits the records of unknown tasks. Further unknown tasks also keep running, but are listed only
+	// when there is room.
+	maxUnknownTasks = 10000
+)
+
+// KillUnknownTask kills a task that a takeover left running. It has no result.
+type KillUnknownTask struct{ ID core.TaskID }
+
+func (KillUnknownTask) command() {}
+
+// isAdopting reports whether an unknown task may have been launched by the Marathon that was taken over.
+func (m *Machine) isAdopting(c *connection, task core.TaskID) bool {
+	period := m.st.Adoption()
+	if period == nil || m.now >= period.Until || c.engine != core.Mesos {
+		return false
+	}
+	_, givenUp := m.st.EndedTask(task)
+	return !givenUp
+}
+
+// leaveRunning records the unknown task of a status update during the adoption period. If it returns false, the caller
+// kills the task.
+func (m *Machine) leaveRunning(c *connection, u offers.StatusUpdate) bool {
+	if !m.isAdopting(c, u.TaskID) {
+		return false
+	}
+	m.recordUnknownTask(u.TaskID, u.AgentID, "")
+	return true
+}
+
+// recordUnknownTask stores and logs a task that keeps running without an instance.
+func (m *Machine) recordUnknownTask(id core.TaskID, agentID, host string) {
+	name, _ := core.ParseTaskID(id)
+	if i, ok := m.st.Instance(name.Instance); ok && i.Incarnation < name.Incarnation {
+		i = i.Clone()
+		i.Incarnation = name.Incarnation // the next launch must not reuse the task's ID
+		m.put(i)
+	}
+	old, recorded := m.st.UnknownTask(id)
+	if !recorded && m.st.UnknownTaskCount() >= maxUnknownTasks {
+		// The period must last until the next reconciliation reports the task again.
+		if until := m.now.Add(ms(m.cfg.ReconcileIntervalMs)) + adoptionPeriodMs; until > m.st.Adoption().Until {
+			m.st.SetAdoption(core.Adoption{Until: until})
+		}
+		return
+	}
+	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, AgentID: agentID, Host: host, Since: m.now,
+		KillRequested: recorded && old.KillRequested})
+	m.log(true, name.Spec, "task %s belongs to no instance and is left running after the takeover; "+
+		`to decide about it, run "stadion task unknown"`, id)
+}
+
+// updateUnknownTask applies a status update to a recorded unknown task. It returns false for any other task.
+func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
+	t, recorded := m.st.UnknownTask(u.TaskID)
+	if !recorded {
+		return false
+	}
+	switch cond := conditionOf(u); {
+	case cond == core.Unknown && (c.doubt.unconfirmed || m.now < c.since.Add(ms(m.cfg.UnknownGraceMs))):
+		// The task's agent may not have registered with this master yet.
+		c.reconciling.open.Set(t.ID, t.AgentID)
+		m.timers.ensure(timerRetry, string(c.engine), m.now+reconcileFirstMs)
+	case cond.Terminal():
+		m.st.RemoveUnknownTask(t.ID)
+		m.log(false, t.Spec, "unknown task %s has terminated with %s", t.ID, u.State)
+	case lives(cond) && t.KillRequested:
+		m.call(c, offers.Kill{TaskID: t.ID, AgentID: u.AgentID})
+	case t.AgentID == "" && u.AgentID != "":
+		located := *t
+		located.AgentID = u.AgentID
+		m.st.PutUnknownTask(located)
+	}
+	return true
+}
+
+// reconcileUnknownTasks adds the unknown tasks to a reconciliation. The responses remove those that have terminated and
+// repeat kills that were lost.
+func (m *Machine) reconcileUnknownTasks(c *connection) {
+	if c.engine != core.Mesos || m.st.UnknownTaskCount() == 0 {
+		return
+	}
+	for t := range m.st.UnknownTasks() {
+		c.reconciling.open.Set(t.ID, t.AgentID)
+	}
+	m.log(true, "", `%d unknown tasks are still running after the takeover; run "stadion task unknown" to list them`,
+		m.st.UnknownTaskCount())
+}
+
+// killUnknownTask stores an operator's decision to kill an unknown task, and sends the kill.
+func (m *Machine) killUnknownTask(id core.TaskID) error {
+	t, recorded := m.st.UnknownTask(id)
+	if !recorded {
+		return NoUnknownTask(id)
+	}
+	requested := *t
+	requested.KillRequested = true
+	m.st.PutUnknownTask(requested)
+	if c := m.connection(core.Mesos); c.connected {
+		m.call(c, offers.Kill{TaskID: t.ID, AgentID: t.AgentID})
+	}
+	m.measure(UnknownTaskKilled, 0)
+	return nil
+}
+
+// NoUnknownTask returns the error for a task ID that is not in the list of unknown tasks.
+func NoUnknownTask(id core.TaskID) error {
+	return core.Errorf(core.NotFound, "Task '%s' is not in the list of unknown tasks; see GET /v2/unknowntasks", id)
+}

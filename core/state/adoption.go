@@ -1,0 +1,61 @@
+package state
+
+import (
+	"iter"
+
+	"stadion/core"
+)
+
+const adoptionKey = "period"
+
+// TableAdoption has one row if the state was imported from Marathon.
+var TableAdoption = declare("adoption", schema[*core.Adoption]{
+	key:  func(*core.Adoption) string { return adoptionKey },
+	load: func(s *State, _ string, a *core.Adoption) { s.adoption = a },
+	rows: func(v *View, add func(string, *core.Adoption)) {
+		if v.adoption != nil {
+			add(adoptionKey, v.adoption)
+		}
+	},
+})
+
+// TableUnknownTask holds the unknown tasks that a takeover left running, by task ID.
+var TableUnknownTask = declare("unknown-tasks", schema[*core.UnknownTask]{
+	key:  func(t *core.UnknownTask) string { return string(t.ID) },
+	load: func(s *State, _ string, t *core.UnknownTask) { s.unknown.Set(t.ID, t) },
+	rows: func(v *View, add func(string, *core.UnknownTask)) { addAll(&v.unknown, add) },
+})
+
+// Adoption returns the adoption period, or nil if the state was not imported.
+func (v *View) Adoption() *core.Adoption { return v.adoption }
+
+// IsAdoptionPending reports whether the state was imported and the scheduler has not subscribed to Mesos since.
+func (v *View) IsAdoptionPending() bool { return v.adoption != nil && v.adoption.Until == 0 }
+
+// SetAdoption stores the adoption period.
+func (s *State) SetAdoption(a core.Adoption) {
+	s.adoption = &a
+	s.record(TableAdoption, adoptionKey, s.adoption)
+}
+
+// UnknownTask returns one unknown task.
+func (v *View) UnknownTask(id core.TaskID) (*core.UnknownTask, bool) { return v.unknown.Get(id) }
+
+// UnknownTasks iterates over the unknown tasks in order of their IDs.
+func (v *View) UnknownTasks() iter.Seq[*core.UnknownTask] { return values(&v.unknown, "") }
+
+// UnknownTaskCount returns the number of unknown tasks.
+func (v *View) UnknownTaskCount() int { return v.unknown.Len() }
+
+// PutUnknownTask stores an unknown task.
+func (s *State) PutUnknownTask(t core.UnknownTask) {
+	s.unknown.Set(t.ID, &t)
+	s.record(TableUnknownTask, string(t.ID), &t)
+}
+
+// RemoveUnknownTask removes the record of an unknown task.
+func (s *State) RemoveUnknownTask(id core.TaskID) {
+	if _, had := s.unknown.Delete(id); had {
+		s.record(TableUnknownTask, string(id), nil)
+	}
+}

@@ -1,0 +1,155 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"stadion/core"
+)
+
+// TreeVersion is an earlier version of the root group.
+type TreeVersion struct {
+	Version core.Timestamp
+	Groups  map[core.PathID]*core.Group
+	Apps    map[core.PathID]core.Timestamp // their definitions are in Source.Versions
+	Pods    []core.PathID                  // Marathon shows the pods of a group without their versions
+}
+
+// fetchTrees reads the newest versions of the root group. Each response is a whole tree, so it keeps only the app
+// definitions that it has not seen yet.
+func (f *Fetcher) fetchTrees(ctx context.Context, src *Source) error {
+	var versions []core.Timestamp
+	if err := f.getOptional(ctx, "/v2/groups/versions", &versions); err != nil {
+		return err
+	}
+	slices.Sort(versions)
+	for _, at := range slices.Compact(versions[max(0, len(versions)-maxVersions):]) {
+		var root groupJSON
+		if err := f.getOptional(ctx, "/v2/groups/versions/"+at.String(), &root); err != nil {
+			return err
+		}
+		if root.ID == core.Root {
+			src.addTree(at, root)
+		}
+	}
+	return nil
+}
+
+func (src *Source) addTree(at core.Timestamp, root groupJSON) {
+	tree := TreeVersion{Version: at, Groups: map[core.PathID]*core.Group{}, Apps: map[core.PathID]core.Timestamp{}}
+	for _, g := range root.flatten() {
+		tree.Groups[g.ID] = g.group()
+		for _, pod := range g.Pods {
+			tree.Pods = append(tree.Pods, pod.ID)
+		}
+		for _, text := range g.Apps {
+			var app stamps
+			_ = json.Unmarshal(text, &app) // Build skips a tree with a definition that it cannot read
+			tree.Apps[app.ID] = app.Version
+			if src.Versions[app.ID] == nil {
+				src.Versions[app.ID] = map[core.Timestamp][]byte{}
+			}
+			if src.Versions[app.ID][app.Version] == nil {
+				src.Versions[app.ID][app.Version] = text
+			}
+		}
+	}
+	src.Trees = append(src.Trees, tree)
+}
+
+// tree is a version of the root group whose definitions are all stored.
+type tree struct {
+	version core.Timestamp
+	groups  map[core.PathID]*core.Group
+	specs   map[core.PathID]core.RunSpec
+}
+
+// storeTrees stores the earlier versions of the root group and the current one. It skips a version that it cannot
+// reproduce completely, because a rollback to it would delete the missing apps and pods.
+func (b *builder) storeTrees(current tree) {
+	previous, skipped := tree{}, 0
+	for _, v := range b.src.Trees {
+		if v.Version >= current.version {
+			break
+		}
+		next, complete := b.resolveTree(v)
+		if !complete {
+			skipped++
+			continue
+		}
+		b.st.SetRoot(next.changesSince(previous))
+		previous = next
+	}
+	b.st.SetRoot(current.changesSince(previous))
+	if skipped > 0 {
+		b.warn("%d earlier versions of the root group are not imported, because Marathon no longer shows all of their "+
+			"apps and pods", skipped)
+	}
+}
+
+// resolveTree finds the definitions of a version of the root group, and stores those of deleted apps.
+func (b *builder) resolveTree(v TreeVersion) (t tree, complete bool) {
+	t = tree{version: v.Version, groups: v.Groups, specs: map[core.PathID]core.RunSpec{}}
+	for id, at := range v.Apps {
+		spec, stored := b.st.SpecAt(id, at)
+		if !stored {
+			def, err := b.readSpec(false, b.src.Versions[id][at])
+			if err != nil || def.Spec.SpecID() != id {
+				return t, false
+			}
+			spec = def.Spec
+			b.st.PutVersion(spec)
+		}
+		t.specs[id] = spec
+	}
+	for _, id := range v.Pods {
+		for _, spec := range b.st.SpecVersions(id) {
+			if spec.IsPod() && spec.SpecVersion() <= v.Version {
+				t.specs[id] = spec
+			}
+		}
+		if t.specs[id] == nil {
+			return t, false
+		}
+	}
+	return t, true
+}
+
+// changesSince returns the stored form of a tree, which is its difference from the previous one.
+func (t tree) changesSince(previous tree) *core.RootVersion {
+	root := &core.RootVersion{Version: t.version}
+	for _, id := range keysOfBoth(previous.specs, t.specs) {
+		from, to := previous.specs[id], t.specs[id]
+		change := core.SpecChange{ID: id, Pod: cmp.Or(to, from).IsPod(), From: versionOf(from), To: versionOf(to)}
+		if change.From != change.To {
+			root.Specs = append(root.Specs, change)
+		}
+	}
+	for _, id := range keysOfBoth(previous.groups, t.groups) {
+		if from, to := previous.groups[id], t.groups[id]; !isSameGroup(from, to) {
+			root.Groups = append(root.Groups, core.GroupChange{ID: id, From: from, To: to})
+		}
+	}
+	return root
+}
+
+func keysOfBoth[V any](a, b map[core.PathID]V) []core.PathID {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func versionOf(spec core.RunSpec) core.Timestamp {
+	if spec == nil {
+		return 0
+	}
+	return spec.SpecVersion()
+}
+
+func isSameGroup(a, b *core.Group) bool {
+	enforcesRole := func(g *core.Group) bool { return g.EnforceRole != nil && *g.EnforceRole }
+	return a != nil && b != nil && slices.Equal(a.Dependencies, b.Dependencies) && enforcesRole(a) == enforcesRole(b)
+}

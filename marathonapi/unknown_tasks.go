@@ -1,0 +1,50 @@
+package marathonapi
+
+import (
+	"cmp"
+	"net/http"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/marathonapi/auth"
+)
+
+// unknownTasksOf returns the unknown tasks that the client may view. A task whose ID names no app belongs to the root.
+func unknownTasksOf(r *request) []*core.UnknownTask {
+	tasks := []*core.UnknownTask{}
+	for t := range r.snap.UnknownTasks() {
+		if r.actor.Allowed(auth.View, cmp.Or(t.Spec, core.Root)) {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
+// listUnknownTasks handles GET /v2/unknowntasks, which lists the tasks that a takeover left running.
+func (s *Server) listUnknownTasks(r *request) error {
+	return r.answer(http.StatusOK, map[string]any{"tasks": unknownTasksOf(r)})
+}
+
+// killUnknownTask handles DELETE /v2/unknowntasks/{id}. It responds as soon as the decision is stored.
+func (s *Server) killUnknownTask(r *request) error {
+	id := core.TaskID(r.vars["id"])
+	t, recorded := r.snap.UnknownTask(id)
+	if !recorded {
+		return machine.NoUnknownTask(id)
+	}
+	spec := cmp.Or(t.Spec, core.Root)
+	if err := forbids(r.actor, auth.Delete, spec); err != nil {
+		return err
+	}
+	if !r.dry {
+		if rec := auth.AuditRecordOf(r.Request().Context()); rec != nil {
+			rec.Add(auth.Entry{ID: spec, Change: "kill", Instances: []string{string(id)}})
+		}
+		if _, err := submit[any](s, r, machine.KillUnknownTask{ID: id}); err != nil {
+			return err
+		}
+	}
+	requested := *t
+	requested.KillRequested = true
+	return r.answer(http.StatusAccepted, map[string]any{"task": requested})
+}

@@ -1,0 +1,30 @@
+package marathonapi
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"stadion/core"
+)
+
+func TestUnknownTasksAreListedAndKilled(t *testing.T) {
+	st := filled(1, 1)
+	st.PutUnknownTask(core.UnknownTask{ID: "gone.u-1", Spec: "/gone", AgentID: "S0", Since: start})
+	s, _ := stillServer(st)
+	for _, c := range []struct {
+		method, path string
+		status       int
+		want         string
+	}{
+		{"GET", "/v2/unknowntasks", http.StatusOK, `"id":"gone.u-1","runSpecId":"/gone","agentId":"S0"`},
+		{"DELETE", "/v2/unknowntasks/gone.u-1?dryRun=true", http.StatusAccepted, `"killRequested":true`},
+		{"DELETE", "/v2/unknowntasks/other", http.StatusNotFound, "not in the list of unknown tasks"},
+	} {
+		w := send(s, c.method, c.path, "")
+		conform(t, c.method, c.path, "", reply{w.Result(), w.Body.String()})
+		if w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
+			t.Errorf("%s %s: %d %s", c.method, c.path, w.Code, w.Body)
+		}
+	}
+}

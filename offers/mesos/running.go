@@ -1,0 +1,74 @@
+package mesos
+
+import (
+	"context"
+	"slices"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+	operator "github.com/mesos/mesos-go/api/v1/lib/master"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+// RunningTasks returns the framework's staging, starting and running tasks on registered agents. It queries the
+// operator API of the master that the framework is subscribed to.
+func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error) {
+	m, framework, err := d.leadingMaster()
+	if err != nil {
+		return nil, err
+	}
+	var tasks, executors operator.Response
+	if err := m.call(ctx, &operator.Call{Type: operator.Call_GET_TASKS}, &tasks); err != nil {
+		return nil, err
+	}
+	if err := m.call(ctx, &operator.Call{Type: operator.Call_GET_EXECUTORS}, &executors); err != nil {
+		return nil, err
+	}
+	registered, err := d.Agents(ctx)
+	if err != nil {
+		return nil, err
+	}
+	agents := map[string]*core.AgentInfo{}
+	for _, a := range registered {
+		agents[a.ID] = a.AgentInfo
+	}
+	executorPorts := map[[2]string][]int{} // by agent and executor ID
+	for _, e := range executors.GetExecutors.GetExecutors() {
+		if e.ExecutorInfo.FrameworkID.GetValue() == framework {
+			executorPorts[[2]string{e.AgentID.Value, e.ExecutorInfo.ExecutorID.Value}] =
+				portsIn(e.ExecutorInfo.Resources)
+		}
+	}
+	var running []offers.RunningTask
+	active := []mesos.TaskState{mesos.TASK_STAGING, mesos.TASK_STARTING, mesos.TASK_RUNNING}
+	for _, t := range tasks.GetTasks.GetTasks() {
+		agent := agents[t.AgentID.Value]
+		if t.FrameworkID.Value != framework || agent == nil || !slices.Contains(active, t.GetState()) {
+			continue
+		}
+		task := offers.RunningTask{ID: core.TaskID(t.TaskID.Value), Agent: agent,
+			Allocated: append(portsIn(t.Resources), executorPorts[[2]string{agent.ID, t.ExecutorID.GetValue()}]...)}
+		for _, p := range t.GetDiscovery().GetPorts().GetPorts() {
+			task.Announced = append(task.Announced, offers.AnnouncedPort{Name: p.GetName(), Number: int(p.Number)})
+		}
+		running = append(running, task)
+	}
+	return running, nil
+}
+
+// portsIn returns the host ports in a list of resources.
+func portsIn(resources []mesos.Resource) (ports []int) {
+	const maxPort = 65535
+	for n := range resources {
+		if resources[n].Name != "ports" {
+			continue
+		}
+		for _, r := range resources[n].GetRanges().GetRange() {
+			for port := r.Begin; port <= min(r.End, maxPort); port++ {
+				ports = append(ports, int(port))
+			}
+		}
+	}
+	return ports
+}

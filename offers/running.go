@@ -1,0 +1,93 @@
+package offers
+
+import (
+	"slices"
+
+	"stadion/core"
+)
+
+// RunningTask is an active task as its engine describes it. Unlike a status update, it includes the agent and the
+// ports.
+type RunningTask struct {
+	ID    core.TaskID
+	Agent *core.AgentInfo
+	// Allocated holds the host ports in the resources of the task and its executor, in any order.
+	Allocated []int
+	// Announced holds the ports of the task's discovery info, in their order.
+	Announced []AnnouncedPort
+}
+
+// AnnouncedPort is a port in the discovery info of a task. A port with two protocols appears twice.
+type AnnouncedPort struct {
+	Name   string
+	Number int
+}
+
+// portSlot is one port of a spec.
+type portSlot struct {
+	container, name string
+	host            int // a port number, core.AnyHostPort while it is not known, or core.NoHostPort
+}
+
+func portSlotsOf(spec core.RunSpec) (slots []portSlot) {
+	switch s := spec.(type) {
+	case *core.App:
+		for _, p := range appPorts(s, core.HostPorts(s)) {
+			slots = append(slots, portSlot{core.AppContainer, p.Name, p.Host})
+		}
+	case *core.Pod:
+		host := core.HostPorts(s)
+		for _, c := range s.Containers {
+			for _, e := range c.Endpoints {
+				slots = append(slots, portSlot{c.Name, e.Name, host[len(slots)]})
+			}
+		}
+	}
+	return slots
+}
+
+// RecoverHostPorts determines which host port each port of a spec received in one launch. tasks holds the tasks of the
+// launch by container name, and the result has the form of Match.HostPorts. ok is false if the assignment is ambiguous
+// or the tasks do not fit the spec.
+func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports map[string][]int, ok bool) {
+	var free []int
+	for _, t := range tasks {
+		free = append(free, t.Allocated...)
+	}
+	slices.Sort(free)
+	free = slices.Compact(free)
+	slots := portSlotsOf(spec)
+	// assign gives each open slot the first of its candidates that is still free.
+	assign := func(candidates func(portSlot) []int) {
+		for n, s := range slots {
+			for _, port := range candidates(s) {
+				if at := slices.Index(free, port); at >= 0 && slots[n].host == core.AnyHostPort {
+					slots[n].host, free = port, slices.Delete(free, at, at+1)
+				}
+			}
+		}
+	}
+	for _, s := range slots {
+		free = slices.DeleteFunc(free, func(port int) bool { return port == s.host })
+	}
+	// Only the ports of apps can be unnamed, and an app announces its ports in the order of its definition.
+	assign(func(s portSlot) (numbers []int) {
+		for _, p := range tasks[s.container].Announced {
+			if p.Name == s.name {
+				numbers = append(numbers, p.Number)
+			}
+		}
+		return numbers
+	})
+	if len(free) == 1 {
+		assign(func(portSlot) []int { return slices.Clone(free) })
+	}
+	ports = map[string][]int{}
+	for _, s := range slots {
+		if s.host == core.AnyHostPort {
+			return nil, false
+		}
+		ports[s.container] = append(ports[s.container], max(s.host, 0))
+	}
+	return ports, len(free) == 0
+}
