@@ -143,7 +143,7 @@ type StatusUpdate struct {
 	Healthy          core.Health
 	Check            *core.CheckResult
 	IPs              []core.IPAddress
-	UnreachableSince core.Timestamp
+	UnreachableSince core.Timestamp // on the same clock as Timestamp, which is not the leader's; zero if unknown
 	ExecutorID       string
 }
 

@@ -30,8 +30,9 @@ var mayImport = map[string][]string{
 	"offers":                 {"core"},
 	"offers/queue":           {"core", "core/state", "offers"},
 	"offers/inspect":         {"core"},
-	"offers/kubernetes":      {"core", "offers", "offers/inspect"},
-	"offers/mesos":           {"core", "offers", "offers/inspect"},
+	"offers/remoteclock":     {},
+	"offers/kubernetes":      {"core", "offers", "offers/inspect", "offers/remoteclock"},
+	"offers/mesos":           {"core", "offers", "offers/inspect", "offers/remoteclock"},
 	"offers/minimesos":       {"offers/minimesos/agent"},
 	"offers/minimesos/agent": {},
 	"deployments":            {"core"},
@@ -93,6 +94,7 @@ var onlyIn = map[string][]string{
 	"k8s.io":                         {"offers/kubernetes"},
 	"google.golang.org/grpc":         {"leader"}, // settings of the etcd client's connection
 	"go.uber.org/zap": {"cmd/stadion", "cmd/stadion/server", "core/loop", "core/store", "core/probe",
+		"offers/remoteclock",
 		"leader", "marathonapi", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
 		"core/store/etcdtest", "cmd/stadion/takeover"},
 }

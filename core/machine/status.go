@@ -196,11 +196,12 @@ func (m *Machine) keep(s, old *core.TaskStatus, u offers.StatusUpdate, cond core
 			s.Check = old.Check
 		}
 	}
-	if cond == core.Unreachable { // start of the clock, behaviour.md 7.9
-		if s.UnreachableSince = u.UnreachableSince; s.UnreachableSince == 0 {
-			s.UnreachableSince = max(u.Timestamp, 1)
+	if cond == core.Unreachable {
+		// The engine's timestamps are compared only with each other, because its clock may differ from the leader's.
+		s.UnreachableSince = m.now
+		if u.UnreachableSince != 0 && u.UnreachableSince < u.Timestamp {
+			s.UnreachableSince = max(m.now-(u.Timestamp-u.UnreachableSince), 1)
 		}
-		s.UnreachableSince = min(s.UnreachableSince, m.now) // the master's clock may be ahead (F4)
 	}
 	return s
 }

@@ -25,6 +25,18 @@ type Engine interface {
 	Exec(ctx context.Context, t Task, p core.Process) (exitCode int, err error)
 }
 
+// Namespace is implemented by an Engine on which the objects of all apps share one set of names. It is safe for
+// concurrent use.
+type Namespace interface {
+	// IsServiceNameTaken queries the cluster and reports whether an app cannot have a Service of this name, because an
+	// administrator created such a Service or it has the generated name of another app. Names that other definitions
+	// request are the caller's concern.
+	IsServiceNameTaken(ctx context.Context, name string, app core.PathID) (bool, error)
+	// VolumeOwner returns the app or pod whose persistent volume has this name, or "" if there is none. It does not
+	// block. It returns an error if the answer is unknown because the engine is not connected.
+	VolumeOwner(name string) (core.PathID, error)
+}
+
 // Task is a task that was launched, and where.
 type Task struct {
 	ID      core.TaskID

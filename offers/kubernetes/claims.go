@@ -100,19 +100,22 @@ func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.Persistent
 	return out
 }
 
-// claimSeen takes in a claim that is new or has changed.
+// claimSeen records a new or changed claim. A copy that an administrator made under another name is ignored.
 func (c *cluster) claimSeen(o *corev1.PersistentVolumeClaim) {
+	var record claimRecord
+	if err := json.Unmarshal([]byte(o.Annotations[annotationVolume]), &record); err != nil {
+		c.cfg.Log.Error("a claim cannot be read and is left alone", zap.String("claim", o.Name), zap.Error(err))
+		return
+	}
+	if disk := record.Volume.Disk; disk == nil || o.Name != claimName(disk.PersistenceID) {
+		return
+	}
 	if since, unwanted := o.Annotations[annotationUnwanted]; unwanted {
 		c.claimGone(o)
 		at, err := time.Parse(time.RFC3339, since)
 		if err == nil {
 			c.unwanted[o.Name] = at
 		}
-		return
-	}
-	var record claimRecord
-	if err := json.Unmarshal([]byte(o.Annotations[annotationVolume]), &record); err != nil {
-		c.cfg.Log.Error("a claim cannot be read and is left alone", zap.String("claim", o.Name), zap.Error(err))
 		return
 	}
 	r := c.reservations[record.Reservation]
@@ -289,10 +292,10 @@ func amountsOfResources(list []offers.Resource) (a amounts) {
 	return a
 }
 
-// sweepClaims deletes the claims whose time is over (K-27).
+// sweepClaims deletes the marked claims whose retention period has expired on the API server's clock.
 func (c *cluster) sweepClaims(now time.Time) {
 	for name, since := range c.unwanted {
-		if now.Sub(since) >= c.cfg.VolumeRetention {
+		if c.clock.Age(since, now) >= c.cfg.VolumeRetention {
 			c.writer.deleteClaim(name)
 		}
 	}
@@ -312,19 +315,19 @@ func (w *writer) claim(o *corev1.PersistentVolumeClaim) {
 	})
 }
 
-// unwant marks a claim that somebody wants gone; without a retention it goes at once (K-27).
+// unwant marks a claim for deletion after the retention period, or deletes it if that period is zero.
 func (w *writer) unwant(name string) {
 	if w.d.cfg.VolumeRetention == 0 {
 		w.deleteClaim(name)
 		return
 	}
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": map[string]string{
-		annotationUnwanted: time.Now().UTC().Format(time.RFC3339)}}})
-	if err != nil {
-		panic(err) // plain values
-	}
-	w.do("mark the claim "+name, func(ctx context.Context) error {
-		_, err := w.claims().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	w.changeClaim("mark the claim ", name, func(ctx context.Context, uid types.UID) error {
+		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": uid,
+			"annotations": map[string]string{annotationUnwanted: w.d.clock.At(time.Now()).UTC().Format(time.RFC3339)}}})
+		if err != nil {
+			return err
+		}
+		_, err = w.claims().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
 		return err
 	})
 }
@@ -334,7 +337,22 @@ func (w *writer) claims() typedcorev1.PersistentVolumeClaimInterface {
 }
 
 func (w *writer) deleteClaim(name string) {
-	w.do("delete the claim "+name, func(ctx context.Context) error {
-		return w.claims().Delete(ctx, name, metav1.DeleteOptions{})
+	w.changeClaim("delete the claim ", name, func(ctx context.Context, uid types.UID) error {
+		return w.claims().Delete(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}})
+	})
+}
+
+// changeClaim queues a write to a claim. The write runs only if the claim belongs to this installation, and it must use
+// the UID as a precondition.
+func (w *writer) changeClaim(action, name string, write func(context.Context, types.UID) error) {
+	w.do(action+name, func(ctx context.Context) error {
+		claim, err := w.claims().Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if claim.Labels[labelFramework] != w.d.framework {
+			return errNameTaken("PersistentVolumeClaim", name)
+		}
+		return write(ctx, claim.UID)
 	})
 }

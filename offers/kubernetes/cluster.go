@@ -12,6 +12,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/remoteclock"
 )
 
 const (
@@ -30,6 +31,7 @@ const (
 type cluster struct {
 	cfg    *Config
 	emit   func(offers.Event)
+	clock  *remoteclock.Clock // of the API server
 	writer interface {
 		create(*corev1.Pod)
 		delete(name string, uid types.UID, grace *int64) // of so many seconds; nil: that of the pod
@@ -52,7 +54,7 @@ type cluster struct {
 
 	reservations map[string]*reservation             // by the instance that they are for
 	mounted      map[string]int                      // pods that run with a claim, by its name
-	unwanted     map[string]time.Time                // claims that are to go, and since when
+	unwanted     map[string]time.Time                // claims to delete, and since when on the API server's clock
 	disks        map[string]*corev1.PersistentVolume // by name
 
 	roles      []string
@@ -64,7 +66,7 @@ func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, s
 		pods: make(map[string]*pod), changed: make(map[string]bool), offered: make(map[string]*node),
 		reservations: make(map[string]*reservation), mounted: make(map[string]int),
 		unwanted: make(map[string]time.Time),
-		disks:    make(map[string]*corev1.PersistentVolume)}
+		disks:    make(map[string]*corev1.PersistentVolume), clock: remoteclock.New(cfg.Log)}
 	c.setRoles(roles, suppressed)
 	return c
 }
@@ -88,6 +90,7 @@ func (c *cluster) nodeSeen(o *corev1.Node) {
 		clear(n.refused)
 	}
 	n.read(c.cfg, o)
+	n.readReadiness(o, c.clock, time.Now())
 	c.changed[o.Name] = true
 	c.lookAtSilent(n, time.Now())
 }

@@ -322,6 +322,7 @@ func TestLostNode(t *testing.T) {
 	pod := s.accepted(oneCPU)
 	s.runs(pod)
 	s.nodeSeen(aNode("n1", "4", func(n *corev1.Node) { n.Status.Conditions[0].Status = corev1.ConditionUnknown }))
+	s.tick(time.Now().Add(lostAfter))
 	s.nodeSeen(aNode("n1", "4"))
 	want := []string{"TASK_RUNNING", "TASK_UNREACHABLE", "TASK_RUNNING"}
 	if got := s.states(); !slices.Equal(got, want) {
@@ -359,7 +360,7 @@ func TestSilentNodeIsNotLostAtOnce(t *testing.T) {
 		t.Errorf("after a short silence: %v", got)
 	}
 	s.nodeSeen(silent)
-	s.tick(s.now.Add(lostAfter))
+	s.tick(time.Now().Add(lostAfter))
 	if got := s.states(); !slices.Equal(got, []string{"TASK_UNREACHABLE"}) {
 		t.Errorf("after a long silence: %v", got)
 	}
@@ -384,7 +385,7 @@ func TestWaitingPodIsAskedFor(t *testing.T) {
 	if got := take[offers.StatusUpdate](s); len(got) != 1 || got[0].AgentID != "n1" {
 		t.Errorf("asked for: %+v", got)
 	}
-	late := s.now.Add(startTimeout)
+	late := time.Now().Add(startTimeout)
 	s.tick(late)
 	s.tick(late.Add(time.Second))
 	running := pod.DeepCopy()

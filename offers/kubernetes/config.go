@@ -77,7 +77,7 @@ func (c *Config) connection() (*rest.Config, error) {
 	}
 	out.QPS = -1
 	out.ContentType = "application/vnd.kubernetes.protobuf"
-	out.UserAgent = "stadion"
+	out.UserAgent = fieldManager
 	out.WrapTransport = c.wrap
 	return out, nil
 }

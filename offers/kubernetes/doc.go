@@ -14,7 +14,7 @@
 // Whatever has no counterpart is refused there and nowhere else: Config.Unsupported translates a launch that never
 // happens.
 //
-// Rules (K-01 to K-31, named where they are kept, are in engine.md beside this file):
+// Rules (K-01 to K-33, named where they are kept, are in engine.md beside this file):
 //
 //   - States are compared, events are not counted: whatever a watch missed is found by the next list.
 //   - The cluster's scheduler binds, its controllers clean up; we only choose the node.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"stadion/offers"
+	"stadion/offers/remoteclock"
 )
 
 const (
@@ -177,6 +179,7 @@ func (d *Driver) run(running *sync.WaitGroup) error {
 	if err != nil {
 		return err
 	}
+	rest.Wrap(func(next http.RoundTripper) http.RoundTripper { return clockTransport{next, d.clock} })
 	if d.api, err = kubernetes.NewForConfig(rest); err != nil {
 		return fmt.Errorf("client of Kubernetes: %w", err)
 	}
@@ -208,6 +211,24 @@ func (d *Driver) run(running *sync.WaitGroup) error {
 	}
 	return d.failed
 }
+
+// clockTransport reads the API server's clock from every response.
+type clockTransport struct {
+	next  http.RoundTripper
+	clock *remoteclock.Clock
+}
+
+// RoundTrip implements http.RoundTripper.
+func (t clockTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := t.next.RoundTrip(r)
+	if err == nil {
+		t.clock.ObserveResponse(response)
+	}
+	return response, err
+}
+
+// WrappedRoundTripper lets client-go reach the underlying transport.
+func (t clockTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
 // register finds the cluster and takes the framework, as often as it takes until the API server answers.
 func (d *Driver) register(lease *registration) error {

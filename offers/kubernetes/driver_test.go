@@ -16,6 +16,7 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
 	"stadion/offers"
@@ -280,6 +281,7 @@ func TestRealLeaseIsMadeAgain(t *testing.T) {
 func TestServices(t *testing.T) {
 	d := New(*testConfig(), nil)
 	o := &objects{d: d}
+	o.templates = cache.NewStore(cache.MetaNamespaceKeyFunc)
 	for text, want := range map[string]string{
 		`{"cmd":"x","networks":[{"mode":"host"}],"portDefinitions":[{"port":10001,"protocol":"udp,tcp"}]}`: "" +
 			"prod-shop-* 10001/UDP:port0-udp 10001/TCP:port0",
@@ -294,7 +296,8 @@ func TestServices(t *testing.T) {
 		`{"cmd":"x","networks":[{"mode":"host"}]}`: "",
 	} {
 		got := ""
-		if s := o.service(definition(t, []byte(text))); s != nil {
+		spec := definition(t, []byte(text))
+		if s := o.service(o.serviceName(spec), spec); s != nil {
 			got = *s.Name
 			if strings.HasPrefix(got, "prod-shop-") {
 				got = "prod-shop-*"

@@ -132,7 +132,7 @@ func (m *manifest) objects() ([]any, error) {
 		replicas = nil // it would be set back with every change
 	}
 	out := []any{m.workload(replicas, template, claims)}
-	if ports := m.servicePorts(m.spec); len(ports) > 0 && m.spec.SpecLabels()[labelService] != "none" {
+	if ports := m.servicePorts(m.spec); len(ports) > 0 && wantsService(m.spec) {
 		out = append(out, m.service(ports, len(claims) > 0))
 	}
 	if scaler != nil {
@@ -289,18 +289,13 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 				RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: surge, MaxUnavailable: missing}}}}
 }
 
-// serviceName is the one that the definition wishes, else that of the app.
-func (m *manifest) serviceName() string {
-	if wish := m.spec.SpecLabels()[labelService]; !slices.Contains([]string{"", "headless", "none"}, wish) {
-		return wish
-	}
-	return m.name
-}
+// serviceName returns the Service name that the definition requests, or else the name of the workload.
+func (m *manifest) serviceName() string { return cmp.Or(core.RequestedServiceName(m.spec), m.name) }
 
 // service gives the pods one name, and each its own where they are not alike.
 func (m *manifest) service(ports []*applycorev1.ServicePortApplyConfiguration, stateful bool) any {
 	s := applycorev1.ServiceSpec().WithSelector(map[string]string{labelName: m.name}).WithPorts(ports...)
-	if stateful || m.spec.SpecLabels()[labelService] == "headless" {
+	if stateful || isHeadless(m.spec) {
 		s.WithClusterIP(corev1.ClusterIPNone)
 	}
 	out := applycorev1.Service(m.serviceName(), "").WithLabels(map[string]string{labelName: m.name}).WithSpec(s)

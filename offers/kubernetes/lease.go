@@ -46,6 +46,10 @@ func (r *registration) take(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read the Lease %s: %w", leaseName, err)
 		}
+		if _, ours := old.Annotations[annotationStore]; !ours && holder(old) != "" {
+			return fmt.Errorf("the Lease %s in the namespace %s was not created by Stadion and is held by %s; "+
+				"delete it or use another --kubernetes_namespace", leaseName, cfg.Namespace, holder(old))
+		}
 		if other := old.Annotations[annotationStore]; other != cfg.Store && r.renewed(ctx, old) {
 			return fmt.Errorf("the server %s runs apps in the namespace %s with the state in another etcd (%s; here: %s). "+
 				"Stop it first, if this one is to go on, or give this one another --kubernetes_namespace", holder(old), cfg.Namespace, other, cfg.Store)

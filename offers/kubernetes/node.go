@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/remoteclock"
 )
 
 const labelHostname = "stadion.io/hostname" // how others reach the node, if not by its address
@@ -32,6 +33,9 @@ type node struct {
 	silentSince time.Time // or since when its object is missing
 	lost        bool      // nobody knows how its pods are
 	known       bool      // its object exists; pods may be seen first, and stay when it goes
+
+	// readyStatus is the last seen status of the Ready condition. It is empty until the node has reported one.
+	readyStatus corev1.ConditionStatus
 
 	others  map[types.UID]holding // bound pods that are not ours and have not ended
 	ours    map[string]*pod       // by the name of the pod
@@ -65,7 +69,7 @@ func (n *node) refuse(role string, now time.Time, seconds float64) {
 	n.refused[role] = refusal{now.Add(time.Duration(seconds * float64(time.Second))), n.room()}
 }
 
-// read takes in the node's object.
+// read updates the node from its object, except for the Ready condition.
 func (n *node) read(c *Config, o *corev1.Node) {
 	n.known, n.allocatable = true, c.amountsOf(o.Status.Allocatable)
 	n.selected = c.selects(o)
@@ -79,23 +83,35 @@ func (n *node) read(c *Config, o *corev1.Node) {
 			n.open = false
 		}
 	}
-	n.ready, n.silent = false, false
-	for i := range o.Status.Conditions {
-		if x := &o.Status.Conditions[i]; x.Type == corev1.NodeReady {
-			if n.ready = x.Status == corev1.ConditionTrue; n.ready && n.readySince.IsZero() {
-				n.readySince = x.LastTransitionTime.Time
-			}
-			if n.silent = x.Status == corev1.ConditionUnknown; n.silent {
-				n.silentSince = x.LastTransitionTime.Time
-			}
-		}
-	}
 	n.attributes, n.labels = attributes(o.Labels), o.Labels
 	n.agent = &core.AgentInfo{Engine: EngineName, ID: o.Name, Host: c.hostname(o),
 		Region: o.Labels[corev1.LabelTopologyRegion], Zone: o.Labels[corev1.LabelTopologyZone]}
 	for _, a := range n.attributes {
 		n.agent.Attributes = append(n.agent.Attributes, core.Attribute{Name: a.Name, Value: *a.Text})
 	}
+}
+
+// readReadiness updates the node from its Ready condition. A transition that this server observes is timed on the local
+// clock. Only the age of the first status seen, as after a failover, is measured on the API server's clock.
+func (n *node) readReadiness(o *corev1.Node, clock *remoteclock.Clock, now time.Time) {
+	var current corev1.NodeCondition
+	for _, x := range o.Status.Conditions {
+		if x.Type == corev1.NodeReady {
+			current = x
+		}
+	}
+	since := now
+	if n.readyStatus == "" {
+		since = now.Add(-clock.Age(current.LastTransitionTime.Time, now))
+	}
+	n.ready, n.silent = current.Status == corev1.ConditionTrue, current.Status == corev1.ConditionUnknown
+	if n.ready && n.readySince.IsZero() {
+		n.readySince = since
+	}
+	if n.silent && current.Status != n.readyStatus {
+		n.silentSince = since
+	}
+	n.readyStatus = current.Status
 }
 
 // hostname is how load balancers and health checks reach the node.

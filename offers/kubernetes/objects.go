@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -18,11 +19,13 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
 	applymetav1 "k8s.io/client-go/applyconfigurations/meta/v1"
 	applypolicyv1 "k8s.io/client-go/applyconfigurations/policy/v1"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
@@ -44,6 +47,7 @@ const (
 type objects struct {
 	d                                  *Driver
 	pods, templates, services, budgets cache.Store
+	claims                             cache.Store       // persistent volumes of all apps
 	waiting                            cache.Store       // nil: nobody is shown what waits
 	complaints                         map[string]string // by object: the last one, told once
 
@@ -77,7 +81,7 @@ func (o *objects) follow(ctx context.Context) {
 	}
 }
 
-// compare makes what is missing or old and removes what is no longer wanted.
+// compare creates missing objects, updates outdated ones and deletes those that are no longer needed.
 func (o *objects) compare(ctx context.Context) {
 	specs := make(map[string]core.RunSpec)
 	for s := range o.d.cfg.Specs() {
@@ -87,23 +91,15 @@ func (o *objects) compare(ctx context.Context) {
 	for _, x := range o.templates.List() {
 		owner := x.(*corev1.PodTemplate)
 		spec := specs[owner.Labels[labelApp]]
-		if spec == nil {
+		if spec == nil || !o.d.owns(owner) {
 			continue
 		}
 		wanted["owner "+owner.Name] = true
-		if name := serviceName(spec); current(o.services, namespace+"/"+name, spec) {
+		if name := o.serviceName(spec); o.keepService(ctx, name, spec) {
 			wanted["service "+name] = true
-		} else if s := o.service(spec); s != nil {
-			wanted["service "+name] = true
-			_, err := o.d.api.CoreV1().Services(namespace).Apply(ctx, s, forced)
-			o.note("service", name, err)
 		}
-		if b := o.budget(spec); b != nil {
-			wanted["budget "+*b.Name] = true
-			if !current(o.budgets, namespace+"/"+*b.Name, spec) {
-				_, err := o.d.api.PolicyV1().PodDisruptionBudgets(namespace).Apply(ctx, b, forced)
-				o.note("budget", *b.Name, err)
-			}
+		if o.keepBudget(ctx, owner.Name, spec) {
+			wanted["budget "+owner.Name] = true
 		}
 	}
 	owners := make(map[string]bool)
@@ -121,6 +117,69 @@ func (o *objects) compare(ctx context.Context) {
 	if o.d.writer.leads(ctx) == nil { // else the apps may be others by now
 		o.sweep(ctx, "owner", o.retire(wanted), wanted, o.d.api.CoreV1().PodTemplates(namespace).Delete)
 	}
+}
+
+// keepService creates or updates the Service of an app. It reports whether the Service of that name must be kept for
+// the app. A Service of another app or of an administrator is never changed.
+func (o *objects) keepService(ctx context.Context, name string, spec core.RunSpec) bool {
+	existing, mine := o.lookup(o.services, name, spec)
+	if mine && isCurrent(existing, spec) {
+		return true
+	}
+	s := o.service(name, spec)
+	if s == nil {
+		return false
+	}
+	if mine {
+		if headless := existing.(*corev1.Service).Spec.ClusterIP == corev1.ClusterIPNone; headless != isHeadless(spec) {
+			return false // the cluster IP is immutable, so the Service is deleted and created again
+		}
+		s.WithUID(existing.GetUID())
+	}
+	o.note("service", name, o.write(ctx, o.d.api.CoreV1().RESTClient(), "services", name, s, mine))
+	return mine || existing == nil
+}
+
+// keepBudget is like keepService, for the PodDisruptionBudget of an app.
+func (o *objects) keepBudget(ctx context.Context, name string, spec core.RunSpec) bool {
+	b := o.budget(spec)
+	if b == nil {
+		return false
+	}
+	existing, mine := o.lookup(o.budgets, name, spec)
+	if mine && isCurrent(existing, spec) {
+		return true
+	}
+	if mine {
+		b.WithUID(existing.GetUID())
+	}
+	o.note("budget", name, o.write(ctx, o.d.api.PolicyV1().RESTClient(), "poddisruptionbudgets", name, b, mine))
+	return mine || existing == nil
+}
+
+// lookup returns the watched object with a name, or nil, and whether this installation created it for the app.
+func (o *objects) lookup(in cache.Store, name string, spec core.RunSpec) (object metav1.Object, mine bool) {
+	found, _, _ := in.GetByKey(o.d.cfg.Namespace + "/" + name)
+	object, exists := found.(metav1.Object)
+	return object, exists && o.d.ownsFor(object, spec.SpecID())
+}
+
+// write creates an object or, if update is set, patches the object whose UID it carries. Server-side apply is not used,
+// because it would take over any existing object of the same name.
+func (o *objects) write(ctx context.Context, api rest.Interface, resource, name string, object any, update bool) error {
+	body, err := json.Marshal(object)
+	if err != nil {
+		return err
+	}
+	request := api.Post().SetHeader("Content-Type", runtime.ContentTypeJSON)
+	if update {
+		request = api.Patch(types.MergePatchType).Name(name)
+	}
+	err = request.Namespace(o.d.cfg.Namespace).Resource(resource).Timeout(requestTimeout).Body(body).Do(ctx).Error()
+	if apierrors.IsAlreadyExists(err) {
+		return errNameTaken("object", resource+"/"+name)
+	}
+	return err
 }
 
 // retire decides which owners go: those that nobody wants and that no pod got of late. It returns all of them.
@@ -159,14 +218,12 @@ func (o *objects) goes(t *corev1.PodTemplate) bool {
 
 var errOwnerGoes = errors.New("the last owner of the app's pods is being deleted")
 
-var forced = metav1.ApplyOptions{FieldManager: "stadion", Force: true}
-
-// sweep removes the objects that nobody wants.
+// sweep deletes the objects of this installation that are not in wanted.
 func (o *objects) sweep(ctx context.Context, kind string, all []any, wanted map[string]bool,
 	remove func(context.Context, string, metav1.DeleteOptions) error) {
 	for _, x := range all {
 		name, uid := x.(metav1.Object).GetName(), x.(metav1.Object).GetUID()
-		if !wanted[kind+" "+name] {
+		if !wanted[kind+" "+name] && o.d.owns(x.(metav1.Object)) {
 			err := remove(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}})
 			if !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) { // it is gone, or another one
 				o.note(kind, name, err)
@@ -175,23 +232,22 @@ func (o *objects) sweep(ctx context.Context, kind string, all []any, wanted map[
 	}
 }
 
-// note logs what cannot be done, once.
+// note logs a failed write unless the previous write of that object failed in the same way.
 func (o *objects) note(kind, name string, err error) {
-	text := ""
-	if err != nil {
-		text = err.Error()
+	if err == nil {
+		delete(o.complaints, kind+name)
+		return
 	}
-	if text != "" && o.complaints[kind+name] != text {
-		o.d.cfg.Log.Warn("an object beside the pods of an app cannot be kept", zap.String("kind", kind),
+	if o.complaints[kind+name] != err.Error() {
+		o.d.cfg.Log.Warn("failed to write a Kubernetes object of an app", zap.String("kind", kind),
 			zap.String("name", name), zap.Error(err))
 	}
-	o.complaints[kind+name] = text
+	o.complaints[kind+name] = err.Error()
 }
 
-// current tells whether an object exists and was made of this version of the definition.
-func current(in cache.Store, key string, spec core.RunSpec) bool {
-	x, there, _ := in.GetByKey(key)
-	return there && x.(metav1.Object).GetAnnotations()[annotationSpec] == spec.SpecVersion().String()
+// isCurrent reports whether an object was written for this version of the definition.
+func isCurrent(object metav1.Object, spec core.RunSpec) bool {
+	return object.GetAnnotations()[annotationSpec] == spec.SpecVersion().String()
 }
 
 // marks are the labels by which objects of an app are found, and the annotations that tell people of which.
@@ -215,6 +271,9 @@ func (o *objects) owner(ctx context.Context, first *corev1.Pod) (*metav1.OwnerRe
 		}
 		t = made.(*corev1.PodTemplate)
 	}
+	if !o.d.ownsFor(t, app) { // deleting a foreign owner would delete the app's pods
+		return nil, errNameTaken("PodTemplate", name)
+	}
 	if o.goes(t) {
 		return nil, errOwnerGoes
 	}
@@ -234,9 +293,9 @@ func (o *objects) makeOwner(ctx context.Context, name string, app core.PathID, f
 	return t, err
 }
 
-// service gives an app with ports a name in the cluster's DNS; nil: it has none.
-func (o *objects) service(spec core.RunSpec) *applycorev1.ServiceApplyConfiguration {
-	if spec.SpecLabels()[labelService] == "none" {
+// service returns the Service of an app, or nil if the app has no ports or has disabled its Service.
+func (o *objects) service(name string, spec core.RunSpec) *applycorev1.ServiceApplyConfiguration {
+	if !wantsService(spec) {
 		return nil
 	}
 	ports := o.d.cfg.servicePorts(spec)
@@ -245,17 +304,28 @@ func (o *objects) service(spec core.RunSpec) *applycorev1.ServiceApplyConfigurat
 	}
 	labels, annotations := o.d.marks(spec.SpecID(), spec.SpecVersion())
 	s := applycorev1.ServiceSpec().WithSelector(labels).WithPorts(ports...)
-	if spec.SpecLabels()[labelService] == "headless" {
+	if isHeadless(spec) {
 		s.WithClusterIP(corev1.ClusterIPNone)
 	}
-	return applycorev1.Service(serviceName(spec), o.d.cfg.Namespace).WithLabels(labels).WithAnnotations(annotations).
+	return applycorev1.Service(name, o.d.cfg.Namespace).WithLabels(labels).WithAnnotations(annotations).
 		WithSpec(s)
 }
 
-// serviceName is the name that the definition wishes, or one that no two apps share.
-func serviceName(spec core.RunSpec) string {
-	if wish := spec.SpecLabels()[labelService]; wish != "" && wish != "headless" && wish != "none" {
-		return wish
+func wantsService(spec core.RunSpec) bool {
+	return spec.SpecLabels()[core.LabelService] != core.ServiceNone
+}
+
+func isHeadless(spec core.RunSpec) bool {
+	return spec.SpecLabels()[core.LabelService] == core.ServiceHeadless
+}
+
+// serviceName returns the Service name that the definition requests, or else the generated name, which is unique. A
+// request for the generated name of another app, which that app's PodTemplate also has, is ignored.
+func (o *objects) serviceName(spec core.RunSpec) string {
+	if name := core.RequestedServiceName(spec); name != "" {
+		if template, _ := o.lookup(o.templates, name, spec); template == nil {
+			return name
+		}
 	}
 	return objectName(spec.SpecID(), string(spec.SpecID()))
 }

@@ -18,7 +18,8 @@ import (
 // and of the pod is known yet.
 func TestOwnersOfNewPodsStay(t *testing.T) {
 	deleted := 0
-	c := answering(t, `{"metadata": {"name": "owner", "namespace": "marathon", "uid": "u1"}}`, http.Header{},
+	c := answering(t, `{"metadata": {"name": "owner", "namespace": "marathon", "uid": "u1",
+		"labels": {"stadion.io/app": "`+hash("/web")+`"}}}`, http.Header{},
 		func(r *http.Request) {
 			if r.Method == http.MethodDelete {
 				deleted++
@@ -44,7 +45,7 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := o.templates.Add(&corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: owner.Name, Namespace: "marathon",
-		UID: "u1"}}); err != nil {
+		UID: "u1", Labels: map[string]string{labelApp: hash("/web")}}}); err != nil {
 		t.Fatal(err)
 	}
 	if o.compare(t.Context()); deleted > 0 {

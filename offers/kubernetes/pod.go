@@ -15,12 +15,8 @@ import (
 	"stadion/offers"
 )
 
-// Labels by which a definition says how Kubernetes is to treat its instances.
-const (
-	labelKeepNode = "STADION_KEEP_NODE"      // autoscalers do not remove the nodes of its instances
-	labelPriority = "STADION_PRIORITY_CLASS" // of its pods
-	labelService  = "STADION_SERVICE"        // name of its Service, headless or none
-)
+// labelKeepNode on a definition prevents autoscalers from removing the nodes of its instances.
+const labelKeepNode = "STADION_KEEP_NODE"
 
 const (
 	taintRole = "stadion.io/role" // its value is the role that a node is reserved for
@@ -54,7 +50,7 @@ func (c *Config) pod(framework, node string, op *offers.Operation) (*corev1.Pod,
 		volumes: make(map[string]string)}
 	t.pod.Annotations, t.pod.Labels = make(map[string]string), make(map[string]string)
 	t.pod.Spec = corev1.PodSpec{RestartPolicy: corev1.RestartPolicyNever, EnableServiceLinks: new(false),
-		AutomountServiceAccountToken: new(false), PriorityClassName: op.Spec.SpecLabels()[labelPriority]}
+		AutomountServiceAccountToken: new(false), PriorityClassName: op.Spec.SpecLabels()[core.LabelPriorityClass]}
 	for _, name := range c.ImagePullSecrets {
 		t.pod.Spec.ImagePullSecrets = append(t.pod.Spec.ImagePullSecrets, corev1.LocalObjectReference{Name: name})
 	}
@@ -126,7 +122,7 @@ func (t *translation) stop(spec core.RunSpec, tasks []offers.TaskInfo) {
 		grace = max(grace, graceOf(tasks[i].KillGraceMillis))
 		served = served || len(tasks[i].Ports) > 0
 	}
-	if delay := int64(t.StopDelay.Seconds()); served && delay > 0 && spec.SpecLabels()[labelService] != "none" {
+	if delay := int64(t.StopDelay.Seconds()); served && delay > 0 && wantsService(spec) {
 		grace += t.StopDelay
 		for i := range t.pod.Spec.Containers {
 			t.pod.Spec.Containers[i].Lifecycle = &corev1.Lifecycle{

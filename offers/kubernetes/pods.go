@@ -32,6 +32,9 @@ type pod struct {
 	holds  holding    // on its node
 	ending bool       // it was to be deleted
 
+	stage      startStage
+	stageSince time.Time // when this server first saw the pod in that stage
+
 	claims   []string // that it mounts
 	mounting bool     // it has not ended
 
@@ -143,6 +146,9 @@ func (c *cluster) podSeen(seen *packedPod) {
 	if p.seen != nil && !ended(o) && (p.seen.ended || p.seen.deleted && !seen.deleted) {
 		p.told, p.ending = nil, false // a restored cluster has brought it back (K-06)
 	}
+	if stage := startStageOf(o); p.seen == nil || stage != p.stage {
+		p.stage, p.stageSince = stage, time.Now()
+	}
 	p.uid, p.seen = seen.uid, seen
 	if p.node = cmp.Or(o.Spec.NodeName, p.node, chosenNode(o)); p.node != "" {
 		n := c.node(p.node)
@@ -237,11 +243,12 @@ func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
 	out := statuses(o)
 	if c.lost(p) && !p.seen.ended {
-		since := core.At(c.nodes[p.node].silentSince)
+		now := time.Now()
+		since := core.At(now.Add(-now.Sub(c.nodes[p.node].silentSince))) // unaffected by a step of the wall clock
 		for i := range out {
 			out[i] = offers.StatusUpdate{TaskID: out[i].TaskID, AgentID: p.node, State: "TASK_UNREACHABLE",
 				Reason: "AGENT_DISCONNECTED", Source: "MASTER", Message: "Kubernetes does not hear from the node",
-				Timestamp: core.At(time.Now()), UnreachableSince: since}
+				Timestamp: core.At(now), UnreachableSince: since}
 		}
 	}
 	return out
@@ -323,20 +330,20 @@ func (c *cluster) lookAtWaiting(p *pod, now time.Time) {
 	if p.seen == nil || p.ending || !p.seen.pending {
 		return
 	}
-	if now.Sub(p.asked) >= placeTimeout && len(overdue(p.seen.unpack(), now)) > 0 {
+	if now.Sub(p.asked) >= placeTimeout && len(overdue(p.seen.unpack(), now.Sub(p.stageSince))) > 0 {
 		p.asked = now
 		c.writer.look(p.name)
 	}
 }
 
-// found ends a pod that waits for too long (K-03). o is how it is now: watches may have missed its start while the API
-// server was away.
+// found deletes a pod that has been stuck for too long. o was just read from the API server, because the watch may have
+// missed the pod's progress during an outage.
 func (c *cluster) found(o *corev1.Pod, now time.Time) {
 	p := c.pods[o.Name]
-	if p == nil || p.seen == nil || p.uid != o.UID || p.ending {
+	if p == nil || p.seen == nil || p.uid != o.UID || p.ending || startStageOf(o) != p.stage {
 		return
 	}
-	if late := overdue(o, now); len(late) > 0 {
+	if late := overdue(o, now.Sub(p.stageSince)); len(late) > 0 {
 		for _, u := range late {
 			c.tellOnce(p, u)
 		}
@@ -380,7 +387,7 @@ func (c *cluster) sweep(now time.Time) {
 		if path := core.PathID(o.Annotations[annotationApp]); path.IsRun() {
 			app, most = string(path.Parent()), keptOfJob
 		}
-		if kept < keptEnded && ofApp[app] < most && now.Sub(p.seen.changed.Time()) < keptFor {
+		if kept < keptEnded && ofApp[app] < most && c.clock.Age(p.seen.changed.Time(), now) < keptFor {
 			kept++
 			ofApp[app]++
 			continue

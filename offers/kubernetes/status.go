@@ -41,29 +41,33 @@ func gone(p *corev1.Pod) []offers.StatusUpdate {
 	})
 }
 
-// overdue is what is told of the tasks of a pod that has waited for too long and is to be deleted; nothing if it may
-// wait on. An image may take any time, as long as its pull goes on.
-func overdue(p *corev1.Pod, now time.Time) []offers.StatusUpdate {
+// startStage identifies how far a pending pod has come. Its start timeouts begin again with each stage.
+type startStage struct{ scheduled, initialized corev1.ConditionStatus }
+
+func startStageOf(p *corev1.Pod) startStage {
+	return startStage{condition(p, corev1.PodScheduled).Status, condition(p, corev1.PodInitialized).Status}
+}
+
+// overdue returns the final statuses of a pod that has been stuck for too long and must be deleted, or nil if the pod
+// may keep waiting. waited is how long this server has seen the pod in its current startStage; the pod's own timestamps
+// come from other clocks. An image pull that makes progress has no timeout here.
+func overdue(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate {
 	if p.DeletionTimestamp != nil || p.Status.Phase != corev1.PodPending {
 		return nil
 	}
-	scheduled, initialized := condition(p, corev1.PodScheduled), condition(p, corev1.PodInitialized)
-	u := offers.StatusUpdate{State: "TASK_FAILED", Reason: offers.LaunchFailed, Timestamp: core.At(now)}
-	since, timeout := scheduled.LastTransitionTime, startTimeout
+	scheduled, timeout := condition(p, corev1.PodScheduled), startTimeout
+	u := offers.StatusUpdate{State: "TASK_FAILED", Reason: offers.LaunchFailed, Timestamp: lastChange(p).Add(waited)}
 	switch why := waitingError(p); {
 	case scheduled.Reason == corev1.PodReasonUnschedulable && p.Status.NominatedNodeName == "":
 		u.State, u.Reason, u.Message, timeout = "TASK_DROPPED", "INVALID_OFFERS", scheduled.Message, placeTimeout
 	case why != "":
 		u.Message = why
-		if initialized.Status == corev1.ConditionTrue {
-			since = initialized.LastTransitionTime
-		}
 	case condition(p, corev1.PodReadyToStartContainers).Status == corev1.ConditionFalse:
 		u.Message = "The node cannot set up volumes or network of the pod: the pod's events say why"
 	default:
 		return nil
 	}
-	if now.Sub(since.Time) < timeout {
+	if waited < timeout {
 		return nil
 	}
 	return tell(p, func(*corev1.Container) offers.StatusUpdate { return u })

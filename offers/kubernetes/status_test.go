@@ -252,7 +252,7 @@ func (w *teller) all() string {
 // late is what is told if the pod stays as it is, after how many seconds.
 func (w *teller) late() string {
 	for s := range 100 {
-		if u := overdue(w.last, w.last.CreationTimestamp.Add(time.Duration(s)*time.Second)); len(u) > 0 {
+		if u := overdue(w.last, time.Duration(s)*time.Second); len(u) > 0 {
 			w.message = u[0].Message
 			return fmt.Sprint(s/10*10, " ", inShort(u[0])) // it may have been bound some seconds after its creation
 		}

@@ -44,7 +44,8 @@ func (c *container) mount(volume, at, part string, readOnly bool) {
 		ReadOnly: readOnly})
 }
 
-// setVolumes is K-12. Each container has a sandbox for itself.
+// setVolumes adds the container's sandbox and all volumes of its task. Relative host paths come last, because they
+// can refer to other volumes that are mounted in the sandbox.
 func (c *container) setVolumes() {
 	c.mount(c.scratch("sandbox", c.Name), sandbox, "", false)
 	for _, r := range c.task.Resources {
@@ -55,17 +56,20 @@ func (c *container) setVolumes() {
 	if c.task.Container == nil {
 		return
 	}
+	var relative []offers.VolumeInfo
 	for _, v := range c.task.Container.Volumes {
 		var err error
 		readOnly := v.Mode == "RO"
 		switch {
+		case v.HostPath != nil && path.IsAbs(*v.HostPath):
+			c.mountHostPath(*v.HostPath, v.ContainerPath, readOnly)
 		case v.HostPath != nil:
-			err = c.hostPath(*v.HostPath, v.ContainerPath, readOnly)
+			relative = append(relative, v)
 		case v.DockerName != "":
 			err = c.external(v.DockerName, v.ContainerPath, readOnly)
 		case v.CSI != nil:
 			err = c.external(v.CSI.VolumeID, v.ContainerPath, readOnly)
-		case v.SandboxParent != "": // of a pod, for all of its containers
+		case v.SandboxParent != "": // a volume that all containers of a pod share
 			if id := persistenceID(c.executor.Resources, v.SandboxParent); id != "" {
 				c.mount(c.claim(claimName(id)), v.ContainerPath, "", readOnly)
 			} else {
@@ -76,6 +80,54 @@ func (c *container) setVolumes() {
 			c.refuse(c.at.volumes, "%s: %v", v.ContainerPath, err)
 		}
 	}
+	for _, v := range relative {
+		if !filepath.IsLocal(*v.HostPath) {
+			c.refuse(c.at.volumes, "%s: host path %s leads out of the sandbox", v.ContainerPath, *v.HostPath)
+			continue
+		}
+		c.mountSandboxPath(path.Clean(*v.HostPath), v.ContainerPath, v.Mode == "RO")
+	}
+}
+
+// mountSandboxPath mounts a relative host path. On Mesos this is a recursive bind mount of a path in the sandbox, so it
+// shows the volume that is mounted at or above that path, and all volumes below it. Marathon's documented way to mount
+// a persistent volume at an absolute path depends on this.
+func (c *container) mountSandboxPath(source, at string, readOnly bool) {
+	full := path.Join(sandbox, source)
+	if !path.IsAbs(at) && path.Join(sandbox, at) == full && c.isMountPoint(full) {
+		return // Kubernetes rejects a second mount at the same path
+	}
+	mounts := slices.Clone(c.VolumeMounts)
+	outer := mounts[0] // the sandbox
+	for _, m := range mounts {
+		if _, ok := pathWithin(m.MountPath, full); ok && len(m.MountPath) > len(outer.MountPath) {
+			outer = m
+		}
+	}
+	below, _ := pathWithin(outer.MountPath, full)
+	if first, rest, _ := strings.Cut(source, "/"); c.executor != nil && outer.MountPath == sandbox {
+		if id := persistenceID(c.executor.Resources, first); id != "" { // the name of a pod's persistent volume
+			outer, below = corev1.VolumeMount{Name: c.claim(claimName(id))}, rest
+		}
+	}
+	c.mount(outer.Name, at, path.Join(outer.SubPath, below), readOnly || outer.ReadOnly)
+	for _, m := range mounts {
+		if inner, ok := pathWithin(full, m.MountPath); ok && inner != "" {
+			c.mount(m.Name, path.Join(at, inner), m.SubPath, readOnly || m.ReadOnly)
+		}
+	}
+}
+
+func (c *container) isMountPoint(at string) bool {
+	return slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.MountPath == at })
+}
+
+// pathWithin reports whether the clean path p is dir or lies below it, and returns the part of p below dir.
+func pathWithin(dir, p string) (below string, ok bool) {
+	if dir = path.Clean(dir); p == dir {
+		return "", true
+	}
+	return strings.CutPrefix(p, dir+"/")
 }
 
 // persistenceID is the id of the persistent volume at a path, empty if there is none.
@@ -89,20 +141,11 @@ func persistenceID(list []offers.Resource, at string) string {
 	return list[i].Disk.PersistenceID
 }
 
-// hostPath mounts a directory or file of the node; a relative path is one in the sandbox.
-func (c *container) hostPath(source, at string, readOnly bool) error {
-	if path.IsAbs(source) {
-		source = path.Clean(source)
-		c.mount(c.volume("host", source, corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: source}}),
-			at, "",
-			readOnly)
-		return nil
-	}
-	if !filepath.IsLocal(source) {
-		return fmt.Errorf("host path %s leads out of the sandbox", source)
-	}
-	c.mount(c.scratch("sandbox", c.Name), at, path.Clean(source), readOnly)
-	return nil
+// mountHostPath mounts a directory or file of the node. The source is an absolute path.
+func (c *container) mountHostPath(source, at string, readOnly bool) {
+	source = path.Clean(source)
+	c.mount(c.volume("host", source, corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{Path: source}}),
+		at, "", readOnly)
 }
 
 // external mounts the claim with the name of an external volume.
@@ -126,7 +169,8 @@ func (c *container) dockerVolume(v string) error {
 	}
 	readOnly := len(parts) == 3 && slices.Contains(strings.Split(parts[2], ","), "ro")
 	if path.IsAbs(parts[0]) {
-		return c.hostPath(parts[0], parts[1], readOnly)
+		c.mountHostPath(parts[0], parts[1], readOnly)
+		return nil
 	}
 	return c.external(parts[0], parts[1], readOnly)
 }

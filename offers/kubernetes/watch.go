@@ -39,7 +39,8 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 		o.FieldSelector, o.LabelSelector = boundPods, labelFramework+"!="+d.framework
 	}), &corev1.Pod{}, packed(trimOthers), unpacked(d.othersSeen), unpacked(d.othersGone))
 	d.objects.pods = follow(w, from(core, "pods"), &corev1.Pod{}, packed(trimPod), d.podSeen, unpacked(d.podGone))
-	follow(w, from(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, untrimmed, d.claimSeen, d.claimGone)
+	d.objects.claims = follow(w, from(core, "persistentvolumeclaims"), &corev1.PersistentVolumeClaim{}, untrimmed,
+		d.claimSeen, d.claimGone)
 	follow(w, cache.NewFilteredListWatchFromClient(core, "persistentvolumes", "", func(*metav1.ListOptions) {}),
 		&corev1.PersistentVolume{}, untrimmed, func(o *corev1.PersistentVolume) { d.disks[o.Name] = o },
 		func(o *corev1.PersistentVolume) { delete(d.disks, o.Name) })

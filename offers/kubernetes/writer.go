@@ -202,7 +202,8 @@ func (w *writer) createOne(name string) error {
 	return nil
 }
 
-// post makes a pod with its owner. One that exists already is of an earlier try: names come from task ids.
+// post creates a pod and its owner. An existing pod of this installation is the result of an earlier attempt, because
+// pod names are derived from task IDs.
 func (w *writer) post(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
 	owner, err := w.d.objects.owner(ctx, p)
 	if err != nil {
@@ -213,9 +214,30 @@ func (w *writer) post(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
 	err = api.RESTClient().Post().Namespace(p.Namespace).Resource("pods").Timeout(requestTimeout).Body(p).Do(ctx).
 		Into(made)
 	if apierrors.IsAlreadyExists(err) {
-		return api.Pods(p.Namespace).Get(ctx, p.Name, metav1.GetOptions{})
+		made, err = api.Pods(p.Namespace).Get(ctx, p.Name, metav1.GetOptions{})
+		if err == nil && !w.d.owns(made) {
+			return nil, errNameTaken("pod", p.Name)
+		}
 	}
 	return made, err
+}
+
+// deletePod deletes a pod of this installation. If the pod's UID is not known yet, it reads the pod first and treats a
+// pod of another owner as missing.
+func (w *writer) deletePod(ctx context.Context, name string, x deletion) error {
+	pods := w.d.api.CoreV1().Pods(w.d.cfg.Namespace)
+	if x.uid == "" {
+		found, err := pods.Get(ctx, name, metav1.GetOptions{})
+		if err != nil {
+			return err
+		}
+		if !w.d.owns(found) {
+			return apierrors.NewNotFound(corev1.Resource("pods"), name)
+		}
+		x.uid = found.UID
+	}
+	return pods.Delete(ctx, name, metav1.DeleteOptions{GracePeriodSeconds: x.grace,
+		Preconditions: &metav1.Preconditions{UID: &x.uid}})
 }
 
 func (w *writer) deleteOne(name string) error {
@@ -231,11 +253,7 @@ func (w *writer) deleteOne(name string) error {
 	}
 	ctx, cancel := context.WithTimeout(w.d.ctx, requestTimeout)
 	defer cancel()
-	o := metav1.DeleteOptions{GracePeriodSeconds: x.grace}
-	if x.uid != "" {
-		o.Preconditions = &metav1.Preconditions{UID: &x.uid}
-	}
-	err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Delete(ctx, name, o)
+	err := w.deletePod(ctx, name, x)
 	if err != nil && retryable(err) {
 		w.d.cfg.Log.Sugar().Warnf("delete pod %s: %v; trying again", name, err)
 		return err

@@ -15,6 +15,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/remoteclock"
 )
 
 // Driver keeps a framework subscribed. Make one for each term of leadership: Start and Stop work once.
@@ -22,6 +23,7 @@ type Driver struct {
 	cfg    Config
 	sink   func(offers.Event)
 	client *client
+	clock  *remoteclock.Clock // of the master; only used to warn about skew
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when everything has ended
@@ -42,6 +44,7 @@ type Driver struct {
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	cfg.setDefaults()
 	d := &Driver{cfg: cfg, sink: sink, client: newClient(&cfg), done: make(chan struct{}), wake: make(chan struct{}, 1)}
+	d.clock = remoteclock.New(cfg.Log)
 	d.ctx, d.cancel = context.WithCancelCause(context.Background())
 	return d
 }
@@ -330,6 +333,7 @@ func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 		return err
 	}
 	defer closeBody(resp)
+	d.clock.ObserveResponse(resp)
 	s := newSession(d, ctx, cancel, to, resp.Header.Get(streamIDHeader), sub)
 	err = s.read(resp.Body, changed)
 	s.end(err)

@@ -148,6 +148,10 @@ func (s *session) handle(what *decoded) error {
 			s.openOffers[e.Offers[i].ID] = struct{}{}
 		}
 		s.mu.Unlock()
+	case offers.StatusUpdate:
+		if e.Source == "MASTER" && e.Timestamp != 0 && len(e.UUID) == 0 { // just created, on the master's clock
+			s.d.clock.Observe(e.Timestamp.Time(), time.Now())
+		}
 	case offers.Rescinded:
 		s.mu.Lock()
 		delete(s.openOffers, e.OfferID)

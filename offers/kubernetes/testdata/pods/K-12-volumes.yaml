@@ -87,14 +87,14 @@ spec:
     - mountPath: /etc/ssl
       name: host-1
       readOnly: true
-    - mountPath: /var/log/shop
-      name: sandbox-0
-      subPath: log
     - mountPath: /music
       name: claim-2
     - mountPath: /mnt/mesos/sandbox/films
       name: claim-3
       readOnly: true
+    - mountPath: /var/log/shop
+      name: sandbox-0
+      subPath: log
     - mountPath: /mnt/mesos/sandbox/tls/key.pem
       name: secret-4
       readOnly: true

@@ -1,0 +1,32 @@
+package core
+
+import "regexp"
+
+// Labels that control how an app or pod is represented on Kubernetes.
+const (
+	// LabelService is the name of the Service, or one of ServiceHeadless and ServiceNone.
+	LabelService = "STADION_SERVICE"
+	// LabelPriorityClass is the name of the pods' PriorityClass.
+	LabelPriorityClass = "STADION_PRIORITY_CLASS"
+)
+
+// Values of LabelService that select a kind of Service instead of a name.
+const (
+	ServiceHeadless = "headless"
+	ServiceNone     = "none"
+)
+
+var serviceNamePattern = regexp.MustCompile(`^[a-z]([-a-z0-9]{0,61}[a-z0-9])?$`)
+
+// IsServiceName reports whether Kubernetes accepts name for a Service (an RFC 1035 label).
+func IsServiceName(name string) bool { return serviceNamePattern.MatchString(name) }
+
+// RequestedServiceName returns the Service name that a definition requests with LabelService, or "" if it requests
+// none. An invalid name, which earlier versions stored without validation, is ignored.
+func RequestedServiceName(spec RunSpec) string {
+	name := spec.SpecLabels()[LabelService]
+	if name == "" || name == ServiceHeadless || name == ServiceNone || !IsServiceName(name) {
+		return ""
+	}
+	return name
+}

@@ -1,0 +1,100 @@
+package kubernetes
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+// withSkew runs a test with a cluster whose clock is behind or ahead of the server's.
+func withSkew(t *testing.T, test func(t *testing.T, s *script, clusterNow time.Time)) {
+	for _, skew := range []time.Duration{-2 * time.Minute, 2 * time.Minute, -8760 * time.Hour, 8760 * time.Hour} {
+		t.Run(skew.String(), func(t *testing.T) {
+			s := newScript(t, "web")
+			clusterNow := s.now.Round(0).Add(skew)
+			s.clock.Observe(clusterNow, s.now)
+			s.subscribed("")
+			test(t, s, clusterNow)
+		})
+	}
+}
+
+func nodeWithStatus(status corev1.ConditionStatus, since time.Time) *corev1.Node {
+	return aNode("n1", "4", func(n *corev1.Node) {
+		n.Status.Conditions[0].Status, n.Status.Conditions[0].LastTransitionTime = status, metav1.NewTime(since)
+	})
+}
+
+// K-32: a starting pod gets the whole start timeout, and no more.
+func TestStartTimeoutIgnoresClockSkew(t *testing.T) {
+	withSkew(t, func(t *testing.T, s *script, clusterNow time.Time) {
+		s.nodeSeen(nodeWithStatus(corev1.ConditionTrue, clusterNow.Add(-time.Hour)))
+		pod := s.accepted(oneCPU)
+		pod.UID, pod.Spec.NodeName, pod.Status.Phase = "u1", "n1", corev1.PodPending
+		pod.Status.Conditions = []corev1.PodCondition{
+			{Type: corev1.PodReadyToStartContainers, Status: corev1.ConditionFalse},
+			{Type: corev1.PodScheduled, Status: corev1.ConditionTrue, LastTransitionTime: metav1.NewTime(clusterNow)}}
+		s.podSeen(pack(pod))
+		early := s.now.Add(startTimeout - time.Second)
+		s.tick(early)
+		if s.found(pod, early); len(s.deleted) > 0 {
+			t.Fatalf("writes before the timeout: %q", s.deleted)
+		}
+		if s.found(pod, time.Now().Add(startTimeout)); !slices.Equal(s.deleted, []string{pod.Name}) {
+			t.Errorf("writes after the timeout: %q", s.deleted)
+		}
+	})
+}
+
+// K-32: a new node is offered after 30 s, and a silent node's tasks become unreachable after 25 s.
+func TestNodeTimeoutsIgnoreClockSkew(t *testing.T) {
+	withSkew(t, func(t *testing.T, s *script, clusterNow time.Time) {
+		s.nodeSeen(nodeWithStatus(corev1.ConditionTrue, clusterNow))
+		if n := s.nodes["n1"]; n.offerable(s.now.Add(settled-time.Second)) || !n.offerable(time.Now().Add(settled)) {
+			t.Fatalf("the node counts as ready since %v", n.readySince)
+		}
+		s.nodeSeen(nodeWithStatus(corev1.ConditionUnknown, clusterNow.Add(-time.Hour))) // a third clock
+		if s.tick(s.now.Add(lostAfter - time.Second)); s.nodes["n1"].lost {
+			t.Fatal("the node is lost too early")
+		}
+		if s.tick(time.Now().Add(lostAfter)); !s.nodes["n1"].lost {
+			t.Error("the node is not lost")
+		}
+	})
+}
+
+// K-32: a new leader does not take a node that has long been silent for reachable.
+func TestSilenceIsRememberedAcrossLeaders(t *testing.T) {
+	withSkew(t, func(t *testing.T, s *script, clusterNow time.Time) {
+		if s.nodeSeen(nodeWithStatus(corev1.ConditionUnknown, clusterNow.Add(-time.Minute))); !s.nodes["n1"].lost {
+			t.Error("the node is not lost")
+		}
+	})
+}
+
+// K-27, K-32: a claim is kept for the whole retention period, and an administrator's copy of it is never deleted.
+func TestClaimRetentionIgnoresClockSkew(t *testing.T) {
+	withSkew(t, func(t *testing.T, s *script, clusterNow time.Time) {
+		id := core.NewInstanceID("/db", "1")
+		s.reserve("n1", []offers.Operation{{Create: []offers.Resource{{Name: "disk", Value: 10,
+			Disk: &offers.DiskInfo{PersistenceID: "db#data#" + string(id)}}}}})
+		claim := s.claims[0]
+		claim.Annotations[annotationUnwanted] = clusterNow.Format(time.RFC3339)
+		copied := claim.DeepCopy()
+		copied.Name = "rescued"
+		s.claimSeen(claim)
+		s.claimSeen(copied)
+		if s.sweepClaims(s.now.Add(s.cfg.VolumeRetention - time.Minute)); len(s.deleted) > 0 {
+			t.Fatalf("deleted too early: %q", s.deleted)
+		}
+		if s.sweepClaims(s.now.Add(s.cfg.VolumeRetention)); !slices.Equal(s.deleted, []string{"claim " + claim.Name}) {
+			t.Errorf("deleted %q", s.deleted)
+		}
+	})
+}

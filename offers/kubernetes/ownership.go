@@ -1,0 +1,76 @@
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"stadion/core"
+	"stadion/offers/inspect"
+)
+
+// fieldManager is the name under which the API server records Stadion's writes. It is also the User-Agent.
+const fieldManager = "stadion"
+
+var _ inspect.Namespace = (*Driver)(nil)
+
+// owns reports whether this installation created an object. The label alone does not prove that, because an
+// administrator's copy of an object has the same labels. Objects whose managed fields were cleared count by label.
+func (d *Driver) owns(o metav1.Object) bool {
+	fields := o.GetManagedFields()
+	return o.GetLabels()[labelFramework] == d.framework && (len(fields) == 0 ||
+		slices.ContainsFunc(fields, func(f metav1.ManagedFieldsEntry) bool { return f.Manager == fieldManager }))
+}
+
+// ownsFor reports whether this installation created an object for the given app.
+func (d *Driver) ownsFor(o metav1.Object, app core.PathID) bool {
+	return d.owns(o) && o.GetLabels()[labelApp] == hash(string(app))
+}
+
+// errNameTaken returns the error for a name that belongs to an object of another owner. It is not retried.
+func errNameTaken(kind, name string) error {
+	return &apierrors.StatusError{ErrStatus: metav1.Status{Status: metav1.StatusFailure, Code: http.StatusConflict,
+		Message: fmt.Sprintf("the %s %s already exists and this installation did not create it for this app; "+
+			"rename or delete it", kind, name)}}
+}
+
+// IsServiceNameTaken implements inspect.Namespace.
+func (d *Driver) IsServiceNameTaken(ctx context.Context, name string, app core.PathID) (bool, error) {
+	if !d.online.Load() {
+		return false, errOffline
+	}
+	ctx, cancel := context.WithTimeout(d.cfg.logged(ctx), requestTimeout)
+	defer cancel()
+	s, err := d.api.CoreV1().Services(d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("get Service %s: %w", name, err)
+	}
+	owner := core.PathID(s.Annotations[annotationApp])
+	return !d.owns(s) || owner != app && name == objectName(owner, string(owner)), nil
+}
+
+// generatedName matches every name that objectName returns.
+var generatedName = regexp.MustCompile(fmt.Sprintf(`-[a-z2-7]{%d}$`, hashLength))
+
+// VolumeOwner implements inspect.Namespace.
+func (d *Driver) VolumeOwner(claim string) (core.PathID, error) {
+	if !generatedName.MatchString(claim) {
+		return "", nil
+	}
+	if !d.online.Load() {
+		return "", errOffline
+	}
+	found, exists, err := d.objects.claims.GetByKey(d.cfg.Namespace + "/" + claim)
+	if !exists {
+		return "", err
+	}
+	return core.PathID(found.(metav1.Object).GetAnnotations()[annotationApp]), nil
+}
