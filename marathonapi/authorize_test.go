@@ -31,6 +31,7 @@ func testRules(t *testing.T) *auth.Rules {
 		mate      view,create,update,delete,force /team
 		operator  view,update,force         /
 		operator  leader,logging,system
+		shell     *                         /team
 		admin     *                         /
 	`), 0o600)
 	if err != nil {

@@ -153,6 +153,11 @@ func (s *Server) cancelDeployment(r *request) error {
 	if err := r.mayControl(r.vars["id"], force); err != nil {
 		return err
 	}
+	if !force { // a forced stop restores no definition
+		if err := s.checkRevert(r, r.vars["id"]); err != nil {
+			return err
+		}
+	}
 	if r.dry {
 		return s.dryCancel(r, force)
 	}

@@ -49,7 +49,8 @@ func asCall(handle func(*dialect.Call) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
 		c := &dialect.Call{Request: r.Request(), Response: r.Response(), Vars: r.vars, Actor: r.actor, Dry: r.dry,
 			Reader:      jobs.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.At(s.now()), Sees: r.mayView},
-			Definitions: &s.definitions, Body: r.body, Reserve: r.memory().reserveForEncoding}
+			Definitions: &s.definitions, Body: r.body, Reserve: r.memory().reserveForEncoding,
+			VolumeOwner: s.volumeOwner}
 		c.Submit = func(cmd machine.Command) (any, error) {
 			result, err := s.loop.Submit(c.Request.Context(), r.scoped(cmd))
 			if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {

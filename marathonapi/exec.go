@@ -29,6 +29,9 @@ var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash
 // refuses pages of other origins, knowing of proxies, and writes the audit entry before the command starts.
 func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
 	p, err := r.theProcess()
+	if err == nil {
+		err = r.checkExec(b)
+	}
 	auth.AuditRecordOf(ctx).Add(auth.Entry{ID: b.spec, Change: "exec", Instances: []string{string(b.ID)},
 		Command: p.Command})
 	switch now := s.condition(b); {

@@ -36,9 +36,18 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 		if err := r.mayChange(tree, ch); err != nil {
 			return ch, err
 		}
-		return ch, s.definitions.CheckChange(tree, ch)
+		if err := s.definitions.CheckChange(tree, ch); err != nil {
+			return ch, err
+		}
+		if err := s.checkDefinitions(r, tree, ch); err != nil {
+			return ch, err
+		}
+		return ch, checkServiceNames(tree, ch)
 	}
 	ch, err := checked(base)
+	if err == nil {
+		err = s.checkServicesInCluster(r.Request().Context(), base, ch)
+	}
 	if err != nil {
 		s.reportFailedChange(r, ch.GroupID, err)
 		return machine.UpdateResult{}, err

@@ -82,7 +82,7 @@ func TestUsersAndRightsAreReadAgain(t *testing.T) { // S1, S5
 	rewrite(rights, "bob everything /\n")
 	rewrite(users, "bob:no hash\n")
 	within(t, atMost, "both files are reported", refused("2"))
-	if text := s.log(); !strings.Contains(text, "is no right") || !strings.Contains(text, "not a bcrypt hash") {
+	if text := s.log(); !strings.Contains(text, "unknown permission") || !strings.Contains(text, "not a bcrypt hash") {
 		t.Errorf("the log does not tell: %s", text)
 	}
 	rewrite(users, line("bob")+line("carol"))

@@ -14,25 +14,26 @@ import (
 // Right is a set of things a user may do.
 type Right uint16
 
-// The rights. The first six are about apps, pods and groups and hold below an id; the others are about the server.
+// The permissions. Those up to Privileged apply to an ID and everything below it; the others apply to the server.
 const (
-	View    Right = 1 << iota
-	Create        // new apps, pods and groups
-	Update        // change, scale, restart, kill tasks, steer deployments, reset delays
-	Delete        // remove
-	Force         // override a running deployment
-	Exec          // run commands in tasks
-	Drain         // drain agents
-	System        // /config, /metrics and GET /logging
-	Leader        // make the leader resign, with backup and restore; change the compatibility version
-	Logging       // change log levels
+	View       Right = 1 << iota
+	Create           // new apps, pods and groups
+	Update           // change, scale, restart, kill tasks, steer deployments, reset delays
+	Delete           // remove
+	Force            // override a running deployment
+	Exec             // run commands in tasks
+	Privileged       // define containers that can access the host, and run commands in them
+	Drain            // drain agents
+	System           // /config, /metrics and GET /logging
+	Leader           // make the leader resign, with backup and restore; change the compatibility version
+	Logging          // change log levels
 
-	OfTree = View | Create | Update | Delete | Force | Exec
+	OfTree = View | Create | Update | Delete | Force | Exec | Privileged
 	All    = OfTree | Drain | System | Leader | Logging
 )
 
 var rightNames = map[string]Right{"view": View, "create": Create, "update": Update, "delete": Delete, "force": Force,
-	"exec": Exec, "drain": Drain, "system": System, "leader": Leader, "logging": Logging, "*": All}
+	"exec": Exec, "privileged": Privileged, "drain": Drain, "system": System, "leader": Leader, "logging": Logging, "*": All}
 
 // RightNamed is the right that has a name in the file of permissions; none for another name.
 func RightNamed(name string) Right { return rightNames[name] }
@@ -85,7 +86,8 @@ func (rs *Rules) line(line string) error {
 	for name := range strings.SplitSeq(f[1], ",") {
 		right, ok := rightNames[name]
 		if !ok {
-			return fmt.Errorf("%q is no right: known are view, create, update, delete, force, exec, drain, system, leader, logging and *", name)
+			return fmt.Errorf("unknown permission %q; valid permissions are view, create, update, delete, force, "+
+				"exec, privileged, drain, system, leader, logging and *", name)
 		}
 		r.rights |= right
 	}
@@ -102,7 +104,7 @@ func (rs *Rules) line(line string) error {
 	}
 	r.below = id
 	if id != core.Root && f[1] == "*" {
-		r.rights = OfTree // of one part of the tree, not of the server
+		r.rights = OfTree &^ Privileged // a team's wildcard grants nothing on the server or its hosts
 	} else if id != core.Root && r.rights&^OfTree != 0 {
 		return fmt.Errorf("%s: drain, system, leader and logging are rights on the server: give them without an id", f[1])
 	}
@@ -116,7 +118,7 @@ func (rs *Rules) Of(user string) *Actor {
 	if rs == nil {
 		return a
 	}
-	a.bound = true
+	a.all = rs
 	for _, r := range rs.rules {
 		if r.who == "*" || r.who == user || slices.Contains(rs.groups[r.who], user) {
 			a.rules = append(a.rules, r)
@@ -128,12 +130,12 @@ func (rs *Rules) Of(user string) *Actor {
 // Actor is who makes a request. The nil actor, and one without rules, may do everything.
 type Actor struct {
 	Name  string
-	bound bool // by rules
-	rules []rule
+	all   *Rules // the whole permissions file; nil if there is none
+	rules []rule // the lines that apply to this actor
 }
 
 // Restricted reports whether there is anything the actor may not do.
-func (a *Actor) Restricted() bool { return a != nil && a.bound }
+func (a *Actor) Restricted() bool { return a != nil && a.all != nil }
 
 // IsOperator reports whether the actor may force changes anywhere in the tree, as every user may on a server without a
 // permissions file. Operators are not held to a fair share of the server's limits.

@@ -93,7 +93,7 @@ func TestDocumentedExample(t *testing.T) { // S5
 
 func TestMalformedRules(t *testing.T) { // S5
 	for _, c := range [][2]string{
-		{"a GET /v2/apps", "is no right"}, {"a view", "needs the id"}, {"a *", "needs the id"}, {"a", "expected"},
+		{"a GET /v2/apps", "unknown permission"}, {"a view", "needs the id"}, {"a *", "needs the id"}, {"a", "expected"},
 		{"a view team", "is no id"},
 		{"a view /Team", "is no id"}, {"a leader /team", "without an id"}, {"@x view /", "has no line"},
 		{"@x: a\n@x: b", "twice"}, {"a view / /b", "expected"}} {

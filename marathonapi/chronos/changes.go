@@ -211,6 +211,11 @@ func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 }
 
 func runJob(c *dialect.Call, e *state.JobEntry) error {
+	if c.Query("arguments") != "" { // they are appended to the job's shell command
+		if err := c.Actor.CheckCommand(e.Key.Path(), e.Task.App(e.Key.Path())); err != nil {
+			return err
+		}
+	}
 	_, err := c.Do("start-run", e.Key, machine.StartRun{Job: e.Key, UnlessBusy: true,
 		Arguments: strings.ReplaceAll(c.Query("arguments"), ";", "")})
 	return c.Empty(http.StatusNoContent, err)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/core"
 	"stadion/deployments"
 	"stadion/offers"
 )
@@ -16,12 +17,16 @@ var steering = []struct {
 	{deployments.LabelCanary, textSetting, isSetting},
 	{deployments.LabelDeadline, textSetting, isSetting},
 	{deployments.LabelFailures, textSetting, isSetting},
+	{core.LabelService, textServiceName, core.IsServiceName},
 	{offers.LabelPlacement, "must be one of " + strings.Join(offers.Strategies, ", "), func(value string) bool {
 		return slices.Contains(offers.Strategies, value)
 	}},
 }
 
 const textSetting = "must be a whole number, 0 for off"
+
+const textServiceName = "must be headless, none or a Service name of at most 63 lowercase letters, digits and hyphens " +
+	"that starts with a letter and does not end with a hyphen"
 
 func isSetting(value string) bool {
 	_, ok := deployments.Setting(value)

@@ -46,6 +46,7 @@ type Call struct {
 	Actor       *auth.Actor
 	Dry         bool
 	Definitions *definitions.Config
+	VolumeOwner auth.VolumeOwner
 	Body        func() ([]byte, error)
 	// Reserve waits until there is memory to encode a response.
 	Reserve func(response any) error

@@ -20,6 +20,9 @@ func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 		if err == nil && !c.mayChange(v, ch) {
 			err = ErrForbidden
 		}
+		if err == nil {
+			err = c.checkDefinitions(v, ch)
+		}
 		return ch, err
 	})
 	if c.Dry {
@@ -68,6 +71,20 @@ func (c *Call) mayChange(v *state.View, ch machine.JobChange) bool {
 		}
 	}
 	return true
+}
+
+// checkDefinitions checks the privileged features, secrets and volumes of the jobs that a change stores.
+func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
+	for _, j := range ch.Put {
+		var old *core.Job
+		if e, ok := v.Job(j.Key); ok {
+			old = e.Job
+		}
+		if err := c.Actor.CheckJob(old, j, c.VolumeOwner); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func writeDown(record *auth.AuditRecord, before *state.View, ch machine.JobChange) {

@@ -70,7 +70,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 		return err
 	}
 	t := &term{o: o, failpoint: points, client: client, lease: lease, front: front, log: o.Log, listeners: l,
-		address: identity}
+		address: identity, access: access}
 	err = t.run(ctx)
 	if back := election.RolledBack(); back != nil {
 		return rolledBack(back)

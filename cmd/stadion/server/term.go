@@ -37,6 +37,7 @@ type term struct {
 	client    *clientv3.Client
 	lease     *leader.Term
 	front     *frontend
+	access    *access
 	listeners *Listeners
 	log       *zap.Logger
 	store     *store.Store
@@ -71,6 +72,7 @@ func (t *term) run(ctx context.Context) error {
 	go t.watchCapacity(leading)
 	go t.fresh.follow(leading, t.lease)
 	go logWaiting(leading, t.loop, t.o.Machine.Offers, t.log)
+	go logPrivilegedDefinitions(&st.View, t.access.rights.get(), t.log)
 	t.front.startLeading(t)
 	t.followTakeover(leading)
 	t.took.done("begun")

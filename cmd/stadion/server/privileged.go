@@ -1,0 +1,31 @@
+package server
+
+import (
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+)
+
+// logPrivilegedDefinitions logs every stored definition that only a user with the permission "privileged" can change.
+// After an upgrade, this tells the operator where to grant the permission. rules is nil without a permissions file.
+func logPrivilegedDefinitions(view *state.View, rules *auth.Rules, log *zap.Logger) {
+	if rules == nil {
+		return
+	}
+	report := func(id core.PathID, fields []string) {
+		if len(fields) > 0 {
+			log.Warn("definition keeps running, but changing it requires the privileged permission",
+				zap.String("id", string(id)), zap.Strings("fields", fields))
+		}
+	}
+	for spec := range view.SpecsBelow(core.Root) {
+		report(spec.SpecID(), rules.PrivilegedSpecFields(spec))
+	}
+	for _, dialect := range []core.Dialect{core.Metronome, core.Chronos, core.Workflows} {
+		for job := range view.Jobs(dialect) {
+			report(job.Key.Path(), rules.PrivilegedJobFields(job.Job))
+		}
+	}
+}

@@ -1,0 +1,145 @@
+package auth
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"stadion/core"
+)
+
+// CheckSpec checks that the actor may store an app or pod in place of old, which is nil for a new definition. It
+// returns a core.Forbidden error if the definition needs the permission Privileged, and a core.Invalid error if it uses
+// a secret or volume of another group.
+//
+// Scaling a stored definition is always allowed. Any other change needs the permission even if the privileged fields
+// stay the same, because a new command or image would inherit their access.
+func (a *Actor) CheckSpec(old, spec core.RunSpec, ownerOf VolumeOwner) error {
+	if !a.Restricted() {
+		return nil
+	}
+	needs := specRequirements(spec)
+	if needs.isEmpty() || old != nil && isOnlyScaled(old, spec) {
+		return nil
+	}
+	return a.check(spec.SpecID(), specRequirements(old), needs, ownerOf)
+}
+
+// CheckJob is like CheckSpec for a job or workflow. Changes that leave its tasks unchanged, such as pausing it or
+// changing its schedule, are always allowed.
+func (a *Actor) CheckJob(old, job *core.Job, ownerOf VolumeOwner) error {
+	if !a.Restricted() {
+		return nil
+	}
+	needs, had := jobRequirements(job), requirements{}
+	if needs.isEmpty() || old != nil && hasSameTasks(old, job) {
+		return nil
+	}
+	if old != nil {
+		had = jobRequirements(old)
+	}
+	return a.check(job.Key.Path(), had, needs, ownerOf)
+}
+
+// CheckCommand checks that the actor may run a command of their choice in a stored definition, whose permissions are
+// granted on id. It returns a core.Forbidden error if that needs the permission Privileged.
+func (a *Actor) CheckCommand(id core.PathID, spec core.RunSpec) error {
+	if !a.Restricted() {
+		return nil
+	}
+	return a.checkPrivileged(id, specRequirements(spec).privileged)
+}
+
+// PrivilegedSpecFields returns the paths of the fields because of which changing a stored app or pod needs the
+// permission Privileged. This includes secrets and volumes whose names belong to another group.
+func (rs *Rules) PrivilegedSpecFields(spec core.RunSpec) []string {
+	return rs.privilegedFields(spec.SpecID(), specRequirements(spec))
+}
+
+// PrivilegedJobFields is like PrivilegedSpecFields for a job or workflow.
+func (rs *Rules) PrivilegedJobFields(job *core.Job) []string {
+	return rs.privilegedFields(job.Key.Path(), jobRequirements(job))
+}
+
+func (rs *Rules) privilegedFields(id core.PathID, needs requirements) []string {
+	fields := needs.privileged
+	for _, ref := range needs.references {
+		if !rs.isInScope(id, ref) {
+			fields = append(fields, ref.field)
+		}
+	}
+	return fields
+}
+
+func (r *requirements) isEmpty() bool { return len(r.privileged)+len(r.references) == 0 }
+
+// check compares the requirements of a new definition with the actor's permissions. No user can add a reference to
+// another group's secret or volume, but a privileged user can keep one that the stored definition had.
+func (a *Actor) check(id core.PathID, had, needs requirements, ownerOf VolumeOwner) error {
+	if err := a.checkPrivileged(id, needs.privileged); err != nil {
+		return err
+	}
+	var bad core.Violations
+	for _, ref := range needs.references {
+		same := func(old reference) bool { return old.name == ref.name && old.volume == ref.volume }
+		if a.Allowed(Privileged, id) && slices.ContainsFunc(had.references, same) {
+			continue
+		}
+		allowed, err := a.all.mayUse(id, ref, ownerOf)
+		if err != nil {
+			return err
+		}
+		if !allowed {
+			bad.Add(ref.field, fmt.Sprintf("%q belongs to another group; %s can use shared names and names in its own "+
+				"or a parent directory, such as %s.NAME on Kubernetes", ref.name, id, flatten(ownDirectory(id), ".")))
+		}
+	}
+	return bad.Err(core.NotValidMessage)
+}
+
+// ownDirectory returns the group of a definition, or its own ID if it is not in a group.
+func ownDirectory(id core.PathID) core.PathID {
+	if id.Parent() == core.Root {
+		return id
+	}
+	return id.Parent()
+}
+
+func (a *Actor) checkPrivileged(id core.PathID, fields []string) error {
+	if len(fields) == 0 || a.Allowed(Privileged, id) {
+		return nil
+	}
+	var details core.Violations
+	for _, field := range fields {
+		details.Add(field, fmt.Sprintf("requires the permission \"privileged\" on %s", id))
+	}
+	return &core.Error{Kind: core.Forbidden, Message: "Not Authorized to perform this action!", Details: details}
+}
+
+// isOnlyScaled reports whether spec would run the same containers as old. A service port of 0 in spec matches any
+// port, because the server has assigned the ports of the stored definition.
+func isOnlyScaled(old, spec core.RunSpec) bool {
+	stored, wasApp := old.(*core.App)
+	sent, isApp := spec.(*core.App)
+	if !wasApp || !isApp {
+		return old.SameConfig(spec)
+	}
+	assigned := stored.ServicePorts()
+	return len(assigned) == len(sent.ServicePorts()) &&
+		stored.SameConfig(sent.WithServicePorts(func(i, port int) int { return cmp.Or(port, assigned[i]) }))
+}
+
+// hasSameTasks reports whether two versions of a job or workflow run the same tasks. It compares JSON, because a stored
+// job does not distinguish empty collections from absent ones.
+func hasSameTasks(a, b *core.Job) bool {
+	encode := func(j *core.Job) ([]byte, error) {
+		if j.Workflow != nil {
+			return core.EncodeJSON(core.Workflow{Parameters: j.Workflow.Parameters, Steps: j.Workflow.Steps})
+		}
+		return core.EncodeJSON(j.Task)
+	}
+	x, errX := encode(a)
+	y, errY := encode(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}

@@ -1,0 +1,219 @@
+package auth
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+)
+
+// requirements lists the parts of a definition that reach beyond its own containers.
+type requirements struct {
+	prefix     string      // path of the task within a workflow; empty otherwise
+	privileged []string    // paths of the fields that need the permission Privileged
+	references []reference // named secrets and volumes, which belong to a group
+}
+
+// reference is the use of a secret or volume by name.
+type reference struct {
+	field  string // path of the field
+	name   string
+	volume bool // false for a secret
+}
+
+func (r *requirements) needPrivileged(format string, args ...any) {
+	r.privileged = append(r.privileged, r.prefix+fmt.Sprintf(format, args...))
+}
+
+// specRequirements returns the requirements of an app or pod.
+func specRequirements(spec core.RunSpec) (r requirements) {
+	switch s := spec.(type) {
+	case *core.App:
+		r.addApp(s)
+	case *core.Pod:
+		r.addPod(s)
+	}
+	return r
+}
+
+// jobRequirements returns the requirements of a job or workflow. Field paths are those of an app. A step that names
+// another job adds nothing, because it needs the permission to run that job.
+func jobRequirements(j *core.Job) (r requirements) {
+	if j.Task != nil {
+		r.addApp(j.Task.App(j.Key.Path()))
+	}
+	if j.Workflow != nil {
+		for _, step := range j.Workflow.Steps {
+			if step.Task != nil {
+				r.prefix = "/steps/" + step.ID
+				r.addApp(step.Task.App(j.Key.Path()))
+			}
+		}
+	}
+	return r
+}
+
+func (r *requirements) addApp(a *core.App) {
+	r.addLabels(a.Labels)
+	r.addSecrets(a.Secrets)
+	r.addArtifacts(a.Fetch, "/fetch")
+	c := a.Container
+	if c == nil {
+		return
+	}
+	r.addLinuxInfo(c.LinuxInfo, "/container/linuxInfo", true)
+	for i, v := range c.Volumes {
+		if v.HostPath != nil && !filepath.IsLocal(*v.HostPath) {
+			r.needPrivileged("/container/volumes(%d)/hostPath", i)
+		}
+		if v.External != nil {
+			r.addExternalVolume(v.External, fmt.Sprintf("/container/volumes(%d)/external", i))
+		}
+	}
+	if c.Docker == nil {
+		return
+	}
+	if c.Docker.Privileged {
+		r.needPrivileged("/container/docker/privileged")
+	}
+	for i, p := range c.Docker.Parameters {
+		at := fmt.Sprintf("/container/docker/parameters(%d)", i)
+		if source, _, named := strings.Cut(p.Value, ":"); p.Key == "volume" && named {
+			r.addVolumeName(source, at)
+		} else if !isUnprivilegedParameter(p) {
+			r.needPrivileged("%s", at)
+		}
+	}
+}
+
+func (r *requirements) addPod(p *core.Pod) {
+	r.addLabels(p.Labels)
+	r.addSecrets(p.Secrets)
+	r.addLinuxInfo(p.LinuxInfo, "/linuxInfo", true)
+	for i, v := range p.Volumes {
+		if v.Host != nil && !filepath.IsLocal(*v.Host) {
+			r.needPrivileged("/volumes(%d)/host", i)
+		}
+	}
+	for i := range p.Containers {
+		at := fmt.Sprintf("/containers(%d)", i)
+		r.addArtifacts(p.Containers[i].Artifacts, at+"/artifacts")
+		r.addLinuxInfo(p.Containers[i].LinuxInfo, at+"/linuxInfo", false)
+	}
+}
+
+// addLinuxInfo checks kernel settings. parentIsHost is false for the containers of a pod, whose parent is the pod.
+func (r *requirements) addLinuxInfo(l *core.LinuxInfo, at string, parentIsHost bool) {
+	if l == nil {
+		return
+	}
+	if l.Seccomp != nil && l.Seccomp.Unconfined {
+		r.needPrivileged("%s/seccomp", at)
+	}
+	if parentIsHost && l.IPCInfo != nil && l.IPCInfo.Mode == "SHARE_PARENT" {
+		r.needPrivileged("%s/ipcInfo", at)
+	}
+}
+
+func (r *requirements) addLabels(labels map[string]string) {
+	var keys []string
+	for key, value := range labels {
+		if key == core.LabelPriorityClass && value != "" || isPrivilegedAnnotation(key) {
+			keys = append(keys, key)
+		}
+	}
+	slices.Sort(keys)
+	for _, key := range keys {
+		r.needPrivileged("/labels/%s", key)
+	}
+}
+
+func (r *requirements) addSecrets(secrets map[string]core.Secret) {
+	for _, name := range slices.Sorted(maps.Keys(secrets)) {
+		r.references = append(r.references,
+			reference{field: r.prefix + "/secrets/" + name + "/source", name: secrets[name].Source})
+	}
+}
+
+// registryLogin matches the files with which Mesos agents conventionally log in to Docker registries.
+var registryLogin = regexp.MustCompile(`^[^?#]*/(docker\.tar\.gz|\.dockercfg|\.docker/config\.json)$`)
+
+// addArtifacts checks for URIs that make the Mesos fetcher copy a file from the agent.
+func (r *requirements) addArtifacts(artifacts []core.Artifact, at string) {
+	for i, a := range artifacts {
+		scheme, _, hasScheme := strings.Cut(strings.TrimSpace(a.URI), "://")
+		local := !hasScheme || strings.EqualFold(scheme, "file") || strings.Contains(scheme, "/")
+		if local && !registryLogin.MatchString(a.URI) {
+			r.needPrivileged("%s(%d)/uri", at, i)
+		}
+	}
+}
+
+func (r *requirements) addExternalVolume(v *core.ExternalVolume, at string) {
+	if v.Options.DVDI["dvdi/driver"] == "local" && len(v.Options.DVDI) > 1 { // its options mount any host path
+		r.needPrivileged("%s/options", at)
+	}
+	r.addVolumeName(v.Name, at+"/name")
+}
+
+// addVolumeName checks the source of a volume, which Docker takes for a host path if it starts with "/" or ".".
+func (r *requirements) addVolumeName(name, at string) {
+	if strings.HasPrefix(name, "/") || strings.HasPrefix(name, ".") {
+		r.needPrivileged("%s", at)
+		return
+	}
+	r.references = append(r.references, reference{field: r.prefix + at, name: name, volume: true})
+}
+
+// privilegedAnnotations are prefixes of pod annotations with which Kubernetes or a common add-on removes a confinement
+// or grants credentials. The labels of a definition become annotations.
+var privilegedAnnotations = []string{
+	"container.apparmor.security.beta.kubernetes.io/", "container.seccomp.security.alpha.kubernetes.io/",
+	"seccomp.security.alpha.kubernetes.io/", "io.kubernetes.cri-o.", "io.katacontainers.", "k8s.v1.cni.cncf.io/",
+	"cni.projectcalico.org/", "iam.amazonaws.com/", "vault.hashicorp.com/", "sidecar.istio.io/userVolume",
+	"sidecar.istio.io/proxyImage",
+}
+
+func isPrivilegedAnnotation(key string) bool {
+	return slices.ContainsFunc(privilegedAnnotations, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+// unprivilegedParameters are the options of docker run that are harmless with any value. Docker keeps adding options,
+// so every option that is not known to be harmless needs the permission. "volume" is here for anonymous volumes.
+var unprivilegedParameters = strings.Fields(`add-host blkio-weight cap-drop cpu-period cpu-quota cpu-shares cpus
+	cpuset-cpus cpuset-mems device-read-bps device-read-iops device-write-bps device-write-iops dns dns-opt dns-option
+	dns-search domainname entrypoint env expose group-add health-cmd health-interval health-retries
+	health-start-interval health-start-period health-timeout hostname init interactive ip ip6 log-driver log-opt
+	mac-address memory memory-reservation memory-swap memory-swappiness net-alias network-alias no-healthcheck
+	pids-limit platform publish publish-all read-only restart rm shm-size stop-signal stop-timeout storage-opt sysctl
+	tmpfs tty ulimit user volume volume-driver workdir`)
+
+// isUnprivilegedParameter reports whether a Docker parameter keeps the container isolated from its host and from other
+// containers.
+func isUnprivilegedParameter(p core.Parameter) bool {
+	switch p.Key {
+	case "privileged", "oom-kill-disable":
+		on, err := strconv.ParseBool(p.Value)
+		return err == nil && !on
+	case "pid", "ipc", "uts", "userns", "cgroupns":
+		return slices.Contains([]string{"", "none", "private", "shareable"}, p.Value)
+	case "net", "network": // any definition can select host networking, but not the network of another container
+		return !strings.Contains(strings.ToLower(p.Value), "container:")
+	case "security-opt":
+		return slices.Contains([]string{"no-new-privileges", "no-new-privileges:true", "no-new-privileges=true"},
+			p.Value)
+	case "oom-score-adj":
+		n, err := strconv.Atoi(p.Value)
+		return err == nil && n >= 0
+	case "mount":
+		return strings.HasPrefix(p.Value, "type=tmpfs,") && strings.Count(strings.ToLower(p.Value), "type=") == 1
+	case "label":
+		return !isPrivilegedAnnotation(p.Value)
+	}
+	return slices.Contains(unprivilegedParameters, p.Key)
+}

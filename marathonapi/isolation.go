@@ -1,0 +1,147 @@
+package marathonapi
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/core/observed"
+	"stadion/offers/inspect"
+)
+
+// checkDefinitions checks that the user may store the definitions of a change: privileged features need a permission,
+// and secrets and volumes must belong to the definition's group. It does not block, so the scheduler loop may call it.
+func (s *Server) checkDefinitions(r *request, tree core.Tree, ch core.Change) error {
+	if !r.actor.Restricted() {
+		return nil
+	}
+	for _, spec := range ch.Put {
+		old, _ := tree.Spec(spec.SpecID())
+		if err := r.actor.CheckSpec(old, spec, s.volumeOwner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkRevert applies checkDefinitions to the definitions that rolling back a deployment would restore.
+func (s *Server) checkRevert(r *request, id string) error {
+	d, ok := r.snap.Deployment(id)
+	if !ok || !r.actor.Restricted() {
+		return nil
+	}
+	ch, err := observed.Revert(&r.snap.View, d)
+	if err != nil {
+		return err
+	}
+	return s.checkDefinitions(r, r.snap, ch)
+}
+
+// checkExec checks that the user may run a command in a task. It uses the version of the definition that the task was
+// launched with, which may be more privileged than the current one.
+func (r *request) checkExec(b sandbox) error {
+	i, ok := r.snap.Instance(b.instance)
+	if !ok || !r.actor.Restricted() {
+		return nil
+	}
+	if i.Spec.IsRun() {
+		return r.actor.CheckCommand(b.spec, r.snap.AppOfRun(i))
+	}
+	spec, ok := r.snap.SpecAt(i.Spec, i.Version)
+	if !ok {
+		return core.Errorf(core.Conflict, "The definition of task %s is no longer stored.", b.ID)
+	}
+	return r.actor.CheckCommand(b.spec, spec)
+}
+
+// volumeOwner implements auth.VolumeOwner with the engines of the current term.
+func (s *Server) volumeOwner(name string) (core.PathID, error) {
+	for _, engine := range s.inspectors() {
+		if namespace, ok := engine.(inspect.Namespace); ok {
+			if owner, err := namespace.VolumeOwner(name); owner != "" || err != nil {
+				return owner, err
+			}
+		}
+	}
+	return "", nil
+}
+
+// newServiceNames returns the definitions of a change that request a Service name which they did not request before.
+func newServiceNames(tree core.Tree, ch core.Change) (specs []core.RunSpec) {
+	for _, spec := range ch.Put {
+		name := core.RequestedServiceName(spec)
+		if name == "" {
+			continue
+		}
+		if old, ok := tree.Spec(spec.SpecID()); !ok || core.RequestedServiceName(old) != name {
+			specs = append(specs, spec)
+		}
+	}
+	return specs
+}
+
+// checkServiceNames rejects a change that gives a definition a Service name which another definition requests.
+// Duplicates that were stored by an earlier version do not prevent other changes.
+func checkServiceNames(tree core.Tree, ch core.Change) error {
+	added := newServiceNames(tree, ch)
+	if len(added) == 0 {
+		return nil
+	}
+	names := make(map[core.PathID]string)
+	for _, spec := range slices.Concat(slices.Collect(tree.SpecsBelow(core.Root)), ch.Put) {
+		if name := core.RequestedServiceName(spec); name != "" {
+			names[spec.SpecID()] = name
+		} else {
+			delete(names, spec.SpecID())
+		}
+	}
+	for _, id := range ch.Remove {
+		delete(names, id)
+	}
+	for _, spec := range added { // a change may remove an ID and add it again
+		names[spec.SpecID()] = core.RequestedServiceName(spec)
+	}
+	requests := make(map[string]int)
+	for _, name := range names {
+		requests[name]++
+	}
+	for _, spec := range added {
+		if requests[core.RequestedServiceName(spec)] > 1 {
+			return errServiceNameTaken(spec)
+		}
+	}
+	return nil
+}
+
+// checkServicesInCluster rejects a change that requests the name of a Service which belongs to another owner in the
+// cluster. While the cluster is unreachable the change is accepted; the engine never takes over a Service anyway.
+func (s *Server) checkServicesInCluster(ctx context.Context, tree core.Tree, ch core.Change) error {
+	for _, spec := range newServiceNames(tree, ch) {
+		for _, engine := range s.inspectors() {
+			namespace, ok := engine.(inspect.Namespace)
+			if !ok {
+				continue
+			}
+			taken, err := namespace.IsServiceNameTaken(ctx, core.RequestedServiceName(spec), spec.SpecID())
+			if err != nil {
+				s.log.Warn("cannot check whether a Service name is available", zap.String("id", string(spec.SpecID())),
+					zap.Error(err))
+				return nil
+			}
+			if taken {
+				return errServiceNameTaken(spec)
+			}
+		}
+	}
+	return nil
+}
+
+// errServiceNameTaken does not name the owner, whom the user may not be allowed to see.
+func errServiceNameTaken(spec core.RunSpec) error {
+	return core.NotValid("/labels/"+core.LabelService, fmt.Sprintf(
+		"the Service name %q is already in use; choose another name for %s", core.RequestedServiceName(spec),
+		spec.SpecID()))
+}
