@@ -36,6 +36,7 @@ test-docker: build
 
 # Pods on a real node; .ci/kubernetes starts a cluster. They wait more than they compute, so many run at once.
 test-kubernetes: build
+	.ci/docker true
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c '$(GO) test -count=1 -parallel 20 ./offers/kubernetes && \
 		cd compat-tests && $(GO) test -count=1 -skip OnBothEngines ./kubernetes && \
 		../.ci/docker $(GO) test -count=1 -run OnBothEngines ./kubernetes'
