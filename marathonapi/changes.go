@@ -115,7 +115,7 @@ func (c *changer) each(edit func(core.Tree, core.RunSpec) (core.RunSpec, error))
 		if err != nil {
 			return core.Change{}, err
 		}
-		return c.s.definitions.SpecChange(tree, specs...), nil
+		return c.r.definitions.SpecChange(tree, specs...), nil
 	}
 }
 
@@ -129,9 +129,9 @@ func (c *changer) edited(tree core.Tree, spec core.RunSpec, field string, value 
 	}
 	fields[field] = textOf(value)
 	if spec.IsPod() {
-		return c.s.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
+		return c.r.definitions.PutPod(spec.SpecID(), textOf(fields), tree)
 	}
-	return c.s.definitions.PatchApp(spec.SpecID(), textOf(fields), tree)
+	return c.r.definitions.PatchApp(spec.SpecID(), textOf(fields), tree)
 }
 
 func (c *changer) withInstances(tree core.Tree, spec core.RunSpec, n int) (core.RunSpec, error) {
@@ -188,10 +188,10 @@ func (c *changer) remove(tree core.Tree) (core.Change, error) {
 	for _, id := range ids {
 		part := core.Change{Remove: []core.PathID{id}}
 		if id == core.Root {
-			return c.s.definitions.RemoveGroup(id, tree)
+			return c.r.definitions.RemoveGroup(id, tree)
 		}
 		if _, ok := tree.Spec(id); !ok {
-			if part, err = c.s.definitions.RemoveGroup(id, tree); err != nil {
+			if part, err = c.r.definitions.RemoveGroup(id, tree); err != nil {
 				return ch, notFound("There is no app, pod or group " + string(id) + ".")
 			}
 		}
@@ -215,7 +215,7 @@ func (c *changer) rollback(tree core.Tree) (core.Change, error) {
 		}
 		specs = append(specs, old)
 	}
-	return c.s.definitions.SpecChange(tree, specs...), err
+	return c.r.definitions.SpecChange(tree, specs...), err
 }
 
 func (c *changer) earlier(id core.PathID, now core.RunSpec) (core.RunSpec, error) {
@@ -260,7 +260,7 @@ func (c *changer) deploy(tree core.Tree) (core.Change, error) {
 		}
 		specs[n], named[spec.SpecID()] = spec, true
 	}
-	return c.s.definitions.SpecChange(tree, specs...), nil
+	return c.r.definitions.SpecChange(tree, specs...), nil
 }
 
 // read makes a spec of a whole definition. One that names no number of instances keeps the present one (U-35).
@@ -275,9 +275,9 @@ func (c *changer) read(tree core.Tree, text []byte) (spec core.RunSpec, err erro
 	count := "instances"
 	if isPod(text) {
 		count = "scaling.instances"
-		spec, err = c.s.definitions.PutPod(id, text, tree)
+		spec, err = c.r.definitions.PutPod(id, text, tree)
 	} else {
-		spec, err = c.s.definitions.PutApp(id, text, false, tree)
+		spec, err = c.r.definitions.PutApp(id, text, false, tree)
 	}
 	now, exists := tree.Spec(id)
 	if err != nil || !exists || gjson.GetBytes(text, count).Type != gjson.Null {

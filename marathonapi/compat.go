@@ -39,12 +39,14 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 	if err != nil {
 		return err
 	}
+	r.definitions = &s.definitions
 	if version == core.CompatNewest && r.snap.CompatVersion() == core.CompatNewest {
 		return route.handle(s, r)
 	}
 	id, _ := r.id()
 	r.translator = &compat.Translator{Version: version, View: &r.snap.View, Route: route.Method + " " + route.Pattern,
 		ID: id, Query: r.QueryParams(), DefaultRole: s.definitions.MesosRole}
+	r.definitions = s.definitions.ForVersion(r.translator.OldestVersion(), r.snap)
 	response := r.Response()
 	w := r.translator.Response(response.Writer)
 	if w == nil || r.dry {

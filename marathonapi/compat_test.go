@@ -56,7 +56,8 @@ func (r oldRig) expectNoChange(version, method, path, body string) {
 	before, _ := r.loop.Snapshot().Spec("/g/a")
 	r.send(version, method, path, body)
 	if after, _ := r.loop.Snapshot().Spec("/g/a"); !after.SameAll(before) {
-		r.Errorf("%s %s %s changed the definition\nfrom %s\nto   %s", method, path, body, textOf(before), textOf(after))
+		r.Errorf("%s %s %s changed the definition\nfrom %s\nto   %s", method, path, body,
+			textOf(before), textOf(after))
 	}
 }
 
@@ -70,23 +71,29 @@ func TestTranslatedRoutesExist(t *testing.T) {
 
 // oldApps are definitions in the form of Marathon 1.4, which all later releases accept.
 var oldApps = map[string]string{
-	"plain":    `"cmd":"run"`,
-	"ports":    `"cmd":"run","ports":[0,10102],"healthChecks":[{"path":"/","portIndex":1},{"protocol":"TCP","port":1}]`,
-	"uris":     `"cmd":"run","uris":["http://h/a.tar","http://h/b.zip?v=1","http://h/c.tgz"]`,
-	"fetch":    `"args":["run"],"fetch":[{"uri":"http://h/a.zip","extract":false}],"env":{"role":"r"},"labels":{"tty":"1"}`,
-	"host":     `"container":{"type":"DOCKER","docker":{"image":"i","network":"HOST"}}`,
-	"ucr":      `"container":{"type":"MESOS","docker":{"image":"i"}}`,
-	"bridge":   `"container":{"docker":{"image":"i","network":"BRIDGE","portMappings":[{"containerPort":80},{"containerPort":81}]}}`,
+	"plain": `"cmd":"run"`,
+	"ports": `"cmd":"run","ports":[0,10102],` +
+		`"healthChecks":[{"path":"/","portIndex":1},{"protocol":"TCP","port":1}]`,
+	"uris": `"cmd":"run","uris":["http://h/a.tar","http://h/b.zip?v=1","http://h/c.tgz"]`,
+	"fetch": `"args":["run"],"fetch":[{"uri":"http://h/a.zip","extract":false}],` +
+		`"env":{"role":"r"},"labels":{"tty":"1"}`,
+	"host": `"container":{"type":"DOCKER","docker":{"image":"i","network":"HOST"}}`,
+	"ucr":  `"container":{"type":"MESOS","docker":{"image":"i"}}`,
+	"bridge": `"container":{"docker":{"image":"i","network":"BRIDGE",` +
+		`"portMappings":[{"containerPort":80},{"containerPort":81}]}}`,
 	"unmapped": `"container":{"docker":{"image":"i","network":"BRIDGE"}}`,
-	"overlay":  `"container":{"docker":{"image":"i","network":"USER","portMappings":[{"containerPort":80}]}},"ipAddress":{"networkName":"n"}`,
+	"overlay": `"container":{"docker":{"image":"i","network":"USER","portMappings":[{"containerPort":80}]}},` +
+		`"ipAddress":{"networkName":"n"}`,
 	"discovery": `"cmd":"run","ipAddress":{"networkName":"n","labels":{"a":"b"},` +
 		`"discovery":{"ports":[{"number":80,"name":"http","protocol":"tcp"}]}}`,
-	"resident": `"cmd":"run","container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":1}}]}`,
+	"resident": `"cmd":"run","container":{"type":"MESOS",` +
+		`"volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":1}}]}`,
 	"external": `"container":{"docker":{"image":"i"},"volumes":[{"containerPath":"/d","mode":"RW",` +
 		`"external":{"name":"v","provider":"dvdi","options":{"dvdi/driver":"d"}}}]}`,
 }
 
-const oldPod = `{"id":"/g/a","containers":[{"name":"c","resources":{"cpus":1,"mem":1},"exec":{"command":{"shell":"run"}},` +
+const oldPod = `{"id":"/g/a","containers":[{"name":"c","resources":{"cpus":1,"mem":1},` +
+	`"exec":{"command":{"shell":"run"}},` +
 	`"endpoints":[{"name":"e","hostPort":0}]}],"networks":[{"mode":"host"}]}`
 
 func withoutVersion(app gjson.Result) string {
@@ -113,7 +120,8 @@ func TestUnchangedDefinitionsRestartNothingInAnyVersion(t *testing.T) {
 					r.expectNoChange("", "PUT", "/v2/apps?force=true&partialUpdate=false", "["+body+"]")
 					r.expectNoChange("", "PUT", "/v2/groups/g?force=true", `{"apps":[`+body+`]}`)
 				}
-				r.expectNoChange("latest", "POST", "/v2/changes?force=true", `{"verb":"deploy","definitions":[`+file+`]}`)
+				r.expectNoChange("latest", "POST", "/v2/changes?force=true",
+					`{"verb":"deploy","definitions":[`+file+`]}`)
 				r.expectNoChange("", "PUT", "/v2/groups?force=true",
 					string(compat.GroupDefinition(r.loop.Snapshot(), core.Root, version)))
 				r.send("", "DELETE", "/v2/apps/g/a?force=true", "")
@@ -141,7 +149,8 @@ func TestDefaultsFollowTheVersionOfTheClient(t *testing.T) {
 		app := r.send(c.version, "GET", "/v2/apps"+id, "")
 		a, p := app.Get("app.maxLaunchDelaySeconds").Int(), pod.Get("scheduling.backoff.maxLaunchDelay").Int()
 		if a != c.want || p != c.want {
-			t.Errorf("version %q: the app has a launch delay of %d and the pod of %d, want %d", c.version, a, p, c.want)
+			t.Errorf("version %q: the app has a launch delay of %d and the pod of %d, want %d",
+				c.version, a, p, c.want)
 		}
 	}
 	if status, body := r.try("1.3", "GET", "/v2/apps", ""); status != http.StatusBadRequest {
@@ -158,6 +167,40 @@ func TestStoredValuesThatAnOldFileMayMeanAreKept(t *testing.T) {
 		"healthChecks":[{}],"upgradeStrategy":{"minimumHealthCapacity":0.5},"resourceLimits":{"cpus":2}}`)
 	if status, body := r.try("", "PUT", "/v2/apps/g/a", `{"storeUrls":["http://h/a"]}`); status != 422 {
 		t.Errorf("storeUrls: %d %s, want 422", status, body)
+	}
+}
+
+func TestForeignResourceRolesFollowTheVersion(t *testing.T) {
+	const body = `{"id":"/g/a","cmd":"run","acceptedResourceRoles":["*","slave_public"]}`
+	for version, want := range map[core.CompatVersion]string{
+		core.Compat1_8: `["*","slave_public"]`, core.Compat1_9: `["*"]`, core.Compat1_10: "",
+	} {
+		r := newOldRig(t, version)
+		if _, app := r.try("", "POST", "/v2/apps", body); app.Get("acceptedResourceRoles").Raw != want {
+			t.Errorf("version %s: got %s, want the roles %q", version, app, want)
+		} else if want != "" {
+			r.expectNoChange("", "PUT", "/v2/groups/g?force=true", `{"apps":[`+body+`]}`)
+		}
+	}
+}
+
+func TestOldVersionsAcceptOnlyInheritedViolations(t *testing.T) {
+	r := newOldRig(t, core.Compat1_6)
+	const file = `{"id":"/a","cmd":"x","role":"prod","maxLaunchDelaySeconds":3600}` // 1.11 wants a longer command.
+	imported, err := r.Server.definitions.ImportApp([]byte(file))
+	if err != nil || imported.Violations == nil {
+		t.Fatalf("ImportApp returned %+v, %v", imported, err)
+	}
+	store := machine.UpdateTree{Change: core.Change{Put: []core.RunSpec{imported.Spec}, GroupID: core.Root}}
+	if _, err := r.loop.Submit(t.Context(), store); err != nil {
+		t.Fatal(err)
+	}
+	r.send("", "PUT", "/v2/apps/a?force=true&partialUpdate=false", file)
+	r.send("", "PUT", "/v2/apps/a?force=true", `{"instances":2}`)
+	for path, body := range map[string]string{"/a": `{"constraints":[["a","MAX_PER","x"]]}`, "/new": file} {
+		if status, response := r.try("", "PUT", "/v2/apps"+path+"?force=true", body); status != 422 {
+			t.Errorf("PUT %s %s: %d %s, want 422", path, body, status, response)
+		}
 	}
 }
 
@@ -192,7 +235,8 @@ func TestOldClientsNeitherSeeNorChangeNewerFields(t *testing.T) {
 		}
 		r.expectNoChange(version.String(), "PUT", "/v2/apps/g/a?force=true&partialUpdate=false", withoutVersion(app))
 		r.expectNoChange(version.String(), "PUT", "/v2/apps/g/a?force=true", withoutVersion(app))
-		if got := r.send(version.String(), "GET", "/v2/info", "").Get("version").Str; !strings.HasPrefix(got, version.String()+".") {
+		got := r.send(version.String(), "GET", "/v2/info", "").Get("version").Str
+		if !strings.HasPrefix(got, version.String()+".") {
 			t.Errorf("version %s: /v2/info reports %s", version, got)
 		}
 	}
@@ -258,7 +302,8 @@ func TestOfflineRendersTheVersionOfTheState(t *testing.T) {
 	st.PutSpec(app)
 	st.SetCompatVersion(core.Compat1_4)
 	status, body, err := NewOffline(Config{}, st).Get(t.Context(), "/v2/apps?embed=apps.tasks")
-	if got := gjson.GetBytes(body, "apps.0.container.docker.network").Str; err != nil || status != 200 || got != "BRIDGE" {
+	got := gjson.GetBytes(body, "apps.0.container.docker.network").Str
+	if err != nil || status != 200 || got != "BRIDGE" {
 		t.Errorf("Get returned %d %s, %v", status, body, err)
 	}
 }

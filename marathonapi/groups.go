@@ -176,7 +176,7 @@ func (s *Server) createGroup(r *request) error {
 		return err
 	}
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
-		return s.groupChange(id, body, true, tree)
+		return r.groupChange(id, body, true, tree)
 	})
 	if err != nil {
 		return err
@@ -187,8 +187,8 @@ func (s *Server) createGroup(r *request) error {
 
 // groupChange reads the body of a POST or PUT to a group. As in Marathon, the events of the change name the parent of
 // the group in the URL, whatever ID the body has.
-func (s *Server) groupChange(path core.PathID, body []byte, create bool, tree core.Tree) (core.Change, error) {
-	ch, err := s.definitions.PutGroup(path, body, create, tree)
+func (r *request) groupChange(path core.PathID, body []byte, create bool, tree core.Tree) (core.Change, error) {
+	ch, err := r.definitions.PutGroup(path, body, create, tree)
 	if err == nil {
 		ch.GroupID = path.Parent()
 	}
@@ -215,7 +215,7 @@ func (s *Server) putGroup(r *request) error {
 		return err
 	}
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
-		return s.groupChange(id, body, false, tree)
+		return r.groupChange(id, body, false, tree)
 	})
 	if err != nil {
 		return err
@@ -230,7 +230,7 @@ func (s *Server) patchGroup(r *request) error {
 		return err
 	}
 	_, err = s.update(r, false, nil, func(tree core.Tree) (core.Change, error) {
-		return s.definitions.PatchGroup(id, body, tree)
+		return r.definitions.PatchGroup(id, body, tree)
 	})
 	var e *core.Error
 	if errors.As(err, &e) && e.Kind == core.NotFound {
@@ -247,9 +247,9 @@ func (s *Server) deleteGroup(r *request) error {
 	_, named := r.vars["id"]
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
 		if !named {
-			return s.definitions.ClearRoot(tree), nil
+			return r.definitions.ClearRoot(tree), nil
 		}
-		return s.definitions.RemoveGroup(id, tree)
+		return r.definitions.RemoveGroup(id, tree)
 	})
 	if err != nil {
 		return err

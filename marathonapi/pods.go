@@ -68,7 +68,7 @@ func (s *Server) createPod(r *request) error {
 		return err
 	}
 	pod, res, err := putSpec(s, r, "pod_created_event", func(tree core.Tree) (*core.Pod, error) {
-		return s.definitions.CreatePod(body, tree)
+		return r.definitions.CreatePod(body, tree)
 	})
 	if err != nil {
 		if pod == nil {
@@ -99,7 +99,7 @@ func (s *Server) putPod(r *request) error {
 		return err
 	}
 	pod, res, err := putSpec(s, r, "pod_updated_event", func(tree core.Tree) (*core.Pod, error) {
-		return s.definitions.PutPod(id, body, tree)
+		return r.definitions.PutPod(id, body, tree)
 	})
 	if err != nil {
 		return err

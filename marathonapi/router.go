@@ -15,6 +15,7 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/compat"
+	"stadion/marathonapi/definitions"
 )
 
 // request is one call of a route.
@@ -28,6 +29,8 @@ type request struct {
 	actor    *auth.Actor
 	// translator is nil if both the client and the cluster use the newest compatibility version.
 	translator *compat.Translator
+	// definitions reads the apps, pods and groups in the body by the rules of the compatibility version.
+	definitions *definitions.Config
 }
 
 // router finds routes. It does what a router of prefix trees cannot: greedy ids before literal ends.

@@ -36,7 +36,7 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 		if err := r.mayChange(tree, ch); err != nil {
 			return ch, err
 		}
-		if err := s.definitions.CheckChange(tree, ch); err != nil {
+		if err := r.definitions.CheckChange(tree, ch); err != nil {
 			return ch, err
 		}
 		if err := s.checkDefinitions(r, tree, ch); err != nil {
@@ -95,13 +95,13 @@ func putSpec[T core.RunSpec](
 	}
 	res, err := s.update(r, r.flag("force"), r.origin(event, sent.SpecID()), func(tree core.Tree) (core.Change, error) {
 		if tree == base {
-			return s.definitions.SpecChange(tree, sent), nil
+			return r.definitions.SpecChange(tree, sent), nil
 		}
 		spec, err := read(tree)
 		if err != nil {
 			return core.Change{}, err
 		}
-		return s.definitions.SpecChange(tree, spec), nil
+		return r.definitions.SpecChange(tree, spec), nil
 	})
 	return sent, res, err
 }
@@ -190,7 +190,7 @@ func (s *Server) createApp(r *request) error {
 		return err
 	}
 	app, res, err := putSpec(s, r, apiPost, func(tree core.Tree) (*core.App, error) {
-		return s.definitions.CreateApp(body, tree)
+		return r.definitions.CreateApp(body, tree)
 	})
 	if err != nil {
 		if app == nil {
@@ -223,7 +223,7 @@ func (s *Server) putApp(r *request) error {
 	}
 	partial := r.flagOr("partialUpdate", true)
 	_, res, err := putSpec(s, r, apiPost, func(tree core.Tree) (*core.App, error) {
-		return s.definitions.PutApp(id, body, partial, tree)
+		return r.definitions.PutApp(id, body, partial, tree)
 	})
 	if err != nil {
 		return err
@@ -263,11 +263,11 @@ func (s *Server) patchApp(r *request) error {
 		return err
 	}
 	res, err := s.update(r, r.flag("force"), r.origin(apiPost, id), func(tree core.Tree) (core.Change, error) {
-		a, err := s.definitions.PatchApp(id, body, tree)
+		a, err := r.definitions.PatchApp(id, body, tree)
 		if err != nil {
 			return core.Change{}, err
 		}
-		return s.definitions.SpecChange(tree, a), nil
+		return r.definitions.SpecChange(tree, a), nil
 	})
 	if err != nil {
 		return err
@@ -286,7 +286,7 @@ func (s *Server) manyApps(r *request, partial, mayCreate bool) error {
 		return err
 	}
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
-		list, err := s.definitions.PutApps(body, partial, mayCreate, tree)
+		list, err := r.definitions.PutApps(body, partial, mayCreate, tree)
 		if err != nil {
 			return core.Change{}, err
 		}
@@ -294,7 +294,7 @@ func (s *Server) manyApps(r *request, partial, mayCreate bool) error {
 		for i, a := range list {
 			specs[i] = a
 		}
-		ch := s.definitions.SpecChange(tree, specs...)
+		ch := r.definitions.SpecChange(tree, specs...)
 		ch.GroupID = core.Root
 		return ch, nil
 	})

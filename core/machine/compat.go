@@ -14,8 +14,9 @@ func (SetCompatVersion) command() {}
 // Check returns an error if the command must not be applied to a cluster with the given version.
 func (c SetCompatVersion) Check(current core.CompatVersion) error {
 	if c.Version.Before(current) && !c.Force {
-		return core.Errorf(core.Conflict, "Cannot lower the compatibility version from %s to %s: clients that rely on "+
-			"%[1]s can break, and tasks keep the IDs they have. Use force to lower it anyway.", current, c.Version)
+		return core.Errorf(core.Conflict, "Cannot lower the compatibility version from %s to %s: clients that "+
+			"rely on %[1]s can break, and tasks keep the IDs they have. Use force to lower it anyway.",
+			current, c.Version)
 	}
 	return nil
 }

@@ -28,7 +28,8 @@ func TestDefinitionOmitsWhatMarathon14Rejects(t *testing.T) {
 		app: {"fetch.0.uri": "http://h/f", "container.docker.network": "USER", "ipAddress.networkName": "n",
 			"container.docker.portMappings.0.containerPort": "80",
 			"uris": "", "version": "", "role": "", "networks": "", "portDefinitions": "", "ipAddress.discovery": ""},
-		pod: {"containers.0.endpoints.0.name": "e", "containers.0.endpoints.0.protocol": "", "version": "", "role": ""},
+		pod: {"containers.0.endpoints.0.name": "e", "containers.0.endpoints.0.protocol": "",
+			"version": "", "role": ""},
 	} {
 		body := Definition(spec, core.Compat1_4)
 		for path, want := range fields {

@@ -57,7 +57,8 @@ func (t *Translator) internalInstance(instance *core.Instance) object {
 	}
 	attributes := make([][]byte, len(instance.Agent.Attributes))
 	for n, a := range instance.Agent.Attributes {
-		attributes[n] = protobuf(&mesos.Attribute{Name: a.Name, Type: mesos.TEXT, Text: &mesos.Value_Text{Value: a.Value}})
+		attributes[n] = protobuf(&mesos.Attribute{Name: a.Name, Type: mesos.TEXT,
+			Text: &mesos.Value_Text{Value: a.Value}})
 	}
 	var unreachable core.UnreachableStrategy
 	if spec, ok := t.View.SpecOf(instance); ok {
@@ -75,12 +76,13 @@ func (t *Translator) internalInstance(instance *core.Instance) object {
 }
 
 func (t *Translator) internalTask(instance *core.Instance, task *core.Task) map[string]any {
+	hostPorts := slices.DeleteFunc(append([]int{}, task.HostPorts...), func(port int) bool { return port == 0 })
 	status := map[string]any{
 		"stagedAt":  task.StagedAt,
 		"condition": t.internalCondition(task.Condition),
 		"networkInfo": map[string]any{
 			"hostName":    instance.Agent.Host,
-			"hostPorts":   slices.DeleteFunc(append([]int{}, task.HostPorts...), func(port int) bool { return port == 0 }),
+			"hostPorts":   hostPorts,
 			"ipAddresses": append([]core.IPAddress{}, task.IPs...),
 		},
 	}

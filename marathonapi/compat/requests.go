@@ -29,8 +29,9 @@ func (t *Translator) Body(body []byte) ([]byte, error) {
 	return core.EncodeJSON(value)
 }
 
-// oldest returns the older of the client's and the cluster's version. It determines the meaning of deprecated fields.
-func (t *Translator) oldest() core.CompatVersion {
+// OldestVersion returns the older of the client's and the cluster's version. It determines which definitions are valid
+// and what deprecated fields mean.
+func (t *Translator) OldestVersion() core.CompatVersion {
 	if cluster := t.View.CompatVersion(); cluster.Before(t.Version) {
 		return cluster
 	}
@@ -43,7 +44,10 @@ func (t *Translator) isPartial() bool {
 	return strings.HasPrefix(t.Route, "PATCH ") || flag == "" || strings.EqualFold(flag, "true")
 }
 
-func (t *Translator) readNewApp(body any) error { return t.readApp(asDocument(body), "", false) }
+func (t *Translator) readNewApp(body any) error {
+	app := asDocument(body)
+	return t.readApp(app, app.id(core.Root), false)
+}
 
 func (t *Translator) readAppUpdate(body any) error {
 	return t.readApp(asDocument(body), t.ID, t.isPartial())
@@ -112,12 +116,12 @@ func (t *Translator) readApp(app document, id core.PathID, partial bool) error {
 	if app == nil || partial && app.has("version") { // A rollback must not gain any fields.
 		return nil
 	}
-	if t.oldest() == core.Compat1_4 {
+	if t.OldestVersion() == core.Compat1_4 {
 		if err := readApp14(app, current, partial); err != nil {
 			return err
 		}
 	}
-	if t.oldest().Before(core.Compat1_6) {
+	if t.OldestVersion().Before(core.Compat1_6) {
 		readURIs15(app, current)
 	}
 	t.restoreFields(app, current, appFields, partial)
@@ -138,7 +142,7 @@ func (t *Translator) readPodBody(body any) error {
 
 func (t *Translator) readPod(pod document) {
 	spec, current := stored[*core.Pod](t, pod.id(core.Root))
-	if t.oldest() == core.Compat1_4 {
+	if t.OldestVersion() == core.Compat1_4 {
 		readPod14(pod)
 	}
 	t.restoreFields(pod, current, podFields, false)
@@ -164,7 +168,7 @@ func (t *Translator) restoreFields(definition, current document, fields []field,
 // dropForeignRoles19 removes the roles from acceptedResourceRoles that the app or pod cannot use, as 1.9 does. Older
 // releases keep them and newer ones reject them. placement is the object of the definition that holds the list.
 func (t *Translator) dropForeignRoles19(placement, definition document, id core.PathID) {
-	if t.oldest() != core.Compat1_9 || id == "" {
+	if t.OldestVersion() != core.Compat1_9 || id == "" {
 		return
 	}
 	role := t.DefaultRole
@@ -200,7 +204,7 @@ var earlyUnreachableDefaults = []core.UnreachableStrategy{
 // keepUnreachableStrategy keeps a stored strategy that an omitted field may have meant. The compatibility version does
 // not say which patch release was taken over.
 func (t *Translator) keepUnreachableStrategy(parent document, current core.RunSpec) {
-	if current != nil && t.oldest().Before(core.Compat1_6) &&
+	if current != nil && t.OldestVersion().Before(core.Compat1_6) &&
 		slices.Contains(earlyUnreachableDefaults, current.Unreachable()) {
 		parent.fill("unreachableStrategy", current.Unreachable())
 	}

@@ -75,12 +75,12 @@ func withoutCredentials(address string) string {
 // ChangeWarnings describes what an operator has to consider when a cluster's compatibility version changes.
 func ChangeWarnings(tree core.Tree, from, to core.CompatVersion) (warnings []string) {
 	if from.Before(to) {
-		warnings = append(warnings, fmt.Sprintf("Clients written for Marathon %s can break unless they send the header "+
-			"Stadion-Compat-Version: %[1]s.", from))
+		warnings = append(warnings, fmt.Sprintf("Clients written for Marathon %s can break unless they send the "+
+			"header Stadion-Compat-Version: %[1]s.", from))
 	}
 	if from.Before(core.Compat1_8) && to.AtLeast(core.Compat1_8) {
-		warnings = append(warnings, fmt.Sprintf("New tasks get IDs that Marathon %s cannot parse, so it can no longer "+
-			"take the cluster back without losing them.", from))
+		warnings = append(warnings, fmt.Sprintf("New tasks get IDs that Marathon %s cannot parse, so it can no "+
+			"longer take the cluster back without losing them.", from))
 	}
 	before, after := DefaultMaxLaunchDelay(from), DefaultMaxLaunchDelay(to)
 	affected := 0
@@ -90,8 +90,8 @@ func ChangeWarnings(tree core.Tree, from, to core.CompatVersion) (warnings []str
 		}
 	}
 	if affected > 0 {
-		warnings = append(warnings, fmt.Sprintf("The default maximum launch delay changes from %d to %d seconds. Apps "+
-			"and pods with the old value (%d in total) restart when a file that omits the field replaces them.",
+		warnings = append(warnings, fmt.Sprintf("The default maximum launch delay changes from %d to %d seconds. "+
+			"Apps and pods with the old value (%d in total) restart when a file that omits the field replaces them.",
 			before, after, affected))
 	}
 	return warnings

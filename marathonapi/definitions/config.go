@@ -26,6 +26,10 @@ type Config struct {
 	NewGroupEnforceRole bool            // --new_group_enforce_role=top
 	Engines             []string        // that a definition may name; empty: not known
 	MaxDefinitionBytes  int             // largest definition in bytes of JSON; 0 means DefaultMaxDefinitionBytes (D-38)
+
+	// These fields are set by ForVersion.
+	version core.CompatVersion
+	stored  core.Tree
 }
 
 func (c *Config) mesosRole() string {

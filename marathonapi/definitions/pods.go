@@ -104,7 +104,7 @@ func (c *Config) checkPod(p *core.Pod, stages ...[]podRule) violations {
 		for _, rule := range stage {
 			rule(c, p, &v)
 		}
-		if len(v) > 0 {
+		if v = c.withoutInherited(p, v); len(v) > 0 {
 			return v
 		}
 	}
@@ -336,11 +336,11 @@ func rulePodResident(_ *Config, p *core.Pod, v *violations) {
 	}
 }
 
-func rulePodRole(_ *Config, p *core.Pod, v *violations) {
+func rulePodRole(c *Config, p *core.Pod, v *violations) {
 	if p.Resident() && p.Role == "*" {
 		v.Add("/role", "Resident pods cannot have the role *")
 	}
-	checkRolesMatch(p.Scheduling.Placement.AcceptedResourceRoles, p.Role, v)
+	c.checkRolesMatch(p.Scheduling.Placement.AcceptedResourceRoles, p.Role, v)
 }
 
 // rulePodPersistentVolumes rejects the volumes that Mesos cannot create. Marathon does not apply its rules for the

@@ -58,7 +58,7 @@ func (c *Config) checkApp(a appUnderCheck, stages ...[]appRule) violations {
 		for _, rule := range stage {
 			rule(c, a, &v)
 		}
-		if len(v) > 0 {
+		if v = c.withoutInherited(a.App, v); len(v) > 0 {
 			return v
 		}
 	}

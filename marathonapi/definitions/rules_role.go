@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-func ruleRole(_ *Config, a appUnderCheck, v *violations) {
+func ruleRole(c *Config, a appUnderCheck, v *violations) {
 	checkRole(a.Role, a.roles, v)
-	checkRolesMatch(a.AcceptedResourceRoles, a.Role, v)
+	c.checkRolesMatch(a.AcceptedResourceRoles, a.Role, v)
 }
 
 func ruleResidentRole(_ *Config, a appUnderCheck, v *violations) {
@@ -52,7 +52,10 @@ func checkAcceptedRoles(accepted []string, resident bool, kind, at string, v *vi
 }
 
 // checkRolesMatch checks that acceptedResourceRoles names only unreserved resources and those of the given role.
-func checkRolesMatch(accepted []string, role string, v *violations) {
+func (c *Config) checkRolesMatch(accepted []string, role string, v *violations) {
+	if c.acceptsAnyResourceRole() {
+		return
+	}
 	if slices.ContainsFunc(accepted, func(n string) bool { return n != "*" && n != role }) {
 		names := unique(slices.Sorted(slices.Values([]string{"*", role})))
 		v.Add(pathAcceptedRoles, "acceptedResourceRoles can only contain "+strings.Join(names, " and "))
