@@ -57,7 +57,10 @@ require (
 	sigs.k8s.io/structured-merge-diff/v6 v6.4.2 // indirect
 )
 
-require github.com/tidwall/btree v1.8.2 // indirect
+require (
+	github.com/dlclark/regexp2/v2 v2.15.0 // indirect
+	github.com/tidwall/btree v1.8.2 // indirect
+)
 
 require (
 	github.com/beorn7/perks v1.0.1 // indirect
