@@ -9,13 +9,15 @@ import (
 	_ "time/tzdata" // images without zone files
 )
 
-// Calendar is a rising row of instants, at least a second apart. Implementations are immutable.
+// Calendar is an increasing sequence of scheduled times that are at least a second apart. Implementations are
+// immutable.
 type Calendar interface {
-	// Next is the first instant later than a time; zero when there is none.
+	// Next returns the first scheduled time after the given time, or the zero time if there is none.
 	Next(after time.Time) time.Time
 }
 
-// Last is the latest instant in (after, until]; zero when there is none. Its cost grows with the logarithm of the span.
+// Last returns the latest scheduled time in (after, until], or the zero time if there is none. It uses a binary search,
+// so its cost is logarithmic in the length of the span.
 func Last(c Calendar, after, until time.Time) time.Time {
 	within := func(t time.Time) bool { return !t.IsZero() && !t.After(until) }
 	last := c.Next(after)
@@ -33,10 +35,10 @@ func Last(c Calendar, after, until time.Time) time.Time {
 	return last
 }
 
-// maxCached bounds the zones and the expressions that are remembered.
+// maxCached limits the number of entries in each cache.
 const maxCached = 4096
 
-// cache lets the many jobs of one zone or expression share it.
+// cache lets jobs with the same zone or expression share one parsed value. It is emptied when it is full.
 type cache[V any] struct {
 	mu    sync.Mutex
 	known map[string]V
@@ -64,7 +66,7 @@ func (c *cache[V]) get(key string, load func(string) (V, error)) (V, error) {
 
 var zones cache[*time.Location]
 
-// javaZones are the names of three letters that Java knows and the IANA database does not.
+// javaZones maps the three-letter zone names that only Java knows to IANA names.
 var javaZones = map[string]string{"ACT": "Australia/Darwin", "AET": "Australia/Sydney",
 	"AGT": "America/Argentina/Buenos_Aires", "ART": "Africa/Cairo", "AST": "America/Anchorage",
 	"BET": "America/Sao_Paulo", "BST": "Asia/Dhaka", "CAT": "Africa/Harare", "CNT": "America/St_Johns",

@@ -9,13 +9,13 @@ import (
 	cron "github.com/netresearch/go-cron"
 )
 
-// maxExpression bounds the bytes of a cron expression; one that lists every value of every field has fewer.
+// maxExpression limits the length of a cron expression in bytes. It is enough to list every value of every field.
 const maxExpression = 1024
 
-// searchYears reaches from now to the last year that an expression may name.
+// searchYears is how far ahead the parser searches for a match. It covers the last year that an expression may name.
 const searchYears = 100
 
-// The fields of an expression that are looked at here.
+// These are the positions of the fields that need special handling.
 const (
 	hourField    = 1
 	monthField   = 3
@@ -30,7 +30,8 @@ var (
 		"AUG", "8", "SEP", "9", "OCT", "10", "NOV", "11", "DEC", "12")
 	weekdays = strings.NewReplacer("SUN-SUN", "0", "0-SUN", "0", "-SUN", "-7", "SUN", "0", "MON", "1", "TUE", "2",
 		"WED", "3", "THU", "4", "FRI", "5", "SAT", "6")
-	joined      = regexp.MustCompile(`(?i)[a-z\d][a-z]{2}[a-km-z]|[a-z]{3}\d|\*-`) // JANJAN would become 11
+	// matches malformed names; JANJAN would become 11
+	joined      = regexp.MustCompile(`(?i)[a-z\d][a-z]{2}[a-km-z]|[a-z]{3}\d|\*-`)
 	lastWeekday = regexp.MustCompile(`(\d)L`)
 	fieldsForm  = regexp.MustCompile(`^[\d*/#LW-]+([, ][\d*/#LW-]+)*$`)
 	yearsForm   = regexp.MustCompile(`^((\*|(19[7-9]|20\d)\d(-(19[7-9]|20\d)\d)?)(/\d+)?(,|$))+$`)
@@ -50,8 +51,8 @@ type Cron struct {
 	zone *time.Location
 }
 
-// ParseCron reads minute, hour, day of month, month, day of week and an optional year (metronome.md 9). Where both
-// days are restricted a day must fit both.
+// ParseCron parses an expression with the fields minute, hour, day of month, month, day of week and an optional year.
+// As in Metronome, a day must match both day fields if both are restricted.
 func ParseCron(text string, zone *time.Location) (*Cron, error) {
 	e, err := expressions.get(text, parseExpression)
 	if err != nil {
@@ -99,7 +100,8 @@ func normalize(fields []string) {
 	}
 }
 
-// closedYears gives steps the ends that they have in Metronome; the library's years reach from 1 to two billion.
+// closedYears adds Metronome's bounds, 1970 to 2099, to open-ended steps in the year field. The library's years range
+// from 1 to two billion.
 func closedYears(field string) string {
 	items := strings.Split(field, ",")
 	for k, item := range items {
@@ -110,14 +112,14 @@ func closedYears(field string) string {
 	return strings.Join(items, ",")
 }
 
-// String is the normal form of the expression.
+// String returns the normalized expression.
 func (c *Cron) String() string { return c.text }
 
-// Next goes through the periods in which the zone keeps its offset, until one holds an instant.
+// Next implements Calendar. It searches the periods in which the zone's offset is constant, one after the other.
 func (c *Cron) Next(after time.Time) time.Time {
 	for at := after.In(c.zone); ; {
 		start, end := at.ZoneBounds()
-		if !end.IsZero() && !end.After(at) { // Go ends the periods of leap years beyond its tables a day early
+		if !end.IsZero() && !end.After(at) { // Beyond its zone tables, Go ends the periods of leap years one day early.
 			end = end.Add(24 * time.Hour)
 		}
 		next := c.nextInPeriod(after, start, offsetAt(at))
@@ -128,7 +130,7 @@ func (c *Cron) Next(after time.Time) time.Time {
 	}
 }
 
-// nextInPeriod is the next instant if the offset that came at start stayed for ever (J-22).
+// nextInPeriod returns the next scheduled time, assuming that the offset that took effect at start never changes.
 func (c *Cron) nextInPeriod(after, start time.Time, offset time.Duration) time.Time {
 	if c.everyHour || start.IsZero() {
 		return c.nextWith(after, offset)

@@ -1,9 +1,9 @@
 /*
-Package calendar says when a schedule is due: cron expressions as Metronome reads them, and repeating intervals of ISO
-8601 as Chronos does. It never reads a clock.
+Package calendar computes the times at which a schedule is due. It supports cron expressions as Metronome parses them
+and ISO 8601 repeating intervals as Chronos parses them. It never reads a clock.
 
-The cron library matches fields against a wall clock that knows no summer time. What happens when a zone changes its
-offset is decided here, alike for both kinds (J-22, J-66): a time of day that is skipped comes as much later as the gap
-is long, and of one that is repeated the first pass counts.
+The cron library matches fields against a wall clock without daylight saving time. This package handles offset changes
+in the same way for both kinds of schedule: a time of day that is skipped is postponed by the length of the gap, and a
+time of day that occurs twice is due only the first time.
 */
 package calendar

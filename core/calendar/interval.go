@@ -11,12 +11,12 @@ import (
 
 const (
 	day       = 24 * time.Hour
-	month     = 2629746 * time.Second // on average
+	month     = 2629746 * time.Second // the average length
 	maxPeriod = 2400 * month
-	lastYear  = 9999 // that the API can write
+	lastYear  = 9999 // the last year that the API can represent
 )
 
-// Period is a duration of ISO 8601. Months and days count by the calendar, the rest by elapsed time.
+// Period is an ISO 8601 duration. Months and days follow the calendar, while Elapsed is a fixed amount of time.
 type Period struct {
 	Months, Days int
 	Elapsed      time.Duration
@@ -25,7 +25,7 @@ type Period struct {
 var periodForm = regexp.MustCompile(
 	`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 
-// ParsePeriod reads a duration such as P1DT12H, of at most 200 years. P alone is zero.
+// ParsePeriod parses a duration such as P1DT12H. "P" alone is zero. It returns an error for more than 200 years.
 func ParsePeriod(text string) (Period, error) {
 	m := periodForm.FindStringSubmatch(strings.ReplaceAll(strings.ToUpper(text), ",", "."))
 	if m == nil {
@@ -33,7 +33,7 @@ func ParsePeriod(text string) (Period, error) {
 	}
 	var n [7]float64
 	for k := range n {
-		n[k], _ = strconv.ParseFloat(m[k+1], 64) // what is absent is zero, what is too large infinite
+		n[k], _ = strconv.ParseFloat(m[k+1], 64) // an absent field yields 0 and an overflow yields +Inf
 	}
 	months, days, seconds := 12*n[0]+n[1], 7*n[2]+n[3], 3600*n[4]+60*n[5]+n[6]
 	if months*month.Seconds()+days*day.Seconds()+seconds > maxPeriod.Seconds() {
@@ -42,27 +42,27 @@ func ParsePeriod(text string) (Period, error) {
 	return Period{int(months), int(days), time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)}, nil
 }
 
-// Duration is the length of the period with days and months of average length.
+// Duration returns the length of the period, assuming days and months of average length.
 func (p Period) Duration() time.Duration {
 	return time.Duration(p.Months)*month + time.Duration(p.Days)*day + p.Elapsed
 }
 
-// Forever is the count of an interval without an end.
+// Forever is the Count of an interval that repeats without end.
 const Forever = -1
 
-// Interval is a repeating interval of ISO 8601: R<count>/<start>/<period>. Its instants do not end with Count, which
-// counts runs, not instants that were missed (chronos.md 4).
+// Interval is an ISO 8601 repeating interval, written R<count>/<start>/<period>. Next ignores Count, because Chronos
+// counts the runs that were started and not the scheduled times that have passed.
 type Interval struct {
 	Count  int
 	Start  time.Time // in the zone of the interval
-	wall   time.Time // the fields of the start as they were written, in UTC
+	wall   time.Time // the date and time of the start as written, stored as UTC
 	period Period
 }
 
 var intervalForm = regexp.MustCompile(`^R(\d{0,18})/([^/]*)/([^/]*)$`)
 
-// ParseInterval reads a repeating interval. With a zone the fields of its start are a time on that zone's wall clock,
-// whatever offset they name; nil leaves them their offset. An empty start stands for now.
+// ParseInterval parses a repeating interval. If zone is not nil, the start is read as a local time in that zone and its
+// own offset is ignored. An empty start means now.
 func ParseInterval(text string, zone *time.Location, now time.Time) (*Interval, error) {
 	m := intervalForm.FindStringSubmatch(text)
 	if m == nil {
@@ -96,7 +96,8 @@ func ParseInterval(text string, zone *time.Location, now time.Time) (*Interval, 
 	return i, nil
 }
 
-// onWallClock is when a zone's clock shows the fields of wall: the first time of two, and after a gap as much later.
+// onWallClock returns the moment at which the zone's clocks show the date and time of wall. If they show it twice, the
+// result is the first occurrence. If they skip it, the result is postponed by the length of the gap.
 func onWallClock(wall time.Time, zone *time.Location) time.Time {
 	before, after := offsetAt(wall.Add(-day).In(zone)), offsetAt(wall.Add(day).In(zone))
 	old, changed := wall.Add(-before).In(zone), wall.Add(-after).In(zone)
@@ -106,7 +107,8 @@ func onWallClock(wall time.Time, zone *time.Location) time.Time {
 	return old
 }
 
-// at is instant k, counted from the start and not from the instant before: 31 January, 28 February, 31 March (J-66).
+// at returns the k-th scheduled time. It is computed from the start and not from the previous time, so a monthly
+// schedule runs on 31 January, 28 February and 31 March.
 func (i *Interval) at(k int) time.Time {
 	t, p := i.Start, i.period
 	if k > 0 && p.Months+p.Days > 0 {
@@ -119,7 +121,7 @@ func (i *Interval) at(k int) time.Time {
 	return time.UnixMilli(t.UnixMilli() + int64(k)*p.Elapsed.Milliseconds()).In(t.Location())
 }
 
-// Next finds the instant by division, and answers in the zone of the interval.
+// Next implements Calendar in constant time. The result is in the interval's zone.
 func (i *Interval) Next(after time.Time) time.Time {
 	if after.Before(i.Start) {
 		return i.Start
