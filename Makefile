@@ -1,6 +1,4 @@
-# make run    everything on this machine: etcd, an emulated Mesos with real processes, the API on :8080
-# make test   all tests; make lint: gofmt, go vet, staticcheck; make bench: the benchmarks; make build: bin/stadion
-# make compat MARATHON_URL=…: a table of what works for clients of Marathon against any server
+# Run "make help" for a list of the targets.
 GO      ?= go
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.buildVersion=$(VERSION)
@@ -12,16 +10,46 @@ ARGS    ?=
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: run build test test-race test-docker test-kubernetes test-fuzz test-compat lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload overload-budgets
+# These black-box tests need tools other than Go, so they belong to test-e2e.
+NEED_TOOLS := browser cli clients e2e jobs metrics migration proxies recorded/behavior recorded/takeover stateful upgrade zookeeper
+# The cache of "go test" does not know that these tests depend on the binary, hence -count=1. They mostly wait for
+# processes, so more packages run at once than there are cores.
+BLACK_BOX  := STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -count=1 -p 3 -timeout 30m
 
-run: build
+.PHONY: help run build install test-unit test test-e2e test-long test-race test-docker test-kubernetes test-fuzz test-compat \
+	lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload \
+	overload-budgets
+
+run: build ## Start etcd, an emulated Mesos and the server on this machine
 	bin/stadion dev $(ARGS)
 
-build:
+help: ## List the main targets
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "%-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+build: ## Build bin/stadion
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
-test: build test-race test-docker test-kubernetes test-fuzz test-compat
+PREFIX ?= /usr/local
+install: build ## Install the binary in PREFIX/bin (default /usr/local/bin)
+	install -D -m 755 bin/stadion $(DESTDIR)$(PREFIX)/bin/stadion
+
+test-unit: ## Run the unit tests of the scheduling logic
+	$(GO) test ./core ./core/calendar ./core/explain ./core/fair ./core/machine ./core/state ./deployments ./offers \
+		./offers/queue ./marathonapi/definitions
+
+test: test-unit build ## Run all tests that need only Go; installs nothing
 	$(GO) test -timeout 30m ./...
+	$(MAKE) test-fuzz
+	$(BLACK_BOX) $$($(GO) list -C compat-tests ./... | grep -vxF $(NEED_TOOLS:%=-e stadion/compat-tests/%))
+
+test-e2e: build ## Run the tests with clients, a browser, Docker and Kubernetes; needs root and installs packages
+	.ci/setup
+	$(BLACK_BOX) $(NEED_TOOLS:%=./%)
+	$(MAKE) test-race test-docker test-kubernetes
+
+test-long: ## Run the soak, overload and mutation tests; takes hours
+	.ci/setup
+	$(MAKE) soak soak-processes soak-kubernetes soak-churn overload overload-budgets mutation
 
 test-race:
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $(RACY)
@@ -36,7 +64,6 @@ test-docker: build
 
 # Pods on a real node; .ci/kubernetes starts a cluster. They wait more than they compute, so many run at once.
 test-kubernetes: build
-	.ci/docker true
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c '$(GO) test -count=1 -parallel 20 ./offers/kubernetes && \
 		cd compat-tests && $(GO) test -count=1 -skip OnBothEngines ./kubernetes && \
 		../.ci/docker $(GO) test -count=1 -run OnBothEngines ./kubernetes'
@@ -47,13 +74,11 @@ FUZZERS := FuzzApp FuzzUpdate FuzzGroup FuzzPod
 test-fuzz:
 	@for f in $(FUZZERS); do $(GO) test ./marathonapi/definitions -run '^$$' -fuzz "^$$f\$$" -fuzztime 5000x -fuzzminimizetime 100x || exit 1; done
 
-# Run anew each time: the cache of go test knows nothing of files outside of compat-tests, such as the binary and the sources.
-# These tests wait for processes more than they compute, so more packages run at once than there are cores.
 test-compat: build
-	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -count=1 -p 3 -timeout 30m ./...
+	$(BLACK_BOX) ./...
 
 # What clients of Marathon find, as a table: against stadion dev and a cluster, or against MARATHON_URL=http://host:port alone.
-compat: build
+compat: build ## Print which Marathon clients work; MARATHON_URL selects a running server
 	cd compat-tests && $(GO) test -c -o ../bin/compat ./clients
 	STADION_BINARY=$(CURDIR)/bin/stadion MARATHON_URL=$(MARATHON_URL) bin/compat -test.run 'TestClients' -test.count 1
 
@@ -63,7 +88,7 @@ compat-kubernetes: build
 	bin/compat -test.run TestPrograms
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes bin/compat -test.run TestClients -test.count 1
 
-lint:
+lint: ## Run gofmt, go vet and staticcheck
 	@bad=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$bad" ]; then echo "not gofmt-ed:"; echo "$$bad"; exit 1; fi
 	@awk '{ code = $$0; gsub(/"([^"\\]|\\.)*"/, "", code); gsub(/\t/, "    ", code); sub(/ *\/\/.*/, "", code) } \
 		length(code) > 120 && code !~ /`/ { print FILENAME ":" FNR ": wider than 120 columns"; bad = 1 } END { exit bad }' \
@@ -75,7 +100,7 @@ lint:
 	cd compat-tests && $(GO) vet ./...
 
 # The whole against its bars, on small sizes; BENCH=full for the real ones, MEASURES="P1 G1" for a few. Go's own benchmarks: bench-micro.
-bench: build
+bench: build ## Run the benchmarks
 	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
 	export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
 	$(if $(filter-out K%,$(or $(MEASURES),P)),bin/bench $(MEASURES) || code=1;) \

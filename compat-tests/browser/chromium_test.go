@@ -33,22 +33,11 @@ type answer struct {
 	Error  json.RawMessage `json:"error"`
 }
 
-// chromium is the path of the browser. Where it cannot be installed the test is skipped, but not in CI.
+// chromium returns the browser's command. It skips the test if the browser is not installed.
 func chromium(t testing.TB) string {
 	t.Helper()
-	path, err := exec.LookPath("chromium")
-	if err == nil {
-		return path
-	}
-	why := harness.Install(t, "chromium")
-	if path, err = exec.LookPath("chromium"); err == nil {
-		return path
-	}
-	if os.Getenv("CI") != "" {
-		t.Fatal("no chromium: " + why)
-	}
-	t.Skip("no chromium: " + why)
-	return ""
+	harness.RequireProgram(t, "chromium")
+	return "chromium"
 }
 
 // open starts a browser that finds all names at 127.0.0.1. It ends with the test.

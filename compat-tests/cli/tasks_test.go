@@ -40,7 +40,7 @@ containers:
 
 // U-18, U-40: from an empty directory to a page that answers. With -v it tells how long that took.
 func TestFirstApp(t *testing.T) {
-	harness.Program(t, "python3")
+	harness.RequireProgram(t, "python3")
 	s, _ := production(t)
 	s.run("stadion list", 0, `Nothing runs yet.* stadion init \| stadion deploy -`)
 	began := time.Now()

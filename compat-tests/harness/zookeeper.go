@@ -22,14 +22,13 @@ const (
 	zooKeeperStart   = 3 * time.Minute
 )
 
-// StartZooKeeper runs Debian's ZooKeeper on loopback until the test ends, and returns its host:port. It installs the
-// package if necessary, and skips the test if that is not possible.
+// StartZooKeeper runs Debian's ZooKeeper on loopback until the test ends, and returns its host:port. It skips the test
+// if the package is not installed.
 func StartZooKeeper(t *testing.T) string {
 	t.Helper()
-	if _, err := os.Stat("/usr/share/java/zookeeper.jar"); err != nil {
-		if why := Install(t, "zookeeper"); why != "" {
-			t.Skip("Debian's zookeeper cannot be installed here: " + why)
-		}
+	isInstalled := func() bool { _, err := os.Stat("/usr/share/java/zookeeper.jar"); return err == nil }
+	if why := Need(t, "ZooKeeper", isInstalled); why != "" {
+		t.Skip(why)
 	}
 	dir, port := t.TempDir(), NewPorts(t).Next(t)
 	config := filepath.Join(dir, "zoo.cfg")

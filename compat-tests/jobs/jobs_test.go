@@ -74,9 +74,7 @@ func TestOwnPorts(t *testing.T) {
 // TestOutputsNeedNoPassword: a task hands in outputs with its token alone, and the next step gets them.
 func TestOutputsNeedNoPassword(t *testing.T) {
 	t.Parallel()
-	if why := harness.Program(t, "curl"); why != "" {
-		t.Skip(why)
-	}
+	harness.RequireProgram(t, "curl")
 	s := harness.Dev(t, "--http_credentials", "me:pw")
 	api := harness.NewAPI(t, strings.Replace(s.URL, "//", "//me:pw@", 1))
 	api.Must("POST", "/v1/workflows", object{"id": "w", "steps": []object{

@@ -27,9 +27,7 @@ type guide struct {
 // openGuide fails the test at its end unless every command of the section has been run.
 func (c *cluster) openGuide(section, marathonURL string) *guide {
 	for _, name := range []string{"bash", "curl", "jq"} {
-		if why := harness.Program(c.T, name); why != "" {
-			c.Skip(why)
-		}
+		harness.RequireProgram(c.T, name)
 	}
 	page, err := os.ReadFile("../../cmd/stadion/docs/migrate-from-marathon.md")
 	c.must(err)

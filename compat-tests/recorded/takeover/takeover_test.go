@@ -12,9 +12,7 @@ import (
 func TestMain(m *testing.M) { harness.Main(m) }
 
 func TestRecordedTakeovers(t *testing.T) { // U3
-	if why := harness.Program(t, "python3"); why != "" {
-		t.Skip(why)
-	}
+	harness.RequireProgram(t, "python3")
 	recordings, err := filepath.Glob("*.json.gz")
 	if err != nil || len(recordings) == 0 {
 		t.Fatalf("no recordings: %v", err)
