@@ -20,6 +20,8 @@ type Change struct {
 	NoPlan       bool         // PATCH of enforceRole: store the groups without a deployment
 	// Limited is set if the author is not an operator. Such a user gets only a share of the running deployments.
 	Limited bool
+	// MayView reports whether the author may learn that an app exists. If it is nil, errors may name any app.
+	MayView func(PathID) bool
 }
 
 // Lookup finds the *App or the *Pod with an id; a spec of the other kind counts as missing.

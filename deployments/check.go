@@ -162,20 +162,31 @@ func (p *preparer) checkVolumeNames(v *core.Violations) {
 			}
 		}
 	}
+	isHidden := func(id string) bool { return p.change.MayView != nil && !p.change.MayView(core.PathID(id)) }
 	for _, a := range users {
 		for _, vol := range a.ExternalVolumes() {
 			others := slices.DeleteFunc(slices.Clone(owners[nameOf(vol)]),
 				func(id string) bool { return id == string(a.ID) })
-			if len(others) > 0 && !isReaderOfSingleWriter(vol) {
-				v.Add(p.placeOf(a.ID)+"/container",
-					fmt.Sprintf(volumeNameText, vol.External.Name, a.ID, strings.Join(others, ", ")))
+			if len(others) == 0 || isReaderOfSingleWriter(vol) {
+				continue
 			}
+			place, id := "/container", hiddenApp
+			if !isHidden(string(a.ID)) {
+				place, id = p.placeOf(a.ID)+place, string(a.ID)
+			}
+			if slices.ContainsFunc(others, isHidden) {
+				others = append(slices.DeleteFunc(others, isHidden), hiddenApp)
+			}
+			v.Add(place, fmt.Sprintf(volumeNameText, vol.External.Name, id, strings.Join(others, ", ")))
 		}
 		if len(*v) >= maxVolumeConflicts {
 			return
 		}
 	}
 }
+
+// hiddenApp replaces the ID of an app that the author of a change may not view.
+const hiddenApp = "an app that you may not view"
 
 // maxVolumeConflicts limits how many apps a response lists, because finding each one's position scans its group.
 const maxVolumeConflicts = 20

@@ -208,6 +208,22 @@ func TestExclusiveVolumeBelongsToOneApp(t *testing.T) {
 	}
 }
 
+func TestVolumeConflictNamesOnlyVisibleApps(t *testing.T) {
+	r := newRigWithFeatures(t)
+	r.must(http.StatusCreated, "POST", "/v2/apps",
+		withFields(t, `{"id":"/other/hidden","cmd":"run"}`, withVolume(dvdiVolume)))
+	h, app := guardedServer(t, r.Server), withFields(t, `{"id":"/team/b","cmd":"run"}`, withVolume(dvdiVolume))
+	for user, isNamed := range map[string]bool{"owner": false, "admin": true} {
+		for _, path := range []string{"/v2/apps", "/v2/apps?dryRun=true"} {
+			got := askAs(h, user, "POST", path, app)
+			if got.Code != http.StatusUnprocessableEntity || strings.Contains(got.Body.String(), "hidden") != isNamed {
+				t.Errorf("POST %s by %s: %d %s; want 422 and the other app named: %t", path, user, got.Code, got.Body,
+					isNamed)
+			}
+		}
+	}
+}
+
 // TestStoredViolationsDoNotBlockOtherChanges covers definitions that were imported although they violate a rule.
 func TestStoredViolationsDoNotBlockOtherChanges(t *testing.T) {
 	r := newRigWithFeatures(t)

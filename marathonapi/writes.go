@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/machine"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 )
 
@@ -23,13 +24,14 @@ type build func(core.Tree) (core.Change, error)
 // update computes a change on the snapshot and submits it; deployments.Prepare checks the tree it makes. On success
 // r.snap is a snapshot that shows the change. With dryRun=true it answers itself and stores nothing.
 func (s *Server) update(r *request, force bool, origin *machine.Origin, make build) (machine.UpdateResult, error) {
-	base, by := r.tree(), r.author()
+	base, by, actor := r.tree(), r.author(), r.actor
 	checked := func(tree core.Tree) (core.Change, error) {
 		ch, err := make(tree)
 		if err != nil {
 			return ch, err
 		}
 		ch.Force, ch.By, ch.Limited = force, by, !r.actor.IsOperator()
+		ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
 		if tree == base {
 			r.recordChange(base.tree, ch)
 		}
