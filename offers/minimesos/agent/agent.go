@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	// closeTimeout bounds how long Close waits for killed tasks.
+	// closeTimeout is how long Close waits for killed tasks to exit.
 	closeTimeout = 15 * time.Second
-	// maxCompleted is how many sandboxes of ended tasks and executors are kept.
+	// maxCompleted is the maximum number of sandboxes kept for terminated tasks and executors.
 	maxCompleted = 1000
-	// maxFetches is how many tasks fetch at the same time.
+	// maxFetches is the maximum number of tasks that fetch URIs concurrently.
 	maxFetches = 32
 	// defaultRegistrationTimeout is how long a custom executor may take to register.
 	defaultRegistrationTimeout = time.Minute
-	// defaultDiskWatchInterval is the time between two measurements of the disk that a task uses.
+	// defaultDiskWatchInterval is the interval between measurements of a task's disk usage.
 	defaultDiskWatchInterval = time.Second
-	// silentKillTimeout bounds how long a restart of the agent waits for tasks that are killed without a status.
+	// silentKillTimeout is how long a restarting agent waits for tasks that are being killed without a status update.
 	silentKillTimeout = 2 * time.Second
 )
 
 // Config describes one agent.
 type Config struct {
-	// AgentID may be empty until SetAgentID: the master assigns it.
+	// AgentID is assigned by the master. It may be empty until SetAgentID is called.
 	AgentID  string
 	Hostname string
 	// IP is reported as the address of every container.
@@ -39,32 +39,34 @@ type Config struct {
 	// WorkDir holds sandboxes (slaves/...), persistent volumes (volumes/...)
 	// and checkpoints (meta/...).
 	WorkDir string
-	// SecretsDir has a file for each secret that the pull config of an image may name. It stands for the secret resolver
-	// module of a Mesos agent; without it references are refused, as Mesos does.
+	// SecretsDir contains one file for each secret that an image's pull config may reference. It replaces the secret
+	// resolver module of a Mesos agent. If it is empty, secret references are rejected, as in Mesos.
 	SecretsDir string
-	// SwitchUser runs tasks as the user of their command or framework, who must
-	// exist. It takes root; other agents run all tasks as themselves.
+	// SwitchUser runs each task as the user named by its command or framework. That user must exist. Switching requires
+	// root; an unprivileged agent runs all tasks as its own user.
 	SwitchUser bool
-	// Helper is the command line that runs ShimMain; the path of a spec file is appended. Without it tasks are
-	// children of this process: they end when the agent is closed, and a new agent does not find them after a crash.
+	// Helper is the command line that runs ShimMain. The agent appends the path of a spec file. Without a helper, tasks
+	// are children of this process: they are killed when the agent is closed, and a new agent cannot recover them after
+	// a crash.
 	Helper []string
-	// ExecutorStartDelay is the time that Mesos needs to start the executor of a command task. A KILL within it gives
-	// TASK_KILLED as the only status.
+	// ExecutorStartDelay simulates the time that Mesos needs to start the executor of a command task. A task that is
+	// killed during this delay reports only TASK_KILLED.
 	ExecutorStartDelay time.Duration
-	// ExecutorRegistrationTimeout is how long a custom executor may run before it is killed because it has not
-	// registered; 1 min. No custom executor can register here.
+	// ExecutorRegistrationTimeout is how long a custom executor may run without registering before it is killed. The
+	// default is 1 minute. This agent has no executor API, so custom executors never register.
 	ExecutorRegistrationTimeout time.Duration
-	// DiskWatchInterval is the time between two measurements of the disk usage of a task with disk resources; 1 s,
-	// longer when measuring takes long.
+	// DiskWatchInterval is the interval between disk usage measurements for a task with disk resources. The default is
+	// 1 second. The interval grows if a measurement is slow.
 	DiskWatchInterval time.Duration
 }
 
-// Emit receives every status, from several goroutines, those of one task in order. Only uuid and agent_id are missing.
-// It must not block for long, and must have stored what has to survive the end of this process.
+// Emit receives every status update, complete except for uuid and agent_id. It is called from several goroutines, but
+// the updates of one task arrive in order. It must not block for long. An update that has to survive this process must
+// be persisted before Emit returns.
 type Emit func(fid string, st mesos.TaskStatus)
 
-// ExecutorDone reports the end of an executor with its raw wait status, for the FAILURE event that Mesos sends even
-// after success.
+// ExecutorDone is called with the raw wait status when an executor exits. The caller uses it for the FAILURE event,
+// which Mesos sends even after a successful exit.
 type ExecutorDone func(fid, executorID string, rawStatus int32)
 
 type taskKey struct{ fid, id string }
@@ -76,8 +78,7 @@ type Agent struct {
 	executorDone ExecutorDone
 	docker       *client.Client
 
-	// ctx is done when the agent stops; tasks that still run are left to the
-	// next one.
+	// ctx is canceled when the agent stops. Tasks that are still running are left for the next agent to recover.
 	ctx     context.Context
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
@@ -88,17 +89,17 @@ type Agent struct {
 	agentID         string
 	tasks           map[taskKey]*task
 	executors       map[taskKey]*executor
-	customExecutors map[taskKey]*task // the task that owns the process of a custom executor
+	customExecutors map[taskKey]*task // the task that owns each custom executor's process
 	completed       []completedRun    // oldest first
 }
 
-// completedRun is a sandbox that is kept for a while after its end.
+// completedRun is the sandbox of a terminated task or executor, kept until newer ones displace it.
 type completedRun struct {
-	key     taskKey // empty id: an executor
+	key     taskKey // the task ID is empty for an executor
 	sandbox string
 }
 
-// New makes an agent that uses cfg.WorkDir. emit is required; done may be nil.
+// New creates an agent that uses cfg.WorkDir. emit is required; done may be nil.
 func New(cfg Config, emit Emit, done ExecutorDone) (*Agent, error) {
 	if cfg.WorkDir == "" || emit == nil {
 		return nil, errors.New("an agent needs a work directory and somebody to emit to")
@@ -135,8 +136,7 @@ func New(cfg Config, emit Emit, done ExecutorDone) (*Agent, error) {
 	return a, nil
 }
 
-// SetAgentID sets the id that the master has given. It counts for tasks that
-// are launched from now on.
+// SetAgentID sets the ID assigned by the master. It applies only to tasks launched after the call.
 func (a *Agent) SetAgentID(id string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -159,7 +159,7 @@ func (a *Agent) Launch(fw mesos.FrameworkInfo, info mesos.TaskInfo) {
 	a.start(t)
 }
 
-// newTask makes a task that is not yet known to the agent; a.mu is held.
+// newTask creates a task without adding it to the agent. The caller must hold a.mu.
 func (a *Agent) newTask(fw mesos.FrameworkInfo, info mesos.TaskInfo, g *group, containerID string) *task {
 	t := &task{
 		agent: a, fw: fw, fid: fw.GetID().GetValue(), agentID: a.agentID, info: info, group: g,
@@ -167,13 +167,13 @@ func (a *Agent) newTask(fw mesos.FrameworkInfo, info mesos.TaskInfo, g *group, c
 		wake: make(chan struct{}, 1), done: make(chan struct{}), launched: time.Now(),
 	}
 	if g == nil {
-		t.custom = info.Executor // Launch has made groups of default executors
+		t.custom = info.Executor // Launch passes default executors to LaunchGroup
 	}
 	t.launchCtx, t.cancelLaunch = context.WithCancel(a.ctx)
 	return t
 }
 
-// start runs a task, or drops it if its id is in use. a.mu is held.
+// start runs a task, or reports TASK_DROPPED if its ID is already in use. The caller must hold a.mu.
 func (a *Agent) start(t *task) {
 	if _, taken := a.tasks[t.key()]; taken {
 		a.wg.Go(func() {
@@ -194,10 +194,10 @@ func (a *Agent) start(t *task) {
 	a.wg.Go(t.run)
 }
 
-// finished is the last step of the goroutine of a task.
+// finished cleans up after a task. It is the last call in the task's goroutine.
 func (a *Agent) finished(t *task) {
 	t.cancelLaunch()
-	if !t.ended { // handed over to the next agent process
+	if !t.ended { // the next agent process will recover the task
 		return
 	}
 	t.removeCheckpoint()
@@ -215,7 +215,8 @@ func (a *Agent) finished(t *task) {
 	}
 }
 
-// addCompleted keeps an ended sandbox for a while and returns those to be removed. a.mu is held.
+// addCompleted records a completed sandbox and returns the oldest ones beyond maxCompleted, which the caller should
+// remove. The caller must hold a.mu.
 func (a *Agent) addCompleted(run completedRun) []completedRun {
 	a.completed = append(a.completed, run)
 	n := len(a.completed) - maxCompleted
@@ -233,10 +234,10 @@ func removeSandboxes(runs []completedRun) {
 	}
 }
 
-// Kill ends a task: TASK_KILLING if the framework knows it, SIGTERM, after the
-// grace period SIGKILL. The grace period is that of override, else that of the
-// task, else 3 s; a second call can only shorten it. The other tasks of a group
-// follow when the task has ended. Unknown tasks are ignored.
+// Kill terminates a task. It emits TASK_KILLING if the framework supports that state, sends SIGTERM, and sends SIGKILL
+// after the grace period. The grace period comes from override or else from the task's kill policy, and defaults to 3
+// seconds. A second call can only shorten it. The other tasks in the group are killed once this task has exited.
+// Unknown tasks are ignored.
 func (a *Agent) Kill(fid, taskID string, override *mesos.KillPolicy) {
 	a.mu.Lock()
 	t := a.tasks[taskKey{fid, taskID}]
@@ -246,7 +247,7 @@ func (a *Agent) Kill(fid, taskID string, override *mesos.KillPolicy) {
 	}
 }
 
-// ShutdownFramework kills all tasks of a framework at once, without statuses.
+// ShutdownFramework kills all tasks of a framework immediately, without status updates.
 func (a *Agent) ShutdownFramework(fid string) {
 	for _, t := range a.liveTasks() {
 		if t.fid == fid {
@@ -265,8 +266,7 @@ func (a *Agent) liveTasks() []*task {
 	return out
 }
 
-// Sandbox is the directory of a task that runs or has ended not too long ago,
-// else empty.
+// Sandbox returns the sandbox directory of a running or recently terminated task, or "" if the task is unknown.
 func (a *Agent) Sandbox(fid, taskID string) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -282,9 +282,9 @@ func (a *Agent) Sandbox(fid, taskID string) string {
 	return ""
 }
 
-// Close stops the agent without any further status. With killTasks, or without
-// a helper, all processes of all tasks are killed; otherwise they go on and
-// Recover of the next agent finds them. Close returns when all is done.
+// Close stops the agent without emitting further status updates, and blocks until it has stopped. If killTasks is true
+// or no helper is configured, all task processes are killed. Otherwise they keep running, and the next agent finds them
+// with Recover.
 func (a *Agent) Close(killTasks bool) error {
 	a.mu.Lock()
 	a.closed = true
@@ -314,8 +314,8 @@ func (a *Agent) Close(killTasks bool) error {
 	}
 }
 
-// awaitSilentKills waits for the tasks that end without a status because their framework was removed: the next agent
-// would not kill them.
+// awaitSilentKills waits for tasks that are being killed without a status update because their framework was removed.
+// The next agent would not know that it has to kill them.
 func (a *Agent) awaitSilentKills() {
 	ctx, cancel := context.WithTimeout(a.ctx, silentKillTimeout)
 	defer cancel()

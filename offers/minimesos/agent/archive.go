@@ -18,16 +18,16 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// archiveSuffix matches the names of what the fetcher of Mesos unpacks.
+// archiveSuffix matches the file names that the Mesos fetcher extracts.
 var archiveSuffix = regexp.MustCompile(`\.(tar|tar\.gz|tgz|tar\.bz2|tbz2|tar\.xz|txz|zip|gz)$`)
 
-// unpacker writes the entries of one archive. The root refuses names and links that lead out of the sandbox.
+// unpacker writes the entries of one archive. Its root rejects paths and links that escape the sandbox.
 type unpacker struct {
 	ctx  context.Context
 	root *os.Root
 }
 
-// extract unpacks the file into dir if its name says that it is an archive; the file itself stays.
+// extract unpacks file into dir if its name has an archive suffix. The archive itself is kept.
 func extract(ctx context.Context, file, dir string) error {
 	suffix := archiveSuffix.FindString(file)
 	if suffix == "" {
@@ -116,7 +116,7 @@ func (u unpacker) zipEntry(f *zip.File) error {
 	}
 	defer func() { _ = in.Close() }()
 	link := ""
-	if f.Mode()&os.ModeSymlink != 0 { // its content is the target
+	if f.Mode()&os.ModeSymlink != 0 { // the entry's content is the link target
 		target, err := io.ReadAll(in)
 		if err != nil {
 			return err
@@ -126,9 +126,9 @@ func (u unpacker) zipEntry(f *zip.File) error {
 	return u.add(f.Name, f.Mode(), link, in)
 }
 
-// add writes one entry in place of what has its name. link is the target of a symbolic link, or of a hard one if the
-// mode is that of a file. A symbolic link may point anywhere, as one that the task makes: nothing is written through
-// it.
+// add writes one archive entry, replacing any file with the same name. link is the target of a symbolic link, or of a
+// hard link if mode describes a regular file. A symbolic link may point anywhere, like one created by the task, because
+// nothing outside the root is written through it.
 func (u unpacker) add(name string, mode os.FileMode, link string, content io.Reader) error {
 	name = filepath.Clean(name)
 	if mode.IsDir() {
@@ -154,6 +154,6 @@ func (u unpacker) add(name string, mode os.FileMode, link string, content io.Rea
 		return err
 	}
 	_, err = io.Copy(out, contextReader{u.ctx, content})
-	// Chmod, for the mask of the agent must not change what the archive says.
+	// Set the mode explicitly so that the agent's umask does not change the archived permissions.
 	return errors.Join(err, out.Chmod(mode.Perm()), out.Close())
 }

@@ -16,7 +16,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Defaults of Mesos where a check leaves a field out.
+// Mesos defaults for fields that a check omits.
 const (
 	defaultCheckDelay    = 15 * time.Second
 	defaultCheckInterval = 10 * time.Second
@@ -25,26 +25,25 @@ const (
 	defaultCheckFailures = 3
 )
 
-// signalExitBase plus the signal is the exit code of a killed check, as in a
-// shell.
+// signalExitBase is added to the signal number to form the exit code of a killed process, as in a shell.
 const signalExitBase = 128
 
-// maxCheckBody is how much of the answer of an HTTP check is read.
+// maxCheckBody is the maximum number of bytes read from the response to an HTTP check.
 const maxCheckBody = 64 << 10
 
 // checkResult is one result of a health check or a check.
 type checkResult struct {
-	health bool // from the health check
-	ok     bool // of a health check
+	health bool // true for a health check, false for a general check
+	ok     bool // whether the health check passed
 	at     time.Time
-	status *mesos.CheckStatusInfo // of a check
+	status *mesos.CheckStatusInfo // result of a general check
 }
 
-// probe checks a task once. value is the exit code or the HTTP status; answered is false after a timeout or without a
-// connection.
+// probe checks a task once. value is the exit code or the HTTP status. answered is false if the probe timed out or
+// could not connect.
 type probe func(ctx context.Context) (value int, answered bool)
 
-// schedule says when to probe.
+// schedule holds the timing of a check.
 type schedule struct{ delay, interval, timeout time.Duration }
 
 func seconds(v *float64, def time.Duration) time.Duration {
@@ -54,7 +53,7 @@ func seconds(v *float64, def time.Duration) time.Duration {
 	return max(0, time.Duration(*v*float64(time.Second)))
 }
 
-// startChecks starts the checks of the task; they end with the context.
+// startChecks starts the task's health check and general check. They run until ctx is canceled.
 func (t *task) startChecks(ctx context.Context, wg *sync.WaitGroup, results chan<- checkResult) {
 	if hc := t.info.HealthCheck; hc != nil {
 		s := schedule{seconds(hc.DelaySeconds, defaultCheckDelay), seconds(hc.IntervalSeconds, defaultCheckInterval),
@@ -80,8 +79,8 @@ func (t *task) startChecks(ctx context.Context, wg *sync.WaitGroup, results chan
 	}
 }
 
-// repeat probes until the context ends. The interval counts from the end of
-// one probe to the start of the next.
+// repeat runs the probe until ctx is canceled. The interval is measured from the end of one probe to the start of the
+// next.
 func (s schedule) repeat(ctx context.Context, look probe, results chan<- checkResult,
 	result func(int, bool) checkResult) {
 	pause := time.NewTimer(s.delay)
@@ -119,7 +118,7 @@ func (t *task) healthProbe(hc *mesos.HealthCheck) (look probe, healthy func(int)
 			scheme = "http"
 		}
 		url := checkURL(scheme, checkAddress(h.Protocol, h.Port), h.GetPath())
-		// 200 to 399, whatever HTTPCheckInfo.statuses says: Mesos ignores it.
+		// Mesos ignores HTTPCheckInfo.statuses and always accepts 200 to 399.
 		return t.httpProbe(url), func(v int) bool { return v >= 200 && v < 400 }
 	case hc.Type == mesos.HealthCheck_TCP && hc.TCP != nil:
 		return t.tcpProbe(checkAddress(hc.TCP.Protocol, hc.TCP.Port)), zero
@@ -141,7 +140,7 @@ func (t *task) checkProbe(c *mesos.CheckInfo) probe {
 	return nil
 }
 
-// checkAddress is where a task is probed: on the loopback address of its network.
+// checkAddress returns the address to probe: the given port on the loopback address of the task's network.
 func checkAddress(protocol *mesos.NetworkInfo_Protocol, port uint32) string {
 	host := "127.0.0.1"
 	if protocol != nil && *protocol == mesos.IPv6 {
@@ -150,7 +149,7 @@ func checkAddress(protocol *mesos.NetworkInfo_Protocol, port uint32) string {
 	return net.JoinHostPort(host, strconv.FormatUint(uint64(port), 10))
 }
 
-// dial connects from the network of the task.
+// dial opens a connection from inside the task's network.
 func (t *task) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if r, ok := t.runner.(*dockerRunner); ok {
 		return r.dial(ctx, network, address)
@@ -165,7 +164,7 @@ func checkURL(scheme, address, path string) string {
 	return fmt.Sprintf("%s://%s%s", scheme, address, path)
 }
 
-// httpProbe sends GET, follows redirects and accepts every certificate, as Mesos does.
+// httpProbe returns a probe that sends a GET request. Like Mesos, it follows redirects and accepts any certificate.
 func (t *task) httpProbe(url string) probe {
 	return func(ctx context.Context) (int, bool) {
 		client := http.Client{Transport: &http.Transport{
@@ -188,7 +187,7 @@ func (t *task) httpProbe(url string) probe {
 	}
 }
 
-// tcpProbe gives 0 if a connection can be opened, else 1.
+// tcpProbe returns a probe that yields 0 if a connection can be opened and 1 otherwise.
 func (t *task) tcpProbe(address string) probe {
 	return func(ctx context.Context) (int, bool) {
 		conn, err := t.dial(ctx, "tcp", address)
@@ -200,8 +199,8 @@ func (t *task) tcpProbe(address string) probe {
 	}
 }
 
-// commandProbe runs a command in the container or the sandbox of the task, with its environment, and gives the exit
-// code. The output is discarded: it would fill the files of the task.
+// commandProbe returns a probe that runs a command in the task's container or sandbox, with the task's environment, and
+// yields its exit code. The output is discarded so that it does not fill the task's log files.
 func (t *task) commandProbe(cmd *mesos.CommandInfo) probe {
 	return func(ctx context.Context) (int, bool) {
 		if r, ok := t.runner.(*dockerRunner); ok {
@@ -215,7 +214,7 @@ func (t *task) commandProbe(cmd *mesos.CommandInfo) probe {
 	}
 }
 
-// nestedSpec is a further process beside that of the task.
+// nestedSpec returns the spec for an additional process that runs with the task's user, environment and mounts.
 func (t *task) nestedSpec(cmd *mesos.CommandInfo) (processSpec, error) {
 	base, err := withVariables(t.baseEnvironment(), t.info.GetCommand().GetEnvironment())
 	if err != nil {
@@ -224,7 +223,7 @@ func (t *task) nestedSpec(cmd *mesos.CommandInfo) (processSpec, error) {
 	return t.inContainer(commandSpec(cmd, t.sandbox, base, t.user))
 }
 
-// runCheck runs the process of a check until it or the context ends.
+// runCheck runs a check process until it exits or ctx is canceled.
 func (t *task) runCheck(ctx context.Context, spec processSpec) (code int, answered bool) {
 	spec.Stdout, spec.Stderr = "", ""
 	id, err := startProcess(spec)
@@ -234,7 +233,7 @@ func (t *task) runCheck(ctx context.Context, spec processSpec) (code int, answer
 	waitErr := id.awaitEnd(ctx)
 	_ = id.sweep()
 	if waitErr != nil {
-		// Killed by the sweep, but it has to be reaped.
+		// The sweep killed the process, but it must still be reaped.
 		_ = id.awaitEnd(context.Background())
 	}
 	raw, ok := reap(id.PID)
@@ -248,7 +247,8 @@ func (t *task) runCheck(ctx context.Context, spec processSpec) (code int, answer
 	return ws.ExitStatus(), true
 }
 
-// checkStatus is the result of a check as a status has it; empty without an answer.
+// checkStatus converts a probe result to a CheckStatusInfo. The exit code or HTTP status is omitted if the probe got no
+// response.
 func checkStatus(c *mesos.CheckInfo, value int, answered bool) *mesos.CheckStatusInfo {
 	st := emptyCheck(c)
 	switch c.Type {
@@ -269,7 +269,8 @@ func checkStatus(c *mesos.CheckInfo, value int, answered bool) *mesos.CheckStatu
 	return st
 }
 
-// handleCheck reports a new result. Too many failures of the health check in a row kill the task.
+// handleCheck processes a check result and emits a status update if needed. It kills the task after too many
+// consecutive health check failures.
 func (t *task) handleCheck(r checkResult) {
 	if t.killing != nil {
 		return
@@ -290,7 +291,7 @@ func (t *task) handleCheck(r checkResult) {
 		}
 		return
 	}
-	// The grace period lasts until its time is over or the first success.
+	// Failures are ignored until the grace period expires or the check first succeeds.
 	if !t.succeeded && r.at.Sub(t.runningAt) <= seconds(hc.GracePeriodSeconds, defaultCheckGrace) {
 		return
 	}
@@ -310,7 +311,7 @@ func (t *task) setHealth(healthy bool) {
 	t.emitRunning(mesos.REASON_TASK_HEALTH_CHECK_STATUS_UPDATED)
 }
 
-// emitRunning repeats TASK_RUNNING with the last health and check result.
+// emitRunning emits TASK_RUNNING again with the latest health and check results.
 func (t *task) emitRunning(reason mesos.TaskStatus_Reason) {
 	t.emit(statusParts{state: mesos.TASK_RUNNING, source: mesos.SOURCE_EXECUTOR, reason: reason.Enum(),
 		healthy: t.healthy, check: t.check, contents: containerFull})

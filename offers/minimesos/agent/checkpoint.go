@@ -11,21 +11,21 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Files of one task in its checkpoint directory.
+// Files in a task's checkpoint directory. Each comment names the content and when it is written.
 const (
 	recordFile  = "task.json"    // taskRecord, before anything else
 	specFile    = "spec.json"    // shimSpec, before the shim is started
-	claimFile   = "shim.json"    // processID of the shim; made only once, by the shim or by Recover
-	processFile = "process.json" // processID of the task, after its start
+	claimFile   = "shim.json"    // processID of the shim; created once, by the shim or by Recover
+	processFile = "process.json" // processID of the task, after it has started
 	stateFile   = "state.json"   // stateRecord, after the status was emitted
 	killFile    = "kill.json"    // killOrder, before the first signal
-	exitFile    = "exit.json"    // exitRecord, after the whole session has ended
+	exitFile    = "exit.json"    // exitRecord, after every process in the session has exited
 	shimLogFile = "shim.log"
-	// Of a task in Docker only, beside the positions of its output:
-	containerFile = "container.json" // containerRecord, after its start
+	// Only Docker tasks have this file. They also store their log positions in the directory.
+	containerFile = "container.json" // containerRecord, after the container has started
 )
 
-// taskRecord is what a restarted agent needs to take over a task.
+// taskRecord holds the data that a restarted agent needs to recover a task.
 type taskRecord struct {
 	AgentID     string `json:"agent_id"`
 	FrameworkID string `json:"framework_id"`
@@ -33,7 +33,7 @@ type taskRecord struct {
 	Sandbox     string `json:"sandbox"`
 	Framework   []byte `json:"framework"` // protobuf
 	Task        []byte `json:"task"`      // protobuf
-	// Of a task in a group only:
+	// The remaining fields are set only for a task in a group.
 	GroupID           string `json:"group_id,omitempty"`
 	Executor          []byte `json:"executor,omitempty"` // protobuf
 	ExecutorContainer string `json:"executor_container,omitempty"`
@@ -47,18 +47,19 @@ type stateRecord struct {
 	Healthy   *bool           `json:"healthy,omitempty"`
 }
 
-// exitRecord is how a task ended: the raw wait status of its first process.
+// exitRecord describes how a task exited. Status is the raw wait status of its main process.
 type exitRecord struct {
 	Status int `json:"status"`
-	// OutOfMemory: the kernel has killed a container for its memory limit.
+	// OutOfMemory is true if the kernel killed the container for exceeding its memory limit.
 	OutOfMemory bool `json:"out_of_memory,omitempty"`
-	// NotStarted is why the init process of a container could not start its command; empty: it could.
+	// NotStarted is the reason why the container's init process could not start the command. It is empty if the command
+	// started.
 	NotStarted string `json:"not_started,omitempty"`
-	// lost: the shim has died, so the status is unknown.
+	// lost is true if the exit status is unknown, for example because the shim died.
 	lost bool
 }
 
-// writeJSON replaces a file at once: a reader sees the old or the new content.
+// writeJSON replaces a file atomically, so a reader sees either the old or the new content.
 func writeJSON(path string, v any) error {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -71,7 +72,7 @@ func writeJSON(path string, v any) error {
 	return os.Rename(tmp, path)
 }
 
-// readJSON reads a file written by writeJSON; found is false if there is none.
+// readJSON reads a file written by writeJSON. found is false if the file does not exist.
 func readJSON(path string, v any) (found bool, err error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -86,8 +87,8 @@ func readJSON(path string, v any) (found bool, err error) {
 	return true, nil
 }
 
-// claim makes the claim file unless somebody else has. A task is started only
-// by the shim that won the claim, so one that Recover has given up never runs.
+// claim creates the claim file and reports whether this call was the first to do so. Only a shim that wins the claim
+// starts its task, so a task that Recover has abandoned never runs.
 func claim(dir string, id processID) (bool, error) {
 	tmp := filepath.Join(dir, fmt.Sprintf("%s.%d.claim", claimFile, os.Getpid()))
 	if err := writeJSON(tmp, id); err != nil {
@@ -101,10 +102,10 @@ func claim(dir string, id processID) (bool, error) {
 	return err == nil, err
 }
 
-// checkpointRoot holds one directory per live task, named by its container.
+// checkpointRoot returns the directory that holds one checkpoint directory per live task, named by container ID.
 func (a *Agent) checkpointRoot() string { return filepath.Join(a.cfg.WorkDir, "meta", "tasks") }
 
-// tasksOutliveAgent tells whether tasks outlive the agent process.
+// tasksOutliveAgent reports whether tasks keep running after the agent process exits.
 func (a *Agent) tasksOutliveAgent() bool { return len(a.cfg.Helper) > 0 }
 
 // saveRecord writes the checkpoint of a task that is about to be prepared.
@@ -130,8 +131,8 @@ func (t *task) saveRecord() error {
 	return writeJSON(filepath.Join(t.checkpointDir, recordFile), rec)
 }
 
-// save writes one file of the checkpoint. Errors are ignored: they matter only if the agent restarts while the task
-// runs.
+// save writes one checkpoint file. Errors are ignored because they matter only if the agent restarts while the task is
+// running.
 func (t *task) save(name string, v any) {
 	if t.agent.tasksOutliveAgent() {
 		_ = writeJSON(filepath.Join(t.checkpointDir, name), v)

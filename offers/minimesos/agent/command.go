@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// defaultPath is the PATH of a task that sets none.
+	// defaultPath is the PATH for a task that does not set its own.
 	defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// executorShutdownGrace is what an executor is told, in the form of Mesos.
+	// executorShutdownGrace is the shutdown grace period passed to executors, in Mesos duration syntax.
 	executorShutdownGrace = "5secs"
 	stdoutName            = "stdout"
 	stderrName            = "stderr"
 )
 
-// errUnknownUser: the user of a task does not exist on this machine.
+// errUnknownUser means that the task's user does not exist on this machine.
 var errUnknownUser = errors.New("no such user")
 
-// errMissingValue: a command has neither a shell command nor a program.
+// errMissingValue means that a command specifies neither a shell command nor an executable.
 var errMissingValue = errors.New("the command has no value")
 
 // account is the user that a task runs as; the zero value means the user of
@@ -35,8 +35,8 @@ type account struct {
 	groups   []uint32
 }
 
-// lookupAccount finds the user of a command, by default that of the framework. The account stays that of this process
-// if users are not switched, if it is the same user, or if this process is not root.
+// lookupAccount returns the account and name of the command's user, which defaults to the framework's user. It returns
+// the zero account if SwitchUser is off, if this process already runs as that user, or if this process is not root.
 func (a *Agent) lookupAccount(fw mesos.FrameworkInfo, cmd *mesos.CommandInfo) (account, string, error) {
 	if !a.cfg.SwitchUser {
 		return account{}, "", nil
@@ -76,8 +76,7 @@ func (a *Agent) lookupAccount(fw mesos.FrameworkInfo, cmd *mesos.CommandInfo) (a
 	return acc, name, nil
 }
 
-// chownTree gives a directory and all in it to the account, without following
-// symbolic links.
+// chownTree recursively changes the owner of dir to the account, without following symbolic links.
 func (acc account) chownTree(dir string) error {
 	if !acc.change {
 		return nil
@@ -90,8 +89,8 @@ func (acc account) chownTree(dir string) error {
 	})
 }
 
-// commandSpec builds the process of a CommandInfo that runs in dir with the
-// environment of the task. The output goes to the files of the sandbox.
+// commandSpec builds the process spec for a CommandInfo. The process runs in dir, with the command's variables added to
+// base. Its output goes to the stdout and stderr files in dir.
 func commandSpec(cmd *mesos.CommandInfo, dir string, base []string, acc account) (processSpec, error) {
 	env, err := withVariables(base, cmd.GetEnvironment())
 	if err != nil {
@@ -116,8 +115,8 @@ func commandSpec(cmd *mesos.CommandInfo, dir string, base []string, acc account)
 	return spec, nil
 }
 
-// missingValue makes the process of a command without a value, which prints an error and fails as with the
-// containerizer of Mesos. It is for tasks of groups; a command executor fails earlier.
+// missingValue returns the process spec for a command without a value. The process prints an error and fails, as with
+// the Mesos containerizer. Only tasks in a group run it; a command executor fails earlier.
 func missingValue(spec processSpec, shell bool) processSpec {
 	what := "Executable path"
 	if shell {
@@ -127,8 +126,8 @@ func missingValue(spec processSpec, shell bool) processSpec {
 	return spec
 }
 
-// baseEnvironment is the environment of a task without the variables of its command. Command tasks and custom
-// executors have the variables that an agent gives to executors; tasks of a group have few.
+// baseEnvironment returns the task's environment without the variables of its command. Command tasks and custom
+// executors get the variables that a Mesos agent passes to executors. Tasks in a group get only a few of them.
 func (t *task) baseEnvironment() []string {
 	env := []string{"MESOS_SANDBOX=" + t.sandbox, "PATH=" + defaultPath}
 	if t.custom == nil {
@@ -160,7 +159,7 @@ func (t *task) baseEnvironment() []string {
 	return env
 }
 
-// role is the role that the resources of the task were offered to.
+// role returns the role to which the task's resources are allocated.
 func (t *task) role() string {
 	for i := range t.info.Resources {
 		if a := t.info.Resources[i].AllocationInfo; a != nil {
@@ -177,8 +176,8 @@ func zeroOrOne(b bool) string {
 	return "0"
 }
 
-// withVariables returns base with the variables of env, which win. Secrets
-// must be given by value.
+// withVariables returns a copy of base with the variables of env added or overridden. It returns an error if a secret
+// is given by reference instead of by value.
 func withVariables(base []string, env *mesos.Environment) ([]string, error) {
 	out := append([]string(nil), base...)
 	at := make(map[string]int, len(out))

@@ -10,11 +10,12 @@ import (
 // lostExecutorStatus is the status in a FAILURE event when the exit status of the executor is unknown.
 const lostExecutorStatus = -1
 
-// Custom executors run as processes, but their API is missing here, so that none can register: its tasks stay staging
-// until it exits, is killed, or its registration times out. The first task of an executor owns the process; the others
-// wait for its end.
+// Custom executors run as processes, but this agent has no executor API, so they cannot register. Their tasks stay in
+// TASK_STAGING until the executor exits, is killed, or reaches its registration timeout. An executor's first task owns
+// the process, and its other tasks wait for that process to exit.
 
-// joinExecutor makes t the owner of its custom executor, or finds the owner; a.mu is held.
+// joinExecutor links t to the task that owns its custom executor, or records t as the owner if there is none. The
+// caller must hold a.mu.
 func (a *Agent) joinExecutor(t *task) {
 	key := taskKey{t.fid, t.executorID()}
 	if owner := a.customExecutors[key]; owner != nil {
@@ -24,7 +25,8 @@ func (a *Agent) joinExecutor(t *task) {
 	a.customExecutors[key] = t
 }
 
-// awaitOwner runs a task whose custom executor is owned by another task.
+// awaitOwner runs a task whose custom executor is owned by another task. It waits until the owner terminates, this task
+// is killed or the agent stops.
 func (t *task) awaitOwner() {
 	for {
 		select {
@@ -46,8 +48,8 @@ func (t *task) awaitOwner() {
 	}
 }
 
-// reportCustomEnd reports the end of a custom executor, then that of its task
-// (recording 23).
+// reportCustomEnd reports the exit of a custom executor and then the terminal status of its task, in the same order as
+// Mesos (recording 23).
 func (t *task) reportCustomEnd(rec exitRecord) {
 	if _, silent := t.orders(); !silent && t.agent.ctx.Err() == nil {
 		status := int32(rec.Status)
@@ -69,7 +71,7 @@ func (t *task) reportCustomEnd(rec exitRecord) {
 	}
 }
 
-// FormatDuration writes a duration in the largest unit that fits, as Mesos does: 1.5mins.
+// FormatDuration formats a duration in the largest unit that fits, as Mesos does, for example "1.5mins".
 func FormatDuration(d time.Duration) string {
 	for _, u := range []struct {
 		name string

@@ -12,10 +12,10 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// diskWatchShare: at most one part in so many of the time is spent on measuring disk usage.
+// diskWatchShare limits the cost of measuring disk usage to 1/diskWatchShare of the elapsed time.
 const diskWatchShare = 20
 
-// diskExcess is the usage that was over a disk quota.
+// diskExcess records a disk usage measurement that exceeded the quota.
 type diskExcess struct {
 	usage    int64 // KiB
 	resource mesos.Resource
@@ -29,8 +29,8 @@ func (x *diskExcess) limitation() *mesos.TaskResourceLimitation {
 	return &mesos.TaskResourceLimitation{Resources: []mesos.Resource{x.resource}}
 }
 
-// sandboxDisk sums up the disk resources (MiB) of a sandbox; volumes and separate disks do not count. It sets the
-// allocation of into.
+// sandboxDisk returns the total sandbox disk space in rs, in MiB. Volumes and separate disks are excluded. It also
+// copies the allocation info to into.
 func sandboxDisk(rs []mesos.Resource, into *mesos.Resource) float64 {
 	sum := 0.0
 	for _, r := range rs {
@@ -42,9 +42,9 @@ func sandboxDisk(rs []mesos.Resource, into *mesos.Resource) float64 {
 	return sum
 }
 
-// diskQuota is the directory whose size is limited, and the limit. Tasks of a
-// default executor share their limits and its own. ok is false for a task without
-// disk resources.
+// diskQuota returns the directory whose size is limited, and the limit. Tasks of a default executor share one quota,
+// the sum of their disk resources and the executor's. ok is false if the task has no disk resources or uses the Docker
+// containerizer.
 func (t *task) diskQuota() (dir string, quota mesos.Resource, ok bool) {
 	quota = mesos.Resource{Name: "disk", Type: mesos.SCALAR.Enum(), Scalar: &mesos.Value_Scalar{}}
 	own := sandboxDisk(t.info.Resources, &quota)
@@ -69,7 +69,8 @@ func (t *task) diskQuota() (dir string, quota mesos.Resource, ok bool) {
 	return e.sandbox, quota, true
 }
 
-// watchDisk measures the disk usage of the task until it is over the quota.
+// watchDisk periodically measures the task's disk usage. When the usage exceeds the quota, it sends the measurement to
+// out and stops.
 func (t *task) watchDisk(ctx context.Context, wg *sync.WaitGroup, out chan<- diskExcess) {
 	if _, _, ok := t.diskQuota(); !ok {
 		return
@@ -96,11 +97,11 @@ func (t *task) watchDisk(ctx context.Context, wg *sync.WaitGroup, out chan<- dis
 	})
 }
 
-// diskUsage is the size of a directory on disk in KiB, without what links lead to.
+// diskUsage returns the disk space used by a directory in KiB. It does not follow symbolic links.
 func diskUsage(ctx context.Context, dir string) int64 {
-	blocks := int64(0) // of 512 bytes
+	blocks := int64(0) // 512-byte blocks
 	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
-		if err != nil || ctx.Err() != nil { // a file that vanishes uses nothing
+		if err != nil || ctx.Err() != nil { // skip files that were removed during the walk
 			return ctx.Err()
 		}
 		if info, err := d.Info(); err == nil {
@@ -118,7 +119,7 @@ func diskUsage(ctx context.Context, dir string) int64 {
 func (t *task) exceedDisk(x diskExcess) {
 	if t.group != nil {
 		if !t.group.exec.setDiskExcess(&x) {
-			return // another task was first and ends this one
+			return // another task noticed first and will kill this one
 		}
 		if t.hasCapability(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE) && t.killing == nil {
 			t.emit(statusParts{state: mesos.TASK_KILLING, source: mesos.SOURCE_EXECUTOR,
@@ -136,8 +137,8 @@ func (t *task) exceedDisk(x diskExcess) {
 	t.runner.signal(syscall.SIGKILL)
 }
 
-// diskLimitStatus is the last status of a task after exceedDisk (recording 35). p is the status that a task of a
-// default executor would have otherwise.
+// diskLimitStatus returns the terminal status of a task killed by exceedDisk, as in Mesos (recording 35). p is the
+// status that a task of a default executor would otherwise get.
 func (t *task) diskLimitStatus(p statusParts) statusParts {
 	x := t.diskExcess
 	if t.group != nil && x != nil {
@@ -148,7 +149,7 @@ func (t *task) diskLimitStatus(p statusParts) statusParts {
 	if x == nil && t.group != nil {
 		x = t.group.exec.brokenQuota()
 	}
-	if x == nil { // an earlier agent process knew more
+	if x == nil { // the details were lost in an agent restart
 		return executorTerminated()
 	}
 	end := agentStatus(mesos.TASK_FAILED, mesos.REASON_CONTAINER_LIMITATION_DISK, x.message())
@@ -156,7 +157,7 @@ func (t *task) diskLimitStatus(p statusParts) statusParts {
 	return end
 }
 
-// setDiskExcess stores that the executor is over its disk quota. It returns false if that is known.
+// setDiskExcess records that the executor exceeded its disk quota. It returns false if that was already recorded.
 func (e *executor) setDiskExcess(x *diskExcess) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -167,7 +168,7 @@ func (e *executor) setDiskExcess(x *diskExcess) bool {
 	return true
 }
 
-// brokenQuota tells by how much the executor is over its disk quota; nil if it is not.
+// brokenQuota returns the measurement that exceeded the executor's disk quota, or nil if there is none.
 func (e *executor) brokenQuota() *diskExcess {
 	e.mu.Lock()
 	defer e.mu.Unlock()

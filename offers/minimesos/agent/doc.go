@@ -1,7 +1,8 @@
-// Package agent runs tasks of the emulated Mesos as real processes.
+// Package agent runs the tasks of the Mesos emulator as real processes.
 //
-// It turns a TaskInfo into a process in a sandbox directory and reports its statuses. It knows nothing of masters,
-// offers, resource arithmetic or acknowledgements: the caller adds uuid and agent id to every status and delivers it.
+// It turns a TaskInfo into a process in a sandbox directory and reports status updates for it. It does not deal with
+// masters, offers, resource arithmetic or acknowledgments. The caller adds a UUID and the agent ID to each update and
+// delivers it.
 //
 //	Launch, LaunchGroup                              Emit (in order per task)
 //	        │                                             ▲
@@ -9,36 +10,36 @@
 //	┌── one goroutine per task ───────────────────────────┴────────────┐
 //	│ prepare: sandbox, user, volumes, fetch → STARTING → start        │
 //	│ run:     RUNNING ← checks;  KILL → KILLING, SIGTERM, SIGKILL     │
-//	│ end:     sweep the session → exactly one terminal status         │
+//	│ exit:    kill the session → exactly one terminal status          │
 //	└───────────────┬──────────────────────────────────────────────────┘
 //	                │ with Config.Helper            without
 //	                ▼                               ▼
-//	        shim (own session) ──▶ task      task (own session), dies
-//	        survives the agent               with a closed agent
+//	        shim (own session) ──▶ task      task (own session), killed
+//	        survives the agent               when the agent is closed
 //
-// Rules:
+// The package follows these rules:
 //
-//   - A task is the leader of its own session. Signals go to the whole session. When the leader has ended, the rest of
-//     the session is killed before the terminal status is emitted.
-//   - Every task gets at most one terminal status. ShutdownFramework and Close end tasks without one.
-//   - A pid is compared with the start time of the process, and with the boot id after a restart, as it may be used
-//     again.
-//   - With a helper, all that Recover needs is on disk before each step: the shim claims its task once, writes the pid,
-//     and at the end the raw wait status. A checkpoint is removed only after Emit has returned with the terminal
-//     status, so the caller has to store that status before it returns.
-//   - Tasks of frameworks that do not checkpoint are killed without a status when the agent restarts: the master has
-//     reported them as lost.
-//   - Default executors have no process of their own. When one task of a group fails, the others are killed; other
-//     groups of the executor are not.
-//   - A custom executor is a process that can never register, as its API is missing here: its tasks stay staging until
-//     it exits or its registration times out.
-//   - The disk resources of a task are a quota of its sandbox, which is measured from time to time.
-//   - Volumes are links in the sandbox. For an absolute container path an agent that is root makes a mount that only
-//     the task sees.
-//   - Tasks with an image run as containers of the Docker daemon, if one answers, those of both containerizers. They
-//     need no shim: the daemon keeps them while the agent is away, and labels tell whose they are.
-//   - The output of containers is copied from a log of Docker, which has a bound of its own.
-//   - The containers of a pod with images share the network of one that only sleeps.
+//   - Each task leads its own session, and signals go to the whole session. After the leader exits, the remaining
+//     processes are killed before the terminal status is emitted.
+//   - Every task gets at most one terminal status. ShutdownFramework and Close kill tasks without emitting one.
+//   - PIDs can be reused, so a process is identified by its PID, its start time and the boot ID.
+//   - With a helper, the state that Recover needs is written to disk before each step. The shim claims its task once,
+//     then writes the PID, and finally writes the raw wait status. A checkpoint is removed after Emit has returned from
+//     the terminal status, so Emit must persist that status before returning.
+//   - When the agent restarts, tasks of frameworks without checkpointing are killed without a status update, because
+//     the master has already reported them as lost.
+//   - A default executor has no process of its own. When one task in a group fails, the other tasks in that group are
+//     killed. The executor's other groups keep running.
+//   - A custom executor runs as a process but cannot register, because there is no executor API. Its tasks stay in
+//     TASK_STAGING until it exits or its registration times out.
+//   - A task's disk resources act as a quota on its sandbox, whose size is measured periodically.
+//   - Volumes are symbolic links in the sandbox. For an absolute container path, an agent running as root creates a
+//     mount that only the task can see.
+//   - Tasks with an image run as Docker containers, whichever containerizer they request, provided that a Docker daemon
+//     is reachable. They need no shim: the daemon keeps them running while the agent is down, and a label identifies
+//     their agent.
+//   - Container output is copied from Docker's log, which has its own size limit.
+//   - The containers of a pod with images share the network of a pause container.
 //
-// States, sources, reasons and messages are those of recordings of Mesos 1.12.
+// States, sources, reasons and messages match recordings of Mesos 1.12.
 package agent

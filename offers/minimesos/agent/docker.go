@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// dockerTimeout bounds short requests to the Docker daemon.
+	// dockerTimeout is the timeout for short requests to the Docker daemon.
 	dockerTimeout = 10 * time.Second
-	// workDirLabel has the work directory of the agent that a container belongs to.
+	// workDirLabel is the container label that holds the work directory of the owning agent.
 	workDirLabel = "minimesos.work_dir"
-	// orphanInterval is the time between two looks for containers without a task.
+	// orphanInterval is the interval between scans for containers that have no task.
 	orphanInterval = 10 * time.Second
 )
 
-// newDocker makes a client of the Docker daemon that DOCKER_HOST names, else of the one on this machine. It does not
+// newDocker creates a client for the Docker daemon at DOCKER_HOST, or for the local daemon by default. It does not
 // connect yet.
 func newDocker() (*client.Client, error) {
 	c, err := client.NewClientWithOpts(client.FromEnv, client.WithAPIVersionNegotiation())
@@ -30,7 +30,7 @@ func newDocker() (*client.Client, error) {
 	return c, nil
 }
 
-// checkDocker returns why Docker containers cannot run here, or nil.
+// checkDocker returns an error if the Docker daemon is unreachable.
 func (a *Agent) checkDocker(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, dockerTimeout)
 	defer cancel()
@@ -40,13 +40,13 @@ func (a *Agent) checkDocker(ctx context.Context) error {
 	return nil
 }
 
-// wantsDocker tells whether the container is one of the Docker containerizer.
-// GetType does not: without a type it answers DOCKER.
+// wantsDocker reports whether c requests the Docker containerizer. GetType cannot be used for this, because it returns
+// DOCKER when the type is unset.
 func wantsDocker(c *mesos.ContainerInfo) bool {
 	return c != nil && c.Type != nil && *c.Type == mesos.ContainerInfo_DOCKER
 }
 
-// image is the Docker image of the task. It is empty for a task that runs on the file system of the host.
+// image returns the task's Docker image, or "" if the task runs on the host file system.
 func (t *task) image() string {
 	c := t.info.Container
 	if wantsDocker(c) {
@@ -55,13 +55,13 @@ func (t *task) image() string {
 	return c.GetMesos().GetImage().GetDocker().GetName()
 }
 
-// inDocker tells whether the task runs as a container of Docker, whichever containerizer it is for.
+// inDocker reports whether the task runs as a Docker container, regardless of the containerizer it requested.
 func (t *task) inDocker() bool { return t.image() != "" }
 
 func containerName(id string) string { return "mesos-" + id }
 
-// sweepOrphans removes containers without a task until the agent stops. Once is not enough: what an agent has asked for
-// before it was killed may be made later, and the daemon may be away.
+// sweepOrphans periodically removes containers that have no task, until the agent stops. A single pass is not enough:
+// the daemon may be down, or may still create a container that the previous agent requested before it was killed.
 func (a *Agent) sweepOrphans() {
 	for a.ctx.Err() == nil {
 		a.removeOrphans()
@@ -69,18 +69,20 @@ func (a *Agent) sweepOrphans() {
 	}
 }
 
-// removeOrphans removes the containers of this work directory that belong to no task: those of an agent that was killed
-// before it could.
+// removeOrphans removes this work directory's containers that belong to no task. They are left behind when an agent is
+// killed before it can clean up.
 func (a *Agent) removeOrphans() {
 	ctx, cancel := context.WithTimeout(a.ctx, dockerTimeout)
 	defer cancel()
 	list, err := a.docker.ContainerList(ctx, container.ListOptions{
 		All: true, Filters: filters.NewArgs(filters.Arg("label", workDirLabel+"="+a.cfg.WorkDir)),
 	})
-	if err != nil { // no Docker, no containers
+	if err != nil { // Docker is unavailable
 		return
 	}
-	a.mu.Lock() // after the list: a container is made after its task is known
+	// Read the tasks after listing the containers. A task is added before its container is created, so a new container
+	// is never mistaken for an orphan.
+	a.mu.Lock()
 	known := make(map[string]bool)
 	for _, t := range a.tasks {
 		known["/"+containerName(t.containerID)] = true
@@ -96,8 +98,8 @@ func (a *Agent) removeOrphans() {
 	}
 }
 
-// removeContainer kills and removes a container with its anonymous volumes. It ignores errors: what stays is removed by
-// removeOrphans of the next agent.
+// removeContainer kills and removes a container and its anonymous volumes. Errors are ignored because removeOrphans
+// cleans up leftover containers later.
 func (a *Agent) removeContainer(name string) {
 	ctx, cancel := context.WithTimeout(context.Background(), dockerTimeout)
 	defer cancel()

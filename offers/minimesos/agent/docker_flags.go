@@ -23,11 +23,11 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// flagSetter stores the value of a flag of docker run.
+// flagSetter parses and stores the value of a "docker run" flag.
 type flagSetter func(value string) error
 
-// apply sets the parameters of a Docker container, which are flags of docker run. Errors have its words.
-// Relative names of files are those of the sandbox.
+// apply applies a Docker container's parameters, which are "docker run" flags. Error messages follow the Docker CLI.
+// Relative file names are resolved against the sandbox.
 func (s *containerSpec) apply(parameters []mesos.Parameter, sandbox string) error {
 	var env, labels []string
 	flags := s.flags()
@@ -41,7 +41,7 @@ func (s *containerSpec) apply(parameters []mesos.Parameter, sandbox string) erro
 			return fmt.Errorf("invalid argument %q for \"--%s\" flag: %w", p.Value, p.Key, err)
 		}
 	}
-	// What files set gives way to all else, wherever their flags stand.
+	// Values from env and label files have the lowest precedence, regardless of flag order.
 	s.config.Env = append(env, s.config.Env...)
 	for _, label := range slices.Backward(labels) {
 		key, value, _ := strings.Cut(label, "=")
@@ -52,10 +52,10 @@ func (s *containerSpec) apply(parameters []mesos.Parameter, sandbox string) erro
 	return nil
 }
 
-// flags are the flags of docker run that containers may have as parameters.
+// flags returns the supported "docker run" flags by name.
 func (s *containerSpec) flags() map[string]flagSetter {
 	c, h := &s.config, &s.host
-	c.Healthcheck = &container.HealthConfig{} // what stays empty is taken from the image
+	c.Healthcheck = &container.HealthConfig{} // empty fields are inherited from the image
 	flags := map[string]flagSetter{
 		"add-host": listFlag(&h.ExtraHosts), "blkio-weight": numberFlag(&h.BlkioWeight),
 		"cap-add": listFlag(&h.CapAdd), "cap-drop": listFlag(&h.CapDrop), "cgroup-parent": textFlag(&h.CgroupParent),
@@ -94,7 +94,7 @@ func (s *containerSpec) flags() map[string]flagSetter {
 		"health-start-period": durationFlag(&c.Healthcheck.StartPeriod), "ip6": textFlag(&s.ip6),
 		"mac-address": s.setMACAddress, "mount": s.addMount, "platform": s.setPlatform, "restart": checkRestartPolicy,
 	}
-	// Flags of one letter are missing, as Mesos puts two dashes before every key.
+	// Single-letter flags are omitted because Mesos prefixes every key with two dashes.
 	flags["net"], flags["net-alias"], flags["dns-opt"] = flags["network"], flags["network-alias"], flags["dns-option"]
 	return flags
 }
@@ -113,7 +113,7 @@ func listFlag[T ~[]string](p *T) flagSetter {
 	}
 }
 
-// pairFlag takes key=value.
+// pairFlag returns a setter that parses key=value.
 func pairFlag(p *map[string]string) flagSetter {
 	return func(v string) error {
 		if *p == nil {
@@ -142,7 +142,7 @@ func numberFlag[T ~int | ~int64 | ~uint16](p *T) flagSetter {
 
 func parseInt(v string) (int64, error) { return strconv.ParseInt(v, 0, 64) }
 
-// optionalFlag is for a setting that may be absent.
+// optionalFlag returns a setter for a field that is nil when unset.
 func optionalFlag[T any](p **T, parse func(string) (T, error)) flagSetter {
 	return func(v string) error {
 		value, err := parse(v)
@@ -151,7 +151,7 @@ func optionalFlag[T any](p **T, parse func(string) (T, error)) flagSetter {
 	}
 }
 
-// sizeFlag takes bytes with a unit such as 64m; -1 is no limit.
+// sizeFlag returns a setter that parses a byte size such as 64m. The value -1 means unlimited.
 func sizeFlag(p *int64) flagSetter {
 	return func(v string) (err error) {
 		if v == "-1" {
@@ -170,7 +170,7 @@ func durationFlag(p *time.Duration) flagSetter {
 	}
 }
 
-// throttleFlag takes device:rate.
+// throttleFlag returns a setter that parses device:rate.
 func throttleFlag(p *[]*blkiodev.ThrottleDevice, parse func(string) (int64, error)) flagSetter {
 	return func(v string) error {
 		device, text, _ := strings.Cut(v, ":")
@@ -183,7 +183,8 @@ func throttleFlag(p *[]*blkiodev.ThrottleDevice, parse func(string) (int64, erro
 	}
 }
 
-// fileFlag takes the name of a file, absolute or in dir, and adds its lines but for empty ones and comments.
+// fileFlag returns a setter that reads the named file and appends its lines to *p, skipping blank lines and comments. A
+// relative name is resolved against dir.
 func fileFlag(p *[]string, dir string) flagSetter {
 	return func(v string) error {
 		if !filepath.IsAbs(v) {
@@ -208,7 +209,8 @@ func fileFlag(p *[]string, dir string) flagSetter {
 	}
 }
 
-// checkRestartPolicy takes policy[:count] and sets nothing, as a task ends with the first exit of its container.
+// checkRestartPolicy validates policy[:count] but does not apply it, because a task terminates when its container first
+// exits.
 func checkRestartPolicy(v string) error {
 	name, count, _ := strings.Cut(v, ":")
 	retries, err := strconv.Atoi(cmp.Or(count, "0"))
@@ -238,7 +240,7 @@ func (s *containerSpec) setMACAddress(v string) error {
 	return err
 }
 
-// setPlatform takes os[/architecture[/variant]], or an architecture of Linux.
+// setPlatform parses os[/architecture[/variant]], or an architecture alone, which implies Linux.
 func (s *containerSpec) setPlatform(v string) error {
 	system, rest, found := strings.Cut(v, "/")
 	if !found && v != "linux" {
@@ -249,7 +251,7 @@ func (s *containerSpec) setPlatform(v string) error {
 	return nil
 }
 
-// addMount takes options key[=value] with commas between them.
+// addMount parses a comma-separated list of key[=value] options.
 func (s *containerSpec) addMount(v string) error {
 	fields, err := csv.NewReader(strings.NewReader(v)).Read()
 	if err != nil {
@@ -273,7 +275,7 @@ func (s *containerSpec) addMount(v string) error {
 	return nil
 }
 
-// mountOption is the setter of an option of the flag mount, nil for an unknown one.
+// mountOption returns the setter for an option of the --mount flag, or nil if the option is unknown.
 func mountOption(m *mount.Mount, key string) flagSetter {
 	switch key {
 	case "type":
@@ -308,7 +310,7 @@ func mountOption(m *mount.Mount, key string) flagSetter {
 	return nil
 }
 
-// ensure returns *p, which it allocates if it is nil.
+// ensure returns *p, allocating it first if it is nil.
 func ensure[T any](p **T) *T {
 	if *p == nil {
 		*p = new(T)
@@ -327,7 +329,7 @@ func (s *containerSpec) setEntrypoint(v string) error {
 	return nil
 }
 
-// addVolume takes source:path[:mode], or the path alone for an anonymous volume.
+// addVolume parses source:path[:mode], or a path alone for an anonymous volume.
 func (s *containerSpec) addVolume(v string) error {
 	if strings.Contains(v, ":") {
 		s.host.Binds = append(s.host.Binds, v)
@@ -355,7 +357,7 @@ func (s *containerSpec) addUlimit(v string) error {
 	return err
 }
 
-// addDevice takes source[:path[:permissions]].
+// addDevice parses source[:path[:permissions]].
 func (s *containerSpec) addDevice(v string) error {
 	parts := strings.SplitN(v, ":", 3)
 	d := container.DeviceMapping{PathOnHost: parts[0], PathInContainer: parts[0], CgroupPermissions: "rwm"}
@@ -369,7 +371,7 @@ func (s *containerSpec) addDevice(v string) error {
 	return nil
 }
 
-// publish exposes a port of the container, and maps it to the host if bound.
+// publish exposes a container port. If bound is true, it also maps the port to the host.
 func (s *containerSpec) publish(v string, bound bool) error {
 	ports, bindings, err := nat.ParsePortSpecs([]string{v})
 	if err != nil {

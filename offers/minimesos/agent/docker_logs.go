@@ -18,29 +18,29 @@ import (
 )
 
 const (
-	// maxLogSize bounds an output file of a container, as Mesos's logrotate logger does by default; one older file is
-	// kept.
+	// maxLogSize is the size in bytes at which a container's output file is rotated, the default of the Mesos logrotate
+	// logger. One rotated file is kept.
 	maxLogSize = 10 << 20
-	// maxLogPart is the length at which Docker divides a long line.
+	// maxLogPart is the length in bytes at which Docker splits a long line into parts.
 	maxLogPart = 16 << 10
-	// lastLogTimeout bounds how long the output of a container that has ended is asked for.
+	// lastLogTimeout limits the time spent retrieving the remaining output of an exited container.
 	lastLogTimeout = time.Minute
-	// lastLogSilence is how long the log of a container that has ended may bring nothing new before it is given up: a
-	// daemon does not end a log that was asked for at the moment of the exit.
+	// lastLogSilence is how long the log stream of an exited container may be idle before it is abandoned. The daemon
+	// never closes a stream that was requested just as the container exited.
 	lastLogSilence = time.Second
-	// positionParts and positionBytes are how much is copied before the positions are stored. Docker's log must still
-	// have them when the next agent comes.
+	// The log positions are saved after positionParts parts or positionBytes bytes have been copied. They must be
+	// recent enough to still be in Docker's log when the next agent starts.
 	positionParts, positionBytes = 10_000, 1 << 20
-	// positionSuffix and the name of an output file make that of its logPosition in the checkpoint.
+	// positionSuffix is appended to an output file's name to form the name of its logPosition file in the checkpoint.
 	positionSuffix = ".position.json"
 )
 
-// errLogCut is the end of a log that the daemon has not sent to its end.
+// errLogCut means that the log stream broke before the daemon had sent all of it.
 var errLogCut = errors.New("the log was cut off")
 
-// ownLog is the log in which Docker keeps output until the agent has copied it. Its files are large, as a follower that
-// is two of them behind loses output. The driver local keeps bytes that are no UTF-8, but needs endLongLines, which
-// cannot work for a terminal.
+// ownLog returns the configuration of the log in which Docker buffers output until the agent has copied it. The files
+// are large because a reader that falls two files behind loses output. The "local" driver preserves bytes that are not
+// valid UTF-8, but it needs the endLongLines workaround, which does not work with a terminal.
 func ownLog(tty bool) container.LogConfig {
 	driver := "local"
 	if tty {
@@ -50,19 +50,20 @@ func ownLog(tty bool) container.LogConfig {
 		Config: map[string]string{"max-size": "50m", "max-file": "2", "compress": "false"}}
 }
 
-// logCopy copies the output of a container from Docker's log into the sandbox. Mesos attaches to the container instead,
-// which loses what is written while the daemon or whoever attaches is away.
+// logCopy copies a container's output from Docker's log into the sandbox. Mesos attaches to the container instead,
+// which loses output while the daemon or the attached process is down.
 type logCopy struct {
 	runner *dockerRunner
-	files  map[byte]*logFile // by the number of the stream
+	files  map[byte]*logFile // keyed by stream number
 	stop   context.CancelFunc
-	ended  chan struct{} // closed when the container has ended
+	ended  chan struct{} // closed when the container has exited
 	done   chan struct{} // closed when the log is no longer followed
-	parts  atomic.Int64  // that were new
-	last   []byte        // the last of them
+	parts  atomic.Int64  // number of new parts copied
+	last   []byte        // the most recently copied part
 }
 
-// copyLogs begins to copy. With resume it goes on after the last byte that an earlier agent has copied.
+// copyLogs starts copying the container's output. If resume is true, it continues after the last byte that the previous
+// agent copied.
 func (r *dockerRunner) copyLogs(resume bool) *logCopy {
 	c := &logCopy{runner: r, files: make(map[byte]*logFile), ended: make(chan struct{}),
 		done: make(chan struct{})}
@@ -82,7 +83,7 @@ func (r *dockerRunner) copyLogs(resume bool) *logCopy {
 		defer close(c.done)
 		for ctx.Err() == nil {
 			_ = c.copy(ctx, true)
-			select { // the container has ended, or the daemon is away
+			select { // the container has exited, or the daemon is unreachable
 			case <-c.ended:
 				return
 			case <-ctx.Done():
@@ -93,11 +94,12 @@ func (r *dockerRunner) copyLogs(resume bool) *logCopy {
 	return c
 }
 
-// finish copies what is left of a container that has ended. While the daemon is away, it waits, but not for ever.
+// finish copies the remaining output of an exited container. If the daemon is unreachable, it retries until
+// lastLogTimeout expires.
 func (c *logCopy) finish(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastLogTimeout)
 	defer cancel()
-	// The follower may end its work, as the daemon goes through its whole log for whoever asks anew.
+	// Let the current stream finish first, because the daemon scans the whole log for each new request.
 	close(c.ended)
 	for seen := int64(-1); seen != c.parts.Load(); {
 		seen = c.parts.Load()
@@ -120,8 +122,8 @@ func (c *logCopy) finish(ctx context.Context) {
 	}
 }
 
-// complete tells whether the last part of the log has been copied. The parts of a long line may look alike, so only
-// the end of a line counts.
+// complete reports whether the last part of the log has been copied. The parts of a long line can be identical, so only
+// a part that ends a line counts as a match.
 func (c *logCopy) complete(ctx context.Context) (found bool) {
 	err := c.read(ctx, container.LogsOptions{Tail: "1"}, func(_ *logFile, part []byte) error {
 		found = len(part) < maxLogPart && bytes.Equal(part, c.last)
@@ -130,7 +132,7 @@ func (c *logCopy) complete(ctx context.Context) (found bool) {
 	return found && err == nil
 }
 
-// copy copies all output that is new, and with follow that to come.
+// copy copies all output that has not been copied yet. If follow is true, it also streams future output.
 func (c *logCopy) copy(ctx context.Context, follow bool) error {
 	for _, f := range c.files {
 		f.begin()
@@ -159,7 +161,7 @@ func (c *logCopy) copy(ctx context.Context, follow bool) error {
 	})
 }
 
-// read hands on each part of the log with the file that it is for.
+// read calls each for every part of the log, passing the output file that the part belongs to.
 func (c *logCopy) read(ctx context.Context, options container.LogsOptions, each func(*logFile, []byte) error) error {
 	options.ShowStdout, options.ShowStderr, options.Timestamps = true, true, true
 	out, err := c.runner.task.agent.docker.ContainerLogs(ctx, c.runner.name, options)
@@ -187,7 +189,8 @@ func (c *logCopy) read(ctx context.Context, options container.LogsOptions, each 
 	}
 }
 
-// nextFrame reads a line, or a part of a long one, with the time at its beginning. A header has its stream and length.
+// nextFrame reads one frame: a line, or part of a long line, prefixed with its timestamp. The frame header holds the
+// stream number and the length.
 func nextFrame(in *bufio.Reader) (stream byte, part []byte, err error) {
 	var header [8]byte
 	if _, err := io.ReadFull(in, header[:]); err != nil {
@@ -200,9 +203,10 @@ func nextFrame(in *bufio.Reader) (stream byte, part []byte, err error) {
 	return header[0], part, err
 }
 
-// endLongLines is nextFrame with the newline that the driver local of Docker 20.10 drops from a line in several parts.
+// endLongLines returns a wrapper around nextFrame that restores the newline at the end of a split line. The "local"
+// driver of Docker 20.10 drops that newline.
 func endLongLines() func(*bufio.Reader) (byte, []byte, error) {
-	var within [256]bool // by stream: the last part did not end its line
+	var within [256]bool // per stream: whether the previous part left its line unfinished
 	return func(in *bufio.Reader) (byte, []byte, error) {
 		stream, part, err := nextFrame(in)
 		_, text, _ := bytes.Cut(part, []byte(" "))
@@ -215,7 +219,7 @@ func endLongLines() func(*bufio.Reader) (byte, []byte, error) {
 	}
 }
 
-// nextOfTerminal is nextFrame for a container with a terminal, whose log has no headers.
+// nextOfTerminal replaces nextFrame for a container with a terminal, whose log has no frame headers.
 func nextOfTerminal(in *bufio.Reader) (stream byte, part []byte, err error) {
 	part, err = in.ReadBytes(' ')
 	for end := len(part) + maxLogPart; err == nil && len(part) < end; {
@@ -226,41 +230,42 @@ func nextOfTerminal(in *bufio.Reader) (stream byte, part []byte, err error) {
 			}
 		}
 	}
-	if len(part) > 0 && errors.Is(err, io.EOF) { // the last line has no end
+	if len(part) > 0 && errors.Is(err, io.EOF) { // the last line has no newline
 		err = nil
 	}
 	return 1, part, err
 }
 
-// logPosition is a place in the log of a stream: behind the first parts with the time At. All parts of a long line have
-// the same time.
+// logPosition is a position in the log of one stream: just after the first Parts parts that have the timestamp At. All
+// parts of a long line share a timestamp.
 type logPosition struct {
 	At    time.Time `json:"at"`
 	Parts int       `json:"parts"`
-	// Size is that of the output file at this place.
+	// Size is the size of the output file at this position, in bytes.
 	Size int64 `json:"size"`
-	// Full is the inode of the output file that ends here. It has to make room for the next one.
+	// Full is the inode of the output file if it became full at this position and must be rotated.
 	Full uint64 `json:"full"`
 }
 
-// logFile is an output file in a sandbox. A stored position and the bytes behind it tell a later agent where to go on.
+// logFile is an output file in a sandbox. A restarted agent works out where to resume from the saved position and the
+// number of bytes written after it.
 type logFile struct {
 	path  string
 	owner account
 	limit int64
-	save  func(logPosition) // stores a position for a later agent
+	save  func(logPosition) // saves a position for the next agent
 
 	file *os.File
 	size int64
-	last logPosition // after all parts that were read
-	skip int64       // bytes after last that the file has already
-	// Of the present copy, which reads some parts again:
-	had   logPosition // last at its beginning
-	again int         // parts of the time had.At that were read again
-	past  bool        // all that comes is new
+	last logPosition // position after the last part read
+	skip int64       // bytes after last that are already in the file
+	// State of the current log request, which returns some parts a second time.
+	had   logPosition // value of last when the request began
+	again int         // parts with the timestamp had.At that were read again
+	past  bool        // true once all further parts are new
 }
 
-// resume goes on with the file of an earlier agent, which has stored the given position.
+// resume continues the file of a previous agent from the position that the agent saved.
 func (f *logFile) resume(begin logPosition) {
 	f.last = logPosition{At: begin.At, Parts: begin.Parts}
 	st, err := os.Lstat(f.path)
@@ -269,7 +274,7 @@ func (f *logFile) resume(begin logPosition) {
 	}
 	if inode := st.Sys().(*syscall.Stat_t).Ino; inode == begin.Full {
 		if f.makeRoom() == nil {
-			_ = f.open() // readers expect a file, even if nothing more comes
+			_ = f.open() // readers expect a file even if there is no more output
 		}
 		return
 	}
@@ -283,10 +288,10 @@ func (f *logFile) savePosition() {
 	f.save(p)
 }
 
-// begin prepares for a log that is read anew from the time last.At.
+// begin prepares to read the log again from the timestamp last.At.
 func (f *logFile) begin() { f.had, f.again, f.past = f.last, 0, false }
 
-// add appends a part that begins with its time, without the bytes that the file has already.
+// add appends a timestamp-prefixed part to the file, skipping any bytes that the file already contains.
 func (f *logFile) add(part []byte) error {
 	stamp, text, _ := bytes.Cut(part, []byte(" "))
 	at, err := time.Parse(time.RFC3339Nano, string(stamp))
@@ -311,7 +316,7 @@ func (f *logFile) add(part []byte) error {
 	return nil
 }
 
-// isOld tells whether an earlier copy has read the part.
+// isOld reports whether an earlier request already read the next part, which has the timestamp at.
 func (f *logFile) isOld(at time.Time) bool {
 	switch {
 	case f.past:
@@ -326,7 +331,7 @@ func (f *logFile) isOld(at time.Time) bool {
 	return false
 }
 
-// write appends to the file. A full file gets the suffix .1 and a new one takes its place.
+// write appends text to the file. A full file is first renamed with the suffix .1 and replaced by a new file.
 func (f *logFile) write(text []byte) error {
 	if err := f.open(); err != nil {
 		return err
@@ -338,7 +343,7 @@ func (f *logFile) write(text []byte) error {
 		}
 		next := f.last
 		next.Full = st.Sys().(*syscall.Stat_t).Ino
-		f.save(next) // first: an agent that is killed now leaves the rest to the next one
+		f.save(next) // Save the position first, so that the next agent completes the rotation if this one is killed.
 		f.close()
 		if err := f.makeRoom(); err != nil {
 			return err
@@ -364,7 +369,8 @@ func (f *logFile) open() error {
 		return nil
 	}
 	if st, err := os.Lstat(f.path); err == nil && !st.Mode().IsRegular() {
-		_ = os.Remove(f.path) // the task put it there; if it stays, opening says so
+		// The task replaced the file. If removing the replacement fails, openOutput reports the problem.
+		_ = os.Remove(f.path)
 	}
 	file, err := openOutput(f.path)
 	if err != nil {

@@ -19,11 +19,11 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// dockerHub is the registry of images that name none, as configuration files call it.
+// dockerHub is the default registry, as it is named in Docker configuration files.
 const dockerHub = "https://index.docker.io/v1/"
 
-// pullImage pulls the image of the task if it is missing here, or if the task wants it pulled always. Errors are in the
-// words of Docker.
+// pullImage pulls the task's image if it is missing locally or if the task forces a pull. Docker's errors are returned
+// unchanged.
 func (t *task) pullImage(ctx context.Context) error {
 	docker, name := t.agent.docker, t.image()
 	if !t.forcesPull() {
@@ -58,7 +58,7 @@ func (t *task) pullImage(ctx context.Context) error {
 	}
 }
 
-// platform is the value of the last parameter of that name; empty: the platform of the daemon.
+// platform returns the value of the last "platform" parameter. An empty string selects the daemon's platform.
 func (t *task) platform() string {
 	for _, p := range slices.Backward(t.info.Container.GetDocker().GetParameters()) {
 		if p.Key == "platform" {
@@ -75,8 +75,9 @@ func (t *task) forcesPull() bool {
 	return !t.info.Container.GetMesos().GetImage().GetCached()
 }
 
-// registryAuth has the credentials for a registry in the form of Docker's API: those of the image, else those of the
-// configuration that was fetched into the sandbox, else those of the agent's user. Empty: none.
+// registryAuth returns the credentials for a registry, encoded for the Docker API, or "" if there are none. It looks
+// first in the image definition, then in a Docker configuration fetched into the sandbox, and finally in the
+// configuration of the agent's user.
 func (t *task) registryAuth(domain string) (string, error) {
 	img := t.info.Container.GetMesos().GetImage().GetDocker()
 	if c := img.GetCredential(); c != nil {
@@ -100,7 +101,7 @@ func (t *task) registryAuth(domain string) (string, error) {
 	return "", nil
 }
 
-// resolveSecret is the value of a secret. A reference names a file in dir, and cannot lead out of it.
+// resolveSecret returns the value of a secret. A reference names a file in dir and cannot escape that directory.
 func resolveSecret(dir string, secret *mesos.Secret) ([]byte, error) {
 	if secret.Value != nil {
 		return secret.Value.Data, nil
@@ -117,8 +118,8 @@ func resolveSecret(dir string, secret *mesos.Secret) ([]byte, error) {
 	return io.ReadAll(file)
 }
 
-// authFrom finds the credentials for a registry in a configuration of Docker: config.json, or the older .dockercfg,
-// which has its entries at the top.
+// authFrom returns the credentials for a registry from a Docker configuration. It supports config.json and the older
+// .dockercfg format, which has its entries at the top level.
 func authFrom(config []byte, domain string) (string, error) {
 	var c struct {
 		Auths map[string]registry.AuthConfig `json:"auths"`

@@ -28,43 +28,43 @@ import (
 // notFoundStatus is the exit code for a command that does not exist.
 const notFoundStatus = 127
 
-// maxInitFailure is how many bytes of stderr are searched for the words of the init process.
+// maxInitFailure is how many bytes of stderr are searched for an error from the init process.
 const maxInitFailure = 64 << 10
 
-// dockerRetryPause is the time between two tries to reach a Docker daemon that has gone away.
+// dockerRetryPause is the interval between attempts to contact an unreachable Docker daemon.
 const dockerRetryPause = 200 * time.Millisecond
 
-// endpointMACVersion is the first version of Docker's API in which each network of a container has its MAC address.
+// endpointMACVersion is the first Docker API version that sets MAC addresses per network endpoint.
 const endpointMACVersion = "1.44"
 
-// oomEventTimeout is how long after the end of a container Docker may tell that it ran out of memory.
+// oomEventTimeout is how long to wait for Docker's out-of-memory event after a container has exited.
 const oomEventTimeout = 2 * time.Second
 
-// dockerRunner is the container of a task. The daemon keeps it running when the agent or the daemon itself restarts.
+// dockerRunner manages the container of a task. The container keeps running when the agent or the daemon restarts.
 type dockerRunner struct {
 	containerRecord
 	task      *task
 	name      string
 	logs      *logCopy
-	unstarted bool // an earlier agent has ended before the container ran, so nobody knows of it
+	unstarted bool // the previous agent exited before starting the container
 
-	exceeded atomic.Bool // the agent has killed it for its memory
+	exceeded atomic.Bool // the agent killed the container for exceeding its memory limit
 
 	mu      sync.Mutex
-	pending string // signal that the daemon has not taken yet
+	pending string // signal that has not been delivered to the daemon yet
 }
 
-// containerRecord is what the agent has to know of a running container. It is in the checkpoint, as the daemon may be
-// away when the next agent starts.
+// containerRecord holds the agent's data about a running container. It is checkpointed because the daemon may be down
+// when the next agent starts.
 type containerRecord struct {
 	ID         string              `json:"id"`
 	MainPID    int                 `json:"pid"`
 	TTY        bool                `json:"tty"`
-	StopSignal string              `json:"stop_signal"` // of the image, empty: SIGTERM
+	StopSignal string              `json:"stop_signal"` // from the image; empty means SIGTERM
 	Networks   []mesos.NetworkInfo `json:"networks"`
 }
 
-// startContainer creates and starts the container of the task. Errors are in the words of Docker.
+// startContainer creates and starts the task's container. Docker's errors are returned unchanged.
 func (t *task) startContainer() (*dockerRunner, error) {
 	ctx, docker := t.agent.ctx, t.agent.docker
 	img, err := docker.ImageInspect(ctx, t.image())
@@ -92,7 +92,7 @@ func (t *task) startContainer() (*dockerRunner, error) {
 	return r, nil
 }
 
-// runContainer creates and starts a container. It leaves none behind if that fails.
+// runContainer creates and starts a container. If the container cannot be started, it is removed.
 func (a *Agent) runContainer(ctx context.Context, name string, s *containerSpec) error {
 	if versions.LessThan(a.docker.ClientVersion(), endpointMACVersion) {
 		//lint:ignore SA1019 older daemons know no other place
@@ -114,7 +114,8 @@ func (a *Agent) runContainer(ctx context.Context, name string, s *containerSpec)
 	return err
 }
 
-// findContainer is the runner of a task that an earlier agent has started. ended is true if the container does not run.
+// findContainer returns the runner for a task that a previous agent started. ended is true if the container is not
+// running.
 func (t *task) findContainer() (r *dockerRunner, ended bool) {
 	r = &dockerRunner{task: t, name: containerName(t.containerID)}
 	ctx, cancel := context.WithTimeout(t.agent.ctx, dockerTimeout)
@@ -130,8 +131,8 @@ func (t *task) findContainer() (r *dockerRunner, ended bool) {
 	return r, ended
 }
 
-// inspect learns the addresses of the container and how it is to be stopped, and returns its state. Only the goroutine
-// of the task may call it, before the others begin.
+// inspect records the container's addresses and stop signal, and returns its state. It may be called only from the
+// task's goroutine, before other goroutines use the runner.
 func (r *dockerRunner) inspect(ctx context.Context) (*container.State, error) {
 	c, err := r.task.agent.docker.ContainerInspect(ctx, r.name)
 	if err != nil {
@@ -140,14 +141,14 @@ func (r *dockerRunner) inspect(ctx context.Context) (*container.State, error) {
 	r.ID, r.MainPID, r.TTY, r.StopSignal = c.ID, c.State.Pid, c.Config.Tty, c.Config.StopSignal
 	if r.task.group != nil {
 		r.Networks = r.task.group.exec.networks
-	} else if c.State.Running { // else it has no addresses any more
+	} else if c.State.Running { // a stopped container has no addresses
 		r.Networks = addressesOf(c, r.task.info.Container)
 	}
 	r.task.save(containerFile, r.containerRecord)
 	return c.State, nil
 }
 
-// addressesOf are the addresses of a container in the order of its networks; nil in the network of the host.
+// addressesOf returns a container's addresses in the order of its networks, or nil if it uses the host network.
 func addressesOf(c container.InspectResponse, info *mesos.ContainerInfo) []mesos.NetworkInfo {
 	var out []mesos.NetworkInfo
 	add := func(name string, info mesos.NetworkInfo) {
@@ -168,8 +169,8 @@ func addressesOf(c container.InspectResponse, info *mesos.ContainerInfo) []mesos
 
 func (r *dockerRunner) pid() int { return r.MainPID }
 
-// signal sends sig to the container; instead of SIGTERM that which its image asks for. If the daemon is away, it gets
-// the signal when it is back.
+// signal sends sig to the container. SIGTERM is replaced by the image's stop signal, if it has one. If the daemon is
+// unreachable, the signal is delivered when the daemon returns.
 func (r *dockerRunner) signal(sig syscall.Signal) {
 	name := unix.SignalName(sig)
 	if sig == syscall.SIGTERM && r.StopSignal != "" {
@@ -190,12 +191,13 @@ func (r *dockerRunner) deliver() {
 	ctx, cancel := context.WithTimeout(context.Background(), dockerTimeout)
 	defer cancel()
 	err := r.task.agent.docker.ContainerKill(ctx, r.name, r.pending)
-	if err == nil || errdefs.IsNotFound(err) || errdefs.IsConflict(err) { // a conflict: it does not run
+	if err == nil || errdefs.IsNotFound(err) || errdefs.IsConflict(err) { // a conflict means that it is not running
 		r.pending = ""
 	}
 }
 
-// awaitEnd returns the exit status when the container has ended and is removed. While the daemon is away, it waits.
+// awaitEnd waits for the container to exit, removes it and returns its exit status. It keeps retrying while the daemon
+// is unreachable.
 func (r *dockerRunner) awaitEnd(ctx context.Context) (exitRecord, error) {
 	path := filepath.Join(r.task.checkpointDir, exitFile)
 	if !wantsDocker(r.task.info.Container) {
@@ -204,7 +206,7 @@ func (r *dockerRunner) awaitEnd(ctx context.Context) (exitRecord, error) {
 		go r.watchMemory(ctx)
 	}
 	for {
-		if r.unstarted { // more than once: its start may still be under way
+		if r.unstarted { // remove it on every attempt, because a start request may still be in flight
 			r.task.agent.removeContainer(r.name)
 		}
 		r.deliver()
@@ -213,7 +215,7 @@ func (r *dockerRunner) awaitEnd(ctx context.Context) (exitRecord, error) {
 			return exitRecord{}, ctx.Err()
 		}
 		if errdefs.IsNotFound(err) {
-			// Removed by an earlier agent, which wrote the status down, or by somebody else.
+			// The container was removed either by a previous agent, which saved the exit status, or externally.
 			if found, err := readJSON(path, &rec); err != nil || !found {
 				rec = exitRecord{lost: true}
 			}
@@ -235,7 +237,7 @@ func (r *dockerRunner) awaitEnd(ctx context.Context) (exitRecord, error) {
 	}
 }
 
-// exitStatus waits until the container does not run.
+// exitStatus waits until the container is not running and returns its exit status.
 func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 	done, failed := r.task.agent.docker.ContainerWait(ctx, r.name, container.WaitConditionNotRunning)
 	select {
@@ -248,14 +250,14 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 		return exitRecord{}, err
 	}
 	state := c.State
-	if state.Running { // the daemon was restarted meanwhile
+	if state.Running { // the daemon restarted in the meantime
 		return exitRecord{}, errors.New("the container still runs")
 	}
-	if state.Status == container.StateCreated { // and nobody will start it
+	if state.Status == container.StateCreated { // it was never started and never will be
 		return exitRecord{lost: true}, nil
 	}
 	rec := exitRecord{Status: state.ExitCode << 8, OutOfMemory: r.outOfMemory(ctx, state)}
-	// The Mesos containerizer sees the signal itself, of which Docker tells as a shell does.
+	// Docker reports death by signal as an exit code, like a shell. The Mesos containerizer reports the signal itself.
 	if sig := state.ExitCode - signalExitBase; sig > 0 && sig <= int(unix.SIGSYS) &&
 		!wantsDocker(r.task.info.Container) {
 		rec.Status = sig
@@ -263,8 +265,8 @@ func (r *dockerRunner) exitStatus(ctx context.Context) (exitRecord, error) {
 	return rec, nil
 }
 
-// outOfMemory tells whether a container has ended for lack of memory. One of the Docker containerizer may have outlived
-// the process that the kernel has killed.
+// outOfMemory reports whether the container exited because it ran out of memory. With the Docker containerizer, a
+// container can survive the OOM kill of one of its processes and exit later for another reason.
 func (r *dockerRunner) outOfMemory(ctx context.Context, state *container.State) bool {
 	killed := state.ExitCode == signalExitBase+int(unix.SIGKILL)
 	if state.OOMKilled || r.exceeded.Load() {
@@ -273,18 +275,18 @@ func (r *dockerRunner) outOfMemory(ctx context.Context, state *container.State) 
 	if order, silent := r.task.orders(); order != nil || silent || !killed {
 		return false
 	}
-	// A daemon that hears of the exit first may never set OOMKilled, but it sends the event.
+	// If the daemon sees the exit before the OOM kill, it may never set OOMKilled, but it still sends the event.
 	ctx, cancel := context.WithTimeout(ctx, oomEventTimeout)
 	defer cancel()
 	return r.awaitOutOfMemory(ctx)
 }
 
-// awaitOutOfMemory waits until the kernel kills, or has killed, a process of the container for its memory. It is false
-// if the context ends or the daemon goes away.
+// awaitOutOfMemory waits for an out-of-memory event for the container, including a past one. It returns false if ctx is
+// canceled or the daemon becomes unreachable.
 func (r *dockerRunner) awaitOutOfMemory(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	found, failed := r.task.agent.docker.Events(ctx, events.ListOptions{Since: "1", // all that the daemon remembers
+	found, failed := r.task.agent.docker.Events(ctx, events.ListOptions{Since: "1", // include all past events
 		Filters: filters.NewArgs(filters.Arg("container", r.name), filters.Arg("event", string(events.ActionOOM)))})
 	select {
 	case <-found:
@@ -294,8 +296,7 @@ func (r *dockerRunner) awaitOutOfMemory(ctx context.Context) bool {
 	}
 }
 
-// watchMemory kills the whole container when one of its processes is killed for its memory, as the Mesos containerizer
-// does.
+// watchMemory kills the whole container when one of its processes is OOM-killed, as the Mesos containerizer does.
 func (r *dockerRunner) watchMemory(ctx context.Context) {
 	for ; ctx.Err() == nil; pause(ctx, dockerRetryPause) {
 		if r.awaitOutOfMemory(ctx) {
@@ -306,8 +307,8 @@ func (r *dockerRunner) watchMemory(ctx context.Context) {
 	}
 }
 
-// initFailure is why the init process of the container could not start the command, which it has written to stderr. It
-// is empty if it could.
+// initFailure returns the error that the container's init process wrote to stderr if it could not start the command,
+// and "" otherwise.
 func (r *dockerRunner) initFailure() string {
 	f, err := openRegular(filepath.Join(r.task.sandbox, stderrName), os.O_RDONLY)
 	if err != nil {
@@ -320,7 +321,7 @@ func (r *dockerRunner) initFailure() string {
 	return strings.TrimSpace(why)
 }
 
-// execOptions are a command as docker exec takes it.
+// execOptions converts a command to "docker exec" options.
 func execOptions(cmd *mesos.CommandInfo) (container.ExecOptions, error) {
 	argv := []string{"/bin/sh", "-c", cmd.GetValue()}
 	if !cmd.GetShell() {
@@ -332,7 +333,7 @@ func execOptions(cmd *mesos.CommandInfo) (container.ExecOptions, error) {
 	return container.ExecOptions{Cmd: argv, Env: env, AttachStdout: true, AttachStderr: true}, err
 }
 
-// exec runs the command of a check in the container and gives its exit code. It is killed when ctx ends.
+// exec runs a check command in the container and returns its exit code. The command is killed when ctx is canceled.
 func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code int, answered bool) {
 	docker := r.task.agent.docker
 	o, err := execOptions(cmd)
@@ -356,10 +357,10 @@ func (r *dockerRunner) exec(ctx context.Context, cmd *mesos.CommandInfo) (code i
 	return status >> 8, err == nil && ctx.Err() == nil
 }
 
-// dial connects from within the network of the container, as the checks of Mesos do. That takes root and a daemon on
-// this machine; otherwise the address of the container stands for its loopback address.
+// dial connects from inside the container's network namespace, as Mesos checks do. This requires root and a local
+// daemon. Otherwise dial connects from the host, replacing a loopback address with the container's address.
 func (r *dockerRunner) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	dialer := net.Dialer{FallbackDelay: -1} // or other goroutines would connect
+	dialer := net.Dialer{FallbackDelay: -1} // a fallback would dial from a goroutine outside the namespace
 	var conn net.Conn
 	var err error
 	if inContainer(r.MainPID, r.ID) &&
@@ -372,13 +373,15 @@ func (r *dockerRunner) dial(ctx context.Context, network, address string) (net.C
 	return dialer.DialContext(ctx, network, address)
 }
 
-// inContainer tells by its cgroup whether a pid of the daemon means the same process here.
+// inContainer reports whether the local process pid belongs to the given container, judging by its cgroup. A PID from a
+// remote daemon may refer to an unrelated local process.
 func inContainer(pid int, id string) bool {
 	cgroup, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	return id != "" && strings.Contains(string(cgroup), id)
 }
 
-// inNetworkOf runs f in the network namespace of a process, if it may enter that.
+// inNetworkOf runs f in the network namespace of a process. It returns false without running f if the namespace cannot
+// be entered.
 func inNetworkOf(pid int, f func()) (entered bool) {
 	enter := func(ns *os.File) bool { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET) == nil }
 	theirs, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
@@ -387,7 +390,7 @@ func inNetworkOf(pid int, f func()) (entered bool) {
 	}
 	defer func() { _ = theirs.Close() }()
 	var own sync.WaitGroup
-	own.Go(func() { // a thread that cannot return stays locked, and so ends with this goroutine
+	own.Go(func() { // A thread that cannot switch back stays locked, so it is destroyed when this goroutine exits.
 		runtime.LockOSThread()
 		ours, err := os.Open("/proc/thread-self/ns/net")
 		defer func() { _ = ours.Close() }()
@@ -402,7 +405,7 @@ func inNetworkOf(pid int, f func()) (entered bool) {
 	return entered
 }
 
-// String is the account as docker run --user takes it.
+// String formats the account for "docker run --user".
 func (acc account) String() string {
 	if !acc.change {
 		return fmt.Sprintf("%d:%d", unix.Geteuid(), unix.Getegid())

@@ -22,37 +22,37 @@ import (
 const (
 	// dockerSandbox is where the sandbox is mounted in a container with an image.
 	dockerSandbox = "/mnt/mesos/sandbox"
-	// mesosBridge is the name by which Marathon asks Mesos containers into the bridge network of the agent.
+	// mesosBridge is the network name that Marathon uses to attach Mesos containers to the agent's bridge network.
 	mesosBridge = "mesos-bridge"
-	// The smallest values that Mesos sets.
+	// Minimum values that Mesos applies.
 	minDockerShares = 2
 	minDockerMemory = 32 << 20
 	minCPUQuota     = 1000
-	// sharesPerCPU is the weight of one cpu, cpuPeriod the time (µs) of which a quota is a part.
+	// sharesPerCPU is the cgroup weight of one CPU. cpuPeriod is the period of a CPU quota, in microseconds.
 	sharesPerCPU = 1024
 	cpuPeriod    = 100_000
 )
 
-// noHealthcheck turns off the health check of an image, which Mesos does not know.
+// noHealthcheck disables the image's own health check, which Mesos does not support.
 var noHealthcheck = &container.HealthConfig{Test: []string{"NONE"}}
 
-// refusal is why Mesos refuses a container, in its words.
+// refusal is the error message with which Mesos rejects a container.
 type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
-// containerSpec is the request that creates a container of Docker.
+// containerSpec holds the parameters for creating a Docker container.
 type containerSpec struct {
 	config   container.Config
 	host     container.HostConfig
-	networks []string // besides host.NetworkMode
+	networks []string // in addition to host.NetworkMode
 	platform *ocispec.Platform
-	// Of the first network:
+	// Settings for the first network.
 	ip, ip6, mac string
 	aliases      []string
 }
 
-// containerSpec translates the task, as the Docker executor of Mesos and its own containerizer do.
+// containerSpec translates the task to a container spec, following the Docker executor or the Mesos containerizer.
 func (t *task) containerSpec(img image.InspectResponse) (*containerSpec, error) {
 	s := t.agent.newContainerSpec(t.image())
 	if h := t.info.Container.Hostname; h != nil {
@@ -68,14 +68,14 @@ func (t *task) containerSpec(img image.InspectResponse) (*containerSpec, error) 
 	} else {
 		err = s.setMesos(t, img)
 	}
-	// Without a log the sandbox would stay empty, which under Mesos it does not.
+	// The sandbox output files are copied from Docker's log, and Mesos fills them even when logging is disabled.
 	if log := s.host.LogConfig; log.Type == "none" || log.Type == "" && len(log.Config) == 0 {
 		s.host.LogConfig = ownLog(s.config.Tty)
 	}
 	return s, err
 }
 
-// newContainerSpec is a container with which the agent finds it again.
+// newContainerSpec returns a spec with the label that the agent uses to find its containers.
 func (a *Agent) newContainerSpec(image string) *containerSpec {
 	s := &containerSpec{}
 	s.config.Image, s.config.Labels = image, map[string]string{workDirLabel: a.cfg.WorkDir}
@@ -83,7 +83,7 @@ func (a *Agent) newContainerSpec(image string) *containerSpec {
 	return s
 }
 
-// setDocker sets what differs for containers of the Docker containerizer.
+// setDocker applies the settings that are specific to the Docker containerizer.
 func (s *containerSpec) setDocker(t *task) error {
 	d, cmd := t.info.Container.Docker, t.info.Command
 	s.host.Privileged = d.Privileged != nil && *d.Privileged
@@ -131,8 +131,8 @@ func (s *containerSpec) setDockerNetwork(c *mesos.ContainerInfo) error {
 	return nil
 }
 
-// setMesos sets what differs for containers of the Mesos containerizer: they run as the user of the task, in the
-// sandbox unless the image has a working directory, and below an init process.
+// setMesos applies the settings that are specific to the Mesos containerizer. The command runs under an init process as
+// the task's user. Its working directory is the sandbox unless the image sets one.
 func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 	s.config.Tty = t.info.Container.TTYInfo != nil
 	init := true
@@ -140,7 +140,7 @@ func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 	if img.Config == nil || img.Config.WorkingDir == "" {
 		s.config.WorkingDir = dockerSandbox
 	}
-	base := []string{"TINI_KILL_PROCESS_GROUP=1"} // the init process hands signals to the children of a shell too
+	base := []string{"TINI_KILL_PROCESS_GROUP=1"} // also forward signals to the children of a shell
 	for _, kv := range t.baseEnvironment() {
 		name, _, _ := strings.Cut(kv, "=")
 		switch name {
@@ -170,7 +170,7 @@ func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 	return nil
 }
 
-// setMesosCommand merges the command with that of the image, by the table in Mesos's docker/runtime isolator.
+// setMesosCommand merges the task's command with the image's, following the table in the Mesos docker/runtime isolator.
 func (s *containerSpec) setMesosCommand(cmd *mesos.CommandInfo, img image.InspectResponse) error {
 	switch {
 	case cmd.GetShell() && (cmd == nil || cmd.Value == nil):
@@ -178,7 +178,7 @@ func (s *containerSpec) setMesosCommand(cmd *mesos.CommandInfo, img image.Inspec
 	case cmd.GetShell():
 		s.config.Entrypoint, s.config.Cmd = []string{"/bin/sh"}, []string{"-c", *cmd.Value}
 		return nil
-	case cmd.Value != nil: // the first argument is the name that the program sees, which Docker cannot set
+	case cmd.Value != nil: // skip the first argument, which is argv[0] and cannot be set in Docker
 		s.config.Entrypoint = []string{*cmd.Value}
 		if len(cmd.Arguments) > 1 {
 			s.config.Cmd = cmd.Arguments[1:]
@@ -194,7 +194,8 @@ func (s *containerSpec) setMesosCommand(cmd *mesos.CommandInfo, img image.Inspec
 	return nil
 }
 
-// setMesosNetworks joins the networks of a container of the Mesos containerizer; without any it has that of the host.
+// setMesosNetworks configures the networks for the Mesos containerizer. A container without networks uses the host
+// network.
 func (s *containerSpec) setMesosNetworks(c *mesos.ContainerInfo) {
 	s.host.NetworkMode = "host"
 	for i, n := range c.GetNetworkInfos() {
@@ -210,7 +211,7 @@ func (s *containerSpec) setMesosNetworks(c *mesos.ContainerInfo) {
 	}
 }
 
-// dockerNetwork is the name that Docker has for a network.
+// dockerNetwork returns Docker's name for a network.
 func dockerNetwork(n mesos.NetworkInfo) string {
 	if name := n.GetName(); name != mesosBridge {
 		return name
@@ -233,7 +234,8 @@ func (s *containerSpec) mapPort(hostPort, containerPort uint32, protocol *string
 
 func (s *containerSpec) expose(port nat.Port) { s.config.ExposedPorts[port] = struct{}{} }
 
-// setLimits sets weights and limits. Without limits of its own a task may use more than its cpus, but not more memory.
+// setLimits sets the CPU and memory weights and limits. A task without explicit limits may use more CPU than it
+// requested, but not more memory.
 func (s *containerSpec) setLimits(info *mesos.TaskInfo) {
 	cpus, mem := sumOf(info.Resources, "cpus"), sumOf(info.Resources, "mem")
 	if cpus > 0 {
@@ -257,7 +259,7 @@ func (s *containerSpec) setLimits(info *mesos.TaskInfo) {
 	}
 }
 
-// sumOf adds up the scalar resources of a name.
+// sumOf returns the total of the scalar resources with the given name.
 func sumOf(list []mesos.Resource, name string) float64 {
 	sum := 0.0
 	for i := range list {
@@ -311,7 +313,7 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 		s.bind(source, v.ContainerPath, v.GetMode())
 		return err
 	}
-	if wantsDocker(t.info.Container) && v.HostPath != nil { // Docker makes the directory when it is missing
+	if wantsDocker(t.info.Container) && v.HostPath != nil { // Docker creates a missing directory
 		source := *v.HostPath
 		if !filepath.IsAbs(source) {
 			source = filepath.Join(t.sandbox, source)
@@ -331,8 +333,9 @@ func (s *containerSpec) setVolume(t *task, v mesos.Volume) error {
 	return nil
 }
 
-// inPersistentVolume is the place on the host of a path of the sandbox that lies in a persistent volume; empty if it
-// lies in none. Mesos mounts these volumes into the sandbox on the host, here they are seen in the container alone.
+// inPersistentVolume returns the host path for a sandbox path inside a persistent volume, or "" if the path is not in
+// one. Mesos mounts persistent volumes into the sandbox on the host, but here they are visible only inside the
+// container.
 func (t *task) inPersistentVolume(path string) (string, error) {
 	for _, r := range t.info.Resources {
 		if r.Disk.GetPersistence() == nil || r.Disk.Volume == nil || !filepath.IsLocal(path) {
@@ -351,7 +354,7 @@ func (t *task) inPersistentVolume(path string) (string, error) {
 			return "", err
 		}
 		defer func() { _ = root.Close() }()
-		if _, err := root.Stat(below); err != nil && !errors.Is(err, os.ErrNotExist) { // a link that leads out
+		if _, err := root.Stat(below); err != nil && !errors.Is(err, os.ErrNotExist) { // a link escapes the volume
 			return "", err
 		}
 		return sandboxTarget(dir, below, t.user)
@@ -365,13 +368,14 @@ func (s *containerSpec) bind(source, path string, mode mesos.Volume_Mode) {
 		s.host.Binds = append(s.host.Binds, source+":"+path+":"+strings.ToLower(mode.String()))
 		return
 	}
-	// A colon divides the form above. For this one Docker makes no directory; it tells if there is none.
+	// The bind syntax above cannot express a path with a colon. Docker does not create the source directory of a mount,
+	// so create it here. If that fails, Docker reports the missing directory.
 	_ = os.MkdirAll(source, dirMode)
 	s.host.Mounts = append(s.host.Mounts,
 		mount.Mount{Type: mount.TypeBind, Source: source, Target: path, ReadOnly: mode == mesos.RO})
 }
 
-// inSandbox is the absolute container path of a volume.
+// inSandbox returns the absolute container path of a volume. A relative path is resolved against the sandbox.
 func inSandbox(path string) string {
 	if filepath.IsAbs(path) {
 		return path
@@ -379,7 +383,7 @@ func inSandbox(path string) string {
 	return dockerSandbox + "/" + path
 }
 
-// endpoint has the settings of the first network, nil without any.
+// endpoint returns the settings for the first network, or nil if there are none.
 func (s *containerSpec) endpoint() *network.NetworkingConfig {
 	if s.ip == "" && s.ip6 == "" && s.mac == "" && len(s.aliases) == 0 {
 		return nil

@@ -18,15 +18,14 @@ import (
 )
 
 const (
-	// fetchTimeout bounds the fetching of all URIs of one task.
+	// fetchTimeout limits the total time for fetching the URIs of one task.
 	fetchTimeout = 10 * time.Minute
-	// fetchHeaderTimeout bounds the wait for the answer to a request.
+	// fetchHeaderTimeout limits the wait for the response headers of a request.
 	fetchHeaderTimeout = 60 * time.Second
 )
 
-// fetch brings the URIs of a command into the sandbox, one after the other:
-// copied, made executable or unpacked. The field cache is accepted and
-// changes nothing, for there is no cache.
+// fetch downloads a command's URIs into the sandbox one at a time, and extracts each file or marks it executable as
+// requested. There is no fetcher cache, so the cache field is ignored.
 func (t *task) fetch(uris []mesos.CommandInfo_URI) error {
 	ctx, cancel := context.WithTimeout(t.launchCtx, fetchTimeout)
 	defer cancel()
@@ -44,8 +43,8 @@ func (t *task) fetch(uris []mesos.CommandInfo_URI) error {
 	return t.user.chownTree(t.sandbox)
 }
 
-// FetchMain is the fetcher as a program, for engines without one. args are a directory and a JSON list of URIs as Mesos
-// writes them. Every user can read what it brings. The exit code is returned.
+// FetchMain runs the fetcher as a standalone program, for engines that have no fetcher, and returns the exit code. args
+// holds a directory and a list of URIs in Mesos JSON format. The fetched files are readable by all users.
 func FetchMain(args []string) int {
 	if err := fetchInto(args); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -85,7 +84,7 @@ func fetchInto(args []string) error {
 	})
 }
 
-// fetchURI brings one URI into the sandbox.
+// fetchURI downloads one URI into the sandbox.
 func fetchURI(ctx context.Context, sandbox string, u mesos.CommandInfo_URI) error {
 	name, err := outputName(u)
 	if err != nil {
@@ -111,8 +110,7 @@ func fetchURI(ctx context.Context, sandbox string, u mesos.CommandInfo_URI) erro
 	return extract(ctx, target, sandbox)
 }
 
-// outputName is the file in the sandbox for a URI: output_file, or the last
-// part of its path.
+// outputName returns the sandbox file name for a URI: its output_file, or else the last element of its path.
 func outputName(u mesos.CommandInfo_URI) (string, error) {
 	if out := u.GetOutputFile(); out != "" {
 		if !filepath.IsLocal(out) || filepath.Clean(out) == "." {
@@ -175,7 +173,7 @@ func copyHTTP(ctx context.Context, source, target string) error {
 	client := http.Client{Transport: &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DisableKeepAlives:     true,
-		DisableCompression:    true, // an archive must arrive as it is
+		DisableCompression:    true, // do not decompress archives in transit
 		ResponseHeaderTimeout: fetchHeaderTimeout,
 	}}
 	defer client.CloseIdleConnections()
@@ -194,7 +192,7 @@ func copyHTTP(ctx context.Context, source, target string) error {
 	return writeFile(ctx, target, resp.Body, 0o644)
 }
 
-// writeFile writes a new file. A file that is there is replaced, not followed if it is a link.
+// writeFile creates target with the content of in. An existing file is replaced, and a symbolic link is not followed.
 func writeFile(ctx context.Context, target string, in io.Reader, mode os.FileMode) error {
 	if err := os.Remove(target); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -207,7 +205,7 @@ func writeFile(ctx context.Context, target string, in io.Reader, mode os.FileMod
 	return errors.Join(err, out.Close())
 }
 
-// contextReader ends reading with the context.
+// contextReader is a reader that fails once its context is canceled.
 type contextReader struct {
 	ctx context.Context
 	in  io.Reader

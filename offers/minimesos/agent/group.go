@@ -10,42 +10,41 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// failedExecutorStatus is the raw wait status of a default executor whose
-// sandbox could not be made: exit code 1.
+// failedExecutorStatus is the raw wait status (exit code 1) of a default executor whose sandbox could not be created.
 const failedExecutorStatus = 1 << 8
 
-// executor is a default executor. It has no process here, only the sandbox around those of its tasks, and ends with
-// the last task of its last group.
+// executor is a default executor. It has no process, only a sandbox that contains the sandboxes of its tasks. It
+// terminates with its last task.
 type executor struct {
 	info        mesos.ExecutorInfo
 	containerID string
 	sandbox     string
-	tasks       int // not ended; under Agent.mu
+	tasks       int // number of live tasks; guarded by Agent.mu
 
 	once    sync.Once
-	failure error // of once
+	failure error // error from preparing the sandbox; set under once
 
-	// Of a pod with images, see shareNetwork:
+	// Network state of a pod with images. See shareNetwork.
 	network  sync.Mutex
-	paused   bool // the container that holds the networks runs
+	paused   bool // the pause container is running
 	networks []mesos.NetworkInfo
 
 	mu         sync.Mutex
 	unhealthy  bool
-	diskExcess *diskExcess // the quota of the executor that was broken
+	diskExcess *diskExcess // set when the executor exceeds its disk quota
 }
 
-// group has the tasks of one LAUNCH_GROUP: when one fails or is killed, so are the others.
+// group holds the tasks of one LAUNCH_GROUP operation. When one task fails or is killed, the others are killed.
 type group struct {
 	id    string
 	exec  *executor
 	tasks []*task
 
-	delivered sync.WaitGroup // of those launched: see task.prepare
+	delivered sync.WaitGroup // done when all tasks are set up; see task.prepare
 }
 
-// LaunchGroup runs a task group under a default executor, which may be running already: its groups share the sandbox
-// but end independently.
+// LaunchGroup runs a task group under a default executor, which may already be running. The groups of an executor share
+// its sandbox but terminate independently.
 func (a *Agent) LaunchGroup(fw mesos.FrameworkInfo, ex mesos.ExecutorInfo, tasks []mesos.TaskInfo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -73,7 +72,7 @@ func (a *Agent) LaunchGroup(fw mesos.FrameworkInfo, ex mesos.ExecutorInfo, tasks
 	}
 }
 
-// leaveExecutor takes an ended task out of its executor, which ends with the last one.
+// leaveExecutor removes a terminated task from its executor, and terminates the executor if that was its last task.
 func (a *Agent) leaveExecutor(t *task) {
 	e := t.group.exec
 	a.mu.Lock()
@@ -102,7 +101,7 @@ func (a *Agent) leaveExecutor(t *task) {
 	a.executorDone(t.fid, e.info.ExecutorID.Value, status)
 }
 
-// prepare makes the sandbox of the executor, once.
+// prepare creates the executor's sandbox on the first call.
 func (e *executor) prepare(t *task) error {
 	e.once.Do(func() {
 		if e.failure = makeRun(e.sandbox); e.failure != nil {
@@ -125,8 +124,8 @@ func (e *executor) prepare(t *task) error {
 	return e.failure
 }
 
-// markUnhealthy stores whether a task of the executor was killed by its health check, and reports whether one ever
-// was: from then on Mesos sets healthy to false in all terminal statuses.
+// markUnhealthy records whether a task was just killed by its health check, and reports whether any task of the
+// executor ever was. After such a kill, Mesos sets healthy to false in all of the executor's terminal statuses.
 func (e *executor) markUnhealthy(now bool) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -14,29 +14,29 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// bindMount mounts one place of the file system at another, visible to one process only.
+// bindMount is a bind mount that is visible only to one process and its children.
 type bindMount struct {
 	Source   string `json:"source"`
 	Target   string `json:"target"` // must exist
 	ReadOnly bool   `json:"read_only,omitempty"`
-	// Private is a directory above Target that the user of the process may not enter. It is covered by one that
+	// Private is an ancestor of Target that the process's user may not enter. It is hidden under a directory that
 	// contains only the path to Target.
 	Private string `json:"private,omitempty"`
 }
 
-// mounts are the mounts that only the processes of the task see.
+// mounts returns the mounts that are private to the task's processes.
 func (t *task) mounts() ([]bindMount, error) {
 	volumes, err := t.absoluteMounts()
 	if err != nil {
 		return nil, err
 	}
-	way, err := t.workDirMounts() // last: it may hide what volumes show elsewhere
+	way, err := t.workDirMounts() // last, because it may hide the source of a volume
 	return append(volumes, way...), err
 }
 
-// absoluteMounts are the mounts for volumes with an absolute container path, which must exist, as Mesos demands of
-// containers without an image. Tasks share the file system of the host, so only the task may see them; if the agent
-// cannot make such mounts it is an error.
+// absoluteMounts returns the mounts for volumes with an absolute container path. The path must exist, as Mesos requires
+// for containers without an image. Tasks share the host file system, so the mounts must be private to the task. It
+// returns an error if the agent cannot create private mounts.
 func (t *task) absoluteMounts() ([]bindMount, error) {
 	var out []bindMount
 	add := func(v mesos.Volume, source string) error {
@@ -91,8 +91,8 @@ func (t *task) absoluteMounts() ([]bindMount, error) {
 	return out, nil
 }
 
-// workDirMounts let the user of the task reach its sandbox and volumes below a directory that is closed to others,
-// such as the home of root.
+// workDirMounts returns the mounts that let the task's user reach the work directory when it is inside a directory that
+// the user may not enter, such as root's home directory.
 func (t *task) workDirMounts() ([]bindMount, error) {
 	dir := t.agent.cfg.WorkDir
 	private, err := t.user.firstClosedDir(dir)
@@ -106,7 +106,7 @@ func (t *task) workDirMounts() ([]bindMount, error) {
 	return []bindMount{{Source: dir, Target: dir, Private: private}}, nil
 }
 
-// firstClosedDir is the first directory on the path to dir that the account may not enter; empty if there is none.
+// firstClosedDir returns the first directory on the path to dir that the account may not enter, or "" if there is none.
 func (acc account) firstClosedDir(dir string) (string, error) {
 	if !acc.change {
 		return "", nil
@@ -136,7 +136,7 @@ func (acc account) mayEnter(dir unix.Stat_t) bool {
 	return dir.Mode&unix.S_IXOTH != 0
 }
 
-// absoluteMount is nil if the container path is the source itself.
+// absoluteMount returns the mount for one volume, or nil if the container path is the same as the source.
 func absoluteMount(v mesos.Volume, source string) (*bindMount, error) {
 	target := filepath.Clean(v.ContainerPath)
 	if target == filepath.Clean(source) {
@@ -151,16 +151,16 @@ func absoluteMount(v mesos.Volume, source string) (*bindMount, error) {
 	return &bindMount{Source: source, Target: target, ReadOnly: v.GetMode() == mesos.RO}, nil
 }
 
-// canMount tells whether this process may make mounts of its own.
+// canMount reports whether this process may create a private mount namespace.
 var canMount = sync.OnceValue(func() bool {
 	return withMounts(nil, func() error { return nil }) == nil
 })
 
-// withMounts runs start on a thread of its own that alone sees the mounts, as do the processes that start forks.
+// withMounts runs start on a dedicated thread. Only that thread and the processes it forks see the mounts.
 func withMounts(mounts []bindMount, start func() error) error {
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // and never unlocked: no other goroutine may run here
+		runtime.LockOSThread() // never unlocked, so that no other goroutine runs on this thread
 		err := privateMounts(mounts)
 		if err == nil {
 			err = start()
@@ -197,7 +197,7 @@ func privateMounts(mounts []bindMount) error {
 	return nil
 }
 
-// mountOnly covers Private with a directory that contains only the path to Target.
+// mountOnly hides Private under a directory that contains only the path to Target.
 func (m bindMount) mountOnly() error {
 	fd, err := unix.Open(m.Source, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

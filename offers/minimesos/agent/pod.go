@@ -13,28 +13,28 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// pauseCode is a program that sleeps until it is killed, by architecture.
+// pauseCode holds, for each architecture, the machine code of a program that sleeps until it is killed.
 var pauseCode = map[string][]byte{
 	"amd64": {
 		0xb8, 34, 0, 0, 0, // mov eax, pause
 		0x0f, 0x05, // syscall
-		0xeb, 0xf7, // jmp to the first
+		0xeb, 0xf7, // jmp to the start
 	},
 	"arm64": {
 		0x00, 0x00, 0x80, 0xd2, 0x01, 0x00, 0x80, 0xd2, 0x02, 0x00, 0x80, 0xd2, 0x03, 0x00, 0x80, 0xd2, // mov x0..x3, 0
 		0x28, 0x09, 0x80, 0xd2, // mov x8, ppoll
 		0x01, 0x00, 0x00, 0xd4, // svc 0
-		0xfa, 0xff, 0xff, 0x17, // b to the first
+		0xfa, 0xff, 0xff, 0x17, // b to the start
 	},
 }
 
-// pauseProgram is the smallest ELF file that runs pauseCode. It needs nothing of the image that it is started in.
+// pauseProgram returns a minimal ELF executable that runs pauseCode. It has no dependencies, so it runs in any image.
 func pauseProgram(arch string) ([]byte, error) {
 	code := pauseCode[arch]
 	if code == nil {
 		return nil, fmt.Errorf("pods with images are not supported on %s", arch)
 	}
-	const base, headers = 0x400000, 64 + 56 // of the file and of its only segment
+	const base, headers = 0x400000, 64 + 56 // load address; ELF header plus one program header
 	machine := map[string]uint16{"amd64": 62, "arm64": 183}[arch]
 	size := uint64(headers + len(code))
 	var b bytes.Buffer
@@ -45,13 +45,13 @@ func pauseProgram(arch string) ([]byte, error) {
 		// load, read and execute
 		uint32(1), uint32(5), uint64(0), uint64(base), uint64(base), size, size, uint64(0x1000),
 	} {
-		_ = binary.Write(&b, binary.LittleEndian, v) // a buffer takes everything
+		_ = binary.Write(&b, binary.LittleEndian, v) // writing to a buffer cannot fail
 	}
 	return append(b.Bytes(), code...), nil
 }
 
-// shareNetwork lets the container of a task join the networks of its pod, and shared memory where the task asks for it.
-// A container that only sleeps holds them, for those of the tasks may end one after the other.
+// shareNetwork configures a task's container to join the pod's networks, and the pod's shared memory if the task
+// requests it. A pause container owns these namespaces, because the tasks' containers may exit in any order.
 func (e *executor) shareNetwork(t *task, s *containerSpec) error {
 	e.network.Lock()
 	defer e.network.Unlock()
@@ -77,7 +77,7 @@ func (e *executor) shareNetwork(t *task, s *containerSpec) error {
 	return nil
 }
 
-// findNetwork learns the addresses of the pod from the container that holds its networks.
+// findNetwork reads the pod's addresses from its pause container.
 func (e *executor) findNetwork(t *task) error {
 	c, err := t.agent.docker.ContainerInspect(t.agent.ctx, containerName(e.containerID))
 	if err == nil {
@@ -86,7 +86,8 @@ func (e *executor) findNetwork(t *task) error {
 	return err
 }
 
-// startPause starts the container that holds the networks of a pod. It has the image of the task, as that is there.
+// startPause starts the pause container that owns a pod's networks. It uses the task's image, which has already been
+// pulled.
 func (e *executor) startPause(t *task, name string) error {
 	program, err := pauseProgram(runtime.GOARCH)
 	if err != nil {

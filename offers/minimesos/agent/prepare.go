@@ -15,9 +15,9 @@ func launchFailed(why string) statusParts {
 	return agentStatus(mesos.TASK_FAILED, mesos.REASON_CONTAINER_LAUNCH_FAILED, "Failed to launch container: "+why)
 }
 
-// prepare makes the checkpoint and the sandbox with its volumes, and fetches the URIs. If the task cannot be started
-// it returns its last status. All tasks of a group emit TASK_STARTING before any of them fetches, so that none is
-// killed before delivery because another one failed.
+// prepare creates the checkpoint, the sandbox and its volumes, fetches the URIs and pulls the image. If the task cannot
+// start, prepare returns its terminal status. All tasks in a group emit TASK_STARTING before any of them fetches, so
+// that one task's failure does not cause another to be killed before delivery.
 func (t *task) prepare() *statusParts {
 	end := t.setUpSandbox()
 	if t.group != nil {
@@ -33,7 +33,7 @@ func (t *task) prepare() *statusParts {
 	return t.provision()
 }
 
-// setUpSandbox makes the checkpoint and the sandbox with its volumes.
+// setUpSandbox creates the checkpoint, the sandbox and its volumes. It returns a terminal status on failure.
 func (t *task) setUpSandbox() *statusParts {
 	if end := t.unsupported(); end != nil {
 		return end
@@ -55,7 +55,7 @@ func (t *task) setUpSandbox() *statusParts {
 	return nil
 }
 
-// unsupported refuses what this agent cannot run.
+// unsupported returns a terminal status if this agent cannot run the task, and nil otherwise.
 func (t *task) unsupported() *statusParts {
 	if err := errors.Join(checkPathPart("task id", t.info.TaskID.Value), checkPathPart("executor id", t.executorID()),
 		checkPathPart("framework id", t.fid), checkPathPart("agent id", t.agentID)); err != nil {
@@ -82,10 +82,10 @@ func (t *task) unsupported() *statusParts {
 	if why == nil {
 		return nil
 	}
-	if order, silent := t.orders(); order != nil || silent { // the question was cut short
+	if order, silent := t.orders(); order != nil || silent { // a kill interrupted the Docker check
 		return t.starting()
 	}
-	// The message of Mesos does not tell the reason, so that follows it.
+	// The Mesos message does not include the cause, so append it.
 	if t.makeSandbox() == nil {
 		t.writeToStderr(why)
 	}
@@ -108,7 +108,7 @@ func (t *task) executorContainer() *mesos.ContainerInfo {
 	return t.group.exec.info.Container
 }
 
-// container is that of the process: of the custom executor, or of the task.
+// container returns the ContainerInfo of the custom executor if there is one, and otherwise that of the task.
 func (t *task) container() *mesos.ContainerInfo {
 	if t.custom != nil {
 		return t.custom.Container
@@ -116,7 +116,7 @@ func (t *task) container() *mesos.ContainerInfo {
 	return t.info.Container
 }
 
-// command is that of the process: of the custom executor, or of the task.
+// command returns the CommandInfo of the custom executor if there is one, and otherwise that of the task.
 func (t *task) command() *mesos.CommandInfo {
 	if t.custom != nil {
 		return t.custom.Command
@@ -124,8 +124,8 @@ func (t *task) command() *mesos.CommandInfo {
 	return t.info.Command
 }
 
-// makeSandbox finds the user of the task and creates its directory with empty
-// output files.
+// makeSandbox looks up the task's user and creates the sandbox directory with empty output files. It returns a terminal
+// status on failure.
 func (t *task) makeSandbox() *statusParts {
 	user, name, err := t.agent.lookupAccount(t.fw, t.command())
 	dir := t.sandbox
@@ -176,7 +176,7 @@ func (t *task) createSandbox() error {
 
 // mount links the volumes of the task into its sandbox.
 func (t *task) mount() error {
-	if t.inDocker() { // it mounts them
+	if t.inDocker() { // Docker mounts the volumes
 		return nil
 	}
 	parent := ""
@@ -189,11 +189,12 @@ func (t *task) mount() error {
 	if err := mountVolumes(t.sandbox, parent, t.container(), t.user); err != nil {
 		return err
 	}
-	_, err := t.mounts() // refused now, made at the start
+	_, err := t.mounts() // only validate the mounts; they are created when the process starts
 	return err
 }
 
-// fetchAll fetches the URIs of the command into the sandbox. A kill ends it.
+// fetchAll fetches the command's URIs into the sandbox. It returns a terminal status if fetching fails or the task is
+// killed.
 func (t *task) fetchAll() *statusParts {
 	uris := t.command().GetURIs()
 	if len(uris) == 0 {
@@ -209,7 +210,7 @@ func (t *task) fetchAll() *statusParts {
 	}
 	t.writeToStderr(err)
 	if t.group != nil {
-		// The executor of a group reports its failed fetcher like a failed task.
+		// The default executor reports a failed fetch in the same way as a failed command.
 		end := statusParts{state: mesos.TASK_FAILED, source: mesos.SOURCE_EXECUTOR,
 			message: describeExit(execFailedStatus),
 			check:   emptyCheck(t.info.Check), contents: containerOnly}
@@ -219,7 +220,7 @@ func (t *task) fetchAll() *statusParts {
 	return &end
 }
 
-// provision pulls the image of the task. A kill ends it.
+// provision pulls the task's image. It returns a terminal status if the pull fails or the task is killed.
 func (t *task) provision() *statusParts {
 	if !t.inDocker() {
 		return nil
@@ -235,8 +236,8 @@ func (t *task) provision() *statusParts {
 	return nil
 }
 
-// killedWhileFetching is the last status after a KILL before the start: that of a KILL before delivery for a command
-// task, that of a running task for one of a group.
+// killedWhileFetching returns the terminal status of a task that was killed before its process started. A command task
+// is reported as killed before delivery. A task in a group is reported as if it had been running.
 func (t *task) killedWhileFetching() *statusParts {
 	if t.group == nil {
 		return t.starting()
@@ -250,7 +251,7 @@ func (t *task) killedWhileFetching() *statusParts {
 		check:   emptyCheck(t.info.Check), contents: containerOnly}
 }
 
-// writeToStderr writes why the task failed into its stderr file.
+// writeToStderr appends the cause of a failure to the task's stderr file.
 func (t *task) writeToStderr(err error) {
 	f, openErr := openOutput(filepath.Join(t.sandbox, stderrName))
 	if openErr != nil {

@@ -16,44 +16,42 @@ import (
 )
 
 const (
-	// sweepTimeout bounds how long the end of a task waits for the rest of its
-	// session to disappear after SIGKILL.
+	// sweepTimeout is how long to wait for the remaining processes of a session to exit after SIGKILL.
 	sweepTimeout = 5 * time.Second
-	// sweepPause is the time between two checks of a session that is being killed.
+	// sweepPause is the polling interval while a session is being killed.
 	sweepPause = 5 * time.Millisecond
-	// pollPause is the time between two checks of a process where the kernel has no pidfd.
+	// pollPause is the interval for polling a process if the kernel does not support pidfds.
 	pollPause = 50 * time.Millisecond
-	// execFailedStatus is the raw wait status of a command that could not be
-	// executed: exit code 1, as the launcher of Mesos ends then.
+	// execFailedStatus is the raw wait status of a command that could not be executed. It is exit code 1, as with the
+	// Mesos launcher.
 	execFailedStatus = 1 << 8
 )
 
-// processSpec describes one process to start. It is handed to the shim as JSON.
+// processSpec describes a process to start. It is passed to the shim as JSON.
 type processSpec struct {
-	Path   string   `json:"path"` // as found in the PATH of Env
-	Args   []string `json:"args"` // with argv[0]
+	Path   string   `json:"path"` // resolved against the PATH in Env
+	Args   []string `json:"args"` // including argv[0]
 	Env    []string `json:"env"`
 	Dir    string   `json:"dir"`
-	Stdout string   `json:"stdout"` // files to append to; empty: discard
+	Stdout string   `json:"stdout"` // file to append to; empty discards the output
 	Stderr string   `json:"stderr"`
-	// Switch tells to run as UID, GID and Groups instead of the current user.
+	// Switch runs the process as UID, GID and Groups instead of the current user.
 	Switch bool     `json:"switch"`
 	UID    uint32   `json:"uid"`
 	GID    uint32   `json:"gid"`
 	Groups []uint32 `json:"groups"`
-	// Mounts are seen by the process alone; they take root.
+	// Mounts are private to the process. Creating them requires root.
 	Mounts []bindMount `json:"mounts,omitempty"`
 }
 
-// processID identifies a process even if its pid is used again.
+// processID identifies a process even if its PID is reused.
 type processID struct {
 	PID   int    `json:"pid"`
 	Start uint64 `json:"start"` // clock ticks since boot, field 22 of /proc/<pid>/stat
 	Boot  string `json:"boot"`  // /proc/sys/kernel/random/boot_id
 }
 
-// startProcess starts the process of spec as leader of a new session. The
-// process is a child and has to be reaped by whoever calls this.
+// startProcess starts a child process as the leader of a new session. The caller must reap it.
 func startProcess(spec processSpec) (processID, error) {
 	cmd := spec.command()
 	stdout, err := openOutput(spec.Stdout)
@@ -70,7 +68,7 @@ func startProcess(spec processSpec) (processID, error) {
 	return spec.start(cmd)
 }
 
-// command is the process without input and output.
+// command returns the exec.Cmd for the spec, without its standard streams.
 func (spec processSpec) command() *exec.Cmd {
 	cmd := &exec.Cmd{
 		Path:        spec.Path,
@@ -95,7 +93,7 @@ func (spec processSpec) start(cmd *exec.Cmd) (processID, error) {
 		return processID{}, fmt.Errorf("starting %s: %w", spec.Path, err)
 	}
 	pid := cmd.Process.Pid
-	// Not reaped yet, so /proc has it even if it has ended already.
+	// The process has not been reaped, so it is in /proc even if it has already exited.
 	st, err := readStat(pid)
 	if err != nil {
 		_ = cmd.Process.Kill()
@@ -117,8 +115,8 @@ func openOutput(path string) (*os.File, error) {
 	return f, nil
 }
 
-// openRegular opens a file at the top of a sandbox, in whose place the task may have put a link to a file of the host,
-// a device or a pipe.
+// openRegular opens a file at the top level of a sandbox, and fails unless it is a regular file. The task may have
+// replaced the file with a device, a pipe or a link to a host file.
 func openRegular(path string, flags int) (*os.File, error) {
 	f, err := os.OpenFile(path, flags|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0o644)
 	if err != nil {
@@ -131,15 +129,15 @@ func openRegular(path string, flags int) (*os.File, error) {
 	return f, nil
 }
 
-// procStat is the part of /proc/<pid>/stat that matters here.
+// procStat holds the fields of /proc/<pid>/stat that this package uses.
 type procStat struct {
 	pid, ppid, session, threads int
 	state                       byte
 	start                       uint64
 }
 
-// dead reports whether only the entry in the process table is left. A process whose main thread has ended before the
-// others looks like a zombie but is none.
+// dead reports whether the process has exited and only its process table entry remains. A process whose main thread
+// exited before its other threads looks like a zombie but is still running.
 func (s procStat) dead() bool { return (s.state == 'Z' && s.threads <= 1) || s.state == 'X' }
 
 func readStat(pid int) (procStat, error) {
@@ -147,8 +145,7 @@ func readStat(pid int) (procStat, error) {
 	if err != nil {
 		return procStat{}, err
 	}
-	// The command name is in parentheses and may hold anything, even spaces
-	// and parentheses; the last one closes it.
+	// The command name is in parentheses and may itself contain spaces and parentheses, so search for the last one.
 	end := bytes.LastIndexByte(b, ')')
 	if end < 0 || end+2 >= len(b) {
 		return procStat{}, fmt.Errorf("/proc/%d/stat: no command name", pid)
@@ -167,8 +164,7 @@ func readStat(pid int) (procStat, error) {
 	return st, errors.Join(errs[:]...)
 }
 
-// allStats reads every process that can be read; those that end meanwhile are
-// left out.
+// allStats returns the stat of every readable process. Processes that exit during the scan are skipped.
 func allStats() []procStat {
 	dir, err := os.Open("/proc")
 	if err != nil {
@@ -200,15 +196,14 @@ func bootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// alive tells whether the process is still the one that was named and has not
-// ended.
+// alive reports whether the process is still running. It returns false if the PID now belongs to another process.
 func (p processID) alive() bool {
 	st, err := readStat(p.PID)
 	return err == nil && st.start == p.Start && !st.dead() && p.Boot == bootID()
 }
 
-// ownsSession reports whether a session with this number can only be that of this process: the pid is free or still
-// its own.
+// ownsSession reports whether a session with the ID p.PID must belong to this process. That is the case if the PID is
+// unused or still refers to this process.
 func (p processID) ownsSession() bool {
 	if p.PID <= 1 || p.Boot != bootID() {
 		return false
@@ -224,8 +219,7 @@ func (p processID) signal(sig syscall.Signal) {
 	}
 	_ = syscall.Kill(-p.PID, sig)
 	for _, st := range allStats() {
-		// A process of the session outside the leader's group, for example a
-		// job of an interactive shell.
+		// Also signal processes outside the leader's process group, such as the jobs of an interactive shell.
 		if st.session == p.PID && !st.dead() && st.start >= p.Start {
 			if pgid, err := syscall.Getpgid(st.pid); err == nil && pgid != p.PID {
 				_ = syscall.Kill(st.pid, sig)
@@ -234,7 +228,7 @@ func (p processID) signal(sig syscall.Signal) {
 	}
 }
 
-// sweep kills what is left of the session of p and waits until it is gone.
+// sweep kills all remaining processes in the session of p and waits for them to exit.
 func (p processID) sweep() error {
 	deadline := time.Now().Add(sweepTimeout)
 	for {
@@ -259,8 +253,7 @@ func (p processID) sweep() error {
 	}
 }
 
-// awaitEnd returns when the process has ended (it may still have to be reaped)
-// or the context is done, whose error it returns then.
+// awaitEnd waits for the process to exit, without reaping it. If ctx is canceled first, it returns the context's error.
 func (p processID) awaitEnd(ctx context.Context) error {
 	fd, err := unix.PidfdOpen(p.PID, unix.PIDFD_NONBLOCK)
 	if err != nil {
@@ -268,7 +261,7 @@ func (p processID) awaitEnd(ctx context.Context) error {
 	}
 	f := os.NewFile(uintptr(fd), "pidfd")
 	defer func() { _ = f.Close() }()
-	if !p.alive() { // after the open: from here on the descriptor means this process
+	if !p.alive() { // checking after the open ensures that the descriptor refers to this process
 		return nil
 	}
 	raw, err := f.SyscallConn()
@@ -278,7 +271,7 @@ func (p processID) awaitEnd(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = f.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
 	err = raw.Read(func(fd uintptr) bool {
-		// Readable means: the process and all its threads have ended.
+		// A pidfd becomes readable when the process and all its threads have exited.
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 		n, err := unix.Poll(fds, 0)
 		return err == nil && n == 1
@@ -292,7 +285,7 @@ func (p processID) awaitEnd(ctx context.Context) error {
 	return nil
 }
 
-// pollEnd is awaitEnd for kernels without pidfds.
+// pollEnd is the fallback for awaitEnd on kernels without pidfds.
 func (p processID) pollEnd(ctx context.Context) error {
 	t := time.NewTicker(pollPause)
 	defer t.Stop()
@@ -306,8 +299,7 @@ func (p processID) pollEnd(ctx context.Context) error {
 	return nil
 }
 
-// reap takes the wait status of a child that has ended. ok is false if the
-// process is no child or has not ended.
+// reap collects the wait status of an exited child. ok is false if the process is not a child or has not exited.
 func reap(pid int) (status int, ok bool) {
 	for {
 		var ws syscall.WaitStatus
@@ -319,8 +311,7 @@ func reap(pid int) (status int, ok bool) {
 	}
 }
 
-// lookPath finds an executable as execvp does, in the PATH of the task and not
-// in that of this process.
+// lookPath finds an executable as execvp does, but searches the task's PATH instead of the agent's.
 func lookPath(name string, env []string) string {
 	if strings.Contains(name, "/") {
 		return name
@@ -340,6 +331,6 @@ func lookPath(name string, env []string) string {
 			}
 		}
 	}
-	// Not found: this path lets the start fail with the usual error.
+	// The executable was not found. This path causes the start to fail with the usual error.
 	return "/" + name
 }

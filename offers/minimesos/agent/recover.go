@@ -13,34 +13,38 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// RunningTask is a task that Recover has found, and whose end has not been told.
+// RunningTask is a task found by Recover whose terminal status has not been emitted yet.
 type RunningTask struct {
 	FrameworkID string
 	Framework   mesos.FrameworkInfo
 	Task        mesos.TaskInfo
-	// Executor is that of a group, nil for a command task.
+	// Executor is the default executor of the task's group. It is nil for a command task.
 	Executor *mesos.ExecutorInfo
-	// State is the last state that was emitted for it.
+	// State is the last state that was emitted for the task.
 	State mesos.TaskState
-	// Status is that state in full, as an update would carry it.
+	// Status is the complete status update for State.
 	Status mesos.TaskStatus
-	// Ended: it has ended while no agent ran. Its terminal status follows, which may take a while for a container.
+	// Ended is true if the task exited while no agent was running. Its terminal status is emitted later, which may take
+	// a while for a container.
 	Ended bool
 }
 
-// recovered is a checkpointed task that is being taken over.
+// recovered is a checkpointed task that is being recovered.
 type recovered struct {
 	task  *task
 	state stateRecord
-	found bool // state was on disk
-	ended bool // its process has ended, rec says how
+	found bool // state was found in the checkpoint
+	ended bool // the process has exited; see exit
 	exit  exitRecord
 }
 
-// Recover takes over the tasks of an earlier agent on the same WorkDir; call it once, right after New. It returns
-// those of which a status has been told. The others get their terminal status soon after. Tasks are killed without a
-// status if their framework does not checkpoint, if they belong to another agent id than the configured one, or if
-// their checkpoint cannot be read. Such a checkpoint is moved to meta/unreadable, with a file that says why.
+// Recover takes over the tasks of a previous agent with the same WorkDir. Call it once, immediately after New. It
+// returns the tasks for which a status has already been emitted. The other tasks get their terminal status shortly
+// afterward.
+//
+// A task is killed without a status update if its framework does not use checkpointing, if it belongs to a different
+// agent ID, or if its checkpoint is unreadable. An unreadable checkpoint is moved to meta/unreadable, along with a file
+// that gives the reason.
 func (a *Agent) Recover() ([]RunningTask, error) {
 	entries, err := os.ReadDir(a.checkpointRoot())
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -48,7 +52,7 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	defer func() { go a.sweepOrphans() }() // Close does not wait for it: it ends with the context
+	defer func() { go a.sweepOrphans() }() // stops with a.ctx; Close does not wait for it
 	defer a.findCompleted()
 	var all []*recovered
 	groups := make(map[string]*group)
@@ -82,15 +86,15 @@ func (a *Agent) Recover() ([]RunningTask, error) {
 	return running, nil
 }
 
-// Abandon kills the processes and removes the containers that an agent has left which does not come back. Its sandboxes
-// and volumes stay.
+// Abandon kills the processes and removes the containers of an agent that will not be restarted. Its sandboxes and
+// volumes are kept.
 func Abandon(workDir string, helper []string) error {
 	a, err := New(Config{WorkDir: workDir, Helper: helper}, func(string, mesos.TaskStatus) {}, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = a.docker.Close() }()
-	if _, err := os.Stat(a.checkpointRoot()); err != nil { // it never had a task
+	if _, err := os.Stat(a.checkpointRoot()); err != nil { // the agent never had a task
 		return a.Close(true)
 	}
 	if _, err = a.Recover(); err == nil {
@@ -99,7 +103,7 @@ func Abandon(workDir string, helper []string) error {
 	return errors.Join(err, a.Close(true))
 }
 
-// quarantine moves a checkpoint that cannot be read to meta/unreadable and kills the processes that it names.
+// quarantine kills the processes listed in an unreadable checkpoint and moves the checkpoint to meta/unreadable.
 func (a *Agent) quarantine(name string, why error) error {
 	dir := filepath.Join(a.checkpointRoot(), name)
 	for _, file := range []string{claimFile, processFile} {
@@ -124,8 +128,8 @@ func (a *Agent) quarantine(name string, why error) error {
 	return os.WriteFile(filepath.Join(place, "reason"), []byte(why.Error()+"\n"), 0o600)
 }
 
-// findCompleted finds the sandboxes of tasks that ended under earlier agents, so that they are shown and removed in
-// time. a.mu is held.
+// findCompleted finds the sandboxes of tasks that terminated under previous agents, so that they can be browsed and are
+// eventually removed. The caller must hold a.mu.
 func (a *Agent) findCompleted() {
 	live := make(map[string]bool)
 	for _, t := range a.tasks {
@@ -144,7 +148,7 @@ func (a *Agent) findCompleted() {
 			all = append(all, aged{completedRun{key, dir}, st.ModTime()})
 		}
 	}
-	// Errors of Glob are those of the pattern only.
+	// Glob fails only if the pattern is malformed.
 	runs, _ := filepath.Glob(a.runDirectory("*", "*", "*", "*"))
 	for _, dir := range runs {
 		if filepath.Base(dir) == latestName {
@@ -172,14 +176,14 @@ func (a *Agent) findCompleted() {
 	removeSandboxes(old)
 }
 
-// load reads one checkpoint. It returns nil if nothing is left of the task.
+// load reads one checkpoint. It returns nil if the checkpoint has no task record.
 func (a *Agent) load(dir string, groups map[string]*group) (*recovered, error) {
 	var rec taskRecord
 	found, err := readJSON(filepath.Join(dir, recordFile), &rec)
 	if err != nil {
 		return nil, err
 	}
-	if !found { // the agent ended before the first step
+	if !found { // the agent exited before writing the record
 		return nil, os.RemoveAll(dir)
 	}
 	var fw mesos.FrameworkInfo
@@ -216,8 +220,7 @@ func (a *Agent) load(dir string, groups map[string]*group) (*recovered, error) {
 	return r, nil
 }
 
-// loadGroup finds or makes the group and the executor of a checkpoint; both
-// are nil for a command task.
+// loadGroup finds or creates the group and the executor for a checkpoint. It returns nil for a command task.
 func (a *Agent) loadGroup(rec taskRecord, groups map[string]*group) (*group, error) {
 	if rec.GroupID == "" {
 		return nil, nil
@@ -233,7 +236,7 @@ func (a *Agent) loadGroup(rec taskRecord, groups map[string]*group) (*group, err
 	e := a.executors[key]
 	if e == nil {
 		e = &executor{info: info, containerID: rec.ExecutorContainer, sandbox: rec.ExecutorSandbox}
-		e.once.Do(func() {}) // its sandbox is there
+		e.once.Do(func() {}) // the sandbox already exists
 		a.executors[key] = e
 	}
 	g := &group{id: rec.GroupID, exec: e}
@@ -241,15 +244,14 @@ func (a *Agent) loadGroup(rec taskRecord, groups map[string]*group) (*group, err
 	return g, nil
 }
 
-// findProcess learns from the checkpoint whether the task runs, has ended or
-// never started.
+// findProcess determines from the checkpoint whether the task is running, has exited or never started.
 func (r *recovered) findProcess() error {
 	dir := r.task.checkpointDir
 	if r.task.inDocker() {
 		r.task.runner, r.ended = r.task.findContainer()
 		return nil
 	}
-	// With the claim taken, a shim that is late does not start the task.
+	// Taking the claim prevents a slow shim from starting the task later.
 	won, err := claim(dir, processID{})
 	if err != nil {
 		return err
@@ -262,12 +264,12 @@ func (r *recovered) findProcess() error {
 	if _, err := readJSON(filepath.Join(dir, claimFile), &run.shim); err != nil {
 		return err
 	}
-	if run.shim.PID == 0 { // an earlier Recover has given it up
+	if run.shim.PID == 0 { // an earlier Recover abandoned the task
 		r.ended, r.exit = true, exitRecord{lost: true}
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, exitFile)); err == nil {
-		// The shim has only its own end left to do.
+		// The shim has written the exit record and is about to exit.
 		ctx, cancel := context.WithTimeout(r.task.agent.ctx, sweepTimeout)
 		_ = run.shim.awaitEnd(ctx)
 		cancel()
@@ -279,8 +281,8 @@ func (r *recovered) findProcess() error {
 		r.task.runner = run
 		return nil
 	}
-	// Only if this process has started it, which happens when an agent is
-	// restarted within one process.
+	// The shim needs reaping only if this process started it, which happens when an agent is restarted within one
+	// process.
 	if st, err := readStat(run.shim.PID); err == nil && st.start == run.shim.Start {
 		reap(run.shim.PID)
 	}
@@ -290,7 +292,7 @@ func (r *recovered) findProcess() error {
 	return err
 }
 
-// describe is the task as Recover returns it.
+// describe converts the task to the RunningTask that Recover returns.
 func (r *recovered) describe() RunningTask {
 	t := r.task
 	out := RunningTask{FrameworkID: t.fid, Framework: t.fw, Task: t.info, State: r.state.State, Ended: r.ended}
@@ -303,7 +305,7 @@ func (r *recovered) describe() RunningTask {
 	return out
 }
 
-// resume is run for a task that is taken over.
+// resume supervises a recovered task until it terminates. It is the counterpart of run.
 func (t *task) resume(r *recovered) {
 	defer t.agent.finished(t)
 	t.runningAt, t.healthy, t.check = r.state.RunningAt, r.state.Healthy, emptyCheck(t.info.Check)
@@ -314,8 +316,8 @@ func (t *task) resume(r *recovered) {
 		t.last = mesos.TASK_STAGING
 	}
 	if t.last == mesos.TASK_KILLING && t.order != nil {
-		// Told already; SIGTERM is sent again, which is harmless, for the
-		// earlier agent may have ended in between.
+		// TASK_KILLING was already emitted, but the previous agent may have exited before sending SIGTERM. Sending the
+		// signal again is harmless.
 		order := *t.order
 		t.killing = &order
 		if t.runner != nil {
@@ -330,14 +332,13 @@ func (t *task) resume(r *recovered) {
 	if t.order != nil && t.killing == nil && t.last != mesos.TASK_STAGING {
 		t.killing = t.order
 	}
-	if run, ok := t.runner.(*dockerRunner); ok { // not before: it copies what is left of the output
+	if run, ok := t.runner.(*dockerRunner); ok { // deferred until now because it copies the remaining output
 		r.exit, _ = run.awaitEnd(t.agent.ctx)
 	}
 	t.reportEnd(r.exit)
 }
 
-// awaitProcess waits until the shim has written down the process it started,
-// or ends.
+// awaitProcess waits until the shim has recorded the task's process or has exited.
 func (t *task) awaitProcess() {
 	r, ok := t.runner.(*processRunner)
 	if !ok {
@@ -351,7 +352,7 @@ func (t *task) awaitProcess() {
 	}
 }
 
-// pause waits, at most until the context ends.
+// pause sleeps for d or until ctx is canceled.
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

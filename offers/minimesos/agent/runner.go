@@ -12,31 +12,30 @@ import (
 	"time"
 )
 
-// shimStartTimeout bounds how long a shim may take to report the start of its
-// task.
+// shimStartTimeout is how long a shim may take to report that it has started its task.
 const shimStartTimeout = 30 * time.Second
 
-// runner is a started task.
+// runner controls the process or container of a started task.
 type runner interface {
-	// pid is the process that a status names as executor.
+	// pid returns the PID that status updates report as the executor's.
 	pid() int
 	// signal sends sig to all processes of the task.
 	signal(sig syscall.Signal)
-	// awaitEnd returns the exit status when all processes of the task are gone. The error is that of the context; the
-	// task then goes on.
+	// awaitEnd waits for all processes of the task to exit and returns the exit status. If ctx is canceled first, it
+	// returns the context's error and the task keeps running.
 	awaitEnd(ctx context.Context) (exitRecord, error)
 }
 
-// processRunner is a task on the file system of the host: its process and, if there is one, the shim that keeps watch
-// over it.
+// processRunner controls a task that runs on the host file system. It tracks the task's process and the shim that
+// supervises it, if any.
 type processRunner struct {
-	proc          processID // zero: the command could not be executed
-	shim          processID // zero: the task is a child of this process
-	checkpointDir string    // where the shim leaves the exit record
-	execFailed    bool      // with proc zero and no shim: report the failed exec
+	proc          processID // zero if the command could not be executed
+	shim          processID // zero if the task is a child of this process
+	checkpointDir string    // where the shim writes the exit record
+	execFailed    bool      // there is no shim and the command could not be executed
 }
 
-// startRunner starts the container of a task that has an image, else its process.
+// startRunner starts a container if the task has an image, and a process otherwise.
 func (t *task) startRunner(spec processSpec) (runner, error) {
 	if t.inDocker() {
 		return t.startContainer()
@@ -44,8 +43,8 @@ func (t *task) startRunner(spec processSpec) (runner, error) {
 	return t.startProcess(spec)
 }
 
-// startProcess starts the process of a task, with a shim if there is a helper. A command that cannot be executed is no
-// error: it ends with exit status 1.
+// startProcess starts the task's process, through a shim if a helper is configured. A command that cannot be executed
+// does not cause an error. It is reported as exiting with status 1.
 func (t *task) startProcess(spec processSpec) (*processRunner, error) {
 	if !t.agent.tasksOutliveAgent() {
 		id, err := startProcess(spec)
@@ -92,7 +91,7 @@ func (t *task) startProcess(spec processSpec) (*processRunner, error) {
 	if err != nil && r.shim.alive() && os.IsTimeout(err) {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
-	// Without a report, awaitEnd finds out what happened.
+	// If the shim sent no report, awaitEnd determines what happened.
 	return r, nil
 }
 
@@ -128,7 +127,8 @@ func (r *processRunner) awaitEnd(ctx context.Context) (exitRecord, error) {
 	return r.readExit()
 }
 
-// readExit reads the exit status that an ended shim has written.
+// readExit reads the exit status that the shim wrote before exiting. If there is none, it kills the task's session and
+// marks the status as lost.
 func (r *processRunner) readExit() (exitRecord, error) {
 	var rec exitRecord
 	found, err := readJSON(filepath.Join(r.checkpointDir, exitFile), &rec)

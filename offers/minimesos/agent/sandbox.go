@@ -12,11 +12,11 @@ import (
 
 const (
 	dirMode = 0o755
-	// latestName links to the last run of an executor.
+	// latestName is the name of the link to an executor's most recent run.
 	latestName = "latest"
 )
 
-// checkPathPart refuses ids that would leave the directory they name.
+// checkPathPart returns an error if id is not safe to use as a single path element.
 func checkPathPart(what, id string) error {
 	if id == "" || id == "." || id == ".." || strings.ContainsAny(id, "/\x00") {
 		return fmt.Errorf("%s %q cannot be the name of a directory", what, id)
@@ -24,13 +24,12 @@ func checkPathPart(what, id string) error {
 	return nil
 }
 
-// runDirectory is the sandbox of an executor, in the layout of Mesos.
+// runDirectory returns the path of an executor's sandbox, using the Mesos directory layout.
 func (a *Agent) runDirectory(agentID, fid, eid, containerID string) string {
 	return filepath.Join(a.cfg.WorkDir, "slaves", agentID, "frameworks", fid, "executors", eid, "runs", containerID)
 }
 
-// makeRun creates the directory of one run of an executor and lets the link
-// `latest` point to it.
+// makeRun creates the directory for one run of an executor and points the "latest" link to it.
 func makeRun(dir string) error {
 	if err := os.MkdirAll(dir, dirMode); err != nil {
 		return err
@@ -56,8 +55,8 @@ func createOutputFiles(dir string) error {
 	return nil
 }
 
-// volumePath is the directory of a persistent volume. Roles may be
-// hierarchical; their slashes become spaces, which no role may contain.
+// volumePath returns the directory of a persistent volume. Slashes in a hierarchical role are replaced with spaces,
+// which a role cannot contain.
 func (a *Agent) volumePath(role, id string) (string, error) {
 	dir := strings.ReplaceAll(role, "/", " ")
 	if err := errors.Join(checkPathPart("role", dir), checkPathPart("persistence id", id)); err != nil {
@@ -66,8 +65,8 @@ func (a *Agent) volumePath(role, id string) (string, error) {
 	return filepath.Join(a.cfg.WorkDir, "volumes", "roles", dir, id), nil
 }
 
-// CreateVolume makes the directory of a persistent volume; one that is there
-// already keeps its contents. role is the role it is reserved for.
+// CreateVolume creates the directory of a persistent volume that is reserved for role. An existing volume keeps its
+// contents.
 func (a *Agent) CreateVolume(role, persistenceID string) error {
 	dir, err := a.volumePath(role, persistenceID)
 	if err != nil {
@@ -79,8 +78,7 @@ func (a *Agent) CreateVolume(role, persistenceID string) error {
 	return nil
 }
 
-// DestroyVolume removes a persistent volume with all its data. One that does
-// not exist is no error.
+// DestroyVolume removes a persistent volume and all its data. It returns nil if the volume does not exist.
 func (a *Agent) DestroyVolume(role, persistenceID string) error {
 	dir, err := a.volumePath(role, persistenceID)
 	if err != nil {
@@ -92,8 +90,8 @@ func (a *Agent) DestroyVolume(role, persistenceID string) error {
 	return nil
 }
 
-// reservedRole is the role of a resource in any of the formats that Mesos has
-// had: the last of the reservations, the old field, the allocation.
+// reservedRole returns the role of a resource in any Mesos resource format. It checks the last reservation, then the
+// deprecated fields, and finally the allocation.
 func reservedRole(r mesos.Resource) string {
 	if n := len(r.Reservations); n > 0 {
 		return r.Reservations[n-1].GetRole()
@@ -107,8 +105,7 @@ func reservedRole(r mesos.Resource) string {
 	return r.AllocationInfo.GetRole()
 }
 
-// mountPersistent links the persistent volumes among the resources into a
-// sandbox. The data stay in the volume directory.
+// mountPersistent links each persistent volume in resources into a sandbox. The data stays in the volume directory.
 func (a *Agent) mountPersistent(sandbox string, resources []mesos.Resource, acc account) error {
 	for _, r := range resources {
 		if r.Disk == nil || r.Disk.Persistence == nil || r.Disk.Volume == nil {
@@ -125,9 +122,8 @@ func (a *Agent) mountPersistent(sandbox string, resources []mesos.Resource, acc 
 	return nil
 }
 
-// existingVolume is the directory of the persistent volume r, given to the
-// account. It must have been created before: an empty directory in its place
-// would hide the loss of data.
+// existingVolume returns the directory of the persistent volume r and changes its owner to the account. The directory
+// must already exist, because creating an empty one would hide a loss of data.
 func (a *Agent) existingVolume(r mesos.Resource, acc account) (string, error) {
 	id := r.Disk.Persistence.ID
 	dir, err := a.volumePath(reservedRole(r), id)
@@ -146,8 +142,8 @@ func (a *Agent) existingVolume(r mesos.Resource, acc account) (string, error) {
 	return dir, nil
 }
 
-// mountVolumes links the volumes of a ContainerInfo into a sandbox. parent is
-// the sandbox of the executor, empty for a command task.
+// mountVolumes links the volumes of a ContainerInfo into a sandbox. parent is the executor's sandbox, or "" for a
+// command task.
 func mountVolumes(sandbox, parent string, c *mesos.ContainerInfo, acc account) error {
 	for _, v := range c.GetVolumes() {
 		target, err := volumeTarget(sandbox, parent, v, acc)
@@ -161,12 +157,13 @@ func mountVolumes(sandbox, parent string, c *mesos.ContainerInfo, acc account) e
 	return nil
 }
 
-// volumeTarget finds the directory that a volume stands for.
+// volumeTarget returns the host path that a volume refers to.
 func volumeTarget(sandbox, parent string, v mesos.Volume, acc account) (string, error) {
 	switch {
 	case v.Image != nil:
 		return "", errors.New("image volumes are not supported by this agent")
-	case v.Source == nil && v.HostPath != nil && !filepath.IsAbs(*v.HostPath): // as Mesos's volume/sandbox_path does
+	case v.Source == nil && v.HostPath != nil && !filepath.IsAbs(*v.HostPath):
+		// A relative host path refers to the sandbox, as in the Mesos volume/sandbox_path isolator.
 		return sandboxTarget(sandbox, *v.HostPath, acc)
 	case v.Source == nil && v.HostPath != nil:
 		return hostTarget(*v.HostPath)
@@ -187,7 +184,7 @@ func volumeTarget(sandbox, parent string, v mesos.Volume, acc account) (string, 
 	return sandboxTarget(root, v.Source.SandboxPath.Path, acc)
 }
 
-// sandboxTarget is a path in a sandbox; a directory is made there if nothing is.
+// sandboxTarget resolves path against the sandbox root, and creates a directory there if the path does not exist.
 func sandboxTarget(root, path string, acc account) (string, error) {
 	if !filepath.IsLocal(path) {
 		return "", fmt.Errorf("sandbox path %q leaves the sandbox", path)
@@ -215,8 +212,8 @@ func hostTarget(path string) (string, error) {
 	return path, nil
 }
 
-// linkVolume makes target visible under containerPath in the sandbox. Absolute
-// paths are mounted (absoluteMounts).
+// linkVolume creates a link to target at containerPath in the sandbox. It skips absolute paths, which absoluteMounts
+// handles.
 func linkVolume(sandbox, containerPath, target string) error {
 	if filepath.IsAbs(containerPath) {
 		return nil

@@ -14,20 +14,21 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// lastOutputTimeout is how long output is awaited of processes that have left a session and outlive it.
+// lastOutputTimeout is how long to wait for more output from processes that left a session and outlived it.
 const lastOutputTimeout = 5 * time.Second
 
-// Session is a further process in the container of a task, as LAUNCH_NESTED_CONTAINER_SESSION starts it.
+// Session is an additional process in a task's container, as started by LAUNCH_NESTED_CONTAINER_SESSION.
 type Session struct {
 	Stdin      io.Writer
-	CloseStdin func() error                   // not for one with a terminal
-	Resize     func(mesos.TTYInfo_WindowSize) // only for one with a terminal
-	// Wait copies the output until the process has ended, and returns its raw wait status. It must be called once.
+	CloseStdin func() error                   // only for a session without a terminal
+	Resize     func(mesos.TTYInfo_WindowSize) // only for a session with a terminal
+	// Wait copies the output until the process exits, and returns its raw wait status. It must be called exactly once.
 	Wait func(stdout, stderr io.Writer) (int, error)
 }
 
-// StartSession runs a command with the user, the environment and the files of the running task that has this container.
-// With a size it gets a terminal. It is killed when ctx or the task ends.
+// StartSession runs a command with the user, environment and file system of the running task that has the given
+// container ID. If size is not nil, the command gets a terminal. The command is killed when ctx is canceled or the task
+// terminates.
 func (a *Agent) StartSession(ctx context.Context, containerID string, cmd *mesos.CommandInfo,
 	size *mesos.TTYInfo_WindowSize) (*Session, error) {
 	for _, t := range a.liveTasks() {
@@ -85,7 +86,7 @@ func (t *task) processSession(ctx context.Context, cmd *mesos.CommandInfo, size 
 		Resize: func(s mesos.TTYInfo_WindowSize) { _ = resize(ours[0], s) }}, nil
 }
 
-// copyOutput copies until the file ends, or is silent after the end of its process.
+// copyOutput copies until EOF, or until the process has exited and no output has arrived for lastOutputTimeout.
 func copyOutput(to io.Writer, from *os.File, ended <-chan struct{}) {
 	for {
 		_ = from.SetReadDeadline(time.Now().Add(lastOutputTimeout))
@@ -103,7 +104,7 @@ func copyOutput(to io.Writer, from *os.File, ended <-chan struct{}) {
 	}
 }
 
-// stdio are one side's ends of stdin, stdout and stderr. A terminal has no stderr on the agent's side.
+// stdio holds one side's ends of stdin, stdout and stderr. With a terminal, the agent's side has no stderr.
 type stdio [3]*os.File
 
 func (s stdio) close() {
@@ -155,7 +156,7 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 			container.ResizeOptions{Height: uint(s.Rows), Width: uint(s.Columns)})
 	}
 	if o.Tty {
-		resize(*size) // daemons before 23 know no size at the start
+		resize(*size) // Docker versions before 23 ignore the initial size
 	}
 	wait := func(stdout, stderr io.Writer) (int, error) {
 		if o.Tty {
@@ -168,8 +169,8 @@ func (t *task) dockerSession(ctx context.Context, cmd *mesos.CommandInfo, size *
 	return &Session{Stdin: conn.Conn, CloseStdin: conn.CloseWrite, Resize: resize, Wait: wait}, nil
 }
 
-// awaitExec is the raw wait status of a process in a container. When ctx ends it is killed, for which Docker has no
-// call.
+// awaitExec waits for a "docker exec" process and returns its raw wait status. If ctx is canceled, it kills the process
+// directly, because the Docker API has no call for that.
 func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 	asking, giveUp := context.WithCancel(t.agent.ctx)
 	defer giveUp()
@@ -179,7 +180,7 @@ func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 		if err != nil || !state.Running {
 			return state.ExitCode << 8, err
 		}
-		if ctx.Err() == nil || state.Pid == 0 { // the daemon learns the pid after the first output
+		if ctx.Err() == nil || state.Pid == 0 { // the daemon may not know the PID until after the first output
 			continue
 		}
 		if st, err := readStat(state.Pid); err == nil && inContainer(state.Pid, state.ContainerID) {

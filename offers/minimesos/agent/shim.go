@@ -14,30 +14,30 @@ import (
 )
 
 const (
-	// reportFD is the descriptor on which the agent waits for the report of
-	// the shim that the task has been started.
+	// reportFD is the file descriptor on which the shim reports to the agent that the task has started.
 	reportFD = 3
 	// shimFailed and shimNotNeeded are exit codes of the shim itself.
 	shimFailed    = 70
 	shimNotNeeded = 71
-	// orphansTimeout bounds the killing of processes that left the session of
-	// the task and were inherited by the shim.
+	// orphansTimeout limits the time spent killing processes that left the task's session and were reparented to the
+	// shim.
 	orphansTimeout = 5 * time.Second
 )
 
-// shimSpec is what the shim reads from its file.
+// shimSpec is the content of the shim's spec file.
 type shimSpec struct {
 	Dir     string      `json:"dir"` // checkpoint directory of the task
 	Process processSpec `json:"process"`
 }
 
-// ShimMain is the main function of the shim, the process between agent and task that lets the task outlive the agent.
-// args is the path of the spec file; the exit code is returned. It starts the task, reaps all its processes, and
-// writes down how it ended. The program that embeds the agent calls it for the command in Config.Helper.
+// ShimMain runs the shim and returns its exit code. The shim is a process between the agent and a task that lets the
+// task outlive the agent. It starts the task, reaps all its processes and records its exit status. args holds the path
+// of the spec file. The program that embeds the agent must call ShimMain when it is run with the Config.Helper command
+// line.
 func ShimMain(args []string) int {
 	unix.CloseOnExec(reportFD)
-	// Signals meant for the agent's terminal must not end the task. Caught, not
-	// ignored: ignored signals would stay ignored in the task.
+	// Signals meant for the agent's terminal must not terminate the task. They are caught instead of ignored, because
+	// the task would inherit ignored signals.
 	caught := make(chan os.Signal, 1)
 	signal.Notify(caught, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGPIPE)
 	if err := shim(args); err != nil {
@@ -71,7 +71,7 @@ func shim(args []string) error {
 	if !won {
 		return errNotClaimed
 	}
-	// Orphans of the task come to this process, wherever they have gone.
+	// Adopt the task's orphaned descendants, even those that left its session.
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("becoming the reaper of orphans: %w", err)
 	}
@@ -100,7 +100,7 @@ func ownID() (processID, error) {
 	return processID{PID: st.pid, Start: st.start, Boot: bootID()}, nil
 }
 
-// report sends the agent the id of the started process; the zero id means that the command could not be executed.
+// report sends the ID of the started process to the agent. A zero ID means that the command could not be executed.
 func report(id processID) {
 	f := os.NewFile(reportFD, "report")
 	defer func() { _ = f.Close() }()
@@ -109,9 +109,8 @@ func report(id processID) {
 	}
 }
 
-// reapUntil reaps children until the task itself has ended, and gives its raw
-// wait status. The task stays a zombie until its session is swept, so that its
-// number cannot be taken by another process in between.
+// reapUntil reaps children until the task's main process exits, and returns that process's raw wait status. The process
+// is left as a zombie until its session has been killed, so that its PID cannot be reused in the meantime.
 func reapUntil(id processID) (int, error) {
 	for {
 		var info unix.Siginfo
@@ -136,7 +135,7 @@ func reapUntil(id processID) (int, error) {
 	}
 }
 
-// reapOrphans takes the wait status of all ended children but one.
+// reapOrphans reaps all exited children other than the one with the PID except.
 func reapOrphans(except int) {
 	self := os.Getpid()
 	for _, st := range allStats() {
@@ -146,8 +145,8 @@ func reapOrphans(except int) {
 	}
 }
 
-// killOrphans kills the processes that the task left behind in sessions of
-// their own. Their children become children of this process in turn.
+// killOrphans kills the processes that the task left behind in other sessions. It loops because their children are then
+// reparented to this process.
 func killOrphans(self int) {
 	for deadline := time.Now().Add(orphansTimeout); time.Now().Before(deadline); {
 		left := 0

@@ -9,7 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// statusParts are the fields in which the statuses of one task differ.
+// statusParts holds the fields that vary between the status updates of one task.
 type statusParts struct {
 	state    mesos.TaskState
 	source   mesos.TaskStatus_Source
@@ -21,33 +21,32 @@ type statusParts struct {
 	contents containerDetail
 }
 
-// containerDetail is how much of the container a status has.
+// containerDetail selects how much container information a status update includes.
 type containerDetail int
 
 const (
-	noContainer   containerDetail = iota // statuses that the agent makes up itself
-	containerOnly                        // the id alone: a nested container that does not run
-	containerFull                        // id, addresses and pid of the executor
+	noContainer   containerDetail = iota // none, for statuses that the agent generates
+	containerOnly                        // only the ID, for a nested container that is not running
+	containerFull                        // the ID, the addresses and the executor PID
 )
 
-// agentStatus is a status that comes from the agent because there is no
-// executor that could send it.
+// agentStatus returns a status with the agent as its source, for use when there is no executor to send it.
 func agentStatus(state mesos.TaskState, reason mesos.TaskStatus_Reason, message string) statusParts {
 	return statusParts{state: state, source: mesos.SOURCE_AGENT, reason: reason.Enum(), message: message}
 }
 
-// executorTerminated is the last status of a task whose executor has died.
+// executorTerminated returns the terminal status of a task whose executor has died.
 func executorTerminated() statusParts {
 	return agentStatus(mesos.TASK_FAILED, mesos.REASON_EXECUTOR_TERMINATED, "Executor terminated")
 }
 
-// killedBeforeDelivery is the last status of a task that was killed before its executor had it.
+// killedBeforeDelivery returns the terminal status of a task that was killed before it reached its executor.
 func killedBeforeDelivery() statusParts {
 	return agentStatus(mesos.TASK_KILLED, mesos.REASON_TASK_KILLED_DURING_LAUNCH,
 		"Killed before delivery to the executor")
 }
 
-// status completes parts to the status of task t.
+// status builds a complete status update for the task from p.
 func (t *task) status(p statusParts) mesos.TaskStatus {
 	now := float64(time.Now().UnixMicro()) / 1e6
 	st := mesos.TaskStatus{
@@ -81,7 +80,7 @@ func (t *task) status(p statusParts) mesos.TaskStatus {
 	return st
 }
 
-// networks are the addresses of the task: those of its container, else that of the agent.
+// networks returns the addresses of the task's container, or the agent's address if the container has none.
 func (t *task) networks() []mesos.NetworkInfo {
 	if r, ok := t.runner.(*dockerRunner); ok && len(r.Networks) > 0 {
 		return r.Networks
@@ -92,8 +91,8 @@ func (t *task) networks() []mesos.NetworkInfo {
 	}}
 }
 
-// memoryLimitStatus is the last status of a container that needed more memory than it may have. p is the status that a
-// task of a default executor would have otherwise.
+// memoryLimitStatus returns the terminal status of a container that exceeded its memory limit. p is the status that a
+// task of a default executor would otherwise get.
 func (t *task) memoryLimitStatus(p statusParts) statusParts {
 	limit := sumOf(t.info.Resources, "mem")
 	if l, ok := t.info.Limits["mem"]; ok {
@@ -111,8 +110,8 @@ func (t *task) memoryLimitStatus(p statusParts) statusParts {
 	return p
 }
 
-// describeExit is the message of Mesos for a wait status: `Command exited with status 3`, `Command terminated with
-// signal Killed`.
+// describeExit returns the Mesos message for a wait status, such as "Command exited with status 3" or "Command
+// terminated with signal Killed".
 func describeExit(raw int) string {
 	ws := syscall.WaitStatus(raw)
 	if !ws.Signaled() {
@@ -126,7 +125,7 @@ func describeExit(raw int) string {
 	return msg
 }
 
-// describeEnd is describeExit for the executor of the task.
+// describeEnd is like describeExit, but uses the Docker executor's wording for tasks of the Docker containerizer.
 func (t *task) describeEnd(raw int) string {
 	msg := describeExit(raw)
 	if rest, ok := strings.CutPrefix(msg, "Command"); ok && wantsDocker(t.info.Container) {
@@ -135,8 +134,8 @@ func (t *task) describeEnd(raw int) string {
 	return msg
 }
 
-// emptyCheck is the check status of a task whose check has given no result
-// yet: the type with an empty sub-message. nil for a task without check.
+// emptyCheck returns the status of a check that has no result yet: the check type with an empty submessage. It returns
+// nil if c is nil.
 func emptyCheck(c *mesos.CheckInfo) *mesos.CheckStatusInfo {
 	if c == nil {
 		return nil

@@ -10,39 +10,38 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// defaultGrace is the time between SIGTERM and SIGKILL without a kill policy.
+// defaultGrace is the time between SIGTERM and SIGKILL for a task without a kill policy.
 const defaultGrace = 3 * time.Second
 
-// killCause tells why a task is being killed, which decides its statuses.
+// killCause is the reason for killing a task. It determines which status updates are emitted.
 type killCause string
 
 const (
-	causeCall         killCause = "call"       // KILL, or another task of the group ended
-	causeHealth       killCause = "health"     // consecutive failures of the health check
-	causeCompletion   killCause = "completion" // max_completion_time
-	causeLimit        killCause = "limit"      // another task of the executor has exceeded a limit of it
-	causeRegistration killCause = "silence"    // a custom executor has not registered
+	causeCall         killCause = "call"       // a KILL call, or another task in the group failed
+	causeHealth       killCause = "health"     // too many consecutive health check failures
+	causeCompletion   killCause = "completion" // max_completion_time expired
+	causeLimit        killCause = "limit"      // another task exceeded a limit of the shared executor
+	causeRegistration killCause = "silence"    // a custom executor did not register in time
 )
 
-// killOrder is the request to end a task. It is checkpointed, so that a
-// restarted agent sends the SIGKILL that is due.
+// killOrder is a request to kill a task. It is checkpointed so that a restarted agent still sends SIGKILL on time.
 type killOrder struct {
 	Cause killCause     `json:"cause"`
-	At    time.Time     `json:"at"`    // of the first request; grace counts from here
+	At    time.Time     `json:"at"`    // time of the first request, when the grace period starts
 	Grace time.Duration `json:"grace"` // a later request can only shorten it
 }
 
-// task is one task from its launch to its terminal status. The goroutine of run or resume owns all fields but those
-// below mu.
+// task holds the state of a task from its launch to its terminal status. The fields below mu are guarded by it. All
+// other fields belong to the goroutine that calls run or resume.
 type task struct {
 	agent         *Agent
 	fw            mesos.FrameworkInfo
 	fid           string
 	agentID       string
 	info          mesos.TaskInfo
-	group         *group              // of a default executor, else nil
-	custom        *mesos.ExecutorInfo // of a custom executor, else nil
-	owner         *task               // runs the custom executor that this task waits for; nil: itself
+	group         *group              // nil unless the task has a default executor
+	custom        *mesos.ExecutorInfo // nil unless the task has a custom executor
+	owner         *task               // the other task that owns the custom executor, if any
 	launched      time.Time
 	containerID   string
 	sandbox       string
@@ -55,26 +54,25 @@ type task struct {
 	healthy   *bool                  // last health that was reported
 	check     *mesos.CheckStatusInfo // last check result that was reported
 	succeeded bool                   // the health check has succeeded at least once
-	failures  uint32                 // of the health check, in a row
-	killing   *killOrder             // the order that has been carried out
-	ended     bool                   // the end is final: told, or to be passed over in silence
+	failures  uint32                 // consecutive health check failures
+	killing   *killOrder             // the kill order that has been carried out
+	ended     bool                   // the terminal status has been emitted or suppressed
 
-	launchCtx    context.Context // done when a kill arrives: stops fetching
+	launchCtx    context.Context // canceled by a kill, to stop fetching
 	cancelLaunch context.CancelFunc
-	wake         chan struct{} // capacity 1: order or silent has changed
-	done         chan struct{} // closed after the end; then end can be read
+	wake         chan struct{} // capacity 1; signals that order or silent has changed
+	done         chan struct{} // closed on termination, after which end may be read
 	end          statusParts   // the terminal status
-	diskExcess   *diskExcess   // the disk quota that the task has broken
+	diskExcess   *diskExcess   // set when the task exceeds its disk quota
 
 	mu     sync.Mutex
 	order  *killOrder
-	silent bool // end at once, without a status
+	silent bool // kill immediately, without a status update
 }
 
 func (t *task) key() taskKey { return taskKey{t.fid, t.info.TaskID.Value} }
 
-// executorID is the id of the default or custom executor, or that of the task
-// itself under the command executor.
+// executorID returns the ID of the task's default or custom executor. A command executor has the same ID as its task.
 func (t *task) executorID() string {
 	switch {
 	case t.group != nil:
@@ -94,7 +92,7 @@ func (t *task) executorPID() int {
 
 func (t *task) checkpoints() bool { return t.fw.Checkpoint != nil && *t.fw.Checkpoint }
 
-// grace is the time between SIGTERM and SIGKILL: that of the override, else that of the task, else the default.
+// grace returns the time between SIGTERM and SIGKILL. It uses override, then the task's kill policy, then the default.
 func (t *task) grace(override *mesos.KillPolicy) time.Duration {
 	for _, p := range []*mesos.KillPolicy{override, t.info.KillPolicy} {
 		if p != nil && p.GracePeriod != nil {
@@ -104,8 +102,8 @@ func (t *task) grace(override *mesos.KillPolicy) time.Duration {
 	return defaultGrace
 }
 
-// kill asks the task to end. Any goroutine may call it. A second call can only shorten the grace period, which counts
-// from the first.
+// kill requests that the task be killed. It is safe to call from any goroutine. The grace period starts with the first
+// call, and later calls can only shorten it.
 func (t *task) kill(cause killCause, grace time.Duration) {
 	t.mu.Lock()
 	if t.order == nil {
@@ -119,7 +117,7 @@ func (t *task) kill(cause killCause, grace time.Duration) {
 	t.wakeUp()
 }
 
-// killSilently ends the task at once and without a status.
+// killSilently kills the task immediately, without a status update.
 func (t *task) killSilently() {
 	t.mu.Lock()
 	t.silent = true
@@ -135,7 +133,8 @@ func (t *task) wakeUp() {
 	}
 }
 
-// orders returns a copy of the kill order (nil: none) and whether the task is to end without a status.
+// orders returns a copy of the kill order, or nil if there is none, and whether the task must terminate without a
+// status update.
 func (t *task) orders() (*killOrder, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -146,7 +145,7 @@ func (t *task) orders() (*killOrder, bool) {
 	return &o, t.silent
 }
 
-// run runs a new task to its end.
+// run launches a new task and supervises it until it terminates.
 func (t *task) run() {
 	defer t.agent.finished(t)
 	if t.owner != nil {
@@ -164,14 +163,14 @@ func (t *task) run() {
 	}
 	if t.group == nil {
 		if t.awaitDelivery(); t.agent.ctx.Err() != nil {
-			return // the next agent reports it as failed: it never came to its executor
+			return // the next agent reports the task as failed, because it never reached its executor
 		}
 		if end := t.starting(); end != nil {
 			t.reportTerminal(*end)
 			return
 		}
 	}
-	if err != nil && t.group == nil { // the executor dies of it (recording 06)
+	if err != nil && t.group == nil { // in Mesos, a missing command value crashes the executor (recording 06)
 		t.reportTerminal(executorTerminated())
 		return
 	}
@@ -184,7 +183,7 @@ func (t *task) run() {
 	t.supervise()
 }
 
-// spec is the process of the task; that of a container is the matter of Docker.
+// spec returns the task's process spec. It is empty for a task that runs in Docker.
 func (t *task) spec() (processSpec, error) {
 	if t.inDocker() {
 		return processSpec{}, nil
@@ -192,7 +191,7 @@ func (t *task) spec() (processSpec, error) {
 	return t.inContainer(commandSpec(t.command(), t.sandbox, t.baseEnvironment(), t.user))
 }
 
-// inContainer adds the mounts of the task to a process that belongs to it.
+// inContainer adds the task's mounts to spec. It passes a non-nil err through unchanged.
 func (t *task) inContainer(spec processSpec, err error) (processSpec, error) {
 	if err != nil {
 		return spec, err
@@ -201,14 +200,15 @@ func (t *task) inContainer(spec processSpec, err error) (processSpec, error) {
 	return spec, err
 }
 
-// awaitDelivery waits as long as Mesos needs to start the executor, or until a KILL or the end of the agent.
+// awaitDelivery simulates the time that Mesos needs to start the executor. It returns early if the task is killed or
+// the agent stops.
 func (t *task) awaitDelivery() {
 	if left := time.Until(t.launched.Add(t.agent.cfg.ExecutorStartDelay)); left > 0 && t.custom == nil {
 		pause(t.launchCtx, left)
 	}
 }
 
-// starting emits TASK_STARTING, or returns the last status if the task was killed before.
+// starting emits TASK_STARTING. If the task has already been killed, it returns the terminal status instead.
 func (t *task) starting() *statusParts {
 	order, silent := t.orders()
 	if silent || order != nil {
@@ -228,7 +228,7 @@ func (t *task) starting() *statusParts {
 	return nil
 }
 
-// supervise reports TASK_RUNNING and runs the checks of a started task until it ends or the agent stops.
+// supervise emits TASK_RUNNING for a started task and runs its checks until the task exits or the agent stops.
 func (t *task) supervise() {
 	if t.custom == nil && t.last != mesos.TASK_RUNNING && t.last != mesos.TASK_KILLING {
 		t.runningAt = time.Now()
@@ -258,7 +258,8 @@ func (t *task) supervise() {
 	}
 }
 
-// waitForEnd handles what happens to a running task. ok is false if the agent stops and leaves the task running.
+// waitForEnd handles kill requests, timeouts and check results until the task exits. ok is false if the agent stops and
+// leaves the task running.
 func (t *task) waitForEnd(exited <-chan exitRecord, results <-chan checkResult, excess <-chan diskExcess,
 	stopChecks context.CancelFunc) (rec exitRecord, ok bool) {
 	escalate := stoppedTimer()
@@ -272,7 +273,7 @@ func (t *task) waitForEnd(exited <-chan exitRecord, results <-chan checkResult, 
 	} else if m != nil {
 		limit.Reset(time.Until(t.runningAt.Add(time.Duration(m.Nanoseconds))))
 	}
-	t.wakeUp() // orders may have come before
+	t.wakeUp() // a kill may already have been requested
 	for {
 		select {
 		case rec := <-exited:
@@ -291,7 +292,7 @@ func (t *task) waitForEnd(exited <-chan exitRecord, results <-chan checkResult, 
 		case <-escalate.C:
 			t.runner.signal(syscall.SIGKILL)
 		case <-limit.C:
-			// No grace period: the task had its time.
+			// Mesos allows no grace period after a time limit.
 			t.kill(timeUp, 0)
 		case r := <-results:
 			t.handleCheck(r)
@@ -302,7 +303,8 @@ func (t *task) waitForEnd(exited <-chan exitRecord, results <-chan checkResult, 
 	}
 }
 
-// executeKill sends TASK_KILLING and SIGTERM for the first order, and sets the time of SIGKILL.
+// executeKill emits TASK_KILLING and sends SIGTERM on the first kill order, and schedules SIGKILL. Custom executors and
+// tasks that are over a limit get SIGKILL immediately.
 func (t *task) executeKill(order killOrder, escalate *time.Timer) {
 	if t.custom != nil || order.Cause == causeLimit {
 		t.killing = &order
@@ -329,7 +331,7 @@ func (t *task) hasCapability(want mesos.FrameworkInfo_Capability_Type) bool {
 	return false
 }
 
-// reportEnd emits the terminal status for the exit status of the process and the reason of a kill.
+// reportEnd emits the terminal status, based on the process's exit status and the cause of any kill.
 func (t *task) reportEnd(rec exitRecord) {
 	detail := containerFull
 	if t.group != nil {
@@ -373,18 +375,19 @@ func (t *task) reportEnd(rec exitRecord) {
 	t.reportTerminal(p)
 }
 
-// emit sends a status that is not terminal and writes it to the checkpoint.
+// emit sends a non-terminal status update and records it in the checkpoint.
 func (t *task) emit(p statusParts) {
 	if _, silent := t.orders(); silent || t.agent.ctx.Err() != nil {
-		return // when the agent stops, the next one tells
+		return // if the agent is stopping, the next agent reports the state
 	}
 	t.agent.emit(t.fid, t.status(p))
 	t.last = p.state
 	t.save(stateFile, stateRecord{State: t.last, RunningAt: t.runningAt, Healthy: t.healthy})
 }
 
-// reportTerminal emits the last status, unless the task was killed silently. If the task did not finish well, the
-// others of its group are killed. While the agent stops it does nothing: the next agent reports the end.
+// reportTerminal emits the terminal status, unless the task was killed silently. If the state is not TASK_FINISHED, it
+// kills the other tasks in the group. It does nothing while the agent is stopping, because the next agent reports the
+// status.
 func (t *task) reportTerminal(p statusParts) {
 	if t.agent.ctx.Err() != nil {
 		return
@@ -400,7 +403,7 @@ func (t *task) reportTerminal(p statusParts) {
 	t.last = p.state
 }
 
-// stoppedTimer is a timer that does not run until Reset.
+// stoppedTimer returns a timer that does not run until it is reset.
 func stoppedTimer() *time.Timer {
 	t := time.NewTimer(time.Hour)
 	t.Stop()
