@@ -7,17 +7,17 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// acceptance is an ACCEPT call that is being carried out.
+// acceptance holds the state of an ACCEPT call while it is being processed.
 type acceptance struct {
 	m         *master
 	fw        *framework
 	agent     *agent
 	role      string
-	remaining resources // of the offers after the last operation
+	remaining resources // offered resources that no operation has used yet
 }
 
-// accept carries out ACCEPT. The call itself never fails: errors in offers or tasks are reported as statuses, and all
-// its offers are used up.
+// accept handles an ACCEPT call. The call itself never fails. Invalid offers and tasks are reported in status updates,
+// and all of the call's offers are consumed either way.
 func (m *master) accept(fw *framework, call *scheduler.Call_Accept) {
 	m.rescindBeforeAccept(call.OfferIDs, call.Operations)
 	text := m.checkOffers(fw, call.OfferIDs)
@@ -48,7 +48,8 @@ func (m *master) accept(fw *framework, call *scheduler.Call_Accept) {
 	m.addFilter(fw, x.agent, x.role, x.remaining, call.Filters)
 }
 
-// checkOffers tells what is wrong with the offers of an ACCEPT, in Mesos's order.
+// checkOffers validates the offers of an ACCEPT call in the same order as Mesos. It returns the first error message, or
+// "" if they are valid.
 func (m *master) checkOffers(fw *framework, ids []mesos.OfferID) string {
 	if len(ids) == 0 {
 		return "No offers specified"
@@ -87,7 +88,8 @@ func (m *master) checkOffers(fw *framework, ids []mesos.OfferID) string {
 	return ""
 }
 
-// refuseOperations reports the tasks, and the operations with an id, of an ACCEPT with invalid offers.
+// refuseOperations reports an error for each task, and for each operation with an ID, in an ACCEPT call with invalid
+// offers.
 func (m *master) refuseOperations(fw *framework, ops []mesos.Offer_Operation, text string) {
 	for i := range ops {
 		for _, t := range allTasks(&ops[i]) {
@@ -114,7 +116,7 @@ func (x *acceptance) apply(op *mesos.Offer_Operation) {
 		mesos.Offer_Operation_CREATE, mesos.Offer_Operation_DESTROY:
 		x.applyOperation(op)
 	case mesos.Offer_Operation_UNKNOWN:
-		// as a decline
+		// Ignore the operation, so its resources are declined.
 	default:
 		x.m.sendOperationError(x.fw, op.ID, "Unsupported operation")
 	}
@@ -146,8 +148,9 @@ func (x *acceptance) launch(op *mesos.Offer_Operation) {
 	}
 }
 
-// prepareResources checks the resources of a LAUNCH or LAUNCH_GROUP and adds the allocation where it is missing. One
-// invalid resource makes the whole operation invalid (Master::accept in Mesos's src/master/master.cpp).
+// prepareResources validates the resources of a LAUNCH or LAUNCH_GROUP operation and fills in missing allocation info.
+// It returns an error message or "". One invalid resource invalidates the whole operation, as in Master::accept in
+// Mesos's src/master/master.cpp.
 func (x *acceptance) prepareResources(op *mesos.Offer_Operation) string {
 	var lists [][]mesos.Resource
 	tasks := allTasks(op)
@@ -168,13 +171,13 @@ func (x *acceptance) prepareResources(op *mesos.Offer_Operation) string {
 	return ""
 }
 
-// rejectTask reports a task that is not launched because it is invalid.
+// rejectTask sends TASK_ERROR for an invalid task.
 func (x *acceptance) rejectTask(info *mesos.TaskInfo, reason mesos.TaskStatus_Reason, text string) {
 	x.m.counters.tasks[mesos.TASK_ERROR]++
 	x.fw.sendStatus(masterStatus(info.TaskID.Value, info.AgentID.Value, mesos.TASK_ERROR, reason, text))
 }
 
-// allocate adds the allocation to resources of tasks, where it is optional.
+// allocate sets the allocation role on task resources that omit it.
 func (x *acceptance) allocate(rs []mesos.Resource) {
 	for i := range rs {
 		if rs[i].AllocationInfo == nil {
@@ -183,7 +186,7 @@ func (x *acceptance) allocate(rs []mesos.Resource) {
 	}
 }
 
-// add puts a task that is about to be launched into the tables.
+// add records a task that is about to be launched in the master's tables.
 func (x *acceptance) add(info *mesos.TaskInfo, ex *mesos.ExecutorInfo, uses resources) {
 	t := &task{id: info.TaskID.Value, fw: x.fw, agent: x.agent, info: info, uses: uses, role: x.role,
 		state: mesos.TASK_STAGING}
@@ -196,7 +199,7 @@ func (x *acceptance) add(info *mesos.TaskInfo, ex *mesos.ExecutorInfo, uses reso
 	x.m.notifyTaskAdded(t)
 }
 
-// addExecutor puts an executor into the tables unless it runs already.
+// addExecutor records an executor and deducts its resources, unless it is already running.
 func (x *acceptance) addExecutor(info *mesos.ExecutorInfo, uses resources) {
 	key := taskKey{x.fw.id, info.ExecutorID.Value}
 	if x.agent.executors[key] != nil {
@@ -240,7 +243,7 @@ func (x *acceptance) launchGroup(op *mesos.Offer_Operation) {
 	x.agent.node.launchGroup(x.fw.info, ex, tasks, uses, x.role)
 }
 
-// allocatedResources converts the resources of a task and reports whether all are allocated to the role of the offer.
+// allocatedResources converts a task's resources and reports whether all of them are allocated to the offer's role.
 func (x *acceptance) allocatedResources(rs []mesos.Resource) (resources, bool) {
 	for i := range rs {
 		if a := rs[i].AllocationInfo; a != nil && a.GetRole() != x.role {
@@ -250,7 +253,7 @@ func (x *acceptance) allocatedResources(rs []mesos.Resource) (resources, bool) {
 	return x.m.c.kinds.fromProto(rs), true
 }
 
-// insufficientResources is the message for a task that needs more than is left of the offers.
+// insufficientResources returns the error message for a task that needs more resources than remain in the offers.
 func (x *acceptance) insufficientResources(rs []mesos.Resource, by string) string {
 	role := x.role
 	for i := range rs {

@@ -10,7 +10,7 @@ import (
 	api "github.com/mesos/mesos-go/api/v1/lib/agent"
 )
 
-// handleV1 is POST /api/v1 of an agent, for health, version, the files of sandboxes and sessions.
+// handleV1 serves an agent's POST /api/v1. It supports the health, version, sandbox file and session calls.
 func (n *node) handleV1(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Content-Type") == typeRecordIO {
 		n.attachInput(w, r)
@@ -46,7 +46,7 @@ func (n *node) handleV1(w http.ResponseWriter, r *http.Request) {
 	w.Write(data) //nolint:errcheck // the client is gone
 }
 
-// operate answers a call to an agent with a response, or with a status alone.
+// operate handles an agent API call. It returns a response message, or nil and an HTTP status.
 func (n *node) operate(call *api.Call) (*api.Response, answer) {
 	switch call.Type {
 	case api.Call_UNKNOWN:
@@ -84,7 +84,7 @@ func (n *node) listFiles(virtual string) (*api.Response, answer) {
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil {
-			continue // removed meanwhile
+			continue // the file was removed after the listing
 		}
 		size := uint64(info.Size())
 		f := mesos.FileInfo{Path: filepath.Join(virtual, e.Name()), Size_: &size,
@@ -115,7 +115,7 @@ func (n *node) readFile(call *api.Call_ReadFile) (*api.Response, answer) {
 		Data: append([]byte{}, data...)}}, answer{}
 }
 
-// handleStatistics is /monitor/statistics with the limits of running tasks. Usage is not measured.
+// handleStatistics serves /monitor/statistics. It reports the limits of running tasks but does not measure their usage.
 func (n *node) handleStatistics(w http.ResponseWriter, r *http.Request) {
 	out := []object{}
 	n.c.mu.Lock()
@@ -144,7 +144,8 @@ func (n *node) handleStatistics(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, r, out)
 }
 
-// readCall reads a call of the operator API in either codec. If that fails it answers and returns false.
+// readCall decodes an operator API call from JSON or protobuf. On failure it writes an error response and returns
+// false.
 func readCall(w http.ResponseWriter, r *http.Request, call interface{ Unmarshal([]byte) error }) bool {
 	if r.Method != http.MethodPost {
 		onlyPost(w, r)

@@ -13,8 +13,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// listen serves the HTTP API of an agent that runs real processes, on its own address, or on 127.0.0.1 if this machine
-// does not have that. Offers carry the port.
+// listen starts the HTTP API of an agent that runs real processes. It listens on the agent's IP address, or on
+// 127.0.0.1 if this machine does not have that address. The chosen port is advertised in offers.
 func (n *node) listen() error {
 	l, err := net.Listen("tcp", net.JoinHostPort(n.cfg.IP, "0"))
 	if err != nil {
@@ -53,8 +53,8 @@ func (n *node) routes() http.Handler {
 	return mux
 }
 
-// handleState is /state of an agent: frameworks with their executors, tasks and sandbox directories. A framework
-// without running tasks is a completed one.
+// handleState serves an agent's /state, which lists frameworks with their executors, tasks and sandbox directories. A
+// framework without running tasks is listed as completed.
 func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	n.c.mu.Lock()
 	out := object{
@@ -93,7 +93,7 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	}
 	out["frameworks"], out["completed_frameworks"] = frameworks, completed
 	n.c.mu.Unlock()
-	for key, list := range directories { // the agent has a lock of its own, never taken under ours
+	for key, list := range directories { // the runner has its own lock, which must not be taken under the cluster's
 		for _, e := range list {
 			e["directory"] = n.runner.sandbox(key.framework, key.task)
 		}
@@ -101,14 +101,14 @@ func (n *node) handleState(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, r, out)
 }
 
-// agentFramework is a framework in /state of an agent.
+// agentFramework builds a framework entry for an agent's /state.
 func agentFramework(fid string, info *mesos.FrameworkInfo, executors, ended []any) object {
 	return object{"id": fid, "name": info.Name, "user": info.User, "checkpoint": info.GetCheckpoint(),
 		"failover_timeout": info.GetFailoverTimeout(),
 		"executors":        append([]any{}, executors...), "completed_executors": append([]any{}, ended...)}
 }
 
-// executorID is empty for a command task, whose executor has the id of the task.
+// executorID returns the ID of the task's executor. It returns "" for a command task, whose executor has the task's ID.
 func executorID(t *nodeTask) string {
 	if t.executor == nil {
 		return ""
@@ -116,7 +116,8 @@ func executorID(t *nodeTask) string {
 	return t.executor.ExecutorID.Value
 }
 
-// executorObject is the executor of a task in /state of an agent. Clients look for the task in all three lists.
+// executorObject builds the entry for a task's executor in an agent's /state. All three task lists are present because
+// clients search each of them.
 func (t *nodeTask) executorObject(agent string, key taskKey) object {
 	e := object{"id": cmp.Or(executorID(t), key.task), "resources": t.uses.object(true), "role": t.role,
 		"source": key.task, "tasks": []object{}, "completed_tasks": []object{}, "queued_tasks": []object{}}

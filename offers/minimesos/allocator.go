@@ -12,17 +12,18 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// offer has resources of one agent for one role of a framework.
+// offer holds resources of one agent that are offered to one role of a framework.
 type offer struct {
 	id        string
 	fw        *framework
 	agent     *agent
 	role      string
 	resources resources
-	timeout   *timer // of Config.OfferTimeout
+	timeout   *timer // rescinds the offer after Config.OfferTimeout
 }
 
-// filter keeps refused resources of an agent from being offered to a role of a framework again until it expires.
+// filter prevents declined resources of an agent from being offered to the same framework role until the filter
+// expires.
 type filter struct {
 	refused resources
 	until   time.Time
@@ -33,15 +34,16 @@ type filterKey struct {
 	agent *agent
 }
 
-// candidate is a role of a framework that may get offers now.
+// candidate is a framework role that is currently eligible for offers.
 type candidate struct {
 	fw    *framework
 	role  string
 	share float64
 }
 
-// allocate offers all free resources, to one framework or, with nil, to all. Each agent goes to the role with the
-// smallest dominant share, and in it to the framework with the smallest (DRF).
+// allocate offers all free resources to the framework only, or to all frameworks if only is nil. Following Dominant
+// Resource Fairness, each agent goes to the role with the smallest dominant share, and within that role to the
+// framework with the smallest share.
 func (m *master) allocate(only *framework) {
 	all := m.candidates(only)
 	if len(all) == 0 {
@@ -79,7 +81,7 @@ func (m *master) allocate(only *framework) {
 	}
 }
 
-// candidates lists the roles that want offers.
+// candidates returns the unsuppressed roles of connected frameworks.
 func (m *master) candidates(only *framework) []candidate {
 	var all []candidate
 	for _, fw := range m.frameworks {
@@ -95,14 +97,14 @@ func (m *master) candidates(only *framework) []candidate {
 	slices.SortFunc(all, func(a, b candidate) int {
 		return cmp.Or(strings.Compare(a.fw.id, b.fw.id), strings.Compare(a.role, b.role))
 	})
-	if n := len(all); n > 1 { // equal shares: another one is first in each round
+	if n := len(all); n > 1 { // rotate each round to break ties between equal shares
 		k := int(m.rounds % uint64(n))
 		all = slices.Concat(all[k:], all[:k])
 	}
 	return all
 }
 
-// rotatedAgents lists the agents, starting with another one each round.
+// rotatedAgents returns the agents, starting at a different one in each round.
 func (m *master) rotatedAgents() []*agent {
 	n := len(m.agentOrder)
 	if n == 0 {
@@ -121,7 +123,7 @@ func allocatable(b resources) bool {
 	return b.scalar("cpus") >= minCpusMilli || b.scalar("mem") >= minMemMilli
 }
 
-// nextCandidate returns who gets the offer of agent a; nil if nobody may.
+// nextCandidate returns the candidate that gets the next offer from agent a, or nil if none is eligible.
 func (m *master) nextCandidate(all []candidate, roleShare map[string]float64, a *agent, now time.Time) *candidate {
 	var best *candidate
 	for i := range all {
@@ -141,8 +143,8 @@ func (m *master) nextCandidate(all []candidate, roleShare map[string]float64, a 
 	return best
 }
 
-// mayUseAgent checks what only frameworks with the right capability are offered: agents in another region, and agents
-// with GPUs, which are scarce.
+// mayUseAgent reports whether the candidate's framework has the capabilities required for an agent. Agents in a remote
+// region require REGION_AWARE. Agents with GPUs, which are scarce, require GPU_RESOURCES.
 func (m *master) mayUseAgent(c *candidate, a *agent) bool {
 	if !c.fw.capabilities.regionAware && remote(m.c.cfg.Domain, a.node.cfg.Domain) {
 		return false
@@ -157,8 +159,8 @@ func remote(master, agent *mesos.DomainInfo) bool {
 	return master.FaultDomain.Region.Name != agent.FaultDomain.Region.Name
 }
 
-// resourcesFor are the free resources of a that the candidate may have: unreserved ones and those reserved to its role
-// or a parent of it.
+// resourcesFor returns the free resources of a that the candidate may use: unreserved resources and those reserved for
+// its role or an ancestor role.
 func resourcesFor(a *agent, c *candidate) resources {
 	for i := range a.free {
 		if !c.mayUse(a.free[i].kind) {
@@ -181,7 +183,7 @@ func (c *candidate) mayUse(id *resourceKind) bool {
 	return id.role == "" || id.role == c.role || strings.HasPrefix(c.role, id.role+"/")
 }
 
-// filtered reports whether a filter covers the resources. It removes expired filters.
+// filtered reports whether a filter covers the resources. It also removes expired filters.
 func (fw *framework) filtered(a *agent, role string, part resources, now time.Time) bool {
 	key := filterKey{role, a}
 	list, any := fw.filters[key]
@@ -202,7 +204,7 @@ func (fw *framework) filtered(a *agent, role string, part resources, now time.Ti
 	return false
 }
 
-// totals are the scalars of a whole cluster or of a share of it, in thousandths.
+// totals holds sums of scalar resources, in thousandths.
 type totals struct{ cpus, mem, disk int64 }
 
 func (m *master) clusterTotals() totals {
@@ -215,7 +217,7 @@ func (m *master) clusterTotals() totals {
 	return t
 }
 
-// dominantShare is the largest fraction of the cluster that b has of any resource.
+// dominantShare returns the largest fraction of the cluster's CPUs, memory or disk that b holds.
 func dominantShare(b resources, all totals) float64 {
 	share := 0.0
 	for _, x := range [][2]int64{{b.scalar("cpus"), all.cpus}, {b.scalar("mem"), all.mem},
@@ -241,7 +243,7 @@ func (m *master) roleShares(all totals) map[string]float64 {
 	return shares
 }
 
-// makeOffer makes an offer of free resources of a.
+// makeOffer creates an offer from free resources of a and allocates them to fw.
 func (m *master) makeOffer(fw *framework, a *agent, role string, part resources) *offer {
 	part = part.inOfferOrder()
 	o := &offer{id: fmt.Sprintf("%s-O%d", m.id, m.nextOffer), fw: fw, agent: a, role: role, resources: part}
@@ -261,13 +263,13 @@ func (m *master) allocateTo(a *agent, fw *framework, role string, part resources
 	fw.addUsed(role, part, 1)
 }
 
-// release makes resources of fw free again.
+// release returns resources that were allocated to fw to the agent's free resources.
 func (m *master) release(a *agent, fw *framework, role string, part resources) {
 	a.free = a.free.plus(part)
 	fw.addUsed(role, part, -1)
 }
 
-// addUsed adds to the scalar resources of a role, or subtracts with sign -1; they decide its share.
+// addUsed adds part to a role's scalar usage, or subtracts it if sign is -1. The usage determines the role's share.
 func (fw *framework) addUsed(role string, part resources, sign int64) {
 	used := fw.used[role]
 	for _, q := range part {
@@ -283,7 +285,7 @@ func (fw *framework) addUsed(role string, part resources, sign int64) {
 	fw.used[role] = used
 }
 
-// removeOffer removes an offer from the tables. Its resources stay with the framework.
+// removeOffer removes an offer from the tables. Its resources remain allocated to the framework.
 func (m *master) removeOffer(o *offer) {
 	m.c.timers.stop(o.timeout)
 	delete(m.offers, o.id)
@@ -291,7 +293,7 @@ func (m *master) removeOffer(o *offer) {
 	delete(o.agent.offers, o.id)
 }
 
-// discardOffers takes back all offers of a framework that is disconnected, without RESCIND.
+// discardOffers withdraws all offers from a disconnected framework without sending RESCIND.
 func (m *master) discardOffers(fw *framework) {
 	for _, o := range fw.offers {
 		m.c.callLog.offers.rescinded(o.id)
@@ -300,7 +302,7 @@ func (m *master) discardOffers(fw *framework) {
 	}
 }
 
-// rescind takes an offer back and sends RESCIND.
+// rescind withdraws an offer and sends RESCIND.
 func (m *master) rescind(o *offer) {
 	m.c.callLog.offers.rescinded(o.id)
 	m.removeOffer(o)
@@ -309,7 +311,7 @@ func (m *master) rescind(o *offer) {
 		Rescind: &scheduler.Event_Rescind{OfferID: mesos.OfferID{Value: o.id}}})
 }
 
-// rescindOffersOf rescinds all offers of an agent, in order of their ids.
+// rescindOffersOf rescinds all offers of an agent, ordered by ID.
 func (m *master) rescindOffersOf(a *agent) {
 	for _, o := range sortedOffers(a.offers) {
 		m.rescind(o)
@@ -322,7 +324,8 @@ func sortedOffers(offers map[string]*offer) []*offer {
 	})
 }
 
-// addFilter filters resources that a framework has refused. Without refuse_seconds the default time counts.
+// addFilter adds a filter for resources that a framework has declined. If refuse_seconds is unset, Config.DefaultFilter
+// applies.
 func (m *master) addFilter(fw *framework, a *agent, role string, part resources, d *mesos.Filters) {
 	wait := m.c.cfg.DefaultFilter
 	if d != nil && d.RefuseSeconds != nil && *d.RefuseSeconds >= 0 {
@@ -336,8 +339,8 @@ func (m *master) addFilter(fw *framework, a *agent, role string, part resources,
 	fw.filters[key] = append(fw.filters[key], filter{refused: part, until: time.Now().Add(wait)})
 }
 
-// offerMessage is the offer as the framework gets it: without MULTI_ROLE it has no allocation, without
-// RESERVATION_REFINEMENT reservations have the old format.
+// offerMessage builds the offer that is sent to the framework. Allocation info is omitted unless the framework has
+// MULTI_ROLE. Reservations use the old format unless it has RESERVATION_REFINEMENT.
 func (m *master) offerMessage(o *offer) mesos.Offer {
 	n := o.agent.node
 	msg := mesos.Offer{
@@ -364,7 +367,7 @@ func (m *master) offerMessage(o *offer) mesos.Offer {
 	return msg
 }
 
-// toOldFormat writes reservations into the fields role and reservation.
+// toOldFormat moves a resource's reservation into the deprecated role and reservation fields.
 func toOldFormat(r *mesos.Resource) {
 	role := "*"
 	if n := len(r.Reservations); n > 0 {

@@ -14,27 +14,28 @@ import (
 	"time"
 )
 
-// A framework sends two calls and more for each task, most of them small acknowledgements, and many in one write.
-// net/http would need more CPU for them than all the rest of minimesos. So a connection that has carried one scheduler
-// call in protobuf is hijacked: further calls are read and answered here, many answers in one write. With the first
-// request that is anything else the connection goes back to net/http for good.
+// A framework sends two or more calls per task. Most are small acknowledgments, and many arrive in a single write.
+// Serving them with net/http would use more CPU than the rest of minimesos combined. A connection is therefore hijacked
+// after its first protobuf scheduler call. This file parses the subsequent calls and batches their responses. At the
+// first request of any other kind, the connection is permanently returned to net/http.
 
 const (
-	// connBufferSize holds a window of pipelined calls.
+	// connBufferSize is large enough for a batch of pipelined calls.
 	connBufferSize = 64 << 10
-	// maxRequestHead is how long the head of a request may be.
+	// maxRequestHead is the maximum size of the request line and headers, in bytes.
 	maxRequestHead = 8 << 10
-	// maxKeptRequest is how much memory a connection keeps between its calls.
+	// maxKeptRequest is the largest request buffer, in bytes, that a connection keeps between calls.
 	maxKeptRequest = 1 << 20
 )
 
-// errOtherRequest: net/http has to serve the request.
+// errOtherRequest means that the request must be served by net/http.
 var errOtherRequest = errors.New("not a plain scheduler call")
 
-// returnedConnKey marks the context of connections that were given back.
+// returnedConnKey is the context key that marks connections that were returned to net/http.
 type returnedConnKey struct{}
 
-// callConns are the hijacked connections of one server, and a listener that gives them back to it.
+// callConns tracks the hijacked connections of one server. It is also the listener through which they are returned to
+// that server.
 type callConns struct {
 	mu     sync.Mutex
 	open   map[net.Conn]bool
@@ -48,7 +49,7 @@ func newCallConns(addr net.Addr) *callConns {
 	return &callConns{open: map[net.Conn]bool{}, back: make(chan net.Conn), quit: make(chan struct{}), addr: addr}
 }
 
-// Accept returns connections that go back to net/http.
+// Accept waits for the next connection that is returned to net/http.
 func (f *callConns) Accept() (net.Conn, error) {
 	select {
 	case conn := <-f.back:
@@ -58,7 +59,7 @@ func (f *callConns) Accept() (net.Conn, error) {
 	}
 }
 
-// Close also closes all hijacked connections. http.Server calls it.
+// Close closes the listener and all hijacked connections. It is called by http.Server.
 func (f *callConns) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -68,14 +69,14 @@ func (f *callConns) Close() error {
 	f.closed = true
 	close(f.quit)
 	for conn := range f.open {
-		_ = conn.Close() // of no use any more, whatever closing says
+		_ = conn.Close() // the connection is discarded either way
 	}
 	return nil
 }
 
 func (f *callConns) Addr() net.Addr { return f.addr }
 
-// add registers a connection unless the server is closed.
+// add registers a connection. It returns false if the server is closed.
 func (f *callConns) add(conn net.Conn) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,7 +92,7 @@ func (f *callConns) remove(conn net.Conn) {
 	delete(f.open, conn)
 }
 
-// returnedConn is a connection with what was already read of it.
+// returnedConn is a connection that first replays the bytes already read from it.
 type returnedConn struct {
 	net.Conn
 	r io.Reader
@@ -99,7 +100,7 @@ type returnedConn struct {
 
 func (c *returnedConn) Read(p []byte) (int, error) { return c.r.Read(p) }
 
-// connContext is that of http.Server.
+// connContext implements http.Server.ConnContext. It marks returned connections so that they are not hijacked again.
 func connContext(ctx context.Context, conn net.Conn) context.Context {
 	if _, ok := conn.(*returnedConn); ok {
 		return context.WithValue(ctx, returnedConnKey{}, true)
@@ -107,8 +108,8 @@ func connContext(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// hijack writes answer a and serves the calls that follow on the connection. It returns false if the answer has to be
-// written to w.
+// hijack takes over the connection, writes the response a and serves subsequent calls. If the connection is not
+// eligible, it returns false and the caller must write the response to w.
 func (c *Cluster) hijack(w http.ResponseWriter, r *http.Request, contentType string, a answer) bool {
 	fast, _ := r.Context().Value(callConnsKey{}).(*callConns)
 	if fast == nil || contentType != typeProtobuf || c.cfg.Credentials != nil || r.ProtoMinor != 1 ||
@@ -120,10 +121,10 @@ func (c *Cluster) hijack(w http.ResponseWriter, r *http.Request, contentType str
 		return false
 	}
 	if !fast.add(conn) {
-		_ = conn.Close() // the master is gone, and so is the framework's connection
+		_ = conn.Close() // the master has stopped
 		return true
 	}
-	pending, _ := rw.Reader.Peek(rw.Reader.Buffered()) // no error: it is there
+	pending, _ := rw.Reader.Peek(rw.Reader.Buffered()) // peeking at buffered bytes cannot fail
 	f := &callConn{c: c, w: bufio.NewWriterSize(conn, connBufferSize),
 		r: bufio.NewReaderSize(io.MultiReader(bytes.NewReader(bytes.Clone(pending)), conn), connBufferSize)}
 	f.answer(a)
@@ -149,12 +150,12 @@ type callConn struct {
 	c       *Cluster
 	r       *bufio.Reader
 	w       *bufio.Writer
-	request []byte // the current one as it came
-	head    []byte // of the answers: date
+	request []byte // raw bytes of the current request
+	head    []byte // cached Date header for responses
 	dated   time.Time
 }
 
-// serve answers calls until the connection ends, or with errOtherRequest until net/http has to serve f.request.
+// serve handles calls until the connection is closed. It returns errOtherRequest if net/http must serve f.request.
 func (f *callConn) serve() error {
 	for {
 		if err := f.flushBeforeWait(); err != nil {
@@ -176,7 +177,7 @@ func (f *callConn) serve() error {
 	}
 }
 
-// flushBeforeWait sends the answers so far unless the next request is here already.
+// flushBeforeWait flushes the buffered responses unless the next request has already arrived.
 func (f *callConn) flushBeforeWait() error {
 	if next, err := f.r.Peek(f.r.Buffered()); err == nil && bytes.Contains(next, []byte("\r\n\r\n")) {
 		return nil
@@ -184,7 +185,7 @@ func (f *callConn) flushBeforeWait() error {
 	return f.w.Flush()
 }
 
-// readHead reads the head of a request into f.request.
+// readHead reads the request line and headers into f.request, and returns the stream ID and the body size.
 func (f *callConn) readHead() (streamID string, size int, err error) {
 	if f.request = f.request[:0]; cap(f.request) > maxKeptRequest {
 		f.request = nil
@@ -220,7 +221,7 @@ func (f *callConn) readHead() (streamID string, size int, err error) {
 	}
 }
 
-// readHeader reads one header; it returns false if net/http has to serve the request.
+// readHeader parses one header line. It returns false if net/http must serve the request.
 func readHeader(line string, streamID *string, size *int) bool {
 	name, value, ok := strings.Cut(line, ":")
 	if !ok {
@@ -250,7 +251,7 @@ func readHeader(line string, streamID *string, size *int) bool {
 
 // readBody appends the body to f.request.
 func (f *callConn) readBody(size int) error {
-	if size > f.r.Buffered() { // the client may wait for answers first
+	if size > f.r.Buffered() { // the client may be waiting for responses before it sends more
 		if err := f.w.Flush(); err != nil {
 			return err
 		}
@@ -261,7 +262,8 @@ func (f *callConn) readBody(size int) error {
 	return err
 }
 
-// answerPlainCall carries out a call. The error is errOtherRequest, or net.ErrClosed without a master.
+// answerPlainCall handles a call from a hijacked connection. It returns errOtherRequest if net/http must serve the
+// call, and net.ErrClosed if there is no leading master.
 func (c *Cluster) answerPlainCall(body []byte, streamID string) (answer, error) {
 	call, problem := decodeCall(body, typeProtobuf)
 	if problem != "" {
@@ -281,14 +283,14 @@ func (c *Cluster) answerPlainCall(body []byte, streamID string) (answer, error) 
 	return c.master.answerCall(call, "", streamID), nil
 }
 
-// answer buffers the answer of a call.
+// answer buffers the response to a call.
 func (f *callConn) answer(a answer) {
 	if now := time.Now(); now.Sub(f.dated) >= time.Second {
 		f.dated = now
 		f.head = append(now.UTC().AppendFormat(append(f.head[:0], "\r\nDate: "...), http.TimeFormat),
 			"\r\nContent-Length: "...)
 	}
-	// Errors of the writer stay until the next flush.
+	// bufio.Writer keeps write errors and returns them from the next flush.
 	_, _ = f.w.WriteString("HTTP/1.1 " + strconv.Itoa(a.status) + " " + http.StatusText(a.status))
 	if a.text != "" {
 		_, _ = f.w.WriteString("\r\nContent-Type: text/plain; charset=utf-8")

@@ -6,51 +6,52 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// CallStats tells how frameworks have answered what the master sent them.
+// CallStats describes how frameworks have responded to the master's offers and status updates.
 type CallStats struct {
 	Offers, Inverse OfferStats
 	Updates         UpdateStats
-	Launches        int            // tasks of ACCEPT calls
-	Dropped         int            // of them, those whose offer was no longer valid
-	Kills           map[string]int // KILL calls, by task id
+	Launches        int            // tasks in ACCEPT calls
+	Dropped         int            // launches whose offer was no longer valid
+	Kills           map[string]int // number of KILL calls by task ID
 }
 
-// OfferStats counts offers, or inverse offers, by what became of them (I8).
+// OfferStats counts offers or inverse offers by outcome. Tests use it to verify that each offer gets exactly one
+// response.
 type OfferStats struct {
 	Made          int
-	Open          int // neither answered nor rescinded
-	Answered      int // while they were valid
-	Rescinded     int // by the master, also without RESCIND when the framework was disconnected
-	AnsweredLate  int // answers to rescinded offers
-	AnsweredTwice int // answers to offers that were answered before: must be 0
-	Unknown       int // answers to offers that were never made: must be 0
+	Open          int // neither accepted, declined nor rescinded
+	Answered      int // accepted or declined while valid
+	Rescinded     int // rescinded, or withdrawn when the framework disconnected
+	AnsweredLate  int // responses to rescinded offers
+	AnsweredTwice int // repeated responses to an offer; must be 0
+	Unknown       int // responses to offers that were never sent; must be 0
 }
 
-// UpdateStats counts the status updates that need an acknowledgement (I9).
+// UpdateStats counts the status updates that require an acknowledgment.
 type UpdateStats struct {
-	Made                 int // without repetitions
-	Sent                 int // with repetitions
-	Acknowledged         int // acknowledgements
-	Unacknowledged       int // updates without any acknowledgement
-	AcknowledgedTooOften int // updates with more acknowledgements than they were sent: must be 0
-	Unknown              int // acknowledgements of updates that were never sent: must be 0
+	Made                 int // distinct updates
+	Sent                 int // updates sent, including retries
+	Acknowledged         int // acknowledgments received
+	Unacknowledged       int // updates that were never acknowledged
+	AcknowledgedTooOften int // updates acknowledged more often than they were sent; must be 0
+	Unknown              int // acknowledgments of updates that were never sent; must be 0
 }
 
-// callLog records calls for CallStats. Its maps are nil until RecordCalls, as they remember every id.
+// callLog records calls for CallStats. Its maps keep every ID, so they stay nil until RecordCalls is called.
 type callLog struct {
-	stats   CallStats // Offers and Inverse are in the logs below
+	stats   CallStats // except Offers and Inverse, which are tracked below
 	offers  offerLog
 	inverse offerLog
-	updates map[string]*updateCounts // by uuid
-	sent    []sentUpdate             // every update once
+	updates map[string]*updateCounts // keyed by UUID
+	sent    []sentUpdate             // each distinct update
 }
 
 type offerLog struct {
 	stats    OfferStats
-	outcomes map[string]outcome // by offer id
+	outcomes map[string]outcome // keyed by offer ID
 }
 
-// outcome is what became of an offer.
+// outcome is the state of a recorded offer.
 type outcome uint8
 
 const (
@@ -59,7 +60,7 @@ const (
 	offerRescinded
 )
 
-// updateCounts tells how often an update was sent and acknowledged.
+// updateCounts records how many times an update was sent and acknowledged.
 type updateCounts struct{ sent, acknowledged int }
 
 type sentUpdate struct {
@@ -67,7 +68,7 @@ type sentUpdate struct {
 	status    *mesos.TaskStatus
 }
 
-// RecordCalls starts to record calls for CallStats, anew if it was called before.
+// RecordCalls starts recording calls for CallStats. It discards any earlier recording.
 func (c *Cluster) RecordCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,7 +77,7 @@ func (c *Cluster) RecordCalls() {
 	if c.master == nil {
 		return
 	}
-	for id := range c.master.offers { // their answers are still to come
+	for id := range c.master.offers { // these offers are still awaiting a response
 		c.callLog.offers.made(id)
 	}
 	for id := range c.master.inverseOffers {
@@ -84,7 +85,7 @@ func (c *Cluster) RecordCalls() {
 	}
 }
 
-// CallStats counts the calls since RecordCalls; before it all numbers are 0.
+// CallStats returns the statistics gathered since RecordCalls. All counts are 0 if RecordCalls has not been called.
 func (c *Cluster) CallStats() CallStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -146,7 +147,7 @@ func (l *offerLog) answered(ids []mesos.OfferID) {
 	}
 }
 
-// updateSent records an update that needs an acknowledgement; others have no uuid.
+// updateSent records a sent update. Updates without a UUID need no acknowledgment and are skipped.
 func (l *callLog) updateSent(framework string, st *mesos.TaskStatus) {
 	if l.updates == nil || len(st.UUID) == 0 {
 		return
@@ -179,7 +180,7 @@ func (l *callLog) killReceived(task string) {
 	}
 }
 
-// launchReceived records the tasks of an ACCEPT; dropped tells that its offers were not valid.
+// launchReceived records the tasks of an ACCEPT call. dropped is true if the call's offers were invalid.
 func (l *callLog) launchReceived(ops []mesos.Offer_Operation, dropped bool) {
 	if l.updates == nil {
 		return

@@ -11,7 +11,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// answerCall carries out a call under the lock.
+// answerCall passes a call to the leading master while holding the cluster's lock.
 func (c *Cluster) answerCall(call *scheduler.Call, principal, streamID string) answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -21,7 +21,7 @@ func (c *Cluster) answerCall(call *scheduler.Call, principal, streamID string) a
 	return c.master.answerCall(call, principal, streamID)
 }
 
-// answerCall carries out a call other than SUBSCRIBE.
+// answerCall handles any call other than SUBSCRIBE and returns the HTTP response.
 func (m *master) answerCall(call *scheduler.Call, principal, streamID string) answer {
 	fw := m.frameworks[call.FrameworkID.Value]
 	if fw == nil {
@@ -48,7 +48,7 @@ func (m *master) answerCall(call *scheduler.Call, principal, streamID string) an
 	return accepted
 }
 
-// handleCall carries out the calls that are always answered with 202.
+// handleCall handles the calls whose response is always 202 Accepted.
 func (m *master) handleCall(fw *framework, call *scheduler.Call) {
 	switch call.Type {
 	case scheduler.Call_TEARDOWN:
@@ -78,8 +78,8 @@ func (m *master) handleCall(fw *framework, call *scheduler.Call) {
 	case scheduler.Call_RECONCILE_OPERATIONS:
 		m.reconcileOperations(fw, call.ReconcileOperations)
 	case scheduler.Call_MESSAGE, scheduler.Call_REQUEST:
-		// Messages reach executors only, and default and command executors ignore
-		// them; REQUEST is ignored by the allocator of Mesos as well.
+		// Messages are delivered only to executors, and the default and command executors ignore them. The Mesos
+		// allocator ignores REQUEST.
 	}
 }
 
@@ -96,7 +96,8 @@ func (m *master) decline(fw *framework, call *scheduler.Call_Decline) {
 	}
 }
 
-// revive removes suppression and filters of roles, or of all without any, and makes offers at once.
+// revive unsuppresses the given roles, clears their filters and sends offers immediately. An empty list means all
+// roles.
 func (m *master) revive(fw *framework, roles []string) {
 	if len(roles) == 0 {
 		clear(fw.suppressed)
@@ -128,7 +129,7 @@ func (m *master) suppress(fw *framework, roles []string) {
 	}
 }
 
-// shutdownExecutor kills all tasks of an executor; unknown ones are ignored.
+// shutdownExecutor kills all tasks of an executor. Unknown executors are ignored.
 func (m *master) shutdownExecutor(fw *framework, call *scheduler.Call_Shutdown) {
 	a := m.agents[call.AgentID.Value]
 	if a == nil || !a.connected {
@@ -147,7 +148,7 @@ func (m *master) shutdownExecutor(fw *framework, call *scheduler.Call_Shutdown) 
 	}
 }
 
-// updateFramework is UPDATE_FRAMEWORK. Unlike SUBSCRIBE it refuses a change of fields that cannot change.
+// updateFramework handles UPDATE_FRAMEWORK. Unlike SUBSCRIBE, it rejects changes to all immutable fields.
 func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFramework) answer {
 	info := &call.FrameworkInfo
 	if text := validateFrameworkInfo(info); text != "" {
@@ -189,7 +190,7 @@ func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFrame
 	return answer{status: http.StatusOK}
 }
 
-// validateUnchanged refuses a change of user, checkpoint or principal.
+// validateUnchanged returns an error message if the user, the checkpoint flag or the principal has changed.
 func validateUnchanged(was, is *mesos.FrameworkInfo) string {
 	switch {
 	case was.User != is.User:

@@ -17,36 +17,36 @@ import (
 type Cluster struct {
 	cfg     Config
 	log     func(string, ...any)
-	handler http.Handler // of the leading master
+	handler http.Handler // serves the leading master's API
 	servers []*masterServer
 
-	mu             sync.Mutex // guards everything below and all tables reachable from it
+	mu             sync.Mutex // guards the fields below and all state reachable from them
 	timers         *timers
 	kinds          *resourceKinds
 	nodes          []*node
 	registry       registry
-	master         *master                    // nil while no master leads
-	previousAgents map[string]registeredAgent // agents of an earlier cluster on WorkDir, by hostname
+	master         *master                    // nil while there is no leader
+	previousAgents map[string]registeredAgent // agents of the previous cluster in WorkDir, by hostname
 	faults         faults
 	callLog        callLog
-	leader         *masterServer // nil while no master leads
-	killed         *masterServer // not yet started again after KillMaster
+	leader         *masterServer // nil while there is no leader
+	killed         *masterServer // stopped by KillMaster and not yet restarted
 	closed         bool
 
-	registryChanged chan struct{} // the registry has to be written
+	registryChanged chan struct{} // signals that the registry must be written
 	registryWriter  sync.WaitGroup
 }
 
-// registry has the agents that masters have admitted or marked gone. It outlives the master.
+// registry records the agents that masters have admitted or marked unreachable or gone. It survives master restarts.
 type registry struct {
-	admitted    map[string]*node // by agent id
+	admitted    map[string]*node // keyed by agent ID
 	unreachable map[string]time.Time
 	gone        map[string]time.Time
-	machines    map[string]*machine // maintenance, by machine key
+	machines    map[string]*machine // maintenance schedule, keyed by machineKey
 	nextAgent   int
 }
 
-// Start starts masters and agents in the background. The agents are registered when it returns.
+// Start starts the masters and agents in the background. It returns after the agents have registered.
 func Start(cfg Config) (*Cluster, error) {
 	cfg = cfg.withDefaults()
 	c := &Cluster{cfg: cfg, log: cfg.Log, kinds: newResourceKinds(), registryChanged: make(chan struct{}, 1)}
@@ -78,7 +78,7 @@ func Start(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// startMaster makes the agents and the leading master and registers the agents.
+// startMaster creates the agents and the leading master, and registers the agents.
 func (c *Cluster) startMaster() error {
 	if err := c.loadRegistry(); err != nil {
 		return fmt.Errorf("minimesos: %w", err)
@@ -101,7 +101,7 @@ func (c *Cluster) startMaster() error {
 	return nil
 }
 
-// addNodes makes the agents of the configuration, with their directories.
+// addNodes creates the configured agents and their directories.
 func (c *Cluster) addNodes() error {
 	for i, a := range c.cfg.Agents {
 		if a.Hostname == "" {
@@ -141,7 +141,7 @@ func (c *Cluster) addNodes() error {
 	return nil
 }
 
-// endInheritedTasks kills the tasks of an agent that was marked gone: Mesos tells such an agent to shut down.
+// endInheritedTasks kills the recovered tasks of an agent that was marked gone, because Mesos shuts such an agent down.
 func (n *node) endInheritedTasks() {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
@@ -150,11 +150,11 @@ func (n *node) endInheritedTasks() {
 	}
 }
 
-// Addr is the host:port of the first master.
+// Addr returns the host:port of the first master.
 func (c *Cluster) Addr() string { return c.servers[0].addr }
 
-// Close stops master and agents. With killTasks all tasks are killed; without, tasks that are processes go on, and the
-// next Cluster with the same WorkDir finds them.
+// Close stops the masters and agents. If killTasks is true, it kills all tasks. Otherwise task processes keep running,
+// provided that Config.Helper is set, and the next Cluster with the same WorkDir recovers them.
 func (c *Cluster) Close(killTasks bool) error {
 	c.mu.Lock()
 	if c.closed {
@@ -184,14 +184,14 @@ func (c *Cluster) Close(killTasks bool) error {
 	return err
 }
 
-// newUUID makes the 16 bytes of a random uuid.
+// newUUID returns the 16 bytes of a random UUID.
 func newUUID() []byte {
 	id := uuid.New()
 	return id[:]
 }
 
-// nodeByHost finds an agent by its hostname. If several have the same one, the later ones are called hostname-2 and so
-// on, by their place in the list.
+// nodeByHost returns the agent with the given hostname, or nil. If several agents share a hostname, the later ones are
+// named after their position in the configuration, for example hostname-2.
 func (c *Cluster) nodeByHost(hostname string) *node {
 	for _, n := range c.nodes {
 		if n.name == hostname {

@@ -6,45 +6,46 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Config describes a Cluster. The zero value of every duration is the default of Apache Mesos.
+// Config describes a Cluster. A zero duration selects the default, which matches Apache Mesos where Mesos has such a
+// setting.
 type Config struct {
-	// Addr is where the master listens, "127.0.0.1:0" for any free port.
+	// Addr is the master's listen address. Use "127.0.0.1:0" for any free port.
 	Addr string
-	// Masters is the number of masters; 1. The others redirect to the leading one. They listen on the ports after that
-	// of Addr, or on any free port as well.
+	// Masters is the number of masters. The default is 1. Standby masters redirect to the leader. Additional masters
+	// listen on the ports that follow the port of Addr, or on free ports if that port is 0.
 	Masters int
-	// Agents may be empty: such a cluster never makes an offer.
+	// Agents lists the agents. A cluster without agents is valid but sends no offers.
 	Agents []AgentConfig
-	// WorkDir keeps the registry and, in sub-directories, the agents' sandboxes.
+	// WorkDir holds the registry and, in subdirectories, the agents' sandboxes.
 	WorkDir string
-	// Helper is the command line that starts a task shim, see agent.Config.
+	// Helper is the command line that starts a task shim. See agent.Config.
 	Helper []string
-	// SecretsDir has the secrets that agents resolve, see agent.Config.
+	// SecretsDir contains the secrets that agents resolve. See agent.Config.
 	SecretsDir string
-	// Simulated agents start no processes: their tasks exist in memory only.
+	// Simulated, if set, keeps tasks in memory instead of starting processes for them.
 	Simulated *Simulation
 
-	AllocationInterval     time.Duration // between two rounds of offers; 1 s
-	HeartbeatInterval      time.Duration // on every event stream; 15 s
-	AgentPingTimeout       time.Duration // until a silent agent is unreachable; 75 s
-	AgentReregisterTimeout time.Duration // for agents to register with a new master; 10 min
-	AgentReregisterBackoff time.Duration // before an agent registers with a new master; 100 ms
-	AgentReregisterSpread  time.Duration // over which the agents come back to a new master; 0: at once
-	UpdateRetry            time.Duration // first re-sending of an update, doubled up to 10 min; 10 s
-	OfferTimeout           time.Duration // until an offer is rescinded; 0: never
-	DefaultFilter          time.Duration // refuse_seconds of a call that has none; 5 s
-	ExecutorStartDelay     time.Duration // from the launch of a command to its start, with real processes; 100 ms
-	DiskWatchInterval      time.Duration // between two measurements of a task's disk usage, with real processes; 1 s
-	ExecutorExitDelay      time.Duration // from the end of a task to that of its executor; 1 s
+	AllocationInterval     time.Duration // time between offer rounds; default 1s
+	HeartbeatInterval      time.Duration // time between heartbeats on event streams; default 15s
+	AgentPingTimeout       time.Duration // time until a disconnected agent is unreachable; default 75s
+	AgentReregisterTimeout time.Duration // time agents have to register with a new master; default 10m
+	AgentReregisterBackoff time.Duration // delay before agents register with a new master; default 100ms
+	AgentReregisterSpread  time.Duration // period over which those registrations are spread; default 0
+	UpdateRetry            time.Duration // first update retry delay, doubled up to 10m; default 10s
+	OfferTimeout           time.Duration // time until an offer is rescinded; 0 means never
+	DefaultFilter          time.Duration // filter duration if a call omits refuse_seconds; default 5s
+	ExecutorStartDelay     time.Duration // delay before a real command task starts; default 100ms
+	DiskWatchInterval      time.Duration // time between disk usage checks of a real task; default 1s
+	ExecutorExitDelay      time.Duration // time an executor takes to exit after its task; default 1s
 
-	// HTTPCommandExecutor lets command tasks follow the kill policy of a KILL and the grace period of a drain, as the
-	// Mesos flag does.
+	// HTTPCommandExecutor corresponds to the Mesos flag --http_command_executor. If it is set, command tasks honor the
+	// kill policy of a KILL call and the grace period of a drain.
 	HTTPCommandExecutor bool
 	// Credentials maps principals to secrets. Nil means no authentication.
 	Credentials map[string]string
 	// Domain is the fault domain of the master.
 	Domain *mesos.DomainInfo
-	// Log gets lines about what the cluster does; nil: none.
+	// Log receives the cluster's log messages. If it is nil, they are discarded.
 	Log func(format string, args ...any)
 }
 
@@ -57,35 +58,34 @@ type AgentConfig struct {
 	Domain     *mesos.DomainInfo
 }
 
-// Simulation is the behaviour of simulated tasks. The zero value starts every task at once and runs it until it is
-// killed.
+// Simulation configures the behavior of simulated tasks. With the zero value, every task starts immediately and runs
+// until it is killed.
 type Simulation struct {
 	StartDelay  time.Duration // from the launch to TASK_STARTING
 	RunDelay    time.Duration // from TASK_STARTING to TASK_RUNNING
 	HealthDelay time.Duration // from TASK_RUNNING to the first passed health check
-	KillDelay   time.Duration // from the order to TASK_KILLED
-	// TaskDuration ends every task with TASK_FINISHED; zero lets tasks run.
+	KillDelay   time.Duration // from the kill request to TASK_KILLED
+	// TaskDuration is how long each task runs before it reports TASK_FINISHED. Zero means that tasks run until killed.
 	TaskDuration time.Duration
-	// LaunchFailures is the share (0 to 1) of launches that fail at the start.
+	// LaunchFailures is the fraction (0 to 1) of tasks that fail to launch.
 	LaunchFailures float64
-	// TaskFailures is the share (0 to 1) of tasks that fail instead of finishing
-	// after TaskDuration.
+	// TaskFailures is the fraction (0 to 1) of tasks that fail instead of finishing after TaskDuration.
 	TaskFailures float64
-	// Seed makes the failures repeatable.
+	// Seed seeds the random failures so that they are reproducible.
 	Seed uint64
 }
 
-// Limits. Apache Mesos keeps as many completed frameworks and tasks; the others bound memory.
+// Limits and fixed settings. The limits on completed frameworks and tasks match Apache Mesos.
 const (
 	maxCompletedFrameworks = 50
 	maxCompletedTasks      = 1000
-	maxCompletedExecutors  = 150 // of an agent; Mesos counts per framework
+	maxCompletedExecutors  = 150 // per agent, whereas Mesos counts per framework
 	maxUpdateRetry         = 10 * time.Minute
 	maxFilter              = 365 * 24 * time.Hour
 	maxBodyBytes           = 256 << 20
-	maxStreamQueue         = 4 << 20 // events that wait for a slow framework
-	minCpusMilli           = 10      // an offer has at least this much cpu
-	minMemMilli            = 32_000  // or this much memory (MiB, in thousandths)
+	maxStreamQueue         = 4 << 20 // events queued for a slow framework
+	minCpusMilli           = 10      // an offer needs this many thousandths of a CPU
+	minMemMilli            = 32_000  // or this many thousandths of a MiB of memory
 	mesosVersion           = "1.12.0"
 	agentPortBase          = 5051
 )

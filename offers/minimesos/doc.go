@@ -1,32 +1,37 @@
-// Package minimesos emulates Apache Mesos: a master that speaks the v1 scheduler HTTP API and the operator API, and its
-// agents. stadion dev, the tests and the benchmarks use it, so that none of them needs an installed Mesos. Where it
-// differs from Apache Mesos 1.12, minimesos is wrong. It has no offer constraints, as no framework here sends any.
-// What differs for containers is listed in compat-tests/mesosproto/FACTS.md.
+// Package minimesos emulates Apache Mesos. It provides agents and a master that serves the v1 scheduler HTTP API and
+// the operator API. "stadion dev", the tests and the benchmarks use it so that they do not need a Mesos installation.
+//
+// Any difference from Apache Mesos 1.12 is a bug in minimesos, with two exceptions. Offer constraints are not
+// implemented, because no framework in this repository sends them. The known differences for containers are listed in
+// compat-tests/mesosproto/FACTS.md. That file also summarizes the recordings of a real Mesos cluster, which comments
+// cite by number, such as "recording 33".
 //
 //	      POST /api/v1/scheduler                  GET /state, POST /api/v1 ...
 //	               |                                        |
 //	  scheduler_http.go, stream.go                 operator*.go, routes.go
 //	               v                                        v
 //	+----------------------------- Cluster.mu -----------------------------+
-//	| master     frameworks, offers and tasks as the master knows them     |
+//	| master     the master's view of frameworks, offers and tasks         |
 //	|   calls.go, accept.go, validate*.go, operations.go, allocator.go     |
 //	|                 | launch, kill, acknowledge     ^ statuses           |
 //	|                 v                               |                    |
-//	| node       an agent with all that it keeps on its disk               |
+//	| node       an agent and its persistent state                         |
 //	|                 | runner                        ^ emit               |
 //	+-----------------|-------------------------------|--------------------+
 //	                  v                               |
 //	   simRunner (in memory, timers)     processRunner (package agent)
 //
-// Rules:
+// Design notes:
 //
-//   - One mutex guards all tables, and nothing under it blocks. Each stream has a queue and a goroutine that writes it;
-//     so has each agent with real processes for its orders.
-//   - RestartMaster replaces the master and keeps the nodes: a new master learns all from the registry and the agents.
-//   - Frameworks send hundreds of thousands of calls, so that connections with calls in protobuf are served without
-//     net/http (call_connections.go).
-//   - Tests can make masters and agents fail, and lose, delay, repeat or invent offers and updates (faults*.go,
-//     masters.go). CallStats tells whether each offer and each update was answered once. stadion minimesos
-//     --faults_port has it all.
-//   - mesos-go has the messages. The allocator computes with a type of its own, resources, which is faster.
+//   - One mutex guards all state, and code that holds it must not block. Each event stream has a queue and a goroutine
+//     that writes it out. Likewise, each agent with real processes has a queue of requests and a goroutine that runs
+//     them.
+//   - RestartMaster replaces the master and keeps the nodes. The new master rebuilds its state from the registry and
+//     the agents.
+//   - Frameworks send hundreds of thousands of calls, so connections that carry protobuf calls bypass net/http
+//     (call_connections.go).
+//   - Tests can inject master and agent failures, and can drop, delay, duplicate or fabricate offers and updates
+//     (faults*.go, masters.go). CallStats shows whether each offer and update got exactly one response. "stadion
+//     minimesos --faults_port" exposes these features over HTTP.
+//   - The message types come from mesos-go. For speed, the allocator does its arithmetic with its own type, resources.
 package minimesos

@@ -4,24 +4,24 @@ import (
 	"time"
 )
 
-// faults are the failures that a test has asked for.
+// faults holds the failures that a test has injected.
 type faults struct {
 	dropUpdates      int
 	duplicateUpdates int // number of updates to repeat
-	duplicates       int // of each of them
+	duplicates       int // extra copies of each repeated update
 	delayUpdates     int
 	delay            time.Duration
 	refuseCalls      int
 	refuseWith       answer
-	recoveryTime     time.Duration // of a new master
+	recoveryTime     time.Duration // how long a new master takes to recover
 
-	ignoreFilters  bool // offer all in every round, also to suppressed roles
-	rescindAccepts int  // number of ACCEPTs whose offers are rescinded first
-	rescindNew     int  // number of new offers of which some are rescinded at once:
-	rescindEvery   int  // every so many of them
+	ignoreFilters  bool // offer all free resources each round, even to suppressed roles
+	rescindAccepts int  // number of ACCEPT calls whose offers are rescinded first
+	rescindNew     int  // number of upcoming offers that rescindEvery applies to
+	rescindEvery   int  // rescind every nth of those offers immediately
 }
 
-// refuseCall reports whether to refuse the next scheduler call, and with which answer.
+// refuseCall reports whether the next scheduler call should be rejected, and returns the response to send.
 func (c *Cluster) refuseCall() (answer, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -32,14 +32,14 @@ func (c *Cluster) refuseCall() (answer, bool) {
 	return c.faults.refuseWith, true
 }
 
-// SlowRecovery makes every new master answer 503 for d, as if it read a large registry.
+// SlowRecovery causes every new master to respond with 503 for the duration d, as if it were reading a large registry.
 func (c *Cluster) SlowRecovery(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults.recoveryTime = d
 }
 
-// RefuseCalls answers the next n scheduler calls with an HTTP status.
+// RefuseCalls rejects the next n scheduler calls with the given HTTP status.
 func (c *Cluster) RefuseCalls(n, status int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -50,7 +50,8 @@ func (c *Cluster) RefuseCalls(n, status int) {
 	c.faults.refuseCalls, c.faults.refuseWith = n, answer{status, text}
 }
 
-// CutStreams breaks the connection of every event stream, between two records or inside one.
+// CutStreams aborts the connection of every framework's event stream. If inside is true, the stream breaks in the
+// middle of a record instead of between two records.
 func (c *Cluster) CutStreams(inside bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

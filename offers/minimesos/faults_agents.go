@@ -6,8 +6,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// LoseAgent cuts an agent off from the master, as a network partition does: its
-// tasks go on. It is unreachable after the ping timeout.
+// LoseAgent disconnects an agent from the master, like a network partition. Its tasks keep running, and it is marked
+// unreachable after the ping timeout. LoseAgent reports whether the agent exists.
 func (c *Cluster) LoseAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -24,7 +24,7 @@ func (c *Cluster) LoseAgent(hostname string) bool {
 	return true
 }
 
-// ReturnAgent connects a lost agent again.
+// ReturnAgent reconnects a lost agent. It reports whether the agent exists.
 func (c *Cluster) ReturnAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,7 +39,8 @@ func (c *Cluster) ReturnAgent(hostname string) bool {
 	return true
 }
 
-// ExpireAgent makes a lost agent unreachable now instead of after the ping timeout.
+// ExpireAgent marks a lost agent unreachable without waiting for the ping timeout. It reports whether the master had a
+// disconnected agent with that hostname.
 func (c *Cluster) ExpireAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -56,8 +57,8 @@ func (c *Cluster) ExpireAgent(hostname string) bool {
 	return true
 }
 
-// StopAgent kills an agent process as kill -9 does: its tasks go on if there is a
-// Config.Helper. StartAgent starts it again.
+// StopAgent stops an agent as if by kill -9. Its tasks keep running if Config.Helper is set. Use StartAgent to start it
+// again.
 func (c *Cluster) StopAgent(hostname string) error {
 	if !c.LoseAgent(hostname) {
 		return fmt.Errorf("no agent %s", hostname)
@@ -77,8 +78,8 @@ func (c *Cluster) StopAgent(hostname string) error {
 	return nil
 }
 
-// StartAgent starts a stopped agent again; it finds the tasks of frameworks that checkpoint. The agent is registered
-// when it returns.
+// StartAgent restarts a stopped agent, which recovers the tasks of frameworks that use checkpointing. It returns after
+// the agent has registered.
 func (c *Cluster) StartAgent(hostname string) error {
 	c.mu.Lock()
 	n := c.nodeByHost(hostname)
@@ -107,7 +108,7 @@ func (c *Cluster) StartAgent(hostname string) error {
 	return nil
 }
 
-// RestartAgent is StopAgent and StartAgent, as after a crash.
+// RestartAgent simulates an agent crash by calling StopAgent and then StartAgent.
 func (c *Cluster) RestartAgent(hostname string) error {
 	if err := c.StopAgent(hostname); err != nil {
 		return err
@@ -115,8 +116,8 @@ func (c *Cluster) RestartAgent(hostname string) error {
 	return c.StartAgent(hostname)
 }
 
-// UnregisterAgent stops an agent as SIGUSR1 does: it unregisters, and its tasks are killed. ReturnAgent starts it
-// again, with a new id.
+// UnregisterAgent stops an agent as if by SIGUSR1: the agent unregisters and its tasks are killed. ReturnAgent starts
+// it again with a new ID.
 func (c *Cluster) UnregisterAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,7 +130,7 @@ func (c *Cluster) UnregisterAgent(hostname string) bool {
 	return true
 }
 
-// MarkAgentGone is the operator call MARK_AGENT_GONE. It reports whether the agent is known.
+// MarkAgentGone performs the operator call MARK_AGENT_GONE. It reports whether the agent is known.
 func (c *Cluster) MarkAgentGone(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,8 +138,8 @@ func (c *Cluster) MarkAgentGone(hostname string) bool {
 	return n != nil && c.master != nil && c.master.markGone(n.id)
 }
 
-// StartForeignTask starts a task of every connected framework on an agent without the framework's knowledge, as after
-// a restore of its store from an old backup. It reports whether there was room for it.
+// StartForeignTask starts a task on an agent for every connected framework, without the framework's knowledge. This
+// simulates a framework whose state was restored from an old backup. It reports whether any task was started.
 func (c *Cluster) StartForeignTask(hostname, task string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -4,7 +4,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// IgnoreFilters makes every round offer all that is free, whatever frameworks have refused or suppressed.
+// IgnoreFilters controls whether every allocation round offers all free resources, regardless of filters and suppressed
+// roles.
 func (c *Cluster) IgnoreFilters(on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -18,15 +19,15 @@ func (c *Cluster) IgnoreFilters(on bool) {
 	}
 }
 
-// RescindAccepted rescinds the offers of the next n ACCEPTs with launches just before the call is carried out, as if
-// RESCIND and the call had crossed.
+// RescindAccepted rescinds the offers of the next n ACCEPT calls that launch tasks, just before each call is processed.
+// This simulates a RESCIND event racing with the call.
 func (c *Cluster) RescindAccepted(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults.rescindAccepts = n
 }
 
-// rescindBeforeAccept rescinds the offers of a call, see RescindAccepted.
+// rescindBeforeAccept rescinds the offers of an ACCEPT call if RescindAccepted requested it.
 func (m *master) rescindBeforeAccept(ids []mesos.OfferID, ops []mesos.Offer_Operation) {
 	launches := false
 	for i := range ops {
@@ -43,14 +44,14 @@ func (m *master) rescindBeforeAccept(ids []mesos.OfferID, ops []mesos.Offer_Oper
 	}
 }
 
-// RescindNew rescinds every step-th of the next n offers as soon as it is made.
+// RescindNew rescinds one in every step of the next n offers, immediately after sending it.
 func (c *Cluster) RescindNew(n, step int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults.rescindNew, c.faults.rescindEvery = n, max(step, 1)
 }
 
-// rescindNewOffers rescinds some of the offers just made, see RescindNew.
+// rescindNewOffers rescinds some of the offers that were just sent, as requested by RescindNew.
 func (m *master) rescindNewOffers(made []mesos.Offer) {
 	f := &m.c.faults
 	for i := range made {

@@ -15,7 +15,7 @@ func (f *faults) dropNext() bool {
 	return true
 }
 
-// delayNext is by how much to delay the next update.
+// delayNext returns the injected delay for the next update.
 func (f *faults) delayNext() time.Duration {
 	if f.delayUpdates == 0 {
 		return 0
@@ -24,7 +24,7 @@ func (f *faults) delayNext() time.Duration {
 	return f.delay
 }
 
-// duplicateNext is how often to repeat the next update.
+// duplicateNext returns the number of extra copies to send of the next update.
 func (f *faults) duplicateNext() int {
 	if f.duplicateUpdates == 0 {
 		return 0
@@ -33,29 +33,29 @@ func (f *faults) duplicateNext() int {
 	return f.duplicates
 }
 
-// DropUpdates drops the next n status updates between agent and framework; the agent sends them again later.
+// DropUpdates drops the next n status updates on their way to the framework. The agent retries them later.
 func (c *Cluster) DropUpdates(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults.dropUpdates = n
 }
 
-// DelayUpdates delays each of the next n status updates by d, so that others may overtake it.
+// DelayUpdates delays each of the next n status updates by d, so that later updates can overtake them.
 func (c *Cluster) DelayUpdates(n int, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults.delayUpdates, c.faults.delay = n, d
 }
 
-// DuplicateUpdates sends each of the next n status updates times times more.
+// DuplicateUpdates sends extra copies of each of the next n status updates. times is the number of extra copies.
 func (c *Cluster) DuplicateUpdates(n, times int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.faults.duplicateUpdates, c.faults.duplicates = n, times
 }
 
-// ReplayUpdates sends every update since RecordCalls again, so many times, in a random order that depends on seed. It
-// returns how many it sent; disconnected frameworks get none.
+// ReplayUpdates resends every update recorded since RecordCalls the given number of times, in a random order determined
+// by seed. It skips disconnected frameworks and returns the number of updates sent.
 func (c *Cluster) ReplayUpdates(times int, seed uint64) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,8 +78,8 @@ func (c *Cluster) ReplayUpdates(times int, seed uint64) int {
 	return n
 }
 
-// SendUnknownUpdate sends every framework a status of a task that it has not launched, as if from the agent on
-// hostname. It reports whether there is such an agent and such a state.
+// SendUnknownUpdate sends every framework a status update for a task that it did not launch, as if from the agent on
+// hostname. It returns false if the agent is not registered or the state is invalid.
 func (c *Cluster) SendUnknownUpdate(hostname, task, state string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,8 +97,8 @@ func (c *Cluster) SendUnknownUpdate(hostname, task, state string) bool {
 	return true
 }
 
-// ReportHealth makes every running task of simulated agents report a number of health check results, which alternate
-// and end with healthy. It returns how many there were.
+// ReportHealth causes every running simulated task to report the given number of health check results. The results
+// alternate, and the last one equals healthy. It returns the total number of results reported.
 func (c *Cluster) ReportHealth(healthy bool, times int) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

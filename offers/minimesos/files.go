@@ -14,11 +14,11 @@ import (
 	"syscall"
 )
 
-// maxFilePiece is the most one /files/read answers with, as in Mesos: 16 pages.
+// maxFilePiece is the maximum number of bytes in one /files/read response. It is 16 pages, as in Mesos.
 const maxFilePiece = 16 * 4096
 
-// fileHandler serves the files of sandboxes. Mesos serves them on the agents; here
-// the master's address does, too, for all agents.
+// fileHandler returns a handler that resolves the requested sandbox path and calls serve. Mesos serves sandbox files
+// only on agents, but in minimesos the master also serves the files of all agents.
 func (c *Cluster) fileHandler(
 	serve func(w http.ResponseWriter, r *http.Request, virtual, real string)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -37,8 +37,8 @@ func (c *Cluster) fileHandler(
 	}
 }
 
-// sandboxPath turns the path of a request into one on disk, "" if there is none.
-// Besides real paths there is /frameworks/<id>/executors/<id>/runs/latest.
+// sandboxPath maps a requested path to a path on disk, or returns "" if it is not in a sandbox. It accepts real paths
+// and virtual paths of the form /frameworks/<id>/executors/<id>/runs/latest.
 func (c *Cluster) sandboxPath(path string) string {
 	path = filepath.Clean("/" + path)
 	c.mu.Lock()
@@ -69,11 +69,11 @@ func (c *Cluster) sandboxPath(path string) string {
 	return ""
 }
 
-// runDirectory is the part of a path below slaves that names the sandbox of an executor.
+// runDirectory matches an executor's sandbox in a path relative to the slaves directory.
 var runDirectory = regexp.MustCompile(`^/[^/]+/frameworks/[^/]+/executors/[^/]+/runs/[^/]+`)
 
-// inside reports whether p exists in a sandbox below root, and stays in that one when links are resolved: a link must
-// show neither the files of the machine nor those of other tasks.
+// inside reports whether p exists in a sandbox under root and is still in that sandbox after resolving symbolic links.
+// A link must not expose the files of the host or of other tasks.
 func inside(root, p string) bool {
 	rest, below := strings.CutPrefix(p, root)
 	if !below || !runDirectory.MatchString(rest) {
@@ -87,7 +87,7 @@ func inside(root, p string) bool {
 	return err == nil && strings.HasPrefix(resolved+"/", sandbox+"/")
 }
 
-// readFile is /files/read: without offset, or with -1, only the size.
+// readFile serves /files/read. If the offset is omitted or -1, it returns only the file size.
 func readFile(w http.ResponseWriter, r *http.Request, _, path string) {
 	number := func(name string) (int64, bool) {
 		text := r.FormValue(name)
@@ -129,9 +129,9 @@ func readFile(w http.ResponseWriter, r *http.Request, _, path string) {
 	writeJSON(w, r, object{"data": string(data), "offset": offset})
 }
 
-// readPiece reads length bytes (-1: as many as allowed) at offset, and the size.
+// readPiece reads up to length bytes at offset and returns them with the file size. A length of -1 means maxFilePiece.
 func readPiece(path string, offset, length int64) ([]byte, int64, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe would wait for a writer
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // do not block on a named pipe
 	if err != nil {
 		return nil, 0, fmt.Errorf("open %s: %w", path, err)
 	}
@@ -167,7 +167,7 @@ func browseFiles(w http.ResponseWriter, r *http.Request, virtual, path string) {
 	for _, e := range entries {
 		info, err := e.Info()
 		if err != nil {
-			continue // removed meanwhile
+			continue // the file was removed after the listing
 		}
 		entry := object{"path": filepath.Join(virtual, e.Name()), "size": info.Size(), "mode": modeText(info.Mode()),
 			"mtime": float64(info.ModTime().Unix()), "nlink": 1, "uid": "root", "gid": "root"}
@@ -181,7 +181,7 @@ func browseFiles(w http.ResponseWriter, r *http.Request, virtual, path string) {
 	writeJSON(w, r, out)
 }
 
-// modeText is the mode as ls prints it.
+// modeText formats a file mode as ls does.
 func modeText(m os.FileMode) string {
 	kind := "-"
 	switch {

@@ -13,16 +13,16 @@ import (
 	"strings"
 )
 
-// jsonError is an error with the text that Mesos answers.
+// jsonError is a JSON parsing error with the same message that Mesos returns.
 type jsonError string
 
 func (e jsonError) Error() string { return string(e) }
 
 func refusef(format string, args ...any) error { return jsonError(fmt.Sprintf(format, args...)) }
 
-// parseJSON reads body into the message v (a pointer). call is the name of the message in errors. Like Mesos it skips
-// unknown fields, takes numbers and booleans as strings and a single value as a list of one, and ignores unknown enum
-// values.
+// parseJSON decodes body into the message that v points to. call is the message name used in errors. Like Mesos, it
+// ignores unknown fields and enum values, accepts numbers and booleans written as strings, and accepts a single value
+// in place of a list.
 func parseJSON(body []byte, v any, call string) error {
 	dec := json.NewDecoder(bytes.NewReader(body))
 	dec.UseNumber()
@@ -74,7 +74,7 @@ func readMessage(object map[string]any, v reflect.Value, path string, missing *[
 	return nil
 }
 
-// readField stores raw in v and tells whether the field is set afterwards.
+// readField stores raw in v and reports whether the field was set.
 func readField(raw any, v reflect.Value, f protoField, path string, missing *[]string) (bool, error) {
 	if !f.repeated {
 		if _, isList := raw.([]any); isList {
@@ -242,7 +242,7 @@ func readScalar(raw any, v reflect.Value, f protoField) (bool, error) {
 	return true, nil
 }
 
-// setNumber truncates what is not a whole number for integer fields, as a C cast does.
+// setNumber parses text into the numeric field v. Fractions are truncated for integer fields, as in a C cast.
 func setNumber(v reflect.Value, text string) error {
 	fl, err := strconv.ParseFloat(text, 64)
 	if err != nil && !errors.Is(err, strconv.ErrRange) {

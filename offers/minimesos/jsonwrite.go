@@ -12,8 +12,9 @@ import (
 	"unicode/utf8"
 )
 
-// Messages are written as JSON and read from it by their protobuf tags. The generated JSON code of mesos-go differs
-// from Mesos in absent fields, missing required fields and lenient values.
+// Messages are encoded to and decoded from JSON using their protobuf struct tags. The JSON code generated for mesos-go
+// is not used, because it differs from Mesos in how it handles absent fields, missing required fields and loosely typed
+// values.
 
 // protoField is one field of a message type.
 type protoField struct {
@@ -56,8 +57,8 @@ func protoFields(t reflect.Type) []protoField {
 	return out
 }
 
-// appendJSON writes the message v (a pointer to it) as Mesos does: set fields only,
-// enums by name, bytes in base64, floating numbers with a decimal point.
+// appendJSON appends the JSON encoding of the message that v points to. Like Mesos, it omits unset fields and writes
+// enums by name, bytes in base64 and floating-point numbers with a decimal point.
 func appendJSON(dst []byte, v any) []byte {
 	return appendMessage(dst, reflect.ValueOf(v).Elem())
 }
@@ -100,7 +101,7 @@ func appendMessage(dst []byte, v reflect.Value) []byte {
 	return append(dst, '}')
 }
 
-// appendMap writes a map field as an object, in order of its keys.
+// appendMap appends a map field as a JSON object with sorted keys.
 func appendMap(dst []byte, v reflect.Value) []byte {
 	keys := v.MapKeys()
 	slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
@@ -117,8 +118,8 @@ func appendMap(dst []byte, v reflect.Value) []byte {
 	return append(dst, '}')
 }
 
-// skipField reports whether a field is not set. mesos-go stores some enums by value; their zero means not set unless
-// the field is required.
+// skipField reports whether a field is unset. mesos-go stores some enums by value, and zero means unset for those
+// unless the field is required.
 func skipField(f protoField, v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -11,15 +11,14 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// machine is an entry of the maintenance schedule. Machines that are up and not
-// scheduled have none.
+// machine is an entry in the maintenance schedule. A machine that is up and not scheduled for maintenance has no entry.
 type machine struct {
 	id     mesos.MachineID
 	window *mesos.Unavailability
 	down   bool
 }
 
-// inverseOffer asks a framework to leave an agent that is scheduled.
+// inverseOffer asks a framework to vacate an agent that is scheduled for maintenance.
 type inverseOffer struct {
 	id     string
 	fw     *framework
@@ -27,7 +26,7 @@ type inverseOffer struct {
 	window mesos.Unavailability
 }
 
-// inverseAnswer is the last answer of a framework for an agent.
+// inverseAnswer is a framework's latest response to an inverse offer for an agent.
 type inverseAnswer struct {
 	accepted bool
 	at       time.Time
@@ -42,7 +41,7 @@ func (n *node) machineDown() bool {
 	return mc != nil && mc.down
 }
 
-// unavailability is the maintenance window of an agent; nil if there is none.
+// unavailability returns an agent's maintenance window, or nil if it has none.
 func (m *master) unavailability(n *node) *mesos.Unavailability {
 	if mc := n.machine(); mc != nil {
 		return mc.window
@@ -50,8 +49,8 @@ func (m *master) unavailability(n *node) *mesos.Unavailability {
 	return nil
 }
 
-// updateMaintenanceSchedule is UPDATE_MAINTENANCE_SCHEDULE. Offers of agents whose window changes are rescinded and
-// made again.
+// updateMaintenanceSchedule handles UPDATE_MAINTENANCE_SCHEDULE and returns an error message or "". If an agent's
+// window changes, its offers are rescinded and its resources are offered again.
 func (m *master) updateMaintenanceSchedule(s *maintenance.Schedule) string {
 	wanted := map[string]*machine{}
 	for i := range s.Windows {
@@ -101,7 +100,7 @@ func machineText(id mesos.MachineID) string {
 	return string(appendJSON(nil, &id))
 }
 
-// startMaintenance brings machines down; their agents are removed.
+// startMaintenance marks machines as down and removes their agents. It returns an error message or "".
 func (m *master) startMaintenance(ids []mesos.MachineID) string {
 	for _, id := range ids {
 		if mc := m.c.registry.machines[machineKey(id.GetHostname(), id.GetIP())]; mc == nil || mc.down {
@@ -119,7 +118,7 @@ func (m *master) startMaintenance(ids []mesos.MachineID) string {
 	return ""
 }
 
-// stopMaintenance brings machines up again; their agents come back.
+// stopMaintenance marks machines as up and lets their agents register again. It returns an error message or "".
 func (m *master) stopMaintenance(ids []mesos.MachineID) string {
 	for _, id := range ids {
 		if mc := m.c.registry.machines[machineKey(id.GetHostname(), id.GetIP())]; mc == nil || !mc.down {
@@ -137,8 +136,8 @@ func (m *master) stopMaintenance(ids []mesos.MachineID) string {
 	return ""
 }
 
-// makeInverseOffers asks the frameworks with tasks on scheduled agents to leave, unless they have such an offer or a
-// filter.
+// makeInverseOffers sends inverse offers to frameworks with tasks on agents that are scheduled for maintenance. It
+// skips a framework that already has an inverse offer or a filter for the agent.
 func (m *master) makeInverseOffers() {
 	if len(m.c.registry.machines) == 0 {
 		return
@@ -172,7 +171,7 @@ func (m *master) makeInverseOffers() {
 	}
 }
 
-// frameworks lists the frameworks with tasks on the agent, by id.
+// frameworks returns the frameworks that have tasks on the agent, sorted by ID.
 func (a *agent) frameworks() []*framework {
 	var out []*framework
 	for _, t := range a.tasks {
@@ -193,7 +192,7 @@ func (fw *framework) hasInverseOffer(a *agent) bool {
 	return false
 }
 
-// answerInverseOffers is ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS.
+// answerInverseOffers handles ACCEPT_INVERSE_OFFERS and DECLINE_INVERSE_OFFERS.
 func (m *master) answerInverseOffers(fw *framework, ids []mesos.OfferID, f *mesos.Filters, yes bool) {
 	wait := m.c.cfg.DefaultFilter
 	if f != nil && f.RefuseSeconds != nil && *f.RefuseSeconds >= 0 {
@@ -219,7 +218,7 @@ func (m *master) removeInverseOffer(o *inverseOffer) {
 	delete(o.fw.inverseOffers, o.id)
 }
 
-// discardInverseOffers takes back all inverse offers of a disconnected framework without an event.
+// discardInverseOffers withdraws all inverse offers from a disconnected framework without sending an event.
 func (m *master) discardInverseOffers(fw *framework) {
 	for _, o := range fw.inverseOffers {
 		m.c.callLog.inverse.rescinded(o.id)

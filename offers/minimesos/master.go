@@ -15,7 +15,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// master is the state of the leading master process, which a restart forgets. The cluster's lock guards it.
+// master is the in-memory state of the leading master, which is lost on a restart. The cluster's lock guards it.
 type master struct {
 	c       *Cluster
 	id      string
@@ -34,38 +34,38 @@ type master struct {
 	roundTimer      *timer
 	nextAllocation  *timer // see allocateSoon
 	rounds          uint64
-	reregisterTimer *timer // until agents of the registry have come back
-	recovering      bool   // true while the registry is read, see delayRecovery
+	reregisterTimer *timer // deadline for the agents in the registry to reregister
+	recovering      bool   // true during a simulated slow recovery; see delayRecovery
 	recovered       map[string]bool
 	subscribers     map[*subscriber]bool
 	counters        masterCounters
 }
 
-// masterCounters counts what /metrics/snapshot shows.
+// masterCounters holds the counters for /metrics/snapshot.
 type masterCounters struct {
 	tasks    map[mesos.TaskState]int64
 	calls    map[scheduler.Call_Type]int64
 	messages int64
 }
 
-// agent is an admitted agent as the master knows it; node is the agent itself.
+// agent is the master's view of an admitted agent. The agent's own state is in node.
 type agent struct {
 	id             string
 	node           *node
-	connected      bool // its process talks to this master
+	connected      bool // the agent is connected to this master
 	deactivated    bool
 	drain          *drain
 	total          resources
 	free           resources // neither offered nor used
 	offers         map[string]*offer
 	tasks          map[taskKey]*task
-	executors      map[taskKey]*executor // framework and executor id
+	executors      map[taskKey]*executor // keyed by framework ID and executor ID
 	registeredAt   time.Time
 	reregisteredAt time.Time
-	inverseAnswers map[string]inverseAnswer // to inverse offers, by framework id
+	inverseAnswers map[string]inverseAnswer // responses to inverse offers, by framework ID
 }
 
-// executor is a default or custom executor; its resources are used while it has tasks.
+// executor is a default or custom executor. Its resources stay allocated while it has tasks.
 type executor struct {
 	info  *mesos.ExecutorInfo
 	uses  resources
@@ -73,7 +73,7 @@ type executor struct {
 	tasks int
 }
 
-// task is a task as the master knows it.
+// task is the master's view of a task.
 type task struct {
 	id       string
 	fw       *framework
@@ -87,7 +87,7 @@ type task struct {
 	statuses []*mesos.TaskStatus
 }
 
-// framework is one scheduler, connected or not.
+// framework is a registered scheduler, which may be disconnected.
 type framework struct {
 	c              *Cluster
 	id             string
@@ -96,11 +96,11 @@ type framework struct {
 	suppressed     map[string]bool
 	capabilities   capabilities
 	stream         *stream // nil while disconnected
-	recovered      bool    // known from agents only
+	recovered      bool    // reported by agents but not yet resubscribed
 	registeredAt   time.Time
 	reregisteredAt time.Time
 	disconnectedAt time.Time
-	failoverTimer  *timer // until it is removed
+	failoverTimer  *timer // removes the framework after its failover timeout
 
 	offers         map[string]*offer
 	inverseOffers  map[string]*inverseOffer
@@ -108,12 +108,12 @@ type framework struct {
 	unreachable    map[string]*task
 	completedTasks []*task
 	filters        map[filterKey][]filter
-	inverseFilters map[string]time.Time // agent id to the end of an inverse filter
+	inverseFilters map[string]time.Time // expiry time of each inverse offer filter, by agent ID
 	operations     map[string]*operation
 	used           map[string]resources // resources offered or used, by role
 }
 
-// capabilities are the capabilities that change what a framework is sent.
+// capabilities holds the framework capabilities that affect the offers and updates it receives.
 type capabilities struct {
 	multiRole, reservationRefinement, partitionAware, regionAware, gpuResources, revocableResources,
 	sharedResources bool
@@ -155,7 +155,7 @@ func newMaster(c *Cluster) *master {
 	return m
 }
 
-// capabilityQuotaV2 is a capability of masters that mesos-go has no name for.
+// capabilityQuotaV2 is the QUOTA_V2 master capability, which mesos-go does not define.
 const capabilityQuotaV2 mesos.MasterInfo_Capability_Type = 3
 
 func masterInfo(id, addr string, domain *mesos.DomainInfo) *mesos.MasterInfo {
@@ -179,7 +179,7 @@ func masterInfo(id, addr string, domain *mesos.DomainInfo) *mesos.MasterInfo {
 	}
 }
 
-// start starts the allocation rounds and, after a restart, the time for agents to come back.
+// start starts the allocation rounds. After a restart, it also starts the timeout for agents to reregister.
 func (m *master) start() {
 	m.scheduleAllocation()
 	if len(m.recovered) > 0 {
@@ -196,7 +196,8 @@ func (m *master) scheduleAllocation() {
 	})
 }
 
-// allocateSoon makes offers after the present events: many agents that register at once cost one allocation.
+// allocateSoon schedules an allocation to run after the current events, so that many agents registering together
+// trigger only one allocation.
 func (m *master) allocateSoon() {
 	if m.nextAllocation == nil {
 		m.nextAllocation = m.c.timers.after(0, func() {
@@ -208,7 +209,7 @@ func (m *master) allocateSoon() {
 	}
 }
 
-// stop cuts all streams of a master that is killed.
+// stop cancels the timers of a killed master and aborts all its streams.
 func (m *master) stop() {
 	m.c.timers.stop(m.roundTimer)
 	m.c.timers.stop(m.reregisterTimer)
@@ -230,7 +231,7 @@ func (m *master) stop() {
 	}
 }
 
-// subscribe handles SUBSCRIBE. It returns nil if the call is refused; s then ends with an ERROR event.
+// subscribe handles SUBSCRIBE. If the call is rejected, it closes s with an ERROR event and returns nil.
 func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *framework {
 	m.counters.calls[call.Type]++
 	info := call.Subscribe.FrameworkInfo
@@ -271,7 +272,9 @@ func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *f
 	} else {
 		m.notifyFramework(fw, operator.Event_FRAMEWORK_ADDED)
 	}
-	if hadID { // also one that this master does not know, as all of its tasks have ended
+	// This master may not know the framework if all its tasks have terminated, but agents may still hold updates for
+	// it.
+	if hadID {
 		for _, a := range m.agentOrder {
 			if a.connected {
 				a.node.resendAll(fw.id)
@@ -313,7 +316,8 @@ func rolesOf(info *mesos.FrameworkInfo) []string {
 	return []string{"*"}
 }
 
-// resubscribe moves a known framework to a new stream. User and checkpoint keep their values (recording 02).
+// resubscribe prepares a known framework for a new stream and closes the old one. The user and checkpoint fields keep
+// their previous values, as in Mesos (recording 02).
 func (m *master) resubscribe(fw *framework, info *mesos.FrameworkInfo) {
 	if fw.stream != nil {
 		fw.stream.fail("Framework failed over")
@@ -332,7 +336,7 @@ func (m *master) resubscribe(fw *framework, info *mesos.FrameworkInfo) {
 	m.updateFrameworkOnAgents(fw)
 }
 
-// updateFrameworkOnAgents gives agents with tasks of fw its new FrameworkInfo.
+// updateFrameworkOnAgents sends the new FrameworkInfo to the agents that have tasks of fw.
 func (m *master) updateFrameworkOnAgents(fw *framework) {
 	for _, a := range m.agentOrder {
 		if f := a.node.frameworks[fw.id]; f != nil && a.connected {
@@ -341,7 +345,8 @@ func (m *master) updateFrameworkOnAgents(fw *framework) {
 	}
 }
 
-// disconnected is called at the end of every stream of a framework.
+// disconnected is called whenever one of a framework's streams closes. It starts the failover timeout unless the stream
+// has already been replaced.
 func (m *master) disconnected(fw *framework, s *stream) {
 	if m.c.master != m || fw.stream != s {
 		return
@@ -372,7 +377,7 @@ func (m *master) startFailover(fw *framework) {
 	})
 }
 
-// seconds converts, with a year as the maximum.
+// seconds converts s to a duration, capped at one year.
 func seconds(s float64) time.Duration {
 	if s > maxFilter.Seconds() {
 		return maxFilter
@@ -380,7 +385,7 @@ func seconds(s float64) time.Duration {
 	return time.Duration(s * float64(time.Second))
 }
 
-// removeFramework removes a framework: its tasks are killed without an update.
+// removeFramework removes a framework and kills its tasks without sending status updates.
 func (m *master) removeFramework(fw *framework) {
 	m.c.timers.stop(fw.failoverTimer)
 	m.discardOffers(fw)
@@ -425,7 +430,7 @@ func (fw *framework) send(ev *scheduler.Event) {
 	}
 }
 
-// sendStatus queues an UPDATE.
+// sendStatus queues an UPDATE event if the framework is connected.
 func (fw *framework) sendStatus(st *mesos.TaskStatus) {
 	if fw.stream != nil {
 		fw.c.callLog.updateSent(fw.id, st)
@@ -454,7 +459,7 @@ func sortedTasks(tasks map[string]*task) []*task {
 	return slices.SortedFunc(maps.Values(tasks), func(a, b *task) int { return strings.Compare(a.id, b.id) })
 }
 
-// cloneFramework copies the fields that the master changes.
+// cloneFramework returns a copy of info that the master can modify.
 func cloneFramework(info *mesos.FrameworkInfo) *mesos.FrameworkInfo {
 	c := *info
 	c.Roles = slices.Clone(info.Roles)

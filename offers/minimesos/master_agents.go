@@ -19,7 +19,7 @@ func (n *node) register() {
 		return
 	}
 	if _, gone := n.c.registry.gone[n.id]; gone && n.id != "" {
-		return // Mesos tells such an agent to shut down
+		return // Mesos shuts down an agent that was marked gone
 	}
 	if n.machineDown() {
 		return
@@ -36,7 +36,7 @@ func (n *node) register() {
 	m.admit(n)
 }
 
-// admit adds an agent, or one that is back, with its tasks.
+// admit adds a new or reconnecting agent and its tasks to the master.
 func (m *master) admit(n *node) {
 	a := m.agents[n.id]
 	back := a != nil
@@ -59,7 +59,7 @@ func (m *master) admit(n *node) {
 	if len(m.recovered) == 0 {
 		m.c.timers.stop(m.reregisterTimer)
 	}
-	// not for each of many agents that come back to a new master
+	// Write the registry only if it changed, not once for each agent that reregisters with a new master.
 	if m.c.registry.admitted[n.id] != n || wasUnreachable {
 		m.c.registry.admitted[n.id] = n
 		m.c.saveRegistry()
@@ -73,7 +73,8 @@ func (m *master) admit(n *node) {
 	m.allocateSoon()
 }
 
-// syncTasks takes over the tasks that the agent reports, and ends those that it does not have.
+// syncTasks adds the tasks that the agent reports to the master's state, and drops the tasks that the agent does not
+// have.
 func (m *master) syncTasks(a *agent, wasUnreachable bool) {
 	for _, key := range a.node.tasksOf("") {
 		nt := a.node.tasks[key]
@@ -86,7 +87,7 @@ func (m *master) syncTasks(a *agent, wasUnreachable bool) {
 		}
 		fw := m.frameworks[key.framework]
 		if fw == nil && a.node.frameworks[key.framework] == nil {
-			continue // only its last update is left, for when the framework is back
+			continue // only the terminal update remains, kept until the framework resubscribes
 		}
 		if fw == nil {
 			fw = m.recoverFramework(a.node.frameworks[key.framework].info)
@@ -133,12 +134,12 @@ func (m *master) syncExecutor(a *agent, t *task, nt *nodeTask) {
 	ex.tasks++
 }
 
-// masterStatusOf is a status of the master about a task it has.
+// masterStatusOf builds a master-generated status for a known task.
 func masterStatusOf(t *task, state mesos.TaskState, reason mesos.TaskStatus_Reason, text string) *mesos.TaskStatus {
 	return masterStatus(t.id, t.agent.id, state, reason, text)
 }
 
-// recoverFramework adds a framework that is only known from agents.
+// recoverFramework adds a framework that agents have reported but that has not subscribed to this master.
 func (m *master) recoverFramework(info *mesos.FrameworkInfo) *framework {
 	fw := m.addFramework(cloneFramework(info))
 	fw.recovered = true
@@ -147,8 +148,8 @@ func (m *master) recoverFramework(info *mesos.FrameworkInfo) *framework {
 	return fw
 }
 
-// startRecoveredFailover removes a recovered framework after its failover time, but not before agents had their time
-// to come back.
+// startRecoveredFailover removes a recovered framework after its failover timeout or the agent reregistration timeout,
+// whichever is longer.
 func (m *master) startRecoveredFailover(fw *framework) {
 	d := max(seconds(max(0, fw.info.GetFailoverTimeout())), m.c.cfg.AgentReregisterTimeout)
 	fw.failoverTimer = m.c.timers.after(d, func() {
@@ -158,8 +159,8 @@ func (m *master) startRecoveredFailover(fw *framework) {
 	})
 }
 
-// agentDisconnected handles the loss of the connection to an agent: offers are rescinded; tasks of frameworks that
-// checkpoint stay until the ping timeout.
+// agentDisconnected handles a lost connection to an agent. Its offers are rescinded. Tasks of frameworks that use
+// checkpointing are kept until the ping timeout, and all other tasks are reported as lost.
 func (m *master) agentDisconnected(a *agent) {
 	if !a.connected {
 		return
@@ -191,7 +192,7 @@ func sortedAgentTasks(a *agent) []*task {
 	})
 }
 
-// agentUnreachable marks an agent unreachable that did not answer pings.
+// agentUnreachable marks an agent and its tasks unreachable after the ping timeout.
 func (m *master) agentUnreachable(a *agent) {
 	now := time.Now()
 	m.c.registry.unreachable[a.id] = now
@@ -229,7 +230,8 @@ func (m *master) removeAgent(a *agent) {
 	m.notifyAgentRemoved(a)
 }
 
-// endTasks ends all tasks of an agent in the state that the master sets.
+// endTasks removes all tasks of an agent. Each task that is not yet terminal gets an update with the state and reason
+// returned by state.
 func (m *master) endTasks(a *agent, state func(*framework) (mesos.TaskState, mesos.TaskStatus_Reason), text string) {
 	for _, t := range sortedAgentTasks(a) {
 		if !terminal(t.state) {
@@ -245,7 +247,7 @@ func (m *master) endTasks(a *agent, state func(*framework) (mesos.TaskState, mes
 	}
 }
 
-// markGone is MARK_AGENT_GONE. It reports whether the agent is known.
+// markGone handles MARK_AGENT_GONE. It reports whether the agent is known.
 func (m *master) markGone(id string) bool {
 	if _, already := m.c.registry.gone[id]; already {
 		return true
@@ -287,7 +289,7 @@ func (m *master) markGone(id string) bool {
 	return true
 }
 
-// removeAllTasks kills all tasks of the agent without updates and drops unacknowledged ones.
+// removeAllTasks kills all of the agent's tasks without status updates and discards their unacknowledged updates.
 func (n *node) removeAllTasks() {
 	for _, key := range n.tasksOf("") {
 		if n.frameworks[key.framework] != nil {
@@ -297,7 +299,7 @@ func (n *node) removeAllTasks() {
 	}
 }
 
-// markRecoveredUnreachable marks agents unreachable that did not come back to a new master.
+// markRecoveredUnreachable marks the agents that did not reregister with a new master as unreachable.
 func (m *master) markRecoveredUnreachable() {
 	for id := range m.recovered {
 		m.c.registry.unreachable[id] = time.Now()
@@ -307,7 +309,7 @@ func (m *master) markRecoveredUnreachable() {
 	m.c.saveRegistry()
 }
 
-// executorDone reports the end of a default or custom executor.
+// executorDone sends a FAILURE event for the exit of a default or custom executor.
 func (n *node) executorDone(fid, executorID string, status int32) {
 	m := n.master()
 	if m == nil {
@@ -320,7 +322,7 @@ func (n *node) executorDone(fid, executorID string, status int32) {
 	}
 }
 
-// drain is the state of DRAIN_AGENT.
+// drain is the state of a DRAIN_AGENT request.
 type drain struct {
 	grace   *mesos.DurationInfo
 	gone    bool
@@ -328,7 +330,7 @@ type drain struct {
 	since   time.Time
 }
 
-// drainAgent kills all tasks of an agent and makes no more offers of it.
+// drainAgent kills all tasks on an agent and stops offering its resources.
 func (m *master) drainAgent(a *agent, grace *mesos.DurationInfo, gone bool) {
 	a.drain = &drain{grace: grace, gone: gone, since: time.Now()}
 	a.deactivated = true
@@ -343,8 +345,8 @@ func (m *master) drainAgent(a *agent, grace *mesos.DurationInfo, gone bool) {
 	m.checkDrained(a)
 }
 
-// drainPolicy is the kill policy for a task on a draining agent: the longest grace period that the drain allows, if
-// that of the task is longer or missing.
+// drainPolicy returns the kill policy override for a task on a draining agent. It is the drain's maximum grace period
+// if the task's own is longer or unset, and nil otherwise.
 func drainPolicy(longest *mesos.DurationInfo, own *mesos.KillPolicy) *mesos.KillPolicy {
 	if longest == nil || own.GetGracePeriod() != nil && own.GracePeriod.Nanoseconds <= longest.Nanoseconds {
 		return nil
@@ -352,7 +354,7 @@ func drainPolicy(longest *mesos.DurationInfo, own *mesos.KillPolicy) *mesos.Kill
 	return &mesos.KillPolicy{GracePeriod: longest}
 }
 
-// checkDrained marks an agent drained when its last update is acknowledged.
+// checkDrained marks a draining agent as drained once its last update has been acknowledged.
 func (m *master) checkDrained(a *agent) {
 	if a.drain == nil || a.drain.drained || len(a.tasks) > 0 || len(a.node.tasks) > 0 {
 		return
@@ -363,7 +365,7 @@ func (m *master) checkDrained(a *agent) {
 	}
 }
 
-// unregister removes an agent that leaves on purpose; its tasks are killed.
+// unregister removes an agent that is shutting down deliberately, and kills its tasks.
 func (m *master) unregister(a *agent, why string) {
 	m.endTasks(a, func(*framework) (mesos.TaskState, mesos.TaskStatus_Reason) {
 		return mesos.TASK_LOST, mesos.REASON_AGENT_REMOVED

@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// masterServer is a master process: an address with an HTTP server. All share the state of the cluster; the leading
-// one answers, the others redirect to it.
+// masterServer represents one master process: an HTTP server on a fixed address. All masters share the cluster's state.
+// The leader serves requests, and the others redirect to it.
 type masterServer struct {
 	c        *Cluster
-	addr     string // host:port, the same after a restart
+	addr     string // host:port, unchanged by a restart
 	listener net.Listener
-	server   *http.Server // nil while the process is gone
+	server   *http.Server // nil while the master is stopped
 	serving  sync.WaitGroup
 }
 
-// masterAddr is the address of master i: the i-th port after that of addr, or any if that is 0.
+// masterAddr returns the address of master i, which is addr with i added to the port. Port 0 is left unchanged.
 func masterAddr(addr string, i int) (string, error) {
 	host, text, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -64,8 +64,8 @@ func (s *masterServer) listen() error {
 	return nil
 }
 
-// RefusePages refuses what web pages send through a browser on this machine. No origin is its own: it has no pages, and
-// any site can make its name point to 127.0.0.1.
+// RefusePages wraps next to reject requests that web pages send through a browser on this machine. No origin is
+// trusted, because minimesos serves no pages and any site can point its hostname at 127.0.0.1.
 func RefusePages(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") == "cross-site" {
@@ -92,7 +92,7 @@ func (s *masterServer) serve() {
 	}
 }
 
-// stop ends the process of the master: all its connections are cut.
+// stop stops the master's server and closes all its connections.
 func (s *masterServer) stop() error {
 	if s.server == nil {
 		return s.listener.Close()
@@ -103,10 +103,11 @@ func (s *masterServer) stop() error {
 	return err
 }
 
-// answeredByEveryMaster are the endpoints that need no leader.
+// answeredByEveryMaster lists the endpoints that standby masters serve without redirecting.
 var answeredByEveryMaster = map[string]bool{"/health": true, "/version": true, "/flags": true}
 
-// ServeHTTP answers on the leading master; the others answer 307 to it, or 503 if there is none.
+// ServeHTTP serves the request if this master is the leader. A standby master redirects to the leader with 307, or
+// responds with 503 if there is no leader.
 func (s *masterServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.c.mu.Lock()
 	lead := s.c.leader
@@ -114,7 +115,7 @@ func (s *masterServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path := strings.TrimPrefix(r.URL.Path, "/master")
 	switch {
 	case path == "/redirect" && lead != nil:
-		redirect(w, lead, "") // the leader does, too (recording 33)
+		redirect(w, lead, "") // the Mesos leader also redirects to itself (recording 33)
 	case lead == s || answeredByEveryMaster[path]:
 		s.c.handler.ServeHTTP(w, r)
 	case lead == nil:
@@ -129,7 +130,7 @@ func redirect(w http.ResponseWriter, to *masterServer, path string) {
 	w.WriteHeader(http.StatusTemporaryRedirect)
 }
 
-// Masters are the host:port of all masters, the first one included, whichever leads.
+// Masters returns the host:port of every master, including the leader.
 func (c *Cluster) Masters() []string {
 	var out []string
 	for _, s := range c.servers {
@@ -138,8 +139,8 @@ func (c *Cluster) Masters() []string {
 	return out
 }
 
-// KillMaster kills the process of the leading master: its streams are cut, and nobody
-// leads until StartMaster. Without a leader it does nothing.
+// KillMaster kills the leading master and aborts its streams. The cluster has no leader until StartMaster is called.
+// KillMaster does nothing if there is no leader.
 func (c *Cluster) KillMaster() error {
 	c.mu.Lock()
 	if c.closed || c.master == nil {
@@ -154,9 +155,8 @@ func (c *Cluster) KillMaster() error {
 	return dead.stop()
 }
 
-// StartMaster makes the next master the leader after KillMaster, the one that was killed
-// if there is no other, and starts the killed one again. Agents come back by themselves;
-// frameworks have to subscribe again.
+// StartMaster restarts the master that KillMaster killed, and promotes the next master to leader. In a cluster with one
+// master, the restarted master leads again. Agents reregister automatically, but frameworks must resubscribe.
 func (c *Cluster) StartMaster() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,7 +185,7 @@ func (c *Cluster) StartMaster() error {
 	return nil
 }
 
-// RestartMaster is KillMaster and, after down, StartMaster.
+// RestartMaster calls KillMaster, waits for the duration down, and calls StartMaster.
 func (c *Cluster) RestartMaster(down time.Duration) error {
 	if err := c.KillMaster(); err != nil {
 		return err
@@ -194,7 +194,8 @@ func (c *Cluster) RestartMaster(down time.Duration) error {
 	return c.StartMaster()
 }
 
-// delayRecovery makes a new master answer 503 for a while, as if it read a large registry.
+// delayRecovery causes a new master to respond with 503 for the duration d, as if it were reading a large registry. It
+// returns d.
 func (m *master) delayRecovery(d time.Duration) time.Duration {
 	if d > 0 {
 		m.recovering = true
@@ -203,7 +204,7 @@ func (m *master) delayRecovery(d time.Duration) time.Duration {
 	return d
 }
 
-// notReady answers 503 while the leader reads its registry, and reports whether it did.
+// notReady responds with 503 and returns true if the leader is still recovering.
 func (c *Cluster) notReady(w http.ResponseWriter) bool {
 	c.mu.Lock()
 	reading := c.master != nil && c.master.recovering

@@ -14,8 +14,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// runner runs the tasks of one agent: processRunner as processes, simRunner in memory. All methods but close are
-// called under the cluster's lock and return at once.
+// runner runs the tasks of one agent. processRunner runs them as processes, and simRunner simulates them in memory. All
+// methods except close and sandbox are called under the cluster's lock and must not block.
 type runner interface {
 	launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo)
 	launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo)
@@ -29,39 +29,40 @@ type runner interface {
 
 type taskKey struct{ framework, task string }
 
-// node is an agent itself, with all that it keeps on its disk: resources with reservations and volumes, frameworks,
-// tasks, and status updates. It outlives masters; agent is what the present master knows of it.
+// node is an agent's own persistent state: its resources with reservations and volumes, its frameworks, its tasks and
+// their status updates. It survives master restarts. The agent type is the current master's view of a node.
 type node struct {
 	c       *Cluster
 	cfg     AgentConfig
-	name    string // the hostname, with a number if it is taken
+	name    string // the hostname, with a numeric suffix if it is a duplicate
 	port    int32
 	dir     string
 	runner  runner
-	server  *http.Server // nil for simulated agents, as is updates
+	server  *http.Server // server and updates are nil for simulated agents
 	updates *updateLog
 
-	sessions sync.Map // *session by the id of its container
+	sessions sync.Map // maps container IDs to *session
 
-	id                      string // given by the first master; a new one after the agent was marked gone
-	disconnected            bool   // from the master: the agent is stopped or cut off
-	stopped                 bool   // by StopAgent
-	replacesGone            bool   // a new agent on the directory of one that was marked gone
+	id                      string // assigned at registration; replaced if marked gone
+	disconnected            bool   // stopped or partitioned from the master
+	stopped                 bool   // stopped by StopAgent
+	replacesGone            bool   // reuses the directory of an agent that was marked gone
 	total                   resources
 	tasks                   map[taskKey]*nodeTask
-	completedTasks          []completedTask // the last ones, oldest first
+	completedTasks          []completedTask // the most recent tasks, oldest first
 	frameworks              map[string]*nodeFramework
-	operations              map[string]*nodeOperation // by operation uuid
-	exitingCommandExecutors map[taskKey]bool          // executors of ended tasks that have not exited yet
-	exitingDefaultExecutors map[taskKey]bool          // the same for default executors, by executor id
+	operations              map[string]*nodeOperation // keyed by operation UUID
+	exitingCommandExecutors map[taskKey]bool          // executors that are exiting after their task terminated
+	exitingDefaultExecutors map[taskKey]bool          // likewise for default executors, keyed by executor ID
 	networks                []mesos.NetworkInfo
-	pingTimeout             *timer // until the agent is unreachable
+	pingTimeout             *timer // marks a disconnected agent unreachable
 }
 
-// nodeTask is a task on its agent. updates are the statuses that are not acknowledged; only the first has been sent.
+// nodeTask is the agent's state for a task. updates holds the unacknowledged statuses, of which only the first has been
+// sent.
 type nodeTask struct {
 	info     *mesos.TaskInfo
-	executor *mesos.ExecutorInfo // of a group or a custom executor, else nil
+	executor *mesos.ExecutorInfo // nil for a command task
 	uses     resources
 	role     string
 	state    mesos.TaskState
@@ -73,7 +74,7 @@ type nodeTask struct {
 	resend  *timer
 }
 
-// completedTask is an ended task whose sandbox is still there.
+// completedTask is a terminated task whose sandbox still exists.
 type completedTask struct {
 	key       taskKey
 	task      *nodeTask
@@ -103,7 +104,7 @@ func newNode(c *Cluster, cfg AgentConfig, index int) *node {
 	return n
 }
 
-// close stops the agent. Processes of an agent that was stopped before go on.
+// close stops the agent. If StopAgent has already stopped it, its task processes keep running.
 func (n *node) close(killTasks bool) error {
 	var err error
 	if n.server != nil {
@@ -126,7 +127,7 @@ func terminal(s mesos.TaskState) bool {
 
 func nowSeconds() float64 { return float64(time.Now().UnixMicro()) / 1e6 }
 
-// launch runs a task for the master.
+// launch runs a task that the master has assigned to this agent.
 func (n *node) launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo, uses resources, role string) {
 	key := taskKey{fw.ID.Value, task.TaskID.Value}
 	n.addTask(fw, key, &nodeTask{info: task, executor: task.Executor, uses: uses, role: role,
@@ -138,7 +139,7 @@ func (n *node) launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo, uses resour
 	n.runner.launch(fw, task)
 }
 
-// rejectLaunch reports a task that the agent does not start.
+// rejectLaunch emits TASK_DROPPED or TASK_LOST for a task that the agent will not start.
 func (n *node) rejectLaunch(key taskKey, message string) {
 	state := mesos.TASK_DROPPED
 	if fw := n.frameworks[key.framework]; fw != nil &&
@@ -163,7 +164,7 @@ func (n *node) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, task
 		n.runner.launchGroup(fw, ex, tasks)
 		return
 	}
-	for i := range tasks { // they go to the old executor, which is exiting
+	for i := range tasks { // the tasks are sent to the old executor, which is exiting
 		message := "Executor terminated"
 		n.emit(fw.ID.Value, &mesos.TaskStatus{
 			TaskID: tasks[i].TaskID, State: mesos.TASK_FAILED.Enum(), ExecutorID: &ex.ExecutorID,
@@ -172,7 +173,7 @@ func (n *node) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo, task
 	}
 }
 
-// emit adds a status to the updates of its task. It is dropped if the agent no longer has the task.
+// emit queues a status update for its task. The update is dropped if the task is unknown or already terminal.
 func (n *node) emit(fid string, st *mesos.TaskStatus) {
 	key := taskKey{fid, st.TaskID.Value}
 	t := n.tasks[key]
@@ -199,8 +200,8 @@ func (n *node) emit(fid string, st *mesos.TaskStatus) {
 	}
 }
 
-// markExecutorExiting keeps the id of an executor in use while it exits: that of a command task, or that of a default
-// executor without tasks.
+// markExecutorExiting keeps an executor's ID in use for ExecutorExitDelay, to simulate the time it takes to exit. It
+// applies to command executors and to default executors with no live tasks.
 func (n *node) markExecutorExiting(key taskKey, ex *mesos.ExecutorInfo) {
 	away := n.exitingCommandExecutors
 	switch {
@@ -215,7 +216,7 @@ func (n *node) markExecutorExiting(key taskKey, ex *mesos.ExecutorInfo) {
 	n.c.timers.after(n.c.cfg.ExecutorExitDelay, func() { delete(away, key) })
 }
 
-// hasLiveTasks reports whether an executor has tasks that have not ended.
+// hasLiveTasks reports whether an executor has any non-terminal tasks.
 func (n *node) hasLiveTasks(fid, executor string) bool {
 	for key, t := range n.tasks {
 		if key.framework == fid && t.executor != nil && t.executor.ExecutorID.Value == executor && !terminal(t.state) {
@@ -225,7 +226,7 @@ func (n *node) hasLiveTasks(fid, executor string) bool {
 	return false
 }
 
-// send sends the first unacknowledged update of a task, and again until it is acknowledged.
+// send sends a task's first unacknowledged update, and retries with backoff until it is acknowledged.
 func (n *node) send(key taskKey, t *nodeTask) {
 	n.c.timers.stop(t.resend)
 	if t.retry == 0 {
@@ -243,7 +244,7 @@ func (n *node) send(key taskKey, t *nodeTask) {
 	}
 }
 
-// master is the master this agent is registered with, nil if there is none.
+// master returns the master that this agent is registered with, or nil if there is none.
 func (n *node) master() *master {
 	if n.disconnected || n.c.master == nil {
 		return nil
@@ -254,8 +255,8 @@ func (n *node) master() *master {
 	return n.c.master
 }
 
-// resendAll sends the first unacknowledged update of every task of fid ("": of all) at once, as agents do for a new
-// master or a framework that is back.
+// resendAll immediately resends the first unacknowledged update of each task of the framework fid, or of all frameworks
+// if fid is "". Mesos agents do this after a master failover and when a framework resubscribes.
 func (n *node) resendAll(fid string) {
 	var keys []taskKey
 	for key, t := range n.tasks {
@@ -270,7 +271,7 @@ func (n *node) resendAll(fid string) {
 	}
 }
 
-// acknowledge removes the first unacknowledged update if it has this uuid, and sends the next.
+// acknowledge removes the task's first unacknowledged update if its UUID matches, and sends the next update.
 func (n *node) acknowledge(fid, task string, uuid []byte) {
 	key := taskKey{fid, task}
 	t := n.tasks[key]
@@ -304,7 +305,7 @@ func (n *node) addTask(fw *mesos.FrameworkInfo, key taskKey, t *nodeTask) {
 	n.tasks[key] = t
 }
 
-// removeTask removes a task with its unacknowledged updates.
+// removeTask removes a task and its unacknowledged updates.
 func (n *node) removeTask(key taskKey) {
 	t := n.tasks[key]
 	if t == nil {
@@ -314,7 +315,7 @@ func (n *node) removeTask(key taskKey) {
 	for range t.updates {
 		n.logUpdate(key, nil)
 	}
-	if f := n.frameworks[key.framework]; f != nil && n.server != nil { // simulated agents have no API that shows them
+	if f := n.frameworks[key.framework]; f != nil && n.server != nil { // simulated agents have no API to list them
 		if !terminal(t.state) {
 			t.state = mesos.TASK_KILLED // no update is sent
 		}
@@ -324,7 +325,7 @@ func (n *node) removeTask(key taskKey) {
 	n.dropTask(key)
 }
 
-// dropTask removes a task from the table, and its framework with the last one.
+// dropTask deletes a task from the table, and deletes its framework if that was the framework's last task.
 func (n *node) dropTask(key taskKey) {
 	delete(n.tasks, key)
 	if f := n.frameworks[key.framework]; f != nil {
@@ -334,7 +335,7 @@ func (n *node) dropTask(key taskKey) {
 	}
 }
 
-// shutdownFramework kills all tasks of a framework without updates.
+// shutdownFramework kills all tasks of a framework without status updates.
 func (n *node) shutdownFramework(fid string) {
 	for _, key := range n.tasksOf(fid) {
 		n.removeTask(key)
@@ -342,7 +343,7 @@ func (n *node) shutdownFramework(fid string) {
 	n.runner.shutdownFramework(fid)
 }
 
-// tasksOf lists the tasks of a framework, "" for all, in a stable order.
+// tasksOf returns the sorted keys of a framework's tasks, or of all tasks if fid is "".
 func (n *node) tasksOf(fid string) []taskKey {
 	var keys []taskKey
 	for key := range n.tasks {

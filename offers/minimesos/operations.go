@@ -11,16 +11,16 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// operation is an offer operation with an id, until its status is acknowledged.
+// operation is an offer operation that has an ID. It is kept until its status is acknowledged.
 type operation struct {
-	uuid   string // given by the master
+	uuid   string // assigned by the master
 	fw     *framework
 	agent  *agent
 	info   *mesos.Offer_Operation
 	status *mesos.OperationStatus
 }
 
-// nodeOperation has the unacknowledged status of an operation on its agent.
+// nodeOperation holds an operation's unacknowledged status on its agent.
 type nodeOperation struct {
 	framework string
 	op        *operation
@@ -29,7 +29,7 @@ type nodeOperation struct {
 	resend    *timer
 }
 
-// sendOperationError reports a failed operation if it has an id.
+// sendOperationError sends OPERATION_ERROR for a failed operation, if the operation has an ID.
 func (m *master) sendOperationError(fw *framework, id *mesos.OperationID, text string) {
 	if id == nil {
 		return
@@ -42,15 +42,15 @@ func (fw *framework) sendOperation(st *mesos.OperationStatus) {
 		UpdateOperationStatus: &scheduler.Event_UpdateOperationStatus{Status: *st}})
 }
 
-// resourceConversion is what an operation does to the resources of an agent, as in Mesos.
+// resourceConversion describes how an operation changes an agent's resources, like the Mesos type of the same name.
 type resourceConversion struct {
 	consumed, converted resources
-	refusal             string // why it is invalid; empty if it is not
-	withoutAgent        bool   // the message does not name the agent
+	refusal             string // error message; empty if the operation is valid
+	withoutAgent        bool   // omit the agent from the error message
 }
 
-// applyOperation carries out RESERVE, UNRESERVE, CREATE or DESTROY on the remaining resources of the offers. An
-// operation that fails does not affect the others.
+// applyOperation applies RESERVE, UNRESERVE, CREATE or DESTROY to the remaining offered resources. A failed operation
+// does not affect the other operations in the call.
 func (x *acceptance) applyOperation(op *mesos.Offer_Operation) {
 	ch := x.convert(op)
 	if ch.refusal == "" && !x.remaining.contains(ch.consumed) {
@@ -84,7 +84,7 @@ func (x *acceptance) updateVolumes(op *mesos.Offer_Operation, ch resourceConvers
 	case mesos.Offer_Operation_CREATE:
 		for i, q := range ch.converted {
 			if len(ch.converted) == len(op.Create.Volumes) {
-				q.kind.template.Disk = op.Create.Volumes[i].Disk // an id may come again with another mount
+				q.kind.template.Disk = op.Create.Volumes[i].Disk // an ID may be reused with a different mount
 			}
 			x.agent.node.runner.createVolume(q.kind.role, q.kind.template.Disk.Persistence.ID)
 		}
@@ -126,7 +126,7 @@ func (x *acceptance) convert(op *mesos.Offer_Operation) resourceConversion {
 	return x.convertDestroy(rs)
 }
 
-// dynamic is the innermost reservation of r if it is a dynamic one, else nil.
+// dynamic returns the innermost reservation of r if it is dynamic, and nil otherwise.
 func dynamic(r *mesos.Resource) *mesos.Resource_ReservationInfo {
 	stack := reservationsOf(r)
 	if len(stack) == 0 || stack[len(stack)-1].GetType() != mesos.Resource_ReservationInfo_DYNAMIC {
@@ -233,7 +233,7 @@ func validatePersistent(r *mesos.Resource) string {
 	return ""
 }
 
-// volumeInUse reports whether the agent has a volume of the same role and id.
+// volumeInUse reports whether the agent already has a volume with the same role and persistence ID.
 func (x *acceptance) volumeInUse(r *mesos.Resource) bool {
 	id := x.m.c.kinds.of(r)
 	for _, q := range x.agent.total {
@@ -264,7 +264,7 @@ func (x *acceptance) convertDestroy(rs []mesos.Resource) resourceConversion {
 	return resourceConversion{consumed: x.m.c.kinds.fromProto(rs), converted: x.m.c.kinds.fromProto(source)}
 }
 
-// startOperation reports an operation as finished until that is acknowledged.
+// startOperation sends OPERATION_FINISHED for an operation, and retries until the status is acknowledged.
 func (m *master) startOperation(fw *framework, a *agent, info *mesos.Offer_Operation) {
 	op := &operation{uuid: uuid.NewString(), fw: fw, agent: a, info: info}
 	op.status = &mesos.OperationStatus{
@@ -284,7 +284,7 @@ func (n *node) sendOperation(nop *nodeOperation) {
 	})
 	if m := n.master(); m != nil {
 		if fw := m.frameworks[nop.framework]; fw != nil {
-			if fw.operations[nop.op.uuid] == nil { // a new master learns of it here
+			if fw.operations[nop.op.uuid] == nil { // a new master does not know the operation yet
 				nop.op.fw, nop.op.agent = fw, m.agents[n.id]
 				fw.operations[nop.op.uuid] = nop.op
 			}
@@ -357,7 +357,7 @@ func (fw *framework) operationByID(id string) *operation {
 	return nil
 }
 
-// reconciled is the status of an operation in answer to a reconciliation.
+// reconciled returns the operation's status for a reconciliation response.
 func (op *operation) reconciled() *mesos.OperationStatus {
 	text := "Reconciliation: Latest operation status"
 	st := *op.status

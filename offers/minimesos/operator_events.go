@@ -7,10 +7,10 @@ import (
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 )
 
-// subscriber is a subscriber of the operator event stream.
+// subscriber is a client of the operator event stream.
 type subscriber struct{ stream *stream }
 
-// serveSubscriber answers SUBSCRIBE of the operator API (recording 34).
+// serveSubscriber handles the operator API's SUBSCRIBE call, following Mesos (recording 34).
 func (c *Cluster) serveSubscriber(w http.ResponseWriter, r *http.Request, asJSON bool) {
 	c.mu.Lock()
 	m := c.master
@@ -41,7 +41,7 @@ func (c *Cluster) serveSubscriber(w http.ResponseWriter, r *http.Request, asJSON
 	}
 }
 
-// notify sends an event to all subscribers; build is called only if there are any.
+// notify sends an event to all subscribers. It calls build only if there are subscribers.
 func (m *master) notify(build func() *operator.Event) {
 	if len(m.subscribers) == 0 {
 		return

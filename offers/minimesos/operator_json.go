@@ -12,11 +12,12 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// The unversioned operator endpoints have a JSON form of their own, not that of the protobuf messages (recording 33).
+// The unversioned operator endpoints use their own JSON format, which differs from the JSON encoding of the protobuf
+// messages (recording 33).
 
 type object = map[string]any
 
-// raw embeds a message in its protobuf JSON form.
+// raw returns the protobuf JSON encoding of a message, for embedding in an object.
 func raw(msg any) json.RawMessage { return appendJSON(nil, msg) }
 
 func rawList[T any](list []T) []json.RawMessage {
@@ -27,7 +28,7 @@ func rawList[T any](list []T) []json.RawMessage {
 	return out
 }
 
-// writeJSON answers with v, wrapped for ?jsonp=.
+// writeJSON writes v as a JSON response, or as JSONP if the request has a jsonp parameter.
 func writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 	data, err := json.Marshal(v)
 	if err != nil {
@@ -43,7 +44,7 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 	w.Write(data) //nolint:errcheck // the client is gone
 }
 
-// endpoint serves the object that build makes under the lock.
+// endpoint returns a handler that calls build under the cluster's lock and writes the result as JSON.
 func (c *Cluster) endpoint(build func(m *master, r *http.Request) any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		c.mu.Lock()
@@ -58,7 +59,8 @@ func (c *Cluster) endpoint(build func(m *master, r *http.Request) any) http.Hand
 	}
 }
 
-// object has the sum of each scalar by name, and ranges and sets as text.
+// object returns the resources by name, with scalars summed and with ranges and sets formatted as strings. If full is
+// true, cpus, mem, disk and gpus are present even when they are zero.
 func (b resources) object(full bool) object {
 	out := object{}
 	if full {
@@ -88,7 +90,7 @@ func (b resources) object(full bool) object {
 	return out
 }
 
-// byRole has the reserved resources of each role.
+// byRole returns the reserved resources, grouped by role.
 func (b resources) byRole() object {
 	out := object{}
 	for _, q := range b {
@@ -138,7 +140,8 @@ func capabilityNames(list []mesos.AgentInfo_Capability) []string {
 	return out
 }
 
-// agentObject is one entry of "slaves"; full adds the resources as messages.
+// agentObject builds one entry of the "slaves" list. If full is true, it also includes the resources as protobuf
+// messages.
 func (m *master) agentObject(a *agent, full bool) object {
 	n := a.node
 	used, offered := a.usedResources(), a.offeredResources()
@@ -183,7 +186,7 @@ func (m *master) slaves() []any {
 	return out
 }
 
-// object is the task in the JSON of the unversioned endpoints.
+// object returns the task in the JSON format of the unversioned endpoints.
 func (t *task) object() object {
 	out := object{
 		"id": t.id, "name": t.info.Name, "framework_id": t.fw.id, "executor_id": t.executor, "slave_id": t.agent.id,
@@ -278,7 +281,7 @@ func (m *master) frameworkObject(fw *framework) object {
 	return out
 }
 
-// frameworksObject is /frameworks; only limits it to one framework.
+// frameworksObject builds the /frameworks response. If only is not empty, it selects the framework with that ID.
 func (m *master) frameworksObject(only string) object {
 	live, done := []any{}, []any{}
 	for _, fw := range m.sortedFrameworks() {
@@ -337,7 +340,8 @@ func (m *master) state() object {
 	return out
 }
 
-// tasksObject is /tasks, newest first unless order=asc, with its filters.
+// tasksObject builds the /tasks response, applying the request's filters. Tasks are sorted newest first unless
+// order=asc.
 func (m *master) tasksObject(r *http.Request) any {
 	var all []*task
 	wantedFramework, wantedTask := r.FormValue("framework_id"), r.FormValue("task_id")
@@ -377,7 +381,7 @@ func (m *master) tasksObject(r *http.Request) any {
 	return object{"tasks": taskObjects(all[:min(limit, len(all))])}
 }
 
-// summary is /state-summary: agents and frameworks with counts of task states.
+// summary builds the /state-summary response, which lists agents and frameworks with their task counts by state.
 func (m *master) summary() object {
 	count := func(out object, tasks []*task) {
 		for _, s := range []mesos.TaskState{mesos.TASK_STAGING, mesos.TASK_STARTING, mesos.TASK_RUNNING,

@@ -17,7 +17,7 @@ func timeInfo(t time.Time) *mesos.TimeInfo {
 	return &mesos.TimeInfo{Nanoseconds: t.UnixNano()}
 }
 
-// info is the AgentInfo of the agent.
+// info returns the agent's AgentInfo.
 func (n *node) info() mesos.AgentInfo {
 	port := n.port
 	return mesos.AgentInfo{
@@ -28,7 +28,7 @@ func (n *node) info() mesos.AgentInfo {
 
 func (n *node) pid() string { return fmt.Sprintf("slave(1)@%s:%d", n.cfg.IP, n.port) }
 
-// agentCapabilities are what an agent of Mesos 1.12 can do.
+// agentCapabilities lists the capabilities of a Mesos 1.12 agent.
 var agentCapabilities = []mesos.AgentInfo_Capability{
 	{Type: mesos.AgentInfo_Capability_MULTI_ROLE}, {Type: mesos.AgentInfo_Capability_HIERARCHICAL_ROLE},
 	{Type: mesos.AgentInfo_Capability_RESERVATION_REFINEMENT}, {Type: mesos.AgentInfo_Capability_RESOURCE_PROVIDER},
@@ -36,7 +36,7 @@ var agentCapabilities = []mesos.AgentInfo_Capability{
 	{Type: mesos.AgentInfo_Capability_AGENT_DRAINING}, {Type: mesos.AgentInfo_Capability_TASK_RESOURCE_LIMITS},
 }
 
-// usedResources is the sum of what the tasks and executors of an agent use.
+// usedResources returns the total resources used by the agent's tasks and executors.
 func (a *agent) usedResources() resources {
 	var used resources
 	for _, t := range a.tasks {
@@ -97,7 +97,7 @@ func (m *master) frameworkMessage(fw *framework) operator.Response_GetFrameworks
 	return msg
 }
 
-// usedResources is the sum of what the tasks of a framework and their executors use.
+// usedResources returns the total resources used by the framework's tasks and their executors.
 func (fw *framework) usedResources() resources {
 	var used resources
 	seen := map[*executor]bool{}
@@ -114,7 +114,7 @@ func (fw *framework) usedResources() resources {
 	return used
 }
 
-// message is the task as the operator API shows it.
+// message returns the task's representation in the operator API.
 func (t *task) message() mesos.Task {
 	msg := mesos.Task{
 		Name: t.info.Name, TaskID: mesos.TaskID{Value: t.id}, FrameworkID: mesos.FrameworkID{Value: t.fw.id},
@@ -137,7 +137,7 @@ func (t *task) message() mesos.Task {
 	return msg
 }
 
-// flags are the master's flags, as far as minimesos has them.
+// flags returns the Mesos master flags that have an equivalent in minimesos.
 func (m *master) flags() []mesos.Flag {
 	cfg := &m.c.cfg
 	auth := fmt.Sprint(cfg.Credentials != nil)
@@ -165,7 +165,7 @@ func (m *master) flags() []mesos.Flag {
 	return out
 }
 
-// metrics are some of the metrics in /metrics/snapshot of Mesos.
+// metrics returns a subset of the metrics that Mesos serves at /metrics/snapshot.
 func (m *master) metrics() []mesos.Metric {
 	var out []mesos.Metric
 	put := func(name string, v float64) { out = append(out, mesos.Metric{Name: name, Value: &v}) }

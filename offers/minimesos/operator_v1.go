@@ -11,7 +11,7 @@ import (
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 )
 
-// handleOperator is POST /api/v1.
+// handleOperator serves the master's POST /api/v1.
 func (c *Cluster) handleOperator(w http.ResponseWriter, r *http.Request) {
 	if _, ok := c.authenticated(r); !ok {
 		unauthorized(w, "mesos-master-readwrite")
@@ -90,7 +90,7 @@ func validateOperatorCall(call *operator.Call) string {
 	return ""
 }
 
-// operate answers a call with a response, or with a status alone.
+// operate handles an operator API call. It returns a response message, or nil and an HTTP status.
 func (c *Cluster) operate(call *operator.Call) (*operator.Response, answer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -140,7 +140,7 @@ func (m *master) teardownByOperator(id string) answer {
 	return answer{status: http.StatusOK}
 }
 
-// agentCall is DRAIN_AGENT, DEACTIVATE_AGENT and REACTIVATE_AGENT.
+// agentCall handles DRAIN_AGENT, DEACTIVATE_AGENT and REACTIVATE_AGENT.
 func (m *master) agentCall(call *operator.Call) answer {
 	var id string
 	switch call.Type {
@@ -178,7 +178,7 @@ func (m *master) agentCall(call *operator.Call) answer {
 	return answer{status: http.StatusOK}
 }
 
-// read answers the calls that change nothing; nil for others.
+// read handles the read-only calls. It returns nil for any other call.
 func (m *master) read(call *operator.Call) *operator.Response {
 	resp := &operator.Response{Type: operator.Response_Type(operator.Response_Type_value[call.Type.String()])}
 	switch call.Type {

@@ -10,7 +10,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// AgentResources are the given resources and, as with a Mesos agent, the machine's share of those that are not named.
+// AgentResources parses an agent's resources from given. Any resource that given does not name is taken from share, the
+// agent's share of the machine, just as a Mesos agent detects the resources that are not configured.
 func AgentResources(given, share string) ([]mesos.Resource, error) {
 	list, err := ParseResources(given, "*")
 	if err != nil {
@@ -29,10 +30,9 @@ func AgentResources(given, share string) ([]mesos.Resource, error) {
 	return list, nil
 }
 
-// ParseResources reads the resources of an agent in the syntax of the Mesos flag
-// --resources: "cpus:4;mem:4096;ports:[31000-31999];cpus(role):2;tags:{a,b}", or a
-// JSON list of Resource messages. defaultRole is the role of entries without one
-// ("" or "*": unreserved).
+// ParseResources parses an agent's resources in the syntax of the Mesos --resources flag, such as
+// "cpus:4;mem:4096;ports:[31000-31999];cpus(role):2;tags:{a,b}", or as a JSON list of Resource messages. defaultRole
+// applies to entries without a role; "" and "*" mean unreserved.
 func ParseResources(s string, defaultRole string) ([]mesos.Resource, error) {
 	s = strings.TrimSpace(s)
 	if strings.HasPrefix(s, "[") {
@@ -70,7 +70,7 @@ func ParseResources(s string, defaultRole string) ([]mesos.Resource, error) {
 	return out, nil
 }
 
-// finishResource reserves r to role, if that is one, and checks it.
+// finishResource statically reserves r for role, unless role is "" or "*", and validates the result.
 func finishResource(r *mesos.Resource, role string) error {
 	if role != "" && role != "*" && len(r.Reservations) == 0 {
 		r.Reservations = []mesos.Resource_ReservationInfo{{
@@ -105,8 +105,8 @@ func parseResourcesJSON(s, defaultRole string) ([]mesos.Resource, error) {
 	return out, nil
 }
 
-// ParseAttributes reads the attributes of an agent in the syntax of the Mesos flag
-// --attributes: "rack:r1;zone:{a,b};n:1.5;range:[1-5]".
+// ParseAttributes parses an agent's attributes in the syntax of the Mesos --attributes flag, such as
+// "rack:r1;zone:{a,b};n:1.5;range:[1-5]".
 func ParseAttributes(s string) ([]mesos.Attribute, error) {
 	var out []mesos.Attribute
 	for _, part := range splitTop(s) {
@@ -125,7 +125,7 @@ func ParseAttributes(s string) ([]mesos.Attribute, error) {
 	return out, nil
 }
 
-// splitTop cuts at semicolons and line breaks and drops empty parts.
+// splitTop splits s at semicolons and newlines, and drops empty parts.
 func splitTop(s string) []string {
 	var out []string
 	for _, part := range strings.FieldsFunc(s, func(r rune) bool { return r == ';' || r == '\n' }) {
@@ -144,7 +144,7 @@ type parsedValue struct {
 	text   *mesos.Value_Text
 }
 
-// parseValue reads [1-5, 7-9], {a, b}, 1.5 or text.
+// parseValue parses ranges ([1-5, 7-9]), a set ({a, b}), a scalar (1.5) or a text value.
 func parseValue(s string) (parsedValue, error) {
 	s = strings.TrimSpace(s)
 	switch {
@@ -177,7 +177,7 @@ func parseValue(s string) (parsedValue, error) {
 	return parsedValue{form: mesos.TEXT, text: &mesos.Value_Text{Value: s}}, nil
 }
 
-// commaList is what stands between the brackets of s.
+// commaList returns the comma-separated items between the brackets that enclose s.
 func commaList(s string) []string {
 	var out []string
 	for _, part := range strings.Split(s[1:len(s)-1], ",") {
@@ -188,7 +188,7 @@ func commaList(s string) []string {
 	return out
 }
 
-// ParseDomain reads a fault domain written as region/zone; nil for an empty text.
+// ParseDomain parses a fault domain of the form region/zone. It returns nil for an empty string.
 func ParseDomain(text string) (*mesos.DomainInfo, error) {
 	if text == "" {
 		return nil, nil

@@ -8,14 +8,15 @@ import (
 	processes "stadion/offers/minimesos/agent"
 )
 
-// processRunner runs tasks with package agent. That may block on files and processes, so orders wait in a queue for a
-// goroutine that does not hold the cluster's lock.
+// processRunner runs tasks using package agent. That package may block on files and processes, so requests are queued
+// for a goroutine that does not hold the cluster's lock.
 type processRunner struct {
 	n     *node
 	agent *processes.Agent
-	// recovering is set for an agent on an old directory: it may report the end of unknown tasks.
+	// recovering is set if the agent reuses the directory of a previous agent. It may then report terminal statuses for
+	// unknown tasks.
 	recovering bool
-	// adopted is closed when the tasks of an earlier agent are known. Before that nothing can be told of them.
+	// adopted is closed once the previous agent's tasks have been recovered. Status updates wait until then.
 	adopted chan struct{}
 
 	mu     sync.Mutex
@@ -41,7 +42,7 @@ func newProcessRunner(n *node) (*processRunner, error) {
 	return r, nil
 }
 
-// recover takes over the running tasks and the unacknowledged updates of an earlier agent on the same directory.
+// recover takes over the running tasks and unacknowledged updates of the previous agent in the same directory.
 func (r *processRunner) recover() error {
 	log, open, err := openUpdates(r.n.dir)
 	if err != nil {
@@ -54,7 +55,8 @@ func (r *processRunner) recover() error {
 	return r.recoverTasks()
 }
 
-// recoverTasks adds the tasks that the agent finds. Those that have ended count until it has told how.
+// recoverTasks adds the tasks that the agent recovers. A task that has already exited is treated as running until the
+// agent reports its terminal status.
 func (r *processRunner) recoverTasks() error {
 	defer close(r.adopted)
 	running, err := r.agent.Recover()
@@ -69,8 +71,8 @@ func (r *processRunner) recoverTasks() error {
 	return nil
 }
 
-// adoptUpdates adds the unacknowledged updates of an earlier process. The rest of such a task is known only if it
-// still runs.
+// adoptUpdates adds the unacknowledged updates of a previous process, with a placeholder for each task. adoptTask fills
+// in the details if the task is still running.
 func (r *processRunner) adoptUpdates(open map[taskKey][]*mesos.TaskStatus) {
 	for key, list := range open {
 		last := list[len(list)-1]
@@ -93,7 +95,7 @@ func (r *processRunner) adoptTask(t *processes.RunningTask) {
 		st.AgentID = &mesos.AgentID{Value: n.id}
 		nt.last = &st
 	}
-	if had := n.tasks[key]; had != nil { // with open updates, or ended since Recover looked
+	if had := n.tasks[key]; had != nil { // keep the updates that are awaiting acknowledgment
 		nt.updates, nt.state, nt.last, nt.resend = had.updates, had.state, had.last, had.resend
 		n.dropTask(key)
 	}
@@ -102,14 +104,14 @@ func (r *processRunner) adoptTask(t *processes.RunningTask) {
 	n.addTask(&fw, key, nt)
 }
 
-// handleStatus is the agent.Emit of the agent.
+// handleStatus is the agent's Emit callback.
 func (r *processRunner) handleStatus(fid string, st mesos.TaskStatus) {
 	<-r.adopted
 	r.n.c.mu.Lock()
 	defer r.n.c.mu.Unlock()
 	key := taskKey{fid, st.TaskID.Value}
 	if r.n.tasks[key] == nil && r.recovering && terminal(st.GetState()) {
-		// It ended while no agent ran, so that Recover did not tell of it.
+		// The task exited while no agent was running, and Recover did not return it.
 		r.n.tasks[key] = &nodeTask{info: &mesos.TaskInfo{TaskID: st.TaskID}, role: "*"}
 	}
 	r.n.emit(fid, &st)
@@ -121,7 +123,7 @@ func (r *processRunner) executorDone(fid, executorID string, status int32) {
 	r.n.executorDone(fid, executorID, status)
 }
 
-// enqueue queues an order for runOrders.
+// enqueue queues a request for runOrders.
 func (r *processRunner) enqueue(f func()) {
 	r.mu.Lock()
 	r.orders = append(r.orders, f)
@@ -147,7 +149,7 @@ func (r *processRunner) runOrders() {
 		select {
 		case <-r.wake:
 			continue
-		default: // no more orders come after quit is closed
+		default: // no requests are queued after quit is closed
 		}
 		select {
 		case <-r.wake:

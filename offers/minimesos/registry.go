@@ -11,7 +11,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// registryFile is the registry in WorkDir, for the next cluster on that directory.
+// registryFile is the form in which the registry is saved in WorkDir for the next cluster.
 type registryFile struct {
 	NextAgent   int
 	Agents      []registeredAgent
@@ -19,10 +19,10 @@ type registryFile struct {
 	Gone        map[string]time.Time
 }
 
-// registeredAgent is an agent with its id and resources. Total, with reservations and volumes, counts only while the
-// configured resources are the same.
+// registeredAgent is an agent's saved ID and resources. Total includes reservations and volumes. It is restored only if
+// the configured resources have not changed.
 type registeredAgent struct {
-	Hostname, ID string // Hostname is the agent's name among all
+	Hostname, ID string // Hostname is the agent's unique name (node.name)
 	Configured   []json.RawMessage
 	Total        []json.RawMessage
 }
@@ -45,7 +45,7 @@ func decodeResources(raw []json.RawMessage) ([]mesos.Resource, error) {
 	return out, nil
 }
 
-// registryPath is empty for a cluster without WorkDir, which keeps nothing.
+// registryPath returns the path of the registry file, or "" if the cluster has no WorkDir and saves nothing.
 func (c *Cluster) registryPath() string {
 	if c.cfg.WorkDir == "" {
 		return ""
@@ -53,7 +53,8 @@ func (c *Cluster) registryPath() string {
 	return filepath.Join(c.cfg.WorkDir, "registry.json")
 }
 
-// saveRegistry lets writeRegistryOnChange write the registry. Changes in quick succession are written once.
+// saveRegistry signals writeRegistryOnChange to write the registry. Changes in quick succession result in a single
+// write.
 func (c *Cluster) saveRegistry() {
 	if c.closed {
 		return
@@ -99,7 +100,7 @@ func (c *Cluster) writeRegistry() error {
 	return nil
 }
 
-// loadRegistry reads the registry of an earlier cluster on the same WorkDir.
+// loadRegistry reads the registry of the previous cluster in the same WorkDir.
 func (c *Cluster) loadRegistry() error {
 	path := c.registryPath()
 	if path == "" {
@@ -130,7 +131,7 @@ func (c *Cluster) loadRegistry() error {
 	return nil
 }
 
-// restore gives an agent the id and the resources that it had in the earlier cluster.
+// restore restores the ID and resources that the agent had in the previous cluster.
 func (n *node) restore() error {
 	a, ok := n.c.previousAgents[n.name]
 	if !ok {

@@ -11,8 +11,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// resourceKind is a mesos.Resource without its amount and its allocation. Resources of one kind can be added. Kinds
-// are interned, so they are compared as pointers.
+// resourceKind is a mesos.Resource without its amount and allocation. Resources of the same kind can be added together.
+// Kinds are interned, so they can be compared by pointer.
 type resourceKind struct {
 	name      string
 	valueType mesos.Value_Type
@@ -27,8 +27,8 @@ func (id *resourceKind) persistent() bool {
 
 type span struct{ begin, end uint64 }
 
-// quantity is an amount of one kind. Scalars are in thousandths, as Mesos rounds them; ranges are sorted, disjoint and
-// not adjacent; sets are sorted.
+// quantity is an amount of one resource kind. Scalars are stored in thousandths, the precision that Mesos uses. Ranges
+// are sorted, disjoint and not adjacent. Sets are sorted.
 type quantity struct {
 	kind  *resourceKind
 	milli int64
@@ -40,13 +40,13 @@ func (q quantity) empty() bool {
 	return q.milli <= 0 && len(q.spans) == 0 && len(q.items) == 0
 }
 
-// resources has at most one quantity of each kind. Operations return new values and never write into the ranges of
-// their arguments.
+// resources holds at most one quantity of each kind. Operations return new values and never modify the ranges of their
+// arguments.
 type resources []quantity
 
 // resourceKinds interns the kinds of one cluster. The cluster's lock guards it.
 type resourceKinds struct {
-	plain map[string]*resourceKind // unreserved, by name: the usual case needs no key
+	plain map[string]*resourceKind // unreserved kinds by name, to avoid building a key
 	other map[string]*resourceKind
 }
 
@@ -90,8 +90,8 @@ func (ids *resourceKinds) of(r *mesos.Resource) *resourceKind {
 	return id
 }
 
-// kindKey is the same for resources of one kind. As in Mesos the order of labels does not count, nor the mount and the
-// principal of a persistent volume.
+// kindKey returns a key that is equal for resources of the same kind. As in Mesos, it ignores the order of labels and
+// the mount and principal of a persistent volume.
 func kindKey(model mesos.Resource) string {
 	stack := slices.Clone(model.Reservations)
 	for i := range stack {
@@ -109,9 +109,9 @@ func kindKey(model mesos.Resource) string {
 		model.Disk = &mesos.Resource_DiskInfo{Source: d.Source,
 			Persistence: &mesos.Resource_DiskInfo_Persistence{ID: d.Persistence.ID}}
 	}
-	// String would print addresses instead of the optional fields in lists.
+	// Use Marshal because String prints pointer addresses for optional fields inside lists.
 	data, err := model.Marshal()
-	if err != nil { // a required field is missing, which JSON does not mind
+	if err != nil { // a required field is missing, which the JSON encoder tolerates
 		data = appendJSON(nil, &model)
 	}
 	return string(data)
@@ -154,7 +154,7 @@ func (ids *resourceKinds) quantityOf(r *mesos.Resource) quantity {
 	return q
 }
 
-// fromProto converts a list of resources and adds up those of one kind.
+// fromProto converts a list of resources, merging those of the same kind.
 func (ids *resourceKinds) fromProto(rs []mesos.Resource) resources {
 	b := make(resources, 0, len(rs))
 	for i := range rs {
@@ -172,7 +172,7 @@ func (b resources) find(id *resourceKind) int {
 	return -1
 }
 
-// add adds q and may reuse the array of b.
+// add returns b with q added. It may modify the underlying array of b.
 func (b resources) add(q quantity) resources {
 	if q.empty() {
 		return b
@@ -205,7 +205,7 @@ func (b resources) plus(other resources) resources {
 	return sum
 }
 
-// minus subtracts other; what b does not have is ignored.
+// minus returns b without other. Resources that b does not contain are ignored.
 func (b resources) minus(other resources) resources {
 	rest := b.clone()
 	for _, q := range other {
@@ -228,7 +228,7 @@ func (b resources) minus(other resources) resources {
 	return slices.DeleteFunc(rest, quantity.empty)
 }
 
-// contains reports whether other is a part of b.
+// contains reports whether b includes all of other.
 func (b resources) contains(other resources) bool {
 	for _, q := range other {
 		if q.empty() {
@@ -258,7 +258,7 @@ func (b resources) contains(other resources) bool {
 	return true
 }
 
-// scalar is the sum of a scalar of all kinds, in thousandths.
+// scalar returns the total of the named scalar resource across all kinds, in thousandths.
 func (b resources) scalar(name string) int64 {
 	var sum int64
 	for i := range b {
@@ -269,7 +269,7 @@ func (b resources) scalar(name string) int64 {
 	return sum
 }
 
-// filter keeps the quantities for which keep holds.
+// filter returns the quantities for which keep returns true.
 func (b resources) filter(keep func(*resourceKind) bool) resources {
 	var out resources
 	for _, q := range b {
@@ -280,7 +280,8 @@ func (b resources) filter(keep func(*resourceKind) bool) resources {
 	return out
 }
 
-// offerRank orders the resources of an offer as Mesos does: ranges and sets, reserved scalars, others.
+// offerRank returns a quantity's sort rank in an offer. As in Mesos, ranges and sets come first, then reserved scalars,
+// then other scalars.
 func (q quantity) offerRank() int {
 	switch {
 	case q.kind.valueType != mesos.SCALAR:
@@ -291,7 +292,7 @@ func (q quantity) offerRank() int {
 	return 2
 }
 
-// inOfferOrder sorts resources as in an offer.
+// inOfferOrder returns the resources sorted by offerRank.
 func (b resources) inOfferOrder() resources {
 	byRank := func(x, y quantity) int { return x.offerRank() - y.offerRank() }
 	if slices.IsSortedFunc(b, byRank) {
@@ -358,7 +359,7 @@ func spansContain(all, part []span) bool {
 	return true
 }
 
-// toProto converts back, with an allocation to role unless that is empty.
+// toProto converts the resources to protobuf messages. They are allocated to role unless role is empty.
 func (b resources) toProto(role string) []mesos.Resource {
 	out := make([]mesos.Resource, len(b))
 	var alloc *mesos.Resource_AllocationInfo
@@ -384,7 +385,7 @@ func (b resources) toProto(role string) []mesos.Resource {
 	return out
 }
 
-// text writes resources as Mesos does in its messages.
+// text formats the resources as Mesos does in error messages.
 func (b resources) text(role string) string {
 	parts := make([]string, len(b))
 	for i, q := range b {
@@ -411,7 +412,7 @@ func spansText(spans []span) string {
 	return "[" + strings.Join(parts, ", ") + "]"
 }
 
-// text is the name with allocation, reservations and disk.
+// text formats the resource name with its allocation, reservations and disk info.
 func (id *resourceKind) text(role string) string {
 	var s strings.Builder
 	s.WriteString(id.name)

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// routes is the HTTP side of the master. Most endpoints answer with and without
-// the prefix /master.
+// routes returns the master's HTTP handler. Endpoints are served both with and without the /master prefix.
 func (c *Cluster) routes() http.Handler {
 	mux := http.NewServeMux()
 	handlers := map[string]http.HandlerFunc{
@@ -80,7 +79,7 @@ func machinesEndpoint(m *master, _ *http.Request) any {
 	return raw(&s)
 }
 
-// handleTeardown is POST /master/teardown with the form frameworkId=...
+// handleTeardown serves POST /master/teardown, which takes the form parameter frameworkId.
 func (c *Cluster) handleTeardown(w http.ResponseWriter, r *http.Request) {
 	if _, ok := c.authenticated(r); !ok {
 		unauthorized(w, "mesos-master-readwrite")

@@ -17,7 +17,7 @@ const (
 	streamHeader = "Mesos-Stream-Id"
 )
 
-// answer is the answer to a call: a status and, for errors, a text.
+// answer is the HTTP response to a call: a status code and, for errors, a message.
 type answer struct {
 	status int
 	text   string
@@ -40,10 +40,10 @@ func (a answer) write(w http.ResponseWriter) {
 func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)
-	io.WriteString(w, text) //nolint:errcheck // the client is gone, nobody is left to tell
+	io.WriteString(w, text) //nolint:errcheck // the client is gone
 }
 
-// acceptsType tells whether an Accept header allows media type t.
+// acceptsType reports whether an Accept header allows media type t.
 func acceptsType(header []string, t string) bool {
 	if len(header) == 0 {
 		return true
@@ -63,7 +63,8 @@ func acceptsType(header []string, t string) bool {
 	return false
 }
 
-// authenticated checks basic credentials and returns the principal.
+// authenticated checks the request's basic auth credentials. It returns the principal and whether the request is
+// allowed.
 func (c *Cluster) authenticated(r *http.Request) (string, bool) {
 	if c.cfg.Credentials == nil {
 		return "", true
@@ -93,7 +94,7 @@ func readBody(r *http.Request) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(r.Body, maxBodyBytes))
 }
 
-// handleScheduler is POST /api/v1/scheduler.
+// handleScheduler serves POST /api/v1/scheduler.
 func (c *Cluster) handleScheduler(w http.ResponseWriter, r *http.Request) {
 	principal, ok := c.authenticated(r)
 	if !ok {
@@ -163,7 +164,8 @@ func contentTypeOf(w http.ResponseWriter, r *http.Request) (string, bool) {
 	return t, true
 }
 
-// acceptedCodec picks the codec of the answer; JSON wins when both are allowed.
+// acceptedCodec selects the response encoding from the Accept header, preferring JSON. If neither encoding is
+// acceptable, it responds with 406 and ok is false.
 func acceptedCodec(w http.ResponseWriter, r *http.Request) (asJSON, ok bool) {
 	header := r.Header.Values("Accept")
 	if acceptsType(header, typeJSON) {
@@ -176,7 +178,7 @@ func acceptedCodec(w http.ResponseWriter, r *http.Request) (asJSON, ok bool) {
 	return false, false
 }
 
-// decodeCall reads a call, or returns what is wrong with the body.
+// decodeCall decodes a call. If the body is invalid, it returns an error message instead.
 func decodeCall(body []byte, contentType string) (*scheduler.Call, string) {
 	call := &scheduler.Call{}
 	if contentType == typeProtobuf {
@@ -191,7 +193,7 @@ func decodeCall(body []byte, contentType string) (*scheduler.Call, string) {
 	return call, ""
 }
 
-// validateCall makes the checks that need no state of the master.
+// validateCall runs the checks that do not depend on the master's state. It returns an error message or "".
 func validateCall(call *scheduler.Call) string {
 	if call.Type == scheduler.Call_UNKNOWN || scheduler.Call_Type_name[int32(call.Type)] == "" {
 		return "Expecting 'type' to be present"
@@ -216,7 +218,7 @@ func validateCall(call *scheduler.Call) string {
 	return validateBody(call)
 }
 
-// validateBody checks that the call has the part for its type.
+// validateBody checks that the call has the field that its type requires.
 func validateBody(call *scheduler.Call) string {
 	var name string
 	var there bool
@@ -253,7 +255,7 @@ func validateBody(call *scheduler.Call) string {
 		name, there = "request", call.Request != nil
 	case scheduler.Call_UPDATE_FRAMEWORK:
 		name, there = "update_framework", call.UpdateFramework != nil
-	default: // REVIVE, SUPPRESS and TEARDOWN need nothing
+	default: // REVIVE, SUPPRESS and TEARDOWN have no required field
 		return ""
 	}
 	if !there {
@@ -262,7 +264,7 @@ func validateBody(call *scheduler.Call) string {
 	return ""
 }
 
-// serveStream answers SUBSCRIBE with a stream that stays open while the framework is subscribed.
+// serveStream responds to SUBSCRIBE with an event stream that stays open while the framework is subscribed.
 func (c *Cluster) serveStream(w http.ResponseWriter, r *http.Request, call *scheduler.Call, principal string,
 	asJSON bool) {
 	c.mu.Lock()

@@ -17,19 +17,19 @@ import (
 const (
 	typeRecordIO   = "application/recordio"
 	maxInputRecord = 4 << 20     // bytes
-	sessionKept    = time.Minute // after its end, for whoever asks how it ended
+	sessionKept    = time.Minute // how long a finished session's exit status stays available
 )
 
-// session is a nested container that lives as long as the request that launched it. Other than Apache Mesos, minimesos
-// has them for tasks of the Docker containerizer, too, and only in protobuf.
+// session is a nested container that lives as long as the request that launched it. Unlike Apache Mesos, minimesos also
+// supports sessions for tasks of the Docker containerizer, and supports only the protobuf encoding.
 type session struct {
 	*processes.Session
 	tty    bool
 	ended  chan struct{}
-	status *int32 // raw wait status, once it has ended; nil: not known
+	status *int32 // raw wait status after exit; nil if unknown
 }
 
-// launchSession is LAUNCH_NESTED_CONTAINER_SESSION.
+// launchSession handles LAUNCH_NESTED_CONTAINER_SESSION.
 func (n *node) launchSession(w http.ResponseWriter, r *http.Request, call *api.Call_LaunchNestedContainerSession) {
 	if r.Header.Get("Accept") != typeRecordIO || r.Header.Get("Message-Accept") != typeProtobuf {
 		writeText(w, http.StatusNotAcceptable, "Expecting 'Accept' of "+typeRecordIO+" with messages in protobuf")
@@ -61,7 +61,7 @@ func (n *node) launchSession(w http.ResponseWriter, r *http.Request, call *api.C
 	time.AfterFunc(sessionKept, func() { n.sessions.Delete(call.ContainerID.Value) })
 }
 
-// agentRunning is what runs the processes of this node, if a task in that container runs.
+// agentRunning returns the node's process agent if it has a running task in the given container, and nil otherwise.
 func (n *node) agentRunning(container *mesos.ContainerID) *processes.Agent {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
@@ -75,7 +75,7 @@ func (n *node) agentRunning(container *mesos.ContainerID) *processes.Agent {
 	return nil
 }
 
-// output is one of the outputs of a session.
+// output writes a session's stdout or stderr to the response as RecordIO records.
 type output struct {
 	to   http.ResponseWriter
 	mu   *sync.Mutex
@@ -90,7 +90,7 @@ func (o output) Write(data []byte) (int, error) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	_, _ = fmt.Fprintf(o.to, "%d\n%s", len(record), record) // the flush tells
+	_, _ = fmt.Fprintf(o.to, "%d\n%s", len(record), record) // Flush reports write errors
 	return len(data), http.NewResponseController(o.to).Flush()
 }
 
@@ -100,7 +100,7 @@ func (n *node) session(id string) *session {
 	return s
 }
 
-// attachInput is ATTACH_CONTAINER_INPUT, the only call that comes as a stream.
+// attachInput handles ATTACH_CONTAINER_INPUT, the only call with a streaming request body.
 func (n *node) attachInput(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("Message-Content-Type") != typeProtobuf {
 		writeText(w, http.StatusUnsupportedMediaType, "Expecting 'Message-Content-Type' of "+typeProtobuf)
@@ -117,14 +117,15 @@ func (n *node) attachInput(w http.ResponseWriter, r *http.Request) {
 		case size != nil && s.tty:
 			s.Resize(*size)
 		case len(data.GetData()) > 0:
-			_, _ = s.Stdin.Write(data.Data) // a process need not read
+			_, _ = s.Stdin.Write(data.Data) // the process may have closed its input
 		case data != nil && !s.tty:
 			_ = s.CloseStdin()
 		}
 	}
 }
 
-// nextInput is the next record of such a stream; nil at its end, or where it makes no sense.
+// nextInput reads the next record of an ATTACH_CONTAINER_INPUT stream. It returns nil at the end of the stream or if
+// the record is malformed.
 func nextInput(in *bufio.Reader) *api.Call_AttachContainerInput {
 	var length uint
 	if _, err := fmt.Fscanln(in, &length); err != nil || length > maxInputRecord {
@@ -138,7 +139,7 @@ func nextInput(in *bufio.Reader) *api.Call_AttachContainerInput {
 	return call.AttachContainerInput
 }
 
-// waitSession is WAIT_NESTED_CONTAINER.
+// waitSession handles WAIT_NESTED_CONTAINER.
 func (n *node) waitSession(id mesos.ContainerID) (*api.Response, answer) {
 	s := n.session(id.Value)
 	if s == nil {

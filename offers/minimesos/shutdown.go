@@ -14,12 +14,14 @@ import (
 
 const (
 	killPollInterval = 20 * time.Millisecond
-	// killSlack is how long tasks may take to end after the grace period that they name. The default one is within it.
+	// killSlack is how long to wait for tasks to exit beyond their own grace period. It also covers the default grace
+	// period.
 	killSlack = 10 * time.Second
 )
 
-// KillTasks kills every task with its grace period, which the end of the context cuts short, and waits until they have
-// ended. The next cluster on the directory tells that they were killed. Close(true) kills those that do not end.
+// KillTasks kills every task and waits for the tasks to exit. Each task gets its grace period unless ctx is canceled
+// first. The next cluster with the same WorkDir reports the tasks as killed. Use Close(true) to kill any tasks that
+// remain.
 func (c *Cluster) KillTasks(ctx context.Context) {
 	c.killAndWait(ctx, nil)
 	c.killAndWait(context.Background(), &mesos.KillPolicy{GracePeriod: &mesos.DurationInfo{}})
@@ -45,7 +47,7 @@ func (c *Cluster) killAndWait(ctx context.Context, override *mesos.KillPolicy) {
 	}
 }
 
-// anyTaskRuns reports whether any task has not ended.
+// anyTaskRuns reports whether any task is in a non-terminal state.
 func (c *Cluster) anyTaskRuns() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,11 +61,11 @@ func (c *Cluster) anyTaskRuns() bool {
 	return false
 }
 
-// KillRemovedAgents ends the tasks of agents that an earlier cluster on WorkDir had and this one has not. Without it
-// they go on, as those of an agent that is only away.
+// KillRemovedAgents kills the tasks of agents that belonged to a previous cluster in WorkDir but are not part of this
+// one. Otherwise those tasks keep running, as if their agent were only temporarily down.
 func (c *Cluster) KillRemovedAgents() (err error) {
 	root := filepath.Join(c.cfg.WorkDir, "agents")
-	entries, _ := os.ReadDir(root) // there is none if all agents were simulated
+	entries, _ := os.ReadDir(root) // the directory does not exist if all agents were simulated
 	for _, e := range entries {
 		c.mu.Lock()
 		n := c.nodeByHost(e.Name())

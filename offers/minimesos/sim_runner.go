@@ -8,16 +8,16 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// simRunner simulates tasks: their states come from timers. It runs under the cluster's lock.
+// simRunner simulates tasks in memory, using timers to drive their state changes. It runs under the cluster's lock.
 type simRunner struct {
 	n      *node
 	cfg    Simulation
 	rng    *rand.Rand
 	tasks  map[taskKey]*simTask
-	groups map[taskKey]*simGroup // by framework and executor
+	groups map[taskKey]*simGroup // keyed by framework ID and executor ID
 }
 
-// simTask is a task of a simulated agent until it has ended.
+// simTask is a live task on a simulated agent.
 type simTask struct {
 	key       taskKey
 	fw        *mesos.FrameworkInfo
@@ -59,7 +59,7 @@ func (r *simRunner) launchGroup(fw *mesos.FrameworkInfo, ex *mesos.ExecutorInfo,
 		g = &simGroup{key: key, container: &mesos.ContainerID{Value: uuid.NewString()}}
 		r.groups[key] = g
 	}
-	for i := range tasks { // all members are known before the first can fail
+	for i := range tasks { // add all members before any of them can fail
 		t := r.newTask(fw, &tasks[i], ex.ExecutorID.Value, g)
 		g.alive = append(g.alive, t)
 	}
@@ -90,7 +90,7 @@ func (r *simRunner) newTask(fw *mesos.FrameworkInfo, info *mesos.TaskInfo, execu
 	return t
 }
 
-// schedule runs step after d, at once if d is 0.
+// schedule runs step after d, or immediately if d is 0.
 func (r *simRunner) schedule(t *simTask, d time.Duration, step func(*simTask)) {
 	if d <= 0 {
 		t.next = nil
@@ -103,7 +103,7 @@ func (r *simRunner) schedule(t *simTask, d time.Duration, step func(*simTask)) {
 	})
 }
 
-// chance is true with the given probability.
+// chance returns true with probability p.
 func (r *simRunner) chance(p float64) bool { return p > 0 && r.rng.Float64() < p }
 
 func (r *simRunner) begin(t *simTask) {
@@ -157,13 +157,13 @@ func (r *simRunner) fail(t *simTask, text string) {
 	r.remove(t, true)
 }
 
-// end sends the last status of a task.
+// end sends a task's terminal status and removes the task.
 func (r *simRunner) end(t *simTask, state mesos.TaskState, text string) {
 	r.emit(t, state, text)
 	r.remove(t, state != mesos.TASK_FINISHED)
 }
 
-// remove removes a task; the rest of its group is killed unless it finished well.
+// remove removes a task. If badly is true, it also kills the other tasks in the group.
 func (r *simRunner) remove(t *simTask, badly bool) {
 	r.n.c.timers.stop(t.next)
 	delete(r.tasks, t.key)

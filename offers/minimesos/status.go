@@ -5,7 +5,8 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// masterStatus makes a status of the master itself. It has no uuid, so it is not acknowledged.
+// masterStatus builds a status update that originates from the master. It has no UUID, so frameworks do not acknowledge
+// it.
 func masterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.TaskStatus_Reason,
 	message string) *mesos.TaskStatus {
 	now := nowSeconds()
@@ -19,7 +20,7 @@ func masterStatus(taskID, agentID string, state mesos.TaskState, reason mesos.Ta
 	return st
 }
 
-// stateOrLost is state for frameworks with PARTITION_AWARE and TASK_LOST for others.
+// stateOrLost returns state if the framework is PARTITION_AWARE, and TASK_LOST otherwise.
 func (fw *framework) stateOrLost(state mesos.TaskState) mesos.TaskState {
 	if fw.capabilities.partitionAware {
 		return state
@@ -64,8 +65,8 @@ func (m *master) forward(n *node, key taskKey, nt *nodeTask) {
 	}
 }
 
-// acknowledge passes an acknowledgement to the agent. With that of a terminal status the master removes the task and
-// frees its resources.
+// acknowledge forwards an acknowledgment to the agent. When a terminal status is acknowledged, the master removes the
+// task and frees its resources.
 func (m *master) acknowledge(fw *framework, call *scheduler.Call_Acknowledge) {
 	m.c.callLog.updateAcknowledged(call.UUID)
 	a := m.agents[call.AgentID.Value]
@@ -87,7 +88,7 @@ func (m *master) endTask(t *task) {
 	t.fw.addCompleted(t)
 }
 
-// releaseTask frees the resources of a task, and of its executor with the last one.
+// releaseTask frees a task's resources. It also frees the executor's resources if this was its last task.
 func (m *master) releaseTask(t *task) {
 	a := t.agent
 	delete(a.tasks, taskKey{t.fw.id, t.id})
@@ -104,7 +105,7 @@ func (m *master) releaseTask(t *task) {
 	}
 }
 
-// reconcile answers RECONCILE.
+// reconcile handles RECONCILE.
 func (m *master) reconcile(fw *framework, call *scheduler.Call_Reconcile) {
 	if len(call.Tasks) == 0 {
 		for _, t := range sortedTasks(fw.tasks) {
@@ -124,7 +125,7 @@ func (m *master) reconcile(fw *framework, call *scheduler.Call_Reconcile) {
 	}
 }
 
-// latestStatus answers a reconciliation of a known task.
+// latestStatus returns the reconciliation status for a known task.
 func (m *master) latestStatus(t *task) *mesos.TaskStatus {
 	st := masterStatus(t.id, t.agent.id, t.state, mesos.REASON_RECONCILIATION, "Reconciliation: Latest task state")
 	if t.executor != "" {
@@ -137,15 +138,15 @@ func (m *master) latestStatus(t *task) *mesos.TaskStatus {
 	return st
 }
 
-// answerForUnknownTask answers KILL and reconciliation of a task that the master does not have: what it says depends
-// on the agent.
+// answerForUnknownTask responds to a KILL or RECONCILE call for a task that the master does not know. The reported
+// state depends on the state of the agent.
 func (m *master) answerForUnknownTask(fw *framework, taskID string, agentID *mesos.AgentID) {
 	id := agentID.GetValue()
 	state, text := mesos.TASK_UNKNOWN, "Reconciliation: Task is unknown"
 	var since *mesos.TimeInfo
 	if agentID == nil {
 		if len(m.recovered) > 0 {
-			return // an agent that has not registered yet may have it
+			return // the task may be on an agent that has not reregistered yet
 		}
 	} else {
 		unreachable, isUnreachable := m.c.registry.unreachable[id]
@@ -153,7 +154,7 @@ func (m *master) answerForUnknownTask(fw *framework, taskID string, agentID *mes
 		switch {
 		case m.agents[id] != nil:
 			if t := m.agents[id].node.tasks[taskKey{fw.id, taskID}]; t != nil && len(t.updates) > 0 {
-				return // it ended under an earlier cluster, and the updates that tell how are on their way
+				return // the task terminated under a previous cluster, and its updates are pending
 			}
 			state, text = mesos.TASK_GONE, "Reconciliation: Task is unknown to the agent"
 		case m.recovered[id]:
@@ -170,7 +171,7 @@ func (m *master) answerForUnknownTask(fw *framework, taskID string, agentID *mes
 	fw.sendStatus(st)
 }
 
-// kill answers KILL.
+// kill handles KILL.
 func (m *master) kill(fw *framework, call *scheduler.Call_Kill) {
 	m.c.callLog.killReceived(call.TaskID.Value)
 	t := fw.tasks[call.TaskID.Value]
@@ -187,8 +188,8 @@ func (m *master) kill(fw *framework, call *scheduler.Call_Kill) {
 	t.agent.node.runner.kill(fw.id, t.id, m.c.effectiveKillPolicy(call.KillPolicy, t.executor != ""))
 }
 
-// effectiveKillPolicy is the kill policy of a call, or nil for the old command executor, which ignores it (recordings
-// 13 and 27).
+// effectiveKillPolicy returns the kill policy override that takes effect. It returns nil for the legacy command
+// executor, which ignores overrides (recordings 13 and 27).
 func (c *Cluster) effectiveKillPolicy(policy *mesos.KillPolicy, executor bool) *mesos.KillPolicy {
 	if executor || c.cfg.HTTPCommandExecutor {
 		return policy

@@ -9,23 +9,23 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// message is an event that can be written in both codecs.
+// message is an event that can be encoded as JSON or protobuf.
 type message interface {
 	Size() int
 	MarshalTo([]byte) (int, error)
 }
 
-// stream is the answer to a SUBSCRIBE. Events are queued under the cluster's lock, and encoded and written in batches
-// by the goroutine of the request.
+// stream is the event stream that is returned for a SUBSCRIBE call. Events are queued under the cluster's lock. The
+// request's goroutine encodes and writes them in batches.
 type stream struct {
 	id   string
 	json bool
 
 	mu           sync.Mutex
 	queue        []message
-	ended        bool // after the queued events
-	aborted      bool // cut the connection
-	insideRecord bool // after half a record
+	ended        bool // close the stream after the queued events
+	aborted      bool // drop the connection
+	insideRecord bool // write a partial record before dropping it
 	wake         chan struct{}
 }
 
@@ -33,7 +33,7 @@ func newStream(id string, asJSON bool) *stream {
 	return &stream{id: id, json: asJSON, wake: make(chan struct{}, 1)}
 }
 
-// push queues an event. A stream whose queue is too long is cut.
+// push queues an event. It aborts the stream if the queue grows too long.
 func (s *stream) push(ev message) {
 	s.mu.Lock()
 	if !s.ended && !s.aborted {
@@ -54,7 +54,7 @@ func (s *stream) end() {
 	s.wakeWriter()
 }
 
-// abort cuts the connection without the last chunk.
+// abort drops the connection without sending the final HTTP chunk.
 func (s *stream) abort() {
 	s.mu.Lock()
 	s.aborted = true
@@ -62,7 +62,7 @@ func (s *stream) abort() {
 	s.wakeWriter()
 }
 
-// abortInsideRecord cuts the connection inside a record.
+// abortInsideRecord drops the connection in the middle of a record.
 func (s *stream) abortInsideRecord() {
 	s.mu.Lock()
 	s.aborted, s.insideRecord = true, true
@@ -83,7 +83,7 @@ func (s *stream) fail(text string) {
 	s.end()
 }
 
-// take returns the queued events; spare becomes the next queue.
+// take removes and returns the queued events. It reuses spare as the new queue.
 func (s *stream) take(spare []message) (batch []message, ended, cut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,11 +91,12 @@ func (s *stream) take(spare []message) (batch []message, ended, cut bool) {
 	return batch, s.ended, s.aborted
 }
 
-// ownChunks is how many records of a batch are sent as one chunk each, as Mesos does; the rest shares chunks to save
-// system calls.
+// ownChunks is the number of records in a batch that get their own HTTP chunk, as in Mesos. The remaining records share
+// chunks to save system calls.
 const ownChunks = 8
 
-// run writes events until the stream ends or the client is gone. It returns false if the connection has to be cut.
+// run writes events until the stream ends or the client disconnects. It returns false if the caller must drop the
+// connection.
 func (s *stream) run(w http.ResponseWriter, gone <-chan struct{}, heartbeat time.Duration, beat message) bool {
 	ticker := time.NewTicker(heartbeat)
 	defer ticker.Stop()
@@ -138,20 +139,19 @@ func (s *stream) run(w http.ResponseWriter, gone <-chan struct{}, heartbeat time
 	}
 }
 
-// writeHalfRecord writes half a record if the stream is to end inside one.
+// writeHalfRecord writes a truncated record if abortInsideRecord was called.
 func (s *stream) writeHalfRecord(w http.ResponseWriter, control *http.ResponseController, last message) {
 	s.mu.Lock()
 	torn := s.insideRecord
 	s.mu.Unlock()
 	if torn {
 		record := s.appendRecord(nil, last)
-		_, _ = w.Write(record[:len(record)-1]) // the connection is of no use any more, whatever comes
+		_, _ = w.Write(record[:len(record)-1]) // the connection is about to be dropped anyway
 		_ = control.Flush()
 	}
 }
 
-// appendRecord writes one event in RecordIO: its length in decimal, a line feed,
-// the event.
+// appendRecord appends one event in RecordIO format: its length in decimal, a newline, and the encoded event.
 func (s *stream) appendRecord(buf []byte, ev message) []byte {
 	if s.json {
 		body := appendJSON(nil, ev)

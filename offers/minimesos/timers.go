@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// timers runs functions at their time, one after another, each under the lock of
-// the cluster. A heap serves hundreds of thousands of them with one goroutine.
+// timers runs scheduled functions one at a time under the cluster's lock. A heap lets a single goroutine handle
+// hundreds of thousands of timers.
 type timers struct {
-	mu     sync.Locker // the cluster's; guards everything below
+	mu     sync.Locker // the cluster's lock; guards the fields below
 	heap   timerHeap
 	wake   chan struct{}
 	quit   chan struct{}
@@ -20,7 +20,7 @@ type timers struct {
 type timer struct {
 	at    time.Time
 	run   func()
-	index int // in the heap, -1 when not in it
+	index int // position in the heap, or -1 if not scheduled
 }
 
 func newTimers(mu sync.Locker) *timers {
@@ -40,14 +40,14 @@ func (ts *timers) after(d time.Duration, run func()) *timer {
 	return t
 }
 
-// stop cancels t, which may be nil or have run.
+// stop cancels t. It does nothing if t is nil or has already fired.
 func (ts *timers) stop(t *timer) {
 	if t != nil && t.index >= 0 {
 		heap.Remove(&ts.heap, t.index)
 	}
 }
 
-// maxTimersPerTurn bounds how long the lock is held at once.
+// maxTimersPerTurn limits how many timers run before the lock is released.
 const maxTimersPerTurn = 512
 
 // loop runs until close is called.
@@ -65,7 +65,7 @@ func (ts *timers) loop() {
 	}
 }
 
-// turn runs what is due and returns how long to wait for the next.
+// turn runs the timers that are due and returns the time until the next one.
 func (ts *timers) turn() time.Duration {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()

@@ -11,26 +11,26 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// updateLog keeps the unacknowledged updates of an agent with real processes on disk, so that they survive this
-// process. It does not survive a crash of the machine, as writes are not synced.
+// updateLog persists the unacknowledged updates of an agent with real processes, so that they survive a restart of this
+// process. Writes are not synced, so updates may be lost if the machine crashes.
 type updateLog struct {
 	path    string
 	file    *os.File
 	entries int // since the log was last rewritten
 }
 
-// logEntry is one line: an update, or the acknowledgement of the first one that has none.
+// logEntry is one line of the log. It is either an update or the acknowledgment of the task's oldest unacknowledged
+// update.
 type logEntry struct {
 	Framework string
 	Task      string
-	Status    []byte `json:",omitempty"` // protobuf; none for an acknowledgement
+	Status    []byte `json:",omitempty"` // protobuf; empty for an acknowledgment
 }
 
-// maxLogEntries is how long a log may grow before it is rewritten without what is
-// acknowledged.
+// maxLogEntries is the number of new entries after which the log is compacted to its unacknowledged updates.
 const maxLogEntries = 10000
 
-// openUpdates opens the log in dir and returns the updates without acknowledgement.
+// openUpdates opens the log in dir and returns it with the unacknowledged updates.
 func openUpdates(dir string) (*updateLog, map[taskKey][]*mesos.TaskStatus, error) {
 	l := &updateLog{path: filepath.Join(dir, "updates.log")}
 	open := map[taskKey][]*mesos.TaskStatus{}
@@ -48,7 +48,8 @@ func openUpdates(dir string) (*updateLog, map[taskKey][]*mesos.TaskStatus, error
 	return l, open, nil
 }
 
-// replay reads the log up to the first broken line, which is the last one of a killed process.
+// replay applies the log's entries to open. It stops at the first malformed line, which is the last write of a killed
+// process.
 func replay(f *os.File, open map[taskKey][]*mesos.TaskStatus) {
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 64<<20)
@@ -74,7 +75,7 @@ func replay(f *os.File, open map[taskKey][]*mesos.TaskStatus) {
 	}
 }
 
-// rewrite replaces the log by one with the unacknowledged updates only.
+// rewrite replaces the log with one that contains only the unacknowledged updates.
 func (l *updateLog) rewrite(open map[taskKey][]*mesos.TaskStatus) error {
 	f, err := os.Create(l.path + ".new")
 	if err != nil {
@@ -99,7 +100,7 @@ func (l *updateLog) rewrite(open map[taskKey][]*mesos.TaskStatus) error {
 	return nil
 }
 
-// append adds an update, or with nil an acknowledgement.
+// append logs an update, or an acknowledgment if st is nil.
 func (l *updateLog) append(key taskKey, st *mesos.TaskStatus) error {
 	e := logEntry{Framework: key.framework, Task: key.task}
 	if st != nil {
@@ -120,7 +121,8 @@ func (l *updateLog) append(key taskKey, st *mesos.TaskStatus) error {
 	return nil
 }
 
-// logUpdate records an update or acknowledgement of the agent, if it keeps a log.
+// logUpdate logs an update, or an acknowledgment if st is nil, and compacts the log when needed. It does nothing if the
+// agent has no log.
 func (n *node) logUpdate(key taskKey, st *mesos.TaskStatus) {
 	if n.updates == nil {
 		return

@@ -10,9 +10,11 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// The texts in this file are those of Mesos (recordings 06 and 21). An empty text means that all is valid.
+// The validation functions return an error message, or "" if the input is valid. The messages match those of Mesos
+// (recordings 06 and 21).
 
-// check validates a task of a LAUNCH and converts its resources, and those of its executor if that has to be started.
+// check validates a task in a LAUNCH operation. It returns the task's resources, and the executor's resources if the
+// executor is not running yet.
 func (x *acceptance) check(info *mesos.TaskInfo) (uses, execUses resources, text string) {
 	if text := x.checkTask(info); text != "" {
 		return nil, nil, text
@@ -49,7 +51,7 @@ func (x *acceptance) check(info *mesos.TaskInfo) (uses, execUses resources, text
 	return uses, execUses, ""
 }
 
-// checkTask makes the checks that tasks of LAUNCH and LAUNCH_GROUP have in common.
+// checkTask runs the task checks that are common to LAUNCH and LAUNCH_GROUP.
 func (x *acceptance) checkTask(info *mesos.TaskInfo) string {
 	if text := validateID(info.TaskID.Value); text != "" {
 		return text
@@ -98,7 +100,7 @@ func (x *acceptance) checkTask(info *mesos.TaskInfo) string {
 	return validateLimits(info)
 }
 
-// validateID checks an id that becomes a file name.
+// validateID checks that an ID is safe to use as a file name.
 func validateID(id string) string {
 	switch {
 	case id == "":
@@ -116,7 +118,7 @@ func validateID(id string) string {
 	return ""
 }
 
-// checkExecutor validates the executor of a task that brings its own.
+// checkExecutor validates the ExecutorInfo of a task or task group.
 func (x *acceptance) checkExecutor(ex *mesos.ExecutorInfo) string {
 	if text := validateID(ex.ExecutorID.Value); text != "" {
 		return text
@@ -170,7 +172,7 @@ func (x *acceptance) checkExecutor(ex *mesos.ExecutorInfo) string {
 	return ""
 }
 
-// validateTaskExecutor makes the checks that apply to an executor of a task but not to that of a group.
+// validateTaskExecutor runs the checks that apply to a single task's executor but not to a group's executor.
 func validateTaskExecutor(ex *mesos.ExecutorInfo) string {
 	switch {
 	case ex.Type == mesos.ExecutorInfo_DEFAULT:
@@ -190,7 +192,7 @@ func validateExecutorCgroups(ex *mesos.ExecutorInfo) string {
 	return ""
 }
 
-// validateExecutorMinimum checks that a new executor has at least the resources that Mesos demands.
+// validateExecutorMinimum checks that a new executor has the minimum resources that Mesos requires.
 func (x *acceptance) validateExecutorMinimum(ex *mesos.ExecutorInfo) string {
 	b := x.m.c.kinds.fromProto(ex.Resources)
 	less := func(what, unit string, has int64, minimum string) string {
@@ -267,7 +269,7 @@ func (x *acceptance) checkGroup(ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo) 
 	return uses, execUses, ""
 }
 
-// validateGroupTask refuses what the default executor does not support.
+// validateGroupTask rejects task features that the default executor does not support.
 func validateGroupTask(t *mesos.TaskInfo) string {
 	if t.Container.GetDocker() != nil || t.Container.GetType() == mesos.ContainerInfo_DOCKER && t.Container != nil {
 		return "Docker ContainerInfo is not supported on the task"
@@ -337,7 +339,7 @@ func validateFrameworkInfo(info *mesos.FrameworkInfo) string {
 	return ""
 }
 
-// maxFailoverSeconds is the largest duration in nanoseconds in 64 bits.
+// maxFailoverSeconds is the longest timeout, in seconds, that fits in a 64-bit count of nanoseconds.
 const maxFailoverSeconds = float64(1<<63-1) / 1e9
 
 func validateRoleLists(info *mesos.FrameworkInfo, suppressed []string) string {

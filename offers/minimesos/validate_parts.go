@@ -7,7 +7,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// The parts of tasks and executors; the texts are those of Mesos, as in validate.go.
+// This file validates the components of tasks and executors. As in validate.go, the messages match those of Mesos.
 
 func validateCheck(c *mesos.CheckInfo) string {
 	switch c.Type {
@@ -65,7 +65,7 @@ func validateHealthCheck(h *mesos.HealthCheck) string {
 			return "Expecting 'tcp' to be set for TCP health check"
 		}
 	default:
-		// Old frameworks leave the type out.
+		// Older frameworks omit the type.
 		if h.HTTP == nil && h.TCP == nil && h.Command == nil {
 			return "HealthCheck must specify 'type'"
 		}
@@ -196,7 +196,7 @@ func validateLimits(info *mesos.TaskInfo) string {
 			return "Only cpus and mem may be included in a task's resource limits"
 		}
 	}
-	asked := map[string]int64{} // thousandths, as Mesos adds up
+	asked := map[string]int64{} // in thousandths, the precision that Mesos uses
 	for i := range info.Resources {
 		asked[info.Resources[i].Name] += toMilli(info.Resources[i].GetScalar().GetValue())
 	}

@@ -9,8 +9,9 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Checks of resources: first of each one (Resources::validate in src/common/resources.cpp of Mesos), then of all of a
-// task, executor or operation (namespace resource in src/master/validation.cpp).
+// This file validates resources. The checks of individual resources follow Resources::validate in Mesos's
+// src/common/resources.cpp. The checks across all resources of a task, executor or operation follow the resource
+// namespace in src/master/validation.cpp.
 
 // validateResources checks each resource.
 func validateResources(rs []mesos.Resource) string {
@@ -102,8 +103,8 @@ func validateDiskSource(r *mesos.Resource) string {
 	return ""
 }
 
-// validateReservation checks the list of reservations, or the older pair of role and reservation. Both may be set if
-// they say the same, as masters send them.
+// validateReservation checks the reservations list, or the older role and reservation fields. Both formats may be
+// present if they agree, because masters send both.
 func validateReservation(r *mesos.Resource) string {
 	if len(r.Reservations) > 0 {
 		return validateReservations(r)
@@ -204,7 +205,7 @@ func validateUsable(rs []mesos.Resource) string {
 	return ""
 }
 
-// validateVolume checks the disk of a volume.
+// validateVolume checks the DiskInfo of a resource.
 func validateVolume(r *mesos.Resource) string {
 	d := r.Disk
 	switch {
@@ -230,7 +231,7 @@ func validateVolume(r *mesos.Resource) string {
 	return ""
 }
 
-// validateUniqueVolumes refuses two volumes of one role with the same persistence id.
+// validateUniqueVolumes rejects two volumes with the same role and persistence ID.
 func validateUniqueVolumes(rs []mesos.Resource) string {
 	seen := map[[2]string]bool{}
 	for i := range rs {
@@ -248,7 +249,7 @@ func validateUniqueVolumes(rs []mesos.Resource) string {
 	return ""
 }
 
-// validateRevocable refuses revocable and other resources of the same name.
+// validateRevocable rejects a mix of revocable and non-revocable resources with the same name.
 func validateRevocable(rs []mesos.Resource) string {
 	for i := range rs {
 		for j := range rs[:i] {
@@ -260,7 +261,7 @@ func validateRevocable(rs []mesos.Resource) string {
 	return ""
 }
 
-// validateAllocationRole refuses resources that are allocated to several roles.
+// validateAllocationRole rejects resources that are allocated to more than one role.
 func validateAllocationRole(rs []mesos.Resource) string {
 	first := ""
 	for i := range rs {
@@ -318,7 +319,7 @@ func validateGroupResources(ex *mesos.ExecutorInfo, tasks []mesos.TaskInfo) stri
 	return validateTogether("Task group and executor", parts...)
 }
 
-// overlap reports whether two of the lists share a port or an item of a set.
+// overlap reports whether rs shares a range value, such as a port, or a set item with any of the other lists.
 func overlap(others [][]mesos.Resource, rs []mesos.Resource) bool {
 	for _, other := range others {
 		for i := range other {
@@ -346,7 +347,7 @@ func rangesOverlap(a, b []mesos.Value_Range) bool {
 	return false
 }
 
-// validateProvider refuses an operation on resources of several providers.
+// validateProvider rejects an operation on resources from more than one provider.
 func validateProvider(rs []mesos.Resource) string {
 	ids := map[string]bool{}
 	for i := range rs {
@@ -366,7 +367,7 @@ func validateProvider(rs []mesos.Resource) string {
 	return "The resources have multiple resource providers: " + strings.Join(names, ", ")
 }
 
-// resourceText writes a resource as it was sent.
+// resourceText formats a resource for an error message without normalizing it.
 func resourceText(r *mesos.Resource) string {
 	id := resourceKind{name: r.Name, template: mesos.Resource{Reservations: reservationsOf(r), Disk: r.Disk}}
 	text := id.text(r.GetAllocationInfo().GetRole()) + ":"
