@@ -27,7 +27,7 @@ func agentTable(agents ...client.Agent) *table {
 	return t
 }
 
-// agents are all pages of those that match.
+// agents fetches every page of the agents that match search.
 func (c *call) agents(search string) (client.AgentList, error) {
 	all := []client.Agent{}
 	for {

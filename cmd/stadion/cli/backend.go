@@ -12,28 +12,29 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// backend is what commands ask of both Stadion and Marathon. Lists hold at most limit rows; 0 is no limit.
+// backend is the set of operations that commands need from a server, which may be Stadion or Marathon. A list has at
+// most limit rows, and a limit of 0 means all rows.
 type backend interface {
 	apps(search, sort string, limit int) (*status.List, error)
 	detail(id core.PathID, version string) (*status.Detail, error)
-	// instances are those of an app or pod, on a host; empty stands for any.
+	// instances lists the instances of an app or pod on a host. An empty id or host matches all.
 	instances(id core.PathID, host string, limit int) (*status.Instances, error)
 	instance(id string) (*status.Instance, error)
 	history(id core.PathID, limit int) (*status.History, error)
 	deployments() (*status.Deployments, error)
 	deployment(prefix string) (*status.Deployment, error)
-	// request is the one that makes a change.
+	// request builds the HTTP request that applies a change.
 	request(status.Change) (request, error)
 }
 
-// request is one that changes something; query is what it has beside force and dryRun.
+// request is an HTTP request that changes something. The query field holds its parameters other than force and dryRun.
 type request struct {
 	method, path string
 	body         any
 	query        string
 }
 
-// stadion is a server that has /v2/status.
+// stadion is the backend for a Stadion server, which serves /v2/status.
 type stadion struct {
 	ctx context.Context
 	api *client.Client
@@ -44,7 +45,8 @@ func read[T any](s stadion, path string, query url.Values) (*T, error) {
 	return answer, s.api.Get(s.ctx, path+"?"+query.Encode(), answer)
 }
 
-// readPages is the first page of a list with the rows of the others, too.
+// readPages reads up to limit rows of a paginated list, or all rows if limit is 0. It returns the first page with the
+// rows of the later pages appended.
 func readPages[T, R any](s stadion, path string, query url.Values, limit int, rows func(*T) *[]R) (*T, error) {
 	if limit == 0 {
 		limit = math.MaxInt

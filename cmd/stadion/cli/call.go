@@ -21,19 +21,19 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// call is one run of a command.
+// call holds the state of one command invocation.
 type call struct {
 	options
 	ctx      context.Context
 	command  *cobra.Command
 	in       io.Reader
-	out, log *stream // stdout, stderr
+	out, log *stream // stdout and stderr
 
 	endpoint endpoint
 	api      *client.Client
 	backend  backend
 	cluster  status.Cluster
-	skew     time.Duration // of the server's clock against ours
+	skew     time.Duration // server clock minus local clock
 }
 
 func newCall(command *cobra.Command, o options) *call {
@@ -41,7 +41,7 @@ func newCall(command *cobra.Command, o options) *call {
 		out: newStream(command.OutOrStdout()), log: newStream(command.ErrOrStderr())}
 }
 
-// connect finds the server and what it is.
+// connect resolves the server's address and detects whether the server is Stadion or Marathon.
 func (c *call) connect() (err error) {
 	if c.endpoint, err = c.servers.resolve(); err != nil {
 		return err
@@ -54,7 +54,8 @@ func (c *call) identify() (err error) {
 		return err
 	}
 	err = c.api.Get(c.ctx, "/v2/status", &c.cluster)
-	if !isKind(err, core.NotFound, core.Internal) { // either is what Marathon answers to a path that it does not know
+	// Marathon responds to an unknown path with one of these two errors.
+	if !isKind(err, core.NotFound, core.Internal) {
 		c.backend, c.skew = stadion{c.ctx, c.api}, time.Until(c.cluster.Now.Time())
 		return err
 	}
@@ -63,7 +64,7 @@ func (c *call) identify() (err error) {
 		return fail(exitNoServer, "What answers at %s is neither Stadion nor Marathon.", c.endpoint.Server).
 			help("Use another server: stadion login URL")
 	}
-	c.cluster.Name = "" // that of its framework, which is the same in every cluster
+	c.cluster.Name = "" // Marathon reports its framework name, which is usually the same in every cluster.
 	return err
 }
 
@@ -72,16 +73,17 @@ func (c *call) onMarathon() bool {
 	return ok
 }
 
-// needsStadion is the end of what Marathon cannot do (U-33).
+// needsStadion returns the error for an operation that a Marathon server does not support.
 func (c *call) needsStadion(what string) *Error {
 	return fail(exitFailed, "`%s` needs Stadion, this is Marathon %s.", what, c.cluster.Version).
 		help("Move over without a restart: stadion import --help")
 }
 
-// name is the command without the program.
+// name returns the command's path without the program name, such as "task kill".
 func (c *call) name() string { return strings.TrimPrefix(c.command.CommandPath(), "stadion ") }
 
-// again is this command line, but for the flags that name the server: see hint.
+// again returns the current command line so that the user can repeat it. It omits the flags that select the server,
+// which hint adds.
 func (c *call) again() string {
 	line := c.command.CommandPath()
 	for _, arg := range c.command.Flags().Args() {
@@ -95,10 +97,12 @@ func (c *call) again() string {
 	return line
 }
 
-// aboutServer finds the commands in a hint that go to a server.
+// aboutServer matches the suggested commands in a hint. The first alternative matches commands that need no server
+// flags, so that hint can leave them unchanged.
 var aboutServer = regexp.MustCompile(`: stadion (?:dev|login URL|import|init|context|validate)\b|: stadion `)
 
-// hint makes the commands in a text go where this one went: a line copied from staging must not change production.
+// hint adds this invocation's server flags to the commands suggested in text. Without them, a command copied from the
+// output for staging could change production.
 func (c *call) hint(text string) string {
 	flags := c.servers.flags()
 	return aboutServer.ReplaceAllStringFunc(text, func(found string) string {
@@ -109,12 +113,12 @@ func (c *call) hint(text string) string {
 	})
 }
 
-// suggest tells what can be done next.
+// suggest prints a suggested next step to stderr.
 func (c *call) suggest(format string, args ...any) {
 	c.log.line("%s", c.hint(fmt.Sprintf(format, args...)))
 }
 
-// now is the time of the server.
+// now returns the current time on the server's clock.
 func (c *call) now() core.Timestamp { return core.At(time.Now().Add(c.skew)) }
 
 func (c *call) ago(t core.Timestamp) string {
@@ -128,7 +132,7 @@ func (c *call) changed(by status.Changed) string { return strings.Trim(c.ago(by.
 
 func (c *call) clusterName() string { return cmp.Or(c.cluster.Name, c.endpoint.Server) }
 
-// pause fails at Ctrl-C.
+// pause sleeps for d. It returns early with an error if the user presses Ctrl-C.
 func (c *call) pause(d time.Duration) error {
 	select {
 	case <-time.After(d):
@@ -137,7 +141,7 @@ func (c *call) pause(d time.Duration) error {
 	return c.ctx.Err()
 }
 
-// print writes an answer of the API as -o asks (U-32).
+// print writes an API response in the format that -o selects. With -o name, it writes names instead, one per line.
 func (c *call) print(answer any, names ...string) error {
 	switch c.output {
 	case "name":
@@ -162,7 +166,8 @@ func writeJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// list writes a table, or the answer that it was made of, or its first column. none is said of an empty one.
+// list prints a table. With -o json or -o yaml it prints the API response instead, and with -o name it prints the first
+// column. If the table is empty, it prints the message none to stderr.
 func (c *call) list(answer any, t *table, none string) error {
 	if c.output != "" {
 		var names []string
@@ -177,21 +182,22 @@ func (c *call) list(answer any, t *table, none string) error {
 	return nil
 }
 
-// path is the address of an app, pod or group; ids may hold nothing that has to be escaped, but words of people do.
+// path returns the URL path of an app, pod or group below prefix. A valid ID needs no escaping, but user input might.
 func path(prefix string, id core.PathID) string {
 	return strings.TrimSuffix(prefix+(&url.URL{Path: string(id)}).EscapedPath(), "/")
 }
 
 func parseID(text string) (core.PathID, error) {
 	id, err := core.ParsePath(text, core.Root)
-	if err != nil || id == core.Root && text != "/" { // as from a script's variable that is not set
+	// An empty string, such as an unset variable in a script, must not select the root group.
+	if err != nil || id == core.Root && text != "/" {
 		return "", fail(exitUsage, "%q is no id of an app, pod or group.", text).help("All that there are: stadion list")
 	}
 	return id, nil
 }
 
-// lookUp finds what ID or ID@VERSION stands for, which may have been deleted. A last part is enough where it is unique,
-// so it is for commands that only look (U-36).
+// lookUp resolves ID or ID@VERSION to an app, pod or group, which may have been deleted. It also accepts the last
+// segment of an ID if that segment is unique, so only read-only commands may use it.
 func (c *call) lookUp(text string) (*status.Detail, error) {
 	name, version, _ := strings.Cut(text, "@")
 	id, err := parseID(name)
@@ -212,7 +218,7 @@ func (c *call) lookUp(text string) (*status.Detail, error) {
 	return nil, c.nothingThere(d)
 }
 
-// present is lookUp for what has not been deleted.
+// present is like lookUp, but returns an error if the app, pod or group has been deleted.
 func (c *call) present(text string) (*status.Detail, error) {
 	d, err := c.lookUp(text)
 	if err == nil && d.Kind == status.Nothing {
@@ -221,7 +227,7 @@ func (c *call) present(text string) (*status.Detail, error) {
 	return d, err
 }
 
-// exact finds what a change is about: only its whole id will do (U-36).
+// exact resolves the target of a change. Unlike lookUp, it requires the full ID.
 func (c *call) exact(text string) (*status.Detail, error) {
 	id, err := parseID(text)
 	if err != nil {
@@ -257,7 +263,7 @@ func texts[T ~string](all []T) (out []string) {
 	return out
 }
 
-// arg is one that may be left out.
+// arg returns the optional argument at index n, or "" if it was omitted.
 func arg(args []string, n int) string {
 	if n < len(args) {
 		return args[n]

@@ -15,16 +15,16 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// change is what a command wants to do.
+// change describes a modification that a command is about to request.
 type change struct {
 	request
-	verb    string        // as the question says it: "Roll back"
-	ids     []core.PathID // of the apps, pods and groups that it names
-	forGood bool          // something is lost, so the name has to be typed
-	ends    string        // a deployment that it is meant to end
+	verb    string        // as in the prompt, such as "Roll back"
+	ids     []core.PathID // the apps, pods and groups it names
+	forGood bool          // irreversible; user must type the name
+	ends    string        // ID of a deployment it is meant to cancel
 }
 
-// preview is the answer to a dry run.
+// preview is the response to a dry run.
 type preview struct {
 	Plan    status.Plan `json:"plan"`
 	Changes []struct {
@@ -35,7 +35,7 @@ type preview struct {
 	raw json.RawMessage
 }
 
-// send fails unless the answer is a success.
+// send sends r with the additional query parameters. It returns an error if the response is not a success.
 func (c *call) send(r request, query string) (*client.Response, error) {
 	res, err := c.api.Send(c.ctx, r.method, strings.TrimSuffix(r.path+"?"+strings.Trim(r.query+"&"+query, "&"), "?"), r.body)
 	if err != nil {
@@ -44,7 +44,8 @@ func (c *call) send(r request, query string) (*client.Response, error) {
 	return res, res.Err()
 }
 
-// preview asks what a change would do. Marathon is never asked: it ignores dryRun and does it.
+// preview requests a dry run of a change. It sends nothing to a Marathon server, which would ignore dryRun and apply
+// the change.
 func (c *call) preview(ch change) (*preview, error) {
 	title := words.List(texts(ch.ids), 3)
 	if c.onMarathon() {
@@ -63,13 +64,14 @@ func (c *call) preview(ch change) (*preview, error) {
 }
 
 func (c *call) headline(p *preview) string {
-	if strings.Contains(p.Plan.Summary, " "+p.Plan.Title+".") { // "Creates /web."
+	// The summary already contains the title, as in "Creates /web."
+	if strings.Contains(p.Plan.Summary, " "+p.Plan.Title+".") {
 		return c.clusterName() + ": " + p.Plan.Summary
 	}
 	return sentences(c.clusterName()+": "+p.Plan.Title+".", p.Plan.Summary)
 }
 
-// printPlan tells all of a plan.
+// printPlan prints a plan's headline, changed fields and conflicting deployments.
 func (c *call) printPlan(to *stream, p *preview) {
 	to.line("%s", c.headline(p))
 	for _, d := range p.Plan.Differences {
@@ -87,7 +89,7 @@ func printConflicts(to *stream, p *preview) {
 	}
 }
 
-// apply makes a change: plan, question, request, and what follows.
+// apply previews a change, prompts for confirmation if necessary, sends the request and follows the deployment.
 func (c *call) apply(ch change) error {
 	if c.dryRun && c.onMarathon() {
 		return unsupported("--dry-run")
@@ -103,7 +105,8 @@ func (c *call) apply(ch change) error {
 		return nil
 	}
 	asked, err := c.confirmPlan(ch, p)
-	if confirmed := p.Plan.Digest; err == nil && asked { // people take their time, and others go on meanwhile
+	// Another user may have changed the apps while the prompt was waiting, so compare the plan again.
+	if confirmed := p.Plan.Digest; err == nil && asked {
 		if p, err = c.admitted(ch); err == nil && p.Plan.Digest != confirmed {
 			err = fail(exitFailed, "It was changed by others while you were asked. Nothing was done.").
 				help("Ask again: %s", c.again())
@@ -136,7 +139,8 @@ func (c *call) apply(ch change) error {
 	return w.follow()
 }
 
-// admitted is the plan of a change that no deployment is in the way of (U-35).
+// admitted returns the preview of a change. Unless --force is set, it returns an error if the change conflicts with a
+// deployment that may not be replaced.
 func (c *call) admitted(ch change) (*preview, error) {
 	p, err := c.preview(ch)
 	if err != nil {
@@ -151,7 +155,8 @@ func (c *call) admitted(ch change) (*preview, error) {
 	return p, nil
 }
 
-// confirmPlan asks before instances stop (U-36), which on a Marathon any change may bring about.
+// confirmPlan prompts for confirmation if a change stops instances or destroys data, and reports whether it prompted.
+// Marathon provides no plan, so there it assumes that every change stops instances.
 func (c *call) confirmPlan(ch change, p *preview) (asked bool, err error) {
 	name := ""
 	if ch.forGood || p.Plan.Destroys > 0 {
@@ -167,7 +172,8 @@ func (c *call) confirmPlan(ch change, p *preview) (asked bool, err error) {
 	return true, c.confirm(ch.verb, name)
 }
 
-// confirm asks whoever is there. With a name something is lost for good: it must be typed, or --yes be given.
+// confirm prompts the user for confirmation if there is a terminal. A non-empty name marks an irreversible change. In
+// that case the user must type the name or pass --yes, even without a terminal.
 func (c *call) confirm(verb, name string) error {
 	if c.yes || name == "" && !c.interactive() {
 		return nil
@@ -191,7 +197,7 @@ func (c *call) confirm(verb, name string) error {
 	return declined
 }
 
-// deploymentOf is the one that a request has made; empty without one.
+// deploymentOf returns the ID of the deployment that a request started, or "" if it started none.
 func deploymentOf(res *client.Response) string {
 	return cmp.Or(res.Header.Get("Marathon-Deployment-Id"), gjson.GetBytes(res.Body, "deploymentId").Str)
 }

@@ -1,6 +1,6 @@
 package cli
 
-// sections are the commands in the order of the help (U-30).
+// sections lists the commands in the order in which the help shows them.
 var sections = []struct {
 	name     string
 	commands []command

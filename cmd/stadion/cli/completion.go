@@ -12,10 +12,11 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// completionTimeout is how long a shell may hang on a server that does not answer.
+// completionTimeout limits how long shell completion waits for an unresponsive server.
 const completionTimeout = 3 * time.Second
 
-// completer lists what an argument that begins so may be. It may list more.
+// completer returns the candidates for an argument that starts with begun. It may also return candidates that do not
+// match, because the caller filters them.
 type completer func(c *call, begun string) ([]string, error)
 
 func completion(o *options, complete completer) cobra.CompletionFunc {
@@ -24,14 +25,14 @@ func completion(o *options, complete completer) cobra.CompletionFunc {
 		var cancel context.CancelFunc
 		c.ctx, cancel = context.WithTimeout(c.ctx, completionTimeout)
 		defer cancel()
-		all, _ := complete(c, begun) // a shell has no place for errors
+		all, _ := complete(c, begun) // Shell completion cannot display errors.
 		all = slices.DeleteFunc(all, func(name string) bool { return !strings.HasPrefix(name, begun) })
 		slices.Sort(all)
 		return slices.Compact(all), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// firstArgument completes only that, or each where the command takes many of its kind.
+// firstArgument restricts completion to the first argument, unless that argument can be repeated.
 func firstArgument(complete cobra.CompletionFunc) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 && !strings.HasSuffix(arg(strings.Fields(c.Use), 1), "…") {

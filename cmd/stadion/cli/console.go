@@ -18,13 +18,13 @@ import (
 	"stadion/core/words"
 )
 
-// stream is stdout or stderr.
+// stream wraps stdout or stderr and tracks the state of its terminal.
 type stream struct {
 	io.Writer
-	columns, rows int  // of its terminal; 0: it is none
-	ansi          bool // colours and lines that change in place are wanted (U-32)
-	drawn         int  // lines at the end that the next output replaces
-	stamped       bool // each line begins with the time
+	columns, rows int  // terminal size; 0 if it is not a terminal
+	ansi          bool // use colors and redraw lines in place
+	drawn         int  // trailing lines that the next write replaces
+	stamped       bool // prefix each line with the time
 }
 
 func newStream(w io.Writer) *stream {
@@ -37,7 +37,7 @@ func newStream(w io.Writer) *stream {
 	return s
 }
 
-// terminal is the descriptor of an input or output that is one.
+// terminal returns the file descriptor of an input or output, and reports whether it is a terminal.
 func terminal(file any) (fd int, ok bool) {
 	f, ok := file.(*os.File)
 	if !ok {
@@ -46,7 +46,8 @@ func terminal(file any) (fd int, ok bool) {
 	return int(f.Fd()), term.IsTerminal(int(f.Fd()))
 }
 
-// printable keeps what others wrote into labels and messages from steering the terminal.
+// printable replaces every control character except newline with a space, so that labels and messages written by other
+// users cannot control the terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r != '\n' && unicode.IsControl(r) {
@@ -58,7 +59,7 @@ func printable(text string) string {
 
 func oneLine(text string) string { return strings.ReplaceAll(printable(text), "\n", " ") }
 
-// line writes one that stays.
+// line writes a permanent line, after erasing the lines drawn by redraw.
 func (s *stream) line(format string, args ...any) {
 	s.redraw()
 	if s.stamped {
@@ -67,7 +68,8 @@ func (s *stream) line(format string, args ...any) {
 	fmt.Fprintln(s, strings.TrimRight(printable(fmt.Sprintf(format, args...)), " "))
 }
 
-// redraw writes lines in place of those of the last call. They are cut, because one that wraps could not be erased.
+// redraw replaces the lines from its previous call with new ones. It truncates them to the terminal's width, because a
+// wrapped line could not be erased completely.
 func (s *stream) redraw(lines ...string) {
 	text := ""
 	if s.drawn > 0 {
@@ -82,12 +84,13 @@ func (s *stream) redraw(lines ...string) {
 	}
 }
 
-// colours are those of U-60, as numbers of ANSI.
+// colours maps statuses to ANSI color codes. The colors match those of the web UI.
 var colours = map[explain.Status]int{explain.Failing: 31, explain.Unhealthy: 31, explain.Unreachable: 31,
 	explain.Waiting: 33, explain.Paused: 33, explain.Deploying: 34, explain.Starting: 34, explain.Running: 32,
 	explain.Healthy: 32, "Failed": 31, "Succeeded": 32}
 
-// table is rows of cells under a head, whose names are separated by blanks. Without a head it is indented.
+// table holds rows of cells. The head field lists the column names, separated by spaces. A table without a head is
+// printed indented.
 type table struct {
 	head string
 	rows [][]any
@@ -95,10 +98,10 @@ type table struct {
 
 func (t *table) add(cells ...any) { t.rows = append(t.rows, cells) }
 
-// narrowest is what the last column keeps, also where the others fill the terminal.
+// narrowest is the minimum width of the last column in characters, even if the other columns fill the terminal.
 const narrowest = 16
 
-// table writes a table. On a terminal its last column is cut to fit, so that is never one of ids (U-32).
+// table writes a table. On a terminal the last column is truncated to fit, so that column must never contain IDs.
 func (s *stream) table(t *table) {
 	if len(t.rows) == 0 {
 		return
@@ -136,7 +139,7 @@ func (s *stream) table(t *table) {
 	}
 }
 
-// section writes a table that has rows, after an empty line.
+// section writes an empty line followed by a table. It writes nothing if the table has no rows.
 func (s *stream) section(t *table) {
 	if len(t.rows) > 0 {
 		s.line("")
@@ -144,10 +147,10 @@ func (s *stream) section(t *table) {
 	}
 }
 
-// maxCells is how many cells draw an amount (U-13).
+// maxCells is the maximum width of a bar, in cells.
 const maxCells = 16
 
-// bar draws a part of a whole; what is not nothing has a cell.
+// bar draws part as a bar, scaled down if whole exceeds maxCells. A nonzero part gets at least one cell.
 func bar(cell string, part, whole int) string {
 	if whole > maxCells && part > 0 {
 		part = max(1, part*maxCells/whole)
@@ -155,14 +158,15 @@ func bar(cell string, part, whole int) string {
 	return strings.Repeat(cell, max(part, 0))
 }
 
-// cells draws instances of which so many are wanted.
+// cells draws a bar of serving, starting, missing and bad instances. The wanted argument is the target count.
 func cells(t explain.Tally, wanted int) string {
 	whole := max(t.Total(), wanted)
 	return bar("■", t.Serving, whole) + bar("◧", t.Starting, whole) + bar("□", whole-t.Total()+t.Waiting, whole) +
 		bar("✗", t.Bad, whole)
 }
 
-// interruptible returns at Ctrl-C, which a read of the keyboard or of a pipe does not.
+// interruptible calls read and returns early if ctx is canceled. Ctrl-C does not by itself interrupt a read from the
+// keyboard or a pipe.
 func interruptible[T any](ctx context.Context, read func() (T, error)) (none T, _ error) {
 	var result T
 	done := make(chan error, 1)
@@ -179,13 +183,13 @@ func interruptible[T any](ctx context.Context, read func() (T, error)) (none T, 
 	}
 }
 
-// interactive reports whether somebody can be asked.
+// interactive reports whether the user can be prompted, which requires stdin and stderr to be terminals.
 func (c *call) interactive() bool {
 	_, ok := terminal(c.in)
 	return ok && c.log.columns > 0
 }
 
-// ask returns the line that is typed; the end of the input is an empty one.
+// ask prints a prompt and returns the line that the user types. At the end of the input it returns "".
 func (c *call) ask(question string) (string, error) {
 	fmt.Fprint(c.log, printable(question)+" ")
 	answer, err := interruptible(c.ctx, func() (string, error) { return bufio.NewReader(c.in).ReadString('\n') })
@@ -195,7 +199,8 @@ func (c *call) ask(question string) (string, error) {
 	return strings.TrimSpace(answer), c.ctx.Err()
 }
 
-// readInput reads all of stdin. Where that was a pipe into a command on a terminal, the keyboard takes its place.
+// readInput reads all of stdin. If stderr is a terminal, it then switches the input to /dev/tty, so that a command that
+// was fed by a pipe can still prompt the user.
 func (c *call) readInput() ([]byte, error) {
 	in := c.in
 	text, err := interruptible(c.ctx, func() ([]byte, error) { return io.ReadAll(in) })
@@ -207,12 +212,12 @@ func (c *call) readInput() ([]byte, error) {
 	return text, err
 }
 
-// sentences joins those that are not empty.
+// sentences joins the non-empty strings with single spaces.
 func sentences(all ...string) string {
 	return strings.Join(strings.Fields(strings.Join(all, " ")), " ")
 }
 
-// quoted is a word as a shell takes it.
+// quoted returns word quoted for a POSIX shell, or unchanged if it needs no quotes.
 func quoted(word string) string {
 	if word != "" && !strings.ContainsFunc(word, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-+=:@,", r)
@@ -222,5 +227,5 @@ func quoted(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// short is what people call a deployment.
+// short returns the first eight characters of a deployment ID, which is the form shown to users.
 func short(deployment string) string { return deployment[:min(len(deployment), 8)] }

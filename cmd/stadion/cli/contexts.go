@@ -22,12 +22,12 @@ import (
 
 const (
 	defaultServer = "http://127.0.0.1:8080"
-	userAgent     = "stadion/cli" // by which the history tells commands from other clients (U-24)
+	userAgent     = "stadion/cli" // identifies CLI changes in the history
 )
 
-// endpoint is a cluster and how to get in. A context is one with a name.
+// endpoint holds a cluster's address and credentials. A context is a named endpoint.
 type endpoint struct {
-	Server   string `json:"server"` // URLs without passwords, separated by commas
+	Server   string `json:"server"` // comma-separated URLs without credentials
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`
 	CAFile   string `json:"caFile,omitempty"`
@@ -43,7 +43,8 @@ func (e endpoint) client() (*client.Client, error) {
 	return c, nil
 }
 
-// parseEndpoint takes user and password out of URLs, so that the rest can be shown.
+// parseEndpoint parses comma-separated URLs. It moves the user name and password into their own fields, so that the
+// URLs are safe to print.
 func parseEndpoint(urls string) (e endpoint, err error) {
 	list := strings.Split(urls, ",")
 	for n, text := range list {
@@ -62,17 +63,18 @@ func parseEndpoint(urls string) (e endpoint, err error) {
 	return e, nil
 }
 
-// servers are the flags by which a command finds the server.
+// servers holds the flags that select the server.
 type servers struct{ urls, context, caFile string }
 
 func (s *servers) register(c *cobra.Command) {
 	c.Flags().StringVar(&s.urls, "server", "", "`URL` of the server, or several with commas")
 	c.Flags().StringVar(&s.context, "context", "", "`NAME` of a context; see: stadion context --help")
 	c.Flags().StringVar(&s.caFile, "ca-file", "", "`FILE` with further authorities to trust (PEM)")
-	_ = c.RegisterFlagCompletionFunc("context", completion(&options{}, contextNames)) // the flag is there
+	_ = c.RegisterFlagCompletionFunc("context", completion(&options{}, contextNames)) // cannot fail: the flag exists
 }
 
-// flags writes them again, without passwords and with a blank at the end.
+// flags formats the server flags for a suggested command. The result contains no passwords and, unless it is empty,
+// ends with a space.
 func (s servers) flags() (text string) {
 	if found, err := parseEndpoint(s.urls); err == nil {
 		text = "--server " + quoted(found.Server) + " "
@@ -87,8 +89,8 @@ func (s servers) flags() (text string) {
 
 func serverOfEnvironment() string { return cmp.Or(os.Getenv("STADION_URL"), os.Getenv("MARATHON_URL")) }
 
-// resolve takes the first of --server, --context, the environment, the current context and this machine. A stored
-// password goes to no other server than its own.
+// resolve returns the endpoint given by the first of --server, --context, the environment, the current context and
+// localhost. A stored password is used only for the server that it was stored for.
 func (s servers) resolve() (e endpoint, err error) {
 	cfg, err := readConfig()
 	if err != nil {
@@ -111,8 +113,8 @@ func (s servers) resolve() (e endpoint, err error) {
 	return e, err
 }
 
-// Connect makes a client of the servers at urls, separated by commas; empty: those that the environment or the current
-// context names, else the one of this machine.
+// Connect returns a client for the servers at the comma-separated urls. If urls is empty, it uses the server from the
+// environment or the current context, and otherwise localhost.
 func Connect(urls, caFile string) (*client.Client, error) {
 	e, err := servers{urls: urls, caFile: caFile}.resolve()
 	if err != nil {
@@ -121,11 +123,11 @@ func Connect(urls, caFile string) (*client.Client, error) {
 	return e.client()
 }
 
-// config is the file of contexts.
+// config is the configuration file, which stores the contexts.
 type config struct {
 	Current  string              `json:"current,omitempty"`
 	Contexts map[string]endpoint `json:"contexts,omitempty"`
-	file     string              // empty for a user without a home
+	file     string              // empty if the user has no home directory
 }
 
 func readConfig() (*config, error) {
@@ -147,7 +149,7 @@ func readConfig() (*config, error) {
 	return cfg, nil
 }
 
-// write replaces the file in one step by one that only its owner can read.
+// write replaces the configuration file atomically. Only the owner can read the new file.
 func (cfg *config) write() error {
 	if cfg.file == "" {
 		return fail(exitUsage, "There is no place for contexts: set HOME, or STADION_CONFIG to the name of a file.")
@@ -178,7 +180,7 @@ func (cfg *config) named(name string) (endpoint, error) {
 	return e, nil
 }
 
-// nameOf is a context of a server, the current one first; empty without any.
+// nameOf returns the name of a context for server, preferring the current context. It returns "" if there is none.
 func (cfg *config) nameOf(server string) string {
 	for _, name := range append([]string{cfg.Current}, cfg.names()...) {
 		if cfg.Contexts[name].Server == server {
@@ -191,7 +193,7 @@ func (cfg *config) nameOf(server string) string {
 func (c *call) login(args []string) (err error) {
 	at := c.servers
 	if at.urls = cmp.Or(arg(args, 0), at.urls); at.urls != "" {
-		at.context = "" // it is the name of the new one
+		at.context = "" // Here --context names the context to create.
 	}
 	if c.endpoint, err = at.resolve(); err != nil {
 		return err
@@ -238,7 +240,7 @@ func (c *call) readPassword() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer term.Restore(fd, before) // also after Ctrl-C
+	defer term.Restore(fd, before) // restores echo even after Ctrl-C
 	fmt.Fprint(c.log, "Password: ")
 	defer fmt.Fprintln(c.log)
 	return interruptible(c.ctx, func() ([]byte, error) { return term.ReadPassword(fd) })

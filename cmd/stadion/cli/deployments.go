@@ -48,7 +48,7 @@ func (c *call) listDeployments(args []string) error {
 	return c.list(list, c.deploymentTable(list.Rows...), none)
 }
 
-// findDeployment takes the beginning of its id, or the id of an app or pod that it holds.
+// findDeployment looks up a deployment by a prefix of its ID, or by the absolute ID of an app or pod that it affects.
 func (c *call) findDeployment(name string) (*status.Deployment, error) {
 	if name[0] == '/' {
 		of, err := c.lookUp(name)
@@ -107,7 +107,7 @@ func stepTable(d *status.Deployment) *table {
 
 func (c *call) waitForDeployment(args []string) error {
 	c.log.stamped = !c.log.ansi
-	if args[0][0] == '/' { // it may have ended a moment ago
+	if args[0][0] == '/' { // The app's deployment may have just finished. In that case, wait for the app itself.
 		if of, err := c.present(args[0]); err == nil && of.Deployment == "" {
 			return c.newWatch(change{ids: []core.PathID{of.ID}}, &preview{}).await()
 		}
@@ -125,7 +125,8 @@ func (c *call) waitForDeployment(args []string) error {
 	return w.await()
 }
 
-// control makes the command for pause, resume or promote. A question is for one after which instances stop (U-36).
+// control returns the implementation of the pause, resume or promote command. If question is not empty, the command
+// prompts for confirmation, which is needed for an action that stops instances.
 func control(action, done, question string) func(*call, []string) error {
 	return func(c *call, args []string) error {
 		d, err := c.runningDeployment(args[0])

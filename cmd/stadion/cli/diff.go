@@ -14,7 +14,8 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// secretName is for differences that are made here and not by a server, which hides by its own rule.
+// secretName matches the names of fields to mask in diffs that the CLI computes itself. A server masks its own diffs
+// with its configured pattern.
 var secretName = regexp.MustCompile(auth.DefaultMask)
 
 func masked(fields []status.Field) []status.Field {
@@ -39,14 +40,15 @@ func fieldTable(fields []status.Field) *table {
 	return t
 }
 
-// namesFile tells files from ids. A directory is written with a dot first: /data may be both.
+// namesFile reports whether an argument names a file rather than an ID. A directory must be written with a leading dot,
+// because /data could be either a directory or an ID.
 func namesFile(word string) bool {
 	info, err := os.Stat(word)
 	return word == "-" || strings.HasPrefix(word, ".") || slices.Contains(extensions, filepath.Ext(word)) ||
 		err == nil && !info.IsDir()
 }
 
-// diff ends with code 1 only where something differs (U-34).
+// diff implements stadion diff. Exit code 1 is reserved for differences, so errors use 2 or higher.
 func (c *call) diff(args []string) error {
 	compare, sides := c.diffIDs, args
 	if len(args) != 2 || slices.ContainsFunc(args, namesFile) {
@@ -92,7 +94,7 @@ func (c *call) printDiff(d *status.Diff, sides []string) error {
 	return nil
 }
 
-// diffFiles is what deploying them would change.
+// diffFiles returns the changes that deploying the files would make.
 func (c *call) diffFiles(files []string) (*status.Diff, error) {
 	all, err := c.readDocuments(files)
 	if err == nil {
@@ -122,7 +124,7 @@ func (c *call) diffFiles(files []string) (*status.Diff, error) {
 			row.A = ""
 		case s.Change == "remove":
 			row.B = ""
-		case s.Change == "update": // a plan tells the values of the first apps only
+		case s.Change == "update": // A plan includes field values only for its first few apps.
 			row.Fields = []status.Field{{Name: strings.Join(s.Fields, ", ")}}
 		default:
 			continue
@@ -150,7 +152,8 @@ func (c *call) diffIDs(args []string) (*status.Diff, error) {
 	return d, nil
 }
 
-// side connects to the server of one side and reads ID, ID@VERSION, ID@CONTEXT or ID@VERSION@CONTEXT.
+// side resolves one argument of diff, which has the form ID, ID@VERSION, ID@CONTEXT or ID@VERSION@CONTEXT. It connects
+// to the argument's server and returns the ID with its apps and pods.
 func (c *call) side(text string) (core.PathID, []core.RunSpec, error) {
 	cfg, err := readConfig()
 	if err != nil {
@@ -170,7 +173,8 @@ func (c *call) side(text string) (core.PathID, []core.RunSpec, error) {
 		spec, err := decodeSpec(string(d.Definition), d.Kind == status.Pod)
 		return d.ID, []core.RunSpec{spec}, err
 	}
-	if _, name, named := strings.Cut(text, "@"); named { // groups have no versions with names
+	// Groups have no named versions, so the suffix must be an unknown context.
+	if _, name, named := strings.Cut(text, "@"); named {
 		_, err := cfg.named(name)
 		return "", nil, err
 	}

@@ -1,16 +1,16 @@
 /*
-Package cli holds the commands that talk to a running server, or to a Marathon, over the HTTP API alone. README.md is
-their manual; the rules are U-30 to U-36.
+Package cli implements the commands that talk to a running Stadion or Marathon server. They use only the HTTP API.
+README.md is the user manual, and the rules are specified as U-30 to U-36.
 
-	commands.go  flags.go    the tables of commands and flags, which help and completion share
-	backend.go  marathon.go  what is asked of a server: Stadion answers in the types of marathonapi/status, and
-	                         Marathon's answers are put into the same types as far as they go
-	change.go                every change: plan, deployments in the way, question, request
-	wait.go                  --wait
-	console.go               terminal or pipeline: tables, lines that change in place, questions
-	errors.go                exit codes, and the command that helps
+	commands.go, flags.go    tables of commands and flags, shared by help and completion
+	backend.go, marathon.go  server queries; Stadion responds with the types of marathonapi/status, and
+	                         Marathon's responses are converted to those types as far as possible
+	change.go                the steps of every change: preview, conflict check, confirmation, request
+	wait.go                  the --wait flag
+	console.go               output for terminals and pipelines: tables, redrawn lines, prompts
+	errors.go                exit codes and suggested commands
 
-Statuses, sentences and advice are the server's (U-10); this package only lays them out. Results go to stdout and all
-else to stderr.
+Statuses, explanations and advice come from the server, and this package only formats them. Results go to stdout, and
+everything else goes to stderr.
 */
 package cli

@@ -14,22 +14,22 @@ import (
 	"stadion/core/words"
 )
 
-// The exit codes (U-34).
+// Exit codes, as documented in README.md.
 const (
 	exitFailed     = 1
 	exitUsage      = 2 // nothing was changed
-	exitTimeout    = 3 // it goes on
+	exitTimeout    = 3 // the deployment continues
 	exitNotAllowed = 4
-	exitLocked     = 5 // another deployment is in the way
+	exitLocked     = 5 // conflict with another deployment
 	exitNoServer   = 6
 	exitInterrupt  = 130
 )
 
-// Error ends a command with an exit code.
+// Error is a command's failure together with its exit code.
 type Error struct {
 	Code int
-	Err  error  // nil where the code is the result, as of diff and exec
-	Help string // the command that helps (U-32)
+	Err  error  // nil if the code is the result, as in diff and exec
+	Help string // suggested next command
 }
 
 func (e *Error) Error() string {
@@ -42,7 +42,7 @@ func (e *Error) Error() string {
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Print tells people of the error.
+// Print writes the error message and the suggested command to w. It writes nothing if Err is nil.
 func (e *Error) Print(w io.Writer) {
 	if e.Err != nil {
 		fmt.Fprintln(w, "error:", printable(e.Error()))
@@ -58,7 +58,7 @@ func (e *Error) help(format string, args ...any) *Error {
 	return e
 }
 
-// failed gives an error, which must not be nil, its exit code.
+// failed converts a non-nil error to an Error with the appropriate exit code.
 func failed(err error) *Error {
 	if own, ok := errors.AsType[*Error](err); ok {
 		return own
@@ -78,7 +78,7 @@ func failed(err error) *Error {
 	return &Error{Code: exitFailed, Err: err}
 }
 
-// refused is an answer of the API that is no success.
+// refused converts an error response from the API to an Error.
 func refused(answer *core.Error) *Error {
 	text := strings.TrimSuffix(answer.Message+": "+answer.DetailText, ": ")
 	for _, d := range answer.Details {
@@ -90,7 +90,8 @@ func refused(answer *core.Error) *Error {
 	case core.Unauthorized:
 		return fail(exitNotAllowed, "User and password are missing or wrong.").help("Log in: stadion login --user NAME")
 	case core.Forbidden:
-		if strings.HasPrefix(text, "Max number") { // of deployments, which Marathon's API calls forbidden
+		// Marathon's API reports the limit on concurrent deployments as 403 Forbidden.
+		if strings.HasPrefix(text, "Max number") {
 			return fail(exitLocked, "%s", text).help("See them: stadion deployment list")
 		}
 		return fail(exitNotAllowed, "Not allowed: %s", text).help("As somebody else: stadion login --user NAME")
@@ -103,7 +104,7 @@ func refused(answer *core.Error) *Error {
 	return fail(exitFailed, "%s", text)
 }
 
-// isKind reports whether the server answered with one of these errors.
+// isKind reports whether err is an API error of one of the given kinds.
 func isKind(err error, kinds ...core.ErrorKind) bool {
 	answer, ok := errors.AsType[*core.Error](err)
 	return ok && slices.Contains(kinds, answer.Kind)

@@ -21,10 +21,11 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// definition is an app, pod, group or job as somebody wrote it. Numbers keep their digits.
+// definition is an app, pod, group or job as the user wrote it. Numbers are kept as json.Number to preserve their
+// digits.
 type definition map[string]any
 
-// document is a definition and the file that it stands in.
+// document is a definition together with the name of the file that contains it.
 type document struct {
 	definition
 	file string
@@ -37,7 +38,7 @@ func decodeDefinition(text []byte) (d definition, err error) {
 }
 
 func (d definition) json() json.RawMessage {
-	text, _ := json.Marshal(d) // it was JSON before
+	text, _ := json.Marshal(d) // cannot fail: d was decoded from JSON
 	return text
 }
 
@@ -51,7 +52,7 @@ func (d definition) kind() status.Kind {
 	return status.App
 }
 
-// id is empty where there is none, or a bad one.
+// id returns the definition's ID resolved against base, or "" if the ID is missing or invalid.
 func (d definition) id(base core.PathID) core.PathID {
 	text, _ := d["id"].(string)
 	if id, err := core.ParsePath(text, base); err == nil && text != "" {
@@ -60,7 +61,7 @@ func (d definition) id(base core.PathID) core.PathID {
 	return ""
 }
 
-// specs adds an app or pod, or all of a group, to a map.
+// specs adds the app or pod to the map into. For a group, it adds the apps of the group and its subgroups.
 func (d definition) specs(base core.PathID, into map[core.PathID]definition) {
 	id := d.id(base)
 	if d.kind() != status.Group {
@@ -76,7 +77,7 @@ func (d definition) specs(base core.PathID, into map[core.PathID]definition) {
 	}
 }
 
-// object is the one under a name, which is made where there is none.
+// object returns the nested object with the given name, creating it if necessary.
 func (d definition) object(name string) definition {
 	inner, ok := d[name].(map[string]any)
 	if !ok {
@@ -86,8 +87,8 @@ func (d definition) object(name string) definition {
 	return inner
 }
 
-// keepInstances gives definitions that name no number of instances the present one (U-35), for the requests of
-// Marathon's API, which would make it 1.
+// keepInstances fills in the current instance count of every definition that omits it. Requests to Marathon's API need
+// this, because the count would otherwise default to 1.
 func keepInstances(b backend, all []definition) error {
 	specs := map[core.PathID]definition{}
 	for _, d := range all {
@@ -112,11 +113,11 @@ func keepInstances(b backend, all []definition) error {
 
 var extensions = []string{".json", ".yaml", ".yml"}
 
-// expand is a file, or those of a directory that hold definitions.
+// expand returns the JSON and YAML files in the directory name. If name is not a directory, it returns name itself.
 func expand(name string) (files []string) {
 	entries, err := os.ReadDir(name)
 	if err != nil {
-		return []string{name} // reading it tells what is wrong
+		return []string{name} // Any error is reported when the file is read.
 	}
 	for _, e := range entries {
 		if !e.IsDir() && !strings.HasPrefix(e.Name(), ".") && slices.Contains(extensions, filepath.Ext(e.Name())) {
@@ -137,8 +138,8 @@ func (c *call) readFile(name string) ([]byte, error) {
 	return text, nil
 }
 
-// readDocuments reads files, directories, and stdin for "-". Each has to hold something: an empty one is mostly what a
-// step before has left when it failed.
+// readDocuments reads definitions from files and directories, and from stdin for "-". An empty input is an error,
+// because it usually means that an earlier step of a pipeline failed.
 func (c *call) readDocuments(names []string) (all []document, err error) {
 	for _, name := range names {
 		files := expand(name)
@@ -167,7 +168,7 @@ func (c *call) readDocuments(names []string) (all []document, err error) {
 
 var documentStart = regexp.MustCompile(`(?m)^---(?:\s|$)`)
 
-// parseDefinitions reads JSON or YAML: objects, one after the other or in lists.
+// parseDefinitions parses JSON or YAML that contains a sequence of objects or of lists of objects.
 func parseDefinitions(text []byte) (all []definition, err error) {
 	if text, err = asJSON(bytes.TrimPrefix(text, []byte("\ufeff"))); err != nil {
 		return nil, err
@@ -205,7 +206,7 @@ func asJSON(text []byte) (out []byte, err error) {
 	if bytes.IndexAny(bytes.TrimSpace(text), "{[") == 0 {
 		return text, nil
 	}
-	before := "" // as many lines as went before, so that errors name the right one
+	before := "" // Pad each document with blank lines so that errors report the line number in the file.
 	for _, part := range documentStart.Split(string(text), -1) {
 		converted, err := yaml.YAMLToJSONStrict([]byte(before + part))
 		if err != nil {
@@ -217,7 +218,8 @@ func asJSON(text []byte) (out []byte, err error) {
 	return out, nil
 }
 
-// validate checks by the server's own rules. What depends on its flags, or on other apps, is taken to be allowed.
+// validate checks definitions offline with the server's validation rules. It accepts anything that depends on the
+// server's flags or on other apps.
 func (c *call) validate(args []string) error {
 	all, err := c.readDocuments(args)
 	if err != nil {
@@ -263,7 +265,7 @@ func (d definition) check() (err error) {
 	return err
 }
 
-// The example names no number of instances, so that deploying it again does not undo a scaling (U-35).
+// The example omits the instance count, so that deploying it again does not undo scaling.
 const (
 	example = `{
   "id": %q,

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// options are the values of all flags; each command has some of them.
+// options holds the values of all flags. Each command registers a subset of them.
 type options struct {
 	servers servers
 
@@ -39,7 +39,7 @@ type options struct {
 	port        int
 }
 
-// The flags that go together.
+// Sets of flags that several commands share.
 const (
 	waitFlags   = "wait steady timeout"
 	changeFlags = waitFlags + " dry-run force yes output"
@@ -48,7 +48,7 @@ const (
 
 var outputs = []string{"json", "yaml", "name"}
 
-// all is the table of flags.
+// all returns a flag set with every flag, bound to the fields of o.
 func (o *options) all() *pflag.FlagSet {
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.StringVarP(&o.output, "output", "o", "", "`FORMAT` for programs: json, yaml or name")
@@ -88,13 +88,14 @@ func (o *options) all() *pflag.FlagSet {
 	return f
 }
 
-// register gives a command the flags with these names, out of a table that all commands share.
+// register adds flags from the shared set all to a command. The names are separated by spaces.
 func register(c *cobra.Command, all *pflag.FlagSet, names string) {
 	c.Flags().SortFlags = false
 	for name := range strings.FieldsSeq(names) {
 		c.Flags().AddFlag(all.Lookup(name))
 	}
-	// This fails for commands without the flag, and for all but the first with it.
+	// The error is expected if the command has no output flag, or if an earlier command already registered the function
+	// for the shared flag.
 	_ = c.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(outputs, cobra.ShellCompDirectiveNoFileComp))
 }
 
@@ -107,7 +108,8 @@ func (o *options) check(given *pflag.FlagSet) error {
 	case given.Lookup("wait") != nil && !o.wait && !o.undo && (given.Changed("timeout") || given.Changed("steady")):
 		return fail(exitUsage, "--timeout and --steady go with --wait.")
 	}
-	for _, name := range []string{"server", "context", "host"} { // an unset variable must not mean "any" or "the usual"
+	// An empty value usually comes from an unset shell variable, so it must not select the default.
+	for _, name := range []string{"server", "context", "host"} {
 		if given.Changed(name) && given.Lookup(name).Value.String() == "" {
 			return fail(exitUsage, "--%s is empty.", name)
 		}

@@ -15,7 +15,7 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// jobKey tells the dialect by the fields.
+// jobKey returns the job's key. It infers the dialect from the fields that are present.
 func (d definition) jobKey() core.JobKey {
 	id, _ := d["id"].(string)
 	name, _ := d["name"].(string)
@@ -28,7 +28,7 @@ func (d definition) jobKey() core.JobKey {
 	return core.Chronos.Key(name)
 }
 
-// parents are the jobs that have to be there before this one.
+// parents returns the jobs that must exist before this job can be created.
 func (d definition) parents() (keys []core.JobKey) {
 	of, names := core.Metronome, "[dependencies.#.id,steps.#.job].@flatten"
 	if d.jobKey().Dialect() == core.Chronos {
@@ -40,7 +40,8 @@ func (d definition) parents() (keys []core.JobKey) {
 	return keys
 }
 
-// parentsFirst orders jobs. A circle stays in any order, for the server to refuse.
+// parentsFirst sorts jobs so that each follows its parents. Jobs in a cycle are returned in any order, and the server
+// rejects them.
 func parentsFirst(all []definition) (out []definition) {
 	left := map[core.JobKey]definition{}
 	for _, d := range all {
@@ -62,7 +63,7 @@ func parentsFirst(all []definition) (out []definition) {
 	return out
 }
 
-// existingJob is a job with its last run; nil where there is none.
+// existingJob returns a job with its most recent run, or nil if the job does not exist.
 func (c *call) existingJob(key core.JobKey) (job *jobs.Detail, err error) {
 	if err = c.api.Get(c.ctx, jobPath(key)+"?limit=1", &job); missing(err) {
 		return nil, nil
@@ -70,10 +71,10 @@ func (c *call) existingJob(key core.JobKey) (job *jobs.Detail, err error) {
 	return job, err
 }
 
-// putJob creates or replaces a job in the API of its dialect.
+// putJob creates or replaces a job through the API of its dialect.
 func (c *call) putJob(d definition, exists bool) error {
 	key := d.jobKey()
-	if c.dryRun { // its parents may be among what has not been stored either
+	if c.dryRun { // A dry run stores nothing, so parents from the same set of files may not exist yet.
 		delete(d, "parents")
 		delete(d, "dependencies")
 	}
@@ -114,7 +115,7 @@ func (c *call) deployJobs(args []string) error {
 		if err != nil {
 			e := failed(err)
 			if e.Err = fmt.Errorf("%s: %w", d.jobKey(), e.Err); e.Code == exitUsage && n > 0 && !c.dryRun {
-				e.Code = exitFailed // those before it were changed
+				e.Code = exitFailed // Earlier jobs were already changed, which exitUsage would deny.
 			}
 			return e
 		}
@@ -124,7 +125,7 @@ func (c *call) deployJobs(args []string) error {
 	return nil
 }
 
-// scheduleJob changes when a job starts, and keeps the other settings of its schedule.
+// scheduleJob changes when a job starts and keeps the other settings of its schedule.
 func (c *call) scheduleJob(args []string) error {
 	key, job, err := c.findJob(args[0], 1)
 	if err != nil {
@@ -165,7 +166,7 @@ func (c *call) scheduleJob(args []string) error {
 	return err
 }
 
-// schedules are those of a job of Metronome.
+// schedules returns the schedules of a Metronome job.
 func (d definition) schedules() (all []definition) {
 	list, _ := d["schedules"].([]any)
 	for _, item := range list {
@@ -176,7 +177,8 @@ func (d definition) schedules() (all []definition) {
 	return all
 }
 
-// switchJobs makes the command for pause or resume. It changes nothing unless all names are right.
+// switchJobs returns the implementation of the pause or resume command. The command changes nothing unless all of the
+// named jobs exist.
 func switchJobs(action string) func(*call, []string) error {
 	return func(c *call, names []string) (err error) {
 		keys := make([]core.JobKey, len(names))
@@ -287,7 +289,8 @@ func (c *call) retryRun(args []string) error {
 		definition{"from": args[2:]})
 }
 
-// startRun prints the id of the run that a request starts, and waits for its end where that is asked for.
+// startRun sends a request that starts a run, and prints the run's ID. With --wait, it then waits for the run to
+// finish.
 func (c *call) startRun(key core.JobKey, path string, body any) error {
 	var run jobs.Run
 	if err := c.api.Do(c.ctx, http.MethodPost, path, body, &run); err != nil {

@@ -12,11 +12,11 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// jobLists are where Metronome, Chronos 3 and Chronos 2 list their jobs.
+// jobLists holds the paths at which Metronome, Chronos 3 and Chronos 2 list their jobs.
 var jobLists = []string{"/v1/jobs?embed=schedules", "/v1/scheduler/jobs", "/scheduler/jobs"}
 
-// importJobs takes over the jobs of a running scheduler, paused: until it is stopped they run there, and only there.
-// One that is refused holds up none but its dependents.
+// importJobs copies the jobs of a running scheduler. The copies are paused, so that the jobs run only on the old
+// scheduler until it is stopped. A rejected job blocks only the jobs that depend on it.
 func (c *call) importJobs([]string) error {
 	source, all, err := c.readScheduler()
 	if err != nil {
@@ -59,12 +59,14 @@ func (c *call) importJobs([]string) error {
 	return nil
 }
 
-// inUse reports whether a job starts here by itself, or has run here: an import must not pause it.
+// inUse reports whether a job starts automatically on this server or has already run on it. An import must not pause
+// such a job.
 func inUse(j *jobs.Detail) bool {
 	return !j.Paused && (j.Schedule != "" || len(j.Parents) > 0) || len(j.Runs) > 0 && j.Runs[0].Reason != core.ByImport
 }
 
-// readScheduler lists the jobs at --from, which gets no password but the one in its URL.
+// readScheduler lists the jobs of the scheduler at --from. It sends only the credentials in that URL, never those of
+// the current context.
 func (c *call) readScheduler() (source *client.Client, all []definition, err error) {
 	from, err := parseEndpoint(c.from)
 	if err != nil {
@@ -96,7 +98,7 @@ func (c *call) readScheduler() (source *client.Client, all []definition, err err
 	return source, all, nil
 }
 
-// disable keeps a job from starting by its schedule, and reports whether it was enabled.
+// disable turns off a job's schedules and reports whether the job was enabled before.
 func (d definition) disable() (enabled bool) {
 	if enabled = d["disabled"] != true; d.jobKey().Dialect() == core.Chronos {
 		d["disabled"] = true
@@ -110,7 +112,8 @@ func (d definition) disable() (enabled bool) {
 func (c *call) importJob(source *client.Client, d definition, exists bool) error {
 	key := d.jobKey()
 	history := chronosHistory(d.json())
-	if key.Dialect() == core.Metronome { // job by job: the histories of all may be gigabytes
+	// Fetch the history for one job at a time, because all histories together can take gigabytes.
+	if key.Dialect() == core.Metronome {
 		job, err := getJSON(c.ctx, source, definitionPath(key)+"?embed=history")
 		if err != nil {
 			return err
@@ -120,7 +123,7 @@ func (c *call) importJob(source *client.Client, d definition, exists bool) error
 	if err := c.putJob(d, exists); err != nil || c.dryRun {
 		return err
 	}
-	if len(d.parents()) > 0 { // Metronome has no word for a dependent job that is disabled
+	if len(d.parents()) > 0 { // Metronome's format cannot mark a dependent job as disabled, so pause it separately.
 		if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil); err != nil {
 			return err
 		}
@@ -143,7 +146,8 @@ func metronomeHistory(from gjson.Result) jobs.History {
 		for _, r := range first(from.Get(list).Array(), jobs.MaxImportedRuns/2) {
 			created := stampOf(r.Get("createdAt"))
 			run := jobs.Run{Brief: jobs.Brief{ID: r.Get("id").Str, State: state, CreatedAt: created,
-				EndedAt: max(created, stampOf(r.Get("finishedAt")))}} // by the clocks of two leaders, perhaps
+				// The two times may come from the clocks of different leaders.
+				EndedAt: max(created, stampOf(r.Get("finishedAt")))}}
 			for _, task := range r.Get("tasks").Array() {
 				run.Tasks = append(run.Tasks, core.Attempt{TaskID: core.TaskID(task.Str)})
 			}

@@ -53,7 +53,7 @@ the ones that are enabled there:
   xargs stadion job resume < enabled`},
 	}}
 
-// definitionPaths are where each dialect has its jobs.
+// definitionPaths maps each dialect to the API path of its job definitions.
 var definitionPaths = map[core.Dialect]string{core.Metronome: "/v1/jobs", core.Chronos: "/v1/scheduler/job",
 	core.Workflows: "/v1/workflows"}
 
@@ -85,7 +85,8 @@ func (c *call) jobs(search string) (*jobs.List, error) {
 		func(l *jobs.List) *[]jobs.Summary { return &l.Jobs })
 }
 
-// findJob is a job with at most so many runs; 0: all.
+// findJob looks up a job by name or by DIALECT/NAME. The result includes at most the given number of runs, or all runs
+// if that number is 0.
 func (c *call) findJob(name string, runs int) (core.JobKey, *jobs.Detail, error) {
 	keys := []core.JobKey{core.JobKey(name)}
 	if !strings.Contains(name, "/") {
@@ -96,7 +97,7 @@ func (c *call) findJob(name string, runs int) (core.JobKey, *jobs.Detail, error)
 		d, err := readPages(stadion{c.ctx, c.api}, jobPath(key), url.Values{}, runs,
 			func(d *jobs.Detail) *[]jobs.Run { return &d.Runs })
 		switch {
-		case isKind(err, core.NotFound, core.Forbidden): // what may not be seen is not there (U-18)
+		case isKind(err, core.NotFound, core.Forbidden): // A job that the user may not view is treated as missing.
 		case err != nil:
 			return "", nil, err
 		case found != nil:
@@ -119,7 +120,7 @@ func (c *call) readRun(key core.JobKey, id string) (run jobs.Run, err error) {
 	return run, err
 }
 
-// stateWord is a state as a word: "Upstream failed".
+// stateWord formats a run state for display, such as "Upstream failed".
 func stateWord(s core.RunState) explain.Status {
 	word := words.Sentence(strings.ReplaceAll(strings.ToLower(string(s)), "_", " "))
 	return explain.Status(cmp.Or(strings.TrimSuffix(word, "."), "-"))
@@ -189,7 +190,7 @@ func (c *call) showJob(args []string) error {
 	return nil
 }
 
-// jobDefinition is a job with its trigger, as it can be deployed.
+// jobDefinition returns a job's definition, including its trigger, in a form that can be deployed.
 func (c *call) jobDefinition(key core.JobKey) (definition, error) {
 	var text json.RawMessage
 	if err := c.api.Get(c.ctx, definitionPath(key), &text); err != nil {
@@ -221,7 +222,7 @@ func (c *call) showRun(key core.JobKey, id string) error {
 
 func lastAttempt(all []core.Attempt) []core.Attempt { return all[max(0, len(all)-1):] }
 
-// stepTasks are the last attempts in the run of a workflow, failed ones first.
+// stepTasks returns the last attempt of each element of a workflow run, with the failed elements first.
 func stepTasks(run jobs.Run) (all []core.Attempt) {
 	for _, s := range run.Steps {
 		for _, e := range s.Elements {

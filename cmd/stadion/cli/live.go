@@ -15,7 +15,8 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// What an event is about and what it says, as paths of gjson: each event has some of them.
+// These gjson paths select the IDs that an event refers to and the fields worth printing. Each type of event has only
+// some of them.
 const (
 	eventIDs   = "[appId,runSpecId,groupId,appDefinition.id,plan.steps.#.actions.#.app,plan.steps.#.actions.#.pod]"
 	eventFacts = "{taskStatus,condition,alive,healthy,host,message,reason}"
@@ -55,7 +56,7 @@ func (c *call) printEvent(e client.Event, within core.PathID) error {
 	switch {
 	case len(ids) == 0 && within != core.Root:
 		return nil
-	case c.output == "json": // one a line
+	case c.output == "json": // one event per line
 		return c.out.copyUntrusted(strings.NewReader(string(e.Data) + "\n"))
 	case c.output != "":
 		return c.print([]any{e.Data}, e.Type)
@@ -73,7 +74,8 @@ func (c *call) printEvent(e client.Event, within core.PathID) error {
 	return nil
 }
 
-// top draws the apps anew each second, worst first. Where nothing can be drawn anew it prints them once.
+// top redraws the list of apps every second, with the worst status first. If the output does not support redrawing, it
+// prints the list once.
 func (c *call) top(args []string) error {
 	if !c.out.ansi {
 		return c.printTop(c.out, args, 0)

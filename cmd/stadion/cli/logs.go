@@ -23,13 +23,14 @@ import (
 )
 
 const (
-	maxLogs         = 10       // instances whose logs are read together
-	maxLine         = 64 << 10 // bytes; a longer line is passed on in pieces
-	evidenceLines   = 5        // of each stream
+	maxLogs         = 10       // maximum number of logs read together
+	maxLine         = 64 << 10 // bytes; longer lines are split
+	evidenceLines   = 5        // lines from each stream
 	evidenceTimeout = 5 * time.Second
 )
 
-// lastLines are the evidence of an answer. There are none where the log cannot be had: the answer stands without.
+// lastLines returns the last lines of a task's log, to be shown with a diagnosis. It returns nil if the log is
+// unavailable, because the diagnosis is useful without it.
 func (c *call) lastLines(task core.TaskID) (lines []string) {
 	if task == "" || c.onMarathon() {
 		return nil
@@ -47,7 +48,7 @@ func (c *call) lastLines(task core.TaskID) (lines []string) {
 	return lines
 }
 
-// logReader writes the logs of several tasks, line by line.
+// logReader interleaves the logs of several tasks line by line.
 type logReader struct {
 	*call
 	mu sync.Mutex
@@ -67,13 +68,13 @@ func (c *call) logs(args []string) error {
 			return r.followApp(d.ID, found)
 		}
 	}
-	for _, i := range found { // one agent that does not answer hides no other log
+	for _, i := range found { // Continue after an error, so that one unresponsive agent does not hide the other logs.
 		err = cmp.Or(r.copy(i, c.tail, len(found) > 1), err)
 	}
 	return err
 }
 
-// tellContainer says whose log is shown if a pod has several containers and none was named.
+// tellContainer prints which container's log is shown if a pod has several containers and the user named none.
 func (c *call) tellContainer(i status.Instance) {
 	if c.container != "" || len(i.Tasks) < 2 {
 		return
@@ -87,7 +88,7 @@ func (c *call) tellContainer(i status.Instance) {
 		strings.Join(names[1:], " or "))
 }
 
-// copy writes one log; named, with its instance before each line.
+// copy writes the log of one instance to stdout. If named is set, it prefixes each line with the instance's name.
 func (r *logReader) copy(i status.Instance, tail int, named bool) error {
 	log, err := r.api.Logs(r.ctx, r.taskOf(i), client.LogOptions{Stream: r.stream, Tail: tail, Follow: r.following})
 	if err != nil {
@@ -113,7 +114,8 @@ func (r *logReader) copy(i status.Instance, tail int, named bool) error {
 	}
 }
 
-// followApp follows until Ctrl-C: also the instances that come later, from their first line, and logs that broke off.
+// followApp follows the logs of an app or pod until the user presses Ctrl-C. It reads instances that start later from
+// their first line, and reconnects to logs that were interrupted.
 func (r *logReader) followApp(id core.PathID, found []status.Instance) error {
 	type result struct {
 		status.Instance
@@ -144,7 +146,8 @@ func (r *logReader) followApp(id core.PathID, found []status.Instance) error {
 			case isKind(res.err, core.Unauthorized, core.Forbidden, core.BadRequest, core.Invalid):
 				return res.err
 			case res.err != nil:
-				if !resumed[task] && !missing(res.err) { // one that has just been placed has no log yet
+				// An instance that was just placed has no log yet, which is not worth a warning.
+				if !resumed[task] && !missing(res.err) {
 					resumed[task] = true
 					r.log.line("The log of %s broke off, so lines may be missing: %v", shortName(res.Instance), res.err)
 				}
@@ -155,7 +158,8 @@ func (r *logReader) followApp(id core.PathID, found []status.Instance) error {
 	}
 }
 
-// launchedSince are the instances that run, and those that have ended since a moment; none while no server answers.
+// launchedSince returns the instances that are launched now or that terminated after began. It returns nil if the
+// request fails.
 func (r *logReader) launchedSince(id core.PathID, began core.Timestamp) []status.Instance {
 	list, err := r.backend.instances(id, "", status.MaxLimit)
 	if err != nil {
@@ -167,7 +171,7 @@ func (r *logReader) launchedSince(id core.PathID, began core.Timestamp) []status
 	})
 }
 
-// exec ends with the exit code of the process.
+// exec runs a command in a task and exits with that command's exit code.
 func (c *call) exec(args []string) error {
 	if d, err := c.present(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
 		return fail(exitUsage, "A last part is only enough to look.").help("Name all of it: stadion exec %s", d.ID)
@@ -196,11 +200,11 @@ func (c *call) exec(args []string) error {
 }
 
 func sizeOf(fd int) core.TerminalSize {
-	columns, rows, _ := term.GetSize(fd) // no size leaves the choice to the server
+	columns, rows, _ := term.GetSize(fd) // On error the size is zero, and the server chooses one.
 	return core.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
-// resizes tells each new size of a terminal for as long as the program runs.
+// resizes returns a channel that receives the terminal's new size after each resize, until the program exits.
 func resizes(fd int) <-chan core.TerminalSize {
 	signals, sizes := make(chan os.Signal, 1), make(chan core.TerminalSize)
 	signal.Notify(signals, syscall.SIGWINCH)

@@ -17,7 +17,7 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// How much show tells of an app; task list and history tell all.
+// Limits on the rows that stadion show prints. The task list and history commands print all rows.
 const (
 	shownInstances = 20
 	shownEvents    = 5
@@ -49,7 +49,7 @@ func (c *call) listApps(args []string) error {
 	return c.list(list, c.appTable(list.Rows), none)
 }
 
-// appsIn are those below a group that match a search.
+// appsIn returns the apps and pods below a group that match a search.
 func (c *call) appsIn(group core.PathID, search string) ([]status.Row, error) {
 	list, err := c.backend.apps(string(group)+" "+search, "", 0)
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *call) printTitle(d *status.Detail) {
 	c.out.line("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
 }
 
-// show tells what the page does, in its order (U-30).
+// show prints the same information as the page in the web UI, in the same order.
 func (c *call) show(args []string) error {
 	d, err := c.lookUp(args[0])
 	switch {
@@ -156,7 +156,8 @@ func (c *call) why(args []string) error {
 	return nil
 }
 
-// printQueue tells what a Marathon knows of why an app does not run.
+// printQueue prints the launch queue entry and the last failure of an app. Marathon offers no other explanation of why
+// an app is not running.
 func (c *call) printQueue(d *status.Detail) error {
 	c.printTitle(d)
 	queue, err := getJSON(c.ctx, c.api, "/v2/queue")
@@ -171,14 +172,16 @@ func (c *call) printQueue(d *status.Detail) error {
 			t.add("", fmt.Sprintf("%s: %s of %s offers", r.Get("reason"), r.Get("declined"), r.Get("processed")))
 		}
 	}
-	if list, err := c.backend.instances(d.ID, "", 1); err == nil && len(list.Ended) > 0 { // a group has none
+	// The request fails for a group.
+	if list, err := c.backend.instances(d.ID, "", 1); err == nil && len(list.Ended) > 0 {
 		t.add(c.ago(list.Ended[0].Since), list.Ended[0].Note)
 	}
 	c.out.table(t)
 	return err
 }
 
-// printAnswer tells sentence, evidence, cause and the ways out (U-09). Both may be nil.
+// printAnswer prints a diagnosis: the explanation, the evidence, the change that caused the problem and the suggested
+// fixes. Both arguments may be nil.
 func (c *call) printAnswer(a *explain.Answer, cause *status.Event) {
 	if a == nil {
 		return
@@ -209,7 +212,7 @@ func (c *call) printAnswer(a *explain.Answer, cause *status.Event) {
 	}
 }
 
-// adviceCommands are what the buttons of the pages are here.
+// adviceCommands maps each kind of advice to the command that corresponds to its button in the web UI.
 var adviceCommands = map[explain.Verb]string{
 	explain.Rollback: "rollback TARGET VALUE", explain.Edit: "edit TARGET", explain.Set: "set TARGET VALUE",
 	explain.Retry: "retry TARGET", explain.Restart: "restart TARGET", explain.Show: "why TARGET",
@@ -218,7 +221,8 @@ var adviceCommands = map[explain.Verb]string{
 	explain.Resume: "deployment resume TARGET", explain.Kill: "task kill TARGET", explain.Wipe: "task kill TARGET --wipe",
 }
 
-// commandOf is empty for advice that only a later release knows.
+// commandOf returns the command line for a piece of advice. It returns "" for an unknown verb, which a newer server may
+// send.
 func commandOf(a explain.Advice) string {
 	form, known := adviceCommands[a.Verb]
 	switch {
@@ -237,7 +241,8 @@ func (c *call) historyTable(events []status.Event) *table {
 	for _, e := range events {
 		t.add(c.ago(e.At), strings.Trim(e.By+", "+e.With, ", "), e.Version, e.Text)
 		for _, f := range e.Fields {
-			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" { // a scaling is told by its text
+			// The text of a scaling event already gives the instance counts.
+			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" {
 				t.add("", "", "", "  "+f.Name+" "+transition(f))
 			}
 		}
@@ -306,7 +311,7 @@ func storageFacts(s *status.Storage) (facts []status.Fact) {
 	return facts
 }
 
-// open prints the address in any case: there may be no browser where the command runs.
+// open opens a page of the web UI in a browser. It always prints the URL too, because the machine may have no browser.
 func (c *call) open(args []string) error {
 	d, err := c.lookUp(cmp.Or(arg(args, 0), "/"))
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// marathon is a server that has only Marathon's API (U-33). It knows no statuses, sentences or authors, and none are
-// made up for it (U-10).
+// marathon is the backend for a server that has only Marathon's API. That API provides no statuses, explanations or
+// authors, and this backend does not invent any.
 type marathon struct {
 	ctx context.Context
 	api *client.Client
@@ -37,11 +37,12 @@ func getJSON(ctx context.Context, api *client.Client, path string) (gjson.Result
 }
 
 func stampOf(v gjson.Result) core.Timestamp {
-	t, _ := core.ParseTimestamp(v.Str) // what is not there is no time
+	t, _ := core.ParseTimestamp(v.Str) // A missing value yields the zero timestamp.
 	return t
 }
 
-// marathonSpec is an app with its counts and tasks, or the status of a pod.
+// marathonSpec is an app or pod together with Marathon's JSON for it, which holds the counts and tasks of an app or the
+// status of a pod.
 type marathonSpec struct {
 	core.RunSpec
 	info gjson.Result
@@ -75,14 +76,14 @@ func (m marathon) spec(id core.PathID) (marathonSpec, error) {
 	return newMarathonSpec(info)
 }
 
-// specs are all, in order of their ids.
+// specs returns all apps and pods, sorted by ID.
 func (m marathon) specs(embed string) (all []marathonSpec, err error) {
 	apps, err := m.get("/v2/apps?embed=apps." + embed)
 	if err != nil {
 		return nil, err
 	}
 	pods, err := m.get("/v2/pods/::status")
-	if err != nil && !missing(err) { // before 1.4 there are no pods
+	if err != nil && !missing(err) { // Marathon has no pods before 1.4.
 		return nil, err
 	}
 	for _, info := range append(apps.Get("apps").Array(), pods.Array()...) {
@@ -109,7 +110,8 @@ func (s marathonSpec) row() status.Row {
 		Changed: status.Changed{At: s.SpecVersion()}}
 }
 
-// matches is as much of U-65 as a definition can answer.
+// matches reports whether the spec matches one search term. It returns an error for terms that cannot be evaluated from
+// a definition alone.
 func (s marathonSpec) matches(word string) (bool, error) {
 	switch key, value, pair := strings.Cut(word, ":"); {
 	case !pair:
@@ -126,7 +128,7 @@ func (s marathonSpec) matches(word string) (bool, error) {
 	}
 }
 
-// unsupported names what Marathon cannot do.
+// unsupported is the error for an operation that Marathon does not support. Its value names the operation.
 type unsupported string
 
 func (u unsupported) Error() string { return string(u) + " needs Stadion" }
@@ -190,7 +192,7 @@ func (m marathon) groupOrNothing(id core.PathID) (*status.Detail, error) {
 	return d, err
 }
 
-// versions are the stored ones, newest first.
+// versions returns the stored versions of an app or pod, newest first.
 func (m marathon) versions(of core.RunSpec) (all []core.RunSpec, err error) {
 	at, field := path("/v2/apps", of.SpecID())+"/versions", "versions"
 	if of.IsPod() {
@@ -212,7 +214,7 @@ func (m marathon) versions(of core.RunSpec) (all []core.RunSpec, err error) {
 	return all, err
 }
 
-// version is the newest one with a stamp or name.
+// version returns the newest version whose timestamp or display name equals text.
 func (m marathon) version(of core.RunSpec, text string) (core.RunSpec, error) {
 	all, err := m.versions(of)
 	for _, spec := range all {
@@ -244,7 +246,8 @@ func (m marathon) history(id core.PathID, limit int) (*status.History, error) {
 	return h, err
 }
 
-// instanceOf reads a task of an app, its last failure, or an instance of a pod. The status is Marathon's own word.
+// instanceOf converts an app's task, an app's last task failure or a pod's instance. The status is copied from Marathon
+// unchanged.
 func (s marathonSpec) instanceOf(v gjson.Result) status.Instance {
 	either := func(a, b string) gjson.Result { return v.Get("[" + a + "," + b + "].0") }
 	id, stamp := either("id", "taskId").Str, stampOf(v.Get("version"))

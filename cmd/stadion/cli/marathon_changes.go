@@ -9,8 +9,8 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// request is the one of Marathon's API that makes a change. A change that would take several is refused: it could end
-// half done.
+// request returns the Marathon API request that applies a change. It rejects a change that would need several requests,
+// because a failure could leave that change half applied.
 func (m marathon) request(ch status.Change) (request, error) {
 	switch ch.Verb {
 	case "deploy":
@@ -105,7 +105,8 @@ func (m marathon) kill(ch status.Change) (request, error) {
 		if err != nil {
 			return request{}, err
 		}
-		if _, ofPod := core.ParseInstanceID(string(i.ID)); ofPod { // of apps Marathon names the tasks
+		// For apps, Marathon lists task IDs, so an instance ID indicates a pod.
+		if _, ofPod := core.ParseInstanceID(string(i.ID)); ofPod {
 			pod = i.Spec
 		}
 		ids, specs[i.Spec] = append(ids, i.ID), true

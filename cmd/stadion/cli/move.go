@@ -18,7 +18,7 @@ import (
 	"stadion/offers"
 )
 
-// move lets an app, a pod or all of a group run on another engine (K-21, K-31).
+// move moves an app, a pod or all members of a group to another engine.
 func (c *call) move(args []string) error {
 	if c.to == "" || c.parallel < 1 || c.maxFailures < 1 {
 		return fail(exitUsage, "--to is required, --parallel and --max-failures are at least 1.")
@@ -37,7 +37,7 @@ func (c *call) move(args []string) error {
 	return m.run(c.ctx, d.ID)
 }
 
-// failuresOfMove is how many failures of new instances end a move.
+// failuresOfMove is the number of failed new instances after which a move is rolled back.
 const failuresOfMove = 3
 
 type mover struct {
@@ -47,20 +47,20 @@ type mover struct {
 	dry         bool
 	parallel    int
 	maxFailures int
-	timeout     time.Duration // with one app
-	look        time.Duration // how often it is looked at
+	timeout     time.Duration // for each app
+	look        time.Duration // polling interval
 }
 
-// plan is what is to be done with an app or pod.
+// plan describes how one app or pod is moved.
 type plan struct {
 	spec
-	deployment string // that moves it
-	others     bool   // an earlier run began that, or somebody else
-	stays      string // why it is not moved
-	there      bool   // nothing is to be done
+	deployment string // ID of the deployment that moves it
+	others     bool   // an earlier run or another user started the deployment
+	stays      string // why it cannot be moved; empty if it can
+	there      bool   // already on the target engine
 }
 
-// explanation is what a server tells of an app or pod (GET …/explain).
+// explanation holds the fields of the explain response for an app or pod that a move needs.
 type explanation struct {
 	Engines []string       `json:"engines"`
 	RunsOn  map[string]int `json:"runsOn"`
@@ -78,7 +78,7 @@ func (m *mover) state(ctx context.Context, s core.RunSpec) (st explanation, err 
 	return st, m.api.Get(ctx, path("/v2/apps", s.SpecID())+"/explain", &st)
 }
 
-// on reports whether new instances run on the engine alone, and all that are there do.
+// on reports whether all current instances run on the engine and new instances can run only there.
 func (st *explanation) on(engine string) bool {
 	elsewhere := false
 	for e, n := range st.RunsOn {
@@ -127,8 +127,8 @@ func (m *mover) run(ctx context.Context, id core.PathID) error {
 	return nil
 }
 
-// plan finds out what is to be done. The server tries the new definition: its engine may have no counterpart for it, or
-// refuse it.
+// plan determines whether a spec needs to move and whether it can. It sends the new definition as a dry run, because
+// the target engine may reject the definition or lack a feature that it uses.
 func (m *mover) plan(ctx context.Context, s spec) (*plan, error) {
 	p := &plan{spec: s}
 	st, err := m.state(ctx, s)
@@ -170,11 +170,11 @@ func (m *mover) plan(ctx context.Context, s spec) (*plan, error) {
 	return p, err
 }
 
-// put sends the definition with its new engine.
+// put updates the spec's engine label to the target engine.
 func (m *mover) put(ctx context.Context, s core.RunSpec, query string) (*client.Response, error) {
 	s = core.WithLabel(s, offers.LabelEngine, m.to)
 	to, body := path("/v2/apps", s.SpecID()), any(map[string]any{"labels": s.SpecLabels()})
-	if s.IsPod() { // there are no partial updates of pods
+	if s.IsPod() { // Pods do not support partial updates.
 		to, body = path("/v2/pods", s.SpecID()), s
 	}
 	res, err := m.api.Send(ctx, http.MethodPut, to+query, body)
@@ -184,7 +184,7 @@ func (m *mover) put(ctx context.Context, s core.RunSpec, query string) (*client.
 	return res, err
 }
 
-// moveAll moves so many at once as is allowed, each after those that it depends on, and counts them.
+// moveAll moves up to m.parallel specs at a time, each after its dependencies. It returns the number of specs moved.
 func (m *mover) moveAll(ctx context.Context, todo []*plan) (moved int) {
 	type result struct {
 		*plan
@@ -192,7 +192,8 @@ func (m *mover) moveAll(ctx context.Context, todo []*plan) (moved int) {
 	}
 	results := make(chan result)
 	waiting, under, failures := slices.Clone(todo), []*plan{}, 0
-	held := func(p *plan) bool { // by one that has not moved yet, or that has failed to
+	// A spec is held back while one of its dependencies has not moved yet or has failed to move.
+	held := func(p *plan) bool {
 		return slices.ContainsFunc(todo, func(o *plan) bool { return !o.there && p.dependsOn(o.SpecID()) })
 	}
 	for {
@@ -221,7 +222,7 @@ func (m *mover) moveAll(ctx context.Context, todo []*plan) (moved int) {
 	}
 }
 
-// move brings one app or pod over and waits for the end. One that fails is taken back.
+// move moves one app or pod and waits for its deployment to finish. It rolls back a move that fails or times out.
 func (m *mover) move(ctx context.Context, p *plan) error {
 	if p.deployment == "" {
 		res, err := m.put(ctx, p.RunSpec, "")
@@ -230,7 +231,7 @@ func (m *mover) move(ctx context.Context, p *plan) error {
 		}
 		p.deployment = res.Header.Get("Marathon-Deployment-Id")
 	}
-	var failure core.TaskFailure // the last one of a new instance
+	var failure core.TaskFailure // latest failure of a new instance
 	failures, end := 0, time.After(m.timeout)
 	tick := time.NewTicker(m.look)
 	defer tick.Stop()
@@ -249,7 +250,7 @@ func (m *mover) move(ctx context.Context, p *plan) error {
 			}
 		}
 		select {
-		case <-tick.C: // also after an error: servers change
+		case <-tick.C: // Keep polling after an error, because the leader may be changing.
 		case <-end:
 			return m.takeBack(ctx, p, fmt.Sprintf("not done after %v: %s", m.timeout, st.Text))
 		case <-ctx.Done():
@@ -265,7 +266,8 @@ func lastWords(f core.TaskFailure) string {
 	return ", the last one on " + f.Host + ": " + strings.TrimSpace(f.Message)
 }
 
-// takeBack reverts a move that does not come to its end, unless somebody else began it.
+// takeBack rolls back a failed move, unless this run did not start its deployment. It always returns an error that
+// describes the outcome.
 func (m *mover) takeBack(ctx context.Context, p *plan, why string) error {
 	if p.others {
 		return fmt.Errorf("%s; deployment %s goes on", why, p.deployment)

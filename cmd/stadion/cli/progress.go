@@ -11,24 +11,24 @@ import (
 
 const (
 	pollEvery       = 250 * time.Millisecond
-	heartbeat       = 45 * time.Second // a pipeline gets at least a line a minute (U-32)
+	heartbeat       = 45 * time.Second // a pipeline gets a line at least every minute
 	pipelineTimeout = 15 * time.Minute
-	maxOutage       = 2 * time.Minute // for which no server may answer during a wait
+	maxOutage       = 2 * time.Minute // how long a wait tolerates an unreachable server
 )
 
-// progress is how far something has come.
+// progress describes the current state of an operation that a command is waiting for.
 type progress struct {
 	text  string
-	drawn string // the same with cells, for a terminal; may be empty
-	why   string // the server's sentence of what it waits for
+	drawn string // text with bars, for a terminal; may be empty
+	why   string // the server's explanation of the wait
 }
 
-// ticking is what differs in a sentence that only has become older.
+// ticking matches durations and repeat counts. A message that differs only in these is not printed again.
 var ticking = regexp.MustCompile(`\d+\W+(s|min|h|times)\b`)
 
 func (p *progress) String() string { return strings.TrimSuffix(p.text+". "+p.why, ". ") }
 
-// limit is how long a command waits; 0: for ever (U-31).
+// limit returns how long the command waits, or 0 if it waits indefinitely.
 func (c *call) limit() time.Duration {
 	if !c.command.Flags().Changed("timeout") && !c.interactive() {
 		return pipelineTimeout
@@ -36,8 +36,9 @@ func (c *call) limit() time.Duration {
 	return c.timeout
 }
 
-// poll shows what look tells until that is nil or an error. It outlasts a change of the leader. again is the command
-// that goes on waiting.
+// poll calls look repeatedly and prints its progress, until look returns nil or an error or the limit expires. It
+// tolerates a server outage of up to maxOutage, such as a leader change. The again argument is the command that it
+// suggests for resuming the wait.
 func (c *call) poll(limit time.Duration, again string, look func() (*progress, error)) error {
 	defer c.log.redraw()
 	began := time.Now()
@@ -66,7 +67,7 @@ func (c *call) poll(limit time.Duration, again string, look func() (*progress, e
 			c.log.line("%s", p)
 			last, printed = news, time.Now()
 		}
-		// A server that takes long to answer is asked less often. Ctrl-C is met above.
+		// Poll a slow server less often. The next iteration handles Ctrl-C.
 		_ = c.pause(min(max(pollEvery, 4*time.Since(asked)), 5*time.Second))
 	}
 }

@@ -12,31 +12,34 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// server is what a command needs before it runs.
+// server specifies the kind of server that a command must connect to before it runs.
 type server int
 
 const (
 	anyServer   server = iota // Stadion or Marathon
-	onlyStadion               // Marathon has nothing like it
+	onlyStadion               // Marathon has no equivalent
 	connectsItself
 	noServer
 )
 
-// command is a row of the table of commands.
+// command is an entry in the command table.
 type command struct {
-	use      string // its name and arguments: [optional] and repeated…, up to the first flag
+	// Name and arguments, written as [OPTIONAL] or REPEATED…. The argument check ignores everything from the first flag
+	// on.
+	use      string
 	short    string
 	long     string
-	flags    string // names, separated by blanks
-	needs    server // and its sub-commands, too
+	flags    string // flag names, separated by spaces
+	needs    server // inherited by subcommands
 	run      func(*call, []string) error
-	complete completer // of its first argument; nil: names of files
+	complete completer // for the first argument; nil completes file names
 	sub      []command
 }
 
 const helpColumns = 80
 
-// Root is the tree of all commands, with those that run and keep servers as its last section.
+// Root returns the root of the command tree. The servers argument holds the commands that run and maintain a server,
+// which the help lists last.
 func Root(servers ...*cobra.Command) *cobra.Command {
 	cobra.EnableCommandSorting = false
 	root := &cobra.Command{Use: "stadion", Short: "Stadion runs apps on a cluster. It is a drop-in replacement for Marathon.",
@@ -65,7 +68,8 @@ func Root(servers ...*cobra.Command) *cobra.Command {
 
 var negative = regexp.MustCompile(`^-\d+$`)
 
-// Args are the arguments of the program as Root takes them: the -2 of "scale /web -2" is no flag.
+// Args prepares the program's arguments for Root. It moves a negative number, as in "scale /web -2", behind "--" so
+// that it is not parsed as a flag.
 func Args(args []string) []string {
 	if n := slices.IndexFunc(args, negative.MatchString); n > 0 && slices.Contains(args[:n], "scale") &&
 		!slices.Contains(args, "--") && !slices.Contains(args[:n], "exec") {
@@ -87,7 +91,7 @@ func (row command) build(o *options, flags *pflag.FlagSet) *cobra.Command {
 		return c
 	}
 	register(c, flags, row.flags)
-	c.Flags().SetInterspersed(!strings.Contains(row.use, "COMMAND")) // its flags are its own
+	c.Flags().SetInterspersed(!strings.Contains(row.use, "COMMAND")) // Flags after COMMAND belong to that command.
 	if row.needs != noServer {
 		o.servers.register(c)
 	}
@@ -121,12 +125,13 @@ func (row command) execute(c *call, args []string) error {
 	return row.run(c, args)
 }
 
-// explained is any error of a command as people are told it.
+// explained converts any error from a command to the Error that is shown to the user.
 func (c *call) explained(err error) *Error {
 	if what, ok := errors.AsType[unsupported](err); ok {
 		return c.needsStadion(string(what))
 	}
-	if _, own := errors.AsType[*Error](err); !own && c.ctx.Err() != nil { // whatever a broken request made of it
+	// After Ctrl-C, report the interruption instead of the error from the canceled request.
+	if _, own := errors.AsType[*Error](err); !own && c.ctx.Err() != nil {
 		err = c.ctx.Err()
 	}
 	return failed(err)
@@ -142,7 +147,7 @@ func (row command) checkArguments(c *call, args []string) error {
 	return nil
 }
 
-// noCommand is stadion, or a noun, with a word that is no command or with none.
+// noCommand handles a missing or unknown subcommand. It prints the help or suggests similar commands.
 func noCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
@@ -152,7 +157,7 @@ func noCommand(c *cobra.Command, args []string) error {
 		didYouMean(c.SuggestionsFor(args[0])))).help("See: %s --help", c.CommandPath())
 }
 
-// help has one command a line, within 80 columns (U-30).
+// help prints a command's help, with one line per subcommand and within 80 columns.
 func help(c *cobra.Command, _ []string) {
 	out := c.OutOrStdout()
 	if c.HasParent() {
@@ -170,7 +175,7 @@ func help(c *cobra.Command, _ []string) {
 		}
 		fmt.Fprintf(out, "  %-24s %s\n", sub.Use, sub.Short)
 	}
-	_ = c.Flags().MarkHidden("help") // where there is that flag
+	_ = c.Flags().MarkHidden("help") // fails harmlessly if there is no such flag
 	if flags := c.Flags().FlagUsagesWrapped(helpColumns); flags != "" {
 		fmt.Fprintf(out, "\nFlags\n%s", flags)
 	}

@@ -22,7 +22,8 @@ func shortName(i status.Instance) string {
 	return words.Short(i.ID)
 }
 
-// taskName is the whole id: of the task where there is one alone.
+// taskName returns the full ID that identifies an instance in commands. This is the task ID if the instance has a
+// single task or has terminated, and the instance ID otherwise.
 func taskName(i status.Instance) string {
 	if len(i.Tasks) == 1 || len(i.Tasks) > 0 && i.Status == explain.Ended {
 		return string(i.Tasks[0])
@@ -42,7 +43,7 @@ func (c *call) instanceTable(rows []status.Instance, name func(status.Instance) 
 	return t
 }
 
-// instancesOf are those of an app, pod or group, on the agent of --host.
+// instancesOf returns the instances of an app, pod or group, filtered by --host.
 func (c *call) instancesOf(d *status.Detail) (*status.Instances, error) {
 	if d.Kind != status.Group {
 		return c.backend.instances(d.ID, c.host, 0)
@@ -109,7 +110,8 @@ func (c *call) eventTable(events []status.Event) *table {
 	return t
 }
 
-// victims are one task or, for an id with its slash, all of that on the agent of --host.
+// victims returns the instances to kill for one argument, filtered by --host. The argument names either one task or, if
+// it starts with a slash, all instances of an app, pod or group.
 func (c *call) victims(name string) ([]status.Instance, error) {
 	if !strings.HasPrefix(name, "/") {
 		i, err := c.findTask(name)
@@ -158,8 +160,9 @@ func (c *call) killTasks(args []string) (err error) {
 	return c.apply(ch)
 }
 
-// launches are what a name stands for: one task, or at most so many launched instances of an app or pod, worst first.
-// With --ended, or where none is launched, it is the one that failed last, else the one that ended last.
+// launches resolves a name to instances. A task name yields one instance, and an app or pod yields up to most launched
+// instances, with the worst status first. With --ended, or if no instance is launched, it returns the instance that
+// failed last, or else the instance that terminated last.
 func (c *call) launches(name string, most int) ([]status.Instance, error) {
 	d, err := c.present(name)
 	if err != nil && !strings.Contains(name, "/") {
@@ -200,7 +203,8 @@ func (c *call) launches(name string, most int) ([]status.Instance, error) {
 	return nil, fail(exitFailed, "No instance of %s has run yet.", d.ID).help("What it waits for: stadion why %s", d.ID)
 }
 
-// taskOf is the one of --container, else the only one or the one that failed.
+// taskOf returns a reference to the instance's task in the container given by --container. Without that flag, it refers
+// to the only task or to the task that failed.
 func (c *call) taskOf(i status.Instance) client.TaskRef {
 	if c.container == "" {
 		return client.TaskRef{ID: taskName(i)}
@@ -210,7 +214,7 @@ func (c *call) taskOf(i status.Instance) client.TaskRef {
 			return client.TaskRef{ID: string(task)}
 		}
 	}
-	return client.TaskRef{ID: string(i.ID), Container: c.container} // the server tells which there are
+	return client.TaskRef{ID: string(i.ID), Container: c.container} // The server's error lists the valid containers.
 }
 
 func (c *call) listFiles(args []string) error {

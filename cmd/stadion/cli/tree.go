@@ -8,24 +8,25 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// group is a group as GET /v2/groups shows it.
+// group is a group as returned by GET /v2/groups.
 type group struct {
 	ID           core.PathID   `json:"id"`
 	Dependencies []core.PathID `json:"dependencies"`
 	Apps         []*core.App   `json:"apps"`
 	Pods         []struct {
-		Spec *core.Pod `json:"spec"` // beside its status
+		Spec *core.Pod `json:"spec"` // the response wraps the pod in its status
 	} `json:"pods"`
 	Groups []*group `json:"groups"`
 }
 
-// spec is an app or pod with all that it depends on, also by its groups.
+// spec is an app or pod with its dependencies, including those inherited from its groups.
 type spec struct {
 	core.RunSpec
 	after []core.PathID
 }
 
-// Find returns the app or pod of an id, or all of a group, what others depend on first.
+// Find returns the app or pod with the given ID. For a group, it returns all apps and pods below the group, with
+// dependencies before their dependents.
 func Find(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec, error) {
 	all, err := find(ctx, c, id)
 	out := make([]core.RunSpec, len(all))
@@ -35,7 +36,7 @@ func Find(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec
 	return out, err
 }
 
-// find returns the app or pod of an id, or all of a group, what others depend on first.
+// find is like Find, but also returns the dependencies of each spec.
 func find(ctx context.Context, c *client.Client, id core.PathID) ([]spec, error) {
 	var app struct {
 		App *core.App `json:"app"`
@@ -79,12 +80,12 @@ func (g *group) below(after []core.PathID) (all []spec) {
 	return all
 }
 
-// dependsOn reports whether the other one has to be there first.
+// dependsOn reports whether s depends on other, either directly or through a group that contains other.
 func (s *spec) dependsOn(other core.PathID) bool {
 	return slices.ContainsFunc(s.after, other.Within) && other != s.SpecID()
 }
 
-// inOrder puts each spec behind those it depends on. The server lets no circle of them exist.
+// inOrder sorts specs so that each follows its dependencies. The server rejects dependency cycles.
 func inOrder(all []spec) (out []spec) {
 	placed := make(map[core.PathID]bool)
 	var place func(s spec)
@@ -94,7 +95,8 @@ func inOrder(all []spec) (out []spec) {
 		}
 		placed[s.SpecID()] = true
 		for _, other := range all {
-			if len(s.after) == 0 { // as mostly: a group of 10,000 apps must not cost their square
+			// Most specs have no dependencies. Skipping them avoids quadratic time in a large group.
+			if len(s.after) == 0 {
 				break
 			}
 			if s.dependsOn(other.SpecID()) {

@@ -16,7 +16,7 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// deployOf is the one change that makes documents true (U-35).
+// deployOf returns a single change that deploys all of the documents.
 func (c *call) deployOf(all []document) (ch change, err error) {
 	ch.verb = "Deploy"
 	body := status.Change{Verb: "deploy"}
@@ -31,7 +31,8 @@ func (c *call) deployOf(all []document) (ch change, err error) {
 				help("Begin with it: stadion deploy %s", quoted(d.file))
 		}
 		d.definition["id"] = string(id)
-		delete(d.definition, "version") // of a file that was saved from the API; it would ask for a rollback
+		// A definition saved from the API has a version field, which would request a rollback.
+		delete(d.definition, "version")
 		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.json())
 	}
 	if g := all[0].definition; g.kind() == status.Group {
@@ -60,7 +61,8 @@ func (c *call) deploy(args []string) error {
 	return err
 }
 
-// applyVerb does one of the verbs of status.Change to what people have named.
+// applyVerb applies a status.Change verb to the apps, pods and groups that the user named. The label is the verb as
+// shown in the prompt.
 func (c *call) applyVerb(label, verb, value string, names []string) (err error) {
 	ch := change{verb: label, forGood: verb == "delete"}
 	for _, name := range names {
@@ -109,7 +111,7 @@ func (c *call) retry(args []string) error {
 	return err
 }
 
-// definitionOf is the present one of an app or pod that is to be changed.
+// definitionOf returns the current details of an app or pod that is about to be changed. It rejects groups.
 func (c *call) definitionOf(name string) (*status.Detail, error) {
 	d, err := c.exact(name)
 	if err == nil && d.Kind == status.Group {
@@ -118,7 +120,8 @@ func (c *call) definitionOf(name string) (*status.Detail, error) {
 	return d, err
 }
 
-// set sends only the fields of an app that it changes, so that it undoes nothing that others do meanwhile.
+// set implements stadion set. For an app it sends only the changed fields, so that it does not undo concurrent changes
+// to other fields.
 func (c *call) set(args []string) error {
 	d, err := c.definitionOf(args[0])
 	if err != nil {
@@ -143,8 +146,8 @@ func (c *call) set(args []string) error {
 		request: request{method: http.MethodPut, path: path("/v2/"+string(d.Kind)+"s", d.ID), body: def}})
 }
 
-// assign does FIELD=VALUE and returns the outermost field. The server ignores fields that it does not know, so a
-// misspelt one is refused here.
+// assign applies FIELD=VALUE to the definition and returns the name of the top-level field that changed. It rejects
+// unknown top-level fields, because the server would silently ignore a misspelled name.
 func (d definition) assign(assignment string) (field string, err error) {
 	name, text, ok := strings.Cut(assignment, "=")
 	if name == "image" {
@@ -167,7 +170,8 @@ func (d definition) assign(assignment string) (field string, err error) {
 		return "", fail(exitUsage, "%q sets no field: write mem=1024, image=shop/web:2 or env.COLOR=blue.", assignment)
 	}
 	steps, value := strings.Split(name, "."), any(text)
-	if nested && fields[n].Type.Kind() == reflect.Map && field != "secrets" { // of texts, whose names may have dots
+	// In a map of strings such as env or labels, a key may contain dots.
+	if nested && fields[n].Type.Kind() == reflect.Map && field != "secrets" {
 		steps = []string{field, rest}
 	} else if json.Valid([]byte(text)) && field != "cmd" {
 		value = json.RawMessage(text)
@@ -179,7 +183,8 @@ func (d definition) assign(assignment string) (field string, err error) {
 	return field, nil
 }
 
-// edit keeps the file where it was not deployed, so that no typing is lost.
+// edit opens a definition in an editor and deploys the result. If the result cannot be deployed, it keeps the temporary
+// file so that the user's edits are not lost.
 func (c *call) edit(args []string) error {
 	d, err := c.definitionOf(args[0])
 	if err != nil {
@@ -205,7 +210,7 @@ func (c *call) edit(args []string) error {
 	return os.Remove(file)
 }
 
-// runEditor returns the file with the edited definition; none where it was left as it is.
+// runEditor returns the name of a temporary file with the edited definition, or "" if the user changed nothing.
 func (c *call) runEditor(d *status.Detail) (file string, err error) {
 	var before bytes.Buffer
 	f, err := os.CreateTemp("", d.ID.Name()+"-*.json")
@@ -247,7 +252,7 @@ func (c *call) abdicate([]string) error {
 	return err
 }
 
-// callAPI is any request, with the server and user of the context.
+// callAPI sends an arbitrary request with the server and credentials of the context.
 func (c *call) callAPI(args []string) (err error) {
 	if strings.HasPrefix(args[0], "/") {
 		args = slices.Insert(args, 0, http.MethodGet)

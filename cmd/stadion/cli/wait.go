@@ -21,32 +21,32 @@ import (
 )
 
 const (
-	maxFailures = 3 // of one new instance (U-31)
-	// firstAddress is how long the address of a new app is waited for without --wait.
+	maxFailures = 3 // failures of one new instance that end the wait
+	// firstAddress is how long a deploy without --wait waits for a new app in order to print its address.
 	firstAddress = 8 * time.Second
 	maxAddresses = 10
 )
 
-// watch follows a change until it has come true (U-31). It polls: what is true now decides, so neither a new leader nor
-// a lost event matters.
+// watch follows a change until it has taken effect. It polls the current state instead of reading events, so leader
+// changes and lost events do not affect it.
 type watch struct {
 	*call
 	title      string
-	deployment string         // empty: the change needed none
-	version    core.Timestamp // that it made
+	deployment string         // empty if the change needed no deployment
+	version    core.Timestamp // version created by the change
 	since      core.Timestamp
-	created    bool // it makes one new app or pod
+	created    bool // the change creates a single app or pod
 	unchanged  bool
 
-	running bool // the deployment, when last looked at
+	running bool // the deployment was running at the last poll
 	specs   map[core.PathID]*watched
-	told    map[core.TaskID]bool // failures
+	told    map[core.TaskID]bool // failures that were already printed
 }
 
-// watched is an app or pod of the change, or a group that it names.
+// watched is an app, pod or group that the change affects.
 type watched struct {
-	*status.Detail           // as last seen
-	serves         time.Time // since when all its instances have been seen serving; zero: they do not
+	*status.Detail           // from the last poll
+	serves         time.Time // since when all instances serve; zero if they do not
 	failures       int
 }
 
@@ -55,7 +55,7 @@ func (c *call) waits() bool { return c.wait || c.undo }
 func (c *call) newWatch(ch change, p *preview) *watch {
 	w := &watch{call: c, title: words.List(texts(ch.ids), 3), since: c.now(), specs: map[core.PathID]*watched{},
 		told: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
-	for _, id := range ch.ids { // also what stays as it is: a build that is run again must fail again
+	for _, id := range ch.ids { // Watch unchanged apps too, so that rerunning a failed build fails again.
 		w.specs[id] = &watched{}
 	}
 	for _, s := range p.Changes {
@@ -65,7 +65,7 @@ func (c *call) newWatch(ch change, p *preview) *watch {
 	return w
 }
 
-// started takes the answer to the change.
+// started records the deployment ID and the version from the response to the change.
 func (w *watch) started(res *client.Response) {
 	if !w.unchanged {
 		w.deployment, w.version = deploymentOf(res), stampOf(gjson.GetBytes(res.Body, "version"))
@@ -79,7 +79,7 @@ func (w *watch) mention() string {
 	return "Deployment " + short(w.deployment) + "."
 }
 
-// lookAgain is the command that goes on watching.
+// lookAgain returns the command with which the user can continue watching.
 func (w *watch) lookAgain() string {
 	if w.deployment == "" {
 		return "stadion show " + string(w.ids()[0])
@@ -89,7 +89,8 @@ func (w *watch) lookAgain() string {
 
 func (w *watch) ids() []core.PathID { return slices.Sorted(maps.Keys(w.specs)) }
 
-// follow does what the flags ask for once the change is made.
+// follow runs after the change has been accepted. It waits if --wait or --rollback is set. Otherwise it briefly watches
+// a newly created app, or suggests a command for following the deployment.
 func (w *watch) follow() error {
 	if w.waits() {
 		return w.await()
@@ -118,12 +119,13 @@ func (w *watch) await() error {
 	return err
 }
 
-// look tells how far the change has come; nil when it is there.
+// look returns the progress of the change, or nil if the change is complete.
 func (w *watch) look() (now *progress, err error) {
 	ids := w.ids()
 	if w.deployment != "" {
 		d, err := w.backend.deployment(w.deployment)
-		if err != nil && !missing(err) { // one that is not remembered is judged by its apps
+		// If the server no longer knows the deployment, the state of its apps decides the result.
+		if err != nil && !missing(err) {
 			return nil, err
 		}
 		if w.running = err == nil && d.Ended == 0; w.running {
@@ -145,7 +147,7 @@ func (w *watch) look() (now *progress, err error) {
 	return now, nil
 }
 
-// watchSteps returns the apps and pods that a deployment tells of, and watches them from now on.
+// watchSteps adds the apps and pods in a deployment's steps to the watch and returns their IDs.
 func (w *watch) watchSteps(d *status.Deployment) (ids []core.PathID) {
 	for _, s := range d.Steps {
 		w.specs[s.Spec] = cmp.Or(w.specs[s.Spec], &watched{})
@@ -183,7 +185,7 @@ func progressOf(d *status.Deployment) *progress {
 	return p
 }
 
-// refresh reads how an app or pod is, and fails where the change will not come true.
+// refresh fetches the current state of an app or pod. It returns an error if the change can no longer succeed.
 func (w *watch) refresh(id core.PathID) error {
 	s := w.specs[id]
 	d, err := w.backend.detail(id, "")
@@ -194,7 +196,7 @@ func (w *watch) refresh(id core.PathID) error {
 		return w.watchMembers(id)
 	}
 	if s.Detail != nil && s.Version != d.Version {
-		if w.running { // the next look at the deployment tells more
+		if w.running { // The next poll of the deployment gives a more precise error.
 			return nil
 		}
 		return fail(exitFailed, "%s is no longer %s: it was changed meanwhile.", id, cmp.Or(s.Version, "deleted")).
@@ -212,7 +214,7 @@ func (w *watch) refresh(id core.PathID) error {
 	return w.checkFailures(s)
 }
 
-// watchMembers puts the apps and pods of a group in its place.
+// watchMembers replaces a watched group with its apps and pods.
 func (w *watch) watchMembers(group core.PathID) error {
 	rows, err := w.appsIn(group, "")
 	for _, row := range rows {
@@ -222,7 +224,8 @@ func (w *watch) watchMembers(group core.PathID) error {
 	return err
 }
 
-// checkFailures tells of each new one. Those from before the change count only while the app still fails.
+// checkFailures prints each new failure and returns an error once an instance has failed maxFailures times. Of the
+// failures from before the change, only the latest counts, and only while the app is still failing.
 func (w *watch) checkFailures(s *watched) error {
 	list, err := w.backend.instances(s.ID, "", 1)
 	if err != nil {
@@ -235,9 +238,10 @@ func (w *watch) checkFailures(s *watched) error {
 		}
 		w.told[i.Tasks[0]], s.serves = true, time.Time{}
 		s.failures++
-		times := s.failures // all that is known of a Marathon
+		times := s.failures // Marathon provides no count per instance.
 		if task, err := core.ParseTaskID(i.Tasks[0]); err == nil && i.Failures > 0 {
-			times = min(task.Incarnation, i.Failures) // ten instances that fail once each are not one that does so thrice
+			// Count per instance, so that many instances that fail once each do not end the wait.
+			times = min(task.Incarnation, i.Failures)
 		}
 		text := fmt.Sprintf("%s on %s %s", shortName(i), i.Host, i.Note)
 		if times > 1 {
@@ -251,7 +255,7 @@ func (w *watch) checkFailures(s *watched) error {
 }
 
 func (w *watch) doesNotStart(d *status.Detail, last status.Instance) error {
-	if now, err := w.backend.detail(d.ID, ""); err == nil { // d may be from before the failure
+	if now, err := w.backend.detail(d.ID, ""); err == nil { // d may predate the failure.
 		d = now
 	}
 	text, undo := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note), ""
@@ -265,7 +269,8 @@ func (w *watch) doesNotStart(d *status.Detail, last status.Instance) error {
 		help("It is still being tried. %sMore: stadion why %s", undo, d.ID)
 }
 
-// unsteady is what an app or pod still lacks; nil where it has served for long enough.
+// unsteady describes what an app or pod is still waiting for. It returns nil once all instances have served for the
+// duration given by --steady.
 func (w *watch) unsteady(s *watched) *progress {
 	switch {
 	case s.Detail == nil:
@@ -278,7 +283,8 @@ func (w *watch) unsteady(s *watched) *progress {
 	return nil
 }
 
-// succeeded says so, and prints where one app or pod answers.
+// succeeded prints the success message. If the change affected a single app or pod, it also prints the addresses of its
+// instances.
 func (w *watch) succeeded() error {
 	serving := 0
 	for _, s := range w.specs {
@@ -292,7 +298,8 @@ func (w *watch) succeeded() error {
 		return nil
 	}
 	s := w.specs[w.ids()[0]]
-	if list, err := w.backend.instances(s.ID, "", maxAddresses); err == nil { // it is deployed all the same
+	// Ignore errors, because the deployment has already succeeded.
+	if list, err := w.backend.instances(s.ID, "", maxAddresses); err == nil {
 		for _, i := range list.Rows {
 			if len(i.Ports) > 0 && !i.Outdated && i.Status != explain.Stopping {
 				w.out.line("%s%s", scheme(s.Definition), net.JoinHostPort(i.Host, strconv.Itoa(i.Ports[0])))
@@ -302,7 +309,8 @@ func (w *watch) succeeded() error {
 	return nil
 }
 
-// scheme is that of an app's first port where a health check tells it.
+// scheme returns "http://" or "https://" if a health check reveals the protocol of an app's first port, and ""
+// otherwise.
 func scheme(definition []byte) string {
 	for _, check := range gjson.GetBytes(definition, "healthChecks").Array() {
 		protocol := strings.TrimPrefix(check.Get("protocol").Str, "MESOS_")
@@ -313,7 +321,7 @@ func scheme(definition []byte) string {
 	return ""
 }
 
-// rollBack undoes a change that has failed. That is a failure still (U-31).
+// rollBack undoes a failed change. The command fails even if the rollback succeeds.
 func (w *watch) rollBack(cause *Error) error {
 	cause.Code = exitFailed
 	res, err := w.send(request{method: http.MethodDelete, path: "/v2/deployments/" + w.deployment}, "")
@@ -337,7 +345,8 @@ func (w *watch) rollBack(cause *Error) error {
 	return cause.help("It was rolled back. More: stadion history %s", w.ids()[0])
 }
 
-// deployPrevious puts back what a deployment that has ended has replaced, unless somebody has changed it since.
+// deployPrevious redeploys the versions that a finished deployment replaced. It skips specs that have been changed
+// again since then, and returns a nil response if there is nothing to restore.
 func (w *watch) deployPrevious() (*client.Response, error) {
 	ch := status.Change{Verb: "deploy"}
 	for _, id := range w.ids() {
