@@ -9,7 +9,8 @@ import (
 	"stadion/core/words"
 )
 
-// answer puts the situation into the words of U-15. What is broken comes before what waits.
+// answer sets the spec's status and, if the spec is waiting or needs attention, its diagnosis. Failures take precedence
+// over waiting, unless the engine is disconnected or in safe mode.
 func (s *situation) answer() {
 	var tally Tally
 	s.Status, tally = StatusOf(s.v, s.spec, s.now)
@@ -45,7 +46,7 @@ func (s *situation) answer() {
 	s.Answer = &a
 }
 
-// headline says whether anybody notices.
+// headline summarizes the impact of the problem, which mostly depends on how many instances still serve.
 func (s *situation) headline(serving, old int) string {
 	switch {
 	case !s.wanted():
@@ -72,7 +73,8 @@ func (s *situation) advice(label string, verb Verb, value string) Advice {
 	return Advice{Label: label, Verb: verb, Target: string(s.Spec), Value: value}
 }
 
-// waitAnswer tells of the row of reasons that holds. Rows whose text is for operators anyway are told as they are.
+// waitAnswer returns the diagnosis for the wait reason in s.WaitingFor. For reasons that only an operator can resolve,
+// it uses the technical text from the reasons table unchanged.
 func (s *situation) waitAnswer() Answer {
 	plain := func(a ...Advice) Answer { return Answer{Sentence: words.Sentence(s.Text), Advice: a} }
 	switch name := s.WaitingFor; {
@@ -121,7 +123,8 @@ func (s *situation) waitAnswer() Answer {
 	return plain(s.advice("Show history", ShowHistory, ""))
 }
 
-// deploymentAnswer: the deployment waits for a person, or for another spec.
+// deploymentAnswer returns the diagnosis for a deployment that is paused, waits for another spec or waits for
+// promotion.
 func (s *situation) deploymentAnswer() Answer {
 	d := s.deployment
 	if d.Paused() {
@@ -143,7 +146,7 @@ func (s *situation) deploymentAnswer() Answer {
 		words.Verb(n, "wait")), Advice: append([]Advice{{Label: "Promote", Verb: Promote, Target: d.ID}}, s.rollback()...)}
 }
 
-// rollback advises the last version that was well, if there is one.
+// rollback returns advice to roll back to the last good version, or nil if there is none.
 func (s *situation) rollback() []Advice {
 	good, ok := LastGood(s.v, s.spec)
 	if !ok {
@@ -181,7 +184,7 @@ func (s *situation) unreachableAnswer(i *core.Instance) Answer {
 	default:
 		a.Sentence += " What runs there is replaced later: too much is unreachable at once."
 	}
-	if i.Reservation == nil { // losing data is never the main way out
+	if i.Reservation == nil { // Never make data loss the primary suggestion.
 		a.Advice = append([]Advice{{Label: "Replace now", Verb: Wipe, Target: string(i.ID)}}, a.Advice...)
 	}
 	return a

@@ -13,7 +13,7 @@ import (
 	"stadion/offers"
 )
 
-// Engines tell of exit codes, signals and images in their messages alone.
+// Engines report exit codes, signals and image errors only in the text of their status messages.
 var (
 	exitCode   = regexp.MustCompile(`^(?:Command|Container) exited with status (\d+)`)
 	exitSignal = regexp.MustCompile(`^(?:Command|Container) terminated with signal (.+)`)
@@ -25,10 +25,11 @@ var (
 
 const (
 	outOfMemory = "CONTAINER_LIMITATION_MEMORY"
-	maxMessage  = 300 // characters of an engine's words in a sentence
+	maxMessage  = 300 // maximum characters quoted from an engine's message
 )
 
-// quoted are an engine's words. Long ones lose their middle: engines say first what they tried and last why it failed.
+// quoted prepares an engine's message for display by removing secrets and boilerplate. It shortens a long message in
+// the middle, because engines put the operation first and the cause of the failure last.
 func quoted(message string) string {
 	message = redact.String(message)
 	text := []rune(strings.TrimRight(strings.Join(strings.Fields(wrapping.ReplaceAllString(message, "")), " "), "."))
@@ -38,7 +39,7 @@ func quoted(message string) string {
 	return words.Cut(string(text), maxMessage/2) + string(text[len(text)-maxMessage/2:])
 }
 
-// HowItEnded tells of a launch that is over: "exited with code 1 after 2 s".
+// HowItEnded describes how a launch terminated, such as "exited with code 1 after 2 s".
 func HowItEnded(e *core.EndedInstance) string {
 	after, in := " after "+words.Duration(e.RunTime()), inContainer(e)
 	code, signal := exitCode.FindStringSubmatch(e.Message), exitSignal.FindStringSubmatch(e.Message)
@@ -71,7 +72,7 @@ func inContainer(e *core.EndedInstance) string {
 	return " (container " + name.Container + ")"
 }
 
-// failureAnswer tells why an instance is Failing.
+// failureAnswer returns the diagnosis for an instance whose status is Failing.
 func (s *situation) failureAnswer(c *Classifier, i *core.Instance) Answer {
 	e := c.Failure(i)
 	if e == nil {
@@ -110,7 +111,7 @@ func (s *situation) failureAnswer(c *Classifier, i *core.Instance) Answer {
 	return a
 }
 
-// set advises another amount of a resource.
+// set returns advice to set the field "cpus" or "mem" to a new amount.
 func (s *situation) set(field string, amount float64) Advice {
 	label := "Set CPUs to " + words.Number(amount)
 	if field == "mem" {
@@ -119,7 +120,7 @@ func (s *situation) set(field string, amount float64) Advice {
 	return s.advice(label, Set, field+"="+offers.FormatScalar(amount))
 }
 
-// CheckName is what a health check does: "GET /health".
+// CheckName returns a short description of a health check, such as "GET /health".
 func CheckName(h core.HealthCheck) string {
 	switch {
 	case h.Command != nil:
@@ -132,7 +133,8 @@ func CheckName(h core.HealthCheck) string {
 	return "GET /"
 }
 
-// FailingCheck tells which health check an instance has not passed, and since when: "GET /health answers 503".
+// FailingCheck describes the health check that an instance has not passed, such as "GET /health answers 503". It also
+// returns the time since which the check has not passed.
 func FailingCheck(v *state.View, i *core.Instance) (text string, since core.Timestamp) {
 	since = cmp.Or(i.ActiveSince, i.Since)
 	spec, _ := v.SpecOf(i)

@@ -12,10 +12,11 @@ import (
 	"stadion/offers"
 )
 
-// NearestAgents is how many of the agents that nearly fit are named (U-23).
+// NearestAgents is the maximum number of closest matching agents that a diagnosis lists.
 const NearestAgents = 3
 
-// placementAnswer tells why no agent fits: by the requirement at which the last ones drop out.
+// placementAnswer returns the diagnosis for an instance that fits no agent. It names the requirement that eliminates
+// the last remaining agents.
 func (s *situation) placementAnswer() Answer {
 	a := Answer{Sentence: fmt.Sprintf("None of %s fits", words.Count(s.Agents, "agent")),
 		Outlook: "It starts by itself as soon as an agent fits.", Funnel: []Fit{{"all agents", s.Agents}}}
@@ -53,7 +54,7 @@ func (s *situation) placementAnswer() Answer {
 	}
 	if m := s.Nearest; m != nil && m.Lacks > 0 {
 		a.Sentence += fmt.Sprintf(" Nearest: %s %s.", m.Host, m.inWords())
-		// Half of what is asked for is another app, not a way out.
+		// Suggest a smaller amount only if it is more than half of the request. The app is unlikely to work with less.
 		less := wantOf(s.need, m.kind) - m.Lacks
 		if m.kind == "mem" {
 			less = math.Floor(less)
@@ -69,7 +70,7 @@ func (s *situation) placementAnswer() Answer {
 	return a
 }
 
-// requirement is what an agent has that is not rejected for a reason.
+// requirement describes what an agent must have to avoid rejection for reason r.
 func (s *situation) requirement(r offers.Reason) string {
 	need := core.Needs(s.need)
 	switch r {
@@ -116,7 +117,7 @@ func constraintsInWords(all []core.Constraint) string {
 	return cmp.Or(words.Cut(strings.Join(texts, " and "), maxMessage), "the home region")
 }
 
-// inWords goes behind the name of the agent.
+// inWords describes why the agent does not fit, as a phrase that follows the agent's name.
 func (m *NearMiss) inWords() string {
 	switch {
 	case m.Lacks == 0:

@@ -1,6 +1,7 @@
-// Package explain tells why something does not run as it is wanted, and what to do about it. All that tells of it says
-// the same: GET /v2/apps/{id}/explain, the stalls of deployments and the log. What can be in the way is one table
-// (reasons.go), and every row of it is driven through the whole machine (TestReasons in core/machine).
+// Package explain diagnoses why an app or pod is not running as desired, and suggests fixes. GET /v2/apps/{id}/explain,
+// the stall reports of deployments and the log all use it, so they give the same explanation. The table in reasons.go
+// lists everything that a spec can wait for, and TestReasons in core/machine exercises each entry through the whole
+// state machine.
 package explain
 
 import (
@@ -18,72 +19,76 @@ import (
 	"stadion/offers"
 )
 
-// ms turns milliseconds into a duration.
+// ms converts milliseconds to a duration.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// Explanation tells why a spec does not run as wanted (GET /v2/apps/{id}/explain). It is made from what readers see.
+// Explanation describes why a spec is not running as desired. It is the response of GET /v2/apps/{id}/explain and is
+// computed from a read-only view of the state.
 type Explanation struct {
 	Spec      core.PathID `json:"id"`
 	Status    Status      `json:"status,omitempty"`
-	Answer    *Answer     `json:"answer,omitempty"` // for people; none where all is well
-	Instances int         `json:"instances"`        // wanted
+	Answer    *Answer     `json:"answer,omitempty"` // diagnosis for users; nil if there is no problem
+	Instances int         `json:"instances"`        // desired count
 	Running   int         `json:"running"`
 	Waiting   int         `json:"waiting"`
-	Connected bool        `json:"connected"` // to the engines that it needs
-	Engines   []string    `json:"engines"`   // that new instances may run on
-	// RunsOn is how many of the instances are on each engine at present.
+	Connected bool        `json:"connected"` // the engines that it needs are connected
+	Engines   []string    `json:"engines"`   // engines on which new instances may run
+	// RunsOn is the current number of active instances on each engine.
 	RunsOn map[string]int `json:"runsOn"`
-	// the first thing in the way, of the table of reasons; empty when nothing waits
+	// WaitingFor is the first entry of the reasons table that applies, or empty if nothing is waiting.
 	WaitingFor  WaitingFor         `json:"waitingFor,omitempty"`
-	Text        string             `json:"text"` // what that is, and what to do about it
+	Text        string             `json:"text"` // describes the reason and how to fix it
 	Blocked     *Blocker           `json:"blockedBy,omitempty"`
 	Role        string             `json:"role"`
-	RoleRefused string             `json:"roleRefused,omitempty"` // why the master refuses the role (D-49)
+	RoleRefused string             `json:"roleRefused,omitempty"` // why the master rejects the role
 	DelayLeftMs int64              `json:"delayLeftMillis,omitempty"`
-	WaitsFor    string             `json:"reservedOn,omitempty"` // host of the agent that holds the reservation (D-48)
-	Agents      int                `json:"agents"`               // agents whose last offer is remembered
+	WaitsFor    string             `json:"reservedOn,omitempty"` // host of the agent that holds the reservation
+	Agents      int                `json:"agents"`               // number of agents with a remembered offer
 	Fitting     []string           `json:"fittingHosts,omitempty"`
 	Funnel      []offers.FunnelRow `json:"funnel"`
 	Nearest     *NearMiss          `json:"nearestMiss,omitempty"`
 	LastFailure *core.TaskFailure  `json:"lastTaskFailure,omitempty"`
-	// persistence ids of volumes that are kept for nobody
+	// Orphaned lists the persistence IDs of the spec's orphaned volumes.
 	Orphaned []string `json:"orphanedVolumes,omitempty"`
 
-	misses []*NearMiss // the nearest ones, at most NearestAgents
+	misses []*NearMiss // at most NearestAgents, closest first
 }
 
-// Blocker is the deployment that holds a spec and where it stands.
+// Blocker identifies the deployment that locks a spec, and that deployment's current step.
 type Blocker struct {
 	Deployment string        `json:"deployment"`
 	Step       int           `json:"step"`
 	Steps      int           `json:"steps"`
-	Specs      []core.PathID `json:"waitsFor"` // of the running step
+	Specs      []core.PathID `json:"waitsFor"` // specs in the current step
 }
 
-// NearMiss is the agent that a waiting instance fits best of those that it does not fit.
+// NearMiss describes an agent that almost fits a waiting instance.
 type NearMiss struct {
 	Host    string   `json:"host"`
 	Reasons []string `json:"reasons"`
-	// Change is the one change of the definition or of the cluster with which it would fit, checked by matching again;
-	// empty when no single one is enough. All constraints of a definition count as one.
+	// Change describes the single change to the definition or the cluster that would make the instance fit, as verified
+	// by matching again. It is empty if no single change is enough. All constraints of a definition count as one
+	// change.
 	Change  string  `json:"change,omitempty"`
-	Lacks   float64 `json:"lacks,omitempty"`  // of the resource the change names: shares, MiB or pieces
-	Agents  int     `json:"agents,omitempty"` // agents on which the same kind of change makes it fit
-	Places  int     `json:"places,omitempty"` // waiting instances that this change lets run on those agents
-	size    float64 // how large the change is, for the choice of the nearest
-	kind    string  // what the change is about: the change itself, or the resource that is lacking
+	Lacks   float64 `json:"lacks,omitempty"`  // missing amount, in CPUs, MiB or GPUs
+	Agents  int     `json:"agents,omitempty"` // agents on which the same kind of change helps
+	Places  int     `json:"places,omitempty"` // waiting instances that would fit after the change
+	size    float64 // size of the change, used to rank near misses
+	kind    string  // the change itself, or the name of the missing resource
 	offer   *offers.Offer
-	Changed core.RunSpec `json:"-"` // the definition with the change, or as it is
+	Changed core.RunSpec `json:"-"` // the definition with the change applied
 	cfg     *offers.Config
 
-	allFixes string // all that has to change where no single change is enough
-	lasting  bool   // no end of another task will make it fit
+	allFixes string // all necessary changes, if no single change is enough
+	lasting  bool   // the problem persists even if other tasks terminate
 }
 
-// Explain looks at a spec as it stands in a view. cfg are the matcher's settings; framework id and home region are
-// taken from the view. It matches the first waiting instance against the last offer of each agent, and where it does
-// not fit, once more with one requirement relaxed. The log (Watch) and stalls (ExplainStall) say the same. Of other
-// specs it names those alone that the reader sees; nil: all.
+// Explain diagnoses a spec in the given view. It matches the first waiting instance against the last offer of each
+// agent. If an offer does not fit, it matches again with one requirement relaxed to find a fix. Watch and ExplainStall
+// use the same logic.
+//
+// The cfg argument holds the matcher's settings, except for the framework ID and the home region, which come from the
+// view. The result names other specs only if sees returns true for them. A nil sees allows all specs.
 func Explain(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp,
 	sees func(core.PathID) bool) *Explanation {
 	return explain(v, cfg, spec, now, sees, false)
@@ -100,14 +105,15 @@ func explain(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Times
 	return s.Explanation
 }
 
-// Briefly is Explain for long lists. It believes that offers rejected earlier still do not fit, which is a thousand times
-// cheaper where there are as many agents, and names no nearest miss.
+// Briefly is a cheaper form of Explain for long lists. It assumes that previously rejected offers still do not fit,
+// which saves one match per agent, and it reports no nearest miss.
 func Briefly(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp,
 	sees func(core.PathID) bool) *Explanation {
 	return explain(v, cfg, spec, now, sees, true)
 }
 
-// ExplainStall explains the spec that a deployment waits for, also one that is being removed. For brief see Briefly.
+// ExplainStall explains the spec that a stalled deployment is waiting for, even if that spec is being removed. If brief
+// is set, it works like Briefly.
 func ExplainStall(v *state.View, cfg offers.Config, stall state.Stall, now core.Timestamp, sees func(core.PathID) bool,
 	brief bool) *Explanation {
 	spec, ok := v.Spec(stall.Spec)
@@ -121,42 +127,43 @@ func ExplainStall(v *state.View, cfg offers.Config, stall state.Stall, now core.
 	return explain(v, cfg, spec, now, sees, brief)
 }
 
-// situation is all that reasons are judged by.
+// situation holds the facts about one spec from which its wait reason is determined.
 type situation struct {
 	*Explanation
 	v    *state.View
 	cfg  offers.Config
 	now  core.Timestamp
-	sees func(core.PathID) bool // whether the reader sees another spec
-	spec core.RunSpec           // as it is wanted
+	sees func(core.PathID) bool // reports whether the caller may view another spec
+	spec core.RunSpec           // the desired definition
 
-	brief bool // offers are not matched again
+	brief bool // do not match offers again
 
-	runsOn func(core.Engine) bool // whether the first waiting instance may
-	lost   string                 // an engine that is needed and not connected
+	runsOn func(core.Engine) bool // reports whether the first waiting instance may use an engine
+	lost   string                 // name of a required engine that is disconnected
 
-	deployment *core.Deployment     // that holds it, nil without
-	turn       bool                 // the running step is about the spec, which is not done yet
-	next       deployments.Decision // for that
+	deployment *core.Deployment     // the deployment that locks the spec, or nil
+	turn       bool                 // the current step has an unfinished action for the spec
+	next       deployments.Decision // the next decision for that action
 
-	blocker *situation // of another spec, that the running step waits for
+	blocker *situation // another spec that the current step is waiting for
 
-	first     *core.Instance // that waits for an offer
-	need      core.RunSpec   // what it is to run
-	failing   bool           // launches of that have failed lately, and are delayed for it
-	retryAt   core.Timestamp // until then
-	reserving bool           // a reservation was asked for and is not used yet
-	away      bool           // the agent that holds its reservation has offered nothing
-	gone      bool           // or something else
-	problem   string         // a defect of the definition that matching has found
+	first     *core.Instance // first instance that waits for an offer
+	need      core.RunSpec   // the version that this instance will run
+	failing   bool           // that version has a launch delay after recent failures
+	retryAt   core.Timestamp // end of the launch delay
+	reserving bool           // a reservation was requested but is not in use yet
+	away      bool           // the agent with the reservation has made no offer
+	gone      bool           // that agent's last offer lacked the reservation
+	problem   string         // a defect in the definition, found by matching
 
-	// Instances on their way, and those that are told to end, each in one of these.
+	// Instances that are not serving yet or are being killed. An instance is in at most one group.
 	starting, doubted, unreachable, unhealthy, unready, ending group
-	stranded                                                   group // told to end and out of reach, with data that nothing can replace
-	alive                                                      int   // instances that count towards the wanted number
+	// should stop, but are unreachable and hold persistent data
+	stranded group
+	alive    int // instances that count toward the desired number
 }
 
-// group is a number of instances of which the first is named.
+// group counts instances in the same situation and keeps the first one as an example for messages.
 type group struct {
 	n       int
 	first   *core.Instance
@@ -172,7 +179,7 @@ func (g *group) add(i *core.Instance) {
 	}
 }
 
-// look gathers what is known of a spec.
+// look collects the facts about a spec.
 func look(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp, sees func(core.PathID) bool,
 	brief bool) *situation {
 	id := spec.SpecID()
@@ -201,7 +208,8 @@ func look(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestam
 	return s
 }
 
-// engines finds those that the spec may run on, and what keeps it from them.
+// engines determines the engines on which the spec may run, and records any feature of the spec that they do not
+// support.
 func (s *situation) engines() {
 	i, spec := s.first, s.spec
 	if i == nil {
@@ -214,7 +222,7 @@ func (s *situation) engines() {
 	s.problem, s.Engines = c.Unsupported(i), c.EngineNames(i)
 }
 
-// findLost notes an engine that the spec needs and that is not connected.
+// findLost sets s.lost if an engine that the spec needs is disconnected.
 func (s *situation) findLost() {
 	connected := func(e core.Engine) bool { return s.v.Connection(e).Connected }
 	for _, g := range []*group{&s.starting, &s.doubted, &s.unreachable, &s.ending} {
@@ -230,7 +238,7 @@ func (s *situation) findLost() {
 	}
 }
 
-// blocked notes the deployment that holds the spec, and what its running step has yet to do with it.
+// blocked records the deployment that locks the spec, and the work that its current step still has to do for the spec.
 func (s *situation) blocked() {
 	d, ok := s.v.DeploymentOf(s.Spec)
 	if !ok {
@@ -250,8 +258,8 @@ func (s *situation) blocked() {
 	s.Blocked = b
 }
 
-// sort puts the instances into their groups. While a step of a deployment is about the spec, only those count that it
-// brings in, and those that have to end for it.
+// sort assigns the instances to their groups. While a deployment step is acting on the spec, the groups contain only
+// the instances that the step brings in and the instances that must stop.
 func (s *situation) sort() {
 	relevant := func(*core.Instance) bool { return true }
 	if s.turn {
@@ -292,7 +300,7 @@ func (s *situation) sort() {
 	}
 }
 
-// waits looks at what the first waiting instance needs.
+// waits determines what the first waiting instance is waiting for.
 func (s *situation) waits() {
 	i, spec := s.first, s.need
 	s.Role = i.Role
@@ -310,7 +318,7 @@ func (s *situation) waits() {
 		return
 	}
 	cfg := s.cfg
-	cfg.Engines = nil // of the others no offer is looked at
+	cfg.Engines = nil // Offers from other engines are filtered out below.
 	x := explainer{cfg: &cfg, now: s.now, inst: i, spec: spec, waiting: s.Waiting, view: s.v, sees: s.sees}
 	for p := range s.v.InstancesOf(i.Spec) {
 		if s.v.Placed(p) && p.ID != i.ID {
@@ -323,7 +331,7 @@ func (s *situation) waits() {
 			s.gone = slices.Equal(last.Reasons, []uint8{uint8(offers.NoCorrespondingReservationFound)})
 		}
 	}
-	if s.away { // no other agent has its volumes
+	if s.away { // Only the agent that holds the volumes matters.
 		list = slices.DeleteFunc(list, func(o *offers.Offer) bool { return o.Agent.ID != i.Agent.ID })
 		s.away = len(list) == 0
 	}
@@ -352,7 +360,7 @@ type explainer struct {
 	waiting int
 	view    *state.View
 	sees    func(core.PathID) bool
-	problem string // a defect of the definition
+	problem string // a defect in the definition, found by matching
 }
 
 func (x *explainer) try(cfg *offers.Config, spec core.RunSpec, o *offers.Offer, left []offers.Resource,
@@ -361,17 +369,17 @@ func (x *explainer) try(cfg *offers.Config, spec core.RunSpec, o *offers.Offer, 
 	return offers.TryMatch(x.settings(cfg, o), x.now, rand.New(rand.NewPCG(1, 1)), o, left, need)
 }
 
-// settings are the matcher's for offers of one engine.
+// settings returns a copy of cfg with the framework ID and home region of the offer's engine.
 func (x *explainer) settings(cfg *offers.Config, o *offers.Offer) *offers.Config {
 	engine, own := x.view.Connection(o.Agent.Engine), *cfg
 	own.FrameworkID = engine.FrameworkID
-	if own.HomeRegion == "" { // the suggestion to allow another region has set it
+	if own.HomeRegion == "" { // A suggestion to allow another region may already have set the home region.
 		own.HomeRegion = engine.HomeRegion
 	}
 	return &own
 }
 
-// look fills the funnel and finds the nearest miss.
+// look matches the instance against each offer, and fills in the funnel and the nearest misses of e.
 func (x *explainer) look(list []*offers.Offer, e *Explanation) {
 	var funnel offers.Funnel
 	kinds := map[string]int{}
@@ -409,7 +417,7 @@ func (x *explainer) look(list []*offers.Offer, e *Explanation) {
 	}
 }
 
-// offersOf are the remembered offers, in no order.
+// offersOf returns the remembered offers in no particular order.
 func offersOf(stats *state.QueueStats) (out []*offers.Offer) {
 	for _, last := range stats.Last() {
 		if o, ok := last.Offer.(*offers.Offer); ok {
@@ -419,7 +427,8 @@ func offersOf(stats *state.QueueStats) (out []*offers.Offer) {
 	return out
 }
 
-// closerThan: fewer reasons first, then a change that suffices, then the smaller one.
+// closerThan reports whether m is a closer match than another near miss. A miss that a single change can fix ranks
+// first. Among those, the smaller change wins, and among the others, the one with fewer rejection reasons wins.
 func (m *NearMiss) closerThan(than *NearMiss) bool {
 	if (m.Change != "") != (than.Change != "") {
 		return m.Change != ""
@@ -430,8 +439,7 @@ func (m *NearMiss) closerThan(than *NearMiss) bool {
 	return len(m.Reasons) < len(than.Reasons)
 }
 
-// capacityWith counts the waiting instances that could be launched with the change on the agents whose offers are
-// known.
+// capacityWith returns the number of waiting instances that would fit the listed offers after the change in m.
 func (x *explainer) capacityWith(m *NearMiss, list []*offers.Offer) (n int) {
 	placed := slices.Clone(x.placed)
 	for _, o := range list {

@@ -13,18 +13,18 @@ import (
 	"stadion/deployments"
 )
 
-// WaitingFor names what something waits for, in GET /v2/apps/{id}/explain, in the stalls of GET /v2/deployments and in
-// the log.
+// WaitingFor names the reason why a spec is waiting. It appears in GET /v2/apps/{id}/explain, in the stall reports of
+// GET /v2/deployments and in the log.
 type WaitingFor string
 
-// waitReason is one row of the table of all that a spec may wait for.
+// waitReason is an entry in the table of reasons why a spec may be waiting.
 type waitReason struct {
 	name WaitingFor
-	text func(*situation) string // what is in the way and what to do about it; empty: that is not it
+	text func(*situation) string // describes the problem and its fix; "" if it does not apply
 }
 
-// reasons are in order of precedence: the first one that has something to say is what a spec waits for. To add one, add
-// its row here, a case to TestReasons, and its name to the guide (cmd/stadion/packaging/OPERATING.md).
+// reasons returns the wait reasons in order of precedence. A spec waits for the first reason that applies. To add a
+// reason, add an entry here, add a case to TestReasons, and document its name in cmd/stadion/packaging/OPERATING.md.
 func reasons() []waitReason {
 	return []waitReason{
 		{"connection", (*situation).noMaster},
@@ -57,7 +57,7 @@ func reasons() []waitReason {
 	}
 }
 
-// Reasons lists everything that WaitingFor can be.
+// Reasons returns all possible values of WaitingFor.
 func Reasons() (names []WaitingFor) {
 	for _, r := range reasons() {
 		if !slices.Contains(names, r.name) {
@@ -67,12 +67,13 @@ func Reasons() (names []WaitingFor) {
 	return names
 }
 
-// summarise names the first thing in the way.
+// summarise sets WaitingFor and Text from the first reason that applies.
 func (s *situation) summarise() {
 	for _, r := range reasons() {
 		if text := r.text(s); text != "" {
 			s.WaitingFor, s.Text = r.name, text
-			if outdated := s.notUpdated(); outdated != "" && outdated != text { // nothing else tells of these
+			// Always mention outdated instances, because no other message reports them.
+			if outdated := s.notUpdated(); outdated != "" && outdated != text {
 				s.Text += "; " + outdated
 			}
 			return
@@ -90,10 +91,10 @@ func (s *situation) summarise() {
 
 func (s *situation) ago(t core.Timestamp) string { return s.now.Sub(t).Round(time.Second).String() }
 
-// of tells how many of the wanted instances a group is.
+// of formats the size of a group relative to the desired count, such as "2 of 5 instances".
 func (s *situation) of(g *group) string { return fmt.Sprintf("%d of %d instances", g.n, s.Instances) }
 
-// named tells which instance is the first of a group, and where.
+// named returns the ID of a group's first instance, followed by its host if it has one.
 func named(g *group) string {
 	if g.first.Agent == nil {
 		return string(g.first.ID)
@@ -101,7 +102,7 @@ func named(g *group) string {
 	return string(g.first.ID) + " on " + g.first.Agent.Host
 }
 
-// lastAttempt tells why the last launch failed, while that delays the next one.
+// lastAttempt returns a clause with the cause of the last failure, or "" if no failure is delaying the next launch.
 func (s *situation) lastAttempt() string {
 	if f := s.LastFailure; s.failing && f != nil && f.Message != "" {
 		return fmt.Sprintf("; the last one failed on %s: %s", f.Host, redact.String(f.Message))
@@ -120,7 +121,7 @@ func (s *situation) noMaster() string {
 	return "there is no connection to the Mesos master, and without it nothing starts or stops: see --master and the log"
 }
 
-// inSafeMode describes the safe mode that holds the spec up, if there is one.
+// inSafeMode describes the safe mode that blocks the spec, if there is one.
 func (s *situation) inSafeMode() string {
 	for _, mode := range s.v.SafeModes() {
 		if s.isHeldBy(mode) {
@@ -171,7 +172,8 @@ func (s *situation) noPrincipal() string {
 	return "its persistent volumes need a principal, and the server has none: start it with --mesos_authentication_principal"
 }
 
-// nextOfferMs is for how long after a delay the next launch still counts as delayed: offers have to be asked for first.
+// nextOfferMs is how long after its delay expires a launch still counts as delayed. The scheduler needs this time to
+// request and receive offers.
 const nextOfferMs = 5000
 
 func (s *situation) delayed() string {
@@ -213,8 +215,8 @@ func (s *situation) agentAway() string {
 		s.WaitsFor, s.first.WipeRequest())
 }
 
-// volumesGone: what an operator or an agent's new disk has destroyed does not come back, as after the restore of a
-// backup.
+// volumesGone reports that the agent no longer has the instance's reservation, as can happen after a backup is
+// restored. Volumes that were destroyed by an operator or by a disk replacement do not come back.
 func (s *situation) volumesGone() string {
 	if s.first == nil || !s.gone {
 		return ""
@@ -223,7 +225,8 @@ func (s *situation) volumesGone() string {
 		s.WaitsFor, s.first.WipeRequest())
 }
 
-// notReserved: a refused operation is silent (recording 19).
+// notReserved reports a requested reservation that has not appeared in an offer. Mesos sends no error when it rejects
+// such an operation.
 func (s *situation) notReserved() string {
 	if s.first == nil || !s.reserving || len(s.Fitting) > 0 {
 		return ""
@@ -273,7 +276,8 @@ func (s *situation) fitsNowhere() string {
 	return text
 }
 
-// unknownToMaster is also what a wrong master looks like in its first seconds, before safe mode is told.
+// unknownToMaster reports tasks that the master does not know. This is also the first symptom of a connection to the
+// wrong master, before safe mode begins.
 func (s *situation) unknownToMaster() string {
 	if s.doubted.n == 0 {
 		return ""
@@ -316,7 +320,8 @@ func (s *situation) outOfReach() string {
 	return text + "it is replaced later, because too many are unreachable at once"
 }
 
-// volumesOutOfReach: a resident instance goes on, or is removed, only where its volumes are.
+// volumesOutOfReach reports a resident instance whose agent is unreachable. Such an instance can be restarted or
+// removed only on the agent that has its volumes.
 func (s *situation) volumesOutOfReach() string {
 	if s.stranded.n == 0 || s.alive >= s.Instances {
 		return ""
@@ -360,7 +365,7 @@ func (s *situation) notReady() string {
 	return text
 }
 
-// notProven: without any check all that tells is that an instance runs for a while.
+// notProven reports new instances without health checks, which must run for a while before a deployment trusts them.
 func (s *situation) notProven() string {
 	if !s.turn || s.next.Waiting != deployments.ForHealth {
 		return ""
@@ -387,7 +392,7 @@ func (s *situation) notEnded() string {
 	return text + ": a task may take its kill grace period; after that look at the agent"
 }
 
-// manySpecs is of how many specs of a step it is told what they wait for.
+// manySpecs is the maximum number of a step's specs that othersFirst lists and examines.
 const manySpecs = 10
 
 func (s *situation) othersFirst() string {
@@ -411,13 +416,13 @@ func (s *situation) othersFirst() string {
 	return text
 }
 
-// wanted is false for a spec that is being removed.
+// wanted reports whether the spec is still defined. It returns false for a spec that is being removed.
 func (s *situation) wanted() bool {
 	_, present := s.v.Spec(s.Spec)
 	return present
 }
 
-// notScheduled is what is left: something is about to be done.
+// notScheduled is the fallback reason when nothing blocks the spec and the scheduler is about to act.
 func (s *situation) notScheduled() string {
 	switch {
 	case s.turn:
@@ -429,7 +434,8 @@ func (s *situation) notScheduled() string {
 	return ""
 }
 
-// notUpdated: a rollout was stopped, or given up for a forced change (D-58).
+// notUpdated reports outdated instances that no deployment is replacing. They remain after a rollout is stopped, or
+// canceled by a forced change.
 func (s *situation) notUpdated() string {
 	n := s.v.Outdated(s.Spec)
 	if n == 0 {

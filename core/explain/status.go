@@ -11,24 +11,25 @@ import (
 )
 
 const (
-	// offerTime is how long an instance may wait for its offer and still count as starting.
+	// offerTime is how long an instance may wait for an offer before its status changes from Starting to Waiting.
 	offerTime = 1500 * time.Millisecond
-	// Launches that keep failing within crashLoop count as failing also while they run, until one has run for
-	// recoveryTime longer than the last. Else the status would change with every attempt.
+	// If launches keep failing within crashLoop, the instance also counts as failing while it runs. It recovers once a
+	// launch has run for recoveryTime longer than the last failed one. Otherwise the status would flap with every
+	// attempt.
 	crashLoop    = time.Minute
 	recoveryTime = 5 * time.Second
 )
 
-// Classifier gives the instances of one app or pod their statuses.
+// Classifier determines the statuses of the instances of one app or pod.
 type Classifier struct {
 	v       *state.View
 	now     core.Timestamp
 	healthy func(*core.Instance) bool
 	ended   []*core.EndedInstance // newest first
-	placed  core.Timestamp        // when an instance last got an agent
+	placed  core.Timestamp        // when an instance was last placed on an agent
 }
 
-// Classify makes the classifier of an app or pod.
+// Classify returns a Classifier for an app or pod.
 func Classify(v *state.View, id core.PathID, now core.Timestamp) *Classifier {
 	c := &Classifier{v: v, now: now, healthy: observed.Healthy(v), ended: v.EndedInstances(id)}
 	if stats := v.Stats(id); stats != nil {
@@ -37,7 +38,7 @@ func Classify(v *state.View, id core.PathID, now core.Timestamp) *Classifier {
 	return c
 }
 
-// Status is that of an instance; Ended for one of which only volumes are left.
+// Status returns the status of an instance. An instance of which only volumes remain is Ended.
 func (c *Classifier) Status(i *core.Instance) Status {
 	switch {
 	case i.Expunged(), i.Goal != core.GoalRunning && !i.Launched():
@@ -64,7 +65,8 @@ func (c *Classifier) Status(i *core.Instance) Status {
 	return Running
 }
 
-// lastEnd is the newest end of a launch of the instance's configuration, and the definition of the instance.
+// lastEnd returns the latest failed launch with the same configuration as the instance, and the instance's definition.
+// It returns nil for both if there is no such launch.
 func (c *Classifier) lastEnd(i *core.Instance) (*core.EndedInstance, core.RunSpec) {
 	if len(c.ended) == 0 {
 		return nil, nil
@@ -82,7 +84,7 @@ func (c *Classifier) lastEnd(i *core.Instance) (*core.EndedInstance, core.RunSpe
 	return nil, nil
 }
 
-// Failure is the end because of which an instance counts as failing; nil where it does not.
+// Failure returns the terminated launch that makes an instance count as failing, or nil if the instance is not failing.
 func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 	e, spec := c.lastEnd(i)
 	if e == nil || killedByCheck(e) {
@@ -96,7 +98,8 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 		if p, ok := c.v.Penalty(i.Spec); ok {
 			due = max(due, p.Until)
 		}
-		if c.now < due+nextOfferMs { // after that it is an agent that it lacks
+		// After this time, the instance is waiting for an agent rather than for its launch delay.
+		if c.now < due+nextOfferMs {
 			return e
 		}
 		return nil
@@ -113,8 +116,8 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 	return nil
 }
 
-// failsCheck: a failure of a health check counts, or the instance follows one that was killed for that and has not
-// passed yet.
+// failsCheck reports whether an instance is failing a health check. That includes an instance that was relaunched after
+// a health check kill and has not passed its check since.
 func (c *Classifier) failsCheck(i *core.Instance) bool {
 	if c.healthy(i) {
 		return false
@@ -127,12 +130,14 @@ func (c *Classifier) failsCheck(i *core.Instance) bool {
 		slices.ContainsFunc(health.Results, func(r state.HealthResult) bool { return !r.Alive && r.LastFailure != 0 }))
 }
 
-// killedByCheck: by Stadion, or by the engine, whose kill is a failure for no other reason.
+// killedByCheck reports whether Stadion or the engine killed a launch for failing its health check. An unrequested kill
+// by the engine counts as a failure only in that case.
 func killedByCheck(e *core.EndedInstance) bool {
 	return e.KillReason == core.KilledUnhealthy || e.Condition == core.Killed && !e.Requested() && e.Failed()
 }
 
-// launchError is why an engine that still tries cannot start an instance.
+// launchError returns the error from an engine that cannot start the instance and is still retrying, or "" if there is
+// no such error.
 func launchError(i *core.Instance) string {
 	for _, t := range i.Tasks {
 		if i.Condition.Launching() && t.Status != nil && t.Status.Reason == offers.LaunchFailed {
@@ -142,8 +147,8 @@ func launchError(i *core.Instance) string {
 	return ""
 }
 
-// StatusOf is the status of an app or pod and the count of its instances (U-19). For one that runs as wanted it looks at
-// no instance, so that lists can ask it of all.
+// StatusOf returns the status of an app or pod and the tally of its instances. If the spec is running as desired, it
+// reads only counters, so it is cheap enough to call for every row of a list.
 func StatusOf(v *state.View, spec core.RunSpec, now core.Timestamp) (Status, Tally) {
 	id, wanted := spec.SpecID(), spec.InstanceCount()
 	var tally Tally
@@ -174,7 +179,7 @@ func StatusOf(v *state.View, spec core.RunSpec, now core.Timestamp) (Status, Tal
 	return Running, tally
 }
 
-// settled tells from the counters alone that all wanted instances serve.
+// settled reports whether the counters alone show that all desired instances are serving.
 func settled(v *state.View, spec core.RunSpec) bool {
 	if mayWait(v, spec) || !v.AllConnected() ||
 		spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != spec.InstanceCount() {
@@ -192,11 +197,12 @@ func stuck(v *state.View, d *core.Deployment) bool {
 	return stalled || d.Paused()
 }
 
-// LastGood is the newest earlier configuration of a spec that was well: its deployment came to its end, and its
-// launches did not keep failing.
+// LastGood returns the newest earlier configuration of a spec that worked, meaning that its deployment finished and its
+// launches did not keep failing. A configuration whose deployment is no longer remembered counts as finished. The
+// boolean is false if there is no such configuration.
 func LastGood(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 	id := spec.SpecID()
-	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // by configuration
+	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // Both maps are keyed by LastConfigChangeAt.
 	note := func(c core.SpecChange, result core.Result) {
 		from, had := v.SpecAt(id, c.From)
 		to, has := v.SpecAt(id, c.To)

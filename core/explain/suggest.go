@@ -11,8 +11,8 @@ import (
 	"stadion/offers"
 )
 
-// What a relaxed requirement counts against others when the nearest miss is chosen; a lack of resources counts by its
-// share of what is wanted, which is at most 1.
+// These weights rank the kinds of change when the nearest miss is chosen, and a smaller weight is closer. A resource
+// shortage weighs the missing fraction of the request, which is at most 1.
 const (
 	sizePorts       = 1.5
 	sizeConstraint  = 2
@@ -20,8 +20,8 @@ const (
 	sizeMaintenance = 4
 )
 
-// suggestFix finds the one change with which the instance would fit the offer. The matcher names all reasons at once,
-// so only an offer with a single one can be helped by a single change. The change is proven by matching again.
+// suggestFix looks for a single change that would make the instance fit the offer, and verifies it by matching again.
+// The matcher reports all rejection reasons at once, so a single change can help only if there is a single root cause.
 func (x *explainer) suggestFix(o *offers.Offer, why []offers.Reason) *NearMiss {
 	m := &NearMiss{Host: o.Agent.Host, offer: o}
 	for _, r := range why {
@@ -33,8 +33,9 @@ func (x *explainer) suggestFix(o *offers.Offer, why []offers.Reason) *NearMiss {
 	return m
 }
 
-// rootCause is the reason to look at first, and whether it may be the only one: nothing of a role that is not accepted
-// counts, and maintenance counts as a constraint, too.
+// rootCause returns the rejection reason to address first, and reports whether it may be the only cause. Two reasons
+// produce others as side effects. The resources of a role that is not accepted count as missing, and maintenance also
+// counts as an unmet constraint.
 func rootCause(why []offers.Reason) (cause offers.Reason, single bool) {
 	for _, r := range []offers.Reason{offers.UnfulfilledRole, offers.AgentMaintenance} {
 		if slices.Contains(why, r) {
@@ -47,8 +48,8 @@ func rootCause(why []offers.Reason) (cause offers.Reason, single bool) {
 	return why[0], len(why) == 1
 }
 
-// allFixes says all that has to change for the instance to fit the offer, where no single change is enough: it makes
-// one change after another until nothing is in the way.
+// allFixes describes all the changes needed for the instance to fit the offer, for use when no single change is enough.
+// It applies one change after another until the offer matches.
 func (x *explainer) allFixes(o *offers.Offer) string {
 	var all []string
 	cfg, spec := x.cfg, x.spec
@@ -73,11 +74,12 @@ func (x *explainer) allFixes(o *offers.Offer) string {
 	return strings.Join(all, " and ")
 }
 
-// attempt matches a definition with a change in it, and reports whether the change helps. size is how large it is.
+// attempt matches a changed definition and reports whether the change helps. The size argument ranks the change against
+// others.
 type attempt func(cfg *offers.Config, spec core.RunSpec, change string, size float64) bool
 
-// relax looks for the change that removes one reason: of those that may, the first for which enough is true of the
-// match with it. It is noted in m.
+// relax tries the changes that could remove the rejection reason why. It records in m the first change whose match
+// satisfies enough, and reports whether it found one.
 func (x *explainer) relax(
 	m *NearMiss, cfg *offers.Config, spec core.RunSpec, why offers.Reason, enough func(offers.Match) bool,
 ) bool {
@@ -114,7 +116,7 @@ func (x *explainer) relax(
 	return x.withLess(m, cfg, spec, fits)
 }
 
-// relaxConstraints tries without the constraints that the agent does not meet.
+// relaxConstraints tries the spec without the constraints that the agent does not meet.
 func (x *explainer) relaxConstraints(o *offers.Offer, cfg *offers.Config, spec core.RunSpec, fits attempt) bool {
 	home := *cfg
 	home.HomeRegion = o.Agent.Region
@@ -138,13 +140,13 @@ func (x *explainer) relaxConstraints(o *offers.Offer, cfg *offers.Config, spec c
 	return fits(cfg, rest, change, size) || fits(&home, rest, change+" and "+region, size+sizeConstraint)
 }
 
-// amounts names the resource behind a reason and how to tell of it.
+// amounts maps each resource shortage to the resource's name and the unit shown in messages.
 var amounts = map[offers.Reason]struct{ name, unit string }{
 	offers.InsufficientCpus: {"cpus", "cpus"}, offers.InsufficientMemory: {"mem", "MiB of memory"},
 	offers.InsufficientDisk: {"disk", "MiB of disk"}, offers.InsufficientGpus: {"gpus", "GPUs"},
 }
 
-// withLess tries with as much of the resources as is offered.
+// withLess tries the spec with its resources reduced to the amounts that the offer has.
 func (x *explainer) withLess(m *NearMiss, cfg *offers.Config, spec core.RunSpec, fits attempt) bool {
 	var texts []string
 	var kind string
@@ -172,7 +174,7 @@ func (x *explainer) withLess(m *NearMiss, cfg *offers.Config, spec core.RunSpec,
 	return true
 }
 
-// diskOf tells which disks a volume can lie on.
+// diskOf describes the disks on which a volume can be placed.
 func diskOf(v *core.PersistentVolume) string {
 	text := "type " + v.Type
 	if v.ProfileName != nil {
@@ -187,7 +189,8 @@ func diskOf(v *core.PersistentVolume) string {
 	return text
 }
 
-// smaller is a volume with so many MiB less. Without any size it is nil, and left out: it needs no disk.
+// smaller returns a copy of v with its size reduced by less MiB. It returns nil if no size remains, so that the volume
+// is omitted and needs no disk.
 func smaller(v core.PersistentVolume, less float64) *core.PersistentVolume {
 	if v.Size -= int64(math.Ceil(less)); v.Size <= 0 {
 		return nil
@@ -195,13 +198,13 @@ func smaller(v core.PersistentVolume, less float64) *core.PersistentVolume {
 	return &v
 }
 
-// wantOf is how much of a scalar one instance asks for.
+// wantOf returns the amount of a scalar resource that one instance requests.
 func wantOf(spec core.RunSpec, name string) float64 {
 	n := core.Needs(spec)
 	return *n.Of(name)
 }
 
-// scale leaves so much of one scalar to each task and to the executor.
+// scale multiplies one scalar resource of the executor and of each task by a factor, rounding down to three decimals.
 func scale(w *core.Workload, name string, by float64) {
 	cut := func(n *float64) { *n = float64(int64(*n*by*1000)) / 1000 }
 	cut(w.Executor.Of(name))
@@ -214,7 +217,7 @@ func withConstraints(spec core.RunSpec, list ...core.Constraint) core.RunSpec {
 	return core.WithWorkload(spec, func(w *core.Workload) { w.Constraints = list })
 }
 
-// withoutPorts asks for no host port at all.
+// withoutPorts returns a copy of spec that requests no host ports.
 func withoutPorts(spec core.RunSpec) core.RunSpec {
 	changed := core.WithHostPorts(spec, func(_, _ *int) *int { return nil })
 	switch c := changed.(type) {
@@ -228,18 +231,19 @@ func withoutPorts(spec core.RunSpec) core.RunSpec {
 	return changed
 }
 
-// anyPorts is the kind of change that otherPorts puts into words.
+// anyPorts marks a change from fixed host ports to dynamic ones. It is a placeholder for the description from
+// otherPorts.
 const anyPorts = "ports"
 
-// otherPorts says what is to be done about fixed ports that an agent does not offer: those that instances of ours have
-// there can be freed, others are none of its ports, as far as anybody but the agent can tell. lasting is true
-// where waiting does not help.
+// otherPorts suggests a fix for fixed ports that an agent does not offer. If one of our instances holds a missing port,
+// the port can be freed. Any other missing port is assumed to be outside the agent's ranges, because an offer does not
+// show the difference. The lasting result is true if waiting will not help.
 func (x *explainer) otherPorts(o *offers.Offer) (change string, lasting bool) {
 	if x.inst.Reservation != nil {
 		return "its reservation lacks ports that it asks for now: go back to the ports that it had", true
 	}
 	var free []offers.Range
-	reserved := map[string][]offers.Range{} // by reservation
+	reserved := map[string][]offers.Range{} // by reservation ID
 	for n := range o.Resources {
 		r := &o.Resources[n]
 		if _, id := offers.ReservationLabels(r); r.Name == "ports" && id != "" {
@@ -277,7 +281,7 @@ func within(ranges []offers.Range, port int) bool {
 	})
 }
 
-// heldPort says how a port is freed that an instance has, or its reservation.
+// heldPort describes how to free a port that an instance or its reservation holds.
 func (x *explainer) heldPort(port int, by *core.Instance) string {
 	switch {
 	case !x.sees(by.Spec):
@@ -293,14 +297,14 @@ func (x *explainer) heldPort(port int, by *core.Instance) string {
 		by.Spec, request)
 }
 
-const manyRanges = 5 // of ports that are named
+const manyRanges = 5 // maximum number of port ranges in a message
 
-// fixedPorts are the host ports that only will do.
+// fixedPorts returns the specific host ports that a spec requires.
 func fixedPorts(spec core.RunSpec) []int {
 	return slices.DeleteFunc(core.HostPorts(spec), func(port int) bool { return port <= core.AnyHostPort })
 }
 
-// withAnyPorts asks for as many host ports, but for none in particular.
+// withAnyPorts returns a copy of spec in which every host port is dynamic.
 func withAnyPorts(spec core.RunSpec) core.RunSpec {
 	changed := core.WithHostPorts(spec, func(host, _ *int) *int {
 		if host == nil {

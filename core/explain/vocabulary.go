@@ -2,7 +2,7 @@ package explain
 
 import "stadion/core"
 
-// Status is the one word for how an app, a pod, an instance or a deployment is (U-19).
+// Status is the one-word state of an app, pod, instance or deployment, as shown to users.
 type Status string
 
 // The statuses of apps and pods.
@@ -15,7 +15,7 @@ const (
 	Suspended Status = "Suspended"
 )
 
-// What instances and deployments can be besides. A deployment that has ended has its result as status.
+// Additional statuses of instances and deployments. The status of a finished deployment is its result.
 const (
 	Starting    Status = "Starting"
 	Healthy     Status = "Healthy"
@@ -25,34 +25,34 @@ const (
 	Paused      Status = "Paused"
 )
 
-// Statuses are those of apps and pods, worst first.
+// Statuses lists the statuses of apps and pods from worst to best.
 var Statuses = []Status{Failing, Unhealthy, Waiting, Deploying, Running, Suspended}
 
-// NeedsAttention: it does not get well by itself, as far as anybody can tell.
+// NeedsAttention reports whether the status is unlikely to improve without a user's intervention.
 func (s Status) NeedsAttention() bool {
 	return s == Failing || s == Unhealthy || s == Waiting || s == Paused
 }
 
-// Serves: an instance is healthy, or runs where nothing is checked.
+// Serves reports whether an instance with this status is healthy, or is running and has no health checks.
 func (s Status) Serves() bool { return s == Running || s == Healthy }
 
-// Tally counts instances as cells draw them (U-13). Those that stop are in none of the numbers.
+// Tally counts instances in the categories that the instance bars display. Stopping instances are not counted.
 type Tally struct {
-	Serving  int `json:"serving"` // healthy, or running where nothing is checked
+	Serving  int `json:"serving"` // healthy, or running without health checks
 	Starting int `json:"starting"`
 	Waiting  int `json:"waiting"`
 	Bad      int `json:"bad"` // failing, unhealthy or unreachable
 }
 
-// Total is the number of all.
+// Total returns the number of instances in all categories.
 func (t Tally) Total() int { return t.Serving + t.Starting + t.Waiting + t.Bad }
 
-// Plus is the sum of two.
+// Plus returns the sum of two tallies.
 func (t Tally) Plus(o Tally) Tally {
 	return Tally{t.Serving + o.Serving, t.Starting + o.Starting, t.Waiting + o.Waiting, t.Bad + o.Bad}
 }
 
-// Count adds an instance.
+// Count adds an instance with status s to the tally.
 func (t *Tally) Count(s Status) {
 	switch s {
 	case Running, Healthy:
@@ -66,54 +66,54 @@ func (t *Tally) Count(s Status) {
 	}
 }
 
-// Answer is what people are told first where something is not as wanted (U-09, U-15).
+// Answer is the diagnosis that users see first when something is not running as desired.
 type Answer struct {
-	Headline string      `json:"headline"`          // does anybody notice
-	Sentence string      `json:"sentence"`          // why
-	Outlook  string      `json:"outlook,omitempty"` // what happens if nobody does anything
-	Task     core.TaskID `json:"task,omitempty"`    // whose last lines are the evidence
+	Headline string      `json:"headline"`          // the impact
+	Sentence string      `json:"sentence"`          // the cause
+	Outlook  string      `json:"outlook,omitempty"` // what happens without intervention
+	Task     core.TaskID `json:"task,omitempty"`    // task whose log should be shown
 	Funnel   []Fit       `json:"funnel,omitempty"`
 	Nearest  []Near      `json:"nearest,omitempty"` // at most NearestAgents
-	Advice   []Advice    `json:"advice,omitempty"`  // the main one first
+	Advice   []Advice    `json:"advice,omitempty"`  // primary suggestion first
 }
 
-// Fit is how many agents meet a requirement and all before it.
+// Fit is the number of agents that meet a requirement and all requirements before it in the funnel.
 type Fit struct {
 	What   string `json:"what"` // "all agents", "with 4 GiB of free memory"
 	Agents int    `json:"agents"`
 }
 
-// Near is an agent that nearly fits.
+// Near is an agent that almost fits, with the reason why it does not.
 type Near struct {
 	Host string `json:"host"`
 	Text string `json:"text"` // "lacks 512 MiB"
 }
 
-// Advice is a way out.
+// Advice is a suggested action that may fix or help to investigate a problem.
 type Advice struct {
 	Label  string `json:"label"` // "Roll back to 2.7.4"
 	Verb   Verb   `json:"verb"`
-	Target string `json:"target,omitempty"` // id of what the verb is about
+	Target string `json:"target,omitempty"` // ID of the object to act on
 	Value  string `json:"value,omitempty"`
 }
 
-// Verb is something that people do. Pages make a button of it, the command line a command.
+// Verb is the kind of action in an Advice. The web UI shows it as a button, and the command line shows it as a command.
 type Verb string
 
-// The verbs of advice, with their target and value.
+// The verbs of an Advice. Each comment gives the verb's Target, followed by its Value if it has one.
 const (
 	Rollback    Verb = "rollback" // spec, version
 	Edit        Verb = "edit"     // spec, field
 	Set         Verb = "set"      // app, "mem=1024"
-	Retry       Verb = "retry"    // spec: end its delay
+	Retry       Verb = "retry"    // spec (resets its launch delay)
 	Restart     Verb = "restart"  // spec
 	Show        Verb = "show"     // spec
 	ShowHistory Verb = "history"  // spec
 	ShowLog     Verb = "logs"     // task
-	ShowAgent   Verb = "agent"    // host; none: all agents
+	ShowAgent   Verb = "agent"    // host, or empty for all agents
 	ShowCluster Verb = "cluster"
 	Promote     Verb = "promote" // deployment
 	Resume      Verb = "resume"  // deployment
 	Kill        Verb = "kill"    // instance
-	Wipe        Verb = "wipe"    // instance: give it up, with its volumes
+	Wipe        Verb = "wipe"    // instance (expunges it and destroys its volumes)
 )

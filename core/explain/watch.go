@@ -11,42 +11,42 @@ import (
 )
 
 const (
-	waitsEveryMs   = 300000 // the operator is told of a waiting spec this often (D-53)
-	detailsEveryMs = 60000  // and this often who wants details, unless it waits for something else meanwhile
-	SpecsPerLook   = 20     // specs that one look explains; the next look goes on with the others
-	OffersPerLook  = 50     // unused offers that one look tells of
+	waitsEveryMs   = 300000 // interval between log lines about a waiting spec
+	detailsEveryMs = 60000  // interval between debug lines with an unchanged reason
+	SpecsPerLook   = 20     // specs explained per Look; the next call continues
+	OffersPerLook  = 50     // rejected offers reported per Look
 )
 
-// Watch makes the lines of the log that tell what waits and why, from what readers see, so that the writer need not.
-// They say what Explain says.
+// Watch produces the log lines that report which specs are waiting and why, using the text from Explain. It works on
+// read-only views, which keeps this work off the scheduler loop.
 type Watch struct {
 	cfg   offers.Config
-	last  core.PathID // that was explained
+	last  core.PathID // the spec that was explained last
 	known map[core.PathID]*waitingSpec
 }
 
-// waitingSpec is what was told of a spec.
+// waitingSpec records what has been logged about a waiting spec.
 type waitingSpec struct {
-	told   core.Timestamp // when, or when it began to wait
-	detail core.Timestamp // when a detail was told
-	of     WaitingFor     // and which
-	seen   core.Timestamp // the newest offer of which was told that it does not fit
+	told   core.Timestamp // time of the last regular line, or when the wait began
+	detail core.Timestamp // time of the last line of any level
+	of     WaitingFor     // reason given in that line
+	seen   core.Timestamp // time of the newest rejected offer that was reported
 }
 
-// WaitLine tells of one spec. Detail marks what only those want who look for the cause of something (level debug).
+// WaitLine is a log line about one spec. If Detail is set, the line should be logged at debug level.
 type WaitLine struct {
 	Spec   core.PathID
 	Text   string
 	Detail bool
 }
 
-// NewWatch makes a watch that has told nothing yet; cfg are the matcher's settings.
+// NewWatch returns a Watch that has not reported anything yet. The cfg argument holds the matcher's settings.
 func NewWatch(cfg offers.Config) *Watch {
 	return &Watch{cfg: cfg, known: make(map[core.PathID]*waitingSpec)}
 }
 
-// Look returns what is to be told now. With details it also tells when something begins to wait for something else, and
-// which offers were not used.
+// Look returns the lines that are due to be logged. If details is set, it also reports changes of a spec's wait reason
+// and the offers that were rejected.
 func (w *Watch) Look(v *state.View, now core.Timestamp, details bool) (lines []WaitLine) {
 	var line []core.RunSpec
 	known, doubted := make(map[core.PathID]*waitingSpec), make(map[core.PathID]bool)
@@ -86,8 +86,8 @@ func (w *Watch) Look(v *state.View, now core.Timestamp, details bool) (lines []W
 	return lines
 }
 
-// explain contains a panic, as matching does (D-16): a definition that it stumbles over is stored, and would end every
-// leader.
+// explain calls Explain and recovers from a panic, as matching does. The definition that caused the panic is stored, so
+// it would otherwise crash every new leader.
 func (w *Watch) explain(v *state.View, spec core.RunSpec, now core.Timestamp) (e *Explanation) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -98,7 +98,7 @@ func (w *Watch) explain(v *state.View, spec core.RunSpec, now core.Timestamp) (e
 	return Explain(v, w.cfg, spec, now, nil)
 }
 
-// tell is the line for a spec, if it is time for one.
+// tell returns the log line for a spec, and reports whether that line is due.
 func (k *waitingSpec) tell(e *Explanation, now core.Timestamp) (WaitLine, bool) {
 	due := now >= k.told+waitsEveryMs
 	if due {
@@ -111,7 +111,8 @@ func (k *waitingSpec) tell(e *Explanation, now core.Timestamp) (WaitLine, bool) 
 	return WaitLine{e.Spec, fmt.Sprintf("%s waits for %s: %s", e.Spec, e.WaitingFor, e.Text), !due}, true
 }
 
-// mayWait tells cheaply whether a spec may wait for something.
+// mayWait reports whether a spec might be waiting for something. It is a cheap check that does not iterate over
+// instances.
 func mayWait(v *state.View, spec core.RunSpec) bool {
 	id, n := spec.SpecID(), spec.InstanceCount()
 	c := v.Counts(id)
@@ -122,8 +123,8 @@ func mayWait(v *state.View, spec core.RunSpec) bool {
 	return deployed
 }
 
-// unused tells of the offers that were rejected for a spec and that were not told of, as long as there is room for
-// them.
+// unused appends a line for each newly rejected offer of a spec. It decrements room for each line and adds no more
+// lines once room is zero.
 func (k *waitingSpec) unused(lines []WaitLine, v *state.View, id core.PathID, room *int) []WaitLine {
 	stats := v.Stats(id)
 	if stats == nil {

@@ -1,5 +1,5 @@
-// Package observed tells what runs of a spec, as those see it who decide about it (deployments.Next), who are told
-// beforehand (dry runs) and who ask why it does not run (core/explain).
+// Package observed builds the view of a spec's instances that deployments.Next uses for its decisions. Deployments, dry
+// runs and core/explain share this view, so they agree on which instances are healthy and ready.
 package observed
 
 import (
@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// ForAction is what deployments.Next sees of the spec of an action.
+// ForAction returns the view that deployments.Next needs for an action's spec. The deployment d may be nil.
 func ForAction(st *state.View, now core.Timestamp, a core.Action, d *core.Deployment) *deployments.SpecView {
 	var spec core.RunSpec
 	if a.Kind != core.ActionStop {
@@ -32,8 +32,8 @@ func ForAction(st *state.View, now core.Timestamp, a core.Action, d *core.Deploy
 	return v
 }
 
-// Spec is what deployments.Next sees of a spec that is to become target, nil if it is to go. What a client is told
-// beforehand (dryRun) is decided on the same view as what is done.
+// Spec returns the view that deployments.Next needs to bring a spec to the target definition. The target is nil if the
+// spec is being removed. Dry runs use the same view as real deployments, so that their predictions match.
 func Spec(st *state.View, id core.PathID, target core.RunSpec, sentenced []core.InstanceID) *deployments.SpecView {
 	own := definitions(st)
 	v := &deployments.SpecView{Target: target,
@@ -56,13 +56,14 @@ func Spec(st *state.View, id core.PathID, target core.RunSpec, sentenced []core.
 	return v
 }
 
-// Healthy tells of instances whether they run and pass the health checks that they have.
+// Healthy returns a predicate that reports whether an instance is running and passes all of its health checks.
 func Healthy(st *state.View) func(*core.Instance) bool {
 	own := definitions(st)
 	return func(i *core.Instance) bool { return consideredHealthy(st, own, i) }
 }
 
-// definitions is SpecOf for the instances of one spec in a row, which nearly all have the same version.
+// definitions returns a version of SpecOf that caches its last result. Consecutive instances of a spec nearly always
+// have the same version.
 func definitions(st *state.View) func(*core.Instance) (core.RunSpec, bool) {
 	var last *core.Instance
 	var spec core.RunSpec
@@ -76,7 +77,7 @@ func definitions(st *state.View) func(*core.Instance) (core.RunSpec, bool) {
 	}
 }
 
-// consideredHealthy: runs, and all its health checks are alive when its version has any (D-01).
+// consideredHealthy reports whether an instance is running and passes all health checks of its own version.
 func consideredHealthy(st *state.View, own func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	if i.Condition != core.Running {
 		return false
@@ -91,8 +92,8 @@ func consideredHealthy(st *state.View, own func(*core.Instance) (core.RunSpec, b
 	return st.Health(i.ID).Aggregate() == core.Healthy
 }
 
-// podHealthy: every container with a check reports that it is healthy (behaviour.md 11.6). One that has finished while
-// others run is asked nothing more: its last status carries no health (behaviour.md 7.1).
+// podHealthy reports whether every container that has a health check is healthy. It skips containers that have finished
+// while others still run, because their final status carries no health.
 func podHealthy(pod *core.Pod, i *core.Instance) bool {
 	for n := range pod.Containers {
 		c := &pod.Containers[n]
@@ -110,7 +111,7 @@ func podHealthy(pod *core.Pod, i *core.Instance) bool {
 	return true
 }
 
-// consideredReady: its readiness check has passed, or there is none.
+// consideredReady reports whether an instance has passed its readiness check or has none.
 func consideredReady(st *state.View, own func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := own(i)
 	if !ok || !s.HasReadinessChecks() {

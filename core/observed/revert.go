@@ -9,8 +9,9 @@ import (
 	"stadion/deployments"
 )
 
-// Revert is the change that takes a deployment back (deployments.Revert). It goes to the definitions of before, as
-// Marathon does; where nobody would want to go back to one that never was rolled out in full, to the last one that was.
+// Revert returns the change that rolls back a deployment, using deployments.Revert. As in Marathon, it restores the
+// previous definitions. In the cases described at rolledOut, it skips a previous definition that was never fully rolled
+// out and restores the last one that was.
 func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 	back := *d
 	back.Specs = slices.Clone(d.Specs)
@@ -22,8 +23,9 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 	return deployments.Revert(&back, st)
 }
 
-// rolledOut is the version of a spec that its change goes back to. A canary that nobody promoted, a rollout under a
-// label that takes it back, and one that the deployment only repeats are passed over (http-api.md 18).
+// rolledOut returns the version to which a spec's change is rolled back. This is normally c.From. An incompletely
+// rolled out c.From is skipped if it is a canary that was never promoted, if it has a label for automatic rollback, or
+// if the deployment only repeats its configuration.
 func rolledOut(st *state.View, c core.SpecChange) core.Timestamp {
 	from, known := st.SpecAt(c.ID, c.From)
 	to, exists := st.SpecAt(c.ID, c.To)
@@ -34,7 +36,7 @@ func rolledOut(st *state.View, c core.SpecChange) core.Timestamp {
 	if !repeated && deployments.RolloutOf(from) == (deployments.Rollout{}) {
 		return c.From
 	}
-	oldest := c.From // what still runs of a configuration says how far the ones after it came
+	oldest := c.From // The oldest running instance identifies the last configuration that was not fully replaced.
 	for i := range st.InstancesOf(c.ID) {
 		if i.Condition == core.Running && i.Goal == core.GoalRunning {
 			oldest = min(oldest, i.Version)
@@ -44,7 +46,7 @@ func rolledOut(st *state.View, c core.SpecChange) core.Timestamp {
 		return c.From
 	}
 	back := c.From
-	for _, s := range st.SpecVersions(c.ID) { // the newest of that configuration
+	for _, s := range st.SpecVersions(c.ID) { // Find the newest version with that configuration.
 		if v := s.SpecVersion(); v < c.From && s.Stamps().UpToDate(oldest) && v >= oldest {
 			back = v
 		}
@@ -52,10 +54,11 @@ func rolledOut(st *state.View, c core.SpecChange) core.Timestamp {
 	return back
 }
 
-// provenAfter is how long a launch has to run for its configuration to count as one that works.
+// provenAfter is how long a launch must run before its configuration counts as working.
 const provenAfter = time.Minute
 
-// KeepsFailing: the last launch of a spec's configuration has failed early, and none that runs has come much further.
+// KeepsFailing reports whether the latest failed launch of a spec's configuration ran for less than provenAfter, and no
+// running instance of that configuration has lasted much longer.
 func KeepsFailing(st *state.View, spec core.RunSpec, now core.Timestamp) bool {
 	ended := st.EndedInstances(spec.SpecID())
 	n := slices.IndexFunc(ended, func(e *core.EndedInstance) bool {

@@ -15,7 +15,7 @@ import (
 	"stadion/core/machine"
 )
 
-// maxBody bounds what is read of an answer that is kept (preserveLastResponse).
+// maxBody is the maximum number of bytes read from a response body, which preserveLastResponse may keep.
 const maxBody = 64 << 10
 
 const (
@@ -23,7 +23,7 @@ const (
 	noPort    = "UnsupportedOperationException: Health check failed: unable to get the task's effectivePort"
 )
 
-// ask runs one probe and words its verdict.
+// ask runs one probe and returns its result as a HealthReport or a ReadinessReport.
 func (p *Prober) ask(ctx context.Context, x *machine.Probe) machine.Input {
 	if x.Readiness {
 		return p.askReady(ctx, x)
@@ -68,7 +68,8 @@ func (p *Prober) get(ctx context.Context, x *machine.Probe) (*http.Response, str
 	return res, url, err
 }
 
-// askHTTP: 200 to 399 is healthy; the body must arrive within the timeout too (D-27).
+// askHTTP runs an HTTP or HTTPS health check. Status codes from 200 to 399 are healthy. The body must also arrive
+// within the timeout.
 func (p *Prober) askHTTP(ctx context.Context, x *machine.Probe) (machine.Outcome, string) {
 	res, _, err := p.get(ctx, x)
 	if err != nil {
@@ -87,7 +88,8 @@ func (p *Prober) askHTTP(ctx context.Context, x *machine.Probe) (machine.Outcome
 	return machine.ProbeFailed, fmt.Sprintf("%d %s", res.StatusCode, http.StatusText(res.StatusCode))
 }
 
-// askReady: ready when the status is one of the wanted; an error counts as a synthetic 504 (behaviour.md 8.8).
+// askReady runs a readiness check. The task is ready if the status code is one of those in x.Ready. As in Marathon, a
+// failed request is recorded as a synthetic 504 response.
 func (p *Prober) askReady(ctx context.Context, x *machine.Probe) machine.Input {
 	rep := machine.ReadinessReport{Instance: x.Instance, Task: x.Task, Name: x.Name}
 	fail := func(url, why string) machine.Input {

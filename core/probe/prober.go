@@ -20,14 +20,14 @@ const MaxInFlight = 256
 // slowAfter is how long a probe may wait for its response before it can be preempted.
 const slowAfter = time.Second
 
-// key names a probe: an instance's n-th check of one kind.
+// key identifies a probe by its instance, its kind and the index of its check.
 type key struct {
 	instance  core.InstanceID
 	check     int
 	readiness bool
 }
 
-// row is one probe with its next time.
+// row is a probe together with its scheduling state.
 type row struct {
 	machine.Probe
 	due     time.Time
@@ -35,7 +35,7 @@ type row struct {
 	owner   core.PathID
 	attempt *attempt // nil unless the probe is in flight
 	stopped bool
-	spread  bool // from those that began at the same moment
+	spread  bool // the random offset has been applied
 }
 
 // attempt is one execution of a probe. It holds a slot until its goroutine returns.
@@ -46,9 +46,9 @@ type attempt struct {
 	preempted bool // the result is discarded and the probe runs again
 }
 
-// pause is the time from the beginning of a health probe to the next: the interval, but once some part of it, so that
-// the probes of what was launched together do not come together for ever. Only less, so that an outage is not noticed
-// later.
+// pause returns the time until the next probe, which is normally the check's interval. The first pause of a health
+// check is a random fraction of the interval, so that instances launched together are not always probed together. The
+// pause is never longer than the interval, so a failure is not detected any later.
 func (r *row) pause() time.Duration {
 	interval := max(time.Duration(r.IntervalMs)*time.Millisecond, 100*time.Millisecond)
 	if r.Readiness || r.spread {
@@ -87,7 +87,7 @@ func New(post func(machine.Input), slots int) *Prober {
 	p.client = &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			// as Marathon: names and certificates of tasks are not verified
+			// As in Marathon, the certificates and host names of tasks are not verified.
 			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
 			DisableKeepAlives: true, DisableCompression: true, Proxy: nil,
 		},
@@ -97,7 +97,7 @@ func New(post func(machine.Input), slots int) *Prober {
 	return p
 }
 
-// Close ends all probes and waits for those under way.
+// Close stops all probes and waits for those in flight to return.
 func (p *Prober) Close() {
 	p.cancel()
 	p.wg.Wait()
@@ -125,7 +125,7 @@ func (p *Prober) Apply(list []machine.Probe) {
 	p.wakeUp()
 }
 
-// Count is the number of probes.
+// Count returns the number of registered probes.
 func (p *Prober) Count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,3 +1,3 @@
-// Package words writes amounts, times, ids and versions as people read them (ui.md U-12, U-17). Sentences of the server,
-// pages and the command line all use it, so that one thing has one form.
+// Package words formats amounts, times, IDs and versions for display. The server's messages, the web UI and the command
+// line all use it, so that a value looks the same everywhere.
 package words

@@ -12,7 +12,7 @@ import (
 	"stadion/core"
 )
 
-// Number writes at most three decimals, and commas between thousands: "1,032", "0.5".
+// Number formats x with at most three decimals and with commas between thousands, such as "1,032" or "0.5".
 func Number(x float64) string {
 	text := strconv.FormatFloat(math.Round(x*1000)/1000, 'f', -1, 64)
 	whole, _, _ := strings.Cut(text, ".")
@@ -22,7 +22,7 @@ func Number(x float64) string {
 	return text
 }
 
-// Count writes a number with its noun: "1 instance", "0.5 CPUs".
+// Count formats a number followed by a regular noun in the singular or plural, such as "1 instance" or "0.5 CPUs".
 func Count[N int | float64](n N, noun string) string {
 	if n != 1 {
 		noun += "s"
@@ -30,7 +30,7 @@ func Count[N int | float64](n N, noun string) string {
 	return Number(float64(n)) + " " + noun
 }
 
-// Verb is the form of a regular verb that goes with a number: 1 "serves", 2 "serve".
+// Verb returns the form of a regular verb that agrees with n, such as "serves" for 1 and "serve" for 2.
 func Verb(n int, verb string) string {
 	if n == 1 {
 		return verb + "s"
@@ -38,7 +38,7 @@ func Verb(n int, verb string) string {
 	return verb
 }
 
-// Size writes MiB in the largest unit of which there is one: "512 MiB", "3.5 GiB".
+// Size formats an amount of MiB in the largest unit that gives a value of at least 1, such as "512 MiB" or "3.5 GiB".
 func Size(mib float64) string {
 	unit := "MiB"
 	for _, larger := range []string{"GiB", "TiB"} {
@@ -51,7 +51,7 @@ func Size(mib float64) string {
 
 const day = 24 * time.Hour
 
-// Duration writes a time in one unit: "23 s", "8 min", "3 h", "21 days".
+// Duration formats d in a single unit, such as "23 s", "8 min", "3 h" or "21 days".
 func Duration(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
@@ -64,7 +64,7 @@ func Duration(d time.Duration) string {
 	return Count(int(d/day), "day")
 }
 
-// Ago writes "8 min ago" up to a week, and after that the date in UTC.
+// Ago formats t relative to now, such as "8 min ago". For a time more than a week ago, it returns the date in UTC.
 func Ago(t, now core.Timestamp) string {
 	switch d := now.Sub(t); {
 	case d < time.Second:
@@ -86,7 +86,7 @@ func Short[ID ~string](id ID) string {
 	return text[:min(len(text), 5)]
 }
 
-// Cut shortens a text to so many characters, of which the last is an ellipsis.
+// Cut truncates text to at most n characters. If it truncates, the last character is an ellipsis.
 func Cut(text string, n int) string {
 	if utf8.RuneCountInString(text) <= n {
 		return text
@@ -94,7 +94,7 @@ func Cut(text string, n int) string {
 	return string([]rune(text)[:n-1]) + "…"
 }
 
-// Sentence gives a text its capital letter and its full stop.
+// Sentence capitalizes text and ends it with a period. It returns "" for an empty string.
 func Sentence(text string) string {
 	text = strings.TrimRight(text, ". \n")
 	if text == "" {
@@ -104,7 +104,7 @@ func Sentence(text string) string {
 	return string(unicode.ToUpper(first)) + text[size:] + "."
 }
 
-// List names the first few things and counts the others: "image, mem and 3 more".
+// List joins the first few items and counts the remaining ones, such as "image, mem and 3 more".
 func List(all []string, few int) string {
 	if len(all) <= few {
 		return strings.Join(all, ", ")
@@ -112,13 +112,13 @@ func List(all []string, few int) string {
 	return strings.Join(all[:few], ", ") + " and " + Number(float64(len(all)-few)) + " more"
 }
 
-// LabelVersion is the label that names a version.
+// LabelVersion is the label with which users give a version a display name.
 const LabelVersion = "STADION_VERSION"
 
-const maxVersion = 40 // characters of a version's name
+const maxVersion = 40 // maximum length of a version name, in characters
 
-// Version is what people call a version: its label, else the tag or digest of its image, else when its configuration
-// was made, in UTC (U-12). Scaling keeps the name.
+// Version returns the display name of a spec's version. It uses the LabelVersion label if there is one, then the tag or
+// digest of the image, and finally the time of the last configuration change in UTC. Scaling does not change the name.
 func Version(spec core.RunSpec) string {
 	if name := spec.SpecLabels()[LabelVersion]; name != "" {
 		return Cut(name, maxVersion)
@@ -135,10 +135,11 @@ func Version(spec core.RunSpec) string {
 	return Time(spec.Stamps().LastConfigChangeAt)
 }
 
-// Time is a moment as the name of a version, in UTC.
+// Time formats t in UTC for use as a version name.
 func Time(t core.Timestamp) string { return t.Time().Format("2 Jan 15:04:05") }
 
-// Versions names two versions so that they can be told apart: where both have the same tag, with their times.
+// Versions returns display names for two versions. If both have the same name, it appends the times of their
+// configuration changes to distinguish them.
 func Versions(a, b core.RunSpec) (string, string) {
 	x, y := Version(a), Version(b)
 	timeA, timeB := Time(a.Stamps().LastConfigChangeAt), Time(b.Stamps().LastConfigChangeAt)
@@ -148,7 +149,7 @@ func Versions(a, b core.RunSpec) (string, string) {
 	return x + " of " + timeA, y + " of " + timeB
 }
 
-// violations are Marathon's keys of mistakes in a definition, which the API has to keep.
+// violations translates Marathon's validation error keys, which the API must return unchanged, to plain English.
 var violations = strings.NewReplacer("error.expected.jsarray", "must be a list", "error.expected.jsobject",
 	"must be an object", "error.expected.jsboolean", "must be true or false", "error.expected.jsnumber",
 	"must be a number", "error.expected.jsstring", "must be a text", "error.expected.int", "must be a whole number",
@@ -156,7 +157,7 @@ var violations = strings.NewReplacer("error.expected.jsarray", "must be a list",
 	"error.max", "is too large", "error.min", "is too small", "error.pattern", "has characters that it must not have",
 	"error.path.missing", "is missing", "error.unknown.enum.literal", "is none of the values that it can have")
 
-// Violation is what the API says of a field, with words for Marathon's keys.
+// Violation returns a validation message from the API with Marathon's error keys replaced by plain English.
 func Violation(text string) string { return violations.Replace(text) }
 
 // Bytes formats a number of bytes like Size.
