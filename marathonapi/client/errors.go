@@ -22,6 +22,7 @@ var kindOf = map[int]core.ErrorKind{
 	http.StatusNotImplemented:        core.NotImplemented,
 	http.StatusBadGateway:            core.Unavailable, // of a standby that does not reach the leader
 	http.StatusServiceUnavailable:    core.Unavailable,
+	http.StatusInsufficientStorage:   core.NoStorage,
 	http.StatusGatewayTimeout:        core.Unavailable,
 }
 
