@@ -12,12 +12,12 @@ import (
 // The states of an agent.
 const (
 	AgentReady       = "Ready"
-	AgentDraining    = "Draining"    // takes nothing new, and instances have yet to leave
-	AgentDrained     = "Drained"     // takes nothing new, and only instances with persistent volumes are left
-	AgentUnreachable = "Unreachable" // its engine does not hear from it, or does not answer
+	AgentDraining    = "Draining"    // accepts no new instances; some still have to leave
+	AgentDrained     = "Drained"     // accepts no new instances; only resident ones remain
+	AgentUnreachable = "Unreachable" // its engine cannot reach it, or the engine is unreachable
 )
 
-// Resources are amounts of what instances share on an agent; Mem and Disk in MiB.
+// Resources holds amounts of an agent's resources. Mem and Disk are in MiB.
 type Resources struct {
 	CPUs float64 `json:"cpus"`
 	Mem  float64 `json:"mem"`
@@ -25,41 +25,44 @@ type Resources struct {
 	GPUs float64 `json:"gpus"`
 }
 
-// Capacity is what there is of resources. Used counts what others than this server run, too.
+// Capacity holds the total, used and free resources. Used includes workloads that this server does not manage.
 type Capacity struct {
 	Total Resources `json:"total"`
 	Used  Resources `json:"used"`
 	Free  Resources `json:"free"`
 }
 
-// Agent is a machine that runs tasks, on any engine (U-25).
+// Agent is a machine that runs tasks, such as a Mesos agent or a Kubernetes node.
 type Agent struct {
 	ID         string            `json:"id"`
 	Host       string            `json:"host"`
 	Engine     string            `json:"engine"`
-	State      string            `json:"state"` // AgentReady …
+	State      string            `json:"state"` // one of the Agent state constants
 	Region     string            `json:"region,omitempty"`
 	Zone       string            `json:"zone,omitempty"`
 	Attributes map[string]string `json:"attributes"`
 	Capacity
-	Instances int        `json:"instances"` // of this server, whoever may see them
-	Apps      []AgentApp `json:"apps"`      // that the reader may see, most memory first; in lists the first 16
-	Drain     *Drain     `json:"drain,omitempty"`
+	// Instances counts all of this server's instances on the agent, including those that the caller may not view.
+	Instances int `json:"instances"`
+	// Apps lists the apps and pods that the caller may view, with the largest memory use first. In a list of agents, it
+	// is limited to the first 16.
+	Apps  []AgentApp `json:"apps"`
+	Drain *Drain     `json:"drain,omitempty"`
 }
 
-// AgentApp is what one app or pod has on an agent.
+// AgentApp describes the instances of one app or pod on an agent.
 type AgentApp struct {
 	ID        core.PathID       `json:"id"`
 	Instances []core.InstanceID `json:"instances"`
-	Used      Resources         `json:"used"`            // by all of them
+	Used      Resources         `json:"used"`            // total of these instances
 	Stays     bool              `json:"stays,omitempty"` // its persistent volumes keep it on a drained agent
 }
 
-// Drain is how far the draining of an agent has come.
+// Drain describes the progress of an agent's drain.
 type Drain struct {
 	Since    core.Timestamp `json:"since,omitzero"`
-	By       string         `json:"by,omitempty"`       // user, else address
-	External bool           `json:"external,omitempty"` // ordered at the engine, and only to be ended there
+	By       string         `json:"by,omitempty"`       // user name or address
+	External bool           `json:"external,omitempty"` // started in the engine; can only be ended there
 	// Moving is the number of instances that have yet to leave the agent. The drain is complete when it is 0.
 	Moving int `json:"moving"`
 	// Finishing is the part of Moving that is not replaced elsewhere: runs of jobs, and terminating instances that
@@ -69,51 +72,51 @@ type Drain struct {
 	Staying int `json:"staying"`
 }
 
-// AgentList is one page of the agents: those that are not ready first, then by host.
+// AgentList is one page of agents, sorted by host with the agents that are not ready first.
 type AgentList struct {
-	Room     string         `json:"room"` // the sentence about the largest instance that fits (U-56)
-	Capacity                // of all agents; only ready ones count as free
-	States   map[string]int `json:"states"`  // how many of all agents are in each
-	Matches  int            `json:"matches"` // how many there are on all pages
+	Room     string         `json:"room"` // sentence describing the largest instance that fits
+	Capacity                // of all agents; only ready agents count as free
+	States   map[string]int `json:"states"`  // number of agents in each state, ignoring the search
+	Matches  int            `json:"matches"` // number of matching agents on all pages
 	Agents   []Agent        `json:"agents"`
-	Problems []string       `json:"problems,omitempty"` // a sentence for each engine that does not answer
+	Problems []string       `json:"problems,omitempty"` // one sentence for each unreachable engine
 }
 
-// AgentQuery chooses a page of agents.
+// AgentQuery selects a page of agents.
 type AgentQuery struct {
-	// Search are words that all have to match: a part of host or id, is:draining, engine:mesos, or rack:r1 for an
-	// attribute.
+	// Search holds terms that must all match. A term is part of a host name or ID, a state such as is:draining, an
+	// engine such as engine:mesos, or an attribute such as rack:r1.
 	Search        string
-	Offset, Limit int // Limit 0: 50; at most 1,000
+	Offset, Limit int // Limit defaults to 50 and is at most 1,000
 }
 
-// DrainResult is the answer to the begin or the end of a drain.
+// DrainResult is the response to starting or ending a drain.
 type DrainResult struct {
 	DryRun   bool   `json:"dryRun,omitempty"`
-	Sentence string `json:"sentence"` // what happens, or would
-	Agent    Agent  `json:"agent"`    // as it is now, or would be
+	Sentence string `json:"sentence"` // describes the effect
+	Agent    Agent  `json:"agent"`    // its state after the request, also in a dry run
 }
 
-// Agents lists agents of all engines.
+// Agents lists the agents of all engines.
 func (c *Client) Agents(ctx context.Context, q AgentQuery) (list AgentList, err error) {
 	v := url.Values{"q": {q.Search}, "offset": {strconv.Itoa(q.Offset)}, "limit": {strconv.Itoa(q.Limit)}}
 	err = c.Get(ctx, "/v2/agents?"+v.Encode(), &list)
 	return list, err
 }
 
-// Agent finds an agent by its id or its host.
+// Agent returns the agent with the given ID or host name.
 func (c *Client) Agent(ctx context.Context, name string) (a Agent, err error) {
 	err = c.Get(ctx, "/v2/agents/"+url.PathEscape(name), &a)
 	return a, err
 }
 
-// Drain keeps new instances off an agent and moves those that run there. It does not wait for them: Drain.Moving of
-// the agent becomes 0.
+// Drain stops placing instances on an agent and moves its current instances elsewhere. It returns without waiting. The
+// drain is complete when the agent's Drain.Moving is 0.
 func (c *Client) Drain(ctx context.Context, name string, dryRun bool) (DrainResult, error) {
 	return c.setDrain(ctx, http.MethodPost, name, dryRun)
 }
 
-// EndDrain lets an agent take instances again. None moves back.
+// EndDrain lets an agent accept instances again. Instances that were moved away do not move back.
 func (c *Client) EndDrain(ctx context.Context, name string, dryRun bool) (DrainResult, error) {
 	return c.setDrain(ctx, http.MethodDelete, name, dryRun)
 }

@@ -19,32 +19,33 @@ import (
 )
 
 const (
-	answerTimeout = time.Minute // for one whole answer
-	maxAnswer     = 1 << 30     // bytes of one
+	answerTimeout = time.Minute // for a complete response
+	maxAnswer     = 1 << 30     // maximum response size in bytes
 )
 
-// Options are what a Client may need beside addresses. The zero value is a client without a user.
+// Options holds the optional settings of a Client. The zero value creates a client without credentials.
 type Options struct {
-	User, Password string       // default: those in the first URL
-	CAFile         string       // PEM file with authorities to trust besides those of the system
-	UserAgent      string       // default: Go's
+	User, Password string       // default: the credentials in the first URL that has any
+	CAFile         string       // PEM file with CAs to trust in addition to the system's
+	UserAgent      string       // default: Go's user agent
 	CompatVersion  string       // value of CompatVersionHeader; default: the cluster's version
-	HTTP           *http.Client // instead of one that waits a minute for an answer; CAFile is not used then
+	HTTP           *http.Client // replaces the default client (1 minute timeout); CAFile is then ignored
 }
 
-// Client sends requests to one cluster. It may be used by several goroutines.
+// Client sends requests to one cluster. It is safe for concurrent use.
 type Client struct {
-	servers        []string      // URLs without a slash at the end
-	current        atomic.Uint32 // number of the server that is asked first, modulo their count
+	servers        []string      // URLs without a trailing slash
+	current        atomic.Uint32 // index of the server to try first, modulo len(servers)
 	user, password string
 	userAgent      string
 	compatVersion  string
 	http           *http.Client
-	streams        *http.Client // the same without a limit of time
+	streams        *http.Client // like http, but without a timeout
 	maxSilence     time.Duration
 }
 
-// New makes a client of the servers at urls, http(s)://[user:password@]host:port. It does not connect.
+// New returns a client for the servers of one cluster. Each URL has the form http(s)://[user:password@]host:port. New
+// does not connect to a server.
 func New(urls []string, o Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no URL of a server")
@@ -54,7 +55,8 @@ func New(urls []string, o Options) (*Client, error) {
 	for _, text := range urls {
 		u, err := url.Parse(strings.TrimSuffix(text, "/"))
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			return nil, errors.New("invalid URL of a server: expected http(s)://host:port") // it may hold a password
+			// Do not quote the URL, because it may contain a password.
+			return nil, errors.New("invalid URL of a server: expected http(s)://host:port")
 		}
 		if c.user == "" && c.password == "" && u.User != nil {
 			c.user = u.User.Username()
@@ -94,19 +96,20 @@ func newTransport(caFile string) (*http.Transport, error) {
 	return transport, nil
 }
 
-// Response is an answer of any status with its whole body.
+// Response is an HTTP response with its complete body. Its status may indicate an error.
 type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-// Get decodes the JSON at path, such as "/v2/apps?embed=apps.tasks", into out.
+// Get requests a path, such as "/v2/apps?embed=apps.tasks", and decodes the JSON response into out.
 func (c *Client) Get(ctx context.Context, path string, out any) error {
 	return c.Do(ctx, http.MethodGet, path, nil, out)
 }
 
-// Do sends a body, as Send does, and decodes the JSON of the answer into out, unless that is nil.
+// Do sends a request like Send and decodes the JSON response into out, unless out is nil. It returns a *core.Error if
+// the status is not 2xx.
 func (c *Client) Do(ctx context.Context, method, path string, body, out any) error {
 	res, err := c.Send(ctx, method, path, body)
 	if err == nil {
@@ -121,8 +124,8 @@ func (c *Client) Do(ctx context.Context, method, path string, body, out any) err
 	return nil
 }
 
-// Send returns the answer of any status. A nil body sends none, a string or bytes go as they are, anything else goes as
-// JSON.
+// Send sends a request and returns the response regardless of its status. A body of type string or []byte is sent
+// unchanged, a nil body is omitted, and any other body is encoded as JSON.
 func (c *Client) Send(ctx context.Context, method, path string, body any) (*Response, error) {
 	var text []byte
 	switch b := body.(type) {
@@ -137,7 +140,7 @@ func (c *Client) Send(ctx context.Context, method, path string, body any) (*Resp
 			return nil, fmt.Errorf("%s %s: encode the body: %w", method, path, err)
 		}
 	}
-	header := http.Header{"Accept": {"application/json, */*;q=0.1"}} // /ping has text only
+	header := http.Header{"Accept": {"application/json, */*;q=0.1"}} // /ping serves only plain text
 	if body != nil {
 		header.Set("Content-Type", "application/json")
 	}
@@ -153,7 +156,8 @@ func (c *Client) Send(ctx context.Context, method, path string, body any) (*Resp
 	return &Response{Status: res.StatusCode, Header: res.Header, Body: text}, nil
 }
 
-// send asks the current server. The next one is asked only where no connection could be made, as nothing was done then.
+// send sends a request to the current server. It tries the next server only if it could not connect, because only then
+// is it certain that the request had no effect.
 func (c *Client) send(ctx context.Context, by *http.Client, method, path string, header http.Header, body []byte) (
 	*http.Response, error) {
 	for tried := 1; ; tried++ {

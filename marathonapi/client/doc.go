@@ -1,9 +1,10 @@
-// Package client is the Go client of Marathon's HTTP API, for Stadion and for Marathon itself.
+// Package client is a Go client for Marathon's HTTP API. It works with both Stadion and Marathon.
 //
 //	c, err := client.New([]string{"https://a:8443", "https://b:8443"}, client.Options{User: "ann", Password: "…"})
-//	err = c.Get(ctx, "/v2/apps/web", &answer)
+//	err = c.Get(ctx, "/v2/apps/web", &response)
 //	for event, err := range c.Events(ctx, "status_update_event") { … }
 //
-// Any server of a cluster will do: one that does not lead passes requests on. An answer that is no success is a
-// *core.Error; any other error means that there was no answer. No error holds a password.
+// The client can use any server of a cluster, because standbys forward requests to the leader. An error response from
+// the server is returned as a *core.Error. Any other error means that no valid response was received. Errors never
+// contain the password.
 package client

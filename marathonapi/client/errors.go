@@ -9,9 +9,9 @@ import (
 	"stadion/core"
 )
 
-// kindOf is the inverse of what the server makes of kinds. Other statuses are core.BadRequest below 500, else
-// core.Internal. A 409 that names deployments is core.Locked. A 403 may also stand for core.LimitReached, which only
-// its message tells.
+// kindOf maps HTTP statuses back to the error kinds from which the server derived them. An unlisted status is
+// core.BadRequest below 500 and core.Internal otherwise. A 409 that names deployments is core.Locked. A 403 may also
+// represent core.LimitReached, which only its message reveals.
 var kindOf = map[int]core.ErrorKind{
 	http.StatusUnauthorized:          core.Unauthorized,
 	http.StatusForbidden:             core.Forbidden,
@@ -20,22 +20,22 @@ var kindOf = map[int]core.ErrorKind{
 	http.StatusRequestEntityTooLarge: core.TooLarge,
 	http.StatusUnprocessableEntity:   core.Invalid,
 	http.StatusNotImplemented:        core.NotImplemented,
-	http.StatusBadGateway:            core.Unavailable, // of a standby that does not reach the leader
+	http.StatusBadGateway:            core.Unavailable, // a standby cannot reach the leader
 	http.StatusServiceUnavailable:    core.Unavailable,
 	http.StatusInsufficientStorage:   core.NoStorage,
 	http.StatusGatewayTimeout:        core.Unavailable,
 }
 
-const maxMessage = 200 // bytes of an answer that is not the API's own, such as a proxy's page
+const maxMessage = 200 // bytes quoted from a non-API response, such as a proxy's error page
 
-// Err is nil for a success, and else a *core.Error with what the server said.
+// Err returns nil for a 2xx response. Otherwise it returns a *core.Error with the server's message.
 func (r *Response) Err() error {
 	if r.Status/100 == 2 {
 		return nil
 	}
 	var body struct {
 		Message     string          `json:"message"`
-		Details     json.RawMessage `json:"details"` // a list, or the text of a JSON parser
+		Details     json.RawMessage `json:"details"` // a list, or a JSON parser's message
 		Deployments []struct {
 			ID string `json:"id"`
 		} `json:"deployments"`

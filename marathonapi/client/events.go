@@ -18,23 +18,26 @@ import (
 const (
 	eventsPath   = "/v2/events"
 	maxRedirects = 10
-	maxSilence   = time.Minute            // of a stream; a server sends an empty line every 10 s
-	firstPause   = 100 * time.Millisecond // before a stream is opened again; it doubles …
-	longestPause = 10 * time.Second       // … up to this
+	maxSilence   = time.Minute            // idle timeout; the server sends an empty line every 10 s
+	firstPause   = 100 * time.Millisecond // initial reconnect backoff, which doubles each time
+	longestPause = 10 * time.Second       // maximum reconnect backoff
 )
 
 var errSilent = errors.New("the server is silent")
 
 // Event is one event of /v2/events.
 type Event struct {
-	ID   string // grows within a stream; empty from Marathon
+	ID   string // increases within a stream; Marathon sends none
 	Type string
 	Data json.RawMessage // an object, such as core.StatusUpdated for status_update_event
 }
 
-// Events yields the events of these types, or all of Marathon's without any, until ctx ends. When the stream breaks off
-// it yields the error, and resumes after the last event once the loop goes on. A server that no longer knows that event
-// sends scheduler_reregistered_event first, if the stream is to have it: then read anew what you know.
+// Events yields events of the given types until ctx is canceled. Without types, it yields all of Marathon's event
+// types.
+//
+// If the stream fails, Events yields the error. If the loop continues, it reconnects and resumes after the last event.
+// A server that no longer has that event first sends scheduler_reregistered_event, provided that the stream includes
+// this type. The caller should then reload its state, because events were missed.
 func (c *Client) Events(ctx context.Context, types ...string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		last, pause := http.Header{}, firstPause
@@ -59,7 +62,7 @@ func (c *Client) Events(ctx context.Context, types ...string) iter.Seq2[Event, e
 			}
 			c.current.Add(1) // another server may know the leader
 			select {
-			case <-time.After(pause/2 + rand.N(pause/2)): // not all clients at the same moment
+			case <-time.After(pause/2 + rand.N(pause/2)): // jitter keeps clients from reconnecting together
 			case <-ctx.Done():
 			}
 			pause = min(2*pause, longestPause)
@@ -67,21 +70,22 @@ func (c *Client) Events(ctx context.Context, types ...string) iter.Seq2[Event, e
 	}
 }
 
-// Stream is one connection to /v2/events, for readers that have to know when it begins and ends. One goroutine may read
-// it.
+// Stream is a single connection to /v2/events, for callers that need to know when a connection begins and ends. Only
+// one goroutine may read from it.
 type Stream struct {
-	Server     string // URL of the server that sends it, which is the leader
+	Server     string // URL of the server that sends the stream, which is the leader
 	body       io.ReadCloser
 	lines      *bufio.Reader
 	ctx        context.Context
 	cancel     context.CancelCauseFunc
 	silence    *time.Timer // cancels ctx after maxSilence
 	maxSilence time.Duration
-	comment    string // the last one, which says why a stream ends
+	comment    string // last comment line, which explains why the stream ends
 }
 
-// OpenStream returns once the server has taken the stream, so no later event is missed. query is that of /v2/events,
-// header may hold Last-Event-ID. The stream ends with ctx, and after a minute without a sign of life.
+// OpenStream connects to /v2/events with the given query. The header may contain Last-Event-ID. OpenStream returns
+// after the server has registered the stream, so no later event is missed. The stream ends when ctx is canceled or
+// after a minute without any data.
 func (c *Client) OpenStream(ctx context.Context, query url.Values, header http.Header) (*Stream, error) {
 	path := eventsPath
 	if text := query.Encode(); text != "" {
@@ -91,7 +95,7 @@ func (c *Client) OpenStream(ctx context.Context, query url.Values, header http.H
 	if header == nil {
 		header = http.Header{}
 	}
-	header.Set("Accept", "text/event-stream") // nothing else: the server compares it as a whole
+	header.Set("Accept", "text/event-stream") // The server compares the whole header, so it must list no other type.
 	s := &Stream{maxSilence: c.maxSilence}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	s.silence = time.AfterFunc(c.maxSilence, func() { s.cancel(errSilent) })
@@ -114,8 +118,8 @@ func (c *Client) OpenStream(ctx context.Context, query url.Values, header http.H
 	return s, nil
 }
 
-// toLeader gives the password to the leader, to which a standby redirects streams. Go drops it on the way to another
-// host.
+// toLeader restores the credentials when a standby redirects an event stream to the leader. Go's HTTP client drops them
+// on a redirect to another host.
 func (c *Client) toLeader(req *http.Request, via []*http.Request) error {
 	if len(via) >= maxRedirects {
 		return errors.New("too many redirects")
@@ -126,9 +130,9 @@ func (c *Client) toLeader(req *http.Request, via []*http.Request) error {
 	return nil
 }
 
-// Next waits for the next event. Any error ends the stream.
+// Next waits for the next event and returns it. After any error, the stream is no longer usable.
 func (s *Stream) Next() (Event, error) {
-	defer s.silence.Stop() // a slow reader is no silent server
+	defer s.silence.Stop() // Time spent in the caller must not count toward the idle timeout.
 	var e Event
 	var data [][]byte
 	for {
@@ -161,7 +165,8 @@ func (s *Stream) Next() (Event, error) {
 	}
 }
 
-// ended tells why: silence, what the server said last, or the error of the connection.
+// ended returns the error for a stream that has ended. It reports the idle timeout or cancellation, the server's last
+// comment, or else the connection error.
 func (s *Stream) ended(err error) error {
 	if cause := context.Cause(s.ctx); cause != nil {
 		err = cause
@@ -171,7 +176,7 @@ func (s *Stream) ended(err error) error {
 	return fmt.Errorf("the event stream has ended: %w", err)
 }
 
-// Close ends the stream. It may be called more than once, and while Next waits.
+// Close closes the stream. It is safe to call more than once, and concurrently with Next.
 func (s *Stream) Close() {
 	s.silence.Stop()
 	s.cancel(nil)

@@ -15,29 +15,31 @@ import (
 	"stadion/core"
 )
 
-// The first byte of a binary message of the server says which output the rest is of.
+// The first byte of each binary message from the server identifies the output stream that the remaining bytes belong
+// to.
 const (
 	ExecStdout = 1
 	ExecStderr = 2
 )
 
-// MaxExecMessage is the most bytes of one message, in either direction.
+// MaxExecMessage is the maximum size in bytes of one WebSocket message, in either direction.
 const MaxExecMessage = 1 << 20
 
-// ExecControl is a text message of the client; its binary messages are input.
+// ExecControl is a text message from the client. The client's binary messages carry stdin.
 type ExecControl struct {
 	core.TerminalSize
-	EOF bool `json:"eof,omitempty"` // the input ends
+	EOF bool `json:"eof,omitempty"` // stdin is closed
 }
 
-// ExecResult is the one text message of the server, and its last.
+// ExecResult is the server's final message and its only text message.
 type ExecResult struct {
 	ExitCode *int   `json:"exitCode,omitempty"`
 	Error    string `json:"error,omitempty"` // why there is no exit code
 }
 
-// Exec runs a process in the container of a task and returns its exit code (U-21). Without a command it is a shell. A
-// nil Stdin is empty, a nil output is dropped. A read of Stdin may still be under way when it returns.
+// Exec runs a process in a task's container and returns its exit code. If p has no command, it runs a shell. A nil
+// Stdin is treated as empty, and output to a nil writer is discarded. A read from Stdin may still be in progress when
+// Exec returns.
 func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -58,7 +60,8 @@ func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, e
 	return receiveOutput(ctx, conn, map[byte]io.Writer{ExecStdout: p.Stdout, ExecStderr: p.Stderr})
 }
 
-// handshake sends the request that opens a WebSocket as all others are sent: with the user, to a server that answers.
+// handshake sends the WebSocket upgrade request through Client.send, so that it gets the same credentials and server
+// failover as other requests.
 type handshake struct {
 	c    *Client
 	path string
@@ -68,7 +71,8 @@ func (h handshake) RoundTrip(r *http.Request) (*http.Response, error) {
 	return h.c.send(r.Context(), h.c.streams, r.Method, h.path, r.Header, nil)
 }
 
-// sendInput leaves it to the reader of the connection to report that it broke.
+// sendInput copies in to the connection and then signals EOF. It ignores errors, because receiveOutput reports a broken
+// connection.
 func sendInput(ctx context.Context, conn *websocket.Conn, in io.Reader) {
 	for buf := make([]byte, 32<<10); in != nil; {
 		n, err := in.Read(buf)

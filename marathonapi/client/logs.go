@@ -11,16 +11,16 @@ import (
 	"stadion/core"
 )
 
-// TrailerError is the trailer of a log or a file that says why it broke off.
+// TrailerError is the name of the HTTP trailer that explains why a log or file transfer was cut short.
 const TrailerError = "Stadion-Error"
 
-// maxRefusal is how many bytes are read of an answer that was to be a stream and is none.
+// maxRefusal is the maximum number of bytes read from an error response to a streaming request.
 const maxRefusal = 64 << 10
 
-// TaskRef names a task, which may have ended.
+// TaskRef identifies a task, which may have terminated.
 type TaskRef struct {
-	ID        string // of a task, or of an instance, which stands for its last launch
-	Container string // in an instance of a pod; empty: the one that failed, else the first
+	ID        string // a task ID, or an instance ID for the instance's latest launch
+	Container string // for a pod; defaults to the failed container, or else the first
 }
 
 func (t TaskRef) path(what string, q url.Values) string {
@@ -30,15 +30,15 @@ func (t TaskRef) path(what string, q url.Values) string {
 	return "/v2/tasks/" + url.PathEscape(t.ID) + "/" + what + "?" + q.Encode()
 }
 
-// LogOptions choose a part of a log. The zero value is all that was written so far.
+// LogOptions selects part of a log. The zero value selects everything written so far.
 type LogOptions struct {
-	Stream string // stdout or stderr; empty: both. Kubernetes has one log for both, whatever is asked for
-	Tail   int    // lines from the end of each stream; 0: all; negative: none, for those who follow
-	Follow bool   // go on until the task has ended
+	Stream string // "stdout", "stderr" or "" for both; Kubernetes always returns both
+	Tail   int    // last lines of each stream; 0 for all, negative for none (use with Follow)
+	Follow bool   // keep reading until the task terminates
 }
 
-// Logs opens what a task has written (U-20); the caller closes it. Reading fails when the log breaks off, as when the
-// leader changes.
+// Logs opens a task's log, which the caller must close. A read returns an error if the transfer is cut short, for
+// example by a leader change.
 func (c *Client) Logs(ctx context.Context, task TaskRef, o LogOptions) (io.ReadCloser, error) {
 	q := url.Values{"follow": {strconv.FormatBool(o.Follow)}}
 	if o.Stream != "" {
@@ -50,26 +50,26 @@ func (c *Client) Logs(ctx context.Context, task TaskRef, o LogOptions) (io.ReadC
 	return c.openBody(ctx, task.path("logs", q))
 }
 
-// Directory is a directory of a sandbox.
+// Directory is the listing of a directory in a task's sandbox.
 type Directory struct {
 	Task  core.TaskID `json:"taskId"`
-	Path  string      `json:"path"`  // "/" is the sandbox
-	Files []core.File `json:"files"` // directories first, then by name; the first 10,000
+	Path  string      `json:"path"`  // "/" is the root of the sandbox
+	Files []core.File `json:"files"` // directories first, then by name; at most 10,000
 	Total int         `json:"total"`
 }
 
-// Files lists a directory in the sandbox of a task; an empty dir is the sandbox itself (U-20).
+// Files lists a directory in a task's sandbox. An empty dir lists the root of the sandbox.
 func (c *Client) Files(ctx context.Context, task TaskRef, dir string) (d Directory, err error) {
 	err = c.Get(ctx, task.path("files", url.Values{"path": {dir}}), &d)
 	return d, err
 }
 
-// FilePath is the path and query of the API under which a browser downloads a file of the task.
+// FilePath returns the API path and query from which a file in the task's sandbox can be downloaded.
 func (t TaskRef) FilePath(file string) string {
 	return t.path((&url.URL{Path: "files/" + strings.TrimLeft(file, "/")}).EscapedPath(), url.Values{})
 }
 
-// Download opens a file in the sandbox of a task; the caller closes it (U-20).
+// Download opens a file in a task's sandbox. The caller must close the result.
 func (c *Client) Download(ctx context.Context, task TaskRef, file string) (io.ReadCloser, error) {
 	return c.openBody(ctx, task.FilePath(file))
 }
@@ -85,17 +85,17 @@ func (c *Client) openBody(ctx context.Context, path string) (io.ReadCloser, erro
 	return checkedBody{res.Body, res}, nil
 }
 
-// refusalOf is the error in an answer that is not the stream that was asked for.
+// refusalOf returns the error for a response that is not the requested stream, and closes its body.
 func refusalOf(res *http.Response) error {
 	defer res.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(res.Body, maxRefusal)) // the status says enough
+	text, _ := io.ReadAll(io.LimitReader(res.Body, maxRefusal)) // On a read error, the status is still enough.
 	if err := (&Response{Status: res.StatusCode, Header: res.Header, Body: text}).Err(); err != nil {
 		return err
 	}
 	return &core.Error{Message: "unexpected answer " + res.Status}
 }
 
-// checkedBody ends with the error of its trailer, if there is one.
+// checkedBody is a response body that returns the error from TrailerError, if there is one, instead of io.EOF.
 type checkedBody struct {
 	io.ReadCloser
 	res *http.Response

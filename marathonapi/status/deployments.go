@@ -12,10 +12,10 @@ import (
 	"stadion/deployments"
 )
 
-// MaxSteps is of how many apps and pods of a deployment it is told what happens to them.
+// MaxSteps is the maximum number of apps and pods for which a deployment or a plan lists details.
 const MaxSteps = 30
 
-// deployment is one that runs or one that has ended, as far as the client may see it.
+// deployment is a running or finished deployment, restricted to the changes that the client may view.
 type deployment struct {
 	Deployment
 	changes []core.SpecChange
@@ -23,7 +23,7 @@ type deployment struct {
 	ended   *core.EndedDeployment
 }
 
-// seen is false for a deployment of which the client sees nothing in a group.
+// seen fills d with the changes within group that the client may view. It reports whether there are any.
 func (r *Reader) seen(d *deployment, changes []core.SpecChange, group core.PathID) bool {
 	hidden := func(c core.SpecChange) bool { return !c.ID.Within(group) || !r.Sees(c.ID) }
 	if d.changes = changes; slices.ContainsFunc(changes, hidden) {
@@ -36,7 +36,7 @@ func (r *Reader) seen(d *deployment, changes []core.SpecChange, group core.PathI
 	return d.Apps > 0
 }
 
-// around is the smallest part of the tree that holds both; a may be empty.
+// around returns the deepest path that contains both a and b. If a is empty, it returns b.
 func around(a, b core.PathID) core.PathID {
 	for a = cmp.Or(a, b); !b.Within(a); {
 		a = a.Parent()
@@ -55,7 +55,7 @@ func (r *Reader) over(d *core.EndedDeployment, group core.PathID) (*deployment, 
 	return out, r.seen(out, d.Specs, group)
 }
 
-// deploymentsIn are all that touch a group, the newest first.
+// deploymentsIn returns the running and finished deployments that affect a group, newest first.
 func (r *Reader) deploymentsIn(group core.PathID) (all []*deployment) {
 	for d := range r.View.Deployments() {
 		if out, ok := r.running(d, group); ok {
@@ -73,7 +73,7 @@ func (r *Reader) deploymentsIn(group core.PathID) (all []*deployment) {
 	return all
 }
 
-// Deployments is a page of all (U-55).
+// Deployments returns a page of all deployments, with the stuck ones first and the finished ones last.
 func (r *Reader) Deployments() *Deployments {
 	var stuck, moving, ended []*deployment
 	for _, d := range r.deploymentsIn(core.Root) {
@@ -95,7 +95,8 @@ func (r *Reader) Deployments() *Deployments {
 	return list
 }
 
-// Deployment tells all about the one that has an id, or the only one whose id begins so.
+// Deployment returns the details of the deployment with the given ID or unique ID prefix. It returns a NotFound error
+// unless exactly one deployment matches.
 func (r *Reader) Deployment(id string) (*Deployment, error) {
 	found := slices.DeleteFunc(r.deploymentsIn(core.Root), func(d *deployment) bool {
 		return !strings.HasPrefix(d.ID, id)
@@ -112,7 +113,7 @@ func (r *Reader) Deployment(id string) (*Deployment, error) {
 	return &d.Deployment, nil
 }
 
-// lastKnown is the present definition of an app or pod, or the last one of one that is being deleted.
+// lastKnown returns the current definition of an app or pod, or its last definition if it is being deleted.
 func (r *Reader) lastKnown(id core.PathID) (core.RunSpec, bool) {
 	if spec, ok := r.View.Spec(id); ok {
 		return spec, true
@@ -123,7 +124,7 @@ func (r *Reader) lastKnown(id core.PathID) (core.RunSpec, bool) {
 	return nil, false
 }
 
-// judge gives a running deployment its status, by the worst of the specs that it works on now.
+// judge sets the status of a running deployment from the worst status among the specs in its current step.
 func (r *Reader) judge(d *deployment) {
 	if d.running == nil {
 		return
@@ -150,7 +151,7 @@ func (r *Reader) judge(d *deployment) {
 	}
 }
 
-// progress adds what it does, how far it has come and what it waits for.
+// progress fills in a deployment's description and, if it is running, its instance counts and diagnosis.
 func (r *Reader) progress(d *deployment) {
 	if d.Text = words.Count(d.Apps, "app"); d.Apps == 1 {
 		d.Text = r.what(d.changes[0])
@@ -167,7 +168,7 @@ func (r *Reader) progress(d *deployment) {
 	}
 }
 
-// counted is a step with its numbers.
+// counted returns the Step for a change, with the counts of its new and old instances.
 func (r *Reader) counted(c core.SpecChange) Step {
 	s := Step{Spec: c.ID}
 	to, stays := r.View.SpecAt(c.ID, c.To)
@@ -185,17 +186,18 @@ func (r *Reader) counted(c core.SpecChange) Step {
 	return s
 }
 
-// what a change does, in a few words.
+// what describes a change in a few words.
 func (r *Reader) what(c core.SpecChange) string {
 	from, had := r.View.SpecAt(c.ID, c.From)
 	to, has := r.View.SpecAt(c.ID, c.To)
 	if c.To != 0 && (!has || c.From != 0 && !had) {
-		return "changed" // its versions are not kept any more
+		return "changed" // The versions are no longer stored.
 	}
 	return transition(from, to)
 }
 
-// transition tells how one definition follows another; nil is none.
+// transition describes the change from one definition to another. A nil from means creation, and a nil to means
+// deletion.
 func transition(from, to core.RunSpec) string {
 	switch {
 	case to == nil:
@@ -213,7 +215,7 @@ func transition(from, to core.RunSpec) string {
 	return words.Version(to)
 }
 
-// describe is a deployment as a line of a history.
+// describe returns the text of a deployment's history entry.
 func (r *Reader) describe(d *deployment) string {
 	text := fmt.Sprintf("deployed %s in %s", words.Count(d.Apps, "app"), d.Title)
 	switch c := d.changes[0]; {
@@ -231,7 +233,8 @@ func (r *Reader) describe(d *deployment) string {
 	return text
 }
 
-// steps tells of each spec once, at the last step that is about it.
+// steps returns one Step per spec, ordered by the last deployment step that acts on the spec. It returns at most
+// MaxSteps, centered on the spec that the deployment is waiting for.
 func (r *Reader) steps(d *deployment) (steps []Step) {
 	number, current := map[core.PathID]int{}, 0
 	if d.running != nil {
@@ -265,7 +268,7 @@ func (r *Reader) steps(d *deployment) (steps []Step) {
 	return steps
 }
 
-// events are what is still known of the time of a deployment.
+// events returns the remembered events that occurred during a deployment, newest first.
 func (r *Reader) events(d *deployment) (events []Event) {
 	during := func(t core.Timestamp) bool { return d.Started.At <= t && (d.Ended == 0 || t <= d.Ended) }
 	if d.ended != nil {

@@ -9,8 +9,9 @@ import (
 	"stadion/core/words"
 )
 
-// Detail tells of whatever an id stands for (U-11). With a version, definition and facts are those of that version; that
-// there is none of that name is the only error.
+// Detail describes the app, pod or group with the given ID. If there is none, the result's Kind is Nothing. If version
+// is set, the definition and the facts come from that version. Detail returns an error only if that version does not
+// exist.
 func (r *Reader) Detail(id core.PathID, version string) (*Detail, error) {
 	spec, ok := r.spec(id)
 	if !ok {
@@ -54,7 +55,8 @@ func (r *Reader) groupOrNothing(id core.PathID) *Detail {
 	return d
 }
 
-// FindVersion is the newest stored version of an app or pod that has a stamp or a name (U-12).
+// FindVersion returns the newest stored version of an app or pod whose timestamp or display name equals text. It
+// returns a NotFound error if there is none.
 func FindVersion(v *state.View, id core.PathID, text string) (core.RunSpec, error) {
 	stamp, _ := core.ParseTimestamp(text)
 	var names []string

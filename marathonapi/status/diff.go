@@ -16,18 +16,20 @@ import (
 	"stadion/core/words"
 )
 
-// maxFields is how many values that differ are told of one definition in a list of many.
+// maxFields is the maximum number of changed fields shown for each definition in a list.
 const maxFields = 12
 
-// maxTold is after how many bytes of such values an answer tells only the first of each further definition (U-04).
+// maxTold limits the bytes of changed fields in one response. Beyond this limit, each further definition shows only its
+// first changed field.
 const maxTold = 48 << 10
 
-// Hidden stands for the value of a variable or label that looks like a secret.
+// Hidden replaces the value of a variable or label whose name suggests a secret.
 const Hidden = "(hidden)"
 
-// Definition is the JSON of an app or pod without its versions: as a file has it.
+// Definition returns the JSON of an app or pod without its version and versionInfo fields, as it would appear in a
+// file.
 func Definition(spec core.RunSpec) json.RawMessage {
-	text, _ := core.EncodeJSON(spec) // what was stored can be encoded
+	text, _ := core.EncodeJSON(spec) // a stored spec can always be encoded
 	var fields []string
 	for name, value := range gjson.ParseBytes(text).ForEach {
 		if name.Str != "version" && name.Str != "versionInfo" {
@@ -37,7 +39,7 @@ func Definition(spec core.RunSpec) json.RawMessage {
 	return json.RawMessage("{" + strings.Join(fields, ",") + "}")
 }
 
-// Values are all single values of a definition by their paths, in its order.
+// Values flattens a definition into its individual values, named by their paths and in the order of the JSON.
 func Values(definition []byte) (all []Fact) {
 	var walk func(path string, v gjson.Result)
 	walk = func(path string, v gjson.Result) {
@@ -63,7 +65,7 @@ func Values(definition []byte) (all []Fact) {
 	return all
 }
 
-// Fields are the values in which two definitions differ.
+// Fields returns the values that differ between two definitions.
 func Fields(from, to []byte) (fields []Field) {
 	before := Values(from)
 	left := make(map[string]string, len(before))
@@ -84,9 +86,10 @@ func Fields(from, to []byte) (fields []Field) {
 	return fields
 }
 
-// Shown is a value as it may stand on a screen: of bounded length, and hidden if its name looks like a secret's.
+// Shown prepares a value for display. It returns Hidden if the name matches secret. Otherwise it redacts passwords
+// within the value and truncates it.
 func Shown(secret *regexp.Regexp, name, value string) string {
-	// Docker's parameters have the name in the value: {"key": "env", "value": "PASSWORD=…"}.
+	// A Docker parameter has the variable's name inside its value, as in {"key": "env", "value": "PASSWORD=…"}.
 	if value != "" && secret != nil &&
 		(secret.MatchString(name) || strings.HasSuffix(name, ".value") && secret.MatchString(value)) {
 		return Hidden
@@ -94,7 +97,7 @@ func Shown(secret *regexp.Regexp, name, value string) string {
 	return words.Cut(redact.StringWith(secret, value), maxText)
 }
 
-// shown are at most so many fields, as they may stand on a screen.
+// shown prepares changed fields for display. It keeps at most the given number and replaces the rest with a count.
 func (r *Reader) shown(fields []Field, most int) []Field {
 	for n, f := range fields {
 		if n == most || n > 0 && r.told > maxTold {
@@ -111,7 +114,8 @@ func (r *Reader) shown(fields []Field, most int) []Field {
 	return fields
 }
 
-// fromDifference drops the beginning of two long texts where cutting their ends would hide that they differ.
+// fromDifference removes most of the common prefix of two long strings, so that truncation does not hide their
+// difference.
 func fromDifference(a, b string) (string, string) {
 	x, y, same := []rune(a), []rune(b), 0
 	for same < min(len(x), len(y)) && x[same] == y[same] {
@@ -127,11 +131,12 @@ func (r *Reader) fields(from, to core.RunSpec) []Field {
 	return r.shown(Fields(Definition(from), Definition(to)), maxFields)
 }
 
-// assigned are fields in which any two apps differ.
+// assigned matches the fields for automatically assigned service ports, which differ between any two apps.
 var assigned = regexp.MustCompile(`^portDefinitions\[\d+]\.port$|\.servicePort$`)
 
-// Compare pairs apps and pods by their ids below two roots, and tells how they differ and how many do not. With
-// twoClusters the same id is not the same app, so the ports that each was assigned do not count.
+// Compare pairs apps and pods by their IDs relative to two roots. It returns the pairs that differ and the number of
+// identical pairs. Assigned ports are ignored if the two IDs differ or if twoClusters is set, because each app gets its
+// own ports.
 func Compare(rootA core.PathID, a []core.RunSpec, rootB core.PathID, b []core.RunSpec, twoClusters bool) (
 	all []Difference, same int) {
 	pairs := map[string][2]core.RunSpec{}
@@ -166,7 +171,7 @@ func difference(a, b core.RunSpec, twoClusters bool) Difference {
 	return d
 }
 
-// Diff compares two versions, apps, pods or groups, each named ID or ID@VERSION (U-59).
+// Diff compares two versions, apps, pods or groups. Each argument has the form ID or ID@VERSION.
 func (r *Reader) Diff(a, b string) (*Diff, error) {
 	rootA, specsA, err := r.side(a)
 	if err != nil {

@@ -1,16 +1,18 @@
 /*
-Package status makes what people are shown, once for the web UI, the command line and /v2/status (ui.md U-10).
+Package status builds the views that the web UI, the command line and /v2/status show to users, so that all three agree.
 
-	types.go        the answers, which clients decode too
-	list.go         apps, pods and groups: count, sort, cut into pages; search.go: the words of a search
-	detail.go       one of them; facts.go: its definition in words
-	instances.go    instances, running and ended
-	history.go      who changed what
-	deployments.go  deployments, running and ended
-	diff.go         how definitions differ
-	plan.go         what a change would do
+	types.go        response types, which clients also decode
+	list.go         counting, sorting and paging of apps, pods and groups
+	search.go       search terms
+	detail.go       a single app, pod or group
+	facts.go        the summary of a definition
+	instances.go    running and terminated instances
+	history.go      the history of changes and failures
+	deployments.go  running and finished deployments
+	diff.go         differences between definitions
+	plan.go         the preview of a change
 
-All of it is a pure function of a snapshot, the time and what the reader may see. Statuses, sentences and advice come from
-core/explain.
+Every result is a pure function of a snapshot, the current time and the client's permissions. Statuses, explanations and
+advice come from core/explain.
 */
 package status

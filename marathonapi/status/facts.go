@@ -11,10 +11,10 @@ import (
 	"stadion/core/words"
 )
 
-// maxText is how many characters of a value are shown.
+// maxText is the maximum number of characters shown of a value.
 const maxText = 300
 
-// facts are the parts of a definition that people ask for first, without those that it does not have.
+// facts summarizes the most important settings of a definition, omitting those that are not set.
 func facts(spec core.RunSpec) []Fact {
 	need := core.Needs(spec)
 	each := []string{words.Count(need.CPUs, "CPU"), words.Size(need.Mem)}

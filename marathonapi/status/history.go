@@ -10,7 +10,8 @@ import (
 	"stadion/core/words"
 )
 
-// History tells who changed what of an app or pod, and what failed; of a group, its deployments and last failures.
+// History returns a page of events, newest first. For an app or pod, the events are its changes and failures. For a
+// group, they are its deployments and latest failures. It returns a NotFound error for an unknown ID.
 func (r *Reader) History(id core.PathID) (*History, error) {
 	h := &History{}
 	if r.hasGroup(id) {
@@ -51,7 +52,7 @@ func newestFirst(events []Event) []Event {
 	return events
 }
 
-// change tells what a version did.
+// change returns the history event for the transition between two versions.
 func (r *Reader) change(from, to core.RunSpec) Event {
 	e := Event{Changed: changed(to.SpecVersion(), to.Stamps().By), Version: words.Version(to),
 		Stamp: to.SpecVersion(), Before: from.SpecVersion(), Fields: r.fields(from, to)}
@@ -78,7 +79,7 @@ func fieldNames(fields []Field) string {
 	return words.List(names, 4)
 }
 
-// cause is the change that made the present configuration; nil for the first.
+// cause returns the change that introduced the current configuration, or nil if no earlier configuration is stored.
 func (r *Reader) cause(spec core.RunSpec) *Event {
 	versions := r.View.SpecVersions(spec.SpecID())
 	for n := len(versions) - 1; n > 0; n-- {
@@ -89,7 +90,7 @@ func (r *Reader) cause(spec core.RunSpec) *Event {
 	return nil
 }
 
-// failures are those of an app or pod; all in a row are one event.
+// failures returns the failures of an app or pod. Consecutive failures are merged into one event.
 func (r *Reader) failures(id core.PathID) (events []Event) {
 	told := map[core.Timestamp]bool{}
 	for _, e := range r.View.EndedInstances(id) {
@@ -106,7 +107,7 @@ func (r *Reader) failures(id core.PathID) (events []Event) {
 	return events
 }
 
-// lastFailures are the newest failure of each app and pod of a group, of those that failed last.
+// lastFailures returns the latest failure of each app and pod in a group, limited to the MaxAttention most recent ones.
 func (r *Reader) lastFailures(group core.PathID) (events []Event) {
 	var last []*core.EndedInstance
 	for _, spec := range r.specsBelow(group) {

@@ -11,13 +11,14 @@ import (
 	"stadion/core/words"
 )
 
-// maxVariables is how much of its environment is shown of an instance.
+// maxVariables is the maximum number of environment variables shown for an instance.
 const maxVariables = 200
 
 var worstFirst = []explain.Status{explain.Failing, explain.Unreachable, explain.Unhealthy, explain.Waiting,
 	explain.Starting, explain.Stopping, explain.Running, explain.Healthy, explain.Ended}
 
-// Instances is a page of those of an app or pod, of those on a host, or of both; empty stands for any.
+// Instances returns a page of the instances of an app or pod on a host, with the worst status first. An empty id or
+// host matches all.
 func (r *Reader) Instances(id core.PathID, host string) *Instances {
 	all := r.View.Instances()
 	if id != "" {
@@ -49,12 +50,13 @@ func (r *Reader) Instances(id core.PathID, host string) *Instances {
 	return list
 }
 
-// shows: runs of jobs have pages and routes of their own.
+// shows reports whether an instance is listed for the client. Job runs are excluded because they have their own pages
+// and routes.
 func (r *Reader) shows(i *core.Instance) bool {
 	return !i.Expunged() && !i.Spec.IsRun() && r.Sees(i.Spec)
 }
 
-// versioned begins what is told of an instance.
+// versioned returns an Instance with its IDs and version fields filled in.
 func (r *Reader) versioned(id core.InstanceID, of core.PathID, version core.Timestamp) Instance {
 	out := Instance{ID: id, Spec: of, Stamp: version, Version: words.Time(version)}
 	if own, ok := r.View.SpecAt(of, version); ok {
@@ -102,7 +104,8 @@ func (r *Reader) ended(e *core.EndedInstance) Instance {
 	return out
 }
 
-// Find is the instance of an id: its own, that of a task that it has now, or its short name if no other one has that.
+// Find looks up an instance by its ID, by the ID of one of its current tasks, or by its short name if that name is
+// unique.
 func (r *Reader) Find(text string) (*core.Instance, bool) {
 	i, ok := r.View.Instance(core.InstanceID(text))
 	if name, err := core.ParseTaskID(core.TaskID(text)); !ok && err == nil {
@@ -122,7 +125,8 @@ func (r *Reader) Find(text string) (*core.Instance, bool) {
 	return i, ok && r.shows(i)
 }
 
-// Instance tells all about one instance, or about a launch that has ended (U-52).
+// Instance returns the details of one instance or of a terminated launch. It accepts the same names as Find, and
+// returns a NotFound error if nothing matches.
 func (r *Reader) Instance(text string) (*Instance, error) {
 	e, over := r.View.EndedTask(core.TaskID(text))
 	i, runs := r.Find(text)
@@ -154,7 +158,7 @@ func (r *Reader) Instance(text string) (*Instance, error) {
 
 func at(t core.Timestamp, text string) Event { return Event{Changed: Changed{At: t}, Text: text} }
 
-// life is what has happened to an instance, in no order.
+// life returns the events in an instance's lifetime, unsorted.
 func (r *Reader) life(i *core.Instance) (events []Event) {
 	if health := r.View.Health(i.ID); health != nil {
 		for _, result := range health.Results {
@@ -184,7 +188,7 @@ func volumes(i *core.Instance) (all []Fact) {
 	return all
 }
 
-// environment is what the definition sets.
+// environment returns the environment variables that a definition sets, with secrets masked.
 func (r *Reader) environment(spec core.RunSpec) (all []Fact) {
 	add := func(prefix string, env map[string]core.EnvValue) {
 		for _, name := range slices.Sorted(maps.Keys(env)) {

@@ -11,18 +11,18 @@ import (
 	"stadion/core/words"
 )
 
-// MaxAttention is how many of the apps that need attention stand above a list (U-50).
+// MaxAttention is the maximum number of apps with problems that are highlighted above a list.
 const MaxAttention = 10
 
-// Query says what a list is to hold.
+// Query selects and orders the rows of a list.
 type Query struct {
 	Group  core.PathID
-	Search string // U-65
-	Sort   string // a column; with "-" before it the other way round
-	Flat   bool   // all apps and pods below the group instead of its children, as in every search
+	Search string // search terms, separated by spaces
+	Sort   string // column name; a leading "-" reverses the order
+	Flat   bool   // list all descendants instead of the children; implied by Search
 }
 
-// entry is a row before its words are made, which only those of the page get.
+// entry is a row whose text fields are not filled in yet. They are computed only for the rows that are returned.
 type entry struct {
 	Row
 	spec core.RunSpec // nil for a group
@@ -36,7 +36,8 @@ func severity(s explain.Status) int {
 	return len(explain.Statuses)
 }
 
-// orders put first what people look for when they sort by a column.
+// orders holds the comparison for each sortable column. Each puts the most interesting rows first, such as the worst,
+// largest or newest.
 var orders = map[string]func(a, b *entry) int{
 	"name":      func(a, b *entry) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.ID, b.ID)) },
 	"status":    func(a, b *entry) int { return severity(a.Status) - severity(b.Status) },
@@ -46,7 +47,8 @@ var orders = map[string]func(a, b *entry) int{
 	"changed":   func(a, b *entry) int { return cmp.Compare(b.Changed.At, a.Changed.At) },
 }
 
-// List is a page of what is in a group, or matches a search there (U-50).
+// List returns a page of the contents of a group, or of the search results within that group. It returns a BadRequest
+// error for an invalid search or sort column.
 func (r *Reader) List(q Query) (*List, error) {
 	wanted, err := parseSearch(q.Search)
 	if err != nil {
@@ -112,7 +114,7 @@ func (r *Reader) inWords(e *entry) Row {
 	return e.Row
 }
 
-// add counts a row into that of its group.
+// add adds a row to the totals of its group.
 func (sum *Row) add(row *Row) {
 	sum.Apps += row.Apps
 	sum.Serving += row.Serving
@@ -128,7 +130,7 @@ func (sum *Row) add(row *Row) {
 	}
 }
 
-// attention are the worst of the entries.
+// attention returns up to MaxAttention rows that need attention, with the worst status first.
 func (r *Reader) attention(all []*entry) (rows []Row) {
 	for _, status := range explain.Statuses {
 		for _, e := range all {
@@ -140,7 +142,7 @@ func (r *Reader) attention(all []*entry) (rows []Row) {
 	return rows
 }
 
-// children sums up what lies in the groups of a group.
+// children returns the direct children of a group. Each subgroup becomes one entry with the totals of its contents.
 func (r *Reader) children(group core.PathID, all []*entry) (children []*entry) {
 	groups := map[core.PathID]*entry{}
 	for g := range r.View.GroupsBelow(group) {

@@ -17,18 +17,19 @@ import (
 	"stadion/offers"
 )
 
-// Effect is what a dry run has found for one app or pod.
+// Effect is the result of a dry run for one app or pod.
 type Effect struct {
 	ID          core.PathID
-	To          core.RunSpec // nil: it is deleted
-	Rolling     bool         // instances are replaced within the bounds of the upgrade strategy
+	To          core.RunSpec // nil if it is deleted
+	Rolling     bool         // instances are replaced according to the upgrade strategy
 	Start       int
 	Stopped     []core.InstanceID
-	Destroyed   int // persistent volumes
+	Destroyed   int // number of persistent volumes
 	Unsupported string
 }
 
-// identity leaves out which instances there are: in a crash loop nobody could ever confirm anything.
+// identity returns the effect's contribution to the plan's digest. It omits the individual instances, because during a
+// crash loop they change too quickly for any plan to be confirmed.
 func (e Effect) identity(from core.RunSpec) string {
 	text := fmt.Sprint(e.ID, " ", e.Destroyed)
 	if from != nil {
@@ -40,7 +41,8 @@ func (e Effect) identity(from core.RunSpec) string {
 	return text
 }
 
-// knownAs is the earlier version whose configuration a new one brings back, by which people know it; else itself.
+// knownAs returns the earlier version whose configuration spec restores, because users know it by that version's name.
+// If there is none, it returns spec.
 func (r *Reader) knownAs(spec core.RunSpec) core.RunSpec {
 	if spec.Stamps().LastConfigChangeAt == spec.SpecVersion() {
 		for _, old := range slices.Backward(r.View.SpecVersions(spec.SpecID())) {
@@ -52,18 +54,18 @@ func (r *Reader) knownAs(spec core.RunSpec) core.RunSpec {
 	return spec
 }
 
-// totals are the effects of a change, summed up.
+// totals sums up the effects of a change.
 type totals struct {
 	created, deleted, rescaled, unsupported []string
 	replaced, started, stopped, kept        int
-	serving                                 int  // of those that stop with nothing ready in their place
-	least                                   int  // that serve all the time while others are replaced
-	unchecked                               bool // some are replaced by instances that count as soon as they run
+	serving                                 int  // serving instances that stop without a replacement
+	least                                   int  // minimum number that serve during the upgrade
+	unchecked                               bool // some replacements have no health check
 	destroyed                               int
 	fields                                  []Field
 }
 
-// Plan puts the effects of a change, and the ids of the deployments in its way, into words (U-08).
+// Plan describes a change for the user, given its effects and the IDs of the conflicting deployments in locks.
 func (r *Reader) Plan(effects []Effect, locks []string) *Plan {
 	p := &Plan{}
 	var t totals
@@ -185,8 +187,8 @@ func (r *Reader) conflict(held *core.Deployment, touched map[core.PathID]bool) C
 
 var scaleForm = regexp.MustCompile(`^(?:([+-]?)(\d{1,7})|(\d{1,4}(?:\.\d{1,6})?)[x×])$`)
 
-// Scaled is the number of instances that a text asks for where there are so many now: "30", "+5", "-2", or "3x", which
-// is rounded up as Marathon's scaleBy is.
+// Scaled returns the instance count that results from applying text to the current count now. The text is a number
+// ("30"), a difference ("+5" or "-2") or a factor ("3x"). A product is rounded up, as with Marathon's scaleBy.
 func Scaled(now int, text string) (int, error) {
 	m := scaleForm.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
@@ -195,7 +197,8 @@ func Scaled(now int, text string) (int, error) {
 	n, _ := strconv.ParseFloat(m[1]+m[2]+m[3], 64)
 	switch {
 	case m[3] != "":
-		return int(math.Ceil(math.Round(float64(now)*n*1e6) / 1e6)), nil // 10 × 1.1 is not above 11
+		// Round first, so that floating-point error does not turn 10 × 1.1 into 12.
+		return int(math.Ceil(math.Round(float64(now)*n*1e6) / 1e6)), nil
 	case m[1] != "":
 		return max(0, now+int(n)), nil
 	}

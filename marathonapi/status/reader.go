@@ -9,37 +9,38 @@ import (
 	"stadion/offers"
 )
 
-// Rows of a page, unless the client says otherwise, and at most (U-04).
+// The default and maximum number of rows per page.
 const (
 	DefaultLimit = 50
 	MaxLimit     = 1000
 )
 
-// maxMatched is after how many offers, each matched again in about 0.1 ms, an answer names no more nearest agents.
+// maxMatched limits how many offers are matched again for one response, at about 0.1 ms each. Beyond this limit,
+// diagnoses omit the nearest agents.
 const maxMatched = 200
 
-// Reader makes the answers to one request.
+// Reader builds the response to one request.
 type Reader struct {
 	View      *state.View
-	Offers    offers.Config // of the machine
+	Offers    offers.Config // the scheduler's matcher settings
 	Now       core.Timestamp
-	Sees      func(core.PathID) bool // whether the client may know of an app or pod
-	SeesBelow func(core.PathID) bool // or of anything in a group
-	Secret    *regexp.Regexp         // names of variables and labels whose values are hidden; nil: none
+	Sees      func(core.PathID) bool // reports whether the client may view an app or pod
+	SeesBelow func(core.PathID) bool // reports whether it may view anything in a group
+	Secret    *regexp.Regexp         // matches variables and labels to mask; may be nil
 	Offset    int
 	Limit     int
 
-	matched int // offers
-	told    int // bytes of fields
+	matched int // offers matched so far
+	told    int // bytes of changed fields returned so far
 }
 
-// page cuts the rows that are asked for out of all.
+// page returns the requested page of all.
 func page[T any](r *Reader, all []T) ([]T, Page) {
 	from := min(r.Offset, len(all))
 	return append([]T{}, all[from:min(from+r.Limit, len(all))]...), Page{Offset: from, Total: len(all)}
 }
 
-// spec is an app or pod of the tree that the client may see.
+// spec returns the current definition of an app or pod, if it exists and the client may view it.
 func (r *Reader) spec(id core.PathID) (core.RunSpec, bool) {
 	if !r.Sees(id) {
 		return nil, false
@@ -47,7 +48,7 @@ func (r *Reader) spec(id core.PathID) (core.RunSpec, bool) {
 	return r.View.Spec(id)
 }
 
-// specsBelow are those of a group that the client may see.
+// specsBelow returns the apps and pods below a group that the client may view.
 func (r *Reader) specsBelow(group core.PathID) (all []core.RunSpec) {
 	for spec := range r.View.SpecsBelow(group) {
 		if r.Sees(spec.SpecID()) {
@@ -62,7 +63,7 @@ func (r *Reader) hasGroup(id core.PathID) bool {
 	return ok && (id == core.Root || r.SeesBelow(id))
 }
 
-// answer tells why a spec is not as wanted; nil where it is.
+// answer returns the diagnosis for a spec, or nil if it is running as desired.
 func (r *Reader) answer(spec core.RunSpec) *explain.Answer {
 	how := explain.Explain
 	if r.matched >= maxMatched {

@@ -10,19 +10,20 @@ import (
 	"stadion/core/explain"
 )
 
-// Bounds of a search.
+// Limits on a search.
 const (
 	maxWords   = 20
 	maxSimilar = 5
-	maxTypo    = 64 // letters of a name for which similar ones are looked for
+	maxTypo    = 64 // longest name for which similar names are suggested
 )
 
-// statusWords are what is: takes, with the words of Marathon's UI.
+// statusWords maps the values of the "is:" filter to statuses. It includes the terms of Marathon's UI.
 var statusWords = map[string]explain.Status{"failing": explain.Failing, "delayed": explain.Failing,
 	"unhealthy": explain.Unhealthy, "waiting": explain.Waiting, "deploying": explain.Deploying,
 	"running": explain.Running, "healthy": explain.Running, "suspended": explain.Suspended}
 
-// search is the words of U-65, taken apart. All have to match, but of several statuses one.
+// search is a parsed search query. A spec must match all words and pairs, and at least one of the statuses if there are
+// any.
 type search struct {
 	words    []string
 	pairs    [][2]string
@@ -36,7 +37,7 @@ func parseSearch(text string) (q search, err error) {
 	}
 	for _, word := range all {
 		key, value, pair := strings.Cut(word, ":")
-		if !pair { // as the form writes labels
+		if !pair { // Also accept NAME=value, which is how the editor shows labels.
 			key, value, pair = strings.Cut(word, "=")
 		}
 		status, known := statusWords[value]
@@ -52,7 +53,7 @@ func parseSearch(text string) (q search, err error) {
 	return q, nil
 }
 
-// rank tells whether a spec matches, whatever its status, and how well: the lower the better.
+// rank reports whether a spec matches the search, ignoring its status. A lower rank is a better match.
 func (r *Reader) rank(q search, spec core.RunSpec) (rank int, ok bool) {
 	id := spec.SpecID()
 	for _, word := range q.words {
@@ -94,7 +95,7 @@ func (r *Reader) has(spec core.RunSpec, key, value string) bool {
 	return false
 }
 
-// similar are the ids whose last part is a name, or nearly; the nearest first.
+// similar returns the IDs whose last segment equals name or nearly does, closest first.
 func (r *Reader) similar(name string) []core.PathID {
 	if len(name) > maxTypo {
 		return nil

@@ -8,10 +8,10 @@ import (
 	"stadion/core/state"
 )
 
-// Kind is what an id stands for.
+// Kind is the type of object that an ID refers to.
 type Kind string
 
-// The kinds.
+// The values of Kind. Nothing means that the ID does not exist.
 const (
 	App     Kind = "app"
 	Pod     Kind = "pod"
@@ -19,153 +19,154 @@ const (
 	Nothing Kind = "none"
 )
 
-// Page says which part of a list an answer holds.
+// Page gives the position of a response's rows within the full list.
 type Page struct {
 	Offset int `json:"offset"`
 	Total  int `json:"total"`
 }
 
-// Changed is who did something, and when.
+// Changed records who made a change, and when.
 type Changed struct {
 	At   core.Timestamp `json:"at,omitzero"`
-	By   string         `json:"by,omitempty"`   // user, else address; empty: not known
-	With string         `json:"with,omitempty"` // browser, command or another client
+	By   string         `json:"by,omitempty"`   // user name or address; empty if unknown
+	With string         `json:"with,omitempty"` // type of client, such as browser or command
 }
 
-// Row is an app, a pod or the sum of a group in a list.
+// Row is a list entry for an app, a pod or the totals of a group.
 type Row struct {
 	ID       core.PathID    `json:"id"`
 	Kind     Kind           `json:"kind"`
-	Status   explain.Status `json:"status,omitempty"`   // of a group: the worst in it
-	Sentence string         `json:"sentence,omitempty"` // where it needs attention
-	Apps     int            `json:"apps"`               // apps and pods that it stands for
-	Serving  int            `json:"serving"`            // never more than are wanted
+	Status   explain.Status `json:"status,omitempty"`   // for a group, the worst status in it
+	Sentence string         `json:"sentence,omitempty"` // explanation, if it needs attention
+	Apps     int            `json:"apps"`               // number of apps and pods in this row
+	Serving  int            `json:"serving"`            // at most Wanted
 	Wanted   int            `json:"wanted"`
 	Tally    explain.Tally  `json:"tally"`
-	Version  string         `json:"version,omitempty"` // its name (U-12)
-	CPUs     float64        `json:"cpus"`              // shares, of all wanted instances
-	Mem      float64        `json:"mem"`               // MiB, the same
+	Version  string         `json:"version,omitempty"` // display name of the version
+	CPUs     float64        `json:"cpus"`              // total for all desired instances
+	Mem      float64        `json:"mem"`               // MiB, total for all desired instances
 	Changed  Changed        `json:"changed"`
 }
 
-// List is GET /v2/status/apps.
+// List is the response of GET /v2/status/apps.
 type List struct {
 	Page
 	Rows      []Row                  `json:"rows"`
-	Sum       Row                    `json:"sum"`    // of all that matches, whatever its status
-	Counts    map[explain.Status]int `json:"counts"` // of the same
+	Sum       Row                    `json:"sum"`    // totals of all matches, ignoring status filters
+	Counts    map[explain.Status]int `json:"counts"` // the same matches, counted by status
 	Attention []Row                  `json:"attention,omitempty"`
-	Similar   []core.PathID          `json:"similar,omitempty"` // where nothing matches
+	Similar   []core.PathID          `json:"similar,omitempty"` // suggestions if nothing matches
 }
 
-// Detail is GET /v2/status/apps/{id}: whatever the id stands for (U-11).
+// Detail is the response of GET /v2/status/apps/{id}. It describes an app, a pod, a group or an unused ID.
 type Detail struct {
 	Row
 	Answer     *explain.Answer `json:"answer,omitempty"`
-	Cause      *Event          `json:"cause,omitempty"` // the last change of the configuration, beside an answer
+	Cause      *Event          `json:"cause,omitempty"` // last configuration change; only with Answer
 	Facts      []Fact          `json:"facts,omitempty"`
-	Deployment string          `json:"deployment,omitempty"` // that holds it
+	Deployment string          `json:"deployment,omitempty"` // ID of the deployment that locks it
 	Resident   bool            `json:"resident,omitempty"`
-	Stamp      core.Timestamp  `json:"stamp,omitzero"`       // Marathon's version of Definition
-	Definition json.RawMessage `json:"definition,omitempty"` // without versions, so that it can be deployed
-	Deleted    *Changed        `json:"deleted,omitempty"`    // where nothing is; a rollback restores it
-	Similar    []core.PathID   `json:"similar,omitempty"`    // where nothing is, nearest first
+	Stamp      core.Timestamp  `json:"stamp,omitzero"`       // version timestamp of Definition
+	Definition json.RawMessage `json:"definition,omitempty"` // without version fields, ready to deploy
+	Deleted    *Changed        `json:"deleted,omitempty"`    // set if deleted; a rollback restores it
+	Similar    []core.PathID   `json:"similar,omitempty"`    // suggestions for an unused ID, closest first
 }
 
-// Fact is a part of a definition in words.
+// Fact is a named value from a definition, formatted for display.
 type Fact struct {
 	Name string `json:"name"`
 	Text string `json:"text"`
 }
 
-// Instance is one that is wanted or runs, or a launch that has ended: GET /v2/status/instances/{id}.
+// Instance is the response of GET /v2/status/instances/{id}. It describes a current instance or a terminated launch.
 type Instance struct {
 	ID       core.InstanceID `json:"id"`
 	Spec     core.PathID     `json:"spec"`
 	Status   explain.Status  `json:"status"`
 	Note     string          `json:"note,omitempty"`     // "exited with code 1 after 2 s"
-	Failed   bool            `json:"failed,omitempty"`   // it has ended, and nobody wanted that
-	Failures int             `json:"failures,omitempty"` // which one in a row that was
+	Failed   bool            `json:"failed,omitempty"`   // it terminated unexpectedly
+	Failures int             `json:"failures,omitempty"` // consecutive failures, including this one
 	Version  string          `json:"version"`
 	Stamp    core.Timestamp  `json:"stamp"`
-	Outdated bool            `json:"outdated,omitempty"` // it does not run the present configuration
+	Outdated bool            `json:"outdated,omitempty"` // it runs an older configuration
 	Host     string          `json:"host,omitempty"`
 	Engine   string          `json:"engine,omitempty"`
 	Ports    []int           `json:"ports,omitempty"`
-	Since    core.Timestamp  `json:"since,omitzero"` // it runs, waits or has ended
+	Since    core.Timestamp  `json:"since,omitzero"` // when it started, was queued or terminated
 	Tasks    []core.TaskID   `json:"tasks,omitempty"`
-	Life     []Event         `json:"life,omitempty"` // this and the rest only where one instance is asked for
+	Life     []Event         `json:"life,omitempty"` // Life, Env and Volumes are omitted in lists
 	Env      []Fact          `json:"env,omitempty"`
 	Volumes  []Fact          `json:"volumes,omitempty"`
 }
 
-// Instances is GET /v2/status/instances.
+// Instances is the response of GET /v2/status/instances.
 type Instances struct {
 	Page
-	Rows  []Instance `json:"rows"`            // worst first
-	Ended []Instance `json:"ended,omitempty"` // of one app or pod, newest first
+	Rows  []Instance `json:"rows"`            // worst status first
+	Ended []Instance `json:"ended,omitempty"` // only for a single app or pod; newest first
 }
 
-// Event is a line of a history.
+// Event is an entry in a history.
 type Event struct {
 	Changed
 	Text       string         `json:"text"` // "scaled from 3 to 9"
 	Version    string         `json:"version,omitempty"`
-	Stamp      core.Timestamp `json:"stamp,omitzero"` // of the version that it made
+	Stamp      core.Timestamp `json:"stamp,omitzero"` // timestamp of the version that it created
 	Before     core.Timestamp `json:"before,omitzero"`
 	Fields     []Field        `json:"fields,omitempty"`
-	Task       core.TaskID    `json:"task,omitempty"` // that failed last
+	Task       core.TaskID    `json:"task,omitempty"` // for a failure, the task that failed last
 	Deployment string         `json:"deployment,omitempty"`
 }
 
-// History is GET /v2/status/history/{id}, newest first.
+// History is the response of GET /v2/status/history/{id}. Its events are ordered newest first.
 type History struct {
 	Page
 	Events []Event `json:"events"`
 }
 
-// Field is a value that differs. Empty: not set.
+// Field is a value that differs between two definitions. An empty From or To means that the value is not set.
 type Field struct {
 	Name string `json:"name"` // "image", "env.PORT", "healthChecks[0].path"
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
 }
 
-// Difference is how two definitions differ. Without A or B the other one has no partner.
+// Difference lists the fields in which two definitions differ. If A or B is empty, the definition exists only on the
+// other side.
 type Difference struct {
 	A      core.PathID `json:"a,omitempty"`
 	B      core.PathID `json:"b,omitempty"`
 	Fields []Field     `json:"fields,omitempty"`
 }
 
-// Diff is GET /v2/status/diff.
+// Diff is the response of GET /v2/status/diff.
 type Diff struct {
 	Page
 	Rows []Difference `json:"rows"`
-	Same int          `json:"same"` // pairs without a difference
+	Same int          `json:"same"` // number of identical pairs
 }
 
-// Deployment is one that runs or has ended: GET /v2/status/deployments/{id}.
+// Deployment is the response of GET /v2/status/deployments/{id}. It describes a running or finished deployment.
 type Deployment struct {
 	ID      string          `json:"id"`
-	Title   core.PathID     `json:"title"` // the one app or pod, or the group around all
+	Title   core.PathID     `json:"title"` // its only app or pod, or their common group
 	Text    string          `json:"text"`  // "2.7.4 → 2.8.0", "3 apps"
 	Apps    int             `json:"apps"`
 	Status  explain.Status  `json:"status"`
 	Started Changed         `json:"started"`
 	Ended   core.Timestamp  `json:"ended,omitzero"`
-	Ready   int             `json:"ready"` // new instances that serve, while it runs
+	Ready   int             `json:"ready"` // new instances that serve; only while it runs
 	Wanted  int             `json:"wanted"`
-	WaitsOn core.PathID     `json:"waitsOn,omitempty"` // what Answer is about
+	WaitsOn core.PathID     `json:"waitsOn,omitempty"` // the spec that Answer describes
 	Answer  *explain.Answer `json:"answer,omitempty"`
-	Steps   []Step          `json:"steps,omitempty"`  // not in lists; at most MaxSteps, the running ones among them
-	Events  []Event         `json:"events,omitempty"` // not in lists; newest first
+	Steps   []Step          `json:"steps,omitempty"`  // omitted in lists; at most MaxSteps, around WaitsOn
+	Events  []Event         `json:"events,omitempty"` // omitted in lists; newest first
 }
 
-// Step is what a deployment does to one app or pod.
+// Step describes the effect of a deployment on one app or pod.
 type Step struct {
 	Spec   core.PathID   `json:"spec"`
-	State  string        `json:"state"` // Done, Now or Next; of one that has ended, its result
+	State  string        `json:"state"` // Done, Now, Next, or the result of a finished deployment
 	Text   string        `json:"text"`  // "2.7.4 → 2.8.0", "3 → 9 instances"
 	Wanted int           `json:"wanted"`
 	New    explain.Tally `json:"new"`
@@ -174,26 +175,27 @@ type Step struct {
 	Fields []Field       `json:"fields,omitempty"`
 }
 
-// Deployments is GET /v2/status/deployments: stuck ones, those that move, then those that have ended.
+// Deployments is the response of GET /v2/status/deployments. It lists stuck deployments first, then other running ones,
+// then finished ones.
 type Deployments struct {
 	Page
 	Rows    []Deployment `json:"rows"`
 	Running int          `json:"running"`
 }
 
-// Cluster is GET /v2/status.
+// Cluster is the response of GET /v2/status.
 type Cluster struct {
 	Name        string         `json:"name"` // --cluster_name
 	Now         core.Timestamp `json:"now"`
 	User        string         `json:"user,omitempty"`
-	Problems    []string       `json:"problems,omitempty"` // sentences; none: all is well
+	Problems    []string       `json:"problems,omitempty"` // one sentence each; empty if healthy
 	SafeMode    bool           `json:"safeMode,omitempty"`
 	Leader      string         `json:"leader"`
 	Version     string         `json:"version"`
 	Engines     []Engine       `json:"engines,omitempty"`
 	Deployments int            `json:"deployments"`
 	Standbys    []string       `json:"standbys,omitempty"` // with embed=details
-	Samples     []Sample       `json:"samples,omitempty"`  // the same, for those who may see metrics
+	Samples     []Sample       `json:"samples,omitempty"`  // with embed=details, for users who may see metrics
 	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
 }
 
@@ -222,14 +224,14 @@ type Etcd struct {
 	WriteError string `json:"writeError,omitempty"` // of the last commit, if it failed
 }
 
-// Engine is one that runs tasks.
+// Engine is a system that runs tasks, such as Mesos or Kubernetes.
 type Engine struct {
 	Name      string `json:"name"`
 	Connected bool   `json:"connected"`
 	URL       string `json:"url,omitempty"`
 }
 
-// Sample is the size of the cluster at a moment of the last hour.
+// Sample holds the cluster's counts at one time within the last hour.
 type Sample struct {
 	At          core.Timestamp `json:"at"`
 	Running     int            `json:"running"`
@@ -237,35 +239,41 @@ type Sample struct {
 	Deployments int            `json:"deployments"`
 }
 
-// Change is the body of POST /v2/changes: one verb for any number of apps, pods and groups, as one deployment.
+// Change is the body of POST /v2/changes. It applies one verb to any number of apps, pods and groups in a single
+// deployment.
 type Change struct {
-	Verb string   `json:"verb"`          // deploy, scale, restart, delete, rollback, move, set; kill, kill-scale, wipe
-	IDs  []string `json:"ids,omitempty"` // of instances or tasks for the last three
-	// Value is for scale "30", "+5", "-2" or "3x"; for rollback a version by stamp or name, or none for the last one that
-	// was well; for move an engine; for set "mem=1024".
+	// deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe
+	Verb string   `json:"verb"`
+	IDs  []string `json:"ids,omitempty"` // instance or task IDs for kill, kill-scale and wipe
+	// Value is the verb's argument. For scale, it is a count such as "30", "+5", "-2" or "3x". For rollback, it is a
+	// version's timestamp or name, or empty for the last good version. For move, it is an engine. For set, it is an
+	// assignment such as "mem=1024".
 	Value string `json:"value,omitempty"`
-	// Definitions are what deploy puts: apps, and pods, which have containers. What they leave out is unset, but for the
-	// number of instances (U-35).
+	// Definitions holds the apps and pods for deploy. A definition with a containers field is a pod. Omitted fields are
+	// reset, except for the number of instances.
 	Definitions []json.RawMessage `json:"definitions,omitempty"`
 }
 
-// Plan is what a change would do, in words: "plan" in the answer to any dry run with embed=plan (U-08).
+// Plan describes the effects that a change would have. It is the "plan" field in the response to any dry run with
+// embed=plan.
 type Plan struct {
 	Title    string   `json:"title"`    // "/shop/web 2.41.0 → 2.42.0", "3 apps in /shop"
 	Summary  string   `json:"summary"`  // "Replaces 10 instances. Changes image, mem."
-	Will     []string `json:"will"`     // all of it, a sentence each
-	Stops    int      `json:"stops"`    // instances
-	Destroys int      `json:"destroys"` // persistent volumes
-	// Digest differs as soon as the same request would do something else: to other apps, or to other versions of them.
+	Will     []string `json:"will"`     // all effects, one sentence each
+	Stops    int      `json:"stops"`    // number of instances
+	Destroys int      `json:"destroys"` // number of persistent volumes
+	// Digest changes if the same request would affect different apps or different versions of them. Clients compare it
+	// to detect a change between the preview and the confirmation.
 	Digest      string       `json:"digest"`
 	Differences []Difference `json:"differences,omitempty"`
 	Conflicts   []Conflict   `json:"conflicts,omitempty"`
 }
 
-// Conflict is a deployment that a change has to end, by force.
+// Conflict is a running deployment that a change would have to cancel with force.
 type Conflict struct {
 	Deployment string `json:"deployment"`
 	Sentence   string `json:"sentence"` // "ben is deploying /shop/web, 7 of 10."
-	// Replaceable: it fails or waits, and touches nothing that the change does not (U-35).
+	// Replaceable is true if the deployment is failing, waiting or paused, and affects only specs that the change also
+	// affects.
 	Replaceable bool `json:"replaceable"`
 }

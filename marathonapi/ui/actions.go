@@ -14,14 +14,14 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// action is something that a button does. Each has a question with an address of its own (U-08); the buttons of those
-// that stop and start nothing send its form at once.
+// action is an operation that a button triggers. Every action has a confirmation dialog with its own URL. Buttons for
+// actions that neither stop nor start instances submit the dialog's form directly.
 type action struct {
-	label   string // the verb
+	label   string // button text
 	right   string
-	command string // the same in a terminal; ID and VALUE stand for themselves
-	input   string // what the value is called, where people give it
-	// do fills the question in a dry run, and else does what it says.
+	command string // equivalent CLI command, with ID and VALUE as placeholders
+	input   string // label of the input field, if the user enters a value
+	// do performs the action. In a dry run, it only fills in the question.
 	do func(p *page, q *question, dry bool) error
 }
 
@@ -60,20 +60,21 @@ var actions = map[string]action{
 		"Replaces lost instances and kills unhealthy tasks on all engines. A lost task that is still running will run twice.")},
 }
 
-// question is an action that was asked for, with what it would do.
+// question is the confirmation dialog for an action, with a preview of the action's effects.
 type question struct {
 	status.Plan
 	Verb, Label, Input, Value string
 	IDs                       []string
 	Heading                   string
 	Command                   string
-	Type                      string // what has to be typed, where something is lost for good
+	Type                      string // text that the user must type to confirm data loss
 	Problem                   *problem
-	Refused                   bool   // asking again will not help
-	next                      string // where to go afterwards; empty: back to the page
+	Refused                   bool   // retrying will not help
+	next                      string // redirect target; empty returns to the current page
 }
 
-// ask makes the question of the address, and in a POST does what it says. done: the request is answered.
+// ask builds the confirmation dialog that the URL requests. For a confirmed POST, it also performs the action. The done
+// result reports whether a response has been written.
 func (p *page) ask() (done bool, err error) {
 	a, known := actions[p.Query.Get("ask")]
 	ids := slices.Compact(slices.Sorted(slices.Values(p.Query["id"])))
@@ -102,7 +103,7 @@ func (p *page) ask() (done bool, err error) {
 	return false, nil
 }
 
-// needs says which right is missing (U-18).
+// needs returns a message that names the missing permission.
 func needs(right string, conflicts []status.Conflict, on string) string {
 	if len(conflicts) > 0 {
 		right = "force"
@@ -133,7 +134,8 @@ func (q *question) describe(a action) {
 	}
 }
 
-// shellWord quotes what a link of somebody else may have put into a command that people copy.
+// shellWord quotes text for a shell command that the user may copy. The text comes from the URL, so a crafted link
+// could otherwise inject commands.
 func shellWord(text string) string {
 	if strings.Trim(strings.ToLower(text), "abcdefghijklmnopqrstuvwxyz0123456789/._:+-") == "" {
 		return text
@@ -141,7 +143,8 @@ func shellWord(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// confirmed: what would be done now is what the form was shown for. Otherwise the question is asked again.
+// confirmed reports whether the submitted form confirms the current plan. If it does not, confirmed sets q.Problem, and
+// the dialog is shown again.
 func (p *page) confirmed(q *question) bool {
 	switch {
 	case q.Type != "" && strings.TrimSpace(p.r.PostForm.Get("typed")) != q.Type:
@@ -154,14 +157,15 @@ func (p *page) confirmed(q *question) bool {
 	return q.Problem == nil
 }
 
-// mayEnd: the user has seen each of the deployments that would be ended.
+// mayEnd reports whether the submitted form listed every deployment that the change would cancel.
 func (p *page) mayEnd(conflicts []status.Conflict) bool {
 	return !slices.ContainsFunc(conflicts, func(c status.Conflict) bool {
 		return !slices.Contains(p.r.PostForm["ends"], c.Deployment)
 	})
 }
 
-// planned sends a request: as a dry run, which fills the plan, or for real, by force if the plan has conflicts.
+// planned sends a change request. A dry run stores the resulting plan in plan. A real request is forced if the plan has
+// conflicts.
 func (p *page) planned(method, path string, body any, plan *status.Plan, dry bool) error {
 	if dry {
 		return p.api.Do(p.r.Context(), method, path+"?dryRun=true&embed=plan", body, &struct{ Plan *status.Plan }{plan})
@@ -169,7 +173,7 @@ func (p *page) planned(method, path string, body any, plan *status.Plan, dry boo
 	return p.api.Do(p.r.Context(), method, path+"?force="+strconv.FormatBool(len(plan.Conflicts) > 0), body, nil)
 }
 
-// change is a verb of /v2/changes, with a fixed value or with that of the question.
+// change returns an action that sends a verb to /v2/changes. If value is empty, the action uses the question's value.
 func change(verb, value string) func(*page, *question, bool) error {
 	return func(p *page, q *question, dry bool) error {
 		err := p.planned("POST", "/v2/changes", status.Change{Verb: verb, IDs: q.IDs, Value: cmp.Or(value, q.Value)},
@@ -189,7 +193,7 @@ func change(verb, value string) func(*page, *question, bool) error {
 	}
 }
 
-// call is a request without a dry run.
+// call returns an action for a request that has no dry run. The will argument describes its effect.
 func call(method, path, will string) func(*page, *question, bool) error {
 	return func(p *page, q *question, dry bool) error {
 		if q.Will = []string{will}; dry {
@@ -199,7 +203,7 @@ func call(method, path, will string) func(*page, *question, bool) error {
 	}
 }
 
-// theDeployment reads the one that a question is about, and names it.
+// theDeployment fetches the deployment that a question refers to, and sets the question's heading and full ID.
 func (p *page) theDeployment(q *question) (d status.Deployment, err error) {
 	if err = p.get("/v2/status/deployments/"+q.IDs[0], &d); err == nil {
 		q.Heading, q.IDs = fmt.Sprintf("%s the deployment of %s?", q.Label, d.Title), []string{d.ID}
@@ -207,7 +211,8 @@ func (p *page) theDeployment(q *question) (d status.Deployment, err error) {
 	return d, err
 }
 
-// control is a call about a deployment; will gets the numbers of its new and old instances.
+// control is like call, for a request that acts on a deployment. The format string will receives the numbers of new and
+// old instances.
 func control(method, path, will string) func(*page, *question, bool) error {
 	return func(p *page, q *question, dry bool) error {
 		d, err := p.theDeployment(q)
@@ -228,7 +233,8 @@ func revert(p *page, q *question, dry bool) error {
 		return err
 	}
 	err = p.planned("DELETE", "/v2/deployments/"+d.ID, nil, &q.Plan, dry)
-	q.Conflicts = nil // the only one is the deployment itself, and with force it would be stopped instead
+	// The only conflict is the deployment itself, and a forced request would stop it instead of rolling it back.
+	q.Conflicts = nil
 	if q.Destroys > 0 {
 		q.Type = cmp.Or(d.Title.Name(), "everything")
 	}

@@ -10,7 +10,7 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// answer is the panel at the top of a page where something is not as wanted (U-09).
+// answer is the diagnosis panel at the top of a page, shown when something is not running as desired.
 type answer struct {
 	*explain.Answer
 	Status  explain.Status
@@ -19,13 +19,13 @@ type answer struct {
 	Buttons []button
 }
 
-// button is a link, or with Post a form that is sent at once.
+// button is a link or, if Post is set, a form that is submitted without confirmation.
 type button struct {
 	Label, URL string
 	Post       bool
 }
 
-// lastLines is how many lines of each stream are shown as evidence.
+// lastLines is the number of log lines from each stream that a diagnosis shows.
 const lastLines = 6
 
 func (p *page) answerOf(id core.PathID, how explain.Status, a *explain.Answer, cause *status.Event) *answer {
@@ -68,5 +68,5 @@ func (p *page) buttonOf(a explain.Advice) (b button, changes bool) {
 	return button{Label: a.Label + "…", URL: p.With("ask", string(a.Verb), "id", a.Target, "value", a.Value)}, true
 }
 
-// Ask is the address of a question on this page.
+// Ask returns the URL that opens the confirmation dialog for an action on this page.
 func (p *page) Ask(verb string, id any) string { return p.With("ask", verb, "id", fmt.Sprint(id)) }

@@ -12,17 +12,18 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// maxAnswer bounds what a page takes of one answer of the API, in bytes.
+// maxAnswer is the maximum size in bytes of one API response that a page reads.
 const maxAnswer = 64 << 20
 
-// client calls the API on behalf of a browser's request.
+// client returns an API client that acts on behalf of a browser's request.
 func (h *Handler) client(w http.ResponseWriter, r *http.Request) *client.Client {
 	transport := inProcess{h.API, w, r}
 	c, _ := client.New([]string{"http://localhost"}, client.Options{HTTP: &http.Client{Transport: transport}})
 	return c
 }
 
-// inProcess hands requests to a handler as if the browser had sent them: its user, its address, its audit entry.
+// inProcess is an http.RoundTripper that calls the API handler directly. Its requests carry the user, address and audit
+// record of the browser's request.
 type inProcess struct {
 	api     http.Handler
 	w       http.ResponseWriter
@@ -52,7 +53,7 @@ func (t inProcess) RoundTrip(req *http.Request) (*http.Response, error) {
 		Trailer: maps.Clone(answer.header), Body: io.NopCloser(&answer.body), Request: req}, nil
 }
 
-// buffered keeps an answer in memory.
+// buffered is an http.ResponseWriter that keeps the response in memory.
 type buffered struct {
 	header http.Header
 	code   int

@@ -16,12 +16,12 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// home is the list of apps; for a user with rights on one group, that group (U-65).
+// home redirects to the list of apps. A user with permissions on only one group is sent to that group.
 func (p *page) home(string) error {
 	return p.redirect("apps" + strings.TrimSuffix(string(p.actor.Home()), "/"))
 }
 
-// apps shows whatever an id stands for (U-11).
+// apps shows the app, pod or group with the given ID, or a page that reports that there is none.
 func (p *page) apps(rest string) error {
 	if rest == "" {
 		return p.list(core.Root)
@@ -40,7 +40,7 @@ func (p *page) apps(rest string) error {
 	return p.app(d)
 }
 
-// listPage is U-50.
+// listPage is the template data for the list of apps.
 type listPage struct {
 	status.List
 	Group  core.PathID
@@ -53,7 +53,8 @@ func (p *page) list(group core.PathID) error {
 	if err != nil {
 		return err
 	}
-	// A word that finds one app opens it. A filter stays a list, so that its address can be a bookmark.
+	// A search term that matches one app opens that app. A filter always yields a list, so that its URL can be
+	// bookmarked.
 	if p.Query.Has("go") && len(l.Rows) == 1 && l.Search != "" && !strings.Contains(l.Search, ":") {
 		return p.redirect("apps" + string(l.Rows[0].ID))
 	} else if p.Query.Has("go") {
@@ -62,7 +63,7 @@ func (p *page) list(group core.PathID) error {
 	return p.render("list", cmp.Or(group.Name(), "Apps"), l)
 }
 
-// Scope is the group in which the search field looks.
+// Scope returns the group to which the search field is restricted, or "" for the root group.
 func (p *page) Scope() string {
 	if l, ok := p.Data.(*listPage); ok && l.Group != core.Root {
 		return string(l.Group)
@@ -70,7 +71,7 @@ func (p *page) Scope() string {
 	return ""
 }
 
-// Only is the search with one status, or with any.
+// Only returns the current search with its "is:" filters replaced by status s. An empty s removes the filters.
 func (l *listPage) Only(s explain.Status) string {
 	kept := slices.DeleteFunc(strings.Fields(l.Search), func(word string) bool { return strings.HasPrefix(word, "is:") })
 	if s != "" {
@@ -79,13 +80,14 @@ func (l *listPage) Only(s explain.Status) string {
 	return strings.Join(kept, " ")
 }
 
-// namedRow is a row with what it is called where it stands.
+// namedRow is a row together with the name under which the list shows it.
 type namedRow struct {
 	status.Row
 	Name string
 }
 
-// Named gives rows their whole ids, or the names that they have in the group.
+// Named adds display names to rows. It uses the full ID if whole is set or a search is active, and otherwise the name
+// within the group.
 func (l *listPage) Named(rows []status.Row, whole bool) (out []namedRow) {
 	for _, row := range rows {
 		name := string(row.ID)
@@ -100,7 +102,8 @@ func (l *listPage) Named(rows []status.Row, whole bool) (out []namedRow) {
 	return out
 }
 
-// SortBy is the address of the list in the order of a column, or the other way round if it is in that order.
+// SortBy returns the URL of the list sorted by a column. If the list is already sorted that way, the URL reverses the
+// order.
 func (p *page) SortBy(column string) string {
 	if cmp.Or(p.Query.Get("sort"), "name") == column {
 		column = "-" + column
@@ -108,7 +111,7 @@ func (p *page) SortBy(column string) string {
 	return p.With("sort", column, "offset", "")
 }
 
-// appPage is U-51.
+// appPage is the template data for an app or pod.
 type appPage struct {
 	status.Detail
 	Panel     *answer
@@ -120,7 +123,7 @@ type appPage struct {
 	JSON      string
 }
 
-// Bounds of what the page of an app lists of its definition. JSON has all.
+// Limits on the settings and labels that an app's page lists. The JSON tab shows all of them.
 const (
 	maxSettings = 200
 	maxLabels   = 10
@@ -153,7 +156,8 @@ func (p *page) app(d status.Detail) (err error) {
 	return p.render("app", string(d.ID), a)
 }
 
-// settings are the values of a definition that say something, in the order of the form.
+// settings returns the values of a definition in the order of the editor's form. It omits top-level fields with zero
+// values and masks secrets.
 func (p *page) settings(definition []byte) []status.Fact {
 	all := slices.DeleteFunc(status.Values(definition), func(v status.Fact) bool {
 		return !strings.Contains(v.Name, ".") && v.Name != "instances" &&
@@ -175,7 +179,7 @@ func (p *page) settings(definition []byte) []status.Fact {
 	return all
 }
 
-// indented is JSON for people; what is no JSON stays as it is.
+// indented formats JSON for display. It returns invalid JSON unchanged.
 func indented(text []byte) string {
 	var out bytes.Buffer
 	if json.Indent(&out, bytes.TrimSpace(text), "", "  ") != nil {
@@ -184,7 +188,7 @@ func indented(text []byte) string {
 	return out.String() + "\n"
 }
 
-// diff is U-59. Two rows that were chosen arrive as id.
+// diff shows the comparison page. Two rows selected in a list arrive as id parameters and are redirected to a and b.
 func (p *page) diff(string) error {
 	p.Section = "apps"
 	if ids := slices.Compact(slices.Sorted(slices.Values(p.Query["id"]))); len(ids) > 0 {
@@ -203,7 +207,7 @@ func (p *page) diff(string) error {
 	return p.render("diff", "Compare", data)
 }
 
-// deployments is U-55.
+// deployments shows one deployment, or the list of deployments if id is empty.
 func (p *page) deployments(id string) error {
 	if id == "" {
 		var list status.Deployments

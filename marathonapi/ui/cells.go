@@ -11,19 +11,21 @@ import (
 	"stadion/core/explain"
 )
 
-// How many cells draw an amount at most (U-13).
+// The maximum number of cells in a bar.
 const (
 	cellsInList = 16
 	cellsOnPage = 48
 )
 
-// amount is so many things of one kind: class is their look, name what they are called; none: not told.
+// amount is one segment of a bar. It counts n items, drawn with a CSS class and described by name in the bar's label.
+// The label omits a segment without a name.
 type amount struct {
 	n           int
 	class, name string
 }
 
-// shares gives each amount its cells: one for each thing, or where they are too many the same share; and never none.
+// shares returns the number of cells for each amount. Each item gets one cell, unless the total exceeds most, in which
+// case the amounts are scaled proportionally. A nonzero amount gets at least one cell.
 func shares(amounts []amount, most int) []int {
 	total, drawn := 0, 0
 	for _, a := range amounts {
@@ -65,7 +67,7 @@ func tallyCells(t explain.Tally) template.HTML {
 	return draw("cells", cellsInList, amountsOf(t, "ok")...)
 }
 
-// progressCells draw the new or the old instances of a deployment, and the places of those that are not there.
+// progressCells draws the new or old instances of a deployment, with empty cells for the missing instances.
 func progressCells(t explain.Tally, wanted int, serving string) template.HTML {
 	return draw("cells big", cellsOnPage, append(amountsOf(t, serving), amount{n: wanted - t.Total()})...)
 }
@@ -74,7 +76,8 @@ func shareCells(n, of int) template.HTML {
 	return draw("cells", cellsInList, amount{n, "ok", fmt.Sprint("of ", of)}, amount{n: of - n})
 }
 
-// loadCells draw how much of a resource is used; what is nearly full makes others wait.
+// loadCells draws the utilization of a resource. It highlights 90% or more, because new instances may then have to
+// wait.
 func loadCells(used, total float64) template.HTML {
 	if total <= 0 {
 		return ""

@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// agents is U-56.
+// agents shows one agent, or the list of agents if name is empty.
 func (p *page) agents(name string) error {
 	if name == "" {
 		list, err := p.api.Agents(p.r.Context(), client.AgentQuery{Search: p.Query.Get("find"), Offset: p.offset(),
@@ -37,14 +37,14 @@ type agentPage struct {
 	Running status.Instances
 }
 
-// Largest are the apps that take most of the agent's memory.
+// Largest returns the ten apps that use the most memory on the agent.
 func (a *agentPage) Largest() []client.AgentApp { return a.Apps[:min(len(a.Apps), 10)] }
 
-// plot is a number over the last hour.
+// plot is a chart of one value over the last hour.
 type plot struct {
 	Name      string
 	Now, Most int
-	Path      template.HTMLAttr // of an SVG that is a minute wide for each minute, and 20 high
+	Path      template.HTMLAttr // SVG path, one unit wide per minute and 20 high
 }
 
 func plotOf(name string, samples []status.Sample, now core.Timestamp, value func(status.Sample) int) plot {
@@ -64,7 +64,7 @@ func plotOf(name string, samples []status.Sample, now core.Timestamp, value func
 	return out
 }
 
-// cluster is U-58.
+// cluster shows the cluster overview.
 func (p *page) cluster(string) error {
 	var data struct {
 		Apps    status.List

@@ -1,16 +1,19 @@
 /*
-Package ui is the web UI (ui.md): pages that the server renders and that work as links and forms.
+Package ui implements the web UI, which is specified in ui.md. The server renders the pages, and they work with plain
+links and forms.
 
-	GET  ─► a page (the table in ui.go) reads the API ─► its template
-	        ?ask=VERB adds a question, made of the dry run of an action (actions.go)
-	POST ─► the same action, for real ─► redirect to the page
+	GET  ─► a page (see the table in ui.go) reads the API ─► its template
+	        ?ask=VERB adds a confirmation dialog, built from a dry run of the action (actions.go)
+	POST ─► the same action, without the dry run ─► redirect to the page
 
-It is a client of the API in the same process, with the rights of its user (api.go): it decides no status, checks no
-definition and grants nothing. static/stadion.js asks for the page again and again and changes what differs; elements with
-data-key neither move nor go while somebody points at a row.
+The UI is an in-process client of the API and acts with the permissions of its user (api.go). It leaves statuses,
+validation and authorization to the API. static/stadion.js polls the current page and updates the parts that have
+changed. While the pointer is over a row, it does not move or remove elements that have a data-key attribute.
 
-Templates write links as "/ui/…" and "/v2/…"; render makes them relative, so that any prefix of a proxy works.
+Templates write links as "/ui/…" and "/v2/…". The render method makes them relative, so that the UI works behind a proxy
+with any path prefix.
 
-A new page is a row in pages, a function and a template; a new action is a row in actions and a link to ?ask=.
+To add a page, write a function and a template, and add an entry to pages. To add an action, add an entry to actions and
+link to it with ?ask=.
 */
 package ui

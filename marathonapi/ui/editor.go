@@ -15,19 +15,20 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// editor is U-54. The JSON is the definition; a field whose text differs from what it was shown with is written into it.
-// So the two are in step after each round to the server, which the script makes while somebody types.
+// editor is the template data for the form that creates or edits a definition. The JSON is the source of truth. If a
+// field's text differs from the text that it was rendered with, the field is written into the JSON. The fields and the
+// JSON therefore agree after each round trip to the server, which the script triggers while the user types.
 type editor struct {
-	ID        core.PathID // of what is edited; empty for a new app
-	Stamp     string      // the version that the editing began with
+	ID        core.PathID // empty for a new app
+	Stamp     string      // version on which the edit is based
 	JSON      string
-	Sections  []section // none for a pod
+	Sections  []section // empty for a pod
 	Plan      status.Plan
 	Problem   *problem
-	Meanwhile *status.Event // what somebody else has changed since
-	Source    string        // to start from
-	Notes     []string      // about that
-	Services  []string      // of a compose file
+	Meanwhile *status.Event // a concurrent change by another user
+	Source    string        // docker run command or Compose file to convert
+	Notes     []string      // messages from that conversion
+	Services  []string      // service names in the Compose file
 }
 
 type section struct {
@@ -41,7 +42,8 @@ type input struct {
 	Text, Was, Error string
 }
 
-// maxDefinition bounds the texts of the form, in bytes: twice what the API takes, for the blanks.
+// maxDefinition is the maximum size in bytes of a text in the form. It is twice the API's limit, to allow for
+// indentation.
 const maxDefinition = 1 << 20
 
 func blank(id string) definition {
@@ -50,7 +52,7 @@ func blank(id string) definition {
 	return d
 }
 
-// create is the form for a new app, empty or as a copy.
+// create shows the form for a new app. The form starts blank, as a copy of another app, or from a pasted source.
 func (p *page) create(string) error {
 	if !p.MayBelow("create", core.Root) {
 		return &core.Error{Kind: core.Forbidden, Message: needs("create", nil, "a group")}
@@ -76,7 +78,7 @@ func (p *page) create(string) error {
 	return p.editing(e, d, "Create app")
 }
 
-// copyOf is a definition under another id and without its service ports, which belong to one app.
+// copyOf returns a definition with a new ID and without its service ports, which only one app can use.
 func copyOf(original status.Detail) definition {
 	d := definition(original.Definition)
 	d.set("id", original.ID+"-copy")
@@ -96,7 +98,7 @@ func (p *page) existing(id string) (d status.Detail, err error) {
 
 func (p *page) edit(id string) error {
 	now, err := p.existing(id)
-	if err != nil && !p.r.PostForm.Has("json") { // what was typed is never lost
+	if err != nil && !p.r.PostForm.Has("json") { // Keep the user's edits even if the app can no longer be read.
 		return err
 	}
 	if !p.May("update", now.ID) {
@@ -114,7 +116,8 @@ func (p *page) edit(id string) error {
 	return p.editing(e, definition(now.Definition), "Edit "+string(now.ID))
 }
 
-// editing shows the form with what was sent, else with d, and deploys if that was asked for.
+// editing shows the form with the submitted values, or with d if nothing was submitted. It deploys the definition if
+// the user requested that.
 func (p *page) editing(e *editor, d definition, title string) error {
 	p.Section = "apps"
 	form := p.r.PostForm
@@ -139,7 +142,7 @@ func (p *page) editing(e *editor, d definition, title string) error {
 		e.place(p.problemOf(err))
 	}
 	if !form.Has("deploy") && p.code < http.StatusInternalServerError {
-		p.code = http.StatusOK // a form that is not finished is no failure
+		p.code = http.StatusOK // Validation errors are normal while the user is still typing.
 	}
 	return p.render("editor", title, e)
 }
@@ -150,7 +153,7 @@ func (p *page) posted(name string) string {
 
 var errFields = &core.Error{Kind: core.Invalid, Message: "Mend what is marked."}
 
-// fill writes the fields that were changed into the JSON, and reads the others from it.
+// fill writes the changed fields into the JSON, and reads the other fields from it.
 func (p *page) fill(e *editor, stored definition) error {
 	d, broken := definition(e.JSON), syntaxError(e.JSON)
 	if broken == nil && d.get("containers").Exists() {
@@ -178,7 +181,8 @@ func (p *page) fill(e *editor, stored definition) error {
 	return err
 }
 
-// exchange brings an input and the definition into step; false where its text cannot be understood.
+// exchange writes a changed input into the definition, or reads an unchanged input from it. It returns false if the
+// input's text is invalid.
 func (in *input) exchange(d, stored *definition) bool {
 	if in.list != nil && in.Text != in.Was {
 		in.list(d).recall(d, stored, in.Text)
@@ -196,7 +200,7 @@ func (in *input) exchange(d, stored *definition) bool {
 	return in.Error == ""
 }
 
-// inWords are the values of an input for the line of its folded section.
+// inWords returns the values of an input for the summary line of its collapsed section.
 func (in *input) inWords() (values []string) {
 	for _, line := range linesOf(in.Text) {
 		if name, _, _ := strings.Cut(line, "="); in.Lines {
@@ -222,9 +226,9 @@ func syntaxError(text string) error {
 	return &core.Error{Kind: core.Invalid, Message: message}
 }
 
-// deploy sends the definition, or only asks what that would do.
+// deploy submits the definition, or previews it if dry is set. It returns the definition's ID.
 func (p *page) deploy(e *editor, dry bool) (core.PathID, error) {
-	id, _ := core.ParsePath(new(definition(e.JSON)).get("id").Str, core.Root) // the API tells what is wrong with it
+	id, _ := core.ParsePath(new(definition(e.JSON)).get("id").Str, core.Root) // the API reports an invalid ID
 	wrongID := func(text string) error { return core.Violations{{Path: "/id", Errors: []string{text}}}.Err("") }
 	var there status.Detail
 	switch {
@@ -239,7 +243,7 @@ func (p *page) deploy(e *editor, dry bool) (core.PathID, error) {
 	return id, p.planned("POST", "/v2/changes", change, &e.Plan, dry)
 }
 
-// place puts each error of the API under its field, besides into the foot.
+// place shows each validation error from the API under its field, in addition to the form's footer.
 func (e *editor) place(problem *problem) {
 	if e.Problem = problem; len(problem.Details) > 0 {
 		problem.Text = "This cannot be deployed yet."

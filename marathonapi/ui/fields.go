@@ -17,12 +17,14 @@ import (
 	"stadion/core"
 )
 
-// definition is the JSON of an app as it is being edited. It keeps its order, and all that the form does not know.
+// definition is the JSON of an app that is being edited. Edits preserve the order of its fields and any fields that the
+// form does not know.
 type definition string
 
 func (d *definition) get(path string) gjson.Result { return gjson.Get(string(*d), path) }
 
-// set gives a field a value; nil removes it. Where JSON of another shape is in the way it stays, and the API says so.
+// set sets the field at path, or removes it if value is nil. If the existing JSON has an incompatible shape, set leaves
+// it unchanged for the API to reject.
 func (d *definition) set(path string, value any) {
 	text, err := sjson.Delete(string(*d), path)
 	if raw, _ := core.EncodeJSON(value); string(raw) != "null" {
@@ -33,17 +35,17 @@ func (d *definition) set(path string, value any) {
 	}
 }
 
-// field is one of the form (U-54, U-63): a part of the definition as text, and back.
+// field is a form field. It converts part of the definition to text and back.
 type field struct {
 	Name, Label, Unit, Hint string
 	Lines                   bool
-	paths                   []string // beginnings of the paths of the API's errors about it
+	paths                   []string // path prefixes of the API errors for this field
 	read                    func(*definition) string
 	write                   func(d *definition, text string) error
-	list                    func(*definition) list // where it shows one
+	list                    func(*definition) list // nil unless the field edits a list
 }
 
-// sections are the form. The first two are open, and enough.
+// sections defines the form. The first two sections are always expanded, and they suffice to create an app.
 var sections = []struct {
 	title  string
 	fields []field
@@ -92,13 +94,14 @@ func numberField(path, label, unit string) field {
 	return field{Name: path, Label: label, Unit: unit, paths: errorPath(path), read: reader(path),
 		write: func(d *definition, text string) error {
 			n, err := strconv.ParseFloat(text, 64)
-			if size, unknown := units.RAMInBytes(text); err != nil && unknown == nil && unit == "MiB" { // 2G
+			// Accept a size with a unit, such as 2G.
+			if size, unknown := units.RAMInBytes(text); err != nil && unknown == nil && unit == "MiB" {
 				n, err = float64(size)/units.MiB, nil
 			}
 			switch {
 			case text == "":
 				d.set(path, nil)
-			case err != nil || strings.ContainsAny(text, "nN"): // NaN, Inf
+			case err != nil || strings.ContainsAny(text, "nN"): // ParseFloat accepts NaN and Inf
 				return errors.New("write a number, such as 2 or 0.5")
 			default:
 				d.set(path, n)
@@ -111,7 +114,7 @@ func writeImage(d *definition, image string) error {
 	if !d.get("container.docker").Exists() {
 		d.set("container.type", "DOCKER")
 	}
-	// Whatever else the container has stays: the field is empty for a moment whenever somebody replaces its text.
+	// Keep the container's other settings, because the field is briefly empty whenever the user replaces its text.
 	d.set("container.docker.image", orNil(image))
 	if len(d.get("container").Map()) == 2 && len(d.get("container.docker").Map()) == 0 {
 		d.set("container", nil)
@@ -128,7 +131,8 @@ func linesOf(text string) (lines []string) {
 	return lines
 }
 
-// mapField is an object as lines NAME=value. What a line cannot hold, such as a secret, stays as it is.
+// mapField returns a field that edits an object as NAME=value lines. It preserves entries that a line cannot represent,
+// such as secrets.
 func mapField(path, label, hint string) field {
 	fits := func(name string, v gjson.Result) bool {
 		line := name + "=" + v.Str
@@ -165,15 +169,15 @@ func mapField(path, label, hint string) field {
 	return f
 }
 
-// list is an array with a line for each element. A line says less than its element, so one that stays keeps its element,
-// and one that changes begins with the element that stood in its place.
+// list edits a JSON array with one line per element. A line shows only part of its element. To preserve the rest, an
+// unchanged line keeps its element, and a changed line is applied to the element that was at its position.
 type list struct {
 	path  string
 	line  func(gjson.Result) string
 	parse func(line string, element *definition) error
 }
 
-// maxLines bounds a list of the form.
+// maxLines is the maximum number of elements that a list field can edit.
 const maxLines = 200
 
 func (l list) field(name, label, hint string) field {
@@ -190,7 +194,7 @@ func (l list) lines(d *definition) (lines []string) {
 
 func (l list) read(d *definition) string { return strings.Join(l.lines(d), "\n") }
 
-// recall brings the elements of the stored definition back whose lines were removed and are in a text again.
+// recall restores elements from the stored definition whose lines the user removed earlier and has now typed again.
 func (l list) recall(d, stored *definition, text string) {
 	elements, now, lines := stored.get(l.path).Array(), l.lines(d), linesOf(text)
 	for n, line := range l.lines(stored) {
@@ -233,7 +237,8 @@ func (l list) write(d *definition, text string) error {
 
 var portForm = regexp.MustCompile(`^(\d{1,5})(?:/([a-z,]+))?(?: +(\S+))?$`)
 
-// portList are the ports of the container where it has a network of its own, else those of the host.
+// portList returns the list of port mappings if the container has its own network, and otherwise the list of port
+// definitions.
 func portList(d *definition) list {
 	path, number := "portDefinitions", "port"
 	if strings.HasPrefix(d.get("networks.0.mode").Str, "container") {

@@ -11,14 +11,15 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// instancePage is U-52 and U-53. An instance is named by its id or by that of a task, which may have ended.
+// instancePage is the template data for an instance and its log, files and shell. The URL names the instance by its own
+// ID or by the ID of a task, which may have terminated.
 type instancePage struct {
 	status.Instance
 	Ref     client.TaskRef
-	Tab     string // empty, log, files or shell
+	Tab     string // "", "log", "files" or "shell"
 	Stream  string
 	Lines   *excerpt
-	More    string // lines that the link to earlier ones asks for
+	More    string // line count requested by the link to earlier lines
 	Dir     client.Directory
 	Problem string
 }
@@ -58,7 +59,7 @@ func (p *page) instanceTab(i *instancePage) error {
 	return p.render("instance", words.Short(i.ID)+" of "+string(i.Spec), i)
 }
 
-// Lines of the page of a log: at first, and at most, which is also how far a search looks back.
+// The initial and maximum number of lines on a log page. A search covers the last maxLogLines lines.
 const (
 	logLines    = 300
 	maxLogLines = 10000
@@ -67,7 +68,7 @@ const (
 func (p *page) log(i *instancePage) {
 	lines, _ := strconv.Atoi(p.Query.Get("lines"))
 	lines = min(max(lines, logLines), maxLogLines)
-	// Unless one is chosen, the stream that has something to say; of a task that failed, rather stderr.
+	// Unless the user chose a stream, show the first one that has output. For a failed task, try stderr first.
 	streams := []string{"stdout", "stderr"}
 	if chosen := p.Query.Get("stream"); chosen != "" {
 		streams = []string{chosen}
@@ -85,10 +86,10 @@ func (p *page) log(i *instancePage) {
 	}
 }
 
-// Below is the path of something in the directory that is shown.
+// Below returns the path of an entry in the displayed directory.
 func (i *instancePage) Below(name string) string { return path.Join("/", i.Dir.Path, name) }
 
-// Container is the name that a task has in its pod.
+// Container returns the name of a task's container within its pod.
 func (*instancePage) Container(id core.TaskID) string {
 	name, _ := core.ParseTaskID(id)
 	return name.Container

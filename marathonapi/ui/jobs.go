@@ -13,7 +13,7 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// jobPage is one job, one of its runs, or the log of a task of that (U-57).
+// jobPage is the template data for a job, or for one of its runs with the log of a task.
 type jobPage struct {
 	jobs.Detail
 	instancePage
@@ -22,7 +22,7 @@ type jobPage struct {
 	JSON string
 }
 
-// jobs are at jobs/DIALECT/NAME, and their runs below that.
+// jobs shows the list of jobs, a job at jobs/DIALECT/NAME, or a run at jobs/DIALECT/NAME/RUN.
 func (p *page) jobs(rest string) error {
 	parts := strings.SplitN(rest, "/", 3)
 	if len(parts) < 2 {
@@ -56,7 +56,7 @@ func (p *page) jobs(rest string) error {
 	return p.render("run", j.Name+" "+j.Run.ID, j)
 }
 
-// shownElements is how many tasks are listed of each step of a workflow; failed ones come first.
+// shownElements is the number of tasks listed for each step of a workflow. Failed tasks come first.
 const shownElements = 5
 
 func lastTask(attempts []core.Attempt) string {
@@ -66,7 +66,7 @@ func lastTask(attempts []core.Attempt) string {
 	return string(attempts[len(attempts)-1].TaskID)
 }
 
-// runWord is the state of a run as a status: Succeeded, Upstream failed.
+// runWord formats a run state for display, such as "Succeeded" or "Upstream failed".
 func runWord(s core.RunState) string {
 	if s == "" {
 		return "No run yet"
@@ -75,13 +75,13 @@ func runWord(s core.RunState) string {
 }
 
 func runTone(s core.RunState) string {
-	if s == core.StateRunning { // what is well for an app moves for a run
+	if s == core.StateRunning { // Running means success for an app, but only progress for a run.
 		return "move"
 	}
 	return cmp.Or(tones[runWord(s)], "off")
 }
 
-// runCells draw runs in the order of time, the newest at the right.
+// runCells draws runs in chronological order, with the newest on the right.
 func runCells(newestFirst []jobs.Brief) template.HTML {
 	var all []amount
 	for _, r := range slices.Backward(newestFirst) {
@@ -94,7 +94,7 @@ func runCells(newestFirst []jobs.Brief) template.HTML {
 	return draw("cells", cellsOnPage, all...)
 }
 
-// runJob starts a run, and leads to its page.
+// runJob is the action that starts a run and redirects to the run's page.
 func runJob(p *page, q *question, dry bool) error {
 	path := "/v2/jobs/" + q.IDs[0]
 	if dry {

@@ -16,28 +16,29 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// Bounds of a log on a page.
+// Limits for showing a log on a page.
 const (
-	maxLine      = 2000            // characters of one line
-	bytesPerLine = 300             // of HTML, on average over the lines that were asked for
-	agentTimeout = 2 * time.Second // an agent that does not answer must not keep the rest of the page away
+	maxLine      = 2000            // characters per line
+	bytesPerLine = 300             // average HTML size per requested line
+	agentTimeout = 2 * time.Second // an unresponsive agent must not block the page
 )
 
-// excerpt is the end of a log.
+// excerpt holds the last lines of a log.
 type excerpt struct {
 	Task    string
 	Lines   []line
-	Cut     bool   // there may be earlier ones
-	Problem string // why it cannot be read
+	Cut     bool   // earlier lines may exist
+	Problem string // why the log could not be read
 }
 
-// line is one of a log. Its number is not known, so its id is made of its text.
+// line is a log line. Its line number is unknown, so its ID is a hash of its text.
 type line struct {
 	ID   string
 	HTML template.HTML
 }
 
-// excerpt reads the last lines of a stream, or of both; with find, the last ones that hold it.
+// excerpt reads the last lines of a stream, or of both streams if stream is empty. If find is set, it returns only
+// lines that contain that string.
 func (p *page) excerpt(task client.TaskRef, stream string, lines int, find string) *excerpt {
 	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
 	defer cancel()
@@ -65,7 +66,8 @@ func excerptOf(text string, most int, find string) *excerpt {
 	e, room := &excerpt{}, most*bytesPerLine+maxLine
 	for _, l := range slices.Backward(slices.Collect(strings.Lines(strings.ToValidUTF8(text, "�")))) {
 		if l = strings.TrimRight(l, "\r\n"); strings.Contains(strings.ToLower(l), strings.ToLower(find)) {
-			html := coloured(words.Cut(l[strings.LastIndexByte(l, '\r')+1:], maxLine)) // progress bars write over themselves
+			// Progress bars overwrite themselves with carriage returns, so keep only the final state.
+			html := coloured(words.Cut(l[strings.LastIndexByte(l, '\r')+1:], maxLine))
 			e.Lines = append(e.Lines, line{fmt.Sprintf("L%x", crc32.ChecksumIEEE([]byte(l))), html})
 			room -= len(html)
 		}
@@ -83,10 +85,12 @@ func excerptOf(text string, most int, find string) *excerpt {
 	return e
 }
 
-// escapes are the control sequences of terminals (ECMA-48); the group holds the parameters of those that set a look.
+// escapes matches terminal control sequences (ECMA-48). The capture group holds the parameters of SGR sequences, which
+// set colors.
 var escapes = regexp.MustCompile(`\x1b\[([0-9;]*)m|\x1b\[[0-?]*[ -/]*[@-~]|\x1b\][^\a\x1b]*(?:\a|\x1b\\)|\x1b`)
 
-// coloured is a line with its eight colours as classes, which is all that the policy of pages allows.
+// coloured converts a log line to HTML, with a CSS class for each of the eight basic ANSI colors. The Content Security
+// Policy forbids the inline styles that other colors would need.
 func coloured(text string) template.HTML {
 	var out strings.Builder
 	colour, from := "", 0
@@ -109,7 +113,7 @@ func coloured(text string) template.HTML {
 func nextColour(colour, parameters string) string {
 	for text := range strings.SplitSeq(parameters, ";") {
 		switch n, _ := strconv.Atoi(text); {
-		case n == 38, n == 48: // the rest names one of many colours
+		case n == 38, n == 48: // The remaining parameters select an extended color.
 			return colour
 		case n == 0, n == 39:
 			colour = ""

@@ -24,7 +24,7 @@ import (
 //go:embed templates static
 var files embed.FS
 
-// templates are parsed when the first page is asked for: the command line, which is the same binary, needs none.
+// templates parses the templates on first use. The command line is the same binary and should not pay for parsing them.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	base := template.Must(template.New("layout.html").Funcs(functions).
 		ParseFS(files, "templates/layout.html", "templates/parts.html"))
@@ -36,7 +36,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	return all
 })
 
-// staticVersion changes with the static files, which browsers may therefore keep.
+// staticVersion returns a hash of the static files. It is part of their URLs, so browsers can cache them indefinitely.
 var staticVersion = sync.OnceValue(func() string {
 	sum := sha256.New()
 	names, _ := fs.Glob(files, "static/*")
@@ -60,7 +60,7 @@ func serveStatic(w http.ResponseWriter, r *http.Request, name string) {
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(text))
 }
 
-// render answers with a template.
+// render writes the response from the named template, with all links made relative.
 func (p *page) render(name, title string, data any) error {
 	p.Title, p.Data = title, data
 	var html strings.Builder
@@ -69,11 +69,12 @@ func (p *page) render(name, title string, data any) error {
 	}
 	p.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	p.w.WriteHeader(p.code)
-	var links []string // no text of users is among them: its quotes are escaped
+	var links []string // These patterns cannot match user-supplied text, because its quotes are escaped.
 	for _, attribute := range []string{` href="`, ` src="`, `action="`, ` data-url="`} {
 		links = append(links, attribute+"/ui/", attribute+p.root(), attribute+"/v2/", attribute+p.root()+"../v2/")
 	}
-	_, _ = p.w.Write([]byte(strings.NewReplacer(links...).Replace(html.String()))) // the browser may have left
+	// The write fails only if the browser has disconnected.
+	_, _ = p.w.Write([]byte(strings.NewReplacer(links...).Replace(html.String())))
 	return nil
 }
 
@@ -90,7 +91,8 @@ var functions = template.FuncMap{
 	"duration": words.Duration,
 	"short":    func(id any) string { return words.Short(fmt.Sprint(id)) },
 	"escape":   func(id any) string { return escaped(fmt.Sprint(id)) },
-	"text":     func(s string) string { return unit.ReplaceAllString(s, "$1\u00a0$2") }, // U-17
+	// Keep each number on the same line as its unit.
+	"text":     func(s string) string { return unit.ReplaceAllString(s, "$1\u00a0$2") },
 	"exact":    exact,
 	"cells":    tallyCells,
 	"progress": progressCells,
@@ -106,7 +108,7 @@ var functions = template.FuncMap{
 	"lastTask": lastTask,
 }
 
-// tones are the classes that give a status its colour and shape (U-60).
+// tones maps statuses to the CSS classes that set their color and shape.
 var tones = map[string]string{
 	"Failing": "bad", "Unhealthy": "bad", "Unreachable": "bad", "Failed": "bad", "Rolled back": "bad",
 	"Waiting": "wait", "Paused": "wait", "Drained": "wait",
@@ -114,12 +116,12 @@ var tones = map[string]string{
 	"Running": "ok", "Healthy": "ok", "Done": "ok", "Ready": "ok", "Succeeded": "ok",
 }
 
-// exact is a time that the script puts into the reader's zone.
+// exact renders an absolute time, which the script converts to the user's time zone.
 func exact(t core.Timestamp) template.HTML {
 	return template.HTML(`<time class="exact" datetime="` + t.String() + `">` + words.Time(t) + ` UTC</time>`)
 }
 
-// Ago is "8 min ago", and exact under the pointer (U-17).
+// Ago renders a relative time such as "8 min ago". Hovering over it shows the exact time.
 func (p *page) Ago(t core.Timestamp) template.HTML {
 	if t == 0 {
 		return ""
@@ -127,7 +129,7 @@ func (p *page) Ago(t core.Timestamp) template.HTML {
 	return template.HTML(`<time datetime="` + t.String() + `">` + words.Ago(t, p.Cluster.Now) + `</time>`)
 }
 
-// parents are the groups around an id, from the outside in, without the root.
+// parents returns the groups that contain id, outermost first and without the root group.
 func parents(id core.PathID) []core.PathID {
 	if id.Parent() == core.Root {
 		return nil
@@ -135,20 +137,20 @@ func parents(id core.PathID) []core.PathID {
 	return append(parents(id.Parent()), id.Parent())
 }
 
-// part is what a template inside a page gets: the page, and the thing to show.
+// part is the data for a nested template. It holds the page and the item to render.
 type part struct {
 	*page
 	It any
 }
 
-// And makes a part.
+// And returns a part that combines the page with an item.
 func (p *page) And(it any) part { return part{p, it} }
 
 type pager struct {
 	Text, Previous, Next string
 }
 
-// Pager is the foot of a list; nil where one page holds all.
+// Pager returns the pagination footer of a list, or nil if all rows fit on one page.
 func (p *page) Pager(total int) *pager {
 	from := min(p.offset(), total)
 	to := min(from+status.DefaultLimit, total)

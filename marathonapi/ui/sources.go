@@ -17,14 +17,14 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// maxSource bounds a text to start from, in bytes.
+// maxSource is the maximum size in bytes of a pasted docker run command or Compose file.
 const maxSource = 16 << 10
 
-// draft is a definition that was made of a docker run line or of a service of a compose file (U-54).
+// draft is a definition converted from a docker run command or from a service in a Compose file.
 type draft struct {
 	definition
 	group    string
-	notes    []string // what was left out
+	notes    []string // options that could not be converted
 	services []string
 }
 
@@ -56,7 +56,7 @@ func (d *draft) fromRun(line string) error {
 		switch {
 		case noValue.MatchString(name):
 			value = cmp.Or(value, "true")
-		case len(name) > 2 && name[1] != '-': // -p80:80
+		case len(name) > 2 && name[1] != '-': // an attached value, as in -p80:80
 			name, value = name[:2], args[0][2:]
 		case !joined && len(args) > 1:
 			args, value = args[1:], args[1]
@@ -116,21 +116,24 @@ func (d *draft) apply(image string, options [][2]string) {
 	}
 }
 
-// option takes one, by its name at docker run or in a compose file.
+// option applies one option, given by its name in docker run or in a Compose file.
 func (d *draft) option(name, value string) error {
 	appendTo := func(f field, line string) error { return f.write(&d.definition, f.read(&d.definition)+"\n"+line) }
 	switch name {
-	case "image", "d", "detach", "rm", "restart", "i", "t", "it", "dit", "itd": // as every app runs
+	case "image", "d", "detach", "rm", "restart", "i", "t", "it", "dit", "itd":
+		// These options are handled elsewhere or have no meaning for an app.
 	case "name":
 		d.set("id", d.group+strings.Trim(notInID.ReplaceAllString(strings.ToLower(value), "-"), "-"))
 	case "e", "env", "environment":
 		return appendTo(mapField("env", "", ""), value)
 	case "l", "label", "labels":
 		return appendTo(mapField("labels", "", ""), value)
-	case "p", "publish", "ports", "expose": // the port of the host is the scheduler's to choose
+	case "p", "publish", "ports", "expose":
+		// Keep only the container port, because the scheduler assigns the host port.
 		return appendTo(portList(&d.definition).field("", "", ""), value[strings.LastIndex(value, ":")+1:])
 	case "v", "volume", "volumes":
-		if !strings.HasPrefix(value, "/") { // it would lie in the sandbox, and be lost with it
+		// A relative or named volume would be created in the sandbox and deleted with it.
+		if !strings.HasPrefix(value, "/") {
 			return errors.ErrUnsupported
 		}
 		return appendTo(volumeList.field("", "", ""), value)

@@ -17,27 +17,28 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// policy lets pages use this server's files and nothing else (U-02).
+// policy is the Content Security Policy. It allows pages to load resources only from this server.
 const policy = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
 
 // Handler serves everything below /ui/.
 type Handler struct {
-	API    http.Handler   // without compression and without a bound on requests: the page's request has passed those
-	Secret *regexp.Regexp // names of variables and labels whose values only JSON and the editor show
-	Exec   bool           // commands may be run in tasks
-	// Failed writes an error down, and gives its HTTP status and the id by which the log knows it.
+	// API is the API handler without compression and request limits, which the page's own request has already passed.
+	API    http.Handler
+	Secret *regexp.Regexp // matches variables and labels to mask, except in JSON and the editor
+	Exec   bool           // whether commands may be run in tasks
+	// Failed logs an error. It returns the HTTP status for the error and the ID that identifies it in the log.
 	Failed func(*http.Request, error) (code int, id string)
 }
 
-// pages are found by the first part of the path, and get the rest.
+// pages maps the first segment of the path to its handler, which receives the rest of the path.
 var pages = map[string]func(p *page, rest string) error{
 	"": (*page).home, "index.html": (*page).home, "apps": (*page).apps, "instances": (*page).instance,
 	"new": (*page).create, "edit": (*page).edit, "diff": (*page).diff, "deployments": (*page).deployments,
 	"agents": (*page).agents, "cluster": (*page).cluster, "jobs": (*page).jobs,
 }
 
-// page is one request. Templates get it, with what the page's function has found in Data.
+// page holds the state of one request. It is passed to the templates, with the page-specific values in Data.
 type page struct {
 	*Handler
 	w     http.ResponseWriter
@@ -48,9 +49,9 @@ type page struct {
 
 	Query    url.Values
 	Cluster  status.Cluster
-	Section  string // of the main navigation
+	Section  string // active item in the main navigation
 	Title    string
-	Live     string // the query by which the script asks again
+	Live     string // query string with which the script refreshes the page
 	AsOf     core.Timestamp
 	Question *question
 	Data     any
@@ -76,7 +77,8 @@ func (p *page) serve(rest string) error {
 	if err := p.get("/v2/status", &p.Cluster); err != nil {
 		return err
 	}
-	if age, err := strconv.Atoi(p.w.Header().Get("Age")); err == nil { // the store is away (R13)
+	// The Age header is set while the store is unavailable and responses come from an old snapshot.
+	if age, err := strconv.Atoi(p.w.Header().Get("Age")); err == nil {
 		p.AsOf = p.Cluster.Now.Add(-time.Duration(age) * time.Second)
 	}
 	show := pages[p.Section]
@@ -94,12 +96,12 @@ func (p *page) serve(rest string) error {
 	return show(p, rest)
 }
 
-// get reads from the API; params are names and values, of which empty ones are left out.
+// get reads a resource from the API. The params are alternating names and values, and empty values are omitted.
 func (p *page) get(path string, into any, params ...string) error {
 	return p.api.Get(p.r.Context(), escaped(path)+with(url.Values{}, params), into)
 }
 
-// getPage reads the part of a list that the address asks for.
+// getPage is like get, but requests the page of a list that the URL's offset parameter selects.
 func (p *page) getPage(path string, into any, params ...string) error {
 	return p.get(path, into, append(params, "offset", strconv.Itoa(p.offset()))...)
 }
@@ -120,7 +122,7 @@ func with(q url.Values, params []string) string {
 	return "?" + strings.NewReplacer("%2F", "/", "%40", "@").Replace(q.Encode())
 }
 
-// Kept are the parameters of the address, without those of a question.
+// Kept returns the URL's query parameters, except those that belong to a confirmation dialog.
 func (p *page) Kept() url.Values {
 	q := p.r.URL.Query()
 	for _, name := range []string{"ask", "id", "value"} {
@@ -129,10 +131,12 @@ func (p *page) Kept() url.Values {
 	return q
 }
 
-// With is the address of this page with other parameters, as names and values (U-05).
+// With returns the URL of this page with changed parameters, given as alternating names and values. An empty value
+// removes its parameter.
 func (p *page) With(params ...string) string { return with(p.Kept(), params) }
 
-// May tells whether to show a button that needs a right on an id, or without one on the server (U-02).
+// May reports whether the user has a permission on id, or on the server if id is empty. Templates use it to decide
+// which buttons to show.
 func (p *page) May(right string, id core.PathID) bool {
 	if id == "" {
 		return p.actor.AllowedOnServer(auth.RightNamed(right))
@@ -140,12 +144,12 @@ func (p *page) May(right string, id core.PathID) bool {
 	return p.actor.Allowed(auth.RightNamed(right), id)
 }
 
-// MayBelow is May for anything in a group.
+// MayBelow reports whether the user has a permission on anything in a group.
 func (p *page) MayBelow(right string, id core.PathID) bool {
 	return p.actor.AllowedBelow(auth.RightNamed(right), id)
 }
 
-// In is what a button that stops something says behind its verb (U-07).
+// In returns a suffix that names the cluster, such as " in production", for buttons that stop instances.
 func (p *page) In() string {
 	if p.Cluster.Name == "" {
 		return ""
@@ -153,19 +157,19 @@ func (p *page) In() string {
 	return " in " + p.Cluster.Name
 }
 
-// root is the relative way from this page to /ui/.
+// root returns the relative path from this page to /ui/.
 func (p *page) root() string {
 	return cmp.Or(strings.Repeat("../", max(0, strings.Count(p.r.URL.EscapedPath(), "/")-2)), "./")
 }
 
-// redirect sends the browser to an address below /ui/.
+// redirect sends the browser to a URL relative to /ui/.
 func (p *page) redirect(to string) error {
 	p.w.Header().Set("Location", p.root()+strings.TrimSuffix(to, "?"))
 	p.w.WriteHeader(http.StatusSeeOther)
 	return nil
 }
 
-// problem is an error as people are told it (U-18).
+// problem is an error prepared for display to the user.
 type problem struct {
 	Text    string
 	Details []core.Detail
