@@ -20,7 +20,7 @@ import (
 const (
 	agentsPerPage, maxAgentsPerPage = 50, 1000
 	appsPerListedAgent              = 16
-	maxAgentSearch                  = 16 // words
+	maxAgentSearch                  = 16 // words in the q parameter
 )
 
 var agentRoutes = []Route{
@@ -46,15 +46,16 @@ var agentRoutes = []Route{
 	},
 }
 
-// agentRow is what the engine and the state say of one agent.
+// agentRow combines the engine's description of an agent with its instances and its drain from the state.
 type agentRow struct {
 	inspect.Agent
 	instances []*core.Instance
 	drain     *client.Drain
 }
 
-// agentRows are the agents that engines list, and those that they do not though instances or drains name them: those
-// that are not ready first, then by host.
+// agentRows returns the agents that the engines list, plus unlisted agents that instances or drains refer to. Agents
+// that are not ready come first, and the rest of the order is by host. problems has a sentence for each engine that
+// could not be queried.
 func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []string) {
 	byID := make(map[string]*agentRow)
 	add := func(a inspect.Agent) *agentRow {
@@ -94,7 +95,8 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 	return rows, problems
 }
 
-// setDrain computes the progress of our drain of the agent or, if ours is nil, of a drain ordered at the engine.
+// setDrain computes the progress of the agent's drain. ours is the drain requested through Stadion. If it is nil, a
+// drain that was started directly in the engine is reported instead.
 func (a *agentRow) setDrain(snap *state.Snapshot, ours *core.Drain) {
 	switch {
 	case ours != nil:
@@ -140,7 +142,7 @@ func (a *agentRow) free() core.Amount {
 		Disk: max(0, a.Total.Disk-a.Used.Disk), GPUs: max(0, a.Total.GPUs-a.Used.GPUs)}
 }
 
-// addResources keeps to the three decimals that engines count in.
+// addResources adds a to a total and rounds to three decimals, which is the precision of the engines.
 func addResources(to *client.Resources, a core.Amount) {
 	sum := func(x, y float64) float64 { return math.Round((x+y)*1000) / 1000 }
 	*to = client.Resources{CPUs: sum(to.CPUs, a.CPUs), Mem: sum(to.Mem, a.Mem), Disk: sum(to.Disk, a.Disk),
@@ -160,7 +162,8 @@ func (a *agentRow) matches(word string) bool {
 	}
 }
 
-// shownAgent is an agent with the first apps that the client may see.
+// shownAgent converts an agent to its API form. It lists at most apps of the apps that the client may view, ordered by
+// descending memory usage.
 func (r *request) shownAgent(a *agentRow, apps int) client.Agent {
 	out := client.Agent{ID: a.ID, Host: a.Host, Engine: a.Engine.String(), State: a.state(), Region: a.Region,
 		Zone: a.Zone, Attributes: map[string]string{}, Instances: len(a.instances), Apps: []client.AgentApp{},
@@ -171,7 +174,7 @@ func (r *request) shownAgent(a *agentRow, apps int) client.Agent {
 	for _, attribute := range a.Attributes {
 		out.Attributes[attribute.Name] = attribute.Value
 	}
-	for _, i := range a.instances { // those of one app follow each other
+	for _, i := range a.instances { // the instances of one app are adjacent
 		if !r.mayView(i.Spec) {
 			continue
 		}
@@ -190,7 +193,7 @@ func (r *request) shownAgent(a *agentRow, apps int) client.Agent {
 	return out
 }
 
-// listAgents is GET /v2/agents (U-25).
+// listAgents handles GET /v2/agents.
 func (s *Server) listAgents(r *request) error {
 	offset, badOffset := r.wholeNumber("offset", 0, math.MaxInt32)
 	limit, badLimit := r.wholeNumber("limit", 0, maxAgentsPerPage)
@@ -220,7 +223,8 @@ func (s *Server) listAgents(r *request) error {
 	return r.answer(http.StatusOK, list)
 }
 
-// roomSentence names the agent with most room (U-56): by the product of CPUs and memory, as an instance needs both.
+// roomSentence describes the largest instance that still fits on a ready agent. Agents are ranked by the product of
+// their free CPUs and memory, because an instance needs both.
 func roomSentence(rows []*agentRow) string {
 	var most core.Amount
 	var host string
@@ -234,14 +238,15 @@ func roomSentence(rows []*agentRow) string {
 		return "There are no agents, so nothing can run."
 	case host == "":
 		return "No agent has room for another instance."
-	case most.Mem > 1024: // what is promised is rounded down
+	case most.Mem > 1024: // round down, so that the reported size really fits
 		most.Mem = math.Floor(most.Mem/1024*10) / 10 * 1024
 	}
 	return fmt.Sprintf("The largest instance that fits has %s and %s (%s).", words.Count(most.CPUs, "CPU"),
 		words.Size(most.Mem), host)
 }
 
-// theAgent finds the agent of the path. A host that was set up anew has a new id, so one that answers wins.
+// theAgent finds an agent by ID or host name. A reinstalled host gets a new agent ID, so a reachable agent is preferred
+// if several share the host name. If the name is still ambiguous, the error is a conflict.
 func theAgent(rows []*agentRow, name string) (*agentRow, error) {
 	var found []*agentRow
 	for _, a := range rows {
@@ -262,7 +267,7 @@ func theAgent(rows []*agentRow, name string) (*agentRow, error) {
 	return found[0], nil
 }
 
-// getAgent is GET /v2/agents/{id} (U-25).
+// getAgent handles GET /v2/agents/{id}.
 func (s *Server) getAgent(r *request) error {
 	rows, _ := s.agentRows(r.snap)
 	a, err := theAgent(rows, r.vars["agent"])
@@ -272,7 +277,7 @@ func (s *Server) getAgent(r *request) error {
 	return r.answer(http.StatusOK, r.shownAgent(a, math.MaxInt))
 }
 
-// setDrain is POST and DELETE /v2/agents/{id}/drain (U-25). Both may be repeated.
+// setDrain handles POST and DELETE /v2/agents/{id}/drain. Both are idempotent.
 func (s *Server) setDrain(r *request) error {
 	rows, _ := s.agentRows(r.snap)
 	a, err := theAgent(rows, r.vars["agent"])
@@ -298,7 +303,7 @@ func (s *Server) setDrain(r *request) error {
 		client.DrainResult{DryRun: r.dry, Sentence: drainSentence(a, rows), Agent: r.shownAgent(a, math.MaxInt)})
 }
 
-// drainSentence says what follows from the drain that an agent has now, or from having none.
+// drainSentence describes the effects of an agent's current drain, or of ending the drain.
 func drainSentence(a *agentRow, all []*agentRow) string {
 	switch {
 	case a.drain == nil:

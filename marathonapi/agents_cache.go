@@ -10,27 +10,30 @@ import (
 )
 
 const (
-	// A master does nothing else while it lists its agents. However many people look, it is asked once in agentsFresh,
-	// and rests agentsRest times as long as its answer took.
+	// A Mesos master does no other work while it lists its agents. The list is therefore requested at most once per
+	// agentsFresh, however many clients want it. After a slow response, the interval is agentsRest times the response
+	// time, up to agentsOld.
 	agentsFresh   = time.Second
 	agentsRest    = 20
 	agentsTimeout = 30 * time.Second
-	// A request waits agentsShortWait for a newer list, and agentsLongWait if the last is older than agentsOld.
+	// A request waits up to agentsShortWait for a refreshed list, or up to agentsLongWait if the cached list is older
+	// than agentsOld.
 	agentsShortWait = 100 * time.Millisecond
 	agentsLongWait  = 5 * time.Second
 	agentsOld       = time.Minute
 )
 
-// agentCache keeps the last list of an engine's agents.
+// agentCache caches the most recent list of an engine's agents.
 type agentCache struct {
 	mu      sync.Mutex
 	list    []inspect.Agent
-	err     error // of the last try
+	err     error // result of the last refresh
 	at, due time.Time
-	asking  chan struct{} // closed with the answer; nil: no question is under way
+	asking  chan struct{} // closed when the running refresh finishes; nil if none is running
 }
 
-// get is the last list that the engine gave, which is shared, and why it gives no newer one.
+// get returns the engine's most recent agent list and refreshes it if it is due. The list is shared and must not be
+// modified. A non-nil error explains why the returned list is stale.
 func (c *agentCache) get(e inspect.Engine, now func() time.Time) ([]inspect.Agent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,10 +9,10 @@ import (
 	"stadion/core/state"
 )
 
-// embeds says what is added to an app (http-api.md 4.4, 4.15) and to a group (6.2).
+// embeds holds the optional parts of an app or group response that the embed parameter selects.
 type embeds struct {
 	tasks, counts, deployments, readiness, failure, stats bool
-	groups, apps, pods                                    bool // of groups
+	groups, apps, pods                                    bool // apply only to groups
 }
 
 var embedWords = map[string]func(*embeds){
@@ -35,8 +35,8 @@ var embedPrefixes = []string{groupAppPrefix, "apps.", "app."}
 
 const groupAppPrefix = "group.apps."
 
-// readEmbeds applies the embed parameters of a call about apps, with any of the prefixes or none; unknown words are
-// ignored and lists with commas are not split.
+// readEmbeds adds the embed parameters of an app request to e. Each value may have any of embedPrefixes, or no prefix.
+// Unknown values are ignored, and comma-separated lists are not split.
 func (r *request) readEmbeds(e embeds) embeds {
 	for _, word := range r.QueryParams()["embed"] {
 		for _, prefix := range embedPrefixes {
@@ -52,7 +52,8 @@ func (r *request) readEmbeds(e embeds) embeds {
 	return e
 }
 
-// readGroupEmbeds is readEmbeds for calls about groups, where words about apps count with their full prefix only.
+// readGroupEmbeds parses the embed parameters of a group request. Unlike in readEmbeds, values for apps are recognized
+// only with their full prefix.
 func (r *request) readGroupEmbeds() (e embeds) {
 	for _, word := range r.QueryParams()["embed"] {
 		set := groupWords[word]
@@ -66,7 +67,7 @@ func (r *request) readGroupEmbeds() (e embeds) {
 	return e
 }
 
-// app writes an AppInfo: the definition and what is embedded.
+// app writes an AppInfo, which is the definition with its embedded parts. It uses the cache when possible.
 func (s *Server) app(e *encoder, snap *state.Snapshot, a *core.App, m embeds) {
 	if !s.caches.writeApp(e, snap, appKey{a, m.form()}, func() { s.encodeApp(e, snap, a, m) }) {
 		s.encodeApp(e, snap, a, m)
@@ -126,7 +127,7 @@ func (e *encoder) counts(c state.Counts) {
 	e.count(`,"tasksUnhealthy":`, c.Unhealthy)
 }
 
-// readiness encodes the readiness results of a spec (http-api.md 8.3).
+// readiness encodes the readiness check results of a spec.
 func (e *encoder) readiness(snap *state.Snapshot, id core.PathID) {
 	e.raw("[")
 	first := true
@@ -147,7 +148,7 @@ func (e *encoder) readiness(snap *state.Snapshot, id core.PathID) {
 	e.raw("]")
 }
 
-// taskStats are the four groups of tasksStats; a group without tasks is absent (http-api.md 4.15, behaviour.md 8.6).
+// taskStats holds the four categories of an app's tasksStats. A category without tasks is omitted.
 type taskStats struct {
 	StartedAfterLastScaling *statsBox `json:"startedAfterLastScaling,omitempty"`
 	WithLatestConfig        *statsBox `json:"withLatestConfig,omitempty"`
@@ -174,7 +175,8 @@ type lifeTime struct {
 	Median  core.Num `json:"medianSeconds"`
 }
 
-// statsOf groups the instances of an app by their version. Instances that wait for a launch are not counted.
+// statsOf computes an app's task statistics, grouping its instances by version. Instances that are waiting to be
+// launched are not counted.
 func statsOf(snap *state.Snapshot, a *core.App, now core.Timestamp) *taskStats {
 	out := &taskStats{}
 	stamps := a.Stamps()

@@ -9,7 +9,7 @@ import (
 	"stadion/core/state"
 )
 
-// theApp finds the app of the path; missing ones are a 404 of the endpoint.
+// theApp returns the app that the path names, or a 404 error.
 func (r *request) theApp() (*core.App, error) {
 	id, _ := r.id()
 	if a, ok := core.Lookup[*core.App](r.snap, id); ok {
@@ -18,7 +18,7 @@ func (r *request) theApp() (*core.App, error) {
 	return nil, missing("App", id)
 }
 
-// appFilter is the conjunction of the list's filters (http-api.md 4.2).
+// appFilter holds the filters of GET /v2/apps. An app must match all of them.
 type appFilter struct {
 	id, cmd string
 	byCmd   bool
@@ -43,10 +43,10 @@ func (f *appFilter) matches(a *core.App) bool {
 	return f.label.matches(a.Labels)
 }
 
-// none: every app matches.
+// none reports whether the filter is empty, so that every app matches.
 func (f *appFilter) none() bool { return f.id == "" && !f.byCmd && len(f.label) == 0 }
 
-// apps writes AppInfos, separated by commas.
+// apps writes a comma-separated list of AppInfo objects.
 func (s *Server) apps(e *encoder, snap *state.Snapshot, list []shownApp, m embeds, first *bool) {
 	s.caches.list.write(e, snap, list, m.form(), first, func(a *core.App, first *bool) {
 		e.comma(first)
@@ -75,7 +75,7 @@ func (s *Server) listApps(r *request) error {
 	})
 }
 
-// singleEmbeds are what a single app always shows (http-api.md 4.15).
+// singleEmbeds are the parts that the response for a single app always includes.
 var singleEmbeds = embeds{counts: true, tasks: true, failure: true, deployments: true}
 
 func (s *Server) getApp(r *request) error {
@@ -94,7 +94,7 @@ func (s *Server) getApp(r *request) error {
 	})
 }
 
-// wildcardApps is GET /v2/apps/{group}/*: all apps below, under the key "*".
+// wildcardApps handles GET /v2/apps/{group}/*. It returns all apps below the group under the key "*".
 func (s *Server) wildcardApps(r *request) error {
 	id, _ := r.id()
 	if _, ok := r.snap.Group(id); !ok {
@@ -117,7 +117,7 @@ func (s *Server) appVersions(r *request) error {
 	return r.answer(http.StatusOK, map[string]any{"versions": stampsOf(r.snap.SpecVersions(a.ID))})
 }
 
-// stampsOf lists the versions newest first.
+// stampsOf returns the versions of specs in reverse order, so that the newest comes first.
 func stampsOf(specs []core.RunSpec) []core.Timestamp {
 	out := make([]core.Timestamp, 0, len(specs))
 	for i := len(specs) - 1; i >= 0; i-- {

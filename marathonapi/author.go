@@ -8,13 +8,13 @@ import (
 	"stadion/core"
 )
 
-// author is who makes the request, as the history keeps it (U-24). Only the user is proven: address and client are
-// what the request says, and no right rests on them.
+// author identifies the sender of the request for the change history. Only the user is authenticated. The address and
+// the client type come from headers that can be forged, so no permission depends on them.
 func (r *request) author() core.Author {
 	req := r.Request()
 	by := core.Author{Address: authorAddress(req), Client: core.ClientOther}
 	if r.actor != nil {
-		by.User = strings.Clone(r.actor.Name) // it may share its memory with the password
+		by.User = strings.Clone(r.actor.Name) // the name may share its backing memory with the password
 	}
 	switch agent := req.UserAgent(); {
 	case strings.HasPrefix(agent, "stadion/"):
@@ -25,7 +25,8 @@ func (r *request) author() core.Author {
 	return by
 }
 
-// authorAddress is the other end of the connection or, where that is a standby, the other end of the standby's.
+// authorAddress returns the IP address of the client. If a standby forwarded the request, it is the address of the
+// standby's peer.
 func authorAddress(r *http.Request) string {
 	if standbys := len(r.Header.Values(headerVia)); standbys > 0 {
 		hops := strings.Split(r.Header.Get("X-Forwarded-For"), ",")

@@ -9,28 +9,29 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// scope says of what a route's right is asked.
+// scope selects the resource on which a route requires its permission.
 type scope uint8
 
 const (
-	ofNothing scope = iota // everybody: shows nothing, or shows each client what it may see
-	ofAnybody              // whoever has any right at all
-	ofID                   // of the id of the path
-	ofTree                 // of the id of the path or something below it: the rest is filtered or judged further in
-	ofServer               // of the server itself
+	ofNothing scope = iota // no check; the route exposes nothing or filters its response per client
+	ofAnybody              // the client needs at least one permission of any kind
+	ofID                   // the ID in the path
+	ofTree                 // the ID in the path or any ID below it; the handler filters or checks the details
+	ofServer               // the server itself
 )
 
-// Permission is what a route asks of its client before anything else is looked at (S5). One of the rights is enough;
-// which one it must be is judged again for every app, pod and group that the request shows or touches.
+// Permission is the requirement that a client must meet before a route's handler runs. Any one of the permissions in
+// Right is sufficient at this stage. The exact permission is checked again for every app, pod and group that the
+// request returns or changes.
 type Permission struct {
 	Right auth.Right
 	of    scope
 }
 
-// The needs of the table.
+// The permissions that the route table uses.
 var (
 	needNothing = Permission{}
-	needFilter  = Permission{auth.View, ofNothing} // lists: shows what the client may see, be it nothing
+	needFilter  = Permission{auth.View, ofNothing} // for lists, which contain only the items that the client may view
 	needAny     = Permission{0, ofAnybody}
 	needView    = Permission{auth.View, ofID}
 	needViewIn  = Permission{auth.View, ofTree}
@@ -45,7 +46,7 @@ var (
 	needLogging = Permission{auth.Logging, ofServer}
 )
 
-// authorize refuses a client that cannot have a right to this route.
+// authorize returns errForbidden if the client does not meet the route's requirement.
 func (r *request) authorize(n Permission) error {
 	ok := true
 	switch n.of {
@@ -68,7 +69,8 @@ func (r *request) authorize(n Permission) error {
 
 var errForbidden = &core.Error{Kind: core.Forbidden, Message: "Not Authorized to perform this action!"}
 
-// forbids asks for rights on an id. The refusal names the id only to whoever may know of it.
+// forbids returns an error unless the actor has the permission on id. The error names the ID only if the actor may view
+// it.
 func forbids(a *auth.Actor, right auth.Right, id core.PathID) error {
 	if a.Allowed(right, id) {
 		return nil
@@ -80,7 +82,8 @@ func forbids(a *auth.Actor, right auth.Right, id core.PathID) error {
 		Details: []core.Detail{{Path: string(id), Errors: []string{"may not be changed by this user"}}}}
 }
 
-// mayChange judges a change by everything it touches, wherever the request got the ids from (S5).
+// mayChange checks the client's permissions on every ID that a change affects, regardless of whether the ID came from
+// the path or from the body.
 func (r *request) mayChange(tree core.Tree, ch core.Change) error {
 	if !r.actor.Restricted() {
 		return nil
@@ -98,8 +101,8 @@ func (r *request) mayChange(tree core.Tree, ch core.Change) error {
 	return nil
 }
 
-// touched yields what a change does to which id. Groups that only come into being around something else need no right
-// of their own.
+// touched yields each ID that a change affects, with the permission that it requires. Parent groups that are created
+// implicitly need no permission of their own.
 func touched(tree core.Tree, ch core.Change) func(func(auth.Right, core.PathID) bool) {
 	return func(yield func(auth.Right, core.PathID) bool) {
 		put := map[core.PathID]bool{}
@@ -142,7 +145,8 @@ func touched(tree core.Tree, ch core.Change) func(func(auth.Right, core.PathID) 
 	}
 }
 
-// encloses reports whether a new group that asks for nothing itself holds something else of the change.
+// encloses reports whether a new group is only an implicit parent: it has no dependencies, and it contains another spec
+// or group of the same change.
 func encloses(g core.Group, ch core.Change) bool {
 	if len(g.Dependencies) > 0 {
 		return false
@@ -151,7 +155,7 @@ func encloses(g core.Group, ch core.Change) bool {
 		slices.ContainsFunc(ch.PutGroups, func(o core.Group) bool { return o.ID.Below(g.ID) })
 }
 
-// mayKill judges the killing of instances by the specs they belong to.
+// mayKill checks that the client may update the spec of every instance to be killed.
 func (r *request) mayKill(victims []*core.Instance) error {
 	for _, i := range victims {
 		if err := forbids(r.actor, auth.Update, i.Spec); err != nil {
@@ -161,7 +165,8 @@ func (r *request) mayKill(victims []*core.Instance) error {
 	return nil
 }
 
-// mayControl judges what is done to a deployment by the apps and pods it is about. What does not exist is nobody's.
+// mayControl checks that the client may update every app and pod that a deployment affects. It returns nil for an
+// unknown deployment, which the caller then reports as not found.
 func (r *request) mayControl(id string, force bool) error {
 	d, ok := r.snap.Deployment(id)
 	if !ok || !r.actor.Restricted() {
@@ -180,19 +185,19 @@ func (r *request) mayControl(id string, force bool) error {
 	return nil
 }
 
-// sees reports whether a deployment is about something the client may view.
+// sees reports whether a deployment affects at least one spec that the client may view.
 func (r *request) sees(d *core.Deployment) bool {
 	return !r.actor.Restricted() || slices.ContainsFunc(d.AffectedSpecs(), func(a core.Action) bool {
 		return r.mayView(a.Spec)
 	})
 }
 
-// mayView reports whether the client may know of an app, pod, group or job. The instance of a run is shown by its job
-// alone: its path is not the one that rights are given on.
+// mayView reports whether the client may view an app, pod, group or job. It is always false for the path of a job run.
+// Permissions are granted on the job's path, so runs are visible only through their job.
 func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.actor.Allowed(auth.View, id) }
 
-// shownApps are the apps below a group that the client may see. What is filtered is not kept in caches: those are for
-// the many clients that see all.
+// shownApps returns the apps below a group that the client may view. Filtered lists bypass the list cache, which is
+// reserved for the common case of clients that can view everything.
 func (r *request) shownApps(group core.PathID) []shownApp {
 	list := shownApps(r.snap, group)
 	if !r.actor.Restricted() || r.actor.Allowed(auth.View, group) && group == core.Root {
@@ -205,7 +210,7 @@ func (r *request) shownApps(group core.PathID) []shownApp {
 	return list
 }
 
-// shownPods are the pods that the client may see.
+// shownPods yields the pods that the client may view.
 func (r *request) shownPods(yield func(*core.Pod) bool) {
 	for spec := range r.snap.SpecsBelow(core.Root) {
 		if p, ok := spec.(*core.Pod); ok && r.actor.Allowed(auth.View, p.ID) && !yield(p) {
@@ -214,8 +219,8 @@ func (r *request) shownPods(yield func(*core.Pod) bool) {
 	}
 }
 
-// recordChange has written down what a change does, for the audit log (S8). A change that cannot be prepared is about
-// to be refused for that.
+// recordChange adds a change to the request's audit record. The entries are computed later, when the record is written.
+// Dry runs are not recorded.
 func (r *request) recordChange(tree core.Tree, ch core.Change) {
 	rec := auth.AuditRecordOf(r.Request().Context())
 	if rec == nil || r.dry {
@@ -224,7 +229,8 @@ func (r *request) recordChange(tree core.Tree, ch core.Change) {
 	rec.Later(func() { writeDown(rec, tree, ch) })
 }
 
-// recordRevert writes down what taking back the deployment of the path does; a forced stop changes no definition.
+// recordRevert adds the rollback of the deployment in the path to the audit record. A forced cancellation changes no
+// definition, so it adds nothing.
 func (r *request) recordRevert(force bool) {
 	d, ok := r.snap.Deployment(r.vars["id"])
 	if !ok || force {
@@ -235,8 +241,8 @@ func (r *request) recordRevert(force bool) {
 	}
 }
 
-// writeDown makes the entries of a change of a tree; neither changes any more. What is removed comes first: the number
-// of entries is bounded, and nobody may learn of a lost app by its absence.
+// writeDown adds the audit entries for a change to a tree. Both must be immutable. Removals are added first, because
+// the number of entries is limited and the removal of an app must never be missing from the log.
 func writeDown(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 	for _, id := range ch.Remove {
 		rec.Add(auth.Entry{ID: id, Change: "remove"})
@@ -246,7 +252,7 @@ func writeDown(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 	}
 	for _, s := range ch.Put {
 		if !rec.Room() {
-			rec.Add(auth.Entry{ID: s.SpecID()}) // counted
+			rec.Add(auth.Entry{ID: s.SpecID()}) // the record is full, so the entry is only counted
 			continue
 		}
 		old, had := tree.Spec(s.SpecID())
@@ -264,7 +270,7 @@ func writeDown(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 	}
 }
 
-// recordKill writes down which instances a request kills.
+// recordKill adds the instances that a request kills to its audit record, with one entry per spec.
 func (r *request) recordKill(victims []*core.Instance) {
 	rec := auth.AuditRecordOf(r.Request().Context())
 	if rec == nil {
@@ -286,7 +292,8 @@ func (r *request) recordKill(victims []*core.Instance) {
 	}
 }
 
-// entryOf tells how a definition differs from the one before; all of it where there was none.
+// entryOf returns an audit entry with the fields in which s differs from old. If had is false, the spec is new and the
+// entry lists all fields.
 func entryOf(old core.RunSpec, had bool, s core.RunSpec) auth.Entry {
 	e := auth.Entry{ID: s.SpecID(), Change: "create", Diff: map[string]auth.Change{}}
 	to, err := fieldsOf(s)
@@ -294,7 +301,7 @@ func entryOf(old core.RunSpec, had bool, s core.RunSpec) auth.Entry {
 		return e
 	}
 	if !had {
-		delete(to, "version") // it has none yet
+		delete(to, "version") // the version has not been assigned yet
 		for name, v := range to {
 			e.Diff[name] = auth.Change{To: v}
 		}
@@ -315,7 +322,7 @@ func entryOf(old core.RunSpec, had bool, s core.RunSpec) auth.Entry {
 	return e
 }
 
-// textOf is a small value as JSON.
+// textOf encodes a small value as JSON. It returns nil if encoding fails.
 func textOf(v any) []byte {
 	t, err := core.EncodeJSON(v)
 	if err != nil {
@@ -324,7 +331,8 @@ func textOf(v any) []byte {
 	return t
 }
 
-// forceOr is the parameter force with a default that only holds for whoever may force.
+// forceOr returns the force parameter. If the parameter is missing, the default absent applies, but only to clients
+// that have the force permission on id.
 func (r *request) forceOr(absent bool, id core.PathID) bool {
 	return r.flagOr("force", absent && r.actor.Allowed(auth.Force, id))
 }

@@ -11,25 +11,25 @@ import (
 	"stadion/core/state"
 )
 
-// Bounds of the caches. All of them keep encoded JSON, so that a list of thousands of apps is copied and not encoded
-// (P15, D-39). Definitions and tasks make up apps, and apps make up runs of lists, so a change costs little on each
-// level.
+// Limits of the response caches. The caches hold encoded JSON, so that a list of thousands of apps is copied instead of
+// encoded. They form three levels: apps are assembled from cached definitions and tasks, and runs of a list are
+// assembled from cached apps. A change therefore invalidates only a small part of each level.
 const (
-	cachedForms     = 4        // forms in which each app is kept at once; a list in a fifth is slower
-	cachedSpare     = 64       // items beyond what there is, so that a small state is no special case
-	maxPartBytes    = 32 << 20 // of definitions and of tasks, each per generation
-	maxAppBytes     = 48 << 20 // of apps and of runs of lists, each per generation
-	cacheShare      = 128      // the part (1/n) of the memory limit for one generation of one cache
-	maxAppInstances = 500      // an app with more is written piece by piece
+	cachedForms     = 4        // forms cached per app at the same time; requests for additional forms are slower
+	cachedSpare     = 64       // extra capacity in items, so that a small state needs no special handling
+	maxPartBytes    = 32 << 20 // per generation of the definition cache and of the task cache
+	maxAppBytes     = 48 << 20 // per generation of the app cache and of the list cache
+	cacheShare      = 128      // one generation of one cache may use 1/n of the memory limit
+	maxAppInstances = 500      // apps with more instances are streamed instead of cached
 	maxRunApps      = 1024
 	maxRunBytes     = 1 << 20
-	uncopiedBytes   = 32 << 10 // a run of this length is written as it is
+	uncopiedBytes   = 32 << 10 // runs of at least this size bypass the encoder's buffer
 )
 
-// caches are those of one server.
+// caches holds the response caches of one server.
 type caches struct {
-	appPrefix  *textCache[*core.App]      // a definition without its closing brace
-	taskSuffix *textCache[*core.Instance] // the only task of an instance behind its health results
+	appPrefix  *textCache[*core.App]      // an encoded definition without its closing brace
+	taskSuffix *textCache[*core.Instance] // the fields after the health results, for instances with a single task
 	app        *textCache[appKey]
 	list       *listCache
 }
@@ -39,8 +39,8 @@ func newCaches() *caches {
 		newTextCache[appKey](maxAppBytes), newListCache(maxRunApps)}
 }
 
-// fit sizes the caches for the state and for the server's memory limit in bytes. With a limit in bytes alone, a small
-// state that changes often would fill them with outdated entries.
+// fit sizes the caches for the current state and for the server's memory limit in bytes. The item limits are needed
+// because a small state that changes often would otherwise fill the caches with outdated entries.
 func (c *caches) fit(snap *state.Snapshot, memoryLimit int) {
 	for _, share := range []*atomic.Int64{&c.appPrefix.share, &c.taskSuffix.share, &c.app.share, &c.list.share} {
 		share.Store(int64(memoryLimit / cacheShare))
@@ -52,17 +52,17 @@ func (c *caches) fit(snap *state.Snapshot, memoryLimit int) {
 	c.list.maxItems.Store(int64(cachedForms * specs))
 }
 
-// twoGenerationCache is a map that forgets what was not asked for lately (approximately LRU). When the young generation
-// is full, it becomes the old one, and the old one is dropped.
+// twoGenerationCache is a map with approximate LRU eviction. When the young generation is full, it becomes the old
+// generation, and the previous old generation is dropped.
 type twoGenerationCache[K comparable, V any] struct {
 	maxBytes int
-	share    atomic.Int64 // lowers maxBytes on a server with little memory; 0: not set
+	share    atomic.Int64 // lower limit on servers with little memory; overrides maxBytes unless it is 0
 	maxItems atomic.Int64
 	size     func(V) (bytes, items int)
 
 	mu         sync.RWMutex
 	young, old map[K]V
-	bytes      int // of young, as
+	bytes      int // bytes and items measure the young generation
 	items      int
 }
 
@@ -70,7 +70,7 @@ func newCache[K comparable, V any](maxBytes int, size func(V) (bytes, items int)
 	return &twoGenerationCache[K, V]{maxBytes: maxBytes, size: size, young: map[K]V{}}
 }
 
-// get is the value of a key, which stays for another generation.
+// get returns the value for a key and promotes it to the young generation.
 func (c *twoGenerationCache[K, V]) get(k K) (V, bool) {
 	c.mu.RLock()
 	v, ok := c.young[k]
@@ -86,7 +86,7 @@ func (c *twoGenerationCache[K, V]) get(k K) (V, bool) {
 	return v, ok
 }
 
-// has reports whether a key has a value, and does not count as asking for it.
+// has reports whether a key is present, without promoting it.
 func (c *twoGenerationCache[K, V]) has(k K) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -97,7 +97,8 @@ func (c *twoGenerationCache[K, V]) has(k K) bool {
 	return ok
 }
 
-// put keeps a value. One that is in the young generation already is replaced only if outdated says so; nil: never.
+// put stores a value. An existing value in the young generation is replaced only if outdated is non-nil and returns
+// true for it.
 func (c *twoGenerationCache[K, V]) put(k K, v V, outdated func(V) bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,10 +118,10 @@ func (c *twoGenerationCache[K, V]) put(k K, v V, outdated func(V) bool) {
 	c.bytes, c.items = c.bytes+bytes, c.items+items
 }
 
-// version says as of when a text is right. It is zero for what never changes.
+// version identifies the state for which a cached text is valid. It is zero for texts that never change.
 type version struct {
 	term     int64
-	revision uint64 // of a spec
+	revision uint64 // revision of the spec
 }
 
 type versionedText struct {
@@ -128,7 +129,7 @@ type versionedText struct {
 	text []byte
 }
 
-// textCache keeps what an encoder has written.
+// textCache caches the output of an encoder.
 type textCache[K comparable] struct {
 	*twoGenerationCache[K, versionedText]
 }
@@ -138,7 +139,7 @@ func newTextCache[K comparable](maxBytes int) *textCache[K] {
 	return &textCache[K]{newCache[K](maxBytes, size)}
 }
 
-// copyTo writes the text of a key, if there is one of this version.
+// copyTo writes the cached text for a key and reports whether there was one with version v.
 func (c *textCache[K]) copyTo(e *encoder, k K, v version) bool {
 	t, ok := c.get(k)
 	if !ok || t.version != v {
@@ -148,7 +149,7 @@ func (c *textCache[K]) copyTo(e *encoder, k K, v version) bool {
 	return true
 }
 
-// keep keeps what encode writes.
+// keep calls encode and caches its output under k and v.
 func (c *textCache[K]) keep(e *encoder, k K, v version, encode func()) {
 	begin := len(e.b)
 	e.hold++
@@ -156,12 +157,12 @@ func (c *textCache[K]) keep(e *encoder, k K, v version, encode func()) {
 	e.hold--
 	if e.err == nil {
 		c.put(k, versionedText{v, bytes.Clone(e.b[begin:])}, func(was versionedText) bool {
-			return was.term != v.term || was.revision < v.revision // else this is the reader of an older snapshot
+			return was.term != v.term || was.revision < v.revision // otherwise, the caller is reading an older snapshot
 		})
 	}
 }
 
-// embedKey is a form in which an app is shown in lists: a set of these.
+// embedKey is a bit set that identifies the form in which an app is encoded.
 type embedKey uint16
 
 const (
@@ -171,11 +172,11 @@ const (
 	formReadiness
 	formFailure
 	formStats
-	formTaskList     // nothing but the tasks, as the lists of tasks show them
-	formServicePorts // … with service ports
+	formTaskList     // only the tasks, as in task lists
+	formServicePorts // task lists that include service ports
 )
 
-// form is how an app with these parts is shown.
+// form returns the cache key for this combination of embedded parts.
 func (m *embeds) form() (f embedKey) {
 	for n, has := range [...]bool{m.tasks, m.counts, m.deployments, m.readiness, m.failure, m.stats} {
 		if has {
@@ -185,19 +186,19 @@ func (m *embeds) form() (f embedKey) {
 	return f
 }
 
-// appKey names an encoded app: one version of it in one form.
+// appKey identifies one version of an app, encoded in one form.
 type appKey struct {
 	app  *core.App
 	form embedKey
 }
 
-// shownApp is an app of a list with the revision of its spec (0: unknown, not to be kept).
+// shownApp is an app in a list, with the revision of its spec. A revision of 0 means that the app must not be cached.
 type shownApp struct {
 	app      *core.App
 	revision uint64
 }
 
-// shownApps are the apps below a group.
+// shownApps returns all apps below a group.
 func shownApps(snap *state.Snapshot, group core.PathID) []shownApp {
 	list := make([]shownApp, 0, snap.SpecCount())
 	for spec, revision := range snap.SpecRevisions(group) {
@@ -208,14 +209,14 @@ func shownApps(snap *state.Snapshot, group core.PathID) []shownApp {
 	return list
 }
 
-// cacheable reports whether an app is to be kept: statistics change with the clock, and an app with many instances is
-// written piece by piece.
+// cacheable reports whether an app may be cached in the given form. Statistics are excluded because they change with
+// time, and apps with many instances are streamed instead.
 func (a shownApp) cacheable(snap *state.Snapshot, form embedKey) bool {
 	return a.revision != 0 && form&formStats == 0 && snap.Counts(a.app.ID).Instances <= maxAppInstances
 }
 
-// writeApp writes an app in a form as encode does, or a kept text. It reports false, with nothing written, for an app
-// that is not to be kept.
+// writeApp writes an app from the cache, or calls encode and caches the result. If the app is not cacheable, it writes
+// nothing and returns false.
 func (c *caches) writeApp(e *encoder, snap *state.Snapshot, k appKey, encode func()) bool {
 	v := version{snap.Term, snap.Revision(k.app.ID)}
 	if c.app.copyTo(e, k, v) {
@@ -228,7 +229,7 @@ func (c *caches) writeApp(e *encoder, snap *state.Snapshot, k appKey, encode fun
 	return true
 }
 
-// run is a part of a list, encoded. Every element has a comma before it.
+// run is an encoded sequence of consecutive apps in a list. Every element in text is preceded by a comma.
 type run struct {
 	term int64
 	apps []shownApp
@@ -240,8 +241,8 @@ type runKey struct {
 	form  embedKey
 }
 
-// listCache keeps runs of lists: a list of which little has changed is a few large writes. A run is found by its first
-// app, so that an app that comes or goes spoils its own run only.
+// listCache caches lists in runs, so that a mostly unchanged list is sent in a few large writes. A run is keyed by its
+// first app, so adding or removing an app invalidates only the run that contains it.
 type listCache struct {
 	*twoGenerationCache[runKey, *run]
 	maxApps int
@@ -252,8 +253,8 @@ func newListCache(maxApps int) *listCache {
 	return &listCache{newCache[runKey](maxAppBytes, size), maxApps}
 }
 
-// find is the run with which a list begins; nil without. Without one, length is how many apps a new run may take: up to
-// the next that begins a run.
+// find returns the cached run with which list begins. If there is none, it returns nil and the maximum length for a new
+// run, which stops before the next app that starts a cached run.
 func (c *listCache) find(term int64, form embedKey, list []shownApp) (r *run, length int) {
 	r, ok := c.get(runKey{list[0].app.ID, form})
 	if ok && r.term == term && len(r.apps) <= len(list) && slices.Equal(r.apps, list[:len(r.apps)]) {
@@ -264,8 +265,8 @@ func (c *listCache) find(term int64, form embedKey, list []shownApp) (r *run, le
 	return nil, length
 }
 
-// write writes what one writes of every app, in runs. one puts a comma before each element unless first says that there
-// is none yet.
+// write encodes a list of apps, using cached runs where possible. It calls one to encode a single app. That function
+// must write a comma before each element unless its flag says that the element is the first.
 func (c *listCache) write(e *encoder, snap *state.Snapshot, apps []shownApp, form embedKey, first *bool,
 	one func(*core.App, *bool)) {
 	for len(apps) > 0 && e.err == nil {
@@ -290,7 +291,8 @@ func (c *listCache) write(e *encoder, snap *state.Snapshot, apps []shownApp, for
 	}
 }
 
-// run encodes some apps, fewer than asked for when the text becomes long or one of them is not to be kept.
+// run encodes a prefix of apps into a new run. It stops early when the text reaches maxRunBytes or an app is not
+// cacheable.
 func (e *encoder) run(snap *state.Snapshot, apps []shownApp, form embedKey, one func(*core.App, *bool)) *run {
 	begin, n := len(e.b), 0
 	e.hold++
@@ -303,7 +305,7 @@ func (e *encoder) run(snap *state.Snapshot, apps []shownApp, form embedKey, one 
 	return r
 }
 
-// whole writes a kept text, without a copy if it is long.
+// whole writes a cached text. Long texts go directly to the client instead of being copied into the buffer.
 func (e *encoder) whole(text []byte) {
 	if len(text) < uncopiedBytes {
 		e.b = append(e.b, text...)

@@ -18,8 +18,9 @@ import (
 	"stadion/offers"
 )
 
-// change is POST /v2/changes (extension): what pages and commands do, to any number of apps, pods and groups, as one
-// deployment. Marathon's routes take either apps or one pod, and cannot restart a pod or a group.
+// change handles POST /v2/changes, an extension that the web UI and the command line use. It applies one action to any
+// number of apps, pods and groups in a single deployment. Marathon's routes accept either apps or a single pod, and
+// they cannot restart a pod or a group.
 func (s *Server) change(r *request) error {
 	body, err := r.body()
 	if err != nil {
@@ -48,14 +49,15 @@ func (s *Server) change(r *request) error {
 	return r.deployed(http.StatusOK, res)
 }
 
-// changer makes the change of one request, on any tree.
+// changer builds the core.Change for one request to /v2/changes. Its methods can be applied to any version of the tree.
 type changer struct {
 	status.Change
 	s *Server
 	r *request
 }
 
-// origin: load balancers learn of a changed app by api_post_event, as if it had been PUT.
+// origin returns the data for an api_post_event if the request changes exactly one app, and nil otherwise. Load
+// balancers rely on that event, so it is published as it would be for a PUT request.
 func (c *changer) origin() *machine.Origin {
 	if len(c.IDs)+len(c.Definitions) != 1 || c.Verb == "delete" || c.Verb == "restart" {
 		return nil
@@ -72,12 +74,13 @@ func (c *changer) origin() *machine.Origin {
 	return nil
 }
 
-// ids are those of the request, without what lies in a group that is named too. Rights come first, so that a refusal
-// does not tell what exists.
+// ids parses the IDs in the request and drops those that are inside a group which is also listed. It checks permissions
+// before any lookup, so that an error does not reveal which IDs exist.
 func (c *changer) ids(right auth.Right) (ids []core.PathID, err error) {
 	for n, text := range c.IDs {
 		id, err := core.ParsePath(text, core.Root)
-		if err != nil || id == core.Root && text != "/" { // as from a script's variable that is not set
+		// an empty ID usually comes from an unset variable in a script
+		if err != nil || id == core.Root && text != "/" {
 			return nil, core.NotValid(fmt.Sprintf("/ids(%d)", n), "is no id of an app, pod or group")
 		}
 		if !c.r.actor.Allowed(right, id) {
@@ -90,7 +93,7 @@ func (c *changer) ids(right auth.Right) (ids []core.PathID, err error) {
 	return ids, nil
 }
 
-// specs are the apps and pods that the request names, itself or by their groups.
+// specs returns the apps and pods that the request names, either directly or through their groups.
 func (c *changer) specs(tree core.Tree) (all []core.RunSpec, err error) {
 	ids, err := c.ids(auth.Update)
 	for _, id := range ids {
@@ -105,7 +108,7 @@ func (c *changer) specs(tree core.Tree) (all []core.RunSpec, err error) {
 	return all, err
 }
 
-// each puts what a function makes of every spec.
+// each returns a build function that replaces every selected spec with the result of edit.
 func (c *changer) each(edit func(core.Tree, core.RunSpec) (core.RunSpec, error)) build {
 	return func(tree core.Tree) (core.Change, error) {
 		specs, err := c.specs(tree)
@@ -119,10 +122,10 @@ func (c *changer) each(edit func(core.Tree, core.RunSpec) (core.RunSpec, error))
 	}
 }
 
-// edited is a spec with another value in one field, checked as any definition is.
+// edited returns a copy of spec with one field replaced. The result is validated like any other definition.
 func (c *changer) edited(tree core.Tree, spec core.RunSpec, field string, value any) (core.RunSpec, error) {
 	fields := map[string]json.RawMessage{}
-	if spec.IsPod() { // there are no partial updates of pods
+	if spec.IsPod() { // pods do not support partial updates
 		if err := json.Unmarshal(status.Definition(spec), &fields); err != nil {
 			return nil, err
 		}
@@ -138,7 +141,8 @@ func (c *changer) withInstances(tree core.Tree, spec core.RunSpec, n int) (core.
 	if n == spec.InstanceCount() {
 		return spec, nil
 	}
-	// Some definitions allow one instance only. The checked one is not taken: it might differ in defaults.
+	// Validate the new count, because some definitions allow only one instance. The validated copy is discarded because
+	// it might have different defaults.
 	field, value := "instances", any(n)
 	if pod, ok := spec.WithInstances(n).(*core.Pod); ok {
 		field, value = "scaling", pod.Scaling
@@ -200,7 +204,8 @@ func (c *changer) remove(tree core.Tree) (core.Change, error) {
 	return ch, err
 }
 
-// rollback puts earlier versions back, also of what was deleted. The number of instances stays as it is now.
+// rollback restores earlier versions of specs, including deleted ones. A spec that still exists keeps its current
+// instance count.
 func (c *changer) rollback(tree core.Tree) (core.Change, error) {
 	ids, err := c.ids(auth.Update | auth.Create)
 	var specs []core.RunSpec
@@ -263,7 +268,8 @@ func (c *changer) deploy(tree core.Tree) (core.Change, error) {
 	return c.r.definitions.SpecChange(tree, specs...), nil
 }
 
-// read makes a spec of a whole definition. One that names no number of instances keeps the present one (U-35).
+// read parses a complete app or pod definition. If the definition omits the instance count, an existing spec keeps its
+// current count.
 func (c *changer) read(tree core.Tree, text []byte) (spec core.RunSpec, err error) {
 	id, err := core.ParsePath(gjson.GetBytes(text, "id").Str, core.Root)
 	if err != nil || id == core.Root {

@@ -33,14 +33,14 @@ func (s *Server) listDeployments(r *request) error {
 	})
 }
 
-// explains tells what a stalled deployment waits for.
+// explains returns the explanation for a stalled deployment.
 type explains func(state.Stall) *explain.Explanation
 
-// fullStalls is of how many stalled deployments an answer says in full what they wait for: with a thousand agents each
-// takes 25 ms.
+// fullStalls is the number of stalled deployments per response that get a full explanation. With 1,000 agents, each
+// full explanation takes 25 ms.
 const fullStalls = 20
 
-// stalls explains what the client may see.
+// stalls returns a function that explains stalled deployments, using only information that the client may view.
 func (s *Server) stalls(r *request) explains {
 	now, n := core.At(s.now()), 0
 	return func(st state.Stall) *explain.Explanation {
@@ -49,8 +49,8 @@ func (s *Server) stalls(r *request) explains {
 	}
 }
 
-// deployment encodes a running deployment (http-api.md 8.2), and what it waits for if that was asked for: clients fail
-// over keys they do not know (http-api.md 18). Stored means listed (D-26).
+// deployment encodes a running deployment. The paused and stall fields are extensions and are included only if why is
+// non-nil, because some clients fail on unknown keys.
 func (e *encoder) deployment(snap *state.Snapshot, d *core.Deployment, why explains) {
 	e.field(`{"id":`, d.ID)
 	e.raw(`,"version":`)
@@ -83,7 +83,8 @@ func (e *encoder) deployment(snap *state.Snapshot, d *core.Deployment, why expla
 	e.raw("}")
 }
 
-// steps writes what core.WireSteps are in JSON: a list of thousands of deployments is mostly this.
+// steps writes the same JSON as encoding core.WireSteps would. It is written by hand for speed, because steps make up
+// most of a long deployment list.
 func (e *encoder) steps(list []core.Step) {
 	e.raw("[")
 	for n, s := range list {
@@ -102,7 +103,7 @@ func (e *encoder) steps(list []core.Step) {
 	e.raw("]")
 }
 
-// action begins an action: its kind and what it is done to.
+// action writes the kind and the target of an action. The caller must close the JSON object.
 func (e *encoder) action(a core.Action) {
 	e.field(`{"action":`, a.WireName())
 	if a.Pod {
@@ -124,7 +125,8 @@ func (e *encoder) affected(list []core.Action, pods bool) {
 	e.raw("]")
 }
 
-// stall tells what a deployment waits for, with the last failure and the most frequent reason against offers (D-02).
+// stall encodes the reason that a deployment is stalled, with the last task failure and the most frequent reason for
+// rejecting offers.
 func (e *encoder) stall(snap *state.Snapshot, st *state.Stall, why *explain.Explanation) {
 	e.raw(`{"since":`)
 	e.stamp(st.Since)
@@ -153,7 +155,7 @@ func (s *Server) cancelDeployment(r *request) error {
 	if err := r.mayControl(r.vars["id"], force); err != nil {
 		return err
 	}
-	if !force { // a forced stop restores no definition
+	if !force { // a forced cancellation restores no definition
 		if err := s.checkRevert(r, r.vars["id"]); err != nil {
 			return err
 		}
@@ -173,8 +175,8 @@ func (s *Server) cancelDeployment(r *request) error {
 	return r.deployed(http.StatusOK, res)
 }
 
-// control pauses, resumes or promotes a deployment and answers with the deployment, or with its id alone if that made
-// it end.
+// control returns a handler that pauses, resumes or promotes a deployment. The handler responds with the deployment, or
+// with only its ID if the action completed it.
 func control(action string) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
 		id := r.vars["id"]

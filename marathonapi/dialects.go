@@ -17,7 +17,7 @@ import (
 
 const jobEventsPath = "/v1/events"
 
-// dialectOf tells whose manners a path is answered with: Chronos', Metronome's, or with "" Marathon's.
+// dialectOf returns the API that a path belongs to: Chronos, Metronome, or "" for Marathon.
 func dialectOf(path string) core.Dialect {
 	switch {
 	case slices.ContainsFunc(chronos.Prefixes, func(p string) bool { return strings.HasPrefix(path, p) }):
@@ -28,7 +28,7 @@ func dialectOf(path string) core.Dialect {
 	return ""
 }
 
-// dialectRoutes are those of the APIs of jobs. Their handlers judge rights by the job.
+// dialectRoutes returns the routes of the job APIs. Their handlers check permissions per job.
 func dialectRoutes(cfg chronos.Config) []Route {
 	all := []Route{
 		{Method: "GET", Pattern: "/v1/metrics", Needs: needSystem, handle: (*Server).metronomeMetrics},
@@ -44,7 +44,7 @@ func dialectRoutes(cfg chronos.Config) []Route {
 	return all
 }
 
-// asCall makes a handler of one that knows nothing of this package.
+// asCall adapts a job API handler, which does not depend on this package, to a route handler.
 func asCall(handle func(*dialect.Call) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
 		c := &dialect.Call{Request: r.Request(), Response: r.Response(), Vars: r.vars, Actor: r.actor, Dry: r.dry,
@@ -62,7 +62,8 @@ func asCall(handle func(*dialect.Call) error) func(*Server, *request) error {
 	}
 }
 
-// findRoute is router.find over all APIs. Metronome knows no 405 and no slash at the end.
+// findRoute is like router.find but covers all APIs. As in Metronome, its routes never respond with 405 and do not
+// match a trailing slash.
 func (s *Server) findRoute(r *http.Request) (*Route, map[string]string, []string) {
 	switch dialectOf(r.URL.Path) {
 	case core.Chronos:
@@ -79,7 +80,8 @@ func (s *Server) findRoute(r *http.Request) (*Route, map[string]string, []string
 
 var errNoRoute = notFound("URI not found")
 
-// refusal is the answer to a request that has failed, in the form of the API that was asked.
+// refusal returns the status and the body for a failed request, in the error format of the API that the request
+// addressed.
 func refusal(r *http.Request, err error) (int, any) {
 	status, body := toHTTP(err)
 	e := &core.Error{Message: body.Message}
@@ -106,8 +108,8 @@ func (s *Server) metronomeMetrics(r *request) error {
 	return r.answer(http.StatusOK, s.stats.to.JSONAs("metronome"))
 }
 
-// AsChronos lets pages of all sites read the answers of Chronos' routes, as Chronos does. That is for a port that was
-// opened to stand in for Chronos: on others no page reads definitions unless the operator has allowed it (S10).
+// AsChronos allows cross-origin reads of the Chronos routes from any site, as Chronos does. Use it only for a port that
+// replaces Chronos. On other ports, web pages cannot read definitions unless the operator has allowed their origin.
 func AsChronos(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if dialectOf(r.URL.Path) == core.Chronos {

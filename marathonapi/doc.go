@@ -1,30 +1,32 @@
 /*
-Package marathonapi speaks Marathon's HTTP API (http-api.md) in front of the loop.
+Package marathonapi serves Marathon's HTTP API, as specified in http-api.md, on top of the scheduler loop.
 
-	request ─► middleware: basic auth, concurrency, CORS, headers, gzip, body limit
-	        ─► route table (routes.go): pattern × method, content types
-	        ─► read:  encode from one snapshot, streaming, with an ETag (D-39, D-59)
-	           write: definitions make a core.Change on the snapshot ─► Submit(UpdateTree) ─► answer from the newer snapshot
-	batch   ─► Publish ─► events.Hub ─► every stream of /v2/events (D-33)
+	request ─► middleware: basic auth, concurrency limit, CORS, headers, gzip, body limit
+	        ─► route table (routes.go): pattern, method, content types
+	        ─► read:  stream the response from one snapshot, with an ETag
+	           write: build a core.Change from the snapshot ─► Submit(UpdateTree) ─► respond from the newer snapshot
+	batch   ─► Publish ─► events.Hub ─► every stream of /v2/events
 
-# A new endpoint
+# Adding an endpoint
 
- 1. Its row in routes.go: pattern, parameters, right, schemas of body and answer. Routing, OPTIONS, rights, dry runs, the OpenAPI
-    document and the table in http-api.md go by it.
- 2. Its handler. A read encodes from r.snap, a write makes a core.Change.
- 3. Who may call it, in routeRights (authorize_test.go).
- 4. The tests hold every answer against its schema; "go test ./marathonapi -run TestRoutesAreListed -rewrite" prints the
-    table anew.
+ 1. Add a row to routes.go with the pattern, the query parameters, the required permission, and the schemas of the
+    request and the response. Routing, OPTIONS, authorization, dry runs, the OpenAPI document and the route table in
+    http-api.md are all derived from that row.
+ 2. Write the handler. A read encodes its response from r.snap, and a write builds a core.Change.
+ 3. List who may call the endpoint in routeRights (authorize_test.go).
+ 4. Run "go test ./marathonapi -run TestRoutesAreListed -rewrite" to regenerate the table in http-api.md. The tests
+    validate every response against its schema.
 
-# Rules of the package
+# Design rules
 
-  - Every route stands in one table that routing, OPTIONS, tests and documents share. Paths are never cleaned: ids are
-    greedy and may hold "//", "%2F" and "*" (1.7).
-  - A read answers from one snapshot. It holds no lock and copies nothing but bytes. Encoded apps and runs of lists are
-    kept until the revision of their spec moves (P15).
-  - A write is computed on a snapshot by a pure function, which the machine may call again on a newer tree. The loop
-    publishes the snapshot before it answers, so a client reads its own writes.
-  - Errors become HTTP in one function (errors.go).
-  - Whatever a client can make grow has a bound: bodies, streams, lag of a stream, cached encodings, requests at once.
+  - All routes are defined in one table that routing, OPTIONS, tests and documents share. Paths are never cleaned,
+    because IDs match greedily and may contain "//", "%2F" and "*".
+  - A read is served from one snapshot. It takes no lock on the state and copies only bytes. Encoded apps and parts of
+    lists are cached until the revision of their spec changes.
+  - A write is computed from a snapshot by a pure function, which the machine may call again on a newer tree. The loop
+    publishes the new snapshot before it responds, so a client always reads its own writes.
+  - One function (in errors.go) converts errors to HTTP responses.
+  - Every resource that a client can consume has a limit: the size of bodies, the number of streams, the backlog of a
+    stream, the size of the caches, and the number of concurrent requests.
 */
 package marathonapi

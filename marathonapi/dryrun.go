@@ -21,30 +21,33 @@ import (
 	"stadion/offers"
 )
 
-// preview is the answer to a change with dryRun=true: what it would do (http-api.md 6.5 asks for the steps, the rest is
-// an extension). Nothing is stored.
+// preview is the response to a request with dryRun=true. It describes the effects that the change would have. Marathon
+// returns only Steps, and the other fields are extensions.
 type preview struct {
 	Steps   []core.WireStep `json:"steps"`
 	Changes []specPreview   `json:"changes,omitzero"`
-	// Locks are the running deployments that hold a spec of the change: without force the change would be refused.
+	// Locks lists the running deployments that lock an affected spec. Unless the change is forced, they would cause it
+	// to be rejected.
 	Locks []deploymentID `json:"lockedBy,omitzero"`
-	Plan  *status.Plan   `json:"plan,omitempty"` // all of it in words, with embed=plan
+	Plan  *status.Plan   `json:"plan,omitempty"` // human-readable summary; only with embed=plan
 }
 
-// specPreview is what a change does to one app or pod.
+// specPreview describes the effect of a change on one app or pod.
 type specPreview struct {
 	ID      core.PathID          `json:"id"`
 	Change  string               `json:"change"` // create, update, restart, remove, kill or none
 	Action  string               `json:"action,omitempty"`
-	Fields  []string             `json:"fields"` // of the definition that differ, sorted
+	Fields  []string             `json:"fields"` // sorted names of the fields that differ
 	Diff    map[string]fieldDiff `json:"diff"`
-	Restart bool                 `json:"restart"` // all present instances are replaced
-	Start   int                  `json:"start"`   // instances that are started, all in all
-	Stop    int                  `json:"stop"`    // instances that are stopped, all in all
-	Stopped []core.InstanceID    `json:"stopped"` // these, in order of their ids
-	// Destroyed are the persistent volumes that are destroyed with their data, also those of instances that do not run.
+	Restart bool                 `json:"restart"` // whether all current instances are replaced
+	Start   int                  `json:"start"`   // total number of instances to start
+	Stop    int                  `json:"stop"`    // total number of instances to stop
+	Stopped []core.InstanceID    `json:"stopped"` // sorted IDs of the instances to stop
+	// Destroyed lists the persistent volumes that would be destroyed with their data, including those of stopped
+	// instances.
 	Destroyed []volumeInfo `json:"destroyedVolumes,omitempty"`
-	// Unsupported says why the definition can run nowhere: its engine has no counterpart for it, or refuses it (K-31).
+	// Unsupported explains why no engine can run the definition: it uses a feature that the engine lacks, or the engine
+	// rejects it.
 	Unsupported string `json:"unsupported,omitempty"`
 }
 
@@ -53,10 +56,11 @@ type fieldDiff struct {
 	To   json.RawMessage `json:"to,omitempty"`
 }
 
-// errAnswered ends a request whose answer is on its way: a dry run needs no more of its handler.
+// errAnswered stops a handler after its response has already been sent, as in a dry run. It is not reported to the
+// client.
 var errAnswered = errors.New("answered")
 
-// dryRun answers with what a change would do and ends the request.
+// dryRun responds with a preview of a change. It returns errAnswered on success.
 func (s *Server) dryRun(r *request, ch core.Change) error {
 	stamp := max(core.At(s.now()), r.snap.RootStamp()+1)
 	u, err := deployments.Prepare(r.snap, ch, stamp, s.cfg.Plan)
@@ -103,7 +107,8 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 	return s.answerDry(r, out, u.Target)
 }
 
-// unsupported says why new instances of a definition can run on no engine; empty: one takes them.
+// unsupported returns the reason that no engine can run new instances of a definition, or "" if at least one engine
+// can.
 func (s *Server) unsupported(ctx context.Context, spec core.RunSpec) (why string) {
 	c, instance := offers.Compile(&s.cfg.Offers, spec), &core.Instance{}
 	if why = c.Unsupported(instance); why != "" {
@@ -126,7 +131,8 @@ func (s *Server) unsupported(ctx context.Context, spec core.RunSpec) (why string
 	return why
 }
 
-// destroyedWith lists the volumes of an instance that would be ended for good, but for those that are being freed.
+// destroyedWith returns the volumes that would be destroyed with an instance. It omits volumes that are already being
+// freed.
 func (s *Server) destroyedWith(snap *state.Snapshot, i *core.Instance) (list []volumeInfo) {
 	s.volumesOf(snap, i, func(v volumeInfo) bool {
 		if v.State != volumeFreeing {
@@ -137,8 +143,8 @@ func (s *Server) destroyedWith(snap *state.Snapshot, i *core.Instance) (list []v
 	return list
 }
 
-// dryKill answers with the instances that a request would kill. Those that are wanted are replaced. With wipe their
-// volumes are destroyed.
+// dryKill responds with the instances that a request would kill. Instances whose goal is to run would be replaced. If
+// wipe is set, their volumes would be destroyed.
 func (s *Server) dryKill(r *request, victims []*core.Instance, wipe bool) error {
 	out := preview{Steps: []core.WireStep{}, Changes: []specPreview{}, Locks: []deploymentID{}}
 	at := map[core.PathID]int{}
@@ -166,7 +172,7 @@ func (s *Server) dryKill(r *request, victims []*core.Instance, wipe bool) error 
 	return s.answerDry(r, out, r.snap)
 }
 
-// answerDry ends a dry run of a change that would lead to the tree target.
+// answerDry sends the response to a dry run and returns errAnswered. target is the tree that the change would produce.
 func (s *Server) answerDry(r *request, out preview, target core.Tree) error {
 	if r.embeds("plan") {
 		var effects []status.Effect
@@ -187,7 +193,8 @@ func (s *Server) answerDry(r *request, out preview, target core.Tree) error {
 	return errAnswered
 }
 
-// dryCancel answers with what taking a deployment back would do. Only stopping it changes nothing but that it is gone.
+// dryCancel responds with a preview of rolling back a deployment. A forced cancellation only removes the deployment, so
+// its preview is empty.
 func (s *Server) dryCancel(r *request, force bool) error {
 	d, ok := r.snap.Deployment(r.vars["id"])
 	if !ok {
@@ -203,8 +210,8 @@ func (s *Server) dryCancel(r *request, force bool) error {
 	return s.dryRun(r, ch)
 }
 
-// marathonsOwnDryRun: Marathon knows dryRun for updates of groups and answers with the steps alone. There the rest is
-// shown on demand, with embed=changes (http-api.md 18).
+// marathonsOwnDryRun reports whether the response must contain only the steps. That applies to group updates, where
+// Marathon supports dryRun itself, unless the client requests more with embed=changes or embed=plan.
 func (r *request) marathonsOwnDryRun() bool {
 	req := r.Request()
 	return req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups") &&
@@ -253,8 +260,8 @@ func previewOf(snap *state.Snapshot, target core.Tree, p *deployments.SpecPrevie
 	return c, nil
 }
 
-// countInstances tells what is started and stopped until the action has ended: what its first decision says, and with a
-// rolling upgrade in the end every instance of another configuration.
+// countInstances computes how many instances the action starts and stops before it completes. It counts the instances
+// that the action stops immediately and, for a rolling upgrade, all instances with an outdated configuration.
 func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p *deployments.SpecPreview) {
 	want, have := 0, 0
 	if spec != nil {
@@ -266,11 +273,11 @@ func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p 
 	}
 	for i := range snap.InstancesOf(p.ID) {
 		if i.Goal != core.GoalRunning {
-			delete(goes, i.ID) // it ends already
+			delete(goes, i.ID) // already terminating
 			continue
 		}
 		if i.Condition == core.UnreachableInactive && !goes[i.ID] {
-			continue // given up: it counts no more
+			continue // inactive instances no longer count toward the target
 		}
 		have++
 		if p.Restart && !spec.Stamps().UpToDate(i.Version) {
@@ -283,8 +290,8 @@ func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p 
 	c.Start = max(0, want-(have-c.Stop))
 }
 
-// fieldsOf takes the JSON of a definition apart. It runs with every change (S8), and encoding/json takes four times as
-// long.
+// fieldsOf returns the top-level JSON fields of a definition. The audit log calls it for every change, so it uses
+// gjson, which is four times as fast as encoding/json.
 func fieldsOf(spec core.RunSpec) (map[string]json.RawMessage, error) {
 	text, err := core.EncodeJSON(spec)
 	if err != nil {
@@ -298,4 +305,4 @@ func fieldsOf(spec core.RunSpec) (map[string]json.RawMessage, error) {
 	return out, nil
 }
 
-const typicalFields = 24 // of a definition
+const typicalFields = 24 // number of top-level fields in a typical definition

@@ -13,22 +13,23 @@ import (
 	"stadion/marathonapi/events"
 )
 
-// spillAt is how many bytes an encoder gathers before it writes; keptBuffer the largest buffer that is used again.
+// spillAt is the number of bytes that an encoder buffers before it writes them. keptBuffer is the capacity of the
+// largest buffer that is returned to the pool.
 const (
 	spillAt    = 256 << 10
 	keptBuffer = 2 << 20
 )
 
-// encoder writes JSON of any length with one small buffer. The first error sticks.
+// encoder streams JSON of any length through one small buffer. After the first error, it sends nothing more.
 type encoder struct {
 	b       []byte
 	out     io.Writer
 	err     error
-	hold    int // above 0: gather all, whatever its length, because the text is to be kept
+	hold    int // while positive, spill does not flush, because the output is being captured for a cache
 	seconds [64]second
 }
 
-// second remembers the text of one second: the stamps of an answer repeat and lie close together.
+// second caches the formatted form of one second. The timestamps in a response often repeat or are close together.
 type second struct {
 	at   int64
 	text [19]byte
@@ -36,7 +37,7 @@ type second struct {
 
 var encoders = sync.Pool{New: func() any { return &encoder{b: make([]byte, 0, spillAt+spillAt/4)} }}
 
-// stream answers 200 with what write encodes.
+// stream responds with status 200 and the JSON that write encodes.
 func (r *request) stream(write func(*encoder)) error {
 	e := encoders.Get().(*encoder)
 	defer func() {
@@ -56,7 +57,7 @@ func (r *request) stream(write func(*encoder)) error {
 	return nil
 }
 
-// spill writes the buffer once it is large.
+// spill flushes the buffer if it has reached spillAt bytes.
 func (e *encoder) spill() {
 	if len(e.b) >= spillAt && e.hold == 0 {
 		e.flush()
@@ -70,7 +71,7 @@ func (e *encoder) flush() {
 	e.b = e.b[:0]
 }
 
-// goneError is a failure to write: the client went away or takes nothing.
+// goneError wraps a write error, which means that the client has disconnected or stopped reading.
 type goneError struct{ error }
 
 func (g goneError) Unwrap() error { return g.error }
@@ -87,7 +88,7 @@ func (e *encoder) number(n int)             { e.b = strconv.AppendInt(e.b, int64
 func (e *encoder) field(name, value string) { e.raw(name); e.text(value) }
 func (e *encoder) count(name string, n int) { e.raw(name); e.number(n) }
 
-// comma goes before each element of a list but the first.
+// comma writes a comma unless *first is set, and then clears *first.
 func (e *encoder) comma(first *bool) {
 	if !*first {
 		e.b = append(e.b, ',')
@@ -95,7 +96,7 @@ func (e *encoder) comma(first *bool) {
 	*first = false
 }
 
-// json appends any value; strings stay unescaped but for what JSON asks.
+// json appends any value. Strings are escaped only as far as JSON requires.
 func (e *encoder) json(v any) {
 	t, err := core.EncodeJSON(v)
 	if err != nil && e.err == nil {
@@ -104,7 +105,7 @@ func (e *encoder) json(v any) {
 	e.b = append(e.b, t...)
 }
 
-// stamp appends a timestamp in the API's form (behaviour.md 1.2).
+// stamp appends a timestamp in the API's format, which is UTC with milliseconds.
 func (e *encoder) stamp(t core.Timestamp) {
 	ms := int64(t)
 	if ms <= 0 {
@@ -123,7 +124,7 @@ func (e *encoder) stamp(t core.Timestamp) {
 	e.b = append(e.b, '.', byte('0'+f/100), byte('0'+f/10%10), byte('0'+f%10), 'Z', '"')
 }
 
-// appendString appends a JSON string. Plain ASCII, nearly all there is, takes no detour.
+// appendString appends s as a JSON string. It has a fast path for plain ASCII, which covers almost all strings.
 func appendString(b []byte, s string) []byte {
 	for i := 0; i < len(s); i++ {
 		if c := s[i]; c < ' ' || c == '"' || c == '\\' || c >= utf8.RuneSelf {
@@ -139,7 +140,7 @@ func appendString(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// answer sends a small value.
+// answer responds with a value that is small enough to be encoded in memory.
 func (r *request) answer(status int, v any) error {
 	if err := r.memory().reserveForEncoding(v); err != nil {
 		return err
@@ -148,13 +149,13 @@ func (r *request) answer(status int, v any) error {
 	if err != nil {
 		return err
 	}
-	// so that it can leave before all is done; gone if compressed
+	// With a known length, the response can be completed before the handler returns. Compression removes the header.
 	r.Response().Header().Set("Content-Length", strconv.Itoa(len(t)))
 	return r.Blob(status, typeJSON, t)
 }
 
-// unchanged sets the ETag of the snapshot and reports whether the client has that answer already, in which case it
-// was sent a 304 (D-59). The tag names the batch, so it also serves as Last-Event-ID of /v2/events.
+// unchanged sets the ETag header for the snapshot. If the client already has that version, it responds with 304 and
+// returns true. The tag identifies a batch, so clients can also use it as the Last-Event-ID for /v2/events.
 func (r *request) unchanged() bool {
 	tag := `W/"` + events.ID(r.snap.Term, r.snap.Seq, 0) + `"`
 	r.Response().Header().Set("ETag", tag)

@@ -14,7 +14,7 @@ import (
 	"stadion/core"
 )
 
-// errorBody is the body of every refusal (http-api.md 1.14). Details is a string for malformed JSON, else a list.
+// errorBody is the body of every error response. Details is a string for malformed JSON and a list otherwise.
 type errorBody struct {
 	Message     string         `json:"message"`
 	Details     any            `json:"details,omitempty"`
@@ -42,7 +42,8 @@ var statusOf = map[core.ErrorKind]int{
 
 var errSlowBody = errors.New("the body did not arrive in time")
 
-// toHTTP is the one place where errors become answers (http-api.md 1.14, 1.15).
+// toHTTP converts an error to an HTTP status and a response body. It is the only place where errors are mapped to
+// statuses.
 func toHTTP(err error) (int, errorBody) {
 	var e *core.Error
 	var h *echo.HTTPError
@@ -75,7 +76,7 @@ func toHTTP(err error) (int, errorBody) {
 	return http.StatusInternalServerError, errorBody{Message: err.Error()}
 }
 
-// onError answers with an error, unless the answer has begun.
+// onError sends an error response, unless the response has already started. It also logs server errors.
 func (s *Server) onError(err error, c echo.Context) {
 	if gone(err, c) {
 		s.log.Debug("answer not taken", zap.String("path", c.Request().URL.Path), zap.Error(err))
@@ -110,24 +111,26 @@ func (s *Server) onError(err error, c echo.Context) {
 	}
 }
 
-// gone tells an answer that the client did not take, which is no failure of ours, from one that could not be made.
+// gone reports whether err was caused by a client that disconnected during the response, which is not a server failure.
 func gone(err error, c echo.Context) bool {
 	var g goneError
 	var o *net.OpError
 	return c.Response().Committed && (errors.As(err, &g) || errors.As(err, &o) || c.Request().Context().Err() != nil)
 }
 
-// notFound is a 404 that some deeper part raises: no details.
+// notFound returns a 404 error without a details field. Marathon uses this form when the error is raised below the
+// endpoint.
 func notFound(text string) error { return &core.Error{Kind: core.NotFound, Message: text} }
 
-// missing is a 404 of the endpoint itself: with empty details (http-api.md 1.14).
+// missing returns a 404 error with an empty details list. Marathon uses this form when the endpoint itself finds that
+// the resource does not exist.
 func missing(kind string, id any) error {
 	return &core.Error{Kind: core.NotFound, Message: fmt.Sprintf("%s '%v' does not exist", kind, id), Direct: true}
 }
 
 func badRequest(text string) error { return &core.Error{Kind: core.BadRequest, Message: text} }
 
-// missingText is a 404 of the endpoint with its own text.
+// missingText is like missing but takes the complete message.
 func missingText(text string) error {
 	return &core.Error{Kind: core.NotFound, Message: text, Direct: true}
 }

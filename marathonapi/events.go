@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/events"
 )
 
-// Publish hands the events of a batch to the streams. It does not wait for any of them.
+// Publish passes the events of a batch to the event streams. It never waits for a subscriber.
 func (s *Server) Publish(seq uint64, batch []core.Event) {
 	term := int64(0)
 	if snap := s.loop.Snapshot(); snap != nil {
@@ -23,8 +23,8 @@ func (s *Server) Publish(seq uint64, batch []core.Event) {
 	}
 }
 
-// events is GET /v2/events. An Accept line must be exactly text/event-stream (http-api.md 11.1); there may be more of
-// them, because event stream libraries repeat theirs when a standby sends them to the leader.
+// events handles GET /v2/events. One of the Accept headers must be exactly text/event-stream. There may be several,
+// because event stream libraries repeat the header when a standby redirects them to the leader.
 func (s *Server) events(r *request) error {
 	req := r.Request()
 	if !slices.Contains(req.Header.Values("Accept"), typeEvent) || req.Method == http.MethodHead {

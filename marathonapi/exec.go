@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	execKeepAlive     = 20 * time.Second // proxies end connections that are silent
+	execKeepAlive     = 20 * time.Second // proxies close idle connections
 	execResultTimeout = 10 * time.Second
-	endOfTransmission = "\x04" // how the input of a terminal ends
+	endOfTransmission = "\x04" // Ctrl-D, which signals end of input to a terminal
 )
 
 var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
 
-// taskExec is GET /v2/tasks/{id}/exec (U-21); the protocol is in http-api.md 18. The guard treats it as a change: it
-// refuses pages of other origins, knowing of proxies, and writes the audit entry before the command starts.
+// taskExec handles GET /v2/tasks/{id}/exec, whose WebSocket protocol is described in http-api.md. The auth guard treats
+// the request as a write: it rejects cross-origin requests, taking proxies into account, and it writes the audit entry
+// before the command starts.
 func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
 	p, err := r.theProcess()
 	if err == nil {
@@ -56,7 +57,7 @@ func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
 	}
 	last, cancel := context.WithTimeout(context.Background(), execResultTimeout)
 	defer cancel()
-	_ = wsjson.Write(last, conn, result) // a client that is gone cannot be told
+	_ = wsjson.Write(last, conn, result) // fails only if the client has disconnected
 	_ = conn.Close(websocket.StatusNormalClosure, "")
 	return nil
 }
@@ -72,7 +73,8 @@ func (r *request) theProcess() (core.Process, error) {
 	return p, cmp.Or(badRows, badColumns)
 }
 
-// runProcess connects a process to a client until one of them ends.
+// runProcess connects a process to a WebSocket client until the process exits or the client disconnects. It returns the
+// exit code.
 func runProcess(ctx context.Context, conn *websocket.Conn, b sandbox, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -92,8 +94,8 @@ func runProcess(ctx context.Context, conn *websocket.Conn, b sandbox, p core.Pro
 	return b.engine.Exec(ctx, b.Task, p)
 }
 
-// receiveInput reads until the connection ends. It does not read with ctx, whose end would close the connection before
-// the result is sent.
+// receiveInput forwards input and terminal size changes until the connection closes. It does not pass ctx to Read,
+// because canceling a read would close the connection before the result is sent.
 func receiveInput(ctx context.Context, conn *websocket.Conn, tty bool, input io.WriteCloser,
 	sizes chan<- core.TerminalSize) {
 	conn.SetReadLimit(client.MaxExecMessage)
@@ -105,7 +107,7 @@ func receiveInput(ctx context.Context, conn *websocket.Conn, tty bool, input io.
 			return
 		case len(data) == 0:
 		case kind == websocket.MessageBinary:
-			_, _ = input.Write(data) // input after its end is dropped
+			_, _ = input.Write(data) // input after EOF is discarded
 		case json.Unmarshal(data, &control) != nil:
 			_ = conn.Close(websocket.StatusUnsupportedData, "Text messages are JSON; send input in binary ones.")
 		case control.EOF && tty:
@@ -121,8 +123,8 @@ func receiveInput(ctx context.Context, conn *websocket.Conn, tty bool, input io.
 	}
 }
 
-// keepAlive sends empty output until that fails. A ping would not do: its answer waits behind input that the process
-// does not read.
+// keepAlive periodically sends an empty output message until a write fails or ctx is canceled. A WebSocket ping would
+// not work, because the pong can be queued behind input that the process does not read.
 func keepAlive(ctx context.Context, conn *websocket.Conn) {
 	for {
 		select {
@@ -136,7 +138,7 @@ func keepAlive(ctx context.Context, conn *websocket.Conn) {
 	}
 }
 
-// execOutput is stdout or stderr of a process. A client that does not read holds the process up.
+// execOutput sends the stdout or stderr of a process to the client. Writes block while the client does not read.
 type execOutput struct {
 	ctx    context.Context
 	conn   *websocket.Conn

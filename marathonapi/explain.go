@@ -9,8 +9,8 @@ import (
 	"stadion/core/state"
 )
 
-// explain is GET /v2/apps/{id}/explain (extension): why an app does not run as wanted. An app that is itself named
-// explain is shown as ever: clients that know nothing of the extension must not meet it.
+// explain handles GET /v2/apps/{id}/explain, an extension that reports why an app is not running as desired. If an app
+// is itself named explain, that app is returned instead, so that the extension does not affect existing clients.
 func (s *Server) explain(r *request) error {
 	id, _ := r.id()
 	if own, err := core.ParsePath("explain", id); err == nil {
@@ -26,7 +26,7 @@ func (s *Server) explain(r *request) error {
 	return s.explainSpec(r, a)
 }
 
-// explainPod is GET /v2/pods/{id}::explain (extension).
+// explainPod handles GET /v2/pods/{id}::explain, which is an extension.
 func (s *Server) explainPod(r *request) error {
 	p, err := r.thePod()
 	if err != nil {
@@ -35,7 +35,8 @@ func (s *Server) explainPod(r *request) error {
 	return s.explainSpec(r, p)
 }
 
-// left adds to the answer that there is no such app or pod what is left of it.
+// left returns the 404 error for an app or pod that does not exist. If the spec still has orphaned volumes or
+// terminating instances, the message describes them. Otherwise, it returns missing unchanged.
 func (s *Server) left(r *request, missing error) error {
 	id, _ := r.id()
 	if n := len(r.snap.OrphanedVolumes(id)); n > 0 {

@@ -10,7 +10,7 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// groupEmbeds is the default set; any embed parameter switches it off (http-api.md 6.2).
+// groupEmbeds returns the parts to embed in a group response. Any embed parameter replaces the whole default set.
 func (r *request) groupEmbeds() embeds {
 	if len(r.QueryParams()["embed"]) == 0 {
 		return embeds{groups: true, apps: true, pods: true}
@@ -36,14 +36,14 @@ func (s *Server) groupAnswer(r *request, tree core.Tree, g core.Group, m embeds)
 	return r.stream(func(e *encoder) { s.group(e, r, tree, g, m, t) })
 }
 
-// nodes is a part of the tree by parent, so that a group is written in one pass.
+// nodes indexes a subtree by parent group, so that a group can be encoded in one pass.
 type nodes struct {
 	apps   map[core.PathID][]shownApp
 	pods   map[core.PathID][]*core.Pod
 	groups map[core.PathID][]core.Group
 }
 
-// nodesBelow is what the client may see below a group.
+// nodesBelow returns the apps, pods and groups below a group that the client may view.
 func (r *request) nodesBelow(tree core.Tree, id core.PathID) *nodes {
 	n := &nodes{apps: map[core.PathID][]shownApp{}, pods: map[core.PathID][]*core.Pod{},
 		groups: map[core.PathID][]core.Group{}}
@@ -78,7 +78,7 @@ func (r *request) nodesBelow(tree core.Tree, id core.PathID) *nodes {
 	return n
 }
 
-// group encodes a group and what is embedded, fields in the order of http-api.md 6.1.
+// group encodes a group and its embedded parts, with the fields in Marathon's order.
 func (s *Server) group(e *encoder, r *request, tree core.Tree, g core.Group, m embeds, n *nodes) {
 	e.field(`{"id":`, string(g.ID))
 	e.raw(`,"apps":[`)
@@ -111,7 +111,7 @@ func (s *Server) group(e *encoder, r *request, tree core.Tree, g core.Group, m e
 		e.text(string(d))
 	}
 	e.raw(`],"version":`)
-	e.stamp(r.snap.ShownVersion(tree.RootStamp())) // every group has the version of the whole tree
+	e.stamp(r.snap.ShownVersion(tree.RootStamp())) // every group reports the version of the whole tree
 	if g.EnforceRole != nil {
 		e.raw(`,"enforceRole":`)
 		e.json(*g.EnforceRole)
@@ -120,7 +120,7 @@ func (s *Server) group(e *encoder, r *request, tree core.Tree, g core.Group, m e
 	e.spill()
 }
 
-// groupApps is a bare array of the apps of a group and below; a missing group is an empty one (http-api.md 6.3).
+// groupApps responds with a JSON array of all apps below a group. The array is empty if the group does not exist.
 func (s *Server) groupApps(r *request) error {
 	id, _ := r.id()
 	m := r.readGroupEmbeds()
@@ -132,7 +132,7 @@ func (s *Server) groupApps(r *request) error {
 	})
 }
 
-// groupVersions lists the versions of the tree that have the group, newest first.
+// groupVersions lists the versions of the tree that contain the group, newest first.
 func (s *Server) groupVersions(r *request) error {
 	id, _ := r.id()
 	if _, ok := r.snap.Group(id); !ok {
@@ -163,7 +163,7 @@ func (s *Server) groupVersion(r *request) error {
 	id, _ := r.id()
 	if tree, ok := r.snap.RootAt(at); ok {
 		if g, ok := tree.Group(id); ok {
-			m := r.groupEmbeds() // the apps of an old version have no embedded state
+			m := r.groupEmbeds() // apps in an old version have no runtime state to embed
 			return s.groupAnswer(r, tree, g, embeds{groups: m.groups, apps: m.apps, pods: m.pods})
 		}
 	}
@@ -195,7 +195,7 @@ func (r *request) groupChange(path core.PathID, body []byte, create bool, tree c
 	return ch, err
 }
 
-// bodyGroupID is the id of an accepted body, resolved against the path.
+// bodyGroupID returns the ID in a request body, resolved against path. It returns path if the body has no valid ID.
 func bodyGroupID(path core.PathID, body []byte) core.PathID {
 	var b struct {
 		ID string `json:"id"`

@@ -15,12 +15,13 @@ const (
 	// budgetFullPercent is the usage from which the state budget is reported as exhausted. Requests are rejected before
 	// they reach the limit, so the usage may never reach 100%.
 	budgetFullPercent = 95
-	// fileFullPercent is the part of etcd's quota from which the size of its database file is reported.
+	// fileFullPercent is the percentage of etcd's quota above which the size of its database file is reported as a
+	// problem.
 	fileFullPercent = 90
-	largestPaths    = 5 // listed in status.Storage
+	largestPaths    = 5 // number of paths listed in status.Storage
 )
 
-// health is GET /v2/health. It responds with 503 while the leader cannot store new work.
+// health handles GET /v2/health. It responds with 503 while the leader cannot store new work.
 func (s *Server) health(r *request) error {
 	h := status.Health{Storage: s.storage(r.snap)}
 	h.Problems = storageProblems(h.Storage)
@@ -45,7 +46,7 @@ func largestUsage(snap *state.Snapshot) []state.PathUsage {
 	return list[:min(len(list), largestPaths)]
 }
 
-// storageProblems describes what keeps the leader from storing new work, and how to fix it.
+// storageProblems describes each problem that keeps the leader from storing new work, and how to fix it.
 func storageProblems(s status.Storage) (problems []string) {
 	const guide = `See "Recovering from a full etcd" in the manual.`
 	e := s.Etcd

@@ -139,7 +139,8 @@ func (s *Server) checkServicesInCluster(ctx context.Context, tree core.Tree, ch 
 	return nil
 }
 
-// errServiceNameTaken does not name the owner, whom the user may not be allowed to see.
+// errServiceNameTaken returns the error for a Service name that is in use. It does not name the owner, which the user
+// may not be allowed to view.
 func errServiceNameTaken(spec core.RunSpec) error {
 	return core.NotValid("/labels/"+core.LabelService, fmt.Sprintf(
 		"the Service name %q is already in use; choose another name for %s", core.RequestedServiceName(spec),

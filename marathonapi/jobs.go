@@ -21,7 +21,8 @@ var (
 	runSchema = schemaOf(reflect.TypeFor[jobs.Run](), true)
 )
 
-// jobRoutes show and steer the jobs of all dialects alike; definitions are changed in their own APIs.
+// jobRoutes provide one API to view and control the jobs of all dialects. Job definitions are changed through each
+// dialect's own API.
 var jobRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "offset", "limit"}, Produces: asJSON,
@@ -65,7 +66,8 @@ var jobRoutes = []Route{
 
 type jobHandler func(*dialect.Call, *state.JobEntry, jobs.Page) error
 
-// onJob finds the job of the path, on which the client needs a right.
+// onJob returns a handler that looks up the job in the path, checks that the client has the permission on it, and calls
+// h.
 func onJob(right auth.Right, h jobHandler) func(*Server, *request) error {
 	return asCall(func(c *dialect.Call) error {
 		e, err := c.Job(right, core.Dialect(c.Vars["dialect"]).Key(c.Vars["name"]))

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	maxFiles      = 10000                  // entries of a directory in one answer
-	startInterval = 100 * time.Millisecond // between two looks whether a task has started
+	maxFiles      = 10000                  // maximum number of directory entries in one response
+	startInterval = 100 * time.Millisecond // interval between checks of whether a task has started
 )
 
 var logStreams = map[string][]string{"": {"stdout", "stderr"}, "stdout": {"stdout"}, "stderr": {"stderr"}}
 
-// taskLog is GET /v2/tasks/{id}/logs (U-20). A task that is being launched has written nothing yet.
+// taskLog handles GET /v2/tasks/{id}/logs. A task that is still launching has an empty log.
 func (s *Server) taskLog(ctx context.Context, r *request, b sandbox) (err error) {
 	o := inspect.LogOptions{Streams: logStreams[r.QueryParam("stream")]}
 	if o.Streams == nil {
@@ -50,7 +50,8 @@ func (s *Server) taskLog(ctx context.Context, r *request, b sandbox) (err error)
 	return out.finish(ctx, b, err)
 }
 
-// wholeNumber reads a parameter from 0 to most.
+// wholeNumber parses a query parameter as an integer from 0 to most. It returns absent if the parameter is missing or
+// empty.
 func (r *request) wholeNumber(name string, absent, most int) (int, error) {
 	text := r.QueryParam(name)
 	if text == "" {
@@ -63,7 +64,7 @@ func (r *request) wholeNumber(name string, absent, most int) (int, error) {
 	return n, nil
 }
 
-// taskFiles is GET /v2/tasks/{id}/files (U-20).
+// taskFiles handles GET /v2/tasks/{id}/files.
 func (s *Server) taskFiles(ctx context.Context, r *request, b sandbox) error {
 	dir := path.Clean("/" + r.QueryParam("path"))
 	files, err := b.engine.Files(ctx, b.Task, dir)
@@ -87,15 +88,16 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-// taskDownload is GET /v2/tasks/{id}/files/{path} (U-20).
+// taskDownload handles GET /v2/tasks/{id}/files/{path}.
 func (s *Server) taskDownload(ctx context.Context, r *request, b sandbox) error {
 	file := path.Clean("/" + r.vars["path"])
 	out := &taskOutput{r: r, contentType: "application/octet-stream", saveAs: path.Base(file)}
 	return out.finish(ctx, b, b.engine.Download(ctx, b.Task, file, out))
 }
 
-// taskOutput passes on what an app wrote, piece by piece. The answer begins with the first write, so an error before it
-// has its status. No browser may take it for a page, a script or a style of this origin.
+// taskOutput streams a task's log or file to the client. The response starts with the first write, so earlier errors
+// still get their own status code. The content is untrusted, so the headers prevent browsers from treating it as a
+// page, script or stylesheet of this origin.
 type taskOutput struct {
 	r                   *request
 	contentType, saveAs string
@@ -108,18 +110,18 @@ func (o *taskOutput) Write(data []byte) (int, error) {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Content-Security-Policy", "default-src 'none'; sandbox")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		h.Set("X-Accel-Buffering", "no") // for nginx
+		h.Set("X-Accel-Buffering", "no") // disables buffering in nginx
 		h.Set("Trailer", client.TrailerError)
 		if o.saveAs != "" {
 			h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": o.saveAs}))
 		}
 	}
 	n, err := w.Write(data)
-	_ = http.NewResponseController(w.Writer).Flush() // the next write tells that it failed
+	_ = http.NewResponseController(w.Writer).Flush() // a failure is reported by the next write
 	return n, err
 }
 
-// finish ends the answer. Once it has begun, only its trailer can tell of an error.
+// finish completes the response. If the response has already started, an error can only be reported in the trailer.
 func (o *taskOutput) finish(ctx context.Context, b sandbox, err error) error {
 	switch {
 	case err == nil:

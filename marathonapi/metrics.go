@@ -13,7 +13,7 @@ import (
 	"stadion/marathonapi/metrics"
 )
 
-// httpStats counts and times requests and answers (behaviour.md 10.2).
+// httpStats records the count, size and duration of HTTP requests and responses.
 type httpStats struct {
 	active atomic.Int64
 	to     *metrics.Registry
@@ -23,7 +23,7 @@ var statusMeters = [6]string{1: "http.responses.1xx.rate.meter", 2: "http.respon
 	3: "http.responses.3xx.rate.meter",
 	4: "http.responses.4xx.rate.meter", 5: "http.responses.5xx.rate.meter"}
 
-// methodTimers are the timers of the methods that have one of their own.
+// methodTimers maps an HTTP method to the name of its timer. Unlisted methods share one timer.
 var methodTimers = map[string]string{}
 
 func init() {
@@ -55,7 +55,7 @@ func (h *httpStats) count(c echo.Context, took time.Duration) {
 		h.to.Count("http.responses.event-stream.size.counter.bytes", size)
 	}
 	if isStream(c.Request()) {
-		return // a stream's age is no duration of a request
+		return // the lifetime of a stream would distort the request durations
 	}
 	name := "http.responses.size.counter.bytes"
 	if c.Response().Header().Get("Content-Encoding") == "gzip" {
@@ -71,7 +71,7 @@ func (h *httpStats) count(c echo.Context, took time.Duration) {
 	h.to.Time(timer, took)
 }
 
-// setGauges says where the gauges of the API and of the state take their values from.
+// setGauges registers the functions that compute the gauges for the API and the state.
 func (s *Server) setGauges() {
 	r := s.stats.to
 	kinds := func(pods bool) func() float64 {
@@ -124,7 +124,7 @@ func (s *Server) setGauges() {
 	r.Gauge("http.event-streams.active.gauge", func() float64 { return float64(s.streams.Count()) })
 }
 
-// metricsJSON keeps the layout of Marathon's reporter: a version and five maps (http-api.md 3.3).
+// metricsJSON handles GET /metrics. It uses the layout of Marathon's reporter, which has a version and five maps.
 func (s *Server) metricsJSON(r *request) error {
 	return r.answer(http.StatusOK, s.stats.to.JSON())
 }

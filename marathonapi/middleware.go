@@ -10,7 +10,7 @@ import (
 	"github.com/labstack/echo/v4/middleware"
 )
 
-// middleware is the chain of http-api.md 1.2, outermost first.
+// middleware returns the middleware chain, outermost first.
 func (s *Server) middleware() []echo.MiddlewareFunc {
 	chain := []echo.MiddlewareFunc{s.stats.middleware}
 	if s.cfg.MaxConcurrent > 0 {
@@ -30,13 +30,13 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	return chain
 }
 
-// isStream tells the requests whose answers go on for as long as their clients like.
+// isStream reports whether the response to a request can stay open indefinitely.
 func isStream(r *http.Request) bool {
 	return strings.HasPrefix(r.URL.Path, eventsPath) || isEvents(r.URL.Path) || taskStreamPath.MatchString(r.URL.Path)
 }
 
-// limitConcurrency bounds the requests at work. Streams do not count, as they stay: they have a bound of
-// their own.
+// limitConcurrency limits the number of requests in progress and rejects the excess with 503. Streams are long-lived,
+// so they are not counted here and have separate limits.
 func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	limit := int64(s.cfg.MaxConcurrent)
 	return func(c echo.Context) error {
@@ -52,7 +52,7 @@ func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// headers sets what every answer carries (http-api.md 1.3, 1.4).
+// headers sets the headers that every response carries.
 func (s *Server) headers(next echo.HandlerFunc) echo.HandlerFunc {
 	leader := s.cfg.Scheme + "://" + s.cfg.HostPort
 	return func(c echo.Context) error {
@@ -68,7 +68,7 @@ func (s *Server) headers(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// cors answers with the origin of the request if it is configured (http-api.md 18).
+// cors sets the CORS headers if the request's origin is allowed.
 func (s *Server) cors(r *http.Request, h http.Header) {
 	if len(s.cfg.AllowOrigins) == 0 {
 		return

@@ -23,7 +23,7 @@ func NewOffline(cfg Config, st *state.State) *Offline {
 }
 
 // Get returns the status and the body of the JSON response to a GET request for a path such as
-// "/v2/apps?embed=apps.tasks". The error is about a path that is not a valid URL.
+// "/v2/apps?embed=apps.tasks". It returns an error only if the path is not a valid URL.
 func (o *Offline) Get(ctx context.Context, path string) (status int, body []byte, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, path, http.NoBody)
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 // object is a JSON object of the OpenAPI document.
 type object = map[string]any
 
-// The shapes below describe what is encoded by hand; the tests hold every answer against them.
+// The following shape types describe the responses that are encoded by hand. The tests validate every response against
+// them.
 
 type appInfoShape struct {
 	core.App
@@ -120,10 +121,10 @@ func wrap(key string, of object) object {
 		"additionalProperties": false}
 }
 
-// document is the OpenAPI 3.1 document of every route of the table, made once.
+// document returns the OpenAPI 3.1 document for all routes. The document is generated on first use.
 var document func() ([]byte, error)
 
-func init() { document = sync.OnceValues(describe) } // not above: the table names the handler that serves it
+func init() { document = sync.OnceValues(describe) } // avoids an initialization cycle through the route table
 
 func describe() ([]byte, error) {
 	paths := object{}
@@ -147,7 +148,7 @@ func describe() ([]byte, error) {
 	}, "", " ")
 }
 
-// openPath turns a pattern into a path template and its parameters.
+// openPath converts a route's pattern to an OpenAPI path template, and returns its path and query parameters.
 func openPath(r Route) (string, []object) {
 	var params []object
 	path := variable.ReplaceAllStringFunc(r.Pattern, func(v string) string {
@@ -191,7 +192,7 @@ func operation(r Route, params []object) object {
 	return op
 }
 
-// openAPI is GET /v2/openapi.json (an extension).
+// openAPI handles GET /v2/openapi.json, which is an extension.
 func (s *Server) openAPI(r *request) error {
 	b, err := document()
 	if err != nil {

@@ -15,7 +15,7 @@ var (
 	numberSchema = object{"type": "number"}
 )
 
-// formOf are the types whose JSON is not what their fields say.
+// formOf holds the schemas of types whose JSON form cannot be derived from their fields.
 var formOf = map[reflect.Type]object{
 	reflect.TypeFor[core.Timestamp]():  stampSchema,
 	reflect.TypeFor[core.Num]():        numberSchema,
@@ -32,7 +32,7 @@ var formOf = map[reflect.Type]object{
 			"expungeAfterSeconds": object{"type": "integer"}}}),
 }
 
-// names are the types that stand in components/schemas under a name of their own.
+// names lists the types that have a named schema in components/schemas.
 var names = map[string]reflect.Type{
 	"AppInfo": reflect.TypeFor[appInfoShape](), "Pod": reflect.TypeFor[core.Pod](),
 	"Task": reflect.TypeFor[taskShape](), "Group": reflect.TypeFor[groupShape](),
@@ -50,7 +50,7 @@ var names = map[string]reflect.Type{
 	"Volume":      reflect.TypeFor[volumeInfo](), "SafeMode": reflect.TypeFor[safeMode](),
 }
 
-// schemas are the named schemas of the document.
+// schemas returns the components/schemas section of the OpenAPI document.
 func schemas() object {
 	out := object{}
 	for name, t := range names {
@@ -67,7 +67,8 @@ func schemas() object {
 	return out
 }
 
-// schemaOf describes a type. Answers are complete and hold nothing else; requests may leave out and add fields.
+// schemaOf returns the JSON schema of a type. If answer is set, the schema is for a response, which has all required
+// fields and no unknown ones. A request may omit fields and add unknown ones.
 func schemaOf(t reflect.Type, answer bool) object {
 	if s, ok := formOf[t]; ok {
 		return s
@@ -94,7 +95,7 @@ func schemaOf(t reflect.Type, answer bool) object {
 	case reflect.Struct:
 		if t.Implements(reflect.TypeFor[json.Marshaler]()) ||
 			reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]()) {
-			return object{} // a form of its own
+			return object{} // custom encoding, so any value is allowed
 		}
 		return structSchema(t, answer)
 	}
@@ -114,7 +115,7 @@ func structSchema(t reflect.Type, answer bool) object {
 	return s
 }
 
-// addFields adds the properties of a struct and returns those that are always written.
+// addFields adds the fields of a struct to props and returns the names of the fields that are always encoded.
 func addFields(t reflect.Type, props object, answer bool) (required []string) {
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -130,7 +131,7 @@ func addFields(t reflect.Type, props object, answer bool) (required []string) {
 		if f.Type.Kind() == reflect.Pointer && options == "" {
 			schema = object{"oneOf": []object{schema, {"type": "null"}}}
 		}
-		if !answer { // null equals absent (http-api.md 1.13)
+		if !answer { // in a request, null is equivalent to an omitted field
 			schema = object{"anyOf": []object{schema, {"type": "null"}}}
 		}
 		props[name] = schema

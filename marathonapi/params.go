@@ -15,18 +15,18 @@ import (
 
 const paramDryRun = "dryRun"
 
-// switches are the parameters of changes that are true or false.
+// switches lists the boolean query parameters of write requests.
 var switches = map[string]bool{paramDryRun: true, "force": true, "partialUpdate": true, "scale": true, "wipe": true}
 
-// misjoined finds a parameter that follows another one after something else than &.
+// misjoined matches a parameter that was appended to another one with ? or ; instead of &.
 var misjoined = regexp.MustCompile(`[?;]([\w-]+)=`)
 
-// embeds tells whether the client asks for a part of the answer that is not there unasked.
+// embeds reports whether the request has an embed parameter with the given value.
 func (r *request) embeds(what string) bool { return slices.Contains(r.QueryParams()["embed"], what) }
 
-// checkQuery refuses a change whose parameters would not do what they look like. Marathon takes every value but true
-// for false and drops names it does not know; a trial with dryRun=1 or dryrun=true would then be carried out. Names
-// that resemble none of the route's are ignored as ever. dry tells that the change is only to be tried.
+// checkQuery rejects a write request whose query parameters are probably mistyped, and reports whether the request is a
+// dry run. Marathon treats every value except true as false and ignores unknown names, so it would execute a request
+// with dryRun=1 or dryrun=true. Names that do not resemble any of the route's parameters are still ignored.
 func (t *Route) checkQuery(q url.Values) (dry bool, err error) {
 	if t.Method == http.MethodGet {
 		return false, nil
@@ -46,7 +46,7 @@ func (t *Route) checkQuery(q url.Values) (dry bool, err error) {
 			continue
 		}
 		if !switches[name] {
-			if slices.Contains(q[name], "") { // as from a script's variable that is not set
+			if slices.Contains(q[name], "") { // an empty value usually comes from an unset variable in a script
 				return false, unclearQuery("The query parameter %s must have a value.", name)
 			}
 			continue
@@ -69,12 +69,13 @@ func unclearQuery(format string, args ...any) error {
 	return badRequest(fmt.Sprintf(format, args...) + " Nothing was changed.")
 }
 
-// misspelt tells whether a name was meant to be a known one: written in another way, with one letter too many, too few
-// or wrong, or two that changed places, as a part of it (dry) or with more around it (hostname).
+// misspelt reports whether name is probably a misspelling of known. It detects differences in case and punctuation, one
+// added, missing or wrong letter, two swapped letters, a substring (dry for dryRun), and a superstring (hostname for
+// host).
 func misspelt(name, known string) bool {
 	a, b := folded(name), folded(known)
-	const swap = 2     // edits
-	const shortest = 3 // letters of a part; "_" and "v", which keep caches away, are parts of nothing
+	const swap = 2     // edit distance of two swapped letters
+	const shortest = 3 // minimum length of a substring, so that cache busters such as "_" and "v" match nothing
 	if len(a) >= shortest && (strings.Contains(a, b) || strings.Contains(b, a)) {
 		return true
 	}
@@ -93,7 +94,7 @@ func sorted(word string) string {
 	return string(letters)
 }
 
-// folded is a name without what is easily mistaken in it: case, hyphens, spaces.
+// folded converts a name to lowercase and removes everything except letters and digits.
 func folded(name string) string {
 	return strings.Map(func(c rune) rune {
 		if !unicode.IsLetter(c) && !unicode.IsDigit(c) {

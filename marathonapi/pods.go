@@ -51,7 +51,7 @@ func (s *Server) listPods(r *request) error {
 	})
 }
 
-// getPod: the message of a 404 is itself JSON text, as in Marathon (http-api.md 7.2).
+// getPod handles GET /v2/pods/{id}. As in Marathon, the message of its 404 response is itself a JSON document.
 func (s *Server) getPod(r *request) error {
 	p, err := r.findPod(func(id core.PathID) error {
 		return missingText(fmt.Sprintf(`{"message": "pod with %s does not exist"}`, id))
@@ -80,7 +80,7 @@ func (s *Server) createPod(r *request) error {
 	return s.storedPod(r, http.StatusCreated, pod, res)
 }
 
-// storedPod answers with the pod as it was stored by the request.
+// storedPod responds with the version of the pod that the request stored.
 func (s *Server) storedPod(r *request, status int, sent *core.Pod, res machine.UpdateResult) error {
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
 	spec, ok := r.snap.SpecAt(sent.ID, res.Version)
@@ -127,7 +127,7 @@ func (s *Server) deletePod(r *request) error {
 	return r.NoContent(http.StatusAccepted)
 }
 
-// plain answers in the form of the alternative writer, without fractions (http-api.md 1.12).
+// plain responds with v in the format of Marathon's alternative JSON writer. See plainForm.
 func (r *request) plain(v any) error {
 	t, err := core.EncodeJSON(v)
 	if err != nil {
@@ -229,7 +229,7 @@ func (s *Server) killPodInstance(r *request) error {
 	return r.plain(instanceOf(i, pod))
 }
 
-// instanceInfo is an instance as the ::instances calls show it (http-api.md 7.8).
+// instanceInfo is a pod instance as the ::instances routes return it.
 type instanceInfo struct {
 	ID    core.InstanceID `json:"instanceId"`
 	State struct {

@@ -8,7 +8,7 @@ import (
 	"stadion/core/state"
 )
 
-// The states of pods and their instances (http-api.md 7.7, behaviour.md 11.5).
+// The status values of pods and pod instances.
 const (
 	podStable   = "STABLE"
 	podDegraded = "DEGRADED"
@@ -86,7 +86,7 @@ type podEndpoint struct {
 	Healthy  *bool  `json:"healthy,omitempty"`
 }
 
-// podTermination is the last failed instance; the capital ID is Marathon's.
+// podTermination describes the last failed instance of a pod. The spelling of instanceID matches Marathon.
 type podTermination struct {
 	InstanceID   core.InstanceID  `json:"instanceID"`
 	StartedAt    core.Timestamp   `json:"startedAt"`
@@ -135,7 +135,7 @@ func podInfoOf(snap *state.Snapshot, p *core.Pod) podInfo {
 	stable := 0
 	for i := range snap.InstancesOf(p.ID) {
 		if i.Agent == nil || i.Expunged() || i.Orphaned() && len(i.Tasks) == 0 {
-			continue // never placed, forgotten, or only a volume that was found
+			continue // never placed, expunged, or only a placeholder for an orphaned volume
 		}
 		spec := p
 		if old, ok := snap.SpecAt(p.ID, i.Version); ok {
@@ -254,7 +254,7 @@ func podContainerOf(t *core.Task, i *core.Instance, spec *core.Pod) (c podContai
 	if active {
 		c.Endpoints = podEndpoints(def, t.HostPorts, health)
 	} else if def.HealthCheck != nil && def.HealthCheck.Exec == nil {
-		health = core.HealthUnknown // it is shown of the endpoint, which is not there
+		health = core.HealthUnknown // the health is taken from the endpoint, which an inactive task does not have
 	}
 	healthy = true
 	if def.HealthCheck != nil && showsHealth(t, i) {
@@ -275,7 +275,8 @@ func podContainerOf(t *core.Task, i *core.Instance, spec *core.Pod) (c podContai
 	return c, healthy
 }
 
-// showsHealth: a container that never ran has no health, and neither has one that only rests on its volumes.
+// showsHealth reports whether a container's status includes a health condition. It does not if the container has not
+// started yet, or if it has terminated and its instance has a reservation.
 func showsHealth(t *core.Task, i *core.Instance) bool {
 	switch t.Condition {
 	case core.Scheduled, core.Provisioned, core.Staging, core.Starting:
@@ -284,8 +285,8 @@ func showsHealth(t *core.Task, i *core.Instance) bool {
 	return i.Reservation == nil || !t.Condition.Terminal()
 }
 
-// podEndpoints lists the endpoints of a live container in Marathon's order: those with a host port, those without, and
-// at last the one that its health check asks, which alone has a health.
+// podEndpoints lists the endpoints of an active container in Marathon's order: first those with a host port, then those
+// without one, and last the endpoint of the health check. Only that last endpoint reports a health status.
 func podEndpoints(def *core.PodContainer, ports []int, health core.Health) []podEndpoint {
 	checked := ""
 	if h := def.HealthCheck; h != nil && h.HTTP != nil {

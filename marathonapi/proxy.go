@@ -19,20 +19,20 @@ import (
 	"go.uber.org/zap"
 )
 
-// The defaults and bounds of the standby proxy (behaviour.md 9.3, D-55).
+// Defaults and limits of the standby proxy.
 const (
 	DefaultProxyConnectTimeout = 5 * time.Second
 	DefaultProxyReadTimeout    = 10 * time.Second
 	DefaultProxyConnections    = 1024
-	leaderPolls                = 250                   // looks for a leader before a request is given up …
-	leaderPause                = 10 * time.Millisecond // … and the rest between two of them: 2.5 s in all, as Marathon
-	proxyIdleTimeout           = 20 * time.Second      // less than a leader keeps idle connections
+	leaderPolls                = 250                   // number of checks for a leader before a request fails
+	leaderPause                = 10 * time.Millisecond // interval between those checks; 2.5 s in total, as in Marathon
+	proxyIdleTimeout           = 20 * time.Second      // shorter than the leader's idle timeout
 	proxyBuffer                = 32 << 10
 	failureEvery               = 10 * time.Second
-	lastSign                   = time.Second // in which a leader that was followed by another has to show that it lives
+	lastSign                   = time.Second // time in which a replaced leader must respond to a ping
 )
 
-// The texts of the proxy's own refusals (behaviour.md 9.3).
+// The error messages of the proxy.
 const (
 	textProxyLoop    = "Detected proxying loop."
 	textNoLeader     = "Could not determine the current leader"
@@ -48,19 +48,19 @@ const (
 	pingPath  = "/ping"
 )
 
-// ProxyConfig are the settings of a standby's proxy; zero values mean the defaults.
+// ProxyConfig holds the settings of a standby's proxy. Zero values select the defaults.
 type ProxyConfig struct {
-	Self           string // host:port of this server; the token of the loop guard
-	Scheme         string // of the leader: http or https
+	Self           string // host:port of this server, used to detect forwarding loops
+	Scheme         string // scheme of the leader: http or https
 	ConnectTimeout time.Duration
-	ReadTimeout    time.Duration // longest silence of the leader
-	MaxConnections int           // requests passed on at once; further ones wait
-	TLS            *tls.Config   // for a leader that speaks https
+	ReadTimeout    time.Duration // maximum time to wait for the next data from the leader
+	MaxConnections int           // maximum number of concurrently forwarded requests; others wait
+	TLS            *tls.Config   // used if the leader serves HTTPS
 	Log            *zap.Logger
 }
 
-// Proxy is what a server answers with while it does not lead: it passes requests on to the leader as Marathon does
-// (http-api.md 1.6), streaming bodies both ways. It checks nobody's rights; the leader does (S6).
+// Proxy handles requests while a server is a standby. Like Marathon, it forwards them to the leader and streams bodies
+// in both directions. It does not check permissions, because the leader does.
 type Proxy struct {
 	cfg     ProxyConfig
 	via     string
@@ -68,10 +68,11 @@ type Proxy struct {
 	local   http.Handler
 	reverse *httputil.ReverseProxy
 	slots   chan struct{}
-	told    atomic.Int64 // when it was last told that the leader cannot be spoken to, Unix milliseconds
+	told    atomic.Int64 // time of the last logged forwarding failure, in Unix milliseconds
 }
 
-// NewProxy makes a proxy. local serves what a standby answers itself, and everything once this server leads.
+// NewProxy returns a Proxy. The handler local serves the paths that a standby handles itself, and all requests once
+// this server is the leader.
 func NewProxy(cfg ProxyConfig, leadership Leadership, local http.Handler) *Proxy {
 	if cfg.Scheme == "" {
 		cfg.Scheme = "http"
@@ -93,7 +94,8 @@ func NewProxy(cfg ProxyConfig, leadership Leadership, local http.Handler) *Proxy
 	dial := &net.Dialer{Timeout: cfg.ConnectTimeout}
 	p.reverse = &httputil.ReverseProxy{
 		Rewrite: p.rewrite, ModifyResponse: p.mark, ErrorHandler: p.fail, FlushInterval: -1,
-		ErrorLog:   log.New(io.Discard, "", 0), // clients see their answer break off; that is all there is to say
+		// these errors only mean that a response was cut off, which the client sees
+		ErrorLog:   log.New(io.Discard, "", 0),
 		BufferPool: &bufferPool{sync.Pool{New: func() any { b := make([]byte, proxyBuffer); return &b }}},
 		Transport: &http.Transport{
 			DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -104,13 +106,14 @@ func NewProxy(cfg ProxyConfig, leadership Leadership, local http.Handler) *Proxy
 				return &deadlineConn{c, cfg.ReadTimeout}, nil
 			},
 			TLSClientConfig: cfg.TLS, TLSHandshakeTimeout: cfg.ConnectTimeout, ResponseHeaderTimeout: cfg.ReadTimeout,
-			ExpectContinueTimeout: time.Second, DisableCompression: true, // what the client accepts is the client's
+			// the client negotiates compression with the leader
+			ExpectContinueTimeout: time.Second, DisableCompression: true,
 			MaxIdleConnsPerHost: cfg.MaxConnections, IdleConnTimeout: proxyIdleTimeout},
 	}
 	return p
 }
 
-// ServeHTTP answers one request of a standby (behaviour.md 9.3).
+// ServeHTTP serves a request locally, forwards it to the leader, or redirects it if it is for an event stream.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if ownPath(r) {
 		p.local.ServeHTTP(w, r)
@@ -126,7 +129,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, textNoLeader, http.StatusBadGateway)
 	case leader == "":
 		p.local.ServeHTTP(w, r)
-	case p.passedOn(r): // elected, and no longer so
+	case p.passedOn(r): // this server lost the leadership after the check above
 		http.Error(w, textProxyLoop, http.StatusBadGateway)
 	case r.URL.Path == jobEventsPath:
 		http.Redirect(w, r, p.cfg.Scheme+"://"+leader+r.URL.RequestURI(), http.StatusFound)
@@ -140,7 +143,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// passedOn tells that this server has passed the request on before.
+// passedOn reports whether this server has already forwarded the request.
 func (p *Proxy) passedOn(r *http.Request) bool {
 	for _, line := range r.Header.Values(headerVia) {
 		for v := range strings.SplitSeq(line, ",") {
@@ -152,14 +155,14 @@ func (p *Proxy) passedOn(r *http.Request) bool {
 	return false
 }
 
-// elected tells that this server leads or is about to. What it passed on to the last leader while that one ended comes
-// back to it then, and goes no further (P26).
+// elected reports whether this server is the leader or is about to become it. During a handover, a request that it
+// forwarded to the previous leader can come back. Such a request is served locally instead of being rejected as a loop.
 func (p *Proxy) elected() bool {
 	who, known := p.leader.Leader()
 	return p.leader.Leading() || known && who == p.cfg.Self
 }
 
-// ownPath: each server is asked for its own life, and on wish for its own metrics (D-44).
+// ownPath reports whether a standby serves the request itself. That applies to /ping, and to metrics with local=true.
 func ownPath(r *http.Request) bool {
 	path := r.URL.Path
 	if path == pingPath {
@@ -169,7 +172,8 @@ func ownPath(r *http.Request) bool {
 		strings.EqualFold(r.URL.Query().Get("local"), "true")
 }
 
-// awaitLeader waits a short while for a leader other than this server; an empty one is this server itself.
+// awaitLeader waits briefly for a leader and returns its address, or "" if this server is the leader. ok is false if no
+// leader was found in time.
 func (p *Proxy) awaitLeader(ctx context.Context) (leader string, ok bool) {
 	for range leaderPolls {
 		if p.leader.Leading() {
@@ -187,12 +191,12 @@ func (p *Proxy) awaitLeader(ctx context.Context) (leader string, ok bool) {
 	return "", false
 }
 
-// passing is what one request carries on its way to the leader.
+// passing holds the state of one forwarded request.
 type passing struct {
 	leader string
 	cancel context.CancelCauseFunc
 	body   *watchedBody
-	again  bool // nothing was answered, and nothing is lost by asking the next leader
+	again  bool // no response was sent, and the request can safely be retried with the next leader
 }
 
 type passingKey struct{}
@@ -202,8 +206,8 @@ var (
 	errDeposed = errors.New("the leader hangs and another one leads")
 )
 
-// pass sends one request to the leader, waiting for its turn where too many are on their way. With again it was not
-// answered, and is to be served anew: another one leads by now.
+// pass forwards one request to the leader, waiting for a free slot if necessary. It returns true if the leader has
+// changed and no response was sent, in which case the caller must serve the request again.
 func (p *Proxy) pass(w http.ResponseWriter, r *http.Request, leader string) (again bool) {
 	turn := time.NewTimer(p.cfg.ReadTimeout)
 	defer turn.Stop()
@@ -217,7 +221,7 @@ func (p *Proxy) pass(w http.ResponseWriter, r *http.Request, leader string) (aga
 	}
 	release := sync.OnceFunc(func() { <-p.slots })
 	defer release()
-	if isStream(r) { // the leader bounds them, and they must not keep requests waiting
+	if isStream(r) { // the leader limits streams, and they must not block other requests
 		release()
 	}
 	if p.follows(leader) {
@@ -236,14 +240,14 @@ func (p *Proxy) pass(w http.ResponseWriter, r *http.Request, leader string) (aga
 	return on.again
 }
 
-// follows tells that another server leads after this leader.
+// follows reports whether a different server has replaced the given leader.
 func (p *Proxy) follows(leader string) bool {
 	who, known := p.leader.Leader()
 	return known && who != leader
 }
 
-// watch releases a request when its leader hangs and another one leads. One that has given the lead up in order lives
-// on for a while, and answers or passes on what it has (P26).
+// watch cancels a forwarded request if its leader has been replaced and no longer responds. A leader that resigned
+// cleanly stays up for a while and completes or forwards its pending requests, so those are not canceled.
 func (p *Proxy) watch(ctx context.Context, on *passing) {
 	for {
 		changed := p.leader.Changed()
@@ -261,7 +265,7 @@ func (p *Proxy) watch(ctx context.Context, on *passing) {
 	}
 }
 
-// lives asks a server for a sign of life, whatever it says.
+// lives reports whether a server responds to /ping with any status.
 func (p *Proxy) lives(ctx context.Context, server string) bool {
 	ctx, cancel := context.WithTimeout(ctx, lastSign)
 	defer cancel()
@@ -278,29 +282,32 @@ func (p *Proxy) lives(ctx context.Context, server string) bool {
 	return true
 }
 
-// rewrite makes the request for the leader. Host becomes the leader's; hop-by-hop headers are gone already.
+// rewrite prepares the request for the leader and sets its Host to the leader's address. ReverseProxy has already
+// removed the hop-by-hop headers.
 func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	on := pr.In.Context().Value(passingKey{}).(*passing)
 	pr.Out.URL.Scheme, pr.Out.URL.Host, pr.Out.Host = p.cfg.Scheme, on.leader, ""
-	// The parsed and the raw query are the client's; nothing is to be cleaned on the way.
+	// Forward the query exactly as the client sent it. ReverseProxy would remove the parts that it cannot parse.
 	pr.Out.URL.RawQuery = pr.In.URL.RawQuery
 	for _, name := range []string{"Forwarded", "X-Forwarded-Host", "X-Forwarded-Proto"} {
 		if v, ok := pr.In.Header[name]; ok {
 			pr.Out.Header[name] = v
 		}
 	}
-	if pr.Out.Header.Get("X-Forwarded-Host") == "" { // the leader compares it with the origin of a browser's page
+	// the leader compares it with the Origin header of browser requests
+	if pr.Out.Header.Get("X-Forwarded-Host") == "" {
 		pr.Out.Header.Set("X-Forwarded-Host", pr.In.Host)
 	}
 	from := clientIP(pr.In)
 	pr.Out.Header.Set("X-Forwarded-For", strings.Join(append(pr.In.Header.Values("X-Forwarded-For"), from), ", "))
 	pr.Out.Header.Add(headerVia, p.via)
 	if _, ok := pr.In.Header["User-Agent"]; !ok {
-		pr.Out.Header.Set("User-Agent", "") // none, instead of one that Go makes up
+		pr.Out.Header.Set("User-Agent", "") // suppresses Go's default User-Agent
 	}
 }
 
-// mark adds this server to the answer and watches over its body.
+// mark adds this server to the response's X-Marathon-Via header. Except for streams, it also applies the read timeout
+// to the body.
 func (p *Proxy) mark(res *http.Response) error {
 	res.Header.Add(headerVia, p.via)
 	if on, ok := res.Request.Context().Value(passingKey{}).(*passing); ok && !isStream(res.Request) &&
@@ -311,7 +318,8 @@ func (p *Proxy) mark(res *http.Response) error {
 	return nil
 }
 
-// fail answers for a leader that did not (behaviour.md 9.3).
+// fail handles a request that the leader did not respond to. It sends an error response or marks the request for a
+// retry.
 func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 	on := r.Context().Value(passingKey{}).(*passing)
 	var dial *net.OpError
@@ -336,7 +344,8 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 	}
 }
 
-// tell logs, now and then, what keeps this server from speaking to the leader, as a certificate that it does not trust.
+// tell logs an error that prevents forwarding to the leader, such as an untrusted certificate. It logs at most once per
+// failureEvery.
 func (p *Proxy) tell(err error) {
 	now, last := time.Now().UnixMilli(), p.told.Load()
 	if now-last < failureEvery.Milliseconds() || !p.told.CompareAndSwap(last, now) {
@@ -350,7 +359,7 @@ func (p *Proxy) tell(err error) {
 	p.cfg.Log.Warn("requests cannot be passed on to the leader"+hint, zap.Error(err))
 }
 
-// deadlineConn gives up a leader that takes nothing for a while. What the leader sends has its own bounds.
+// deadlineConn applies a timeout to each write to the leader. Reads have separate timeouts.
 type deadlineConn struct {
 	net.Conn
 	limit time.Duration
@@ -363,8 +372,8 @@ func (c *deadlineConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// deadlineBody ends an answer whose next bytes do not come. A client that takes its time is no fault of the leader, so
-// the clock only runs while a read waits.
+// deadlineBody cancels a response if the leader stops sending data. The timer runs only during a read, so a slow client
+// does not trigger it.
 type deadlineBody struct {
 	io.ReadCloser
 	limit time.Duration
@@ -383,7 +392,8 @@ func (b *deadlineBody) Close() error {
 	return b.ReadCloser.Close()
 }
 
-// watchedBody remembers that the client's body broke off, so that the leader is not blamed.
+// watchedBody records whether reading the client's request body failed, so that the failure is not attributed to the
+// leader.
 type watchedBody struct {
 	io.ReadCloser
 	failed atomic.Bool

@@ -12,7 +12,7 @@ import (
 	"stadion/offers"
 )
 
-// queueItem is what waits of one spec in one role (behaviour.md 4.5).
+// queueItem describes the queued instances of one spec in one role.
 type queueItem struct {
 	Count   int            `json:"count"`
 	Role    string         `json:"role"`
@@ -22,13 +22,13 @@ type queueItem struct {
 	Unused  []unusedOffer  `json:"lastUnusedOffers,omitzero"`
 	App     *core.App      `json:"app,omitempty"`
 	Pod     *core.Pod      `json:"pod,omitempty"`
-	Engine  *queueEngine   `json:"engine,omitempty"` // with embed=engine
+	Engine  *queueEngine   `json:"engine,omitempty"` // only with embed=engine
 }
 
-// queueEngine tells where the instances may run (K-22).
+// queueEngine lists the engines on which the queued instances may run.
 type queueEngine struct {
 	Names       []string `json:"names"`
-	Unsupported string   `json:"unsupported,omitempty"` // why they can run nowhere
+	Unsupported string   `json:"unsupported,omitempty"` // reason that no engine can run them
 }
 
 type queueDelay struct {

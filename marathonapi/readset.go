@@ -7,15 +7,15 @@ import (
 	"stadion/core"
 )
 
-// readSet is a tree that notes what is read of it. A change that was computed on it holds on every later tree in which
-// these reads have the same results, so the single writer need not read the body again whenever somebody has changed
-// something else (optimistic concurrency control).
+// readSet wraps a tree and records the reads made from it, for optimistic concurrency control. A change that was
+// computed from it remains valid on any later tree in which those reads return the same results. The scheduler loop
+// therefore does not have to decode the request again after an unrelated change.
 type readSet struct {
 	tree  core.Tree
 	reads map[query]struct{}
 }
 
-// query is one question to a tree.
+// query identifies one read from a tree.
 type query struct {
 	kind readKind
 	id   core.PathID
@@ -28,12 +28,12 @@ const (
 	readGroup
 	readSpecsBelow
 	readGroupsBelow
-	readHistory // the stamp of the root or an old version, which any change may make another one or drop
+	readHistory // the root version or an old version, which any change may invalidate
 )
 
 func newReadSet(tree core.Tree) *readSet { return &readSet{tree, map[query]struct{}{}} }
 
-// holdsOn reports whether a later tree has the same answers to all that was read.
+// holdsOn reports whether all recorded reads return the same results on a later tree.
 func (s *readSet) holdsOn(later core.Tree) bool {
 	for r := range s.reads {
 		if r.kind == readHistory || !slices.Equal(r.result(s.tree), r.result(later)) {
@@ -43,7 +43,8 @@ func (s *readSet) holdsOn(later core.Tree) bool {
 	return true
 }
 
-// revision stands for the content of a spec or a group: every change of one gives it a new version.
+// revision represents the content of a spec or group. Comparing versions is sufficient, because every change creates a
+// new version.
 type revision struct {
 	id      core.PathID
 	version core.Timestamp
@@ -71,13 +72,13 @@ func (r query) result(tree core.Tree) (found []revision) {
 	return found
 }
 
-// noting notes a read, and returns the tree that answers it.
+// noting records a read and returns the underlying tree.
 func (s *readSet) noting(kind readKind, id core.PathID) core.Tree {
 	s.reads[query{kind, id}] = struct{}{}
 	return s.tree
 }
 
-// Spec and its siblings implement core.Tree.
+// Spec and the following methods implement core.Tree.
 func (s *readSet) Spec(id core.PathID) (core.RunSpec, bool) { return s.noting(readSpec, id).Spec(id) }
 
 func (s *readSet) Group(id core.PathID) (core.Group, bool) { return s.noting(readGroup, id).Group(id) }

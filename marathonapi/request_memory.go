@@ -13,11 +13,11 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// The parts (1/n) of the server's memory limit that requests may use.
+// The fractions (1/n) of the server's memory limit that requests may use.
 const (
 	uploadShare = 8 // for bodies that have been received, or are being received
 	workShare   = 4 // for decoding bodies and encoding responses
-	userShare   = 2 // of each of these for one user who is not an operator
+	userShare   = 2 // fraction of each pool that one user may hold, unless the user is an operator
 )
 
 // Estimates of the memory that a request needs, in bytes.
@@ -59,7 +59,7 @@ func (p *memoryPool) limitFor(user *auth.Actor) int {
 	return p.size()
 }
 
-// acquire waits until the bytes are available to the user. It fails when ctx ends.
+// acquire waits until the bytes are available to the user. It fails when ctx is done.
 func (p *memoryPool) acquire(ctx context.Context, user *auth.Actor, bytes int) error {
 	for {
 		p.mu.Lock()
@@ -130,7 +130,8 @@ func (s *Server) limitMemory(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// memory returns what the request holds. The requests that a page of the UI makes share that of the page.
+// memory returns the request's memory account. The internal API requests that render a UI page share the account of
+// that page.
 func (r *request) memory() *requestMemory {
 	m, _ := r.Request().Context().Value(requestMemoryKey{}).(*requestMemory)
 	return m

@@ -18,14 +18,14 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// request is one call of a route.
+// request holds the state of one API request.
 type request struct {
 	echo.Context
 	vars     map[string]string
-	produces string // what the client wants of Route.Produces
+	produces string // the type from Route.Produces that the client prefers
 	snap     *state.Snapshot
-	reads    *readSet // see tree
-	dry      bool     // only tell what would be (dryRun=true on a route that knows it)
+	reads    *readSet // created on first use by the tree method
+	dry      bool     // dryRun=true: preview the change without applying it
 	actor    *auth.Actor
 	// translator is nil if both the client and the cluster use the newest compatibility version.
 	translator *compat.Translator
@@ -33,12 +33,13 @@ type request struct {
 	definitions *definitions.Config
 }
 
-// router finds routes. It does what a router of prefix trees cannot: greedy ids before literal ends.
+// router matches requests to routes. A prefix tree router cannot be used, because Marathon's paths have greedy IDs that
+// are followed by literal suffixes.
 type router struct{ patterns []*pattern }
 
-// pattern is all routes of one path.
+// pattern holds all routes that share one path pattern.
 type pattern struct {
-	prefix    string // literal begin
+	prefix    string // literal prefix, for a fast rejection
 	form      *regexp.Regexp
 	names     []string
 	methods   map[string]*Route
@@ -183,7 +184,8 @@ func (r *router) search(
 	return nil, nil, allowed
 }
 
-// dispatch is the only handler echo knows; the path is taken as decoded once and never cleaned (1.7).
+// dispatch is the only handler registered with echo. It finds the route, runs the common checks and calls the route's
+// handler. The path is decoded exactly once and is never cleaned.
 func (s *Server) dispatch(c echo.Context) error {
 	req := c.Request()
 	route, vars, allowed := s.findRoute(req)
@@ -231,8 +233,8 @@ func (s *Server) dispatch(c echo.Context) error {
 	return nil
 }
 
-// readableQuery refuses a query that only a part of would be understood: a selector or a host that is dropped would
-// mean all. A semicolon is a character like others, not a separator.
+// readableQuery rejects a query that cannot be parsed completely. Silently dropping a selector or a host would make the
+// request apply to everything. Semicolons are treated as ordinary characters, not as separators.
 func readableQuery(u *url.URL) error {
 	u.RawQuery = strings.ReplaceAll(u.RawQuery, ";", "%3B")
 	if _, err := url.ParseQuery(u.RawQuery); err != nil {
@@ -244,7 +246,7 @@ func readableQuery(u *url.URL) error {
 	return nil
 }
 
-// flag reads a boolean parameter: only the word true, in any case, is true (http-api.md 1.8).
+// flag returns a boolean query parameter. As in Marathon, only the value "true", in any letter case, is true.
 func (r *request) flag(name string) bool { return strings.EqualFold(r.QueryParam(name), "true") }
 
 // flagOr is flag with a default for a parameter that is absent or has no value.
@@ -255,7 +257,7 @@ func (r *request) flagOr(name string, absent bool) bool {
 	return r.flag(name)
 }
 
-// id is the spec or group of the path; the root without one. ok is false for text that cannot be an id.
+// id returns the spec or group ID in the path, or the root if the path has none. ok is false if the ID is invalid.
 func (r *request) id() (id core.PathID, ok bool) {
 	text := "/" + strings.Trim(r.vars["id"], "/")
 	p, err := core.ParsePath(text, core.Root)

@@ -2,7 +2,7 @@ package marathonapi
 
 import "slices"
 
-// The content types of the table.
+// The content types that the route table uses.
 const (
 	typeJSON  = "application/json"
 	typeText  = "text/plain"
@@ -10,21 +10,22 @@ const (
 	typeEvent = "text/event-stream"
 )
 
-// Route is one line of http-api.md section 2.
+// Route defines one endpoint. The route table in http-api.md and the OpenAPI document are generated from these
+// definitions.
 type Route struct {
 	Method   string
-	Pattern  string   // {x} is one segment, {x+} one or more
-	Query    []string // names of the query parameters it knows
-	Consumes string   // content type of the body; empty: any or none
-	Produces []string // content types it can answer with; none: it decides itself
-	Section  string   // of http-api.md
+	Pattern  string   // {x} matches one segment, and {x+} matches one or more
+	Query    []string // names of the supported query parameters
+	Consumes string   // content type of the request body; empty accepts any
+	Produces []string // content types of the response; if empty, the handler chooses
+	Section  string   // section of http-api.md that specifies the route
 	Summary  string
-	Differs  string     // from what Marathon answers; empty: in nothing
-	Needs    Permission // of its client
-	Body     object     // schema of the request; nil: it has none. What has a default may be left out
-	Answer   object     // schema of success; nil: none, or a free form
-	Success  []int      // status codes; nil: 200 alone (http-api.md 2)
-	// Final: another method on this path is a 405, never a look at the next pattern.
+	Differs  string     // difference from Marathon; empty if there is none
+	Needs    Permission // permission that the client must have
+	Body     object     // request schema; nil if there is no body
+	Answer   object     // schema of a successful response; nil if it is empty or free-form
+	Success  []int      // status codes on success; nil means only 200
+	// Final makes other methods on this path fail with 405 instead of trying the next pattern.
 	Final  bool
 	Exact  bool // the pattern does not match a path with a trailing slash
 	handle func(*Server, *request) error
@@ -32,8 +33,8 @@ type Route struct {
 
 var asJSON = []string{typeJSON}
 
-// Routes is the table of all routes. Where several patterns match a path the first one wins; if it lacks the method
-// and is not Final, the next one is tried: DELETE /v2/groups/a/apps deletes the group /a/apps.
+// Routes returns the table of all routes. If several patterns match a path, the first one wins. If that pattern lacks
+// the method and is not Final, the next one is tried. For example, DELETE /v2/groups/a/apps deletes the group /a/apps.
 func Routes() []Route {
 	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
 		statusRoutes, jobRoutes)

@@ -17,11 +17,12 @@ import (
 	"stadion/offers/inspect"
 )
 
-// maxTaskStreams bounds the logs, listings, downloads and commands that are under way at once. Each holds a connection
-// to an agent and a buffer.
+// maxTaskStreams limits the number of concurrent logs, directory listings, downloads and commands. Each holds a buffer
+// and a connection to an agent.
 const maxTaskStreams = 512
 
-// taskStreamPath matches their paths. They last long and may be silent, so the bounds of requests are not theirs.
+// taskStreamPath matches the paths of task streams. They are long-lived and may be idle, so the limits for ordinary
+// requests do not apply to them.
 var taskStreamPath = regexp.MustCompile(`^/v2/tasks/+[^/]+/(logs|files|exec)(/|$)`)
 
 var sandboxRoutes = []Route{
@@ -48,7 +49,7 @@ var sandboxRoutes = []Route{
 	},
 }
 
-// sandbox is the task that a request is about, and who can be asked about it.
+// sandbox identifies the task that a request addresses and the engine that provides access to it.
 type sandbox struct {
 	inspect.Task
 	instance core.InstanceID
@@ -57,8 +58,9 @@ type sandbox struct {
 	engine   inspect.Engine
 }
 
-// inSandbox makes a handler that finds the task of the path, asks for a right on its app and takes one of
-// maxTaskStreams. The context ends with the request, and when streams are cut.
+// inSandbox returns a handler that finds the task in the path, checks the permission on its spec, and reserves a task
+// stream before it calls handle. The context passed to handle is canceled when the request ends or the server closes
+// its streams.
 func inSandbox(right auth.Right,
 	handle func(*Server, context.Context, *request, sandbox) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
@@ -81,7 +83,8 @@ func inSandbox(right auth.Right,
 	}
 }
 
-// theSandbox finds a task by its id or that of its instance. One that may not be seen looks like none.
+// theSandbox finds the task in the path by its task ID or instance ID. A task that the client may not view is reported
+// as not found.
 func (r *request) theSandbox() (sandbox, error) {
 	id, container := r.vars["task"], r.QueryParam("container")
 	b, tasks := findLaunch(r.snap, id)
@@ -100,14 +103,15 @@ func (r *request) theSandbox() (sandbox, error) {
 	return b, missingText(fmt.Sprintf("%s has no container %q, but: %s", b.spec, container, strings.Join(names, ", ")))
 }
 
-// findLaunch is the launch of a task, or the last one of an instance, with all its tasks: one that failed first.
+// findLaunch returns the launch that a task ID belongs to, or the latest launch for an instance ID. It also returns all
+// tasks of that launch, with failed tasks first.
 func findLaunch(snap *state.Snapshot, id string) (b sandbox, tasks []core.TaskID) {
 	instance, whole := core.ParseInstanceID(id)
 	if !whole {
 		name, _ := core.ParseTaskID(core.TaskID(id))
 		instance = name.Instance
 	}
-	if instance.Spec().IsRun() { // the rights are those on its job
+	if instance.Spec().IsRun() { // permissions on a run are those on its job
 		run, a, ok := snap.RunOfTask(core.TaskID(id))
 		if !ok {
 			return b, nil
@@ -136,7 +140,7 @@ func findLaunch(snap *state.Snapshot, id string) (b sandbox, tasks []core.TaskID
 	return b, nil
 }
 
-// condition is that of the task now; one that is no longer known has ended.
+// condition returns the current condition of the task. A task that is no longer in the state is reported as finished.
 func (s *Server) condition(b sandbox) core.Condition {
 	if i, ok := s.loop.Snapshot().Instance(b.instance); ok {
 		for _, t := range i.Tasks {
@@ -148,7 +152,8 @@ func (s *Server) condition(b sandbox) core.Condition {
 	return core.Finished
 }
 
-// failure is an error of the engine as the client is told it.
+// failure converts an error from the engine to an error for the client. If ctx was canceled, its cause takes
+// precedence.
 func (b sandbox) failure(ctx context.Context, err error) error {
 	err = cmp.Or(context.Cause(ctx), err)
 	if _, known := errors.AsType[*core.Error](err); known {

@@ -9,19 +9,19 @@ import (
 	"stadion/core"
 )
 
-// maxSelector bounds the text of a label selector.
+// maxSelector is the maximum length of a label selector in bytes.
 const maxSelector = 16 << 10
 
-// selector is a parsed label selector: all terms must hold (http-api.md 4.3).
+// selector is a parsed label selector. It matches if all of its terms match.
 type selector []labelTerm
 
 type labelTerm struct {
 	key    string
 	negate bool
-	values []string // nil: the label only has to exist
+	values []string // if nil, the label only has to exist
 }
 
-// matches reports whether labels satisfy the selector. Negative operators ask for the label to exist, too.
+// matches reports whether labels satisfy the selector. The operators != and notin also require the label to exist.
 func (s selector) matches(labels map[string]string) bool {
 	for _, t := range s {
 		v, ok := labels[t.key]
@@ -32,7 +32,7 @@ func (s selector) matches(labels map[string]string) bool {
 	return true
 }
 
-// parseSelector reads a label selector; the error is Invalid and names the text.
+// parseSelector parses a label selector. Its errors have the kind core.Invalid and quote the selector.
 func parseSelector(text string) (selector, error) {
 	p := &selectorParser{rest: text}
 	var out selector
@@ -61,12 +61,12 @@ func selectorError(text, reason string) error {
 
 type selectorParser struct {
 	rest string
-	last string // last operator taken
+	last string // most recently consumed operator
 }
 
 func (p *selectorParser) blanks() { p.rest = strings.TrimLeft(p.rest, " \t\r\n") }
 
-// take consumes an operator and the blanks behind it.
+// take consumes op and any whitespace after it. It reports whether the input started with op.
 func (p *selectorParser) take(op string) bool {
 	rest, ok := strings.CutPrefix(p.rest, op)
 	if ok {
@@ -78,7 +78,7 @@ func (p *selectorParser) take(op string) bool {
 	return ok
 }
 
-// term reads key, key==value, key!=value, key in (…) or key notin (…).
+// term parses key, key==value, key!=value, key in (…) or key notin (…).
 func (p *selectorParser) term() (labelTerm, error) {
 	key, err := p.word()
 	if err != nil {
@@ -106,7 +106,7 @@ func (p *selectorParser) term() (labelTerm, error) {
 	return t, err
 }
 
-// list reads (word, word, …); an empty list is one, too.
+// list parses a parenthesized, comma-separated list of words, which may be empty.
 func (p *selectorParser) list() ([]string, error) {
 	if !p.take("(") {
 		return nil, fmt.Errorf("'(' expected but %q found", p.rest)
@@ -128,7 +128,7 @@ func (p *selectorParser) list() ([]string, error) {
 	return values, nil
 }
 
-// word reads letters, digits, - _ . and whatever follows a backslash.
+// word parses a sequence of letters, digits, hyphens, underscores, dots and backslash-escaped characters.
 func (p *selectorParser) word() (string, error) {
 	var b strings.Builder
 	i := 0

@@ -26,86 +26,87 @@ import (
 	"stadion/offers/inspect"
 )
 
-// Bounds of what clients can make the server hold, used where Config leaves them zero.
+// Defaults for request and response sizes.
 const (
-	DefaultMaxBody       = 32 << 20 // bytes of a request body
+	DefaultMaxBody       = 32 << 20 // maximum size of a request body in bytes, unless Config sets one
 	compressionMinLength = 16
 )
 
-// Loop is what the API needs of the heart.
+// Loop is the part of the scheduler loop that the API uses.
 type Loop interface {
-	// Submit hands over a command and waits until its result is durable.
+	// Submit sends a command to the scheduler and waits until its result is durable.
 	Submit(ctx context.Context, cmd machine.Command) (any, error)
-	// Snapshot is the state as of the last durable batch.
+	// Snapshot returns the state as of the last durable batch.
 	Snapshot() *state.Snapshot
 }
 
-// Leadership tells who leads.
+// Leadership gives the API access to the leader election.
 type Leadership interface {
-	// Leader is host:port of the leader, as /v2/leader and /v2/info show it.
+	// Leader returns the host:port of the leader, as reported by /v2/leader and /v2/info.
 	Leader() (address string, known bool)
-	// Changed is closed when another one leads, or nobody does.
+	// Changed returns a channel that is closed when the leader changes or is lost.
 	Changed() <-chan struct{}
 	// Leading reports whether this process is the leader and ready to serve.
 	Leading() bool
-	// Abdicate gives the leadership up a moment after it returned, so that the answer gets out. backup and restore are
-	// the URIs of the request, empty without; what the next leader could not do with them is an error, and changes
-	// nothing.
+	// Abdicate resigns the leadership shortly after it returns, so that the response can still be sent. backup and
+	// restore are the URIs from the request and may be empty. If the next leader could not use them, Abdicate returns
+	// an error and changes nothing.
 	Abdicate(ctx context.Context, backup, restore string) error
 }
 
-// Logging reads and sets log levels (http-api.md 3.5).
+// Logging reads and sets log levels for the /logging endpoint.
 type Logging interface {
 	Levels() map[string]string
 	SetLevel(logger, level string, back time.Duration) error
 }
 
-// Config is what the command line says about the API.
+// Config holds the settings of the API, most of which come from command-line flags.
 type Config struct {
 	Definitions definitions.Config
 	Chronos     chronos.Config
-	Plan        deployments.Flags // for dry runs
-	Offers      offers.Config     // of the machine, for explanations
-	// DryRuns ask engines whether they would take a definition; those that cannot be asked are missing.
+	Plan        deployments.Flags // used for dry runs
+	Offers      offers.Config     // the machine's configuration, used for explanations
+	// DryRuns holds a function per engine that checks whether the engine would accept a definition. Engines without
+	// such a check have no entry.
 	DryRuns map[core.Engine]func(context.Context, core.RunSpec) error
-	// OrphanRetention is how long volumes are kept that no instance explains, for GET /v2/volumes.
+	// OrphanRetention is how long orphaned volumes are kept. GET /v2/volumes uses it to report when they expire.
 	OrphanRetention time.Duration
-	HostPort        string      // own identity, host:port
-	Engine          core.Engine // whose framework id and address /v2/info shows
-	Scheme          string      // http or https; empty: http
+	HostPort        string      // host:port of this server
+	Engine          core.Engine // engine whose framework ID and address /v2/info reports
+	Scheme          string      // http (the default) or https
 	HTTPPort        int
 	HTTPSPort       int
 	NoCompression   bool
-	AllowOrigins    []string // --access_control_allow_origin; nil: no CORS headers
-	MaxConcurrent   int      // --http_max_concurrent_requests; 0: no bound
-	MaxBody         int64    // bytes; 0: DefaultMaxBody
-	MaxStreams      int      // of /v2/events at once; 0: 4096
-	EventBacklog    int      // --event_stream_max_outstanding_messages; 0: 1024
-	Version         string   // of the server, 1.11.x
+	AllowOrigins    []string // --access_control_allow_origin; nil disables CORS headers
+	MaxConcurrent   int      // --http_max_concurrent_requests; 0 means unlimited
+	MaxBody         int64    // in bytes; 0 selects DefaultMaxBody
+	MaxStreams      int      // maximum number of concurrent event streams; 0 selects 4096
+	EventBacklog    int      // --event_stream_max_outstanding_messages; 0 selects 1024
+	Version         string   // version that /v2/info reports, such as 1.11.x
 	BuildRef        string
 	ClusterName     string         // --cluster_name
-	Secret          *regexp.Regexp // names of variables and labels whose values pages and commands hide
-	Flags           map[string]any // values of the command line flags by name, for /v2/info and /config
-	Exec            bool           // --task_exec: clients may run commands in tasks
+	Secret          *regexp.Regexp // matches the variables and labels whose values the UI and the CLI hide
+	Flags           map[string]any // flag values by name, for /v2/info and /config
+	Exec            bool           // --task_exec, which allows clients to run commands in tasks
 	NoPrometheus    bool           // --disable_metrics_prometheus
 }
 
-// Deps are the parts the server talks to. Loop and Leadership are required.
+// Deps holds the dependencies of a Server. Loop and Leadership are required, and the other fields may be nil.
 type Deps struct {
 	Loop       Loop
 	Leadership Leadership
-	Logging    Logging           // nil: /logging answers 501
-	Metrics    *metrics.Registry // of the process; nil: one of its own
-	// Engines are those of the present term; nil: there are none.
+	Logging    Logging           // if nil, /logging responds with 501
+	Metrics    *metrics.Registry // registry of the process; if nil, the server creates one
+	// Engines returns the engines of the current term.
 	Engines     func() map[core.Engine]inspect.Engine
-	Standbys    func(context.Context) []string // host:port of the other servers; nil: not known
-	Etcd        func() status.Etcd             // nil: not known
-	MemoryLimit func() int                     // bytes that the process may use; nil: unlimited
+	Standbys    func(context.Context) []string // returns the host:port of each of the other servers
+	Etcd        func() status.Etcd             // returns the usage and health of etcd
+	MemoryLimit func() int                     // returns the bytes that the process may use; nil means unlimited
 	Log         *zap.Logger
 	Now         func() time.Time
 }
 
-// Server is the HTTP API of one process. It serves as leader; a standby puts a Proxy in front of it.
+// Server is the HTTP API of one process. It serves requests as the leader. A standby wraps it in a Proxy.
 type Server struct {
 	cfg         Config
 	definitions definitions.Config
@@ -116,11 +117,11 @@ type Server struct {
 	now         func() time.Time
 	started     time.Time
 	router      *router
-	dialects    *router // of the APIs of jobs
+	dialects    *router // routes of the job APIs
 	caches      *caches
 	streams     *events.Hub
 	inspectors  func() map[core.Engine]inspect.Engine
-	agents      sync.Map // *agentCache by engine
+	agents      sync.Map // maps each engine to its *agentCache
 	taskStreams streamSet
 	stats       httpStats
 	samples     samples
@@ -137,7 +138,7 @@ type Server struct {
 	uploadMemory, workMemory *memoryPool // see requestMemory
 }
 
-// New makes a server. It starts no goroutine of its own.
+// New returns a Server. It does not start any goroutines.
 func New(cfg Config, deps Deps) *Server {
 	cfg.fill()
 	s := &Server{cfg: cfg, definitions: cfg.Definitions, loop: deps.Loop, leader: deps.Leadership,
@@ -188,20 +189,20 @@ func (c *Config) fill() {
 	}
 }
 
-// Handler serves the API.
+// Handler returns the HTTP handler of the API.
 func (s *Server) Handler() http.Handler { return s.handler }
 
-// Close cuts all event streams; new ones are refused with 503.
+// Close closes all event streams and task streams. New event streams are rejected with 503.
 func (s *Server) Close() {
 	const reason = "server is shutting down"
 	s.streams.Close(reason)
 	s.taskStreams.cut(reason)
 }
 
-// EndTerm cuts all event streams because the leadership ended; clients find the new leader (http-api.md 11.1).
+// EndTerm closes all streams when this server loses the leadership, so that clients reconnect to the new leader.
 func (s *Server) EndTerm() { s.CutStreams("leadership ended") }
 
-// CutStreams ends all event streams, logs and commands and tells them why; their clients come back.
+// CutStreams closes all event streams, logs and commands, and sends the reason to their clients. Clients may reconnect.
 func (s *Server) CutStreams(reason string) {
 	s.streams.Cut(reason)
 	s.taskStreams.cut(reason)

@@ -17,7 +17,7 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// statusRoutes are what the web UI and the command line stand on (ui.md).
+// statusRoutes are the routes that the web UI and the command line are built on. See ui.md.
 var statusRoutes = []Route{
 	statusRoute("", "how the cluster is", (*Server).cluster, "embed"),
 	statusRoute("/apps", "apps, pods and groups with their statuses, searched and in pages",
@@ -75,7 +75,7 @@ var statusRoutes = []Route{
 	},
 }
 
-// statusRoute is the row of a read below /v2/status.
+// statusRoute returns a GET route below /v2/status that responds with the result of read.
 func statusRoute[T any](path, summary string, read func(*Server, *request, *status.Reader) (*T, error),
 	query ...string) Route {
 	return Route{Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: asJSON, Section: "18",
@@ -98,7 +98,7 @@ func (s *Server) reader(r *request) *status.Reader {
 		Sees: r.mayView, SeesBelow: func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) }}
 }
 
-// page reads which part of a list is asked for.
+// page returns the offset and limit parameters of a paginated list.
 func (r *request) page() (offset, limit int, err error) {
 	if offset, err = r.wholeNumber("offset", 0, math.MaxInt32); err == nil {
 		limit, err = r.wholeNumber("limit", 0, status.MaxLimit)
@@ -106,7 +106,7 @@ func (r *request) page() (offset, limit int, err error) {
 	return offset, cmp.Or(limit, status.DefaultLimit), err
 }
 
-// idParam is the id in a parameter; empty without one.
+// idParam parses a query parameter as an ID. It returns "" if the parameter is missing.
 func (r *request) idParam(name string) (core.PathID, error) {
 	if r.QueryParam(name) == "" {
 		return "", nil
@@ -123,7 +123,8 @@ func history(_ *Server, r *request, in *status.Reader) (*status.History, error) 
 	return in.History(id)
 }
 
-// cluster is what stands at the top of every page, and with details the page of the cluster (U-58).
+// cluster returns the cluster summary that appears at the top of every UI page. With embed=details, it adds the data
+// for the cluster page.
 func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error) {
 	c := &status.Cluster{Name: s.cfg.ClusterName, Now: in.Now, Version: s.cfg.BuildRef}
 	c.Leader, _ = s.leader.Leader()
@@ -165,7 +166,8 @@ func (s *Server) cluster(r *request, in *status.Reader) (*status.Cluster, error)
 	return c, nil
 }
 
-// samples keeps the size of the cluster for plots: the last one of each minute in which something happened.
+// samples records the size of the cluster over time, for the charts in the UI. It keeps the last sample of each minute
+// that had any activity.
 type samples struct {
 	mu   sync.Mutex
 	list []status.Sample

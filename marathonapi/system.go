@@ -21,7 +21,8 @@ func redirectTo(target string) func(*Server, *request) error {
 	}
 }
 
-// ping answers in the form the client asks for; plain by default, because load balancers compare the body (3.2).
+// ping handles GET /ping. The response type follows the Accept header and defaults to plain text, because load
+// balancers compare the body.
 func (s *Server) ping(r *request) error {
 	switch pingType(r.Request().Header.Values("Accept")) {
 	case typeText:
@@ -34,7 +35,8 @@ func (s *Server) ping(r *request) error {
 	return r.NoContent(http.StatusNoContent)
 }
 
-// infoKeys are the keys of marathon_config in /v2/info, each a flag of the same name (http-api.md 10.1).
+// infoKeys are the keys of marathon_config in /v2/info. Each reports the flag of the same name, unless flagOf lists
+// another.
 var infoKeys = []string{"access_control_allow_origin", "checkpoint", "decline_offer_duration", "default_network_name",
 	"env_vars_prefix",
 	"executor", "failover_timeout", "features", "framework_name", "ha", "hostname", "launch_token",
@@ -48,19 +50,19 @@ var infoKeys = []string{"access_control_allow_origin", "checkpoint", "decline_of
 	"task_lost_expunge_initial_delay", "task_lost_expunge_interval", "task_reservation_timeout", "webui_url",
 	"maintenance_mode"}
 
-// storeKeys are the keys of zookeeper_config.
+// storeKeys are the keys of zookeeper_config in /v2/info.
 var storeKeys = []string{"zk", "zk_compression", "zk_compression_threshold", "zk_connection_timeout",
 	"zk_max_node_size",
 	"zk_max_versions", "zk_session_timeout", "zk_timeout"}
 
-// flagOf names the flag behind a key where the two differ.
+// flagOf maps a key of /v2/info to its flag if their names differ.
 var flagOf = map[string]string{"features": "enable_features", "launch_token": "launch_tokens",
 	"leader_proxy_connection_timeout_ms": "leader_proxy_connection_timeout",
 	"leader_proxy_read_timeout_ms":       "leader_proxy_read_timeout"}
 
 var userInfo = regexp.MustCompile(`//[^/@]*@`)
 
-// flagValue is the value of a flag with credentials of URLs hidden; nil when it is unset.
+// flagValue returns the value of a flag, or nil if it is unset. Credentials in URLs are masked.
 func (s *Server) flagValue(key string) any {
 	if f, ok := flagOf[key]; ok {
 		key = f
@@ -137,16 +139,16 @@ func (s *Server) info(r *request) error {
 	return r.Blob(http.StatusOK, typeJSON, definitions.PlainNumbers(e.b))
 }
 
-// embedEngine asks /v2/info and /v2/queue for what they tell of engines (K-22).
+// embedEngine is the embed value that adds information about engines to /v2/info and /v2/queue.
 const embedEngine = "engine"
 
-// engineInfo is what /v2/info tells of an engine.
+// engineInfo describes an engine in /v2/info.
 type engineInfo struct {
-	Name        string `json:"name"` // as labels name it
+	Name        string `json:"name"` // as used in labels
 	Connected   bool   `json:"connected"`
 	Address     string `json:"address,omitempty"`
 	FrameworkID string `json:"frameworkId,omitempty"`
-	Default     bool   `json:"default"` // of apps that say nothing
+	Default     bool   `json:"default"` // whether apps that select no engine run on this one
 }
 
 func (s *Server) engines(snap *state.Snapshot) []engineInfo {
@@ -159,7 +161,7 @@ func (s *Server) engines(snap *state.Snapshot) []engineInfo {
 	return list
 }
 
-// optional is a text or null.
+// optional writes s as a JSON string, or null if ok is false.
 func (e *encoder) optional(s string, ok bool) {
 	if !ok {
 		e.raw("null")
@@ -168,7 +170,7 @@ func (e *encoder) optional(s string, ok bool) {
 	e.text(s)
 }
 
-// config shows the flags; whatever looks like a secret is hidden (D-65).
+// config handles GET /config, which returns all flags. It masks the value of any flag whose name suggests a secret.
 func (s *Server) config(r *request) error {
 	out := map[string]any{}
 	for k := range s.cfg.Flags {
@@ -194,7 +196,7 @@ func noLeader() error {
 	return missingText("There is no leader")
 }
 
-// abdicate is DELETE /v2/leader (http-api.md 10.2).
+// abdicate handles DELETE /v2/leader.
 func (s *Server) abdicate(r *request) error {
 	if !s.leader.Leading() {
 		return noLeader()
@@ -211,7 +213,8 @@ func (s *Server) abdicate(r *request) error {
 	return r.answer(http.StatusOK, map[string]any{"message": "Leadership abdicated", "details": []string{}})
 }
 
-// storageURI checks where a backup lies: file:///path. Of Marathon's s3:// there is none.
+// storageURI validates the location of a backup, which must have the form file:///path. Marathon's s3:// URIs are not
+// supported.
 func storageURI(uri string) error {
 	if uri == "" {
 		return nil
@@ -244,7 +247,7 @@ func (s *Server) getLogging(r *request) error {
 	return r.answer(http.StatusOK, s.logging.Levels())
 }
 
-// logChange is the body and the answer of POST /logging (http-api.md 3.5).
+// logChange is the request and response body of POST /logging.
 type logChange struct {
 	Logger   string `json:"logger"`
 	Level    string `json:"level"`

@@ -7,11 +7,11 @@ import (
 	"stadion/core/state"
 )
 
-// taskForm says how a task is shown.
+// taskForm holds the options for encoding a task.
 type taskForm struct {
 	spec         core.RunSpec
-	servicePorts bool // only in GET /v2/tasks (http-api.md 5.1)
-	allChecks    bool // show checks without result too (behaviour.md 8.6: single lookups)
+	servicePorts bool // set only for GET /v2/tasks
+	allChecks    bool // include health checks without a result; set for responses with a single task
 	suffixes     *textCache[*core.Instance]
 }
 
@@ -26,7 +26,7 @@ func mayRun(t *core.Task) bool {
 	return t.Condition.Active() || t.Condition == core.UnreachableInactive
 }
 
-// tasksOf encodes the tasks of an instance that are shown.
+// tasksOf encodes the tasks of an instance if it appears in task lists.
 func (e *encoder) tasksOf(snap *state.Snapshot, i *core.Instance, first *bool, f taskForm) {
 	if !listed(i) {
 		return
@@ -37,7 +37,7 @@ func (e *encoder) tasksOf(snap *state.Snapshot, i *core.Instance, first *bool, f
 	}
 }
 
-// task encodes one task, fields in the order of http-api.md 5.1.
+// task encodes one task, with the fields in Marathon's order.
 func (e *encoder) task(snap *state.Snapshot, i *core.Instance, t *core.Task, f taskForm) {
 	e.field(`{"appId":`, string(i.Spec))
 	e.raw(`,"healthCheckResults":[`)
@@ -99,7 +99,7 @@ func (e *encoder) taskSuffix(i *core.Instance, t *core.Task, f taskForm) {
 	e.raw("}")
 }
 
-// taskState is the Mesos name of the task's condition; TASK_STAGING before the first status.
+// taskState returns the Mesos state for a task's condition. It is TASK_STAGING until the first status update.
 func taskState(t *core.Task) string {
 	if t.Status == nil && !t.Condition.Terminal() && t.Condition != core.Killing {
 		return "TASK_STAGING"
@@ -128,7 +128,7 @@ func (e *encoder) numbers(list []int) {
 	}
 }
 
-// ports encodes host ports; slots without one are left out.
+// ports encodes a list of host ports. It skips zeros, which represent mappings without a host port.
 func (e *encoder) ports(list []int) {
 	first := true
 	for _, p := range list {
@@ -155,7 +155,8 @@ func (e *encoder) localVolumes(i *core.Instance) {
 	e.raw("]")
 }
 
-// healthResults encodes the results in order of the checks. Listings leave out checks that have not reported.
+// healthResults encodes the health check results in the order of the checks. Checks without a result are omitted unless
+// f.allChecks is set.
 func (e *encoder) healthResults(results *state.HealthResults, i *core.Instance, f taskForm) {
 	first := true
 	if results == nil {
@@ -195,7 +196,7 @@ func (e *encoder) healthResult(r *state.HealthResult, i *core.Instance) {
 		e.field(`,"lastFailureCause":`, r.LastFailureCause)
 	}
 	e.raw(`,"instanceId":"instance [`)
-	e.raw(string(i.ID)) // of letters that JSON leaves alone (behaviour.md 6.1)
+	e.raw(string(i.ID)) // instance IDs contain no characters that need escaping
 	e.raw(`]"`)
 	if r.LastSuccess != 0 {
 		e.raw(`,"lastSuccess":`)

@@ -15,7 +15,8 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// tasksAnswer streams the tasks of apps, as JSON or in the plain form.
+// tasksAnswer streams the tasks of the listed apps as JSON or plain text. If keep is non-nil, it filters the instances
+// in the JSON form.
 func (s *Server) tasksAnswer(r *request, list []shownApp, keep func(*core.Instance) bool, servicePorts bool) error {
 	if r.produces == typeText {
 		return r.plainTasks(list)
@@ -51,7 +52,7 @@ func (s *Server) tasksAnswer(r *request, list []shownApp, keep func(*core.Instan
 	})
 }
 
-// cachedTasks writes the tasks of an app through the cache, where each has a comma before it.
+// cachedTasks writes the tasks of an app through the cache. In the cached text, every task is preceded by a comma.
 func (s *Server) cachedTasks(e *encoder, snap *state.Snapshot, k appKey, first *bool, one func(*core.App, *bool)) {
 	begin := len(e.b)
 	kept := s.caches.writeApp(e, snap, k, func() {
@@ -66,7 +67,7 @@ func (s *Server) cachedTasks(e *encoder, snap *state.Snapshot, k appKey, first *
 	e.spill()
 }
 
-// tasksOfApp encodes the tasks of an app that are shown and wanted.
+// tasksOfApp encodes the listed tasks of an app. If keep is non-nil, it filters the instances.
 func (e *encoder) tasksOfApp(snap *state.Snapshot, a *core.App, first *bool, keep func(*core.Instance) bool,
 	form taskForm) {
 	for i := range snap.InstancesOf(a.ID) {
@@ -112,7 +113,8 @@ func (s *Server) groupTasks(r *request) error {
 	return s.tasksAnswer(r, r.shownApps(id), nil, false)
 }
 
-// plainTasks is the text form of 1.9: a line per app and service port with the addresses of running tasks (5.3).
+// plainTasks writes the plain text task list of Marathon 1.9. It has one line per app and service port, with the
+// addresses of the running tasks.
 func (r *request) plainTasks(list []shownApp) error {
 	var networks []string
 	for _, n := range r.QueryParams()["containerNetworks"] {
@@ -183,7 +185,7 @@ func onNetwork(a *core.App, names []string) bool {
 	return false
 }
 
-// killMode reads scale and wipe, which exclude each other.
+// killMode returns the scale and wipe parameters, or an error if both are set.
 func (r *request) killMode() (scale, wipe bool, err error) {
 	scale, wipe = r.flag("scale"), r.flag("wipe")
 	if scale && wipe {
@@ -240,7 +242,7 @@ func (s *Server) killOneTask(r *request) error {
 	case scale && i != nil:
 		return s.killAndScale(r, []*core.Instance{i})
 	case scale && hasInstances(r.snap, a.ID):
-		return s.killAndScale(r, nil) // nothing to kill is a deployment of nothing
+		return s.killAndScale(r, nil) // an unknown task results in an empty deployment
 	case scale:
 		return notFound("Path '" + string(a.ID) + "' does not exist")
 	case i == nil:
@@ -269,7 +271,7 @@ func hasInstances(snap *state.Snapshot, id core.PathID) bool {
 	return false
 }
 
-// instanceOfTask finds the instance that has the task now.
+// instanceOfTask returns the instance that currently has the task, or nil. It ignores expunged instances and job runs.
 func instanceOfTask(snap *state.Snapshot, id core.TaskID) *core.Instance {
 	name, err := core.ParseTaskID(id)
 	if err != nil {
@@ -283,7 +285,7 @@ func instanceOfTask(snap *state.Snapshot, id core.TaskID) *core.Instance {
 	return i
 }
 
-// killAndList kills and answers with the tasks of the victims as they were.
+// killAndList kills instances and responds with their tasks as they were before the kill.
 func (s *Server) killAndList(r *request, victims []*core.Instance, wipe bool) error {
 	before := r.snap
 	if err := s.kill(r, victims, wipe); err != nil {
@@ -300,7 +302,8 @@ func (s *Server) killAndList(r *request, victims []*core.Instance, wipe bool) er
 	})
 }
 
-// kill ends instances, which new ones replace. A dry run is answered here.
+// kill kills instances without changing the instance count, so they are replaced. In a dry run, it sends the preview
+// and returns errAnswered.
 func (s *Server) kill(r *request, victims []*core.Instance, wipe bool) error {
 	if r.dry {
 		return s.dryKill(r, victims, wipe)
@@ -321,7 +324,8 @@ func idsOf(list []*core.Instance) []core.InstanceID {
 	return out
 }
 
-// killAndScale lowers the instance counts by the victims that live and names them as first to die (http-api.md 5.2).
+// killAndScale reduces the instance count of each spec by the number of its active victims, and marks the victims as
+// the instances to kill first.
 func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 	var order []core.PathID
 	for _, i := range victims {
@@ -331,7 +335,7 @@ func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 	order = slices.Compact(order)
 	sentenced, base := idsOf(victims), &r.snap.View
 	res, err := s.update(r, r.flag("force"), nil, func(tree core.Tree) (core.Change, error) {
-		now, overtaken := tree.(*state.View) // by a change that may have named the same victims
+		now, overtaken := tree.(*state.View) // a concurrent change may have selected the same victims
 		if !overtaken {
 			now = base
 		}
@@ -352,7 +356,7 @@ func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 	return r.deployed(http.StatusOK, res)
 }
 
-// stillWanted counts by spec those of the instances that live and that nothing is about to end.
+// stillWanted counts, per spec, the given instances that are active and not already selected for termination.
 func stillWanted(v *state.View, ids []core.InstanceID) map[core.PathID]int {
 	counts, named, seen := map[core.PathID]int{}, map[core.InstanceID]bool{}, map[string]bool{}
 	for _, id := range ids {
@@ -408,7 +412,7 @@ func (s *Server) killTasks(r *request) error {
 	return s.killAndList(r, victims, wipe)
 }
 
-// readIDs reads {"ids":[…]}. Paths are relative to the list, as Marathon tells them.
+// readIDs parses a body of the form {"ids":[…]}. As in Marathon, the paths in its errors are relative to the list.
 func readIDs(body []byte) ([]string, error) {
 	var raw map[string]json.RawMessage
 	if err := decodeBody(body, &raw); err != nil {
@@ -436,7 +440,7 @@ func invalidJSON(path, text string) error {
 		Details: []core.Detail{{Path: path, Errors: []string{text}}}}
 }
 
-// decodeBody reads the small bodies that are no definitions (http-api.md 1.14).
+// decodeBody decodes a small JSON body that is not a definition. It reports type errors in Marathon's format.
 func decodeBody(body []byte, into any) error {
 	err := definitions.Parse(body, into)
 	var kind *json.UnmarshalTypeError
@@ -449,7 +453,7 @@ func decodeBody(body []byte, into any) error {
 	return invalidJSON("/"+strings.ReplaceAll(kind.Field, ".", "/"), expectedKind(kind.Type))
 }
 
-// expectedKind is the key of a violation by a value that is not of the type (http-api.md 1.13).
+// expectedKind returns Marathon's error key for a JSON value that does not have the type t.
 func expectedKind(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.String:

@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/ui"
 )
 
-// newUI makes the web UI, a client of the routes.
+// newUI returns the handler of the web UI, which calls the API routes in process.
 func (s *Server) newUI() http.Handler {
 	api := echo.New()
 	api.HTTPErrorHandler = s.onError
@@ -19,7 +19,8 @@ func (s *Server) newUI() http.Handler {
 	return &ui.Handler{API: api, Secret: s.cfg.Secret, Exec: s.cfg.Exec, Failed: s.pageFailed}
 }
 
-// pageFailed gives an error that is not the user's an id, by which an operator finds it in the log (U-18).
+// pageFailed returns the HTTP status for an error in a UI page. For a server error, it also logs the error and returns
+// a request ID with which an operator can find the log entry.
 func (s *Server) pageFailed(r *http.Request, err error) (code int, id string) {
 	if code, _ = toHTTP(err); code >= http.StatusInternalServerError && r.Context().Err() == nil {
 		id = rand.Text()[:8]
@@ -28,7 +29,7 @@ func (s *Server) pageFailed(r *http.Request, err error) (code int, id string) {
 	return code, id
 }
 
-// toUI is relative, for proxies with a prefix (U-07).
+// toUI redirects to the web UI with a relative URL, so that it works behind a proxy that adds a path prefix.
 var toUI = redirectTo("./ui/")
 
 // rootToUI redirects / to the web UI with an absolute URL, as Marathon does. Behind a proxy, which may add a prefix
@@ -43,7 +44,7 @@ func (s *Server) rootToUI(r *request) error {
 	return r.NoContent(http.StatusFound)
 }
 
-// page is everything below /ui (http-api.md 3.1).
+// page handles /ui and all paths below it.
 func (s *Server) page(r *request) error {
 	if r.Request().URL.Path == "/ui" {
 		return toUI(s, r)

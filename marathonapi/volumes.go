@@ -13,14 +13,15 @@ import (
 
 // The states of a volume.
 const (
-	volumeUsed     = "used"     // by an instance, be it one that rests because its app was scaled down
-	volumeOrphaned = "orphaned" // kept although no instance explains it
-	volumeFreeing  = "freeing"  // somebody asked for its end; it goes with the next offer of its agent
+	volumeUsed     = "used"     // belongs to an instance, which may be stopped because its app was scaled down
+	volumeOrphaned = "orphaned" // no longer belongs to a known instance, but is kept
+	volumeFreeing  = "freeing"  // deletion was requested and happens with the next offer from its agent
 )
 
-// volumeInfo is a persistent volume (extension). What it shares with localVolumes of tasks has the same names.
+// volumeInfo describes a persistent volume in /v2/volumes, which is an extension. Fields that also appear in a task's
+// localVolumes have the same names.
 type volumeInfo struct {
-	ID            string          `json:"id"` // the UUID in its persistence id: that would need escapes in a path
+	ID            string          `json:"id"` // the UUID part of the persistence ID, which needs no escaping in a path
 	PersistenceID string          `json:"persistenceId"`
 	RunSpec       core.PathID     `json:"runSpecId"`
 	Instance      core.InstanceID `json:"instanceId"`
@@ -29,13 +30,13 @@ type volumeInfo struct {
 	ContainerPath string          `json:"containerPath"`
 	Size          core.Num        `json:"size"` // MiB
 	State         string          `json:"state"`
-	Since         core.Timestamp  `json:"since,omitzero"`   // orphaned; any other: made
-	FreedAt       core.Timestamp  `json:"freedAt,omitzero"` // when an orphaned one goes unless its app takes it up
+	Since         core.Timestamp  `json:"since,omitzero"`   // when the volume was orphaned, or else when it was created
+	FreedAt       core.Timestamp  `json:"freedAt,omitzero"` // when an orphaned volume is freed unless its app adopts it
 }
 
 func volumeID(v *core.Volume) string { return v.ID[strings.LastIndexByte(v.ID, '#')+1:] }
 
-// volumesOf yields the volumes of an instance.
+// volumesOf calls yield for each volume of an instance. It returns false if yield did.
 func (s *Server) volumesOf(snap *state.Snapshot, i *core.Instance, yield func(volumeInfo) bool) bool {
 	if i.Reservation == nil || i.Agent == nil {
 		return true
@@ -64,7 +65,8 @@ func (s *Server) volumesOf(snap *state.Snapshot, i *core.Instance, yield func(vo
 	return true
 }
 
-// definedSize is the size that the definition asks for; volumes of older versions do not tell theirs.
+// definedSize returns the size in MiB that the definition requests for a volume. It is the fallback for volumes that
+// were stored by older versions without a size.
 func definedSize(snap *state.Snapshot, i *core.Instance, path string) core.Num {
 	spec, ok := snap.SpecAt(i.Spec, i.Version)
 	if !ok {
@@ -78,9 +80,10 @@ func definedSize(snap *state.Snapshot, i *core.Instance, path string) core.Num {
 	return 0
 }
 
-// madeAt is the time in a UUID of version 1, zero in any other text.
+// madeAt returns the timestamp in a version 1 UUID, or zero for any other string.
 func madeAt(uuid string) core.Timestamp {
-	const length, ticksPerMs, gregorian = 36, 10_000, 0x01b21dd213814000 // 100 ns from 15 October 1582 to 1970
+	// gregorian counts the 100 ns ticks from October 15, 1582 to 1970
+	const length, ticksPerMs, gregorian = 36, 10_000, 0x01b21dd213814000
 	if len(uuid) != length || uuid[14] != '1' {
 		return 0
 	}
@@ -91,7 +94,8 @@ func madeAt(uuid string) core.Timestamp {
 	return core.Timestamp((ticks - gregorian) / ticksPerMs)
 }
 
-// listVolumes is GET /v2/volumes (extension): every persistent volume that belongs to what the client may see.
+// listVolumes handles GET /v2/volumes, an extension that lists the persistent volumes of all specs that the client may
+// view.
 func (s *Server) listVolumes(r *request) error {
 	if r.unchanged() {
 		return nil
@@ -114,7 +118,8 @@ func (s *Server) listVolumes(r *request) error {
 	})
 }
 
-// freeVolume is DELETE /v2/volumes/{id} (extension). Whoever may delete an app may delete what is left of it.
+// freeVolume handles DELETE /v2/volumes/{id}, an extension that destroys an orphaned volume. It requires the delete
+// permission on the volume's app.
 func (s *Server) freeVolume(r *request) error {
 	i, v := findVolume(r.snap, r.vars["id"])
 	if i == nil {
@@ -124,7 +129,7 @@ func (s *Server) freeVolume(r *request) error {
 		return err
 	}
 	switch {
-	case i.Goal == core.GoalDecommissioned: // is on its way
+	case i.Goal == core.GoalDecommissioned: // already being freed
 	case !i.Orphaned():
 		return machine.VolumeInUse(i, v.ID)
 	case r.dry:
@@ -150,7 +155,7 @@ func (s *Server) freeVolume(r *request) error {
 	}{out})
 }
 
-// findVolume looks a volume up by its id or its persistence id.
+// findVolume finds a volume by its ID or persistence ID. It returns nil pointers if there is none.
 func findVolume(snap *state.Snapshot, id string) (*core.Instance, *core.Volume) {
 	for i := range snap.Instances() {
 		if i.Reservation == nil || i.Agent == nil {

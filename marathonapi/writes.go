@@ -14,15 +14,16 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// deploymentHeader names the deployment that a request made (http-api.md 1.3).
+// deploymentHeader is the response header with the ID of the deployment that a request created.
 const deploymentHeader = "Marathon-Deployment-Id"
 
-// build computes a change on a tree. It must be pure: the machine calls it again when what it has read of the tree has
-// changed since.
+// build computes a change from a tree. It must be a pure function, because the machine calls it again if the parts of
+// the tree that it read have changed in the meantime.
 type build func(core.Tree) (core.Change, error)
 
-// update computes a change on the snapshot and submits it; deployments.Prepare checks the tree it makes. On success
-// r.snap is a snapshot that shows the change. With dryRun=true it answers itself and stores nothing.
+// update computes a change from the request's snapshot, checks it and submits it. The resulting tree is validated by
+// deployments.Prepare. On success, r.snap is a snapshot that includes the change. In a dry run, update sends the
+// preview, stores nothing and returns errAnswered.
 func (s *Server) update(r *request, force bool, origin *machine.Origin, make build) (machine.UpdateResult, error) {
 	base, by, actor := r.tree(), r.author(), r.actor
 	checked := func(tree core.Tree) (core.Change, error) {
@@ -78,7 +79,7 @@ func (s *Server) reportFailedChange(r *request, group core.PathID, err error) {
 	_, _ = s.loop.Submit(r.Request().Context(), machine.ReportFailedChange{Group: group, Reason: e.Message})
 }
 
-// tree is the snapshot on which the request computes its change.
+// tree returns the snapshot from which the request computes its change, wrapped so that its reads are recorded.
 func (r *request) tree() *readSet {
 	if r.reads == nil {
 		r.reads = newReadSet(r.snap)
@@ -86,7 +87,8 @@ func (r *request) tree() *readSet {
 	return r.reads
 }
 
-// putSpec reads one app or pod and puts it into the tree. event names what is published of the request.
+// putSpec decodes one app or pod with read and stores it in the tree. event is the type of the event that is published
+// for the request.
 func putSpec[T core.RunSpec](
 	s *Server, r *request, event string, read func(core.Tree) (T, error),
 ) (T, machine.UpdateResult, error) {
@@ -116,7 +118,8 @@ func (r *request) scoped(cmd machine.Command) machine.Command {
 	return cmd
 }
 
-// submit hands a command to the loop and takes the snapshot that shows its effect.
+// submit sends a command to the loop and waits for its result. On success, it sets r.snap to a snapshot that includes
+// the command's effect.
 func submit[T any](s *Server, r *request, cmd machine.Command) (res T, err error) {
 	got, err := s.loop.Submit(r.Request().Context(), r.scoped(cmd))
 	if err != nil {
@@ -159,7 +162,7 @@ func (r *request) origin(event string, spec core.PathID) *machine.Origin {
 		Creates: req.Method == http.MethodPost}
 }
 
-// clientIP is the address of the other end of the connection, without the port.
+// clientIP returns the address of the connection's peer, without the port.
 func clientIP(r *http.Request) string {
 	ip, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
@@ -175,13 +178,13 @@ type deploymentResult struct {
 	Deployment string         `json:"deploymentId"`
 }
 
-// deployed answers with a deployment result (http-api.md 1.16).
+// deployed responds with the version and the ID of a new deployment.
 func (r *request) deployed(status int, res machine.UpdateResult) error {
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
 	return r.answer(status, deploymentResult{res.Version, res.Deployment})
 }
 
-// located sets Location to an id, resolved against the server's base (http-api.md 1.16).
+// located sets the Location header to id, resolved against the server's base URL.
 func (s *Server) located(r *request, id string) {
 	r.Response().Header().Set("Location", s.cfg.Scheme+"://"+r.Request().Host+id)
 }
@@ -207,8 +210,8 @@ func (s *Server) createApp(r *request) error {
 	return r.answer(http.StatusCreated, createdApp{App: &shown, Deployments: []deploymentID{{res.Deployment}}})
 }
 
-// createdApp is the answer of POST: the app as it was sent, before service ports and versionInfo, with counts of
-// zero (http-api.md 4.6).
+// createdApp is the response to POST /v2/apps. As in Marathon, it has the app as it was sent, without assigned service
+// ports or versionInfo, and with task counts of zero.
 type createdApp struct {
 	*core.App
 	Staged      int            `json:"tasksStaged"`
@@ -237,16 +240,17 @@ func (s *Server) putApp(r *request) error {
 	return r.deployed(http.StatusCreated, res)
 }
 
-// badSpecID is the answer to an id of the path that no spec can have: it stands for the id of the body, so the schema
-// refuses it.
+// badSpecID returns the error for an invalid app or pod ID in the path. The ID in the path replaces the one in the
+// body, so Marathon reports it as a schema violation.
 func badSpecID() error { return invalidJSON("/id", "error.pattern") }
 
-// badGroupID is the same for groups, where it is a rule.
+// badGroupID returns the error for an invalid group ID in the path, which Marathon reports as a validation error.
 func badGroupID() error {
 	return core.NotValid("/", definitions.TextPathPattern)
 }
 
-// target is the id of the path and the body of a request that may create it; bad makes the answer to an impossible id.
+// target returns the ID in the path and the body of a request that may create that ID. If the ID is invalid, it returns
+// the error from bad.
 func (r *request) target(bad func() error) (core.PathID, []byte, error) {
 	body, err := r.body()
 	if err != nil {
@@ -306,7 +310,7 @@ func (s *Server) manyApps(r *request, partial, mayCreate bool) error {
 	return r.deployed(http.StatusOK, res)
 }
 
-// existing is an app that must be in the tree; the 404 comes from deeper, without details (http-api.md 1.14).
+// existing returns an app from the tree, or a 404 error without a details field.
 func existing(tree core.Tree, id core.PathID) (*core.App, error) {
 	if a, ok := core.Lookup[*core.App](tree, id); ok {
 		return a, nil
