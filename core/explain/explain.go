@@ -158,7 +158,7 @@ type situation struct {
 
 	// Instances that are not serving yet or are being killed. An instance is in at most one group.
 	starting, doubted, unreachable, unhealthy, unready, ending group
-	// should stop, but are unreachable and hold persistent data
+	// These instances should stop, but they are unreachable and hold persistent data.
 	stranded group
 	alive    int // instances that count toward the desired number
 }

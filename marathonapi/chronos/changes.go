@@ -17,7 +17,7 @@ import (
 	"stadion/marathonapi/dialect"
 )
 
-// standing are the fields of a job that the server changes.
+// standing holds the fields of a job that are not stored with its definition, because the server changes them.
 type standing struct {
 	Successes   int      `json:"successCount" min:"0"`
 	Errors      int      `json:"errorCount" min:"0"`
@@ -30,7 +30,7 @@ type standing struct {
 	Parents     []string `json:"parents,omitempty" max:"1000"`
 }
 
-// job is the whole job object.
+// job is the complete job object of the Chronos API.
 type job struct {
 	definition
 	standing
@@ -55,7 +55,7 @@ func isValidName(c *dialect.Call, name string) bool {
 	return form.MatchString(name) && strings.Trim(name, ". ") != ""
 }
 
-// ownPaths turns the paths of an app into those of a job.
+// ownPaths converts the paths in an app's validation errors to the corresponding paths in a job.
 var ownPaths = strings.NewReplacer("/env", "/environmentVariables")
 
 func (cfg *Config) putScheduled(c *dialect.Call) error {
@@ -106,7 +106,7 @@ func withParents(list []core.JobKey, more ...core.JobKey) []core.JobKey {
 	return list
 }
 
-// put creates or replaces a job, to which trigger gives its schedule or its parents.
+// put creates or replaces a job. The trigger function sets the job's schedule or parents.
 func (cfg *Config) put(c *dialect.Call, in *job, trigger func(*state.View, core.Timestamp, *core.Job) error) error {
 	key := core.Chronos.Key(in.Name)
 	if isChronos3(c) {
@@ -117,7 +117,8 @@ func (cfg *Config) put(c *dialect.Call, in *job, trigger func(*state.View, core.
 		return badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
 	case !c.May(auth.Create|auth.Update, key):
 		return dialect.ErrForbidden
-	case len(in.URIs) > 0 && slices.Equal(in.URIs, urisOf(in.Fetch)): // read from the list and sent back
+	case len(in.URIs) > 0 && slices.Equal(in.URIs, urisOf(in.Fetch)):
+		// The job list shows both fields, and the client has sent a listed job back.
 		in.URIs = []string{}
 	case len(in.URIs) > 0 && len(in.Fetch) > 0:
 		return badRequest("Tried to add both uri (deprecated) and fetch parameters on %s", in.Name)
@@ -150,8 +151,9 @@ func readTime(text, at string, bad *core.Violations) core.Timestamp {
 	return t
 }
 
-// schedule reads the schedule of a job that replaces old, which may be nil. One that is sent again, as it was written
-// or as it is shown, stays where it is: tools that sync send all jobs each time.
+// schedule parses the schedule of a job that replaces old, which may be nil. If the client resends the current
+// schedule, either as originally written or as shown in responses, the schedule keeps its position. This matters
+// because synchronization tools send all jobs every time.
 func (in *job) schedule(old *state.JobEntry, now core.Timestamp) (*core.Schedule, error) {
 	s := &core.Schedule{Timing: core.Timing{Interval: in.Schedule}}
 	if in.Schedule == "" {
@@ -164,7 +166,8 @@ func (in *job) schedule(old *state.JobEntry, now core.Timestamp) (*core.Schedule
 	}
 	if old != nil && old.Schedule != nil && old.Schedule.Zone == s.Zone &&
 		(s.Interval == old.Schedule.Interval || s.Interval == shownSchedule(old)) &&
-		(s.Since == 0 || old.Schedule.Due(&old.State) != 0) { // "at once" that is used up is meant anew
+		// A schedule without a start time begins immediately. If it has no runs left, resending it starts it again.
+		(s.Since == 0 || old.Schedule.Due(&old.State) != 0) {
 		s.Timing = old.Schedule.Timing
 	}
 	if err := s.Compile(); err != nil {
@@ -183,7 +186,8 @@ func (in *job) schedule(old *state.JobEntry, now core.Timestamp) (*core.Schedule
 	return s, nil
 }
 
-// deleteJob hands a job's triggers on to its children (J-55).
+// deleteJob deletes a job. Its children inherit its parents, and a child that is left without parents inherits its
+// schedule.
 func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch machine.JobChange, err error) {
 		e, ok := v.Job(found.Key)
@@ -211,7 +215,8 @@ func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 }
 
 func runJob(c *dialect.Call, e *state.JobEntry) error {
-	if c.Query("arguments") != "" { // they are appended to the job's shell command
+	// Arguments are appended to the job's shell command, so they need the same check as a command.
+	if c.Query("arguments") != "" {
 		if err := c.Actor.CheckCommand(e.Key.Path(), e.Task.App(e.Key.Path())); err != nil {
 			return err
 		}
@@ -236,7 +241,8 @@ func markSuccess(c *dialect.Call) error {
 		fmt.Appendf(nil, "marked job %s as successful: %t", key.Name(), err == nil))
 }
 
-// report passes on what the task of the path tells, if it is one of a job that takes that.
+// report submits a report from the task that the URL path names. The task must be active and belong to a Chronos job
+// for which takes returns true. The which argument describes such a job in the error message.
 func report(c *dialect.Call, cmd machine.ReportTask, takes func(*core.Job) bool, which string) error {
 	cmd.Task = core.TaskID(c.Vars["task"])
 	if r, _, ok := c.View.RunOfTask(cmd.Task); ok {

@@ -12,7 +12,7 @@ import (
 	"stadion/core"
 )
 
-// definition is what is kept of a job as it was sent (chronos.md 3).
+// definition is the part of a job that is stored as the client sent it.
 type definition struct {
 	Name              string     `json:"name" need:"" max:"170"`
 	Command           string     `json:"command"`
@@ -89,7 +89,7 @@ type volume struct {
 	} `json:"external,omitempty"`
 }
 
-// fetches are what is fetched, in whichever form it was named.
+// fetches returns the artifacts from both the fetch field and the deprecated uris field.
 func (d *definition) fetches() []fetch {
 	list := slices.Clone(d.Fetch)
 	for _, uri := range d.URIs {
@@ -98,7 +98,7 @@ func (d *definition) fetches() []fetch {
 	return list
 }
 
-// task fills in the defaults and translates. What is wrong goes to bad.
+// task fills in the defaults of d and converts it to a core.JobTask. It adds any violations to bad.
 func (d *definition) task(cfg *Config, bad *core.Violations) *core.JobTask {
 	d.CPUs, d.Mem, d.Disk = cmp.Or(d.CPUs, cfg.CPUs), cmp.Or(d.Mem, cfg.Mem), cmp.Or(d.Disk, cfg.Disk)
 	t := &core.JobTask{CPUs: d.CPUs, Mem: d.Mem, Disk: d.Disk, Env: d.environment(), Async: d.Async != nil && *d.Async,
@@ -117,7 +117,7 @@ func (d *definition) task(cfg *Config, bad *core.Violations) *core.JobTask {
 			continue
 		}
 		con := core.Constraint{Field: c[0], Operator: c[1], Value: c[2], HasValue: true}
-		if !con.HasPattern() { // IS takes only some texts
+		if !con.HasPattern() { // Express EQUALS as LIKE, because IS accepts only a restricted set of strings.
 			con.Operator, con.Value = core.Like, regexp.QuoteMeta(c[2])
 		}
 		t.Constraints = append(t.Constraints, con)
@@ -143,7 +143,8 @@ func optional(s string) *string {
 
 var remoteCommand = regexp.MustCompile(`^(http|ftp)s?://`)
 
-// command is J-56.
+// command sets the task's command, arguments and executor. If the command starts with a URL, the task fetches that file
+// and runs it.
 func (d *definition) command(t *core.JobTask) {
 	words := slices.Concat(d.Arguments)
 	if uri, rest, _ := strings.Cut(d.Command, " "); remoteCommand.MatchString(uri) {
@@ -164,13 +165,14 @@ func (d *definition) command(t *core.JobTask) {
 	}
 }
 
-// environment is the part of chronos.md 9 that is the same for all runs.
+// environment returns the environment variables that are the same for all runs of the job.
 func (d *definition) environment() map[string]core.EnvValue {
 	env := map[string]core.EnvValue{}
 	for _, v := range slices.Concat(d.Env, []variable{{"CHRONOS_JOB_NAME", d.Name}, {"CHRONOS_JOB_OWNER", d.Owner},
 		{"CHRONOS_RESOURCE_CPU", text(d.CPUs)}, {"CHRONOS_RESOURCE_MEM", text(d.Mem)},
 		{"CHRONOS_RESOURCE_DISK", text(d.Disk)}}) {
-		if v.Name != "HOST" && v.Name != "MESOS_TASK_ID" { // those of the launch win
+		// These two variables are set at launch and cannot be overridden.
+		if v.Name != "HOST" && v.Name != "MESOS_TASK_ID" {
 			env[v.Name] = core.EnvValue{Value: v.Value}
 		}
 	}

@@ -21,13 +21,13 @@ import (
 	"stadion/core/fair"
 )
 
-// Notifications say how owners are told of their jobs (chronos.md 10). A channel without an address is off.
+// Notifications configures how the owners of jobs are notified. A channel whose address is empty is disabled.
 type Notifications struct {
-	Cluster                                      string // named in subjects
+	Cluster                                      string // cluster name for subject lines
 	MailServer, MailUser, MailPassword, MailFrom string
-	MailTLS                                      bool // from the first byte; else only before a password is sent
+	MailTLS                                      bool // use implicit TLS; otherwise STARTTLS is used only to log in
 	SlackURL, MattermostURL                      string
-	URL, Credentials                             string // user:password
+	URL, Credentials                             string // HTTP endpoint and its user:password
 }
 
 const (
@@ -35,7 +35,7 @@ const (
 	// notifications loses its newest one.
 	MaxPending  = 1000
 	sendTries   = 3
-	sendPause   = time.Second // before the second try; doubles
+	sendPause   = time.Second // initial retry backoff, which doubles each time
 	sendTimeout = 10 * time.Second
 	maxField    = 4 << 10 // bytes of one field of a job that a notification keeps
 )
@@ -243,7 +243,7 @@ func post(ctx context.Context, url, credentials string, fields map[string]string
 	}
 	res, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return errors.Unwrap(err) // without the URL, which is the secret of a web hook
+		return errors.Unwrap(err) // Drop the URL from the error, because a webhook's URL is a secret.
 	}
 	defer res.Body.Close()
 	if res.StatusCode >= http.StatusMultipleChoices {
@@ -253,7 +253,7 @@ func post(ctx context.Context, url, credentials string, fields map[string]string
 }
 
 func (n *Notifier) sendMail(ctx context.Context, m *notice, owner string) error {
-	if !strings.Contains(owner, "@") { // no owner, or the name of a team
+	if !strings.Contains(owner, "@") { // The owner is empty or is a name rather than an email address.
 		return nil
 	}
 	to, err := mail.ParseAddress(owner)
@@ -278,11 +278,11 @@ func (n *Notifier) sendMail(ctx context.Context, m *notice, owner string) error 
 	_, err = fmt.Fprintf(w, "From: %s\nTo: %s\nSubject: %s\nDate: %s\nContent-Type: text/plain; charset=utf-8\n\n%s\n",
 		from, to, mime.QEncoding.Encode("utf-8", m.subject), time.Now().Format(time.RFC1123Z), m.message)
 	err = errors.Join(err, w.Close())
-	_ = c.Quit() // the mail is taken or refused by now
+	_ = c.Quit() // The server has already accepted or rejected the message.
 	return err
 }
 
-// dialMail opens a session that ends with ctx.
+// dialMail opens an SMTP session, which is closed when ctx is done.
 func (n *Notifier) dialMail(ctx context.Context) (*smtp.Client, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", n.cfg.MailServer)
 	if err != nil {

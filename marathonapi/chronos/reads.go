@@ -25,13 +25,15 @@ const (
 )
 
 func definitionOf(j *core.Job) (d definition) {
-	_ = json.Unmarshal(j.Definition, &d) // written from this type; a field that a later version changed stays empty
+	// The definition was encoded from this type. If a later release changed a field's type, that field stays empty.
+	_ = json.Unmarshal(j.Definition, &d)
 	return d
 }
 
 func intervalOf(s *core.Schedule) *calendar.Interval { return s.Calendar.(*calendar.Interval) }
 
-// shownSchedule is the schedule as it was sent until the first run, then with what is left and the next instant.
+// shownSchedule returns a job's schedule as responses show it. Before the first run, this is the schedule as it was
+// sent. Afterwards, it has the remaining repetitions and the next scheduled time.
 func shownSchedule(e *state.JobEntry) string {
 	s := e.Schedule
 	if s == nil {
@@ -112,7 +114,7 @@ func search(c *dialect.Call) error {
 	return c.JSON(http.StatusOK, jobs.Cut(list, page))
 }
 
-// statusOf is the last result; runs that were killed have none.
+// statusOf returns Chronos's status for the job's last result. Killed runs do not count as a result.
 func statusOf(e *state.JobEntry) string {
 	switch c := e.State.JobCounters; {
 	case c.InARow > 0, c.LastFailure > c.LastSuccess:
@@ -171,7 +173,8 @@ func graphDot(c *dialect.Call) error {
 var percentiles = map[string]float64{"median": 0.5, "75thPercentile": 0.75, "95thPercentile": 0.95,
 	"98thPercentile": 0.98, "99thPercentile": 0.99}
 
-// histogram tells of the successful runs in the history how many milliseconds each took from when it was due.
+// histogram returns duration statistics for the successful runs in a job's history. Each duration is in milliseconds,
+// from the time the run was due until it finished.
 func histogram(e *state.JobEntry) object {
 	var took []core.Num
 	var sum core.Num

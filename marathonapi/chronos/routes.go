@@ -12,17 +12,18 @@ import (
 	"stadion/marathonapi/dialect"
 )
 
-// Config holds the flags of chronos.md 11 that shape definitions and answers; what is zero has Chronos' default.
+// Config holds the Chronos flags that affect definitions and responses. A zero field selects Chronos's default.
 type Config struct {
-	CPUs, Mem, Disk core.Num // of jobs that name none; MiB
-	User            string   // of the framework
-	HistoryLimit    int      // tasks that the statistics of a job list
+	CPUs, Mem, Disk core.Num // default resources; Mem and Disk in MiB
+	User            string   // the framework's user
+	HistoryLimit    int      // number of tasks listed in a job's statistics
 }
 
-// Prefixes are where Chronos 3 and Chronos 2 have their routes.
+// Prefixes lists the path prefixes of the Chronos 3 and Chronos 2 APIs.
 var Prefixes = []string{"/v1/scheduler", "/scheduler"}
 
-// Routes are those of chronos.md 2 below each prefix, but for what tells of the server itself.
+// Routes returns Chronos's routes under each of the Prefixes. The routes that report on the server's own state are
+// defined elsewhere.
 func Routes(cfg Config) (all []dialect.Route) {
 	cfg = Config{cmp.Or(cfg.CPUs, 0.1), cmp.Or(cfg.Mem, 128), cmp.Or(cfg.Disk, 256), cmp.Or(cfg.User, "root"),
 		cmp.Or(cfg.HistoryLimit, 5)}
@@ -60,7 +61,7 @@ func badRequest(format string, args ...any) error {
 	return core.Errorf(core.BadRequest, format, args...)
 }
 
-// onJob finds the job of the path, on which the client needs a right.
+// onJob wraps a handler for one job. It checks the client's permission and looks up the job that the URL path names.
 func onJob(right auth.Right, h func(*dialect.Call, *state.JobEntry) error) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		e, err := c.Job(right, core.Chronos.Key(c.Vars["name"]))
@@ -74,7 +75,8 @@ func onJob(right auth.Right, h func(*dialect.Call, *state.JobEntry) error) func(
 	}
 }
 
-// Refuse is the answer to a request that has failed: one sentence (J-63), and 400 for whatever is wrong with it.
+// Refuse returns the status and body of an error response in Chronos's format. The body has a single message, and
+// statuses 409 and 422 become 400.
 func Refuse(_ *http.Request, status int, e *core.Error) (int, any) {
 	if status == http.StatusUnprocessableEntity || status == http.StatusConflict {
 		status = http.StatusBadRequest

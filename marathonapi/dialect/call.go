@@ -16,17 +16,17 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// Route is one endpoint.
+// Route is one API endpoint.
 type Route struct {
-	Method, Pattern string   // {x} is one segment
-	Query           []string // parameters that a change knows; without dryRun among them a dry run is refused
+	Method, Pattern string   // {x} matches one path segment
+	Query           []string // parameters that a write accepts; dry runs need "dryRun" here
 	Handle          func(*Call) error
 }
 
-// DryRun is the Query of routes that change nothing but by Call.Edit.
+// DryRun is the Query for routes that support dry runs. Such a route must make all of its changes through Call.Edit.
 var DryRun = []string{"dryRun"}
 
-// Refusal is an error with an answer of its own.
+// Refusal is an error that carries its own HTTP status and response body.
 type Refusal struct {
 	Status int
 	Body   any
@@ -34,15 +34,15 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return fmt.Sprint(r.Body) }
 
-// ErrForbidden refuses a client that lacks a right.
+// ErrForbidden is returned when the client lacks a permission.
 var ErrForbidden = core.Errorf(core.Forbidden, "Not Authorized to perform this action!")
 
-// Call is one request.
+// Call holds the state of one request.
 type Call struct {
 	jobs.Reader
 	Request     *http.Request
 	Response    http.ResponseWriter
-	Vars        map[string]string // of the pattern
+	Vars        map[string]string // values of the pattern's variables
 	Actor       *auth.Actor
 	Dry         bool
 	Definitions *definitions.Config
@@ -50,20 +50,21 @@ type Call struct {
 	Body        func() ([]byte, error)
 	// Reserve waits until there is memory to encode a response.
 	Reserve func(response any) error
-	// Submit waits until the result of a command is durable; from then on View shows it.
+	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.
 	Submit func(machine.Command) (any, error)
 }
 
-// Query is the value of a parameter.
+// Query returns the value of a query parameter.
 func (c *Call) Query(name string) string { return c.Request.URL.Query().Get(name) }
 
-// The sizes of pages.
+// The default and maximum page sizes.
 const (
 	DefaultLimit = 50
 	MaxLimit     = 1000
 )
 
-// Page reads the parameters offset and limit; the latter has a default and is cut to a bound.
+// Page parses the offset and limit query parameters. The page size defaults to limit and is capped at most. Page
+// returns a BadRequest error for a negative or malformed value.
 func (c *Call) Page(limit, most int) (jobs.Page, error) {
 	p := jobs.Page{Limit: limit}
 	for name, to := range map[string]*int{"offset": &p.Offset, "limit": &p.Limit} {
@@ -92,7 +93,7 @@ func (c *Call) JSON(status int, v any) error {
 	return c.Text(status, "application/json", text)
 }
 
-// Text answers with bytes, and tells their length: go-metronome reads no body without.
+// Text responds with the given bytes. It sets Content-Length, because the go-metronome client reads no body without it.
 func (c *Call) Text(status int, contentType string, text []byte) error {
 	c.Response.Header().Set("Content-Type", contentType)
 	c.Response.Header().Set("Content-Length", strconv.Itoa(len(text)))
@@ -101,7 +102,7 @@ func (c *Call) Text(status int, contentType string, text []byte) error {
 	return err
 }
 
-// Empty answers without a body, unless there is an error.
+// Empty responds with a status and no body. If err is not nil, it writes nothing and returns err.
 func (c *Call) Empty(status int, err error) error {
 	if err == nil {
 		c.Response.WriteHeader(status)
@@ -109,13 +110,13 @@ func (c *Call) Empty(status int, err error) error {
 	return err
 }
 
-// Extended is a stored definition with more fields, so that lists need not decode it.
+// Extended is a stored definition with additional fields. It lets lists add fields without decoding each definition.
 type Extended struct {
 	Definition json.RawMessage
-	More       any // a struct
+	More       any // must encode as a JSON object
 }
 
-// MarshalJSON joins the two objects.
+// MarshalJSON merges the definition and the additional fields into one object.
 func (x Extended) MarshalJSON() ([]byte, error) {
 	more, err := core.EncodeJSON(x.More)
 	if err != nil || string(more) == "{}" {
@@ -124,12 +125,13 @@ func (x Extended) MarshalJSON() ([]byte, error) {
 	return slices.Concat(bytes.TrimSuffix(x.Definition, []byte("}")), []byte(","), more[1:]), nil
 }
 
-// May reports whether the client has one of the rights on a job.
+// May reports whether the client has at least one of the permissions in right on a job.
 func (c *Call) May(right auth.Right, key core.JobKey) bool {
 	return !c.Actor.Restricted() || c.Actor.Allowed(right, key.Path())
 }
 
-// Job is a job on which the client has a right. The errors are ErrForbidden and machine.ErrNoJob.
+// Job returns the job with the given key. It returns ErrForbidden if the client lacks the permission, and
+// machine.ErrNoJob if the job does not exist.
 func (c *Call) Job(right auth.Right, key core.JobKey) (*state.JobEntry, error) {
 	if !c.May(right, key) {
 		return nil, ErrForbidden
@@ -140,7 +142,7 @@ func (c *Call) Job(right auth.Right, key core.JobKey) (*state.JobEntry, error) {
 	return nil, machine.ErrNoJob
 }
 
-// Jobs are those of a dialect that the client may view.
+// Jobs returns the jobs of a dialect that the client may view.
 func (c *Call) Jobs(d core.Dialect) (list []*state.JobEntry) {
 	for e := range c.View.Jobs(d) {
 		if c.May(auth.View, e.Key) {
@@ -150,8 +152,8 @@ func (c *Call) Jobs(d core.Dialect) (list []*state.JobEntry) {
 	return list
 }
 
-// Do submits a command about the runs of a job, which needs the right to update it, and writes it into the audit log
-// under a word. The run is the command's result, if it has one.
+// Do submits a command that acts on a job's runs, and records it in the audit log under the name word. It requires the
+// update permission on the job. It returns the command's result if that is a run, and otherwise nil.
 func (c *Call) Do(word string, key core.JobKey, cmd machine.Command) (*core.Run, error) {
 	if !c.May(auth.Update, key) {
 		return nil, ErrForbidden

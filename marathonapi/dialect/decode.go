@@ -20,35 +20,37 @@ import (
 )
 
 const (
-	// MaxBody bounds the bytes of a body; lists for forEach are the longest.
+	// MaxBody is the maximum size of a request body in bytes. The largest bodies contain lists for forEach.
 	MaxBody = 4 << 20
-	// maxNumber keeps seconds within what a duration holds, and resources within what is matched.
+	// maxNumber is the default limit on numbers. It keeps seconds within the range of a duration, and resources within
+	// the range that the matcher supports.
 	maxNumber = math.MaxInt32
 )
 
-// ErrMediaType refuses a body that does not say that it is JSON.
+// ErrMediaType is returned when the content type of a request body is not JSON.
 var ErrMediaType = errors.New("the body is no JSON")
 
-// Patterned is a string type of which not every text is a value.
+// Patterned is implemented by string types whose values must match a regular expression.
 type Patterned interface{ Pattern() *regexp.Regexp }
 
-// Open is embedded in structs whose unknown properties are ignored.
+// Open can be embedded in a struct to make Decode ignore unknown properties.
 type Open struct{}
 
-// SendsJSON reports whether the content type of a request is that of JSON.
+// SendsJSON reports whether a request has a JSON content type.
 func SendsJSON(r *http.Request) bool {
 	t, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	return t == "application/json" || t == "text/json"
 }
 
-// Decode reads a body of content type JSON into a struct, with Metronome's messages (metronome.md 8.1). null is as
-// good as absent; absent lists and maps are made empty unless they are omitzero. Tags beside json:
+// Decode decodes a JSON request body into a struct and reports violations with Metronome's messages. It returns
+// ErrMediaType if the content type is not JSON. A null value is treated as absent. Absent lists and maps become empty
+// unless they are tagged omitzero. These struct tags apply in addition to json:
 //
-//	need:""        must be there
-//	default:"…"    its value when absent
-//	enum:"a|b"     allowed texts
-//	min:"n"        least number, or length of a text
-//	max:"n"        greatest number, or length of a text, list or map
+//	need:""        the property is required
+//	default:"…"    the value to use if the property is absent
+//	enum:"a|b"     the allowed strings
+//	min:"n"        the minimum of a number, or the minimum length of a string
+//	max:"n"        the maximum of a number, or the maximum length of a string, list or map
 func (c *Call) Decode(into any) error {
 	if !SendsJSON(c.Request) {
 		return ErrMediaType
@@ -56,8 +58,8 @@ func (c *Call) Decode(into any) error {
 	return c.decode(into, &decoder{})
 }
 
-// DecodeLoosely is Decode as Chronos reads: any content type, unknown properties are ignored, and texts, numbers and
-// booleans stand for each other.
+// DecodeLoosely is like Decode, but as lenient as Chronos. It accepts any content type, ignores unknown properties, and
+// converts between strings, numbers and booleans.
 func (c *Call) DecodeLoosely(into any) error { return c.decode(into, &decoder{loose: true}) }
 
 func (c *Call) decode(into any, d *decoder) error {
@@ -125,7 +127,7 @@ func (d *decoder) value(x any, to reflect.Value, tag reflect.StructTag, at strin
 	}
 }
 
-// set stores a value that has the right type and is no number.
+// set stores a non-numeric value whose type has already been checked.
 func (d *decoder) set(x any, to reflect.Value, tag reflect.StructTag, at string) {
 	switch x := x.(type) {
 	case bool:
@@ -154,7 +156,8 @@ func (d *decoder) set(x any, to reflect.Value, tag reflect.StructTag, at string)
 	}
 }
 
-// fields takes the properties that a struct knows out of an object.
+// fields decodes the properties that the struct defines and deletes them from x. It reports whether the struct embeds
+// Open.
 func (d *decoder) fields(x map[string]any, to reflect.Value, at string) (open bool) {
 	for f, field := range to.Fields() {
 		name, option, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -179,7 +182,7 @@ func (d *decoder) fields(x map[string]any, to reflect.Value, at string) (open bo
 	return open
 }
 
-// converted is a text, number or boolean as another of the three, where it can be.
+// converted converts a string, number or boolean to the kind to. If that is not possible, it returns x unchanged.
 func converted(x any, to reflect.Kind) any {
 	if k := reflect.ValueOf(x).Kind(); k != reflect.String && k != reflect.Bool {
 		return x

@@ -1,6 +1,6 @@
 /*
-Package dialect is what the APIs of jobs (metronome, chronos, workflows) have in common: the form of their tables of
-routes, a request with its rights, dry runs and audit entries, and a reader of JSON bodies that is steered by struct
-tags. Package marathonapi serves them beside Marathon's routes.
+Package dialect contains the code that the job APIs (metronome, chronos and workflows) share. It defines their route
+tables, handles permissions, dry runs and audit entries for a request, and provides a JSON decoder that is driven by
+struct tags. Package marathonapi serves these APIs alongside Marathon's routes.
 */
 package dialect

@@ -12,8 +12,8 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// Edit changes definitions if the client has the right to all that the change touches. A dry run only says what it
-// would be.
+// Edit applies a change to job definitions if the client has the permissions for every affected job. In a dry run, it
+// returns the change without storing it.
 func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 	judged := machine.EditJobs(func(v *state.View, now core.Timestamp) (machine.JobChange, error) {
 		ch, err := edit(v, now)
@@ -36,7 +36,7 @@ func (c *Call) Edit(edit machine.EditJobs) (machine.JobChange, error) {
 	return ch, err
 }
 
-// Update is Edit for one job that exists: change gets a copy of it.
+// Update calls Edit to modify one existing job. The change function receives a shallow copy of the job.
 func (c *Call) Update(key core.JobKey, change func(v *state.View, j *core.Job) error) (*core.Job, error) {
 	if !c.May(auth.Update, key) {
 		return nil, ErrForbidden
@@ -122,8 +122,8 @@ func fieldsOf(j *core.Job) (fields map[string]json.RawMessage) {
 	return fields
 }
 
-// CheckParents names the parents of a job that do not exist, or are new to it and hidden from the client, and reports
-// whether the job would be its own ancestor.
+// CheckParents returns the names of a job's unknown parents, and reports whether the job would be its own ancestor. A
+// parent is unknown if it does not exist, or if it is newly added and the client may not view it.
 func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle bool) {
 	old, exists := v.Job(j.Key)
 	for _, key := range j.Parents {

@@ -1,5 +1,6 @@
 /*
-Package jobs shows the jobs of all dialects in one form: the answers of /v2/jobs, for pages and the command line, and how
-they are made from a snapshot. jobs.md beside it says how jobs work.
+Package jobs presents Metronome jobs, Chronos jobs and workflows in one common format. It defines the responses of
+/v2/jobs, which the web UI and the command line use, and builds them from a snapshot. jobs.md in this directory
+describes how jobs work.
 */
 package jobs

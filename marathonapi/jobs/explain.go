@@ -10,10 +10,11 @@ import (
 	"stadion/core/state"
 )
 
-// maxExplained bounds the waiting runs of one answer that are matched with the last offers of all agents.
+// maxExplained is the maximum number of waiting runs per response that are matched against the last offers of all
+// agents.
 const maxExplained = 5
 
-// Explain tells why a job runs or not (J-60).
+// Explain describes when a job starts next or why it does not, and what its active runs are waiting for.
 func (r *Reader) Explain(e *state.JobEntry) Explanation {
 	x := Explanation{ID: e.Key.Name(), Text: r.nextStart(e), NextRunAt: nextRun(e), DecidedUntil: e.State.Decided,
 		LastSkip: e.State.LastSkip, MissingParents: Names(r.View.MissingParents(e)), Runs: r.Runs(e.Active())}
@@ -64,7 +65,7 @@ func (r *Reader) nextStart(e *state.JobEntry) string {
 	return "It has neither a schedule nor parents: it starts by hand only."
 }
 
-// waitsFor says what keeps a run from running, or from its end (JI-5).
+// waitsFor describes what prevents a run from starting or finishing. It returns "" if nothing does.
 func (r *Reader) waitsFor(run *core.Run) string {
 	switch i := r.View.InstanceOfRun(run); {
 	case run.Ending:
@@ -90,14 +91,15 @@ func (r *Reader) waitsFor(run *core.Run) string {
 	return ""
 }
 
-// offers explains an instance that waits; nil when this answer has explained enough.
+// offers explains why an instance is waiting for an offer. It returns nil once maxExplained other instances have been
+// explained for this response.
 func (r *Reader) offers(i *core.Instance) *explain.Explanation {
 	if r.explained == nil {
 		r.explained = map[*core.Instance]*explain.Explanation{}
 	}
 	if r.explained[i] == nil && len(r.explained) < maxExplained {
 		r.explained[i] = explain.Explain(r.View, r.Offers, r.View.RequirementsOfRun(i), r.Now, r.Sees)
-		r.explained[i].Answer = nil // it speaks of serving, and advises what only apps can do
+		r.explained[i].Answer = nil // The diagnosis is worded for apps and suggests actions that do not apply to jobs.
 	}
 	return r.explained[i]
 }

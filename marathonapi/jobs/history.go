@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// MaxImportedRuns bounds the runs of a History: as many as Metronome keeps.
+	// MaxImportedRuns is the maximum number of runs in a History. It equals the number that Metronome keeps.
 	MaxImportedRuns = 2000
-	maxImportedText = 2048 // bytes of the texts of a run, and of each of its tasks
+	maxImportedText = 2048 // bytes in a run's message, and in the strings of each task
 )
 
 var runID = regexp.MustCompile(`^\w[\w.:-]{0,199}$`)
 
-// Rows are the runs as those of a job. The error names all that cannot be kept.
+// Rows converts the imported runs to stored runs of the job with the given key. The error lists every violation.
 func (h *History) Rows(key core.JobKey) ([]*core.Run, error) {
 	var bad core.Violations
 	if len(h.Runs) > MaxImportedRuns {

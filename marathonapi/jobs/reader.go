@@ -13,7 +13,7 @@ import (
 	"stadion/offers"
 )
 
-// Reader makes the answers to one request.
+// Reader builds the response to one request.
 type Reader struct {
 	View   *state.View
 	Offers offers.Config
@@ -23,16 +23,17 @@ type Reader struct {
 	explained map[*core.Instance]*explain.Explanation
 }
 
-// Page is a part of a list.
+// Page selects a range of a list.
 type Page struct{ Offset, Limit int }
 
-// Cut is the part of a list that a page shows.
+// Cut returns the elements of list that p selects.
 func Cut[T any](list []T, p Page) []T {
 	list = list[min(p.Offset, len(list)):]
 	return list[:min(p.Limit, len(list))]
 }
 
-// List shows the jobs of a dialect, or with "" of all, whose names hold all the words.
+// List returns a page of the jobs whose names contain all of the space-separated words. An empty dialect selects all
+// dialects.
 func (r *Reader) List(d core.Dialect, words string, p Page) List {
 	var failed, others []*state.JobEntry
 	wanted := strings.Fields(strings.ToLower(words))
@@ -56,7 +57,8 @@ func (r *Reader) List(d core.Dialect, words string, p Page) List {
 	return list
 }
 
-// LastResult is how a job last ended, also where only its counters tell; empty before the first end.
+// LastResult returns the result of a job's last finished run, or "" if no run has finished. It falls back to the job's
+// counters if they are newer than the stored runs.
 func LastResult(e *state.JobEntry) core.RunState {
 	switch n, c := len(e.History), e.State.JobCounters; {
 	case n > 0 && e.History[n-1].Ended >= max(c.LastSuccess, c.LastFailure):
@@ -69,10 +71,10 @@ func LastResult(e *state.JobEntry) core.RunState {
 	return ""
 }
 
-// Summary shows a job as in lists.
+// Summary returns the list entry for a job.
 func (r *Reader) Summary(e *state.JobEntry) Summary {
 	var told struct{ Description string }
-	_ = json.Unmarshal(e.Definition, &told) // without one there is none to show
+	_ = json.Unmarshal(e.Definition, &told) // on error the description stays empty
 	s := Summary{Dialect: e.Key.Dialect(), Name: e.Key.Name(), Path: e.Key.Path(), Description: told.Description,
 		Parents: Names(e.Parents), Paused: e.Paused, NextRunAt: nextRun(e), Active: len(e.Active()),
 		LastResult: LastResult(e), JobCounters: e.State.JobCounters, Recent: []Brief{}}
@@ -95,7 +97,7 @@ func nextRun(e *state.JobEntry) core.Timestamp {
 	return e.Schedule.Due(&e.State)
 }
 
-// Names are the names of jobs, never nil.
+// Names returns the job names of keys. The result is never nil.
 func Names(keys []core.JobKey) []string {
 	names := make([]string, len(keys))
 	for n, k := range keys {
@@ -104,14 +106,14 @@ func Names(keys []core.JobKey) []string {
 	return names
 }
 
-// NewestFirst are all runs of a job: active ones, then ended ones.
+// NewestFirst returns a job's active runs followed by its finished runs, each newest first.
 func NewestFirst(e *state.JobEntry) []*core.Run {
 	all := slices.Concat(e.History, e.Active())
 	slices.Reverse(all)
 	return all
 }
 
-// Detail shows a job with a page of its runs.
+// Detail returns a job with a page of its runs.
 func (r *Reader) Detail(e *state.JobEntry, p Page) Detail {
 	all := NewestFirst(e)
 	children := slices.DeleteFunc(r.View.Children(e.Key), func(k core.JobKey) bool { return !r.Sees(k.Path()) })
@@ -119,7 +121,7 @@ func (r *Reader) Detail(e *state.JobEntry, p Page) Detail {
 		Skipped: e.State.Skipped, LastSkip: e.State.LastSkip, TotalRuns: len(all), Runs: r.Runs(Cut(all, p))}
 }
 
-// Brief shows a run in few words.
+// Brief returns a run's ID, state and times.
 func (r *Reader) Brief(run *core.Run) Brief {
 	b := Brief{ID: run.ID, State: core.StateWaiting, CreatedAt: run.Created, EndedAt: run.Ended}
 	switch i := r.View.InstanceOfRun(run); {
@@ -133,7 +135,7 @@ func (r *Reader) Brief(run *core.Run) Brief {
 	return b
 }
 
-// Runs shows runs without their steps.
+// Runs converts runs to their API form, without workflow steps.
 func (r *Reader) Runs(list []*core.Run) []Run {
 	out := make([]Run, len(list))
 	for n, run := range list {
@@ -148,7 +150,8 @@ func (r *Reader) plain(run *core.Run) Run {
 		WaitsFor: r.waitsFor(run), Attempts: run.Attempts + len(tasks) - len(run.Tasks), Tasks: tasks}
 }
 
-// Run shows one run as the view has it, else as it is given; of each step of a workflow a page of its elements.
+// Run returns the details of one run. It uses the view's copy of the run if there is one, and otherwise the argument.
+// For a workflow, p selects a page of each step's elements.
 func (r *Reader) Run(run *core.Run, p Page) Run {
 	e, ok := r.View.Job(run.Job)
 	if !ok {

@@ -7,35 +7,35 @@ import (
 	"stadion/core/explain"
 )
 
-// RecentRuns is how many runs a Summary shows.
+// RecentRuns is the maximum number of runs in a Summary.
 const RecentRuns = 30
 
-// List answers GET /v2/jobs: those whose last run has failed first, then by name.
+// List is the response of GET /v2/jobs. Jobs whose last run failed come first, and each part is sorted by name.
 type List struct {
-	Total  int       `json:"total"`  // that match, on all pages
-	Failed int       `json:"failed"` // of them
+	Total  int       `json:"total"`  // matching jobs on all pages
+	Failed int       `json:"failed"` // matching jobs whose last run failed
 	Jobs   []Summary `json:"jobs"`
 }
 
-// Summary is a job in a list.
+// Summary is a job as shown in a list.
 type Summary struct {
 	Dialect     core.Dialect   `json:"dialect"`
 	Name        string         `json:"name"`
-	Path        core.PathID    `json:"path"` // on which rights to it are given
+	Path        core.PathID    `json:"path"` // path to which permissions for the job apply
 	Description string         `json:"description,omitempty"`
-	Schedule    string         `json:"schedule,omitempty"` // cron expression or interval of ISO 8601
+	Schedule    string         `json:"schedule,omitempty"` // cron expression or ISO 8601 interval
 	TimeZone    string         `json:"timeZone,omitempty"`
 	Parents     []string       `json:"parents,omitempty"`
 	Paused      bool           `json:"paused"`
-	NextRunAt   core.Timestamp `json:"nextRunAt,omitzero"`   // absent while it is paused
-	Active      int            `json:"active"`               // runs that wait or run
-	LastResult  core.RunState  `json:"lastResult,omitempty"` // absent before the first end
+	NextRunAt   core.Timestamp `json:"nextRunAt,omitzero"`   // omitted while the job is paused
+	Active      int            `json:"active"`               // number of waiting or running runs
+	LastResult  core.RunState  `json:"lastResult,omitempty"` // omitted until a run has finished
 	LastMessage string         `json:"lastMessage,omitempty"`
 	core.JobCounters
-	Recent []Brief `json:"recent"` // active runs, then ended ones, newest first
+	Recent []Brief `json:"recent"` // active runs, then finished ones, newest first
 }
 
-// Brief is a run in few words.
+// Brief is the short form of a run.
 type Brief struct {
 	ID        string         `json:"id"`
 	State     core.RunState  `json:"state"` // WAITING, RUNNING, PAUSED, SUCCEEDED, FAILED or STOPPED
@@ -43,36 +43,36 @@ type Brief struct {
 	EndedAt   core.Timestamp `json:"endedAt,omitzero"`
 }
 
-// Detail answers GET /v2/jobs/{dialect}/{name}.
+// Detail is the response of GET /v2/jobs/{dialect}/{name}.
 type Detail struct {
 	Summary
 	Text       string          `json:"text"`       // when it starts next, or why it does not
-	Definition json.RawMessage `json:"definition"` // in the form of its dialect, without triggers and counters
+	Definition json.RawMessage `json:"definition"` // in its dialect's format, without triggers and counters
 	Children   []string        `json:"children,omitempty"`
 	Skipped    int             `json:"skippedCount"`
 	LastSkip   *core.Skip      `json:"lastSkip,omitempty"`
-	TotalRuns  int             `json:"totalRuns"` // that are kept
-	Runs       []Run           `json:"runs"`      // one page, in the order of Recent
+	TotalRuns  int             `json:"totalRuns"` // number of stored runs
+	Runs       []Run           `json:"runs"`      // one page, ordered like Recent
 }
 
-// Run is one run. Steps and Parameters are only there where one run of a workflow is asked for.
+// Run is one run of a job. Steps and Parameters are set only when a single workflow run is requested.
 type Run struct {
 	Brief
 	Reason      string                `json:"reason,omitempty"` // schedule, user, parents, workflow or import
 	ScheduledAt core.Timestamp        `json:"scheduledAt,omitzero"`
-	Message     string                `json:"message,omitempty"` // how it or its last attempt failed
+	Message     string                `json:"message,omitempty"` // why the run or its last attempt failed
 	WaitsFor    string                `json:"waitsFor,omitempty"`
 	Attempts    int                   `json:"attempts"`
-	Tasks       []core.Attempt        `json:"tasks"` // oldest first, about the last core.MaxAttemptsKept
+	Tasks       []core.Attempt        `json:"tasks"` // roughly the last core.MaxAttemptsKept attempts, oldest first
 	Parameters  map[string]core.Value `json:"parameters,omitempty"`
 	Steps       []Step                `json:"steps,omitempty"`
 }
 
-// Step is a step in the run of a workflow.
+// Step is the state of one step in a workflow run.
 type Step struct {
 	ID        string                `json:"id"`
 	After     []string              `json:"after,omitempty"`
-	State     core.RunState         `json:"state"` // also SKIPPED and UPSTREAM_FAILED
+	State     core.RunState         `json:"state"` // a run state, SKIPPED or UPSTREAM_FAILED
 	WaitsFor  string                `json:"waitsFor,omitempty"`
 	Message   string                `json:"message,omitempty"`
 	StartedAt core.Timestamp        `json:"startedAt,omitzero"`
@@ -84,7 +84,7 @@ type Step struct {
 	Elements  []Element             `json:"elements"` // one page: failed ones, then active ones, then the rest
 }
 
-// Element is one task of a step with its attempts.
+// Element is one unit of work in a step, together with its attempts. A step with forEach has one element per item.
 type Element struct {
 	Brief
 	Index    int                   `json:"index"`
@@ -95,20 +95,21 @@ type Element struct {
 	Tasks    []core.Attempt        `json:"tasks"`
 }
 
-// Explanation tells why a job runs or not.
+// Explanation describes why a job is or is not running.
 type Explanation struct {
-	ID             string               `json:"id"`
-	Text           string               `json:"text"`
-	NextRunAt      core.Timestamp       `json:"nextRunAt,omitzero"`
-	DecidedUntil   core.Timestamp       `json:"decidedUntil,omitzero"` // no instant up to here is open
+	ID        string         `json:"id"`
+	Text      string         `json:"text"`
+	NextRunAt core.Timestamp `json:"nextRunAt,omitzero"`
+	// DecidedUntil is the time up to which every scheduled time has been run or skipped.
+	DecidedUntil   core.Timestamp       `json:"decidedUntil,omitzero"`
 	LastSkip       *core.Skip           `json:"lastSkip,omitempty"`
 	MissingParents []string             `json:"missingParents,omitempty"`
-	Runs           []Run                `json:"runs"`             // that are active
-	Offers         *explain.Explanation `json:"offers,omitempty"` // of the first that waits for one
+	Runs           []Run                `json:"runs"`             // the active runs
+	Offers         *explain.Explanation `json:"offers,omitempty"` // for the first run that waits for an offer
 }
 
-// History is the body of PUT /v2/jobs/{dialect}/{name}/history: what another scheduler knew of a job. Of each run
-// count id, state, both times, message and tasks.
+// History is the body of PUT /v2/jobs/{dialect}/{name}/history, which imports a job's history from another scheduler.
+// Only the ID, state, creation time, end time, message and tasks of each run are used.
 type History struct {
 	core.JobCounters
 	Runs []Run `json:"runs,omitempty"`

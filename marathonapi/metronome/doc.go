@@ -1,5 +1,5 @@
 /*
-Package metronome speaks the API of DC/OS Metronome 0.6 (metronome.md beside it). It only translates: bodies into
-core.Job and commands of the machine, rows into answers.
+Package metronome implements the API of DC/OS Metronome 0.6, as specified in metronome.md in this directory. It only
+translates. Requests become core.Job values and state machine commands, and stored state becomes responses.
 */
 package metronome

@@ -13,8 +13,8 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// definition is what is kept of a job as it was sent. The id leaves room for those of run and task in the name of a
-// directory.
+// definition is the part of a job that is stored as the client sent it. The ID is limited so that it still fits in a
+// directory name together with the run and task IDs.
 type definition struct {
 	ID          ID                `json:"id" need:"" max:"170"`
 	Description *string           `json:"description,omitempty" max:"65536"`
@@ -28,7 +28,7 @@ type dependency struct {
 
 const textBothTriggers = "Jobs may not have both dependencies and schedules specified"
 
-// readJob reads a body. The id of the path, where there is one, counts.
+// readJob decodes and validates the job in the request body. An ID in the URL path overrides the ID in the body.
 func readJob(c *dialect.Call, withSchedules bool) (*core.Job, error) {
 	var in struct {
 		definition
@@ -74,7 +74,7 @@ func checkTriggers(c *dialect.Call, v *state.View, j *core.Job) error {
 	return nil
 }
 
-// Create stores a job whose key is free.
+// Create stores a new job. It returns a Conflict error if the job's key is already in use.
 func Create(c *dialect.Call, j *core.Job) error {
 	if !c.May(auth.Create, j.Key) {
 		return dialect.ErrForbidden
@@ -115,7 +115,7 @@ func putJob(withSchedules bool) handler {
 
 const paramStop = "stopCurrentJobRuns"
 
-// DeleteQuery are the parameters of Delete.
+// DeleteQuery lists the query parameters that Delete accepts.
 var DeleteQuery = append([]string{paramStop}, dialect.DryRun...)
 
 // Delete removes a job and returns it. It returns a conflict if the job has active runs and the query does not ask to
@@ -158,7 +158,7 @@ func Delete(c *dialect.Call, key core.JobKey) (*core.Job, error) {
 	return ch.Remove, err
 }
 
-// dependents are the children of a job, and the workflows with a step that runs it.
+// dependents returns a job's children and the workflows that run the job in a step.
 func dependents(v *state.View, key core.JobKey) []core.JobKey {
 	list := v.Children(key)
 	for e := range v.Jobs(core.Workflows) {
@@ -181,7 +181,7 @@ func answerJob(c *dialect.Call, status int, j *core.Job, err error) error {
 	return c.JSON(status, show(c, &state.JobEntry{Job: j}, embeds{}))
 }
 
-// embeds are the parts of an answer that are there on request.
+// embeds selects the optional parts of a response.
 type embeds struct{ activeRuns, history, summary bool }
 
 func embedsOf(c *dialect.Call) (e embeds, err error) {
@@ -232,7 +232,8 @@ func listJobs(c *dialect.Call) error {
 	}
 	list := []dialect.Extended{}
 	for _, e := range c.Jobs(core.Metronome) {
-		with := asked // the command line of DC/OS calls a job running that has the key at all
+		// Omit an empty activeRuns field, because the DC/OS CLI shows a job as running whenever the field is present.
+		with := asked
 		with.activeRuns = asked.activeRuns && len(e.Active()) > 0
 		list = append(list, show(c, e, with))
 	}
@@ -246,7 +247,7 @@ func getJob(c *dialect.Call, key core.JobKey) error {
 	}
 	e, err := c.Job(auth.View, key)
 	if err != nil {
-		return machine.ErrNoJob // also of what is hidden
+		return machine.ErrNoJob // Report a job that the client may not view as missing.
 	}
 	return c.JSON(http.StatusOK, show(c, e, with))
 }

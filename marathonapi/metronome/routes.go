@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/dialect"
 )
 
-// Routes are those of metronome.md 2, but for what tells of the server itself.
+// Routes returns Metronome's routes. The routes that report on the server's own state are defined elsewhere.
 func Routes() []dialect.Route {
 	const job, schedule, run = "/v1/jobs/{id}", "/v1/jobs/{id}/schedules/{schedule}", "/v1/jobs/{id}/runs/{run}"
 	dry := dialect.DryRun
@@ -31,7 +31,8 @@ func Routes() []dialect.Route {
 		{Method: "GET", Pattern: job + "/runs", Handle: onJob(listRuns)},
 		{Method: "GET", Pattern: run, Handle: onJob(getRun)},
 		{Method: "POST", Pattern: run + "/actions/stop", Handle: onJob(stopRun)},
-		{Method: "POST", Pattern: run + "/action/stop", Handle: onJob(stopRun)}, // as metronome-client spells it
+		// metronome-client spells the path this way.
+		{Method: "POST", Pattern: run + "/action/stop", Handle: onJob(stopRun)},
 		{Method: "GET", Pattern: "/v1/queue", Handle: queue},
 		{Method: "POST", Pattern: "/v0/scheduled-jobs", Query: dry, Handle: createJob},
 		{Method: "PUT", Pattern: "/v0/scheduled-jobs/{id}", Query: dry, Handle: onJob(putJob(true))},
@@ -40,19 +41,20 @@ func Routes() []dialect.Route {
 	}
 }
 
-// ID is the id of a job.
+// ID is the ID of a job.
 type ID string
 
 var idForm = regexp.MustCompile(`^([a-z0-9]+(\-+[a-z0-9]+)*)(\.([a-z0-9]+(\-+[a-z0-9]+)*))*$`)
 
-// Pattern is what ids must match.
+// Pattern returns the regular expression that job IDs must match.
 func (ID) Pattern() *regexp.Regexp { return idForm }
 
 type handler func(*dialect.Call, core.JobKey) error
 
 type object = map[string]any
 
-// onJob reads the id of the path and gives what is not found Metronome's bodies.
+// onJob wraps a handler for one job. It validates the ID in the path and converts not-found errors to Metronome's 404
+// bodies.
 func onJob(h handler) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		id := c.Vars["id"]
@@ -76,7 +78,7 @@ func onJob(h handler) func(*dialect.Call) error {
 
 var escapeHTML = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", `"`, "&quot;", "'", "&#x27;")
 
-// Refuse is the answer to a request that has failed (metronome.md 1.4).
+// Refuse returns the status and body of an error response in Metronome's format.
 func Refuse(r *http.Request, status int, e *core.Error) (int, any) {
 	switch {
 	case len(e.Details) > 0:
@@ -102,7 +104,7 @@ func info(c *dialect.Call) error {
 	return c.JSON(http.StatusOK, object{"version": "0.6.48", "libVersion": "1.7.202", "config": object{}})
 }
 
-// stamp is a time as the command line of DC/OS parses it; null when unset.
+// stamp is a timestamp that is encoded in the format that the DC/OS CLI parses. The zero value is encoded as null.
 type stamp core.Timestamp
 
 func (t stamp) MarshalJSON() ([]byte, error) {

@@ -12,7 +12,7 @@ import (
 	"stadion/marathonapi/dialect"
 )
 
-// run is a run as metronome.md 6 shows it. Messages and agents are there with ended=true alone (J-21).
+// run is a run in Metronome's format. Messages and agents are included only if the request has ended=true.
 type run struct {
 	ID          string `json:"id"`
 	JobID       string `json:"jobId"`
@@ -33,7 +33,7 @@ type task struct {
 	Host        string      `json:"host,omitempty"`
 }
 
-// taskStatus is one of the words that Metronome has.
+// taskStatus maps the state of an attempt to one of Metronome's task statuses.
 func taskStatus(a core.Attempt) string {
 	switch a.State {
 	case "TASK_CREATED", "TASK_STAGING", "TASK_STARTING", "TASK_FINISHED", "TASK_KILLED":

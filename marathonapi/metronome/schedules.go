@@ -13,17 +13,18 @@ import (
 	"stadion/marathonapi/dialect"
 )
 
-// Schedule is a schedule without its id (metronome.md 5).
+// Schedule is a Metronome schedule without its ID.
 type Schedule struct {
 	Cron     string `json:"cron" need:""`
 	Zone     string `json:"timezone" max:"100"`
-	CLIZone  string `json:"timeZone,omitempty" max:"100"` // J-16
+	CLIZone  string `json:"timeZone,omitempty" max:"100"` // alternative spelling, used by the DC/OS CLI
 	Deadline int    `json:"startingDeadlineSeconds" default:"900"`
 	Policy   string `json:"concurrencyPolicy" default:"ALLOW" enum:"ALLOW|FORBID"`
 	Enabled  bool   `json:"enabled" default:"true"`
 }
 
-// scheduleBody is a schedule in a request; what its id may be depends on where it stands.
+// scheduleBody is a schedule in a request. The valid IDs depend on whether the schedule is sent inside a job or on its
+// own.
 type scheduleBody[T ID | scheduleID] struct {
 	dialect.Open
 	ID T `json:"id" need:"" max:"200"`
@@ -36,28 +37,29 @@ var scheduleIDForm = regexp.MustCompile(`^([a-z0-9][a-z0-9\-]*[a-z0-9]+)$`)
 
 func (scheduleID) Pattern() *regexp.Regexp { return scheduleIDForm }
 
-// ShownSchedule is a schedule in an answer.
+// ShownSchedule is a schedule in a response.
 type ShownSchedule struct {
 	ID string `json:"id,omitempty"`
 	Schedule
 	NextRunAt stamp `json:"nextRunAt"`
 }
 
-// Trigger is what a schedule says of its job.
+// Trigger holds the job settings that a schedule determines: the timing, the concurrency policy and whether the job is
+// paused.
 type Trigger struct {
 	schedule       *core.Schedule
 	forbid, paused bool
 }
 
-// Set gives it to a job.
+// Set applies the trigger to a job.
 func (t Trigger) Set(j *core.Job) { j.Schedule, j.Forbid, j.Paused = t.schedule, t.forbid, t.paused }
 
 const minDeadlineSeconds = 60
 
 var errNoSchedule = core.Errorf(core.NotFound, "Schedule not found")
 
-// Compile translates the schedule of a job. What is wrong goes to bad, below the path at. An expression without a next
-// time is wrong unless the job has it already (J-23).
+// Compile converts a schedule to a Trigger and adds any violations to bad, below the path at. A cron expression with no
+// future time is invalid, unless the job already has that expression.
 func (s *Schedule) Compile(c *dialect.Call, key core.JobKey, id, at string, bad *core.Violations) Trigger {
 	out := &core.Schedule{ID: id, Timing: core.Timing{Cron: s.Cron, Zone: cmp.Or(s.Zone, s.CLIZone, "UTC")},
 		DeadlineMs: 1000 * int64(s.Deadline)}
@@ -77,7 +79,7 @@ func (s *Schedule) Compile(c *dialect.Call, key core.JobKey, id, at string, bad 
 	return Trigger{out, s.Policy == "FORBID", !s.Enabled}
 }
 
-// Schedules are those of a job: one or none.
+// Schedules returns a job's schedules. The result has at most one element and is never nil.
 func Schedules(c *dialect.Call, j *core.Job) []ShownSchedule {
 	s := j.Schedule
 	if s == nil {
@@ -91,7 +93,7 @@ func Schedules(c *dialect.Call, j *core.Job) []ShownSchedule {
 	return []ShownSchedule{{s.ID, shown, stamp(s.Next(c.Now))}}
 }
 
-// hasSchedule finds out whether a job has the schedule of the path.
+// hasSchedule returns errNoSchedule unless the job has the schedule that the URL path names.
 func hasSchedule(c *dialect.Call, j *core.Job) error {
 	if j.Schedule == nil || j.Schedule.ID != c.Vars["schedule"] {
 		return errNoSchedule
@@ -118,7 +120,8 @@ func getSchedule(c *dialect.Call, key core.JobKey) error {
 	return c.JSON(http.StatusOK, Schedules(c, e.Job)[0])
 }
 
-// setSchedule gives the schedule of the body to a job, if that takes one of this id.
+// setSchedule sets a job's schedule from the request body. The takes function returns an error if the job cannot accept
+// a schedule with this ID.
 func setSchedule(c *dialect.Call, key core.JobKey, status int, takes func(j *core.Job, id string) error) error {
 	var in scheduleBody[scheduleID]
 	if err := c.Decode(&in); err != nil {

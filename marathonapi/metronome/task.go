@@ -14,7 +14,7 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// RunSpec is the "run" of a job, and of a step of a workflow (metronome.md 4.2).
+// RunSpec is the "run" object of a job or of a workflow step.
 type RunSpec struct {
 	CPUs           float64             `json:"cpus" need:"" min:"0.01"`
 	Mem            float64             `json:"mem" need:"" min:"32"`
@@ -100,16 +100,17 @@ type network struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// The labels that steer (metronome.md 16).
+// Labels that configure Stadion's extensions to Metronome.
 const (
 	labelAttempts = "STADION_JOB_MAX_ATTEMPTS"
 	labelTimeout  = "STADION_JOB_TIMEOUT_SECONDS"
 	labelCatchUp  = "STADION_JOB_CATCH_UP"
 )
 
-const maxPauseSeconds = 300 // between attempts (J-10)
+const maxPauseSeconds = 300 // maximum backoff between attempts
 
-// Task brings the spec into the form that is answered and translates it. What is wrong goes to bad, below the path at.
+// Task normalizes r to the form that responses show, and converts it to a core.JobTask. It adds any violations to bad,
+// below the path at.
 func (r *RunSpec) Task(cfg *definitions.Config, labels map[string]string, at string,
 	bad *core.Violations) *core.JobTask {
 	r.Placement = cmp.Or(r.Placement, &placement{Constraints: []constraint{}})
@@ -141,7 +142,7 @@ func (r *RunSpec) Task(cfg *definitions.Config, labels map[string]string, at str
 		t.Networks = append(t.Networks,
 			core.Network{Name: optional(n.Name), Mode: n.Mode, Labels: mapped(n.Labels, strings.Clone)})
 	}
-	if r.GraceSeconds != nil && *r.GraceSeconds >= 1 { // the command line of DC/OS sends 0 for none (J-17)
+	if r.GraceSeconds != nil && *r.GraceSeconds >= 1 { // The DC/OS CLI sends 0 when no grace period is set.
 		t.GraceSeconds = new(int(*r.GraceSeconds))
 	}
 	for _, d := range cfg.CheckTask(t) {
@@ -153,7 +154,7 @@ func (r *RunSpec) Task(cfg *definitions.Config, labels map[string]string, at str
 	return t
 }
 
-// ownPaths turns the paths of an app into those of a RunSpec (J-18).
+// ownPaths converts the paths in an app's validation errors to the corresponding paths in a RunSpec.
 var ownPaths = strings.NewReplacer("/constraints", "/placement/constraints", "/fetch", "/artifacts", "/container", "")
 
 func optional(s string) *string {
@@ -163,7 +164,8 @@ func optional(s string) *string {
 	return &s
 }
 
-// mapped converts the values of a map; nil for an empty one, as it comes from the store.
+// mapped converts the values of a map with f. It returns nil for an empty map, so that the result equals a map loaded
+// from the store.
 func mapped[A, B any](in map[string]A, f func(A) B) map[string]B {
 	if len(in) == 0 {
 		return nil
@@ -183,7 +185,8 @@ func setting(labels map[string]string, name string, bad *core.Violations) int {
 	return int(n)
 }
 
-// CatchUp reads from the labels of a job which missed instants run.
+// CatchUp returns the policy for missed scheduled times from a job's labels. It adds a violation to bad if the label's
+// value is invalid.
 func CatchUp(labels map[string]string, bad *core.Violations) core.CatchUp {
 	switch c := core.CatchUp(labels[labelCatchUp]); c {
 	case core.CatchUpNone, core.CatchUpAll:
@@ -226,7 +229,7 @@ func (r *RunSpec) container() *core.Container {
 	return c
 }
 
-// check holds the rules of metronome.md 8.2 and 8.3.
+// check applies Metronome's validation rules and adds any violations to bad.
 func (r *RunSpec) check(at string, bad *core.Violations) {
 	refuse := func(broken bool, path, text string) {
 		if broken {
@@ -244,7 +247,7 @@ func (r *RunSpec) check(at string, bad *core.Violations) {
 		"/volumes", "File based secrets are only supported by UCR")
 	for n, v := range r.Volumes {
 		if ofHost := v.Secret == ""; ofHost != (v.HostPath != "") || ofHost != (v.Mode != "") {
-			got, _ := json.Marshal(v) // of strings
+			got, _ := json.Marshal(v) // cannot fail: v contains only strings
 			bad.Add(fmt.Sprintf("%s/volumes(%d)", at, n),
 				"expected HostVolume or SecretVolume object but got "+string(got))
 		}

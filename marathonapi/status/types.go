@@ -242,7 +242,7 @@ type Sample struct {
 // Change is the body of POST /v2/changes. It applies one verb to any number of apps, pods and groups in a single
 // deployment.
 type Change struct {
-	// deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe
+	// Verb is deploy, scale, restart, delete, rollback, move, set, kill, kill-scale or wipe.
 	Verb string   `json:"verb"`
 	IDs  []string `json:"ids,omitempty"` // instance or task IDs for kill, kill-scale and wipe
 	// Value is the verb's argument. For scale, it is a count such as "30", "+5", "-2" or "3x". For rollback, it is a

@@ -17,8 +17,8 @@ import (
 	"stadion/marathonapi/metronome"
 )
 
-// definition is what is kept of a workflow as it was sent. The ids leave room for those of run, element and task in
-// the name of a directory.
+// definition is the part of a workflow that is stored as the client sent it. The workflow and step IDs are limited so
+// that they still fit in a directory name together with the run, element and task IDs.
 type definition struct {
 	ID          metronome.ID          `json:"id" need:"" max:"100"`
 	Description string                `json:"description,omitempty" max:"65536"`
@@ -56,26 +56,27 @@ type retry struct {
 
 const (
 	maxPauseMs  = 86_400_000
-	maxDepth    = 100     // of lists and objects in a value
-	maxConstant = 1 << 10 // bytes that a condition compares with, maybe for each element
+	maxDepth    = 100     // maximum nesting of lists and objects in a value
+	maxConstant = 1 << 10 // bytes in a condition's value, which may be compared for each element
 )
 
 type stepID string
 
 var (
 	stepForm = regexp.MustCompile(`^[a-z0-9]+(-[a-z0-9]+)*$`)
-	nameForm = regexp.MustCompile(`^\w{1,64}$`) // of parameters and outputs, which become variables
+	// Parameters and outputs become environment variables, which restricts their names.
+	nameForm = regexp.MustCompile(`^\w{1,64}$`)
 )
 
 func (stepID) Pattern() *regexp.Regexp { return stepForm }
 
-// read reads a body. The id of the path, where there is one, counts.
+// read decodes and validates the workflow in the request body. An ID in the URL path overrides the ID in the body.
 func read(c *dialect.Call) (*core.Job, error) {
 	var in struct {
 		definition
 		Schedule *struct {
 			metronome.Schedule
-			NextRunAt string `json:"nextRunAt"` // of an answer that is sent back
+			NextRunAt string `json:"nextRunAt"` // ignored; lets clients send a response back
 		} `json:"schedule"`
 	}
 	err := c.Decode(&in)
@@ -165,7 +166,8 @@ func (s *step) compile(c *dialect.Call, labels map[string]string, at string, bad
 	return out
 }
 
-// sortSteps puts each step behind those that it waits for, and names those for which there is no such place.
+// sortSteps sorts the steps so that each follows its dependencies. It removes the steps that are in a cycle or depend
+// on one, and returns their IDs.
 func sortSteps(w *core.Workflow) (rest []string) {
 	open, placed := w.Steps, map[string]bool{}
 	w.Steps = nil
@@ -203,7 +205,7 @@ func checkReferences(w *core.Workflow, s *core.WorkflowStep, at string, bad *cor
 	}
 }
 
-// checkParameters looks at values for the parameters of a workflow.
+// checkParameters validates values for a workflow's parameters and adds any violations to bad.
 func checkParameters(w *core.Workflow, values map[string]core.Value, bad *core.Violations) {
 	checkValues(values, "/parameters", bad)
 	listed, compared := map[string]bool{}, map[string]bool{}
@@ -227,7 +229,7 @@ func checkParameters(w *core.Workflow, values map[string]core.Value, bad *core.V
 	}
 }
 
-// checkValues looks at parameters or outputs.
+// checkValues validates the names and values of parameters or outputs.
 func checkValues(values map[string]core.Value, at string, bad *core.Violations) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if !nameForm.MatchString(name) {
@@ -238,7 +240,8 @@ func checkValues(values map[string]core.Value, at string, bad *core.Violations) 
 	}
 }
 
-// plain reports whether a value can be read back from its row, and stand in an environment.
+// plain reports whether a value is safe to store and to pass in an environment variable. It must be nested at most
+// maxDepth levels deep and contain no NUL character.
 func plain(v core.Value) bool {
 	d := json.NewDecoder(bytes.NewReader(v.Raw))
 	d.UseNumber()
@@ -246,7 +249,7 @@ func plain(v core.Value) bool {
 		token, err := d.Token()
 		switch text, _ := token.(string); {
 		case err != nil:
-			return true // its end: the syntax was checked with the body
+			return true // This is the end of the value, because its syntax was checked when the body was decoded.
 		case strings.ContainsRune(text, 0):
 			return false
 		case token == json.Delim('['), token == json.Delim('{'):

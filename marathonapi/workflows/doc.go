@@ -1,5 +1,6 @@
 /*
-Package workflows speaks /v1/workflows: graphs of steps, each run of which is a unit of its own (jobs.md 9). What a step
-runs, schedules and the bodies of errors are Metronome's.
+Package workflows implements /v1/workflows, as specified in marathonapi/jobs/jobs.md. A workflow is a graph of steps,
+and each of its runs is independent of the others. The "run" object of a step, schedules and error bodies use
+Metronome's formats.
 */
 package workflows

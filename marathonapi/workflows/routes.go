@@ -17,12 +17,13 @@ import (
 	"stadion/marathonapi/metronome"
 )
 
-// OutputPath is where tasks hand in outputs. It needs no password: the query holds a token of the task.
+// OutputPath is the path to which tasks send their outputs. It requires no password, because the query contains a token
+// for the task.
 const OutputPath = "/v1/workflow-outputs"
 
 const maxIdempotencyKey = 255 // bytes
 
-// Routes are those of jobs.md 9.
+// Routes returns the routes of the workflow API.
 func Routes() []dialect.Route {
 	const one, run = "/v1/workflows/{id}", "/v1/workflows/{id}/runs/{run}"
 	return []dialect.Route{
@@ -42,7 +43,8 @@ func Routes() []dialect.Route {
 	}
 }
 
-// on finds the workflow of the path, on which the client needs a right.
+// on wraps a handler for one workflow. It checks the client's permission and looks up the workflow that the URL path
+// names.
 func on(right auth.Right, h func(*dialect.Call, *state.JobEntry) error) func(*dialect.Call) error {
 	return func(c *dialect.Call) error {
 		e, err := c.Job(right, core.Workflows.Key(c.Vars["id"]))
@@ -94,7 +96,8 @@ func explain(c *dialect.Call, e *state.JobEntry) error { return c.JSON(http.Stat
 func put(c *dialect.Call, e *state.JobEntry) error {
 	sent, err := read(c)
 	if err == nil {
-		sent.Workflow.Secret = e.Workflow.Secret // so that an equal definition is no new version
+		// Keep the secret, so that an unchanged definition does not create a new version.
+		sent.Workflow.Secret = e.Workflow.Secret
 		_, err = c.Update(e.Key, func(_ *state.View, j *core.Job) error {
 			*j = *sent
 			return nil
@@ -108,7 +111,7 @@ func remove(c *dialect.Call, e *state.JobEntry) error {
 	return answer(c, http.StatusOK, j, err)
 }
 
-// optionalBody reads a body if there is one.
+// optionalBody decodes the request body, if there is one.
 func optionalBody(c *dialect.Call, into any) error {
 	if c.Request.ContentLength == 0 {
 		return nil
@@ -173,7 +176,8 @@ func act(c *dialect.Call, e *state.JobEntry) error {
 var runStates = []core.RunState{core.StateRunning, core.StatePaused, core.StateSucceeded, core.StateFailed,
 	core.StateStopped}
 
-// listRuns goes by ids, which begin with the instant: a page stays the same whatever ends or is dropped meanwhile.
+// listRuns lists runs in descending order of ID. An ID starts with the run's time, so paging with the before parameter
+// is stable even if runs finish or are removed between requests.
 func listRuns(c *dialect.Call, e *state.JobEntry) error {
 	page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
 	if err != nil {
@@ -204,7 +208,7 @@ func getRun(c *dialect.Call, e *state.JobEntry) error {
 
 const typeDot = "text/vnd.graphviz"
 
-// graph draws the definition, or a run with the states of its steps.
+// graph responds with the step graph of a workflow, as JSON or DOT. The graph of a run includes the state of each step.
 func graph(c *dialect.Call, e *state.JobEntry) error {
 	type fields = map[string]string
 	w := e.Workflow
