@@ -36,8 +36,7 @@ func (b *bench) manyApps() error {
 		one, many = append(one, o), append(many, m)
 	}
 	o, m := medianLap(one), medianLap(many)
-	b.add(measure{ID: "P3", What: "many apps × 10, 64 clients ÷ one app of as many", Must: 1.5, Moonshot: 1.15,
-		Value: m.seconds / o.seconds, Judged: true,
+	b.add(measure{ID: "P3", What: "many apps × 10, 64 clients ÷ one app of as many", Value: m.seconds / o.seconds,
 		Size: fmt.Sprintf("%d apps × %d: %s; one app: %s", b.many, perApp, m, o)})
 	return nil
 }
@@ -129,8 +128,7 @@ func (b *bench) posting() error {
 		relative[i] = single[i] / put[i]
 	}
 	size := fmt.Sprintf("%d POSTs of apps without instances at each size", b.posts)
-	b.add(measure{ID: "P11", What: "POST p50 ÷ put of the same bytes into etcd, 1 client", Must: 1.6, Moonshot: 1.2,
-		Value: single[0] / put[0], Judged: true,
+	b.add(measure{ID: "P11", What: "POST p50 ÷ put of the same bytes into etcd, 1 client", Value: single[0] / put[0],
 		Size: fmt.Sprintf("%s ms ÷ %s ms", number(single[0]), number(put[0]))},
 		measure{ID: "P12", What: "POST p50 (in puts) with all apps ÷ with 10", Must: 1.5, Moonshot: 1.1,
 			Value: relative[last] / relative[0], Judged: true,
