@@ -1,16 +1,16 @@
 /*
-Package auth knows who asks, what they may do, and keeps the record of what they did.
+Package auth authenticates users, checks their permissions, and writes the audit log.
 
-	request ─► Guard: Users say who it is (S1) ─► Rules say what that user may do: an Actor in the request's context (S5)
-	        ─► the API asks the Actor for every id that a request shows or touches, whatever the path says
-	        ─► the API adds changes to the AuditRecord ─► Guard writes one entry per change, refused or not (S8)
+	request ─► Guard authenticates the user (Users) and puts an Actor with the user's permissions (Rules) into the context
+	        ─► the API checks with the Actor every ID that the request returns or changes
+	        ─► the API adds its changes to the AuditRecord ─► Guard logs one entry per write request, even a rejected one
 
-# Rules of the package
+# Design rules
 
-  - Rights go by ids of apps, pods and groups, not by paths of requests: a group whose body reaches beyond what its
-    sender may touch is refused as a whole, lists and events are filtered.
-  - A standby asks who is there, and nothing else. Rights are the leader's to judge, from the same Authorization header,
-    so that no standby can raise them (S6).
-  - What can end up in a record is masked before it gets there (S7).
+  - Permissions apply to the IDs of apps, pods and groups, not to request paths. A group update is rejected as a whole if
+    its body affects an ID that the user may not change. Lists and events are filtered.
+  - A standby only authenticates. The leader checks permissions based on the same Authorization header, so a standby
+    cannot escalate them.
+  - Credentials are masked before they are added to an audit record.
 */
 package auth

@@ -14,22 +14,24 @@ import (
 	"go.uber.org/zap"
 )
 
-// Guard stands before everything a server answers, as leader and as standby (http-api.md 1.2): it asks who is there and
-// writes down what they changed (S1, S8). What they may do is judged further in, by ids (S5).
+// Guard is the outermost HTTP handler on both leaders and standbys. It rejects cross-site writes, authenticates the
+// user, and writes the audit log. Permissions are checked later by the API, per ID.
 type Guard struct {
-	Users func() *Users // as they are now; nil: everybody
-	Rules func() *Rules // as they are now; nil: everything is allowed
+	Users func() *Users // returns the current users; a nil result disables authentication
+	Rules func() *Rules // returns the current permissions; a nil result allows everything
 	Realm string
 	Audit *zap.Logger
-	Mask  *regexp.Regexp // keys whose values stay out of the audit log; nil: none
-	// Leads tells whether changes are made here; a standby leaves the entry to the leader.
+	Mask  *regexp.Regexp // matches the keys whose values are masked in the audit log; may be nil
+	// Leads reports whether this server is the leader. A standby leaves the audit entry to the leader.
 	Leads func() bool
-	// Open are paths that everybody may ask.
+	// Open lists the paths that need no authentication.
 	Open map[string]bool
-	// Origins are those of --access_control_allow_origin: pages of theirs may change things with their user's password.
+	// Origins holds the values of --access_control_allow_origin. Pages from these origins may send write requests with
+	// their user's credentials.
 	Origins []string
-	// OnlyName, where it is set, is the one name beside localhost and addresses under which pages change things without a
-	// password. Any site can make its own name point to 127.0.0.1, and is then no other site (DNS rebinding).
+	// OnlyName protects servers without authentication against DNS rebinding, in which a site points its own name to
+	// 127.0.0.1 to pass the same-origin check. If it is set, pages may send write requests only if their host is
+	// OnlyName, localhost or an IP address.
 	OnlyName string
 	Next     http.Handler
 
@@ -54,7 +56,8 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		user = name
 	}
 	actor := g.Rules().Of(user)
-	if !Upgrades(r) && (!changes(r.Method) || !g.Leads()) { // a standby may come to lead before it has passed one on
+	// a standby may become the leader before it forwards a WebSocket request
+	if !Upgrades(r) && (!changes(r.Method) || !g.Leads()) {
 		g.Next.ServeHTTP(w, r.WithContext(With(r.Context(), actor, nil)))
 		return
 	}
@@ -67,8 +70,8 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	})
 	defer a.note()
 	g.Next.ServeHTTP(a, r.WithContext(With(r.Context(), actor, record)))
-	if w.Header().Get("Content-Length") != "" { // without a length a flush would change how the answer is framed
-		_ = http.NewResponseController(w).Flush() // the client need not wait for the entry; recorders in tests cannot
+	if w.Header().Get("Content-Length") != "" { // without a length, flushing would switch to chunked encoding
+		_ = http.NewResponseController(w).Flush() // do not make the client wait for the audit entry
 	}
 }
 
@@ -76,7 +79,7 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // remembers for this site. Over plain HTTP, a browser identifies the page only by the Origin header, which must then
 // name the host that the browser contacted. Behind a proxy, that host comes from requestedHost.
 func (g *Guard) foreign(r *http.Request) bool {
-	if Upgrades(r) { // browsers open them from any page, and no origin is trusted with a shell
+	if Upgrades(r) { // any page can open a WebSocket, and no other origin is trusted with a shell
 		r = r.Clone(r.Context())
 		r.Method = http.MethodPost
 	} else if slices.Contains(g.Origins, "*") || slices.Contains(g.Origins, r.Header.Get("Origin")) {
@@ -105,7 +108,7 @@ func requestedHost(r *http.Request) string {
 	return strings.TrimSpace(first)
 }
 
-// rebound reports a page under a name that OnlyName does not allow.
+// rebound reports whether a write request comes from a page whose host OnlyName does not allow.
 func (g *Guard) rebound(r *http.Request) bool {
 	if g.OnlyName == "" || g.Users() != nil || !changes(r.Method) || r.Header.Get("Origin") == "" {
 		return false
@@ -115,7 +118,7 @@ func (g *Guard) rebound(r *http.Request) bool {
 		net.ParseIP(page.Hostname()) == nil && page.Hostname() != "localhost" && page.Hostname() != g.OnlyName
 }
 
-// refuse answers alike to a wrong password and to an unknown user (S1).
+// refuse responds with 401. The response is the same for a wrong password and an unknown user.
 func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, name string) {
 	w.Header().Set("X-Frame-Options", "DENY")
 	w.Header().Set("WWW-Authenticate", fmt.Sprintf("basic realm=%q", g.Realm))
@@ -127,7 +130,7 @@ func (g *Guard) refuse(w http.ResponseWriter, r *http.Request, name string) {
 	}
 }
 
-// note writes the entry of one request. Bodies and query values stay out of it: they may hold secrets.
+// note writes the audit log entry for one request. It omits the body and the query, which may contain secrets.
 func (g *Guard) note(r *http.Request, user string, status int, deployment string, record *AuditRecord) {
 	fields := []zap.Field{zap.String("user", user), zap.String("from", r.RemoteAddr), zap.String("method", r.Method),
 		zap.String("path", r.URL.Path), zap.Int("status", status)}
@@ -153,28 +156,29 @@ func (g *Guard) note(r *http.Request, user string, status int, deployment string
 	g.Audit.Info("change", fields...)
 }
 
-// Upgrades tells a request for a WebSocket. It is a GET, and may do more than any change (U-21).
+// Upgrades reports whether r requests a WebSocket. Although it is a GET request, it can run arbitrary commands and must
+// be treated as a write.
 func Upgrades(r *http.Request) bool {
 	return strings.Contains(strings.ToLower(r.Header.Get("Upgrade")), "websocket")
 }
 
-// changes tells whether a method may change anything.
+// changes reports whether an HTTP method may modify state.
 func changes(method string) bool {
 	return method != http.MethodGet && method != http.MethodHead && method != http.MethodOptions
 }
 
-// statusWriter remembers the status of an answer.
+// statusWriter records the status code of a response.
 type statusWriter struct {
 	http.ResponseWriter
 	status int
-	note   func() // writes the entry, once
+	note   func() // writes the audit entry at most once
 }
 
 func (w *statusWriter) WriteHeader(status int) {
 	if w.status == 0 && status >= http.StatusOK {
 		w.status = status
 	}
-	if status == http.StatusSwitchingProtocols { // a shell may outlive the server that would note its end
+	if status == http.StatusSwitchingProtocols { // log now, because the server may exit before the session ends
 		w.status = status
 		w.note()
 	}

@@ -15,8 +15,8 @@ type VolumeOwner func(name string) (core.PathID, error)
 // match, and users cannot choose them.
 var kubernetesName = regexp.MustCompile(`^[a-z0-9.-]+$`)
 
-// isInScope reports whether the definition with this ID may use a secret or volume, judging by its name (G-12). A
-// definition may use the names in the directory of its own ID or of a parent group, and names outside any directory.
+// isInScope reports whether the definition with this ID may use a secret or volume, judging by its name. A definition
+// may use the names in the directory of its own ID or of a parent group, and names outside any directory.
 func (rs *Rules) isInScope(id core.PathID, ref reference) bool {
 	name := ref.name
 	if !ref.volume {

@@ -11,37 +11,37 @@ import (
 	"stadion/core/redact"
 )
 
-// Bounds of one record: a group of 10,000 apps is one change.
+// Limits of one audit record. A single change can affect a group with 10,000 apps.
 const (
-	maxEntries = 100     // specs whose changes are spelt out
-	maxValue   = 4 << 10 // bytes of one field's value
+	maxEntries = 100     // number of specs that are logged in detail
+	maxValue   = 4 << 10 // maximum size of one field's value in bytes
 )
 
 // DefaultMask matches the names of variables, labels and options whose values are kept out of audit records.
 const DefaultMask = redact.DefaultNames
 
-// Entry is what a request did, or wanted to do, to one app, pod or group.
+// Entry describes a change that a request made, or tried to make, to one app, pod or group.
 type Entry struct {
 	ID        core.PathID       `json:"id"`
 	Change    string            `json:"change"` // create, update, restart, remove, kill, exec, group or remove-group
 	Diff      map[string]Change `json:"diff,omitempty"`
 	Instances []string          `json:"instances,omitempty"`
 	Command   []string          `json:"command,omitempty"`
-	Run       string            `json:"run,omitempty"` // of a job; Change is start-run, stop-run and the like
+	Run       string            `json:"run,omitempty"` // ID of a job run, for changes such as start-run and stop-run
 }
 
-// Change is the values of one field.
+// Change holds the old and the new value of one field.
 type Change struct {
 	From json.RawMessage `json:"from,omitempty"`
 	To   json.RawMessage `json:"to,omitempty"`
 }
 
-// AuditRecord gathers what one request changes, for the audit log (S8). The nil record gathers nothing.
+// AuditRecord collects the changes of one request for the audit log. A nil record discards them.
 type AuditRecord struct {
 	mask *regexp.Regexp
 
-	dry  bool   // nothing was changed
-	call string // of the API, that the form of a page stands for
+	dry  bool   // the request was a dry run
+	call string // API request that a form of the web UI made
 
 	mu      sync.Mutex
 	entries []Entry
@@ -49,9 +49,9 @@ type AuditRecord struct {
 	later   func()
 }
 
-// Later leaves the writing down to when the entries are asked for, after the answer: telling what differs takes as long
-// as all the rest. What an earlier attempt of the same request left is forgotten. The function runs once, in the
-// request's goroutine; it must hold nothing that ends with the request.
+// Later defers adding entries until Taken is called, after the response has been sent, because comparing definitions
+// takes as long as the rest of the request. It discards the entries of any earlier attempt of the same request. write
+// runs once, in the request's goroutine, and must not use anything that becomes invalid when the handler returns.
 func (r *AuditRecord) Later(write func()) {
 	if r == nil {
 		return
@@ -61,7 +61,7 @@ func (r *AuditRecord) Later(write func()) {
 	r.entries, r.more, r.later = nil, 0, write
 }
 
-// Room reports whether the record takes more entries; one that is full only counts them.
+// Room reports whether the record can hold another entry. A full record only counts further entries.
 func (r *AuditRecord) Room() bool {
 	if r == nil {
 		return false
@@ -71,7 +71,7 @@ func (r *AuditRecord) Room() bool {
 	return len(r.entries) < maxEntries
 }
 
-// Add writes an entry down, with secrets masked and values cut to a bound.
+// Add adds an entry. It masks secrets and truncates long values.
 func (r *AuditRecord) Add(e Entry) {
 	if r == nil {
 		return
@@ -79,7 +79,8 @@ func (r *AuditRecord) Add(e Entry) {
 	for name, c := range e.Diff {
 		e.Diff[name] = Change{r.shown(c.From), r.shown(c.To)}
 	}
-	// The command is not truncated, because its end could hide what it does. The header limit bounds its length.
+	// The command is not truncated, because that could hide its real effect. The limit on HTTP headers already
+	// restricts its length.
 	e.Command = redact.Args(r.mask, e.Command)
 	if len(e.Instances) > maxEntries {
 		e.Instances = append(slices.Clone(e.Instances[:maxEntries]), "…")
@@ -93,21 +94,22 @@ func (r *AuditRecord) Add(e Entry) {
 	r.entries = append(r.entries, e)
 }
 
-// DryRun notes that the request only asks what a change would do.
+// DryRun marks the request as a dry run.
 func (r *AuditRecord) DryRun() {
 	if r != nil {
 		r.dry = true
 	}
 }
 
-// Calls notes which request to the API a page has made.
+// Calls records the API request that a page of the web UI made.
 func (r *AuditRecord) Calls(method, path string) {
 	if r != nil {
 		r.call = method + " " + path
 	}
 }
 
-// Taken are the entries and how many more there were.
+// Taken runs the function that was passed to Later, if any. It returns the entries and the number of entries that did
+// not fit.
 func (r *AuditRecord) Taken() ([]Entry, int) {
 	r.mu.Lock()
 	write := r.later
@@ -123,7 +125,7 @@ func (r *AuditRecord) Taken() ([]Entry, int) {
 
 const masked = redact.Placeholder
 
-// shown is a value as the record may hold it.
+// shown returns a JSON value with secrets masked, truncated to maxValue bytes.
 func (r *AuditRecord) shown(v json.RawMessage) json.RawMessage {
 	if len(v) == 0 {
 		return nil
@@ -164,7 +166,8 @@ func (r *AuditRecord) hide(v any) any {
 	case []any:
 		r.hideList(x)
 	case string:
-		// Only the beginning is recorded. The margin keeps a credential whole that straddles the cut.
+		// Only the beginning is recorded. The margin ensures that a credential which crosses the cut is still
+		// recognized.
 		return redact.StringWith(r.mask, x[:min(len(x), 2*maxValue)])
 	}
 	return v
@@ -186,8 +189,8 @@ func (r *AuditRecord) hideList(list []any) {
 	}
 }
 
-// hidePair masks {"key": "env", "value": "PASSWORD=…"}, the form of docker parameters, and {"name": "PASSWORD",
-// "value": "…"}, that of Chronos' variables.
+// hidePair masks the value in objects of the form {"key": "env", "value": "PASSWORD=…"}, which Docker parameters use,
+// and {"name": "PASSWORD", "value": "…"}, which Chronos variables use.
 func (r *AuditRecord) hidePair(x map[string]any) {
 	name, _ := x["name"].(string)
 	if text, ok := x["value"].(string); ok && (r.mask.MatchString(text) || name != "" && r.mask.MatchString(name)) {

@@ -11,15 +11,15 @@ import (
 	"stadion/core"
 )
 
-// Right is a set of things a user may do.
+// Right is a bit set of permissions.
 type Right uint16
 
 // The permissions. Those up to Privileged apply to an ID and everything below it; the others apply to the server.
 const (
 	View       Right = 1 << iota
-	Create           // new apps, pods and groups
-	Update           // change, scale, restart, kill tasks, steer deployments, reset delays
-	Delete           // remove
+	Create           // create apps, pods and groups
+	Update           // change, scale, restart, kill tasks, control deployments, reset delays
+	Delete           // delete apps, pods and groups
 	Force            // override a running deployment
 	Exec             // run commands in tasks
 	Privileged       // define containers that can access the host, and run commands in them
@@ -35,25 +35,25 @@ const (
 var rightNames = map[string]Right{"view": View, "create": Create, "update": Update, "delete": Delete, "force": Force,
 	"exec": Exec, "privileged": Privileged, "drain": Drain, "system": System, "leader": Leader, "logging": Logging, "*": All}
 
-// RightNamed is the right that has a name in the file of permissions; none for another name.
+// RightNamed returns the permission that has this name in the permissions file, or 0 if the name is unknown.
 func RightNamed(name string) Right { return rightNames[name] }
 
-// rule gives rights on an id and everything below it.
+// rule grants permissions on an ID and everything below it.
 type rule struct {
 	who    string
 	rights Right
 	below  core.PathID
 }
 
-// Rules are the lines of --http_permissions_file (S5). Without rules whoever may enter may do everything.
+// Rules holds the contents of --http_permissions_file. A nil *Rules allows every authenticated user to do everything.
 type Rules struct {
 	rules  []rule
-	groups map[string][]string // names of users by group
+	groups map[string][]string // user names by group name
 }
 
-// ReadRules reads a file of lines "who right[,right…] [/id]". Who is a user, * for every user, or @name for a group of
-// users that an earlier line "@name: user, user" made. Rights on apps, pods and groups need the id of an app, pod or
-// group, below which they hold. nil for no file.
+// ReadRules reads a permissions file, whose lines have the form "WHO PERMISSION[,PERMISSION…] [/ID]". WHO is a user, *
+// for all users, or @name for a group that an earlier line "@name: user, user" defined. Permissions on apps, pods and
+// groups require an ID, and apply to it and everything below it. ReadRules returns nil if file is empty.
 func ReadRules(file string) (*Rules, error) {
 	if file == "" {
 		return nil, nil
@@ -112,7 +112,7 @@ func (rs *Rules) line(line string) error {
 	return nil
 }
 
-// Of is what a user may do. Without rules that is everything.
+// Of returns the Actor for a user. If rs is nil, the actor has all permissions.
 func (rs *Rules) Of(user string) *Actor {
 	a := &Actor{Name: user}
 	if rs == nil {
@@ -127,21 +127,23 @@ func (rs *Rules) Of(user string) *Actor {
 	return a
 }
 
-// Actor is who makes a request. The nil actor, and one without rules, may do everything.
+// Actor is the user who makes a request, with their permissions. A nil Actor has all permissions, as does any actor on
+// a server without a permissions file.
 type Actor struct {
 	Name  string
 	all   *Rules // the whole permissions file; nil if there is none
 	rules []rule // the lines that apply to this actor
 }
 
-// Restricted reports whether there is anything the actor may not do.
+// Restricted reports whether a permissions file applies to the actor.
 func (a *Actor) Restricted() bool { return a != nil && a.all != nil }
 
 // IsOperator reports whether the actor may force changes anywhere in the tree, as every user may on a server without a
 // permissions file. Operators are not held to a fair share of the server's limits.
 func (a *Actor) IsOperator() bool { return a.Allowed(Force, core.Root) }
 
-// Home is the one part of the tree that the actor may view; the root where there are several.
+// Home returns the subtree that contains everything the actor may view. If no single rule covers all of it, Home
+// returns the root.
 func (a *Actor) Home() core.PathID {
 	if a.Restricted() {
 		for _, r := range a.rules {
@@ -169,10 +171,10 @@ func (a *Actor) Scope() core.Scope {
 	return core.NewScope(paths)
 }
 
-// HasAny reports whether the actor has any right at all.
+// HasAny reports whether the actor has at least one permission.
 func (a *Actor) HasAny() bool { return !a.Restricted() || len(a.rules) > 0 }
 
-// Allowed reports whether the actor has one of these rights on an id.
+// Allowed reports whether the actor has any of the given permissions on an ID.
 func (a *Actor) Allowed(right Right, id core.PathID) bool {
 	if !a.Restricted() {
 		return true
@@ -185,8 +187,8 @@ func (a *Actor) Allowed(right Right, id core.PathID) bool {
 	return false
 }
 
-// AllowedBelow reports whether the actor has one of these rights on an id or on something below it: a group is shown
-// to whoever may see a part of it.
+// AllowedBelow reports whether the actor has any of the given permissions on an ID or on an ID below it. For example, a
+// group is visible to every user who may view a part of it.
 func (a *Actor) AllowedBelow(right Right, id core.PathID) bool {
 	if a.Allowed(right, id) {
 		return true
@@ -199,7 +201,7 @@ func (a *Actor) AllowedBelow(right Right, id core.PathID) bool {
 	return false
 }
 
-// AllowedOnServer reports whether the actor has a right on the server.
+// AllowedOnServer reports whether the actor has any of the given server permissions.
 func (a *Actor) AllowedOnServer(right Right) bool {
 	if !a.Restricted() {
 		return true
@@ -214,24 +216,24 @@ func (a *Actor) AllowedOnServer(right Right) bool {
 
 type contextKey struct{}
 
-// carried is what a request's context carries.
+// carried is the value that With stores in a context.
 type carried struct {
 	actor  *Actor
 	record *AuditRecord
 }
 
-// With puts an actor and the record of the request into a context.
+// With returns a context that carries a request's actor and audit record.
 func With(ctx context.Context, a *Actor, r *AuditRecord) context.Context {
 	return context.WithValue(ctx, contextKey{}, carried{a, r})
 }
 
-// ActorOf is the actor of a request, nil without a guard.
+// ActorOf returns the actor of a request, or nil if the request did not pass through a Guard.
 func ActorOf(ctx context.Context) *Actor {
 	c, _ := ctx.Value(contextKey{}).(carried)
 	return c.actor
 }
 
-// AuditRecordOf is the record of a request; nil where nothing is recorded.
+// AuditRecordOf returns the audit record of a request, or nil if the request is not audited.
 func AuditRecordOf(ctx context.Context) *AuditRecord {
 	c, _ := ctx.Value(contextKey{}).(carried)
 	return c.record

@@ -13,26 +13,28 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// maxKnown bounds the remembered proofs of passwords.
+// maxKnown is the maximum number of cached successful password checks.
 const maxKnown = 1024
 
-// Users are those that may enter: one of --http_credentials, and those of a file with bcrypt hashes (S1).
+// Users holds the accounts that may authenticate: the one from --http_credentials, and those from a file of bcrypt
+// hashes.
 type Users struct {
 	single  [sha256.Size]byte
-	named   bool // single is set
+	named   bool // whether single is set
 	hashes  map[string][]byte
-	dearest int // highest cost of the hashes; every refusal takes as long as one of these
+	dearest int // highest bcrypt cost among the hashes; every failed check takes that long
 
 	key   []byte
-	slots chan struct{} // bcrypt is costly on purpose: only so many at once
+	slots chan struct{} // limits the number of concurrent bcrypt computations
 
 	mu    sync.Mutex
-	known map[[sha256.Size]byte]bool // passwords that were right, as keyed digests
+	known map[[sha256.Size]byte]bool // keyed digests of credentials that were verified
 }
 
-// ReadUsers reads both sources: user:password of --http_credentials and the file of lines user:hash with bcrypt hashes;
-// nil when neither is given. Every mistake is an error: a server that is open by mistake is worse than none
-// (http-api.md 18). Errors name the flag and hold no password.
+// ReadUsers returns the users from single, which is the user:password value of --http_credentials, and from file, whose
+// lines have the form user:bcrypt-hash. It returns nil if both are empty. Any malformed input is an error, because a
+// server that fails to start is safer than one that is accidentally open. Errors name the flag and never contain a
+// password.
 func ReadUsers(single, file string) (*Users, error) {
 	if single == "" && file == "" {
 		return nil, nil
@@ -75,8 +77,8 @@ func ReadUsers(single, file string) (*Users, error) {
 	return c, nil
 }
 
-// Check tells whether a user has this password. It takes as long for an unknown user as for a wrong password, whatever
-// the costs of the hashes: time would tell which names exist.
+// Check reports whether the password is correct for the user. It takes the same time for an unknown user as for a wrong
+// password, even if the hashes have different costs, so that timing does not reveal which users exist.
 func (c *Users) Check(user, password string) bool {
 	if got := sha256.Sum256([]byte(user + ":" + password)); c.named &&
 		subtle.ConstantTimeCompare(got[:], c.single[:]) == 1 {
@@ -108,8 +110,9 @@ func (c *Users) Check(user, password string) bool {
 	return true
 }
 
-// compare hashes the password as often as it takes to have done the work of the dearest hash, unless it is right. Each
-// step of the cost doubles the work, so a hash of cost 5 and then others of 5, 6 and 7 are as much as one of cost 8.
+// compare checks a password against the user's hash. After a mismatch, it computes dummy hashes until the total work
+// equals that of the most expensive hash. Each step in cost doubles the work, so a hash of cost 5 followed by hashes of
+// cost 5, 6 and 7 equals one hash of cost 8.
 func (c *Users) compare(user, password string, hashes func(hash, password []byte) error) bool {
 	hash, there := c.hashes[user]
 	if !there {
@@ -124,7 +127,7 @@ func (c *Users) compare(user, password string, hashes func(hash, password []byte
 	return false
 }
 
-// vain is a hash of this cost that no password has.
+// vain returns a bcrypt hash of the given cost that matches no password.
 func vain(cost int) []byte {
 	return fmt.Appendf(nil, "$2a$%02d$%s", cost, strings.Repeat(".", 53))
 }

@@ -115,11 +115,11 @@ func canonicalPath(text string, base core.PathID) core.PathID {
 	return core.PathID("/" + strings.Join(kept, "/"))
 }
 
-// The stored form of a definition is at most about forty times as long as its body ("{}" as a port mapping becomes
-// a whole object), so only long bodies need to be measured.
+// growth is the maximum ratio between the stored size of a definition and the size of its body. For example, "{}" as a
+// port mapping expands to a complete object. Short bodies therefore do not need to be measured.
 const growth = 40
 
-// checkSize refuses a definition whose stored form is too long for one value of the store (D-38).
+// checkSize rejects a definition whose stored form is too large for one value in etcd.
 func (c *Config) checkSize(spec core.RunSpec, bodyBytes int) error {
 	if bodyBytes < c.maxBytes()/growth {
 		return nil

@@ -202,8 +202,8 @@ func keepContainer(d *draft, old *core.App) {
 	d.given.set("container")
 }
 
-// rollback returns an app as it was at a version of the app or of the tree. An update without effect responds with
-// the latter.
+// rollback returns an app as it was at a version of either the app or the tree. Versions of the tree are accepted
+// because an update that changes nothing responds with one.
 func rollback(id core.PathID, version core.Timestamp, tree core.Tree) (*core.App, error) {
 	s, ok := tree.SpecAt(id, version)
 	if !ok {

@@ -10,7 +10,7 @@ import (
 	"github.com/go-playground/validator/v10"
 )
 
-// The patterns of http-api.md 4.7.
+// The patterns of Marathon's schema.
 var (
 	pathPattern        = regexp.MustCompile(`^(\/?((\.\.)|(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9]))?($|\/))+$`)
 	executorPattern    = regexp.MustCompile(`^(?:(//cmd)|(/?[^/]+(/[^/]+)*)|)$`)
@@ -19,13 +19,14 @@ var (
 	envNamePattern     = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]{0,253}?$`)
 )
 
-// form is a type of text: every constraint of it that a value breaks is told, not the first alone.
+// form is a string type with a pattern and length limits. All constraints that a value violates are reported, not only
+// the first.
 type form struct {
 	pattern  *regexp.Regexp
-	min, max int // length in characters; max 0: without bound
+	min, max int // length in characters; a max of 0 means unlimited
 }
 
-// forms are the validator's words for the types of http-api.md 4.7.
+// forms maps the names used in validate tags to the string types of Marathon's schema.
 var forms = map[string]form{
 	"pathid":      {pathPattern, 1, 0},
 	"executor":    {executorPattern, 0, 0},
@@ -34,7 +35,7 @@ var forms = map[string]form{
 	"networkname": {networkNamePattern, 1, 63},
 }
 
-// broken lists what is wrong with a text, in the order of Marathon.
+// broken returns the error keys of all constraints that text violates, in Marathon's order.
 func (f form) broken(text string) []string {
 	var out []string
 	n := utf8.RuneCountInString(text)
@@ -56,7 +57,7 @@ func newChecker() *validator.Validate {
 	v := validator.New(validator.WithRequiredStructEnabled())
 	v.RegisterTagNameFunc(func(f reflect.StructField) string {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if name == "" { // types with a JSON form of their own have no tags
+		if name == "" { // types with a custom JSON encoding have no tags
 			name = strings.ToLower(f.Name[:1]) + f.Name[1:]
 		}
 		return name
@@ -66,14 +67,14 @@ func newChecker() *validator.Validate {
 			return len(form.broken(f.Field().String())) == 0
 		})
 		if err != nil {
-			panic("definitions: form " + word + ": " + err.Error()) // only a misspelt table can cause this
+			panic("definitions: form " + word + ": " + err.Error()) // only a mistake in the forms table can cause this
 		}
 	}
 	return v
 }
 
-// checkBounds adds the violated bounds of a decoded value to the decoder of o. A field that already has a violation
-// of its type is left out: its value is a stand-in.
+// checkBounds checks a decoded value against its validate tags and records the violations in o's decoder. It skips
+// fields that already have a violation, because they hold a default instead of the value from the body.
 func checkBounds(o object, value any) {
 	err := checker.Struct(value)
 	if err == nil {
@@ -81,7 +82,7 @@ func checkBounds(o object, value any) {
 	}
 	var list validator.ValidationErrors
 	if !errors.As(err, &list) {
-		panic("definitions: " + err.Error()) // not a struct: a mistake of this package
+		panic("definitions: " + err.Error()) // value is not a struct, which is a bug in this package
 	}
 	prefix := o.path.String()
 	for _, e := range list {

@@ -8,8 +8,8 @@ import (
 	"stadion/core"
 )
 
-// SpecChange is the change of the tree that puts the given apps or pods. Top-level groups that come into being with
-// them get the configured enforceRole (http-api.md 6.6).
+// SpecChange returns the change that stores the given apps or pods. Top-level groups that it creates implicitly get the
+// configured default for enforceRole.
 func (c *Config) SpecChange(tree core.Tree, specs ...core.RunSpec) core.Change {
 	ch := core.Change{Put: specs, GroupID: core.Root}
 	if len(specs) == 1 {

@@ -7,25 +7,26 @@ import (
 	"stadion/core"
 )
 
-// DefaultMaxDefinitionBytes bounds the stored JSON of one app or pod (D-38).
+// DefaultMaxDefinitionBytes is the default limit for the stored JSON of one app or pod.
 const DefaultMaxDefinitionBytes = 512 << 10
 
-// The features that --enable_features may name and that rules of this package ask for.
+// The values of --enable_features that validation rules depend on.
 const (
 	FeatureSecrets         = "secrets"
 	FeatureExternalVolumes = "external_volumes"
 	FeatureGPUs            = "gpu_resources"
 )
 
-// Config is what the command line says about definitions. The zero value is usable: role "*", no features.
+// Config holds the settings that affect definitions. The zero value is valid: it uses the role "*" and enables no
+// features.
 type Config struct {
 	MesosRole           string          // --mesos_role; empty means "*"
-	DefaultNetworkName  string          // --default_network_name; empty: container networks need a name
+	DefaultNetworkName  string          // --default_network_name; if empty, container networks must have a name
 	MesosBridgeName     string          // --mesos_bridge_name; empty means "mesos-bridge"
 	Features            map[string]bool // --enable_features
 	NewGroupEnforceRole bool            // --new_group_enforce_role=top
-	Engines             []string        // that a definition may name; empty: not known
-	MaxDefinitionBytes  int             // largest definition in bytes of JSON; 0 means DefaultMaxDefinitionBytes (D-38)
+	Engines             []string        // engines that a definition may select; empty disables the check
+	MaxDefinitionBytes  int             // limit for the JSON of one definition; 0 selects DefaultMaxDefinitionBytes
 
 	// These fields are set by ForVersion.
 	version core.CompatVersion
@@ -47,20 +48,21 @@ func (c *Config) maxBytes() int {
 	return c.MaxDefinitionBytes
 }
 
-// featureText is what a rule says when it needs a feature that is off. The parenthesis without a partner is Marathon's.
+// featureText returns the violation for a feature that is not enabled. The unbalanced parenthesis is copied from
+// Marathon.
 func featureText(f string) string {
 	return "Feature " + f + " is not enabled. Enable with --enable_features " + f + ")"
 }
 
-// roles says which role a spec gets when it names none and which it may name (http-api.md 4.10.5).
+// roles holds the default role of a spec and the roles that it may have.
 type roles struct {
 	fallback string
 	allowed  []string
 	listed   []string // the roles that Marathon's error message lists, if they differ from allowed
 }
 
-// rolesFor computes the roles of a spec. enforce overrides what the tree says about the top-level group, for groups
-// that the same request makes or changes.
+// rolesFor returns the roles for a spec. If enforce is non-nil, it overrides the stored enforceRole of the top-level
+// group, which the same request may be creating or changing.
 func (c *Config) rolesFor(id core.PathID, tree core.Tree, enforce *bool) roles {
 	r := roles{fallback: c.mesosRole(), allowed: []string{c.mesosRole()}}
 	top := id.Top()
@@ -84,7 +86,7 @@ func (r *roles) allow(role string) {
 	}
 }
 
-// enforced reports whether a top-level group makes its name the role of what lies below.
+// enforced reports whether a top-level group requires all specs below it to use the group's name as their role.
 func (c *Config) enforced(top core.PathID, tree core.Tree, override *bool) bool {
 	if override != nil {
 		return *override

@@ -1,35 +1,37 @@
 /*
-Package definitions turns request bodies of the API into values of package core: it decodes JSON, translates deprecated
-forms, fills in defaults and checks every rule of http-api.md 4.7 to 4.12, 6.4 to 6.7 and 7.3 to 7.6. What it
-returns is normalised, so nothing behind it ever sees an old form.
+Package definitions converts API request bodies to the types of package core. It decodes JSON, translates deprecated
+fields, fills in defaults, and checks the validation rules for apps, pods and groups in http-api.md. Its results are
+normalized, so no other package has to handle deprecated fields.
 
-	body ── parse ──► tree ── schema ──► draft ── legacy ──► draft ── merge ──► app ── normalise ──► app ── rules ──► core.App
+	body ── parse ──► tree ── schema ──► draft ── legacy ──► draft ── merge ──► app ── normalize ──► app ── rules ──► core.App
 	         │                 │                   │                   ▲                                     │
 	        400          422 Invalid JSON     422 not valid    defaults (POST) or                      422 not valid
 	                                                           stored app (PUT, PATCH)
 
-# A new field
+# Adding a field
 
- 1. Declare it in the struct of package core that it belongs to, with its tags: json, and where they apply default, enum, need
-    and validate (shape.go says what they mean). It is read, bounded, stored, compared, shown and described in /v2/openapi.json
-    from then on. A field that must not restart instances is left out in App.SameConfig. A list or a map
-    also goes into canonical (canonicalPod) beside it, or an empty one differs from none and restarts instances.
- 2. Give it its effect: in offers where it shapes a task or a match, in deployments where it shapes an upgrade.
-    What is new to a task is also translated by each engine (offers/mesos, offers/kubernetes); what decides a match
-    also goes into the scheduling class (offers/class.go).
- 3. Add it to testdata/every_app.json (or every_pod.json), which every test of fields goes through, and to
-    the table of fields in http-api.md.
+ 1. Declare the field in its struct in package core. Give it a json tag and, where they apply, the tags default, enum,
+    need and validate, which shape.go describes. The field is then decoded, validated, stored, compared, returned by the
+    API and described in /v2/openapi.json. If changing it must not restart instances, exclude it in App.SameConfig.
+    Also add a list or map to canonical (or canonicalPod). Otherwise, an empty value differs from an absent one and
+    restarts instances.
+ 2. Implement its effect: in package offers if it affects a task or offer matching, and in package deployments if it
+    affects upgrades. Each engine (offers/mesos, offers/kubernetes) must translate a new property of a task. A field that
+    affects matching must also be part of the scheduling class (offers/class.go).
+ 3. Add it to testdata/every_app.json (or every_pod.json), which all tests of fields use, and to the table of fields in
+    http-api.md.
 
-# Rules of the package
+# Design rules
 
-  - Which fields a definition has is said by the structs of package core (shape.go). A full parse is a merge into the default
-    app, a partial update is a merge into the stored app; there is no second path.
-  - The bounds of a single field are declared in its tags. Rules that involve several fields are functions in tables
+  - The structs of package core define the fields of a definition (see shape.go). A complete definition is merged into
+    the default app, and a partial update is merged into the stored app. Both use the same code.
+  - The limits of a single field are declared in its tags. Rules that involve several fields are functions in tables
     (rules.go, pods.go). The messages are Marathon's, because clients and users search for them.
-  - The rules run in Marathon's stages. Each stage collects all of its violations and ends the request.
+  - The rules run in the same stages as in Marathon. Each stage collects all of its violations, and the first stage with
+    a violation rejects the request.
   - CheckChange applies all rules to every definition that a change stores, whichever route built the change.
-  - Whatever Marathon answers with 500 for bad input is a 422 with the path of the offending field (http-api.md 18).
-  - Answers and the time to find them are bounded whatever a body holds (core.MaxViolations, core.MaxPathDepth).
-  - No clock, no state: the tree is an argument, version stamps are the machine's business.
+  - Where Marathon responds to invalid input with 500, Stadion responds with 422 and the path of the invalid field.
+  - The size of a response and the time to compute it are limited for any body (core.MaxViolations, core.MaxPathDepth).
+  - The package has no state and does not read the clock. The tree is an argument, and the machine assigns versions.
 */
 package definitions

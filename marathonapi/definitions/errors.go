@@ -7,13 +7,13 @@ import (
 	"stadion/core"
 )
 
-// The messages of a body that cannot be used (http-api.md 1.14).
+// The error messages for a body that cannot be decoded.
 const (
 	msgInvalidJSON = "Invalid JSON"
 	msgNoBody      = "Please specify data in JSON format"
 )
 
-// The keys of schema violations (http-api.md 1.13).
+// Marathon's error keys for schema violations.
 const (
 	errString    = "error.expected.jsstring"
 	errNumber    = "error.expected.jsnumber"
@@ -33,7 +33,8 @@ const (
 	errMissing   = "error.path.missing"
 )
 
-// path is the place of a value in a body. It is a list from the leaf up, because only violations need the text.
+// path is the location of a value in a body. It is a linked list from the leaf to the root, so that it is only
+// formatted as a string when there is a violation.
 type path struct {
 	up    *path
 	name  string
@@ -62,7 +63,7 @@ func (p *path) write(b *strings.Builder) {
 	b.WriteString("/" + p.name)
 }
 
-// violations are those of a body.
+// violations lists the problems found in a request body.
 type violations = core.Violations
 
 func notFound(kind string, id core.PathID) error {

@@ -63,8 +63,8 @@ func checkGroupIsNew(id core.PathID, tree core.Tree) error {
 	return nil
 }
 
-// PatchGroup reads the body of PATCH /v2/groups/{id}: enforceRole of a top-level group, by a change without a
-// deployment (http-api.md 6.6).
+// PatchGroup reads the body of PATCH /v2/groups/{id}, which sets enforceRole on a top-level group. The change does not
+// start a deployment.
 func (c *Config) PatchGroup(id core.PathID, body []byte, tree core.Tree) (core.Change, error) {
 	r, v, err := newDecoder(body)
 	if err != nil {
@@ -147,7 +147,7 @@ func (m *groupMerge) scale(id core.PathID, by float64) error {
 	return nil
 }
 
-// rollbackGroup brings back what a group was at a stored version of the tree.
+// rollbackGroup returns the change that restores a group to a stored version of the tree.
 func rollbackGroup(id core.PathID, v core.Timestamp, tree core.Tree) (core.Change, error) {
 	gone := core.Errorf(core.Invalid, "Group %s not available in version %s", id, v)
 	old, ok := tree.RootAt(v)

@@ -10,13 +10,13 @@ import (
 const textEnforceServices = "enforceRole cannot be modified in a request that adds, removes or modifies services; " +
 	"please make these changes in separate requests."
 
-// groupMerge collects the change that a group body asks for.
+// groupMerge builds the change that a group body requests.
 type groupMerge struct {
 	conf    *Config
 	tree    core.Tree
 	change  core.Change
 	bytes   int      // length of the body
-	enforce []string // places that change enforceRole of an existing group
+	enforce []string // paths in the body that change enforceRole of an existing group
 }
 
 // buildApps normalizes the apps of a body in Marathon's order, nested groups first. enforce is the enforceRole that
@@ -71,8 +71,8 @@ func (m *groupMerge) merge(d *groupDraft) error {
 	return v.Err(core.NotValidMessage)
 }
 
-// enforceOf is the enforceRole that a body gives to its group: only top-level groups have one, and leaving it out
-// resets it to the configured default (bug-compatible, http-api.md 6.6).
+// enforceOf returns the enforceRole that a body sets for its group, or nil if the group is not top-level. Omitting the
+// field resets it to the configured default, which reproduces a bug in Marathon.
 func (c *Config) enforceOf(d *groupDraft, id core.PathID) *bool {
 	if id == core.Root || id.Top() != id {
 		return nil
@@ -92,7 +92,7 @@ func (m *groupMerge) group(d *groupDraft) error {
 		g.Dependencies = d.deps
 	}
 	if want := m.conf.enforceOf(d, d.id); want != nil {
-		// Like Marathon: only where the body names the group, not where the URL alone does.
+		// As in Marathon, the restriction applies only if the body has the group's ID, not if only the URL has it.
 		if was := g.EnforceRole != nil && *g.EnforceRole; exists && was != *want && d.idText != nil {
 			m.enforce = append(m.enforce, d.place.field("enforceRole").String())
 		}
@@ -122,7 +122,7 @@ func putIfChanged(ch *core.Change, g core.Group, tree core.Tree) {
 	}
 }
 
-// apps replaces the apps directly in a group; its pods stay. Of several apps with one id the last counts.
+// apps replaces the apps directly in a group and keeps its pods. If several apps have the same ID, the last one wins.
 func (m *groupMerge) apps(d *groupDraft) error {
 	last := make(map[core.PathID]int, len(d.apps))
 	for i, id := range d.appIDs {
@@ -149,7 +149,7 @@ func (m *groupMerge) apps(d *groupDraft) error {
 	return nil
 }
 
-// children replaces the groups directly in a group. Of several with one id the last counts, as among apps.
+// children replaces the direct subgroups of a group. If several have the same ID, the last one wins.
 func (m *groupMerge) children(d *groupDraft) error {
 	last := make(map[core.PathID]int, len(d.groups))
 	for i, g := range d.groups {
@@ -163,7 +163,8 @@ func (m *groupMerge) children(d *groupDraft) error {
 			return err
 		}
 		if slices.Contains(d.appIDs, g.id) {
-			// asked for: it does not give way to the app
+			// The body requests both a group and an app with this ID. Adding the group explicitly keeps the app from
+			// silently replacing it.
 			m.change.PutGroups = append(m.change.PutGroups, core.Group{ID: g.id})
 		}
 	}
@@ -176,8 +177,8 @@ func (m *groupMerge) children(d *groupDraft) error {
 	return nil
 }
 
-// sameButPorts reports whether a new definition only repeats the old one. A service port of 0 stands for the one the
-// old definition was given (http-api.md 4.13).
+// sameButPorts reports whether a new definition equals the old one. A service port of 0 matches the port that was
+// assigned to the old definition.
 func sameButPorts(a, old *core.App) bool {
 	if given := old.ServicePorts(); len(given) == len(a.ServicePorts()) {
 		a = a.WithServicePorts(func(n, port int) int { return cmp.Or(port, given[n]) })
@@ -185,7 +186,7 @@ func sameButPorts(a, old *core.App) bool {
 	return a.SameAll(old)
 }
 
-// addTops puts the top-level group that comes into being only as a parent of the group of the request.
+// addTops adds the top-level group above id to the change if the request creates it implicitly.
 func (m *groupMerge) addTops(id core.PathID) {
 	top := id.Top()
 	_, exists := m.tree.Group(top)

@@ -7,27 +7,27 @@ import (
 	"stadion/core"
 )
 
-// groupDraft is what a body says about one group.
+// groupDraft holds the fields that a body specifies for one group.
 type groupDraft struct {
 	place        *path
 	idText       *string
-	apps         []*draft      // nil: keep
-	groups       []*groupDraft // nil: keep
-	dependencies []string      // nil: keep
+	apps         []*draft      // nil keeps the current apps
+	groups       []*groupDraft // nil keeps the current groups
+	dependencies []string      // nil keeps the current dependencies
 	scaleBy      *core.Num
 	version      *core.Timestamp
 	enforceRole  *bool
-	fields       int // how many of the fields of http-api.md 6.4 were given
+	fields       int // number of groupFields that are present
 
-	id     core.PathID   // resolved
-	deps   []core.PathID // resolved
-	appIDs []core.PathID // resolved, in the order of apps
+	id     core.PathID   // absolute
+	deps   []core.PathID // absolute
+	appIDs []core.PathID // absolute, in the order of apps
 	built  []*core.App   // normalized, in the order of apps
 }
 
 var groupFields = []string{"id", "apps", "groups", "dependencies", "scaleBy", "version", "enforceRole"}
 
-// decodeGroup reads a group body and stops at violations of the schema.
+// decodeGroup reads a group body. It fails if the body violates the schema.
 func decodeGroup(body []byte) (*groupDraft, error) {
 	r, v, err := newDecoder(body)
 	if err != nil {
@@ -70,10 +70,10 @@ func readGroup(o object, depth int) *groupDraft {
 	return d
 }
 
-// alone reports a body that asks for scaling or rollback.
+// alone reports whether the body requests scaling or a rollback, which cannot be combined with other fields.
 func (d *groupDraft) alone() bool { return d.scaleBy != nil || d.version != nil }
 
-// namesServices reports whether a body says anything about apps, be it what is so already.
+// namesServices reports whether the group or any subgroup has an apps field, even one that changes nothing.
 func (d *groupDraft) namesServices() bool {
 	return d.apps != nil || slices.ContainsFunc(d.groups, (*groupDraft).namesServices)
 }
@@ -115,8 +115,8 @@ func (d *groupDraft) resolve(id core.PathID, v *violations) {
 	}
 }
 
-// resolveDependencies makes the dependencies of a group absolute. Marathon does not validate them: one that is not a
-// valid ID has no effect, like any dependency on something that does not exist.
+// resolveDependencies makes the dependencies of a group absolute. Marathon does not validate them. An invalid ID has no
+// effect, like a dependency on an ID that does not exist.
 func (d *groupDraft) resolveDependencies(v *violations) {
 	if d.dependencies == nil {
 		return

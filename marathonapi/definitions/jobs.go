@@ -2,8 +2,8 @@ package definitions
 
 import "stadion/core"
 
-// CheckTask holds the task of a job to the rules of apps that protect server and agents: sizes, constraints and their
-// cost, what is fetched, labels that steer. Paths are those of an app.
+// CheckTask checks the task of a job against the app rules that protect the server and the agents: size limits,
+// constraints and their cost, fetch URIs, and Stadion's control labels. The violations use the field paths of an app.
 func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 	var v violations
 	a := appUnderCheck{App: t.App(core.JobsRoot)}

@@ -13,12 +13,12 @@ import (
 type draftRule func(*draft, *violations)
 
 var (
-	// legacyRules reject contradictory or misplaced old forms in a complete definition.
+	// legacyRules reject contradictory or misplaced deprecated fields in a complete definition.
 	legacyRules = []draftRule{ruleDockerFields, ruleDiscovery, ruleURIs, ruleLegacyNetworks, rulePorts}
-	// updateRules take their place for a partial update. Marathon checks the others only on the merged app, which no
-	// longer has old forms.
+	// updateRules replace legacyRules for a partial update. Marathon checks the other rules only on the merged app,
+	// which no longer has deprecated fields.
 	updateRules = []draftRule{ruleURIsOrFetch, ruleLegacyNetworks}
-	// translationRules reject old forms that cannot be translated. Marathon responds to them with 500.
+	// translationRules reject deprecated fields that cannot be translated. Marathon responds to them with 500.
 	translationRules = []draftRule{ruleTranslatable}
 )
 
@@ -133,8 +133,8 @@ func checkDockerFields(c *core.Container, v *violations) {
 	}
 }
 
-// translate replaces the old forms in a draft with canonical ones and resolves its dependencies against base. An
-// empty list of uris says nothing about fetch.
+// translate replaces the deprecated fields in a draft with their current forms and resolves its dependencies against
+// base. An empty list of uris leaves fetch unchanged.
 func (c *Config) translate(d *draft, base core.PathID) {
 	for _, text := range d.legacy.Dependencies {
 		d.app.Dependencies = append(d.app.Dependencies, canonicalPath(text, base))
@@ -201,7 +201,8 @@ func emptyContainer() *core.Container {
 
 var archiveSuffixes = []string{".tar", ".tar.gz", ".tar.bz2", ".tar.xz", ".gz", ".tgz", ".tbz2", ".txz", ".zip"}
 
-// isArchive reports whether the fetcher unpacks what an old uris entry names; the query does not count.
+// isArchive reports whether an entry of the deprecated uris field should be extracted, judging by its file extension.
+// The query string is ignored.
 func isArchive(uri string) bool {
 	p := uri
 	if u, err := url.Parse(uri); err == nil && u.Path != "" {

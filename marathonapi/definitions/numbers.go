@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// PlainNumbers rewrites JSON text into the form of Marathon's alternative writer, which prints whole doubles without
-// a fraction: 128.0 becomes 128 (http-api.md 1.12: SSE payloads, pod status, /v2/info). The text must be valid JSON;
-// strings stay as they are. The result is a new slice.
+// PlainNumbers converts JSON to the format of Marathon's alternative writer, which prints whole numbers without a
+// fraction: 128.0 becomes 128. Marathon uses that writer for events, pod status and /v2/info. The input must be valid
+// JSON. Strings are left unchanged, and the result is a new slice.
 func PlainNumbers(json []byte) []byte {
 	out := make([]byte, 0, len(json))
 	for i := 0; i < len(json); {
@@ -48,13 +48,14 @@ func isNumberByte(c byte) bool {
 	return c >= '0' && c <= '9' || c == '.' || c == '-' || c == '+' || c == 'e' || c == 'E'
 }
 
-// The bounds between which that writer shows no exponent.
+// The range of magnitudes that the alternative writer prints without an exponent.
 const (
 	leastPlain = 1e-6
 	mostPlain  = 1e20
 )
 
-// plainNumber drops a fraction of zeros and writes an exponent out.
+// plainNumber removes a zero fraction from a number. It also expands an exponent if the number is between leastPlain
+// and mostPlain.
 func plainNumber(n []byte) []byte {
 	if bytes.ContainsAny(n, "eE") {
 		f, err := strconv.ParseFloat(string(n), 64)

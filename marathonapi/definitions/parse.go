@@ -13,7 +13,8 @@ import (
 	"stadion/core"
 )
 
-// parse reads one JSON text (http-api.md 1.13, 1.14: malformed text is a 400 whose details are the parser's words).
+// parse decodes a body that holds exactly one JSON value. Malformed JSON results in a 400 error with the parser's
+// message as its details.
 func parse(body []byte) (any, error) {
 	body, err := text(body)
 	if err != nil {
@@ -31,8 +32,8 @@ func parse(body []byte) (any, error) {
 	return v, nil
 }
 
-// Parse reads the small bodies that are no definitions, by the same rules; errors are *core.Error. Types are a matter
-// of into and of json.Unmarshal, whose error tells of them.
+// Parse decodes a small JSON body that is not a definition, with the same syntax rules as definitions. Syntax errors
+// are of type *core.Error. Type errors from json.Unmarshal are returned unchanged.
 func Parse(body []byte, into any) error {
 	body, err := text(body)
 	if err != nil {
@@ -46,8 +47,8 @@ func Parse(body []byte, into any) error {
 	return err
 }
 
-// text is the JSON text of a body. Bytes that are no UTF-8 would silently become other characters of a command or
-// label.
+// text returns a body without its byte order mark. It rejects empty bodies and invalid Unicode, which the decoder would
+// silently replace with other characters, for example in a command or label.
 func text(body []byte) ([]byte, error) {
 	body = trimBOM(body)
 	if len(bytes.TrimSpace(body)) == 0 {
@@ -67,8 +68,8 @@ func text(body []byte) ([]byte, error) {
 	return body, nil
 }
 
-// loneSurrogate is where the text has an escaped half of a character without the other half, which the decoder would
-// silently replace; -1: nowhere.
+// loneSurrogate returns the offset of the first escaped UTF-16 surrogate that is not part of a pair, or -1 if there is
+// none. The decoder would silently replace it.
 func loneSurrogate(body []byte) int {
 	const escape = len(`\u0000`)
 	unit := func(at int) rune {
@@ -88,7 +89,7 @@ func loneSurrogate(body []byte) int {
 		first := unit(i)
 		switch {
 		case !utf16.IsSurrogate(first):
-			i++ // what follows is escaped
+			i++ // skip the escaped character
 		case utf16.DecodeRune(first, unit(i+escape)) == utf8.RuneError:
 			return i
 		default:

@@ -8,8 +8,7 @@ import (
 	"stadion/core"
 )
 
-// CreatePod reads the body of POST /v2/pods: a full definition whose id is new (http-api.md 7.1, 7.5). The result has
-// no version stamps.
+// CreatePod reads the body of POST /v2/pods, a complete definition with a new ID. The result has no version.
 func (c *Config) CreatePod(body []byte, tree core.Tree) (*core.Pod, error) {
 	p, err := c.readPod("", body, tree)
 	if err != nil {

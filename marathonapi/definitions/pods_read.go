@@ -7,7 +7,7 @@ import (
 	"stadion/offers"
 )
 
-// podDraft is what a body says about a pod: the pod with its defaults, and what normalisation must know beyond.
+// podDraft is a decoded pod with its defaults, plus the information about the body that normalization needs.
 type podDraft struct {
 	pod              core.Pod
 	idText           string
@@ -53,7 +53,7 @@ func omitEmpty[V any](m map[string]V) map[string]V {
 	return m
 }
 
-// readVariables reads the env of an app, or the environment of a pod, whose names have a form.
+// readVariables reads the env of an app or the environment of a pod. For pods, it also validates the variable names.
 func readVariables(o object, name string) map[string]core.EnvValue {
 	env := readEnv(o, name)
 	if name == "env" {
@@ -137,7 +137,8 @@ func checkVolumeName(o object) {
 	}
 }
 
-// readScaling reads the count. A missing or unknown kind is told at the object, as Marathon does (http-api.md 1.13).
+// readScaling reads the scaling policy of a pod. As in Marathon, a missing or unknown kind is reported at the path of
+// the scaling object.
 func readScaling(o object) core.PodScaling {
 	out := core.PodScaling{Kind: "fixed", Instances: 1}
 	s, ok := o.child("scaling")

@@ -34,7 +34,7 @@ type object struct {
 	terse bool
 }
 
-// rootObject starts reading a body that has to be an object.
+// rootObject starts decoding a body that must be a JSON object.
 func (r *decoder) rootObject(v any) (object, bool) { return r.object(v, &path{}) }
 
 func (r *decoder) object(v any, p *path) (object, bool) {
@@ -89,7 +89,8 @@ func (o object) attempt(read func(object)) violations {
 	return o.r.schema
 }
 
-// typed reads a field that is of one of JSON's types. key is the violation where it is of another.
+// typed reads a field whose decoded JSON value has the type T. If the value has another type, it records the violation
+// key. It returns def in that case and if the field is absent.
 func typed[T any](o object, name string, def T, key string) T {
 	v, ok := o.get(name)
 	if !ok {
@@ -145,7 +146,7 @@ func (o object) number(name string, def core.Num) core.Num {
 	return def
 }
 
-// whole reads an integer; 1.0 and 1e2 are integers too, 1.5 is not.
+// whole converts a JSON number to an integer. It accepts 1.0 and 1e2, but not 1.5.
 func whole(v any) (int64, bool) {
 	n, ok := v.(json.Number)
 	if !ok {
@@ -174,7 +175,8 @@ func (o object) long(name string, def int64) int64 {
 	return i
 }
 
-// notWhole tells a number that is no integer from what is no number at all.
+// notWhole returns the error key for a value that is not a valid integer: key if it is a number, and errNumber
+// otherwise.
 func notWhole(v any, key string) string {
 	if _, ok := v.(json.Number); ok {
 		return key
@@ -182,7 +184,7 @@ func notWhole(v any, key string) string {
 	return errNumber
 }
 
-// integer reads a number of 32 bits, which is what Marathon keeps.
+// integer reads an integer that must fit into 32 bits, as in Marathon.
 func (o object) integer(name string, def int) int {
 	v, ok := o.get(name)
 	if !ok {
@@ -208,7 +210,7 @@ func (o object) optInteger(name string) *int {
 	return new(o.integer(name, 0))
 }
 
-// enum reads one word of a list without regard to case and returns the list's spelling.
+// enum reads a string that must equal one of words, ignoring case. It returns the spelling from words.
 func (o object) enum(name, def string, words []string) string {
 	v, ok := o.get(name)
 	if !ok {
@@ -223,7 +225,7 @@ func (o object) enum(name, def string, words []string) string {
 	return words[i]
 }
 
-// child reads an object field; false when it is absent or of another type.
+// child reads an object field. It returns false if the field is absent or has another type.
 func (o object) child(name string) (object, bool) {
 	v, ok := o.get(name)
 	if !ok {
@@ -232,10 +234,10 @@ func (o object) child(name string) (object, bool) {
 	return o.r.object(v, o.path.field(name))
 }
 
-// list reads an array field; nil when it is absent or of another type.
+// list reads an array field. It returns nil if the field is absent or has another type.
 func (o object) list(name string) []any { return typed[[]any](o, name, nil, errArray) }
 
-// objects reads an array of objects; nil only when the field is absent.
+// objects reads an array of objects. It returns nil only if the field is absent.
 func objects[T any](o object, name string, read func(object) T) []T {
 	if !o.has(name) {
 		return nil
@@ -251,7 +253,7 @@ func objects[T any](o object, name string, read func(object) T) []T {
 	return out
 }
 
-// texts reads an array of strings; nil only when the field is absent.
+// texts reads an array of strings. It returns nil only if the field is absent.
 func (o object) texts(name string) []string {
 	if !o.has(name) {
 		return nil
@@ -287,7 +289,7 @@ func (o object) integers(name string) []int {
 	return out
 }
 
-// textMap reads a map of strings; nil only when the field is absent.
+// textMap reads a map of strings. It returns nil only if the field is absent.
 func (o object) textMap(name string) map[string]string {
 	c, ok := o.child(name)
 	if !ok {
@@ -308,7 +310,7 @@ func (o object) textMap(name string) map[string]string {
 	return out
 }
 
-// keys are the object's field names in order, so that equal bodies give equal answers.
+// keys returns the object's field names in sorted order, so that responses are deterministic.
 func (o object) keys() []string { return slices.Sorted(maps.Keys(o.m)) }
 
 // timestamp reads an ISO-8601 date and time with a zone offset; nil if the field is absent or invalid.

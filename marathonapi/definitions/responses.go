@@ -14,7 +14,7 @@ import (
 type Imported struct {
 	Spec core.RunSpec // without version stamps
 	// Violations describes the validation rules that the definition violates, or is nil. Marathon ran the definition
-	// all the same, because the rule was added later or a flag or plugin allowed it.
+	// anyway, because the rule was added later or because a flag or plugin allowed it.
 	Violations error
 }
 

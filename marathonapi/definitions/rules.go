@@ -15,7 +15,7 @@ import (
 type appUnderCheck struct {
 	*core.App
 	roles roles
-	found violations // of request rules, found while decoding
+	found violations // violations of request rules that were found while decoding
 
 	omitsUpgrade, omitsUnreachable bool // the strategy is a default, which the request rules do not check
 	asksResidency                  bool // the definition has the field residency

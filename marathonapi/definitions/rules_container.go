@@ -19,8 +19,8 @@ const (
 	textUndefinedSecret = "references an undefined secret"
 )
 
-// validURI is as strict about characters as the URI rules Marathon uses (RFC 2396): no blanks, controls or any of
-// the characters that need escaping.
+// validURI reports whether s is a valid URI. Like the RFC 2396 parser that Marathon uses, it rejects spaces, control
+// characters and other characters that must be escaped.
 func validURI(s string) bool {
 	if strings.ContainsAny(s, " \"<>\\^`{|}") || strings.ContainsFunc(s, func(r rune) bool {
 		return r < ' ' || r == 0x7f
@@ -31,7 +31,7 @@ func validURI(s string) bool {
 	return err == nil
 }
 
-// checkSecretRefs checks references from an environment to secrets.
+// checkSecretRefs checks that the secrets which an environment refers to are defined, and that secrets are enabled.
 func (c *Config) checkSecretRefs(env map[string]core.EnvValue, secrets map[string]core.Secret, at string,
 	v *violations) {
 	for _, k := range sortedKeys(env) {

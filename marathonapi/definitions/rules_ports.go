@@ -65,14 +65,14 @@ func (c *Config) checkNetworks(nets []core.Network, v *violations) {
 	}
 }
 
-// knownNetworks are the names that ports of a spec may refer to.
+// knownNetworks holds the network names that the ports of a spec may refer to.
 type knownNetworks struct {
 	names map[string]bool
-	count int    // of container networks, including those without a name
-	text  string // the violation of naming another
+	count int    // number of container networks, including those without a name
+	text  string // violation for a reference to an unknown network
 }
 
-// mostNames bounds the names that a violation lists.
+// mostNames is the maximum number of network names that a violation lists.
 const mostNames = 20
 
 func newKnownNetworks(nets []core.Network) knownNetworks {

@@ -62,13 +62,13 @@ func (c *Config) checkRolesMatch(accepted []string, role string, v *violations) 
 	}
 }
 
-// forbiddenInRole names the characters that no role may contain, in Mesos's words.
+// forbiddenInRole maps the characters that a role must not contain to their names in Mesos's error messages.
 var forbiddenInRole = map[rune]string{'\t': `horizontal tab (\x09)`, '\n': `line feed (\x0a)`,
 	'\v': `vertical tab (\x0b)`,
 	'\f': `form feed (\x0c)`, '\r': `carriage return (\x0d)`, ' ': `space (\x20)`, '/': `slash (\x2f)`,
 	0x7f: `backspace (\x7f)`}
 
-// checkRoleName checks the name of a role; what is wrong with one character is told at its position.
+// checkRoleName validates the name of a role. A forbidden character is reported with its position.
 func checkRoleName(name, at string, v *violations) {
 	if name == "" || name == "." || name == ".." {
 		v.Add(at, `A role name must not be "`+name+`".`)

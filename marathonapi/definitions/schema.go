@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// fieldSet says which fields of an app a body gave, by their position in core.App.
+// fieldSet is a bit set of the app fields that are present in a body, indexed by their position in core.App.
 type fieldSet uint64
 
 func (s fieldSet) has(name string) bool { return s&bitOf(name) != 0 }
@@ -23,22 +23,21 @@ func bitOf(name string) fieldSet {
 	return 1 << i
 }
 
-// appField is one field of an app: how it is read from a body into a draft.
+// appField describes how one field of an app is read from a body into a draft.
 type appField struct {
 	name  string
-	index int // in core.App
+	index int // position in core.App
 	read  func(object, *draft)
 }
 
-// appFields is the one list of what a body may say about an app (http-api.md 4.7). The id and the legacy forms are
-// read beside it.
+// appFields lists all fields that a body may set on an app. The ID and the deprecated fields are read separately.
 var (
 	appFields []appField
 	appIndex  = map[string]int{}
-	plainApp  core.App // what an app is when its body says nothing (http-api.md 4.7)
+	plainApp  core.App // app with the default value in every field
 )
 
-// inDraft are the fields that a draft keeps in another form than the app.
+// inDraft holds the readers for the fields that a draft represents differently from core.App.
 var inDraft = map[string]func(object, *draft){
 	"constraints":  readAppConstraints,
 	"container":    readContainer,
@@ -59,13 +58,13 @@ func addAppFields() {
 		read := inDraft[name]
 		if read == nil {
 			plain.Field(i).Set(defaultOf(f))
-			value := readerOf(f, name, false) // empty lists are looked at by rules
+			value := readerOf(f, name, false) // keep empty lists, because rules check them
 			read = func(o object, d *draft) { value(o, reflect.ValueOf(&d.app).Elem().Field(i)) }
 		}
 		appIndex[name] = i
 		appFields = append(appFields, appField{name, i, read})
 	}
-	// one that is given must be whole
+	// This default cannot be in tags, because a body that has an upgradeStrategy must specify both of its fields.
 	plainApp.UpgradeStrategy = core.UpgradeStrategy{MaximumOverCapacity: 1, MinimumHealthCapacity: 1}
 }
 
@@ -80,7 +79,7 @@ func (d *draft) mergeInto(a core.App, r roles) appUnderCheck {
 	return appUnderCheck{App: &a, roles: r, found: d.ruleViolations, asksResidency: d.given.has("residency")}
 }
 
-// draft is what one body says about one app: the given fields, the legacy forms, and nothing more.
+// draft holds exactly what one body specifies for one app: the fields that are present and the deprecated fields.
 type draft struct {
 	given          fieldSet
 	app            core.App // fields not in given hold defaults
@@ -88,29 +87,30 @@ type draft struct {
 	idGiven        bool
 	version        *core.Timestamp
 	hasVersionInfo bool
-	place          *path // where the app stands in the body
+	place          *path // location of the app in the body
 	ruleViolations violations
 }
 
-// legacyForms are the inputs of Marathon 1.4 and older (http-api.md 4.9), and the paths still in text form.
+// legacyForms holds the deprecated fields of Marathon 1.4 and older, and the IDs that have not been resolved yet.
 type legacyForms struct {
 	ID           string   `json:"id"`
 	Dependencies []string `json:"-"`
-	// of any length: Marathon does not bound the items of this list (http-api.md 4.7)
+	// URIs has no validate tag, because Marathon does not limit the length of its items.
 	URIs      []string   `json:"-"`
-	Ports     []int      `json:"ports" validate:"dive,min=0,max=65535"` // nil: absent
+	Ports     []int      `json:"ports" validate:"dive,min=0,max=65535"` // nil if absent
 	IPAddress *ipAddress `json:"ipAddress"`
-	// HOST, BRIDGE, USER, NONE; empty: absent
+	// DockerNetwork is HOST, BRIDGE, USER or NONE, or empty if absent.
 	DockerNetwork  string             `json:"-"`
-	DockerMappings []core.PortMapping `json:"container.docker.portMappings" validate:"dive"` // nil: absent
+	DockerMappings []core.PortMapping `json:"container.docker.portMappings" validate:"dive"` // nil if absent
 }
 
-// ipAddress is the network form before networks.
+// ipAddress is the deprecated predecessor of the networks field.
 type ipAddress struct {
-	NetworkName *string            `json:"networkName" validate:"omitnil,min=1"`
-	Labels      map[string]string  `json:"-"`
-	Discovery   []core.PortMapping `json:"discovery.ports" validate:"dive"` // container port and labels
-	HasPorts    bool               `json:"-"`                               // discovery was given
+	NetworkName *string           `json:"networkName" validate:"omitnil,min=1"`
+	Labels      map[string]string `json:"-"`
+	// discovery ports, converted to port mappings
+	Discovery []core.PortMapping `json:"discovery.ports" validate:"dive"`
+	HasPorts  bool               `json:"-"` // whether the discovery field is present
 }
 
 // readDraft reads one app of a body. The schema violations go to o's decoder.
@@ -132,7 +132,7 @@ func readDraft(o object) *draft {
 	checkBounds(o, &d.app)
 	checkBounds(o, &d.legacy)
 	for _, l := range o.r.ruleViolations {
-		// Violations of rules are told relative to the app, wherever it stands in the body (http-api.md 6.4).
+		// Rule violations are reported relative to the app, even if it is nested in a group body.
 		at := strings.TrimPrefix(l.Path, o.path.String())
 		d.ruleViolations.Add(cmp.Or(at, "/"), l.Errors...)
 	}
@@ -200,7 +200,7 @@ func distinct[T any](in []T) []T {
 	})
 }
 
-// unique drops later duplicates, for lists that are sets.
+// unique returns a copy of a list without duplicates. It keeps the first occurrence of each value.
 func unique[T comparable](in []T) []T {
 	out := in[:0:0]
 	seen := make(map[T]bool, len(in))

@@ -4,7 +4,7 @@ import (
 	"stadion/core"
 )
 
-// The words of enumerations (http-api.md 4.8) that stand at no field of core.
+// The values of the enumerations that are not declared in tags in package core.
 var (
 	dockerNetworks  = []string{"BRIDGE", "HOST", "NONE", "USER"}
 	volumeModes     = []string{"RO", "RW"}
@@ -14,13 +14,14 @@ var (
 		"MULTI_NODE_SINGLE_WRITER", "MULTI_NODE_MULTI_WRITER"}
 )
 
-// csiMount is the access type that has a file system.
+// csiMount is the CSI access type for volumes with a file system.
 const csiMount = "mount"
 
-// maxPort is the highest port.
+// maxPort is the highest valid port number.
 const maxPort = 65535
 
-// readContainer reads a container, and beside it the network and the ports that Marathon 1.4 had below docker.
+// readContainer reads a container, including the deprecated network and port mappings that Marathon 1.4 had below
+// docker.
 func readContainer(o object, d *draft) {
 	c, ok := o.child("container")
 	if !ok {
@@ -34,7 +35,7 @@ func readContainer(o object, d *draft) {
 	}
 }
 
-// discoveryPort is a port of ipAddress.discovery (http-api.md 4.9).
+// discoveryPort is an element of the deprecated field ipAddress.discovery.ports.
 type discoveryPort struct {
 	Number   int               `json:"number"`
 	Name     string            `json:"name" need:"text"`
@@ -42,7 +43,7 @@ type discoveryPort struct {
 	Labels   map[string]string `json:"labels"`
 }
 
-// readDiscoveryPort reads a port as the mapping that it becomes.
+// readDiscoveryPort reads a discovery port and converts it to a port mapping.
 func readDiscoveryPort(o object) core.PortMapping {
 	d := readStruct[discoveryPort](o)
 	p := core.PortMapping{ContainerPort: d.Number, Labels: d.Labels, Name: &d.Name, Protocol: d.Protocol}
@@ -64,7 +65,7 @@ func nonEmpty[T any](l []T) []T {
 	return l
 }
 
-// readVolumes reads the volumes of an app, which are always shown.
+// readVolumes reads the volumes of an app. The result is never nil, because responses always include the list.
 func readVolumes(o object, name string) []core.AppVolume {
 	if list := objects(o, name, readVolume); list != nil {
 		return list

@@ -10,7 +10,7 @@ import (
 var taskLostBehaviors = []string{"WAIT_FOREVER", "RELAUNCH_AFTER_TIMEOUT"}
 
 const (
-	defaultDelay    = 15 // of a health check
+	defaultDelay    = 15 // default delaySeconds of a health check
 	unlimited       = "unlimited"
 	protocolCommand = "COMMAND"
 	defaultPortName = "default"
@@ -18,19 +18,20 @@ const (
 	unreachableDisabled = "disabled"
 )
 
-// finishHealthCheck drops what only some protocols have. Of ignoreHttp1xx the type counts, not the value.
+// finishHealthCheck resets the fields that depend on the protocol. The type of ignoreHttp1xx is validated, but its
+// value is ignored.
 func finishHealthCheck(h *core.HealthCheck) {
 	h.IgnoreHTTP1xx = nil
 	if h.Protocol == "HTTP" || h.Protocol == "HTTPS" {
 		h.IgnoreHTTP1xx = new(false)
 	}
 	if h.ServerRun() && h.DelaySeconds >= 0 {
-		h.DelaySeconds = defaultDelay // a delay is for the executor only; a negative one is still a violation
+		h.DelaySeconds = defaultDelay // only executors use the delay; a negative one is kept so that it is reported
 	}
 }
 
-// trimHealthCheck drops the fields that the protocol has no use for, as Marathon's model does. An empty path with a
-// command says nothing either: go-marathon's NewDefaultHealthCheck and the Terraform provider send one.
+// trimHealthCheck removes the fields that the protocol does not use, as Marathon's model does. It also removes an empty
+// path from a command check, because go-marathon's NewDefaultHealthCheck and the Terraform provider send one.
 func trimHealthCheck(h *core.HealthCheck) {
 	switch h.Protocol {
 	case protocolCommand:
@@ -82,7 +83,8 @@ func readSeccomp(o object, name string) *core.Seccomp {
 	return &core.Seccomp{ProfileName: s.optText("profileName"), Unconfined: s.m["unconfined"] == true}
 }
 
-// readShellOrArgv tries the shell form first and reports the violation of the other form last.
+// readShellOrArgv reads a command in the shell form or, failing that, in the argv form. Only violations of the argv
+// form are reported.
 func readShellOrArgv(o object) core.ShellOrArgv {
 	if shell, ok := o.m["shell"].(string); ok && shell != "" {
 		return core.ShellOrArgv{Shell: &shell}
@@ -97,7 +99,7 @@ func readShellOrArgv(o object) core.ShellOrArgv {
 	return core.ShellOrArgv{Argv: argv}
 }
 
-// readConstraints reads an array of arrays of strings; what they mean is a rule.
+// readConstraints reads an array of arrays of strings and removes duplicates. The rules validate their content later.
 func readConstraints(o object, name string) [][]string {
 	if !o.has(name) {
 		return nil
@@ -188,7 +190,7 @@ func readUnreachable(o object) core.UnreachableStrategy {
 		ExpungeAfterSeconds: int(u.long("expungeAfterSeconds", 0))}
 }
 
-// readResidency only checks the shape: what is shown is fixed (http-api.md 4.7).
+// readResidency validates the residency field and discards it. Responses always contain fixed values.
 func readResidency(o object, _ *draft) {
 	r, ok := o.child("residency")
 	if !ok {

@@ -9,32 +9,34 @@ import (
 	"stadion/core"
 )
 
-// The fields of definitions are declared once, where core declares their types; this file reads them by their tags:
+// The fields of definitions are declared once, in the structs of package core. This file decodes them according to
+// their tags:
 //
-//	json      the name in a body; omitempty: what is empty is left out of answers, so it is kept as absent
-//	default   the value when a body does not give one
-//	enum      the words that it may be, in any case
-//	need      the field is required; null counts as a value of the wrong type
-//	set       the list is a set: later duplicates are dropped
-//	validate  bounds, in the words of the validator (bounds.go)
+//	json      name in the body; with omitempty, an empty value is stored as absent because responses omit it
+//	default   value to use if the body omits the field
+//	enum      allowed values, compared without regard to case
+//	need      the field is required; null is reported as a value of the wrong type
+//	set       the list is a set, so duplicates are removed
+//	validate  limits, in the syntax of the validator package (see bounds.go)
 //
-// Types whose JSON is not what their fields say have a reader of their own in readers.
+// Types with a custom JSON form have their own entry in readers.
 
-// fieldReader reads one field of a struct from the object that describes the struct.
+// fieldReader reads one field of a struct from the JSON object for that struct.
 type fieldReader struct {
 	name  string
 	index int
-	def   reflect.Value // without a value in the body
+	def   reflect.Value // default value
 	read  func(o object, into reflect.Value)
 }
 
-// shapes are the fields of all types that a definition is made of. They are made before the first body is read.
+// shapes holds the field readers for every struct type in a definition. It is filled during initialization.
 var shapes = map[reflect.Type][]fieldReader{}
 
-// readers are the types with a form of their own, by the name of the field that has them.
+// readers holds the decoders for types with a custom JSON form. Each takes the enclosing object and the name of the
+// field.
 var readers map[reflect.Type]func(o object, name string) any
 
-// finishers do what depends on several fields of a struct.
+// finishers holds the functions that run after a struct has been read, for logic that depends on several fields.
 var finishers map[reflect.Type]func(o object, v any)
 
 func init() {
@@ -72,11 +74,12 @@ var terseTypes = map[reflect.Type]bool{
 	reflect.TypeFor[core.Credential](): true,
 }
 
-// assigned are types of fields that no body sets as they are: ids are resolved, stamps are made.
+// assigned lists the field types that are never copied from a body. IDs are resolved separately, and the server assigns
+// versions.
 var assigned = map[reflect.Type]bool{reflect.TypeFor[core.PathID](): true, reflect.TypeFor[core.Timestamp](): true,
 	reflect.TypeFor[*core.VersionInfo](): true}
 
-// nameOf is the name of a field in a body, empty for one that has none.
+// nameOf returns the JSON name of a field, or "" if it has none.
 func nameOf(f reflect.StructField) string {
 	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 	if name == "-" {
@@ -85,12 +88,12 @@ func nameOf(f reflect.StructField) string {
 	return name
 }
 
-// addShape finds out how the fields of a type, and of all that it holds, are read.
+// addShape builds the field readers for a struct type and for all types that it contains.
 func addShape(t reflect.Type) {
 	if _, known := shapes[t]; known {
 		return
 	}
-	shapes[t] = nil // while the walk is inside
+	shapes[t] = nil // prevents infinite recursion
 	var out []fieldReader
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -101,7 +104,7 @@ func addShape(t reflect.Type) {
 	shapes[t] = out
 }
 
-// fill reads a struct. Without an object it gets its defaults.
+// fill reads a struct from o. If o is the zero object, the struct gets its default values.
 func fill(o object, into reflect.Value) {
 	t := into.Type()
 	o.terse = terseTypes[t]
@@ -118,13 +121,13 @@ func fill(o object, into reflect.Value) {
 	}
 }
 
-// readStruct is fill for a type that is known beforehand.
+// readStruct is like fill for a type that is known at compile time.
 func readStruct[T any](o object) (v T) {
 	fill(o, reflect.ValueOf(&v).Elem())
 	return v
 }
 
-// defaultOf is what a field is when the body says nothing.
+// defaultOf returns the value of a field that the body omits.
 func defaultOf(f reflect.StructField) reflect.Value {
 	v := reflect.New(f.Type).Elem()
 	text, given := f.Tag.Lookup("default")
@@ -142,7 +145,7 @@ func defaultOf(f reflect.StructField) reflect.Value {
 	case v.CanFloat():
 		n, err := strconv.ParseFloat(text, 64)
 		if err != nil {
-			panic(err) // a misspelt tag
+			panic(err) // invalid default tag
 		}
 		v.SetFloat(n)
 	default:
@@ -154,12 +157,13 @@ func defaultOf(f reflect.StructField) reflect.Value {
 func mustInt(text string) int {
 	n, err := strconv.Atoi(text)
 	if err != nil {
-		panic(err) // a misspelt tag
+		panic(err) // invalid default tag
 	}
 	return n
 }
 
-// isLeaf: structs without named fields are values of the core with their own JSON, as stamps.
+// isLeaf reports whether a struct has no fields with a json tag. Such a struct has a custom JSON form and is treated as
+// a single value.
 func isLeaf(t reflect.Type) bool {
 	for i := range t.NumField() {
 		if t.Field(i).Tag.Get("json") != "" {
@@ -169,7 +173,8 @@ func isLeaf(t reflect.Type) bool {
 	return true
 }
 
-// readerOf is how a field is read, by its type. drops: what is empty becomes absent where answers leave it out.
+// readerOf returns the function that reads a field, based on its type and tags. If drops is set, empty values of
+// omitempty fields are stored as absent.
 func readerOf(f reflect.StructField, name string, drops bool) func(object, reflect.Value) {
 	value, needed := valueReader(f, name, drops), f.Tag.Get("need")
 	if needed == "" {
@@ -208,7 +213,7 @@ func valueReader(f reflect.StructField, name string, drops bool) func(object, re
 		words = strings.Split(list, "|")
 	}
 	_, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-	// An empty list that is not allowed stays, to be told of.
+	// An empty list that is not allowed is kept, so that validation reports it.
 	drops = drops && options == "omitempty" && !strings.Contains(f.Tag.Get("validate"), "omitnil,min")
 	switch t := f.Type; t {
 	case reflect.TypeFor[*string]():

@@ -6,23 +6,23 @@ import (
 	"stadion/core"
 )
 
-// The most that one definition may have of what costs the leader or the master time with each instance, check or offer.
-// All are far beyond what people have; the rest is bounded by the length of the definition (D-38), and the patterns of
-// LIKE and UNLIKE by core.Patterns.
+// Limits on the parts of a definition that cost the leader or the Mesos master time for each instance, check or offer.
+// They are far above the needs of real definitions. All other parts are limited by the size of the definition, and the
+// patterns of LIKE and UNLIKE by core.Patterns.
 const (
-	MaxConstraints  = 200     // of a spec, and as many of its volumes
-	MaxContainers   = 200     // of a pod
-	MaxDependencies = 1000    // apps and groups
-	AllDependencies = 50000   // of all specs of one body
-	MaxEnv          = 2000    // variables
-	MaxPodVariables = 10000   // that all containers of a pod get together, see core.Pod.Variables
-	MaxPodBytes     = 4 << 20 // of text that they get together, see core.LaunchBytes
-	MaxInstances    = 200000  // of a spec, and of all specs of one body
-	MaxFetch        = 1000    // URIs; of a pod those of all containers
+	MaxConstraints  = 200     // per spec; its volumes may have the same number in total
+	MaxContainers   = 200     // per pod
+	MaxDependencies = 1000    // apps and groups that one spec depends on
+	AllDependencies = 50000   // total for all specs in one request
+	MaxEnv          = 2000    // environment variables per app
+	MaxPodVariables = 10000   // total for all containers of a pod; see core.Pod.Variables
+	MaxPodBytes     = 4 << 20 // total launch data for all containers of a pod; see core.LaunchBytes
+	MaxInstances    = 200000  // per spec, and in total for one request
+	MaxFetch        = 1000    // URIs per app, or in total for all containers of a pod
 	MaxHealthChecks = 50
-	MaxProbes       = 10000 // a second, of the health checks of a spec that the server runs
+	MaxProbes       = 10000 // per second, for all health checks of a spec that the server runs
 	MaxLabels       = 2000
-	MaxPorts        = 1000 // as many as an agent offers by default
+	MaxPorts        = 1000 // the number that an agent offers by default
 	MaxVolumes      = 200
 )
 
@@ -30,7 +30,7 @@ func tooMany(n int, what string, most int) string {
 	return fmt.Sprintf("has %d %s, more than the allowed %d", n, what, most)
 }
 
-// size is how many of something a definition has, which stands at path.
+// size is the number of items at a path in a definition, with its limit.
 type size struct {
 	path, what string
 	n, most    int
@@ -48,7 +48,7 @@ func checkSizes(list []size, v *violations) {
 // ID, so the weight keeps very long IDs from multiplying the memory that one request can claim.
 func instanceWeight(id core.PathID) int { return 1 + len(id)/256 }
 
-// checkTotal bounds the instances and the dependencies of all specs of one change together.
+// checkTotal limits the total number of instances and dependencies in all specs of one change.
 func checkTotal(list []core.RunSpec) error {
 	n, dependencies := 0, 0
 	for _, s := range list {
@@ -65,7 +65,7 @@ func checkTotal(list []core.RunSpec) error {
 	return nil
 }
 
-// volumeConstraints is how many constraints the persistent volumes of a spec have.
+// volumeConstraints returns the total number of constraints on the persistent volumes of a spec.
 func volumeConstraints(s core.RunSpec) (n int) {
 	for _, v := range core.PersistentVolumes(s) {
 		n += len(v.Constraints)

@@ -6,8 +6,8 @@ import (
 	"stadion/core"
 )
 
-// Marathon quotes the whole object in the message about a missing field. These limits keep the size of the response,
-// and the time spent searching the body, bounded.
+// Marathon quotes the whole object in the message about a missing field. These constants limit the size of the response
+// and the time spent searching the body.
 const (
 	maxLookups    = 64
 	maxQuoteBytes = 16 << 10
@@ -41,7 +41,7 @@ func descend(root gjson.Result, p *path) (found gjson.Result) {
 	}
 	descend(root, p.up).ForEach(func(key, value gjson.Result) bool {
 		if p.index < 0 && key.Str == p.name || p.index >= 0 && int(key.Num) == p.index {
-			found = value // of duplicate keys the last one counts
+			found = value // if a key is repeated, the last value wins
 		}
 		return true
 	})

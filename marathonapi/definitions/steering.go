@@ -9,7 +9,8 @@ import (
 	"stadion/offers"
 )
 
-// steering are the labels that steer (http-api.md 18), each with what its value must be.
+// steering lists the control labels, which enable Stadion's extensions, with a check and an error message for the value
+// of each.
 var steering = []struct {
 	label, text string
 	valid       func(value string) bool
@@ -33,8 +34,8 @@ func isSetting(value string) bool {
 	return ok
 }
 
-// checkSteering refuses labels of a request that cannot be read: they would count as absent. Labels of other names
-// belong to others, such as gateways.
+// checkSteering rejects invalid values of control labels, which would otherwise be silently ignored. It does not check
+// other labels, because they belong to other tools such as load balancers.
 func (c *Config) checkSteering(labels map[string]string, v *violations) {
 	for _, s := range steering {
 		if value, given := labels[s.label]; given && !s.valid(value) {

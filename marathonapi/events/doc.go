@@ -1,10 +1,10 @@
 /*
-Package events sends what happens to the streams of /v2/events (http-api.md 11).
+Package events delivers events to the subscribers of /v2/events.
 
-	batch ─► Hub.Publish ─► ring of the term's newest events ─► Hub.Serve, once per stream
+	batch ─► Hub.Publish ─► ring buffer with the newest events of the term ─► Hub.Serve, once per stream
 
-Streams read the ring at their own pace: a slow one costs a cursor, not a queue, and Publish waits for none of them. An
-event is encoded once, and only if some stream may want it. A stream that lags too far behind is cut; its client comes
-back with Last-Event-ID and gets what it has missed (D-33).
+Each stream reads the ring at its own pace. A slow stream needs only a cursor instead of its own queue, and Publish never
+waits for a stream. An event is encoded once, and only if a stream may want it. A stream that lags too far behind is
+closed. Its client can reconnect with Last-Event-ID to receive the events that it missed.
 */
 package events

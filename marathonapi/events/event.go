@@ -11,11 +11,12 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// kindReregistered tells clients of Marathon that a leader has begun, and that they have to read anew what they know.
+// kindReregistered is the event type that tells Marathon clients that a new leader has started, so they must reload
+// their state.
 const kindReregistered = "scheduler_reregistered_event"
 
-// marathonKinds are the events of Marathon (http-api.md 11.3). Others go only to streams that name them: clients such
-// as marathon-python end at an event that they do not know.
+// marathonKinds lists the event types that Marathon has. Other types are sent only to streams that request them by
+// name, because clients such as marathon-python fail on an unknown type.
 var marathonKinds = func() map[string]bool {
 	out := map[string]bool{}
 	for _, kind := range []string{"api_post_event", "pod_created_event", "pod_updated_event", "pod_deleted_event",
@@ -31,32 +32,33 @@ var marathonKinds = func() map[string]bool {
 	return out
 }()
 
-// event is one event of the ring, shared by all streams.
+// event is one entry of the ring, shared by all streams.
 type event struct {
 	kind      string
 	subject   subject
-	extension bool       // Marathon has none of this kind
-	seq       uint64     // batch
+	extension bool       // the type does not exist in Marathon
+	seq       uint64     // number of the batch
 	n         uint32     // 1-based number within the batch
-	source    core.Event // while frame is nil
-	frame     []byte     // nil until some stream may want it; lies in a buffer, before the frames that were made next
-	buffer    uint64     // number of that buffer
-	offset    int        // of the frame in it
+	source    core.Event // the unencoded event; valid only while frame is nil
+	frame     []byte     // encoded event, or nil until a stream may want it; small frames share buffers
+	buffer    uint64     // number of the shared buffer that holds frame
+	offset    int        // position of frame in that buffer
 	large     int        // bytes that count against maxLargeBytes; 0 for a small event
 	dropped   bool       // the payload was dropped to stay within maxLargeBytes
 }
 
-// after reports whether the event is later than event n of batch seq. n 0 means the whole batch was seen.
+// after reports whether the event is later than event n of batch seq. An n of 0 represents the end of the batch.
 func (e *event) after(seq uint64, n uint32) bool {
 	return e.seq > seq || e.seq == seq && n > 0 && e.n > n
 }
 
-// subject is what an event is about, for streams that do not see all (S5). The zero value is the server.
+// subject identifies what an event is about, so that it can be filtered by permissions. The zero value represents the
+// server itself.
 type subject struct {
 	id      core.PathID   // an app, pod or group
-	specs   []core.PathID // of a deployment
-	own     *stream       // the stream that begins with this event
-	group   bool          // id is a group: whoever sees a part of it sees this
+	specs   []core.PathID // the specs that a deployment affects
+	own     *stream       // the stream whose attachment the event reports
+	group   bool          // id is a group; any user who may view a part of it may see the event
 	unknown bool          // specs was dropped, so the event may concern any stream
 }
 
@@ -84,8 +86,8 @@ func specsOf(p core.Plan) []core.PathID {
 	return out
 }
 
-// shownTo reports whether an actor may see an event. What is about the server as a whole is for those who see all of
-// it, but each client learns of its own stream.
+// shownTo reports whether an actor may see an event on the stream by. Events about the server require permission to
+// view the whole tree, but every client sees the attachment of its own stream.
 func (s *subject) shownTo(who *auth.Actor, by *stream) bool {
 	switch {
 	case !who.Restricted(), s.unknown, s.own != nil && s.own == by:
@@ -100,7 +102,8 @@ func (s *subject) shownTo(who *auth.Actor, by *stream) bool {
 	return who.Allowed(auth.View, s.id)
 }
 
-// ID names an event, or with n 0 the end of a batch: "term-seq.n", "term-seq" (D-33).
+// ID returns the ID of event n in a batch, in the form "term-seq.n". If n is 0, it returns "term-seq", which identifies
+// the end of the batch.
 func ID(term int64, seq uint64, n uint32) string {
 	s := strconv.FormatInt(term, 10) + "-" + strconv.FormatUint(seq, 10)
 	if n > 0 {
@@ -121,7 +124,7 @@ func parseEventID(s string) (term int64, seq uint64, n uint32, ok bool) {
 	return term, seq, n, found && err1 == nil && err2 == nil
 }
 
-// encode makes the data of an event.
+// encode returns the JSON payload of an event.
 func encode(e *core.Event) ([]byte, error) {
 	text, err := e.Payload()
 	if err != nil {
@@ -130,7 +133,8 @@ func encode(e *core.Event) ([]byte, error) {
 	return definitions.PlainNumbers(text), nil
 }
 
-// appendFrame is one event as streams send it. The id stands before what clients of Marathon know (http-api.md 11.1).
+// appendFrame appends one event in the server-sent events format. The id line, which Marathon does not send, comes
+// first so that the event and data lines stay together as Marathon's clients expect.
 func appendFrame(to []byte, id, kind string, text []byte) []byte {
 	to = append(append(to, "id: "...), id...)
 	to = append(append(to, "\r\nevent: "...), kind...)

@@ -11,19 +11,19 @@ import (
 )
 
 const (
-	ringSize          = 16384 // events kept for replay (D-33 asks for at least 10,000)
+	ringSize          = 16384 // number of events kept for replay; at least 10,000 are guaranteed
 	defaultMaxStreams = 4096
 	defaultBacklog    = 1024
-	maxWrite          = 64 << 10     // about how many bytes one write to a stream carries
-	bufferSize        = 2 * maxWrite // bytes that a stream which takes nothing may keep from being freed (F27)
+	maxWrite          = 64 << 10     // approximate maximum size in bytes of one write to a stream
+	bufferSize        = 2 * maxWrite // size of a shared frame buffer, which a blocked stream keeps in memory
 )
 
-// Streams take turns, the one first that waits longest. Thousands that become ready to run at the same moment would
-// keep everything else waiting, requests among them; and while they wait for their turn events gather, that go out
-// together.
+// Streams are woken in small groups, starting with those that have waited longest. Waking thousands at once would delay
+// all other goroutines, including API requests. The delay also lets events accumulate, so that they are sent in fewer
+// writes.
 const (
-	wokenAtOnce   = 20               // fewer streams never wait
-	coalesceDelay = time.Millisecond // the writes of so many and what they wake cost about a fifth of it
+	wokenAtOnce   = 20               // size of a group; with fewer streams, there is no delay
+	coalesceDelay = time.Millisecond // interval between groups; serving one group takes about a fifth of it
 )
 
 const tooSlow = "overflow: reader is too slow"
@@ -33,14 +33,14 @@ var (
 	errClosed         = &core.Error{Kind: core.Unavailable, Message: "the server is shutting down"}
 )
 
-// Config bounds what clients can make a hub hold.
+// Config holds the limits of a Hub.
 type Config struct {
-	MaxStreams int              // at once; 0: 4096
-	Backlog    int              // events a stream may lag behind while one write is under way; 0: 1024
-	Now        func() time.Time // nil: time.Now
+	MaxStreams int              // maximum number of concurrent streams; 0 selects 4096
+	Backlog    int              // events by which a stream may fall behind during one write; 0 selects 1024
+	Now        func() time.Time // nil selects time.Now
 }
 
-// Hub keeps the newest events of the term in a ring, and the streams that read it.
+// Hub keeps the newest events of the current term in a ring buffer and tracks the streams that read it.
 type Hub struct {
 	cfg                     Config
 	keepAlive, writeTimeout time.Duration
@@ -48,37 +48,37 @@ type Hub struct {
 	mu      sync.Mutex
 	term    int64
 	ring    []event
-	next    uint64 // number of the next event of the ring; ring[next%len] will hold it
-	first   uint64 // oldest event of this term that is still there
-	seq     uint64 // of the newest event, as
+	next    uint64 // number of the next event, which will be stored in ring[next%len]
+	first   uint64 // number of the oldest event of this term that is still in the ring
+	seq     uint64 // seq and n identify the newest event
 	n       uint32
-	late    error  // of events that were encoded after Publish, until the next one reports it
-	buffer  []byte // frames stand in it one behind the other, so that a run of them is written without copying
-	buffers uint64 // made so far
+	late    error  // errors from deferred encoding; the next Publish returns them
+	buffer  []byte // holds consecutive frames, so that several can be written without copying
+	buffers uint64 // number of buffers allocated so far
 
-	largeBytes int    // of the large events in the ring
+	largeBytes int    // total size of the large events in the ring
 	trimmed    uint64 // the events before this number are small or dropped
 
 	streams map[*stream]struct{}
 	closed  bool
-	waiting []*stream // for events, the longest first, and some that have gone since
-	due     int       // how many of them, from the first on, are to be woken
-	waking  bool      // the next of them are woken by a timer
+	waiting []*stream // streams waiting for events, oldest first; may include closed ones
+	due     int       // number of streams at the front of waiting that must be woken
+	waking  bool      // whether a timer will wake the next group
 }
 
-// stream is one reader of the hub.
+// stream is one subscriber of the hub.
 type stream struct {
 	who    *auth.Actor
-	kinds  map[string]bool // that it wants; empty: all of Marathon
-	all    bool            // it wants and sees all events of Marathon
-	wake   chan struct{}   // holds one token when there is something new
+	kinds  map[string]bool // requested event types; empty selects all of Marathon's types
+	all    bool            // the stream wants and may see all of Marathon's events
+	wake   chan struct{}   // receives a token when there are new events
 	cursor uint64          // next event to send
 	sent   int             // bytes of that event's frame that have been sent; only large frames are sent in pieces
 	mark   uint64          // end of the ring when the last write began; 0 while the stream waits for events
-	cut    string          // why the hub wants it gone
+	cut    string          // if not empty, the reason that the stream must be closed
 }
 
-// NewHub makes a hub. It starts no goroutine of its own.
+// NewHub returns a Hub. It does not start any goroutines.
 func NewHub(cfg Config) *Hub {
 	if cfg.MaxStreams <= 0 {
 		cfg.MaxStreams = defaultMaxStreams
@@ -93,13 +93,13 @@ func NewHub(cfg Config) *Hub {
 		ring: make([]event, ringSize), streams: map[*stream]struct{}{}}
 }
 
-// Publish takes in the events of a batch and wakes the streams. A new term begins with an empty ring. Events that
-// cannot be encoded are left out; the error names them.
+// Publish adds the events of a batch to the ring and wakes the streams. A new term starts with an empty ring. Events
+// that cannot be encoded are skipped and reported in the error.
 func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	if len(events) == 0 {
 		return nil
 	}
-	var texts [][]byte // nil while nobody listens
+	var texts [][]byte // nil if there are no subscribers, which defers encoding
 	var failed error
 	if h.Count() > 0 {
 		texts = make([][]byte, len(events))
@@ -128,14 +128,14 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	return failed
 }
 
-// Count is the number of open streams.
+// Count returns the number of open streams.
 func (h *Hub) Count() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.streams)
 }
 
-// Cut ends all streams and tells them why; their clients come back.
+// Cut closes all streams and sends the reason to their clients. Clients may reconnect.
 func (h *Hub) Cut(reason string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -145,7 +145,7 @@ func (h *Hub) Cut(reason string) {
 	h.wakeAll()
 }
 
-// Close is Cut, after which no stream is taken any more.
+// Close is like Cut, but also rejects all new streams.
 func (h *Hub) Close(reason string) {
 	h.mu.Lock()
 	h.closed = true
@@ -153,7 +153,7 @@ func (h *Hub) Close(reason string) {
 	h.Cut(reason)
 }
 
-// enter begins a term: events of an older one are not replayed.
+// enter switches to a term. Events of earlier terms are no longer replayed.
 func (h *Hub) enter(term int64) {
 	if term != h.term {
 		h.term, h.first, h.seq, h.n = term, h.next, 0, 0
@@ -201,7 +201,8 @@ func (h *Hub) frame(ev *event, text []byte) {
 	ev.frame = h.buffer[ev.offset:]
 }
 
-// encoded is the frame of an event, made now if nobody listened when it was published; empty when it has none.
+// encoded returns the frame of an event. It encodes the event now if there were no subscribers when it was published.
+// The result is empty if the event was dropped or cannot be encoded.
 func (h *Hub) encoded(ev *event) []byte {
 	if ev.frame != nil || ev.dropped {
 		return ev.frame
@@ -226,7 +227,7 @@ func (h *Hub) wakeAll() {
 	}
 }
 
-// wakeNext wakes the next streams that are due, and leaves the others to a timer.
+// wakeNext wakes the next group of streams and schedules a timer for the remaining ones.
 func (h *Hub) wakeNext() {
 	n := min(h.due, wokenAtOnce)
 	for _, s := range h.waiting[:n] {
@@ -245,9 +246,9 @@ func (h *Hub) wakeNext() {
 	}
 }
 
-// attach adds a stream. What it has not seen since lastID comes before hello, the event of its own attaching. When some
-// of that is no longer known, because it is of another term or has left the ring, then all comes that is known of this
-// term, and lost is the id right before.
+// attach registers a stream and publishes hello, its attachment event. The stream first receives the events after
+// lastID. If some of those are unavailable, because they belong to another term or have left the ring, it receives all
+// remaining events of this term instead. In that case, lost is the ID that precedes the first of them.
 func (h *Hub) attach(s *stream, term int64, lastID string, hello core.Event) (lost string, err error) {
 	text, err := encode(&hello)
 	if err != nil {
@@ -298,7 +299,8 @@ func (h *Hub) idBefore(number uint64) string {
 	return ID(h.term, ev.seq-1, 0)
 }
 
-// rewind moves a stream back to the event after the given one.
+// rewind moves a stream's cursor to the event after lastID. It reports whether all events since then are still
+// available.
 func (h *Hub) rewind(s *stream, lastID string) bool {
 	term, seq, n, ok := parseEventID(lastID)
 	if !ok || term != h.term {
@@ -309,7 +311,7 @@ func (h *Hub) rewind(s *stream, lastID string) bool {
 		number--
 	}
 	if number == h.first && h.full() {
-		return false // what came right after the given event may have been overwritten
+		return false // the events directly after lastID may have been overwritten
 	}
 	s.cursor = number
 	return h.afterLastDropped(s, number) == number
@@ -326,9 +328,10 @@ func (h *Hub) detach(s *stream, bye core.Event) {
 	}
 }
 
-// take returns the frames that a stream is to send next, about maxWrite bytes of them; more says that there are others.
-// A reason is given for a stream that is to be cut, which one is that lags too far behind since its last write. A
-// stream that sees all gets a piece of a buffer, shared with all others; else the frames are copied into buf.
+// take returns up to about maxWrite bytes of the frames that a stream must send next, and reports whether more are
+// pending. A non-empty reason means that the stream must be closed, for example because it has fallen too far behind
+// since its last write. For a stream that receives all events, the result may be part of a shared buffer. Otherwise,
+// the frames are copied into buf.
 func (h *Hub) take(s *stream, buf []byte) (frames []byte, more bool, reason string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -362,7 +365,7 @@ func (h *Hub) take(s *stream, buf []byte) (frames []byte, more bool, reason stri
 // result is shared and must not be modified.
 func (h *Hub) run(s *stream) (out []byte) {
 	var buffer uint64
-	end := 0 // of out, in the buffer
+	end := 0 // offset in the buffer at which out ends
 	for ; s.cursor < h.next && len(out) < maxWrite; s.cursor++ {
 		ev := h.at(s.cursor)
 		if ev.extension {
@@ -388,7 +391,8 @@ func (s *stream) wants(ev *event) bool {
 	return (s.kinds[ev.kind] || len(s.kinds) == 0 && !ev.extension) && ev.subject.shownTo(s.who, s)
 }
 
-// lag counts the events for a stream that were published since its last write began, to one beyond the backlog.
+// lag counts the events that a stream wants and that were published after its last write began. It stops counting once
+// the backlog limit is exceeded.
 func (h *Hub) lag(s *stream) (n int) {
 	for number := max(s.mark, s.cursor); number < h.next && n <= h.cfg.Backlog; number++ {
 		if s.wants(h.at(number)) {
@@ -398,8 +402,8 @@ func (h *Hub) lag(s *stream) (n int) {
 	return n
 }
 
-// wait puts a stream that has sent what there was among those that are woken for new events. It reports false for one
-// that is to be cut.
+// wait queues a stream that has caught up, so that it is woken for new events. It returns false if the stream must be
+// closed.
 func (h *Hub) wait(s *stream) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -7,7 +7,7 @@ import "stadion/core"
 // affected, so one user's large definitions do not disconnect the streams of other users.
 const (
 	maxSmallEvent = 4 << 10  // bytes
-	maxLargeBytes = 32 << 20 // of all large events in the ring; the newest one is kept even if it is larger
+	maxLargeBytes = 32 << 20 // total for all large events in the ring; the newest one is kept even if it is larger
 )
 
 // setLarge records the size of an event's payload.

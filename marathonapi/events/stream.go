@@ -12,22 +12,22 @@ import (
 
 const (
 	keepAlive     = 10 * time.Second
-	writeTimeout  = 30 * time.Second // a stream that takes nothing for this long is cut
-	reasonTimeout = time.Second      // for the last comment line of a stream that is cut
+	writeTimeout  = 30 * time.Second // a stream that accepts no data for this long is closed
+	reasonTimeout = time.Second      // timeout for writing the reason that a stream is closed
 )
 
-// Subscription is what a client wants to hear, and who it is.
+// Subscription identifies a client and the events that it requests.
 type Subscription struct {
-	Types  []string    // of events; none: all of Marathon
-	LastID string      // Last-Event-ID; empty: only what is new
-	Actor  *auth.Actor // sees what it may view
+	Types  []string    // event types; empty selects all of Marathon's types
+	LastID string      // Last-Event-ID header; if empty, only new events are sent
+	Actor  *auth.Actor // events are filtered by the actor's permissions
 	Remote string      // the client's address
-	Term   int64       // of the snapshot that the request was given
+	Term   int64       // term of the snapshot with which the request started
 	Master string      // URL of the Mesos master
 }
 
-// Serve sends events until ctx ends, the client goes or is too slow, or the hub cuts the stream. It returns an error
-// only while nothing has been sent.
+// Serve streams events until ctx is canceled, the client disconnects or falls too far behind, or the hub closes the
+// stream. It returns an error only before the first event has been sent.
 func (h *Hub) Serve(ctx context.Context, w http.ResponseWriter, sub Subscription) error {
 	s := newStream(sub.Actor, sub.Types)
 	lost, err := h.attach(s, sub.Term, sub.LastID, h.attachment("event_stream_attached", sub.Remote))
@@ -40,7 +40,7 @@ func (h *Hub) Serve(ctx context.Context, w http.ResponseWriter, sub Subscription
 	w.WriteHeader(http.StatusOK)
 	out := streamWriter{w: w, control: http.NewResponseController(w), limit: h.writeTimeout}
 	defer out.release()
-	if out.control.Flush() != nil { // a filtered stream may be silent for long, its headers must not be
+	if out.control.Flush() != nil { // send the headers now, because a filtered stream may be idle for a long time
 		return nil
 	}
 	if lost != "" && (len(s.kinds) == 0 || s.kinds[kindReregistered]) {
@@ -68,7 +68,7 @@ func (h *Hub) attachment(kind, remote string) core.Event {
 	}{remote}}
 }
 
-// reregistered is what a stream begins with whose reader has lost events.
+// reregistered returns the frame that is sent first to a client that has missed events, so that it reloads its state.
 func (h *Hub) reregistered(sub *Subscription, id string) ([]byte, error) {
 	body := core.SchedulerRegistered{}
 	if server := (subject{}); server.shownTo(sub.Actor, nil) {
@@ -81,11 +81,12 @@ func (h *Hub) reregistered(sub *Subscription, id string) ([]byte, error) {
 	return appendFrame(nil, id, kindReregistered, text), nil
 }
 
-// send ends silently when writing fails: the client is gone.
+// send writes events to a stream until the stream ends. Write errors are not reported, because they only mean that the
+// client has disconnected.
 func (h *Hub) send(ctx context.Context, s *stream, w *streamWriter) {
 	idle := time.NewTimer(h.keepAlive)
 	defer idle.Stop()
-	var buf []byte // of a stream that does not see all
+	var buf []byte // reused between writes if the stream is filtered
 	for {
 		frames, more, reason := h.take(s, buf[:0])
 		if reason != "" {
@@ -125,15 +126,16 @@ func (h *Hub) send(ctx context.Context, s *stream, w *streamWriter) {
 	}
 }
 
-// streamWriter writes with a deadline, so that a reader that takes nothing cannot hold the stream for ever.
+// streamWriter writes with a deadline, so that a client that stops reading cannot keep the stream open forever.
 type streamWriter struct {
 	w       http.ResponseWriter
 	control *http.ResponseController
-	limit   time.Duration // of one write; up to a sixteenth more
+	limit   time.Duration // timeout of one write; it may be exceeded by up to 1/16
 	set     time.Time     // when the deadline was last set
 }
 
-// write moves the deadline only now and then: that costs as much as handing over an event.
+// write sends b and flushes it. It extends the deadline only periodically, because setting a deadline costs as much as
+// delivering an event.
 func (w *streamWriter) write(b []byte) error {
 	if now := time.Now(); now.Sub(w.set) > w.limit/16 {
 		if err := w.deadline(now.Add(w.limit + w.limit/16)); err != nil {
@@ -158,10 +160,10 @@ func (w *streamWriter) send(b []byte) error {
 	return w.control.Flush()
 }
 
-// release lifts the deadline, so that the connection can serve what comes next.
+// release clears the deadline, so that the connection can be reused.
 func (w *streamWriter) release() { _ = w.control.SetWriteDeadline(time.Time{}) }
 
-// writeReason tells why the stream ends (D-33). Whether it arrives is up to the client.
+// writeReason sends the reason for closing the stream as a comment line. Delivery is not guaranteed.
 func (w *streamWriter) writeReason(reason string) {
 	if w.deadline(time.Now().Add(reasonTimeout)) == nil {
 		_ = w.send([]byte(": " + reason + "\r\n\r\n"))

@@ -1,16 +1,16 @@
 /*
-Package metrics keeps the metrics under Marathon's names and writes them in Marathon's two layouts (behaviour.md 10,
-http-api.md 3.3, 3.4), so that dashboards drawn for Marathon keep drawing. The registry, the counters, the buckets and the text
-are those of prometheus/client_golang. What Marathon's library has and Prometheus's has not stands in sample.go: moving
-averages of rates, and percentiles of a sample that begins anew every few seconds.
+Package metrics exports metrics with Marathon's names and in Marathon's two formats, JSON and Prometheus text, so that
+existing dashboards keep working. The registry, counters, buckets and text format come from prometheus/client_golang.
+The file sample.go adds the features of Marathon's metrics library that Prometheus lacks: moving averages of rates, and
+percentiles of a sample that is reset every few seconds.
 
-Such percentiles miss whatever happened between two scrapes. So the timers that matter most are histograms with buckets
-besides (withBuckets in names.go), in Prometheus's form only.
+Such percentiles can miss events between two scrapes. The most important timers are therefore also exported as histograms
+with buckets, in the Prometheus format only. See withBuckets in names.go.
 
-Every name stands in one table (names.go) and exists from the start, with value zero: a chart of something that has
-not happened yet is flat, not empty.
+All metrics are defined in one table (names.go) and exist from startup with the value zero, so that a chart of an event
+that has not occurred yet is flat instead of empty.
 
-	parts of the process ──count, time──► Registry ──► /metrics (JSON), /metrics/prometheus
-	                                         └──every interval──► StatsD, DataDog
+	components ──Count, Time──► Registry ──► /metrics (JSON), /metrics/prometheus
+	                               └──every interval──► StatsD, DataDog
 */
 package metrics

@@ -10,15 +10,15 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// entry is one metric as its readers see it: Prometheus through Collect, /metrics through json, StatsD and DataDog
-// through report.
+// entry is one metric. Prometheus reads it through Collect, /metrics through json, and StatsD and DataDog through
+// report.
 type entry interface {
 	prometheus.Collector
 	json() map[string]any
 	report(name string, each func(name string, v float64))
 }
 
-// counter counts up.
+// counter is a monotonically increasing value.
 type counter struct{ prometheus.Counter }
 
 func newCounter(name, help string) counter {
@@ -37,7 +37,7 @@ func (c counter) json() map[string]any { return map[string]any{"count": int64(c.
 
 func (c counter) report(name string, each func(string, float64)) { each(name, c.value()) }
 
-// gauge asks a function, which can be set when what it looks at is there.
+// gauge reads its value from a function, which can be set after the gauge has been registered.
 type gauge struct {
 	prometheus.GaugeFunc
 	from atomic.Pointer[func() float64]
@@ -49,7 +49,7 @@ func newGauge(name, help string) *gauge {
 	return g
 }
 
-// value is 0 while there is no function, and for what is no number (behaviour.md 10.1).
+// value returns the gauge's value. It returns 0 if no function is set, or if the result is NaN or infinite.
 func (g *gauge) value() float64 {
 	f := g.from.Load()
 	if f == nil {
@@ -65,7 +65,7 @@ func (g *gauge) json() map[string]any { return map[string]any{"value": g.value()
 
 func (g *gauge) report(name string, each func(string, float64)) { each(name, g.value()) }
 
-// gauges are several series of one metric, whose values are told at once.
+// gauges is a group of series that belong to one metric and are collected together.
 type gauges []*prometheus.Desc
 
 func newGauges(help string, names ...string) (out gauges) {
@@ -87,15 +87,15 @@ func (g gauges) send(to chan<- prometheus.Metric, values ...float64) {
 	}
 }
 
-// meter shows how often something happens.
+// meter measures the rate of an event.
 type meter struct {
 	rates
 	gauges
 	age func() time.Duration
 }
 
-// newMeter gives a meter one series more than it should have: the name that shipped alert examples use besides the real
-// one (D-46).
+// newMeter returns a meter. A rate meter also exports its one-minute rate under a second name, which Marathon's example
+// alerts use instead of the real one.
 func newMeter(name, help string, age func() time.Duration) *meter {
 	names := []string{name + "_count", name + "_m1_rate", name + "_m5_rate", name + "_m15_rate", name + "_mean_rate"}
 	if stem, ok := strings.CutSuffix(name, "_rate_meter"); ok {
@@ -126,11 +126,11 @@ func (m *meter) report(name string, each func(string, float64)) {
 	each(name+".m1_rate", m1)
 }
 
-// histogram shows how values are distributed: counted and summed up for all times, with percentiles of a sample that
-// may begin anew.
+// histogram measures the distribution of values. Its count and sum are cumulative, while its percentiles come from a
+// sample that may be reset periodically.
 type histogram struct {
 	gauges
-	total   prometheus.Histogram // with buckets for those that have them
+	total   prometheus.Histogram // cumulative count and sum, with buckets if the metric has them
 	sample  sample
 	summary *prometheus.Desc
 }
@@ -151,7 +151,7 @@ func (h *histogram) add(v float64) {
 	h.sample.add(v)
 }
 
-// counted are number and sum of all values.
+// counted returns the number and the sum of all observed values.
 func (h *histogram) counted() (n uint64, sum float64) {
 	var m dto.Metric
 	if err := h.total.Write(&m); err != nil {
@@ -194,7 +194,7 @@ func (h *histogram) report(name string, each func(string, float64)) {
 	each(name+".p99", s.q[4])
 }
 
-// timer is a histogram of seconds with the rates of its values.
+// timer is a histogram of durations in seconds, combined with the rate of observations.
 type timer struct {
 	*histogram
 	*meter

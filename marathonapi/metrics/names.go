@@ -2,10 +2,10 @@ package metrics
 
 import "strings"
 
-// Kind is the type of a metric; it stands in its name too.
+// Kind is the type of a metric. It also appears in the metric's name.
 type Kind int8
 
-// The kinds.
+// The kinds of metrics.
 const (
 	CounterKind Kind = iota
 	GaugeKind
@@ -14,14 +14,14 @@ const (
 	HistogramKind
 )
 
-// Metric is one metric of the table. Name lacks the prefix; its end says type and unit.
+// Metric describes one metric. Name does not include the prefix, and ends with the kind and the unit.
 type Metric struct {
 	Name string
 	Kind Kind
 	Help string
 }
 
-// table is behaviour.md 10.2, and behind it what Stadion adds.
+// table lists Marathon's metrics, followed by those that Stadion adds.
 var table = []Metric{
 	{"apps.active.gauge", GaugeKind, "apps in the tree"},
 	{"pods.active.gauge", GaugeKind, "pods in the tree"},
@@ -145,12 +145,12 @@ var table = []Metric{
 		"files of users, rights and certificates whose new contents cannot be used, so that the old ones stay in force"},
 }
 
-// taskStates are the states of mesos.task-updates.<state>.counter.
+// taskStates lists the values of <state> in mesos.task-updates.<state>.counter.
 var taskStates = []string{"task-staging", "task-starting", "task-running", "task-killing", "task-finished",
 	"task-failed", "task-killed", "task-error",
 	"task-lost", "task-dropped", "task-unreachable", "task-gone", "task-gone-by-operator", "task-unknown"}
 
-// taskUpdate names the counter of each state, without the engine, by the state as Mesos says it.
+// taskUpdate maps a Mesos task state to the name of its counter, without the engine prefix.
 var taskUpdate = map[string]string{}
 
 func init() {
@@ -161,8 +161,9 @@ func init() {
 	}
 }
 
-// withBuckets are the timers that Prometheus gets as a histogram besides, under the same name with "histogram" for
-// "timer": unlike percentiles of a short sample, buckets miss nothing between two scrapes and add up over servers.
+// withBuckets lists the timers that are also exported as Prometheus histograms, with "histogram" instead of "timer" in
+// the name. Unlike the percentiles of a short sample, buckets miss nothing between two scrapes and can be aggregated
+// across servers.
 var withBuckets = map[string]bool{
 	"http.requests.duration.timer.seconds":                      true,
 	"debug.mesos.offers.matching-duration.timer.seconds":        true,
@@ -174,5 +175,6 @@ var withBuckets = map[string]bool{
 	"stadion.launch.running-to-healthy.timer.seconds":           true,
 }
 
-// buckets reach from a commit on a fast disk to an image that takes ten minutes to fetch; seconds.
+// buckets holds the upper bounds of the histogram buckets in seconds. They range from a commit on a fast disk to an
+// image pull of ten minutes.
 var buckets = []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300, 600}

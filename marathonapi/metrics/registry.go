@@ -12,13 +12,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// Registry holds all metrics of a process. Its methods may be called from many goroutines.
+// Registry holds all metrics of a process. It is safe for concurrent use.
 type Registry struct {
 	prefix     string
-	rows       []Metric // the table, with the metrics of other engines
+	rows       []Metric // the table, plus the copies for engines other than Mesos
 	entries    []entry  // one per row
 	counters   map[string]counter
-	updates    map[[2]string]counter // those of status updates, by engine and state
+	updates    map[[2]string]counter // counters of status updates, by engine and state
 	gauges     map[string]*gauge
 	meters     map[string]*meter
 	timers     map[string]*timer
@@ -26,8 +26,8 @@ type Registry struct {
 	all        *prometheus.Registry
 }
 
-// New makes a registry that has every metric of the table, with names that begin with prefix; empty: marathon. Engines
-// beside Mesos get twins of the metrics that name it. Run keeps its rates.
+// New returns a Registry with every metric of the table. The names start with prefix, which defaults to "marathon".
+// Each of the additional engines gets its own copy of the Mesos metrics. Call Run to keep the rates up to date.
 func New(prefix string, engines ...string) *Registry {
 	prefix = cmp.Or(prefix, "marathon")
 	r := &Registry{prefix: prefix, counters: map[string]counter{}, updates: map[[2]string]counter{},
@@ -53,7 +53,7 @@ func New(prefix string, engines ...string) *Registry {
 
 const (
 	nameOfMesos = "mesos"
-	ofMesos     = nameOfMesos + "." // begins the names of metrics that are about one engine
+	ofMesos     = nameOfMesos + "." // prefix of the metrics that exist once per engine
 )
 
 func rowsFor(engines []string) []Metric {
@@ -99,7 +99,8 @@ func (r *Registry) add(row Metric, age func() time.Duration) entry {
 
 var notPrometheus = regexp.MustCompile(`[^a-zA-Z0-9_]`)
 
-// series is a metric's name for Prometheus (behaviour.md 10.1). A digit cannot begin one.
+// series returns the Prometheus name of a metric. It replaces invalid characters with underscores, and prepends one if
+// the name would start with a digit.
 func (r *Registry) series(name string) string {
 	name = notPrometheus.ReplaceAllString(r.prefix+"."+name, "_")
 	if name[0] >= '0' && name[0] <= '9' {
@@ -108,8 +109,8 @@ func (r *Registry) series(name string) string {
 	return name
 }
 
-// Run keeps moving averages up to date, and empties the samples of all distributions every reset, until ctx ends;
-// counts, sums and rates stay (behaviour.md 10.1). With 0 samples are never emptied.
+// Run updates the moving averages until ctx is canceled. It also clears the samples of all histograms and timers at the
+// interval reset, unless reset is 0. Counts, sums and rates are never cleared.
 func (r *Registry) Run(ctx context.Context, reset time.Duration) {
 	rate := time.NewTicker(rateTick)
 	defer rate.Stop()
@@ -149,30 +150,30 @@ func (r *Registry) clear() {
 	}
 }
 
-// Count adds to a counter. A name that is not in the table is a mistake of the caller and panics.
+// Count adds n to a counter. It panics if n is not 0 and the name is not in the table.
 func (r *Registry) Count(name string, n int) {
 	if n != 0 {
 		r.counters[name].Add(float64(n))
 	}
 }
 
-// TaskUpdate counts a status update of an engine by its Mesos state; unknown states are not counted.
+// TaskUpdate counts a status update from an engine by its Mesos state. Unknown states are ignored.
 func (r *Registry) TaskUpdate(engine, state string) {
 	if c, ok := r.updates[[2]string{engine, state}]; ok {
 		c.Inc()
 	}
 }
 
-// Mark counts an event of a meter.
+// Mark records one event on a meter.
 func (r *Registry) Mark(name string) { r.meters[name].count.Add(1) }
 
-// Time notes a duration.
+// Time records a duration on a timer.
 func (r *Registry) Time(name string, d time.Duration) { r.timers[name].add(d) }
 
 // Observe adds a value to a histogram.
 func (r *Registry) Observe(name string, v int64) { r.histograms[name].add(float64(v)) }
 
-// Gauge sets where a gauge takes its value from.
+// Gauge sets the function that provides a gauge's value. It panics if the name is not in the table.
 func (r *Registry) Gauge(name string, value func() float64) {
 	g, known := r.gauges[name]
 	if !known {

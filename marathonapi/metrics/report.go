@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	maxDatagram   = 1400 // bytes; below the usual MTU
+	maxDatagram   = 1400 // in bytes; below the usual MTU
 	reportTimeout = 5 * time.Second
 )
 
-// Target is where metrics are sent: StatsD or DataDog over UDP, or DataDog's HTTP API.
+// Target is a destination for metrics: StatsD or DataDog over UDP, or DataDog's HTTP API.
 type Target struct {
 	Address  string // host:port for UDP
 	APIURL   string // DataDog's series endpoint; empty for UDP
@@ -24,8 +24,8 @@ type Target struct {
 	Interval time.Duration
 }
 
-// Report sends all metrics every interval until ctx ends. Counters are sent as gauges, as Marathon does (behaviour.md
-// 10.1). problem is called with each failure; the next interval tries again.
+// Report sends all metrics to t at every interval until ctx is canceled. As in Marathon, counters are sent as gauges.
+// It calls problem for each failure and tries again at the next interval.
 func (r *Registry) Report(ctx context.Context, t Target, problem func(error)) {
 	tick := time.NewTicker(t.Interval)
 	defer tick.Stop()
@@ -45,14 +45,14 @@ func (r *Registry) Report(ctx context.Context, t Target, problem func(error)) {
 	}
 }
 
-// values are all metrics as single numbers.
+// values calls each with the name and the value of every series to report.
 func (r *Registry) values(each func(name string, v float64)) {
 	for i, row := range r.rows {
 		r.entries[i].report(r.prefix+"."+row.Name, each)
 	}
 }
 
-// sendUDP sends name:value|g lines, several in a datagram.
+// sendUDP sends lines of the form name:value|g, packing several into each datagram.
 func (r *Registry) sendUDP(_ context.Context, t Target) error {
 	c, err := net.DialTimeout("udp", t.Address, reportTimeout)
 	if err != nil {

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// reservoir is how many values a histogram or timer keeps for its percentiles, as Marathon's do.
+// reservoir is the number of values that a histogram or timer keeps for its percentiles, as in Marathon.
 const reservoir = 1028
 
-// quantiles of summaries, with their names in JSON.
+// quantiles lists the quantiles of a summary. quantileNames has their names in JSON.
 var quantiles = []float64{0.5, 0.75, 0.95, 0.98, 0.99, 0.999}
 
 var quantileNames = []string{"p50", "p75", "p95", "p98", "p99", "p999"}
 
-// sample keeps a uniform choice of the values since it was last cleared.
+// sample keeps a uniform random sample of the values that were added since it was last cleared.
 type sample struct {
 	mu     sync.Mutex
 	seen   int64
@@ -41,7 +41,7 @@ func (s *sample) clear() {
 	s.seen, s.values = 0, s.values[:0]
 }
 
-// summary is what the kept values look like; all zero without any.
+// summary holds the statistics of a sample. All fields are zero for an empty sample.
 type summary struct {
 	min, max, mean, stddev float64
 	q                      [6]float64 // in the order of quantiles
@@ -69,7 +69,7 @@ func (s *sample) summary() (out summary) {
 	return out
 }
 
-// percentile interpolates between the neighbours of place q*(n+1), as Marathon's library does.
+// percentile interpolates between the two values around position q*(n+1), as Marathon's library does.
 func percentile(sorted []float64, q float64) float64 {
 	place := q * float64(len(sorted)+1)
 	switch n := int(place); {
@@ -82,16 +82,16 @@ func percentile(sorted []float64, q float64) float64 {
 	}
 }
 
-// rateTick is how often moving averages take in what came since.
+// rateTick is the interval at which moving averages are updated.
 const rateTick = 5 * time.Second
 
-// rates count events, with moving averages over 1, 5 and 15 minutes that are brought up to date every rateTick.
+// rates counts events and keeps their moving averages over 1, 5 and 15 minutes.
 type rates struct {
 	count atomic.Int64
 
 	mu      sync.Mutex
 	seen    int64      // the count at the last tick
-	ticked  bool       // the averages have a first value
+	ticked  bool       // whether the averages have been initialized
 	average [3]float64 // events per second over 1, 5 and 15 minutes
 }
 
@@ -111,7 +111,7 @@ func (r *rates) tick() {
 	r.ticked = true
 }
 
-// all are the rates of one, five and fifteen minutes, and the mean of an age.
+// all returns the rates over 1, 5 and 15 minutes and the mean rate over age, in events per second.
 func (r *rates) all(age time.Duration) (m1, m5, m15, mean float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

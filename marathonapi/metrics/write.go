@@ -7,10 +7,10 @@ import (
 	"github.com/prometheus/common/expfmt"
 )
 
-// JSON is the layout of /metrics: a version and five maps (http-api.md 3.3).
+// JSON returns all metrics in the layout of /metrics, which has a version and one map per kind.
 func (r *Registry) JSON() map[string]any { return r.JSONAs(r.prefix) }
 
-// JSONAs is JSON with another prefix of the names.
+// JSONAs is like JSON but uses another prefix for the names.
 func (r *Registry) JSONAs(prefix string) map[string]any {
 	out := map[string]any{"version": "4.0.0"}
 	maps := map[Kind]map[string]any{}
@@ -24,14 +24,14 @@ func (r *Registry) JSONAs(prefix string) map[string]any {
 	return out
 }
 
-// mapNames are the names of the five maps.
+// mapNames holds the JSON key of the map for each kind.
 var mapNames = map[Kind]string{CounterKind: "counters", GaugeKind: "gauges", MeterKind: "meters", TimerKind: "timers",
 	HistogramKind: "histograms"}
 
-// TextFormat is the content type of what Prometheus writes (http-api.md 3.4).
+// TextFormat is the content type of the output of Registry.Prometheus.
 const TextFormat = "text/plain"
 
-// Prometheus writes the text exposition (behaviour.md 10.1).
+// Prometheus writes all metrics in the Prometheus text exposition format.
 func (r *Registry) Prometheus(w io.Writer) error {
 	families, err := r.all.Gather()
 	if err != nil {
