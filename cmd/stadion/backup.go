@@ -14,7 +14,7 @@ import (
 	"stadion/leader"
 )
 
-// storeRows are the flags of stadion backup and stadion restore.
+// storeRows returns the flags of stadion backup and stadion restore.
 func storeRows() []flagRow {
 	rows := []flagRow{{"force", "false", toggle, kept, "store", "overwrite what is there"},
 		{"logging_level", "info", text, kept, "store", "debug, info, warn or error"}}
@@ -26,7 +26,7 @@ func storeRows() []flagRow {
 	return rows
 }
 
-// checkOutput refuses a file that cannot be written, or that is there already unless --force is given.
+// checkOutput rejects an output file that cannot be written. It also rejects an existing file unless --force is given.
 func checkOutput(f *flagSet) error {
 	if _, err := os.Stat(f.operand); err == nil && !f.on("force") {
 		return exitWith(exitFlag, "%s exists; overwrite it with --force", f.operand)
@@ -37,7 +37,8 @@ func checkOutput(f *flagSet) error {
 	return nil
 }
 
-// runBackup is stadion backup FILE: everything below the prefix, as of one revision. Servers may go on working.
+// runBackup implements stadion backup FILE. It saves all keys below the prefix at a single revision, so the servers can
+// keep running.
 func runBackup(ctx context.Context, f *flagSet) error {
 	o, client, err := dialStore(ctx, f)
 	if err != nil {
@@ -61,9 +62,10 @@ func runBackup(ctx context.Context, f *flagSet) error {
 	return nil
 }
 
-// runRestore is stadion restore FILE. It takes the lead for its time, so that no server writes meanwhile.
+// runRestore implements stadion restore FILE. It holds the leadership while it runs, so that no server can write at the
+// same time.
 func runRestore(ctx context.Context, f *flagSet) error {
-	a, err := store.ReadBackupFile(f.operand) // before anything is touched
+	a, err := store.ReadBackupFile(f.operand) // validate the file before changing anything
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
@@ -84,7 +86,7 @@ func runRestore(ctx context.Context, f *flagSet) error {
 	if err != nil {
 		return exitWith(exitStoreLost, "take the lead: %w", err)
 	}
-	defer func() { _ = term.Resign(context.WithoutCancel(ctx)) }() // otherwise the lease ends by itself
+	defer func() { _ = term.Resign(context.WithoutCancel(ctx)) }() // if this fails, the lease expires by itself
 	s := store.New(client, store.Fence{Key: term.Key, Rev: term.Rev},
 		store.Options{Prefix: o.Prefix, MaxTxnOps: o.MaxTxnOps})
 	empty, err := s.Empty(ctx)
@@ -107,10 +109,12 @@ func runRestore(ctx context.Context, f *flagSet) error {
 	return nil
 }
 
-// leaseGrace is how much later than its lease a killed server may go, as when etcd has changed its own leader.
+// leaseGrace is how long the lease of a killed server may outlast its TTL, for example because etcd has elected a new
+// leader.
 const leaseGrace = 10 * time.Second
 
-// awaitServers refuses to work beside a server that runs. A killed one is a candidate until its lease ends.
+// awaitServers returns an error if a server is running. A killed server remains a candidate until its lease expires, so
+// awaitServers waits for the leases of servers that do not respond.
 func awaitServers(ctx context.Context, e *leader.Election, ttl time.Duration) error {
 	who, err := e.Candidates(ctx)
 	if err != nil {
@@ -135,7 +139,7 @@ func awaitServers(ctx context.Context, e *leader.Election, ttl time.Duration) er
 	return nil
 }
 
-// dialStore reads the flags of the store and connects.
+// dialStore reads the etcd flags and connects to etcd.
 func dialStore(ctx context.Context, f *flagSet) (server.Store, *clientv3.Client, error) {
 	if f.text("etcd_endpoints") == "" {
 		return server.Store{}, nil, exitWith(exitFlag, "flag --etcd_endpoints is required")

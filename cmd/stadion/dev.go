@@ -21,7 +21,7 @@ import (
 	"stadion/offers/minimesos"
 )
 
-// devRows are the flags of stadion dev beside those of the server.
+// devRows returns the flags that stadion dev has in addition to those of the server.
 func devRows() []flagRow {
 	return []flagRow{
 		{"data_dir", "", text, kept, "dev", "directory of etcd, the sandboxes and Mesos's state; default: stadion/dev in the user's state directory"},
@@ -35,25 +35,27 @@ func devRows() []flagRow {
 }
 
 const (
-	devTick     = 10  // milliseconds; one member needs no patience
-	devElection = 100 // milliseconds
-	devLease    = 60  // seconds; nobody else can lead here, so a busy machine must not cost the lead
-	// operations per transaction; a member of our own may take more than etcd's default of 128
+	devTick     = 10  // etcd's heartbeat interval in milliseconds; a single member can use short ones
+	devElection = 100 // etcd's election timeout in milliseconds
+	devLease    = 60  // in seconds; long, so that a busy machine does not cost the only server its lease
+	// devTxnOps is the limit on operations per transaction. The embedded etcd can allow more than the default of 128.
 	devTxnOps = 1024
-	etcdStart = time.Minute // a disk may be slow
-	etcdTries = 10          // pairs of ports
-	devQuiet  = time.Second // for which tasks end without a word
+	etcdStart = time.Minute // startup timeout; allows for a slow disk
+	etcdTries = 10          // attempts to find two free ports
+	devQuiet  = time.Second // time to wait for tasks to exit before logging a hint
 )
 
-// devDefaults are what the server's flags are here unless they are given. Whoever reaches the server runs commands as
-// this user, so nobody else's machine does; with a principal tasks can have persistent volumes.
+// devDefaults overrides the defaults of the server's flags in stadion dev. Anyone who can reach the server can run
+// commands as the current user, so it listens only on loopback. A principal is set because persistent volumes require
+// one.
 var devDefaults = map[string]string{"http_address": loopback, "https_address": loopback, "hostname": loopback,
 	"mesos_authentication_principal": "stadion", "etcd_lease_ttl": strconv.Itoa(devLease),
 	"etcd_max_txn_ops": strconv.Itoa(devTxnOps), "task_exec": "true"}
 
 const loopback = "127.0.0.1"
 
-// runDev runs everything in one process until it is told to stop, then ends it in order: server, tasks, etcd.
+// runDev implements stadion dev. It runs everything in one process until ctx is canceled, and then stops the server,
+// the tasks and etcd, in that order.
 func runDev(ctx context.Context, f *flagSet) error {
 	log, err := newLogger(f.text("logging_level"))
 	if err != nil {
@@ -77,7 +79,8 @@ func runDev(ctx context.Context, f *flagSet) error {
 	if err := f.fill(devDefaults); err != nil {
 		return err
 	}
-	if f.text("kubeconfig") != "" { // who names a cluster wants to see apps there; Mesos stays, to try a move
+	// a user who passes a cluster expects apps to run there; Mesos remains for trying a move
+	if f.text("kubeconfig") != "" {
 		if err := f.fill(map[string]string{"default_engine": "kubernetes"}); err != nil {
 			return err
 		}
@@ -99,7 +102,7 @@ func runDev(ctx context.Context, f *flagSet) error {
 		return err
 	}
 	defer endTasks(cluster, log)
-	if err := cluster.KillRemovedAgents(); err != nil { // now: they hold ports that the other agents offer
+	if err := cluster.KillRemovedAgents(); err != nil { // their tasks may hold ports that the remaining agents offer
 		log.Warn("tasks of an agent of an earlier start may be left: " + err.Error())
 	}
 	log.Info("the emulated Mesos listens on http://" + cluster.Addr())
@@ -113,11 +116,11 @@ func runDev(ctx context.Context, f *flagSet) error {
 		return err
 	}
 	o.Store.Exclusive, o.Access.OnlyName = true, f.text("hostname")
-	o.Machine.MassLossMin = 0 // all tasks end with this process, and are wanted again at the next start
+	o.Machine.MassLossMin = 0 // all tasks exit with this process, so the next start must not enter safe mode
 	return serve(ctx, f, l, o)
 }
 
-// endTasks gives every task its grace period, unless a further signal comes.
+// endTasks kills all tasks and waits for their grace periods. A second signal kills them immediately.
 func endTasks(cluster *minimesos.Cluster, log *zap.Logger) {
 	hurry, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -127,7 +130,8 @@ func endTasks(cluster *minimesos.Cluster, log *zap.Logger) {
 	_ = cluster.Close(true)
 }
 
-// dataDir is the given directory or one below the user's state directory, made when missing.
+// dataDir returns the absolute path of the data directory and creates it if necessary. The default is below the user's
+// state directory.
 func dataDir(given string) (string, error) {
 	dir := given
 	if dir == "" {
@@ -151,8 +155,8 @@ func dataDir(given string) (string, error) {
 	return dir, nil
 }
 
-// lockDir takes a directory for this process, until unlock or its death. Without it a second process would wait for the
-// first one's files without a word.
+// lockDir locks a directory until unlock is called or the process exits. Without the lock, a second process would
+// silently block on the files of the first.
 func lockDir(dir string) (unlock func(), err error) {
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -165,9 +169,9 @@ func lockDir(dir string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// startEtcd runs one etcd member on loopback ports that free names, with real fsync. Between the choice of a port and
-// its use somebody else may take it, for a connection for example; then others are tried.
-// It logs nothing but its last words.
+// startEtcd starts a single etcd member with fsync enabled, on two loopback ports that free selects. It retries with
+// other ports if one is taken before etcd binds it. etcd's log is discarded, except that fatal errors are passed to
+// last.
 func startEtcd(dir string, free func() (url.URL, error), last zapcore.CheckWriteHook) (*embed.Etcd, string, error) {
 	for tries := 1; ; tries++ {
 		e, endpoint, err := tryEtcd(dir, free, last)
@@ -192,7 +196,7 @@ func tryEtcd(dir string, free func() (url.URL, error), last zapcore.CheckWriteHo
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{peer}, []url.URL{peer}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	cfg.TickMs, cfg.ElectionMs, cfg.MaxTxnOps = devTick, devElection, devTxnOps
-	cfg.EnableGRPCGateway = false // any web page could write through it
+	cfg.EnableGRPCGateway = false // any web page could use the gateway to write to etcd
 	cfg.LogLevel = "error"
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop().WithOptions(zap.WithFatalHook(last),
 		zap.WithPanicHook(last)))
@@ -212,7 +216,7 @@ func tryEtcd(dir string, free func() (url.URL, error), last zapcore.CheckWriteHo
 	}
 }
 
-// lastWords are told when the embedded etcd gives up, which ends the process that it is part of. Tasks run on.
+// lastWords is a log hook that reports a fatal error of the embedded etcd and exits the process. Tasks keep running.
 type lastWords struct{ dir string }
 
 func (l lastWords) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) {
@@ -227,7 +231,7 @@ func (l lastWords) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) {
 	os.Exit(exitStoreLost)
 }
 
-// remedy says what to do about an error of a disk.
+// remedy returns advice to append to the message about a full disk, or "" for other errors.
 func remedy(dir string, err error) string {
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return "; make room on the disk of " + dir +

@@ -1,19 +1,20 @@
 /*
-Command stadion is the whole of Stadion in one static binary:
+Command stadion contains all of Stadion in one static binary. Its main subcommands are:
 
-	stadion dev        etcd, an emulated Mesos with real processes and the server, in one process
-	stadion server     the server alone: --master HOST:PORT --etcd_endpoints URL[,URL…]
-	stadion minimesos  the emulated Mesos alone
-	stadion backup     write everything the servers store into a file
-	stadion restore    replace what they store by a backup
+	stadion dev        run etcd, a Mesos emulator with real processes, and the server in one process
+	stadion server     run only the server: --master HOST:PORT --etcd_endpoints URL[,URL…]
+	stadion minimesos  run only the Mesos emulator
+	stadion backup     write the stored state to a file
+	stadion restore    replace the stored state with a backup
 	stadion takeover   rehearse or revert a takeover from Marathon
-	stadion move       bring apps to another engine: Mesos or Kubernetes
-	stadion export     plain Kubernetes manifests of what runs
-	stadion version    what this binary is
+	stadion move       move apps to another engine, Mesos or Kubernetes
+	stadion export     export apps as Kubernetes manifests
+	stadion version    print the version
 
-The life of a server is in package server.
+Package server implements the lifecycle of a server, and package cli implements the commands that talk to a running one.
 
-Flags have Marathon's names. Each can also be given as MARATHON_<NAME>. All of them stand in one table (flags.go) that
-parsing and --help share; options.go turns them into the options of a server. Exit codes are Marathon's (behaviour.md 9.6).
+The flags have Marathon's names, and each can also be set with the environment variable MARATHON_<NAME>. They are defined
+in a table (flags.go) that both parsing and --help use. The file options.go converts them to the options of a server. The
+exit codes match Marathon's.
 */
 package main

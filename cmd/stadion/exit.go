@@ -7,7 +7,7 @@ import (
 	"stadion/cmd/stadion/server"
 )
 
-// The exit codes of commands beside the server, which has its own (behaviour.md 9.6).
+// The exit codes that the other commands share with the server.
 const (
 	exitStoreUnreachable = server.ExitStoreUnreachable
 	exitStoreLost        = server.ExitStoreLost
@@ -15,12 +15,12 @@ const (
 	exitFlag             = server.ExitFlag
 )
 
-// exitWith makes an error that ends the process with code.
+// exitWith returns an error that makes the process exit with code.
 func exitWith(code int, format string, args ...any) error {
 	return server.Errorf(code, format, args...)
 }
 
-// codeOf is the exit code an error asks for.
+// codeOf returns the exit code for an error, which is 0 for nil.
 func codeOf(err error) int {
 	if err == nil {
 		return 0

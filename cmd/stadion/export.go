@@ -13,7 +13,8 @@ import (
 	"stadion/core"
 )
 
-// exportRows are the flags of stadion export kubernetes: those of the server that say how apps become pods.
+// exportRows returns the flags of stadion export kubernetes. They include the server's flags that control how apps are
+// translated to pods.
 func exportRows() []flagRow {
 	rows := []flagRow{{"server", "", text, kept, "export",
 		"URLs of the servers, separated by commas; default: STADION_URL, MARATHON_URL or http://127.0.0.1:8080"}}
@@ -26,8 +27,8 @@ func exportRows() []flagRow {
 }
 
 const (
-	kubernetesFlags = "kubernetes_" // begins their names
-	masked          = "xxxxxxxx"    // stands in /config for what sounds like a secret (D-65)
+	kubernetesFlags = "kubernetes_" // prefix of the Kubernetes flags
+	masked          = "xxxxxxxx"    // replaces secret values in the response of /config
 )
 
 func exportCommand() *cobra.Command {
@@ -39,7 +40,8 @@ func exportCommand() *cobra.Command {
 	return c
 }
 
-// runExportKubernetes prints the manifests (K-23). What is not given is as the server has it.
+// runExportKubernetes prints the Kubernetes manifests of an app, pod or group. Flags that are not set default to the
+// server's values.
 func runExportKubernetes(ctx context.Context, f *flagSet) error {
 	id, err := core.ParsePath(cmp.Or(f.operand, "/"), core.Root)
 	if err != nil {
@@ -54,7 +56,7 @@ func runExportKubernetes(ctx context.Context, f *flagSet) error {
 		return err
 	}
 	var settings map[string]any
-	if err := api.Get(ctx, "/config", &settings); err != nil { // not everybody may see it
+	if err := api.Get(ctx, "/config", &settings); err != nil { // requires the system permission
 		fmt.Fprintln(os.Stderr, "warning: how the server makes pods is not known, so defaults are used:", err)
 	}
 	own := make(map[string]string)

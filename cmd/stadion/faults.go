@@ -14,11 +14,11 @@ import (
 	"stadion/offers/minimesos"
 )
 
-// callStatsPath answers a GET with the counts of the calls since POST /record_calls.
+// callStatsPath is the path that returns the number of calls received since POST /record_calls.
 const callStatsPath = "/call_stats"
 
-// faults are what --faults_port offers: POST /<name>?parameter=value makes the emulated Mesos misbehave. It is for
-// tests only and listens on loopback.
+// faults lists the faults that tests can inject into the Mesos emulator with POST /<name>?parameter=value. They are
+// served on --faults_port, which listens only on loopback.
 var faults = map[string]func(*minimesos.Cluster, url.Values) error{
 	"lose_agent":   func(c *minimesos.Cluster, q url.Values) error { return agentFound(c.LoseAgent(q.Get("host"))) },
 	"return_agent": func(c *minimesos.Cluster, q url.Values) error { return agentFound(c.ReturnAgent(q.Get("host"))) },
@@ -98,7 +98,8 @@ func sentAny(n int) error {
 	return nil
 }
 
-// serveFaults listens on loopback and returns the address and what ends it.
+// serveFaults serves the fault injection API on a loopback port. It returns the address and a function that stops the
+// server.
 func serveFaults(port int, c *minimesos.Cluster) (string, func(), error) {
 	l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {

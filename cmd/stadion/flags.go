@@ -20,18 +20,18 @@ type kind int8
 const (
 	text kind = iota
 	number
-	toggle  // --name and --disable_name
+	toggle  // boolean, set with --name or --disable_name
 	millis  // milliseconds
 	decimal // a number with a fraction
 )
 
-// use says what becomes of a flag (behaviour.md Appendix A).
+// use describes how Stadion handles a flag.
 type use int8
 
 const (
-	kept    use = iota // has its meaning
-	mapped             // has a meaning in Stadion that differs from Marathon's: a warning says which
-	ignored            // accepted without effect: a warning says so
+	kept    use = iota // works as described in its help
+	mapped             // differs from Marathon; setting it logs a warning
+	ignored            // accepted but has no effect; setting it logs a warning
 )
 
 // flagRow is one row of the flag table.
@@ -40,10 +40,10 @@ type flagRow struct {
 	kind      kind
 	use       use
 	group     string
-	help      string // for mapped and ignored flags: what to do instead
+	help      string // for mapped and ignored flags, also the text of the warning
 }
 
-// flagTable holds the flags of the server beside jobFlags (http-api.md 12, behaviour.md Appendix A).
+// flagTable holds the flags of the server, except for jobFlags and takeoverFlags.
 var flagTable = []flagRow{
 	{"master", "", text, kept, "mesos", "Mesos masters: host:port[,host:port], http(s)://…, zk://…/mesos or file://PATH"},
 	{"mesos_leader_ui_url", "", text, kept, "mesos", "URL of the Mesos UI, shown in /v2/info"},
@@ -310,15 +310,15 @@ var flagTable = []flagRow{
 	{"enable_tracing", "false", toggle, ignored, "removed before Marathon 1.11", "see --logging_level debug"},
 }
 
-// flagSet is the parsed command line and environment of one sub-command.
+// flagSet holds the flags of one subcommand, parsed from the command line and the environment.
 type flagSet struct {
 	fs   *pflag.FlagSet
 	rows map[string]flagRow
-	// wants names the one argument beside the flags, for sub-commands that have one; operand is its value.
+	// wants is the name of the subcommand's positional argument, if it has one, and operand is its value.
 	wants, operand string
 }
 
-// newFlagSet makes a set of the rows; toggles get a --disable_ twin.
+// newFlagSet returns a flagSet for the rows. Each toggle also gets a --disable_ flag.
 func newFlagSet(command string, rows []flagRow) *flagSet {
 	s := &flagSet{fs: pflag.NewFlagSet(command, pflag.ContinueOnError), rows: make(map[string]flagRow, len(rows))}
 	s.fs.SortFlags = false
@@ -339,7 +339,7 @@ func newFlagSet(command string, rows []flagRow) *flagSet {
 	return s
 }
 
-// hint says which flag may have been meant, and where all of them stand.
+// hint returns advice to append to the error for an unknown flag: the closest valid flag, and how to list all flags.
 func (s *flagSet) hint(err error) string {
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
@@ -358,13 +358,13 @@ func (s *flagSet) hint(err error) string {
 	return "; " + all
 }
 
-// fallbackEnv are the variables that Marathon reads beside its own (http-api.md 1.1).
+// fallbackEnv maps the environment variables that Marathon reads in addition to MARATHON_<NAME> to their flags.
 var fallbackEnv = map[string]string{"MESOSPHERE_HTTP_CREDENTIALS": "http_credentials",
 	"MESOSPHERE_KEYSTORE_PATH": "ssl_keystore_path",
 	"MESOSPHERE_KEYSTORE_PASS": "ssl_keystore_password"}
 
-// parse reads the arguments and, for what they leave open, the environment. Every mistake names the flag and asks for
-// exit code 112.
+// parse reads the flags from the arguments and the environment. Apart from pflag.ErrHelp, its errors name the invalid
+// flag and have exit code 112.
 func (s *flagSet) parse(args []string, environ []string) error {
 	if err := s.parseArguments(args); err != nil {
 		if err == pflag.ErrHelp {
@@ -401,7 +401,7 @@ func (s *flagSet) parse(args []string, environ []string) error {
 	return s.lowerKeywords()
 }
 
-// fromEnv takes MARATHON_<NAME>=value; an empty value turns a toggle on.
+// fromEnv applies an environment variable of the form MARATHON_<NAME>=value. An empty value enables a toggle.
 func (s *flagSet) fromEnv(kv string) error {
 	key, value, _ := strings.Cut(kv, "=")
 	name, ours := strings.CutPrefix(key, "MARATHON_")
@@ -411,7 +411,7 @@ func (s *flagSet) fromEnv(kv string) error {
 	name = strings.ToLower(name)
 	f := s.fs.Lookup(name)
 	if f == nil {
-		return nil // e.g. variables of a supervisor
+		return nil // unknown variables may belong to other software, such as a supervisor
 	}
 	if f.Changed {
 		return exitWith(exitFlag, "flag --%s is given twice: on the command line and as %s", name, key)
@@ -425,7 +425,7 @@ func (s *flagSet) fromEnv(kv string) error {
 	return nil
 }
 
-// check makes sure that a value has the type of its flag.
+// check verifies that a numeric flag holds a non-negative number of the correct kind.
 func (s *flagSet) check(name string) error {
 	r := s.rows[name]
 	if r.kind == text || r.kind == toggle {
@@ -450,17 +450,17 @@ func (s *flagSet) int(name string) int {
 
 func (s *flagSet) int64(name string) int64 { return int64(s.int(name)) }
 
-// duration is the value of a flag of milliseconds.
+// duration returns the value of a flag that is given in milliseconds.
 func (s *flagSet) duration(name string) time.Duration {
 	return time.Duration(s.int(name)) * time.Millisecond
 }
 
-// on is the value of a toggle; --disable_name wins.
+// on returns the value of a toggle. --disable_name takes precedence over --name.
 func (s *flagSet) on(name string) bool {
 	return s.text(name) == "true" && s.text("disable_"+name) != "true"
 }
 
-// list is a value split at its commas, without blanks.
+// list returns the comma-separated elements of a flag, with whitespace trimmed and empty elements removed.
 func (s *flagSet) list(name string) []string {
 	var out []string
 	for _, w := range strings.Split(s.text(name), ",") {
@@ -471,13 +471,13 @@ func (s *flagSet) list(name string) []string {
 	return out
 }
 
-// secretFlags never leave the process (S4).
+// secretFlags lists the flags whose values the API never returns.
 var secretFlags = map[string]bool{"mesos_authentication_secret": true, "http_credentials": true,
 	"ssl_keystore_password": true, "takeover_from": true, "takeover_mesos_url": true,
 	"metrics_datadog_api_key": true, "mail_password": true, "slack_url": true, "mattermost_url": true,
 	"http_notification_url": true, "http_notification_credentials": true, "cassandra_password": true}
 
-// values are the values of all flags as /v2/info shows them.
+// values returns the values of all flags except secretFlags, for /v2/info and /config.
 func (s *flagSet) values() map[string]any {
 	out := make(map[string]any, len(s.rows))
 	for name, r := range s.rows {
@@ -499,7 +499,7 @@ func (s *flagSet) values() map[string]any {
 // given reports whether the user set the flag.
 func (s *flagSet) given(name string) bool { return s.fs.Changed(name) }
 
-// fill sets the flags that the user did not.
+// fill applies defaults to the flags that the user did not set.
 func (s *flagSet) fill(defaults map[string]string) error {
 	for name, value := range defaults {
 		if s.given(name) {
@@ -512,7 +512,7 @@ func (s *flagSet) fill(defaults map[string]string) error {
 	return nil
 }
 
-// warnings say what becomes of flags that do not have Marathon's meaning.
+// warnings returns a warning for each flag that is set but is ignored or differs from Marathon.
 func (s *flagSet) warnings() []string {
 	var out []string
 	for _, r := range serverRows() {
@@ -529,7 +529,7 @@ func (s *flagSet) warnings() []string {
 	return out
 }
 
-// usage prints the flags in groups.
+// usage prints the help of a subcommand, with its flags in groups.
 func usage(command, about string, rows []flagRow) {
 	fmt.Fprintf(os.Stdout, "stadion %s: %s\n\nEvery flag can also be given as MARATHON_<NAME>.\n", command, about)
 	group := ""

@@ -25,7 +25,7 @@ var shortFlagCandidates = strings.Fields(`
 // knownShortFlags are the short forms that were observed with Marathon 1.11.
 var knownShortFlags = map[string]string{"h": "hostname", "m": "mesos_role"}
 
-// shortFlag is the value of one of Marathon's single-letter flags. Setting it sets the long flag that it stands for.
+// shortFlag is the value of one of Marathon's single-letter flags. Setting it sets the corresponding long flag.
 type shortFlag struct {
 	flags  *flagSet
 	letter string
@@ -64,7 +64,7 @@ func (s *flagSet) addShortFlags() {
 	}
 }
 
-// parseArguments parses the command line. -h asks for help unless it is followed by a host name.
+// parseArguments parses the command line. -h requests help unless it is followed by a host name.
 func (s *flagSet) parseArguments(args []string) error {
 	if n := slices.Index(args, "-h"); n >= 0 && (n == len(args)-1 || strings.HasPrefix(args[n+1], "-")) {
 		return pflag.ErrHelp

@@ -14,7 +14,7 @@ import (
 	"stadion/marathonapi/workflows"
 )
 
-// jobFlags are the flags of jobs, with those that Chronos had (metronome.md 13, chronos.md 11).
+// jobFlags holds the flags for jobs, including those inherited from Chronos.
 var jobFlags = append([]flagRow{
 	{"metronome_port", "0", number, kept, "jobs", "one more port, for clients of Metronome (9000); 0: none"},
 	{"chronos_port", "0", number, kept, "jobs", "one more port, for clients of Chronos (4400); 0: none"},
@@ -62,7 +62,7 @@ func formerChronosFlags() (rows []flagRow) {
 	return rows
 }
 
-// jobOptions adds what jobFlags say.
+// jobOptions applies jobFlags to o and validates them.
 func jobOptions(f *flagSet, o *server.Options) error {
 	o.Machine.Jobs = machine.JobConfig{MaxJobs: f.int("max_jobs"), MaxRuns: f.int("job_max_runs"),
 		HistoryCount: f.int("job_history_count"), HistoryTotal: f.int("job_history_total"),
@@ -73,7 +73,7 @@ func jobOptions(f *flagSet, o *server.Options) error {
 		o.Machine.Jobs.OutputURL = strings.TrimSuffix(base, "/") + workflows.OutputPath
 	}
 	amount := func(name string) core.Num {
-		n, _ := strconv.ParseFloat(f.text(name), 64) // checked when the flags were read
+		n, _ := strconv.ParseFloat(f.text(name), 64) // checked by parse
 		return core.Num(n)
 	}
 	o.API.Chronos = chronos.Config{CPUs: amount("mesos_task_cpu"), Mem: amount("mesos_task_mem"),

@@ -16,13 +16,13 @@ import (
 	"stadion/offers/minimesos/agent"
 )
 
-// shimCommand is the hidden sub-command that the emulated agents start tasks with.
+// shimCommand is the hidden subcommand with which the emulated agents start tasks.
 const shimCommand = "task-shim"
 
-// hidden sub-commands are programs that run beside tasks.
+// hidden lists the subcommands that are helper programs for tasks. They do not appear in the help.
 var hidden = map[string]func(args []string) (code int){
 	shimCommand: agent.ShimMain,
-	"fetch":     agent.FetchMain, // in pods of Kubernetes
+	"fetch":     agent.FetchMain, // fetches artifacts in Kubernetes pods
 }
 
 func main() {
@@ -42,8 +42,8 @@ func main() {
 	os.Exit(codeOf(err))
 }
 
-// rootCommand is the tree of sub-commands. The flags of servers are parsed by our own table, so that their names,
-// their environment form and their errors are Marathon's.
+// rootCommand returns the tree of subcommands. The server's flags are parsed by flagSet instead of cobra, so that their
+// names, environment variables and errors match Marathon's.
 func rootCommand() *cobra.Command {
 	root := cli.Root(
 		sub("server", "schedule on Mesos or Kubernetes, with state in etcd", serverRows(), runServer),
@@ -87,7 +87,7 @@ func versionCommand() *cobra.Command {
 	return c
 }
 
-// sub makes a sub-command whose flags are the given rows. A second word of use names its argument.
+// sub returns a subcommand with the given flags. If use has a second word, it names the positional argument.
 func sub(use, about string, rows []flagRow, run func(context.Context, *flagSet) error) *cobra.Command {
 	name, wants, _ := strings.Cut(use, " ")
 	return &cobra.Command{Use: use, Short: about, DisableFlagParsing: true,

@@ -21,7 +21,7 @@ import (
 const secretsDirHelp = "directory with a Docker config.json for each pullConfig of an image; the file is named as " +
 	`the key in "secrets", not as its source, and the server needs --enable_features secrets`
 
-// minimesosRows are the flags of stadion minimesos.
+// minimesosRows returns the flags of stadion minimesos.
 func minimesosRows() []flagRow {
 	return []flagRow{
 		{"port", "5050", number, kept, "minimesos", "port of the master on 127.0.0.1; 0: any"},
@@ -52,8 +52,8 @@ func minimesosRows() []flagRow {
 	}
 }
 
-// runMinimesos runs the emulated Mesos until it is told to stop. Its tasks go on running, as those of a Mesos agent do,
-// and are found again by the next one with the same work_dir.
+// runMinimesos runs the Mesos emulator until ctx is canceled. As with a real Mesos agent, its tasks keep running after
+// it exits, and the next start with the same work_dir recovers them.
 func runMinimesos(ctx context.Context, f *flagSet) error {
 	log, err := newLogger(f.text("logging_level"))
 	if err != nil {
@@ -88,22 +88,24 @@ func runMinimesos(ctx context.Context, f *flagSet) error {
 	return c.Close(false)
 }
 
-// taskUmask is that of a Mesos agent: tasks of other users have to get into the directories that are made for them.
+// taskUmask is the umask of a Mesos agent. It lets tasks that run as other users enter the directories that are created
+// for them.
 const taskUmask = 0o022
 
-// minimesosOptions say how to start the emulated Mesos.
+// minimesosOptions holds the settings of the Mesos emulator.
 type minimesosOptions struct {
 	port, agents          int
 	dir, secrets          string
 	resources, attributes string
 	simulated             bool
 	credentials, domain   string
-	masters               int  // 0: one
+	masters               int  // 0 means one master
 	httpExecutor          bool // --http_command_executor of the agents
 	simulation            string
-	round, ping, spread   time.Duration // 0: the default
-	offers                time.Duration // 0: they may be held for ever
-	log                   *zap.Logger
+	// allocation interval, agent ping timeout, agent return spread; 0 selects the default
+	round, ping, spread time.Duration
+	offers              time.Duration // offer timeout; 0 means that offers never expire
+	log                 *zap.Logger
 }
 
 func startMinimesos(p minimesosOptions) (*minimesos.Cluster, error) {
@@ -146,7 +148,8 @@ func startMinimesos(p minimesosOptions) (*minimesos.Cluster, error) {
 	return c, nil
 }
 
-// parseSimulation reads key=value pairs; what is not named happens at once, or not at all.
+// parseSimulation parses the comma-separated key=value pairs of --simulation. Omitted values are zero, which means no
+// delay and no failures.
 func parseSimulation(text string) (*minimesos.Simulation, error) {
 	s := &minimesos.Simulation{}
 	spans := map[string]*time.Duration{"start": &s.StartDelay, "run": &s.RunDelay, "health": &s.HealthDelay,
@@ -172,7 +175,8 @@ func parseSimulation(text string) (*minimesos.Simulation, error) {
 	return s, nil
 }
 
-// agentConfigs divides this machine, or gives each agent what --resources says.
+// agentConfigs returns the configuration of each agent. Resources that --resources does not set default to an equal
+// share of this machine.
 func agentConfigs(p minimesosOptions, dir string) ([]minimesos.AgentConfig, error) {
 	var out []minimesos.AgentConfig
 	for n := range p.agents {
@@ -191,7 +195,7 @@ func agentConfigs(p minimesosOptions, dir string) ([]minimesos.AgentConfig, erro
 		out = append(out, minimesos.AgentConfig{Domain: domain, Hostname: "127.0.0.1", IP: "127.0.0.1", Resources: res,
 			Attributes: attrs})
 	}
-	if len(out) > 1 { // loopback addresses stand for hosts, so that constraints on host names can be tried
+	if len(out) > 1 { // give each agent its own loopback address, so that hostname constraints work
 		for n := range out {
 			out[n].Hostname = fmt.Sprintf("127.0.%d.%d", n/250, n%250+1)
 			out[n].IP = out[n].Hostname
@@ -201,13 +205,14 @@ func agentConfigs(p minimesosOptions, dir string) ([]minimesos.AgentConfig, erro
 }
 
 const (
-	portsFirst, portsLast = 31000, 32999 // host ports that all agents of the machine share
-	keepMemory            = 512          // MiB left to this process
+	portsFirst, portsLast = 31000, 32999 // range of host ports that is divided among the agents
+	keepMemory            = 512          // MiB reserved for this process
 	portsLeast            = 10
 )
 
-// shareOfMachine is agent n's part of this machine in the syntax of --resources. As with a Mesos agent the whole disk
-// counts, not what is free of it: an agent whose resources change between two starts loses its reservations.
+// shareOfMachine returns agent n's share of this machine in the syntax of --resources. Like a Mesos agent, it uses the
+// total disk size instead of the free space, because an agent loses its reservations if its resources change between
+// starts.
 func shareOfMachine(dir string, n, of int) string {
 	var fs syscall.Statfs_t
 	disk := uint64(10000)

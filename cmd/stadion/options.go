@@ -29,14 +29,14 @@ import (
 	"stadion/offers/mesos"
 )
 
-// features are the words of --enable_features.
+// features lists the valid values of --enable_features.
 var features = map[string]bool{"vips": true, "task_killing": true, "external_volumes": true, "secrets": true,
 	"gpu_resources": true}
 
-// serverRows are the flags of stadion server.
+// serverRows returns the flags of stadion server.
 func serverRows() []flagRow { return slices.Concat(flagTable, takeoverFlags, jobFlags) }
 
-// serverOptions turns flags into the options of a server. Every mistake names its flag and asks for exit code 112.
+// serverOptions converts flags to the options of a server. Its errors name the invalid flag and have exit code 112.
 func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
 	o := server.Options{
 		Log:            log,
@@ -95,7 +95,7 @@ func serverOptions(f *flagSet, log *zap.Logger) (server.Options, error) {
 	return o, err
 }
 
-// checkHTTP refuses values that no server could listen with.
+// checkHTTP validates the ports, limits and TLS flags of the HTTP server.
 func checkHTTP(f *flagSet) error {
 	for _, name := range []string{"http_port", "https_port", "metronome_port", "chronos_port"} {
 		if f.int(name) > 65535 {
@@ -115,7 +115,7 @@ func checkHTTP(f *flagSet) error {
 	return nil
 }
 
-// httpOptions says where the server listens.
+// httpOptions returns the settings of the server's listeners.
 func httpOptions(f *flagSet) server.HTTP {
 	cert, key := certFiles(f)
 	return server.HTTP{Plain: f.on("http"), Address: f.text("http_address"), Port: f.int("http_port"),
@@ -127,8 +127,8 @@ func httpOptions(f *flagSet) server.HTTP {
 		BodyTimeout: f.duration("http_body_timeout"), WriteTimeout: f.duration("http_write_timeout")}
 }
 
-// certFiles are the PEM files of the server's certificate and key; Marathon's --ssl_keystore_path may name a file that
-// holds both.
+// certFiles returns the PEM files with the server's certificate and key. Marathon's --ssl_keystore_path may name one
+// file that holds both.
 func certFiles(f *flagSet) (cert, key string) {
 	cert = cmp.Or(f.text("ssl_cert_file"), f.text("ssl_keystore_path"))
 	return cert, cmp.Or(f.text("ssl_key_file"), cert)
@@ -157,7 +157,7 @@ func accessOptions(f *flagSet) (server.Access, error) {
 	return a, nil
 }
 
-// authPlugins is the Java package of the interfaces that plugins implement to check users and their rights.
+// authPlugins is the Java package of the interfaces that Marathon's authentication and authorization plugins implement.
 const authPlugins = "mesosphere.marathon.plugin.auth."
 
 // budgetOptions reads the limits of the stored state and of the server's memory.
@@ -177,7 +177,7 @@ func budgetOptions(f *flagSet) (server.Budget, error) {
 	return b, nil
 }
 
-// storeOptions says where the state lies. Only endpoints may be missing.
+// storeOptions returns the etcd settings. It does not require endpoints, so callers must check for them.
 func storeOptions(f *flagSet) (server.Store, error) {
 	o := server.Store{Prefix: f.text("etcd_prefix"), MaxTxnOps: f.int("etcd_max_txn_ops"),
 		LeaseTTL: time.Duration(f.int("etcd_lease_ttl")) * time.Second, EarlyTakeover: f.on("etcd_early_takeover"),
@@ -208,7 +208,7 @@ func storeOptions(f *flagSet) (server.Store, error) {
 	return o, nil
 }
 
-// hostname is how others reach this host.
+// hostname returns the name under which other hosts reach this one.
 func hostname(f *flagSet) (string, error) {
 	if host := f.text("hostname"); host != "" {
 		return host, nil
@@ -220,7 +220,7 @@ func hostname(f *flagSet) (string, error) {
 	return host, nil
 }
 
-// chooseEngines sets which engines there are and who runs on which (K-20).
+// chooseEngines configures the available engines, the default engine, and the engine of each group.
 func chooseEngines(f *flagSet, to *offers.Config, all []server.Engine) error {
 	if len(all) > 0 {
 		to.Engines = nil
@@ -256,7 +256,7 @@ func chooseEngines(f *flagSet, to *offers.Config, all []server.Engine) error {
 	return nil
 }
 
-// engines are those that the flags name.
+// engines returns the engines that --master and --kubeconfig enable.
 func engines(f *flagSet, host string, enabled map[string]bool) (out []server.Engine, err error) {
 	if f.text("master") != "" {
 		cfg, err := mesosConfig(f, host, enabled)
@@ -325,7 +325,7 @@ func kubernetesConfig(f *flagSet) (kubernetes.Config, error) {
 	return c, oneOf(f, "kubernetes_binding", "scheduler", "direct")
 }
 
-// inCluster is the value of --kubeconfig of a server that runs in the cluster itself.
+// inCluster is the value of --kubeconfig for a server that runs inside the Kubernetes cluster.
 const inCluster = "in-cluster"
 
 func mesosConfig(f *flagSet, host string, enabled map[string]bool) (mesos.Config, error) {
@@ -411,7 +411,7 @@ func machineConfig(f *flagSet, enabled map[string]bool) (machine.Config, error) 
 	return c, nil
 }
 
-// apiConfig is the API's part of the flags.
+// apiConfig returns the configuration of the API.
 func apiConfig(f *flagSet, m machine.Config) marathonapi.Config {
 	return marathonapi.Config{
 		Definitions: definitions.Config{
@@ -442,7 +442,7 @@ func apiConfig(f *flagSet, m machine.Config) marathonapi.Config {
 	}
 }
 
-// proxyConfig is the standby's part of the flags.
+// proxyConfig returns the configuration of the standby proxy.
 func proxyConfig(f *flagSet) marathonapi.ProxyConfig {
 	return marathonapi.ProxyConfig{MaxConnections: f.int("leader_proxy_max_open_connections"),
 		ConnectTimeout: f.duration("leader_proxy_connection_timeout"),
@@ -469,11 +469,12 @@ func metricsOptions(f *flagSet) server.Metrics {
 	return m
 }
 
-// maxBatchRows bounds a batch beside etcd's limits: larger ones gain little and make small changes wait.
+// maxBatchRows limits the size of a batch even if etcd allows more. Larger batches gain little throughput and delay
+// small changes.
 const maxBatchRows = 1024
 
-// rowsReserve are the operations of a transaction that are not rows of the batch: the sequence number and what one more
-// event may add after the machine saw room.
+// rowsReserve is the number of operations that each transaction keeps free. They are for the sequence number, and for
+// the rows of one more event after the machine last checked the size of the batch.
 const rowsReserve = 8
 
 func oneOf(f *flagSet, name string, words ...string) error {
@@ -483,7 +484,7 @@ func oneOf(f *flagSet, name string, words ...string) error {
 	return nil
 }
 
-// secretFile reads a file that holds a secret; empty when the flag is not set.
+// secretFile reads a secret from the file that a flag names. It returns "" if the flag is not set.
 func secretFile(f *flagSet, name string) (string, error) {
 	file := f.text(name)
 	if file == "" {
@@ -496,7 +497,7 @@ func secretFile(f *flagSet, name string) (string, error) {
 	return strings.TrimRight(string(b), "\r\n"), nil
 }
 
-// mesosUser is the user of tasks that name none.
+// mesosUser returns the default user for tasks: the value of --mesos_user, or else the user of this process.
 func mesosUser(f *flagSet) string {
 	if u, err := user.Current(); err == nil && f.text("mesos_user") == "" {
 		return u.Username

@@ -6,7 +6,7 @@ import (
 	"stadion/cmd/stadion/server"
 )
 
-// runServer is stadion server.
+// runServer implements stadion server.
 func runServer(ctx context.Context, f *flagSet) error {
 	log, err := newLogger(f.text("logging_level"))
 	if err != nil {
@@ -32,7 +32,7 @@ func runServer(ctx context.Context, f *flagSet) error {
 	return serve(ctx, f, l, o)
 }
 
-// serve tells which flags have another meaning than Marathon's and runs the server.
+// serve logs the warnings about ignored and changed flags, and runs the server.
 func serve(ctx context.Context, f *flagSet, l *server.Listeners, o server.Options) error {
 	for _, text := range f.warnings() {
 		o.Log.Warn(text)

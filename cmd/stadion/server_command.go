@@ -24,7 +24,7 @@ var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_u
 type serverCommand struct {
 	flags         [][]string // each flag with its value, if it has one
 	etcdEndpoints string     // empty if the operator has not named them
-	notes         []string   // what the operator has to add
+	notes         []string   // instructions for settings that the operator must add
 }
 
 // newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.

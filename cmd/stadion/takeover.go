@@ -88,7 +88,7 @@ func rehearseRows() []flagRow {
 	}
 }
 
-// runRehearse is "stadion takeover rehearse". It fails if the takeover would stop.
+// runRehearse implements stadion takeover rehearse. It returns an error if the real takeover would fail.
 func runRehearse(ctx context.Context, f *flagSet) error {
 	if f.text("from") == "" {
 		return exitWith(exitFlag, "flag --from is required: the URL of Marathon")
@@ -137,7 +137,7 @@ func revertRows() []flagRow {
 	})...)
 }
 
-// runRevert is "stadion takeover revert".
+// runRevert implements stadion takeover revert.
 func runRevert(ctx context.Context, f *flagSet) error {
 	o, client, err := dialStore(ctx, f)
 	if err != nil {

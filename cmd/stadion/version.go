@@ -8,7 +8,7 @@ import (
 	"runtime/debug"
 )
 
-// apiVersion is the Marathon version whose API is served; clients switch features by it.
+// apiVersion is the Marathon version whose API Stadion serves. Clients use it to detect features.
 const apiVersion = "1.11.24"
 
 // buildVersion is set by the linker.
@@ -18,7 +18,7 @@ func versionText() string {
 	return fmt.Sprintf("stadion %s (%s, Marathon API %s, %s)", buildVersion, revision(), apiVersion, runtime.Version())
 }
 
-// sbom is the list of modules that are built in, in the form of CycloneDX 1.5 (S9). It is read from the binary itself.
+// sbom returns a CycloneDX 1.5 software bill of materials, which lists the modules in the binary's build information.
 func sbom() ([]byte, error) {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -58,7 +58,7 @@ func sbom() ([]byte, error) {
 	return json.MarshalIndent(out, "", "  ")
 }
 
-// revision is the commit the binary was built from, as far as it is known.
+// revision returns the abbreviated commit from which the binary was built, or "unknown".
 func revision() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {

@@ -1,4 +1,4 @@
-// Package pkitest makes certificates for tests.
+// Package pkitest creates certificates for tests.
 package pkitest
 
 import (
@@ -16,18 +16,18 @@ import (
 	"time"
 )
 
-// Authority signs certificates.
+// Authority is a certificate authority for tests.
 type Authority struct {
 	Cert *x509.Certificate
-	File string // with Cert
+	File string // path of a PEM file that contains Cert
 
 	t    *testing.T
 	dir  string
 	key  *ecdsa.PrivateKey
-	last int64 // serial number
+	last int64 // last serial number issued
 }
 
-// New makes an authority whose files go with the test.
+// New creates an Authority. Its files are removed when the test ends.
 func New(t *testing.T) *Authority {
 	t.Helper()
 	a := &Authority{t: t, dir: t.TempDir()}
@@ -62,7 +62,8 @@ func (a *Authority) sign(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 	return out, key
 }
 
-// Issue writes certificate and key of name into one PEM file and returns its path. It is good for servers and clients.
+// Issue creates a certificate for name and ips that expires after the duration until. The certificate is valid for both
+// servers and clients. Issue writes it with its key to one PEM file and returns the path.
 func (a *Authority) Issue(name string, until time.Duration, ips ...string) string {
 	a.t.Helper()
 	c := &x509.Certificate{Subject: pkix.Name{CommonName: name}, NotAfter: time.Now().Add(until),

@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/workflows"
 )
 
-// access is who may use this server, and where their changes are written down.
+// access holds the users and permissions of this server, and its audit log.
 type access struct {
 	users  *reloaded[*auth.Users]
 	rights *reloaded[*auth.Rules]
@@ -19,7 +19,7 @@ type access struct {
 	close  func()
 }
 
-// newAccess reads the files of users and rights and opens the audit log.
+// newAccess reads the credentials and permissions files and opens the audit log.
 func newAccess(o Access, log *zap.Logger) (*access, error) {
 	a := &access{}
 	var err error
@@ -38,7 +38,7 @@ func newAccess(o Access, log *zap.Logger) (*access, error) {
 	return a, err
 }
 
-// given is the list of a file that may not be given.
+// given returns a list that contains file, or nil if file is empty.
 func given(file string) []string {
 	if file == "" {
 		return nil
@@ -46,8 +46,8 @@ func given(file string) []string {
 	return []string{file}
 }
 
-// newAudit is where changes are written down: the process's log, whatever its level, or a file of JSON lines that is
-// only ever appended to (S8).
+// newAudit returns the audit logger. It appends JSON lines to file or, if file is empty, writes to the log of the
+// process.
 func newAudit(file string, log *zap.Logger) (audit *zap.Logger, closeFile func(), err error) {
 	if file == "" {
 		return log.Named("audit"), func() {}, nil
@@ -62,7 +62,7 @@ func newAudit(file string, log *zap.Logger) (audit *zap.Logger, closeFile func()
 	return zap.New(json), func() { _ = f.Close() }, nil
 }
 
-// guard lets only those pass to the frontend who may.
+// guard wraps the frontend in a handler that authenticates requests and writes the audit log.
 func (a *access) guard(o Options, front *frontend) http.Handler {
 	open := map[string]bool{workflows.OutputPath: true}
 	if o.Access.OpenPing {

@@ -12,7 +12,7 @@ import (
 	"stadion/core/store"
 )
 
-// localFile is the path of a file:// URI.
+// localFile returns the absolute path in a file:// URI.
 func localFile(uri string) (string, error) {
 	u, err := url.Parse(uri)
 	if err != nil || u.Scheme != "file" || u.Host != "" && u.Host != "localhost" || !filepath.IsAbs(u.Path) {
@@ -21,8 +21,8 @@ func localFile(uri string) (string, error) {
 	return u.Path, nil
 }
 
-// checkBackupRequest tells why a leader could not write a backup or restore one. What is restored may be the backup
-// made right before.
+// checkBackupRequest returns an error if this server could not write the backup or read the file to restore. Both URIs
+// may name the same file, which then does not have to exist yet.
 func checkBackupRequest(backup, restore string) error {
 	if backup != "" {
 		file, err := localFile(backup)
@@ -40,16 +40,20 @@ func checkBackupRequest(backup, restore string) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if there, err := os.Stat(file); err == nil && !there.Mode().IsRegular() { // a pipe may never end, and is read once
+	// a pipe may block forever and can be read only once
+	if there, err := os.Stat(file); err == nil && !there.Mode().IsRegular() {
 		return fmt.Errorf("restore from %s: it is a directory, a pipe or a device, not a file", file)
 	}
 	_, err = store.ReadBackupFile(file)
 	return err
 }
 
-// runRequests does what the last leader left to this one: a backup, then a restore (behaviour.md 1.11). The request is
-// gone before it is tried. What fails, as on another machine than that of the last leader or on a full disk, is logged,
-// and this server leads.
+// runRequests performs the backup and then the restore that were requested when the previous leader resigned. The
+// request is deleted before it is attempted. A failure, such as a full disk or a path that exists only on the previous
+// leader, is logged and does not prevent this server from leading.
+//
+// If the stored data needs a migration, runRequests also writes a backup to --backup_location. A failure of that backup
+// is returned.
 func (t *term) runRequests(ctx context.Context) error {
 	asked, err := t.store.TakeRuntime(ctx)
 	if err != nil {
@@ -72,7 +76,8 @@ func (t *term) runRequests(ctx context.Context) error {
 	return nil
 }
 
-// backupAndRestore restores nothing when the backup before it fails: that was to be the only copy of what goes.
+// backupAndRestore performs a requested backup and restore, and reports whether a backup was written. It skips the
+// restore if the backup fails, because the backup would be the only copy of the replaced state.
 func (t *term) backupAndRestore(ctx context.Context, asked store.Runtime) (saved bool, err error) {
 	if err := checkBackupRequest(asked.Backup, asked.Restore); err != nil {
 		return false, err

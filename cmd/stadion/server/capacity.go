@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	spaceInterval = time.Second // between two requests for etcd's disk usage, and the timeout of each
-	// The default state budget is the smaller of these parts (1/n) of the memory limit and of etcd's quota. The rest of
-	// the quota is for history that has not been compacted yet.
+	spaceInterval = time.Second // interval and timeout of the requests for etcd's disk usage
+	// The default state budget is the smaller of these fractions (1/n) of the memory limit and of etcd's quota. The
+	// rest of the quota is for history that has not been compacted yet.
 	stateMemoryShare = 8
 	stateQuotaShare  = 3
-	reportedSteps    = 256 // between an empty and a full etcd
+	reportedSteps    = 256 // usage is reported in steps of 1/n of the quota
 )
 
 // Budget holds the limits of the stored state and of the server's memory. Sizes are bytes, and 0 selects the default.
@@ -51,7 +51,7 @@ func (t *term) watchCapacity(ctx context.Context) {
 	tick := time.NewTicker(spaceInterval)
 	defer tick.Stop()
 	var reported machine.CapacityReport
-	// If etcd never answers, the quota stays unknown. Assuming a small one would drop history without need.
+	// If etcd never responds, the quota stays unknown. Assuming a small one would delete history unnecessarily.
 	space, failing := store.Space{Quota: t.o.Budget.EtcdQuota}, false
 	for {
 		attempt, cancel := context.WithTimeout(ctx, spaceInterval)
@@ -75,7 +75,7 @@ func (t *term) watchCapacity(ctx context.Context) {
 	}
 }
 
-// etcdStatus returns what the current term knows about etcd. It is zero on a standby.
+// etcdStatus returns the usage and the write status of etcd. The result is zero on a standby.
 func (c *currentTerm) etcdStatus() (e status.Etcd) {
 	t := c.term.Load()
 	if t == nil {

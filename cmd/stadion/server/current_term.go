@@ -17,20 +17,20 @@ import (
 )
 
 const (
-	abdicationTimeout = 10 * time.Second       // to leave a request in the store
-	abdicationDelay   = 500 * time.Millisecond // for the answer to get out (http-api.md 10.2)
-	maxOutage         = 3                      // seconds that a change waits for a store that takes no writes
+	abdicationTimeout = 10 * time.Second       // timeout for storing a backup or restore request
+	abdicationDelay   = 500 * time.Millisecond // delay before resigning, so that the response can be sent
+	maxOutage         = 3                      // seconds that a change waits while etcd accepts no writes
 )
 
-// currentTerm is what the API talks to: it takes commands and shows the state of the present term of this server, and
-// tells who leads.
+// currentTerm connects the API to this server's current term of leadership. It implements marathonapi.Loop and
+// marathonapi.Leadership.
 type currentTerm struct {
 	identity string // host:port of this server
 	election *leader.Election
 	metrics  *metrics.Registry
-	term     atomic.Pointer[term] // nil: this server does not lead
-	last     atomic.Pointer[term] // the present one or the one that has ended
-	submits  atomic.Int64         // under way
+	term     atomic.Pointer[term] // nil while this server is not the leader
+	last     atomic.Pointer[term] // the current term, or the one that has ended
+	submits  atomic.Int64         // number of commands in progress
 	outage   atomic.Pointer[outage]
 }
 
@@ -40,16 +40,16 @@ func newCurrentTerm(identity string, e *leader.Election, m *metrics.Registry) *c
 	return c
 }
 
-// begin makes t the present term.
+// begin makes t the current term.
 func (c *currentTerm) begin(t *term) {
 	c.last.Store(t)
 	c.term.Store(t)
 }
 
-// end takes no more commands.
+// end ends the current term, so that new commands are rejected.
 func (c *currentTerm) end() { c.term.Store(nil) }
 
-// Submit hands a command to the loop of the present term and waits until its result is durable.
+// Submit sends a command to the loop of the current term and waits until its result is durable.
 func (c *currentTerm) Submit(ctx context.Context, cmd machine.Command) (any, error) {
 	c.submits.Add(1)
 	defer c.submits.Add(-1)
@@ -64,7 +64,8 @@ func (c *currentTerm) Submit(ctx context.Context, cmd machine.Command) (any, err
 	return c.submit(ctx, t.loop, cmd)
 }
 
-// submit waits for the answer, but not through a whole outage of the store (R13): the change may still happen.
+// submit sends a command to l and waits for the result. During a long etcd outage, it stops waiting and returns an
+// error, although the change may still be applied later.
 func (c *currentTerm) submit(ctx context.Context, l *loop.Loop, cmd machine.Command) (any, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -81,7 +82,7 @@ func (c *currentTerm) submit(ctx context.Context, l *loop.Loop, cmd machine.Comm
 	return result, err
 }
 
-// outage is a context that ends when the store has been unavailable for too long.
+// outage is a context that is canceled when etcd has been unavailable for too long.
 type outage struct {
 	context.Context
 	end context.CancelCauseFunc
@@ -92,13 +93,13 @@ func newOutage() *outage {
 	return &outage{ctx, end}
 }
 
-// releaseWaiting answers the changes that wait for the store with an error.
+// releaseWaiting makes all commands that are waiting for etcd return an error.
 func (c *currentTerm) releaseWaiting(why error) {
 	why = fmt.Errorf("the store does not take writes at present, and the change may still happen: %w", why)
 	c.outage.Swap(newOutage()).end(why)
 }
 
-// drain waits until no change is under way, at most for limit.
+// drain waits up to limit for all commands in progress to finish.
 func (c *currentTerm) drain(limit time.Duration) {
 	for end := time.Now().Add(limit); c.submits.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
@@ -107,10 +108,10 @@ func (c *currentTerm) drain(limit time.Duration) {
 
 var emptySnapshot = state.New().Snapshot(0, 0, 0)
 
-// Snapshot is the state of the present term. A read that came while this server led, and is served when it no longer
-// does, gets the state in which the term ended: what it asked for was so when it asked (R11). An empty state would take
-// everything out of load balancers. Later reads are passed on to the next leader; before the first term there are only
-// those of a standby's own life and metrics.
+// Snapshot returns the state of the current term. After the term has ended, it returns that term's final state, for
+// reads that arrived while this server was still the leader. An empty state would make load balancers remove all
+// backends. Later reads are forwarded to the new leader. Before the first term, the state is empty, and only /ping and
+// local metrics use it.
 func (c *currentTerm) Snapshot() *state.Snapshot {
 	if t := c.last.Load(); t != nil {
 		return t.loop.Snapshot()
@@ -118,7 +119,7 @@ func (c *currentTerm) Snapshot() *state.Snapshot {
 	return emptySnapshot
 }
 
-// Leader is host:port of the leader.
+// Leader returns the host:port of the leader, and whether it is known.
 func (c *currentTerm) Leader() (string, bool) {
 	if c.Leading() {
 		return c.identity, true
@@ -126,14 +127,14 @@ func (c *currentTerm) Leader() (string, bool) {
 	return c.election.Current()
 }
 
-// Changed is closed when another server leads, or none does.
+// Changed returns a channel that is closed when the leader changes or is lost.
 func (c *currentTerm) Changed() <-chan struct{} { return c.election.Changed() }
 
-// Leading reports whether this server leads and is ready.
+// Leading reports whether this server is the leader and is ready to serve.
 func (c *currentTerm) Leading() bool { return c.term.Load() != nil }
 
-// Abdicate gives the leadership up in a moment. A backup and a restore are left to the next leader (behaviour.md 1.11);
-// what can be seen now to fail there is refused.
+// Abdicate resigns the leadership after a short delay. A backup or restore request is stored for the next leader to
+// perform. Abdicate rejects a request that would fail on this server.
 func (c *currentTerm) Abdicate(ctx context.Context, backup, restore string) error {
 	t := c.term.Load()
 	if t == nil {

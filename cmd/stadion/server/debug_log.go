@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	waitingInterval = 5 * time.Second // between two logs of what waits
-	maxLoggedOffers = 20              // of one event
+	waitingInterval = 5 * time.Second // interval between log entries about waiting instances
+	maxLoggedOffers = 20              // maximum number of offers that are logged per event
 )
 
-// debugLog writes down at level debug what passes between the loop, the master and the event streams. At other levels
-// each call costs one comparison.
+// debugLog logs the traffic between the loop, the engines and the event streams at debug level. At other levels, each
+// call costs only one comparison.
 type debugLog struct {
 	log *zap.Logger
 }
 
 func (d debugLog) on() bool { return d.log.Core().Enabled(zapcore.DebugLevel) }
 
-// event logs what the master says.
+// event logs an event from an engine.
 func (d debugLog) event(e offers.Event) {
 	if !d.on() {
 		return
@@ -53,7 +53,7 @@ func (d debugLog) event(e offers.Event) {
 	}
 }
 
-// amounts are the scalar resources by name.
+// amounts returns a log field with the total of each standard scalar resource in list.
 func amounts(list []offers.Resource) (fields []zap.Field) {
 	sums := map[string]float64{}
 	for _, r := range list {
@@ -69,7 +69,7 @@ func amounts(list []offers.Resource) (fields []zap.Field) {
 	return fields
 }
 
-// calls logs what is asked of the master.
+// calls logs the calls that are sent to an engine.
 func (d debugLog) calls(list []offers.Call) {
 	if !d.on() {
 		return
@@ -144,7 +144,8 @@ func (c loggedCaller) Send(list []offers.Call) {
 	c.next.Send(list)
 }
 
-// logWaiting logs what waits and why until the term ends. It runs beside the loop, as it takes time (D-53).
+// logWaiting periodically logs which specs are waiting and why, until ctx is canceled. Computing the explanations is
+// slow, so it runs outside the scheduler loop.
 func logWaiting(ctx context.Context, l *loop.Loop, cfg offers.Config, log *zap.Logger) {
 	watch, pulse := explain.NewWatch(cfg), time.NewTicker(waitingInterval)
 	defer pulse.Stop()

@@ -1,17 +1,18 @@
 /*
-Package server runs one server: it campaigns for leadership, leads, and hands over.
+Package server runs one Stadion server. The server campaigns for leadership, leads, and hands the leadership over.
 
 	Listen ──► Run: campaign (standby) ──► term: prepare ─► lead ─► hand over
-	                                                          └► read-only, while etcd is silent
+	                                                          └► read-only, while etcd is unreachable
 
 	request ──► http_timeouts ─► access (users) ─► frontend ──► API ──► currentTerm ──► loop of the term
 	                                                 └► the leader, while this server is a standby
 
-A term of leadership (term.go) begins with the lease in etcd. It ends when etcd says so, by a signal or by request. When
-the lease ends while etcd is silent, Marathon's processes end; ours serves reads until etcd answers or Mesos knows a
-successor (read_only.go): an etcd without its quorum must not take the list of backends from load balancers (R13).
+A term of leadership (term.go) begins when the server wins the election in etcd. It ends when the server loses its lease,
+receives a signal, or is asked to resign. If the lease expires while etcd is unreachable, the server does not exit as
+Marathon would. It keeps serving reads until etcd responds or Mesos reports a successor (read_only.go), so that load
+balancers do not lose their list of backends when etcd loses its quorum.
 
-What a server is told stands in Options and HTTP; the flags that fill them are the command's. Texts for operators name
-these flags.
+The types Options and HTTP hold the settings of a server. The stadion command fills them from its flags, and messages for
+operators refer to those flags.
 */
 package server

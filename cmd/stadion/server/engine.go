@@ -19,15 +19,16 @@ import (
 // Engine is a cluster manager that runs tasks for this server.
 type Engine struct {
 	Name core.Engine
-	// Unsupported lists everything in a definition that has no counterpart there; nil: there is no such thing.
+	// Unsupported returns the features of a definition that the engine does not support. It is nil if the engine
+	// supports all features.
 	Unsupported func(core.RunSpec) []string
-	// DryRun asks the engine whether it would take a definition; nil: it cannot be asked.
+	// DryRun checks whether the engine would accept a definition. It is nil if the engine has no such check.
 	DryRun func(context.Context, core.RunSpec) error
-	// the adapter for one term, which gives its events to the function
+	// New creates the driver for one term. The driver passes its events to the given function.
 	New func(Leadership, func(offers.Event)) Driver
 }
 
-// otherEngines are the names of those beside Mesos.
+// otherEngines returns the names of all engines except Mesos.
 func otherEngines(all []Engine) (names []string) {
 	for _, e := range all {
 		if e.Name != core.Mesos {
@@ -37,31 +38,31 @@ func otherEngines(all []Engine) (names []string) {
 	return names
 }
 
-// Leadership is the term that an adapter works for.
+// Leadership gives a driver access to the term that it belongs to.
 type Leadership struct {
 	Log     *zap.Logger
-	Address string // of the server, as host:port
-	Store   string // which etcd holds the state, and where
-	// Extend keeps the lead and tells until when nobody else can have it.
+	Address string // host:port of this server
+	Store   string // identifies the etcd cluster and the key prefix that hold the state
+	// Extend renews the lease and returns the time until which no other server can become the leader.
 	Extend func(context.Context) (until time.Time, err error)
-	Specs  func() iter.Seq[core.RunSpec] // all apps and pods, at present
-	// Waiting are those of them that find no room on the engine, and how many of their instances.
+	Specs  func() iter.Seq[core.RunSpec] // returns all current apps and pods
+	// Waiting returns the specs whose instances do not fit on the engine, with the number of those instances.
 	Waiting func() iter.Seq2[core.RunSpec, int]
 }
 
-// Driver is the adapter to an engine.
+// Driver connects the scheduler to an engine.
 type Driver interface {
 	loop.Caller
 	inspect.Engine
-	// Start connects with the stored framework id and goes on until Stop.
+	// Start connects with the stored framework ID and keeps reconnecting until Stop is called.
 	Start(frameworkID string, roles, suppressed []string)
-	// StopReconnecting makes the present connection the last one; false: there is none.
+	// StopReconnecting keeps the current connection but prevents new ones. It returns false if there is no connection.
 	StopReconnecting() bool
-	// Stop ends it after sending what waits; with failover everything runs on.
+	// Stop sends the pending calls and disconnects. If failover is set, all tasks keep running.
 	Stop(failover bool)
 }
 
-// drivers are those of a term.
+// drivers holds the driver for each engine during one term.
 type drivers map[core.Engine]Driver
 
 func (d drivers) start(st *state.Snapshot, role string) {
@@ -70,7 +71,8 @@ func (d drivers) start(st *state.Snapshot, role string) {
 	}
 }
 
-// stopReconnecting reports whether each engine tells when it has given the framework to another server.
+// stopReconnecting prevents new connections to all engines. It reports whether all of them are still connected, and can
+// therefore notify this server when a successor takes over the framework.
 func (d drivers) stopReconnecting() bool {
 	all := true
 	for _, driver := range d {
@@ -85,7 +87,7 @@ func (d drivers) stop() {
 	}
 }
 
-// engines are those of the present term, for what people ask of them.
+// engines returns the engines of the current term, for API requests that query them directly.
 func (c *currentTerm) engines() map[core.Engine]inspect.Engine {
 	all := make(map[core.Engine]inspect.Engine)
 	if t := c.term.Load(); t != nil {
@@ -96,7 +98,7 @@ func (c *currentTerm) engines() map[core.Engine]inspect.Engine {
 	return all
 }
 
-// connectEngines makes the adapters of a term and what the loop calls them through.
+// connectEngines creates the drivers of a term and returns the callers through which the loop reaches them.
 func (t *term) connectEngines() map[core.Engine]loop.Caller {
 	t.drivers = make(drivers)
 	callers := make(map[core.Engine]loop.Caller)
@@ -113,11 +115,11 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 	return callers
 }
 
-// noRoomAfter is how long an instance waits for offers until there seems to be no room for it.
+// noRoomAfter is how long an instance must wait for an offer before the engine is assumed to have no capacity for it.
 const noRoomAfter = 10 * time.Second
 
-// withoutRoom are the runs, apps and pods whose instances would run on an engine and have found no room there for a
-// while.
+// withoutRoom yields the job runs, apps and pods that have instances which have waited for an engine for at least
+// noRoomAfter, with the number of those instances.
 func (t *term) withoutRoom(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 	return func(yield func(core.RunSpec, int) bool) {
 		snap, now := t.loop.Snapshot(), core.At(time.Now())
@@ -137,7 +139,7 @@ func (t *term) withoutRoom(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 				continue
 			}
 			if _, delayed := snap.Delay(core.RefOf(spec)); delayed {
-				continue // it waits for time, not for room
+				continue // it is waiting for its backoff, not for capacity
 			}
 			n, c := 0, offers.Compile(&t.o.Machine.Offers, spec)
 			for i := range snap.WaitingOf(spec.SpecID()) {
@@ -152,7 +154,7 @@ func (t *term) withoutRoom(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 	}
 }
 
-// onEvent takes an event of an engine: fatal ones end the term, the others go to the machine.
+// onEvent handles an event from an engine. A fatal error ends the term, and other events are passed to the machine.
 func (t *term) onEvent(engine core.Engine, e offers.Event) {
 	meter{t.front.metrics, engine}.event(e)
 	debugLog{t.log}.event(e)
@@ -164,7 +166,7 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 		return
 	}
 	if t.fresh.expired.Load() {
-		return // nothing is decided any more: the next term gets what was not acknowledged
+		return // read-only mode; unacknowledged updates are redelivered to the next leader
 	}
 	if _, ok := e.(offers.StatusUpdate); ok {
 		t.failpoint.at("after an update")

@@ -2,13 +2,13 @@ package server
 
 import "fmt"
 
-// The exit codes of the process (behaviour.md 9.6).
+// The exit codes of the process, which match Marathon's.
 const (
 	ExitStoreUnreachable = 100 // cannot connect to etcd
 	ExitStoreLost        = 101
 	ExitLeadershipLost   = 103
-	ExitPrepareFailed    = 104 // leadership ended because its beginning failed
-	ExitAbdicated        = 105 // leadership was given up on request
+	ExitPrepareFailed    = 104 // the server was elected but failed to start leading
+	ExitAbdicated        = 105 // the server resigned on request
 	ExitMesosError       = 106
 	ExitInternal         = 107 // any other error
 	ExitNoFrameworkID    = 108
@@ -17,7 +17,7 @@ const (
 	ExitFlag             = 112
 )
 
-// Error is why a server ended, with the exit code of the process.
+// Error is an error that stops a server, with the exit code of the process.
 type Error struct {
 	Code int
 	Err  error
@@ -28,7 +28,7 @@ func (e *Error) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Errorf makes an Error out of a text as fmt.Errorf does.
+// Errorf returns an *Error with the exit code and a message formatted as by fmt.Errorf.
 func Errorf(code int, format string, args ...any) error {
 	return &Error{code, fmt.Errorf(format, args...)}
 }

@@ -21,23 +21,24 @@ import (
 	"stadion/offers"
 )
 
-// failpointVariable names the place where this process kills itself, and at which time it gets there: "after commit:3".
-// For tests only (reliability F1); without it none of what is here has any part in a server.
+// failpointVariable is the environment variable that makes the process kill itself in crash tests. Its value names a
+// failpoint and the number of the hit that triggers it, as in "after the commit:3". If it is unset, the code in this
+// file has no effect.
 const failpointVariable = "STADION_FAILPOINT"
 
-// failpoints are the places.
+// failpoints lists the names of all failpoints.
 var failpoints = append([]string{"inside the load", "after a step", "after settling", "before the commit",
 	"inside the commit", "after the transaction",
 	"after the commit", "before the events", "before a launch", "between launches", "after a launch", "before a kill",
 	"after a kill", "after an update",
 	"before an ack", "after a reconciliation", "inside a compaction", "before resigning"}, takeover.Steps...)
 
-// failpoint kills the process when it comes to a place for the nth time. A nil one does nothing.
+// failpoint kills the process when it reaches a named point for the nth time. A nil failpoint does nothing.
 type failpoint struct {
 	point    string
 	left     atomic.Int64
 	loading  atomic.Bool
-	inCommit atomic.Int32 // transactions begun of the batch in work, from 1; 0: none is in work
+	inCommit atomic.Int32 // 1-based number of the next transaction of the current batch; 0 outside a commit
 }
 
 func failpointOfEnv() (*failpoint, error) {
@@ -56,17 +57,17 @@ func failpointOfEnv() (*failpoint, error) {
 	return f, nil
 }
 
-// at is a place.
+// at marks a failpoint. It kills the process if this is the configured point and hit.
 func (f *failpoint) at(point string) {
 	if f == nil || f.point != point || f.left.Add(-1) != 0 {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "killed", point)
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
-	select {} // nothing more happens here
+	select {} // block until the signal arrives
 }
 
-// compactEvery is the time between compactions; nobody waits minutes for one to die in.
+// compactEvery returns the interval between compactions. It is shortened for tests that crash during a compaction.
 func (f *failpoint) compactEvery() time.Duration {
 	if f != nil && f.point == "inside a compaction" {
 		return 200 * time.Millisecond
@@ -74,7 +75,7 @@ func (f *failpoint) compactEvery() time.Duration {
 	return compactEvery
 }
 
-// around puts the places between the parts of a term.
+// around wraps the machine, the store and the publisher of a loop with failpoints.
 func (f *failpoint) around(c loop.Config) loop.Config {
 	if f == nil {
 		return c
@@ -85,7 +86,7 @@ func (f *failpoint) around(c loop.Config) loop.Config {
 	return c
 }
 
-// aroundCalls puts the places before and after what an engine is told.
+// aroundCalls adds failpoints before and after the calls to an engine.
 func (f *failpoint) aroundCalls(c loop.Caller, driver Driver) loop.Caller {
 	if f == nil {
 		return c
@@ -128,14 +129,14 @@ func (s failpointStore) Commit(ctx context.Context, seq uint64, writes []state.W
 	return err
 }
 
-// failpointCaller sends what comes before a place, so that it has left when the process dies.
+// failpointCaller sends calls one at a time, so that the process can be killed between any two of them.
 type failpointCaller struct {
 	next   loop.Caller
 	driver Driver
 	*failpoint
 }
 
-// callPlaces are the places before and after each kind of call.
+// callPlaces names the failpoints before and after each type of call.
 var callPlaces = map[string]struct{ before, after string }{
 	"offers.Accept": {"before a launch", "after a launch"}, "offers.Kill": {"before a kill", "after a kill"},
 	"offers.Acknowledge": {"before an ack", ""}, "offers.Reconcile": {"", "after a reconciliation"},
@@ -159,7 +160,7 @@ func (c failpointCaller) Send(list []offers.Call) {
 	}
 }
 
-// leave lets out what was sent before it dies.
+// leave is like at, but first flushes the driver's pending calls if the process is about to be killed.
 func (c failpointCaller) leave(point string) {
 	if c.left.Load() == 1 {
 		c.driver.Stop(true)
@@ -177,7 +178,7 @@ func (p failpointPublisher) Publish(seq uint64, events []core.Event) {
 	p.next.Publish(seq, events)
 }
 
-// failpointKV is the connection to etcd.
+// failpointKV adds failpoints to the etcd client.
 type failpointKV struct {
 	clientv3.KV
 	*failpoint
@@ -219,7 +220,7 @@ func (t failpointTxn) Else(o ...clientv3.Op) clientv3.Txn {
 
 func (t failpointTxn) Commit() (*clientv3.TxnResponse, error) {
 	n := t.inCommit.Load()
-	if n > 1 { // not the first of its batch
+	if n > 1 { // not the first transaction of its batch
 		t.at("inside the commit")
 	}
 	resp, err := t.Txn.Commit()

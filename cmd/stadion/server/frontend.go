@@ -14,7 +14,8 @@ import (
 	"stadion/marathonapi/metrics"
 )
 
-// frontend answers requests: with the API while this server leads, by way of the leader while it does not.
+// frontend handles HTTP requests. It serves the API while this server is the leader, and forwards requests to the
+// leader otherwise.
 type frontend struct {
 	current  *currentTerm
 	api      *marathonapi.Server
@@ -24,7 +25,7 @@ type frontend struct {
 	log      *zap.Logger
 
 	memoryLimit  func() int   // in bytes
-	refusedFiles atomic.Int64 // whose new contents cannot be used
+	refusedFiles atomic.Int64 // number of watched files whose new contents are invalid
 }
 
 func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a *access) *frontend {
@@ -41,7 +42,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 	f.api = marathonapi.New(o.API, marathonapi.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
 		Engines: f.current.engines, Etcd: f.current.etcdStatus, MemoryLimit: f.memoryLimit,
 		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics})
-	// Streams are judged when they begin: those of users who may have lost their rights begin anew.
+	// A stream is authorized only when it is opened, so all streams must reconnect when users or permissions change.
 	a.users.after = func() { f.api.CutStreams("the users have changed") }
 	a.rights.after = func() { f.api.CutStreams("the rights of users have changed") }
 	o.Proxy.Self, o.Proxy.Scheme, o.Proxy.TLS, o.Proxy.Log = identity, l.scheme, l.leaderTLS, o.Log
@@ -49,7 +50,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 	return f
 }
 
-// ServeHTTP serves while this server leads and passes requests on while it does not (behaviour.md 9.3).
+// ServeHTTP serves a request as the leader or passes it to the standby proxy.
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if leading := f.current.term.Load(); leading != nil {
 		if r.Method == http.MethodGet || r.Method == http.MethodHead {
@@ -61,7 +62,7 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.standby.ServeHTTP(w, r)
 }
 
-// startLeading makes this server answer for itself.
+// startLeading starts serving the API as the leader and registers the gauges of the term.
 func (f *frontend) startLeading(t *term) {
 	since := time.Now()
 	f.current.begin(t)
@@ -88,13 +89,13 @@ func (f *frontend) startLeading(t *term) {
 	}
 }
 
-// stopLeading ends that.
+// stopLeading stops serving the API as the leader and closes all streams.
 func (f *frontend) stopLeading() {
 	f.current.end()
 	f.api.EndTerm()
 }
 
-// Publish takes the events of a batch to the event streams.
+// Publish passes the events of a batch to the event streams, the metrics, the debug log and the job notifier.
 func (f *frontend) Publish(seq uint64, events []core.Event) {
 	began := time.Now()
 	f.api.Publish(seq, events)

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// clientTimeouts bound how long a client may take (F26).
+// clientTimeouts is a middleware that keeps slow clients from holding a connection indefinitely.
 type clientTimeouts struct {
-	body    time.Duration // until the first bytes of a body count
-	rate    int           // bytes per second that a body must reach after that
-	writing time.Duration // for each piece of an answer
+	body    time.Duration // initial time allowed for a request body
+	rate    int           // each rate bytes of the body extend that time by one second
+	writing time.Duration // timeout for writing each writePiece of a response
 	next    http.Handler
 }
 
-// writePiece is how much of an answer one time limit covers, in bytes.
+// writePiece is the number of response bytes that one write timeout covers.
 const writePiece = 64 << 10
 
 func (p *clientTimeouts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -27,11 +27,11 @@ func (p *clientTimeouts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r.Body = b
 	}
 	a := &pacedWriter{ResponseWriter: w, p: p, control: control}
-	defer a.limit() // what is still buffered goes out after the handler
+	defer a.limit() // buffered data is written after the handler returns
 	p.next.ServeHTTP(a, r)
 }
 
-// pacedBody gives a body time in proportion to what has come of it.
+// pacedBody extends the read deadline in proportion to the number of bytes received.
 type pacedBody struct {
 	io.ReadCloser
 	p       *clientTimeouts
@@ -42,21 +42,23 @@ type pacedBody struct {
 
 func (b *pacedBody) limit() {
 	earned := time.Duration(b.read) * time.Second / time.Duration(b.p.rate)
-	_ = b.control.SetReadDeadline(b.began.Add(b.p.body + earned)) // recorders in tests have no connection
+	// fails only for test recorders, which have no connection
+	_ = b.control.SetReadDeadline(b.began.Add(b.p.body + earned))
 }
 
 func (b *pacedBody) Read(buf []byte) (int, error) {
 	n, err := b.ReadCloser.Read(buf)
 	b.read += int64(n)
 	if errors.Is(err, io.EOF) {
-		_ = b.control.SetReadDeadline(time.Time{}) // the handler may take its time
+		_ = b.control.SetReadDeadline(time.Time{}) // the deadline must not apply to the handler
 	} else {
 		b.limit()
 	}
 	return n, err
 }
 
-// pacedWriter gives each piece of an answer its time. Event streams have limits of their own.
+// pacedWriter sets a write deadline for each piece of a response. It skips event streams, which set their own
+// deadlines.
 type pacedWriter struct {
 	http.ResponseWriter
 	p       *clientTimeouts

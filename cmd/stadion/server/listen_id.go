@@ -7,8 +7,9 @@ import (
 	"os"
 )
 
-// listenID names where this process listens so that no other place is named alike: the boot of the kernel, the network
-// namespace, and the addresses. Whoever listened there before is gone. Empty where that cannot be told.
+// listenID returns a unique ID for the addresses on which this process listens, derived from the kernel's boot ID, the
+// network namespace and the addresses. Any earlier process with the same ID must have exited, because it would
+// otherwise still hold the ports. The result is empty if the ID cannot be determined.
 func listenID(listeners []net.Listener) string {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

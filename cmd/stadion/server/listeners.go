@@ -15,51 +15,52 @@ import (
 )
 
 const (
-	headerTimeout = 5 * time.Second // F26: slow headers
+	headerTimeout = 5 * time.Second // protects against clients that send headers slowly
 	idleTimeout   = 30 * time.Second
-	bodyRate      = 4 << 10         // bytes per second a body must keep up (F26)
-	lastRequests  = 5 * time.Second // for requests under way when the server ends
+	bodyRate      = 4 << 10         // minimum average rate of a request body in bytes per second
+	lastRequests  = 5 * time.Second // time for requests in progress to finish during shutdown
 )
 
-// HTTP says where a server listens (http-api.md 1.1) and what it takes from clients.
+// HTTP holds the addresses on which a server listens and the limits that it applies to clients.
 type HTTP struct {
 	Plain   bool // listen without TLS
 	Address string
-	Port    int // 0: any
+	Port    int // 0 selects any free port
 
-	// Further ports that answer like the first, where clients of these two look for them; 0: none.
+	// MetronomePort and ChronosPort are additional ports that serve the same API, for clients that expect Metronome or
+	// Chronos there. A value of 0 disables the port.
 	MetronomePort, ChronosPort int
 
-	Cert, Key  string // PEM files of this server; empty: do not listen with TLS
+	Cert, Key  string // PEM files of this server; if empty, TLS is disabled
 	TLSAddress string
-	TLSPort    int    // 0: any
-	ClientCAs  string // PEM file: clients on the TLS port must show a certificate of these authorities; empty: none
+	TLSPort    int    // 0 selects any free port
+	ClientCAs  string // if set, TLS clients must present a certificate signed by a CA in this PEM file
 
-	// Of a leader that speaks TLS, for a standby:
-	LeaderCAs        string // PEM file of further authorities to trust; empty: none
-	IgnoreLeaderName bool   // do not compare its host name with its certificate
+	// The following fields apply when a standby connects to a leader that uses TLS.
+	LeaderCAs        string // optional PEM file with additional CAs to trust
+	IgnoreLeaderName bool   // skip the verification of the leader's host name
 
-	MaxConnections int // further ones wait; 0: no bound
+	MaxConnections int // additional connections wait; 0 means unlimited
 	MaxHeaderBytes int
-	BodyTimeout    time.Duration // until the first bytes of a body count
-	WriteTimeout   time.Duration // for each 64 KiB of an answer
+	BodyTimeout    time.Duration // initial time allowed for a request body
+	WriteTimeout   time.Duration // timeout for each 64 KiB of a response
 }
 
-// Listeners are the open ports of a server: plain, with TLS, or both.
+// Listeners holds the open ports of a server, which may use plain HTTP, TLS, or both.
 type Listeners struct {
 	options   HTTP
 	listeners []net.Listener
-	scheme    string      // http, unless it is turned off
-	port      int         // of that scheme
-	open      []string    // addresses that other machines reach without a certificate
-	files     []watched   // with certificates
-	leaderTLS *tls.Config // of a standby to its leader
+	scheme    string      // http, or https if plain HTTP is disabled
+	port      int         // main port for scheme
+	open      []string    // addresses that other machines can reach without a client certificate
+	files     []watched   // certificate files to watch for changes
+	leaderTLS *tls.Config // used by a standby to connect to the leader
 	servers   []*http.Server
 	served    chan error
 }
 
-// Listen takes the ports and reads the certificates. Do it first: a port that is taken then ends the process before
-// anything else is done. Errors are of type Error.
+// Listen reads the certificates and opens the ports. Call it first, so that the process fails early if a port is in
+// use. Errors are of type *Error.
 func Listen(o HTTP) (*Listeners, error) {
 	l := &Listeners{options: o}
 	if !o.Plain && o.Cert == "" {
@@ -96,7 +97,7 @@ func Listen(o HTTP) (*Listeners, error) {
 	return l, nil
 }
 
-// listenForJobs takes the further ports, with TLS where the server has no plain one.
+// listenForJobs opens the Metronome and Chronos ports. They use TLS only if plain HTTP is disabled.
 func (l *Listeners) listenForJobs(secure *tls.Config) (err error) {
 	o := l.options
 	address := o.TLSAddress
@@ -112,7 +113,7 @@ func (l *Listeners) listenForJobs(secure *tls.Config) (err error) {
 	return err
 }
 
-// listen takes one port, which a flag has named.
+// listen opens one port. flag is the name of the port's flag, for the error message.
 func (l *Listeners) listen(flag, address string, port int, secure *tls.Config) error {
 	one, err := net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(port)))
 	if err != nil {
@@ -138,14 +139,14 @@ func (l *Listeners) listen(flag, address string, port int, secure *tls.Config) e
 	return nil
 }
 
-// Close gives the ports back. Run does it itself.
+// Close closes all ports. Callers of Run do not need to call it.
 func (l *Listeners) Close() {
 	for _, one := range l.listeners {
 		_ = one.Close()
 	}
 }
 
-// serve answers on all listeners until stop.
+// serve starts serving h on all listeners, until stop is called.
 func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 	h = &clientTimeouts{body: l.options.BodyTimeout, rate: bodyRate, writing: l.options.WriteTimeout, next: h}
 	quiet, err := zap.NewStdLogAt(log.Named("http"), zap.DebugLevel)
@@ -164,7 +165,7 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 	}
 }
 
-// stop takes no more connections and lets requests under way come to their end for a while.
+// stop stops accepting connections and waits up to limit for the requests in progress to finish.
 func (l *Listeners) stop(limit time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

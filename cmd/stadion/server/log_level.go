@@ -10,19 +10,20 @@ import (
 	"stadion/core"
 )
 
-// logLevel shows and changes the level of the one logger (http-api.md 3.5).
+// logLevel implements marathonapi.Logging for the single logger of the process.
 type logLevel struct {
 	level zap.AtomicLevel
 
 	mu       sync.Mutex
-	restore  *time.Timer   // ends a change made for a while
-	previous zapcore.Level // and brings this level back
+	restore  *time.Timer   // ends a temporary change
+	previous zapcore.Level // level that restore returns to
 }
 
-// Levels lists the loggers.
+// Levels returns the level of the root logger, which is the only one.
 func (l *logLevel) Levels() map[string]string { return map[string]string{"ROOT": l.level.String()} }
 
-// SetLevel changes the level, for a while if back is positive. Marathon's level trace is debug here.
+// SetLevel changes the log level. If back is positive, the previous level is restored after that time. Marathon's level
+// trace is mapped to debug.
 func (l *logLevel) SetLevel(_, level string, back time.Duration) error {
 	to, err := zapcore.ParseLevel(level)
 	if level == "trace" {
@@ -34,7 +35,7 @@ func (l *logLevel) SetLevel(_, level string, back time.Duration) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.restore == nil || !l.restore.Stop() {
-		l.previous = l.level.Level() // one change for a while after the other ends with the level before both
+		l.previous = l.level.Level() // overlapping temporary changes restore the level from before the first one
 	}
 	l.restore = nil
 	l.level.SetLevel(to)

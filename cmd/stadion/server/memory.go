@@ -8,25 +8,26 @@ import (
 	"time"
 )
 
-// Memory is given back to the system while the server is idle. After a large launch or load the runtime keeps twice
-// what lives and returns the rest over many minutes, which looks as if the server needed it (P22).
+// The server returns unused memory to the operating system while it is idle. After a large launch or load, the Go
+// runtime keeps twice the live heap and releases the excess only over many minutes, which overstates the memory that
+// the server needs.
 const (
-	memoryInterval   = time.Second // between two samples
-	releasePause     = time.Minute // between two releases, each of which costs a collection
-	maxIdleAllocated = 4 << 20     // bytes per interval: with more the server is at work
-	minUnusedShare   = 4           // at least one part in so many of the memory must be unused
-	minUnused        = 32 << 20    // bytes; less is not worth it
+	memoryInterval   = time.Second // interval between samples
+	releasePause     = time.Minute // minimum interval between releases, each of which costs a garbage collection
+	maxIdleAllocated = 4 << 20     // bytes per interval; a server that allocates more is not idle
+	minUnusedShare   = 4           // at least 1/n of the memory must be unused
+	minUnused        = 32 << 20    // in bytes; releasing less is not worthwhile
 )
 
-// While the heap is small it may grow further between two collections than Go's default allows: they take a fifth of the
-// CPU time of a large launch.
+// While the heap is small, it may grow more between two collections than Go's default allows. With the default,
+// collections take a fifth of the CPU time of a large launch.
 const (
-	heapHeadroom  = 192 << 20 // bytes of garbage that are borne for it
+	heapHeadroom  = 192 << 20 // bytes of garbage to tolerate between collections
 	maxGCPercent  = 300
-	gcPercentStep = 25 // so that it is seldom set
+	gcPercentStep = 25 // rounding, so that the setting rarely changes
 )
 
-// gcPercent is GOGC for a heap of which so many bytes live.
+// gcPercent returns the GOGC value for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
 	percent := min(max(100*heapHeadroom/(live+1), 100), maxGCPercent)
 	return int(percent - percent%gcPercentStep)
@@ -34,10 +35,10 @@ func gcPercent(live uint64) int {
 
 // memory is a sample of the memory of the process, in bytes.
 type memory struct {
-	allocated uint64 // since the process began
-	held      uint64 // taken from the system and not given back
-	live      uint64 // of the heap, at the last collection
-	unused    uint64 // held by nothing that was alive at the last collection
+	allocated uint64 // total since the process started
+	held      uint64 // obtained from the operating system and not yet released
+	live      uint64 // live heap at the last collection
+	unused    uint64 // part of held that was not in use at the last collection
 }
 
 func sampleMemory() memory {
@@ -53,7 +54,7 @@ func sampleMemory() memory {
 	return m
 }
 
-// isIdle reports whether little was allocated between two samples and much of what is held is unused.
+// isIdle reports whether the process allocated little between two samples and holds much unused memory.
 func isIdle(before, now memory) bool {
 	return now.allocated-before.allocated < maxIdleAllocated && now.unused > minUnused &&
 		now.unused > now.held/minUnusedShare

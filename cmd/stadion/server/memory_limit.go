@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// noMemoryLimit stands for an unknown limit. It is small enough to be multiplied by a percentage.
+	// noMemoryLimit represents an unknown limit. It is small enough to be multiplied by a percentage.
 	noMemoryLimit = math.MaxInt / 1024
-	// softLimitPercent is the part of the memory limit within which the garbage collector tries to keep the process.
+	// softLimitPercent is the percentage of the memory limit within which the garbage collector tries to keep the
+	// process.
 	softLimitPercent = 60
 )
 

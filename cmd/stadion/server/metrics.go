@@ -17,16 +17,16 @@ import (
 	"stadion/offers"
 )
 
-// meter counts and times what passes between the loop and the edges (behaviour.md 10.2).
+// meter records metrics about the traffic between the loop and the store, the engines and the event streams.
 type meter struct {
 	to     *metrics.Registry
-	engine core.Engine // whose calls and events pass
+	engine core.Engine // engine whose calls and events are counted
 }
 
-// count adds to a counter of the engine (K-22).
+// count adds n to a counter of the meter's engine.
 func (m meter) count(name string, n int) { m.to.Count(m.engine.String()+"."+name, n) }
 
-// calls counts the calls of a batch on their way to the master.
+// calls counts the calls that a batch sends to the engine.
 func (m meter) calls(list []offers.Call) {
 	for _, c := range list {
 		switch c := c.(type) {
@@ -62,7 +62,7 @@ func (m meter) accept(c offers.Accept) {
 	}
 }
 
-// event counts what the master tells.
+// event counts an event from the engine.
 func (m meter) event(e offers.Event) {
 	switch e := e.(type) {
 	case offers.Received:
@@ -75,7 +75,8 @@ func (m meter) event(e offers.Event) {
 	}
 }
 
-// published counts events, whose publication took so long. Each deployment begins with the event of its first step.
+// published records the metrics for a batch of events. took is the time spent publishing them. A deployment is counted
+// at the event for its first step, or at its end if it has no steps.
 func (m meter) published(list []core.Event, took time.Duration) {
 	for _, n := range list {
 		switch b := n.Body.(type) {
@@ -121,7 +122,7 @@ func (c meteredCaller) Send(list []offers.Call) {
 	c.next.Send(list)
 }
 
-// timerOf names the timer of each measurement that has a duration.
+// timerOf maps each kind of measurement that has a duration to its timer.
 var timerOf = map[machine.MeasurementKind]string{
 	machine.OfferMatched: "stadion.launch.queued-to-offer.timer.seconds",
 	machine.TaskRunning:  "stadion.launch.accept-to-running.timer.seconds",
@@ -129,8 +130,8 @@ var timerOf = map[machine.MeasurementKind]string{
 	machine.TaskHealthy:  "stadion.launch.running-to-healthy.timer.seconds",
 }
 
-// Settled times matching and the collection of old versions: a batch in which offers were answered has matched, and one
-// with the measurement of a collection has collected.
+// Settled records the size of a batch and the time taken to compute it. That time counts as offer matching if the batch
+// accepts or declines offers, and as garbage collection if it collected old versions.
 func (m meter) Settled(b *machine.Batch, events int, took time.Duration) {
 	m.to.Observe("stadion.batch.events.histogram", int64(events))
 	answered := false
@@ -156,7 +157,7 @@ func (m meter) Settled(b *machine.Batch, events int, took time.Duration) {
 	}
 }
 
-// Stored times the store.
+// Stored records the duration and the outcome of a commit.
 func (m meter) Stored(b *machine.Batch, took time.Duration, err error) {
 	launches := launchesIn(b)
 	if err != nil {
@@ -172,7 +173,7 @@ func (m meter) Stored(b *machine.Batch, took time.Duration, err error) {
 	}
 }
 
-// Released times the stages of launches, and what else ended with the batch.
+// Released records the durations of the launch stages and other operations that completed with a batch.
 func (m meter) Released(b *machine.Batch, after time.Duration) {
 	for range launchesIn(b) {
 		m.to.Time("stadion.launch.offer-to-accept.timer.seconds", after)
@@ -190,7 +191,7 @@ func (m meter) Released(b *machine.Batch, after time.Duration) {
 	}
 }
 
-// launchesIn counts the launches that wait for a batch.
+// launchesIn returns the number of launches in a batch.
 func launchesIn(b *machine.Batch) (n int) {
 	for _, x := range b.Measurements {
 		if x.Kind == machine.OfferMatched {
@@ -200,7 +201,8 @@ func launchesIn(b *machine.Batch) (n int) {
 	return n
 }
 
-// processGauges are the gauges of the process itself, under the names that shipped dashboards chart.
+// processGauges registers the gauges of the Go runtime. Most use Marathon's JVM names, which existing dashboards
+// expect.
 func processGauges(r *metrics.Registry) {
 	read := func(name string) func() float64 {
 		return func() float64 {
@@ -232,9 +234,10 @@ func processGauges(r *metrics.Registry) {
 	})
 }
 
-const pauseWindow = 20 * time.Second // of the gauge of garbage collections
+const pauseWindow = 20 * time.Second // period that the gauge of the longest GC pause covers
 
-// longestSince is the longest pause that ended after a time; the runtime remembers the last 256.
+// longestSince returns the longest garbage collection pause that ended after since. The runtime keeps only the last 256
+// pauses.
 func longestSince(s debug.GCStats, since time.Time) (longest time.Duration) {
 	for i, end := range s.PauseEnd {
 		if end.After(since) {
@@ -244,13 +247,14 @@ func longestSince(s debug.GCStats, since time.Time) (longest time.Duration) {
 	return longest
 }
 
-// reportMetrics keeps rates and samples up to date and sends metrics to their targets, until ctx ends.
+// reportMetrics starts the goroutines that update rates and send metrics to their targets. They run until ctx is
+// canceled.
 func reportMetrics(ctx context.Context, o Metrics, r *metrics.Registry, log *zap.Logger) {
 	go r.Run(ctx, o.ResetInterval)
 	for name, target := range o.Targets {
 		failing := false
 		go r.Report(ctx, target, func(err error) {
-			if !failing { // once is enough; the next interval tries again
+			if !failing { // log only the first failure; reporting is retried at every interval
 				log.Warn("report metrics to "+name, zap.Error(err))
 			}
 			failing = true

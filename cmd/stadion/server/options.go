@@ -14,12 +14,12 @@ import (
 	"stadion/marathonapi/metrics"
 )
 
-// Options are the settings of a server. Machine, API and Proxy go to its parts as they are, but for what the
-// server knows itself: its address, its log, its TLS.
+// Options holds the settings of a server. Machine, API and Proxy are passed on to those components, after the server
+// has filled in its own address, logger and TLS configuration.
 type Options struct {
-	Hostname string // how others reach this host
+	Hostname string // name under which other hosts reach this one
 	Log      *zap.Logger
-	LogLevel zap.AtomicLevel // of Log; POST /logging changes it
+	LogLevel zap.AtomicLevel // level of Log, which POST /logging changes
 
 	Store         Store
 	Budget        Budget
@@ -27,43 +27,44 @@ type Options struct {
 	Metrics       Metrics
 	Takeover      takeover.Options
 	Machine       machine.Config
-	Engines       []Engine // that run tasks
+	Engines       []Engine // cluster managers that run tasks
 	API           marathonapi.Config
 	Notifications chronos.Notifications
-	Proxy         marathonapi.ProxyConfig // to the leader, while this server is a standby
+	Proxy         marathonapi.ProxyConfig // used while this server is a standby
 
-	MaxProbes      int           // health and readiness checks at once
-	PrepareTimeout time.Duration // longest time from the election to readiness
-	StopTimeout    time.Duration // longest orderly end
+	MaxProbes      int           // maximum number of concurrent health and readiness checks
+	PrepareTimeout time.Duration // maximum time from winning the election to being ready
+	StopTimeout    time.Duration // maximum duration of a graceful shutdown
 }
 
-// Store is where the state lies and how it is kept.
+// Store holds the settings for storing the state in etcd.
 type Store struct {
 	Etcd           leader.Etcd
-	Prefix         string        // of all keys
-	MaxTxnOps      int           // operations per transaction
-	LeaseTTL       time.Duration // until a dead leader is replaced
-	EarlyTakeover  bool          // replace a leader whose process is gone before its lease ends
-	Exclusive      bool          // nobody else uses this etcd
-	Compaction     bool          // compact the whole etcd every now and then
-	BackupLocation string        // file:// URI of the backup before stored data is migrated; empty: none is made
+	Prefix         string        // prefix of all keys
+	MaxTxnOps      int           // maximum number of operations per transaction
+	LeaseTTL       time.Duration // time until a failed leader is replaced
+	EarlyTakeover  bool          // replace a leader whose process has exited without waiting for its lease
+	Exclusive      bool          // no other server uses this etcd
+	Compaction     bool          // periodically compact the whole etcd
+	BackupLocation string        // file:// URI for a backup before a data migration; empty disables it
 }
 
-// Access says who may use the server. Files are read again when they change.
+// Access holds the settings for authentication, permissions and the audit log. The credentials and permissions files
+// are reloaded when they change.
 type Access struct {
-	Credentials     string // user:password; empty: none
-	CredentialsFile string // lines user:hash; empty: none
-	PermissionsFile string // lines user right[,right] [/id]; empty: whoever may enter may do everything
+	Credentials     string // optional user:password
+	CredentialsFile string // optional file with lines of the form user:hash
+	PermissionsFile string // see auth.ReadRules; if empty, all users have all permissions
 	Realm           string
 	OnlyName        string         // see auth.Guard
-	OpenPing        bool           // /ping needs no password
-	AuditFile       string         // where changes are written down; empty: in the log
-	AuditMask       *regexp.Regexp // keys of environments and labels whose values stay out of it
+	OpenPing        bool           // serve /ping without authentication
+	AuditFile       string         // file for the audit log; if empty, entries go to the process's log
+	AuditMask       *regexp.Regexp // matches the variables and labels whose values are masked in the audit log
 }
 
-// Metrics says where metrics go beside the API.
+// Metrics holds the settings for collecting metrics and sending them to other systems.
 type Metrics struct {
-	Prefix        string                    // of their names
-	ResetInterval time.Duration             // distributions begin anew after this; 0: never
-	Targets       map[string]metrics.Target // by the name of the receiver, for the log
+	Prefix        string                    // prefix of all metric names
+	ResetInterval time.Duration             // interval at which samples are cleared; 0 means never
+	Targets       map[string]metrics.Target // keyed by a name for log messages
 }

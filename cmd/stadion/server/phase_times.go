@@ -6,8 +6,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// phaseTimes are how long the parts of a hand-over took, for the log: what operators look at when a change of leader
-// was slow (P25, P26).
+// phaseTimes collects the duration of each phase of a leadership change as log fields, so that operators can find out
+// why a failover was slow.
 type phaseTimes struct {
 	fields []zap.Field
 	last   time.Time
@@ -15,7 +15,7 @@ type phaseTimes struct {
 
 func newPhaseTimes() *phaseTimes { return &phaseTimes{last: time.Now()} }
 
-// done ends a part.
+// done records the end of a phase.
 func (s *phaseTimes) done(name string) {
 	now := time.Now()
 	s.fields = append(s.fields, zap.Duration(name, now.Sub(s.last)))

@@ -9,7 +9,7 @@ import (
 )
 
 // logPrivilegedDefinitions logs every stored definition that only a user with the permission "privileged" can change.
-// After an upgrade, this tells the operator where to grant the permission. rules is nil without a permissions file.
+// After an upgrade, this shows the operator where to grant the permission. rules is nil without a permissions file.
 func logPrivilegedDefinitions(view *state.View, rules *auth.Rules, log *zap.Logger) {
 	if rules == nil {
 		return

@@ -10,10 +10,13 @@ import (
 
 var errSilent = errors.New("etcd does not answer")
 
-// enterReadOnly keeps serving reads after the lease has expired while etcd does not answer (R13, F8): reads go on and
-// are marked as old, changes get 503, and nothing is decided. It ends when etcd answers, or when Mesos has given the
-// framework to a successor, which etcd's other side may have elected (F5). Only Mesos can tell of that: without a
-// stream, or with an inbox so full that the stream is not read, the term ends at once (false).
+// enterReadOnly switches to read-only mode after the lease has expired while etcd is unreachable. In this mode, reads
+// are served and marked as stale, writes fail with 503, and the scheduler makes no decisions. The mode ends when etcd
+// responds again, or when Mesos hands the framework to a successor that the other side of a network partition has
+// elected.
+//
+// Only Mesos can report such a successor. If there is no connection to it, or the inbox is too full for its events to
+// be read, enterReadOnly returns false and the term must end immediately.
 func (t *term) enterReadOnly() bool {
 	if _, events := t.loop.Depth(); events >= loop.MaxEvents || !t.drivers.stopReconnecting() {
 		return false

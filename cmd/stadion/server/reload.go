@@ -12,28 +12,28 @@ import (
 	"go.uber.org/zap"
 )
 
-// reloadInterval is how often files are looked at for a change. One that has changed is read at the second look, as its
-// writer may not have finished.
+// reloadInterval is the interval at which files are checked for changes. A changed file is loaded only when two
+// consecutive checks see the same contents, because it may still be being written.
 const reloadInterval = 500 * time.Millisecond
 
-// reloaded is a value that is read from files, and again when they change: certificates (S2), users (S1), rights (S5).
-// Contents that cannot be used leave the value as it was.
+// reloaded is a value that is read from files and reloaded when they change. It is used for certificates, users and
+// permissions. If the new contents are invalid, the previous value stays in effect.
 type reloaded[T any] struct {
-	what  string // for the log
+	what  string // description for log messages
 	files []string
 	read  func() (T, error)
-	after func() // called after a change; nil: nothing
+	after func() // optional; called after a successful reload
 
 	mu    sync.Mutex
 	value T
 
-	// of the one who looks
-	last    [sha256.Size]byte // contents at the last look
-	judged  [sha256.Size]byte // contents that were last read
-	refused bool              // they cannot be used
+	// Only the goroutine that calls look uses the following fields.
+	last    [sha256.Size]byte // digest of the files at the last check
+	judged  [sha256.Size]byte // digest of the contents that were last loaded
+	refused bool              // whether those contents were invalid
 }
 
-// load reads a value for the first time.
+// load reads the initial value from files and returns it as a reloadable value.
 func load[T any](what string, read func() (T, error), files ...string) (*reloaded[T], error) {
 	now := contents(files)
 	r := &reloaded[T]{what: what, files: files, read: read, last: now, judged: now}
@@ -48,8 +48,8 @@ func (r *reloaded[T]) get() T {
 	return r.value
 }
 
-// look reads the files again if they have changed, and reports whether what was read last is in use. It is for one
-// goroutine.
+// look reloads the value if its files have changed. It returns false if the most recently loaded contents were invalid.
+// It must not be called concurrently.
 func (r *reloaded[T]) look(log *zap.Logger) bool {
 	now := contents(r.files)
 	settled := now == r.last
@@ -74,7 +74,7 @@ func (r *reloaded[T]) look(log *zap.Logger) bool {
 	return true
 }
 
-// contents is a digest of files. A file that cannot be read counts as one with other contents.
+// contents returns a digest of the files. For a file that cannot be read, the error takes the place of its contents.
 func contents(files []string) (sum [sha256.Size]byte) {
 	h := sha256.New()
 	for _, name := range files {
@@ -94,7 +94,8 @@ func contents(files []string) (sum [sha256.Size]byte) {
 // watched is a reloaded value of any type.
 type watched interface{ look(*zap.Logger) bool }
 
-// watchFiles looks at all of them regularly until ctx ends, and tells how many have contents that cannot be used.
+// watchFiles periodically checks the values in list for changes until ctx is canceled. After each round, it calls
+// refused with the number of values whose files are invalid.
 func watchFiles(ctx context.Context, list []watched, log *zap.Logger, refused func(n int64)) {
 	if len(list) == 0 {
 		return

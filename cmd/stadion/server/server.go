@@ -17,8 +17,9 @@ import (
 	"stadion/marathonapi/workflows"
 )
 
-// Run runs one server until ctx ends or its leadership does: connect, campaign, lead. It closes the listeners. The
-// error is an Error with the exit code of the process; nil when ctx has ended.
+// Run connects to etcd, campaigns for leadership and leads, until ctx is canceled or the leadership ends. It closes the
+// listeners before it returns. The result is nil if ctx was canceled, and otherwise an *Error with the exit code of the
+// process.
 func Run(ctx context.Context, l *Listeners, o Options) error {
 	defer l.Close()
 	access, err := newAccess(o.Access, o.Log)
@@ -64,7 +65,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	defer watch.Wait()
 	defer stopWatching()
 	l.serve(election.Handler(access.guard(o, front)), o.Log)
-	defer l.stop(min(o.StopTimeout, lastRequests)) // as a standby, that passes on what still comes
+	defer l.stop(min(o.StopTimeout, lastRequests)) // until then, remaining requests are forwarded to the next leader
 	lease, err := campaign(ctx, election, identity, o.Log)
 	if lease == nil {
 		return err
@@ -78,7 +79,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	return err
 }
 
-// connect makes the connection to etcd.
+// connect connects to etcd. It logs a warning if a user name is configured but etcd does not require authentication.
 func connect(ctx context.Context, o leader.Etcd, log *zap.Logger) (*clientv3.Client, error) {
 	client, err := leader.Dial(ctx, o)
 	if err != nil {
@@ -91,7 +92,7 @@ func connect(ctx context.Context, o leader.Etcd, log *zap.Logger) (*clientv3.Cli
 	return client, nil
 }
 
-// electionOptions says how this server takes part in the election.
+// electionOptions returns this server's settings for the leader election.
 func electionOptions(o Store, l *Listeners) leader.Options {
 	out := leader.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: o.Exclusive}
 	if o.EarlyTakeover {
@@ -104,7 +105,7 @@ func electionOptions(o Store, l *Listeners) leader.Options {
 	return out
 }
 
-// campaign waits until this server is elected. Without a term and without an error ctx has ended.
+// campaign waits until this server is elected. It returns a nil term and a nil error if ctx is canceled first.
 func campaign(ctx context.Context, e *leader.Election, identity string, log *zap.Logger) (*leader.Term, error) {
 	log.Info("campaigning for leadership as " + identity)
 	term, err := e.Campaign(ctx, identity)
@@ -122,7 +123,8 @@ func campaign(ctx context.Context, e *leader.Election, identity string, log *zap
 	return nil, Errorf(ExitStoreUnreachable, "campaign for leadership: %w", err)
 }
 
-// rolledBack ends a process that knows more than etcd does: what etcd has forgotten may still run (F12).
+// rolledBack returns the error for an etcd that has lost writes which this process has seen. The process must exit,
+// because tasks that etcd no longer knows may still be running.
 func rolledBack(err error) error {
 	return Errorf(ExitStoreLost, "%w. If it was restored on purpose start this server again: "+
 		"it goes on with the old state, and tasks that state does not know are lost to it", err)

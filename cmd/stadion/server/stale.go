@@ -10,18 +10,19 @@ import (
 	"stadion/leader"
 )
 
-// freshness is when etcd last confirmed that this server leads: until then nobody else can have changed anything.
+// freshness tracks when etcd last confirmed that this server is the leader. Up to that time, no other server can have
+// changed the state.
 type freshness struct {
 	at      atomic.Pointer[time.Time]
-	expired atomic.Bool // the lease has ended, and nobody knows who leads
+	expired atomic.Bool // the lease has expired, and the leader is unknown
 }
 
 const (
 	confirmEvery = time.Second
-	freshFor     = maxOutage * confirmEvery // longer without a confirmation, and reads are marked (R13)
+	freshFor     = maxOutage * confirmEvery // reads are marked as stale after this long without a confirmation
 )
 
-// follow asks etcd again and again, until ctx ends.
+// follow periodically confirms the leadership with etcd until ctx is canceled.
 func (f *freshness) follow(ctx context.Context, term *leader.Term) {
 	began := time.Now()
 	f.at.Store(&began)
@@ -40,7 +41,7 @@ func (f *freshness) follow(ctx context.Context, term *leader.Term) {
 	}
 }
 
-// age is for how long the state has not been confirmed; 0 while it counts as fresh.
+// age returns the time since the last confirmation, or 0 while the state is considered fresh.
 func (f *freshness) age() time.Duration {
 	at := f.at.Load()
 	if at == nil {
@@ -52,7 +53,7 @@ func (f *freshness) age() time.Duration {
 	return 0
 }
 
-// mark tells readers of an old state that it is one, in the words of HTTP (RFC 9111 5.1, RFC 7234 5.5.1).
+// mark sets the Age and Warning headers if the state is stale (RFC 9111 section 5.1, RFC 7234 section 5.5.1).
 func (f *freshness) mark(h http.Header) {
 	if age := f.age(); age > 0 {
 		h.Set("Age", strconv.Itoa(int(age.Seconds())))

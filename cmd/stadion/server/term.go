@@ -24,16 +24,17 @@ import (
 )
 
 const (
-	compactEvery = time.Minute            // what is younger stays; short terms must get to it, or etcd grows
-	compactGap   = 5 * time.Second        // at least between two compactions: readers of old revisions need some time
-	loadPause    = 500 * time.Millisecond // between two attempts to load the state
-	lastSubmits  = time.Second            // for changes under way when leadership is handed over
+	compactEvery = time.Minute // interval between compactions; short, so that even brief terms compact etcd
+	// minimum interval between compactions, so that reads of old revisions can finish
+	compactGap  = 5 * time.Second
+	loadPause   = 500 * time.Millisecond // interval between attempts to load the state
+	lastSubmits = time.Second            // time for changes in progress to finish during a handover
 )
 
 // term is one term of leadership.
 type term struct {
 	o         Options
-	failpoint *failpoint // nil but in tests
+	failpoint *failpoint // nil except in tests
 	client    *clientv3.Client
 	lease     *leader.Term
 	front     *frontend
@@ -43,21 +44,22 @@ type term struct {
 	store     *store.Store
 	loop      *loop.Loop
 	drivers   drivers
-	address   string // how others reach this server, as host:port
+	address   string // host:port at which other hosts reach this server
 	prober    *probe.Prober
 	fatal     chan error
 	abdicate  chan struct{}
 	took      *phaseTimes
-	outage    int // seconds for which the store has taken no writes
+	outage    int // consecutive seconds in which etcd has accepted no writes
 	fresh     freshness
 	space     atomic.Pointer[store.Space] // as last read by watchCapacity
 
-	compacted time.Time // when etcd was compacted last
+	compacted time.Time // time of the last compaction
 	// grownBefore is set if much was written before the last compaction. Only the next one removes that history.
 	grownBefore bool
 }
 
-// run leads until ctx ends, the lease is lost or Mesos refuses this framework for good.
+// run leads until ctx is canceled, the lease is lost, the server abdicates, or an engine reports a fatal error. It then
+// hands over the leadership.
 func (t *term) run(ctx context.Context) error {
 	if err := t.prepare(ctx); err != nil {
 		t.resign()
@@ -79,7 +81,7 @@ func (t *term) run(ctx context.Context) error {
 	t.log.Info("leading", t.took.fields...)
 	fmt.Printf("ready: %s://127.0.0.1:%d\n", t.listeners.scheme, t.listeners.port)
 	if t.o.Store.Compaction {
-		_ = t.store.Compact(ctx) // only remembers where the term began: the first compaction goes up to there
+		_ = t.store.Compact(ctx) // the first call only records the revision up to which the next one compacts
 	}
 	t.compacted = time.Now()
 	pulse := time.NewTicker(time.Second)
@@ -97,8 +99,8 @@ func (t *term) run(ctx context.Context) error {
 			err = Errorf(ExitLeadershipLost, "leadership given up: the loop has not come round for %s",
 				t.o.Store.LeaseTTL)
 		case <-ctx.Done():
-			// Told to stop by a signal: code 0. Marathon's 105 is for a leadership that ends while the process would go
-			// on; on SIGTERM its JVM ends with 143, which no supervisor takes for a success either.
+			// A signal results in exit code 0. Marathon's code 105 is for a leadership that ends for another reason. On
+			// SIGTERM, Marathon's JVM exits with 143, which supervisors would report as a failure.
 		case <-t.abdicate:
 			err = Errorf(ExitAbdicated, "leadership ended: abdicated on request")
 		case <-expired:
@@ -114,7 +116,7 @@ func (t *term) run(ctx context.Context) error {
 		case err = <-ended:
 			ended <- nil
 			if err = Errorf(ExitLeadershipLost, "leadership ended: %w", err); ctx.Err() != nil {
-				err = nil // a signal has ended the loop too, and select may take either
+				err = nil // a signal also stops the loop, and select may choose either case
 			}
 		}
 		t.handOver(stop, ended, lost)
@@ -122,7 +124,8 @@ func (t *term) run(ctx context.Context) error {
 	}
 }
 
-// watchStore counts for how long the store has taken no writes, and answers those who wait for it when it is too long.
+// watchStore is called once per second. After etcd has accepted no writes for maxOutage seconds, it fails the commands
+// that are waiting for it.
 func (t *term) watchStore() {
 	why := t.loop.StoreError()
 	if why == nil {
@@ -149,14 +152,15 @@ func (t *term) compact(ctx context.Context) {
 	t.front.metrics.Time("persistence.gc.compaction.duration.timer.seconds", t.compacted.Sub(began))
 }
 
-// compactionDue reports whether the last compaction, of so long ago, is to be followed by another one: regularly, and
-// earlier after much was written, so that many changes cannot fill etcd (F11, P14).
+// compactionDue reports whether etcd should be compacted, given the age of the last compaction. Compaction happens at
+// the interval every, or sooner if much has been written, so that a burst of changes cannot fill etcd.
 func (o Store) compactionDue(age, every time.Duration, grown bool) bool {
 	return o.Compaction && (age >= every || grown && age >= compactGap)
 }
 
-// handOver hands over in order (F6): take no more changes, let those under way become durable, send what rests on them,
-// resign. A server whose lease is gone has nothing to hand over and stops at once.
+// handOver ends the term gracefully. It rejects new changes, waits for those in progress to become durable, sends the
+// calls that depend on them, and resigns. If the lease is lost, it does not wait for changes, because they can no
+// longer be committed.
 func (t *term) handOver(stop func(), ended <-chan error, lost bool) {
 	took := newPhaseTimes()
 	t.front.stopLeading()
@@ -231,7 +235,8 @@ func (t *term) prepare(serving context.Context) error {
 	return nil
 }
 
-// withoutFramework finds an engine that runs instances of ours, so many, though no framework id of it is stored.
+// withoutFramework finds instances on an engine for which no framework ID is stored. It returns the engine and the
+// number of such instances.
 func withoutFramework(st *state.State) (engine core.Engine, instances int) {
 	for i := range st.Instances() {
 		if i.Agent != nil && st.Connection(i.Agent.Engine).FrameworkID == "" {
@@ -242,7 +247,8 @@ func withoutFramework(st *state.State) (engine core.Engine, instances int) {
 	return engine, instances
 }
 
-// load reads the state, as often as it takes: a term does not begin on half of it (D-56).
+// load reads the complete state, because a term must never start with a partial one. It retries while etcd is
+// unavailable, until the lease expires or ctx is done.
 func (t *term) load(ctx context.Context) (*state.State, error) {
 	for {
 		st, err := t.store.Load(ctx)
@@ -265,7 +271,7 @@ func (t *term) load(ctx context.Context) (*state.State, error) {
 	}
 }
 
-// resign gives leadership back so that another server need not wait for the lease to end.
+// resign releases the leadership, so that the next leader does not have to wait for the lease to expire.
 func (t *term) resign() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -274,7 +280,8 @@ func (t *term) resign() {
 	}
 }
 
-// rolesOf are the roles to subscribe with: ours and those of all stored specs and instances (behaviour.md 9.4).
+// rolesOf returns the sorted roles to subscribe with: the server's own role and those of all stored specs and
+// instances.
 func rolesOf(st *state.Snapshot, own string) []string {
 	seen := map[string]bool{own: true}
 	for s := range st.SpecsBelow(core.Root) {

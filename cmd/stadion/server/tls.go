@@ -9,7 +9,7 @@ import (
 	"os"
 )
 
-// newCertificate reads the server's certificate; mistakes ask for exit code 112.
+// newCertificate loads the server's certificate. Its errors have exit code 112.
 func newCertificate(cert, key string) (*reloaded[*tls.Certificate], error) {
 	for _, file := range []string{cert, key} {
 		if err := refuseKeystore(file); err != nil {
@@ -29,7 +29,8 @@ func newCertificate(cert, key string) (*reloaded[*tls.Certificate], error) {
 	return c, nil
 }
 
-// refuseKeystore explains what to do with the Java keystores that Marathon takes.
+// refuseKeystore rejects a file that is a Java or PKCS #12 keystore, which Marathon would accept. The error explains
+// how to convert it to PEM.
 func refuseKeystore(file string) error {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -50,15 +51,16 @@ func refuseKeystore(file string) error {
 		"then give stadion.pem as --ssl_cert_file and --ssl_key_file", file, kind, file)
 }
 
-// serverTLS is what the HTTPS listener speaks. With authorities for clients, only clients with a certificate of theirs
-// are heard at all (S2); who they are and what they may do is asked as ever.
+// serverTLS returns the configuration of the HTTPS listener and the files to watch for changes. If clientCAs is set,
+// clients must present a certificate signed by one of those CAs. Passwords and permissions are still checked.
 func serverTLS(c *reloaded[*tls.Certificate], clientCAs string) (*tls.Config, []watched, error) {
 	t := &tls.Config{MinVersion: tls.VersionTLS12,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return c.get(), nil }}
 	if clientCAs == "" {
 		return t, []watched{c}, nil
 	}
-	// A configuration of its own for each state of the file, so that no session made under an earlier one is resumed.
+	// Each version of the file gets a new configuration, so that sessions established with the old CAs cannot be
+	// resumed.
 	strict, err := load("the authorities of clients", func() (*tls.Config, error) {
 		pem, err := os.ReadFile(clientCAs)
 		if err != nil {
@@ -78,8 +80,8 @@ func serverTLS(c *reloaded[*tls.Certificate], clientCAs string) (*tls.Config, []
 	return &tls.Config{GetConfigForClient: current}, []watched{c, strict}, nil
 }
 
-// leaderTLS is what a standby expects of a leader that speaks HTTPS: a certificate of the system's authorities, of
-// those in caFile, or the same one as its own.
+// leaderTLS returns the configuration with which a standby connects to a leader that uses HTTPS. It trusts the system's
+// CAs, the CAs in caFile, and the standby's own certificate.
 func leaderTLS(own, key, caFile string, ignoreHost bool) (*tls.Config, error) {
 	roots, err := x509.SystemCertPool()
 	if err != nil {
@@ -98,14 +100,14 @@ func leaderTLS(own, key, caFile string, ignoreHost bool) (*tls.Config, error) {
 		}
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
-	if own != "" { // shown to a leader that asks its clients for certificates; read anew, as it may have changed
+	if own != "" { // the leader may require a client certificate; read it each time, because it may have changed
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			pair, err := tls.LoadX509KeyPair(own, key)
 			return &pair, err
 		}
 	}
 	if ignoreHost {
-		c.InsecureSkipVerify = true // the chain is verified below, without the name
+		c.InsecureSkipVerify = true // VerifyConnection checks the chain, but not the host name
 		c.VerifyConnection = func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
 				return errors.New("the leader shows no certificate")
