@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// App is the normalised definition of an app. Its JSON is what the API shows and what the store keeps; fields stand
-// in the API's order (http-api.md 4.7). cpus are shares, mem and disk MiB.
+// App is the normalized definition of an app. The API returns its JSON encoding and the store saves the same bytes. The
+// fields are in the order in which the API writes them. CPUs are in shares, and memory and disk are in MiB.
 type App struct {
 	ID                    PathID              `json:"id"`
 	AcceptedResourceRoles []string            `json:"acceptedResourceRoles,omitempty" set:"true"`
@@ -35,7 +35,7 @@ type App struct {
 	Mem                   Num                 `json:"mem" default:"128" validate:"min=0"`
 	GPUs                  int                 `json:"gpus" validate:"min=0"`
 	Networks              []Network           `json:"networks" validate:"dive"`
-	// nil: absent; empty: []
+	// PortDefinitions is omitted from the JSON if it is nil, and is written as [] if it is empty.
 	PortDefinitions            []PortDefinition    `json:"portDefinitions,omitzero" validate:"dive"`
 	ReadinessChecks            []ReadinessCheck    `json:"readinessChecks,omitempty" validate:"dive"`
 	Residency                  *Residency          `json:"residency,omitempty"`
@@ -53,7 +53,7 @@ type App struct {
 	Role                       string              `json:"role"`
 }
 
-// Constraint is [field, operator] or [field, operator, value] (behaviour.md 5.5).
+// Constraint is a placement constraint. Its JSON form is [field, operator] or [field, operator, value].
 type Constraint struct {
 	Field    string
 	Operator string // see offers.Operators
@@ -61,21 +61,21 @@ type Constraint struct {
 	HasValue bool
 }
 
-// The operators whose value is a pattern.
+// The constraint operators whose value is a regular expression.
 const (
 	Like   = "LIKE"
 	Unlike = "UNLIKE"
 )
 
-// HasPattern tells whether the value is a regular expression, whose cost is bounded (Patterns).
+// HasPattern reports whether the value is a regular expression. Patterns limits the cost of such expressions.
 func (c Constraint) HasPattern() bool { return c.Operator == Like || c.Operator == Unlike }
 
-// Text is the constraint as people read it: "rack GROUP_BY 3".
+// Text formats the constraint for display, for example "rack GROUP_BY 3".
 func (c Constraint) Text() string {
 	return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
 }
 
-// MarshalJSON writes the list form.
+// MarshalJSON encodes the constraint as a list of two or three strings.
 func (c Constraint) MarshalJSON() ([]byte, error) {
 	if c.HasValue {
 		return EncodeJSON([]string{c.Field, c.Operator, c.Value})
@@ -83,7 +83,7 @@ func (c Constraint) MarshalJSON() ([]byte, error) {
 	return EncodeJSON([]string{c.Field, c.Operator})
 }
 
-// UnmarshalJSON reads the list form.
+// UnmarshalJSON decodes a list of two or three strings.
 func (c *Constraint) UnmarshalJSON(b []byte) error {
 	var l []string
 	if err := json.Unmarshal(b, &l); err != nil {
@@ -99,10 +99,10 @@ func (c *Constraint) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// EnvValue is a plain value or a reference to one of the spec's secrets.
+// EnvValue is the value of an environment variable: either a literal or a reference to one of the spec's secrets.
 type EnvValue struct {
 	Value  string
-	Secret string // not empty: a reference, Value is unused
+	Secret string // name of the secret; if it is set, Value is unused
 }
 
 // MarshalJSON writes a string or {"secret": name}.
@@ -129,8 +129,8 @@ func (v *EnvValue) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, &v.Value)
 }
 
-// EncodeJSON writes any value of the API as Marathon does: <, > and & stand as they are (http-api.md 1.12). Whoever
-// writes App, Pod or Group by other means gets valid but differently escaped text.
+// EncodeJSON encodes an API value as Marathon does, without escaping <, > and &. Encoding an App, Pod or Group with
+// json.Marshal produces valid JSON too, but escapes those characters.
 func EncodeJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -141,12 +141,12 @@ func EncodeJSON(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), nil
 }
 
-// Secret names where a secret's value is kept.
+// Secret identifies the source of a secret's value.
 type Secret struct {
 	Source string `json:"source"`
 }
 
-// ExecutorResources are what a custom executor or a pod's executor needs for itself.
+// ExecutorResources are the resources that a custom executor or a pod's executor requests for itself.
 type ExecutorResources struct {
 	CPUs Num `json:"cpus" default:"0.1" validate:"min=0"`
 	Mem  Num `json:"mem" default:"32" validate:"min=32"`
@@ -159,7 +159,7 @@ type Limit struct {
 	Unlimited bool
 }
 
-// MarshalJSON writes the number or the word.
+// MarshalJSON encodes the limit as a number or as "unlimited".
 func (l Limit) MarshalJSON() ([]byte, error) {
 	if l.Unlimited {
 		return []byte(`"unlimited"`), nil
@@ -167,7 +167,7 @@ func (l Limit) MarshalJSON() ([]byte, error) {
 	return l.Value.MarshalJSON()
 }
 
-// UnmarshalJSON reads the number or the word.
+// UnmarshalJSON decodes a number or "unlimited".
 func (l *Limit) UnmarshalJSON(b []byte) error {
 	if string(b) == `"unlimited"` {
 		*l = Limit{Unlimited: true}
@@ -177,13 +177,13 @@ func (l *Limit) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, &l.Value)
 }
 
-// ResourceLimits bound a task above its requests.
+// ResourceLimits are the maximum resources that a task may use when it exceeds its requests.
 type ResourceLimits struct {
 	CPUs *Limit `json:"cpus,omitempty"`
 	Mem  *Limit `json:"mem,omitempty"`
 }
 
-// Artifact is something the Mesos fetcher brings into the sandbox.
+// Artifact is a file that the Mesos fetcher downloads into the sandbox.
 type Artifact struct {
 	URI        string  `json:"uri" need:"text"`
 	Extract    bool    `json:"extract" default:"true"`
@@ -192,16 +192,17 @@ type Artifact struct {
 	DestPath   *string `json:"destPath,omitempty" validate:"omitnil,min=1,max=1024"`
 }
 
-// Residency is the fixed object that apps with persistent volumes show.
+// Residency is a constant object that the API includes in apps with persistent volumes.
 type Residency struct {
 	RelaunchEscalationTimeoutSeconds int    `json:"relaunchEscalationTimeoutSeconds"`
 	TaskLostBehavior                 string `json:"taskLostBehavior"`
 }
 
-// UnreachableStrategy says when an unreachable instance is replaced and forgotten, in seconds (behaviour.md 7.9).
+// UnreachableStrategy sets the number of seconds after which an unreachable instance is replaced and after which it is
+// expunged.
 type UnreachableStrategy struct {
 	Disabled             bool
-	InactiveAfterSeconds int `validate:"min=0,max=9223372036"` // what a duration in nanoseconds holds
+	InactiveAfterSeconds int `validate:"min=0,max=9223372036"` // max: the largest time.Duration
 	ExpungeAfterSeconds  int `validate:"min=0,max=9223372036"`
 }
 
@@ -232,16 +233,16 @@ func (u *UnreachableStrategy) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// SpecID and its siblings implement RunSpec.
+// SpecID returns the app's ID. This method and the following ones implement RunSpec.
 func (a *App) SpecID() PathID { return a.ID }
 
-// IsPod is false.
+// IsPod returns false.
 func (a *App) IsPod() bool { return false }
 
-// SpecVersion is the version stamp.
+// SpecVersion returns the app's version.
 func (a *App) SpecVersion() Timestamp { return a.Version }
 
-// Stamps falls back to the version where versionInfo is unknown.
+// Stamps returns the app's VersionInfo. If the app has none, both timestamps are the app's version.
 func (a *App) Stamps() VersionInfo {
 	if a.VersionInfo == nil {
 		return VersionInfo{LastScalingAt: a.Version, LastConfigChangeAt: a.Version}
@@ -249,50 +250,50 @@ func (a *App) Stamps() VersionInfo {
 	return *a.VersionInfo
 }
 
-// WithVersion copies the app with other stamps.
+// WithVersion returns a copy of the app with the given version and VersionInfo.
 func (a *App) WithVersion(v Timestamp, info VersionInfo) RunSpec {
 	c := *a
 	c.Version, c.VersionInfo = v, &info
 	return &c
 }
 
-// InstanceCount is the wanted number of instances.
+// InstanceCount returns the desired number of instances.
 func (a *App) InstanceCount() int { return a.Instances }
 
-// WithInstances copies the app with another count.
+// WithInstances returns a copy of the app with the given instance count.
 func (a *App) WithInstances(n int) RunSpec {
 	c := *a
 	c.Instances = n
 	return &c
 }
 
-// SpecRole is the Mesos role.
+// SpecRole returns the Mesos role.
 func (a *App) SpecRole() string { return a.Role }
 
-// SpecLabels are the labels; not to be changed.
+// SpecLabels returns the labels. The caller must not modify the map.
 func (a *App) SpecLabels() map[string]string { return a.Labels }
 
-// DependsOn lists the ids of apps and groups it needs first.
+// DependsOn returns the IDs of the apps and groups that the app depends on.
 func (a *App) DependsOn() []PathID { return a.Dependencies }
 
-// Upgrade is the upgrade strategy.
+// Upgrade returns the upgrade strategy.
 func (a *App) Upgrade() UpgradeStrategy { return a.UpgradeStrategy }
 
-// BackoffPolicy is the launch delay policy.
+// BackoffPolicy returns the policy that delays launches after failures.
 func (a *App) BackoffPolicy() Backoff {
 	return Backoff{float64(a.BackoffSeconds), float64(a.BackoffFactor), float64(a.MaxLaunchDelaySeconds)}
 }
 
-// Kill is the kill selection.
+// Kill returns the kill selection.
 func (a *App) Kill() KillSelection { return a.KillSelection }
 
-// Unreachable is the unreachable strategy.
+// Unreachable returns the unreachable strategy.
 func (a *App) Unreachable() UnreachableStrategy { return a.UnreachableStrategy }
 
-// PlacementConstraints are the constraints.
+// PlacementConstraints returns the placement constraints.
 func (a *App) PlacementConstraints() []Constraint { return a.Constraints }
 
-// Resident reports a persistent volume.
+// Resident reports whether the app has a persistent volume.
 func (a *App) Resident() bool {
 	if a.Container == nil {
 		return false
@@ -305,14 +306,14 @@ func (a *App) Resident() bool {
 	return false
 }
 
-// HasHealthChecks reports any health check, server-run or executor-run.
+// HasHealthChecks reports whether the app has a health check, whether it is run by the server or by the executor.
 func (a *App) HasHealthChecks() bool { return len(a.HealthChecks) > 0 }
 
-// HasReadinessChecks reports a readiness check.
+// HasReadinessChecks reports whether the app has a readiness check.
 func (a *App) HasReadinessChecks() bool { return len(a.ReadinessChecks) > 0 }
 
-// SameConfig compares what restarts instances (behaviour.md 1.4): everything but instances, versions and
-// executorResources (D-05).
+// SameConfig reports whether o is an app with the same configuration, so that changing to it requires no restart. It
+// ignores the instance count, the version timestamps and executorResources (D-05).
 func (a *App) SameConfig(o RunSpec) bool {
 	b, ok := o.(*App)
 	if !ok {
@@ -324,7 +325,7 @@ func (a *App) SameConfig(o RunSpec) bool {
 	return sameApp(x, y)
 }
 
-// SameAll compares all but version stamps.
+// SameAll reports whether o is an app that differs at most in its version timestamps.
 func (a *App) SameAll(o RunSpec) bool {
 	b, ok := o.(*App)
 	return ok && sameApp(*a, *b)
@@ -332,8 +333,8 @@ func (a *App) SameAll(o RunSpec) bool {
 
 func sameApp(x, y App) bool { return reflect.DeepEqual(canonical(x), canonical(y)) }
 
-// canonical drops the stamps and makes empty and absent lists equal and set-like lists order-free, so that only real
-// changes count.
+// canonical returns the form in which apps are compared: without timestamps, with sets sorted, and with empty
+// collections absent.
 func canonical(a App) App {
 	a.Version, a.VersionInfo = 0, nil
 	a.Constraints = sortedConstraints(a.Constraints)

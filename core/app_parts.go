@@ -10,16 +10,16 @@ import (
 	"strings"
 )
 
-// Container is the container of an app (http-api.md 4.8).
+// Container is the container of an app.
 type Container struct {
 	Type         string        `json:"type" default:"DOCKER" enum:"DOCKER|MESOS"`
 	Docker       *Docker       `json:"docker,omitempty"`
 	LinuxInfo    *LinuxInfo    `json:"linuxInfo,omitempty"`
 	Volumes      []AppVolume   `json:"volumes" validate:"dive"`
-	PortMappings []PortMapping `json:"portMappings,omitzero" validate:"dive"` // nil: absent (host networking)
+	PortMappings []PortMapping `json:"portMappings,omitzero" validate:"dive"` // nil with host networking
 }
 
-// Docker names an image and how to run it.
+// Docker specifies an image and the options for running it.
 type Docker struct {
 	Credential     *Credential `json:"credential,omitempty"`
 	PullConfig     *PullConfig `json:"pullConfig,omitempty"`
@@ -97,26 +97,26 @@ type Network struct {
 	Labels map[string]string `json:"labels,omitempty"`
 }
 
-// AppVolume is a volume of one of the four kinds; exactly one of HostPath, Persistent, External and Secret is set.
+// AppVolume is a volume of an app. Exactly one of HostPath, Persistent, External and Secret is set.
 type AppVolume struct {
 	ContainerPath string            `json:"containerPath" validate:"min=1"`
 	HostPath      *string           `json:"hostPath,omitempty" validate:"omitnil,min=1"`
 	Persistent    *PersistentVolume `json:"persistent,omitempty"`
 	External      *ExternalVolume   `json:"external,omitempty"`
 	Secret        *string           `json:"secret,omitempty" validate:"omitnil,min=1"`
-	Mode          string            `json:"mode,omitempty"` // RO, RW; absent for secrets
+	Mode          string            `json:"mode,omitempty"` // RO or RW; empty for secrets
 }
 
-// PersistentVolume asks for a reserved disk; sizes in MiB.
+// PersistentVolume is a request for reserved disk space. Sizes are in MiB.
 type PersistentVolume struct {
-	Type        string       `json:"type"` // root, path, mount
+	Type        string       `json:"type"` // root, path or mount
 	Size        int64        `json:"size" validate:"min=0"`
 	MaxSize     *int64       `json:"maxSize,omitempty" validate:"omitnil,min=0"`
 	ProfileName *string      `json:"profileName,omitempty"`
 	Constraints []Constraint `json:"constraints"`
 }
 
-// ExternalVolume is a volume of another system: provider dvdi or csi.
+// ExternalVolume is a volume that an external storage system provides through DVDI or CSI.
 type ExternalVolume struct {
 	Size     *int           `json:"size,omitempty" validate:"omitnil,min=0"` // MiB
 	Name     string         `json:"name"`
@@ -157,19 +157,19 @@ func (a *App) ExternalVolumes() (volumes []AppVolume) {
 	return volumes
 }
 
-// The providers of external volumes: Docker volume driver interface, container storage interface.
+// The providers of external volumes: the Docker Volume Driver Interface and the Container Storage Interface.
 const (
 	ProviderDVDI = "dvdi"
 	ProviderCSI  = "csi"
 )
 
-// ExternalOption holds the options of an external volume: DVDI a map of strings, CSI an object.
+// ExternalOption holds the options of an external volume. They are a map of strings for DVDI and an object for CSI.
 type ExternalOption struct {
 	DVDI map[string]string
 	CSI  *CSIOptions
 }
 
-// IsZero makes an absent or empty map of options absent in JSON.
+// IsZero reports whether there are no options, in which case the field is omitted from the JSON.
 func (o ExternalOption) IsZero() bool { return o.CSI == nil && len(o.DVDI) == 0 }
 
 // MarshalJSON writes whichever form is set.
@@ -180,8 +180,8 @@ func (o ExternalOption) MarshalJSON() ([]byte, error) {
 	return EncodeJSON(o.DVDI)
 }
 
-// UnmarshalJSON reads a map of strings as DVDI options and everything else as CSI options; CSI options always hold
-// an object, so no value is both.
+// UnmarshalJSON decodes a map of strings as DVDI options and anything else as CSI options. This is unambiguous because
+// CSI options always contain a nested object.
 func (o *ExternalOption) UnmarshalJSON(b []byte) error {
 	*o = ExternalOption{}
 	if json.Unmarshal(b, &o.DVDI) == nil {
@@ -203,7 +203,7 @@ type CSIOptions struct {
 	VolumeContext     map[string]string `json:"volumeContext,omitempty"`
 }
 
-// CSICapability is how a CSI volume is accessed.
+// CSICapability describes how a CSI volume is accessed.
 type CSICapability struct {
 	AccessMode string   `json:"accessMode"`
 	AccessType string   `json:"accessType"`
@@ -211,7 +211,7 @@ type CSICapability struct {
 	MountFlags []string `json:"mountFlags,omitempty"`
 }
 
-// HealthCheck is a health check of an app (http-api.md 4.8); durations are seconds.
+// HealthCheck is a health check of an app. Durations are in seconds.
 type HealthCheck struct {
 	Command                *CommandValue `json:"command,omitempty"`
 	GracePeriodSeconds     int           `json:"gracePeriodSeconds" default:"300" validate:"min=0"`
@@ -227,7 +227,8 @@ type HealthCheck struct {
 	DelaySeconds           int           `json:"delaySeconds" default:"15" validate:"min=0"`
 }
 
-// ServerRun reports whether the leader itself probes (HTTP, HTTPS, TCP); the others run in the Mesos executor.
+// ServerRun reports whether the leader runs the check itself, which it does for HTTP, HTTPS and TCP. The Mesos executor
+// runs all other checks.
 func (h HealthCheck) ServerRun() bool {
 	return h.Protocol == "HTTP" || h.Protocol == "HTTPS" || h.Protocol == "TCP"
 }
@@ -247,18 +248,18 @@ type Check struct {
 	DelaySeconds    int        `json:"delaySeconds" default:"15" validate:"min=0"`
 }
 
-// CheckExec runs a command.
+// CheckExec is a check that runs a command.
 type CheckExec struct {
 	Command ShellOrArgv `json:"command"`
 }
 
-// ShellOrArgv is a command in one of two forms.
+// ShellOrArgv is a command, given either as a shell command line or as an argument list.
 type ShellOrArgv struct {
 	Shell *string  `json:"shell,omitempty"`
 	Argv  []string `json:"argv,omitempty"`
 }
 
-// CheckHTTP is an HTTP request by the executor.
+// CheckHTTP is a check in which the executor sends an HTTP request.
 type CheckHTTP struct {
 	PortIndex *int   `json:"portIndex,omitempty" validate:"omitnil,min=0,max=65535"`
 	Port      *int   `json:"port,omitempty" validate:"omitnil,min=0,max=65535"`
@@ -266,13 +267,13 @@ type CheckHTTP struct {
 	Scheme    string `json:"scheme" default:"HTTP" enum:"HTTP|HTTPS"`
 }
 
-// CheckTCP is a connection attempt by the executor.
+// CheckTCP is a check in which the executor opens a TCP connection.
 type CheckTCP struct {
 	PortIndex *int `json:"portIndex,omitempty" validate:"omitnil,min=0,max=65535"`
 	Port      *int `json:"port,omitempty" validate:"omitnil,min=0,max=65535"`
 }
 
-// ReadinessCheck gates deployments (behaviour.md 8.8); durations are seconds.
+// ReadinessCheck is a check that a new instance must pass before its deployment continues. Durations are in seconds.
 type ReadinessCheck struct {
 	Name                    string `json:"name" default:"readinessCheck" validate:"min=1"`
 	Protocol                string `json:"protocol" default:"HTTP" enum:"HTTP|HTTPS"`
@@ -295,7 +296,7 @@ func sortedConstraints(in []Constraint) []Constraint {
 	return slices.Compact(out)
 }
 
-// sortedChecks orders health checks by their text, because they compare as a set (behaviour.md 1.4).
+// sortedChecks sorts health checks by their JSON encoding and removes duplicates, because they are compared as a set.
 func sortedChecks(in []HealthCheck) []HealthCheck {
 	if len(in) < 2 {
 		return nilSlice(in)
@@ -351,7 +352,7 @@ func (a *App) HostNetworking() bool {
 	return len(a.Networks) == 0 || a.Networks[0].Mode == NetworkHost
 }
 
-// ServicePorts lists the service ports in order of the definitions or mappings (http-api.md 4.13).
+// ServicePorts returns the service ports in the order of the port definitions or port mappings.
 func (a *App) ServicePorts() []int {
 	var out []int
 	if a.HostNetworking() {
@@ -366,7 +367,8 @@ func (a *App) ServicePorts() []int {
 	return out
 }
 
-// PortIndex is the position of the port of a name among the definitions or mappings; -1 where there is none.
+// PortIndex returns the index of the named port among the port definitions or port mappings, or -1 if there is no such
+// port.
 func (a *App) PortIndex(name string) int {
 	named := func(p *string) bool { return p != nil && *p == name }
 	switch {
@@ -378,7 +380,8 @@ func (a *App) PortIndex(name string) int {
 	return -1
 }
 
-// WithServicePorts is a copy of the app whose service ports went through f, which is given their position as well.
+// WithServicePorts returns a copy of the app in which each service port is replaced with the result of f. The arguments
+// of f are the port's index and its current value.
 func (a *App) WithServicePorts(f func(n, port int) int) *App {
 	c := *a
 	if a.HostNetworking() {

@@ -5,34 +5,34 @@ import (
 	"slices"
 )
 
-// Goal is what we want of an instance. Allowed moves: Running ⇄ Stopped → Decommissioned, and Running →
-// Decommissioned; nothing leaves Decommissioned (behaviour.md E.1, 5).
+// Goal is the desired state of an instance. It may change between Running and Stopped, and from either of them to
+// Decommissioned, which is final.
 type Goal int8
 
-// The goals.
+// The goals of an instance.
 const (
-	GoalRunning        Goal = iota // keep it alive
-	GoalStopped                    // kill it, keep the record and the reservation
-	GoalDecommissioned             // kill it and forget it
+	GoalRunning        Goal = iota // keep the instance running
+	GoalStopped                    // kill the instance, but keep its record and its reservation
+	GoalDecommissioned             // kill the instance and delete its record
 )
 
 var goalNames = [...]string{"Running", "Stopped", "Decommissioned"}
 
 func (g Goal) String() string { return goalNames[g] }
 
-// ParseGoal reads the text form.
+// ParseGoal returns the goal with the given name and reports whether the name is valid.
 func ParseGoal(s string) (Goal, bool) {
 	i := slices.Index(goalNames[:], s)
 	return Goal(max(i, 0)), i >= 0
 }
 
-// MayBecome reports whether the goal may change to g.
+// MayBecome reports whether an instance's goal may change from g to the given goal.
 func (g Goal) MayBecome(to Goal) bool { return g == to || g != GoalDecommissioned }
 
-// Condition is what we know of an instance or a task: Marathon's list (behaviour.md 7.1).
+// Condition is the observed state of an instance or a task. The values are the same as in Marathon.
 type Condition int8
 
-// The conditions.
+// The conditions of instances and tasks.
 const (
 	Scheduled Condition = iota
 	Provisioned
@@ -57,16 +57,16 @@ var conditionNames = [conditionCount]string{"Scheduled", "Provisioned", "Staging
 
 func (c Condition) String() string { return conditionNames[c] }
 
-// ParseCondition reads the text form.
+// ParseCondition returns the condition with the given name and reports whether the name is valid.
 func ParseCondition(s string) (Condition, bool) {
 	i := slices.Index(conditionNames[:], s)
 	return Condition(max(i, 0)), i >= 0
 }
 
-// MarshalText writes the text form.
+// MarshalText encodes the condition as its name.
 func (c Condition) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
-// UnmarshalText reads the text form.
+// UnmarshalText decodes the name of a condition.
 func (c *Condition) UnmarshalText(text []byte) error {
 	var ok bool
 	if *c, ok = ParseCondition(string(text)); !ok {
@@ -94,30 +94,31 @@ var (
 	lostSet     = setOf(Gone, Unreachable, Unknown, Dropped)
 )
 
-// Launching: launched, and not known to run.
+// Launching reports whether the instance has been launched but is not yet known to be running.
 func (c Condition) Launching() bool { return launchSet.has(c) }
 
-// Active: a task of it may be alive on an agent.
+// Active reports whether a task in this condition may be alive on an agent.
 func (c Condition) Active() bool { return activeSet.has(c) }
 
 // IsUnreachable reports whether the condition is Unreachable or UnreachableInactive.
 func (c Condition) IsUnreachable() bool { return c == Unreachable || c == UnreachableInactive }
 
-// Terminal: its tasks have ended.
+// Terminal reports whether a task in this condition has terminated.
 func (c Condition) Terminal() bool { return terminalSet.has(c) }
 
-// ConsideredTerminal: terminal, or unreachable in either form, which deployments do not wait for (behaviour.md 7.1).
+// ConsideredTerminal reports whether the condition is terminal, Unreachable or UnreachableInactive. Deployments do not
+// wait for such instances.
 func (c Condition) ConsideredTerminal() bool {
 	return c.Terminal() || c == Unreachable || c == UnreachableInactive
 }
 
-// Lost: Mesos lost sight of it; such instances do not count for constraints (behaviour.md 5.2).
+// Lost reports whether Mesos has lost track of the task. Lost instances do not count toward constraints.
 func (c Condition) Lost() bool { return lostSet.has(c) }
 
-// IncreasesBackoff: a change to this condition delays the next launch (behaviour.md 4.3).
+// IncreasesBackoff reports whether a change to this condition delays the next launch.
 func (c Condition) IncreasesBackoff() bool { return failureSet.has(c) }
 
-// TaskState is the Mesos name that the API shows for a task in this condition (behaviour.md 7.3).
+// TaskState returns the Mesos task state that the API shows for a task in this condition.
 func (c Condition) TaskState() string { return taskStates[c] }
 
 var taskStates = [conditionCount]string{"TASK_STAGING", "TASK_STAGING", "TASK_STAGING", "TASK_STARTING",
@@ -125,8 +126,9 @@ var taskStates = [conditionCount]string{"TASK_STAGING", "TASK_STAGING", "TASK_ST
 	"TASK_UNREACHABLE", "TASK_UNREACHABLE", "TASK_FINISHED", "TASK_KILLED", "TASK_ERROR", "TASK_FAILED", "TASK_GONE",
 	"TASK_DROPPED", "TASK_UNKNOWN"}
 
-// transitions is the one table of allowed moves of an instance (design.md 2.5, I10). A launched task may report
-// any later state, unreachable ones may come back, and only a relaunch leads out of a terminal condition.
+// transitions holds, for each condition, the conditions that an instance may change to. A launched task may report any
+// later state, and an unreachable task may return. Only a relaunch leads from a terminal condition to a non-terminal
+// one.
 var transitions = func() (t [conditionCount]conditionSet) {
 	ends := terminalSet
 	t[Scheduled] = setOf(Provisioned)

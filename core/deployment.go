@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// ActionKind is one of the four things a deployment step does to a spec (behaviour.md 2.3).
+// ActionKind is the operation that a deployment step performs on a spec.
 type ActionKind string
 
 // The kinds of actions.
@@ -16,15 +16,15 @@ const (
 	ActionRestart ActionKind = "Restart"
 )
 
-// Action is one action of one step.
+// Action is one operation on one spec within a deployment step.
 type Action struct {
 	Kind    ActionKind `json:"kind"`
 	Spec    PathID     `json:"spec"`
 	Pod     bool       `json:"pod,omitempty"`
-	Version Timestamp  `json:"version,omitzero"` // version of the spec this action works towards; zero for Stop
+	Version Timestamp  `json:"version,omitzero"` // target version of the spec; zero for Stop
 }
 
-// WireName is the action's name in the API: ScaleApplication, StopPod.
+// WireName returns the action's name in the API, such as ScaleApplication or StopPod.
 func (a Action) WireName() string {
 	if a.Pod {
 		return string(a.Kind) + "Pod"
@@ -32,12 +32,13 @@ func (a Action) WireName() string {
 	return string(a.Kind) + "Application"
 }
 
-// Step is a set of actions that run beside each other, at most one for each spec, in order of their ids.
+// Step is a set of actions that run concurrently. It has at most one action per spec, and the actions are sorted by
+// spec ID.
 type Step struct {
 	Actions []Action `json:"actions"`
 }
 
-// ActionOn is the action on a spec.
+// ActionOn returns the step's action on the given spec, if there is one.
 func (s *Step) ActionOn(id PathID) (Action, bool) {
 	n, found := slices.BinarySearchFunc(s.Actions, id, func(a Action, id PathID) int { return cmp.Compare(a.Spec, id) })
 	if !found {
@@ -46,34 +47,35 @@ func (s *Step) ActionOn(id PathID) (Action, bool) {
 	return s.Actions[n], true
 }
 
-// Deployment is a stored plan and how far it has come. It is a redo log: with the spec versions it names, a new
-// leader goes on where the old one was (design.md 5).
+// Deployment is a stored plan together with its progress. This record and the spec versions that it refers to are
+// enough for a new leader to resume the deployment.
 type Deployment struct {
 	ID        string        `json:"id"`
-	Version   Timestamp     `json:"version"` // of the plan
+	Version   Timestamp     `json:"version"` // version of the plan
 	Steps     []Step        `json:"steps"`
-	Current   int           `json:"current"` // 1-based step that runs; 0 before the first
+	Current   int           `json:"current"` // number of the running step, from 1; 0 before the first
 	Specs     []SpecChange  `json:"specs,omitempty"`
 	Groups    []GroupChange `json:"groups,omitempty"`
-	Sentenced []InstanceID  `json:"sentenced,omitempty"` // instances a kill-and-scale request named
+	Sentenced []InstanceID  `json:"sentenced,omitempty"` // instances named in a kill-and-scale request
 	By        Author        `json:"by,omitzero"`
 	StartedAt Timestamp     `json:"startedAt"`
 	StepAt    Timestamp     `json:"stepAt,omitzero"`   // when the current step began
-	Settings  *Rollout      `json:"rollout,omitempty"` // extension settings, nil without
+	Settings  *Rollout      `json:"rollout,omitempty"` // rollout state, or nil if there is none
 }
 
-// Rollout holds the extension settings of a deployment that ride in labels (deadline, promotion, rollback).
+// Rollout holds a deployment's state for the rollout extensions: pausing, canary promotion and automatic rollback. The
+// extensions are configured with labels.
 type Rollout struct {
 	Paused   bool `json:"paused,omitempty"`
-	Promoted int  `json:"promoted,omitempty"` // step up to which canaries are promoted
-	Failures int  `json:"failures,omitempty"` // new instances that failed since it began
-	Revert   bool `json:"revert,omitempty"`   // it takes back another one, so nothing takes it back by itself
+	Promoted int  `json:"promoted,omitempty"` // last step whose canaries have been promoted
+	Failures int  `json:"failures,omitempty"` // number of new instances that have failed in this deployment
+	Revert   bool `json:"revert,omitempty"`   // set for a rollback, which is never rolled back automatically
 
 	PausedBy Author    `json:"pausedBy,omitzero"`
 	PausedAt Timestamp `json:"pausedAt,omitzero"`
 }
 
-// AffectedSpecs lists each spec that any action touches once, in order of first mention.
+// AffectedSpecs returns the first action on each spec that the deployment affects, in step order.
 func (d *Deployment) AffectedSpecs() []Action {
 	total := 0
 	for _, s := range d.Steps {
@@ -95,13 +97,14 @@ func (d *Deployment) AffectedSpecs() []Action {
 	return out
 }
 
-// fewActions is up to how many actions looking through a list beats a map; nearly all deployments concern one app.
+// fewActions is the number of actions up to which a linear search is faster than a map. Nearly all deployments affect a
+// single app.
 const fewActions = 8
 
-// Paused: somebody holds it until it is resumed (extension).
+// Paused reports whether the deployment is paused. Pausing is an extension to Marathon's API.
 func (d *Deployment) Paused() bool { return d.Settings != nil && d.Settings.Paused }
 
-// CurrentActions are the actions of the running step, none before the first.
+// CurrentActions returns the actions of the running step, or nil if no step is running.
 func (d *Deployment) CurrentActions() []Action {
 	if d.Current < 1 || d.Current > len(d.Steps) {
 		return nil
@@ -109,7 +112,7 @@ func (d *Deployment) CurrentActions() []Action {
 	return d.Steps[d.Current-1].Actions
 }
 
-// CurrentActionOn is the action of the running step on a spec.
+// CurrentActionOn returns the running step's action on the given spec, if there is one.
 func (d *Deployment) CurrentActionOn(id PathID) (Action, bool) {
 	if d.Current < 1 || d.Current > len(d.Steps) {
 		return Action{}, false
@@ -117,8 +120,8 @@ func (d *Deployment) CurrentActionOn(id PathID) (Action, bool) {
 	return d.Steps[d.Current-1].ActionOn(id)
 }
 
-// BringsIn: the instance belongs to what the action works towards: its version when it scales, its configuration when
-// it replaces (deployments.Next counts the same ones).
+// BringsIn reports whether the instance counts toward the action's target. For a scale action it must have the target
+// version, and for a restart it must run the target configuration. deployments.Next counts the same instances.
 func (a Action) BringsIn(target RunSpec, i *Instance) bool {
 	switch a.Kind {
 	case ActionScale:

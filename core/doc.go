@@ -1,24 +1,22 @@
 /*
-Package core holds the words every other package speaks: paths, timestamps, run specs (apps and pods), groups,
-instances and their tasks, deployments, notices (the events users see) and the kinds of errors.
+Package core defines the domain types that all other packages share: paths, timestamps, run specs (apps and pods),
+groups, instances and their tasks, deployments, jobs, events and errors.
 
-Beside it stand the documents that code and tests name. design.md has the glossary (what Marathon, Mesos and Kubernetes
-call the same) and the ways of a request and of a task status through the code, function by function; behaviour.md says
-what the server does, reliability.md what it promises. documents_test.go holds them to the code.
+The project's specifications are in the same directory. design.md contains the glossary, with the equivalent terms in
+Marathon, Mesos and Kubernetes, and traces a request and a status update through the code. behaviour.md specifies the
+server's behavior, and reliability.md lists its guarantees. documents_test.go checks these documents against the code.
 
-It imports nothing but the standard library, knows no clock and does no I/O. Values are immutable once they are
-shared: whoever wants another value copies, changes the copy and hands that on. That is what makes a published
-snapshot safe to read without a lock.
+The package does not read the clock and does no I/O. Values are immutable once they are shared. To change a value, copy
+it and modify the copy. This rule makes it safe to read a published snapshot without a lock.
 
-# One shape
+# JSON representation
 
-The JSON of App, Pod and Group is the normalised JSON of Marathon's API (http-api.md 4.7, 6.1, 7.3), and the very
-same bytes are what the store keeps. Deprecated input forms never reach this package: marathonapi/definitions turns them
-into these types at the edge.
+App, Pod and Group encode to the normalized JSON of Marathon's API, and the store saves the same bytes. Deprecated input
+forms never reach this package, because marathonapi/definitions converts them when it parses a request.
 
-# Two words per instance
+# Goal and condition
 
-An Instance has a Goal (what we want: Running, Stopped, Decommissioned) and a Condition (what we know: Marathon's
-list). Which condition may follow which stands in one table, in condition.go.
+An Instance has a Goal, which is its desired state (Running, Stopped or Decommissioned), and a Condition, which is its
+observed state. A table in condition.go defines the allowed transitions between conditions.
 */
 package core

@@ -1,7 +1,7 @@
 package core
 
-// Drain is the order to place nothing new on an agent and to move what runs there (U-25). Only this server knows of
-// it, so it needs no rights on the engine.
+// Drain is an operator's request to stop placing instances on an agent and to move its instances elsewhere. Stadion
+// implements drains itself, so they require no permissions on the engine.
 type Drain struct {
 	AgentID string    `json:"agentId"`
 	Host    string    `json:"host"`

@@ -1,9 +1,10 @@
 package core
 
-// Engine names a cluster manager that runs tasks. Rows and answers of Mesos, which was there first, do not mention it.
+// Engine is the name of a cluster manager that runs tasks. The zero value is Mesos, so the name is omitted from stored
+// rows and API responses for Mesos.
 type Engine string
 
-// Mesos is the engine of an agent that names none.
+// Mesos is the default engine.
 const Mesos Engine = ""
 
 const nameOfMesos = "mesos"
@@ -15,7 +16,7 @@ func (e Engine) String() string {
 	return string(e)
 }
 
-// ParseEngine is the reverse of String.
+// ParseEngine is the inverse of Engine.String.
 func ParseEngine(name string) Engine {
 	if name == nameOfMesos {
 		return Mesos

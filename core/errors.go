@@ -6,40 +6,40 @@ import (
 	"strings"
 )
 
-// ErrorKind is what a client can do about an error. Exactly one function of marathonapi turns kinds into HTTP
-// status codes (http-api.md 1.14, 1.15).
+// ErrorKind classifies an error by how a client should react to it. A single function in marathonapi maps the kinds to
+// HTTP status codes.
 type ErrorKind int
 
 // The kinds of errors.
 const (
-	Internal       ErrorKind = iota // our own fault
-	BadRequest                      // malformed request: 400
-	Invalid                         // understood but not acceptable: 422, with Details where a path is known
+	Internal       ErrorKind = iota // 500: a server error
+	BadRequest                      // 400: the request is malformed
+	Invalid                         // 422: validation failed; Details lists the fields, if known
 	NotFound                        // 404
-	Conflict                        // the id is taken: 409 without deployments
-	Locked                          // a deployment holds the spec: 409 with Deployments
-	LimitReached                    // too many running deployments: 403
-	Unavailable                     // try again later: 503
+	Conflict                        // 409: the ID is already in use
+	Locked                          // 409: the spec is locked by the deployments in Deployments
+	LimitReached                    // 403: too many deployments are running
+	Unavailable                     // 503: the client should retry later
 	Unauthorized                    // 401
 	Forbidden                       // 403
 	TooLarge                        // 413
-	NotImplemented                  // 501: not there yet
-	NoStorage                       // the state budget is exhausted: 507
+	NotImplemented                  // 501
+	NoStorage                       // 507: the state budget is exhausted
 )
 
-// Detail is one entry of a 422: all texts that belong to one path of the request body.
+// Detail is one entry of a 422 response. It holds all error messages for one path in the request body.
 type Detail struct {
 	Path   string   `json:"path"`
 	Errors []string `json:"errors"`
 }
 
-// MaxViolations bounds an answer: whoever sends a body with more mistakes than this learns of the first ones.
+// MaxViolations is the maximum number of paths in a validation error. Violations at further paths are not reported.
 const MaxViolations = 500
 
-// Violations collects what is wrong with a request, one entry per path in order of appearance.
+// Violations collects the validation errors of a request. It has one entry per path, in order of appearance.
 type Violations []Detail
 
-// Add notes texts at the path of a field, such as "/container/docker/image".
+// Add records error messages for the path of a field, such as "/container/docker/image".
 func (v *Violations) Add(path string, text ...string) {
 	for i := range *v {
 		if (*v)[i].Path == path {
@@ -59,12 +59,12 @@ func (v *Violations) Merge(other Violations) {
 	}
 }
 
-// Has reports a violation of the value at a path, or of an element of it.
+// Has reports whether there is a violation for the value at path or for one of its elements.
 func (v Violations) Has(path string) bool {
 	return slices.ContainsFunc(v, func(d Detail) bool { return d.Path == path || strings.HasPrefix(d.Path, path+"(") })
 }
 
-// Err is nil without violations, and else an Invalid *Error that holds them.
+// Err returns an *Error of kind Invalid that holds the violations, or nil if there are none.
 func (v Violations) Err(message string) error {
 	if len(v) == 0 {
 		return nil
@@ -72,15 +72,15 @@ func (v Violations) Err(message string) error {
 	return &Error{Kind: Invalid, Message: message, Details: v}
 }
 
-// NotValidMessage is Marathon's message above the rules that a request violates (http-api.md 1.14).
+// NotValidMessage is Marathon's top-level message for a request that fails validation.
 const NotValidMessage = "Object is not valid"
 
-// NotValid is the error of a request that violates one rule, at the path of a field.
+// NotValid returns a validation error with a single message for the field at path.
 func NotValid(path, text string) error {
 	return Violations{{Path: path, Errors: []string{text}}}.Err(NotValidMessage)
 }
 
-// Errorf makes an *Error of a kind.
+// Errorf returns an *Error of the given kind with a formatted message.
 func Errorf(kind ErrorKind, format string, args ...any) error {
 	return &Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
 }
@@ -91,9 +91,9 @@ type Error struct {
 	Message     string
 	Details     []Detail // violations by path; nil unless Kind is Invalid
 	Hints       []Detail // causes of the violations that Marathon's routes leave out of their response
-	DetailText  string   // what the JSON parser said; only with BadRequest, where the body's "details" is a string
-	Deployments []string // ids of the deployments that hold the lock; nil unless Kind is Locked
-	Direct      bool     // raised by the endpoint itself: the body then carries an empty "details" (http-api.md 1.14)
+	DetailText  string   // the JSON parser's message; only for BadRequest, whose "details" is a string
+	Deployments []string // IDs of the deployments that hold the lock; nil unless Kind is Locked
+	Direct      bool     // raised by the endpoint itself, so the response has an empty "details"
 }
 
 func (e *Error) Error() string {
@@ -109,6 +109,6 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// LockedMessage is Marathon's literal text of a lock conflict (http-api.md 1.15).
+// LockedMessage is Marathon's exact message for a change that conflicts with a running deployment.
 const LockedMessage = "App is locked by one or more deployments. Override with the option '?force=true'. " +
 	"View details at '/v2/deployments/<DEPLOYMENT_ID>'."

@@ -1,13 +1,13 @@
 package core
 
-// Event is an event for /v2/events (behaviour.md Appendix C, http-api.md 11). Type is the SSE event name and the
-// payload's eventType; the payload adds eventType and timestamp to the fields of Body.
+// Event is an event published on /v2/events. Type is both the server-sent event's name and the payload's eventType. The
+// payload consists of the fields of Body plus eventType and timestamp.
 type Event struct {
 	Type       string
 	At         Timestamp
-	Body       any    // one of the bodies below or a pointer to one (those of each status update), or nil
-	Deployment string // id of the deployment it belongs to, if any: such events are totally ordered
-	Spec       PathID // spec it is about, if any: for authorisation and filters
+	Body       any    // one of the body types below, a pointer to one (for status updates), or nil
+	Deployment string // ID of the related deployment, if any; such events are totally ordered
+	Spec       PathID // related spec, if any; used for authorization and filtering
 }
 
 // APIPost is the body of api_post_event.
@@ -37,7 +37,7 @@ type WireAction struct {
 	Pod    PathID `json:"pod,omitempty"`
 }
 
-// Wire is the API form of an action.
+// Wire returns the action in its API form.
 func (a Action) Wire() WireAction {
 	if a.Pod {
 		return WireAction{Action: a.WireName(), Pod: a.Spec}
@@ -50,7 +50,7 @@ type WireStep struct {
 	Actions []WireAction `json:"actions"`
 }
 
-// WireSteps are the steps in their API form, never nil.
+// WireSteps returns the steps in their API form. The result is never nil.
 func WireSteps(steps []Step) []WireStep {
 	out := make([]WireStep, 0, len(steps))
 	for _, s := range steps {
@@ -63,14 +63,14 @@ func WireSteps(steps []Step) []WireStep {
 	return out
 }
 
-// Plan is the light form of a deployment plan in events.
+// Plan is the abbreviated ("light") form of a deployment plan that events contain.
 type Plan struct {
 	ID      string     `json:"id"`
 	Steps   []WireStep `json:"steps"`
 	Version Timestamp  `json:"version"`
 }
 
-// PlanOf is the light form of a deployment.
+// PlanOf returns the abbreviated plan of a deployment.
 func PlanOf(d *Deployment) Plan { return Plan{d.ID, WireSteps(d.Steps), d.Version} }
 
 // DeploymentStep is the body of deployment_info, deployment_step_success and deployment_step_failure.
@@ -180,11 +180,11 @@ type FrameworkMessage struct {
 	Message    []int8 `json:"message"`
 }
 
-// stampFirst are the events whose timestamp stands before their type.
+// stampFirst lists the event types in whose payload timestamp precedes eventType, as in Marathon.
 var stampFirst = map[string]bool{"instance_changed_event": true, "instance_health_changed_event": true,
 	"unknown_instance_terminated_event": true}
 
-// Payload is the one-line JSON of the event: the body's fields, then eventType and timestamp.
+// Payload returns the event as single-line JSON: the fields of the body, followed by eventType and timestamp.
 func (n *Event) Payload() ([]byte, error) {
 	out := []byte("{")
 	if n.Body != nil {

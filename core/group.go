@@ -1,16 +1,16 @@
 package core
 
-// Group is one node of the tree, by itself: children are found by their ids, so no stored value grows with the
-// number of apps (D-38).
+// Group is one node of the group tree. It does not list its children, which are found by their IDs. No stored value
+// therefore grows with the number of apps.
 type Group struct {
 	ID           PathID   `json:"id"`
 	Dependencies []PathID `json:"dependencies"`
 	EnforceRole  *bool    `json:"enforceRole,omitempty"` // only on top-level groups
-	// of its own last change; clients see the tree's (behaviour.md 1.2)
+	// Version is the time of the group's own last change. Clients see the version of the whole tree instead.
 	Version Timestamp `json:"version"`
 }
 
-// RootVersion is one update of the tree: what it changed, as a delta on the version before (behaviour.md E.2).
+// RootVersion records one update of the tree as the difference from the previous version.
 type RootVersion struct {
 	Version Timestamp     `json:"version"`
 	Specs   []SpecChange  `json:"specs,omitempty"`
@@ -20,17 +20,19 @@ type RootVersion struct {
 	Amends Timestamp `json:"amends,omitzero"`
 }
 
-// SpecChange is the change of one spec by an update. A zero From means "was not there", a zero To "removed".
+// SpecChange records how an update changed one spec. From is zero if the spec was created, and To is zero if it was
+// removed.
 type SpecChange struct {
 	ID   PathID    `json:"id"`
 	Pod  bool      `json:"pod,omitempty"`
 	From Timestamp `json:"from,omitzero"`
 	To   Timestamp `json:"to,omitzero"`
-	// Failing: the launches of From kept failing when it was replaced, so a rollback passes it over.
+	// Failing is set if launches of version From were failing when it was replaced. A rollback skips such a version.
 	Failing bool `json:"failing,omitempty"`
 }
 
-// GroupChange is the change of one group by an update; nil means "not there".
+// GroupChange records how an update changed one group. From is nil if the group was created, and To is nil if it was
+// removed.
 type GroupChange struct {
 	ID   PathID `json:"id"`
 	From *Group `json:"from,omitempty"`

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Client is the kind of program by which a change was made.
+// Client is the kind of program that made a change.
 type Client string
 
 // The kinds of clients.
@@ -14,17 +14,18 @@ const (
 	ClientBrowser Client = "browser"
 	ClientCommand Client = "command" // Stadion's command line
 	ClientOther   Client = "other"
-	ClientServer  Client = "server" // nobody asked: an automatic rollback
+	ClientServer  Client = "server" // the server itself, in an automatic rollback
 )
 
-// Author is who made a change (U-24). It is zero for what was imported, or stored before authors were.
+// Author identifies who made a change. It is zero for imported definitions and for those stored by releases that did
+// not record authors.
 type Author struct {
-	User    string `json:"user,omitempty"` // empty on a server without users
+	User    string `json:"user,omitempty"` // empty if the server has no user accounts
 	Address string `json:"address,omitempty"`
 	Client  Client `json:"client,omitempty"`
 }
 
-// Name is the user, else the address; empty where the author is not known.
+// Name returns the author's user name, or the address if there is no user name. It returns "" if the author is unknown.
 func (a Author) Name() string {
 	if a.Client == ClientServer {
 		return "Stadion"
@@ -32,40 +33,40 @@ func (a Author) Name() string {
 	return cmp.Or(a.User, a.Address)
 }
 
-// Result is how a deployment ended, in the words of U-19.
+// Result is the outcome of a deployment, in the form that is shown to users.
 type Result string
 
 // The results of deployments.
 const (
 	ResultDone       Result = "Done"
 	ResultRolledBack Result = "Rolled back"
-	ResultReplaced   Result = "Replaced" // by a forced change
-	ResultStopped    Result = "Stopped"  // old and new were left as they were
+	ResultReplaced   Result = "Replaced" // superseded by a forced change
+	ResultStopped    Result = "Stopped"  // canceled, leaving old and new instances as they were
 )
 
-// EndedDeployment is what is remembered of a deployment (U-24). The versions it names are dropped like all others
-// (D-22), but for the last one of a spec that it removed.
+// EndedDeployment is the history record of a finished deployment. It does not protect the versions that it refers to
+// from garbage collection, except for the last version of a spec that the deployment removed.
 type EndedDeployment struct {
-	Number    int          `json:"number"` // counts the deployments that ended
+	Number    int          `json:"number"` // sequence number among finished deployments
 	ID        string       `json:"id"`
 	Version   Timestamp    `json:"version"`
 	By        Author       `json:"by,omitzero"`
 	StartedAt Timestamp    `json:"startedAt"`
 	EndedAt   Timestamp    `json:"endedAt"`
 	Result    Result       `json:"result"`
-	EndedBy   Author       `json:"endedBy,omitzero"`    // of one that is not done
-	Successor string       `json:"successor,omitempty"` // the deployment that replaced it or rolled it back
-	Reason    string       `json:"reason,omitempty"`    // of an automatic rollback
-	Revert    bool         `json:"revert,omitempty"`    // it was the rollback of another one
-	Step      int          `json:"step"`                // in which it ended, from 1
+	EndedBy   Author       `json:"endedBy,omitzero"`    // who stopped, replaced or reverted it
+	Successor string       `json:"successor,omitempty"` // the deployment that replaced or reverted it
+	Reason    string       `json:"reason,omitempty"`    // reason for an automatic rollback
+	Revert    bool         `json:"revert,omitempty"`    // set if it was a rollback
+	Step      int          `json:"step"`                // step in which it finished, from 1
 	Steps     int          `json:"steps"`
-	Specs     []SpecChange `json:"specs"` // in order of their ids
+	Specs     []SpecChange `json:"specs"` // sorted by ID
 }
 
-// ChangeOf is what the deployment did to a spec.
+// ChangeOf returns how the deployment changed a spec.
 func (d *EndedDeployment) ChangeOf(id PathID) (SpecChange, bool) { return changeOf(d.Specs, id) }
 
-// ChangeOf is what the deployment does to a spec.
+// ChangeOf returns how the deployment changes a spec.
 func (d *Deployment) ChangeOf(id PathID) (SpecChange, bool) { return changeOf(d.Specs, id) }
 
 // ChangeOf returns how the update of the tree changed a spec.
@@ -79,44 +80,44 @@ func changeOf(sorted []SpecChange, id PathID) (SpecChange, bool) {
 	return sorted[n], true
 }
 
-// EndedInstance is what is remembered of one launch of an instance (U-24). The instance may have been launched again
-// since, under the same id and with other tasks.
+// EndedInstance is the history record of one launch of an instance that has terminated. The instance may since have
+// been relaunched with the same ID and new tasks.
 type EndedInstance struct {
-	Number        int        `json:"number"` // counts the ends of the spec's instances
+	Number        int        `json:"number"` // sequence number among the spec's terminations
 	ID            InstanceID `json:"id"`
 	Spec          PathID     `json:"spec"`
 	Version       Timestamp  `json:"version"`
 	Configuration Timestamp  `json:"configuration"` // LastConfigChangeAt of that version
-	Tasks         []TaskID   `json:"tasks"`         // first the one that caused the end
+	Tasks         []TaskID   `json:"tasks"`         // the task that caused the termination is first
 	Engine        Engine     `json:"engine,omitempty"`
 	AgentID       string     `json:"agentId"`
 	Host          string     `json:"host"`
 	StagedAt      Timestamp  `json:"stagedAt"`
-	StartedAt     Timestamp  `json:"startedAt,omitzero"` // zero: it never ran
+	StartedAt     Timestamp  `json:"startedAt,omitzero"` // zero if it never ran
 	EndedAt       Timestamp  `json:"endedAt"`
-	Condition     Condition  `json:"condition"`            // not terminal where it was given up without an answer
-	Reason        string     `json:"reason,omitempty"`     // the engine's, as in TaskStatus
-	Message       string     `json:"message,omitempty"`    // the engine's
-	KillReason    string     `json:"killReason,omitempty"` // ours, as in Instance
-	// Failures counts the failures in a row of its configuration up to this one, and is 0 for an end that is none.
-	// FailingSince is when the first of them was.
+	Condition     Condition  `json:"condition"`            // not terminal if expunged without a final status
+	Reason        string     `json:"reason,omitempty"`     // reported by the engine, as in TaskStatus
+	Message       string     `json:"message,omitempty"`    // reported by the engine
+	KillReason    string     `json:"killReason,omitempty"` // set by Stadion, as in Instance
+	// Failures is the number of consecutive failures of this configuration, including this one. It is 0 if this
+	// termination was not a failure. FailingSince is the time of the first of those failures.
 	Failures     int       `json:"failures,omitempty"`
 	FailingSince Timestamp `json:"failingSince,omitzero"`
 }
 
-// The kill reasons that stand for a failure.
+// The kill reasons that count as failures.
 const (
 	KilledUnhealthy = "FailedHealthChecks"
-	KilledOverdue   = "Overdue" // it did not start in time
+	KilledOverdue   = "Overdue" // the task did not start in time
 )
 
-// Requested reports whether Stadion asked for the end.
+// Requested reports whether Stadion killed the instance.
 func (e *EndedInstance) Requested() bool { return e.KillReason != "" }
 
-// Failed reports whether it ended by itself, or was killed because it did not start or was not healthy.
+// Failed reports whether the instance terminated on its own, or was killed because it did not start or was unhealthy.
 func (e *EndedInstance) Failed() bool { return e.Failures > 0 }
 
-// RunTime is how long it ran; 0 if it never did.
+// RunTime returns how long the instance ran, or 0 if it never started.
 func (e *EndedInstance) RunTime() time.Duration {
 	if e.StartedAt == 0 {
 		return 0

@@ -7,17 +7,17 @@ import (
 	"github.com/google/uuid"
 )
 
-// Health is what is known of a health flag.
+// Health is a health status that may be unknown.
 type Health int8
 
-// The values of a health flag.
+// The values of Health.
 const (
 	HealthUnknown Health = iota
 	Healthy
 	Unhealthy
 )
 
-// Ptr is the flag as the API shows it: null when unknown.
+// Ptr returns the status as the API shows it: true, false, or nil if it is unknown.
 func (h Health) Ptr() *bool {
 	if h == HealthUnknown {
 		return nil
@@ -26,8 +26,8 @@ func (h Health) Ptr() *bool {
 	return &v
 }
 
-// AgentInfo is what an instance remembers of its agent from its last launch or reservation (behaviour.md 5.5.1).
-// Values are shared between instances of one agent and never changed.
+// AgentInfo describes an instance's agent at the time of the instance's last launch or reservation. The instances on
+// one agent share a value, so it must not be modified.
 type AgentInfo struct {
 	Engine     Engine
 	Host       string
@@ -37,13 +37,13 @@ type AgentInfo struct {
 	Attributes []Attribute // in the order of the offer
 }
 
-// Attribute is an agent attribute in its text form (behaviour.md 5.5.1).
+// Attribute is an agent attribute with its value formatted as a string.
 type Attribute struct{ Name, Value string }
 
 // IPAddress is an address of a task's container.
 type IPAddress struct {
 	Address  string `json:"ipAddress"`
-	Protocol string `json:"protocol"` // IPv4, IPv6
+	Protocol string `json:"protocol"` // IPv4 or IPv6
 }
 
 // CheckResult is the last result of a Mesos general check. At most one field is set. None is set before the check has
@@ -54,26 +54,26 @@ type CheckResult struct {
 	Succeeded  *bool `json:"succeeded,omitempty"`
 }
 
-// TaskStatus is what is kept of the last status update of a task.
+// TaskStatus holds the retained fields of a task's most recent status update.
 type TaskStatus struct {
-	State            string // TASK_RUNNING …
-	Reason           string // without prefix REASON_
+	State            string // for example TASK_RUNNING
+	Reason           string // without the prefix REASON_
 	Message          string
 	At               Timestamp
 	Healthy          Health
 	Check            *CheckResult
-	UnreachableSince Timestamp // start of the unreachable clock, zero while reachable (behaviour.md 7.9)
+	UnreachableSince Timestamp // when the task became unreachable; zero while it is reachable
 }
 
-// Task is one task of an instance: the only one of an app's, one per container of a pod's.
+// Task is one task of an instance. An app instance has a single task, and a pod instance has one per container.
 type Task struct {
 	ID        TaskID
 	Container string // AppContainer for apps
 	Condition Condition
-	StagedAt  Timestamp // when the launch was decided
-	StartedAt Timestamp // first RUNNING, zero before
+	StagedAt  Timestamp // when the scheduler launched the task
+	StartedAt Timestamp // time of the first TASK_RUNNING; zero until then
 	Status    *TaskStatus
-	HostPorts []int // in order of the requested ports; 0 is an empty slot (no host port)
+	HostPorts []int // in the order of the requested ports; 0 for a port without a host port
 	IPs       []IPAddress
 }
 
@@ -88,14 +88,14 @@ func (t *Task) Addresses() []IPAddress {
 
 // Volume is a persistent volume of a reservation.
 type Volume struct {
-	ID            string // persistence id
+	ID            string // Mesos persistence ID
 	ContainerPath string
-	Size          float64 // MiB; 0: what the definition asks for
-	Unwanted      bool    // somebody asked for the end of this orphaned volume
+	Size          float64 // MiB; 0 means the size in the definition
+	Unwanted      bool    // set if an operator has requested the deletion of this orphaned volume
 }
 
-// Owner takes the id of a volume apart: <safe path of the app or pod>#<name>#<UUID>. What has another form has no
-// owner.
+// Owner returns the spec and the UUID in a volume ID of the form "<safe path>#<name>#<UUID>". For an ID of any other
+// form it returns "/unknown" and an empty UUID.
 func (v Volume) Owner() (spec PathID, uuid string) {
 	parts := strings.Split(v.ID, "#")
 	if len(parts) != 3 || parts[0] == "" {
@@ -104,7 +104,7 @@ func (v Volume) Owner() (spec PathID, uuid string) {
 	return FromSafePath(parts[0]), parts[2]
 }
 
-// Created is when a volume was made, as the UUID of version 1 in its id tells; 0 for an id of another form.
+// Created returns the creation time encoded in the version 1 UUID of the volume's ID, or 0 if the ID has no such UUID.
 func (v Volume) Created() Timestamp {
 	_, text := v.Owner()
 	id, err := uuid.Parse(text)
@@ -114,67 +114,68 @@ func (v Volume) Created() Timestamp {
 	return At(time.Unix(id.Time().UnixTime()))
 }
 
-// Amount is what something takes of each kind of resource; memory and disk in MiB.
+// Amount is a quantity of each kind of resource. Memory and disk are in MiB.
 type Amount struct{ CPUs, Mem, Disk, GPUs float64 }
 
-// Of points to the part that Mesos calls by a name: cpus, mem, disk or gpus.
+// Of returns a pointer to the field for a Mesos resource name (cpus, mem, disk or gpus), or nil for any other name.
 func (a *Amount) Of(name string) *float64 {
 	return map[string]*float64{"cpus": &a.CPUs, "mem": &a.Mem, "disk": &a.Disk, "gpus": &a.GPUs}[name]
 }
 
-// Plus is the sum of two amounts.
+// Plus returns the sum of two amounts.
 func (a Amount) Plus(b Amount) Amount {
 	return Amount{a.CPUs + b.CPUs, a.Mem + b.Mem, a.Disk + b.Disk, a.GPUs + b.GPUs}
 }
 
-// Covers tells whether there is at least as much of everything.
+// Covers reports whether a has at least as much of every resource as b.
 func (a Amount) Covers(b Amount) bool {
 	return a.CPUs >= b.CPUs && a.Mem >= b.Mem && a.Disk >= b.Disk && a.GPUs >= b.GPUs
 }
 
-// Reservation is what a resident instance holds on its agent (behaviour.md 5.6).
+// Reservation describes the resources that are reserved for a resident instance on its agent.
 type Reservation struct {
 	ID        string // value of the label marathon_task_id
 	Volumes   []Volume
-	New       bool // not yet used by a task: Deadline counts
+	New       bool // set until a task has used the reservation; Deadline applies only then
 	Deadline  Timestamp
 	Principal string
-	Framework string // value of the label marathon_framework_id; empty: the present framework
-	// Orphaned is since when it is kept for nobody: an agent offered it and no instance explained it. Zero: an instance
-	// uses it.
+	Framework string // value of the label marathon_framework_id; empty for the current framework
+	// Orphaned is the time at which an agent offered the reservation and it was found to belong to no instance. It is
+	// zero for a reservation that is in use.
 	Orphaned Timestamp
-	Holds    Amount // of an orphaned one, besides its volumes
+	Holds    Amount // resources of an orphaned reservation, excluding its volumes
 }
 
-// Instance is one wanted or running copy of a spec. Values are immutable once stored: change a Clone.
+// Instance is one desired or running copy of a spec. A stored Instance is immutable; use Clone to modify it.
 type Instance struct {
 	ID          InstanceID
 	Spec        PathID
 	Pod         bool
-	Version     Timestamp // of the spec it runs or will run
-	Role        string    // frozen at creation (behaviour.md 5.9)
+	Version     Timestamp // version of the spec that it runs or will run
+	Role        string    // fixed when the instance is created
 	Goal        Goal
 	Condition   Condition
 	Since       Timestamp // last change of condition or health
 	ActiveSince Timestamp // earliest StartedAt of its tasks
-	QueuedAt    Timestamp // when it last began to wait for an offer
-	Healthy     Health    // as reported by Mesos (behaviour.md 7.1)
-	Incarnation int       // of the last launch, 0 before the first
+	QueuedAt    Timestamp // when it last started waiting for an offer
+	Healthy     Health    // as reported by Mesos
+	Incarnation int       // number of the last launch; 0 before the first
 	Agent       *AgentInfo
 	Tasks       []Task
 	Reservation *Reservation
-	KillReason  string // why it was told to stop; R6
+	KillReason  string // why Stadion is killing it; empty otherwise
 }
 
-// Clone copies the instance so that it may be changed; the tasks are copied, what they point to is shared.
+// Clone returns a copy of the instance that may be modified. The tasks are copied, but the values that they point to
+// are shared.
 func (i *Instance) Clone() *Instance {
 	c := *i
 	c.Tasks = append([]Task(nil), i.Tasks...)
 	return &c
 }
 
-// CloneWithStatus is a Clone with room for the status of one task. Of an instance with one task all of it is one piece
-// of memory: a status update makes one of each, for ever.
+// CloneWithStatus returns a Clone and an empty TaskStatus. For an instance with one task it uses a single allocation,
+// because it is called for every status update.
 func (i *Instance) CloneWithStatus() (*Instance, *TaskStatus) {
 	if len(i.Tasks) != 1 {
 		return i.Clone(), new(TaskStatus)
@@ -188,13 +189,14 @@ func (i *Instance) CloneWithStatus() (*Instance, *TaskStatus) {
 	return &all.Instance, &all.status
 }
 
-// Scheduled: waits for an offer (goal Running and not on any agent). behaviour.md 2.7, 4.1.
+// Scheduled reports whether the instance is waiting for an offer: its goal is Running and it has no task on an agent.
 func (i *Instance) Scheduled() bool {
 	return i.Goal == GoalRunning && (i.Condition == Scheduled || i.Condition.Terminal() && !i.hasLiveTask())
 }
 
-// hasLiveTask: the instance has ended by its condition, but not all of its tasks have: the executor of a pod whose
-// container failed ends the other containers a moment later (behaviour.md 11.1). Until then it may not run again.
+// hasLiveTask reports whether the instance is a pod with a task that has not terminated. When one container of a pod
+// fails, the instance's condition becomes terminal, but the executor stops the other containers a moment later. The
+// instance must not be relaunched until then.
 func (i *Instance) hasLiveTask() bool {
 	if len(i.Tasks) < 2 {
 		return false
@@ -207,47 +209,49 @@ func (i *Instance) hasLiveTask() bool {
 	return false
 }
 
-// Queued: stands in the launch queue: scheduled or provisioned (behaviour.md 4.1).
+// Queued reports whether the instance is in the launch queue, that is, scheduled or provisioned.
 func (i *Instance) Queued() bool {
 	return i.Scheduled() || i.Goal == GoalRunning && i.Condition == Provisioned
 }
 
-// Launched: some task of it may exist on an agent.
+// Launched reports whether a task of the instance may exist on an agent.
 func (i *Instance) Launched() bool {
 	return i.Condition.Active() || i.Condition == UnreachableInactive || i.Condition.Terminal() && i.hasLiveTask()
 }
 
-// Ending: it was told to end, or something else ends it, and a task of it may still run on an agent within reach.
+// Ending reports whether the instance is being killed or is terminating, and may still have a task on a reachable
+// agent.
 func (i *Instance) Ending() bool {
 	return i.Launched() && i.Condition != Unreachable && i.Condition != UnreachableInactive &&
 		(i.Goal != GoalRunning || i.KillReason != "" || i.Condition == Killing || i.Condition.Terminal())
 }
 
-// Expunged: it was given up for good and only its reservation is left, which the agent has yet to release. Marathon
-// forgets such an instance at once; it is shown to nobody (D-52).
+// Expunged reports whether the instance is decommissioned and only its reservation remains, which the agent has yet to
+// release. The API hides such instances, because Marathon deletes them immediately.
 func (i *Instance) Expunged() bool {
 	return i.Goal == GoalDecommissioned && i.Reservation != nil &&
 		(!i.Launched() || i.Condition == Unreachable || i.Condition == UnreachableInactive)
 }
 
-// Orphaned: the row stands for a reservation with volumes that nothing of ours explained when an agent offered it, and
-// whose removal nobody has asked for. Such a row rests like an instance that was scaled down, and wakes like one.
+// Orphaned reports whether the record represents an orphaned reservation: one with volumes that belonged to no instance
+// when an agent offered it, and whose deletion has not been requested. The record is treated like a resident instance
+// that was scaled down, and can be started again in the same way.
 func (i *Instance) Orphaned() bool {
 	return i.Goal == GoalStopped && i.Reservation != nil && i.Reservation.Orphaned != 0
 }
 
-// HoldsData: a task of it may have written to its volumes.
+// HoldsData reports whether a task may have written to the instance's volumes.
 func (i *Instance) HoldsData() bool {
 	return i.Reservation != nil && len(i.Reservation.Volumes) > 0 && (i.Incarnation > 0 || !i.Reservation.New)
 }
 
-// Durable reports whether the row must be stored. An instance that never had an agent is derived from the spec's
-// count and is made again after a failover, so storing it would only double the writes of a launch.
+// Durable reports whether the instance must be stored. An instance that has never had an agent is recreated from the
+// spec's instance count after a failover, so storing it would only double the number of writes per launch.
 func (i *Instance) Durable() bool {
 	return i.Incarnation > 0 || i.Agent != nil || i.Reservation != nil || len(i.Tasks) > 0
 }
 
-// TaskFailure is the record behind lastTaskFailure (behaviour.md 1.7).
+// TaskFailure is the record that the API returns as an app's lastTaskFailure.
 type TaskFailure struct {
 	AppID     PathID    `json:"appId"`
 	Host      string    `json:"host"`
@@ -259,7 +263,7 @@ type TaskFailure struct {
 	SlaveID   string    `json:"slaveId,omitempty"`
 }
 
-// WipeRequest is the request that gives up one instance with its volumes, and no other.
+// WipeRequest returns the HTTP method and URL of the request that deletes this instance together with its volumes.
 func (i *Instance) WipeRequest() string {
 	switch {
 	case i.Pod:
@@ -267,15 +271,17 @@ func (i *Instance) WipeRequest() string {
 	case len(i.Tasks) > 0:
 		return "DELETE /v2/apps" + string(i.Spec) + "/tasks/" + string(i.Tasks[0].ID) + "?wipe=true"
 	}
-	return "DELETE /v2/apps" + string(i.Spec) + "/tasks?wipe=true&host=" + i.Agent.Host // it never had a task
+	return "DELETE /v2/apps" + string(i.Spec) + "/tasks?wipe=true&host=" + i.Agent.Host // no task ID exists
 }
 
-// Placed tells whether the place of an instance counts for constraints (behaviour.md 5.2.2; D-34: reserved ones do).
+// Placed reports whether the instance's location counts toward constraints. Unlike in Marathon, an instance that only
+// holds a reservation counts too (D-34).
 func (i *Instance) Placed() bool {
 	return i.Agent != nil && !i.Condition.Lost() && (!i.Scheduled() || i.Reservation != nil) && !i.Orphaned()
 }
 
-// UnreachableSince is when the agent of the instance was last heard of.
+// UnreachableSince returns the earliest time at which a task of the instance became unreachable, or Since if no task
+// records that time.
 func (i *Instance) UnreachableSince() (at Timestamp) {
 	for _, t := range i.Tasks {
 		if t.Status != nil && t.Status.UnreachableSince != 0 && (at == 0 || t.Status.UnreachableSince < at) {

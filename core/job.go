@@ -8,38 +8,39 @@ import (
 	"stadion/core/calendar"
 )
 
-// Dialect names the API through which a job was made. Each lists its own jobs only.
+// Dialect identifies the API through which a job was created. Each API lists only its own jobs.
 type Dialect string
 
-// The dialects.
+// The supported job APIs.
 const (
 	Metronome Dialect = "metronome"
 	Chronos   Dialect = "chronos"
 	Workflows Dialect = "workflow"
 )
 
-// JobKey is "<dialect>/<name>".
+// JobKey identifies a job across all dialects. It has the form "<dialect>/<name>".
 type JobKey string
 
-// Key is the key of the dialect's job of that name.
+// Key returns the key of the job with the given name in this dialect.
 func (d Dialect) Key(name string) JobKey { return JobKey(string(d) + "/" + name) }
 
-// Dialect is the API that the job belongs to.
+// Dialect returns the API that the job belongs to.
 func (k JobKey) Dialect() Dialect {
 	d, _, _ := strings.Cut(string(k), "/")
 	return Dialect(d)
 }
 
-// Name is the job's id in its own API.
+// Name returns the job's ID in its own API.
 func (k JobKey) Name() string {
 	_, name, _ := strings.Cut(string(k), "/")
 	return name
 }
 
-// JobsRoot is the id below which rights on jobs are given.
+// JobsRoot is the path below which permissions for jobs are granted.
 const JobsRoot PathID = "/jobs"
 
-// Path is the id on which rights to the job are asked: /jobs/reports/daily for reports.daily.
+// Path returns the path against which permissions for the job are checked, for example /jobs/reports/daily for the job
+// reports.daily.
 func (k JobKey) Path() PathID { return JobsRoot + k.segments() }
 
 // pathCharacters replaces the characters that are valid in the name of a Chronos job but not in a path.
@@ -56,38 +57,38 @@ func (k JobKey) segments() PathID {
 	return PathID("/" + strings.Join(parts, "/"))
 }
 
-// Job is something to run to its end, with what triggers it (jobs.md 2). It is immutable once shared.
+// Job defines a task or workflow that runs to completion, and the triggers that start it. It is immutable once shared.
 type Job struct {
 	Key     JobKey    `json:"key"`
-	Created Timestamp `json:"created"` // tells it from an earlier job of the same name
+	Created Timestamp `json:"created"` // distinguishes it from an earlier job of the same name
 	Version Timestamp `json:"version"`
-	// Definition is the JSON object that its API answers with, but for triggers and counters.
+	// Definition is the JSON object that the job's API returns, without triggers and counters.
 	Definition json.RawMessage `json:"definition"`
 
-	Task     *JobTask  `json:"task,omitempty"` // either this or Workflow
+	Task     *JobTask  `json:"task,omitempty"` // exactly one of Task and Workflow is set
 	Workflow *Workflow `json:"workflow,omitempty"`
 
-	Schedule *Schedule `json:"schedule,omitempty"` // not together with Parents
+	Schedule *Schedule `json:"schedule,omitempty"` // mutually exclusive with Parents
 	Parents  []JobKey  `json:"parents,omitempty"`
-	Paused   bool      `json:"paused,omitempty"` // neither schedule nor parents start it
+	Paused   bool      `json:"paused,omitempty"` // disables starts by the schedule and by parents
 
 	CatchUp      CatchUp `json:"catchUp,omitempty"`
-	Forbid       bool    `json:"forbid,omitempty"`       // it does not start by itself beside a run of its own
-	SoftError    bool    `json:"softError,omitempty"`    // its children start after a failure too
+	Forbid       bool    `json:"forbid,omitempty"`       // no automatic start while a run is active
+	SoftError    bool    `json:"softError,omitempty"`    // dependent jobs also start after a failure
 	HighPriority bool    `json:"highPriority,omitempty"` // its runs get offers before other runs
 }
 
-// CatchUp says which instants run that were missed (jobs.md 5).
+// CatchUp selects which missed scheduled times are still run.
 type CatchUp string
 
-// The ways to catch up.
+// The catch-up policies.
 const (
 	CatchUpLatest CatchUp = ""
 	CatchUpNone   CatchUp = "none"
 	CatchUpAll    CatchUp = "all"
 )
 
-// JobTask is what a run launches, in the value types of apps, and how often it tries.
+// JobTask defines the task that a run launches, using the same types as App, and its retry policy.
 type JobTask struct {
 	Cmd          *string             `json:"cmd,omitempty"`
 	Args         []string            `json:"args,omitempty"`
@@ -105,21 +106,21 @@ type JobTask struct {
 	Networks     []Network           `json:"networks,omitempty"`
 	GraceSeconds *int                `json:"graceSeconds,omitempty"`
 
-	Executor string `json:"executor,omitempty"` // shell command of an own Mesos executor
-	Data     string `json:"data,omitempty"`     // for that executor
-	Async    bool   `json:"async,omitempty"`    // the result is not the task's, but reported by a call
+	Executor string `json:"executor,omitempty"` // shell command of a custom Mesos executor
+	Data     string `json:"data,omitempty"`     // data passed to the custom executor
+	Async    bool   `json:"async,omitempty"`    // the result is reported by an API call, not by the task's status
 
 	Retry     Retry `json:"retry"`
-	TimeoutMs int64 `json:"timeoutMs,omitempty"` // of one attempt, from when it runs; 0: none
+	TimeoutMs int64 `json:"timeoutMs,omitempty"` // per attempt, measured from when it is running; 0 for no timeout
 }
 
-// Retry says whether and when a run whose attempt has failed tries again.
+// Retry specifies whether and when a run is retried after a failed attempt.
 type Retry struct {
-	Attempts   int     `json:"attempts,omitempty"` // with the first; 0: no bound
-	PauseMs    int64   `json:"pauseMs,omitempty"`  // after the first failure
-	Factor     float64 `json:"factor,omitempty"`   // by which each pause is longer
+	Attempts   int     `json:"attempts,omitempty"` // maximum, including the first attempt; 0 for no limit
+	PauseMs    int64   `json:"pauseMs,omitempty"`  // delay after the first failure
+	Factor     float64 `json:"factor,omitempty"`   // multiplies the delay after each further failure
 	MaxPauseMs int64   `json:"maxPauseMs,omitempty"`
-	WithinMs   int64   `json:"withinMs,omitempty"` // from the creation of the run; 0: no end
+	WithinMs   int64   `json:"withinMs,omitempty"` // time limit from the run's creation; 0 for no limit
 }
 
 // App returns the task as the definition of one instance. Its maps and slices are shared with the task.
@@ -134,19 +135,19 @@ func (t *JobTask) App(id PathID) *App {
 	return a
 }
 
-// Timing is the instants of a schedule: either Cron or Interval.
+// Timing defines the scheduled times of a job. Either Cron or Interval is set.
 type Timing struct {
 	Cron     string    `json:"cron,omitempty"`
-	Interval string    `json:"interval,omitempty"` // of ISO 8601
+	Interval string    `json:"interval,omitempty"` // ISO 8601 repeating interval
 	Zone     string    `json:"zone,omitempty"`
-	Since    Timestamp `json:"since,omitzero"` // the start of an interval that names none
+	Since    Timestamp `json:"since,omitzero"` // start time for an interval that specifies none
 }
 
-// Schedule is when a job starts by the clock. Compile must have been called; reading it from JSON does.
+// Schedule is a job's time-based trigger. Compile must be called before it is used; UnmarshalJSON does so.
 type Schedule struct {
 	ID string `json:"id,omitempty"`
 	Timing
-	DeadlineMs int64 `json:"deadlineMs,omitempty"` // how late a run may be launched; 0: however late
+	DeadlineMs int64 `json:"deadlineMs,omitempty"` // how late a run may be launched; 0 for no limit
 
 	Calendar calendar.Calendar `json:"-"`
 }
@@ -177,7 +178,7 @@ func (s *Schedule) HasUnknownZone() bool {
 	return s.Interval != "" && !isKnown
 }
 
-// UnmarshalJSON reads and compiles.
+// UnmarshalJSON decodes the schedule and compiles it.
 func (s *Schedule) UnmarshalJSON(b []byte) error {
 	type fields Schedule
 	if err := json.Unmarshal(b, (*fields)(s)); err != nil {
@@ -186,15 +187,15 @@ func (s *Schedule) UnmarshalJSON(b []byte) error {
 	return s.Compile()
 }
 
-// Next is the first instant later than a time; zero when there is none.
+// Next returns the first scheduled time after the given time, or zero if there is none.
 func (s *Schedule) Next(after Timestamp) Timestamp { return instant(s.Calendar.Next(after.Time())) }
 
-// Last is the latest instant in (after, until]; zero when there is none.
+// Last returns the latest scheduled time in (after, until], or zero if there is none.
 func (s *Schedule) Last(after, until Timestamp) Timestamp {
 	return instant(calendar.Last(s.Calendar, after.Time(), until.Time()))
 }
 
-// Due is the first instant that is not decided; zero when the schedule has ended.
+// Due returns the first scheduled time that has been neither run nor skipped, or zero if the schedule is exhausted.
 func (s *Schedule) Due(st *JobState) Timestamp {
 	if i, ok := s.Calendar.(*calendar.Interval); ok && i.Count != calendar.Forever && st.Fired >= i.Count {
 		return 0
@@ -209,7 +210,7 @@ func instant(t time.Time) Timestamp {
 	return At(t)
 }
 
-// JobCounters say how the runs of a job went. They stay exact when history is dropped.
+// JobCounters summarize the results of a job's runs. They remain exact when old runs are deleted from the history.
 type JobCounters struct {
 	Successes   int       `json:"successCount"`
 	Failures    int       `json:"failureCount"`
@@ -221,13 +222,13 @@ type JobCounters struct {
 // JobState is the part of a job that changes with each run.
 type JobState struct {
 	JobCounters
-	Decided  Timestamp `json:"decided,omitzero"`  // every instant up to here has run or was skipped (jobs.md 4)
-	Fired    int       `json:"fired,omitempty"`   // runs that the present timing has started
-	Latest   string    `json:"latest,omitempty"`  // id of the run that was started last
-	Skipped  int       `json:"skipped,omitempty"` // the sum of all Counts
+	Decided  Timestamp `json:"decided,omitzero"`  // all scheduled times up to this one were run or skipped
+	Fired    int       `json:"fired,omitempty"`   // runs started by the current timing
+	Latest   string    `json:"latest,omitempty"`  // ID of the most recently started run
+	Skipped  int       `json:"skipped,omitempty"` // sum of Count over all skips
 	LastSkip *Skip     `json:"lastSkip,omitempty"`
-	// Started and Succeeded are the latest run's start and its success, 0 without one, on a logical clock that all
-	// jobs share: the clocks of two leaders could not say which came first.
+	// Started and Succeeded record when the latest run started and succeeded, or 0 if it has not. They use a logical
+	// clock that all jobs share, because timestamps from different leaders cannot be ordered reliably.
 	Started   uint64 `json:"started,omitempty"`
 	Succeeded uint64 `json:"succeeded,omitempty"`
 	// Scope is that of the last restricted user who changed or started the job. Runs and workflow steps that start
@@ -239,15 +240,15 @@ type JobState struct {
 // leader's clock was wrong.
 func (st *JobState) IsAheadOf(now Timestamp) bool { return st.Decided > now.Add(time.Minute) }
 
-// Skip tells of instants that did not run.
+// Skip records scheduled times at which a job did not run.
 type Skip struct {
 	Reason string    `json:"reason"`
 	First  Timestamp `json:"first"`
 	Last   Timestamp `json:"last"`
-	Count  int       `json:"count"` // 100 stands for more too
+	Count  int       `json:"count"` // capped at 100
 }
 
-// The reasons of a Skip.
+// The values of Skip.Reason.
 const (
 	SkipConcurrency = "concurrency"
 	SkipDeadline    = "deadline"
@@ -256,7 +257,7 @@ const (
 	SkipNoLeader    = "no_leader"
 )
 
-// The types of events whose body is a *JobEvent (jobs.md 10).
+// The event types whose body is a *JobEvent.
 const (
 	JobCreated      = "job_created"
 	JobUpdated      = "job_updated"
@@ -271,7 +272,7 @@ const (
 	WorkflowUpdated = "workflow_run_updated"
 )
 
-// JobEventTypes lists them.
+// JobEventTypes lists all event types whose body is a *JobEvent.
 var JobEventTypes = []string{JobCreated, JobUpdated, JobDeleted, JobDisabled, RunStarted, RunUpdated, RunFinished,
 	RunFailed, RunSkipped, RunFailing, WorkflowUpdated}
 
@@ -281,16 +282,16 @@ type JobEvent struct {
 	JobID      string          `json:"jobId"`
 	Definition json.RawMessage `json:"definition,omitempty"`
 	RunID      string          `json:"runId,omitempty"`
-	Reason     string          `json:"reason,omitempty"` // of the run or of the skip
+	Reason     string          `json:"reason,omitempty"` // why the run was started or skipped
 	Scheduled  Timestamp       `json:"scheduledAt,omitzero"`
 	Step       string          `json:"step,omitempty"`
-	State      string          `json:"state,omitempty"` // of the task, else of the step, else of the run
+	State      string          `json:"state,omitempty"` // state of the task, step or run, in that preference
 	Attempt    int             `json:"attempt,omitempty"`
 	TaskID     TaskID          `json:"taskId,omitempty"`
 	Message    string          `json:"message,omitempty"`
 	Skipped    *Skip           `json:"skipped,omitempty"`
 
-	// Job and Counters are as of the event, for notifications.
+	// Job and Counters hold their values at the time of the event. Notifications use them.
 	Job      *Job        `json:"-"`
 	Counters JobCounters `json:"-"`
 }

@@ -2,8 +2,8 @@ package core
 
 import "reflect"
 
-// LaunchBytes is about how many bytes of text go to an engine with each instance of a spec. Each container of a pod
-// gets the pod's environment and labels again.
+// LaunchBytes estimates the bytes of string data that are sent to the engine for each instance of a spec. A pod's
+// environment and labels are counted again for each container.
 func LaunchBytes(s RunSpec) int {
 	n := textBytes(reflect.ValueOf(s))
 	if p, ok := s.(*Pod); ok {
@@ -12,7 +12,8 @@ func LaunchBytes(s RunSpec) int {
 	return n
 }
 
-// textBytes is the length of all strings in a value. Walking the type keeps new fields from being forgotten.
+// textBytes returns the total length of all strings in a value. It uses reflection so that new fields are counted
+// automatically.
 func textBytes(v reflect.Value) (n int) {
 	switch v.Kind() {
 	case reflect.String:

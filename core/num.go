@@ -6,25 +6,25 @@ import (
 	"strconv"
 )
 
-// Num is a number that the API always writes with a fraction: 128.0, 0.1 (http-api.md 1.12).
+// Num is a number that the API always writes with a fractional part, such as 128.0 or 0.1.
 type Num float64
 
-// MarshalJSON writes at least one fraction digit.
+// MarshalJSON encodes the number with at least one fractional digit.
 func (n Num) MarshalJSON() ([]byte, error) { return n.Append(nil), nil }
 
-// Beyond these bounds Marathon writes an exponent: 1.6777216E7, 1.0E-5.
+// Outside this range, Marathon writes numbers with an exponent, such as 1.6777216E7 or 1.0E-5.
 const (
 	leastPlain = 1e-3
 	mostPlain  = 1e7
 )
 
-// Append appends the JSON form to b. It is that of Java's doubles, which Marathon's main writer has.
+// Append appends the number's JSON form to b. It uses Java's format for doubles, as Marathon's main JSON writer does.
 func (n Num) Append(b []byte) []byte {
 	f := float64(n)
 	if abs := math.Abs(f); abs != 0 && (abs < leastPlain || abs >= mostPlain) {
 		return appendExponent(b, f)
 	}
-	return appendFraction(b, strconv.AppendFloat(make([]byte, 0, 32), f, 'f', -1, 64)) // on the stack
+	return appendFraction(b, strconv.AppendFloat(make([]byte, 0, 32), f, 'f', -1, 64)) // stack buffer
 }
 
 func appendExponent(b []byte, f float64) []byte {

@@ -7,14 +7,13 @@ import (
 	"strings"
 )
 
-// PathID is the absolute id of an app, pod or group: "/" or "/a/b" (http-api.md 1.11).
-// The zero value is invalid.
+// PathID is the absolute ID of an app, pod or group, such as "/" or "/a/b". The zero value is invalid.
 type PathID string
 
-// Root is the id of the root group.
+// Root is the ID of the root group.
 const Root PathID = "/"
 
-// MaxPathDepth bounds the number of segments of an id, so that no client can make trees of absurd depth (F30).
+// MaxPathDepth is the maximum number of segments in an ID. It prevents clients from creating excessively deep trees.
 const MaxPathDepth = 256
 
 var segment = regexp.MustCompile(`^(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])$`)
@@ -22,8 +21,8 @@ var segment = regexp.MustCompile(`^(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([
 // IsPathSegment reports whether a name is a valid segment of an ID.
 func IsPathSegment(name string) bool { return segment.MatchString(name) }
 
-// ParsePath makes an absolute id of text, resolving relative ids and "." and ".." against base. It reports an
-// error when a segment is no valid name or the result climbs above the root.
+// ParsePath converts text to an absolute ID, resolving a relative ID, "." and ".." against base. It returns an error if
+// a segment is invalid, if the path leads above the root, or if it is deeper than MaxPathDepth.
 func ParsePath(text string, base PathID) (PathID, error) {
 	full := text
 	if !strings.HasPrefix(text, "/") {
@@ -51,7 +50,7 @@ func ParsePath(text string, base PathID) (PathID, error) {
 	return PathID("/" + strings.Join(out, "/")), nil
 }
 
-// Segments returns the names from the root down; none for the root.
+// Segments returns the segments of the path from the top down, or nil for the root.
 func (p PathID) Segments() []string {
 	if p == Root || p == "" {
 		return nil
@@ -59,7 +58,7 @@ func (p PathID) Segments() []string {
 	return strings.Split(string(p)[1:], "/")
 }
 
-// Parent is the id of the enclosing group; the root is its own parent.
+// Parent returns the ID of the enclosing group. The root is its own parent.
 func (p PathID) Parent() PathID {
 	i := strings.LastIndexByte(string(p), '/')
 	if i <= 0 {
@@ -68,12 +67,12 @@ func (p PathID) Parent() PathID {
 	return p[:i]
 }
 
-// Name is the last segment, empty for the root.
+// Name returns the last segment, or "" for the root.
 func (p PathID) Name() string {
 	return string(p[strings.LastIndexByte(string(p), '/')+1:])
 }
 
-// Top is the id of the top-level group or spec the id lies in; the root for the root.
+// Top returns the ID of the top-level group or spec that p is within. For the root it returns the root.
 func (p PathID) Top() PathID {
 	if p == Root || p == "" {
 		return Root
@@ -97,7 +96,7 @@ func (p PathID) Below(group PathID) bool {
 	return len(p) > len(group) && p[len(group)] == '/' && p[:len(group)] == group
 }
 
-// Child is the id of a direct child.
+// Child returns the ID of the direct child with the given name.
 func (p PathID) Child(name string) PathID {
 	if p == Root {
 		return PathID("/" + name)
@@ -105,17 +104,18 @@ func (p PathID) Child(name string) PathID {
 	return p + PathID("/"+name)
 }
 
-// SafePath is the id with "_" for "/", as it stands in instance and task ids (behaviour.md 6.1).
+// SafePath returns the form of the ID that instance and task IDs contain: without the leading slash, and with "_" in
+// place of "/".
 func (p PathID) SafePath() string {
 	return strings.ReplaceAll(strings.TrimPrefix(string(p), "/"), "/", "_")
 }
 
-// FromSafePath is the reverse of SafePath; segments never contain "_".
+// FromSafePath is the inverse of SafePath. The conversion is unambiguous because segments never contain "_".
 func FromSafePath(s string) PathID {
 	return PathID("/" + strings.ReplaceAll(s, "_", "/"))
 }
 
-// Hostname is the id as a DNS-like name: reversed segments joined by "." (behaviour.md 6.1).
+// Hostname returns the ID as a DNS-style name, with the segments reversed and joined by dots.
 func (p PathID) Hostname() string {
 	s := p.Segments()
 	slices.Reverse(s)

@@ -9,14 +9,15 @@ import (
 	"unicode/utf8"
 )
 
-// The bounds of the patterns of LIKE and UNLIKE in one definition, all of them together. Whoever leads compiles them
-// and holds them against offers in the goroutine that decides for everybody, so nobody may choose what that costs.
+// These limits apply to all LIKE and UNLIKE patterns of one definition combined. The leader compiles and matches the
+// patterns in the scheduler's single goroutine, so one expensive pattern would slow down scheduling for all users.
 const (
-	// MaxPatternBytes is the length: some hundred host names.
+	// MaxPatternBytes is the maximum total length. It is enough for several hundred host names.
 	MaxPatternBytes = 32 << 10
-	// MaxPatternSteps is the size when compiled: about one step for a character, times its repetitions.
+	// MaxPatternSteps is the maximum compiled size. Each character takes about one step per repetition.
 	MaxPatternSteps = 20000
-	// storedSlack is by how much stored patterns may exceed both: an earlier release took them, and their app runs.
+	// storedSlack is the factor by which stored patterns may exceed both limits. An earlier release may have accepted
+	// them, and their apps must keep running.
 	storedSlack = 4
 	// backtrackingSteps is the size that a pattern outside RE2 counts for, besides its length.
 	backtrackingSteps = 2000
@@ -25,9 +26,10 @@ const (
 // ErrPattern means that a string is not a valid regular expression.
 var ErrPattern = errors.New("is not a valid regular expression")
 
-// Patterns adds up what the patterns of one definition cost. The zero value has the bounds of new definitions.
+// Patterns accumulates the cost of the patterns in one definition. The zero value enforces the limits for new
+// definitions.
 type Patterns struct {
-	slack        int // the bounds times so much; 0: 1
+	slack        int // multiplies the limits; 0 means 1
 	bytes, steps int
 }
 
@@ -57,17 +59,18 @@ func (p *Patterns) Add(pattern string) error {
 var errTooManySteps = fmt.Errorf("the patterns of LIKE and UNLIKE are too large: all together may have %d steps, about one for each character, "+
 	"times its repetitions as in .{1000}", MaxPatternSteps)
 
-// What takes much longer to parse than its length says, in bytes that take as long.
+// Some constructs take much longer to parse than their length suggests. These constants give their cost as an
+// equivalent number of bytes.
 const (
-	classBytes       = 256   // \p{L}
-	foldedClassBytes = 64    // \W where upper and lower case are the same
-	foldedRangeBytes = 12000 // [a-\x{1e943}] there: each character between is looked up
+	classBytes       = 256   // for example \p{L}
+	foldedClassBytes = 64    // for example \W in a case-insensitive pattern
+	foldedRangeBytes = 12000 // for example case-insensitive [a-\x{1e943}], where every character is looked up
 )
 
-// foldsCase finds the flag i, as in (?i) or (?si:a).
+// foldsCase matches the case-insensitive flag, as in (?i) or (?si:a).
 var foldsCase = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
 
-// readingCost is the length of a pattern, with what is dear to parse counted for more.
+// readingCost returns the length of a pattern plus a surcharge for constructs that are expensive to parse.
 func readingCost(p string) int {
 	cost, folds := len(p), foldsCase.MatchString(p)
 	for i := 0; i+1 < len(p); i++ {
@@ -84,11 +87,11 @@ func readingCost(p string) int {
 	return cost
 }
 
-// maxSteps is more than any bound; steps are not counted beyond it.
+// maxSteps caps the step count to prevent overflow. It is larger than any limit.
 const maxSteps = 1 << 30
 
-// PatternSteps is how many instructions the compiled form has, a few more at most, and more for large classes; see
-// regexp/syntax.Regexp.Simplify.
+// PatternSteps estimates the number of instructions in the compiled expression. It may overestimate slightly, and it
+// adds a surcharge for large character classes. See regexp/syntax.Regexp.Simplify.
 func PatternSteps(re *syntax.Regexp) int {
 	n := 0
 	for _, sub := range re.Sub {
@@ -98,7 +101,7 @@ func PatternSteps(re *syntax.Regexp) int {
 	case syntax.OpLiteral:
 		return len(re.Rune)
 	case syntax.OpCharClass:
-		return 1 + len(re.Rune)/16 // pairs of ends; those of \pL are some hundred
+		return 1 + len(re.Rune)/16 // Rune holds the bounds of ranges; \pL has several hundred
 	case syntax.OpConcat:
 		return n
 	case syntax.OpAlternate:
@@ -111,8 +114,8 @@ func PatternSteps(re *syntax.Regexp) int {
 	return n + 1
 }
 
-// CheckStored says why a stored definition is too dear for any leader. Definitions that are merely beyond the bounds of
-// new ones are not.
+// CheckStored returns an error if the patterns of a stored definition are too expensive for a leader to evaluate. It is
+// more lenient than the limits for new definitions, by the factor storedSlack.
 func CheckStored(s RunSpec) error {
 	p := Patterns{slack: storedSlack}
 	check := func(list []Constraint) error {
@@ -120,7 +123,7 @@ func CheckStored(s RunSpec) error {
 			if !c.HasPattern() {
 				continue
 			}
-			if err := p.Add(c.Value); err != nil && err != ErrPattern { // those match nothing
+			if err := p.Add(c.Value); err != nil && err != ErrPattern { // an invalid pattern matches nothing
 				return err
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Pod is the normalised definition of a pod. Its JSON is what the API shows; fields stand in the API's order
-// (http-api.md 7.3). cpus are shares, mem and disk MiB, durations seconds.
+// Pod is the normalized definition of a pod. The API returns its JSON encoding, and the fields are in the order in
+// which the API writes them. CPUs are in shares, memory and disk in MiB, and durations in seconds.
 type Pod struct {
 	ID                  PathID              `json:"id"`
 	Labels              map[string]string   `json:"labels,omitempty"`
@@ -17,7 +17,7 @@ type Pod struct {
 	Containers          []PodContainer      `json:"containers" need:"value" validate:"min=1,dive"`
 	Secrets             map[string]Secret   `json:"secrets,omitempty"`
 	Volumes             []PodVolume         `json:"volumes,omitempty" validate:"dive"`
-	Networks            []Network           `json:"networks,omitempty" validate:"dive"` // none: host networking
+	Networks            []Network           `json:"networks,omitempty" validate:"dive"` // empty for host networking
 	Scaling             PodScaling          `json:"scaling"`
 	Scheduling          PodScheduling       `json:"scheduling"`
 	ExecutorResources   ExecutorResources   `json:"executorResources"`
@@ -25,7 +25,7 @@ type Pod struct {
 	LinuxInfo           *LinuxInfo          `json:"linuxInfo,omitempty"`
 	LegacySharedCgroups bool                `json:"legacySharedCgroups,omitempty"`
 
-	// VersionInfo is not part of the API's object; the store keeps it beside the definition (D-31).
+	// VersionInfo is not part of the pod's JSON. The store saves it next to the definition.
 	VersionInfo *VersionInfo `json:"-"`
 }
 
@@ -48,13 +48,13 @@ type PodContainer struct {
 	TTY            *bool               `json:"tty,omitempty"`
 }
 
-// PodExec is the command of a container; without it the image's entrypoint runs.
+// PodExec is the command of a container. A container without one runs the image's entrypoint.
 type PodExec struct {
 	Command            ShellOrArgv `json:"command"`
 	OverrideEntrypoint *bool       `json:"overrideEntrypoint,omitempty"`
 }
 
-// PodResources are what one container of a pod asks for.
+// PodResources are the resources that one container of a pod requests.
 type PodResources struct {
 	CPUs Num `json:"cpus" default:"1" validate:"min=0"`
 	Mem  Num `json:"mem" default:"128" validate:"min=0"`
@@ -75,15 +75,15 @@ type PodImage struct {
 type Endpoint struct {
 	Name          string `json:"name" need:"text" validate:"name"`
 	ContainerPort *int   `json:"containerPort,omitempty" validate:"omitnil,min=1,max=65535"`
-	// 0: any port of the offer
+	// HostPort is 0 to request any port in the offer.
 	HostPort *int `json:"hostPort,omitempty" validate:"omitnil,min=0,max=65535"`
-	// tcp, udp, or any word for discovery
+	// Protocol lists tcp, udp, or arbitrary names for service discovery.
 	Protocol     []string          `json:"protocol,omitempty" validate:"omitnil,min=1"`
 	Labels       map[string]string `json:"labels,omitempty"`
 	NetworkNames []string          `json:"networkNames,omitempty"`
 }
 
-// PodHealthCheck is the check of one container, run by Mesos; exactly one of HTTP, TCP and Exec is set.
+// PodHealthCheck is the health check of one container, which Mesos runs. Exactly one of HTTP, TCP and Exec is set.
 type PodHealthCheck struct {
 	HTTP                   *PodHTTPCheck `json:"http,omitempty"`
 	TCP                    *PodTCPCheck  `json:"tcp,omitempty"`
@@ -95,14 +95,14 @@ type PodHealthCheck struct {
 	DelaySeconds           int           `json:"delaySeconds" default:"15" validate:"min=0"`
 }
 
-// PodHTTPCheck asks an endpoint by HTTP.
+// PodHTTPCheck is a health check that sends an HTTP request to an endpoint.
 type PodHTTPCheck struct {
 	Endpoint string  `json:"endpoint" need:"text" validate:"name"`
 	Path     *string `json:"path,omitempty" validate:"omitnil,min=1,max=1024"`
 	Scheme   *string `json:"scheme,omitempty" default:"HTTP" enum:"HTTP|HTTPS"`
 }
 
-// PodTCPCheck connects to an endpoint.
+// PodTCPCheck is a health check that opens a TCP connection to an endpoint.
 type PodTCPCheck struct {
 	Endpoint string `json:"endpoint" need:"text" validate:"name"`
 }
@@ -114,12 +114,12 @@ type VolumeMount struct {
 	ReadOnly  bool   `json:"readOnly"`
 }
 
-// PodLifecycle bounds the time between SIGTERM and SIGKILL.
+// PodLifecycle sets the grace period between SIGTERM and SIGKILL.
 type PodLifecycle struct {
 	KillGracePeriodSeconds *Num `json:"killGracePeriodSeconds,omitempty" validate:"omitnil,min=0"`
 }
 
-// PodVolume is a volume of a pod: ephemeral where none of Host, Secret and Persistent is set.
+// PodVolume is a volume of a pod. It is ephemeral if none of Host, Secret and Persistent is set.
 type PodVolume struct {
 	Name       string            `json:"name"`
 	Host       *string           `json:"host,omitempty" validate:"omitnil,min=1,max=1024"`
@@ -127,14 +127,14 @@ type PodVolume struct {
 	Persistent *PersistentVolume `json:"persistent,omitempty"`
 }
 
-// PodScaling is the wanted number of instances.
+// PodScaling holds the desired number of instances.
 type PodScaling struct {
-	Kind         string `json:"kind"` // fixed
+	Kind         string `json:"kind"` // always "fixed"
 	Instances    int    `json:"instances"`
 	MaxInstances *int   `json:"maxInstances,omitempty" validate:"omitnil,min=0"`
 }
 
-// PodScheduling says where, how fast and in which order instances come and go (http-api.md 7.4).
+// PodScheduling holds the policies for placing, upgrading, relaunching and killing a pod's instances.
 type PodScheduling struct {
 	Backoff             PodBackoff          `json:"backoff"`
 	Upgrade             PodUpgrade          `json:"upgrade"`
@@ -143,14 +143,14 @@ type PodScheduling struct {
 	UnreachableStrategy UnreachableStrategy `json:"unreachableStrategy"`
 }
 
-// PodBackoff is the launch delay policy in seconds.
+// PodBackoff is the policy that delays launches after failures. Delays are in seconds.
 type PodBackoff struct {
 	Backoff        Num `json:"backoff" default:"1" validate:"min=0"`
 	BackoffFactor  Num `json:"backoffFactor" default:"1.15" validate:"min=0"`
 	MaxLaunchDelay Num `json:"maxLaunchDelay" default:"300" validate:"min=0"`
 }
 
-// PodUpgrade is the upgrade strategy in the order pods show it.
+// PodUpgrade is an UpgradeStrategy with its fields in the order that the pods API uses.
 type PodUpgrade struct {
 	MinimumHealthCapacity Num `json:"minimumHealthCapacity" default:"1" validate:"min=0,max=1"`
 	MaximumOverCapacity   Num `json:"maximumOverCapacity" default:"1" validate:"min=0,max=1"`
@@ -169,16 +169,16 @@ type PodConstraint struct {
 	Value     *string `json:"value,omitempty"`
 }
 
-// SpecID and its siblings implement RunSpec.
+// SpecID returns the pod's ID. This method and the following ones implement RunSpec.
 func (p *Pod) SpecID() PathID { return p.ID }
 
-// IsPod is true.
+// IsPod returns true.
 func (p *Pod) IsPod() bool { return true }
 
-// SpecVersion is the version stamp.
+// SpecVersion returns the pod's version.
 func (p *Pod) SpecVersion() Timestamp { return p.Version }
 
-// Stamps falls back to the version where versionInfo is unknown.
+// Stamps returns the pod's VersionInfo. If the pod has none, both timestamps are the pod's version.
 func (p *Pod) Stamps() VersionInfo {
 	if p.VersionInfo == nil {
 		return VersionInfo{LastScalingAt: p.Version, LastConfigChangeAt: p.Version}
@@ -186,15 +186,15 @@ func (p *Pod) Stamps() VersionInfo {
 	return *p.VersionInfo
 }
 
-// WithVersion copies the pod with other stamps.
+// WithVersion returns a copy of the pod with the given version and VersionInfo.
 func (p *Pod) WithVersion(v Timestamp, info VersionInfo) RunSpec {
 	c := *p
 	c.Version, c.VersionInfo = v, &info
 	return &c
 }
 
-// Variables is how many environment variables all containers of an instance get together: each is told of all labels of
-// the pod and of the endpoints of all containers.
+// Variables returns the total number of environment variables in all containers of an instance. Every container
+// receives variables for all of the pod's labels and for the endpoints of all containers.
 func (p *Pod) Variables() int {
 	own, endpoints := 0, 0
 	for i := range p.Containers {
@@ -205,44 +205,44 @@ func (p *Pod) Variables() int {
 	return own + len(p.Containers)*(len(p.Environment)+len(p.Labels)+perEndpoint*endpoints)
 }
 
-// InstanceCount is the wanted number of instances.
+// InstanceCount returns the desired number of instances.
 func (p *Pod) InstanceCount() int { return p.Scaling.Instances }
 
-// WithInstances copies the pod with another count.
+// WithInstances returns a copy of the pod with the given instance count.
 func (p *Pod) WithInstances(n int) RunSpec {
 	c := *p
 	c.Scaling.Instances = n
 	return &c
 }
 
-// SpecRole is the Mesos role.
+// SpecRole returns the Mesos role.
 func (p *Pod) SpecRole() string { return p.Role }
 
-// SpecLabels are the labels; not to be changed.
+// SpecLabels returns the labels. The caller must not modify the map.
 func (p *Pod) SpecLabels() map[string]string { return p.Labels }
 
-// DependsOn is empty: pods have no dependencies (behaviour.md 2.2).
+// DependsOn returns nil, because pods have no dependencies.
 func (p *Pod) DependsOn() []PathID { return nil }
 
-// Upgrade is the upgrade strategy.
+// Upgrade returns the upgrade strategy.
 func (p *Pod) Upgrade() UpgradeStrategy {
 	u := p.Scheduling.Upgrade
 	return UpgradeStrategy{MaximumOverCapacity: u.MaximumOverCapacity, MinimumHealthCapacity: u.MinimumHealthCapacity}
 }
 
-// BackoffPolicy is the launch delay policy.
+// BackoffPolicy returns the policy that delays launches after failures.
 func (p *Pod) BackoffPolicy() Backoff {
 	b := p.Scheduling.Backoff
 	return Backoff{float64(b.Backoff), float64(b.BackoffFactor), float64(b.MaxLaunchDelay)}
 }
 
-// Kill is the kill selection.
+// Kill returns the kill selection.
 func (p *Pod) Kill() KillSelection { return p.Scheduling.KillSelection }
 
-// Unreachable is the unreachable strategy.
+// Unreachable returns the unreachable strategy.
 func (p *Pod) Unreachable() UnreachableStrategy { return p.Scheduling.UnreachableStrategy }
 
-// PlacementConstraints are the constraints in the form apps use.
+// PlacementConstraints returns the pod's constraints, converted to the form that apps use.
 func (p *Pod) PlacementConstraints() []Constraint {
 	if len(p.Scheduling.Placement.Constraints) == 0 {
 		return nil
@@ -257,17 +257,17 @@ func (p *Pod) PlacementConstraints() []Constraint {
 	return out
 }
 
-// Resident reports a persistent volume.
+// Resident reports whether the pod has a persistent volume.
 func (p *Pod) Resident() bool {
 	return slices.ContainsFunc(p.Volumes, func(v PodVolume) bool { return v.Persistent != nil })
 }
 
-// HasHealthChecks reports a health check in any container.
+// HasHealthChecks reports whether any container has a health check.
 func (p *Pod) HasHealthChecks() bool {
 	return slices.ContainsFunc(p.Containers, func(c PodContainer) bool { return c.HealthCheck != nil })
 }
 
-// HasReadinessChecks is false: pods have none.
+// HasReadinessChecks returns false, because pods have no readiness checks.
 func (p *Pod) HasReadinessChecks() bool { return false }
 
 // HostNetworking reports whether the pod's containers use the agent's network.
@@ -275,12 +275,12 @@ func (p *Pod) HostNetworking() bool {
 	return len(p.Networks) == 0 || p.Networks[0].Mode == NetworkHost
 }
 
-// NeedsHostPorts reports whether every endpoint gets a host port, as it does outside container networks (behaviour.md
-// 11.3).
+// NeedsHostPorts reports whether every endpoint gets a host port, which is the case with host and bridge networking.
 func (p *Pod) NeedsHostPorts() bool { return p.HostNetworking() || p.Networks[0].Mode == NetworkBridge }
 
-// SameConfig compares what restarts instances (behaviour.md 1.4): everything but instances, versions,
-// executorResources, unreachableStrategy, killSelection and legacySharedCgroups (D-05).
+// SameConfig reports whether o is a pod with the same configuration, so that changing to it requires no restart. It
+// ignores the instance count, the version timestamps, executorResources, unreachableStrategy, killSelection and
+// legacySharedCgroups (D-05).
 func (p *Pod) SameConfig(o RunSpec) bool {
 	q, ok := o.(*Pod)
 	if !ok {
@@ -296,7 +296,7 @@ func (p *Pod) SameConfig(o RunSpec) bool {
 	return samePod(x, y)
 }
 
-// SameAll compares all but version stamps.
+// SameAll reports whether o is a pod that differs at most in its version timestamps.
 func (p *Pod) SameAll(o RunSpec) bool {
 	q, ok := o.(*Pod)
 	return ok && samePod(*p, *q)

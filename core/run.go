@@ -5,10 +5,10 @@ import (
 	"fmt"
 )
 
-// RunState is where a run, or a step of a workflow, stands.
+// RunState is the state of a run or of a workflow step.
 type RunState string
 
-// The states. A run is stored with none until it has ended in one of the first three.
+// The states of runs and steps. A stored run has no state until it finishes in one of the first three.
 const (
 	StateSucceeded      RunState = "SUCCEEDED"
 	StateFailed         RunState = "FAILED"
@@ -20,7 +20,7 @@ const (
 	StateUpstreamFailed RunState = "UPSTREAM_FAILED"
 )
 
-// Why a run was started.
+// The values of Run.Reason, which records why a run was started.
 const (
 	BySchedule = "schedule"
 	ByUser     = "user"
@@ -29,37 +29,37 @@ const (
 	ByImport   = "import"
 )
 
-// Run is one instance that is wanted once (jobs.md 3). The run of a workflow has no instance, but a Run for each
-// element of its steps. Values are immutable once stored.
+// Run is one execution of a job, carried out by a single instance. A workflow's run has no instance of its own; each
+// element of its steps has a separate Run instead. A stored Run is immutable.
 type Run struct {
 	ID        string    `json:"id"`
 	Job       JobKey    `json:"job"`
-	Version   Timestamp `json:"version,omitzero"` // of the job
+	Version   Timestamp `json:"version,omitzero"` // version of the job
 	Reason    string    `json:"reason"`
 	Scheduled Timestamp `json:"scheduled,omitzero"`
 	Created   Timestamp `json:"created"`
-	Arguments string    `json:"arguments,omitempty"` // follow those of the job
+	Arguments string    `json:"arguments,omitempty"` // appended to the job's arguments
 
 	Ended   Timestamp `json:"ended,omitzero"`
 	Result  RunState  `json:"result,omitempty"`
 	Message string    `json:"message,omitempty"`
-	Ending  bool      `json:"ending,omitempty"` // it was stopped and a task of it still lives (J-13)
+	Ending  bool      `json:"ending,omitempty"` // the run was stopped, but its task has not terminated yet
 
-	// Of launches that are over; the present one is told by the instance.
+	// These fields cover launches that have finished. The instance holds the state of the current launch.
 	Instance InstanceID `json:"instance,omitempty"`
 	Launches int        `json:"launches,omitempty"`
 	Attempts int        `json:"attempts,omitempty"` // launches that reached an agent
 	Failures int        `json:"failures,omitempty"` // attempts that count against the limit
-	Tasks    []Attempt  `json:"tasks,omitempty"`    // the last MaxAttemptsKept
+	Tasks    []Attempt  `json:"tasks,omitempty"`    // the most recent MaxAttemptsKept attempts
 	RetryAt  Timestamp  `json:"retryAt,omitzero"`
 
-	// Of Chronos' tasks that report themselves.
-	Awaiting  bool  `json:"awaiting,omitempty"` // the task has ended and its report has not come
-	Reported  *int  `json:"reported,omitempty"` // status code
+	// These fields are for asynchronous Chronos jobs, which report their result through the API.
+	Awaiting  bool  `json:"awaiting,omitempty"` // the task has terminated, but has not reported a result
+	Reported  *int  `json:"reported,omitempty"` // reported status code
 	Processed int64 `json:"processed,omitempty"`
 
-	// Of the run of a workflow.
-	Parameters     map[string]Value `json:"parameters,omitempty"` // that override those of the definition
+	// These fields are for the run of a workflow.
+	Parameters     map[string]Value `json:"parameters,omitempty"` // override those in the definition
 	IdempotencyKey string           `json:"idempotencyKey,omitempty"`
 	Paused         bool             `json:"paused,omitempty"`
 	Stopping       bool             `json:"stopping,omitempty"` // stopped by a user; only cleanup steps still run
@@ -67,13 +67,13 @@ type Run struct {
 	Element *Element `json:"element,omitempty"`
 }
 
-// MaxAttemptsKept bounds the tasks that a run remembers.
+// MaxAttemptsKept is the maximum number of attempts that a run records.
 const MaxAttemptsKept = 50
 
 // Attempt is one task of a run.
 type Attempt struct {
 	TaskID  TaskID    `json:"id"`
-	State   string    `json:"state"` // TASK_RUNNING …
+	State   string    `json:"state"` // for example TASK_RUNNING
 	Engine  Engine    `json:"engine,omitempty"`
 	AgentID string    `json:"agentId,omitempty"`
 	Host    string    `json:"host,omitempty"`
@@ -82,7 +82,7 @@ type Attempt struct {
 	Message string    `json:"message,omitempty"`
 }
 
-// AttemptOf tells of the task of an instance that was launched.
+// AttemptOf returns the Attempt that describes an instance's task. The instance must have been launched.
 func AttemptOf(i *Instance) Attempt {
 	t := &i.Tasks[0]
 	a := Attempt{TaskID: t.ID, State: "TASK_CREATED", Engine: i.Agent.Engine, AgentID: i.Agent.ID, Host: i.Agent.Host,
@@ -93,10 +93,10 @@ func AttemptOf(i *Instance) Attempt {
 	return a
 }
 
-// Live reports whether the run has not ended or a task of it has not.
+// Live reports whether the run is unfinished or still has a task that has not terminated.
 func (r *Run) Live() bool { return r.Ended == 0 || r.Ending }
 
-// Key names the row of the run.
+// Key returns the key of the run's stored row.
 func (r *Run) Key() string {
 	if e := r.Element; e != nil {
 		return ElementKey(string(r.Job)+"/"+e.Run+"/"+e.Step, e.Index)
@@ -104,7 +104,8 @@ func (r *Run) Key() string {
 	return string(r.Job) + "/" + r.ID
 }
 
-// Path is the spec id of the run's instance: /<job>/<run>, for an element /<job>/<run>/<step>/<element>.
+// Path returns the spec ID of the run's instance. It is /<job>/<run>, or /<job>/<run>/<step>/<element> for an element
+// of a workflow.
 func (r *Run) Path() PathID {
 	if e := r.Element; e != nil {
 		return r.Job.RunPath(e.Run).Child(e.Step).Child(r.ID)
@@ -112,7 +113,7 @@ func (r *Run) Path() PathID {
 	return r.Job.RunPath(r.ID)
 }
 
-// RunPath is the Path of a run of the job.
+// RunPath returns the Path of the job's run with the given ID.
 func (k JobKey) RunPath(id string) PathID { return k.segments().Child(id) }
 
 const (
@@ -122,8 +123,8 @@ const (
 	capitals   = 26
 )
 
-// NewRunID makes the id of a run: its instant and five characters, the first a capital letter, which no app has.
-// The same arguments give the same id.
+// NewRunID returns a run ID that consists of the given time and five characters. The first of the five is a capital
+// letter, which an app ID cannot contain. The same arguments always produce the same ID.
 func NewRunID(j *Job, at Timestamp, nonce uint64) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d", j.Key, j.Created, at, nonce))
 	sum[0] %= capitals
@@ -134,7 +135,7 @@ func NewRunID(j *Job, at Timestamp, nonce uint64) string {
 	return string(id)
 }
 
-// IsRun reports whether the id is the Path of a run and not that of an app or pod.
+// IsRun reports whether p is the Path of a run rather than the ID of an app or pod.
 func (p PathID) IsRun() bool {
 	at := len(p) - runSuffix
 	return at > len(runStamp) && 'A' <= p[at] && p[at] <= 'Z' && p[at-len(runStamp)-1] == '/'

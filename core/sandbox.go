@@ -2,7 +2,7 @@ package core
 
 import "io"
 
-// File is an entry of a directory in the sandbox of a task (U-20).
+// File is a directory entry in a task's sandbox.
 type File struct {
 	Name     string    `json:"name"`
 	Dir      bool      `json:"dir"`
@@ -16,12 +16,12 @@ type TerminalSize struct {
 	Columns uint16 `json:"columns,omitempty"`
 }
 
-// Process is a command to run in the container of a task, and what it is connected to (U-21).
+// Process is a command to run in a task's container, together with its input and output streams.
 type Process struct {
-	Command        []string // program and arguments; no shell reads them
-	TTY            bool     // it gets a terminal, and all its output goes to Stdout
+	Command        []string // program and arguments; not interpreted by a shell
+	TTY            bool     // allocate a terminal and send all output to Stdout
 	Size           TerminalSize
-	Resize         <-chan TerminalSize // later sizes; may be nil
+	Resize         <-chan TerminalSize // receives changes of the terminal size; may be nil
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 }

@@ -2,55 +2,55 @@ package core
 
 import "slices"
 
-// VersionInfo is the pair of stamps beside a spec's version (behaviour.md 1.3), and what tells which instances run the
-// spec's configuration already, and who made the version. Only the stamps are shown.
+// VersionInfo holds the metadata of a spec version: when the spec was last scaled and reconfigured, which earlier
+// versions have the same configuration, and the author. The API shows only the first two timestamps.
 type VersionInfo struct {
 	LastScalingAt      Timestamp `json:"lastScalingAt"`
 	LastConfigChangeAt Timestamp `json:"lastConfigChangeAt"`
-	// RestartedAt is the last restart that was asked for: instances from before it are not up to date.
+	// RestartedAt is the time of the last requested restart. Instances of earlier versions are not up to date.
 	RestartedAt Timestamp `json:"-"`
-	// SameAs are the earlier versions that instances ran when this configuration came and that do not differ from it: a
-	// rollback, or a definition that was there before.
+	// SameAs lists the earlier versions that have the same configuration and still had instances when this
+	// configuration was deployed. That happens after a rollback, or when an earlier definition is submitted again.
 	SameAs []Timestamp `json:"-"`
 	By     Author      `json:"-"`
 }
 
-// UpToDate reports whether an instance of some version of the spec runs the present configuration, so that there is no
-// need to replace it.
+// UpToDate reports whether an instance of the given version runs the current configuration, so that it does not need to
+// be replaced.
 func (v VersionInfo) UpToDate(version Timestamp) bool {
 	return version >= v.LastConfigChangeAt || slices.Contains(v.SameAs, version)
 }
 
-// Backoff is the delay policy of failing launches, in seconds (behaviour.md 4.3).
+// Backoff is the policy that delays launches after failures. Delays are in seconds.
 type Backoff struct {
 	Seconds           float64
 	Factor            float64
 	MaxLaunchDelaySec float64
 }
 
-// UpgradeStrategy bounds a rolling upgrade by fractions of the instance count (behaviour.md 3).
+// UpgradeStrategy limits a rolling upgrade. Both values are fractions of the instance count.
 type UpgradeStrategy struct {
 	MaximumOverCapacity   Num `json:"maximumOverCapacity" need:"value" validate:"min=0,max=1"`
 	MinimumHealthCapacity Num `json:"minimumHealthCapacity" need:"value" validate:"min=0,max=1"`
 }
 
-// KillSelection says which of two equal instances dies first (behaviour.md 3.6).
+// KillSelection determines which of two otherwise equal instances is killed first.
 type KillSelection string
 
-// The kill selections.
+// The values of KillSelection.
 const (
 	YoungestFirst KillSelection = "YOUNGEST_FIRST"
 	OldestFirst   KillSelection = "OLDEST_FIRST"
 )
 
-// RunSpec is what an app and a pod have in common: all that planning, queueing and matching need to know.
-// *App and *Pod implement it. Implementations are immutable once shared.
+// RunSpec is the interface that *App and *Pod share. It provides everything that deployment planning, the launch queue
+// and offer matching need. Implementations are immutable once shared.
 type RunSpec interface {
 	SpecID() PathID
 	IsPod() bool
 	SpecVersion() Timestamp
-	Stamps() VersionInfo // both equal the version where the spec never knew better
-	// WithVersion returns a copy that carries the given stamps.
+	Stamps() VersionInfo // both timestamps equal the version if the spec has no VersionInfo
+	// WithVersion returns a copy with the given version and VersionInfo.
 	WithVersion(version Timestamp, info VersionInfo) RunSpec
 	InstanceCount() int
 	WithInstances(n int) RunSpec
@@ -62,17 +62,17 @@ type RunSpec interface {
 	Kill() KillSelection
 	Unreachable() UnreachableStrategy
 	PlacementConstraints() []Constraint
-	Resident() bool // has at least one persistent volume (behaviour.md 1.8)
-	// SameConfig reports whether other differs in nothing that would restart instances (behaviour.md 1.4).
+	Resident() bool // reports whether the spec has a persistent volume
+	// SameConfig reports whether other has the same configuration, so that changing to it requires no restart.
 	SameConfig(other RunSpec) bool
-	// SameAll reports whether other differs in nothing but version stamps.
+	// SameAll reports whether other differs at most in its version timestamps.
 	SameAll(other RunSpec) bool
-	// Checks reports which kinds of checks gate "healthy" and "ready" (behaviour.md 3.5).
+	// HasHealthChecks and HasReadinessChecks report whether an instance must pass checks to count as healthy or ready.
 	HasHealthChecks() bool
 	HasReadinessChecks() bool
 }
 
-// Canonical is a spec in the form in which SameAll compares it (behaviour.md 1.4).
+// Canonical returns a spec in the form in which SameAll compares it.
 func Canonical(spec RunSpec) RunSpec {
 	switch s := spec.(type) {
 	case *App:
@@ -99,11 +99,12 @@ func SameTasks(a, b RunSpec) bool {
 	return indexed(a).SameConfig(indexed(b))
 }
 
-// ConfigRef names one configuration of a spec: scaling keeps it, a config change makes a new one (behaviour.md 4.3).
+// ConfigRef identifies one configuration of a spec. Scaling preserves the ConfigRef, and a configuration change creates
+// a new one.
 type ConfigRef struct {
 	Spec         PathID
 	ConfigChange Timestamp
 }
 
-// RefOf is the configuration reference of a spec.
+// RefOf returns the ConfigRef of a spec.
 func RefOf(s RunSpec) ConfigRef { return ConfigRef{s.SpecID(), s.Stamps().LastConfigChangeAt} }

@@ -1,6 +1,7 @@
 package core
 
-// Edits counts the letters to insert, to drop or to change that make b out of a.
+// Edits returns the Levenshtein distance between a and b: the number of bytes to insert, delete or replace to turn a
+// into b.
 func Edits(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -12,15 +12,15 @@ import (
 	"slices"
 )
 
-// Workflow is a graph of steps (jobs.md 9).
+// Workflow is a directed acyclic graph of steps.
 type Workflow struct {
 	Parameters  map[string]Value `json:"parameters,omitempty"`
-	Parallelism int              `json:"parallelism"` // tasks of one run at a time
-	Steps       []WorkflowStep   `json:"steps"`       // each after those that it waits for
-	Secret      string           `json:"secret"`      // signs the tokens of tasks; never shown
+	Parallelism int              `json:"parallelism"` // maximum number of concurrent tasks per run
+	Steps       []WorkflowStep   `json:"steps"`       // in topological order
+	Secret      string           `json:"secret"`      // key that signs task tokens; never returned by the API
 }
 
-// Step finds a step; nil when there is none.
+// Step returns the step with the given ID, or nil if there is none.
 func (w *Workflow) Step(id string) *WorkflowStep {
 	for n := range w.Steps {
 		if w.Steps[n].ID == id {
@@ -30,7 +30,8 @@ func (w *Workflow) Step(id string) *WorkflowStep {
 	return nil
 }
 
-// FirstWith is the id of the first step that names a job. In each run its row holds the job's task for all of them.
+// FirstWith returns the ID of the first step that refers to the given job, or "" if there is none. In each run, that
+// step's StepRun stores the job's task for all steps that refer to the job.
 func (w *Workflow) FirstWith(job JobKey) string {
 	for n := range w.Steps {
 		if w.Steps[n].Job == job {
@@ -40,7 +41,7 @@ func (w *Workflow) FirstWith(job JobKey) string {
 	return ""
 }
 
-// Ancestors are the ids of all steps that come before one.
+// Ancestors returns the IDs of all steps that the given step depends on, directly or indirectly.
 func (w *Workflow) Ancestors(id string) map[string]bool {
 	found := map[string]bool{}
 	for n := len(w.Steps) - 1; n >= 0; n-- {
@@ -53,14 +54,14 @@ func (w *Workflow) Ancestors(id string) map[string]bool {
 	return found
 }
 
-// Token is what a task shows to hand in outputs.
+// Token returns the token with which a task authenticates when it submits outputs.
 func (w *Workflow) Token(task TaskID) string {
 	mac := hmac.New(sha256.New, []byte(w.Secret))
 	mac.Write([]byte(task))
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-// The triggers of steps.
+// The values of WorkflowStep.Trigger.
 const (
 	AllSucceeded = "allSucceeded"
 	AllDone      = "allDone"
@@ -68,34 +69,35 @@ const (
 	AnySucceeded = "anySucceeded"
 )
 
-// MaxElements bounds the list of a step with ForEach.
+// MaxElements is the maximum length of the list that a ForEach step iterates over.
 const MaxElements = 100_000
 
-// WorkflowStep is one node of the graph. A reference is the name of a parameter, or "<step>.<output>".
+// WorkflowStep is one node of a workflow. A reference in a step is either the name of a parameter or "<step>.<output>".
 type WorkflowStep struct {
 	ID          string   `json:"id"`
 	Task        *JobTask `json:"task,omitempty"`
-	Job         JobKey   `json:"job,omitempty"` // whose task runs instead
+	Job         JobKey   `json:"job,omitempty"` // job whose task runs in place of Task
 	Retry       *Retry   `json:"retry,omitempty"`
-	TimeoutMs   int64    `json:"timeoutMs,omitempty"` // this and Retry override the task's
+	TimeoutMs   int64    `json:"timeoutMs,omitempty"` // TimeoutMs and Retry override the task's settings
 	After       []string `json:"after,omitempty"`
 	Trigger     string   `json:"trigger"`
 	When        *When    `json:"when,omitempty"`
 	ForEach     string   `json:"forEach,omitempty"`     // reference to a list
-	MaxFailures float64  `json:"maxFailures,omitempty"` // elements; below 1 their share
+	MaxFailures float64  `json:"maxFailures,omitempty"` // number of elements that may fail; a fraction if below 1
 }
 
-// When compares what a reference names with a constant.
+// When is a condition that compares a referenced value with a constant.
 type When struct {
 	Reference string `json:"reference"`
 	Op        string `json:"op"`
 	Value     Value  `json:"value"`
 }
 
-// MaxOperand bounds the bytes of a value that a condition looks at, and of an element's item.
+// MaxOperand is the maximum size in bytes of a value that a condition compares, and of an element's item.
 const MaxOperand = 64 << 10
 
-// Holds reports whether the condition holds for each of the values. Only two numbers or two texts have an order.
+// Holds reports whether the condition is true for all of the values. An ordering operator is false unless both operands
+// are numbers or both are strings.
 func (w *When) Holds(values []json.RawMessage) bool {
 	constant, seen := w.Value.decoded(), map[string]bool{}
 	for _, v := range values {
@@ -124,16 +126,16 @@ func ordered[T cmp.Ordered](a any, op string, b any) bool {
 	return first && second && (op == "<" && x < y || op == "<=" && x <= y || op == ">" && x > y || op == ">=" && x >= y)
 }
 
-// Value is any JSON value, kept as text so that large numbers keep their digits.
+// Value is an arbitrary JSON value. It is kept in encoded form so that large numbers do not lose precision.
 type Value struct {
 	Raw   json.RawMessage
-	Items []json.RawMessage // of a list; nil for other values
+	Items []json.RawMessage // elements of a list; nil for other values
 }
 
-// MarshalJSON writes the text.
+// MarshalJSON returns the encoded value.
 func (v Value) MarshalJSON() ([]byte, error) { return v.Raw.MarshalJSON() }
 
-// UnmarshalJSON keeps the text, and takes a list apart.
+// UnmarshalJSON stores the compacted JSON and, for a list, its elements.
 func (v *Value) UnmarshalJSON(b []byte) error {
 	var text bytes.Buffer
 	if err := json.Compact(&text, b); err != nil {
@@ -152,7 +154,8 @@ func (v Value) decoded() (x any) {
 	return x
 }
 
-// Text is the value in an environment: a string without its quotes, all else as JSON.
+// Text returns the value for use in an environment variable. A string is unquoted, and any other value is returned as
+// JSON.
 func (v Value) Text() string {
 	if s := ""; bytes.HasPrefix(v.Raw, []byte(`"`)) && json.Unmarshal(v.Raw, &s) == nil {
 		return s
@@ -160,7 +163,7 @@ func (v Value) Text() string {
 	return string(v.Raw)
 }
 
-// ValueBytes is the size of parameters or outputs with their names.
+// ValueBytes returns the size in bytes of a set of parameters or outputs, including their names.
 func ValueBytes(values map[string]Value) (n int) {
 	for name, v := range values {
 		n += len(name) + len(v.Raw)
@@ -168,43 +171,43 @@ func ValueBytes(values map[string]Value) (n int) {
 	return n
 }
 
-// StepRun is where one step of one run stands.
+// StepRun is the state of one step in one run of a workflow.
 type StepRun struct {
 	Run     string    `json:"run"` // Key of the run
 	ID      string    `json:"id"`
 	State   RunState  `json:"state"`
-	Task    *JobTask  `json:"task,omitempty"` // of the step's job, as it was when the run began; see FirstWith
+	Task    *JobTask  `json:"task,omitempty"` // task of the step's job when the run began; see FirstWith
 	Started Timestamp `json:"started,omitzero"`
 	Ended   Timestamp `json:"ended,omitzero"`
 	Message string    `json:"message,omitempty"`
-	// Generation rises when a user has the step run anew: elements of an earlier one are void.
+	// Generation is incremented when a user reruns the step. Elements of earlier generations are ignored.
 	Generation int `json:"generation,omitempty"`
-	// Of Total elements those before Next were started.
+	// Total is the number of elements. Those with an index below Next have been started.
 	Total     int              `json:"total,omitempty"`
 	Next      int              `json:"next,omitempty"`
 	Succeeded int              `json:"succeeded,omitempty"`
 	Failed    int              `json:"failed,omitempty"`
-	Outputs   map[string]Value `json:"outputs,omitempty"` // with ForEach each is the list of the elements' values
+	Outputs   map[string]Value `json:"outputs,omitempty"` // with ForEach, each is a list of the elements' values
 }
 
-// Key names the row of the step.
+// Key returns the key of the step's stored row.
 func (s *StepRun) Key() string { return s.Run + "/" + s.ID }
 
-// Bytes is about the size of the task and the outputs that the row holds.
+// Bytes estimates the size of the task and the outputs in the step's row.
 func (s *StepRun) Bytes() int { return textBytes(reflect.ValueOf(s.Task)) + ValueBytes(s.Outputs) }
 
-// Done reports whether the step has come to an end, whichever.
+// Done reports whether the step has finished, with any result.
 func (s *StepRun) Done() bool { return s.State != StateWaiting && s.State != StateRunning }
 
-// Underway is how many of its elements were started and have not ended.
+// Underway returns the number of elements that have started but not finished.
 func (s *StepRun) Underway() int { return s.Next - s.Succeeded - s.Failed }
 
-// ElementKey names the row of an element of the step with that Key; rows sort by index.
+// ElementKey returns the row key of an element, given the Key of its step. The keys sort by index.
 func ElementKey(step string, index int) string { return fmt.Sprintf("%s/%06d", step, index) }
 
-// Element is the place of a run in a workflow. A step without ForEach has one.
+// Element locates a run within a workflow. A step without ForEach has exactly one element.
 type Element struct {
-	Run        string           `json:"run"` // id of the workflow's run
+	Run        string           `json:"run"` // ID of the workflow's run
 	Step       string           `json:"step"`
 	Index      int              `json:"index"`
 	Generation int              `json:"generation,omitempty"`
@@ -212,5 +215,5 @@ type Element struct {
 	Outputs    map[string]Value `json:"outputs,omitempty"`
 }
 
-// ProgressOutput is the output that tells how far a task is; later steps do not get it.
+// ProgressOutput is the name of the output in which a task reports its progress. It is not passed to later steps.
 const ProgressOutput = "progress"

@@ -5,27 +5,27 @@ import (
 	"slices"
 )
 
-// Workload is what one instance asks of an agent, in the same words for apps and pods. This file is the one place that
-// knows where either keeps these things. A workload is made when it is asked for and never stored; its lists and maps
-// may be those of the spec.
+// Workload describes what one instance requires from an agent, in a form common to apps and pods. Only this file knows
+// which fields of App and Pod hold that information. A Workload is computed on demand and never stored, and it may
+// share slices and maps with the spec.
 type Workload struct {
-	Tasks []Amount // the one of an app; of a pod one for each container
-	// Executor is that of a pod. Whether an app has one of its own depends on the server's flags (behaviour.md 6.3).
+	Tasks []Amount // one entry for an app; one per container for a pod
+	// Executor is set only for pods. Whether an app has its own executor depends on the server's flags.
 	Executor      Amount
 	Volumes       []WantedVolume
 	Constraints   []Constraint
-	AcceptedRoles []string // none: the server's default
+	AcceptedRoles []string // empty to use the server's default
 	Labels        map[string]string
 }
 
-// WantedVolume is a persistent volume as a spec asks for it.
+// WantedVolume is a persistent volume that a spec requests.
 type WantedVolume struct {
-	Name string // of an app's its container path
-	Mode string // RO, RW
+	Name string // for an app, the container path
+	Mode string // RO or RW
 	*PersistentVolume
 }
 
-// WorkloadOf is the workload of a spec.
+// WorkloadOf returns the workload of a spec.
 func WorkloadOf(spec RunSpec) Workload {
 	w := Workload{Volumes: PersistentVolumes(spec), Constraints: spec.PlacementConstraints(), Labels: spec.SpecLabels()}
 	switch s := spec.(type) {
@@ -40,9 +40,9 @@ func WorkloadOf(spec RunSpec) Workload {
 	return w
 }
 
-// WithWorkload is a copy of a spec with the workload that change makes of the present one. Tasks and Volumes are
-// changed in place, and a volume whose PersistentVolume is set to nil is left out. All else is shared with the spec, so
-// it is replaced and not written to.
+// WithWorkload returns a copy of a spec whose workload has been modified by change. The function may modify the
+// elements of Tasks and Volumes in place, and it removes a volume by setting its PersistentVolume to nil. All other
+// slices and maps are shared with the spec, so it must replace them instead of modifying them.
 func WithWorkload(spec RunSpec, change func(*Workload)) RunSpec {
 	w := WorkloadOf(spec)
 	change(&w)
@@ -55,7 +55,7 @@ func WithWorkload(spec RunSpec, change func(*Workload)) RunSpec {
 	return spec
 }
 
-// WithLabel is a copy of a spec in which a label has the given value.
+// WithLabel returns a copy of a spec in which the named label has the given value.
 func WithLabel(spec RunSpec, name, value string) RunSpec {
 	labels := map[string]string{}
 	maps.Copy(labels, spec.SpecLabels())
@@ -95,7 +95,8 @@ func (p *Pod) withWorkload(w Workload) *Pod {
 	return &c
 }
 
-// withVolumes copies a list of volumes, with the wanted ones in the places of its persistent ones.
+// withVolumes returns a copy of list in which the persistent volumes are replaced with those in wanted, in order. A
+// volume is omitted if its replacement is nil.
 func withVolumes[V any](list []V, wanted []WantedVolume, persistent func(*V) **PersistentVolume) (out []V) {
 	for _, v := range list {
 		if p := persistent(&v); *p != nil {
@@ -109,8 +110,8 @@ func withVolumes[V any](list []V, wanted []WantedVolume, persistent func(*V) **P
 	return out
 }
 
-// Needs is what one instance of a spec asks for, without its volumes; of a pod with its executor. It takes no memory,
-// as it is asked for each row of a list.
+// Needs returns the resources that one instance of a spec requests, including a pod's executor and excluding volumes.
+// It does not allocate, because it is called for every row of a listing.
 func Needs(spec RunSpec) (sum Amount) {
 	switch s := spec.(type) {
 	case *App:
@@ -126,7 +127,7 @@ func Needs(spec RunSpec) (sum Amount) {
 
 func (a *App) amount() Amount { return PodResources{a.CPUs, a.Mem, a.Disk, a.GPUs}.amount() }
 
-// Amount is what the executor takes.
+// Amount returns the executor's resources as an Amount.
 func (e ExecutorResources) Amount() Amount { return PodResources{e.CPUs, e.Mem, e.Disk, 0}.amount() }
 
 func (r PodResources) amount() Amount {
@@ -137,7 +138,7 @@ func resourcesOf(a Amount) PodResources {
 	return PodResources{Num(a.CPUs), Num(a.Mem), Num(a.Disk), int(a.GPUs)}
 }
 
-// PersistentVolumes are the persistent volumes of a spec, in its order.
+// PersistentVolumes returns the persistent volumes of a spec, in the order of the definition.
 func PersistentVolumes(spec RunSpec) (out []WantedVolume) {
 	switch s := spec.(type) {
 	case *App:
@@ -159,7 +160,7 @@ func PersistentVolumes(spec RunSpec) (out []WantedVolume) {
 	return out
 }
 
-// Images are those of the containers of a spec.
+// Images returns the container images of a spec.
 func Images(spec RunSpec) (images []string) {
 	switch s := spec.(type) {
 	case *App:
@@ -176,13 +177,14 @@ func Images(spec RunSpec) (images []string) {
 	return images
 }
 
-// What a port asks of the agent, where it is not a certain port (behaviour.md 5.4).
+// Special values that HostPorts returns in place of a specific port number.
 const (
-	AnyHostPort = 0  // a random one
-	NoHostPort  = -1 // none, the slot stays empty
+	AnyHostPort = 0  // a random host port
+	NoHostPort  = -1 // no host port; the entry in Task.HostPorts is 0
 )
 
-// HostPorts has the host port that each port of a spec asks for; of a pod those of all containers follow each other.
+// HostPorts returns the requested host port for each port of a spec. For a pod, the ports of all containers are
+// concatenated.
 func HostPorts(spec RunSpec) (out []int) {
 	add := func(port *int, otherwise int) {
 		if port == nil {
@@ -216,8 +218,9 @@ func HostPorts(spec RunSpec) (out []int) {
 	return out
 }
 
-// WithHostPorts is a copy of a spec whose port mappings or endpoints have the host ports that f makes of their present
-// host and container ports. nil stands for no port.
+// WithHostPorts returns a copy of a spec in which the host port of each port mapping or endpoint is replaced with the
+// result of f. The arguments of f are the current host port and container port. A nil pointer means that there is no
+// port.
 func WithHostPorts(spec RunSpec, f func(host, container *int) *int) RunSpec {
 	switch s := spec.(type) {
 	case *App:
