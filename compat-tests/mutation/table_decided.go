@@ -78,7 +78,7 @@ var decided = []mutation{
 	{"let the backoff grow without bound", "behaviour 4.3", "core/machine/backoff.go",
 		"d.Current = min(d.Current*p.Factor, limit)", "d.Current = d.Current * p.Factor", []string{machine}},
 	{"ignore the reset of the backoff", "behaviour 4.3", "core/machine/deploy.go",
-		"m.resetBackoff(a.Spec) // behaviour.md 4.3", "_ = a // behaviour.md 4.3", []string{machine}},
+		"m.resetBackoff(a.Spec) //", "_ = a //", []string{machine}},
 	{"drop versions that run", "E.1.4 D-22", "core/state/instances.go",
 		"\t\ts.use(i.Spec, i.Version, 1)\n", "", []string{"./core/state", machine, simulation}},
 	{"drop versions that deployments name", "E.1.4 D-22", "core/state/references.go",

@@ -41,8 +41,8 @@ type CapacityReport state.Capacity
 
 func (CapacityReport) event() {}
 
-// Scoped is a command of a user who may change only a part of the tree. The data that it adds counts against that
-// user's share of the state budget. Result: that of the command.
+// Scoped wraps a command from a user who may change only a part of the tree. The data that the command adds counts
+// against that user's share of the state budget. The result is that of the wrapped command.
 type Scoped struct {
 	Command
 	Scope core.Scope

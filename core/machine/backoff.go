@@ -5,11 +5,12 @@ import (
 	"stadion/offers"
 )
 
-// tasks that are gone within this time went with their agent: one failure, however many (D-67)
+// goneTogetherMs is the window in which tasks that are reported gone count as a single failure. They most likely
+// disappeared together with their agent.
 const goneTogetherMs = 1000
 
-// backoffAfter moves the launch delay when an instance's condition changed (behaviour.md 4.3). Unlike Marathon a
-// launch that makes progress leaves the window where it is (D-10).
+// backoffAfter updates the launch delay after an instance has changed from old to c. Unlike in Marathon, a launch that
+// makes progress does not extend the delay's window (D-10).
 func (m *Machine) backoffAfter(old, c *core.Instance, u offers.StatusUpdate) {
 	spec, ok := m.specFor(c)
 	if !ok {
@@ -20,7 +21,8 @@ func (m *Machine) backoffAfter(old, c *core.Instance, u offers.StatusUpdate) {
 		m.st.DropDelay(ref)
 		return
 	}
-	if old.Condition.Terminal() || !c.Condition.IncreasesBackoff() { // a pod fails once, however many containers do
+	// a pod fails once, however many of its containers fail
+	if old.Condition.Terminal() || !c.Condition.IncreasesBackoff() {
 		return
 	}
 	if d, ok := m.st.Delay(ref); ok && c.Condition == core.Gone && m.now < d.Reference+goneTogetherMs {
@@ -42,7 +44,7 @@ func (m *Machine) increaseBackoff(ref core.ConfigRef, p core.Backoff) {
 	m.timers.set(timerBackoff, string(ref.Spec)+"@"+ref.ConfigChange.String(), d.Deadline())
 }
 
-// resetBackoff forgets the delays of every configuration of a spec.
+// resetBackoff clears the launch delays of all configurations of a spec.
 func (m *Machine) resetBackoff(id core.PathID) {
 	if s, ok := m.st.Spec(id); ok {
 		m.st.DropDelay(core.RefOf(s))
@@ -54,7 +56,7 @@ func (m *Machine) resetBackoff(id core.PathID) {
 	m.queue.RequestOffers(id)
 }
 
-// resetDelay is DELETE /v2/queue/{id}/delay.
+// resetDelay handles DELETE /v2/queue/{id}/delay.
 func (m *Machine) resetDelay(id uint64, c ResetDelay) {
 	if m.st.Counts(c.Spec).Waiting == 0 {
 		m.reply(id, nil, &core.Error{Kind: core.NotFound,
@@ -65,7 +67,7 @@ func (m *Machine) resetDelay(id uint64, c ResetDelay) {
 	m.reply(id, nil, nil)
 }
 
-// sweepDelays forgets delays without a failure for the longest delay (behaviour.md 4.3).
+// sweepDelays removes the launch delays that have seen no failure for longer than their maximum delay.
 func (m *Machine) sweepDelays() {
 	var over []string
 	for k, d := range m.st.Delays() {

@@ -8,8 +8,8 @@ import (
 	"stadion/offers"
 )
 
-// Batch collects what follows from a run of events. Nothing of it leaves the process before Writes are durable
-// (design.md 2.3). Order within each list is the order of release.
+// Batch collects the effects of a sequence of inputs. None of the effects leaves the process before Writes are durable.
+// The items of each list are released in order.
 type Batch struct {
 	Seq          uint64
 	Writes       []state.Write
@@ -21,13 +21,13 @@ type Batch struct {
 	Measurements []Measurement
 }
 
-// EngineCalls is what to tell an engine, in order.
+// EngineCalls is an ordered list of calls to one engine.
 type EngineCalls struct {
 	Engine core.Engine
 	Calls  []offers.Call
 }
 
-// Call adds something to tell an engine.
+// Call appends a call to the given engine.
 func (b *Batch) Call(e core.Engine, c offers.Call) {
 	for n := range b.Calls {
 		if b.Calls[n].Engine == e {
@@ -38,7 +38,7 @@ func (b *Batch) Call(e core.Engine, c offers.Call) {
 	b.Calls = append(b.Calls, EngineCalls{e, []offers.Call{c}})
 }
 
-// Effects is how much of the batch is told to others.
+// Effects returns the total number of replies, events and engine calls in the batch.
 func (b *Batch) Effects() int {
 	n := len(b.Replies) + len(b.Events)
 	for _, to := range b.Calls {
@@ -47,7 +47,7 @@ func (b *Batch) Effects() int {
 	return n
 }
 
-// AllCalls are those to all engines.
+// AllCalls iterates over the calls to all engines.
 func (b *Batch) AllCalls() iter.Seq[offers.Call] {
 	return func(yield func(offers.Call) bool) {
 		for _, to := range b.Calls {
@@ -60,28 +60,28 @@ func (b *Batch) AllCalls() iter.Seq[offers.Call] {
 	}
 }
 
-// MeasurementKind says what a Measurement is about.
+// MeasurementKind identifies the quantity that a Measurement records.
 type MeasurementKind int8
 
 // The kinds of measurements.
 const (
-	OfferMatched      MeasurementKind = iota // an offer was found: since the instance began to wait
-	TaskRunning                              // TASK_RUNNING: since the offer was taken
-	TaskHealthy                              // all health checks pass for the first time: since TASK_RUNNING
-	UnknownTaskKilled                        // a task of no instance is to be killed
-	GarbageCollected                         // old versions were looked for
-	RunFired                                 // a scheduled run is created: since its instant
-	RunRunning                               // its first task runs: since its creation
+	OfferMatched      MeasurementKind = iota // time from when an instance was queued until an offer matched
+	TaskRunning                              // time from accepting the offer until TASK_RUNNING
+	TaskHealthy                              // time from TASK_RUNNING until all health checks first pass
+	UnknownTaskKilled                        // a task that belongs to no instance is being killed
+	GarbageCollected                         // a collection of old versions has started
+	RunFired                                 // time from a run's scheduled time until its creation
+	RunRunning                               // time from a run's creation until its first task is running
 )
 
-// Measurement is something that operators measure (behaviour.md 10.2).
+// Measurement is one observation for the server's metrics.
 type Measurement struct {
 	Kind MeasurementKind
-	Ms   int64 // how long it took; 0 where the machine cannot know
+	Ms   int64 // duration; 0 if it is unknown or does not apply
 }
 
-// NeedsCommit tells whether something of the batch may leave only once the store has said that we still lead: rows,
-// what rests on them, and launches and kills, rows or not (R8, F3).
+// NeedsCommit reports whether the batch may be released only after a commit has confirmed that this server is still the
+// leader. That applies to writes, replies and events, and to launches and kills even if they change no rows.
 func (b *Batch) NeedsCommit() bool {
 	if len(b.Writes)+len(b.Replies)+len(b.Events) > 0 {
 		return true
@@ -95,14 +95,14 @@ func (b *Batch) NeedsCommit() bool {
 	return false
 }
 
-// Reply answers a Request. Result is the command's result type, nil with Err.
+// Reply is the response to a Request. Result has the command's result type, and is meaningless if Err is set.
 type Reply struct {
 	ID     uint64
 	Result any
 	Err    error
 }
 
-// Probe starts or stops a health or readiness check at the edge.
+// Probe instructs the prober to start or stop a health check or readiness check.
 type Probe struct {
 	Stop      bool
 	Readiness bool
@@ -110,19 +110,19 @@ type Probe struct {
 	Task      core.TaskID
 	Check     int // index of the health check; 0 for readiness
 	Name      string
-	Protocol  string // HTTP HTTPS TCP
-	Host      string // empty: no effective address, report a failure
-	Port      int    // 0: no effective port, report a failure
+	Protocol  string // HTTP, HTTPS or TCP
+	Host      string // empty if the task has no address, which fails the probe
+	Port      int    // 0 if the task has no such port, which fails the probe
 	Path      string
 	Ignore1xx bool
-	// Ready lists the status codes that mean ready; Preserve keeps the last response.
+	// Ready lists the HTTP status codes that indicate readiness. If Preserve is set, the last response is kept.
 	Ready    []int
 	Preserve bool
-	// IntervalMs, TimeoutMs and FirstMs (delay of the first probe) are milliseconds.
+	// FirstMs is the delay before the first probe. All three values are in milliseconds.
 	IntervalMs, TimeoutMs, FirstMs int64
 }
 
-// Log is a line for the operator, as a value: the machine has no logger.
+// Log is a log message. The machine does no I/O, so it returns its messages as values.
 type Log struct {
 	Warn bool
 	Text string

@@ -9,9 +9,9 @@ import (
 // checkOutageMin is the number of health checks that must fail together before the leader suspects its own network.
 const checkOutageMin = 5
 
-// checkTracker follows the health checks that the server runs against the tasks of one engine, in order to tell failing
-// tasks from a leader that cannot reach them. It tracks only checks that can kill and that have passed before, so a
-// broken new version does not look like an outage.
+// checkTracker follows the health checks that the server runs against the tasks of one engine, in order to distinguish
+// failing tasks from a leader that cannot reach them. It tracks only checks that can kill and that have passed before,
+// so a broken new version does not look like an outage.
 type checkTracker struct {
 	failingSince map[probeKey]core.Timestamp // first failure since the last success; 0 while the check passes
 	failing      int                         // entries of failingSince that are not 0
@@ -81,7 +81,7 @@ func (m *Machine) judgeChecks(c *connection) {
 }
 
 // mayKillUnhealthy reports whether an instance may be killed for a check that has failed too often. If not, the
-// question comes up again with the next failure.
+// decision is made again at the next failure.
 func (m *Machine) mayKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthCheck) bool {
 	c := m.connectionOf(i)
 	t := &c.checks

@@ -6,9 +6,9 @@ import (
 	"stadion/offers"
 )
 
-// Config holds the flags the machine depends on; all durations are milliseconds (behaviour.md Appendix A).
+// Config holds the flag values that the machine depends on. All durations are in milliseconds.
 type Config struct {
-	Offers    offers.Config // the first of its engines has what was never placed
+	Offers    offers.Config // instances that were never placed belong to its first engine
 	Plan      deployments.Flags
 	MesosRole string
 	Features  map[string]bool
@@ -16,36 +16,36 @@ type Config struct {
 	// InitialCompatVersion is the compatibility version of a new cluster.
 	InitialCompatVersion core.CompatVersion
 
-	MaxRows               int // rows one batch may change before Settle stops adding (one etcd transaction)
+	MaxRows               int // rows per batch at which Settle stops, to fit one etcd transaction
 	MaxRunningDeployments int
-	MaxVersions           int // versions kept per spec and of the root (behaviour.md 1.9)
-	KillChunk             int // instances whose kill is in flight at once
-	LaunchTokens          int // launches per LaunchTokenRefreshMs; 0: unlimited
+	MaxVersions           int // versions kept of each spec and of the root
+	KillChunk             int // maximum number of instances with a kill in flight
+	LaunchTokens          int // launches per LaunchTokenRefreshMs; 0 for no limit
 	LaunchTokenRefreshMs  int64
-	// ReplacedPerPeriod bounds how many unreachable instances are given up per LaunchTokenRefreshMs (D-61); 0: no
-	// bound.
+	// ReplacedPerPeriod is the maximum number of unreachable instances that are replaced per LaunchTokenRefreshMs. 0
+	// means no limit.
 	ReplacedPerPeriod int
-	// AvoidAfter is the number of launches of a spec that fail on an agent in a row before other agents are preferred
-	// for a while (D-64); 0: never.
+	// AvoidAfter is the number of consecutive failed launches of a spec on one agent after which other agents are
+	// temporarily preferred. 0 disables this.
 	AvoidAfter          int
-	DeclineMs           int64 // filter for offers nobody wants
-	OfferTimeoutMs      int64 // longest time an offer is held
+	DeclineMs           int64 // refusal time for offers that no instance needs
+	OfferTimeoutMs      int64 // maximum time for which an offer is held
 	MinReviveMs         int64
 	SuppressOffers      bool
 	KillRetryMs         int64
-	LaunchConfirmMs     int64 // Provisioned longer than this is killed
-	LaunchMs            int64 // Staging or Starting longer than this is killed
+	LaunchConfirmMs     int64 // an instance that stays Provisioned for longer is killed
+	LaunchMs            int64 // an instance that stays Staging or Starting for longer is killed
 	ReconcileIntervalMs int64
-	UnknownGraceMs      int64 // what ran and is unknown to the master so soon after a registration is asked for again
+	UnknownGraceMs      int64 // time after subscribing in which TASK_UNKNOWN is reconciled again
 	ScaleInitialMs      int64
 	ScaleIntervalMs     int64
-	// UnreadableInstances are instances whose stored rows could not be read (F14): their tasks are not killed as
-	// unknown (R6).
+	// UnreadableInstances are the instances whose stored rows could not be decoded. Their tasks are not killed as
+	// unknown tasks.
 	UnreadableInstances map[core.InstanceID]bool
-	// UnreadableSpecs are apps and pods whose stored definitions could not be read (F14): while they are not in the
-	// tree, their instances are not orphans and their volumes are not leaked.
+	// UnreadableSpecs are the apps and pods whose stored definitions could not be decoded. While they are missing from
+	// the tree, their instances and volumes are not treated as orphaned.
 	UnreadableSpecs map[core.PathID]bool
-	// OrphanRetentionMs is how long volumes are kept that no instance explains; 0: they are destroyed at once, as by
+	// OrphanRetentionMs is how long orphaned volumes are kept. If it is 0, they are destroyed immediately, as in
 	// Marathon.
 	OrphanRetentionMs int64
 	// MassLossMin is the minimum number of instances that an engine must lose within a minute to enter safe mode. They
@@ -54,12 +54,12 @@ type Config struct {
 	// SafeModeTimeoutMs is how long safe mode lasts at most after a mass loss or an outage of health checks. 0 disables
 	// both causes.
 	SafeModeTimeoutMs int64
-	StallMs           int64 // without progress for this long a deployment counts as stalled (D-02)
+	StallMs           int64 // time without progress after which a deployment is reported as stalled
 }
 
-// DefaultConfig is Marathon's defaults, except where Marathon's are throttles that its users complain of:
-// launch tokens are unlimited, an offer may carry up to 100 launches, and offers are asked for again after 1 s
-// instead of 5 s.
+// DefaultConfig returns Marathon's defaults, except for three throttles that often slow down Marathon clusters: launch
+// tokens are unlimited, one offer may be used for up to 100 launches, and the minimum revive interval is 1 s instead of
+// 5 s.
 func DefaultConfig() Config {
 	return Config{
 		Offers: offers.Config{Engines: []offers.Engine{{Name: core.Mesos}}, DefaultExecutor: "//cmd",

@@ -8,13 +8,13 @@ import (
 	"stadion/offers"
 )
 
-// connection is the machine's side of one engine. What it holds is of that engine alone, so that losing one touches
-// neither offers nor kills nor tasks of the others.
+// connection holds the machine's state for one engine. Keeping this state separate ensures that losing one engine does
+// not affect the offers, kills or tasks of the others.
 type connection struct {
 	engine    core.Engine
 	connected bool
-	since     core.Timestamp // of the last registration
-	match     offers.Config  // with the framework id and the home region that the engine told
+	since     core.Timestamp // time of the last registration
+	match     offers.Config  // includes the framework ID and home region from the engine
 	subscription
 	reconciling reconciliation
 	kills       killQueue
@@ -23,8 +23,8 @@ type connection struct {
 	checks      checkTracker
 }
 
-// connection is that to an engine. Without one, as when the state names an engine that the server was not given, it is
-// made and stays lost.
+// connection returns the connection to an engine, creating it if necessary. If the stored state refers to an engine
+// that this server is not configured for, that connection stays disconnected.
 func (m *Machine) connection(e core.Engine) *connection {
 	for _, c := range m.connections {
 		if c.engine == e {
@@ -39,7 +39,8 @@ func (m *Machine) connection(e core.Engine) *connection {
 	return c
 }
 
-// connectionOf is the connection through which an instance runs; one that was never placed belongs to the first.
+// connectionOf returns the connection to the engine that an instance runs on. An instance that was never placed belongs
+// to the first engine.
 func (m *Machine) connectionOf(i *core.Instance) *connection {
 	if i.Agent == nil {
 		return m.connections[0]
@@ -47,10 +48,10 @@ func (m *Machine) connectionOf(i *core.Instance) *connection {
 	return m.connection(i.Agent.Engine)
 }
 
-// call adds something to tell the engine.
+// call adds a call to the connection's engine to the current batch.
 func (m *Machine) call(c *connection, call offers.Call) { m.b.Call(c.engine, call) }
 
-// fromEngine dispatches what an engine told us.
+// fromEngine dispatches an event from an engine.
 func (m *Machine) fromEngine(ev EngineEvent) {
 	c := m.connection(ev.Engine)
 	switch e := ev.Event.(type) {
@@ -74,11 +75,13 @@ func (m *Machine) fromEngine(ev EngineEvent) {
 		m.refuseRoles(c, e.Roles, e.Message)
 		m.log(true, "", "the master refuses roles %v: %s", e.Roles, e.Message)
 	case offers.Failure, offers.FatalError:
-		// Task updates tell what an ended agent or executor means; a fatal error ends the process at the edge.
+		// The effects of a failed agent or executor arrive as task status updates. The server handles fatal errors
+		// outside the machine.
 	}
 }
 
-// subscribed begins a connection: what the engine knows of us is told anew, and every task is asked for.
+// subscribed handles a new subscription to an engine. The roles and pending kills are sent again, and all tasks are
+// reconciled.
 func (m *Machine) subscribed(c *connection, e offers.Subscribed) {
 	c.connected, c.announced, c.since = true, false, m.now
 	m.queue.RescindAll(c.engine)
@@ -100,7 +103,8 @@ func (m *Machine) subscribed(c *connection, e offers.Subscribed) {
 	m.resendKills(c)
 }
 
-// disconnected ends a connection: its offers are void, nothing is accepted or killed there until the next one (D-25).
+// disconnected handles the loss of the connection to an engine. Its offers are discarded, and nothing is launched or
+// killed there until the next subscription.
 func (m *Machine) disconnected(c *connection, e offers.Disconnected) {
 	if c.connected {
 		m.publish("scheduler_disconnected_event", "", nil)
@@ -112,8 +116,8 @@ func (m *Machine) disconnected(c *connection, e offers.Disconnected) {
 	m.log(true, "", "the connection to %s is lost: %s", c.engine, e.Reason)
 }
 
-// isOwnReservation: reservations of the framework that we were before the engine removed it are still ours, as far as
-// we know their instances (F22).
+// isOwnReservation reports whether a reservation belongs to this scheduler. That includes a reservation created under
+// an earlier framework ID that the engine has since removed, provided that its instance is still known.
 func (m *Machine) isOwnReservation(framework, reservation string) bool {
 	if slices.ContainsFunc(m.connections, func(c *connection) bool { return c.match.FrameworkID == framework }) {
 		return true

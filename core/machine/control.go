@@ -7,7 +7,7 @@ import (
 	"stadion/core/state"
 )
 
-// controlDeployment pauses, resumes or promotes a deployment (extension; state rides in the deployment's record).
+// controlDeployment pauses, resumes or promotes a deployment, and stores that state in the deployment's record.
 func (m *Machine) controlDeployment(id uint64, c ControlDeployment) {
 	d, ok := m.st.Deployment(c.ID)
 	if !ok {
@@ -43,13 +43,13 @@ func (m *Machine) controlDeployment(id uint64, c ControlDeployment) {
 	n.Settings = &r
 	m.st.PutDeployment(&n)
 	if d.Paused() != r.Paused {
-		m.st.DropStall(d.ID) // it waits for something else now
+		m.st.DropStall(d.ID) // the reason for waiting has changed
 	}
 	m.markActionsDirty(&n)
 	m.reply(id, nil, nil)
 }
 
-// NoDeployment is the answer to whoever asks for a deployment that does not exist.
+// NoDeployment returns Marathon's error for a deployment that does not exist.
 func NoDeployment(id string) error {
 	return &core.Error{Kind: core.NotFound, Message: "DeploymentPlan " + id + " does not exist", Direct: true}
 }

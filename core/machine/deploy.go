@@ -10,27 +10,30 @@ import (
 )
 
 const (
-	bigSpec     = 500 // instances from which a spec is looked at only every lookEveryMs
-	lookEveryMs = 5   // milliseconds; longer for large ones
-	// instances looked at per millisecond: a look takes time by the instance, so its share of a core stays the same
+	bigSpec     = 500 // instance count from which reconciling a spec is rate limited
+	lookEveryMs = 5   // minimum interval between reconciliations of such a spec
+	// looksPerMs is the number of instances that lengthen that interval by one millisecond. Reconciling takes time in
+	// proportion to the instance count, so this keeps its share of the CPU constant.
 	looksPerMs  = 100
-	maxRounds   = 20   // reconciling a spec may mark it again; more rounds go on in the next batch
-	createChunk = 2000 // scheduled instances made in one batch; the last spec of it may make as many again
-	createShare = 8    // or, of a very large spec, one for every so many that it has
-	// instances told to stop for one decision in one batch, which may make it larger than one transaction
+	maxRounds   = 20   // rounds over the dirty specs per batch; reconciling may dirty a spec again
+	createChunk = 2000 // instances scheduled per batch; the batch's last spec may add as many again
+	createShare = 8    // a very large spec may instead add 1/createShare of its current instances
+	// stopChunk is the maximum number of instances that one decision stops in one batch. The batch may then be larger
+	// than one etcd transaction.
 	stopChunk    = 2000
-	topUpEveryMs = 5000 // a running action is looked at at least this often (behaviour.md 12.2)
+	topUpEveryMs = 5000 // maximum interval between reconciliations of a running action
 )
 
-// Efforts, in the unit of state.MaxEffort.
+// Estimated costs, in the unit of state.MaxEffort.
 const (
-	lookEffort   = 3  // to look at a spec
-	stepEffort   = 2  // for each spec and step of a deployment, when it goes to its next step
-	viewedAtOnce = 20 // instances of a spec that are listed in one microsecond
+	lookEffort   = 3  // cost of reconciling one spec
+	stepEffort   = 2  // cost per spec and per step when a deployment starts its next step
+	viewedAtOnce = 20 // number of instances that can be listed in one microsecond
 )
 
-// createdEnough reports that a Settle has scheduled as many instances as one may: they take no room in a transaction,
-// and a million of them must not keep the loop busy for longer than a lease.
+// createdEnough reports whether this Settle has reached its limit of new instances, and if so requests another batch.
+// New instances are not stored, so the row limit does not apply to them. Creating a million at once could block the
+// loop for longer than the leader's lease.
 func (m *Machine) createdEnough() bool {
 	if m.created < createChunk {
 		return false
@@ -39,8 +42,8 @@ func (m *Machine) createdEnough() bool {
 	return true
 }
 
-// settleSpecs reconciles every spec that is marked dirty: by its deployment's running action or, without one, by the
-// scale check.
+// settleSpecs reconciles every dirty spec. A spec that is locked by a deployment follows the deployment's current
+// action. Any other spec gets a scale check.
 func (m *Machine) settleSpecs() {
 	for round := 0; m.dirty.Len() > 0; round++ {
 		if round == maxRounds {
@@ -60,8 +63,8 @@ func (m *Machine) settleSpecs() {
 	}
 }
 
-// rateLimited puts off reconciling a large spec that was reconciled a moment ago, so that a storm of updates costs
-// little.
+// rateLimited reports whether to postpone reconciling a large spec because it was reconciled very recently, and if so
+// sets a timer. This keeps a burst of status updates cheap.
 func (m *Machine) rateLimited(id core.PathID) bool {
 	n := m.st.Counts(id).Instances
 	if n < bigSpec {
@@ -92,7 +95,8 @@ func (m *Machine) settleSpec(id core.PathID) {
 	}
 }
 
-// workOn does what an action of the running step needs now.
+// workOn starts and stops the instances that one action of the current step requires, and records when the action is
+// complete.
 func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 	if m.done[d.ID][a.Spec] {
 		return
@@ -126,12 +130,12 @@ func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 func (m *Machine) nextOf(a core.Action, v *deployments.SpecView) deployments.Decision {
 	dec := deployments.Next(a, v)
 	if a.Kind == core.ActionRestart && m.isUpgradePaused(a.Spec) {
-		dec.Stop, dec.Start = nil, 0 // its starts count on its stops
+		dec.Stop, dec.Start = nil, 0 // the starts depend on the stops
 	}
 	return dec
 }
 
-// carryOut stops and starts what a decision says.
+// carryOut stops and schedules instances as a decision specifies.
 func (m *Machine) carryOut(a core.Action, v *deployments.SpecView, dec deployments.Decision) {
 	reason := map[core.ActionKind]string{core.ActionStop: "DeletingApp", core.ActionScale: "DeploymentScaling",
 		core.ActionRestart: "Upgrading"}[a.Kind]
@@ -140,8 +144,9 @@ func (m *Machine) carryOut(a core.Action, v *deployments.SpecView, dec deploymen
 	}
 }
 
-// stopAll ends the victims of a decision. More than stopChunk go on in the next batch, with a new decision; a look at
-// all instances for each transaction's worth of them would cost the square of their number.
+// stopAll stops the given instances and reports whether it stopped all of them. After stopChunk instances it leaves the
+// rest to a new decision in the next batch. The chunk is larger than a transaction because every decision examines all
+// instances, so small chunks would make the total cost quadratic.
 func (m *Machine) stopAll(spec core.PathID, victims []core.InstanceID, reason string, forGood bool) (all bool) {
 	for n, id := range victims {
 		if n == stopChunk {
@@ -157,7 +162,7 @@ func (m *Machine) stopAll(spec core.PathID, victims []core.InstanceID, reason st
 	return true
 }
 
-// view collects what deployments.Next sees of a spec.
+// view builds the input for deployments.Next and charges its cost to the batch's budget.
 func (m *Machine) view(a core.Action, d *core.Deployment) *deployments.SpecView {
 	m.budget.Spend(m.st.Counts(a.Spec).Instances / viewedAtOnce)
 	return observed.ForAction(&m.st.View, m.now, a, d)
@@ -191,7 +196,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 	}
 }
 
-// beginStep makes step n (1-based) the running one and announces it.
+// beginStep starts step n (counted from 1) of a deployment and publishes deployment_info.
 func (m *Machine) beginStep(d *core.Deployment, n int) {
 	m.budget.Spend(stepEffort * (len(d.Specs) + len(d.Steps)))
 	c := *d
@@ -202,7 +207,7 @@ func (m *Machine) beginStep(d *core.Deployment, n int) {
 	m.announceChecks(&c)
 	for _, a := range c.CurrentActions() {
 		if a.Kind == core.ActionRestart {
-			m.resetBackoff(a.Spec) // behaviour.md 4.3
+			m.resetBackoff(a.Spec) // a restart is not delayed by earlier failures
 		}
 	}
 	m.markActionsDirty(&c)
@@ -219,13 +224,14 @@ func stepBody(d *core.Deployment) core.DeploymentStep {
 	return core.DeploymentStep{Plan: core.PlanOf(d), CurrentStep: core.WireSteps([]core.Step{d.Steps[d.Current-1]})[0]}
 }
 
-// advance goes to the next step when all actions of the running one are done, and ends the deployment after the last.
+// advance starts the next step once all actions of the current step are complete. After the last step it finishes the
+// deployment.
 func (m *Machine) advance(id string) {
 	d, ok := m.st.Deployment(id)
 	if !ok {
 		return
 	}
-	if len(m.done[id]) < len(d.CurrentActions()) { // at most one for each spec
+	if len(m.done[id]) < len(d.CurrentActions()) { // a step has at most one action per spec
 		return
 	}
 	last := d.Current == len(d.Steps)
@@ -250,8 +256,8 @@ func (m *Machine) advance(id string) {
 	}
 }
 
-// giveUpRemoved lets go of the volumes of what the deployment has removed. Until now it could be taken back. all is
-// false when the batch is full.
+// giveUpRemoved releases the volumes of the specs that a deployment has removed. They are kept until the deployment
+// finishes because it could still be rolled back. The result is false if the batch filled up first.
 func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
 	for _, a := range d.AffectedSpecs() {
 		if a.Kind != core.ActionStop {

@@ -1,26 +1,32 @@
 /*
-Package machine is the heart: Step takes one event and the present time, changes the tables and appends what follows
-to a batch. It is deterministic and does no I/O: the same events on the same state give the same bytes (design.md 2.1).
+Package machine implements the scheduler as a deterministic state machine. Step takes one input and the current time,
+updates the state tables, and appends the resulting effects to a batch. The package does no I/O, so the same inputs on
+the same state always produce the same output.
 
-	event ─► Step ─► tables change, effects appended, what was touched is marked
-	         Settle ─► for everything marked: what is missing now?   (level-triggered)
+	input ─► Step   ─► updates tables, appends effects, marks affected specs as dirty
+	         Settle ─► compares desired and observed state for everything that is dirty:
 	                   deployments.Next, kills, launch queue, revive and suppress, timers
 
-Step is cheap and only notes facts. Settle looks at the state as it is and derives what to do next; it remembers no
-procedure, so after a failover the same function on the loaded tables goes on where the last leader was. The loop calls
-Settle once per batch, so a thousand status updates of one app cost one look at that app.
+Step is cheap and only records facts. Settle is level-triggered: it derives the next actions from the current state and
+keeps no record of procedures in progress. After a failover, the same function therefore resumes the previous leader's
+work from the loaded tables. The loop calls Settle once per batch, so a thousand status updates for one app cause a
+single reconciliation of that app.
 
-Package offers/queue decides which waiting instance gets which offer; the machine stores that (launch.go).
+Package offers/queue matches waiting instances with offers, and the machine stores the result (launch.go).
 
-The rows of instances are the ledger of reservations (reservations.go). Volumes that an agent offers and no row explains get
-a row of their own, so that they end only when somebody asks for it or nobody wants them for long (volumes.go).
+Instance rows are the authoritative record of reservations (reservations.go). If an agent offers volumes that belong to
+no instance, the machine creates a row for them. Such orphaned volumes are destroyed only at an operator's request or
+after a retention period (volumes.go).
 
-Jobs (jobs.go) are decided by the clock (jobs_clock.go) into runs. A run has an instance while it waits for an offer or has a task,
-and is looked at like a spec (runs.go); the run of a workflow makes runs of its steps (workflows.go).
+A job (jobs.go) starts runs according to its schedule (jobs_clock.go). A run has an instance while it is waiting for an
+offer or has a task, and it is reconciled like a spec (runs.go). The run of a workflow creates further runs for its
+steps (workflows.go).
 
-Safe mode (safemode.go) suspends replacements or kills on an engine while the view of that engine may be wrong.
+Safe mode (safemode.go) suspends replacements or kills on an engine while the scheduler's view of that engine may be
+wrong.
 
-There is a connection for each engine (connection.go): a cluster manager with agents of its own. An event names the engine it
-comes from, an agent the one it belongs to, and calls go to the engine of their agent or offer. Nothing else asks which it is.
+An engine is a cluster manager with its own agents, and the machine keeps one connection per engine (connection.go).
+Every engine event and every agent names its engine, and each call goes to the engine of its agent or offer. The rest of
+the logic is independent of the engine.
 */
 package machine

@@ -7,13 +7,15 @@ import (
 	"stadion/deployments"
 )
 
-// maxDrains bounds the stored drains: that of an agent which never comes back stays until somebody ends it.
+// maxDrains is the maximum number of stored drains. A limit is needed because the drain of an agent that never returns
+// remains until an operator ends it.
 const maxDrains = 10000
 
-// BeginDrain keeps new instances off an agent and moves those that run there (U-25). An earlier drain of it goes on.
+// BeginDrain stops placing instances on an agent and moves its instances elsewhere. It has no effect if the agent is
+// already being drained.
 type BeginDrain struct{ Drain core.Drain }
 
-// EndDrain lets an agent take instances again.
+// EndDrain allows instances to be placed on an agent again.
 type EndDrain struct{ AgentID string }
 
 func (BeginDrain) command() {}
@@ -36,10 +38,11 @@ func (m *Machine) beginDrain(d core.Drain) error {
 func (m *Machine) endDrain(agentID string) {
 	m.st.RemoveDrain(agentID)
 	m.drainChanged(agentID)
-	m.queue.RequestAllOffers() // waiting specs have refused its offers for a while
+	m.queue.RequestAllOffers() // waiting specs may have declined the agent's offers with a filter
 }
 
-// drainChanged marks the offers that are held of an agent, and has the specs looked at that run there.
+// drainChanged updates the held offers of an agent whose drain has begun or ended, and marks the specs with instances
+// on that agent as dirty.
 func (m *Machine) drainChanged(agentID string) {
 	m.queue.SetDrained(agentID, m.st.Drain(agentID) != nil)
 	for i := range m.st.Instances() {
@@ -50,8 +53,9 @@ func (m *Machine) drainChanged(agentID string) {
 	}
 }
 
-// moveOffDrained replaces the instances of a spec that run on drained agents, and reports whether there are any. It is
-// an upgrade in which these are the old ones, but no deployment: it locks nothing, and waits while one runs.
+// moveOffDrained replaces the instances of a spec that run on drained agents, and reports whether there are any. It
+// works like a rolling upgrade in which those instances are the outdated ones. It is not a deployment, so it takes no
+// lock, and it waits while a deployment of the spec is running.
 func (m *Machine) moveOffDrained(spec core.RunSpec) bool {
 	id := spec.SpecID()
 	since, leaving := m.drainedSince(id)
@@ -63,7 +67,7 @@ func (m *Machine) moveOffDrained(spec core.RunSpec) bool {
 	a := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	v := m.view(a, nil)
 	v.Leaving = func(i *core.Instance) bool { return m.st.Leaving(i) != nil }
-	ready := v.Ready // only replacements are asked
+	ready := v.Ready // only replacements have to pass readiness checks
 	v.Ready = func(i *core.Instance) bool { return i.ActiveSince < since || !a.BringsIn(spec, i) || ready(i) }
 	dec := deployments.Next(a, v)
 	if m.stopAll(id, dec.Stop, "Draining", false) && dec.Start > 0 {
@@ -95,7 +99,7 @@ func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool
 	return since, found
 }
 
-// endMove ends the readiness checks that moveOffDrained began.
+// endMove stops the readiness checks that moveOffDrained started.
 func (m *Machine) endMove(id core.PathID) {
 	if m.moving[id] {
 		delete(m.moving, id)

@@ -5,47 +5,47 @@ import (
 	"stadion/offers"
 )
 
-// Input is anything that the machine reacts to.
+// Input is an event that the machine processes.
 type Input interface{ event() }
 
-// Begin starts a term on a loaded state. Seed feeds the generator for ids and random choices.
+// Begin starts a leadership term on a loaded state. Seed initializes the generator for IDs and random choices.
 type Begin struct{ Seed uint64 }
 
-// Tick says that time has passed; the loop sends it when a timer is due.
+// Tick advances the machine's time. The loop sends it when a timer is due.
 type Tick struct{}
 
-// Request is a command of a client; its answer carries the same ID.
+// Request carries a client's command. The Reply has the same ID.
 type Request struct {
 	ID      uint64
 	Command Command
 }
 
-// EngineEvent is something that an engine told us.
+// EngineEvent is an event received from an engine.
 type EngineEvent struct {
 	Engine core.Engine
 	Event  offers.Event
 }
 
-// HealthReport is the result of one server-run health probe (behaviour.md 8.2).
+// HealthReport is the result of one health probe that the server ran.
 type HealthReport struct {
 	Instance core.InstanceID
 	Task     core.TaskID
 	Check    int // index into the health checks of the instance's version
 	Outcome  Outcome
-	Cause    string // why it failed
+	Cause    string // reason for a failure
 }
 
-// Outcome is the verdict of a probe.
+// Outcome is the result of a health probe.
 type Outcome int8
 
-// The verdicts.
+// The values of Outcome.
 const (
 	ProbeHealthy Outcome = iota
 	ProbeFailed
 	ProbeIgnored
 )
 
-// ReadinessReport is the result of one readiness probe (behaviour.md 8.8).
+// ReadinessReport is the result of one readiness probe.
 type ReadinessReport struct {
 	Instance    core.InstanceID
 	Task        core.TaskID
@@ -63,25 +63,25 @@ func (EngineEvent) event()     {}
 func (HealthReport) event()    {}
 func (ReadinessReport) event() {}
 
-// Command is what a client asks for.
+// Command is an operation that a client requests.
 type Command interface{ command() }
 
-// UpdateTree changes the tree. Change was computed on a snapshot whose root stamp was Base; when the tree has
-// changed since, the machine calls Rebase on the present tree instead of making the client try again. Rebase must
-// be a pure function. Result: UpdateResult.
+// UpdateTree changes the group tree. Change was computed from a snapshot whose root version was Base. If the tree has
+// changed since then, the machine calls Rebase with the current tree, so that the client does not have to retry. Rebase
+// must be a pure function. The result is an UpdateResult.
 type UpdateTree struct {
 	Base   core.Timestamp
 	Change core.Change
 	Rebase func(core.Tree) (core.Change, error)
-	Origin *Origin // nil: no api_post_event
+	Origin *Origin // nil if no event describes the request
 }
 
-// Origin is what api_post_event and the pod events tell of the request.
+// Origin describes the API request for api_post_event and the pod events.
 type Origin struct {
 	ClientIP string
 	URI      string
 	Event    string      // api_post_event, pod_created_event, pod_updated_event, pod_deleted_event
-	App      core.PathID // whose definition api_post_event carries
+	App      core.PathID // the app whose definition api_post_event contains
 	Creates  bool        // the request is a POST, whose api_post_event has no versionInfo
 }
 
@@ -92,47 +92,49 @@ type ReportFailedChange struct {
 	Reason string
 }
 
-// UpdateResult answers UpdateTree and CancelDeployment.
+// UpdateResult is the result of UpdateTree and CancelDeployment.
 type UpdateResult struct {
 	Version    core.Timestamp
-	Deployment string // empty when no deployment was made (NoPlan, forced cancel)
-	Created    bool   // the one spec or group of the request did not exist before
+	Deployment string // empty if no deployment was created (NoPlan or a forced cancel)
+	Created    bool   // set if the request's spec or group did not exist before
 }
 
-// KillInstances kills the tasks of instances (behaviour.md 7.11). Unknown ids are ignored. With Wipe the instances
-// are decommissioned and the answer waits until they are gone. Result: KillResult. Kill-and-scale is an UpdateTree.
+// KillInstances kills the tasks of instances, ignoring unknown IDs. If Wipe is set, the instances are decommissioned
+// and the reply is delayed until their tasks are gone. The result is a KillResult. A kill that also scales down is an
+// UpdateTree instead.
 type KillInstances struct {
 	IDs  []core.InstanceID
 	Wipe bool
 }
 
-// KillResult lists the instances found, as they were before the kill.
+// KillResult lists the instances that were found, in their state before the kill.
 type KillResult struct{ Instances []*core.Instance }
 
-// CancelDeployment reverts a deployment or, with Force, only stops it (behaviour.md 2.5). Result: UpdateResult.
+// CancelDeployment rolls a deployment back. If Force is set, it only stops the deployment. The result is an
+// UpdateResult.
 type CancelDeployment struct {
 	ID    string
 	Force bool
 	By    core.Author
 }
 
-// ResetDelay forgets the backoff of a waiting spec (behaviour.md 4.3). No result.
+// ResetDelay clears the launch delay of a spec that has waiting instances. It has no result.
 type ResetDelay struct{ Spec core.PathID }
 
-// ControlDeployment pauses, resumes or promotes a deployment (extension). No result.
+// ControlDeployment pauses, resumes or promotes a deployment. It has no result.
 type ControlDeployment struct {
 	ID     string
-	Action string // pause, resume, promote
+	Action string // pause, resume or promote
 	By     core.Author
 }
 
 // LeaveSafeMode ends safe mode on the listed engines, or on all engines if the list is empty.
 type LeaveSafeMode struct{ Engines []core.Engine }
 
-// FreeVolume ends an orphaned volume (extension). Result: its instance as it is then.
+// FreeVolume deletes an orphaned volume. The result is the updated *core.Instance that holds the volume.
 type FreeVolume struct {
 	Instance core.InstanceID
-	Volume   string // persistence id
+	Volume   string // Mesos persistence ID
 }
 
 func (UpdateTree) command()         {}

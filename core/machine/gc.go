@@ -12,10 +12,10 @@ func (m *Machine) startGC() {
 	m.collectVersions()
 }
 
-// collectVersions drops versions that nothing needs any more: all but the newest MaxVersions roots, and spec versions
-// that are older than the newest MaxVersions of their spec and that no present tree, deployment, instance or kept root
-// names (behaviour.md 1.9, D-22). It looks only at specs that something happened to (state.State.Aged), at so many in
-// one go, and drops as much as a batch holds: neither many specs nor many versions keep anybody waiting (P24).
+// collectVersions deletes versions that are no longer needed. It keeps the newest MaxVersions versions of the root and
+// of each spec, and any spec version that the current tree, a deployment, an instance or a retained root refers to. It
+// visits only the specs that state.State.NextGarbage returns. Each call handles at most gcSpecs specs and one batch of
+// deletions, so that a large backlog does not delay other work.
 func (m *Machine) collectVersions() {
 	for m.st.RootCount() > m.cfg.MaxVersions && m.budget.HasRoom() {
 		oldest, _ := m.st.OldestRoot()
@@ -36,8 +36,8 @@ func (m *Machine) collectVersions() {
 	m.timers.ensure(timerGC, "", m.now+gcPauseMs)
 }
 
-// collectSpec drops the versions of one spec that may go, and the ended instances of a deleted one; false when the
-// batch is full before all are gone.
+// collectSpec deletes the unneeded versions of one spec and, if the spec was deleted, its instance history. It returns
+// false if the batch filled up first.
 func (m *Machine) collectSpec(id core.PathID) bool {
 	now, present := m.st.Spec(id)
 	all, keep := m.st.SpecVersions(id), m.cfg.MaxVersions

@@ -9,16 +9,16 @@ import (
 	"stadion/offers"
 )
 
-const firstProbeMs = 5000 // a first health probe comes after min(interval, this) (behaviour.md 8.2)
+const firstProbeMs = 5000 // maximum delay before the first health probe, as in Marathon
 
-// probeKey names a probe at the edge.
+// probeKey identifies a running probe.
 type probeKey struct {
 	instance  core.InstanceID
 	check     int
 	readiness bool
 }
 
-// app returns the definition an instance runs if it is an app.
+// app returns the definition that an instance runs. It returns false for a pod or an unknown spec.
 func (m *Machine) app(i *core.Instance) (*core.App, bool) {
 	s, ok := m.specFor(i)
 	if !ok {
@@ -28,7 +28,7 @@ func (m *Machine) app(i *core.Instance) (*core.App, bool) {
 	return a, ok
 }
 
-// startHealthProbes starts the server-run checks of an instance that has begun to run (behaviour.md 8.2).
+// startHealthProbes starts the health checks that the server runs against a running instance.
 func (m *Machine) startHealthProbes(i *core.Instance) {
 	app, ok := m.app(i)
 	if !ok || len(app.HealthChecks) == 0 {
@@ -50,7 +50,8 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 			p.Path = *hc.Path
 		}
 		p.FirstMs = min(p.IntervalMs, firstProbeMs)
-		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 { // a term begins: spread (D-60)
+		// a new leader spreads the probes over the interval
+		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 {
 			p.FirstMs = m.rnd.Int64N(p.IntervalMs)
 		}
 		m.probes[key] = true
@@ -61,8 +62,8 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 	}
 }
 
-// retarget begins the checks of an instance anew whose address has changed: the agent may tell it only after the task
-// runs.
+// retarget restarts the probes of an instance whose IP address has changed. An agent may report the address only after
+// the task is running.
 func (m *Machine) retarget(i *core.Instance) {
 	app, ok := m.app(i)
 	if !ok {
@@ -75,11 +76,11 @@ func (m *Machine) retarget(i *core.Instance) {
 		delete(m.probes, probeKey{instance: i.ID, check: n, readiness: true})
 	}
 	m.startHealthProbes(i)
-	m.markDirty(i.Spec) // a running action asks for readiness
+	m.markDirty(i.Spec) // restarts the readiness checks, if an action needs them
 }
 
-// recallHealth takes up what was last known of an instance: of the last term (D-45), or before its agent was out of
-// reach. Unknown is not unhealthy: an upgrade would take it for the first to go.
+// recallHealth restores the last known health of an instance, from the previous term or from before the instance became
+// unreachable. Otherwise an upgrade would treat the instance as unhealthy and kill it first.
 func (m *Machine) recallHealth(i *core.Instance) {
 	if alive, known := m.st.LastAlive(i.ID); known {
 		m.seedHealth(i, alive)
@@ -102,8 +103,8 @@ func (m *Machine) stopProbes(i *core.Instance) {
 	}
 }
 
-// dropPassedChecks removes the passed health checks of a terminated task, so that no load balancer takes it for alive.
-// The results of failed checks stay until the next launch.
+// dropPassedChecks removes the passed health checks of a terminated task, so that load balancers do not consider it
+// alive. The results of failed checks stay until the next launch.
 func (m *Machine) dropPassedChecks(i *core.Instance) {
 	m.st.DropLastAlive(i.ID)
 	old := m.st.Health(i.ID)
@@ -127,7 +128,8 @@ func (m *Machine) stopProbe(k probeKey) {
 	}
 }
 
-// effective is the address and port of a port assignment (behaviour.md 6.7). Both are zero when not known.
+// effective returns the host and port at which to probe an instance, given either a port index or a fixed port. The
+// host is empty or the port is 0 if it cannot be determined.
 func effective(app *core.App, i *core.Instance, index, fixed *int) (string, int) {
 	if i.Agent == nil || len(i.Tasks) == 0 {
 		return "", 0
@@ -156,7 +158,7 @@ func effective(app *core.App, i *core.Instance, index, fixed *int) (string, int)
 	return host, 0
 }
 
-// seedHealth shows the health of the last term until the first probe of this one (D-45).
+// seedHealth reports the health from the previous term until the first probe of this term has run.
 func (m *Machine) seedHealth(i *core.Instance, alive bool) {
 	app, ok := m.app(i)
 	if !ok || len(app.HealthChecks) == 0 || i.Condition != core.Running {
@@ -169,8 +171,8 @@ func (m *Machine) seedHealth(i *core.Instance, alive bool) {
 	m.st.PutHealth(i.ID, b)
 }
 
-// seedExecutorHealth takes up what the last status said of the executor-run checks: a new term hears of them again only
-// when they change (D-27, D-45).
+// seedExecutorHealth restores the results of the executor's health checks from the task's last status. A new leader
+// would otherwise learn them only when they change.
 func (m *Machine) seedExecutorHealth(i *core.Instance) {
 	app, ok := m.app(i)
 	if !ok || i.Tasks[0].Status == nil || i.Tasks[0].Status.Healthy == core.HealthUnknown {
@@ -207,7 +209,8 @@ func (m *Machine) healthReport(r HealthReport) {
 	m.healthResult(i, app, r.Check, r.Outcome, r.Cause)
 }
 
-// healthResult books one result and does what it asks for.
+// healthResult records the result of one health check, publishes the resulting events, and kills the instance if the
+// check has failed too often.
 func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outcome Outcome, cause string) {
 	healthy := outcome == ProbeHealthy
 	hc := app.HealthChecks[check]
@@ -234,7 +237,7 @@ func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outco
 		if was.Reported && (outcome == ProbeIgnored || was.GraceCause == cause) {
 			return
 		}
-		r = was // where there is no record yet an empty one begins, which is not alive (behaviour.md 8.2, rows 3 and 5)
+		r = was // as in Marathon, the first result creates an empty record that is not alive
 		r.GraceCause = cause
 	default:
 		m.publish("failed_health_check_event", i.Spec,
@@ -268,12 +271,13 @@ func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outco
 	}
 }
 
-// termIsYoung: failures of the first interval of a term do not kill, they may be the server's own (D-45).
+// termIsYoung reports whether less than one interval of the check has passed since this server became the leader.
+// Failures in that period do not kill, because they may be caused by the server itself.
 func (m *Machine) termIsYoung(hc core.HealthCheck) bool {
 	return m.now < m.began.Add(ms(int64(hc.IntervalSeconds)*1000))
 }
 
-// killUnhealthy ends an instance whose check failed too often; it runs again (behaviour.md 8.4).
+// killUnhealthy kills an instance whose health check has failed too often. The instance is then relaunched.
 func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 	if m.connectionOf(i).kills.pending(i.ID) {
 		return
@@ -294,7 +298,7 @@ func (m *Machine) killUnhealthy(i *core.Instance, cause string) {
 	m.killToRestart(i, core.KilledUnhealthy)
 }
 
-// followHealth books what an executor-run check reported in a status: only transitions count (D-27).
+// followHealth records the result of the executor's health checks from a status update. Only changes are recorded.
 func (m *Machine) followHealth(old, c *core.Instance, k int, u offers.StatusUpdate) {
 	if u.Healthy == core.HealthUnknown || c.Condition != core.Running {
 		return
@@ -364,7 +368,7 @@ func (m *Machine) announceRemovedChecks(id core.PathID) {
 	}
 }
 
-// touchedBefore reports whether an earlier step of the deployment was about the spec already.
+// touchedBefore reports whether an earlier step of the deployment has an action on the spec.
 func touchedBefore(d *core.Deployment, id core.PathID) bool {
 	for _, s := range d.Steps[:d.Current-1] {
 		if _, touched := s.ActionOn(id); touched {

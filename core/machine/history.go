@@ -9,13 +9,14 @@ import (
 )
 
 const (
-	// maxEndMessage bounds what is remembered of an engine's message, in bytes.
+	// maxEndMessage is the maximum length in bytes of an engine's message in the instance history.
 	maxEndMessage = 1024
-	// failureWindow is how long after its longest launch delay a failure still continues a row of failures.
+	// failureWindow is added to a spec's maximum launch delay. Failures that are closer together than the sum count as
+	// consecutive.
 	failureWindow = 10 * time.Minute
 )
 
-// ending is how a deployment ends; see core.EndedDeployment.
+// ending describes how a deployment finished. See core.EndedDeployment.
 type ending struct {
 	result    core.Result
 	by        core.Author
@@ -23,8 +24,8 @@ type ending struct {
 	reason    string
 }
 
-// recordEndedDeployment remembers a deployment (U-24). One that touches no spec is left out: clients that put the same
-// definitions every minute would push out all that happened.
+// recordEndedDeployment adds a finished deployment to the history. It skips deployments that change no spec, because a
+// client that submits the same definitions every minute would otherwise displace all useful entries.
 func (m *Machine) recordEndedDeployment(d *core.Deployment, e ending) {
 	if len(d.Specs) == 0 {
 		return
@@ -34,7 +35,7 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, e ending) {
 		Step: d.Current, Steps: len(d.Steps), Specs: d.Specs})
 }
 
-// recordEndedInstance remembers the end of a launch (U-24), unless its spec was deleted.
+// recordEndedInstance adds a terminated launch to the history, unless its spec has been deleted.
 func (m *Machine) recordEndedInstance(i *core.Instance) {
 	if _, present := m.st.Spec(i.Spec); !present || len(i.Tasks) == 0 || i.Agent == nil {
 		return
@@ -57,7 +58,8 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 	m.st.AddEndedInstance(e)
 }
 
-// shortened takes the middle out of a long message: engines say first what they tried and last why it failed.
+// shortened removes the middle of a long message. Engines put the attempted operation first and the cause of the
+// failure last.
 func shortened(message string) string {
 	const gap = " … "
 	if half := (maxEndMessage - len(gap)) / 2; len(message) > maxEndMessage {
@@ -66,12 +68,12 @@ func shortened(message string) string {
 	return strings.ToValidUTF8(message, "")
 }
 
-// failed tells whether the end of an instance is its own fault. That of its agent is not.
+// failed reports whether an instance's termination counts as a failure of the instance. The loss of its agent does not.
 func failed(i *core.Instance) bool {
 	switch {
 	case i.KillReason != "":
 		return i.KillReason == core.KilledUnhealthy || i.KillReason == core.KilledOverdue
-	case i.Condition == core.Killed: // by the engine, whose health check it may have failed
+	case i.Condition == core.Killed: // the engine may have killed it for failing a health check
 		return slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
 			return t.Status != nil && t.Status.Healthy == core.Unhealthy
 		})
@@ -79,7 +81,8 @@ func failed(i *core.Instance) bool {
 	return i.Condition.IncreasesBackoff() && i.Condition != core.Gone
 }
 
-// countInRow makes a failure the next one of its configuration, or the first after a quiet time.
+// countInRow sets the number of consecutive failures of e's configuration. The count restarts at 1 after a period
+// without failures.
 func (m *Machine) countInRow(e *core.EndedInstance, backoff core.Backoff) {
 	e.Failures, e.FailingSince = 1, m.now
 	for _, last := range m.st.EndedInstances(e.Spec) {

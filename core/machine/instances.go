@@ -4,9 +4,9 @@ import (
 	"stadion/core"
 )
 
-// schedule makes n more instances of a spec wait for offers: first those that rest on a reservation, then new ones
-// (behaviour.md 4.1). Very many go on in the next batch, which begins with a look at all that there are: so the chunks
-// grow with that number, or a launch would cost its square.
+// schedule adds n instances of a spec to the launch queue. It restarts stopped instances that hold a reservation before
+// it creates new ones. A very large n is split across batches. Each batch examines all existing instances, so the chunk
+// size grows with their number to avoid quadratic cost.
 func (m *Machine) schedule(spec core.RunSpec, n int) {
 	if chunk := max(createChunk, m.st.Counts(spec.SpecID()).Instances/createShare); n > chunk {
 		n = chunk
@@ -28,9 +28,9 @@ func (m *Machine) schedule(spec core.RunSpec, n int) {
 	}
 }
 
-// uuidsFor makes the ids of one batch for a spec of so many instances. If it needs several batches they ascend from a
-// random start, by steps that spread all instances over the whole range: scattered ids would make each batch copy all
-// of the table.
+// uuidsFor returns a UUID generator for one batch of a spec with the given instance count. If the spec needs several
+// batches, the UUIDs ascend from a random start, in steps that spread all instances over the whole range. Fully random
+// IDs would make every batch copy most of the copy-on-write table.
 func (m *Machine) uuidsFor(instances int) func() string {
 	if instances <= createChunk {
 		return m.uuid
@@ -42,8 +42,8 @@ func (m *Machine) uuidsFor(instances int) func() string {
 	}
 }
 
-// stillEnding counts the instances of a spec that were stopped and are to go on with their volumes once their tasks
-// have ended.
+// stillEnding returns the number of stopped instances of a spec that will be restarted on their volumes once their
+// tasks have terminated.
 func (m *Machine) stillEnding(id core.PathID) (n int) {
 	for i := range m.st.InstancesOf(id) {
 		if i.Goal == core.GoalStopped && i.Launched() && i.HoldsData() && !i.Orphaned() {
@@ -53,7 +53,8 @@ func (m *Machine) stillEnding(id core.PathID) (n int) {
 	return n
 }
 
-// wake re-schedules up to n stopped instances that hold a reservation; they keep id, reservation, agent and role.
+// wake reschedules up to n stopped instances that hold a reservation, and returns their number. They keep their ID,
+// reservation, agent and role.
 func (m *Machine) wake(spec core.RunSpec, n int) int {
 	var resting []*core.Instance
 	for i := range m.st.InstancesOf(spec.SpecID()) {
@@ -78,9 +79,9 @@ func (m *Machine) wake(spec core.RunSpec, n int) int {
 	return len(resting)
 }
 
-// stop sets the goal of an instance so that it ends and is not launched again: Stopped when it holds a reservation
-// that is to be kept, or data, which only the end of a deployment gives up (giveUpRemoved); Decommissioned otherwise
-// (behaviour.md 2.6, 2.7, 3.3.10).
+// stop sets an instance's goal so that it is killed and not relaunched. The goal is Stopped if the instance holds data,
+// or if it holds a reservation and forGood is false. Otherwise it is Decommissioned. Data is released only when a
+// deployment finishes (see giveUpRemoved).
 func (m *Machine) stop(i *core.Instance, reason string, forGood bool) {
 	goal := core.GoalDecommissioned
 	if i.Reservation != nil && !forGood || i.HoldsData() {
@@ -98,7 +99,7 @@ func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
 	c.Goal, c.KillReason = goal, reason
 	m.forgetLoss(m.connectionOf(i), lossKey(i))
 	if goal == core.GoalDecommissioned && c.Reservation == nil && !c.Launched() {
-		m.put(c) // an end that clients can see, before the record goes
+		m.put(c) // lets clients see the change before the record is deleted
 		m.announce(c)
 		m.expunge(c)
 		return
@@ -110,15 +111,15 @@ func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
 	}
 }
 
-// orphans ends the instances of a spec that is not in the tree and that no deployment removes. They are only
-// ended once their engine has answered, so that a load error never kills (D-42, behaviour.md 7.12.1).
+// orphans stops the instances of a spec that is not in the tree and is not being removed by a deployment. It waits
+// until their engine has responded to a reconciliation, so that an error in loading the state cannot kill tasks.
 func (m *Machine) orphans(id core.PathID) {
 	if m.st.Counts(id).Instances == 0 || m.specUnreadable(id) {
 		return
 	}
 	var all []*core.Instance
 	for i := range m.st.InstancesOf(id) {
-		// Those of a removed app that wait for their volumes to be destroyed are ending; what is kept for nobody stays.
+		// Skip instances that are only waiting for their volumes to be destroyed, and those that are already orphaned.
 		if i.Goal != core.GoalDecommissioned && !i.Orphaned() && m.connectionOf(i).reconciling.answered {
 			all = append(all, i)
 		}

@@ -10,37 +10,37 @@ import (
 	"stadion/core/state"
 )
 
-// JobConfig holds the flags of jobs; durations are milliseconds.
+// JobConfig holds the flag values for jobs. Durations are in milliseconds.
 type JobConfig struct {
 	MaxJobs       int
-	MaxRuns       int   // live runs of a job from which it does not start by itself (J-24)
-	HistoryCount  int   // ended runs kept per job, of those that succeeded and of the others
-	HistoryTotal  int   // and over all jobs
-	UnreachableMs int64 // until an attempt out of reach has failed (J-09)
+	MaxRuns       int   // number of live runs at which a job no longer starts automatically
+	HistoryCount  int   // finished runs kept per job; successes and others count separately
+	HistoryTotal  int   // finished runs kept over all jobs
+	UnreachableMs int64 // time after which an unreachable attempt counts as failed
 
-	ChronosRetryMs      int64 // between attempts
-	ChronosDisableAfter int   // failed runs in a row that pause a job; 0: none do
+	ChronosRetryMs      int64 // delay between attempts
+	ChronosDisableAfter int   // consecutive failed runs after which a job is paused; 0 for never
 
-	OutputURL string // where tasks of workflows hand in outputs
+	OutputURL string // URL to which workflow tasks submit their outputs
 }
 
 const (
-	// MaxRunsByHand bounds the live runs of a job up to which users may start more.
+	// MaxRunsByHand is the number of live runs of a job at which users can no longer start more.
 	MaxRunsByHand = 1000
-	historyFloor  = 10 // ended runs of a job and result that the bound over all jobs leaves
-	jobEffort     = 10 // to look at a job or a run; see state.MaxEffort
+	historyFloor  = 10 // finished runs per job and result that are exempt from HistoryTotal
+	jobEffort     = 10 // cost of reconciling a job or run; see state.MaxEffort
 )
 
-// jobWork is what Settle has to look at. It is derived from the rows when a term begins.
+// jobWork holds the jobs and runs that Settle has to reconcile. It is rebuilt from the stored rows when a term begins.
 type jobWork struct {
 	jobs       workQueue[core.JobKey]
 	runs       workQueue[core.PathID]
-	oldest     timers    // of each job the end of the first run that the bound over all jobs may take
+	oldest     timers    // per job, the end time of the oldest run that HistoryTotal may evict
 	unfinished []Request // deletions that continue in the next batch
-	clock      uint64    // logical; see core.JobState.Started
+	clock      uint64    // logical clock; see core.JobState.Started
 }
 
-// workQueue holds each key once, first in, first out.
+// workQueue is a FIFO queue that holds each key at most once.
 type workQueue[K comparable] struct {
 	line []K
 	in   map[K]bool
@@ -69,7 +69,7 @@ func (w *jobWork) tick() uint64 {
 	return w.clock
 }
 
-// beginJobs has every job and run looked at.
+// beginJobs queues all jobs and live runs for reconciliation at the start of a term.
 func (m *Machine) beginJobs() {
 	m.jobs.oldest = newTimers()
 	var stateless []core.JobKey
@@ -89,13 +89,14 @@ func (m *Machine) beginJobs() {
 			"%s, and other jobs may be affected. Check the servers' clocks. If this one is correct, run "+
 			`"stadion job resume" for each affected job`, ahead.Key, ahead.State.Decided, m.now)
 	}
-	for _, key := range stateless { // the row cannot be read, so what is past may have run (F14)
+	for _, key := range stateless { // the state row is unreadable, so past scheduled times may have run
 		m.st.PutJobState(key, core.JobState{Decided: m.now, Started: m.jobs.tick()})
 	}
 	for r := range m.st.LiveRunsBelow(core.Root) {
 		m.jobs.runs.add(r.Path())
 	}
-	for _, id := range slices.Sorted(maps.Keys(m.cfg.UnreadableInstances)) { // its task may run: no second one (F14)
+	// the task may be running, so do not launch another
+	for _, id := range slices.Sorted(maps.Keys(m.cfg.UnreadableInstances)) {
 		if r, ok := m.st.LiveRun(id.Spec()); ok && r.Ended == 0 {
 			if j, _ := m.st.TaskOf(r); j != nil {
 				m.endRun(*r, core.StateFailed, "the stored row of its task cannot be read, so its result is not known")
@@ -104,7 +105,8 @@ func (m *Machine) beginJobs() {
 	}
 }
 
-// settleJobs looks at runs before anything is launched, so that none is launched after its deadline; then at jobs.
+// settleJobs reconciles the queued runs and then the queued jobs. It is called before offers are matched, so that no
+// run is launched after its deadline.
 func (m *Machine) settleJobs() {
 	w := &m.jobs
 	for {
@@ -120,7 +122,8 @@ func (m *Machine) settleJobs() {
 	}
 }
 
-// jobsHaveRoom leaves a part of the batch to offers, so that a burst of runs holds no deployment up.
+// jobsHaveRoom reports whether the batch has room for another job. It reserves a quarter of the batch for held offers,
+// so that a burst of runs does not delay deployments.
 func (m *Machine) jobsHaveRoom() bool {
 	if m.queue.Size().Held > 0 && (m.st.Pending() > m.budget.MaxRows*3/4 || m.budget.Spent() > state.MaxEffort*3/4) {
 		m.budget.Continue()
@@ -137,7 +140,7 @@ func (m *Machine) settleJob(key core.JobKey) {
 	}
 }
 
-// job is the entry of a job that is known to exist, as it is now.
+// job returns the current entry of a job that is known to exist.
 func (m *Machine) job(key core.JobKey) *state.JobEntry {
 	e, _ := m.st.Job(key)
 	return e
@@ -149,7 +152,7 @@ func (m *Machine) updateJobState(key core.JobKey, change func(*core.JobState)) {
 	m.st.PutJobState(key, st)
 }
 
-// busy is why a job may not start by itself now; empty when it may.
+// busy returns the reason why a job may not start automatically now, or "" if it may.
 func (m *Machine) busy(e *state.JobEntry) string {
 	switch {
 	case e.Forbid && e.BlockingRun() != nil:
@@ -167,7 +170,8 @@ func (m *Machine) followParents(key core.JobKey) {
 	}
 }
 
-// afterRun follows the end of a run. Children start in the same batch, before another run can void the success.
+// afterRun starts the dependent jobs of a job whose run has finished. They start in the same batch, before another run
+// can reset the job's success.
 func (m *Machine) afterRun(key core.JobKey) {
 	for _, child := range m.st.Children(key) {
 		m.followParents(child)
@@ -175,7 +179,8 @@ func (m *Machine) afterRun(key core.JobKey) {
 	m.jobs.jobs.add(key)
 }
 
-// beyond are the ended runs of a job that are older than the newest keep of their result, oldest first.
+// beyond returns the finished runs of a job that exceed a history limit, oldest first. The newest keep successful runs
+// and the newest keep other runs are within the limit.
 func beyond(e *state.JobEntry, keep int) (old []*core.Run) {
 	if len(e.History) <= keep {
 		return nil
@@ -194,7 +199,7 @@ func beyond(e *state.JobEntry, keep int) (old []*core.Run) {
 	return old
 }
 
-// trimHistory holds the bound of one job (J-19).
+// trimHistory enforces HistoryCount for one job.
 func (m *Machine) trimHistory(key core.JobKey) {
 	for _, r := range beyond(m.job(key), m.cfg.Jobs.HistoryCount) {
 		if !m.budget.HasRoom() {
@@ -208,7 +213,7 @@ func (m *Machine) trimHistory(key core.JobKey) {
 	}
 }
 
-// settleHistory holds the bound over all jobs with what room a batch has left.
+// settleHistory enforces HistoryTotal, using the room that remains in the batch.
 func (m *Machine) settleHistory() {
 	for m.st.HasRemovedRuns() && m.budget.HasRoom() {
 		m.st.SweepRun()
@@ -229,7 +234,8 @@ func (m *Machine) settleHistory() {
 	}
 }
 
-// count books the result of a run.
+// count updates a job's counters with the result of a run. It disables a Chronos job that has exhausted its schedule or
+// failed too often.
 func (m *Machine) count(key core.JobKey, id string, result core.RunState) {
 	e := m.job(key)
 	chronos := key.Dialect() == core.Chronos

@@ -6,13 +6,13 @@ import (
 )
 
 const (
-	maxCatchUp    = 100   // missed instants that run, and that are counted one by one
-	missedAfterMs = 60000 // an instant counts as missed when its leader comes to it so much later
-	instantEffort = 2     // to find an instant; see state.MaxEffort
+	maxCatchUp    = 100   // maximum number of missed times that are run or counted individually
+	missedAfterMs = 60000 // delay after which a scheduled time counts as missed
+	instantEffort = 2     // cost of computing one scheduled time; see state.MaxEffort
 )
 
-// fire decides the instants of a job that are due and sets its timer. That an instant is decided and the run it starts
-// are rows of one batch: this is what makes it exactly once (jobs.md 4).
+// fire runs or skips the scheduled times of a job that are due, and sets the timer for the next one. The job's progress
+// and the new run are stored in the same batch, so each scheduled time is handled exactly once.
 func (m *Machine) fire(key core.JobKey) {
 	for {
 		e := m.job(key)
@@ -33,8 +33,8 @@ func (m *Machine) fire(key core.JobKey) {
 	}
 }
 
-// decide runs or skips the first instant that is due, and maybe more. It is false when the instant has to wait for the
-// end of a run.
+// decide runs or skips the first scheduled time that is due, and may skip later ones with it. It returns false if that
+// time has to wait until an active run has finished.
 func (m *Machine) decide(e *state.JobEntry, due core.Timestamp) bool {
 	s := e.Schedule
 	if expired := m.now - core.Timestamp(s.DeadlineMs); s.DeadlineMs > 0 && due <= expired {
@@ -58,7 +58,8 @@ func (m *Machine) decide(e *state.JobEntry, due core.Timestamp) bool {
 	return true
 }
 
-// catchUpFrom is the time from which instants that are due may run, and why earlier ones may not (jobs.md 5).
+// catchUpFrom returns the earliest scheduled time that the job's catch-up policy still allows to run, and the reason
+// for skipping earlier ones.
 func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 	s, decided := e.Schedule, e.State.Decided
 	switch e.CatchUp {
@@ -78,7 +79,7 @@ func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 	return s.Last(decided, m.now), core.SkipNoLeader
 }
 
-// countInstants counts those in (after, until], up to maxCatchUp.
+// countInstants returns the number of scheduled times in (after, until], capped at maxCatchUp.
 func (m *Machine) countInstants(s *core.Schedule, after, until core.Timestamp) (n int) {
 	for at := s.Next(after); at != 0 && at <= until && n < maxCatchUp; at = s.Next(at) {
 		n++
@@ -87,7 +88,7 @@ func (m *Machine) countInstants(s *core.Schedule, after, until core.Timestamp) (
 	return n
 }
 
-// skipUntil decides that no instant up to a time runs; there is at least one.
+// skipUntil skips all pending scheduled times up to and including until. There must be at least one.
 func (m *Machine) skipUntil(e *state.JobEntry, until core.Timestamp, why string) {
 	s, after := e.Schedule, e.State.Decided
 	skip := core.Skip{Reason: why, First: s.Next(after), Last: s.Last(after, until),
@@ -96,14 +97,15 @@ func (m *Machine) skipUntil(e *state.JobEntry, until core.Timestamp, why string)
 	m.noteSkip(e.Key, skip, skip.Last)
 }
 
-// noteSkip tells of runs that were left out; one that a user asked for was not scheduled.
+// noteSkip records skipped runs and publishes an event for them. scheduled is 0 for a run that a user requested.
 func (m *Machine) noteSkip(key core.JobKey, skip core.Skip, scheduled core.Timestamp) {
 	m.updateJobState(key, func(st *core.JobState) { st.LastSkip, st.Skipped = &skip, st.Skipped+skip.Count })
 	m.publishJob(core.RunSkipped, key, core.JobEvent{Reason: skip.Reason, Scheduled: scheduled, Skipped: &skip})
 }
 
-// retrigger makes triggers that are new or enabled again count from now. Only an interval whose start lies in the past
-// and is later than all that was decided has its last instant run at once (chronos.md 4).
+// retrigger updates a job's state so that new or resumed triggers take effect from now on. There is one exception, as
+// in Chronos: if late is set and a new interval starts in the past, but after all times that were already handled, its
+// most recent scheduled time runs immediately.
 func (m *Machine) retrigger(old, j *core.Job, st *core.JobState, late bool) {
 	resumed := old.Paused && !j.Paused
 	if st.Started == 0 || resumed || len(old.Parents) == 0 && len(j.Parents) > 0 {

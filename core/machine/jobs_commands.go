@@ -12,60 +12,60 @@ import (
 	"stadion/core/state"
 )
 
-// jobCommand is a command about jobs.
+// jobCommand is a command that operates on jobs or runs.
 type jobCommand interface {
 	apply(m *Machine) (result any, err error)
 }
 
-// EditJobs changes definitions, all or nothing. It is called with the present state and time, so that changes never
-// overwrite each other (J-04), and must be a pure function. Result: the JobChange.
+// EditJobs changes job definitions atomically. The function is called with the current state and time, so concurrent
+// changes cannot overwrite each other. It must be a pure function. The result is the JobChange.
 type EditJobs func(v *state.View, now core.Timestamp) (JobChange, error)
 
-// JobChange is what an edit does.
+// JobChange describes the effect of an EditJobs command.
 type JobChange struct {
-	Put      []*core.Job      // their stamps are ignored
-	Remove   *core.Job        // its runs are stopped
-	Counters core.JobCounters // with which new jobs begin (J-54)
+	Put      []*core.Job      // jobs to create or update; their timestamps are ignored
+	Remove   *core.Job        // job to delete; its runs are stopped
+	Counters core.JobCounters // initial counters of new jobs
 	Resume   bool             // a user resumes the jobs in Put, whether or not they were paused
 }
 
-// StartRun starts a run by hand. Result: the *core.Run; nil when Chronos' rules drop it (J-67).
+// StartRun starts a run manually. The result is the *core.Run, or nil if the run was skipped because of UnlessBusy.
 type StartRun struct {
 	Job            core.JobKey
 	Arguments      string
 	Scheduled      core.Timestamp
 	Parameters     map[string]core.Value
-	IdempotencyKey string // a run that has it is answered instead of a new one
-	UnlessBusy     bool   // not of a paused job, beside a run that waits, or against Forbid
+	IdempotencyKey string // if a run already has this key, that run is returned instead
+	UnlessBusy     bool   // as in Chronos, skip if the job is paused, has a waiting run or is busy
 }
 
 // StopRun stops a run, or all runs of a job if ID is empty. The run of a workflow first runs its cleanup steps, unless
-// it is stopped a second time. Result: the last *core.Run that was stopped.
+// it is stopped a second time. The result is the last *core.Run that was stopped.
 type StopRun struct {
 	Job core.JobKey
 	ID  string
 }
 
-// MarkSucceeded counts a success without a run. No result.
+// MarkSucceeded records a success for a job without running it. It has no result.
 type MarkSucceeded struct{ Job core.JobKey }
 
-// ImportHistory gives a job that has not run here what another scheduler knew of it, in place of what an earlier
-// import gave. No result.
+// ImportHistory sets the counters and history of a job from another scheduler, replacing those of an earlier import.
+// The job must not have run here yet. The command has no result.
 type ImportHistory struct {
 	Job      core.JobKey
 	Counters core.JobCounters
-	Runs     []*core.Run // ended
+	Runs     []*core.Run // finished runs
 }
 
-// ReportTask is what the latest task of a run tells of itself. No result.
+// ReportTask carries a report from the latest task of a run. It has no result.
 type ReportTask struct {
 	Task       core.TaskID
 	StatusCode *int                  // the result of an asynchronous job
-	Processed  int64                 // more elements
-	Outputs    map[string]core.Value // of an element; added to those it has
+	Processed  int64                 // added to the run's count of processed items
+	Outputs    map[string]core.Value // merged into the outputs of a workflow element
 }
 
-// MaxOutputBytes bounds the outputs of one task.
+// MaxOutputBytes is the maximum total size of one task's outputs.
 const MaxOutputBytes = 4 << 10
 
 func (EditJobs) command()      {}
@@ -75,7 +75,7 @@ func (MarkSucceeded) command() {}
 func (ImportHistory) command() {}
 func (ReportTask) command()    {}
 
-// The answers to whoever names what does not exist.
+// Errors for jobs and runs that do not exist.
 var (
 	ErrNoJob = &core.Error{Kind: core.NotFound, Message: "Job not found"}
 	ErrNoRun = &core.Error{Kind: core.NotFound, Message: "Job Run not found"}
@@ -150,7 +150,7 @@ func (edit EditJobs) apply(m *Machine) (any, error) {
 func (m *Machine) putJob(j core.Job, ch *JobChange) {
 	kind, old, st := core.JobCreated, &core.Job{Created: m.now}, core.JobState{JobCounters: ch.Counters}
 	if e, ok := m.st.Job(j.Key); ok {
-		m.fire(j.Key) // what is due belongs to the old definition
+		m.fire(j.Key) // times that are already due belong to the old definition
 		kind, old, st = core.JobUpdated, e.Job, m.job(j.Key).State
 	}
 	j.Created, j.Version = old.Created, old.Version
@@ -159,14 +159,14 @@ func (m *Machine) putJob(j core.Job, ch *JobChange) {
 		return
 	}
 	j.Version = max(m.now, old.Version+1)
-	m.retrigger(old, &j, &st, ch.Remove == nil) // who inherits a schedule does not repeat its last instant
+	m.retrigger(old, &j, &st, ch.Remove == nil) // an inherited schedule does not repeat its last time
 	m.st.PutJob(&j)
 	m.st.PutJobState(j.Key, st)
 	m.publishJob(kind, j.Key, core.JobEvent{Definition: j.Definition})
 	m.jobs.jobs.add(j.Key)
 }
 
-// removeJob ends a job with all its runs in one batch (J-07, J-14, J-61).
+// removeJob stops all runs of a job and deletes the job, in a single batch.
 func (m *Machine) removeJob(key core.JobKey) {
 	e := m.job(key)
 	for _, r := range e.Active() {

@@ -7,23 +7,24 @@ import (
 	"stadion/offers"
 )
 
-// killQueue holds the instances whose tasks are to be killed: those whose goal says so, and those that a client, a
-// health check or a deadline wants dead although they shall run again (behaviour.md 7.11). Agents take turns, so that
-// one with many kills does not keep the others waiting (D-47).
+// killQueue holds the instances whose tasks must be killed. An instance is queued because its goal is no longer
+// Running, or because a client, a health check or a timeout requires a restart. Agents are served round-robin, so that
+// an agent with many kills does not delay the others.
 type killQueue struct {
-	lines    btree.Map[string, *btree.Set[core.InstanceID]] // waiting, by agent
-	agents   map[core.InstanceID]string                     // of those waiting
-	served   string                                         // agent whose turn it was last
-	inFlight btree.Map[core.InstanceID, int]                // attempts
-	// no answer after the first retry: repeated, but outside the window (D-47)
+	lines    btree.Map[string, *btree.Set[core.InstanceID]] // queued instances, by agent
+	agents   map[core.InstanceID]string                     // agent of each queued instance
+	served   string                                         // agent that was served last
+	inFlight btree.Map[core.InstanceID, int]                // number of attempts per instance
+	// unanswered holds the kills that had no effect by the first retry. They are still retried, but no longer count
+	// against Config.KillChunk.
 	unanswered btree.Map[core.InstanceID, int]
-	attempts   int // kills sent for all that have not ended
+	attempts   int // total number of attempts in inFlight and unanswered
 }
 
 func (q *killQueue) init() { q.agents = make(map[core.InstanceID]string) }
 
-// want asks for a kill; repeated wishes are one. Out of sight nothing can be killed: the wish comes again when the
-// instance shows up (see index).
+// want queues a kill unless one is already pending. It ignores an unreachable instance, which cannot be killed.
+// Machine.index queues the kill again when the instance returns.
 func (q *killQueue) want(i *core.Instance) {
 	if _, ok := q.inFlight.Get(i.ID); ok || i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
 		return
@@ -47,7 +48,7 @@ func (q *killQueue) want(i *core.Instance) {
 	q.agents[i.ID] = agent
 }
 
-// next takes the first instance of the agent whose turn it is.
+// next removes and returns the first instance of the next agent in round-robin order.
 func (q *killQueue) next() (core.InstanceID, bool) {
 	turn, found := "", false
 	q.lines.Ascend(q.served+"\x00", func(a string, _ *btree.Set[core.InstanceID]) bool {
@@ -66,7 +67,7 @@ func (q *killQueue) next() (core.InstanceID, bool) {
 	return id, true
 }
 
-// leave takes an instance out of the line it waits in.
+// leave removes an instance from its agent's queue.
 func (q *killQueue) leave(id core.InstanceID) {
 	agent, ok := q.agents[id]
 	if !ok {
@@ -80,7 +81,7 @@ func (q *killQueue) leave(id core.InstanceID) {
 	}
 }
 
-// resendKills puts every kill of a lost connection back into its queue.
+// resendKills queues the kills that were sent over an earlier connection again.
 func (m *Machine) resendKills(c *connection) {
 	for _, q := range []*btree.Map[core.InstanceID, int]{&c.kills.inFlight, &c.kills.unanswered} {
 		for _, id := range q.Keys() {
@@ -93,7 +94,7 @@ func (m *Machine) resendKills(c *connection) {
 	}
 }
 
-// settled: the instance is over, as far as kills go. It reports whether a kill was under way.
+// settled removes an instance that no longer needs to be killed. It reports whether a kill had been sent.
 func (q *killQueue) settled(id core.InstanceID) (underWay bool) {
 	q.leave(id)
 	n, a := q.inFlight.Delete(id)
@@ -102,7 +103,7 @@ func (q *killQueue) settled(id core.InstanceID) (underWay bool) {
 	return a || b
 }
 
-// pending reports whether a kill waits or is under way.
+// pending reports whether a kill of the instance is queued or has been sent.
 func (q *killQueue) pending(id core.InstanceID) bool {
 	_, waits := q.agents[id]
 	_, flies := q.inFlight.Get(id)
@@ -110,7 +111,8 @@ func (q *killQueue) pending(id core.InstanceID) bool {
 	return waits || flies || lingers
 }
 
-// killSettled: an instance is over, as far as kills go. It may have lost its agent, and with it its engine, by now.
+// killSettled removes an instance from the kill queues and reports whether a kill had been sent. It checks all engines,
+// because the instance may no longer have an agent that identifies its engine.
 func (m *Machine) killSettled(id core.InstanceID) (underWay bool) {
 	for _, c := range m.connections {
 		underWay = c.kills.settled(id) || underWay
@@ -118,10 +120,10 @@ func (m *Machine) killSettled(id core.InstanceID) (underWay bool) {
 	return underWay
 }
 
-// mayKill reports whether kills can be sent, and are meant for a master that knows us.
+// mayKill reports whether the engine is connected and its master is confirmed to belong to the right cluster.
 func (c *connection) mayKill() bool { return c.connected && !c.doubt.unconfirmed }
 
-// settleKills sends the kills that the window has room for.
+// settleKills sends queued kills until Config.KillChunk kills are in flight.
 func (m *Machine) settleKills(c *connection) {
 	for c.mayKill() && c.kills.inFlight.Len() < m.cfg.KillChunk {
 		id, ok := c.kills.next()
@@ -138,7 +140,7 @@ func (m *Machine) settleKills(c *connection) {
 	}
 }
 
-// sendKill sends one KILL per task that has not ended, and plans the retry.
+// sendKill sends a KILL call for each task that has not terminated, and sets the retry timer.
 func (m *Machine) sendKill(c *connection, i *core.Instance) {
 	for _, t := range i.Tasks {
 		if t.Condition.Terminal() {
@@ -153,7 +155,7 @@ func (m *Machine) sendKill(c *connection, i *core.Instance) {
 	m.timers.set(timerKillRetry, string(i.ID), m.now.Add(ms(m.cfg.KillRetryMs)))
 }
 
-// retryKill repeats a kill that was not answered; after the first retry it leaves the window (D-47).
+// retryKill repeats a kill that has had no effect. From then on, the kill no longer counts against Config.KillChunk.
 func (m *Machine) retryKill(id core.InstanceID) {
 	i, known := m.st.Instance(id)
 	if !known {
@@ -176,8 +178,8 @@ func (m *Machine) retryKill(id core.InstanceID) {
 	m.timers.set(timerKillRetry, string(id), m.now.Add(ms(m.cfg.KillRetryMs)))
 }
 
-// killToRestart ends the tasks of an instance whose goal stays Running. An instance out of sight cannot be killed:
-// an ephemeral one is given up instead, and killed if it shows up again (behaviour.md 7.11.5).
+// killToRestart kills the tasks of an instance without changing its goal, so that it is relaunched. An unreachable
+// instance cannot be killed. If it has no reservation it is expunged instead, and its tasks are killed if they return.
 func (m *Machine) killToRestart(i *core.Instance, reason string) {
 	switch i.Condition {
 	case core.Unknown, core.Unreachable, core.UnreachableInactive, core.Dropped, core.Gone:
@@ -204,7 +206,7 @@ func (m *Machine) killToRestart(i *core.Instance, reason string) {
 	m.connectionOf(i).kills.want(i)
 }
 
-// killInstances answers the kill calls of the API (behaviour.md 7.11).
+// killInstances handles a KillInstances command.
 func (m *Machine) killInstances(id uint64, c KillInstances) {
 	res := KillResult{}
 	w := wipe{request: id, left: make(map[core.InstanceID]bool)}
@@ -222,7 +224,7 @@ func (m *Machine) killInstances(id uint64, c KillInstances) {
 		if left, ok := m.st.Instance(iid); ok {
 			if left.Reservation == nil && (left.Condition == core.Unreachable ||
 				left.Condition == core.UnreachableInactive) {
-				m.expunge(left) // out of sight: nothing will ever answer (D-52)
+				m.expunge(left) // an unreachable task would never confirm the kill
 			} else {
 				w.left[iid] = true
 			}
@@ -236,14 +238,15 @@ func (m *Machine) killInstances(id uint64, c KillInstances) {
 	m.wipes = append(m.wipes, w)
 }
 
-// wipe is an answer that waits until its instances are gone or at least dead with only a reservation left.
+// wipe is a delayed reply to a KillInstances command with Wipe. It is sent when each instance has been expunged, has
+// terminated or is unreachable.
 type wipe struct {
 	request uint64
 	left    map[core.InstanceID]bool
 	result  KillResult
 }
 
-// settleWipes answers the wipes whose instances are gone.
+// settleWipes replies to the wipe requests that are complete.
 func (m *Machine) settleWipes() {
 	kept := m.wipes[:0]
 	for _, w := range m.wipes {

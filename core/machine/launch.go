@@ -5,7 +5,7 @@ import (
 	"stadion/offers"
 )
 
-// receive hands offers to the queue; Settle has them matched.
+// receive passes offers to the launch queue, which holds them until Settle matches them.
 func (m *Machine) receive(c *connection, list []offers.Offer) {
 	for _, o := range list {
 		o.ReceivedAt, o.Drained = m.now, m.st.Drain(o.Agent.ID) != nil
@@ -15,7 +15,7 @@ func (m *Machine) receive(c *connection, list []offers.Offer) {
 	}
 }
 
-// settleOffers matches and answers the held offers. The offers of an unconfirmed master are declined.
+// settleOffers matches the held offers, and accepts or declines them. The offers of an unconfirmed master are declined.
 func (m *Machine) settleOffers() {
 	m.queue.DeclineLate()
 	undecided := false
@@ -34,7 +34,7 @@ func (m *Machine) settleOffers() {
 	}
 }
 
-// planner is the machine as a queue.Planner.
+// planner adapts the Machine to the queue.Planner interface.
 type planner struct{ *Machine }
 
 // Place records a launch or a reservation. The record is stored before the ACCEPT call is sent.
@@ -64,7 +64,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	for k, id := range res.TaskIDs {
 		name, err := core.ParseTaskID(id)
 		if err != nil {
-			panic(err) // the matcher makes well-formed ids
+			panic(err) // the matcher generates only valid IDs
 		}
 		c.Tasks[k] = core.Task{ID: id, Container: name.Container, Condition: core.Provisioned, StagedAt: m.now,
 			HostPorts: res.HostPorts[name.Container]}

@@ -6,24 +6,24 @@ import (
 	"stadion/core"
 )
 
-// replacementLimiter bounds how many unreachable instances are given up, and so replaced, in one period. In a partition
-// those beyond it stay as they are until the next period, and most of them come back before (D-61, F16).
+// replacementLimiter limits how many unreachable instances are replaced per period. During a network partition, the
+// instances beyond the limit wait for the next period, and most of them return before then.
 type replacementLimiter struct {
 	left     int
-	resetAt  core.Timestamp                       // when the present period ends
-	expunged map[core.InstanceID]expungedInstance // in this period: they may come back while their replacements wait
+	resetAt  core.Timestamp                       // end of the current period
+	expunged map[core.InstanceID]expungedInstance // in this period; they may return before being replaced
 }
 
 func (b *replacementLimiter) init() { b.expunged = make(map[core.InstanceID]expungedInstance) }
 
-// expungedInstance is an instance that was given up, with its last health.
+// expungedInstance is an unreachable instance that was expunged, together with its last known health.
 type expungedInstance struct {
 	instance     *core.Instance
 	at           core.Timestamp // when it was expunged
 	alive, known bool
 }
 
-// allowReplacement takes one of the period's replacements.
+// allowReplacement reports whether the current period allows another replacement, and counts it if so.
 func (m *Machine) allowReplacement() bool {
 	if m.cfg.ReplacedPerPeriod <= 0 {
 		return true
@@ -56,7 +56,7 @@ func (m *Machine) resetLimiter() {
 	}
 }
 
-// keepExpunged keeps an expunged instance for the rest of the period.
+// keepExpunged remembers an expunged instance for the rest of the period, so that it can be restored.
 func (m *Machine) keepExpunged(i *core.Instance) {
 	if i.Goal == core.GoalRunning && m.now < m.limiter.resetAt && len(m.limiter.expunged) < m.cfg.ReplacedPerPeriod {
 		alive, known := m.st.LastAlive(i.ID)
@@ -64,8 +64,8 @@ func (m *Machine) keepExpunged(i *core.Instance) {
 	}
 }
 
-// restoreExpunged takes up an expunged instance whose task lives, in the place of one that waits and was never
-// launched. Nil when there is nothing to take up: the task is killed as unknown (D-61, behaviour.md 7.6).
+// restoreExpunged restores an expunged instance whose task is still alive, in place of a replacement that has not been
+// launched yet. It returns nil if that is not possible, and the task is then treated as unknown.
 func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond core.Condition) *core.Instance {
 	g, ok := m.limiter.expunged[id]
 	i := g.instance

@@ -14,51 +14,51 @@ import (
 	"stadion/offers/queue"
 )
 
-// Machine is the one writer of the state. It is not safe for concurrent use.
+// Machine is the scheduler's state machine and the only writer of the state. It is not safe for concurrent use.
 type Machine struct {
 	cfg  Config
 	st   *state.State
 	rnd  *rand.Rand
-	seed rand.PCG // of rnd
+	seed rand.PCG // source of rnd
 
-	now    core.Timestamp // of the event in work
-	b      *Batch         // being filled
-	budget *state.Budget  // of the running Settle
-	scope  core.Scope     // of the user whose request is being handled
+	now    core.Timestamp // time of the current Step or Settle
+	b      *Batch         // batch that is being filled
+	budget *state.Budget  // limits the work of the current Settle
+	scope  core.Scope     // scope of the user whose request is being handled
 
 	reclaim     reclaimer
 	writePeriod core.Timestamp // number of the current period of state.RecentWrites
 
 	timers         timers
-	dirty          btree.Set[core.PathID] // specs to look at in Settle
+	dirty          btree.Set[core.PathID] // specs that Settle must reconcile
 	lastReconciled map[core.PathID]core.Timestamp
 
-	done          map[string]map[core.PathID]bool // actions of the running step that are done, by deployment
+	done          map[string]map[core.PathID]bool // completed actions of the current step, by deployment
 	stalls        map[stallKey]*progress
-	wipes         []wipe // answers that wait until instances are gone
+	wipes         []wipe // replies that wait for instances to terminate
 	queue         *queue.Queue
 	connections   []*connection        // one for each engine
-	unreviewed    map[core.PathID]bool // specs whose configurations are to be compared; see review
-	moving        map[core.PathID]bool // specs that leave drained agents; see moveOffDrained
+	unreviewed    map[core.PathID]bool // specs to check for outdated instances; see review
+	moving        map[core.PathID]bool // specs that are leaving drained agents; see moveOffDrained
 	limiter       replacementLimiter
 	jobs          jobWork
-	began         core.Timestamp // of the term
+	began         core.Timestamp // start of the term
 	rolesSweptAt  core.Timestamp
-	launching     btree.Map[core.InstanceID, core.Timestamp] // launched and not yet running: since
-	loggedTaskIDs map[core.TaskID]bool                       // task ids that made no sense and were logged
+	launching     btree.Map[core.InstanceID, core.Timestamp] // launch times of instances not yet running
+	loggedTaskIDs map[core.TaskID]bool                       // unparsable task IDs that have been logged
 	probes        map[probeKey]bool
-	// decommissioned and dead, but still holding a reservation, by unreserveKey
+	// pendingUnreserve holds the decommissioned, terminated instances that still have a reservation, by unreserveKey.
 	pendingUnreserve btree.Map[string, *unreserving]
-	renamed          map[string][]core.InstanceID // by the id of their reservation, which is not theirs
-	orphaned         map[core.InstanceID]int      // volumes of each that is kept for nobody
-	orphanedVolumes  int                          // all of them
+	renamed          map[string][]core.InstanceID // instances by reservation ID, where the two IDs differ
+	orphaned         map[core.InstanceID]int      // number of volumes of each orphaned instance
+	orphanedVolumes  int                          // sum over orphaned
 	bares            map[string]core.Timestamp    // see bare
 	lookUntil        core.Timestamp               // see lookRound
-	writes           int                          // changes of the tree since the last collection of versions
-	collectedAt      core.Timestamp               // when the last one began
-	updated          []core.StatusUpdated         // see next
-	changed          []core.InstanceChanged       // see next
-	overdue          int                          // launches that took too long when last looked at
+	writes           int                          // tree changes since the last version collection
+	collectedAt      core.Timestamp               // start of the last version collection
+	updated          []core.StatusUpdated         // preallocated event bodies; see next
+	changed          []core.InstanceChanged       // preallocated event bodies; see next
+	overdue          int                          // number of overdue launches at the last check
 	created          int                          // instances that this Settle has scheduled
 
 	// surplusKeptUntil holds, for specs whose deployment was deleted by force, the time until which the scale check
@@ -66,7 +66,7 @@ type Machine struct {
 	surplusKeptUntil map[core.PathID]core.Timestamp
 }
 
-// New makes a machine on a loaded state. The first event must be Begin.
+// New returns a Machine for a loaded state. The first input must be Begin.
 func New(cfg Config, st *state.State) *Machine {
 	m := &Machine{cfg: cfg, st: st, timers: newTimers(), lastReconciled: make(map[core.PathID]core.Timestamp),
 		done: make(map[string]map[core.PathID]bool), stalls: make(map[stallKey]*progress),
@@ -87,16 +87,17 @@ func New(cfg Config, st *state.State) *Machine {
 	return m
 }
 
-// State is the table set the machine writes; only the loop may take snapshots of it, between events.
+// State returns the state that the machine writes. Only the loop may take snapshots of it, and only between inputs.
 func (m *Machine) State() *state.State { return m.st }
 
-// NextTimer is the time of the earliest timer.
+// NextTimer returns the time at which the earliest timer is due, or false if no timer is set.
 func (m *Machine) NextTimer() (core.Timestamp, bool) { return m.timers.next() }
 
-// Pending reports that Settle stopped because the batch was full and wants to go on in the next one.
+// Pending reports whether the last Settle left work for the next batch.
 func (m *Machine) Pending() bool { return m.budget.Unfinished() }
 
-// Step applies one event. What follows from the new state is derived later, by Settle.
+// Step applies one input and appends its immediate effects to b. Settle derives the remaining effects from the new
+// state.
 func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	m.now, m.b = now, b
 	m.ageWrites()
@@ -119,8 +120,8 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	}
 }
 
-// Settle fires due timers, reconciles every spec that is marked dirty. It ends by taking
-// the journal into the batch.
+// Settle fires the due timers, reconciles the dirty specs, jobs and runs, sends kills and matches offers. Finally, it
+// appends the changed rows to b.Writes.
 func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.now, m.b, m.created = now, b, 0
 	m.budget.Reset()
@@ -144,7 +145,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	b.Writes = append(b.Writes, m.st.Flush()...)
 }
 
-// gauge publishes the sizes that operators chart (behaviour.md 10.2).
+// gauge updates the values of the gauge metrics.
 func (m *Machine) gauge() {
 	size := m.queue.Size()
 	g := state.Gauges{Overdue: m.overdue, Ready: size.Ready, HeldOffers: size.Held, Tokens: size.Tokens,
@@ -159,7 +160,7 @@ func (m *Machine) gauge() {
 	m.st.SetGauges(g)
 }
 
-// measure notes how long something took, or that it happened.
+// measure records the time that has passed since the given timestamp. If since is 0, it records only an occurrence.
 func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 	took := int64(0)
 	if since != 0 {
@@ -168,7 +169,7 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 	m.b.Measurements = append(m.b.Measurements, Measurement{Kind: kind, Ms: took})
 }
 
-// begin prepares a term: everything volatile is derived from the loaded rows.
+// begin starts a term by rebuilding all in-memory state from the loaded rows.
 func (m *Machine) begin(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.began = m.now
@@ -198,8 +199,8 @@ func (m *Machine) begin(e Begin) {
 	}
 }
 
-// clampFutureTimes brings times of an instance that lie in the future to the present. The clock of the last leader may
-// have been ahead, and timers would fire late (F4).
+// clampFutureTimes replaces an instance's timestamps that lie in the future with the current time. The previous
+// leader's clock may have been ahead, which would make timers fire late.
 func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 	latest := m.now + core.Timestamp(m.cfg.Offers.ReservationTimeoutMs)
 	ahead := i.ActiveSince > m.now || i.Reservation != nil &&
@@ -231,13 +232,13 @@ func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 	return c
 }
 
-// resume takes up what a loaded instance needs: a kill again, its timers, its probes.
+// resume restarts the pending kill, the timers and the probes of a loaded instance.
 func (m *Machine) resume(i *core.Instance) {
-	if i.Condition.Terminal() && i.Launched() { // the rest of a broken pod
+	if i.Condition.Terminal() && i.Launched() { // a failed pod still has live containers
 		m.connectionOf(i).kills.want(i)
 	}
 	if i.KillReason != "" && i.Condition.Active() && i.Condition != core.Unreachable {
-		m.connectionOf(i).kills.want(i) // the last term was asked for it and did not see its end
+		m.connectionOf(i).kills.want(i) // the previous leader did not see this kill complete
 	}
 	if i.Reservation != nil && i.Reservation.New && !i.Launched() {
 		m.timers.set(timerReservation, string(i.ID), i.Reservation.Deadline)
@@ -293,7 +294,7 @@ func (m *Machine) request(r Request) {
 	}
 }
 
-// markDirty has Settle reconcile a spec.
+// markDirty queues a spec or run for reconciliation in the next Settle.
 func (m *Machine) markDirty(spec core.PathID) {
 	if spec.IsRun() {
 		m.jobs.runs.add(spec)
@@ -307,7 +308,7 @@ func (m *Machine) reply(id uint64, result any, err error) {
 }
 
 func (m *Machine) publish(kind string, spec core.PathID, body any) {
-	if spec.IsRun() { // clients of Marathon must not hear of what they cannot find (JI-10)
+	if spec.IsRun() { // Marathon clients cannot look up runs, so they get no events for them
 		return
 	}
 	m.b.Events = append(m.b.Events, core.Event{Type: kind, At: m.now, Body: body, Spec: spec})
@@ -325,7 +326,7 @@ func signed(data []byte) []int8 {
 	return out
 }
 
-// uuid makes a random UUID (version 4) from the machine's generator.
+// uuid returns a version 4 UUID from the machine's seeded generator.
 func (m *Machine) uuid() string { return formatUUID(m.rnd.Uint64(), m.rnd.Uint64()) }
 
 func formatUUID(a, b uint64) string {

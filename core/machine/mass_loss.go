@@ -120,7 +120,7 @@ func (m *Machine) recallLosses(loaded []*core.Instance) {
 	}
 	for _, c := range m.connections {
 		s := &c.losses
-		s.baseline = len(s.lost) // the mass loss ends when half of these are back
+		s.baseline = len(s.lost) // the mass loss ends when half of these have returned
 		for task, l := range s.lost {
 			l.running = m.st.RunningOn(c.engine) + len(s.lost)
 			s.lost[task] = l
@@ -136,8 +136,8 @@ func (m *Machine) recallLosses(loaded []*core.Instance) {
 	m.publishSafeModes()
 }
 
-// reinstateLost takes back the instances that were written off before the loss was recognized as a mass loss, and
-// withdraws their replacements. Replacements that have already been launched stay.
+// reinstateLost restores the instances that became UnreachableInactive before the loss was recognized as a mass loss,
+// and withdraws their replacements. Replacements that have already been launched stay.
 func (m *Machine) reinstateLost(c *connection) {
 	bySpec := map[core.PathID][]*core.Instance{}
 	for _, l := range c.losses.lost {
@@ -157,7 +157,7 @@ func (m *Machine) reinstateLost(c *connection) {
 	}
 }
 
-// reinstateInstances makes written-off instances of a spec count as unreachable again, up to the spec's instance count.
+// reinstateInstances changes inactive instances of a spec back to Unreachable, up to the spec's instance count.
 func (m *Machine) reinstateInstances(spec core.RunSpec, lost []*core.Instance) {
 	var replacements []*core.Instance
 	vacant := spec.InstanceCount()

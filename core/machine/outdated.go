@@ -5,15 +5,16 @@ import (
 	"stadion/deployments"
 )
 
-// review has a spec looked at: what it lacks, and whether its instances run what is wanted (see settleOutdated).
+// review marks a spec as dirty and requests a new count of its outdated instances (see settleOutdated).
 func (m *Machine) review(id core.PathID) {
 	m.unreviewed[id] = true
 	m.markDirty(id)
 }
 
-// settleOutdated counts the instances of a spec that have another configuration than the wanted one though no
-// deployment replaces them: a rollout was stopped, or given up for a forced change (D-58). It looks when a deployment
-// lets go of the spec and at every periodic check; the next PUT of the definition replaces them.
+// settleOutdated counts the instances of a spec that run an old configuration although no deployment is replacing them.
+// Such instances remain when a rollout is canceled or superseded by a forced change, and the next PUT of the definition
+// replaces them. The count is updated when a deployment is abandoned and at every periodic check. It is 0 while a
+// deployment holds the spec.
 func (m *Machine) settleOutdated(id core.PathID, held bool) {
 	if !m.unreviewed[id] && (!held || m.st.Outdated(id) == 0) {
 		return

@@ -8,8 +8,8 @@ import (
 	"stadion/deployments"
 )
 
-// watchReadiness starts the readiness checks of the running instances that an action brings in (behaviour.md 8.8).
-// Those that were there before are not asked: nothing depends on their answer, and Marathon does not list them.
+// watchReadiness starts the readiness checks of the running instances that count toward an action's target. Older
+// instances are not probed, because nothing depends on their results and Marathon does not list them.
 func (m *Machine) watchReadiness(a core.Action, v *deployments.SpecView) {
 	app, ok := v.Target.(*core.App)
 	if !ok || len(app.ReadinessChecks) == 0 {
@@ -39,7 +39,7 @@ func (m *Machine) watchReadiness(a core.Action, v *deployments.SpecView) {
 	}
 }
 
-// readinessTarget is where the port of a name answers; port 0 when there is none (D-27).
+// readinessTarget returns the host and port number for a named port. The port number is 0 if there is no such port.
 func readinessTarget(app *core.App, i *core.Instance, name string) (string, int) {
 	if n := app.PortIndex(name); n >= 0 {
 		return effective(app, i, &n, nil)
@@ -47,7 +47,7 @@ func readinessTarget(app *core.App, i *core.Instance, name string) (string, int)
 	return "", 0
 }
 
-// readinessReport takes in one probe result; the first ready answer ends the probing.
+// readinessReport records the result of a readiness probe. Probing stops at the first ready result.
 func (m *Machine) readinessReport(r ReadinessReport) {
 	key := probeKey{instance: r.Instance, check: 0, readiness: true}
 	i, ok := m.st.Instance(r.Instance)
@@ -62,11 +62,11 @@ func (m *Machine) readinessReport(r ReadinessReport) {
 	}
 }
 
-// stopReadiness ends the readiness checks of a spec when no action watches it any more. Their results are those of the
-// action's deployment, and go with it (behaviour.md 8.8.1, 8.8.7).
+// stopReadiness stops the readiness checks of a spec when no action needs them anymore. It also discards their results,
+// which belong to the action's deployment.
 func (m *Machine) stopReadiness(id core.PathID) {
 	if !slices.ContainsFunc(m.st.SpecVersions(id), core.RunSpec.HasReadinessChecks) {
-		return // not to look at many thousand instances for nothing
+		return // avoids visiting thousands of instances unnecessarily
 	}
 	for i := range m.st.InstancesOf(id) {
 		m.stopProbe(probeKey{instance: i.ID, check: 0, readiness: true})

@@ -8,35 +8,37 @@ import (
 )
 
 const (
-	reconcileChunk   = 1000   // tasks per RECONCILE call (behaviour.md 12.2, D-23)
-	reconcileFirstMs = 5000   // first repetition for unanswered tasks
-	reconcileMaxMs   = 300000 // longest time between repetitions
-	// instances looked at, or tasks asked for, in one batch: nobody waits for a million of them (P28)
+	reconcileChunk   = 1000   // tasks per RECONCILE call
+	reconcileFirstMs = 5000   // delay before the first retry for unanswered tasks
+	reconcileMaxMs   = 300000 // maximum delay between retries
+	// reconcileStep is the number of instances examined, or tasks requested, per batch. It keeps the reconciliation of
+	// a large cluster from blocking other work.
 	reconcileStep = 4000
 )
 
-// reconciliation asks an engine for the state of each of its tasks until each is known (D-23, behaviour.md 7.12). It
-// goes from batch to batch: all instances are looked at for open tasks, then all open tasks are asked for, then the
-// unknown ones.
+// reconciliation requests the state of each task from an engine, and retries until the engine has reported all of them.
+// It has three phases that may span several batches: collect the tasks of all instances, reconcile those tasks
+// explicitly, and finally reconcile implicitly to find unknown tasks.
 type reconciliation struct {
-	open     btree.Map[core.TaskID, string] // unanswered: agent id
+	open     btree.Map[core.TaskID, string] // agent IDs of the tasks not yet reported
 	waitMs   int64
-	answered bool // the master answered in this term: what we do not know can be judged
-	looking  bool // for open tasks, from instance on
+	answered bool // the master has responded in this term, so orphans may be stopped
+	looking  bool // collecting tasks; instance is the next one to examine
 	instance core.InstanceID
-	asking   bool // for open tasks, from task on
+	asking   bool // requesting open tasks; task is the next one to request
 	task     core.TaskID
-	due      bool // ask for what we do not know, after that
+	due      bool // the implicit reconciliation has yet to be sent
 }
 
-// answered notes that a task's state is known.
+// answered records that the engine has reported a task's state.
 func (m *Machine) answered(c *connection, t core.TaskID) {
 	c.reconciling.open.Delete(t)
 	m.st.SetDoubt(t, false)
 	m.engineAnswered(c)
 }
 
-// engineAnswered notes the first answer of an engine in this term: what belongs to nobody can be judged now (D-42).
+// engineAnswered records an engine's first response in this term. From then on, instances without a spec may be stopped
+// as orphans.
 func (m *Machine) engineAnswered(c *connection) {
 	if c.reconciling.answered {
 		return
@@ -70,9 +72,9 @@ func (m *Machine) unknownTooEarly(c *connection, i *core.Instance, t *core.Task,
 	return true
 }
 
-// reconcileAll starts a full reconciliation: explicit for every task that may live, then implicit for those we do not
-// know. Intents whose launch may never have left a former leader are asked for too, and what has ended but holds a
-// reservation: the answer tells when its agent is gone for good (D-48).
+// reconcileAll starts a full reconciliation: explicit for every task that may be alive, then implicit to find unknown
+// tasks. It includes provisioned tasks, whose launch a previous leader may never have sent. It also includes terminated
+// tasks that hold a reservation, because the response shows whether their agent is permanently gone.
 func (m *Machine) reconcileAll(c *connection) {
 	r := &c.reconciling
 	r.open.Clear()
@@ -82,14 +84,14 @@ func (m *Machine) reconcileAll(c *connection) {
 	m.timers.set(timerLook, "", m.now+lookAfterMs)
 }
 
-// ask sends the open tasks from the first one on.
+// ask restarts the requests for all open tasks, unless the tasks are still being collected.
 func (r *reconciliation) ask() {
 	if !r.looking {
 		r.asking, r.task = true, ""
 	}
 }
 
-// settleReconciliation goes on with what is to be asked for.
+// settleReconciliation performs the next part of a reconciliation in progress.
 func (m *Machine) settleReconciliation(c *connection) {
 	r := &c.reconciling
 	if !c.connected {
@@ -122,7 +124,8 @@ func (m *Machine) settleReconciliation(c *connection) {
 	}
 }
 
-// lookForTasks finds the open tasks of an engine; true: all of them are found.
+// lookForTasks adds the tasks of the next reconcileStep instances to the open tasks. It reports whether all instances
+// have been examined.
 func (m *Machine) lookForTasks(c *connection) bool {
 	r := &c.reconciling
 	seen := 0
@@ -145,7 +148,8 @@ func (m *Machine) lookForTasks(c *connection) bool {
 	return true
 }
 
-// askForTasks asks an engine for its open tasks; true: for all of them.
+// askForTasks sends RECONCILE calls for the next reconcileStep open tasks. It reports whether all of them have been
+// requested.
 func (m *Machine) askForTasks(c *connection) (all bool) {
 	r := &c.reconciling
 	var chunk []offers.TaskRef

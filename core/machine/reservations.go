@@ -8,39 +8,41 @@ import (
 	"stadion/offers"
 )
 
-// The rows of instances are the ledger of reservations (behaviour.md E.1.13): a row goes only when its reservation is
-// known to be gone, because a DESTROY or UNRESERVE may be lost, refused, or never sent by a leader that died. Until
-// then its role is wanted, and whatever of the reservation is offered is freed again.
+// Instance rows are the authoritative record of reservations. A row is deleted only when its reservation is known to be
+// gone, because a DESTROY or UNRESERVE operation may be lost, be rejected, or never be sent if the leader crashes.
+// Until then, the scheduler keeps requesting offers for the role and releases any part of the reservation that is
+// offered.
 const (
-	freedMs = 1000 // an offer that comes so long after the whole was freed tells the truth about it
-	// what no offer of its agent holds for so long is not there; an executor that ends may hold it for a while
+	freedMs = 1000 // an offer that arrives this long after a release reflects that release
+	// missingMs is the time after which a reservation that is absent from its agent's offers counts as gone. A
+	// terminating executor may hold the resources for a while.
 	missingMs = 30000
-	unseenMs  = 600000 // freed or never used, and the agent has had nothing to offer since
+	unseenMs  = 600000 // how long to wait for offers when a reservation was released or never used
 )
 
-// unreserving is a reservation of an instance that is decommissioned and dead.
+// unreserving tracks the release of a reservation whose instance is decommissioned and has terminated.
 type unreserving struct {
 	id      core.InstanceID
 	role    string
-	since   core.Timestamp // when that was known in this term
-	sent    core.Timestamp // when all of it was last freed in this term
-	missing core.Timestamp // since when offers of its agent do not hold it
+	since   core.Timestamp // when tracking began in this term
+	sent    core.Timestamp // when the whole reservation was last released in this term
+	missing core.Timestamp // since when it has been absent from its agent's offers
 }
 
-// startUnreserve notes that the reservation of an instance is to be freed.
+// startUnreserve starts tracking the release of an instance's reservation.
 func (m *Machine) startUnreserve(i *core.Instance) {
 	key := unreserveKey(i)
 	if _, known := m.pendingUnreserve.Get(key); known {
 		return
 	}
 	m.pendingUnreserve.Set(key, &unreserving{id: i.ID, role: i.Role, since: m.now})
-	m.connectionOf(i).role(i.Role).needsRevive = true // its agent may have been declined for minutes
+	m.connectionOf(i).role(i.Role).needsRevive = true // its agent's offers may be filtered for minutes
 	if i.Reservation.New || i.Reservation.Orphaned != 0 {
 		m.timers.set(timerUnreserve, key, m.now+unseenMs)
 	}
 }
 
-// unreserveKey orders by agent, then instance.
+// unreserveKey returns an instance's key in pendingUnreserve. The keys sort by agent and then by instance.
 func unreserveKey(i *core.Instance) string {
 	if i.Agent == nil {
 		return "/" + string(i.ID)
@@ -48,7 +50,7 @@ func unreserveKey(i *core.Instance) string {
 	return i.Agent.ID + "/" + string(i.ID)
 }
 
-// unreservesIn tells whether a reservation of a role is to be freed through offers.
+// unreservesIn reports whether a reservation of the role is waiting for an offer in order to be released.
 func (m *Machine) unreservesIn(role string) (found bool) {
 	m.pendingUnreserve.Scan(func(_ string, f *unreserving) bool {
 		found = f.role == role
@@ -57,19 +59,19 @@ func (m *Machine) unreservesIn(role string) (found bool) {
 	return found
 }
 
-// unreserve frees reservations of ours that nobody owns any more; such an offer is used for nothing else (behaviour.md
-// 5.7). Those with volumes that nothing explains have an owner by now (discover).
+// unreserve returns the operations that release the offer's reservations that are no longer needed. Such an offer is
+// not used for anything else. Orphaned volumes are not affected, because discover has already created rows for them.
 func (m *Machine) unreserve(o *offers.Offer) []offers.Operation {
 	c := offers.ReconcileReservations(m.isOwnReservation, o, func(id string) offers.Owner {
 		i, ok := m.instanceOfOffered(o, id)
-		if m.unreadable(id) || !ok && !m.bare(o, id) { // not ours to judge, or not yet
+		if m.unreadable(id) || !ok && !m.bare(o, id) { // keep it: its owner is unreadable, or it may still have volumes
 			return offers.Owner{Instance: &core.Instance{Condition: core.Running}}
 		}
 		if !ok {
 			return offers.Owner{}
 		}
 		_, exists := m.st.Spec(i.Spec)
-		_, removing := m.st.DeploymentOf(i.Spec) // and may be taken back
+		_, removing := m.st.DeploymentOf(i.Spec) // the removal may still be rolled back
 		return offers.Owner{Instance: i, SpecExists: exists || removing}
 	})
 	for _, r := range c.Released {
@@ -78,7 +80,8 @@ func (m *Machine) unreserve(o *offers.Offer) []offers.Operation {
 	return c.Operations
 }
 
-// specUnreadable: the spec is missing in the tree because it cannot be read, not because somebody deleted it (F14).
+// specUnreadable reports whether a spec is missing from the tree because its row could not be decoded, rather than
+// because it was deleted.
 func (m *Machine) specUnreadable(id core.PathID) bool {
 	if !m.cfg.UnreadableSpecs[id] {
 		return false
@@ -87,7 +90,7 @@ func (m *Machine) specUnreadable(id core.PathID) bool {
 	return !there
 }
 
-// unreserved notes what is being freed of an instance's reservation.
+// unreserved records that all or part of an instance's reservation is being released.
 func (m *Machine) unreserved(r offers.Released) {
 	m.setGoal(r.Instance, core.GoalDecommissioned, "Orphaned")
 	i, ok := m.st.Instance(r.Instance.ID)
@@ -106,8 +109,8 @@ func (m *Machine) unreserved(r offers.Released) {
 	}
 }
 
-// notOffered looks for reservations that an offer of their agent should hold and does not, and forgets those that are
-// gone.
+// notOffered checks which of an agent's pending reservations are absent from an offer, and expunges the instances whose
+// reservations count as gone. held lists the IDs of the reservations in the offer.
 func (m *Machine) notOffered(o *offers.Offer, held []string) {
 	var gone []*core.Instance
 	m.pendingUnreserve.Ascend(o.Agent.ID+"/", func(key string, f *unreserving) bool {
@@ -135,8 +138,8 @@ func (m *Machine) notOffered(o *offers.Offer, held []string) {
 	}
 }
 
-// unreserveDue asks for the offer that shows whether a reservation is gone. What was freed and does not show up again
-// although offers are wanted is given up at last.
+// unreserveDue revives offers in order to learn whether a reservation is gone. If a released or unused reservation has
+// not been offered for unseenMs, its instance is expunged.
 func (m *Machine) unreserveDue(key string) {
 	f, ok := m.pendingUnreserve.Get(key)
 	if !ok {
@@ -147,8 +150,8 @@ func (m *Machine) unreserveDue(key string) {
 		return
 	}
 	last := max(f.since, f.sent) + unseenMs
-	empty := f.sent != 0 || i.Reservation.New  // no data are on its agent that we know of
-	if i.Reservation.Orphaned != 0 && !empty { // were its agent to come back after all, it would be found again
+	empty := f.sent != 0 || i.Reservation.New  // it holds no data as far as the scheduler knows
+	if i.Reservation.Orphaned != 0 && !empty { // it is rediscovered if its agent returns
 		empty, last = true, max(last, f.since.Add(ms(m.cfg.OrphanRetentionMs)))
 	}
 	if empty && m.now >= last && m.connectionOf(i).connected {
@@ -161,8 +164,8 @@ func (m *Machine) unreserveDue(key string) {
 	}
 }
 
-// reservationDue gives up a reservation that no task used in time; its resources are freed when they are offered
-// again, and a replacement is made by the count of the spec (behaviour.md 5.6).
+// reservationDue decommissions an instance whose new reservation was not used before its deadline. The resources are
+// released when they are offered again, and the next reconciliation of the spec creates a replacement.
 func (m *Machine) reservationDue(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
 	if !ok || i.Reservation == nil || !i.Reservation.New || m.now < i.Reservation.Deadline {
@@ -177,9 +180,9 @@ func (m *Machine) reservationDue(id core.InstanceID) {
 	}
 }
 
-// instanceOfReservation is the instance that a reservation with these volumes belongs to. Its id is that of the
-// instance, but for reservations of old versions of Marathon (behaviour.md 5.6) and orphaned ones whose instance runs
-// elsewhere by now.
+// instanceOfReservation returns the instance that owns the reservation with the given ID and volumes. A reservation
+// usually has the ID of its instance. The exceptions are reservations created by old Marathon releases, and orphaned
+// reservations whose original instance now runs elsewhere.
 func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
 	own, known := m.st.Instance(core.InstanceID(id))
 	if known && (len(volumes) == 0 || explains(own, volumes)) {
@@ -198,7 +201,8 @@ func (m *Machine) instanceOfOffered(o *offers.Offer, id string) (*core.Instance,
 	return m.instanceOfReservation(id, r.Volumes)
 }
 
-// followReservation keeps the index of instances whose reservation has another id than they; nil: there is no such row.
+// followReservation updates m.renamed after an instance has changed from old to i. Either is nil if the row does not
+// exist.
 func (m *Machine) followReservation(old, i *core.Instance) {
 	other := func(i *core.Instance) string {
 		if i == nil || i.Reservation == nil || i.Reservation.ID == string(i.ID) {

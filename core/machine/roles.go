@@ -11,33 +11,33 @@ import (
 )
 
 const (
-	roleRetryMs = 300000 // a refused role is tried again this often (D-49)
-	roleAloneMs = 2000   // of roles that were refused together each is tried alone, so long after another
-	roleIdleMs  = 600000 // a role that nothing uses is given up after this long (D-43)
-	roleEveryMs = 60000  // how often the use of roles is looked at
-	reviveBurst = 5      // revives that may follow each other at once after a rest
+	roleRetryMs = 300000 // interval at which a rejected role is retried
+	roleAloneMs = 2000   // spacing of the individual retries of roles that were rejected together
+	roleIdleMs  = 600000 // time after which an unused role is removed from the framework
+	roleEveryMs = 60000  // interval between checks for unused roles
+	reviveBurst = 5      // number of revives allowed in quick succession after an idle period
 )
 
-// subscription is the roles of the framework at one engine: for which of them it wants offers, and when it may ask
-// again (behaviour.md 5.8).
+// subscription holds the framework's roles on one engine. It tracks which roles need offers and when each may be
+// revived again.
 type subscription struct {
-	announced bool // the engine knows our roles in this connection
+	announced bool // the roles have been sent over the current connection
 	roles     btree.Map[string, *roleState]
 	sent      []string // roles of the last UPDATE_FRAMEWORK or SUBSCRIBE
 }
 
-// roleState is one role of the subscription.
+// roleState is the state of one role in a subscription.
 type roleState struct {
-	wanted         bool           // what the master was told
-	needsRevive    bool           // specs wait that are younger than the last revive
-	spentUntil     core.Timestamp // when the rest for all revives so far is over
-	repeatReviveAt core.Timestamp // when to repeat it once, zero if not
-	refused        bool           // the master refuses it
-	retryAfter     core.Timestamp // when a refused role is tried again
-	idleSince      core.Timestamp // since when nothing uses it, zero while something does
+	wanted         bool           // the master was last told to send offers
+	needsRevive    bool           // instances have started waiting since the last revive
+	spentUntil     core.Timestamp // when the revives so far stop counting against the rate limit
+	repeatReviveAt core.Timestamp // when to repeat the last revive once; zero for no repetition
+	refused        bool           // the master has rejected the role
+	retryAfter     core.Timestamp // when a rejected role is retried
+	idleSince      core.Timestamp // since when the role has been unused; zero while it is in use
 }
 
-// role is the state of a role, which becomes one of the framework.
+// role returns the state of a role, adding the role to the framework if it is new.
 func (k *subscription) role(role string) *roleState {
 	if role == "" {
 		role = "*"
@@ -50,13 +50,13 @@ func (k *subscription) role(role string) *roleState {
 	return s
 }
 
-// mayReviveAt is when the role may be revived again: once an interval, but several times in a row after a rest, so that
-// the waves of an upgrade and apps that are created one after the other do not wait for each other.
+// mayReviveAt returns the earliest time of the role's next revive. The rate is one revive per interval, with bursts of
+// reviveBurst. The burst keeps the waves of an upgrade, or apps created in quick succession, from delaying each other.
 func (s *roleState) mayReviveAt(interval core.Timestamp) core.Timestamp {
 	return s.spentUntil - (reviveBurst-1)*interval
 }
 
-// registered: a new connection knows nothing of what was wanted.
+// registered resets the state of all roles for a new connection.
 func (k *subscription) registered() {
 	k.roles.Scan(func(_ string, s *roleState) bool {
 		s.wanted, s.needsRevive, s.spentUntil, s.repeatReviveAt = false, true, 0, 0
@@ -64,21 +64,22 @@ func (k *subscription) registered() {
 	})
 }
 
-// addRole makes a role one of the framework.
+// addRole adds a role to the framework on all engines.
 func (m *Machine) addRole(role string) {
 	for _, c := range m.connections {
 		c.role(role)
 	}
 }
 
-// refuseRoles quarantines roles that the principal may not use; they are tried again after a while (D-49). The master
-// names all roles of the call that it refuses, not those that it means: of several at once each is soon tried alone.
+// refuseRoles suspends roles that the master has rejected, and schedules a retry. The master's error lists all roles of
+// the rejected call, not only those that the principal may not use. If there are several, each is therefore retried on
+// its own after a short delay.
 func (m *Machine) refuseRoles(c *connection, roles []string, why string) {
 	for n, r := range roles {
 		s, after := c.role(r), core.Timestamp(roleRetryMs)
 		if len(roles) > 1 {
 			if s.refused {
-				continue // known from before
+				continue // keep its existing retry time
 			}
 			after = core.Timestamp(n+1) * roleAloneMs
 		}
@@ -89,7 +90,7 @@ func (m *Machine) refuseRoles(c *connection, roles []string, why string) {
 	c.announced = false
 }
 
-// retryRefused lets refused roles try again whose time has come.
+// retryRefused enables the rejected roles whose retry time has come.
 func (m *Machine) retryRefused(c *connection) {
 	c.roles.Scan(func(role string, s *roleState) bool {
 		if s.refused && m.now >= s.retryAfter {
@@ -100,7 +101,7 @@ func (m *Machine) retryRefused(c *connection) {
 	})
 }
 
-// sweepRoles gives up the roles that no spec, instance or reservation has used for a while (D-43).
+// sweepRoles removes the roles that no spec, instance or reservation has used for roleIdleMs.
 func (m *Machine) sweepRoles() {
 	if m.connections[0].roles.Len() < 2 || m.now < m.rolesSweptAt+roleEveryMs {
 		return
@@ -129,12 +130,14 @@ func (m *Machine) sweepRoles() {
 	}
 }
 
-// wants tells whether offers of a role could be used now: to launch, or to free a reservation.
+// wants reports whether offers for a role are needed now, either to launch instances or to find or release
+// reservations.
 func (m *Machine) wants(role string) bool {
 	return m.queue.Wants(role) || m.looksForReservations(role) || m.pendingUnreserve.Len() > 0 && m.unreservesIn(role)
 }
 
-// updateRoles tells an engine for which roles offers are wanted, and asks again for specs that began to wait since.
+// updateRoles sends the role list to an engine if it has changed, suppresses the roles that need no offers, and revives
+// those that do.
 func (m *Machine) updateRoles(c *connection) {
 	if !c.connected || !m.queue.Classify() {
 		return

@@ -7,10 +7,10 @@ import (
 	"stadion/deployments"
 )
 
-// reverts tells whether a deployment takes back another one; nothing takes that back by itself.
+// reverts reports whether a deployment is a rollback. A rollback is never rolled back automatically.
 func reverts(d *core.Deployment) bool { return d.Settings != nil && d.Settings.Revert }
 
-// armDeadline sets the timer of the earliest deadline that a spec of the deployment sets.
+// armDeadline sets a timer for the earliest rollout deadline among the deployment's specs.
 func (m *Machine) armDeadline(d *core.Deployment) {
 	if reverts(d) {
 		return
@@ -24,15 +24,15 @@ func (m *Machine) armDeadline(d *core.Deployment) {
 	}
 }
 
-// deadlinePassed takes back a deployment that ran too long.
+// deadlinePassed rolls back a deployment that has exceeded its deadline.
 func (m *Machine) deadlinePassed(id string) {
 	if d, ok := m.st.Deployment(id); ok {
 		m.takeBack(d, "its deadline has passed")
 	}
 }
 
-// countFailure counts the failure of an instance of the version that a deployment brings in, and takes the deployment
-// back at the number that the spec's label names.
+// countFailure counts a failed instance against the deployment that introduces its configuration. It rolls the
+// deployment back when the count reaches the limit in the spec's label.
 func (m *Machine) countFailure(c *core.Instance) {
 	if !c.Condition.IncreasesBackoff() {
 		return
@@ -62,7 +62,7 @@ func (m *Machine) countFailure(c *core.Instance) {
 	}
 }
 
-// takeBack reverts a deployment as a client could (behaviour.md 2.5).
+// takeBack rolls a deployment back automatically and logs the reason.
 func (m *Machine) takeBack(d *core.Deployment, why string) {
 	if _, err := m.revert(d, core.Author{Client: core.ClientServer}, why); err != nil {
 		m.log(true, "", "deployment %s cannot be taken back, although %s: %v", d.ID, why, err)

@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	maxMessage     = 512   // bytes that are kept of what an engine says of a task
-	relaunchStepMs = 1000  // each launch that came to nothing has the next one wait so much longer
-	maxRelaunchMs  = 30000 // up to this
-	failingFrom    = 10    // failures in a row that people are told of, and each power of it (J-11)
+	maxMessage     = 512   // maximum length in bytes of a stored status message
+	relaunchStepMs = 1000  // added to the relaunch delay for each launch that never reached an agent
+	maxRelaunchMs  = 30000 // maximum relaunch delay
+	failingFrom    = 10    // consecutive failures are reported at each power of this number
 )
 
-// Why tasks of runs are killed.
+// The kill reasons for the tasks of runs.
 const (
 	killStopped   = "RunStopped"
 	killTimeLimit = "TimeLimit"
 )
 
-// startRun stores a new run of a job; Settle gives it its instance.
+// startRun stores a new run of a job. Settle creates its instance.
 func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
 	e := m.job(key)
 	r.Job, r.Version, r.Created = key, e.Version, m.now
 	started := m.jobs.tick()
 	nonce := started
 	if r.Reason == core.BySchedule {
-		nonce = 0 // whichever leader decides an instant makes the same id
+		nonce = 0 // every leader must derive the same ID for a scheduled time
 	}
 	for taken := true; taken; nonce++ {
 		r.ID = core.NewRunID(e.Job, cmp.Or(r.Scheduled, r.Created), nonce)
@@ -47,14 +47,14 @@ func (m *Machine) startRun(key core.JobKey, r core.Run) *core.Run {
 	return m.putRun(r)
 }
 
-// putRun stores a run and has it looked at.
+// putRun stores a run and queues it for reconciliation.
 func (m *Machine) putRun(r core.Run) *core.Run {
 	m.st.PutRun(&r)
 	m.jobs.runs.add(r.Path())
 	return &r
 }
 
-// settleRun does what a run needs now.
+// settleRun reconciles one run: it creates its instance, enforces its deadline and timeout, or advances its workflow.
 func (m *Machine) settleRun(path core.PathID) {
 	m.timers.drop(timerRun, string(path))
 	r, ok := m.st.LiveRun(path)
@@ -87,7 +87,7 @@ func (m *Machine) settleRun(path core.PathID) {
 	}
 }
 
-// reached reports whether a time has come; if not, the run is looked at then.
+// reached reports whether the given time has come. If not, it sets a timer to reconcile the run at that time.
 func (m *Machine) reached(r *core.Run, at core.Timestamp) bool {
 	if m.now < at {
 		m.timers.ensure(timerRun, string(r.Path()), at)
@@ -95,11 +95,11 @@ func (m *Machine) reached(r *core.Run, at core.Timestamp) bool {
 	return m.now >= at
 }
 
-// enqueue lets a run wait for an offer once its pause is over.
+// enqueue creates the run's instance once its retry delay has passed.
 func (m *Machine) enqueue(r *core.Run, t *core.JobTask) {
 	if latest := m.now.Add(ms(max(m.retryOf(r, t).MaxPauseMs, maxRelaunchMs))); r.RetryAt > latest {
 		c := *r
-		c.RetryAt = latest // the clock of the last leader was ahead (F4)
+		c.RetryAt = latest // the previous leader's clock was ahead
 		m.putRun(c)
 		return
 	}
@@ -111,7 +111,7 @@ func (m *Machine) enqueue(r *core.Run, t *core.JobTask) {
 		Role: m.cfg.MesosRole, Incarnation: r.Launches, Since: m.now, QueuedAt: m.now})
 }
 
-// settleReport ends the attempt of an asynchronous job when its result was told, or not in time.
+// settleReport finishes the attempt of an asynchronous job once its result has been reported or its timeout has passed.
 func (m *Machine) settleReport(r *core.Run, t *core.JobTask) {
 	switch {
 	case r.Reported != nil && *r.Reported == 0:
@@ -145,7 +145,7 @@ func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
 	return a
 }
 
-// asChronos gives the task of a Chronos job the name and the executor that it has there (chronos.md 3, 9).
+// asChronos sets the task name and the custom executor of a Chronos job's task as Chronos does.
 func (m *Machine) asChronos(path core.PathID, task *offers.TaskInfo) {
 	r, ok := m.st.LiveRun(path)
 	if !ok || r.Job.Dialect() != core.Chronos {
@@ -157,8 +157,8 @@ func (m *Machine) asChronos(path core.PathID, task *offers.TaskInfo) {
 	}
 }
 
-// attemptUpdate is instanceUpdate for a run. An instance whose task has ended goes at once: it never stands in the
-// launch queue again unless its run wants that.
+// attemptUpdate is the equivalent of instanceUpdate for runs. An instance whose task has terminated is expunged
+// immediately, so that it returns to the launch queue only if its run is retried.
 func (m *Machine) attemptUpdate(old, c *core.Instance) {
 	status := c.Tasks[0].Status
 	r, known := m.st.LiveRun(c.Spec)
@@ -185,9 +185,10 @@ func (m *Machine) attemptUpdate(old, c *core.Instance) {
 	}
 }
 
-// notLaunched: the task is known never to have begun, as when its offer was taken back or its leader died before the
-// ACCEPT. That is no attempt, or the run would be lost. An engine keeps the end of a task until it is acknowledged, so
-// one that ran while nobody led is told as it ended.
+// notLaunched reports whether a task is known never to have started, for example because its offer was rescinded or the
+// leader crashed before sending ACCEPT. Such a launch must not count as an attempt, or the run could fail without ever
+// running. A task that ran while there was no leader is not mistaken for one, because an engine keeps a task's terminal
+// status until it is acknowledged.
 func notLaunched(old *core.Instance, s *core.TaskStatus) bool {
 	switch s.State {
 	case "TASK_DROPPED":
@@ -198,14 +199,14 @@ func notLaunched(old *core.Instance, s *core.TaskStatus) bool {
 	return false
 }
 
-// forgotten: the agent is there and no longer knows the task, which may well have done its work, as after the restore
-// of a backup.
+// forgotten reports whether the task's agent is registered but no longer knows the task. The task may have completed
+// its work, for example before a backup was restored.
 func forgotten(s *core.TaskStatus) bool {
 	return s != nil && s.State == "TASK_GONE" && s.Reason == "RECONCILIATION"
 }
 
-// launchEnded lets a run go on whose instance was forgotten, in the same batch. A task in condition Scheduled was not
-// launched.
+// launchEnded advances a run in the batch that expunges its instance. A task in the condition Scheduled was never
+// launched (see attemptUpdate).
 func (m *Machine) launchEnded(i *core.Instance) {
 	found, ok := m.st.LiveRun(i.Spec)
 	if !ok || len(i.Tasks) == 0 {
@@ -276,7 +277,8 @@ func (m *Machine) retryOf(r *core.Run, t *core.JobTask) core.Retry {
 	return p
 }
 
-// attemptFailed plans the next attempt or ends the run (J-10, J-58). lost: its agent is to blame, not the task.
+// attemptFailed schedules the next attempt of a run, or fails the run if it has no retries left. lost is set if the
+// attempt failed because its agent was lost.
 func (m *Machine) attemptFailed(r core.Run, t *core.JobTask, why string, lost bool) {
 	p := m.retryOf(&r, t)
 	r.RetryAt, r.Awaiting, r.Reported, r.Message = m.now, false, nil, why
@@ -304,7 +306,7 @@ func (m *Machine) attemptFailed(r core.Run, t *core.JobTask, why string, lost bo
 	m.putRun(r)
 }
 
-// endRun stores the result of a run and has what lives of it killed.
+// endRun stores the result of a run and kills its remaining tasks.
 func (m *Machine) endRun(r core.Run, result core.RunState, why string) *core.Run {
 	if i := m.st.InstanceOfRun(&r); i != nil {
 		m.setGoal(i, core.GoalDecommissioned, killStopped)
@@ -344,7 +346,7 @@ func (m *Machine) hasTasks(r *core.Run) bool {
 	return m.st.InstanceOfRun(r) != nil
 }
 
-// settleEnding lets go of a stopped run when its last task has ended (J-13).
+// settleEnding clears the Ending flag of a stopped run once its last task has terminated.
 func (m *Machine) settleEnding(r *core.Run) {
 	if m.hasTasks(r) {
 		return

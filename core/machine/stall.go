@@ -6,24 +6,24 @@ import (
 	"stadion/deployments"
 )
 
-// stallKey is an action of the running step of a deployment.
+// stallKey identifies an action in the current step of a deployment.
 type stallKey struct {
 	deployment string
 	spec       core.PathID
 }
 
-// progress is how far an action has ever come. Only what surpasses it counts as progress, or an app that starts and
-// crashes over and over would never be seen to stall (D-02).
+// progress holds the best values that an action has reached. Only an improvement on them counts as progress. Otherwise,
+// an app in a crash loop would never be reported as stalled.
 type progress struct {
 	step    int
-	running int // most instances of the target version that ran at once
-	good    int // … and were healthy and ready
-	left    int // fewest instances of other versions, or of any when they are to stop
+	running int // highest number of running instances of the target version
+	good    int // highest number of those that were also healthy and ready
+	left    int // lowest number of instances of other versions; for Stop, of all instances
 	since   core.Timestamp
 }
 
-// noteProgress keeps what a stall description needs (D-02), and publishes one when nothing has moved for StallMs, or at
-// once when it is a person's turn.
+// noteProgress updates the progress of an action. It marks the deployment as stalled after StallMs without progress, or
+// immediately if the deployment is waiting for a user to promote it.
 func (m *Machine) noteProgress(d *core.Deployment, a core.Action, v *deployments.SpecView, dec deployments.Decision) {
 	k := stallKey{d.ID, a.Spec}
 	now := progress{step: d.Current, since: m.now}
@@ -50,7 +50,7 @@ func (m *Machine) noteProgress(d *core.Deployment, a core.Action, v *deployments
 	stalled := !dec.Done && (m.now >= p.since.Add(ms(m.cfg.StallMs)) || dec.Waiting == deployments.ForPromotion)
 	was, shown := m.st.Stall(d.ID)
 	switch {
-	case stalled && (!shown || was.Spec == a.Spec || p.since < was.Since): // the action that has waited longest (D-57)
+	case stalled && (!shown || was.Spec == a.Spec || p.since < was.Since): // report the action that has waited longest
 		row := state.Stall{Deployment: d.ID, Since: p.since, Spec: a.Spec, Missing: dec.Missing}
 		if row != was {
 			m.st.SetStall(row)
@@ -60,14 +60,14 @@ func (m *Machine) noteProgress(d *core.Deployment, a core.Action, v *deployments
 	}
 }
 
-// notePaused says that a deployment goes on when someone resumes it.
+// notePaused marks a paused deployment as stalled, because it continues only when a user resumes it.
 func (m *Machine) notePaused(d *core.Deployment, a core.Action) {
 	if _, shown := m.st.Stall(d.ID); !shown {
 		m.st.SetStall(state.Stall{Deployment: d.ID, Since: m.now, Spec: a.Spec})
 	}
 }
 
-// forgetDeployment drops what is remembered of a deployment that ended.
+// forgetDeployment discards the in-memory state of a deployment that has finished.
 func (m *Machine) forgetDeployment(d *core.Deployment) {
 	delete(m.done, d.ID)
 	for _, a := range d.AffectedSpecs() {

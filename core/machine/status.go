@@ -8,16 +8,16 @@ import (
 	"stadion/offers"
 )
 
-const maxLoggedTaskIDs = 1000 // senseless task ids remembered so that each is logged once (D-17)
+const maxLoggedTaskIDs = 1000 // maximum number of unparsable task IDs that are logged, each once
 
-// statusUpdate takes in one task status. Whatever it means, its acknowledgement leaves after the commit that stores its
-// effect: one that is lost with a leader is repeated by the master (behaviour.md 7.2).
+// statusUpdate handles a task status update. Every update that requires it is acknowledged, but only after the commit
+// that stores its effect. If the leader crashes before that, the master sends the update again.
 func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 	m.answered(c, u.TaskID)
 	if len(u.UUID) > 0 {
 		defer m.call(c, offers.Acknowledge{TaskID: u.TaskID, AgentID: u.AgentID, UUID: u.UUID})
 	}
-	if id, ok := u.TaskID.Instance(); ok { // the common case, which takes no memory
+	if id, ok := u.TaskID.Instance(); ok { // fast path that does not allocate
 		if i, known := m.st.Instance(id); known {
 			if k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID }); k >= 0 {
 				m.taskUpdate(c, i, k, u, conditionOf(u))
@@ -29,7 +29,7 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 		return
 	}
 	name, err := core.ParseTaskID(u.TaskID)
-	if err != nil { // D-17
+	if err != nil {
 		if !m.loggedTaskIDs[u.TaskID] && len(m.loggedTaskIDs) < maxLoggedTaskIDs {
 			m.loggedTaskIDs[u.TaskID] = true
 			m.log(true, "", "status %s of a task that is not ours to know: %v", u.State, err)
@@ -45,7 +45,7 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 		}
 	}
 	k := slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.ID == u.TaskID })
-	if k < 0 { // another incarnation, behaviour.md 7.8
+	if k < 0 { // the task belongs to another incarnation of the instance
 		if lives(cond) && !m.adoptFromStatus(c, i, name, u) && !m.leaveRunning(c, u) {
 			m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
 		}
@@ -54,15 +54,16 @@ func (m *Machine) statusUpdate(c *connection, u offers.StatusUpdate) {
 	m.taskUpdate(c, i, k, u, cond)
 }
 
-// lives: a task that reports this and belongs to nobody is to be killed.
+// lives reports whether a task in this condition is starting or running. Such a task is killed if it belongs to no
+// instance.
 func lives(c core.Condition) bool { return c >= core.Provisioned && c <= core.Running }
 
-// conditionOf is table 7.3.
+// conditionOf maps a task status to a condition.
 func conditionOf(u offers.StatusUpdate) core.Condition {
 	if c, ok := stateConditions[u.State]; ok {
 		return c
 	}
-	// TASK_LOST
+	// The meaning of TASK_LOST depends on its reason.
 	switch {
 	case u.Reason == "TASK_UNKNOWN" || strings.HasPrefix(u.Message, "Reconciliation: Task is unknown to the"):
 		return core.Unknown
@@ -82,12 +83,13 @@ var stateConditions = map[string]core.Condition{
 	"TASK_UNREACHABLE": core.Unreachable,
 }
 
-// failureStates are the Mesos states that leave a lastTaskFailure record (behaviour.md 1.7).
+// failureStates are the Mesos task states that are recorded as lastTaskFailure.
 var failureStates = map[string]bool{"TASK_FAILED": true, "TASK_ERROR": true, "TASK_LOST": true, "TASK_DROPPED": true,
 	"TASK_GONE":             true,
 	"TASK_GONE_BY_OPERATOR": true, "TASK_UNKNOWN": true}
 
-// unknownInstance answers an update of a task that belongs to no instance (behaviour.md 7.8).
+// unknownInstance handles a status update for a task that belongs to no instance. It usually kills the task if it is
+// alive.
 func (m *Machine) unknownInstance(c *connection, name core.TaskName, u offers.StatusUpdate, cond core.Condition) {
 	switch {
 	case cond.Terminal() || cond == core.Unreachable:
@@ -107,10 +109,11 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 	old := i.Tasks[k]
 	if old.Condition.Terminal() {
 		if u.State == "TASK_GONE_BY_OPERATOR" && i.Reservation != nil && !i.Launched() && u.AgentID == i.Agent.ID {
-			m.abandonReservation(i) // it waits for an agent that will not come back
+			m.abandonReservation(i) // its agent will never return
 		}
-		// It was out of the master's sight, not dead; or a restored engine has brought it back (K-06). An update that
-		// wants no acknowledgement is no repetition of an old one.
+		// A task that was recorded as terminal can still be alive: the master may only have lost contact with it, or an
+		// engine that was restored from a backup may have restarted it. An update without a UUID cannot be a
+		// retransmission of an old update.
 		if lives(cond) && (old.Condition.Lost() || len(u.UUID) == 0) {
 			m.log(true, i.Spec, "task %s, which was %s, is %s: killing it", u.TaskID, old.Condition, u.State)
 			m.call(from, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
@@ -124,7 +127,7 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 		m.trust(from)
 	}
 	if cond.Terminal() && neverLeft(old, u) {
-		cond = core.Unknown // nothing failed, so nothing is delayed
+		cond = core.Unknown // nothing failed, so the launch delay must not increase
 	}
 	if cond == core.Unreachable && (old.Condition == core.Unreachable || old.Condition == core.UnreachableInactive) {
 		m.armUnreachable(i)
@@ -148,23 +151,24 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 	m.instanceUpdate(i, c, k, u)
 }
 
-// overtaken: an update of the past, which arrives after one of a later stage of the task (F20). Of two of one
-// millisecond the later stage is the later one.
+// overtaken reports whether an update is stale, because the task has already reported a later stage with a timestamp
+// that is at least as recent. If both have the same timestamp, the later stage wins.
 func overtaken(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
 	return t.Status != nil && u.Timestamp <= t.Status.At && cond < t.Condition && cond >= core.Staging &&
 		t.Condition <= core.Killing
 }
 
-// neverLeft: the intent was stored but its launch never reached an agent.
+// neverLeft reports whether a launch was stored but never reached an agent.
 func neverLeft(t core.Task, u offers.StatusUpdate) bool {
 	return t.Status == nil && (u.Reason == "RECONCILIATION" || u.Reason == "MASTER_DISCONNECTED")
 }
 
-// ends: the addresses of such a status are no longer those of the task: where an executor does not repeat them, as the
-// docker executor does not, the agent fills in its own.
+// ends reports whether a task in this condition is being killed or has terminated. The IP addresses in such a status
+// are unreliable: if the executor omits them, as the Docker executor does, the agent substitutes its own.
 func ends(c core.Condition) bool { return c == core.Killing || c.Terminal() }
 
-// changes tells whether an update says anything new (rules 2 to 5 of behaviour.md 7.4).
+// changes reports whether an update differs from the stored status of a task in its state, health, addresses or check
+// result.
 func changes(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
 	if t.Condition != cond || t.Status == nil || t.Status.State != u.State ||
 		u.Reason == offers.LaunchFailed && t.Status.Reason != u.Reason {
@@ -183,8 +187,8 @@ func sameCheck(a, b core.CheckResult) bool {
 
 func same[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// keep is what is stored of a status. A health flag or check result that the update does not repeat stays, also while
-// the agent is out of reach. It is written to s.
+// keep writes the retained fields of an update to s and returns s. While the task is running or unreachable, a health
+// status or check result that the update omits is carried over from old.
 func (m *Machine) keep(s, old *core.TaskStatus, u offers.StatusUpdate, cond core.Condition) *core.TaskStatus {
 	*s = core.TaskStatus{State: u.State, Reason: u.Reason, Message: u.Message, At: u.Timestamp, Healthy: u.Healthy,
 		Check: u.Check}
@@ -260,7 +264,7 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 		m.expunge(c)
 	case ended && c.Reservation != nil && goneByOperator(c):
 		m.abandonReservation(c)
-	case broke && !ended: // a pod's executor ends the other containers; asking for it makes sure
+	case broke && !ended: // the executor should stop the pod's other containers; kill them to be sure
 		m.connectionOf(c).kills.want(c)
 	case c.Condition == core.Unreachable:
 		if known {
@@ -375,7 +379,7 @@ func (m *Machine) publishStatus(c *core.Instance, k int, u offers.StatusUpdate) 
 	m.publish("status_update_event", c.Spec, body)
 }
 
-// ports are the host ports without the empty slots, never nil; not to be changed.
+// ports returns the host ports without the zero entries. The result is never nil and must not be modified.
 func ports(slots []int) []int {
 	if slots != nil && !slices.Contains(slots, 0) {
 		return slots

@@ -8,35 +8,35 @@ import (
 	"stadion/core"
 )
 
-// timerKind says what a timer is for; its key says for whom.
+// timerKind identifies the purpose of a timer. The timer's key identifies its subject.
 type timerKind uint8
 
 const (
-	timerSpec                 timerKind = iota // look at a spec again; key: spec id
-	timerBackoff                               // a delay has passed; key: spec id, then @ and what passed
-	timerUnreachable                           // key: instance id
-	timerKillRetry                             // key: instance id
-	timerRevive                                // offers may be asked for again
-	timerTokens                                // launch tokens are filled up
-	timerReconcile                             // full reconciliation
-	timerRetry                                 // repeat unanswered reconciliation
-	timerScale                                 // scale check of all specs
-	timerOverdue                               // launches that take too long
-	timerSweep                                 // delays, statistics; begins retention runs
-	timerReservation                           // key: instance id; a reservation was not used in time
-	timerLimiter                               // unreachable instances may be given up again
-	timerPublishStats                          // statistics of the queue are due
-	timerDropStats                             // key: id of a spec that waits no more
-	timerDeadline                              // key: deployment id
-	timerUnreserve                             // key: unreserveKey; see whether a reservation is gone
-	timerGC                                    // the collection of versions goes on
-	timerReconcileUnreachable                  // key: instance id; ask for what is out of sight
-	timerLook                                  // see what agents hold reserved; begins lookRound
-	timerSafeMode                              // key: engine; safe mode is reported or logged again
-	timerSafeModeTimeout                       // key: engine; a cause of safe mode may have timed out
-	timerOrphan                                // key: instance id; its volumes are kept for nobody until then
-	timerJob                                   // key: job; its next instant
-	timerRun                                   // key: path of a run; a pause, a deadline or a time limit is over
+	timerSpec                 timerKind = iota // reconcile a spec; key: spec ID
+	timerBackoff                               // a launch delay has expired; key: <spec ID>@<delay>
+	timerUnreachable                           // apply the unreachable strategy; key: instance ID
+	timerKillRetry                             // repeat a kill; key: instance ID
+	timerRevive                                // update which roles are revived or suppressed
+	timerTokens                                // refill the launch tokens
+	timerReconcile                             // start a full reconciliation; key: engine
+	timerRetry                                 // reconcile unanswered tasks again; key: engine
+	timerScale                                 // run the scale check for all specs
+	timerOverdue                               // kill overdue launches
+	timerSweep                                 // discard expired delays and statistics, and start GC
+	timerReservation                           // a new reservation has expired; key: instance ID
+	timerLimiter                               // the replacement limiter's period has ended
+	timerPublishStats                          // publish the launch queue's statistics
+	timerDropStats                             // drop the statistics of an idle spec; key: spec ID
+	timerDeadline                              // a rollout deadline has passed; key: deployment ID
+	timerUnreserve                             // check whether a reservation is gone; key: unreserveKey
+	timerGC                                    // continue collecting old versions
+	timerReconcileUnreachable                  // reconcile unreachable tasks; key: instance ID
+	timerLook                                  // search offers for orphaned volumes; see lookRound
+	timerSafeMode                              // report or log safe mode again; key: engine
+	timerSafeModeTimeout                       // a cause of safe mode may have timed out; key: engine
+	timerOrphan                                // orphaned volumes have expired; key: instance ID
+	timerJob                                   // a job's next scheduled time has come; key: job key
+	timerRun                                   // a delay, deadline or timeout has passed; key: run path
 	timerReclaim                               // the next pass of reclaimHistory may start
 )
 
@@ -46,10 +46,10 @@ type timer struct {
 	key  string
 }
 
-// timers are rows ordered by due time; each (kind, key) has at most one.
+// timers is a set of timers ordered by due time. There is at most one timer for each kind and key.
 type timers struct {
 	rows *btree.BTreeG[timer]
-	due  map[timer]core.Timestamp // key with due zero
+	due  map[timer]core.Timestamp // due times, keyed by timers whose due field is zero
 }
 
 func newTimers() timers {
@@ -80,14 +80,14 @@ func (t *timers) set(kind timerKind, key string, due core.Timestamp) {
 	t.rows.Set(timer{due, kind, key})
 }
 
-// ensure sets the timer unless it is due earlier already.
+// ensure sets the timer unless it is already due at an earlier time.
 func (t *timers) ensure(kind timerKind, key string, due core.Timestamp) {
 	if old, ok := t.due[timer{kind: kind, key: key}]; !ok || old > due {
 		t.set(kind, key, due)
 	}
 }
 
-// drop unsets the timer.
+// drop cancels the timer.
 func (t *timers) drop(kind timerKind, key string) {
 	k := timer{kind: kind, key: key}
 	if old, ok := t.due[k]; ok {
@@ -96,13 +96,13 @@ func (t *timers) drop(kind timerKind, key string) {
 	}
 }
 
-// next is the earliest due time.
+// next returns the earliest due time, or false if no timer is set.
 func (t *timers) next() (core.Timestamp, bool) {
 	r, ok := t.rows.Min()
 	return r.due, ok
 }
 
-// pop takes the earliest timer if it is due.
+// pop removes and returns the earliest timer if it is due.
 func (t *timers) pop(now core.Timestamp) (timer, bool) {
 	r, ok := t.rows.Min()
 	if !ok || r.due > now {
@@ -116,13 +116,13 @@ const (
 	sweepMs       = 10000
 	gcEveryMs     = 300000
 	gcAfterWrites = 100
-	gcSpecs       = 500 // specs one batch of the collection looks at
+	gcSpecs       = 500 // specs that the version collection visits per batch
 	gcPauseMs     = 5
-	specsPerScale = 100 // specs looked at per second by the periodic scale check (D-60)
+	specsPerScale = 100 // specs per second that the periodic scale check visits
 	scaleEveryMs  = 1000
 )
 
-// runTimers does what has become due.
+// runTimers fires the due timers while the batch has room.
 func (m *Machine) runTimers() {
 	for m.budget.HasRoom() {
 		t, ok := m.timers.pop(m.now)
@@ -191,11 +191,11 @@ func (m *Machine) onTimer(t timer) {
 	case timerGC:
 		m.collectVersions()
 	case timerRevive, timerPublishStats, timerReclaim:
-		// Being due is all: Settle looks at offers and roles after every event.
+		// These timers only wake the loop. Every Settle does the corresponding work.
 	}
 }
 
-// scaleAll spreads the periodic look at every spec over time (D-60).
+// scaleAll schedules a scale check for every spec. The checks are spread over time to avoid a load spike.
 func (m *Machine) scaleAll() {
 	n := 0
 	for s := range m.st.SpecsBelow(core.Root) {

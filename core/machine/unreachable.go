@@ -7,10 +7,11 @@ import (
 const (
 	overdueFirstMs         = 30000
 	overdueEveryMs         = 5000
-	reconcileUnreachableMs = 30000 // how often the master is asked for tasks out of sight
+	reconcileUnreachableMs = 30000 // interval at which unreachable tasks are reconciled
 )
 
-// armUnreachable sets the timer for the next thing that happens to an unreachable instance (D-18).
+// armUnreachable sets the timer for an unreachable instance's next transition: becoming inactive or being expunged. It
+// cancels the timer of an instance that is reachable.
 func (m *Machine) armUnreachable(i *core.Instance) {
 	if i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive {
 		m.timers.drop(timerUnreachable, string(i.ID))
@@ -23,7 +24,7 @@ func (m *Machine) armUnreachable(i *core.Instance) {
 	since, u := i.UnreachableSince(), spec.Unreachable()
 	due := since.Add(ms(int64(u.InactiveAfterSeconds) * 1000))
 	if i.Condition == core.UnreachableInactive {
-		if i.Reservation != nil { // never forgotten
+		if i.Reservation != nil { // resident instances are never expunged for being unreachable
 			return
 		}
 		due = since.Add(ms(int64(u.ExpungeAfterSeconds) * 1000))
@@ -31,15 +32,16 @@ func (m *Machine) armUnreachable(i *core.Instance) {
 	m.timers.set(timerUnreachable, string(i.ID), due)
 }
 
-// nextReconcileUnreachable is the same for all that come out of sight in one period, so that one call asks for many.
+// nextReconcileUnreachable returns the next time at which to reconcile an unreachable instance. The time is rounded to
+// reconcileUnreachableMs, so that one call covers many instances.
 func (m *Machine) nextReconcileUnreachable() core.Timestamp {
 	return (m.now/reconcileUnreachableMs + 2) * reconcileUnreachableMs
 }
 
-// reconcileUnreachable asks the master again for the tasks of an instance out of sight. Of an agent that an operator
-// took down, in whose place another one registered, or that came back without the task, the master says once that its
-// tasks are lost and never again what became of them; asked, it says that it does not know them (D-18, D-23). What is
-// tied to the agent by its volumes could not go on before (7.6).
+// reconcileUnreachable periodically requests the state of an unreachable instance's tasks. The master reports such
+// tasks as lost only once, and sends no further update if the agent is taken down by an operator, is replaced by
+// another agent, or returns without the task. Only a reconciliation reveals that the master no longer knows the tasks.
+// A resident instance cannot be relaunched until then.
 func (m *Machine) reconcileUnreachable(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
 	if !ok || i.Condition != core.Unreachable && i.Condition != core.UnreachableInactive {
@@ -58,7 +60,7 @@ func (m *Machine) reconcileUnreachable(id core.InstanceID) {
 	c.reconciling.ask()
 }
 
-// unreachable applies the strategy to an instance that is out of sight (behaviour.md 7.5, 7.6, 7.9).
+// unreachable applies the spec's unreachable strategy to an instance, which may make it inactive or expunge it.
 func (m *Machine) unreachable(i *core.Instance, spec core.RunSpec) {
 	u := spec.Unreachable()
 	if u.Disabled {
@@ -107,7 +109,7 @@ func (m *Machine) unreachableDue(id core.InstanceID) {
 	}
 }
 
-// killOverdue kills launches that take too long; they run again (behaviour.md 7.10).
+// killOverdue kills the instances that have not started running in time. They are then relaunched.
 func (m *Machine) killOverdue() {
 	var late []core.InstanceID
 	m.launching.Scan(func(id core.InstanceID, since core.Timestamp) bool {

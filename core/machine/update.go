@@ -12,7 +12,7 @@ import (
 
 const cancelledReason = "The upgrade has been cancelled"
 
-// updateTree answers a change of the tree (behaviour.md 1.5).
+// updateTree handles an UpdateTree command.
 func (m *Machine) updateTree(id uint64, c UpdateTree) {
 	ch := c.Change
 	if c.Base != m.st.RootStamp() && c.Rebase != nil {
@@ -27,7 +27,8 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 	m.reply(id, res, err)
 }
 
-// rollback names the deployment that a change takes back, and why where nobody asked; it is zero for other changes.
+// rollback identifies the deployment that a change reverts, and gives the reason if the rollback is automatic. It is
+// zero for other changes.
 type rollback struct{ of, reason string }
 
 // apply stores a change of the tree and starts its deployment, both in the same batch. On an error it changes nothing.
@@ -185,7 +186,7 @@ func (m *Machine) publishOrigin(o *Origin, u *deployments.Update, created bool) 
 	}
 }
 
-// launchPlan stores a plan and begins its first step; an empty plan succeeds at once (behaviour.md 2.6.5).
+// launchPlan stores a deployment and starts its first step. A deployment without steps succeeds immediately.
 func (m *Machine) launchPlan(d *core.Deployment) {
 	if len(d.Steps) == 0 {
 		m.recordEndedDeployment(d, ending{result: core.ResultDone})
@@ -196,7 +197,7 @@ func (m *Machine) launchPlan(d *core.Deployment) {
 	m.armDeadline(d)
 }
 
-// abandon ends a deployment without a new one: goals already set stay as they are (behaviour.md 2.4).
+// abandon terminates a deployment without reverting it. Instances keep the goals that the deployment has already set.
 func (m *Machine) abandon(id string, how ending) {
 	d, ok := m.st.Deployment(id)
 	if !ok {
@@ -235,7 +236,7 @@ func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 	m.reply(id, res, err)
 }
 
-// revert takes a deployment back by a forced one (behaviour.md 2.5).
+// revert rolls a deployment back by starting a forced deployment that undoes its changes.
 func (m *Machine) revert(d *core.Deployment, by core.Author, reason string) (UpdateResult, error) {
 	ch, err := observed.Revert(&m.st.View, d)
 	if err != nil {

@@ -6,10 +6,11 @@ import (
 	"stadion/core"
 )
 
-// ms turns milliseconds into a duration.
+// ms converts milliseconds to a time.Duration.
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// specFor returns the definition an instance runs or will run: its own version, else the newest known (D-45).
+// specFor returns the definition that an instance runs or will run. If the instance's version is no longer stored, it
+// returns the newest known version.
 func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) {
 	if i.Spec.IsRun() {
 		return m.runSpec(i), true
@@ -17,7 +18,8 @@ func (m *Machine) specFor(i *core.Instance) (core.RunSpec, bool) {
 	return m.st.SpecOf(i)
 }
 
-// put stores an instance, keeps the machine's own indexes and marks its spec dirty.
+// put stores an instance, updates the machine's indexes, and marks the spec as dirty if the change can affect a
+// decision.
 func (m *Machine) put(i *core.Instance) {
 	old := m.st.PutInstance(i)
 	m.index(old, i)
@@ -26,15 +28,15 @@ func (m *Machine) put(i *core.Instance) {
 	}
 }
 
-// stillLaunching: an instance that is wanted came further on its way and does not run yet. No decision on its spec asks
-// how far such a one is: it is alive, neither healthy nor done, and no victim, or it would have been told to stop
-// already. In a storm of launches two of three moves are of this kind, each of which cost a look at the spec. Only what
-// is shown of a stall tells waiting for offers from waiting for a start.
+// stillLaunching reports whether a change only advances a launch that is not running yet, so that the spec need not be
+// reconciled. No decision depends on the stage of such an instance: it is alive, it is not healthy, and it would
+// already have been stopped if it were surplus. In a mass launch, two out of three changes are of this kind. The
+// exception is a stall report, which distinguishes waiting for offers from waiting for a task to start.
 func (m *Machine) stillLaunching(old, i *core.Instance) bool {
 	if old.Goal != core.GoalRunning || i.Goal != core.GoalRunning || old.Version != i.Version || m.st.Stalled() {
 		return false
 	}
-	// launched for the first time, and not by an upgrade that would rather see it gone
+	// This must be the first launch, and of the current version. An upgrade may need to stop other instances.
 	if old.Condition == core.Scheduled {
 		now, known := m.st.Spec(i.Spec)
 		return i.Condition == core.Provisioned && i.Incarnation == 1 && known && now.SpecVersion() == i.Version
@@ -42,9 +44,9 @@ func (m *Machine) stillLaunching(old, i *core.Instance) bool {
 	return old.Condition.Launching() && i.Condition.Launching()
 }
 
-// othersStillLaunching: an instance of an app that is being started runs now and others do not yet. The deployment
-// waits for them in any case, so that only the last one asks for a look. (That the stall's clock begins anew is noticed
-// by the next look, topUpEveryMs later at most.)
+// othersStillLaunching reports whether an instance of a newly created app has started running while others have not, so
+// that the spec need not be reconciled. The deployment waits for all instances anyway, so only the last one triggers a
+// reconciliation. The stall timer is reset by the next periodic reconciliation, at most topUpEveryMs later.
 func (m *Machine) othersStillLaunching(old, i *core.Instance) bool {
 	if !old.Condition.Launching() || i.Condition != core.Running || i.Goal != core.GoalRunning ||
 		old.Goal != core.GoalRunning || old.Version != i.Version || m.st.Stalled() {
@@ -58,13 +60,14 @@ func (m *Machine) othersStillLaunching(old, i *core.Instance) bool {
 	}
 	d, locked := m.st.DeploymentOf(i.Spec)
 	if !locked || len(d.Specs) != 1 || d.Specs[0].From != 0 || d.Specs[0].ID != i.Spec || d.Specs[0].To != i.Version {
-		return false // there may be others, which it does not wait for
+		return false // there may be instances that the deployment does not wait for
 	}
 	a := d.CurrentActions()
 	return len(a) == 1 && a[0].Kind == core.ActionScale
 }
 
-// index brings the volatile indexes in line with a row; old is the one before, nil without.
+// index updates the launch queue, the kill queue, the timers and the other in-memory indexes after an instance has
+// changed. old is the previous row, or nil if there was none.
 func (m *Machine) index(old, i *core.Instance) {
 	m.addRole(i.Role)
 	m.queue.Follow(old, i)
@@ -92,14 +95,14 @@ func (m *Machine) index(old, i *core.Instance) {
 		if m.killSettled(i.ID) {
 			m.timers.drop(timerKillRetry, string(i.ID))
 		}
-	case i.Goal != core.GoalRunning: // also one that comes back after it was given up
+	case i.Goal != core.GoalRunning: // includes instances that return after being unreachable
 		m.connectionOf(i).kills.want(i)
 	}
 }
 
-// expunge forgets an instance for good.
+// expunge permanently deletes an instance and its in-memory state.
 func (m *Machine) expunge(i *core.Instance) {
-	if i.Launched() && !i.Condition.Terminal() { // given up: no status will tell of its end
+	if i.Launched() && !i.Condition.Terminal() { // no terminal status will be recorded for it
 		m.recordEndedInstance(i)
 	}
 	m.stopProbes(i)
@@ -134,10 +137,11 @@ func (m *Machine) announce(i *core.Instance) {
 	m.publish("instance_changed_event", i.Spec, body)
 }
 
-// bodiesAtOnce is how many bodies of events are made at once: there are two for each status update.
+// bodiesAtOnce is the number of event bodies that are allocated together. Each status update needs two.
 const bodiesAtOnce = 64
 
-// next is a fresh value out of a piece of memory for many.
+// next returns a pointer to a zero value in a preallocated block, and allocates a new block when the current one is
+// full.
 func next[T any](of *[]T) *T {
 	if len(*of) == cap(*of) {
 		*of = make([]T, 0, bodiesAtOnce)
@@ -150,6 +154,6 @@ func next[T any](of *[]T) *T {
 func (m *Machine) discard(i *core.Instance) {
 	c := i.Clone()
 	c.Goal = core.GoalDecommissioned
-	m.put(c) // takes it out of the launch queue
+	m.put(c) // removes it from the launch queue
 	m.expunge(c)
 }

@@ -8,26 +8,29 @@ import (
 	"stadion/offers"
 )
 
-// A volume goes only when somebody asked for it. What an agent offers as ours and no instance explains (after a backup
-// was restored, an agent that was given up came back, an import that could not see everything) becomes a row of its
-// own: an instance that rests like one that was scaled down, marked as orphaned. So the ledger stays whole, the app
-// that is scaled up or made again wakes it like any other, and it is freed like any other. A reservation without
-// volumes holds no data: it is freed as ever, once it is sure that no executor holds the volumes still.
+// This file handles orphaned volumes: those that an agent offers as reserved for this framework, but that belong to no
+// instance. They appear after a backup is restored, after an agent that was considered gone returns, or after an
+// incomplete import. To avoid losing data, the machine creates a stopped instance for them and marks it as orphaned.
+// Creating or scaling up the app restarts that instance like any other stopped one. The volumes are destroyed only on
+// request or after Config.OrphanRetentionMs.
+//
+// A reservation without volumes holds no data. It is released as soon as it is certain that no executor is still using
+// volumes that belong to it.
 const (
-	lookAfterMs = 2000 // a reconciliation of tasks is followed by one of reservations
+	lookAfterMs = 2000 // delay between a task reconciliation and the search for orphaned volumes
 
 	minuteMs = 60000
 
-	lookMs = 5000  // offers are asked for so long to see what agents hold: every agent is offered once
-	bareMs = 30000 // what is reserved for nobody and shows no volume for so long has none
+	lookMs = 5000  // duration of that search; long enough for every agent to be offered once
+	bareMs = 30000 // an unowned reservation that shows no volume for this long may be released
 
-	bareForgetMs = 3600000 // it was not offered again since
+	bareForgetMs = 3600000 // age at which an entry in Machine.bares is discarded
 )
 
-// keepsVolumes tells whether volumes that nothing explains are kept; Marathon destroys them.
+// keepsVolumes reports whether orphaned volumes are retained. Marathon destroys them.
 func (m *Machine) keepsVolumes() bool { return m.cfg.OrphanRetentionMs > 0 }
 
-// discover makes rows for the volumes of an offer that no instance explains.
+// discover creates orphaned instances for the volumes in an offer that belong to no instance.
 func (m *Machine) discover(o *offers.Offer) {
 	if !m.keepsVolumes() {
 		return
@@ -42,7 +45,7 @@ func (m *Machine) discover(o *offers.Offer) {
 			if !m.relabel(r) {
 				m.adopt(o, r, role)
 			}
-		} else if i.Orphaned() && !i.Reservation.Holds.Covers(r.Holds) { // a part of it was in use when it was found
+		} else if i.Orphaned() && !i.Reservation.Holds.Covers(r.Holds) { // part of it was in use when it was discovered
 			c := i.Clone()
 			grown := *i.Reservation
 			grown.Holds = r.Holds
@@ -52,15 +55,15 @@ func (m *Machine) discover(o *offers.Offer) {
 	}
 }
 
-// explains tells whether any of the volumes is one of the instance's.
+// explains reports whether any of the volumes belongs to the instance.
 func explains(i *core.Instance, volumes []core.Volume) bool {
 	return i.Reservation != nil && slices.ContainsFunc(i.Reservation.Volumes, func(own core.Volume) bool {
 		return slices.ContainsFunc(volumes, func(v core.Volume) bool { return v.ID == own.ID })
 	})
 }
 
-// relabel corrects the instance that has these volumes by a reservation of another id: that of a state that was taken
-// over is a guess where a version of Marathon before 1.4 made it.
+// relabel corrects the reservation ID of the instance that owns the volumes of r, and reports whether there is such an
+// instance. An import has to guess the ID of a reservation that Marathon created before 1.4.
 func (m *Machine) relabel(r *core.Reservation) bool {
 	spec, _ := r.Volumes[0].Owner()
 	for i := range m.st.InstancesOf(spec) {
@@ -75,20 +78,22 @@ func (m *Machine) relabel(r *core.Reservation) bool {
 	return false
 }
 
-// unreadable: what it belongs to is stored and cannot be read (F14), so that it is nobody's to judge.
+// unreadable reports whether a reservation belongs to an instance or spec whose row could not be decoded. Such a
+// reservation must be left alone.
 func (m *Machine) unreadable(reservation string) bool {
 	id, _ := core.InstanceOfReservation(reservation)
 	return m.cfg.UnreadableInstances[id] || m.specUnreadable(id.Spec())
 }
 
-// adopt makes the row of a reservation that nothing explains. An instance of the same app that waits for a new
-// reservation gives way, so that the app finds its files again.
+// adopt creates an orphaned instance for a reservation that belongs to no instance. If the reservation suits its spec
+// and an instance of that spec is waiting for a new reservation, the waiting instance is removed so that the existing
+// data is used instead.
 func (m *Machine) adopt(o *offers.Offer, r *core.Reservation, role string) {
 	r.Orphaned = m.now
 	i := &core.Instance{ID: m.orphanID(r), Role: role, Goal: core.GoalStopped, Condition: core.Killed, Since: m.now,
 		Agent:       o.Agent,
 		Reservation: r, KillReason: "Orphaned",
-		Incarnation: int(m.now / minuteMs)} // more than it can have had: no task id comes twice
+		Incarnation: int(m.now / minuteMs)} // higher than any earlier incarnation, so task IDs are not reused
 	i.Spec = i.ID.Spec()
 	spec, exists := m.st.Spec(i.Spec)
 	if exists {
@@ -110,7 +115,8 @@ func (m *Machine) adopt(o *offers.Offer, r *core.Reservation, role string) {
 	}
 }
 
-// orphanID is the id that the reservation names, or one made of a volume's where that id has another meaning by now.
+// orphanID returns the ID for an orphaned instance. It prefers the ID in the reservation's label. If that ID is in use,
+// it derives one from the first volume's ID or generates a new one.
 func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
 	if id, ok := core.InstanceOfReservation(r.ID); ok {
 		if _, taken := m.st.Instance(id); !taken {
@@ -125,13 +131,15 @@ func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
 	return id
 }
 
-// wakes tells whether an instance of the spec can take up orphaned volumes that nobody wants gone.
+// wakes reports whether an orphaned instance can be restarted for a spec. The reservation must suit the spec, and none
+// of its volumes may be marked for deletion.
 func wakes(spec core.RunSpec, i *core.Instance) bool {
 	unwanted := func(v core.Volume) bool { return v.Unwanted }
 	return !slices.ContainsFunc(i.Reservation.Volumes, unwanted) && offers.Suits(spec, i)
 }
 
-// orphan ends an instance that belongs to no app or pod any more, and keeps its volumes if they hold data.
+// orphan stops an instance that no longer belongs to an app or pod. Its volumes are kept as orphaned volumes if they
+// may hold data.
 func (m *Machine) orphan(i *core.Instance) {
 	if !m.keepsVolumes() || !i.HoldsData() {
 		m.setGoal(i, core.GoalDecommissioned, "Orphaned")
@@ -142,7 +150,7 @@ func (m *Machine) orphan(i *core.Instance) {
 	m.announce(c)
 }
 
-// asOrphan is the row of an instance whose reservation is kept for nobody.
+// asOrphan returns a stopped copy of an instance whose reservation is marked as orphaned.
 func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
 	c, r := i.Clone(), *i.Reservation
 	r.Orphaned = m.now
@@ -153,8 +161,9 @@ func (m *Machine) asOrphan(i *core.Instance) *core.Instance {
 	return c
 }
 
-// inherit lets a new spec keep those reservations of a removed one with the same id that it can run on. No rule has
-// compared the two definitions.
+// inherit handles the reservations left by a removed spec that had the same ID as a new spec. The new spec keeps those
+// that suit it, and the others are orphaned. This check is needed because validation has not compared the two
+// definitions.
 func (m *Machine) inherit(spec core.RunSpec) {
 	for _, i := range slices.Collect(m.st.InstancesOf(spec.SpecID())) {
 		if i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.Orphaned() &&
@@ -164,7 +173,7 @@ func (m *Machine) inherit(spec core.RunSpec) {
 	}
 }
 
-// orphanDue ends the time for which an orphaned volume is kept.
+// orphanDue releases the volumes of an orphaned instance whose retention period has expired.
 func (m *Machine) orphanDue(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
 	if !ok || !i.Orphaned() {
@@ -183,7 +192,8 @@ func (m *Machine) orphanedUntil(i *core.Instance) core.Timestamp {
 	return i.Reservation.Orphaned.Add(ms(m.cfg.OrphanRetentionMs))
 }
 
-// followOrphan keeps the timer and the count of orphaned volumes in line with a row; nil: it is gone.
+// followOrphan updates the retention timer and the count of orphaned volumes after an instance has changed. i is nil if
+// the instance was deleted.
 func (m *Machine) followOrphan(id core.InstanceID, i *core.Instance) {
 	was := m.orphaned[id]
 	if i == nil || !i.Orphaned() {
@@ -200,8 +210,8 @@ func (m *Machine) followOrphan(id core.InstanceID, i *core.Instance) {
 	m.timers.set(timerOrphan, string(id), m.orphanedUntil(i))
 }
 
-// freeVolume frees an orphaned volume. Those of one reservation go together, when the last of them was asked for: what
-// is left of a reservation could not be launched on again.
+// freeVolume marks an orphaned volume for deletion. The volumes of a reservation are destroyed together once all of
+// them are marked, because no instance could be launched on a partial reservation.
 func (m *Machine) freeVolume(id uint64, c FreeVolume) {
 	i, ok := m.st.Instance(c.Instance)
 	at := -1
@@ -212,7 +222,7 @@ func (m *Machine) freeVolume(id uint64, c FreeVolume) {
 	case at < 0:
 		m.reply(id, nil, &core.Error{Kind: core.NotFound, Message: "Volume '" + c.Volume + "' does not exist"})
 		return
-	case i.Goal == core.GoalDecommissioned: // on its way
+	case i.Goal == core.GoalDecommissioned: // already being released
 		m.reply(id, i, nil)
 		return
 	case !i.Orphaned():
@@ -232,14 +242,15 @@ func (m *Machine) freeVolume(id uint64, c FreeVolume) {
 	m.reply(id, n, nil)
 }
 
-// VolumeInUse refuses to free a volume that an instance uses, and says what frees it.
+// VolumeInUse returns the error for a request to delete a volume that an instance uses. The message includes the
+// request that wipes the instance.
 func VolumeInUse(i *core.Instance, volume string) error {
 	return &core.Error{Kind: core.Conflict, Message: "Volume '" + volume + "' belongs to instance " + string(i.ID) +
 		" of " + string(i.Spec) +
 		". To free it with its data: " + i.WipeRequest()}
 }
 
-// lookRound asks for offers of all roles that can hold reservations, to see what agents hold of ours.
+// lookRound requests offers for lookMs for all roles that can hold reservations, in order to discover orphaned volumes.
 func (m *Machine) lookRound() {
 	maps.DeleteFunc(m.bares, func(_ string, since core.Timestamp) bool { return m.now >= since+bareForgetMs })
 	if !m.keepsVolumes() || !slices.ContainsFunc(m.connections, func(c *connection) bool {
@@ -251,11 +262,11 @@ func (m *Machine) lookRound() {
 	m.timers.ensure(timerRevive, "", m.lookUntil)
 }
 
-// looksForReservations tells whether offers of a role are wanted to see what agents hold. Nothing can be reserved for
-// *.
+// looksForReservations reports whether offers for a role are needed to discover orphaned volumes. The role "*" cannot
+// hold reservations.
 func (m *Machine) looksForReservations(role string) bool { return m.now < m.lookUntil && role != "*" }
 
-// bare tells whether a reservation that belongs to nobody has shown no volume for long enough to be freed.
+// bare reports whether an unowned reservation has been offered without volumes for long enough to be released.
 func (m *Machine) bare(o *offers.Offer, reservation string) bool {
 	if !m.keepsVolumes() {
 		return true

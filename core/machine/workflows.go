@@ -12,20 +12,21 @@ import (
 )
 
 const (
-	maxStepOutputs = 64 << 10 // bytes of the outputs that the elements of a step hand on together
-	maxPinned      = 1 << 20  // bytes of the jobs that one run has copies of
-	decodedAtOnce  = 10       // bytes of JSON that are read in one microsecond; see state.MaxEffort
+	maxStepOutputs = 64 << 10 // maximum total bytes of the outputs that one step passes on
+	maxPinned      = 1 << 20  // maximum total bytes of the job tasks that one run copies
+	decodedAtOnce  = 10       // bytes of JSON decoded per microsecond; see state.MaxEffort
 )
 
-// PauseRun has the run of a workflow start nothing new, or go on. Result: the *core.Run.
+// PauseRun pauses or resumes the run of a workflow. A paused run starts no new steps or elements. The result is the
+// *core.Run.
 type PauseRun struct {
 	Job    core.JobKey
 	ID     string
 	Paused bool
 }
 
-// RetryRun takes an ended run of a workflow up again: what did not succeed, and anew the steps From with all after
-// them. Result: the *core.Run.
+// RetryRun restarts a finished run of a workflow. It repeats the steps that did not succeed. It also reruns the steps
+// in From, and all steps that depend on them, from scratch. The result is the *core.Run.
 type RetryRun struct {
 	Job  core.JobKey
 	ID   string
@@ -108,7 +109,8 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 	return m.putRun(r), nil
 }
 
-// pinTasks gives a run one copy of each job that its steps name, as it is now.
+// pinTasks copies the current task of each job that the workflow refers to into the run, so that later edits of those
+// jobs do not affect it.
 func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 	size := 0
 	for _, step := range w.Steps {
@@ -124,7 +126,8 @@ func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 	m.budget.Spend(size / decodedAtOnce)
 }
 
-// settleWorkflow derives from the rows of its steps what a run starts next, and whether it has ended.
+// settleWorkflow reconciles the run of a workflow. Based on the stored steps, it starts the next steps and elements,
+// and finishes the run when all steps are done.
 func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	free := w.Parallelism
 	for _, step := range w.Steps {
@@ -171,7 +174,7 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	}
 }
 
-// moveStep stores a step whose state has changed.
+// moveStep stores a step whose state has changed and publishes an event for it.
 func (m *Machine) moveStep(r *core.Run, s core.StepRun) {
 	if s.Done() {
 		s.Ended = m.now
@@ -180,7 +183,7 @@ func (m *Machine) moveStep(r *core.Run, s core.StepRun) {
 	m.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
 }
 
-// triggered is the state that its parents give a step that waits.
+// triggered returns the next state of a waiting step, based on its trigger and the states of its parents.
 func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState {
 	n := map[core.RunState]int{}
 	for _, id := range step.After {
@@ -202,7 +205,8 @@ func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState 
 	return core.StateRunning
 }
 
-// openStep lets a step begin whose trigger and condition hold.
+// openStep starts a waiting step if its trigger and condition are satisfied. Otherwise the step keeps waiting, is
+// skipped or fails.
 func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
 	if s.State = m.triggered(r, step); s.State != core.StateRunning {
 		return
@@ -211,7 +215,7 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 		s.State = core.StateWaiting
 		return
 	}
-	// Before the condition, which must be paid for only once.
+	// Wait for the list first, so that the expensive condition is evaluated only once.
 	if source, _, isOutput := strings.Cut(step.ForEach, "."); isOutput && !m.st.Step(r, source).Done() {
 		s.State = core.StateWaiting
 		return
@@ -239,7 +243,8 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 	s.Started, s.Total = m.now, total
 }
 
-// meets reports whether the condition of a step holds. If not, the step has the state that follows from that.
+// meets reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting, skipped or
+// failed.
 func (m *Machine) meets(w *core.Workflow, r *core.Run, c *core.When, s *core.StepRun) bool {
 	v, ok := m.operand(w, r, c.Reference, s)
 	if !ok {
@@ -250,7 +255,7 @@ func (m *Machine) meets(w *core.Workflow, r *core.Run, c *core.When, s *core.Ste
 		each = v.Items
 	}
 	switch {
-	case len(each) == 1 && len(each[0]) > core.MaxOperand: // an earlier release took such parameters
+	case len(each) == 1 && len(each[0]) > core.MaxOperand: // an earlier release accepted such parameters
 		s.State, s.Message = core.StateFailed, fmt.Sprintf("%s has more than %d bytes", c.Reference, core.MaxOperand)
 	case !m.budget.HasRoom():
 		s.State = core.StateWaiting
@@ -263,7 +268,8 @@ func (m *Machine) meets(w *core.Workflow, r *core.Run, c *core.When, s *core.Ste
 	return s.State == core.StateRunning
 }
 
-// operand is the value of a reference. Without one the step waits for its source, is skipped with it, or fails.
+// operand resolves a reference. If there is no value, it returns false and sets the step's state: the step waits for an
+// unfinished source, is skipped if the source did not run, and fails otherwise.
 func (m *Machine) operand(w *core.Workflow, r *core.Run, reference string, s *core.StepRun) (core.Value, bool) {
 	v, ok := m.st.Resolve(w, r, reference)
 	if ok {
@@ -281,7 +287,8 @@ func (m *Machine) operand(w *core.Workflow, r *core.Run, reference string, s *co
 	return v, false
 }
 
-// startElements starts the next elements of a step, at most free. Those that succeeded before a retry are passed over.
+// startElements starts up to free further elements of a step and returns their number. It does not repeat elements that
+// succeeded before a retry.
 func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun,
 	free int) (started int) {
 	list, _ := m.st.Resolve(w, r, step.ForEach)
@@ -310,7 +317,7 @@ func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.Workfl
 	return started
 }
 
-// elementEnded counts the result of an element in its step.
+// elementEnded adds the result of a finished element to the counters of its step.
 func (m *Machine) elementEnded(element *core.Run) {
 	r, _ := m.job(element.Job).Run(element.Element.Run)
 	s := *m.st.Step(r, element.Element.Step)
@@ -353,7 +360,7 @@ func (m *Machine) collectOutputs(step *core.WorkflowStep, s *core.StepRun) {
 		}
 	}
 	for name, list := range lists {
-		if succeeded && len(list) < s.Succeeded { // a condition on it would pass over the elements that said nothing
+		if succeeded && len(list) < s.Succeeded { // a condition would ignore the elements without this output
 			continue
 		}
 		if s.Outputs == nil {
