@@ -1,32 +1,32 @@
 package state
 
-// MaxEffort bounds the work of one batch, in microseconds of a slow machine. Effort is estimated from the size of the
-// work and not measured, so that the same events give the same batches.
+// MaxEffort is the maximum work in one batch, measured in microseconds on a slow machine. Effort is estimated from the
+// size of the work instead of being timed, so that the same inputs always produce the same batches.
 const MaxEffort = 20000
 
-// Budget bounds the rows and the effort of one batch, so that no expensive definition keeps all others waiting. Work
-// that does not fit goes on in the next batch.
+// Budget limits the rows and the effort of one batch, so that one expensive definition cannot delay all other work.
+// Work that does not fit continues in the next batch.
 type Budget struct {
-	MaxRows int // of one transaction
+	MaxRows int // maximum number of rows per transaction
 
 	st         *State
 	effort     int
 	unfinished bool
 }
 
-// NewBudget makes the budget for batches of this state.
+// NewBudget returns a Budget for the batches of this state.
 func (s *State) NewBudget(maxRows int) *Budget { return &Budget{MaxRows: maxRows, st: s} }
 
-// Reset begins a batch.
+// Reset starts a new batch.
 func (b *Budget) Reset() { b.effort, b.unfinished = 0, false }
 
-// Spend counts effort.
+// Spend adds effort to the current batch.
 func (b *Budget) Spend(effort int) { b.effort += effort }
 
-// Spent is the effort of this batch so far.
+// Spent returns the effort of the current batch so far.
 func (b *Budget) Spent() int { return b.effort }
 
-// HasTime reports whether effort is left. If not, the caller's work counts as unfinished.
+// HasTime reports whether the batch has effort left. If not, it also calls Continue.
 func (b *Budget) HasTime() bool {
 	if b.effort >= MaxEffort {
 		b.Continue()
@@ -35,7 +35,7 @@ func (b *Budget) HasTime() bool {
 	return true
 }
 
-// HasRoom is HasTime for work that writes rows.
+// HasRoom is like HasTime, but also requires room for more rows.
 func (b *Budget) HasRoom() bool {
 	if b.st.Pending() >= b.MaxRows {
 		b.Continue()
@@ -44,8 +44,8 @@ func (b *Budget) HasRoom() bool {
 	return b.HasTime()
 }
 
-// Continue asks for another batch at once.
+// Continue requests another batch immediately after this one.
 func (b *Budget) Continue() { b.unfinished = true }
 
-// Unfinished reports that work was left for the next batch.
+// Unfinished reports whether work was left for the next batch.
 func (b *Budget) Unfinished() bool { return b.unfinished }

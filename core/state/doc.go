@@ -1,27 +1,29 @@
 /*
-Package state holds everything the leader knows, as tables in memory.
+Package state holds the leader's state as in-memory tables.
 
-Each table is an ordered copy-on-write map (tidwall/btree): Snapshot copies the whole state in constant time, and
-readers keep their copy for as long as they like without a lock. There is one writer, the loop's goroutine; rows are
-immutable values, replaced and never changed in place.
+Each table is an ordered copy-on-write map (tidwall/btree). Snapshot copies the whole state in constant time, and
+readers may keep a snapshot indefinitely without a lock. The loop's goroutine is the only writer. Rows are immutable
+values, which are replaced rather than modified. Durable tables are saved in the store, and volatile tables exist only
+in memory:
 
-	durable    specs, versions, groups, roots, instances (but for those that never had an agent), deployments,
-	           failures, drains, a mass loss, framework id, last health, ended deployments and instances
-	volatile   counts, backoff delays, offer statistics, health and readiness results, the Mesos connection
+	durable    specs, versions, groups, roots, instances that have had an agent, deployments, failures, drains,
+	           mass losses, framework IDs, last health, deployment and instance history, jobs and runs
+	volatile   counts, launch delays, offer statistics, health and readiness results, engine connections
 
-Every Put and Delete on a durable table is noted in a journal; Flush takes it and yields one Write per touched row,
-which is what the store commits. Counters that lists need (Counts) are kept with each Put, never recounted.
+Every change to a durable table is recorded in a journal. Flush empties the journal and returns one Write per changed
+row, which the store then commits. The counters that listings need (Counts) are updated incrementally.
 
-# A new table
+A plain ordered map per table is sufficient. The string keys already sort instances by spec, a change copies one path in
+one tree instead of one per index, and the accessors are typed.
 
- 1. Its map in View and the copy of it in State.Snapshot (state.go); TestSnapshotCopiesEveryMap fails without the copy.
- 2. Its declaration in tables.go, if it is durable. The store then keeps its values, which are pointers, as JSON under
-    <name>/<key>, loads them and backs them up. core/store/doc.go lists the directories.
- 3. The accessors that it needs, as in drains.go.
- 4. A case in ownerOf (usage.go) if users choose the size or number of its rows, so that they count against the state
-    budget.
+# Adding a table
 
-A plain ordered map per table is enough: the keys are strings that already order instances by spec, a change costs one path
-copy instead of one per index, and accessors are typed.
+  - Add its map to View and copy it in State.Snapshot (state.go). TestSnapshotCopiesEveryMap fails if the copy is
+    missing.
+  - If the table is durable, declare it in tables.go. The store then saves its values, which must be pointers, as JSON
+    under <name>/<key>, loads them and includes them in backups. core/store/doc.go lists the key prefixes.
+  - Add accessors, following the example of drains.go.
+  - If users control the size or number of its rows, add a case to ownerOf (usage.go) so that the rows count against the
+    state budget.
 */
 package state

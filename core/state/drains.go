@@ -6,16 +6,16 @@ import (
 	"stadion/core"
 )
 
-// Drain is that of an agent, nil without.
+// Drain returns the drain of an agent, or nil if the agent is not being drained.
 func (v *View) Drain(agentID string) *core.Drain {
 	d, _ := v.drains.Get(agentID)
 	return d
 }
 
-// Drains iterates over all drains, in order of their agents' ids.
+// Drains iterates over all drains, ordered by agent ID.
 func (v *View) Drains() iter.Seq[*core.Drain] { return values(&v.drains, "") }
 
-// DrainCount is their number.
+// DrainCount returns the number of drains.
 func (v *View) DrainCount() int { return v.drains.Len() }
 
 // Movable reports whether a drain of its agent replaces an instance. Instances with persistent volumes and runs of jobs
@@ -25,7 +25,7 @@ func (v *View) Movable(i *core.Instance) bool {
 	return service && i.Reservation == nil && (i.Goal == core.GoalRunning && i.Launched() || i.Ending())
 }
 
-// Leaving is the drain that moves an instance, nil without.
+// Leaving returns the drain that is moving an instance off its agent, or nil if there is none.
 func (v *View) Leaving(i *core.Instance) *core.Drain {
 	if i.Agent != nil {
 		if d := v.Drain(i.Agent.ID); d != nil && v.Movable(i) {
@@ -35,7 +35,8 @@ func (v *View) Leaving(i *core.Instance) *core.Drain {
 	return nil
 }
 
-// Placed tells whether an instance counts for constraints. As in an upgrade, one that is being replaced does not.
+// Placed reports whether an instance counts toward constraints. As in an upgrade, an instance that is being replaced
+// does not count.
 func (v *View) Placed(i *core.Instance) bool { return i.Placed() && v.Leaving(i) == nil }
 
 // PutDrain stores a drain.
@@ -44,7 +45,7 @@ func (s *State) PutDrain(d *core.Drain) {
 	s.record(TableDrain, d.AgentID, d)
 }
 
-// RemoveDrain forgets the drain of an agent.
+// RemoveDrain deletes the drain of an agent.
 func (s *State) RemoveDrain(agentID string) {
 	if _, had := s.drains.Delete(agentID); had {
 		s.record(TableDrain, agentID, nil)

@@ -12,17 +12,19 @@ import (
 	"stadion/core"
 )
 
-// The bounds of what is remembered (U-24). Both tables are stored as ring buffers: a row's key is its number modulo the
-// bound, so the newest overwrites the oldest in one write, and a mass kill costs a batch no more rows than the bound.
+// The limits of the history. Both tables are stored as ring buffers in which a row's key is its number modulo the
+// limit. The newest row therefore overwrites the oldest in one write, and a mass kill adds no more rows to a batch than
+// the limit.
 const (
 	MaxEndedDeployments = 1000
-	// MaxEndedChanges bounds the specs of all ended deployments together; the newest deployment is always kept.
+	// MaxEndedChanges limits the total number of spec changes in the deployment history. The newest deployment is
+	// always kept.
 	MaxEndedChanges = 100_000
-	// MaxEndedInstances holds for each spec.
+	// MaxEndedInstances applies to each spec separately.
 	MaxEndedInstances = 20
 )
 
-// history is the tables of what has ended.
+// history holds the tables of finished deployments and terminated instances.
 type history struct {
 	deployments btree.Map[int, *core.EndedDeployment]         // by number
 	changes     btree.Map[string, *core.EndedDeployment]      // by changeKey
@@ -33,29 +35,29 @@ func (h *history) copy() history {
 	return history{*h.deployments.Copy(), *h.changes.Copy(), *h.instances.Copy()}
 }
 
-// changeKey orders the deployments of a spec by their ends.
+// changeKey returns a key that sorts the deployments of a spec in the order in which they finished.
 func changeKey(spec core.PathID, d *core.EndedDeployment) string {
 	return versionKey(spec, core.Timestamp(d.Number))
 }
 
-// EndedDeploymentKey is the key of a row of TableEndedDeployment.
+// EndedDeploymentKey returns the key of a row in TableEndedDeployment.
 func EndedDeploymentKey(d *core.EndedDeployment) string {
 	return strconv.Itoa(d.Number % MaxEndedDeployments)
 }
 
-// EndedInstanceKey is the key of a row of TableEndedInstance.
+// EndedInstanceKey returns the key of a row in TableEndedInstance.
 func EndedInstanceKey(e *core.EndedInstance) string {
 	return e.Spec.SafePath() + "/" + strconv.Itoa(e.Number%MaxEndedInstances)
 }
 
-// EndedDeployments iterates over the deployments that have ended, newest first.
+// EndedDeployments iterates over the finished deployments, newest first.
 func (v *View) EndedDeployments() iter.Seq[*core.EndedDeployment] {
 	return func(yield func(*core.EndedDeployment) bool) {
 		v.ended.deployments.Reverse(func(_ int, d *core.EndedDeployment) bool { return yield(d) })
 	}
 }
 
-// EndedDeployment searches them for an id.
+// EndedDeployment returns the finished deployment with the given ID. It searches the history linearly.
 func (v *View) EndedDeployment(id string) (*core.EndedDeployment, bool) {
 	for d := range v.EndedDeployments() {
 		if d.ID == id {
@@ -65,7 +67,7 @@ func (v *View) EndedDeployment(id string) (*core.EndedDeployment, bool) {
 	return nil, false
 }
 
-// EndedDeploymentsOf iterates over the ended deployments that touched a spec, newest first.
+// EndedDeploymentsOf iterates over the finished deployments that changed a spec, newest first.
 func (v *View) EndedDeploymentsOf(spec core.PathID) iter.Seq[*core.EndedDeployment] {
 	return func(yield func(*core.EndedDeployment) bool) {
 		prefix := string(spec) + "@"
@@ -75,8 +77,8 @@ func (v *View) EndedDeploymentsOf(spec core.PathID) iter.Seq[*core.EndedDeployme
 	}
 }
 
-// Deleted returns the last definition of a spec that is not in the tree and the deployment that removed it, from the
-// end of that deployment for as long as it is remembered.
+// Deleted returns the last definition of a deleted spec and the deployment that removed it. They are available from
+// when that deployment finishes until it is dropped from the history.
 func (v *View) Deleted(spec core.PathID) (core.RunSpec, *core.EndedDeployment, bool) {
 	if _, present := v.Spec(spec); present {
 		return nil, nil, false
@@ -91,13 +93,13 @@ func (v *View) Deleted(spec core.PathID) (core.RunSpec, *core.EndedDeployment, b
 	return nil, nil, false
 }
 
-// EndedInstances lists the last ends of a spec's instances, newest first.
+// EndedInstances returns the most recent terminations of a spec's instances, newest first.
 func (v *View) EndedInstances(spec core.PathID) []*core.EndedInstance {
 	list, _ := v.ended.instances.Get(spec)
 	return list
 }
 
-// EndedTask returns the ended instance that a task was part of.
+// EndedTask returns the history record that contains a task.
 func (v *View) EndedTask(task core.TaskID) (*core.EndedInstance, bool) {
 	name, err := core.ParseTaskID(task)
 	if err != nil {
@@ -111,7 +113,7 @@ func (v *View) EndedTask(task core.TaskID) (*core.EndedInstance, bool) {
 	return nil, false
 }
 
-// AddEndedDeployment gives a deployment its number and remembers it, in place of the oldest ones beyond the bounds.
+// AddEndedDeployment assigns d.Number and adds d to the history, dropping the oldest entries that exceed the limits.
 func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
 	newest, _, _ := s.ended.deployments.Max()
 	d.Number = newest + 1
@@ -147,7 +149,8 @@ func (s *State) dropEndedDeployment(d *core.EndedDeployment) {
 	s.record(TableEndedDeployment, EndedDeploymentKey(d), nil)
 }
 
-// AddEndedInstance gives the end of an instance its number and remembers it, in place of the oldest of its spec.
+// AddEndedInstance assigns e.Number and adds e to its spec's history, replacing the oldest entry if the history is
+// full.
 func (s *State) AddEndedInstance(e *core.EndedInstance) {
 	e.Number = 1
 	if list := s.EndedInstances(e.Spec); len(list) > 0 {
@@ -170,7 +173,7 @@ func (s *State) setEndedInstance(e *core.EndedInstance) {
 	s.markChanged(e.Spec)
 }
 
-// DropEndedInstance forgets the oldest ended instance of a spec, which must have one.
+// DropEndedInstance deletes the oldest entry in a spec's instance history, which must not be empty.
 func (s *State) DropEndedInstance(spec core.PathID) {
 	list := s.EndedInstances(spec)
 	last := len(list) - 1

@@ -2,7 +2,7 @@ package state
 
 import "stadion/core"
 
-// PutInstance stores an instance and brings the counters up to date. It returns the row before, nil without.
+// PutInstance stores an instance and updates the counters. It returns the previous row, or nil if there was none.
 func (s *State) PutInstance(i *core.Instance) (old *core.Instance) {
 	old = s.setInstance(i)
 	if i.Durable() || old != nil && old.Durable() {
@@ -11,7 +11,7 @@ func (s *State) PutInstance(i *core.Instance) (old *core.Instance) {
 	return old
 }
 
-// RemoveInstance forgets an instance and its health.
+// RemoveInstance deletes an instance and its health results.
 func (s *State) RemoveInstance(id core.InstanceID) {
 	old, ok := s.instances.Delete(id)
 	if !ok {
@@ -63,7 +63,7 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 	return old
 }
 
-// PutHealth keeps the health of an instance (volatile) and brings the counters up to date; nil drops it.
+// PutHealth sets the volatile health results of an instance and updates the counters. A nil value deletes the results.
 func (s *State) PutHealth(id core.InstanceID, b *HealthResults) {
 	i, ok := s.instances.Get(id)
 	if !ok {
@@ -79,7 +79,7 @@ func (s *State) PutHealth(id core.InstanceID, b *HealthResults) {
 	s.recount(i.Spec, before, s.countersOf(i))
 }
 
-// SetLastAlive stores the health flag that survives a failover (D-45).
+// SetLastAlive stores whether an instance passed its last health checks, so that the information survives a failover.
 func (s *State) SetLastAlive(id core.InstanceID, alive bool) {
 	if was, known := s.lastAlive.Get(id); known && was == alive {
 		return
@@ -88,14 +88,14 @@ func (s *State) SetLastAlive(id core.InstanceID, alive bool) {
 	s.record(TableHealth, string(id), alive)
 }
 
-// DropLastAlive forgets the stored health flag of an instance whose tasks ended.
+// DropLastAlive deletes the stored health status of an instance whose tasks have terminated.
 func (s *State) DropLastAlive(id core.InstanceID) {
 	if _, had := s.lastAlive.Delete(id); had {
 		s.record(TableHealth, string(id), nil)
 	}
 }
 
-// countersOf is what one instance adds to the counters of its spec.
+// countersOf returns an instance's contribution to the counters of its spec.
 func (s *State) countersOf(i *core.Instance) Counts {
 	c := Counts{Instances: 1}
 	if i.Scheduled() {

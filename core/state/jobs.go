@@ -10,21 +10,22 @@ import (
 	"stadion/core"
 )
 
-// JobEntry is a job with all that belongs to it. It is immutable once shared, its slices too.
+// JobEntry is a job together with its state, earlier versions and runs. The entry and its slices are immutable once
+// shared.
 type JobEntry struct {
 	*core.Job
 	State    core.JobState
-	Versions []*core.Job // earlier ones that runs still need
+	Versions []*core.Job // earlier versions that runs still refer to
 	Live     []*core.Run // oldest first; see core.Run.Live
-	History  []*core.Run // ended runs, in the order of their ends
+	History  []*core.Run // finished runs, ordered by end time
 }
 
-// Active are the runs that have not ended, oldest first.
+// Active returns the unfinished runs, oldest first.
 func (e *JobEntry) Active() []*core.Run {
 	return slices.DeleteFunc(slices.Clone(e.Live), func(r *core.Run) bool { return r.Ended != 0 })
 }
 
-// Run finds a run, ended or not.
+// Run returns the live or finished run with the given ID.
 func (e *JobEntry) Run(id string) (*core.Run, bool) {
 	for _, list := range [][]*core.Run{e.Live, e.History} {
 		if n := slices.IndexFunc(list, func(r *core.Run) bool { return r.ID == id }); n >= 0 {
@@ -34,7 +35,7 @@ func (e *JobEntry) Run(id string) (*core.Run, bool) {
 	return nil, false
 }
 
-// At is the version that a run began with; the present one where that is not kept.
+// At returns the given version of the job. It returns the current version if the requested one is no longer stored.
 func (e *JobEntry) At(version core.Timestamp) *core.Job {
 	if n := slices.IndexFunc(e.Versions, func(j *core.Job) bool { return j.Version == version }); n >= 0 {
 		return e.Versions[n]
@@ -42,23 +43,24 @@ func (e *JobEntry) At(version core.Timestamp) *core.Job {
 	return e.Job
 }
 
-// jobTables are kept apart from specs, so that nothing that lists apps has to leave jobs out.
+// jobTables holds the tables for jobs. They are separate from the specs, so that code that lists apps does not have to
+// filter out jobs.
 type jobTables struct {
 	entries  btree.Map[core.JobKey, *JobEntry]
-	children btree.Map[string, core.JobKey]    // by "<parent> <child>"
+	children btree.Map[string, core.JobKey]    // by childKey
 	named    btree.Map[string, core.JobKey]    // by "<path> <key>"
-	live     btree.Map[core.PathID, *core.Run] // elements too
+	live     btree.Map[core.PathID, *core.Run] // live runs and elements
 	steps    btree.Map[string, *core.StepRun]
 	elements btree.Map[string, *core.Run]
 	totals   JobTotals
 }
 
-// JobTotals are sizes over all jobs.
+// JobTotals holds counts over all jobs.
 type JobTotals struct {
 	Jobs    int
-	Active  int // runs that have not ended
-	Waiting int // instances of runs that wait for an offer
-	History int // ended runs and elements; large ones count several times
+	Active  int // unfinished runs
+	Waiting int // instances of runs that are waiting for an offer
+	History int // finished runs, elements and steps, weighted by size
 }
 
 func (t *jobTables) copy() jobTables {
@@ -66,7 +68,7 @@ func (t *jobTables) copy() jobTables {
 		*t.elements.Copy(), t.totals}
 }
 
-// JobTotals are sizes over all jobs.
+// JobTotals returns the counts over all jobs.
 func (v *View) JobTotals() JobTotals {
 	t := v.jobs.totals
 	t.Jobs = v.jobs.entries.Len()
@@ -76,7 +78,7 @@ func (v *View) JobTotals() JobTotals {
 // Job returns one job.
 func (v *View) Job(key core.JobKey) (*JobEntry, bool) { return v.jobs.entries.Get(key) }
 
-// Jobs iterates over the jobs of a dialect, or with "" of all, in order of their keys.
+// Jobs iterates over the jobs of a dialect, ordered by key. An empty dialect selects all jobs.
 func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] { return values(&v.jobs.entries, string(d)) }
 
 // BlockingRun returns a run that keeps the job from starting if it forbids concurrent runs, or nil. A run that only
@@ -102,13 +104,13 @@ func (v *View) JobsAt(path core.PathID) iter.Seq[*JobEntry] {
 	}
 }
 
-// Children are the jobs that depend on one, in order of their keys.
+// Children returns the keys of the jobs that depend on the given job, in sorted order.
 func (v *View) Children(parent core.JobKey) []core.JobKey {
 	return slices.Collect(values(&v.jobs.children, childKey(parent, "")))
 }
 
-// MissingParents are those that keep a dependent job from starting: their latest run has not succeeded since its last
-// start, or a task of theirs is still being stopped (jobs.md 7).
+// MissingParents returns the parents that prevent a dependent job from starting. A parent does so if its latest run has
+// not succeeded since the dependent job last started, or if one of its tasks is still being stopped.
 func (v *View) MissingParents(e *JobEntry) (missing []core.JobKey) {
 	for _, key := range e.Parents {
 		p, ok := v.Job(key)
@@ -120,7 +122,7 @@ func (v *View) MissingParents(e *JobEntry) (missing []core.JobKey) {
 	return missing
 }
 
-// LiveRun finds a live run or element by its path.
+// LiveRun returns the live run or element with the given path.
 func (v *View) LiveRun(path core.PathID) (*core.Run, bool) { return v.jobs.live.Get(path) }
 
 // LiveRunsBelow iterates over the live runs and elements below a path.
@@ -128,7 +130,7 @@ func (v *View) LiveRunsBelow(path core.PathID) iter.Seq[*core.Run] {
 	return values(&v.jobs.live, below(path))
 }
 
-// InstanceOfRun is the instance of a run's present launch; nil between two of them.
+// InstanceOfRun returns the instance of a run's current launch, or nil between launches.
 func (v *View) InstanceOfRun(r *core.Run) *core.Instance {
 	if r.Live() {
 		for i := range v.InstancesOf(r.Path()) {
@@ -138,7 +140,7 @@ func (v *View) InstanceOfRun(r *core.Run) *core.Instance {
 	return nil
 }
 
-// Attempts are the tasks of a run, the one that lives last.
+// Attempts returns the attempts of a run, oldest first and including the current one.
 func (v *View) Attempts(r *core.Run) []core.Attempt {
 	if i := v.InstanceOfRun(r); i != nil && i.Launched() {
 		return append(slices.Clip(r.Tasks), core.AttemptOf(i))
@@ -146,7 +148,7 @@ func (v *View) Attempts(r *core.Run) []core.Attempt {
 	return r.Tasks
 }
 
-// Step is where a step of the run of a workflow stands.
+// Step returns the state of a step in the run of a workflow. A step that has no stored row is waiting.
 func (v *View) Step(r *core.Run, id string) *core.StepRun {
 	if s, ok := v.jobs.steps.Get(r.Key() + "/" + id); ok {
 		return s
@@ -160,7 +162,7 @@ func (v *View) Element(s *core.StepRun, index int) (*core.Run, bool) {
 	return r, ok && r.Element.Generation == s.Generation
 }
 
-// Elements iterates over the elements that a step has started, by their index.
+// Elements iterates over the elements that a step has started, ordered by index.
 func (v *View) Elements(s *core.StepRun) iter.Seq[*core.Run] {
 	return func(yield func(*core.Run) bool) {
 		for r := range values(&v.jobs.elements, s.Key()+"/") {
@@ -171,7 +173,8 @@ func (v *View) Elements(s *core.StepRun) iter.Seq[*core.Run] {
 	}
 }
 
-// RunOfTask finds the run or element that has or had a task, as long as history keeps it.
+// RunOfTask returns the run or element that a task belongs to, and the task's attempt. It also finds finished runs that
+// are still in the history.
 func (v *View) RunOfTask(id core.TaskID) (*core.Run, core.Attempt, bool) {
 	instance, _ := id.Instance()
 	if path := instance.Spec(); path.IsRun() {
@@ -186,7 +189,8 @@ func (v *View) RunOfTask(id core.TaskID) (*core.Run, core.Attempt, bool) {
 	return nil, core.Attempt{}, false
 }
 
-// runsAt are those with a path. Jobs of different dialects may have the same.
+// runsAt returns the runs and elements with the given path. There can be several, because different jobs can have the
+// same path.
 func (v *View) runsAt(path core.PathID) (found []*core.Run) {
 	if r, ok := v.LiveRun(path); ok {
 		return []*core.Run{r}

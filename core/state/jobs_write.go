@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// entry is a fresh copy of a job's entry, to be changed: snapshots keep the old one.
+// entry replaces a job's entry with a copy that may be modified, and returns the copy. Snapshots keep the old entry.
 func (s *State) entry(key core.JobKey) *JobEntry {
 	e := &JobEntry{}
 	if old, had := s.jobs.entries.Set(key, e); had {
@@ -18,7 +18,7 @@ func (s *State) entry(key core.JobKey) *JobEntry {
 	return e
 }
 
-// PutJob stores a job. The version before is kept if a run needs it.
+// PutJob stores a job. It keeps the previous version if a run still needs it.
 func (s *State) PutJob(j *core.Job) {
 	for _, r := range s.strayRuns[j.Key] {
 		s.dropRun(r)
@@ -37,10 +37,11 @@ func (s *State) PutJob(j *core.Job) {
 	s.record(TableJob, string(j.Key), j)
 }
 
-// JobVersionKey names the row of an earlier version.
+// JobVersionKey returns the key of a row in TableJobVersion.
 func JobVersionKey(j *core.Job) string { return string(j.Key) + "@" + j.Version.String() }
 
-// needs: ended runs of workflows need their version too, to be shown and to be tried again.
+// needs reports whether a run refers to the given version of the job. Finished runs of a workflow count too, because
+// their version is needed to display and retry them.
 func (e *JobEntry) needs(j *core.Job) bool {
 	of := func(r *core.Run) bool { return r.Version == j.Version }
 	return slices.ContainsFunc(e.Live, of) || j.Workflow != nil && slices.ContainsFunc(e.History, of)
@@ -60,13 +61,13 @@ func (s *State) unlink(j *core.Job) {
 	}
 }
 
-// PutJobState stores the state of a job that exists.
+// PutJobState stores the state of an existing job.
 func (s *State) PutJobState(key core.JobKey, st core.JobState) {
 	s.entry(key).State = st
 	s.record(TableJobState, string(key), &st)
 }
 
-// RemoveJob forgets a job with its runs and versions. Steps and ended elements are left to SweepRun.
+// RemoveJob deletes a job with its runs and versions. SweepRun deletes the steps and finished elements later.
 func (s *State) RemoveJob(key core.JobKey) {
 	e, ok := s.jobs.entries.Delete(key)
 	if !ok {
@@ -83,7 +84,7 @@ func (s *State) RemoveJob(key core.JobKey) {
 	s.record(TableJob, string(key), nil)
 }
 
-// PutRun stores a run or an element of a job that exists.
+// PutRun stores a run or an element of an existing job.
 func (s *State) PutRun(r *core.Run) {
 	var old *core.Run
 	if r.Element != nil {
@@ -100,7 +101,7 @@ func (s *State) PutRun(r *core.Run) {
 	s.record(TableRun, r.Key(), r)
 }
 
-// RemoveRun takes an ended run out of the history.
+// RemoveRun deletes a finished run from the history.
 func (s *State) RemoveRun(r *core.Run) {
 	s.replaceRun(s.entry(r.Job), r, nil)
 	s.dropRun(r)
@@ -126,7 +127,7 @@ func byCreation(a, b *core.Run) int {
 
 func byEnd(a, b *core.Run) int { return cmp.Or(cmp.Compare(a.Ended, b.Ended), byCreation(a, b)) }
 
-// replaceRun changes the lists of an entry; either run may be nil.
+// replaceRun replaces old with r in the run lists of an entry. Either run may be nil.
 func (s *State) replaceRun(e *JobEntry, old, r *core.Run) {
 	e.Live, e.History = without(e.Live, old), without(e.History, old)
 	if r != nil && r.Live() {
@@ -156,7 +157,7 @@ func with(list []*core.Run, r *core.Run, order func(a, b *core.Run) int) []*core
 	return slices.Concat(list[:n], []*core.Run{r}, list[n:])
 }
 
-// countRun adds a run to the index and the totals, or with -1 takes it out.
+// countRun adds a run to the index and the totals if by is 1, and removes it if by is -1.
 func (s *State) countRun(r *core.Run, by int) {
 	if r.Live() && by > 0 {
 		s.jobs.live.Set(r.Path(), r)
@@ -186,10 +187,10 @@ func (s *State) countWaitingElements(element core.PathID, by int) {
 	}
 }
 
-// runBytes is about what the row of a run with one task takes.
+// runBytes is the approximate size of the row of a run with one task.
 const runBytes = 512
 
-// weight is for how many plain runs one counts, so that the bound of the history is one of its size.
+// weight returns the number of ordinary runs that r counts as, so that the history limit reflects the history's size.
 func weight(r *core.Run) int {
 	size, values := len(r.Arguments), r.Parameters
 	if r.Element != nil {
@@ -198,14 +199,14 @@ func weight(r *core.Run) int {
 	return max(1, len(r.Tasks)) + (size+core.ValueBytes(values))/runBytes
 }
 
-// countStep adds a step that has ended to the size of the history, or with -1 takes it out.
+// countStep adds a finished step to the size of the history if by is 1, and subtracts it if by is -1.
 func (s *State) countStep(step *core.StepRun, by int) {
 	if step.Done() {
 		s.jobs.totals.History += by * (1 + step.Bytes()/runBytes)
 	}
 }
 
-// PutStep stores where a step stands.
+// PutStep stores the state of a step.
 func (s *State) PutStep(step *core.StepRun) {
 	if old, had := s.jobs.steps.Set(step.Key(), step); had {
 		s.countStep(old, -1)
@@ -214,10 +215,12 @@ func (s *State) PutStep(step *core.StepRun) {
 	s.record(TableStep, step.Key(), step)
 }
 
-// HasRemovedRuns reports whether removed runs of workflows have left rows behind, which may be too many for one batch.
+// HasRemovedRuns reports whether deleted workflow runs still have steps or elements. These are deleted gradually,
+// because there may be too many for one batch.
 func (s *State) HasRemovedRuns() bool { return s.removedRuns.Len() > 0 }
 
-// SweepRun removes one of those rows. Steps go last: the next leader finds by them what is left.
+// SweepRun deletes one remaining row of a deleted workflow run. Steps are deleted last, because a new leader uses them
+// to find the remaining rows.
 func (s *State) SweepRun() {
 	key, _ := s.removedRuns.Min()
 	if r, ok := first(values(&s.jobs.elements, key+"/")); ok {
@@ -238,7 +241,8 @@ func first[T any](all func(func(T) bool)) (x T, ok bool) {
 	return x, false
 }
 
-// loading is the entry of a job while rows are loaded. Nothing is shared yet, so it is changed in place.
+// loading returns the entry of a job while rows are being loaded. No snapshot exists yet, so the entry may be modified
+// in place.
 func (s *State) loading(key core.JobKey) *JobEntry {
 	if e, ok := s.Job(key); ok {
 		return e
@@ -268,8 +272,8 @@ func checkJob(j *core.Job) error {
 	return nil
 }
 
-// finishJobs completes loading. The runs of a job whose row cannot be read stay known by their paths alone, so that
-// their tasks are left alone (F14), until the job is made anew.
+// finishJobs completes the loading of jobs. If a job's row could not be decoded, its runs remain known only by their
+// paths, so that their tasks are not killed. They are deleted when the job is created again.
 func (s *State) finishJobs() {
 	runs := map[string]bool{}
 	s.strayRuns = map[core.JobKey][]*core.Run{}

@@ -6,15 +6,15 @@ import (
 	"stadion/core"
 )
 
-// versionRef names a version of a spec.
+// versionRef identifies one version of a spec.
 type versionRef struct {
 	spec    core.PathID
 	version core.Timestamp
 }
 
-// use counts who needs a version of a spec beside the present tree: instances, deployments, stored roots and the ended
-// deployment that removed it. When the last one lets go of it, the spec is to be looked at again by whoever drops old
-// versions.
+// use adjusts the reference count of a spec version. References come from instances, deployments, stored roots and the
+// finished deployment that removed the spec, but not from the current tree. When the count drops to zero, the spec is
+// queued for garbage collection.
 func (s *State) use(spec core.PathID, v core.Timestamp, by int) {
 	if spec.IsRun() {
 		return
@@ -28,14 +28,14 @@ func (s *State) use(spec core.PathID, v core.Timestamp, by int) {
 	s.garbage.Insert(spec)
 }
 
-// useAll is use for a list of versions.
+// useAll calls use for each version.
 func (s *State) useAll(refs iter.Seq[versionRef], by int) {
 	for r := range refs {
 		s.use(r.spec, r.version, by)
 	}
 }
 
-// useInHistory is use for a reference that ForgetVersion may break.
+// useInHistory is like use, but for a reference from the history, which does not prevent ForgetVersion.
 func (s *State) useInHistory(r versionRef, by int) {
 	s.use(r.spec, r.version, by)
 	if s.historyUses[r] += by; s.historyUses[r] <= 0 {
@@ -43,7 +43,7 @@ func (s *State) useInHistory(r versionRef, by int) {
 	}
 }
 
-// useInRoot is useInHistory for all versions that a version of the tree names.
+// useInRoot calls useInHistory for all spec versions that a root version refers to.
 func (s *State) useInRoot(root *core.RootVersion, by int) {
 	for r := range refsOfChanges(root.Specs) {
 		s.useInHistory(r, by)
@@ -60,7 +60,7 @@ func refsOfChanges(changes []core.SpecChange) iter.Seq[versionRef] {
 	}
 }
 
-// refsOfDeployment are the versions a deployment goes from and to.
+// refsOfDeployment iterates over the original and target versions of a deployment's specs.
 func refsOfDeployment(d *core.Deployment) iter.Seq[versionRef] {
 	return func(yield func(versionRef) bool) {
 		for r := range refsOfChanges(d.Specs) {
@@ -78,10 +78,10 @@ func refsOfDeployment(d *core.Deployment) iter.Seq[versionRef] {
 	}
 }
 
-// Used reports whether an instance, a deployment or a stored root names a version of a spec.
+// Used reports whether an instance, a deployment or a stored root refers to a version of a spec.
 func (s *State) Used(spec core.PathID, v core.Timestamp) bool { return s.uses[versionRef{spec, v}] > 0 }
 
-// IsNeeded reports whether an instance or a running deployment names a version of a spec.
+// IsNeeded reports whether an instance or a running deployment refers to a version of a spec.
 func (s *State) IsNeeded(spec core.PathID, v core.Timestamp) bool {
 	r := versionRef{spec, v}
 	return s.uses[r] > s.historyUses[r]
@@ -117,18 +117,18 @@ func (s *State) ForgetOldestRoot() bool {
 	return true
 }
 
-// NextGarbage takes a spec that may have versions which nobody needs any more: it got a new version or was removed, or
-// a version of it lost its last use, since it was last taken. After loading these are all specs with versions. What
-// changed nothing is never looked at, however many specs there are.
+// NextGarbage removes and returns a spec that may have unneeded versions. A spec is queued when it gets a new version,
+// when it is removed, or when one of its versions loses its last reference. After loading, all specs with versions are
+// queued. Unchanged specs cost the collection nothing.
 func (s *State) NextGarbage() (core.PathID, bool) { return s.garbage.PopMin() }
 
-// RequeueGarbage puts a spec back, to be looked at again.
+// RequeueGarbage queues a spec for NextGarbage again.
 func (s *State) RequeueGarbage(spec core.PathID) { s.garbage.Insert(spec) }
 
-// RootCount is the number of stored root versions.
+// RootCount returns the number of stored root versions.
 func (v *View) RootCount() int { return v.roots.Len() }
 
-// OldestRoot is the oldest stored root version.
+// OldestRoot returns the oldest stored root version.
 func (v *View) OldestRoot() (*core.RootVersion, bool) {
 	_, r, ok := v.roots.Min()
 	return r, ok

@@ -8,27 +8,27 @@ import (
 	"stadion/core"
 )
 
-// Revision is the revision of everything that readers see of one spec: its definition, instances, health, readiness,
-// counters, last failure and the deployment that holds it. It moves whenever any of that does and never comes back
-// within a term, so an encoded spec may be kept for as long as its revision stays. Only snapshots know it; 0 stands for
-// a spec that never was.
+// Revision returns a number that increases whenever anything visible about a spec changes: its definition, instances,
+// health, readiness, counters, last failure or deployment. A value is never reused within a term, so an encoded spec
+// may be cached while its revision stays the same. Revisions are up to date only in snapshots. The result is 0 for an
+// unknown spec.
 func (v *View) Revision(spec core.PathID) uint64 {
 	n, _ := v.revisions.Get(spec)
 	return n
 }
 
-// markChanged notes that something of a spec changed. It runs with every status update, so it only notes the spec; what
-// it costs to give revisions is paid once per snapshot.
+// markChanged records that a spec needs a new revision. It runs for every status update, so the revisions themselves
+// are assigned only once per snapshot.
 func (s *State) markChanged(spec core.PathID) { s.changed[spec] = struct{}{} }
 
-// bumpRevisions gives all specs that changed since the last snapshot the next revision. A spec of which nothing is left
-// is forgotten: revisions only grow, so it cannot meet its old one again.
+// bumpRevisions assigns the next revision to all specs that have changed since the last snapshot. It deletes the
+// revision of a spec that has neither a definition nor instances. That is safe because revisions only increase.
 func (s *State) bumpRevisions() {
 	if len(s.changed) == 0 {
 		return
 	}
 	s.revision++
-	for _, spec := range slices.Sorted(maps.Keys(s.changed)) { // neighbours find the nodes of the tables in the cache
+	for _, spec := range slices.Sorted(maps.Keys(s.changed)) { // sorting improves cache locality
 		_, exists := s.counts.Get(spec)
 		if !exists {
 			_, exists = s.specs.Get(spec)
@@ -42,7 +42,8 @@ func (s *State) bumpRevisions() {
 	clear(s.changed)
 }
 
-// SpecRevisions is SpecsBelow with the revision of each, for little more than the walk itself.
+// SpecRevisions is like SpecsBelow, but also yields each spec's revision. It is faster than calling Revision for each
+// spec.
 func (v *View) SpecRevisions(group core.PathID) iter.Seq2[core.RunSpec, uint64] {
 	return func(yield func(core.RunSpec, uint64) bool) {
 		at := v.revisions.Iter()

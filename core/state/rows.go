@@ -6,39 +6,39 @@ import (
 	"stadion/core"
 )
 
-// Counts are the counters of one spec, as lists show them (behaviour.md 8.6).
+// Counts holds the instance counters of one spec that listings show.
 type Counts struct {
-	Instances   int // rows of the spec, whatever their goal
-	Waiting     int // scheduled: wait for an offer
-	Provisioned int // accepted, no status yet, goal Running
-	Staged      int // launched, no status yet or TASK_STAGING
-	Running     int // last status TASK_RUNNING
-	Healthy     int // at least one health result, all alive
-	Unhealthy   int // at least one health result, not all alive
-	Ending      int // told to end, and a task may still run
+	Instances   int // all instances, regardless of their goal
+	Waiting     int // waiting for an offer
+	Provisioned int // launched with goal Running, but without a status yet
+	Staged      int // launched, with no status yet or with TASK_STAGING
+	Running     int // last status is TASK_RUNNING
+	Healthy     int // has health results, and all of them are alive
+	Unhealthy   int // has health results, and at least one is not alive
+	Ending      int // being killed or terminating; see core.Instance.Ending
 }
 
-// HealthResult is what is known of one health check of one instance (behaviour.md 8.2).
+// HealthResult is the state of one health check of one instance.
 type HealthResult struct {
-	Reported            bool // false: no result yet in this term
+	Reported            bool // false until the check has a result
 	Alive               bool
 	ConsecutiveFailures int
 	FirstSuccess        core.Timestamp
 	LastSuccess         core.Timestamp
 	LastFailure         core.Timestamp
 	LastFailureCause    string
-	ByEngine            bool   // the check runs on the agent, not in the server
-	GraceCause          string // why it fails while that does not count yet; clients of Marathon are not told
+	ByEngine            bool   // the check runs on the agent instead of in the server
+	GraceCause          string // cause of a failure during the grace period; not in Marathon's API
 }
 
-// HealthResults is the health of one instance: one result per health check of its version, in the order of the
-// definition. Seeded marks alive flags that come from the last term (D-45).
+// HealthResults holds one result for each health check of an instance's version, in the order of the definition. Seeded
+// is set if the Alive flags were restored from the previous term.
 type HealthResults struct {
 	Results []HealthResult
 	Seeded  bool
 }
 
-// Aggregate is the health of the instance over all checks (behaviour.md 8.6).
+// Aggregate returns the health of the instance over all its checks. It may be called on nil.
 func (b *HealthResults) Aggregate() core.Health {
 	if b == nil || len(b.Results) == 0 {
 		return core.HealthUnknown
@@ -61,7 +61,8 @@ func (b *HealthResults) Aggregate() core.Health {
 	return core.Unhealthy
 }
 
-// Any reports whether any check has a result, and whether all that have one are alive (tasksHealthy, tasksUnhealthy).
+// Any reports whether any check has a result, and whether all checks with a result are alive. This is the basis of
+// tasksHealthy and tasksUnhealthy.
 func (b *HealthResults) Any() (some, alive bool) {
 	if b == nil {
 		return false, false
@@ -76,45 +77,46 @@ func (b *HealthResults) Any() (some, alive bool) {
 	return some, some && alive
 }
 
-// Delay is the backoff of one configuration (behaviour.md 4.3); Current in milliseconds.
+// Delay is the launch delay of one configuration. Reference is the time of the last failure. Current and Max are in
+// milliseconds.
 type Delay struct {
 	Reference core.Timestamp
 	Current   float64
 	Max       float64
 }
 
-// Deadline is the moment from which a launch is allowed again.
+// Deadline returns the time at which launches are allowed again.
 func (d Delay) Deadline() core.Timestamp { return d.Reference + core.Timestamp(d.Current) }
 
-// OfferTally counts offers (behaviour.md 4.5).
+// OfferTally counts the offers that were matched against a spec.
 type OfferTally struct {
 	Processed  int
 	Unused     int
 	LastUnused core.Timestamp
-	Funnel     [10]int // declined per first reason, in funnel order
+	Funnel     [10]int // declined offers by first reject reason, in funnel order
 }
 
-// QueueStats are the offer statistics of one waiting spec since the launch attempt began (behaviour.md 4.5). Immutable
-// once stored. Specs that ask the same of an offer share their rejections: Stats adds those on top.
+// QueueStats holds the offer statistics of one waiting spec since it began to wait. It is immutable once stored. The
+// specs of a scheduling class share their rejections, which View.Stats adds to these values.
 type QueueStats struct {
 	OfferTally
 	LastUsed   core.Timestamp
-	LastOffers map[string]LastOffer // last non-matching offer per agent id; at most MaxLastOffers (D-12)
+	LastOffers map[string]LastOffer // last rejected offer by agent ID; at most MaxLastOffers
 
-	Class string     // the statistics shared with others; empty: none
-	Base  OfferTally // of those, as they were when this spec began to share them
-	Since int        // and how many rejections they had seen
+	Class string     // key of the shared ClassStats, or empty
+	Base  OfferTally // tally of the class when this spec joined it
+	Since int        // number of the class's last rejection at that time
 
 	shared *ClassStats
 }
 
-// ClassStats are the rejections that the specs of a scheduling class share. Immutable once stored.
+// ClassStats holds the rejections that the specs of a scheduling class share. It is immutable once stored.
 type ClassStats struct {
 	OfferTally
 	LastOffers map[string]LastOffer
 }
 
-// Plus is the tally with what another one counted since base.
+// Plus returns t plus the amounts by which k has grown since base.
 func (t OfferTally) Plus(k, base OfferTally) OfferTally {
 	t.Processed += max(0, k.Processed-base.Processed)
 	t.Unused += max(0, k.Unused-base.Unused)
@@ -127,14 +129,15 @@ func (t OfferTally) Plus(k, base OfferTally) OfferTally {
 	return t
 }
 
-// with is the statistics together with the shared ones.
+// with returns a copy of q that includes the statistics of its class.
 func (q *QueueStats) with(k *ClassStats) *QueueStats {
 	c := *q
 	c.OfferTally, c.shared = q.Plus(k.OfferTally, q.Base), k
 	return &c
 }
 
-// Last iterates over the last offer of each agent that did not match, in no order, at most MaxLastOffers.
+// Last iterates over the last rejected offer of each agent, in no particular order. It yields at most MaxLastOffers
+// offers.
 func (q *QueueStats) Last() iter.Seq2[string, LastOffer] {
 	return func(yield func(string, LastOffer) bool) {
 		n := 0
@@ -158,59 +161,59 @@ func (q *QueueStats) Last() iter.Seq2[string, LastOffer] {
 	}
 }
 
-// MaxLastOffers bounds the agents remembered per waiting spec (D-12).
+// MaxLastOffers is the maximum number of agents whose last offer is kept for each waiting spec.
 const MaxLastOffers = 1000
 
-// LastOffer is one agent's last offer that did not match. Offer is an offers.Offer, kept as any because this
+// LastOffer is the last rejected offer of one agent. Offer is an offers.Offer, but has the type any because this
 // package must not import offers.
 type LastOffer struct {
 	Offer   any
 	Reasons []uint8
 	At      core.Timestamp
-	Number  int // of the rejection among those that specs share
+	Number  int // sequence number among the rejections of the class
 }
 
-// Readiness is the last readiness result of a task in a running deployment (behaviour.md 8.8).
+// Readiness is the last readiness result of a task in a running deployment.
 type Readiness struct {
 	Name        string
 	Task        core.TaskID
 	Instance    core.InstanceID
 	Ready       bool
-	LastStatus  int // 0: no response kept
+	LastStatus  int // HTTP status code; 0 if no response was kept
 	ContentType string
 	Body        string
 }
 
-// Connection is what is known of an engine. Only the framework id is stored.
+// Connection is the state of the connection to an engine. Only FrameworkID is stored.
 type Connection struct {
 	Engine      core.Engine
 	FrameworkID string // empty before the first registration
 	Connected   bool
 	MasterURL   string
 	HomeRegion  string
-	refused     map[string]string // roles that it does not let us use: why; never changed, but replaced
+	refused     map[string]string // error message by rejected role; replaced, never modified
 }
 
-// Gauges are sizes inside the machine that operators chart (behaviour.md 10.2).
+// Gauges holds the machine's values for gauge metrics.
 type Gauges struct {
-	Kills, KillAttempts int            // instances being killed, and how often they were told to end
-	Overdue             int            // launches that took too long when last looked at
-	Ready               int            // specs that wait for offers and not for a delay
-	HeldOffers          int            // offers that wait to be looked at
-	Tokens              int            // launch tokens left; 0 without a bound
-	TokensAt            core.Timestamp // when there are new ones, while all are used up; else 0
-	OrphanedVolumes     int            // kept for nobody
+	Kills, KillAttempts int            // instances being killed, and the kill attempts for them
+	Overdue             int            // overdue launches at the last check
+	Ready               int            // specs that are waiting for offers and have no launch delay
+	HeldOffers          int            // offers that are waiting to be matched
+	Tokens              int            // remaining launch tokens; 0 if launches are unlimited
+	TokensAt            core.Timestamp // next refill if the tokens are exhausted; otherwise 0
+	OrphanedVolumes     int            // number of orphaned volumes
 }
 
-// Penalty says that a spec rather waits for other agents than to take one on which its launches fail (D-64).
+// Penalty records that a spec is waiting for other agents instead of using one on which its launches keep failing.
 type Penalty struct {
-	Host   string // of the agent that fails it
-	Failed int    // launches in a row
+	Host   string // agent on which the launches fail
+	Failed int    // number of consecutive failed launches
 	Until  core.Timestamp
 }
 
-// Stall names the spec that the running step of a deployment waits for, and since when nothing has moved (D-02). What
-// it waits for tells explain.ExplainStall.
+// Stall identifies the spec that a stalled deployment is waiting for, and the time of its last progress.
+// explain.ExplainStall determines the cause.
 type Stall struct {
 	Deployment string
 	Since      core.Timestamp

@@ -10,11 +10,12 @@ import (
 	"stadion/core"
 )
 
-// maxParameterInEnv bounds the bytes of a parameter that tasks find in their environment; longer ones are for forEach.
+// maxParameterInEnv is the maximum size in bytes of a parameter that is passed to tasks as an environment variable.
+// Larger parameters can still be used with forEach.
 const maxParameterInEnv = 4 << 10
 
-// TaskOf is what a live run or element launches, with the version of its job. The task is nil for the run of a
-// workflow, and both are where a row that they need cannot be read.
+// TaskOf returns the job version and the task of a live run or element. The task is nil for the run of a workflow. Both
+// are nil if a required row could not be decoded.
 func (v *View) TaskOf(r *core.Run) (*core.Job, *core.JobTask) {
 	e, ok := v.Job(r.Job)
 	if !ok {
@@ -38,7 +39,8 @@ func (v *View) TaskOf(r *core.Run) (*core.Job, *core.JobTask) {
 	return j, &t
 }
 
-// TaskOfStep is what a step launches in a run; nil if the run has no copy of the job that the step names.
+// TaskOfStep returns the task that a step launches in a run. It returns nil if the step refers to a job of which the
+// run has no copy.
 func (v *View) TaskOfStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep) *core.JobTask {
 	if step.Task != nil {
 		return step.Task
@@ -132,7 +134,7 @@ func (v *View) elementEnv(w *core.Workflow, r *core.Run, set func(name, value st
 	}
 }
 
-// Resolve is the value of a parameter or of "<step>.<output>" in the run of a workflow.
+// Resolve returns the value of a parameter or of "<step>.<output>" in the run of a workflow.
 func (v *View) Resolve(w *core.Workflow, r *core.Run, reference string) (value core.Value, ok bool) {
 	if step, name, isOutput := strings.Cut(reference, "."); isOutput {
 		value, ok = v.Step(r, step).Outputs[name]

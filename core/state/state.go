@@ -10,8 +10,8 @@ import (
 	"stadion/core"
 )
 
-// View is the readable face of the state. A *Snapshot is one, and so is the writer's *State.
-// Rows it returns are shared and must not be changed.
+// View provides read access to the state. Both Snapshot and State embed it. The rows that it returns are shared and
+// must not be modified.
 type View struct {
 	specs       btree.Map[core.PathID, core.RunSpec]
 	versions    btree.Map[string, core.RunSpec]
@@ -22,7 +22,7 @@ type View struct {
 	deployments btree.Map[string, *core.Deployment]
 	locks       btree.Map[core.PathID, string]
 	failures    btree.Map[core.PathID, *core.TaskFailure]
-	drains      btree.Map[string, *core.Drain] // by agent id
+	drains      btree.Map[string, *core.Drain] // by agent ID
 	counts      btree.Map[core.PathID, Counts]
 	health      btree.Map[core.InstanceID, *HealthResults]
 	lastAlive   btree.Map[core.InstanceID, bool]
@@ -36,16 +36,16 @@ type View struct {
 	doubts      btree.Map[core.TaskID, struct{}] // see Doubted
 	unknown     btree.Map[core.TaskID, *core.UnknownTask]
 	adoption    *core.Adoption
-	ports       btree.Map[int, int] // service ports of the tree: how many specs use each
-	portsFrom   int                 // from here on
-	portsTo     int                 // up to here, excluded, every service port is used
+	ports       btree.Map[int, int] // number of specs that use each service port
+	portsFrom   int                 // start of a range in which all service ports are used
+	portsTo     int                 // end of that range, exclusive
 	revisions   btree.Map[core.PathID, uint64]
 	usage       btree.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
 	capacity    Capacity
 	ended       history
 	jobs        jobTables
 	rootStamp   core.Timestamp
-	connections []Connection // never changed, but replaced
+	connections []Connection // replaced, never modified
 	gauges      Gauges
 	compat      *compatRow                   // nil until a version is stored
 	safeModes   []SafeMode                   // replaced, never modified
@@ -58,22 +58,22 @@ type View struct {
 // Snapshot is an immutable copy of the state after one batch.
 type Snapshot struct {
 	View
-	Seq  uint64 // number of the batch (SSE ids, ETag)
-	Term int64  // of the leader that made it
+	Seq  uint64 // batch number; used for SSE IDs and ETags
+	Term int64  // term of the leader that created the snapshot
 	At   core.Timestamp
 }
 
-// State is the writer's side: a View plus the journal of the current batch.
+// State is the writable state. It consists of a View and the journal of the current batch.
 type State struct {
 	View
-	dirty    map[rowKey]int // where in order a row stands
+	dirty    map[rowKey]int // index of each changed row in order
 	order    []Write
-	created  map[rowKey]bool          // rows that began in this batch; see recordNew
-	holes    int                      // places in order that are empty again
+	created  map[rowKey]bool          // rows created in this batch; see recordNew
+	holes    int                      // number of cleared entries in order
 	changed  map[core.PathID]struct{} // specs that changed since the last snapshot
-	uses     map[versionRef]int       // of versions; see use
+	uses     map[versionRef]int       // reference counts of versions; see use
 	garbage  btree.Set[core.PathID]   // see NextGarbage
-	revision uint64                   // of the last snapshot that showed a change
+	revision uint64                   // most recently assigned revision
 
 	runningOn map[core.Engine]int // see RunningOn
 
@@ -85,7 +85,7 @@ type State struct {
 	strayRuns   map[core.JobKey][]*core.Run // see finishJobs
 }
 
-// New returns an empty state: a root group and nothing else.
+// New returns a state that contains only the root group.
 func New() *State {
 	s := &State{dirty: make(map[rowKey]int), created: make(map[rowKey]bool), changed: make(map[core.PathID]struct{}),
 		uses: make(map[versionRef]int), historyUses: make(map[versionRef]int),
@@ -96,7 +96,8 @@ func New() *State {
 	return s
 }
 
-// Snapshot copies the present state, in constant time but for the revisions of the specs that changed since the last.
+// Snapshot returns an immutable copy of the current state. Copying takes constant time, apart from assigning revisions
+// to the specs that have changed since the last snapshot.
 func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	s.bumpRevisions()
 	n := &Snapshot{Seq: seq, Term: term, At: at}
@@ -166,7 +167,7 @@ func ascendInstances[V any](v *View, m *btree.Map[core.InstanceID, V], spec core
 	}
 }
 
-// versionKey orders the versions of one spec by time.
+// versionKey returns a key that sorts the versions of one spec by time.
 func versionKey(id core.PathID, v core.Timestamp) string {
 	const digits = 16
 	b := make([]byte, len(id)+1+digits)
@@ -179,16 +180,16 @@ func versionKey(id core.PathID, v core.Timestamp) string {
 	return string(b)
 }
 
-// RootStamp is the version of the last update of the tree.
+// RootStamp returns the version of the most recent update of the tree.
 func (v *View) RootStamp() core.Timestamp { return v.rootStamp }
 
 // Spec returns the current definition of an app or pod.
 func (v *View) Spec(id core.PathID) (core.RunSpec, bool) { return v.specs.Get(id) }
 
-// SpecCount is the number of apps and pods.
+// SpecCount returns the number of apps and pods.
 func (v *View) SpecCount() int { return v.specs.Len() }
 
-// SpecsBelow iterates over the specs below a group, in order of their ids.
+// SpecsBelow iterates over the specs below a group, ordered by ID.
 func (v *View) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 	return values(&v.specs, below(group))
 }
@@ -216,7 +217,7 @@ func (v *View) Group(id core.PathID) (core.Group, bool) {
 	return *g, true
 }
 
-// GroupsBelow iterates over the groups strictly below a group, in order of their ids.
+// GroupsBelow iterates over the groups strictly below a group, ordered by ID.
 func (v *View) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
 	return func(yield func(core.Group) bool) {
 		for id, g := range prefixed(&v.groups, below(group)) {
@@ -227,7 +228,7 @@ func (v *View) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
 	}
 }
 
-// GroupCount is the number of groups, the root included.
+// GroupCount returns the number of groups, including the root.
 func (v *View) GroupCount() int { return v.groups.Len() }
 
 // Roots lists the stored root versions, oldest first.
@@ -240,7 +241,7 @@ func (v *View) Roots() iter.Seq[*core.RootVersion] {
 // Instance returns one instance.
 func (v *View) Instance(id core.InstanceID) (*core.Instance, bool) { return v.instances.Get(id) }
 
-// InstancesOf iterates over the instances of a spec, in order of their ids.
+// InstancesOf iterates over the instances of a spec, ordered by ID.
 func (v *View) InstancesOf(spec core.PathID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
 		ascendInstances(v, &v.instances, spec, func(_ core.InstanceID, i *core.Instance) bool {
@@ -249,26 +250,26 @@ func (v *View) InstancesOf(spec core.PathID) iter.Seq[*core.Instance] {
 	}
 }
 
-// Instances iterates over all instances, in order of their ids.
+// Instances iterates over all instances, ordered by ID.
 func (v *View) Instances() iter.Seq[*core.Instance] { return values(&v.instances, "") }
 
-// InstancesFrom iterates over the instances from an id on, in order of their ids.
+// InstancesFrom iterates over the instances whose ID is at least id, ordered by ID.
 func (v *View) InstancesFrom(id core.InstanceID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
 		v.instances.Ascend(id, func(_ core.InstanceID, i *core.Instance) bool { return yield(i) })
 	}
 }
 
-// InstanceTotal is the number of instances.
+// InstanceTotal returns the number of instances.
 func (v *View) InstanceTotal() int { return v.instances.Len() }
 
-// Totals are the numbers of staged and running instances of all specs.
+// Totals returns the numbers of staged and running instances of all apps and pods.
 func (v *View) Totals() (staged, running int) { return v.staged, v.running }
 
-// WaitingCount is the number of scheduled instances of all apps and pods.
+// WaitingCount returns the number of scheduled instances of all apps and pods.
 func (v *View) WaitingCount() int { return v.waiting.Len() - v.jobs.totals.Waiting }
 
-// WaitingOf iterates over the scheduled instances of a spec, in order of their ids.
+// WaitingOf iterates over the scheduled instances of a spec, ordered by ID.
 func (v *View) WaitingOf(spec core.PathID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
 		ascendInstances(v, &v.waiting, spec, func(id core.InstanceID, _ struct{}) bool {
@@ -296,13 +297,13 @@ func (v *View) Counted() iter.Seq2[core.PathID, Counts] { return prefixed(&v.cou
 // Deployment returns one running deployment.
 func (v *View) Deployment(id string) (*core.Deployment, bool) { return v.deployments.Get(id) }
 
-// Deployments iterates over all stored deployments, in order of their ids (D-26: stored means listed).
+// Deployments iterates over all running deployments, ordered by ID.
 func (v *View) Deployments() iter.Seq[*core.Deployment] { return values(&v.deployments, "") }
 
-// DeploymentCount is the number of stored deployments.
+// DeploymentCount returns the number of running deployments.
 func (v *View) DeploymentCount() int { return v.deployments.Len() }
 
-// DeploymentOf returns the deployment that holds a spec; at most one does (D-24).
+// DeploymentOf returns the deployment that has locked a spec. There is at most one.
 func (v *View) DeploymentOf(spec core.PathID) (*core.Deployment, bool) {
 	id, ok := v.locks.Get(spec)
 	if !ok {
@@ -314,25 +315,25 @@ func (v *View) DeploymentOf(spec core.PathID) (*core.Deployment, bool) {
 // Failure returns the last task failure of a spec.
 func (v *View) Failure(spec core.PathID) (*core.TaskFailure, bool) { return v.failures.Get(spec) }
 
-// Health returns the health of an instance; nil without health checks or results.
+// Health returns the health results of an instance, or nil if it has none.
 func (v *View) Health(id core.InstanceID) *HealthResults {
 	b, _ := v.health.Get(id)
 	return b
 }
 
-// LastAlive is the health flag kept over failovers (D-45).
+// LastAlive returns the stored health status of an instance, which survives failovers.
 func (v *View) LastAlive(id core.InstanceID) (alive, known bool) { return v.lastAlive.Get(id) }
 
-// Delay returns the backoff of a configuration.
+// Delay returns the launch delay of a configuration.
 func (v *View) Delay(ref core.ConfigRef) (Delay, bool) { return v.delays.Get(delayKey(ref)) }
 
-// Delayed reports whether there is any backoff row at all.
+// Delayed reports whether any configuration has a launch delay.
 func (v *View) Delayed() bool { return v.delays.Len() > 0 }
 
-// Delays iterates over all backoff rows.
+// Delays iterates over all launch delays and their keys.
 func (v *View) Delays() iter.Seq2[string, Delay] { return prefixed(&v.delays, "") }
 
-// Stats returns the offer statistics of a spec, nil without.
+// Stats returns the offer statistics of a spec, including those of its scheduling class, or nil if there are none.
 func (v *View) Stats(spec core.PathID) *QueueStats {
 	s, _ := v.stats.Get(spec)
 	if s != nil && s.Class != "" {
@@ -360,13 +361,13 @@ func (v *View) ReadinessOf(spec core.PathID) iter.Seq[Readiness] {
 	}
 }
 
-// Stall is what a deployment waits for.
+// Stall returns the stall of a deployment, if it is stalled.
 func (v *View) Stall(deployment string) (Stall, bool) { return v.stalls.Get(deployment) }
 
-// Stalled reports whether any deployment is shown as waiting for something.
+// Stalled reports whether any deployment is stalled.
 func (v *View) Stalled() bool { return v.stalls.Len() > 0 }
 
-// Refused tells why no engine lets us use a role (D-49); false for a role that one of them lets us use.
+// Refused reports whether all engines have rejected a role, and returns one of their error messages.
 func (v *View) Refused(role string) (why string, refused bool) {
 	for _, c := range v.connections {
 		if why, refused = c.refused[role]; !refused {
@@ -376,13 +377,14 @@ func (v *View) Refused(role string) (why string, refused bool) {
 	return why, refused
 }
 
-// Outdated is how many instances of a spec run an older configuration though no deployment replaces them (D-58).
+// Outdated returns the number of a spec's instances that run an old configuration although no deployment is replacing
+// them.
 func (v *View) Outdated(spec core.PathID) int {
 	n, _ := v.outdated.Get(spec)
 	return n
 }
 
-// OutdatedTotal is that of all specs.
+// OutdatedTotal returns the sum of Outdated over all specs.
 func (v *View) OutdatedTotal() (n int) {
 	v.outdated.Scan(func(_ core.PathID, of int) bool {
 		n += of
@@ -391,30 +393,30 @@ func (v *View) OutdatedTotal() (n int) {
 	return n
 }
 
-// Penalty tells on which agent launches of a spec fail, so that it waits for others (D-64).
+// Penalty returns the penalty of a spec that is avoiding an agent after repeated launch failures.
 func (v *View) Penalty(spec core.PathID) (Penalty, bool) { return v.penalties.Get(spec) }
 
-// Doubted: the task ran and the master does not know it, which is not believed yet (F15).
+// Doubted reports whether the master has reported a task as unknown, but the scheduler does not trust that report yet.
 func (v *View) Doubted(t core.TaskID) bool {
 	_, doubted := v.doubts.Get(t)
 	return doubted
 }
 
-// DoubtedTasks are all tasks of which Doubted is true.
+// DoubtedTasks iterates over the tasks for which Doubted is true.
 func (v *View) DoubtedTasks() iter.Seq[core.TaskID] {
 	return func(yield func(core.TaskID) bool) {
 		v.doubts.Scan(func(t core.TaskID, _ struct{}) bool { return yield(t) })
 	}
 }
 
-// ServicePortUsed reports whether any app of the tree has the service port (behaviour.md 1.6).
+// ServicePortUsed reports whether any app uses the service port.
 func (v *View) ServicePortUsed(port int) bool {
 	n, _ := v.ports.Get(port)
 	return n > 0
 }
 
-// FreeServicePort is the lowest service port, not below from, that no app of the tree has. From the port given to
-// WatchServicePorts it takes no search.
+// FreeServicePort returns the lowest unused service port that is at least from. It needs no search if from is the port
+// that was passed to WatchServicePorts.
 func (v *View) FreeServicePort(from int) int {
 	if v.portsFrom <= from && from < v.portsTo {
 		from = v.portsTo
@@ -425,7 +427,7 @@ func (v *View) FreeServicePort(from int) int {
 	return from
 }
 
-// Connection is what is known of an engine.
+// Connection returns the state of the connection to an engine.
 func (v *View) Connection(e core.Engine) Connection {
 	for _, c := range v.connections {
 		if c.Engine == e {
@@ -440,12 +442,12 @@ func (v *View) Connected() bool {
 	return slices.ContainsFunc(v.connections, func(c Connection) bool { return c.Connected })
 }
 
-// AllConnected reports whether no engine is lost.
+// AllConnected reports whether all known engines are connected.
 func (v *View) AllConnected() bool {
 	return !slices.ContainsFunc(v.connections, func(c Connection) bool { return !c.Connected })
 }
 
-// Gauges are sizes inside the machine.
+// Gauges returns the machine's values for gauge metrics.
 func (v *View) Gauges() Gauges { return v.gauges }
 
 func delayKey(ref core.ConfigRef) string { return versionKey(ref.Spec, ref.ConfigChange) }
@@ -466,7 +468,7 @@ func (v *View) SpecOf(i *core.Instance) (core.RunSpec, bool) {
 	return now, known
 }
 
-// OrphanedVolumes are the ids of the volumes of a spec that are kept for nobody.
+// OrphanedVolumes returns the IDs of a spec's orphaned volumes.
 func (v *View) OrphanedVolumes(id core.PathID) (ids []string) {
 	if v.gauges.OrphanedVolumes == 0 {
 		return nil

@@ -9,19 +9,19 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Table names a durable table; tables.go declares them.
+// Table is the name of a durable table. Most tables are declared in tables.go.
 type Table string
 
-// schema declares a durable table whose rows have values of type V. The store uses key and check unless it has a
-// decoder of its own for the table.
+// schema describes a durable table whose rows have values of type V. The store uses key and check unless it has its own
+// decoder for the table.
 type schema[V any] struct {
-	key   func(V) string // for values that hold their key
-	check func(V) error  // optional: finds what the machine could not work with
+	key   func(V) string // optional: derives the key from the value
+	check func(V) error  // optional: rejects values that the machine cannot handle
 	load  func(s *State, key string, value V)
 	rows  func(v *View, add func(key string, value V))
 }
 
-// anySchema is a schema without the type of its values.
+// anySchema is the interface of schema[V] for any V.
 type anySchema interface {
 	valueType() reflect.Type
 	checkRow(w Write) error
@@ -29,24 +29,25 @@ type anySchema interface {
 	appendRows(to []Write, v *View, t Table) []Write
 }
 
-var schemas = map[Table]anySchema{} // written by declare alone
+var schemas = map[Table]anySchema{} // only declare writes to it
 
 func declare[V any](name Table, s schema[V]) Table {
 	schemas[name] = s
 	return name
 }
 
-// Tables lists the durable tables by name.
+// Tables returns the durable tables, sorted by name.
 func Tables() []Table { return slices.Sorted(maps.Keys(schemas)) }
 
-// ValueType is the type of the values in a table.
+// ValueType returns the type of the table's values.
 func (t Table) ValueType() reflect.Type { return schemas[t].valueType() }
 
-// Check reports a stored row that cannot be used, or that stands under the key of another. Its value has to be of
-// the table's type.
+// Check returns an error if a stored row is unusable or if its value does not match its key. The value must have the
+// table's type.
 func (w Write) Check() error { return schemas[w.Table].checkRow(w) }
 
-// Load puts one stored row into an empty state without noting it. Rows may come in any order; Finish follows the last.
+// Load adds a stored row to a new state without recording it in the journal. Rows may be loaded in any order. Call
+// Finish after the last one.
 func (s *State) Load(w Write) error {
 	t, ok := schemas[w.Table]
 	if !ok {
@@ -55,7 +56,7 @@ func (s *State) Load(w Write) error {
 	return t.loadRow(s, w)
 }
 
-// Durable lists every durable row as it stands: what a new leader would load.
+// Durable returns all durable rows with their current values. These are the rows that a new leader would load.
 func (v *View) Durable() (rows []Write) {
 	for _, t := range Tables() {
 		rows = schemas[t].appendRows(rows, v, t)
@@ -90,7 +91,7 @@ func (t schema[V]) appendRows(to []Write, v *View, name Table) []Write {
 	return to
 }
 
-// addAll is schema.rows for a map that is stored as it is.
+// addAll implements schema.rows for a map whose entries are stored unchanged.
 func addAll[K ~string, V any](m *btree.Map[K, V], add func(string, V)) {
 	for key, value := range prefixed(m, "") {
 		add(string(key), value)

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// TableSpec has the stamp of the current version, by spec id.
+// TableSpec holds the current version of each spec, by spec ID.
 var TableSpec = declare("specs", schema[core.Timestamp]{
 	load: func(s *State, key string, version core.Timestamp) {
 		s.specs.Set(core.PathID(key), pendingSpec{id: core.PathID(key), version: version})
@@ -19,7 +19,7 @@ var TableSpec = declare("specs", schema[core.Timestamp]{
 	},
 })
 
-// TableVersion has the definitions of apps and pods, by id@stamp.
+// TableVersion holds the definitions of apps and pods, by "<ID>@<version>".
 var TableVersion = declare("versions", schema[core.RunSpec]{
 	load: func(s *State, _ string, r core.RunSpec) {
 		s.versions.Set(versionKey(r.SpecID(), r.SpecVersion()), r)
@@ -27,13 +27,13 @@ var TableVersion = declare("versions", schema[core.RunSpec]{
 	rows: func(v *View, add func(string, core.RunSpec)) { addAll(&v.versions, add) },
 })
 
-// TableGroup has the groups as they are now, by id.
+// TableGroup holds the current groups, by ID.
 var TableGroup = declare("groups", schema[*core.Group]{
 	load: func(s *State, _ string, g *core.Group) { s.groups.Set(g.ID, g) },
 	rows: func(v *View, add func(string, *core.Group)) { addAll(&v.groups, add) },
 })
 
-// TableRoot has what each change of the tree changed.
+// TableRoot holds the changes that each update of the tree made, by version.
 var TableRoot = declare("roots", schema[*core.RootVersion]{
 	key:  func(r *core.RootVersion) string { return r.Version.String() },
 	load: func(s *State, _ string, r *core.RootVersion) { s.setRoot(r) },
@@ -44,7 +44,7 @@ var TableRoot = declare("roots", schema[*core.RootVersion]{
 	},
 })
 
-// TableInstance has the instances that ever had an agent, by id.
+// TableInstance holds the instances that have had an agent, by ID.
 var TableInstance = declare("instances", schema[*core.Instance]{
 	load: func(s *State, _ string, i *core.Instance) { s.setInstance(i) },
 	rows: func(v *View, add func(string, *core.Instance)) {
@@ -56,20 +56,20 @@ var TableInstance = declare("instances", schema[*core.Instance]{
 	},
 })
 
-// TableHealth tells whether an instance was alive at its last check, by its id (D-45).
+// TableHealth holds whether each instance was alive at its last health check, by instance ID.
 var TableHealth = declare("health", schema[bool]{
 	load: func(s *State, key string, alive bool) { s.lastAlive.Set(core.InstanceID(key), alive) },
 	rows: func(v *View, add func(string, bool)) { addAll(&v.lastAlive, add) },
 })
 
-// TableDeployment has the running deployments.
+// TableDeployment holds the running deployments.
 var TableDeployment = declare("deployments", schema[*core.Deployment]{
 	key:  func(d *core.Deployment) string { return d.ID },
 	load: func(s *State, _ string, d *core.Deployment) { s.setDeployment(d) },
 	rows: func(v *View, add func(string, *core.Deployment)) { addAll(&v.deployments, add) },
 })
 
-// TableFailure has the last failure of a task, by spec id.
+// TableFailure holds the last task failure of each spec, by spec ID.
 var TableFailure = declare("failures", schema[*core.TaskFailure]{
 	load: func(s *State, key string, f *core.TaskFailure) {
 		s.failures.Set(core.PathID(key), f)
@@ -78,21 +78,21 @@ var TableFailure = declare("failures", schema[*core.TaskFailure]{
 	rows: func(v *View, add func(string, *core.TaskFailure)) { addAll(&v.failures, add) },
 })
 
-// TableDrain has the agents that are drained.
+// TableDrain holds the drains, by agent ID.
 var TableDrain = declare("drains", schema[*core.Drain]{
 	key:  func(d *core.Drain) string { return d.AgentID },
 	load: func(s *State, key string, d *core.Drain) { s.drains.Set(key, d) },
 	rows: func(v *View, add func(string, *core.Drain)) { addAll(&v.drains, add) },
 })
 
-// TableSafeMode has the mass losses, one per engine. A new leader detects the other causes of safe mode by itself.
+// TableSafeMode holds the mass losses, one per engine. A new leader detects the other causes of safe mode by itself.
 var TableSafeMode = declare("safe-mode", schema[*MassLoss]{
 	key:  func(l *MassLoss) string { return massLossKey(l.Engine) },
 	load: func(s *State, key string, l *MassLoss) { s.massLosses.Set(key, l) },
 	rows: func(v *View, add func(string, *MassLoss)) { addAll(&v.massLosses, add) },
 })
 
-// TableFramework has the framework id, by engine.
+// TableFramework holds the framework IDs, by engine.
 var TableFramework = declare("framework", schema[string]{
 	load: func(s *State, key string, id string) { s.connection(core.ParseEngine(key)).FrameworkID = id },
 	rows: func(v *View, add func(string, string)) {
@@ -104,7 +104,7 @@ var TableFramework = declare("framework", schema[string]{
 	},
 })
 
-// TableEndedDeployment has the last deployments with their results.
+// TableEndedDeployment holds the most recently finished deployments and their results.
 var TableEndedDeployment = declare("ended-deployments", schema[*core.EndedDeployment]{
 	key:  EndedDeploymentKey,
 	load: func(s *State, _ string, d *core.EndedDeployment) { s.setEndedDeployment(d) },
@@ -115,7 +115,7 @@ var TableEndedDeployment = declare("ended-deployments", schema[*core.EndedDeploy
 	},
 })
 
-// TableEndedInstance has the last ended instances of each spec.
+// TableEndedInstance holds the most recent instance terminations of each spec.
 var TableEndedInstance = declare("ended-instances", schema[*core.EndedInstance]{
 	key: EndedInstanceKey,
 	check: func(e *core.EndedInstance) error {
@@ -132,7 +132,7 @@ var TableEndedInstance = declare("ended-instances", schema[*core.EndedInstance]{
 	},
 })
 
-// TableJob has the jobs as they are now.
+// TableJob holds the current version of each job.
 var TableJob = declare("jobs", schema[*core.Job]{
 	key:   func(j *core.Job) string { return string(j.Key) },
 	check: checkJob,
@@ -147,7 +147,7 @@ var TableJob = declare("jobs", schema[*core.Job]{
 	},
 })
 
-// TableJobVersion has their earlier versions.
+// TableJobVersion holds the earlier versions of jobs that runs still need.
 var TableJobVersion = declare("job-versions", schema[*core.Job]{
 	key:   JobVersionKey,
 	check: checkJob,
@@ -164,7 +164,7 @@ var TableJobVersion = declare("job-versions", schema[*core.Job]{
 	},
 })
 
-// TableJobState has the counters of a job and how far its schedule is decided, by its key.
+// TableJobState holds the counters and the schedule progress of each job, by job key.
 var TableJobState = declare("job-state", schema[*core.JobState]{
 	load: func(s *State, key string, st *core.JobState) { s.loading(core.JobKey(key)).State = *st },
 	rows: func(v *View, add func(string, *core.JobState)) {
@@ -174,7 +174,7 @@ var TableJobState = declare("job-state", schema[*core.JobState]{
 	},
 })
 
-// TableRun has the runs of jobs and the elements of workflows.
+// TableRun holds the runs of jobs and the elements of workflows.
 var TableRun = declare("runs", schema[*core.Run]{
 	key:  (*core.Run).Key,
 	load: (*State).loadRun,
@@ -188,7 +188,7 @@ var TableRun = declare("runs", schema[*core.Run]{
 	},
 })
 
-// TableStep has the steps of runs of workflows.
+// TableStep holds the steps of workflow runs.
 var TableStep = declare("steps", schema[*core.StepRun]{
 	key: (*core.StepRun).Key,
 	load: func(s *State, key string, step *core.StepRun) {

@@ -8,12 +8,12 @@ import (
 	"stadion/core"
 )
 
-// oldTree is the tree as it was at an earlier root version: the present one with later changes undone.
+// oldTree is the tree at an earlier root version, represented as the current tree with all later changes undone.
 type oldTree struct {
 	now    *View
 	stamp  core.Timestamp
-	specs  map[core.PathID]core.Timestamp // zero: was absent
-	groups map[core.PathID]*core.Group    // nil: was absent
+	specs  map[core.PathID]core.Timestamp // earlier versions of changed specs; zero if absent then
+	groups map[core.PathID]*core.Group    // earlier values of changed groups; nil if absent then
 }
 
 // ShownVersion returns the version under which clients see a version of the tree; see core.RootVersion.Amends.

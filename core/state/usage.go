@@ -24,7 +24,7 @@ type charge struct {
 // accounting is the writer's part of the usage data. The totals per path are in View.usage.
 type accounting struct {
 	charges   map[rowKey]charge
-	rootBytes int // of all rows of TableRoot
+	rootBytes int // total size of the rows in TableRoot
 	// Bytes written in the current and in the previous period, by path. A path includes everything below it.
 	written, writtenBefore map[core.PathID]int
 }
@@ -200,7 +200,7 @@ func (v *View) UsageByPath(scope core.Scope) (list []PathUsage) {
 	return list
 }
 
-// RecentWrites returns the bytes written in a scope since the call of StartWritePeriod before the last one.
+// RecentWrites returns the bytes written in a scope during the current and the previous write period.
 func (s *State) RecentWrites(scope core.Scope) (bytes int) {
 	for path := range scope.Paths() {
 		bytes += s.written[path] + s.writtenBefore[path]

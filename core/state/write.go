@@ -7,21 +7,21 @@ import (
 	"stadion/core"
 )
 
-// Write is one row to store; a nil Value deletes it.
+// Write is one changed row for the store to commit. A nil Value deletes the row.
 type Write struct {
 	Table Table
 	Key   string
 	Value any
 }
 
-// rowKey names a row over all durable tables.
+// rowKey identifies a row across all durable tables.
 type rowKey struct {
 	table Table
 	key   string
 }
 
-// keptDirty is the number of rows from which an index of the journal is made anew: emptying a map costs its largest
-// size.
+// keptDirty is the size above which the journal's maps are reallocated instead of cleared. Clearing a map takes time in
+// proportion to the largest size that it has had.
 const keptDirty = 4096
 
 // record adds a changed durable row to the journal and updates the usage. The last change of a row in a batch wins.
@@ -44,17 +44,17 @@ func (s *State) record(t Table, key string, value any) {
 	}
 }
 
-// recordNew is record for a row that the store cannot have yet: when it goes again in the same batch, the store never
-// hears of it.
+// recordNew is like record, but for a row that is not in the store yet. If the row is deleted in the same batch,
+// nothing is written.
 func (s *State) recordNew(t Table, key string, value any) {
 	s.record(t, key, value)
 	s.created[rowKey{t, key}] = true
 }
 
-// Pending is the number of rows that changed since the last Flush.
+// Pending returns the number of rows that have changed since the last Flush.
 func (s *State) Pending() int { return len(s.order) - s.holes }
 
-// Flush takes the journal: one write per changed row, in the order of their first change.
+// Flush empties the journal and returns one write per changed row, in the order in which the rows first changed.
 func (s *State) Flush() []Write {
 	if len(s.order) == 0 {
 		return nil
@@ -68,7 +68,7 @@ func (s *State) Flush() []Write {
 	return out
 }
 
-// emptied is a map without entries: the same one, unless it has grown large.
+// emptied returns an empty map. It clears and reuses m unless m is large.
 func emptied[V any](m map[rowKey]V) map[rowKey]V {
 	if len(m) > keptDirty {
 		return make(map[rowKey]V)
@@ -77,15 +77,15 @@ func emptied[V any](m map[rowKey]V) map[rowKey]V {
 	return m
 }
 
-// pendingSpec stands for a current pointer until its version is loaded.
+// pendingSpec is a placeholder for a spec's current definition during loading. Finish replaces it.
 type pendingSpec struct {
 	core.RunSpec
 	id      core.PathID
 	version core.Timestamp
 }
 
-// Finish completes loading: current pointers are joined with their versions. It returns the ids whose version is
-// missing; they fall back to the newest stored version or, without any, stay out of the tree (F14).
+// Finish completes loading by resolving the current version of each spec. It returns the IDs of the specs whose current
+// version is missing. Such a spec falls back to its newest stored version, or is left out of the tree if it has none.
 func (s *State) Finish() (broken []core.PathID) {
 	var pending []pendingSpec
 	s.specs.Scan(func(_ core.PathID, r core.RunSpec) bool {
@@ -124,7 +124,7 @@ func (s *State) Finish() (broken []core.PathID) {
 	return broken
 }
 
-// SetRoot notes a new version of the tree.
+// SetRoot stores a new version of the tree and makes it the current one.
 func (s *State) SetRoot(r *core.RootVersion) {
 	s.setRoot(r)
 	s.rootStamp = r.Version
@@ -138,7 +138,7 @@ func (s *State) setRoot(r *core.RootVersion) {
 	}
 }
 
-// DropRoot forgets an old root version.
+// DropRoot deletes an old root version.
 func (s *State) DropRoot(v core.Timestamp) {
 	if old, had := s.roots.Delete(v); had {
 		s.useInRoot(old, -1)
@@ -151,14 +151,15 @@ func (s *State) PutSpec(r core.RunSpec) {
 	s.PutVersion(r)
 	old, _ := s.specs.Set(r.SpecID(), r)
 	s.markChanged(r.SpecID())
-	// first: a port that stays in use must not look free, or its next holder is searched for among all
+	// Count the new ports first. If a port that stays in use were briefly free, the range of used ports would have to
+	// be scanned again.
 	s.countPorts(r, 1)
 	s.countPorts(old, -1)
 	s.accountInstances(r.SpecID(), r)
 	s.record(TableSpec, string(r.SpecID()), r.SpecVersion())
 }
 
-// countPorts keeps the index of service ports in use.
+// countPorts adds by to the use count of each service port of a spec.
 func (s *State) countPorts(r core.RunSpec, by int) {
 	app, ok := r.(*core.App)
 	if !ok {
@@ -179,8 +180,8 @@ func (s *State) countPorts(r core.RunSpec, by int) {
 	}
 }
 
-// countRemovedPorts keeps the service ports of residents in use while their removal can be taken back: with
-// requirePorts their reservations are for these ports.
+// countRemovedPorts keeps the service ports of removed resident specs in use while the removal can be rolled back. With
+// requirePorts, their reservations hold exactly these ports.
 func (s *State) countRemovedPorts(d *core.Deployment, by int) {
 	for _, c := range d.Specs {
 		if c.To != 0 {
@@ -192,7 +193,8 @@ func (s *State) countRemovedPorts(d *core.Deployment, by int) {
 	}
 }
 
-// WatchServicePorts makes finding a free service port from this one on cheap, however many are used.
+// WatchServicePorts makes FreeServicePort fast for searches that start at from, regardless of how many ports are in
+// use.
 func (s *State) WatchServicePorts(from int) {
 	s.portsFrom = from
 	s.portsTo = s.FreeServicePort(from)
@@ -206,7 +208,7 @@ func (s *State) PutVersion(r core.RunSpec) {
 	s.record(TableVersion, k, r)
 }
 
-// RemoveSpec takes a spec out of the tree; its versions stay until they are dropped.
+// RemoveSpec removes a spec from the tree. Its versions remain until they are garbage collected.
 func (s *State) RemoveSpec(id core.PathID) {
 	if old, ok := s.specs.Delete(id); ok {
 		s.markChanged(id)
@@ -217,7 +219,7 @@ func (s *State) RemoveSpec(id core.PathID) {
 	}
 }
 
-// DropVersion forgets a version of a spec.
+// DropVersion deletes a version of a spec.
 func (s *State) DropVersion(id core.PathID, v core.Timestamp) {
 	k := versionKey(id, v)
 	s.versions.Delete(k)
@@ -230,7 +232,7 @@ func (s *State) PutGroup(g *core.Group) {
 	s.record(TableGroup, string(g.ID), g)
 }
 
-// RemoveGroup removes a group; the root stays.
+// RemoveGroup removes a group. The root cannot be removed.
 func (s *State) RemoveGroup(id core.PathID) {
 	if id == core.Root {
 		return
@@ -239,7 +241,7 @@ func (s *State) RemoveGroup(id core.PathID) {
 	s.record(TableGroup, string(id), nil)
 }
 
-// PutDeployment stores a deployment and locks its specs for it.
+// PutDeployment stores a deployment and locks the specs that it affects.
 func (s *State) PutDeployment(d *core.Deployment) {
 	if s.setDeployment(d) {
 		s.countRemovedPorts(d, 1)
@@ -263,7 +265,7 @@ func (s *State) setDeployment(d *core.Deployment) (isNew bool) {
 	return !had
 }
 
-// RemoveDeployment removes a deployment and frees the specs it still holds (D-24).
+// RemoveDeployment removes a deployment and releases the locks that it still holds.
 func (s *State) RemoveDeployment(id string) {
 	d, ok := s.deployments.Delete(id)
 	if !ok {
@@ -281,19 +283,19 @@ func (s *State) RemoveDeployment(id string) {
 	s.record(TableDeployment, id, nil)
 }
 
-// SetStall keeps what a deployment waits for (volatile).
+// SetStall marks a deployment as stalled. The value is volatile.
 func (s *State) SetStall(r Stall) { s.stalls.Set(r.Deployment, r) }
 
-// DropStall notes that a deployment moves again.
+// DropStall marks a deployment as no longer stalled.
 func (s *State) DropStall(deployment string) { s.stalls.Delete(deployment) }
 
-// SetConnection notes what an engine told when it connected, or that it is lost (volatile).
+// SetConnection records whether an engine is connected, and the details that it reported. The values are volatile.
 func (s *State) SetConnection(e core.Engine, connected bool, masterURL, homeRegion string) {
 	c := s.connection(e)
 	c.Connected, c.MasterURL, c.HomeRegion = connected, masterURL, homeRegion
 }
 
-// SetRefused keeps why an engine refuses a role (volatile); an empty text drops it.
+// SetRefused records why an engine rejected a role. An empty reason deletes the entry. The value is volatile.
 func (s *State) SetRefused(e core.Engine, role, why string) {
 	if _, refused := s.Connection(e).refused[role]; why == "" && !refused {
 		return
@@ -310,7 +312,8 @@ func (s *State) SetRefused(e core.Engine, role, why string) {
 	c.refused[role] = why
 }
 
-// connection is a fresh copy of what is known of an engine, to be changed: snapshots keep the old one.
+// connection replaces an engine's Connection with a copy that may be modified, and returns the copy. Snapshots keep the
+// old value.
 func (s *State) connection(e core.Engine) *Connection {
 	s.connections = slices.Clone(s.connections)
 	for n := range s.connections {
@@ -322,13 +325,13 @@ func (s *State) connection(e core.Engine) *Connection {
 	return &s.connections[len(s.connections)-1]
 }
 
-// SetPenalty and DropPenalty keep on which agent launches of a spec fail (volatile).
+// SetPenalty records that a spec is avoiding an agent. The value is volatile.
 func (s *State) SetPenalty(spec core.PathID, p Penalty) { s.penalties.Set(spec, p) }
 
-// DropPenalty notes that a spec takes any agent again.
+// DropPenalty records that a spec accepts any agent again.
 func (s *State) DropPenalty(spec core.PathID) { s.penalties.Delete(spec) }
 
-// SetOutdated keeps how many instances of a spec are outdated and nobody's business (volatile).
+// SetOutdated sets the count that Outdated returns. The value is volatile.
 func (s *State) SetOutdated(spec core.PathID, n int) {
 	if n == 0 {
 		s.outdated.Delete(spec)
@@ -337,7 +340,7 @@ func (s *State) SetOutdated(spec core.PathID, n int) {
 	}
 }
 
-// SetDoubt notes whether it is doubted that the master does not know a task (volatile).
+// SetDoubt sets the flag that Doubted returns. The value is volatile.
 func (s *State) SetDoubt(t core.TaskID, doubted bool) {
 	if doubted {
 		s.doubts.Set(t, struct{}{})
@@ -353,7 +356,7 @@ func (s *State) PutFailure(f *core.TaskFailure) {
 	s.record(TableFailure, string(f.AppID), f)
 }
 
-// RemoveFailure forgets the last task failure of a spec.
+// RemoveFailure deletes the last task failure of a spec.
 func (s *State) RemoveFailure(spec core.PathID) {
 	if _, ok := s.failures.Delete(spec); ok {
 		s.markChanged(spec)
@@ -361,25 +364,25 @@ func (s *State) RemoveFailure(spec core.PathID) {
 	}
 }
 
-// SetFrameworkID stores the framework id that an engine gave us.
+// SetFrameworkID stores the framework ID that an engine has assigned.
 func (s *State) SetFrameworkID(e core.Engine, id string) {
 	s.connection(e).FrameworkID = id
 	s.record(TableFramework, e.String(), id)
 }
 
-// SetGauges notes the sizes; they are not stored.
+// SetGauges sets the values for gauge metrics. They are volatile.
 func (s *State) SetGauges(g Gauges) { s.gauges = g }
 
-// SetDelay and DropDelay keep the backoff rows (volatile).
+// SetDelay sets the launch delay of a configuration. The value is volatile.
 func (s *State) SetDelay(ref core.ConfigRef, d Delay) { s.delays.Set(delayKey(ref), d) }
 
-// DropDelay forgets the backoff of a configuration.
+// DropDelay deletes the launch delay of a configuration.
 func (s *State) DropDelay(ref core.ConfigRef) { s.delays.Delete(delayKey(ref)) }
 
-// DropDelayKey forgets a row found by Delays.
+// DropDelayKey deletes the launch delay with a key that Delays returned.
 func (s *State) DropDelayKey(key string) { s.delays.Delete(key) }
 
-// SetStats keeps the offer statistics of a spec (volatile); nil drops them.
+// SetStats sets the volatile offer statistics of a spec. A nil value deletes them.
 func (s *State) SetStats(spec core.PathID, q *QueueStats) {
 	if q == nil {
 		s.stats.Delete(spec)
@@ -388,7 +391,7 @@ func (s *State) SetStats(spec core.PathID, q *QueueStats) {
 	s.stats.Set(spec, q)
 }
 
-// SetClassStats keeps the statistics that specs share (volatile); nil drops them.
+// SetClassStats sets the volatile offer statistics of a scheduling class. A nil value deletes them.
 func (s *State) SetClassStats(key string, k *ClassStats) {
 	if k == nil {
 		s.classStats.Delete(key)
@@ -397,13 +400,13 @@ func (s *State) SetClassStats(key string, k *ClassStats) {
 	s.classStats.Set(key, k)
 }
 
-// SetReadiness keeps a readiness result (volatile).
+// SetReadiness sets the readiness result of a task. The value is volatile.
 func (s *State) SetReadiness(r Readiness) {
 	s.readiness.Set(r.Task, r)
 	s.markChanged(r.Instance.Spec())
 }
 
-// DropReadiness forgets a readiness result.
+// DropReadiness deletes the readiness result of a task.
 func (s *State) DropReadiness(t core.TaskID) {
 	if r, had := s.readiness.Delete(t); had {
 		s.markChanged(r.Instance.Spec())
