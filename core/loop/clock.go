@@ -9,7 +9,8 @@ import (
 	"stadion/core"
 )
 
-// slewShare bounds how fast the clock follows the wall clock: a twentieth of the time that has passed.
+// slewShare limits how quickly the clock converges on the wall clock. The correction is at most 1/slewShare of the
+// elapsed time.
 const slewShare = 20
 
 // maxSkew is the difference from the wall clock above which a warning is logged, once per skewWarningInterval.
@@ -18,8 +19,8 @@ const (
 	skewWarningInterval = 10 * time.Minute
 )
 
-// slewedClock is a clock that starts at wall time, runs with the monotonic clock and approaches the wall clock slowly.
-// A step of the wall clock therefore fires no timer early and holds none back (F4).
+// slewedClock starts at the wall time, advances with the monotonic clock, and converges slowly on the wall clock. A
+// step of the wall clock therefore neither fires timers early nor delays them.
 type slewedClock struct {
 	mu   sync.Mutex
 	wall func() time.Time // wall time without a monotonic reading
@@ -31,14 +32,14 @@ type slewedClock struct {
 	warnedAt time.Duration // monotonic time of the last warning about skew
 }
 
-// SystemClock returns the clock of a real loop. It logs a warning while it is far from the wall clock.
+// SystemClock returns the clock used in production. It logs a warning while it is far from the wall clock.
 func SystemClock(log *zap.Logger) Clock {
 	start := time.Now()
 	return &slewedClock{wall: func() time.Time { return time.Now().Round(0) },
 		mono: func() time.Duration { return time.Since(start) }, at: start.Round(0), log: log}
 }
 
-// Now never goes back.
+// Now returns the current time. The result never decreases.
 func (c *slewedClock) Now() core.Timestamp {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,5 +58,5 @@ func (c *slewedClock) Now() core.Timestamp {
 	return core.At(c.at)
 }
 
-// After is time.After.
+// After calls time.After.
 func (c *slewedClock) After(d time.Duration) <-chan time.Time { return time.After(d) }

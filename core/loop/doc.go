@@ -1,28 +1,28 @@
 /*
-Package loop runs the machine: one goroutine that drains the inbox, lets the machine decide, makes each batch durable
-and only then lets anything out (design.md 1, 2.3).
+Package loop runs the machine in a single goroutine. It passes commands and events from its inbox to the machine,
+commits each resulting batch to the store, and only then releases the batch's effects.
 
 	Submit, Post ─► inbox ─► Step, Step, … ─► Settle ─► batch n+1 ┐
 	 (bounded)                                                    │ closed when batch n is durable
 	                         ┌── commit of batch n (one at a time)┘
 	                         ▼
-	           publish snapshot n ─► replies ─► calls ─► probes ─► notices ─► log
+	           publish snapshot n ─► replies ─► calls ─► probes ─► events ─► log
 
-While batch n is being committed, batch n+1 fills, so the store's latency is paid once per batch. An idle loop commits
-the first event at once: no delay is added to gather more.
+Batch n+1 fills while batch n is being committed, so the store's latency is paid once per batch. An idle loop commits
+the first input immediately and does not wait for more.
 
-Rules
+# Guarantees
 
-  - The snapshot that is published with batch n was taken when batch n was closed, so it never shows what is not
-    durable. It is published before the replies, so whoever was answered reads his own write (R11).
-  - A batch without rows is committed too when it answers or tells clients anything: only the store can say that we
-    still lead, and a number that clients have seen is never given twice. Batches that only concern the edges (offers
-    declined, probes) need no transaction.
-  - Batches count up by one; the number of a batch without a transaction may appear again in the next term, with
-    another Term.
-  - A full inbox refuses commands with Unavailable and makes Post wait. While the store does not answer, new commands
-    are refused as well, reads go on from the last snapshot, and the commit is tried again until it succeeds, the fence
-    is lost or the term is ended (R13, F8, F10).
-  - Wall clocks jump; SystemClock does not (F4).
+  - The snapshot of a batch is taken when the batch is closed and is published after the commit, so it never shows
+    changes that are not durable. It is published before the replies, so clients can read their own writes.
+  - A batch without rows is still committed if it has replies, events, launches or kills. The commit confirms that this
+    server is still the leader, and ensures that a batch number that clients have seen is never reused. A batch that
+    only declines offers or controls probes needs no transaction.
+  - Batch numbers increase by one. The number of a batch without a transaction may be reused in the next term, with a
+    different Term.
+  - When the inbox is full, Submit fails with Unavailable and Post blocks.
+  - While the store is unavailable, new commands are rejected and reads are served from the last snapshot. The commit is
+    retried until it succeeds, leadership is lost or the term is stopped.
+  - SystemClock does not jump when the wall clock does.
 */
 package loop

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// turnPeriod is for how long the longest turn is remembered, at least; twice as long at most.
+// turnPeriod is the minimum time for which the longest iteration is remembered. The maximum is twice as long.
 const turnPeriod = 10 * time.Second
 
-// iterations remembers the longest iteration of the present period and of the one before it.
+// iterations tracks the longest loop iteration in the current period and in the previous one.
 type iterations struct {
 	mu          sync.Mutex
 	since       time.Time
 	now, before time.Duration
 }
 
-// note takes a turn that ended at a time.
+// note records an iteration that finished at the given time.
 func (t *iterations) note(took time.Duration, at time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -23,7 +23,7 @@ func (t *iterations) note(took time.Duration, at time.Time) {
 	t.now = max(t.now, took)
 }
 
-// longest is the longest turn that ended within the last one to two periods.
+// longest returns the duration of the longest iteration in the current and the previous period.
 func (t *iterations) longest(at time.Time) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -31,7 +31,7 @@ func (t *iterations) longest(at time.Time) time.Duration {
 	return max(t.now, t.before)
 }
 
-// pass begins a new period when the present one is over.
+// pass starts a new period if the current one has expired.
 func (t *iterations) pass(at time.Time) {
 	switch age := at.Sub(t.since); {
 	case age >= 2*turnPeriod:
@@ -41,6 +41,6 @@ func (t *iterations) pass(at time.Time) {
 	}
 }
 
-// MaxIteration is the longest time within the last 10 to 20 seconds for which Run looked at nothing new, because it was
-// deciding and letting out what was decided: whatever comes may have to wait so long before the store sees it (P24).
+// MaxIteration returns the longest time within the last 10 to 20 seconds that Run spent processing or releasing a batch
+// without accepting new input. A new input may have to wait that long before it is processed.
 func (l *Loop) MaxIteration() time.Duration { return l.iterations.longest(time.Now()) }

@@ -13,34 +13,34 @@ import (
 	"stadion/offers"
 )
 
-// Bounds of what the loop holds.
+// Limits and intervals of the loop.
 const (
-	MaxCommands = 1024  // commands that wait to be looked at
-	MaxEvents   = 8192  // events of the master and the probes that wait to be looked at
-	MaxBatch    = 4096  // events in one batch
-	drainAtOnce = 1024  // of them taken in one turn, some milliseconds' work; more come in while the store is at work
-	MaxWaiters  = 16384 // commands that wait for their answer
-	MaxEffects  = 16384 // calls, replies and events in one batch before it takes no more events
+	MaxCommands = 1024  // queued commands
+	MaxEvents   = 8192  // queued events from engines and probes
+	MaxBatch    = 4096  // inputs in one batch
+	drainAtOnce = 1024  // inputs processed per iteration, which takes a few milliseconds
+	MaxWaiters  = 16384 // commands that are waiting for a reply
+	MaxEffects  = 16384 // calls, replies and events at which a batch accepts no more inputs
 
-	retryMin     = 50 * time.Millisecond // pause before a commit is tried again; doubles
+	retryMin     = 50 * time.Millisecond // initial delay before a commit is retried; doubles each time
 	retryMax     = 2 * time.Second
-	beatInterval = time.Second     // at least this often Run shows that it is alive
-	stopTimeout  = 5 * time.Second // for the last commits of a term that ends as planned
+	beatInterval = time.Second     // maximum interval between updates of LastIteration
+	stopTimeout  = 5 * time.Second // timeout for the final commits in a graceful shutdown
 )
 
-// Machine is what decides; *machine.Machine is one.
+// Machine is the state machine that the loop runs. *machine.Machine implements it.
 type Machine interface {
 	Step(now core.Timestamp, ev machine.Input, b *machine.Batch)
-	// Settle derives what follows and takes the journal into the batch.
+	// Settle derives the remaining effects from the state and adds the changed rows to the batch.
 	Settle(now core.Timestamp, b *machine.Batch)
 	NextTimer() (core.Timestamp, bool)
-	// Pending: Settle has more to do in the next batch.
+	// Pending reports whether Settle has left work for the next batch.
 	Pending() bool
 	State() *state.State
 }
 
-// Store makes batches durable. After an error with a method Retry() bool the same batch is committed again; any other
-// error ends the term.
+// Store makes batches durable. If Commit returns an error with a method Retry() bool, the same batch is committed
+// again. Any other error ends the term.
 type Store interface {
 	Commit(ctx context.Context, seq uint64, writes []state.Write) error
 }
@@ -48,21 +48,21 @@ type Store interface {
 // Caller sends calls to an engine, in order. Send must not wait for the network.
 type Caller interface{ Send([]offers.Call) }
 
-// Publisher takes the events of a batch. It must not wait for subscribers.
+// Publisher receives the events of each batch. Publish must not wait for subscribers.
 type Publisher interface {
 	Publish(seq uint64, notices []core.Event)
 }
 
-// Prober starts and stops health and readiness probes. It must not wait for them.
+// Prober starts and stops health and readiness probes. Apply must not wait for the probes.
 type Prober interface{ Apply([]machine.Probe) }
 
-// Meter is told how long things take. It is called from two goroutines and must not wait.
+// Meter receives timings for metrics. Its methods are called from two goroutines and must not block.
 type Meter interface {
-	// Settled: a batch was closed; it holds so many events, and deriving what follows from them took so long.
+	// Settled is called when a batch is closed, with its number of inputs and the duration of Settle.
 	Settled(b *machine.Batch, events int, took time.Duration)
-	// Stored: one attempt to make a batch durable has ended.
+	// Stored is called after each attempt to commit a batch.
 	Stored(b *machine.Batch, took time.Duration, err error)
-	// Released: a batch went out, so long after it was closed.
+	// Released is called when a batch's effects have been released, with the time since the batch was closed.
 	Released(b *machine.Batch, after time.Duration)
 }
 
@@ -72,13 +72,14 @@ func (noMeter) Settled(*machine.Batch, int, time.Duration)  {}
 func (noMeter) Stored(*machine.Batch, time.Duration, error) {}
 func (noMeter) Released(*machine.Batch, time.Duration)      {}
 
-// Clock is the time of the loop.
+// Clock is the loop's source of time.
 type Clock interface {
 	Now() core.Timestamp
 	After(d time.Duration) <-chan time.Time
 }
 
-// Config is what a loop is made of. Machine and Store are required; without the others their effects go nowhere.
+// Config configures a Loop. Machine and Store are required. Effects are discarded if their Caller, Publisher or Prober
+// is missing.
 type Config struct {
 	Machine   Machine
 	Store     Store
@@ -87,14 +88,14 @@ type Config struct {
 	Prober    Prober
 	Meter     Meter
 	Log       *zap.Logger
-	Clock     Clock // SystemClock
+	Clock     Clock // defaults to SystemClock
 	Seq       uint64
 	Term      int64
-	Seed      uint64 // for the machine's Begin
-	MaxRows   int    // changed rows from which a batch takes no more events; as in machine.Config
+	Seed      uint64 // passed to the machine in Begin
+	MaxRows   int    // changed rows at which a batch accepts no more inputs; as in machine.Config
 }
 
-// Loop is the goroutine around the machine. Run it once.
+// Loop runs a machine for one leadership term. Run must be called only once.
 type Loop struct {
 	cfg           Config
 	commands      chan command
@@ -105,20 +106,20 @@ type Loop struct {
 	snapshot      atomic.Pointer[state.Snapshot]
 	storeError    atomic.Pointer[error]
 	lastIteration atomic.Pointer[time.Time]
-	behind        atomic.Int64 // when the batch being committed was closed, in nanoseconds since 1970; 0: none is
+	behind        atomic.Int64 // when the batch in flight was closed, in Unix nanoseconds; 0 if there is none
 	iterations    iterations
 
-	// Owned by the goroutine of Run.
+	// Only the goroutine of Run uses these fields.
 	seq      uint64
-	batch    *machine.Batch // being filled
-	stepped  int            // events in it
-	woke     time.Time      // when the present turn began
-	inFlight *closed        // being committed
+	batch    *machine.Batch // batch that is being filled
+	stepped  int            // number of inputs in batch
+	woke     time.Time      // start of the current iteration
+	inFlight *closed        // batch that is being committed
 	commits  chan *closed
 	done     chan error
 }
 
-// closed is a batch that takes no more events, with the state as of its end.
+// closed is a batch that accepts no more inputs, together with the snapshot of the state after it.
 type closed struct {
 	*machine.Batch
 	snapshot *state.Snapshot
@@ -130,7 +131,7 @@ type command struct {
 	command machine.Command
 }
 
-// New makes a loop whose first snapshot is the loaded state. MaxRows must be positive.
+// New returns a Loop whose first snapshot is the loaded state. cfg.MaxRows must be positive.
 func New(cfg Config) *Loop {
 	if cfg.Log == nil {
 		cfg.Log = zap.NewNop()
@@ -150,17 +151,18 @@ func New(cfg Config) *Loop {
 	return l
 }
 
-// Snapshot is the state as of the last durable batch.
+// Snapshot returns the state after the most recently released batch.
 func (l *Loop) Snapshot() *state.Snapshot { return l.snapshot.Load() }
 
-// Ready is closed when the machine has taken up what was loaded, which takes its time; then commands need not wait for
-// it.
+// Ready returns a channel that is closed when the machine has finished processing the loaded state. That can take a
+// while for a large cluster, and commands wait until then.
 func (l *Loop) Ready() <-chan struct{} { return l.ready }
 
-// Depth is how many commands and events wait to be looked at.
+// Depth returns the numbers of queued commands and events.
 func (l *Loop) Depth() (commands, events int) { return len(l.commands), len(l.events) }
 
-// Lag is how long readers have not seen what is decided, because the store has not yet taken it; 0: they see all of it.
+// Lag returns how long the batch in flight has been waiting for its commit, or 0 if there is none. Readers do not see
+// that batch's changes until the commit completes.
 func (l *Loop) Lag() time.Duration {
 	if at := l.behind.Load(); at != 0 {
 		return max(time.Since(time.Unix(0, at)), 0)
@@ -168,7 +170,7 @@ func (l *Loop) Lag() time.Duration {
 	return 0
 }
 
-// StoreError tells why the store does not take writes at present; nil while it does. Reads are stale meanwhile (R13).
+// StoreError returns the error with which commits are currently failing, or nil. Reads are stale while it is not nil.
 func (l *Loop) StoreError() error {
 	if p := l.storeError.Load(); p != nil {
 		return *p
@@ -176,8 +178,8 @@ func (l *Loop) StoreError() error {
 	return nil
 }
 
-// LastIteration is when Run last came round, at most about a second ago while the loop is alive; zero before it runs.
-// The lease must not outlive it (design.md 6).
+// LastIteration returns when Run last started an iteration, or the zero time before Run is called. In a healthy loop it
+// is at most about a second old. The leader must stop renewing its lease if this time stops advancing.
 func (l *Loop) LastIteration() time.Time {
 	if p := l.lastIteration.Load(); p != nil {
 		return *p
@@ -185,9 +187,10 @@ func (l *Loop) LastIteration() time.Time {
 	return time.Time{}
 }
 
-// Submit hands a command to the machine and waits for its answer, which is durable when it comes. Errors of kind
-// Unavailable before the command was taken say that it was not; when the context or the term ends while it waits,
-// whether it took effect is open and only reading can tell (R2).
+// Submit passes a command to the machine and waits for the result, which is durable when Submit returns it. If the
+// command cannot be accepted, Submit returns an Unavailable error and the command has no effect. If the context is
+// canceled or the term ends while Submit is waiting, the outcome is unknown and the caller must read the state to find
+// it out.
 func (l *Loop) Submit(ctx context.Context, c machine.Command) (any, error) {
 	if err := l.StoreError(); err != nil {
 		return nil, unavailable("The store does not take writes at present: " + err.Error())
@@ -222,7 +225,7 @@ func (l *Loop) Submit(ctx context.Context, c machine.Command) (any, error) {
 	}
 }
 
-// Post hands an event to the machine. It waits while the inbox is full and reports false when the term has ended.
+// Post passes an event to the machine. It blocks while the inbox is full, and returns false if the term has ended.
 func (l *Loop) Post(ev machine.Input) bool {
 	select {
 	case <-l.ended:

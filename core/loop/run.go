@@ -12,12 +12,12 @@ import (
 	"stadion/core/machine"
 )
 
-// Run begins the term and works until it ends: with the store's error when the fence is lost or a batch cannot be
-// stored, or with the context's when that ends. In the latter case what is already decided is still committed and
-// released, within stopTimeout. Whoever still waits for an answer then gets Unavailable.
+// Run starts the term and processes inputs until the term ends. It returns the store's error if leadership is lost or a
+// batch cannot be stored. If the context is canceled, it first commits and releases the inputs already processed,
+// within stopTimeout, and then returns the context's error. Commands that are still waiting fail with Unavailable.
 func (l *Loop) Run(ctx context.Context) error {
 	defer close(l.ended)
-	// Commits outlive ctx: a planned end flushes.
+	// Commits use a context that outlives ctx, so that a graceful shutdown can flush.
 	storing, stop := context.WithCancel(context.WithoutCancel(ctx))
 	stopped := make(chan struct{})
 	go func() {
@@ -55,12 +55,12 @@ func (l *Loop) Run(ctx context.Context) error {
 	}
 }
 
-// wait takes the next thing that happens: an event, the end of a commit, a timer.
+// wait blocks until an input arrives, a commit completes or a timer fires, and handles that.
 func (l *Loop) wait(ctx context.Context, beat <-chan time.Time) error {
 	commands, events := l.commands, l.events
 	if l.full() {
 		events = nil
-		if l.StoreError() == nil { // otherwise commands are refused, which takes no room
+		if l.StoreError() == nil { // otherwise commands are rejected, which needs no room in the batch
 			commands = nil
 		}
 	}
@@ -89,8 +89,8 @@ func (l *Loop) wait(ctx context.Context, beat <-chan time.Time) error {
 	return nil
 }
 
-// drain steps what waits in the inbox, commands and events by turns, until the batch is full or has got enough at once:
-// whoever gave a command waits for all of the batch (P28).
+// drain processes queued commands and events alternately until the inbox is empty, the batch is full or drainAtOnce
+// inputs have been processed. The last limit keeps latency low, because a command's reply waits for its whole batch.
 func (l *Loop) drain() {
 	for enough := l.stepped + drainAtOnce; l.stepped < enough && !l.full(); {
 		idle := true
@@ -112,7 +112,7 @@ func (l *Loop) drain() {
 	}
 }
 
-// full reports that the batch being filled takes no more events.
+// full reports whether the current batch can accept no more inputs.
 func (l *Loop) full() bool {
 	b := l.batch
 	return l.stepped >= MaxBatch || l.cfg.Machine.State().Pending() >= l.cfg.MaxRows ||
@@ -133,7 +133,8 @@ func (l *Loop) step(ev machine.Input) {
 	l.stepped++
 }
 
-// closeBatch settles the batch being filled and sends it on its way, if there is anything in it. Nothing is in flight.
+// closeBatch settles the current batch, unless it is empty, and starts its commit. A batch that needs no commit is
+// released immediately, and the result is then true. No commit may be in flight.
 func (l *Loop) closeBatch() bool {
 	now, began := l.cfg.Clock.Now(), time.Now()
 	if at, ok := l.cfg.Machine.NextTimer(); ok && at <= now {
@@ -147,7 +148,7 @@ func (l *Loop) closeBatch() bool {
 	l.seq++
 	l.batch.Seq = l.seq
 	c := &closed{l.batch, l.cfg.Machine.State().Snapshot(l.seq, l.cfg.Term, now), time.Now()}
-	// Batches of a storm are alike, and growing to their size would make three times as much garbage.
+	// Consecutive batches under load have similar sizes. Growing the slice each time would triple the garbage.
 	l.batch, l.stepped = &machine.Batch{Events: make([]core.Event, 0, len(c.Events))}, 0
 	if !c.NeedsCommit() {
 		l.release(c)
@@ -159,7 +160,7 @@ func (l *Loop) closeBatch() bool {
 	return false
 }
 
-// committed ends the commit in flight.
+// committed handles the result of the commit in flight.
 func (l *Loop) committed(err error) error {
 	c := l.inFlight
 	l.inFlight = nil
@@ -170,8 +171,8 @@ func (l *Loop) committed(err error) error {
 	return nil
 }
 
-// flush ends a term as planned: what is in flight and what is decided become durable and go out. The machine and all
-// that wait in the inbox are left as they are.
+// flush ends a term gracefully by committing and releasing the batch in flight and the current batch. Inputs that are
+// still in the inbox are not processed.
 func (l *Loop) flush(ctx context.Context, stop func()) error {
 	late := time.AfterFunc(stopTimeout, stop)
 	defer late.Stop()
@@ -191,7 +192,7 @@ func (l *Loop) flush(ctx context.Context, stop func()) error {
 	return ctx.Err()
 }
 
-// release lets out what a durable batch decided, in the order the package's doc.go tells.
+// release publishes the snapshot and the effects of a durable batch, in the order that the package comment describes.
 func (l *Loop) release(c *closed) {
 	l.snapshot.Store(c.snapshot)
 	l.behind.Store(0)
@@ -223,14 +224,15 @@ func (l *Loop) release(c *closed) {
 	}
 }
 
-// commitAll commits one batch after the other, so that encoding and waiting happen beside the machine's work.
+// commitAll commits batches one at a time. It runs in its own goroutine, so that encoding and I/O overlap with the
+// machine's work.
 func (l *Loop) commitAll(ctx context.Context) {
 	for c := range l.commits {
 		l.done <- l.commit(ctx, c)
 	}
 }
 
-// commit tries until the batch is durable, the error is final or ctx ends.
+// commit retries until the batch is durable, the error is permanent or ctx is canceled.
 func (l *Loop) commit(ctx context.Context, c *closed) error {
 	for pause := retryMin; ; pause = min(2*pause, retryMax) {
 		began := time.Now()

@@ -6,7 +6,7 @@ import (
 	"stadion/core/machine"
 )
 
-// waiters are the commands that wait for their answer, by the number of their request.
+// waiters holds the reply channels of pending commands, by request ID.
 type waiters struct {
 	mu   sync.Mutex
 	last uint64
@@ -15,7 +15,8 @@ type waiters struct {
 
 func (w *waiters) init() { w.open = make(map[uint64]chan machine.Reply) }
 
-// add makes room for one answer; false when too many wait already.
+// add registers a waiter and returns its request ID and reply channel. It returns false if there are already
+// MaxWaiters.
 func (w *waiters) add() (uint64, <-chan machine.Reply, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -28,14 +29,14 @@ func (w *waiters) add() (uint64, <-chan machine.Reply, bool) {
 	return w.last, c, true
 }
 
-// drop forgets a waiter; an answer that still comes goes nowhere.
+// drop removes a waiter. A later reply for it is discarded.
 func (w *waiters) drop(id uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.open, id)
 }
 
-// answer hands a reply to whoever waits for it.
+// answer delivers a reply to its waiter, if there is one.
 func (w *waiters) answer(r machine.Reply) {
 	w.mu.Lock()
 	c, ok := w.open[r.ID]
