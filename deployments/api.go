@@ -6,7 +6,8 @@ import (
 	"stadion/core"
 )
 
-// Cluster is what planning sees: the tree, what runs of each spec, and which deployment takes care of it.
+// Cluster is the input to planning: the group tree, the instances of each spec, and the deployment that has locked each
+// spec.
 type Cluster interface {
 	core.Tree
 	InstancesOf(core.PathID) iter.Seq[*core.Instance]
@@ -15,30 +16,30 @@ type Cluster interface {
 
 // Flags are the settings that planning depends on.
 type Flags struct {
-	PortMin, PortMax int // local_port_min, local_port_max: range of service ports, inclusive (behaviour.md 1.6)
-	// NewGroupEnforceRole is the enforceRole of top-level groups that a change makes without naming them: true with
-	// --new_group_enforce_role=top (http-api.md 6.6).
+	PortMin, PortMax int // inclusive range of service ports (--local_port_min, --local_port_max)
+	// NewGroupEnforceRole is the enforceRole value of top-level groups that a change creates implicitly. It is true
+	// with --new_group_enforce_role=top.
 	NewGroupEnforceRole bool
 	MaxApps             int // --max_apps; 0 means no limit
 }
 
-// Update is a change made ready to be stored: everything stamped, the plan computed.
+// Update is a change that is ready to be stored, with its versions assigned and its plan computed.
 type Update struct {
-	Stamp         core.Timestamp // version of the tree as it will be: the present one where nothing changes
-	Specs         []core.RunSpec // new versions to store, in order of their ids
-	Removed       []core.PathID  // specs to take out of the tree
+	Stamp         core.Timestamp // new version of the tree, or the current one if nothing changes
+	Specs         []core.RunSpec // new versions to store, sorted by ID
+	Removed       []core.PathID  // specs to remove from the tree
 	Groups        []core.Group   // groups to store
 	RemovedGroups []core.PathID
-	Changes       []core.SpecChange // also of specs that stay as they are and have an action
+	Changes       []core.SpecChange // includes unchanged specs that have an action
 	GroupChanges  []core.GroupChange
 	Steps         []core.Step
-	Target        core.Tree // the tree as it will be
+	Target        core.Tree // the tree after the update
 }
 
-// Waiting names what an action waits for (D-02): offers, health, readiness, kill.
+// Waiting describes what an unfinished action is waiting for.
 type Waiting string
 
-// The things an action can wait for.
+// The values of Waiting.
 const (
 	ForNothing   Waiting = ""
 	ForOffers    Waiting = "offers"
@@ -46,37 +47,38 @@ const (
 	ForReadiness Waiting = "readiness"
 	ForKill      Waiting = "kill"
 	ForPromotion Waiting = "promotion"
-	ForResume    Waiting = "resume" // it is paused; Next does not know of that
+	ForResume    Waiting = "resume" // the deployment is paused; Next never returns this
 )
 
-// SpecView is what Next sees of one spec.
+// SpecView is the state of one spec that Next needs.
 type SpecView struct {
-	Target    core.RunSpec     // the version the action works towards; nil for Stop
-	Instances []*core.Instance // all instances of the spec, whatever their goal, in order of their ids
-	// Healthy reports whether an instance that runs counts as healthy: all its health checks alive, or running
-	// when it has none (D-01). Ready reports a passed readiness check, or true when there is none. Both are asked only
-	// about instances in condition Running; nil counts all of them so.
+	Target    core.RunSpec     // target version of the action; nil for Stop
+	Instances []*core.Instance // all instances of the spec, regardless of their goal, sorted by ID
+	// Healthy reports whether all health checks of an instance pass, and Ready reports whether its readiness check has
+	// passed. Both return true if the spec has no such checks. They are called only for instances in the condition
+	// Running. A nil function counts as always true.
 	Healthy, Ready func(*core.Instance) bool
-	// Sentenced tells which instances a kill-and-scale request named; nil for none. It is asked once per instance.
+	// Sentenced reports whether a kill-and-scale request named an instance. It is nil if there are no such instances.
 	Sentenced func(core.InstanceID) bool
-	// Leaving makes a Restart the move off drained agents (U-25): it tells the old instances, whatever their version.
+	// Leaving, if set, turns a Restart into a move off drained agents. It reports whether an instance must be replaced,
+	// regardless of its version.
 	Leaving func(*core.Instance) bool
-	// ConstraintKills picks up to n of live, which stand in the kill order, whose end keeps GROUP_BY even (behaviour.md
-	// 5.5.4); nil for none. It is asked only when something has to be stopped.
+	// ConstraintKills selects up to n instances whose removal keeps GROUP_BY constraints balanced. live is sorted in
+	// kill order. The function may be nil, and is called only when instances have to be stopped.
 	ConstraintKills func(live []*core.Instance, n int) []core.InstanceID
-	// Canaries is the number of new instances after which a canary waits for promotion; 0 for none (extension).
+	// Canaries is the number of new instances after which an upgrade waits to be promoted, or 0 for no canaries.
 	Canaries int
-	// Now is the moment of the question. With it an upgrade tells instances that have proven themselves from those
-	// that have only just begun to run (see minReady); zero stands for long after all that ever happened.
+	// Now is the current time. An upgrade uses it to distinguish stable instances from those that have only just
+	// started (see minReady). If it is zero, all running instances count as stable.
 	Now core.Timestamp
 }
 
-// Decision is what an action needs now.
+// Decision is the work that an action requires at the moment.
 type Decision struct {
-	Start   int               // instances of Target to schedule
+	Start   int               // number of instances of Target to schedule
 	Stop    []core.InstanceID // instances to stop, in order
 	Done    bool
-	Waiting Waiting        // what it waits for when nothing is to be done
-	Missing int            // how many instances that concerns: wait for an offer, are not healthy, are not dead yet …
-	Again   core.Timestamp // when the answer will be another one though nothing has happened; 0 for never
+	Waiting Waiting        // what the action waits for if there is nothing to start or stop
+	Missing int            // number of instances that Waiting applies to
+	Again   core.Timestamp // when the decision will change even without an event; 0 for never
 }

@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 )
 
-// The texts of http-api.md 6.7, 4.11.7 and 4.12.
+// Validation messages. Most of them are copied from Marathon.
 const (
 	appOrPodText     = "Applications and Pods may not share the same id"
 	groupOrAppText   = "Groups and Applications may not have the same identifier."
@@ -29,9 +29,8 @@ const (
 		"In order to continue, retry your request with ?force=true"
 )
 
-// check holds the tree as it will be against every rule that needs more than one definition to be seen (http-api.md
-// 6.7, 4.12). Its cost is that of the change, except where external volumes or a limit of apps make it look at the
-// whole tree.
+// check validates the target tree against the rules that involve more than one definition. Its cost is proportional to
+// the size of the change, except that external volumes and --max_apps require a scan of the whole tree.
 func (p *preparer) check(w *layers) error {
 	if err := p.checkRemovedGroups(); err != nil {
 		return err
@@ -47,7 +46,7 @@ func (p *preparer) check(w *layers) error {
 	return v.Err(core.NotValidMessage)
 }
 
-// checkRemovedGroups makes sure that nothing is left behind without a group around it.
+// checkRemovedGroups returns an error if a removed group still contains a spec.
 func (p *preparer) checkRemovedGroups() error {
 	for _, id := range p.change.RemoveGroups {
 		if _, again := p.tree.Group(id); again {
@@ -60,8 +59,8 @@ func (p *preparer) checkRemovedGroups() error {
 	return nil
 }
 
-// giveWay removes groups without any app or pod where a new app or pod takes their id, as Marathon does. A group that
-// the same change asks for stays, which makes it a clash of names.
+// giveWay removes an empty group if a new app or pod takes its ID, as Marathon does. A group that the same change
+// requests is kept, which results in a name conflict.
 func (p *preparer) giveWay() {
 	for _, id := range p.tree.specIDs {
 		_, group := p.tree.Group(id)
@@ -87,7 +86,7 @@ func empty(group core.PathID, t core.Tree) bool {
 	return true
 }
 
-// checkNames finds ids that are both a group and a spec. Only new groups and new specs can clash.
+// checkNames reports IDs that are used by both a group and a spec. Only changed groups and specs can conflict.
 func (p *preparer) checkNames(v *core.Violations) {
 	clashes := make(map[string]bool)
 	for _, id := range p.tree.specIDs {
@@ -114,7 +113,7 @@ func clashText(s core.RunSpec) string {
 	return groupOrAppText
 }
 
-// checkMaxApps holds --max_apps against a change that adds apps.
+// checkMaxApps enforces --max_apps for a change that adds apps.
 func (p *preparer) checkMaxApps(v *core.Violations) {
 	added := func(s core.RunSpec) bool {
 		_, had := p.now.Spec(s.SpecID())
@@ -217,7 +216,7 @@ func isReaderOfSingleWriter(v core.AppVolume) bool {
 	return csi != nil && csi.Capability.AccessMode == core.CSISingleWriter && v.Mode == "RO"
 }
 
-// placeOf is where an app stands in the tree as it will be, by position: "/groups(0)/apps(1)".
+// placeOf returns the position of an app in the target tree as a validation path, such as "/groups(0)/apps(1)".
 func (p *preparer) placeOf(id core.PathID) string {
 	n := 0
 	for s := range p.tree.SpecsBelow(id.Parent()) {
@@ -238,9 +237,9 @@ func (p *preparer) placeOf(id core.PathID) string {
 	return text
 }
 
-// checkResidents refuses changes that a reservation cannot follow (behaviour.md 1.8, http-api.md 4.12). It compares
-// what is stored with what will be: dynamic ports have their numbers. As in Marathon the paths count the apps and the
-// pods of the change: "/app(0)/cpus".
+// checkResidents rejects changes to resident specs that their existing reservations cannot accommodate. It compares the
+// stored definition with the new one after service ports have been assigned. As in Marathon, the validation paths index
+// the apps and pods of the change, for example "/app(0)/cpus".
 func (p *preparer) checkResidents(v *core.Violations) {
 	apps, pods := 0, 0
 	for _, s := range p.puts {
@@ -301,7 +300,7 @@ func checkResidentPod(a, b *core.Pod, keepsPorts bool, at string, v *core.Violat
 	}
 }
 
-// changedResources names the resources of which two specs need different amounts.
+// changedResources returns the names of the resources whose requested amounts differ between two specs.
 func changedResources(a, b core.RunSpec) []string {
 	x, y := core.Needs(a), core.Needs(b)
 	return slices.DeleteFunc([]string{"cpus", "mem", "disk", "gpus"}, func(name string) bool {
@@ -309,7 +308,7 @@ func changedResources(a, b core.RunSpec) []string {
 	})
 }
 
-// volumesOf are the persistent volumes of a spec by name and mode.
+// volumesOf returns the persistent volumes of a spec, keyed by name and mode.
 func volumesOf(s core.RunSpec) map[[2]string]*core.PersistentVolume {
 	out := make(map[[2]string]*core.PersistentVolume)
 	for _, v := range core.PersistentVolumes(s) {

@@ -1,40 +1,54 @@
 /*
-Package deployments turns a wanted change into a plan and says, at any moment, what a running plan needs next. It is
-pure: a function of the tree, the plan and the instances as they are (design.md 2.4). Nothing is remembered between two
-calls, so a new leader gets the same answer as the old one would have.
+Package deployments turns a requested change into a deployment plan, and decides what a running plan has to do next. All
+functions are pure: they depend only on the tree, the plan and the current instances. No state is kept between calls, so
+a new leader reaches the same decisions as the previous one.
 
-	Change ──Prepare──► stamped versions, steps        (behaviour.md 1.3–1.6, 2.1, 2.2)
-	action + instances ──Next──► start n, stop these, or done, or: waits for … (2.6, 2.7, 12.2)
-	plan ──Revert──► Change                             (2.5)
+	Change              ──Prepare──► new versions and steps
+	action + instances  ──Next─────► instances to start and stop, or done, or the reason for waiting
+	deployment          ──Revert───► Change
 
 # Planning
 
-Prepare lays the change over the tree as an overlay and looks only at what changed and at what that depends on; one
-change costs the same in a tree of ten apps and of ten thousand. For service ports that holds if the tree has the method
-FreeServicePort(from int) int; otherwise all apps are looked through once.
+Prepare applies the change to the tree as an overlay, and examines only the changed specs and their dependencies. A
+change therefore costs the same with ten apps as with ten thousand. For service ports this is true only if the tree has
+the method FreeServicePort(from int) int. Otherwise, all apps are scanned once.
 
-	now ─┐                 ports   stamps    names, residents, circles    Stop by reverse layers (D-30)
-	     ├─► overlay ────► fill ─► table ──► checks ────────────────────► Start
-	Change┘                1.6     1.3, 1.4  1.8, 2.2.4, http-api 6.7     one step per dependency layer
+	current tree ─┐
+	              ├─► overlay ─► assign service ports ─► assign versions ─► validate ─► compute steps
+	Change ───────┘
 
-A spec that does not differ keeps its version and is not written. A difference outside the fields that restart makes
-a version, but no step (D-05). The revert of a plan names every spec of that plan in its own steps, even where the
-content is the same, so that it takes those specs over.
+The steps first stop the removed specs, in reverse dependency order. One step then starts all new specs. Finally, there
+is one step of scale and restart actions for each dependency layer.
+
+An unchanged spec keeps its version and is not written. A change that affects neither the instance count nor a field
+that requires a restart creates a version, but no step. A rollback has an action for every spec of the reverted plan,
+even if its definition is unchanged, so that it takes over the locks on those specs.
 
 # Deciding
 
-Next and ScaleCheck count in one pass and sort nothing unless something has to be stopped. The rules of counting:
+Next and ScaleCheck count the instances in one pass, and sort them only if some have to be stopped. They follow these
+rules:
 
-  - Only an instance that runs now, is healthy and ready counts as done; anything on its way counts as started (D-04).
-  - What was told to stop occupies its agent until it has ended or is out of reach, and starts wait for that room.
-  - Whoever is to be stopped is chosen by the one kill order, here and in the scale check (D-08, D-09): KillOrder.
-  - Where no check tells of a version, an upgrade relies on it only once its first instance has run for a while: trust.
-  - A scaling answers for the instances of its own version, a rolling upgrade for all; see nextScale and nextRestart.
+  - An instance counts as done only while it is running, healthy and ready. A scheduled or launching instance counts as
+    started.
+  - An instance that is being stopped occupies capacity until it has terminated or is unreachable, and new instances
+    wait for that capacity.
+  - Deployments and the scale check choose the instances to stop in the same order. See KillOrder.
+  - If a spec has no health or readiness checks, an upgrade relies on the new version only after its first instance has
+    run for a while. See minReady.
+  - A scale action waits only for the instances of its own version, whereas a rolling upgrade waits for all instances.
+    See nextScale and nextRestart.
 
-The cases of Marathon's own tests, and which test holds each of them here, stand in marathon.md.
+# Guarantees
 
-Kinds of promises the tests keep: an own kill never leaves fewer healthy instances than the minimum, but for the dip of
-a resident spec (R7); starts never go over the capacity, but for the one extra instance where both bounds are equal
-(R5); whatever is waited for exists, and once failures stop every action ends (R9, I11).
+The tests verify these properties:
+
+  - An upgrade's own kills never leave fewer healthy instances than the minimum. The exception is a resident spec whose
+    strategy leaves no room, which may drop one below the minimum.
+  - Starts never exceed the maximum capacity. The exception is one extra instance if the minimum and the maximum are
+    equal.
+  - An action never waits for something that does not exist, and every action finishes once failures stop.
+
+marathon.md lists the cases in Marathon's own tests and the corresponding tests in this package.
 */
 package deployments

@@ -9,31 +9,31 @@ import (
 	"stadion/core"
 )
 
-// Preview is what a change would do, for people who look before they leap (D-41, http-api.md 6.5).
+// Preview is the result of a dry run. It describes the effect that a change would have.
 type Preview struct {
 	Steps []core.Step
-	Specs []SpecPreview // every spec that changes, in order of ids
+	Specs []SpecPreview // all specs that would change, sorted by ID
 }
 
-// SpecPreview is what a change would do to one spec.
+// SpecPreview describes the effect that a change would have on one spec.
 type SpecPreview struct {
 	ID      core.PathID
 	Pod     bool
-	Action  core.ActionKind // what ends or replaces its instances; empty when none does
+	Action  core.ActionKind // the last action on the spec; empty if there is none
 	Fields  []string        // top-level JSON fields that differ, sorted; nil for new and removed specs
-	Restart bool            // all present instances will be replaced, sooner or later
-	// First is what the action would do at first: instances to start and to stop. More may follow.
+	Restart bool            // all current instances would eventually be replaced
+	// First is the action's first decision to start and stop instances. Further decisions may follow.
 	First Decision
 }
 
-// DryRun describes an update that Prepare made on now. view makes what Next
-// would see of a spec that is to become target (nil: that is to go), the same as when the update is carried out.
+// DryRun describes an update that Prepare computed from the tree now. view must return the same SpecView that the
+// scheduler would use to carry out the update. Its target is nil for a spec that is removed.
 func DryRun(now core.Tree, u *Update, view func(id core.PathID, target core.RunSpec) *SpecView) (*Preview, error) {
 	out := &Preview{Steps: u.Steps}
 	last := make(map[core.PathID]core.Action)
 	for _, s := range u.Steps {
 		for _, a := range s.Actions {
-			last[a.Spec] = a // Start comes before the Scale of the same spec
+			last[a.Spec] = a // a spec's Scale follows its Start
 		}
 	}
 	for _, c := range u.Changes {
@@ -56,8 +56,8 @@ func DryRun(now core.Tree, u *Update, view func(id core.PathID, target core.RunS
 	return out, nil
 }
 
-// ChangedFields lists the top-level JSON fields in which two definitions differ, sorted. Version stamps are no
-// difference, nor is the order of set-like lists, nor an empty list or map against an absent one.
+// ChangedFields returns the sorted names of the top-level JSON fields in which two definitions differ. It ignores
+// version timestamps and the order of lists that are sets, and it treats empty and absent collections as equal.
 func ChangedFields(old, s core.RunSpec) ([]string, error) {
 	if old.SameAll(s) {
 		return nil, nil

@@ -7,31 +7,32 @@ import (
 	"stadion/core"
 )
 
-// rank is the class of a victim: lower ones die first (D-08, D-09).
+// rank is an instance's class in the kill order. Lower ranks are killed first.
 type rank int8
 
 const (
-	rankSentenced   rank = iota // named by the request
-	rankWaiting                 // on no agent: no kill needed
-	rankProvisioned             // accepted, not known to run
-	rankKilling                 // dying anyway
-	rankUnreachable             // may be gone
+	rankSentenced   rank = iota // named in a kill-and-scale request
+	rankWaiting                 // not on an agent, so no kill is needed
+	rankProvisioned             // launched, but without a status yet
+	rankKilling                 // already being killed
+	rankUnreachable             // may already be gone
 	rankStaging
 	rankStarting
 	rankUnhealthy
-	rankUnready    // healthy, but no use to an upgrade yet
-	rankConstraint // its end keeps GROUP_BY even
+	rankUnready    // healthy, but not ready yet
+	rankConstraint // removing it keeps a GROUP_BY constraint balanced
 	rankHealthy
 )
 
-// candidate is an instance with what the kill order needs of it, computed once.
+// candidate is an instance with its precomputed sort keys for the kill order.
 type candidate struct {
 	inst *core.Instance
 	rank rank
-	at   core.Timestamp // younger is greater
+	at   core.Timestamp // the time that killSelection compares; greater means younger
 }
 
-// candidateOf classes an instance; well says whether it is of full use where it runs.
+// candidateOf computes the sort keys of an instance. well reports whether the instance is healthy, and matters only if
+// it is running.
 func candidateOf(i *core.Instance, well bool) candidate {
 	c := candidate{inst: i, at: i.ActiveSince}
 	switch i.Condition {
@@ -50,13 +51,13 @@ func candidateOf(i *core.Instance, well bool) candidate {
 		if !well {
 			c.rank = rankUnhealthy
 		}
-	default: // scheduled, or ended and waiting for its relaunch
+	default: // scheduled, or terminated and waiting to be relaunched
 		c.rank, c.at = rankWaiting, i.QueuedAt
 	}
 	return c
 }
 
-// stagedAt is when the latest task of an instance was launched (behaviour.md 3.6).
+// stagedAt returns the time at which the most recent task of an instance was launched.
 func stagedAt(i *core.Instance) (at core.Timestamp) {
 	for t := range i.Tasks {
 		at = max(at, i.Tasks[t].StagedAt)
@@ -64,9 +65,10 @@ func stagedAt(i *core.Instance) (at core.Timestamp) {
 	return at
 }
 
-// compareVictims is the one kill order (behaviour.md 3.6 as D-08 and D-09 put it): requested, not launched, unhealthy
-// or unreachable, constraint-driven, then killSelection, then id. Among the unhealthy those that never ran stand
-// first, in Marathon's order of conditions. An unset moment sorts first under either selection.
+// compareVictims defines the kill order. Instances that a request named come first, followed by those that are not
+// launched, those that are not running or not healthy, and those that constraints select. Ties are broken by
+// killSelection and then by ID. Instances that are not running precede unhealthy ones, in Marathon's order of
+// conditions. An unset time sorts first under either selection.
 func compareVictims(a, b candidate, sel core.KillSelection) int {
 	if a.rank != b.rank {
 		return cmp.Compare(a.rank, b.rank)
@@ -85,8 +87,8 @@ func compareVictims(a, b candidate, sel core.KillSelection) int {
 	return cmp.Compare(a.inst.ID, b.inst.ID)
 }
 
-// KillOrder sorts instances in the order in which they would be stopped, the first victim first. healthy tells which
-// of the running ones are healthy; nil counts all of them so. The argument is not changed.
+// KillOrder returns a copy of live, sorted in the order in which the instances would be stopped. healthy reports
+// whether a running instance is healthy. If it is nil, all running instances count as healthy.
 func KillOrder(live []*core.Instance, sel core.KillSelection, healthy func(*core.Instance) bool) []*core.Instance {
 	cs := make([]candidate, len(live))
 	for n, i := range live {
@@ -100,8 +102,9 @@ func KillOrder(live []*core.Instance, sel core.KillSelection, healthy func(*core
 	return out
 }
 
-// firstN keeps the first n victims of all that are offered, without sorting the rest: once more than n were offered, a
-// heap with the last of them on top. So picking few of many costs one comparison each.
+// firstN selects the first n candidates in kill order without sorting all of them. Once it has seen more than n, it
+// keeps them in a heap with the last one on top. Selecting a few out of many then costs about one comparison per
+// candidate.
 type firstN struct {
 	n    int
 	sel  core.KillSelection
@@ -130,7 +133,7 @@ func (p *firstN) offer(c candidate) {
 	}
 }
 
-// down moves the entry at i to where it belongs below it.
+// down sifts the entry at index i down the heap.
 func (p *firstN) down(i int) {
 	for {
 		last := i
@@ -147,7 +150,7 @@ func (p *firstN) down(i int) {
 	}
 }
 
-// sorted empties it in the kill order.
+// sorted returns the selected candidates in kill order and resets p.
 func (p *firstN) sorted() []candidate {
 	out := p.kept
 	p.kept, p.heap = nil, false

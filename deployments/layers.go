@@ -4,20 +4,20 @@ import (
 	"stadion/core"
 )
 
-// layers finds the dependency layer of specs by walking from them along their dependencies, and nothing else of the
-// tree (behaviour.md 2.2). Layers are remembered, so a group that many depend on is visited once.
+// layers computes the dependency layers of specs. It visits only the specs and groups that are reachable through
+// dependencies, and caches the results so that each is visited once.
 type layers struct {
 	tree   core.Tree
-	layers map[core.PathID]int // of specs; 0 while the walk is inside
-	groups map[core.PathID]int // highest layer of the apps below a group, 0 without any
+	layers map[core.PathID]int // layer of each spec; 0 while the spec is being visited
+	groups map[core.PathID]int // highest layer of the apps below each group; 0 if it has none
 }
 
 func newLayers(t core.Tree) *layers {
 	return &layers{tree: t, layers: make(map[core.PathID]int), groups: make(map[core.PathID]int)}
 }
 
-// layer is the number of specs on the longest dependency path that begins at s: 1 without dependencies. The error is
-// an Invalid one when the path leads back to itself.
+// layer returns the number of specs on the longest dependency path that starts at s, which is 1 for a spec without
+// dependencies. It returns an Invalid error if it finds a cycle.
 func (w *layers) layer(s core.RunSpec) (int, error) {
 	id := s.SpecID()
 	if n, seen := w.layers[id]; seen {
@@ -53,8 +53,8 @@ func (w *layers) layer(s core.RunSpec) (int, error) {
 	return deepest + 1, nil
 }
 
-// named is the layer of what an app names as its dependency: an app, or all apps below a group. Unknown ids and
-// pods count nothing.
+// named returns the layer of one dependency of an app, which is either another app or a group. It returns 0 for pods
+// and unknown IDs.
 func (w *layers) named(id core.PathID) (int, error) {
 	if s, ok := w.tree.Spec(id); ok {
 		if s.IsPod() {
@@ -65,7 +65,7 @@ func (w *layers) named(id core.PathID) (int, error) {
 	return w.group(id)
 }
 
-// group is the highest layer of the apps below a group, 0 when it is unknown or holds none.
+// group returns the highest layer of the apps below a group, or 0 if the group is unknown or has no apps.
 func (w *layers) group(id core.PathID) (int, error) {
 	if n, seen := w.groups[id]; seen {
 		return n, nil
@@ -88,8 +88,8 @@ func (w *layers) group(id core.PathID) (int, error) {
 	return highest, nil
 }
 
-// cyclic reports whether dependencies run in a circle. A new circle leads through something that changed, so the walk
-// begins there: at the changed specs, and at all apps below a group whose own dependencies grew.
+// cyclic reports whether the dependencies contain a cycle. A new cycle must pass through something that changed, so the
+// search starts at the changed specs and at the apps below changed groups that have dependencies.
 func (p *preparer) cyclic(w *layers) bool {
 	for _, id := range p.tree.specIDs {
 		if s := p.tree.specs[id]; s != nil {

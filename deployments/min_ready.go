@@ -3,32 +3,33 @@ package deployments
 import "stadion/core"
 
 const (
-	maxMinReadyTime = 5000 // milliseconds: what an instance must run at most before it is relied on
-	onceFailed      = 10   // so many times longer must one run that has failed before
+	maxMinReadyTime = 5000 // maximum milliseconds that an instance must run to count as stable
+	onceFailed      = 10   // multiplies that time for an instance that has failed before
 )
 
-// minReady tells which new instances may be relied on when old ones are to go.
+// minReady decides which new instances are stable enough for an upgrade to kill old instances in exchange.
 //
-// Where a spec has health or readiness checks, they tell. Where it has none, all that is known of an instance is that
-// it runs (D-01), and a version that crashes at once does so for a moment, again and again: by 3.5 each of those
-// moments would cost an old instance, until none that works is left. So, without any check:
+// If a spec has health or readiness checks, their results decide. Without checks, the only signal is that an instance
+// is running, and a version that crashes on startup runs briefly after every relaunch. Under Marathon's rules each of
+// those moments would kill an old instance, until no working instance is left. The following rules therefore apply to a
+// spec without checks:
 //
-//   - The first instance of a version has to run for as long as the spec's backoffSeconds (5 s at most) before any of
-//     the version is counted. After that they count as soon as they run, as in Marathon, so it costs an upgrade that
-//     moment once. backoffSeconds 0 gives Marathon's behaviour to the letter.
-//   - That ends as soon as not fewer have failed than proved themselves; then each must run that long itself.
-//   - One that had to be launched again must run ten times as long before it counts.
+//   - The first instance of a version must run for the spec's backoffSeconds (at most 5 s) before any instance of that
+//     version counts. After that, instances count as soon as they are running, as in Marathon, so an upgrade pays the
+//     delay only once. Setting backoffSeconds to 0 gives exactly Marathon's behavior.
+//   - If at least as many instances are failing as are stable, every instance must run for that time itself.
+//   - An instance that had to be relaunched must run ten times as long before it counts.
 //
-// It only delays kills. What ends a deployment, and what it starts, is as without it (behaviour.md 12: a fix may change
-// timing).
+// These rules only delay kills. They do not change the conditions under which a deployment starts instances or
+// finishes.
 type minReady struct {
-	needed       bool // the spec has no check that tells
+	needed       bool // the rules apply, because the spec has no checks
 	now          core.Timestamp
 	minReadyTime core.Timestamp // milliseconds
 
-	proven   int // run for long enough
-	unproven int // run for the first time, and not for so long yet
-	failing  int // have failed and not proven themselves since
+	proven   int // instances that have run for long enough
+	unproven int // instances in their first launch that have not run for long enough
+	failing  int // instances that have failed and have not run for long enough since
 	again    core.Timestamp
 }
 
@@ -38,12 +39,12 @@ func (t *minReady) begin(v *SpecView) {
 	t.needed = t.now != 0 && t.minReadyTime > 0 && !v.Target.HasHealthChecks() && !v.Target.HasReadinessChecks()
 }
 
-// note counts a new instance with goal Running; ready says that it runs.
+// note counts a new instance whose goal is Running. ready reports whether it is running.
 func (t *minReady) note(i *core.Instance, ready bool) {
 	if !t.needed {
 		return
 	}
-	again := i.Incarnation > 1 && i.Reservation == nil // a resident one is launched again by every upgrade
+	again := i.Incarnation > 1 && i.Reservation == nil // every upgrade relaunches a resident instance
 	switch {
 	case !ready:
 		if again || i.Condition.IncreasesBackoff() {
@@ -62,8 +63,8 @@ func (t *minReady) note(i *core.Instance, ready bool) {
 	}
 }
 
-// provenFor: has run for so long; if not, the question is to be asked again when it has. One that began to run in the
-// future did so by the clock of another leader, and is given the benefit of the doubt.
+// provenFor reports whether an instance has run for the given duration. If not, it records in t.again when that will be
+// the case. A start time in the future comes from another leader's clock, and counts as long enough.
 func (t *minReady) provenFor(i *core.Instance, duration core.Timestamp) bool {
 	at := i.ActiveSince + duration
 	if at <= t.now || i.ActiveSince > t.now {
@@ -75,7 +76,7 @@ func (t *minReady) provenFor(i *core.Instance, duration core.Timestamp) bool {
 	return false
 }
 
-// count is how many of the ready ones can be relied on.
+// count returns how many of the ready instances count as stable.
 func (t *minReady) count(ready int) int {
 	switch {
 	case !t.needed:

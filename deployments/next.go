@@ -4,13 +4,13 @@ import (
 	"stadion/core"
 )
 
-// Next says what an action needs now. It looks at nothing but the present state, so it may be asked at any time, as
-// often as wanted, by any leader; what a decision asks for shows in the next state (design.md 2.4).
+// Next returns the work that an action requires now. It depends only on the current state, so any leader may call it at
+// any time and as often as necessary.
 //
-// The caller sets the goal of every instance in Stop (Decommissioned for a Stop action; otherwise Stopped where the
-// instance holds a reservation and Decommissioned where not) and schedules Start instances of the target version,
-// re-using stopped ones that hold a reservation first. When neither is asked for and the action is not done, Waiting
-// and Missing tell what it waits for (D-02).
+// The caller must stop every instance in Stop by changing its goal to Stopped, if its reservation is to be kept, or to
+// Decommissioned. It must also schedule Start instances of the target version, reusing stopped instances with a
+// reservation first. If there is nothing to start or stop and the action is not done, Waiting and Missing describe what
+// it is waiting for.
 func Next(a core.Action, v *SpecView) Decision {
 	switch a.Kind {
 	case core.ActionStop:
@@ -20,12 +20,12 @@ func Next(a core.Action, v *SpecView) Decision {
 	case core.ActionRestart:
 		return nextRestart(v)
 	}
-	return Decision{Done: true} // Start only announces (behaviour.md 2.6)
+	return Decision{Done: true} // a Start action only announces the new spec
 }
 
-// nextStop ends all instances of a spec. It is done when each has ended or is out of reach, and is decommissioned or
-// holds data (behaviour.md 2.6): volumes are given up when the whole deployment has ended, as it can be taken back
-// until then.
+// nextStop stops all instances of a spec. It is done when every instance has terminated or is unreachable, and is
+// either decommissioned or stopped with data. Volumes are released only when the whole deployment finishes, because it
+// can be rolled back until then.
 func nextStop(v *SpecView) (d Decision) {
 	for _, i := range v.Instances {
 		kept := i.Goal == core.GoalStopped && i.HoldsData()
@@ -47,31 +47,32 @@ func nextStop(v *SpecView) (d Decision) {
 	return d
 }
 
-// dying reports that an instance which is to end may still occupy its agent. Unreachable ones are not waited for.
+// dying reports whether an instance is being stopped and may still occupy resources on its agent. It is false for
+// unreachable instances, which deployments do not wait for.
 func dying(i *core.Instance) bool {
 	return i.Goal != core.GoalRunning && i.Condition.Active() && i.Condition != core.Unreachable
 }
 
-// healthy: runs now and is considered healthy (D-01, D-04).
+// healthy reports whether an instance is running and healthy.
 func (v *SpecView) healthy(i *core.Instance) bool {
 	return i.Condition == core.Running && (v.Healthy == nil || v.Healthy(i))
 }
 
-// ready: runs now and its readiness check has passed (D-04).
+// ready reports whether an instance is running and has passed its readiness check.
 func (v *SpecView) ready(i *core.Instance) bool {
 	return i.Condition == core.Running && (v.Ready == nil || v.Ready(i))
 }
 
-// progress counts how far the instances of the target version have come, to tell what an action waits for.
+// progress counts the unfinished instances of an action by stage, in order to report what the action is waiting for.
 type progress struct {
-	waiting   int // for an offer
-	unhealthy int // launched and not healthy
-	unready   int // healthy and not ready
-	unproven  int // running, but not for long enough to be relied on
-	stopping  int // told to stop, may still occupy their agents
+	waiting   int // waiting for an offer
+	unhealthy int // launched, but not healthy
+	unready   int // healthy, but not ready
+	unproven  int // running, but not for long enough to count as stable
+	stopping  int // being stopped, and possibly still occupying their agents
 }
 
-// note counts one instance with goal Running and reports whether it is fully done.
+// note counts one instance whose goal is Running, and reports whether it is healthy and ready.
 func (p *progress) note(v *SpecView, i *core.Instance) bool {
 	switch {
 	case i.Scheduled():
@@ -86,7 +87,7 @@ func (p *progress) note(v *SpecView, i *core.Instance) bool {
 	return false
 }
 
-// explain fills Waiting and Missing: the earliest thing on an instance's way that is in the way of some instance.
+// explain sets d.Waiting and d.Missing from the earliest stage that has unfinished instances.
 func (p *progress) explain(d *Decision) {
 	switch {
 	case p.waiting > 0:

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// Outdated counts the instances that shall run and have another configuration than the spec.
+// Outdated returns the number of instances whose goal is Running and whose configuration differs from that of spec.
 func Outdated(spec core.RunSpec, instances iter.Seq[*core.Instance]) (n int) {
 	stamps := spec.Stamps()
 	for i := range instances {
@@ -18,8 +18,8 @@ func Outdated(spec core.RunSpec, instances iter.Seq[*core.Instance]) (n int) {
 	return n
 }
 
-// sameAs lists the versions that instances of a spec run and whose configuration is that of s, unless a restart was
-// asked for since: what runs as wanted is not replaced, whatever its version says.
+// sameAs returns the versions of a spec's instances that have the same configuration as s, excluding those from before
+// the restart at restartedAt. Instances of these versions do not need to be replaced.
 func (p *preparer) sameAs(s core.RunSpec, restartedAt core.Timestamp) (same []core.Timestamp) {
 	id, seen := s.SpecID(), make(map[core.Timestamp]bool)
 	for i := range p.now.InstancesOf(id) {

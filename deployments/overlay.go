@@ -7,13 +7,13 @@ import (
 	"stadion/core"
 )
 
-// overlay is the tree as it will be: a base and what a change puts on top of it. Its cost is that of the change,
-// not that of the tree. Once made ready by Prepare it is not changed any more and may be shared.
+// overlay is the target tree, represented as a base tree with a change on top. Its size is proportional to the change
+// and not to the tree. After Prepare returns, it is immutable and may be shared.
 type overlay struct {
 	base   core.Tree
 	stamp  core.Timestamp
-	specs  map[core.PathID]core.RunSpec // nil: removed
-	groups map[core.PathID]*core.Group  // nil: removed
+	specs  map[core.PathID]core.RunSpec // changed specs; nil if removed
+	groups map[core.PathID]*core.Group  // changed groups; nil if removed
 
 	specIDs, groupIDs []core.PathID // the keys of specs and groups, sorted by seal
 }
@@ -23,8 +23,7 @@ func newOverlay(base core.Tree, stamp core.Timestamp) *overlay {
 		groups: make(map[core.PathID]*core.Group)}
 }
 
-// seal sorts the ids of what changed, so that iteration is deterministic. It must be called after each series of
-// changes.
+// seal sorts the changed IDs, so that iteration is deterministic. It must be called after each series of changes.
 func (o *overlay) seal() {
 	o.specIDs = sortedKeys(o.specs)
 	o.groupIDs = sortedKeys(o.groups)
@@ -39,10 +38,10 @@ func sortedKeys[V any](m map[core.PathID]V) []core.PathID {
 	return out
 }
 
-// RootStamp is the stamp of the change.
+// RootStamp returns the version of the change.
 func (o *overlay) RootStamp() core.Timestamp { return o.stamp }
 
-// Spec looks at the change first and then at the base.
+// Spec returns a spec from the change or, if it is unchanged, from the base.
 func (o *overlay) Spec(id core.PathID) (core.RunSpec, bool) {
 	if s, changed := o.specs[id]; changed {
 		return s, s != nil
@@ -50,7 +49,7 @@ func (o *overlay) Spec(id core.PathID) (core.RunSpec, bool) {
 	return o.base.Spec(id)
 }
 
-// Group looks at the change first and then at the base.
+// Group returns a group from the change or, if it is unchanged, from the base.
 func (o *overlay) Group(id core.PathID) (core.Group, bool) {
 	g, changed := o.groups[id]
 	switch {
@@ -62,7 +61,7 @@ func (o *overlay) Group(id core.PathID) (core.Group, bool) {
 	return *g, true
 }
 
-// SpecsBelow merges the specs of the base with the changed ones, in order of their ids.
+// SpecsBelow merges the specs of the base with the changed specs, ordered by ID.
 func (o *overlay) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 	return merge(o.base.SpecsBelow(group), core.RunSpec.SpecID, below(o.specIDs, group),
 		func(id core.PathID) (core.RunSpec, bool) {
@@ -71,14 +70,14 @@ func (o *overlay) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 		})
 }
 
-// GroupsBelow merges the groups of the base with the changed ones, in order of their ids.
+// GroupsBelow merges the groups of the base with the changed groups, ordered by ID.
 func (o *overlay) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
 	return merge(o.base.GroupsBelow(group), func(g core.Group) core.PathID {
 		return g.ID
 	}, below(o.groupIDs, group), o.Group)
 }
 
-// SpecAt finds the versions this change makes as well as the stored ones.
+// SpecAt returns a version that is either created by the change or already stored.
 func (o *overlay) SpecAt(id core.PathID, version core.Timestamp) (core.RunSpec, bool) {
 	if s := o.specs[id]; s != nil && s.SpecVersion() == version {
 		return s, true
@@ -86,7 +85,7 @@ func (o *overlay) SpecAt(id core.PathID, version core.Timestamp) (core.RunSpec, 
 	return o.base.SpecAt(id, version)
 }
 
-// RootAt returns this tree at its own stamp and asks the base for earlier ones.
+// RootAt returns the overlay itself for its own version, and delegates other versions to the base.
 func (o *overlay) RootAt(version core.Timestamp) (core.Tree, bool) {
 	if version == o.stamp {
 		return o, true
@@ -94,7 +93,7 @@ func (o *overlay) RootAt(version core.Timestamp) (core.Tree, bool) {
 	return o.base.RootAt(version)
 }
 
-// below cuts out of sorted ids those that lie strictly below a group; they stand together.
+// below returns the subslice of the sorted ids that lie strictly below a group.
 func below(ids []core.PathID, group core.PathID) []core.PathID {
 	if group == core.Root {
 		if len(ids) > 0 && ids[0] == core.Root {
@@ -110,8 +109,8 @@ func below(ids []core.PathID, group core.PathID) []core.PathID {
 	return ids[from:to]
 }
 
-// merge walks over base and changed, both in order of ids. A changed id hides the one of the base; get returns its
-// value, or false where it was removed.
+// merge iterates over base and changed, which are both sorted by ID. A changed ID replaces the entry of the base. get
+// returns the value for a changed ID, or false if it was removed.
 func merge[V any](base iter.Seq[V], idOf func(V) core.PathID, changed []core.PathID,
 	get func(core.PathID) (V, bool)) iter.Seq[V] {
 	return func(yield func(V) bool) {

@@ -7,18 +7,18 @@ import (
 	"stadion/core"
 )
 
-// servicePorts knows which service ports are taken. A tree that keeps count itself says so by FreeServicePort; for any
-// other one the ports of all apps are collected once, when the first free port is looked for.
+// servicePorts allocates free service ports. It uses the tree's FreeServicePort method if there is one. Otherwise, it
+// collects the ports of all apps when the first port is needed.
 type servicePorts struct {
 	now  core.Tree
-	from func(port int) int // the lowest free port of the tree, not below port
-	mine map[int]bool       // named or assigned by the change itself
-	next int                // no port below it is free: the search only ever goes up
+	from func(port int) int // returns the tree's lowest free port that is at least port
+	mine map[int]bool       // ports that the change itself specifies or has been assigned
+	next int                // start of the next search; all lower ports are taken
 	max  int
 }
 
-// assignPorts replaces service port 0 by a free one (behaviour.md 1.6, http-api.md 4.13). The definitions handed in
-// are not changed. All explicit ports of the change count as taken before the first one is chosen.
+// assignPorts returns the definitions with every service port 0 replaced by a free port. It does not modify its
+// argument. All explicit ports in the change count as taken before the first port is assigned.
 func (p *preparer) assignPorts(puts []core.RunSpec) ([]core.RunSpec, error) {
 	puts = p.releaseTakenPorts(puts)
 	var ports *servicePorts
@@ -74,7 +74,8 @@ func (p *preparer) treeOrder(puts []core.RunSpec) []int {
 	return order
 }
 
-// portsHeldBy are the service ports of the app with an id. A resident one holds them until its removal has ended.
+// portsHeldBy returns the current service ports of an app. A removed resident app keeps its ports until the deployment
+// that removes it has finished.
 func (p *preparer) portsHeldBy(id core.PathID) []int {
 	spec, present := p.now.Spec(id)
 	if d, removing := p.now.DeploymentOf(id); removing && !present {
@@ -89,9 +90,9 @@ func (p *preparer) portsHeldBy(id core.PathID) []int {
 	return nil
 }
 
-// releaseTakenPorts finds stored definitions that are put back and whose service ports another app was given since:
-// load balancers would mix the two, so these ports become 0 again. Ports out of the range were chosen by somebody, and
-// so were those that both had already in the tree that the change goes back to.
+// releaseTakenPorts resets a service port to 0 if it belongs to an earlier version that is being restored and has since
+// been assigned to another app. Load balancers would otherwise mix up the two apps. A port is kept if it is outside the
+// automatic range, or if both apps already shared it in the restored tree, because a user chose it in those cases.
 func (p *preparer) releaseTakenPorts(puts []core.RunSpec) []core.RunSpec {
 	var taken map[int]bool
 	out := puts
@@ -114,7 +115,7 @@ func (p *preparer) releaseTakenPorts(puts []core.RunSpec) []core.RunSpec {
 	return out
 }
 
-// putBack reports whether a definition is an earlier one as it was stored.
+// putBack reports whether a definition is an unmodified earlier version of the app.
 func (p *preparer) putBack(app *core.App) bool {
 	if now, ok := p.now.Spec(app.ID); ok && now.SpecVersion() == app.Version {
 		return false
@@ -123,8 +124,8 @@ func (p *preparer) putBack(app *core.App) bool {
 	return ok && old.SameAll(app)
 }
 
-// portsOfOthers are the service ports of all apps that the change leaves alone, but for those that they had already in
-// the tree that it goes back to.
+// portsOfOthers returns the service ports of the apps that the change does not affect, except for ports that those apps
+// already had in the tree that the change restores.
 func (p *preparer) portsOfOthers(puts []core.RunSpec) map[int]bool {
 	changed := make(map[core.PathID]bool, len(puts)+len(p.change.Remove))
 	for _, s := range puts {
@@ -170,8 +171,8 @@ func (p *preparer) newServicePorts(puts []core.RunSpec) *servicePorts {
 	return b
 }
 
-// fill copies the app with every 0 replaced: first by ports its old version held inside the range and the new one
-// does not name, in their old order, then by the lowest free ones.
+// fill returns a copy of the app with every service port 0 replaced. It first reuses, in order, the ports of the old
+// version that are within the range and that the new version does not specify. It then assigns the lowest free ports.
 func (b *servicePorts) fill(app *core.App, old []int, f Flags) (*core.App, error) {
 	now, enough := app.ServicePorts(), true
 	kept := slices.DeleteFunc(slices.Clone(old), func(port int) bool {

@@ -8,17 +8,16 @@ import (
 	"stadion/core"
 )
 
-// Prepare makes a change ready to be stored: it applies it to the present tree, assigns service ports (behaviour.md
-// 1.6), stamps versions (1.3, 1.4), checks the result (http-api.md 4.11.1, 4.12, 6.7) and computes the steps (2.1,
-// 2.2). stamp must be later than the tree's own (D-20). The cost depends on the change, not on the size of the tree;
-// only where now cannot tell whether a service port is taken (see servicePorts) are all apps looked at.
+// Prepare turns a change into an Update. It applies the change to the current tree, assigns service ports and versions,
+// validates the result and computes the steps. stamp must be later than the tree's current version. The cost depends on
+// the size of the change and not of the tree, unless now lacks a FreeServicePort method (see servicePorts).
 //
-// What runs is looked at as well: instances that have the wanted configuration already are up to date whatever their
-// version, and a spec that the change names gets a rolling upgrade where others are left of which no deployment takes
-// care, also when its definition stays as it is (D-58).
+// Prepare also considers the existing instances. An instance that already runs the requested configuration is up to
+// date regardless of its version. A spec that the change includes gets a rolling upgrade if it has outdated instances
+// that no deployment is replacing, even if its definition is unchanged (D-58).
 //
-// Errors are *core.Error: Invalid for broken rules, all told together, and when the range of service ports is used up;
-// NotFound for the restart of an unknown spec.
+// Errors are of type *core.Error. The kind is Invalid for validation errors, which are reported together, and when the
+// service ports are exhausted. It is NotFound for a restart of an unknown spec.
 func Prepare(now Cluster, ch core.Change, stamp core.Timestamp, f Flags) (*Update, error) {
 	p := &preparer{now: now, change: ch, stamp: stamp, flags: f, tree: newOverlay(now, stamp),
 		restart: make(map[core.PathID]bool), unchanged: make(map[core.PathID]core.RunSpec)}
@@ -51,15 +50,15 @@ func Prepare(now Cluster, ch core.Change, stamp core.Timestamp, f Flags) (*Updat
 	return u, nil
 }
 
-// MaxPlan bounds the steps of a plan times the apps and pods in it: the whole plan is stored and told at each step.
-// What goes or goes back is not bounded.
+// MaxPlan is the maximum product of the number of steps and the number of specs in a plan. The limit exists because the
+// whole plan is stored and published at every step. It does not apply to deletions and rollbacks.
 const MaxPlan = 1000000
 
 const planText = "dependencies make this a deployment of %d steps for %d apps and pods, which is %d together, more than the allowed %d: " +
 	"make the change in several requests or depend on groups"
 
-// listRepeated adds the specs that have an action though they stay as they are to the changes: the deployment is about
-// them, and so is what people are shown of it.
+// listRepeated adds the unchanged specs that have an action to u.Changes, so that they appear as part of the
+// deployment.
 func (p *preparer) listRepeated(u *Update) {
 	for _, step := range u.Steps {
 		for _, a := range step.Actions {
@@ -78,12 +77,12 @@ type preparer struct {
 	flags   Flags
 	tree    *overlay
 	restart map[core.PathID]bool
-	puts    []core.RunSpec // those of the change, with service ports
-	// unchanged are specs that the change names as they are; see steps.
+	puts    []core.RunSpec // the change's definitions, with service ports assigned
+	// unchanged holds the specs that the change repeats without modification. See steps.
 	unchanged map[core.PathID]core.RunSpec
 }
 
-// applyGroups takes out removed groups with all groups below them and puts in new and changed ones.
+// applyGroups removes the deleted groups and their subgroups from the overlay, and adds the new and changed groups.
 func (p *preparer) applyGroups() error {
 	for _, id := range p.change.RemoveGroups {
 		if id == core.Root {
@@ -104,7 +103,7 @@ func (p *preparer) applyGroups() error {
 	return nil
 }
 
-// putGroup keeps the stored group where nothing but the version differs: groups that did not change are not written.
+// putGroup adds a group to the overlay, unless it differs from the stored group only in its version.
 func (p *preparer) putGroup(g core.Group) {
 	if old, ok := p.now.Group(g.ID); ok && sameGroup(old, g) {
 		delete(p.tree.groups, g.ID)
@@ -119,8 +118,7 @@ func sameGroup(a, b core.Group) bool {
 	return slices.Equal(slices.Compact(x), slices.Compact(y)) && samePtr(a.EnforceRole, b.EnforceRole)
 }
 
-// ensureParents makes the groups that enclose an id where they are missing. A new top-level group gets the
-// configured enforceRole (http-api.md 6.6).
+// ensureParents creates the missing ancestor groups of an ID. A new top-level group gets the configured enforceRole.
 func (p *preparer) ensureParents(id core.PathID) {
 	for id != core.Root {
 		id = id.Parent()
@@ -135,7 +133,7 @@ func (p *preparer) ensureParents(id core.PathID) {
 	}
 }
 
-// applySpecs takes out removed specs, puts in stamped new versions and restarts what is to be restarted.
+// applySpecs removes the deleted specs from the overlay, and adds new versions for the changed and restarted specs.
 func (p *preparer) applySpecs() error {
 	for _, id := range p.change.Remove {
 		if _, ok := p.now.Spec(id); ok {
@@ -179,7 +177,7 @@ func (p *preparer) applySpecs() error {
 	return nil
 }
 
-// putSpec stamps one definition by the tables of behaviour.md 1.3 and 1.4.
+// putSpec adds a new version of one definition to the overlay, unless the definition is unchanged.
 func (p *preparer) putSpec(s core.RunSpec) error {
 	id := s.SpecID()
 	if id == core.Root || id == "" {
@@ -198,7 +196,7 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 	p.ensureParents(id)
 	info, changed := p.stampsFor(old, s)
 	if !changed {
-		delete(p.tree.specs, id) // put back what the same change took out
+		delete(p.tree.specs, id) // undoes a removal by the same change
 		p.unchanged[id] = old
 		return nil
 	}
@@ -206,15 +204,15 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 	return nil
 }
 
-// stamped is a definition as a version of this change.
+// stamped returns a copy of s with the version and author of this change.
 func (p *preparer) stamped(s core.RunSpec, info core.VersionInfo) core.RunSpec {
 	info.By = p.change.By
 	return s.WithVersion(p.stamp, info)
 }
 
-// stampsFor decides the stamps of a definition that replaces old (behaviour.md 1.3). A change that restarts nothing
-// and is no scaling makes a version of its own that keeps lastConfigChangeAt (D-05). A restart asked for together
-// with new content counts as a config change. A rollback takes back the restart that the deployment asked for.
+// stampsFor returns the VersionInfo for a definition s that replaces old, and reports whether a new version is needed.
+// A change that requires no restart keeps lastConfigChangeAt. A requested restart counts as a configuration change. A
+// rollback also undoes a restart that the reverted deployment requested.
 func (p *preparer) stampsFor(old, s core.RunSpec) (info core.VersionInfo, changed bool) {
 	info = old.Stamps()
 	restartedAt := info.RestartedAt
@@ -235,7 +233,7 @@ func (p *preparer) stampsFor(old, s core.RunSpec) (info core.VersionInfo, change
 	return info, true
 }
 
-// update lists what differs between the two trees, everything in order of ids.
+// update returns the differences between the current tree and the target tree, sorted by ID.
 func (p *preparer) update() *Update {
 	u := &Update{Stamp: p.stamp, Target: p.tree}
 	for _, id := range p.tree.specIDs {

@@ -6,28 +6,30 @@ import (
 	"stadion/core"
 )
 
-// nextRestart is the rolling upgrade of behaviour.md 12.2: a loop that starts from what is, not from what was begun.
+// nextRestart returns the next decision of a rolling upgrade. It divides the current instances into three sets:
 //
 //	old        instances of another configuration that may occupy an agent
-//	new        instances of the target's configuration with goal Running, launched or not
-//	stopping   instances told to stop that may still occupy their agents
+//	new        instances of the target configuration with goal Running, launched or not
+//	stopping   instances that are being stopped and may still occupy their agents
 //
-//	            room for starts                      right to kill
-//	|---- old ----|---- new ----|~~~ room ~~~| maxCap    healthy old + healthy and ready new - minHealthy
+// Two budgets follow from these sets and from the upgrade strategy:
 //
-// What 3.3 and R5 add to it:
+//	may start = maxCap - old - new - stopping
+//	may kill  = healthy old + healthy and ready new - minHealthy
 //
-//   - Old instances on no agent (waiting for an offer or for a relaunch) and old unreachable ones are stopped at once:
-//     they are no capacity and must not come back with the old definition (3.3 rules 7 and 11).
-//   - A new instance that died keeps its goal and is relaunched; it counts as started, not as healthy (3.4).
-//   - A new instance that is unreachable counts as started until its unreachableStrategy gives it up (it is then
-//     UnreachableInactive): replacing it before would go over capacity when it returns, and give a resident spec with
-//     a lost agent a second volume (R5, D-48).
-//   - Once as many new ones as wanted are healthy and ready, no old one is needed and all of them may go at once.
-//   - A new instance counts against old ones only once it can be relied on: see minReady.
-//   - With Canaries, no more new ones than that are started and no more old ones are replaced, until the caller
-//     sets it to 0. Those that ran the target's configuration before it came back are no canaries: they would keep
-//     a rollback from replacing the canary that it is about.
+// The following rules apply in addition:
+//
+//   - Old instances that are waiting for an offer or are unreachable are stopped immediately. They provide no capacity
+//     and must not return with the old definition.
+//   - A new instance that has failed keeps its goal and is relaunched. It counts as started, but not as healthy.
+//   - A new instance that is unreachable counts as started until it becomes UnreachableInactive. Replacing it earlier
+//     would exceed the capacity when it returns, and would create a second volume for a resident spec.
+//   - Once the desired number of new instances are healthy and ready, all remaining old instances may be stopped at
+//     once.
+//   - A new instance allows an old one to be killed only once it is stable. See minReady.
+//   - If Canaries is set, at most that many new instances are started and old instances replaced, until the caller sets
+//     it to 0. Instances that already ran the target configuration before it was deployed again do not count as
+//     canaries. They would otherwise prevent a rollback from replacing the failed canary.
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
 	d := Decision{Stop: r.idle, Again: r.minReady.again}
@@ -39,14 +41,15 @@ func nextRestart(v *SpecView) Decision {
 	}
 	surplus, named := max(0, r.updated-r.n), v.Sentenced
 	if surplus > 0 && named != nil {
-		kill = 0 // a named victim may be a healthy new instance: do not also stop an old one on its account
+		kill = 0 // a named victim may be a healthy new instance, so keep the old ones for now
 	}
-	if kill == 0 && d.Start == 0 && surplus == 0 && !held && r.stuck() { // what is stopped so far gives no room
+	if kill == 0 && d.Start == 0 && surplus == 0 && !held && r.stuck() { // no progress is possible
 		if r.oldUnhealthy > 0 || v.Target.Resident() {
-			// unhealthy first; a resident one dips below the minimum instead of going over capacity
+			// Kill an unhealthy instance if there is one. A resident spec drops below the minimum instead of exceeding
+			// the capacity.
 			kill, named = 1, nil
 		} else {
-			d.Start = 1 // one above the capacity
+			d.Start = 1 // exceed the capacity by one
 		}
 	}
 	if kill > 0 || surplus > 0 {
@@ -63,35 +66,36 @@ func nextRestart(v *SpecView) Decision {
 	return d
 }
 
-// rolloutCounts is the state of a rolling upgrade, counted in one pass.
+// rolloutCounts holds the instance counts of a rolling upgrade.
 type rolloutCounts struct {
 	n, minHealthy, maxCap, canaries int
 
 	leaving func(*core.Instance) bool
 
-	stamps            core.VersionInfo // of the target: they tell which instances are old
-	old               int              // old ones to be stopped yet
+	stamps            core.VersionInfo // of the target; determines which instances are old
+	old               int              // old instances that have yet to be stopped
 	oldHealthy        int
 	oldUnhealthy      int
-	updated           int // new ones with goal Running
-	kept              int // … that are older than the target's configuration, and equal to it
-	ready             int // new ones that are healthy and ready
-	available         int // … and can be relied on when old ones are to go
+	updated           int // new instances with goal Running
+	kept              int // new instances that predate the target configuration but match it
+	ready             int // new instances that are healthy and ready
+	available         int // ready instances that are also stable; see minReady
 	minReady          minReady
-	stopping          int // old and new ones told to stop, not dead yet
-	stoppingUnhealthy int // old ones among them that were not healthy
+	stopping          int // old and new instances that are being stopped
+	stoppingUnhealthy int // old instances among those that were unhealthy
 	idle              []core.InstanceID
 	progress          progress
 }
 
-// capacities are the fractions of the upgrade strategy in instances.
+// capacities converts the fractions of a spec's upgrade strategy to instance counts.
 func capacities(spec core.RunSpec) (minHealthy, maxCap int) {
 	n, up := float64(spec.InstanceCount()), spec.Upgrade()
 	return int(math.Ceil(n * float64(up.MinimumHealthCapacity))), int(n * (1 + float64(up.MaximumOverCapacity)))
 }
 
-// Bounds are how many instances a rolling upgrade keeps healthy at least, and how many run at most. Where the strategy
-// leaves no room, one of the two gives way by one.
+// Bounds returns the minimum number of healthy instances and the maximum number of instances during a rolling upgrade.
+// If the strategy leaves no room between them, the minimum is lowered by one for a resident spec, and the maximum is
+// raised by one for any other spec.
 func Bounds(spec core.RunSpec) (least, most int) {
 	switch least, most = capacities(spec); {
 	case least < most:
@@ -107,7 +111,7 @@ func countRollout(v *SpecView) *rolloutCounts {
 	r := &rolloutCounts{n: n, stamps: v.Target.Stamps()}
 	r.minHealthy, r.maxCap = capacities(v.Target)
 	if r.leaving = v.Leaving; r.leaving != nil && v.Target.Upgrade().MaximumOverCapacity > 0 {
-		r.minHealthy = n // a move costs no capacity, unless the spec forbids more instances than it wants
+		r.minHealthy = n // a drain keeps full capacity if the spec allows extra instances
 	}
 	r.minReady.begin(v)
 	for _, i := range v.Instances {
@@ -122,8 +126,9 @@ func countRollout(v *SpecView) *rolloutCounts {
 	return r
 }
 
-// isOld: runs another configuration than the target's, or is to leave its agent. Versions made by scaling or by changes
-// that restart nothing belong to the configuration before them (behaviour.md 1.3, D-05).
+// isOld reports whether an instance must be replaced. In a drain, those are the instances that are leaving their
+// agents. In an upgrade, they are the instances with another configuration than the target. Scaling and other changes
+// that require no restart do not change the configuration.
 func (r *rolloutCounts) isOld(i *core.Instance) bool {
 	if r.leaving != nil {
 		return r.leaving(i)
@@ -165,13 +170,13 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 	}
 }
 
-// wasHealthy tells of an instance that is being killed whether it was healthy when that began. It only decides the
-// pace at which unhealthy ones are killed.
+// wasHealthy reports whether an instance that is being killed was healthy when the kill began. The result affects only
+// the rate at which unhealthy instances are killed.
 func wasHealthy(v *SpecView, i *core.Instance) bool {
 	return v.healthy(i) || i.Condition == core.Killing && i.ActiveSince != 0 && i.Healthy != core.Unhealthy
 }
 
-// mayKill is the number of old instances that may be told to stop now (D-07).
+// mayKill returns the number of old instances that may be stopped now.
 func (r *rolloutCounts) mayKill() int {
 	kill := r.oldHealthy + r.available - r.minHealthy - r.stoppingUnhealthy
 	if r.available >= r.n {
@@ -183,7 +188,7 @@ func (r *rolloutCounts) mayKill() int {
 	return min(max(0, kill), r.old)
 }
 
-// mayStart is the number of new instances to start now.
+// mayStart returns the number of new instances to start now.
 func (r *rolloutCounts) mayStart() int {
 	want := r.n
 	if r.canaries > 0 {
@@ -196,11 +201,11 @@ func (r *rolloutCounts) done() bool {
 	return r.ready >= r.n && r.updated == r.n && r.old == 0 && r.stopping == 0
 }
 
-// stuck: nothing is under way that could make room or release an old instance.
+// stuck reports whether nothing is in progress that could free capacity or allow an old instance to be killed.
 func (r *rolloutCounts) stuck() bool { return r.stopping == 0 && r.available == r.updated }
 
-// pick appends the old victims and then the superfluous new ones to out, both by the kill order. A request's named ones
-// go first, but are no more than may go: R7 holds for them too (D-08).
+// pick appends kill old instances and then surplus new instances to out, each in kill order. Instances that a request
+// named come first, but they do not increase the number of kills, so the minimum health capacity still holds.
 func (r *rolloutCounts) pick(v *SpecView, kill, surplus int, named func(core.InstanceID) bool,
 	out []core.InstanceID) []core.InstanceID {
 	sel := v.Target.Kill()
@@ -212,7 +217,7 @@ func (r *rolloutCounts) pick(v *SpecView, kill, surplus int, named func(core.Ins
 			if surplus > 0 {
 				c := classed(v, i, named, nil)
 				if c.rank == rankHealthy && !v.ready(i) {
-					c.rank = rankUnready // after the unhealthy: all are unready while a new action asks anew
+					c.rank = rankUnready // after the unhealthy, as a new action makes all instances unready
 				}
 				newer.offer(c)
 			}

@@ -8,12 +8,12 @@ import (
 	"stadion/core"
 )
 
-// Revert computes the change that undoes a deployment on the present tree, which may hold later changes of others
-// (behaviour.md 2.5). Specs and groups the plan did not touch stay as they are. The definitions of before are looked
-// up with now.SpecAt; the error is an Unavailable *core.Error when one of them is no longer stored.
+// Revert returns the change that undoes a deployment in the current tree, which may contain later changes. Specs and
+// groups that the deployment did not affect stay as they are. The previous definitions are looked up with now.SpecAt.
+// If one of them is no longer stored, Revert returns a *core.Error of kind Unavailable.
 //
-// Resident specs keep their reservations: they cannot change what is reserved, so the definition put back fits the
-// same volumes (D-62).
+// Resident specs keep their reservations. Their reserved resources cannot be changed, so the restored definition fits
+// the same volumes.
 func Revert(d *core.Deployment, now core.Tree) (core.Change, error) {
 	ch := core.Change{Force: true, Rollback: true, BackTo: d.Version, GroupID: core.Root}
 	gone := make(map[core.PathID]bool)
@@ -40,15 +40,16 @@ func Revert(d *core.Deployment, now core.Tree) (core.Change, error) {
 	return ch, nil
 }
 
-// KeepsVolumes tells whether the volumes of an instance outlive the removal of its spec, whose last version is given.
-// Orphaned ones do. A revert removes only what the reverted deployment has made, which volumes from before are not
-// (behaviour.md 5.7).
+// KeepsVolumes reports whether the volumes of an instance survive the removal of its spec, whose last version is given.
+// Orphaned volumes always do. A rollback also keeps volumes that are older than that version, because it removes only
+// what the reverted deployment created.
 func KeepsVolumes(i *core.Instance, last core.Timestamp, revert bool) bool {
 	older := func(v core.Volume) bool { return v.Created() < last }
 	return i.Orphaned() || revert && i.HoldsData() && slices.ContainsFunc(i.Reservation.Volumes, older)
 }
 
-// revertGroups undoes the changes of groups, innermost first, so that a group is looked at when those in it have gone.
+// revertGroups undoes the changes to groups. It handles the innermost groups first, so that it can tell whether a
+// parent will be empty.
 func revertGroups(changes []core.GroupChange, now core.Tree, gone map[core.PathID]bool, ch *core.Change) {
 	inner := slices.Clone(changes)
 	slices.SortStableFunc(inner, func(a, b core.GroupChange) int {
@@ -61,14 +62,14 @@ func revertGroups(changes []core.GroupChange, now core.Tree, gone map[core.PathI
 		g, exists := now.Group(c.ID)
 		switch {
 		case c.To == nil && c.From == nil:
-		case c.To == nil: // the plan removed it
+		case c.To == nil: // the deployment removed the group
 			back := core.Group{ID: c.ID, EnforceRole: c.From.EnforceRole, Dependencies: with(nil, c.From.Dependencies)}
 			if exists {
 				back.EnforceRole = g.EnforceRole
 				back.Dependencies = with(g.Dependencies, c.From.Dependencies)
 			}
 			ch.PutGroups = append(ch.PutGroups, back)
-		case !exists: // someone removed it since
+		case !exists: // the group has been removed since
 		case c.From == nil && c.ID != core.Root && sameGroup(g, *c.To) && willBeEmpty(c.ID, now, gone):
 			gone[c.ID] = true
 			ch.RemoveGroups = append(ch.RemoveGroups, c.ID)
@@ -87,7 +88,7 @@ func revertGroups(changes []core.GroupChange, now core.Tree, gone map[core.PathI
 	}
 }
 
-// willBeEmpty reports whether a group will hold nothing once what is in gone has gone.
+// willBeEmpty reports whether a group will be empty once the specs and groups in gone have been removed.
 func willBeEmpty(group core.PathID, now core.Tree, gone map[core.PathID]bool) bool {
 	for s := range now.SpecsBelow(group) {
 		if !gone[s.SpecID()] {
@@ -102,8 +103,8 @@ func willBeEmpty(group core.PathID, now core.Tree, gone map[core.PathID]bool) bo
 	return true
 }
 
-// with is list and those of more it lacks; without is list less those of fewer. Both keep the order and return a
-// list of their own that is never nil.
+// with returns list followed by the elements of more that it does not contain. without returns list without the
+// elements of fewer. Both preserve the order and return a new slice that is never nil.
 func with(list, more []core.PathID) []core.PathID {
 	out := append([]core.PathID{}, list...)
 	for _, id := range more {

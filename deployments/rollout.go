@@ -7,22 +7,24 @@ import (
 	"stadion/core"
 )
 
-// Labels of a spec that steer its deployments (extension; all off by default).
+// Labels of a spec that control its deployments. They are extensions to Marathon and are disabled by default.
 const (
-	// new instances after which a rolling upgrade waits for promotion
-	LabelCanary   = "STADION_CANARY"
-	LabelDeadline = "STADION_DEPLOYMENT_DEADLINE_SECONDS" // a deployment that runs longer is taken back
-	LabelFailures = "STADION_ROLLBACK_ON_FAILURES"        // so many failures of new instances take the deployment back
+	// LabelCanary is the number of new instances after which a rolling upgrade waits to be promoted.
+	LabelCanary = "STADION_CANARY"
+	// LabelDeadline is the number of seconds after which an unfinished deployment is rolled back.
+	LabelDeadline = "STADION_DEPLOYMENT_DEADLINE_SECONDS"
+	// LabelFailures is the number of failed new instances at which a deployment is rolled back.
+	LabelFailures = "STADION_ROLLBACK_ON_FAILURES"
 )
 
-// Rollout are the settings of a spec's deployments; zero means off.
+// Rollout holds the values of a spec's rollout labels. Zero disables a setting.
 type Rollout struct {
-	Canary   int // new instances after which it waits for promotion
-	Deadline int // seconds
-	Failures int // of new instances that take it back
+	Canary   int // see LabelCanary
+	Deadline int // seconds; see LabelDeadline
+	Failures int // see LabelFailures
 }
 
-// Setting reads the value of such a label: a whole number, 0 for off.
+// Setting parses the value of a rollout label, which must be a non-negative integer.
 func Setting(text string) (n int, ok bool) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 || n > math.MaxInt32 {
@@ -31,8 +33,8 @@ func Setting(text string) (n int, ok bool) {
 	return n, true
 }
 
-// RolloutOf reads the settings of a spec. What cannot be read is off: requests with it are refused, but older versions
-// have stored it.
+// RolloutOf returns the rollout settings of a spec. An invalid value counts as 0. The API rejects such values, but
+// earlier releases may have stored them.
 func RolloutOf(spec core.RunSpec) Rollout {
 	labels := spec.SpecLabels()
 	if len(labels) == 0 {
@@ -45,7 +47,8 @@ func RolloutOf(spec core.RunSpec) Rollout {
 	return Rollout{number(LabelCanary), number(LabelDeadline), number(LabelFailures)}
 }
 
-// CanariesOf is the number of new instances at which a deployment stops until it is promoted, 0 for none.
+// CanariesOf returns the number of new instances after which a deployment waits to be promoted. It returns 0 if the
+// spec has no canaries, if the current step has been promoted, or if the deployment is a rollback.
 func CanariesOf(d *core.Deployment, spec core.RunSpec) int {
 	if d == nil || d.Settings != nil && (d.Settings.Revert || d.Settings.Promoted >= d.Current) {
 		return 0

@@ -4,17 +4,17 @@ import (
 	"stadion/core"
 )
 
-// nextScale brings the number of instances to the target's (behaviour.md 2.7), level-triggered.
+// nextScale returns the next decision of a scale action, which brings the number of instances to the target's count.
 //
-//   - Live are instances with goal Running that are not UnreachableInactive, whatever their version.
-//   - Victims are chosen by the one kill order (D-08, D-09); requested ones always go, and are replaced.
-//   - Starts wait for agents to become free: live ones and those that still die never exceed the target together, so
-//     a kill-and-replace starts after the kills, as Marathon does.
-//   - Instances of the target's own version are this action's: each must run now, be healthy and ready (D-03, D-04).
-//     Every update stamps a new version, so they are exactly those that the action scheduled, also after a failover.
-//     Those of earlier versions were there before and count as they are: a pure scaling does not wait for them, or
-//     scaling down an app that crashes would lock it for ever.
-//   - Done needs every instance that was told to stop to be ended or out of reach.
+//   - An instance is live if its goal is Running and it is not UnreachableInactive, regardless of its version.
+//   - Surplus instances are stopped in kill order. Instances that a request named are always stopped, and are replaced
+//     if necessary.
+//   - Live and terminating instances together never exceed the target count. Replacements therefore start after the
+//     kills have completed, as in Marathon.
+//   - The action waits until all instances of the target version are running, healthy and ready. Every update creates a
+//     new version, so these are exactly the instances that the action scheduled, even after a failover. It does not
+//     wait for instances of earlier versions. Otherwise, scaling down a crashing app would lock it forever.
+//   - The action is done only when every stopped instance has terminated or is unreachable.
 func nextScale(v *SpecView) (d Decision) {
 	target := v.Target.InstanceCount()
 	p := propose(target, v, v.Sentenced, v.Target.SpecVersion())
@@ -33,28 +33,29 @@ func nextScale(v *SpecView) (d Decision) {
 	return d
 }
 
-// ScaleCheck is the periodic scale check and the one after an instance ended (behaviour.md 2.8): the proposal without
-// requested kills. It never waits (D-06); instances that wait for an offer are cancelled before running ones are
-// killed (D-09). v.Target is the newest version, which the started ones get. Done means that nothing is to be done.
+// ScaleCheck returns the starts and stops that bring a spec without a deployment to the target count. It runs
+// periodically and after an instance has terminated. Unlike a scale action, it never waits. Instances that are waiting
+// for an offer are canceled before running ones are killed. v.Target must be the newest version, which new instances
+// get. Done means that there is nothing to do.
 func ScaleCheck(target int, v *SpecView) Decision {
 	p := propose(target, v, nil, noVersion)
 	return Decision{Start: p.start, Stop: p.stop, Done: p.start == 0 && len(p.stop) == 0}
 }
 
-// proposal is what behaviour.md 2.7 step A yields.
+// proposal holds the starts and stops that would bring a spec to its target count.
 type proposal struct {
 	live     int
-	start    int               // instances missing once the victims are gone
-	stop     []core.InstanceID // victims, the first to go first
-	occupied int               // victims that occupy an agent until they are dead
-	progress progress          // of live instances of one version, and of all that die
+	start    int               // number of instances that are missing after the stops
+	stop     []core.InstanceID // instances to stop, in kill order
+	occupied int               // instances in stop that occupy an agent until they terminate
+	progress progress          // covers the live instances of one version and all terminating instances
 }
 
-// noVersion is no instance's version.
+// noVersion is a version that matches no instance.
 const noVersion core.Timestamp = -1
 
-// propose makes the proposal in one pass; only when something is superfluous a second one looks for the victims.
-// Progress is noted for the instances of version own.
+// propose computes a proposal in one pass over the instances. A second pass selects the instances to stop, if there are
+// any. Progress is counted for the instances of version own.
 func propose(target int, v *SpecView, sentenced func(core.InstanceID) bool, own core.Timestamp) (p proposal) {
 	target = max(0, target)
 	named := 0
@@ -86,13 +87,13 @@ func propose(target int, v *SpecView, sentenced func(core.InstanceID) bool, own 
 	return p
 }
 
-// counts reports whether an instance counts towards the wanted number (behaviour.md 2.7).
+// counts reports whether an instance counts toward the desired number of instances.
 func counts(i *core.Instance) bool {
 	return i.Goal == core.GoalRunning && i.Condition != core.UnreachableInactive
 }
 
-// victims picks n live instances by the kill order. Constraint-driven victims are only looked for among instances
-// that are not chosen for a stronger reason already (D-08).
+// victims returns the first n live instances in kill order. Constraints select only among the instances that are not
+// already chosen for a stronger reason.
 func victims(v *SpecView, n int, sentenced func(core.InstanceID) bool) []candidate {
 	sel := core.YoungestFirst
 	if v.Target != nil {
@@ -120,7 +121,8 @@ func classed(v *SpecView, i *core.Instance, sentenced func(core.InstanceID) bool
 	return c
 }
 
-// constraintVictims asks for the victims that keep GROUP_BY even, once those are set aside that go anyway.
+// constraintVictims returns the instances whose removal keeps GROUP_BY constraints balanced, after subtracting from n
+// the instances that are stopped first anyway.
 func constraintVictims(v *SpecView, n int, sentenced func(core.InstanceID) bool,
 	sel core.KillSelection) map[core.InstanceID]bool {
 	if v.ConstraintKills == nil {

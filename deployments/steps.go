@@ -8,16 +8,16 @@ import (
 	"stadion/core"
 )
 
-// steps computes the plan (behaviour.md 2.1): first Stop for what is gone, in reverse order of the old dependencies
-// (D-30), then one step of Start for what is new, then the layers of the new tree from the lowest up. Actions within
-// a step stand in order of ids; steps without actions do not exist.
+// steps computes the plan. It first stops the removed specs, in reverse order of their old dependencies. One step then
+// starts all new specs. Finally, each dependency layer of the target tree gets one step, from the lowest layer up. The
+// actions of a step are sorted by ID, and empty steps are omitted.
 func (p *preparer) steps(w *layers) ([]core.Step, error) {
 	before := newLayers(p.now)
 	stops, layers := make(map[int][]core.Action), make(map[int][]core.Action)
 	var starts []core.Action
 	add := func(kind core.ActionKind, s core.RunSpec) error {
 		if kind != core.ActionRestart && s.InstanceCount() > 0 && Outdated(s, p.now.InstancesOf(s.SpecID())) > 0 {
-			kind = core.ActionRestart // an abandoned rollout left it half done (D-58)
+			kind = core.ActionRestart // finish an upgrade that was abandoned
 		}
 		if kind == "" {
 			return nil
@@ -33,7 +33,7 @@ func (p *preparer) steps(w *layers) ([]core.Step, error) {
 		if s == nil {
 			n, err := before.layer(old)
 			if err != nil {
-				n = 1 // a circle that was stored before this change must not keep anyone from removing it
+				n = 1 // a stored dependency cycle must not prevent its own removal
 			}
 			stops[n] = append(stops[n], core.Action{Kind: core.ActionStop, Spec: id, Pod: old.IsPod()})
 			continue
@@ -49,8 +49,8 @@ func (p *preparer) steps(w *layers) ([]core.Step, error) {
 			return nil, err
 		}
 	}
-	// A rollback names every spec it puts back, even one whose content is the same: so it takes the spec over from the
-	// plan it reverts. Scaling to the present count starts and kills nothing but what is missing or superfluous.
+	// A rollback has an action for every spec that it restores, even an unchanged one, so that it takes over the lock
+	// from the reverted deployment. Scaling to the current count only starts missing instances and stops surplus ones.
 	for id, s := range p.unchanged {
 		if _, changed := p.tree.specs[id]; changed {
 			continue
@@ -59,7 +59,7 @@ func (p *preparer) steps(w *layers) ([]core.Step, error) {
 		if p.change.Rollback {
 			kind = core.ActionScale
 		} else if _, held := p.now.DeploymentOf(id); held {
-			continue // that deployment takes care of it, and repeating what it does is no conflict
+			continue // repeating a definition that is being deployed is not a conflict
 		}
 		if err := add(kind, s); err != nil {
 			return nil, err
@@ -72,8 +72,8 @@ func (p *preparer) steps(w *layers) ([]core.Step, error) {
 	return appendLayers(out, layers, false), nil
 }
 
-// actionFor is the table of behaviour.md 2.1 for a spec that exists in both trees; empty for none. A change outside
-// the fields that restart (D-05) needs no action: only later launches use it.
+// actionFor returns the action for a spec that exists in both the current and the target tree, or "" if none is needed.
+// A change that requires neither a restart nor scaling needs no action, and affects only later launches.
 func actionFor(old, s core.RunSpec) core.ActionKind {
 	switch {
 	case s.Stamps().LastConfigChangeAt != old.Stamps().LastConfigChangeAt:
@@ -100,9 +100,8 @@ func appendLayers(out []core.Step, layers map[int][]core.Action, reverse bool) [
 	return out
 }
 
-// Conflicts lists the running deployments that touch a spec which the steps touch too, in the order of their ids
-// (behaviour.md 2.4). holder tells which deployment holds a spec; at most one does (D-24). Groups never conflict, and a
-// plan without steps conflicts with nothing.
+// Conflicts returns the sorted IDs of the running deployments that have locked a spec that the steps affect. holder
+// returns the deployment that has locked a spec. Groups never conflict, and neither does a plan without steps.
 func Conflicts(steps []core.Step, holder func(core.PathID) (*core.Deployment, bool)) []string {
 	var out []string
 	for _, s := range steps {
