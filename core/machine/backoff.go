@@ -21,7 +21,7 @@ func (m *Machine) backoffAfter(old, c *core.Instance, u offers.StatusUpdate) {
 		m.st.DropDelay(ref)
 		return
 	}
-	// a pod fails once, however many of its containers fail
+	// A pod fails once, however many of its containers fail.
 	if old.Condition.Terminal() || !c.Condition.IncreasesBackoff() {
 		return
 	}

@@ -50,7 +50,7 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 			p.Path = *hc.Path
 		}
 		p.FirstMs = min(p.IntervalMs, firstProbeMs)
-		// a new leader spreads the probes over the interval
+		// A new leader spreads the probes over the interval.
 		if m.now.Sub(i.ActiveSince) > ms(p.IntervalMs) && p.IntervalMs > 0 {
 			p.FirstMs = m.rnd.Int64N(p.IntervalMs)
 		}

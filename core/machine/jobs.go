@@ -95,7 +95,7 @@ func (m *Machine) beginJobs() {
 	for r := range m.st.LiveRunsBelow(core.Root) {
 		m.jobs.runs.add(r.Path())
 	}
-	// the task may be running, so do not launch another
+	// The task of an unreadable instance may be running, so its run must not launch another.
 	for _, id := range slices.Sorted(maps.Keys(m.cfg.UnreadableInstances)) {
 		if r, ok := m.st.LiveRun(id.Spec()); ok && r.Ended == 0 {
 			if j, _ := m.st.TaskOf(r); j != nil {
