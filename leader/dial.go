@@ -18,35 +18,35 @@ import (
 	"google.golang.org/grpc/backoff"
 )
 
-// Bounds of a connection to etcd.
+// Timeouts and limits of a connection to etcd.
 const (
 	DefaultDialTimeout = 10 * time.Second
-	keepAliveTime      = 5 * time.Second // a silent connection is probed after this
-	keepAliveTimeout   = 3 * time.Second // and given up after this
-	// Windows of a fixed size: left to itself the client measures its way with a ping behind each answer, which wakes
-	// both ends once more for every commit.
-	streamWindow   = 4 << 20 // bytes; a page of a load is about one
+	keepAliveTime      = 5 * time.Second // idle time before a connection is pinged
+	keepAliveTimeout   = 3 * time.Second // time without a reply before it is closed
+	// The flow control windows have a fixed size. Otherwise, gRPC estimates the bandwidth with a ping after each
+	// response, which wakes both sides once more for every commit.
+	streamWindow   = 4 << 20 // in bytes; enough for about one page of a load
 	connWindow     = 16 << 20
 	probePause     = 200 * time.Millisecond
 	explainTimeout = 500 * time.Millisecond
 )
 
-// redial: after an outage of any length etcd is found again within a second or two (F8). The default waits up to two
-// minutes between attempts.
+// redial makes the client reconnect within a second or two after an outage of any length. By default, gRPC waits up to
+// two minutes between attempts.
 var redial = grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6,
 	Jitter: 0.2, MaxDelay: time.Second}, MinConnectTimeout: 3 * time.Second}
 
-// Etcd tells how to reach etcd.
+// Etcd configures the connection to etcd.
 type Etcd struct {
 	Endpoints []string    // host:port, or URLs
-	TLS       *tls.Config // nil: plain text
-	Username  string      // empty: no authentication
+	TLS       *tls.Config // nil disables TLS
+	Username  string      // empty disables authentication
 	Password  string
-	Timeout   time.Duration // for the first contact, DefaultDialTimeout
-	Log       *zap.Logger   // of the client; nil: silent
+	Timeout   time.Duration // for the initial connection; defaults to DefaultDialTimeout
+	Log       *zap.Logger   // logger of the etcd client; nil discards its logs
 }
 
-// Dial connects and waits until a member with quorum answers, or fails after Timeout with the last cause.
+// Dial connects to etcd and waits until a member with quorum responds. After Timeout, it returns the last error.
 func Dial(ctx context.Context, e Etcd) (*clientv3.Client, error) {
 	if len(e.Endpoints) == 0 {
 		return nil, errors.New("no etcd endpoint is given")
@@ -84,8 +84,8 @@ func Dial(ctx context.Context, e Etcd) (*clientv3.Client, error) {
 	}
 }
 
-// explain looks for what the client's "deadline exceeded" hides: a port where nobody listens, a certificate that one
-// side does not accept (S3).
+// explain adds the underlying cause to the client's "deadline exceeded" error, such as a closed port or a rejected
+// certificate.
 func (e Etcd) explain(err error) error {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return err
@@ -98,7 +98,7 @@ func (e Etcd) explain(err error) error {
 	return err
 }
 
-// dialTest makes a connection by hand.
+// dialTest connects to an endpoint without the etcd client and returns the TCP or TLS error, if any.
 func (e Etcd) dialTest(endpoint string) error {
 	address, secure := strings.CutPrefix(endpoint, "https://")
 	address = strings.TrimPrefix(address, "http://")
@@ -120,7 +120,8 @@ func (e Etcd) dialTest(endpoint string) error {
 		return fmt.Errorf("TLS: %w", err)
 	}
 	defer func() { _ = c.Close() }()
-	// A server says after the handshake that it does not like the client's certificate; otherwise it says nothing.
+	// A server rejects a client certificate only after the handshake, so read once. A timeout means that it was
+	// accepted.
 	_ = c.SetReadDeadline(time.Now().Add(explainTimeout))
 	var silent net.Error
 	if _, err = c.Read(make([]byte, 1)); err != nil && !(errors.As(err, &silent) && silent.Timeout()) {
@@ -129,19 +130,19 @@ func (e Etcd) dialTest(endpoint string) error {
 	return nil
 }
 
-// probe is a linearizable read, so that it proves a quorum.
+// probe performs a linearizable read, which succeeds only if etcd has a quorum.
 func probe(ctx context.Context, c *clientv3.Client, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	_, err := c.Get(ctx, "/", clientv3.WithCountOnly())
 	if errors.Is(err, rpctypes.ErrPermissionDenied) {
-		return nil // a user of our prefix only; the member had to ask the others before it could say so
+		return nil // The user may read only our prefix. The member needed a quorum to reject the read.
 	}
 	return err
 }
 
-// AuthenticationOff tells that etcd asks nobody who he is. Its client goes on without a word then, whatever user it was
-// given. With authentication on only root may ask, and a refusal says as much.
+// AuthenticationOff reports whether authentication is disabled in etcd. The client then silently ignores the configured
+// user. With authentication enabled, only root may query the status, so an error counts as enabled.
 func AuthenticationOff(ctx context.Context, c *clientv3.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -149,13 +150,13 @@ func AuthenticationOff(ctx context.Context, c *clientv3.Client) bool {
 	return err == nil && !status.Enabled
 }
 
-// TLSFiles names the files of a TLS connection; each may be empty.
+// TLSFiles names the files of a TLS connection. Each field is optional.
 type TLSFiles struct {
 	CA, Cert, Key string
 	ServerName    string // expected in the certificate, if it differs from the endpoint's host
 }
 
-// Config reads the files. Errors name the file (S3).
+// Config reads the files and returns the TLS configuration. Errors name the offending file.
 func (f TLSFiles) Config() (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.ServerName}
 	if f.CA != "" {

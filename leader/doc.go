@@ -1,29 +1,30 @@
 /*
-Package leader elects the one process that may write, by an etcd lease, and tells everybody who it is. It is one of
-two packages that know the etcd client; the other is core/store.
+Package leader uses an etcd lease to elect the one server that may write, and lets all servers observe the current
+leader. Only this package and core/store use the etcd client.
 
 	candidate ──► lease (TTL) ──► key <prefix>/v1/leader/<lease>[.<listen id>] = host:port
-	                                │  the lowest create revision leads, the others wait for the one before them
+	                                │  the lowest create revision leads; each other key waits for its predecessor
 	                                ▼
-	              Term{Key, Rev} ──► the fence that each write of core/store compares
+	              Term{Key, Rev} ──► the fence that every write of core/store checks
 	                   │
-	              Expired closes: the lease has ended by the clock, and etcd may be silent
-	              Lost closes: key removed, resigned, or etcd answers after the lease has ended
+	              Expired closes: the lease has expired by the local clock; etcd may be unreachable
+	              Lost closes: the key was deleted, the leader resigned, or etcd responds after the lease expired
 
-A lease alone is no licence to act (reliability.md 1.2): a process that was stopped for longer than its lease still
-believes in it. Therefore a Term carries its key and the key's create revision, and no write happens without them;
-Lost only makes the end quick. The create revision also numbers the terms: it only ever grows.
+A lease alone is not enough to act safely, because a process that was suspended for longer than its lease still believes
+that it holds it. A Term therefore carries its key and the key's create revision, and every write is conditional on
+both. Lost only makes a former leader stop sooner. The create revision only increases, so it also numbers the terms.
 
-Every request requires an etcd member that has a leader, and is repeated on the next member otherwise
+Every request requires an etcd member that has a leader, and is otherwise retried on the next member
 (require_leader.go).
 
-Candidates with the same host:port are an error (behaviour.md 9.1). A process that was killed and comes back within its
-lease meets its own old key; so a duplicate is waited for as long as a lease can last before it counts as one.
+Two candidates with the same host:port are an error. However, a process that restarts before its lease expires finds its
+own old key. A duplicate is therefore reported only if it outlasts the maximum duration of a lease.
 
-A lease is long so that hiccups do no harm, and therefore late when a process dies. So the next in line probes the port
-of the one before it and removes the key of a process that is provably gone (takeover.go, P25): nobody listens there any
-more, or a process answers that does not hold that key, because a supervisor was quick (peer.go). A process that was
-started again removes the key it left itself, if it can tell that it listens where the dead one did (the listen id). And
-it is noticed when etcd comes back older than it was (watermark.go, F12).
+The lease is long enough to survive short outages, so waiting for it would delay the failover after a crash. Instead,
+each candidate probes its predecessor's port and deletes the key of a process that is provably gone (takeover.go). The
+proof is that the port is closed, or that a restarted process responds there and does not hold the key (peer.go). A
+restarted process also deletes its own old key if the listen ID shows that it listens on the same address.
+
+The package also detects when etcd has been restored to an older state (watermark.go).
 */
 package leader

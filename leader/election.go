@@ -14,36 +14,38 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 )
 
-// The defaults and bounds of an election.
+// Defaults and timeouts of an election.
 const (
 	DefaultPrefix   = "/marathon"
 	DefaultTTL      = 10 * time.Second
-	requestTimeout  = 5 * time.Second        // one request to etcd
-	resumeTimeout   = time.Second            // to hear that a lease goes on after all
-	retryPause      = 500 * time.Millisecond // after an error
+	requestTimeout  = 5 * time.Second        // for one request to etcd
+	resumeTimeout   = time.Second            // for checking whether an expired lease is still alive
+	retryPause      = 500 * time.Millisecond // delay after an error
 	renewalsPerTTL  = 5                      // see renewPeriodically
-	duplicateMargin = 2 * time.Second        // a lease may outlive its TTL by this before etcd removes its keys
+	duplicateMargin = 2 * time.Second        // time that etcd may take to delete an expired lease's keys
 )
 
-// ErrDuplicate says that another candidate uses the same identity.
+// ErrDuplicate is returned by Campaign when another candidate uses the same identity.
 var ErrDuplicate = errors.New("another candidate has the same identity")
 
-// Options are the settings of an election; zero values mean the defaults.
+// Options configures an election. Zero values select the defaults.
 type Options struct {
 	Prefix string        // root of all keys, as in core/store
-	TTL    time.Duration // of the lease, whole seconds; etcd has a minimum of its own of about 2 s
-	// Probe asks whether the process that holds a candidacy is there at its identity; PeerCheck.Probe is one. With it a
-	// candidate takes over from a process that died before its lease has ended (P25). nil: leases are waited for.
+	TTL    time.Duration // TTL of the lease, in whole seconds; etcd enforces a minimum of about 2 s
+	// Probe checks whether the process that holds a candidacy is still running at the address identity. PeerCheck.Probe
+	// implements it. It lets a candidate take over from a crashed process before that process's lease expires. If Probe
+	// is nil, candidates wait for the lease.
 	Probe func(ctx context.Context, identity, candidacy string) error
-	// ListenID names the place where this process listens, where no other one can listen at the same time. A candidate
-	// of the same identity and place is of a process that died, and nobody waits for its lease. Empty: not known.
+	// ListenID identifies the socket on which this process listens, which no other process can use at the same time. A
+	// candidate with the same identity and ListenID must have crashed, so its key is deleted immediately. An empty
+	// ListenID means that it is unknown.
 	ListenID string
-	// Exclusive says that nobody but this process can reach the etcd, as with an embedded one: candidates that are
-	// there before it begins are of processes that died, and nobody waits for their leases.
+	// Exclusive means that only this process can reach etcd, as with an embedded etcd. Any existing candidates must
+	// then have crashed, so their keys are deleted immediately.
 	Exclusive bool
 }
 
-// Election is the election below one prefix.
+// Election is the leader election below one key prefix.
 type Election struct {
 	c   *clientv3.Client
 	dir string
@@ -54,15 +56,15 @@ type Election struct {
 	exclusive bool
 	watermark watermark
 
-	candidacy atomic.Value // string: the last part of the key we hold or are about to write
+	candidacy atomic.Value // string: the last segment of the key that this process holds or is about to write
 
 	mu       sync.Mutex
 	identity string
 	known    bool
-	changed  chan struct{} // closed by the next change of identity
+	changed  chan struct{} // closed when identity or known changes
 }
 
-// New joins nothing yet.
+// New returns an Election. Call Campaign to join it.
 func New(c *clientv3.Client, o Options) *Election {
 	if o.Prefix == "" {
 		o.Prefix = DefaultPrefix
@@ -75,12 +77,12 @@ func New(c *clientv3.Client, o Options) *Election {
 		watermark: watermark{broken: make(chan struct{})}, changed: make(chan struct{})}
 }
 
-// Term is the time for which this process leads.
+// Term is one period of leadership of this process.
 type Term struct {
-	Key      string // with Rev: the fence of each write
+	Key      string // leader key; together with Rev, the fence of each write
 	Rev      int64  // create revision of Key; also the number of the term
 	Identity string
-	Cluster  uint64 // id of the etcd that it was won in
+	Cluster  uint64 // ID of the etcd cluster in which the term was won
 
 	e       *Election
 	session atomic.Pointer[concurrency.Session]
@@ -89,16 +91,17 @@ type Term struct {
 	stop    context.CancelFunc
 }
 
-// Expired is closed when the lease has ended by the clock, at the latest with Lost: from now on somebody else may lead,
-// and nothing may be decided any more. While etcd is silent it is not known whether somebody does.
+// Expired returns a channel that is closed when the lease has expired by the local clock, and no later than Lost. From
+// then on another server may be the leader, so this server must not make decisions. While etcd is unreachable, it is
+// unknown whether another server has taken over.
 func (t *Term) Expired() <-chan struct{} { return t.expired }
 
-// Lost is closed when the term is over for sure: the key is gone, it was resigned, or etcd answers again after the
-// lease has expired.
+// Lost returns a channel that is closed when the term has definitely ended: the key was deleted, the leader resigned,
+// or etcd responds again after the lease has expired.
 func (t *Term) Lost() <-chan struct{} { return t.lost }
 
-// Campaign waits until this process leads. identity is host:port as clients and standbys reach it. It tries on through
-// troubles of etcd until ctx ends; ErrDuplicate and ErrRolledBack are final.
+// Campaign blocks until this process is the leader. identity is the host:port at which clients and standbys reach it.
+// Campaign retries after etcd errors until ctx is done, but returns ErrDuplicate and ErrRolledBack immediately.
 func (e *Election) Campaign(ctx context.Context, identity string) (*Term, error) {
 	until := time.Now().Add(e.ttl + duplicateMargin)
 	for {
@@ -133,11 +136,11 @@ func (e *Election) campaign(ctx context.Context, identity string, until time.Tim
 	t := &Term{Identity: identity, e: e, expired: make(chan struct{}), lost: make(chan struct{}),
 		Key: e.dir + candidacy}
 	t.session.Store(session)
-	// Before the key is there: nobody may take us for another process than the one that wrote it.
+	// Record the candidacy before writing the key, so that a probing peer never mistakes this process for another one.
 	e.candidacy.Store(candidacy)
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() { // without the lease there is no key to win with
+	go func() { // stop waiting if the lease, and with it the key, is lost
 		select {
 		case <-session.Done():
 			cancel()
@@ -149,7 +152,7 @@ func (e *Election) campaign(ctx context.Context, identity string, until time.Tim
 	if err = t.enter(waiting); err == nil {
 		err = t.awaitTurn(waiting)
 	}
-	if err == nil { // after an outage of etcd the lease may be about to end, like that of the last leader
+	if err == nil { // after an etcd outage, this lease may be about to expire too
 		_, err = t.Extend(waiting)
 	}
 	if err != nil {
@@ -166,7 +169,8 @@ func (e *Election) campaign(ctx context.Context, identity string, until time.Tim
 	return t, nil
 }
 
-// session takes a lease and keeps it alive. The lease belongs to the client, not to ctx: a term outlives its campaign.
+// session grants a lease and keeps it alive. The lease is tied to the client and not to ctx, because a term outlives
+// its campaign.
 func (e *Election) session(ctx context.Context) (*concurrency.Session, error) {
 	req, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -177,7 +181,7 @@ func (e *Election) session(ctx context.Context) (*concurrency.Session, error) {
 	return e.keep(lease.ID)
 }
 
-// keep keeps a lease alive.
+// keep returns a session that keeps an existing lease alive.
 func (e *Election) keep(lease clientv3.LeaseID) (*concurrency.Session, error) {
 	s, err := concurrency.NewSession(e.c, concurrency.WithLease(lease), concurrency.WithTTL(int(e.ttl/time.Second)))
 	if err != nil {
@@ -202,7 +206,7 @@ func (t *Term) enter(ctx context.Context) error {
 	return nil
 }
 
-// awaitTurn waits until no older candidate is left, and makes sure that our own key still is.
+// awaitTurn waits until no older candidate is left, and then verifies that this candidate's key still exists.
 func (t *Term) awaitTurn(ctx context.Context) error {
 	for {
 		before, err := t.e.get(ctx, t.e.dir, append(clientv3.WithLastCreate(), clientv3.WithMaxCreateRev(t.Rev-1))...)
@@ -231,8 +235,8 @@ func (t *Term) awaitTurn(ctx context.Context) error {
 	}
 }
 
-// guard closes expired when the lease or the key is gone, and lost when etcd has said so. The end of the lease is known
-// here, by the clock, and must not wait for a request that hangs.
+// guard closes t.expired when the lease or the key is gone, and t.lost when etcd has confirmed it. Expiry is detected
+// with the local clock, so that a hanging request cannot delay it.
 func (t *Term) guard(ctx context.Context) {
 	defer close(t.lost)
 	expire := sync.OnceFunc(func() { close(t.expired) })
@@ -288,8 +292,9 @@ func (t *Term) renewPeriodically(ctx context.Context) {
 	}
 }
 
-// resume asks etcd once whether a lease that has ended by our clock has ended there too: after a stall of this process
-// the answers that extended it may not have been read yet. What is written meanwhile carries the fence.
+// resume checks once whether a lease that has expired by the local clock is still alive in etcd, and continues the term
+// if it is. After a stall, this process may not yet have read the responses that extended the lease. Writes in the
+// meantime are protected by the fence.
 func (t *Term) resume(ctx context.Context) bool {
 	req, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
@@ -305,7 +310,7 @@ func (t *Term) resume(ctx context.Context) bool {
 	return true
 }
 
-// awaitAnswer returns when etcd answers, whatever it says, or with ctx.
+// awaitAnswer blocks until etcd responds to a read, gone is closed, a rollback is detected, or ctx is done.
 func (t *Term) awaitAnswer(ctx context.Context, gone <-chan struct{}) {
 	for {
 		if _, err := t.e.get(ctx, t.Key); err == nil {
@@ -323,7 +328,7 @@ func (t *Term) awaitAnswer(ctx context.Context, gone <-chan struct{}) {
 	}
 }
 
-// awaitRemoval returns when the key is gone, or with ctx.
+// awaitRemoval blocks until the term's key has been deleted or ctx is done.
 func (t *Term) awaitRemoval(ctx context.Context) {
 	for ctx.Err() == nil {
 		own, err := t.e.get(ctx, t.Key)
@@ -342,7 +347,8 @@ func (t *Term) awaitRemoval(ctx context.Context) {
 	}
 }
 
-// Confirm asks etcd, with its quorum, whether the term goes on. Without an error nobody else led when it was called.
+// Confirm checks with a linearizable read that the term is still current. A nil result guarantees that no other server
+// was the leader when Confirm was called.
 func (t *Term) Confirm(ctx context.Context) error {
 	own, err := t.e.get(ctx, t.Key)
 	switch {
@@ -354,7 +360,7 @@ func (t *Term) Confirm(ctx context.Context) error {
 	return nil
 }
 
-// Extend renews the lease and tells until when nobody else can lead, by the clock of this process.
+// Extend renews the lease and returns the local time until which no other server can become the leader.
 func (t *Term) Extend(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -366,7 +372,7 @@ func (t *Term) Extend(ctx context.Context) (until time.Time, err error) {
 	return began.Add(time.Duration(left.TTL) * time.Second), nil
 }
 
-// Resign ends the term at once, so that another candidate need not wait for the lease to expire.
+// Resign ends the term immediately, so that the next candidate does not have to wait for the lease to expire.
 func (t *Term) Resign(ctx context.Context) error {
 	req, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -381,7 +387,7 @@ func (t *Term) Resign(ctx context.Context) error {
 	return nil
 }
 
-// revoke gives the lease back as well as it can; otherwise it expires.
+// revoke tries to revoke the lease. It ignores errors, because the lease then expires by itself.
 func (t *Term) revoke(ctx context.Context) {
 	t.session.Load().Orphan()
 	req, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -389,8 +395,8 @@ func (t *Term) revoke(ctx context.Context) {
 	_, _ = t.e.c.Revoke(req, t.session.Load().Lease())
 }
 
-// Standbys are the identities of the candidates behind the leader, the next one first; none while etcd does not answer
-// within a second.
+// Standbys returns the identities of the candidates other than the leader, in order of succession. It returns nil if
+// etcd does not respond within a second.
 func (e *Election) Standbys(ctx context.Context) (identities []string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -402,8 +408,8 @@ func (e *Election) Standbys(ctx context.Context) (identities []string) {
 	return identities
 }
 
-// listenSuffix ends the keys of all processes that have listened where we do. It is part of the name and not of the
-// value, which servers of older versions read as an identity (U1).
+// listenSuffix returns the suffix shared by the keys of all processes with this listen ID. It is part of the key and
+// not of the value, because older servers read the whole value as an identity.
 func (e *Election) listenSuffix() string {
 	if e.listenID == "" {
 		return ""
@@ -411,8 +417,9 @@ func (e *Election) listenSuffix() string {
 	return "." + e.listenID
 }
 
-// awaitDuplicate waits for a candidate of the same identity to vanish, at most until a lease must have ended. One of
-// our own listening address is removed: its process is gone, as we listen where it did.
+// awaitDuplicate waits for any candidate with the same identity to disappear, and returns ErrDuplicate if one remains
+// at the time until. It deletes a candidate with the same listen ID immediately, because that process must be gone if
+// this one listens on its address.
 func (e *Election) awaitDuplicate(ctx context.Context, identity string, until time.Time) error {
 	for {
 		all, err := e.get(ctx, e.dir, clientv3.WithPrefix())
@@ -446,7 +453,7 @@ func (e *Election) awaitDuplicate(ctx context.Context, identity string, until ti
 	}
 }
 
-// remove deletes a candidate's key unless another one has come in its place.
+// remove deletes a candidate's key unless the key has been recreated since it was read.
 func (e *Election) remove(ctx context.Context, kv *mvccpb.KeyValue) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -455,7 +462,7 @@ func (e *Election) remove(ctx context.Context, kv *mvccpb.KeyValue) error {
 	return err
 }
 
-// evict removes the candidates that dead processes left.
+// evict deletes the keys of all candidates. It is used only when they must belong to dead processes.
 func (e *Election) evict(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

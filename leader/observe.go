@@ -8,8 +8,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Observe keeps Current up to date until ctx ends. While etcd does not answer the last known leader stays: it may have
-// the last state that was, to be read (R13), or know who follows it.
+// Observe keeps Current up to date until ctx is done. While etcd is unreachable, Current keeps the last known leader,
+// because that server may still serve reads from its last state or know its successor.
 func (e *Election) Observe(ctx context.Context) {
 	for ctx.Err() == nil {
 		reading, stop := context.WithTimeout(ctx, e.ttl)
@@ -21,8 +21,8 @@ func (e *Election) Observe(ctx context.Context) {
 			} else {
 				e.set("", false)
 			}
-			// A watch is silent while the client is cut off, so it is left from time to time to see whether etcd is
-			// there.
+			// A watch reports nothing while the client is partitioned, so restart it periodically to check that etcd is
+			// reachable.
 			limited, cancel := context.WithTimeout(ctx, e.ttl/2)
 			err = e.awaitChange(limited, e.dir, resp.Header.Revision+1, clientv3.WithPrefix())
 			cancel()
@@ -37,14 +37,14 @@ func (e *Election) Observe(ctx context.Context) {
 	}
 }
 
-// Current is the identity of the leader, as last observed.
+// Current returns the identity of the most recently observed leader.
 func (e *Election) Current() (identity string, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.identity, e.known
 }
 
-// Candidates are the identities of the leader and of all that wait to follow it, in that order.
+// Candidates returns the identities of the leader and of all standbys, in order of succession.
 func (e *Election) Candidates(ctx context.Context) ([]string, error) {
 	resp, err := e.get(ctx, e.dir, clientv3.WithPrefix(),
 		clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
@@ -58,7 +58,7 @@ func (e *Election) Candidates(ctx context.Context) ([]string, error) {
 	return out, nil
 }
 
-// AwaitEmpty waits until there are no candidates. Those of killed processes end with their leases.
+// AwaitEmpty waits until there are no candidates. The keys of killed processes disappear when their leases expire.
 func (e *Election) AwaitEmpty(ctx context.Context) error {
 	for {
 		resp, err := e.get(ctx, e.dir, clientv3.WithPrefix(), clientv3.WithCountOnly())
@@ -72,7 +72,7 @@ func (e *Election) AwaitEmpty(ctx context.Context) error {
 	}
 }
 
-// Changed is closed when Current changes.
+// Changed returns a channel that is closed at the next change of Current.
 func (e *Election) Changed() <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()

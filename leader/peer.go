@@ -12,22 +12,22 @@ import (
 
 const (
 	probeTimeout  = time.Second
-	candidacyPath = "/ping"               // each server answers it for itself
-	candidacyName = "X-Stadion-Candidacy" // in the question the candidacy, in the answer whether the process holds it
+	candidacyPath = "/ping"               // never forwarded to the leader
+	candidacyName = "X-Stadion-Candidacy" // header: the candidacy in a request, held or notHeld in a response
 	held, notHeld = "held", "not held"
 )
 
-// ErrAnother says that a process answers, and that it is not the one that holds the candidacy.
+// ErrAnother is returned by Probe when the responding process does not hold the candidacy.
 var ErrAnother = errors.New("another process answers")
 
-// PeerCheck is how candidates look at each other.
+// PeerCheck lets a candidate check whether another candidate's process is still running.
 type PeerCheck struct {
-	TLS *tls.Config // of servers that speak HTTPS; nil: they speak plain HTTP
+	TLS *tls.Config // set if the servers use HTTPS; nil for plain HTTP
 }
 
-// Probe asks the process at host:port whether it holds a candidacy, the last part of a candidate's key. The error is
-// ErrAnother if it does not, and that of the connection if there is none. Any other silence, such as that of a server
-// of an older version, which does not know the question, is nil: somebody listens.
+// Probe checks whether the process at hostPort holds a candidacy, which is the last segment of a candidate's key. It
+// returns ErrAnother if the process denies holding it, and the dial error if no connection can be made. In all other
+// cases it returns nil, because some process is listening. This includes older servers, which do not support the check.
 func (d PeerCheck) Probe(ctx context.Context, hostPort, candidacy string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -65,8 +65,8 @@ func (d PeerCheck) Probe(ctx context.Context, hostPort, candidacy string) error 
 	return nil
 }
 
-// Handler answers other servers that probe this one and leaves all other requests to next. The question needs no
-// credentials and tells nobody anything but whether the guess was right.
+// Handler responds to probes from other servers and passes all other requests to next. A probe needs no credentials,
+// because it reveals only whether this process holds the given candidacy.
 func (e *Election) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked := r.Header.Get(candidacyName)

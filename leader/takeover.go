@@ -10,18 +10,20 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// The pace at which a candidate looks at the one before it (P25).
+// How often a candidate probes its predecessor.
 const (
-	probeInterval   = 125 * time.Millisecond // while it is there
-	reprobeInterval = 30 * time.Millisecond  // after a proof that it is not
-	maxGone         = 3                      // proofs in a row
+	probeInterval   = 125 * time.Millisecond // after a probe that did not show the process to be gone
+	reprobeInterval = 30 * time.Millisecond  // after a probe that showed it to be gone
+	maxGone         = 3                      // consecutive such probes before its key is deleted
 )
 
-// removeDeadLeader removes the key of a candidate whose process is gone, so that nobody waits for its lease. Gone
-// means: the process was reached before under this very key, and several times in a row its port is refused or another
-// process answers there (a supervisor has started the server again); a machine that is silent, a process that is
-// stopped or an address that never worked from here prove nothing. A mistake costs a change of leader and no more: the
-// key is deleted only if it is still the same, and a leader without its key cannot write.
+// removeDeadLeader deletes the key of a candidate whose process is gone, so that the next candidate does not have to
+// wait for the lease. A process counts as gone if it was reached earlier under this key, and maxGone consecutive probes
+// then find its port closed or a restarted server there. An unresponsive host, a suspended process, or an address that
+// was never reachable from here proves nothing.
+//
+// A mistake causes only an unnecessary failover. The key is deleted only if it is unchanged, and a leader without its
+// key cannot write.
 func (e *Election) removeDeadLeader(ctx context.Context, before *mvccpb.KeyValue) {
 	candidacy := strings.TrimPrefix(string(before.Key), e.dir)
 	reached, gone := false, 0

@@ -8,28 +8,29 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// ErrRolledBack says that etcd shows an older state than it showed before, or is another cluster: it was restored from
-// a backup, or the endpoints lead elsewhere (F12).
+// ErrRolledBack means that etcd reports an older revision than before, or a different cluster ID. Either etcd was
+// restored from a backup, or the endpoints now lead to another cluster.
 var ErrRolledBack = errors.New("etcd went back in time")
 
-// watermark remembers how far etcd has been. Linearizable reads never go back, so one that does proves a restore. It
-// lasts as long as the process.
+// watermark records the highest etcd revision seen during the lifetime of the process. Linearizable reads never go back
+// in time, so a lower revision proves that etcd was restored.
 type watermark struct {
 	mu       sync.Mutex
 	cluster  uint64
 	revision int64
 	err      error
-	broken   chan struct{} // closed with err
+	broken   chan struct{} // closed when err is set
 }
 
-// current is the revision that an answer to a request made from now on must have reached.
+// current returns the minimum revision that the response to any later request must have.
 func (w *watermark) current() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.revision
 }
 
-// observe notes an answer to a request made at level. Once an answer was older than that, all further ones are refused.
+// observe checks the response to a request that was sent when current returned level. After one response with a lower
+// revision or a different cluster ID, it returns ErrRolledBack for all further responses.
 func (w *watermark) observe(h *pb.ResponseHeader, level int64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -48,7 +49,7 @@ func (w *watermark) observe(h *pb.ResponseHeader, level int64) error {
 	return w.err
 }
 
-// RolledBack tells why nothing etcd says can be trusted any more; nil while it can.
+// RolledBack returns an error that wraps ErrRolledBack if a rollback of etcd has been detected, and nil otherwise.
 func (e *Election) RolledBack() error {
 	e.watermark.mu.Lock()
 	defer e.watermark.mu.Unlock()

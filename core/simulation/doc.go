@@ -1,54 +1,86 @@
 /*
-Package simulation runs the whole of Stadion's heart in one goroutine from one seed: the real machine, matcher,
-planner, tables, store codec and commit protocol, against servers, a master with agents, clients and clocks that are
-all made up here.
+Package simulation runs the whole scheduler in one goroutine, deterministically from one seed. It uses the real state
+machine, matcher, planner, tables, store codec and commit protocol. The servers, the master and its agents, the clients
+and the clocks are simulated.
 
-	seed ─► clock: a queue of (time, what happens)
-	         ├─ client   creates, scales, changes groups and a pod, restarts, deletes, kills, cancels, pauses; forced or not
-	         ├─ server   one term of one server: Step, Settle, commit, then effect by effect … it may die in between,
-	         │           be stopped, be cut off, be replaced without knowing
-	         ├─ store    the in-memory twin: fence, sequence, redo log; slow, unknown outcomes, corrupt rows
-	         └─ master   one, or one for each of two engines: streams, offers, tasks, updates repeated until acknowledged, reconciliation, reservations;
-	                     agents that vanish, return, die; health that flaps
+	seed ─► clock: a queue of (time, event)
+	         ├─ client   creates, scales, restarts and deletes apps, changes groups and a pod, kills tasks, and
+	         │           cancels and pauses deployments, with or without force
+	         ├─ server   one term of one server: Step, Settle, commit, then one effect at a time. At any point it
+	         │           may crash, be suspended, be partitioned, or be replaced without noticing.
+	         ├─ store    the in-memory store with its fence, sequence number and redo log. It injects slow
+	         │           commits, unknown outcomes and corrupt rows.
+	         └─ master   one master, or one for each of two engines. It simulates streams, offers, tasks, updates
+	                     that repeat until acknowledged, reconciliation, reservations, flapping health, and
+	                     agents that disappear, return or die.
 
-A world lives with faults for a while and then without; it must come to rest as the clients were told. Worlds of
-different kinds (the test lists them) have different faults:
+A simulated cluster (a world) first runs with faults and then without. It must converge to the state that was confirmed
+to the clients.
 
-	F1  death at every boundary: in a load, on an event, before, inside and after a commit, between any two effects that
-	    it releases (crash_test.go lists them, and the test counts them); what was sent may still arrive
-	F3  stopped, and awake again when another leads    F4  clocks an hour apart, drifting, not counting a pause
-	F5  cut off from the store   F6  planned hand-over   F7  a second server that takes the fence
-	F9  slow commits, unknown outcomes, a full store, in the middle of a batch of several transactions too
-	F14 unreadable rows   F15 another master   F16, F17 agents lost, back, gone   F19 offers taken back while used
-	F16 most agents are lost permanently, with or without the engine's confirmation; the leader cannot reach any task
-	F20 updates again, late, of unknown tasks; D-25 broken streams; lost kills and acknowledgements
-	K-06 Kubernetes as its adapter tells of it (the adapter itself has tests of its own): gaps in watches, the API server
-	    away or restored, conflicts over room and names, refusals, pods deleted by others    U-25 agents are drained
+# Faults
 
-What is checked, and where:
+Each kind of world injects different faults. The test lists the kinds.
 
-	R1, R2, I1, I13  what a new term loads is what was committed: of an open batch all or nothing      checker.loaded
-	I13              stored rows = held rows after every commit; = what a new leader loads and derives  checker.committed, peek
-	R3, I2           a launch has a durable intent; a live task has its row                            checker.launched, look
-	R4, I6           at rest no orphan, and no reservation without owner                               checker.rest, ledger
-	I6               a volume with data ends by a client's will or with its agent                      checker.destroyed, moved
-	R5, R7, I5       launches within capacity; upgrades leave enough healthy instances                 checker.crowd, capacity
-	R6               every kill has a stored reason, every reason a cause                              checker.killed, cause
-	R8               only the holder of the fence commits; the master takes nothing wrong of others    server.commit, master.take
-	R9, I11          something would wake every deployment, and at rest all have ended                 checker.decided, rest
-	F16              safe mode times out, and every app reaches its count without an operator          checkSafeModes, rest
-	I11              a machine that says that nothing is left does nothing when it is asked again      server.checkRest
-	R10, I10         events show every change of a condition, along the one table                      checker.notice, moved
-	R11              an answered change can be read                                                    client.submit
-	I3, I4, I7, I8   one live task per instance, ids used once, offers not overdrawn, answered once    checker.look, master
-	I8               and within the time limit, whenever nothing keeps the server from it              checker.held
-	I9               acknowledged once per arrival, after it is stored, and in the end all             checker.acknowledged, rest
-	I12              transactions and values within bounds                                             newChecker, peek
-	JI-1 to JI-10    each instant is decided once, each run ends as its tasks did (jobs.md 11)          jobChecker
-	I14              the same seed gives the same trace                                                TestSameSeedSameTrace
-	F14              tasks and volumes of unreadable rows are left alone                                checker.killed, destroyed
-	E.1.3–6, E.1.14  versions, goals, incarnations, the order of a deployment's events                 checker.version, moved, notice
+	F1        A server crashes at any boundary: during a load, on an event, before, during or after a commit, or
+	          between any two effects that the commit releases. Messages already sent may still arrive.
+	          crash_test.go lists the boundaries, and the test counts them.
+	F3        A server is suspended and resumes after another server has become the leader.
+	F4        Clocks are an hour apart, drift, or do not advance during a pause.
+	F5        A server is partitioned from the store.
+	F6        The leader hands over as planned.
+	F7        A second server takes the fence.
+	F9        Commits are slow, have unknown outcomes or find the store full, even within a multi-transaction batch.
+	F14       Rows are unreadable.
+	F15       Another master takes over.
+	F16, F17  Agents are lost, return, or are gone permanently.
+	F16       Most agents are lost permanently, with or without the engine's confirmation, or the leader cannot
+	          reach any task.
+	F19       Offers are rescinded while they are in use.
+	F20       Status updates are duplicated, arrive late, or refer to unknown tasks.
+	D-25      Streams break. Kills and acknowledgments are lost.
+	K-06      Kubernetes faults, as the driver reports them: gaps in watches, an unavailable or restored API server,
+	          conflicts over capacity and names, rejected requests, and pods deleted by other clients. The driver
+	          has its own tests.
+	U-25      Agents are drained.
 
-A failure prints the command that repeats it; with -tell it shows every row, call and event up to the failure.
+# Checks
+
+Each entry gives the rules, the property, and the code that checks it.
+
+	R1, R2, I1, I13  A new term loads exactly the committed state. An open batch is stored completely or not at all.
+	                 (checker.loaded)
+	I13              After every commit, the stored rows equal the rows in memory and the state that a new leader
+	                 would load and derive. (checker.committed, peek)
+	R3, I2           Every launch is stored before it is sent, and every live task has a row. (checker.launched, look)
+	R4, I6           After convergence, no task or reservation is orphaned. (checker.rest, ledger)
+	I6               A volume with data is destroyed only at a client's request or together with its agent.
+	                 (checker.destroyed, moved)
+	R5, R7, I5       Launches stay within capacity, and upgrades leave enough healthy instances.
+	                 (checker.crowd, capacity)
+	R6               Every kill has a stored reason, and every reason has a cause. (checker.killed, cause)
+	R8               Only the holder of the fence commits, and the master accepts no invalid call from other servers.
+	                 (server.commit, master.take)
+	R9, I11          Every deployment has a pending trigger, and all have finished after convergence.
+	                 (checker.decided, rest)
+	F16              Safe mode times out, and every app reaches its count without an operator. (checkSafeModes, rest)
+	I11              A machine that reports no remaining work does nothing when it runs again. (server.checkRest)
+	R10, I10         Every condition change produces an event and follows the transition table.
+	                 (checker.notice, moved)
+	R11              A confirmed change is visible to reads. (client.submit)
+	I3, I4, I7, I8   An instance has one live task, IDs are not reused, and offers are never overdrawn or answered
+	                 twice. (checker.look, master)
+	I8               Offers are answered within the time limit unless a fault prevents it. (checker.held)
+	I9               Every update is eventually acknowledged, once per delivery and only after it is stored.
+	                 (checker.acknowledged, rest)
+	I12              Transactions and values stay within their size limits. (newChecker, peek)
+	JI-1 to JI-10    Each scheduled time is decided once, and the result of each run matches that of its tasks, as
+	                 specified in jobs.md. (jobChecker)
+	I14              The same seed produces the same trace. (TestSameSeedSameTrace)
+	F14              Tasks and volumes of unreadable rows are left untouched. (checker.killed, destroyed)
+	E.1.3–6, E.1.14  Versions, goals, incarnations and the order of a deployment's events are consistent.
+	                 (checker.version, moved, notice)
+
+A failure prints the command that reproduces it. With -tell, that command shows every row, call and event up to the
+failure.
 */
 package simulation

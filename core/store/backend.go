@@ -13,28 +13,28 @@ const (
 	opDeleteTree // key is a prefix
 )
 
-// op is one change of one key (or, for opDeleteTree, of all keys with a prefix).
+// op is a change to one key or, for opDeleteTree, to all keys with a prefix.
 type op struct {
 	kind  opKind
 	key   string
 	value []byte
 }
 
-// size is what the operation adds to a request, in bytes.
+// size returns the number of bytes that the operation adds to a request.
 func (o op) size() int { return len(o.key) + len(o.value) + opOverhead }
 
-// opOverhead is a generous bound on the framing of one operation in a request, in bytes.
+// opOverhead is a generous upper limit for the framing of one operation in a request, in bytes.
 const opOverhead = 64
 
-// guard is the condition of a transaction: the fence holds and key has the value want ("": does not exist). Without a
-// key only the fence counts.
+// guard is the condition of a transaction: the fence must hold, and key must have the value want. An empty want means
+// that the key must not exist. If key is empty, only the fence is checked.
 type guard struct {
 	fence Fence
 	key   string
 	want  string
 }
 
-// txnResult tells what became of a transaction. found is the value of the guard's key when ok is false.
+// txnResult is the outcome of a transaction. If ok is false, found holds the current value of the guard's key.
 type txnResult struct {
 	ok     bool
 	fenced bool
@@ -53,26 +53,28 @@ type page struct {
 	rev   int64
 }
 
-// backend is what Store needs of a database: etcd, or a map in tests.
+// backend is the database behind a Store: etcd, or an in-memory map.
 type backend interface {
-	// apply runs the operations as one transaction. An error that is neither errTooBig nor ErrNoSpace leaves open
-	// whether it happened.
+	// apply runs the operations as one transaction. After any error other than errTooBig or ErrNoSpace, it is unknown
+	// whether the transaction was applied.
 	apply(ctx context.Context, g guard, ops []op) (txnResult, error)
-	// scan reads up to limit pairs from key from (inclusive) to end (exclusive) at a revision; 0 is the present one.
+	// scan reads up to limit pairs in the key range [from, end) at the given revision. Revision 0 means the current
+	// one.
 	scan(ctx context.Context, from, end string, rev int64, limit int) (page, error)
-	// compact forgets the history before a revision.
+	// compact discards the history before the given revision.
 	compact(ctx context.Context, rev int64) error
 }
 
-// The errors of a commit. Others mean that the batch cannot be encoded.
+// Errors returned by the store. Any other error from a commit means that the batch cannot be encoded.
 var (
-	// ErrFenced: another leader has taken over, or the store is not what we left it. The term is over.
+	// ErrFenced means that another leader has taken over or that another writer has changed the store. The term is
+	// over.
 	ErrFenced = errors.New("leadership lost: the fence does not hold")
-	// ErrNoSpace: the store is full and takes no writes until an operator makes room (F10). Nothing was written.
+	// ErrNoSpace means that the store is full and rejects writes until an operator frees space. Nothing was written.
 	ErrNoSpace error = retryable("the store is out of space")
-	// ErrUnavailable: the store did not answer and the outcome is open. Commit the same batch again.
+	// ErrUnavailable means that the store did not respond and the outcome is unknown. Commit the same batch again.
 	ErrUnavailable error = retryable("the store is not available")
-	// ErrNewerSchema: the data was written by a newer version of Stadion.
+	// ErrNewerSchema means that the data was written by a newer version of Stadion.
 	ErrNewerSchema = errors.New("the store was written by a newer version")
 
 	errTooBig = errors.New("the request is larger than the store accepts")
@@ -83,10 +85,10 @@ type retryable string
 
 func (a retryable) Error() string { return string(a) }
 
-// Retry tells those who must not import this package that the same commit may succeed later.
+// Retry reports that the same commit may succeed later. It lets callers detect this without importing this package.
 func (retryable) Retry() bool { return true }
 
-// prefixEnd is the first key after all keys with a prefix.
+// prefixEnd returns the first key that sorts after all keys with the given prefix.
 func prefixEnd(prefix string) string {
 	b := []byte(prefix)
 	for i := len(b) - 1; i >= 0; i-- {

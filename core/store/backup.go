@@ -20,43 +20,44 @@ import (
 	"stadion/core"
 )
 
-// A backup is a gzipped tar that any tool can list:
+// A backup is a standard gzipped tar archive with these entries:
 //
 //	stadion-backup.json   the manifest
 //	v1/<key>              one entry per key below <prefix>/v1/, as stored
-//	checksum              SHA-256 over all keys and values, and their number
+//	checksum              SHA-256 of all keys and values, and the number of keys
 //
-// Keys of the election and the runtime configuration are no part of it. Without its last entry a backup is not whole.
+// The election keys and the runtime configuration are not included. A backup without the checksum entry is incomplete.
 const (
 	backupManifest = "stadion-backup.json"
 	backupRoot     = "v1/"
 	backupChecksum = "checksum"
 	backupFormat   = 1
-	maxBackup      = 1 << 30 // bytes of values that Restore takes into memory
+	maxBackup      = 1 << 30 // maximum size of a backup's values, in bytes
 )
 
-// Manifest says what a backup is.
+// Manifest describes a backup.
 type Manifest struct {
 	Format   int       `json:"format"`
 	Prefix   string    `json:"prefix"`
-	Revision int64     `json:"revision"` // of etcd, at which everything was read
+	Revision int64     `json:"revision"` // etcd revision at which all keys were read
 	Created  time.Time `json:"created"`
 }
 
-// Archive is a backup that was read and found whole.
+// Archive is a backup that has been read into memory and verified.
 type Archive struct {
 	Manifest
-	pairs map[string][]byte // by key below the root
+	pairs map[string][]byte // values by key, relative to the root
 }
 
-// Len is the number of keys in the archive.
+// Len returns the number of keys in the archive.
 func (a *Archive) Len() int { return len(a.pairs) }
 
-// notBackedUp are keys that belong to a running cluster, not to its state.
+// notBackedUp reports whether a key belongs to the running servers rather than to the stored state.
 func notBackedUp(key string) bool { return strings.HasPrefix(key, "leader/") || key == keyRuntime }
 
-// Backup writes everything below the prefix to w, as of one revision, and returns what it wrote. It needs no fence.
-// Keys of others that no archive can name (not UTF-8, or with a zero byte) are left out and counted.
+// Backup writes all keys below the prefix to w, as of one revision, and returns the manifest and the number of keys. It
+// needs no fence. Foreign keys that are not valid tar entry names (invalid UTF-8, or containing a zero byte) are
+// skipped and counted in leftOut.
 func (s *Store) Backup(ctx context.Context, w io.Writer) (m Manifest, keys, leftOut int, err error) {
 	packed := gzip.NewWriter(w)
 	out := tar.NewWriter(packed)
@@ -106,7 +107,8 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) (m Manifest, keys, left
 	return m, keys, leftOut, nil
 }
 
-// digest adds one pair to a checksum, with lengths, so that nothing can move between keys and values.
+// digest adds a key and its value to a checksum. It includes their lengths, so that moving bytes between a key and a
+// value changes the checksum.
 func digest(sum hash.Hash, key string, value []byte) {
 	var n [16]byte
 	binary.BigEndian.PutUint64(n[:8], uint64(len(key)))
@@ -116,7 +118,7 @@ func digest(sum hash.Hash, key string, value []byte) {
 	sum.Write(value)
 }
 
-// ReadBackup reads a whole backup and checks it. Nothing is restored yet.
+// ReadBackup reads a backup into memory and verifies it. It does not restore anything.
 func ReadBackup(r io.Reader) (*Archive, error) {
 	packed, err := gzip.NewReader(r)
 	if err != nil {
@@ -166,7 +168,7 @@ func ReadBackup(r io.Reader) (*Archive, error) {
 			return nil, fmt.Errorf("the backup is damaged: %q does not belong there", h.Name)
 		}
 	}
-	// The end of the compressed stream carries a checksum of its own.
+	// Read the rest of the gzip stream, because its trailer has its own checksum.
 	if _, err := io.Copy(io.Discard, packed); err != nil {
 		return nil, fmt.Errorf("the backup is damaged: %w", err)
 	}
@@ -176,7 +178,8 @@ func ReadBackup(r io.Reader) (*Archive, error) {
 	return a, a.finishRedo()
 }
 
-// finishRedo finishes or drops a redo log that was under way when the backup was made, and checks the schema.
+// finishRedo checks the schema version, and then applies or drops a redo log that was in progress when the backup was
+// taken.
 func (a *Archive) finishRedo() error {
 	if raw, ok := a.pairs[keySchema]; ok {
 		have, err := parseSchema(raw)
@@ -216,7 +219,7 @@ func (a *Archive) drop(prefix string) {
 	}
 }
 
-// Empty tells whether nothing is stored below the prefix; candidates for leadership do not count.
+// Empty reports whether nothing is stored below the prefix. Election keys and the runtime configuration are ignored.
 func (s *Store) Empty(ctx context.Context) (bool, error) {
 	empty := true
 	err := s.scanAll(ctx, s.root, prefixEnd(s.root), func(p pair) error {
@@ -234,9 +237,9 @@ func (s *Store) Empty(ctx context.Context) (bool, error) {
 
 var errFound = errors.New("found")
 
-// Restore replaces everything below the prefix by an archive: all of it or nothing, as one batch under the fence, also
-// when the process dies in the middle. Load comes after it. Volumes of instances that the archive does not know are
-// kept (keepVolumes); their number is the result.
+// Restore replaces everything below the prefix with the contents of an archive. It writes one fenced batch, so it is
+// atomic even if the process crashes. Call Load afterwards. The volumes of instances that are missing from the archive
+// are kept (see keepVolumes), and Restore returns their number.
 func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -273,13 +276,13 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if b.size > maxUnpacked {
 		return 0, fmt.Errorf("restore: %d bytes differ, more than the %d of one batch", b.size, maxUnpacked)
 	}
-	// Batches never count backwards, whichever of the two was further.
+	// Batch numbers must never decrease, so continue from the higher of the store's and the archive's.
 	s.seqValue, s.logged = string(have[keySeq]), nil
 	seq := uint64(0)
 	for _, text := range []string{s.seqValue, string(a.pairs[keySeq])} {
 		n, err := parseSeq(text)
 		if err != nil {
-			n = uint64(s.fence.Rev) // as Load does
+			n = uint64(s.fence.Rev) // the same fallback as in Load
 		}
 		seq = max(seq, n+1)
 	}
@@ -301,9 +304,9 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	}
 }
 
-const restorePause = 200 * time.Millisecond // before an attempt whose outcome is unknown is repeated
+const restorePause = 200 * time.Millisecond // delay before retrying a write with an unknown outcome
 
-// Migrates tells whether what is stored has an older layout than this version's, so that Load would change it.
+// Migrates reports whether the stored data has an older layout than this version writes, so that Load would upgrade it.
 func (s *Store) Migrates(ctx context.Context) (bool, error) {
 	p, err := s.db.scan(ctx, s.root+keySchema, s.root+keySchema+"\x00", 0, 1)
 	if err != nil {
@@ -316,13 +319,14 @@ func (s *Store) Migrates(ctx context.Context) (bool, error) {
 	return err == nil && have.Version < own().Version, nil
 }
 
-// Runtime is what the last leader asks of the next one (behaviour.md 1.11): URIs, empty for nothing.
+// Runtime is the backup or restore that an abdicating leader requests from its successor. Each field is a URI, or empty
+// if that operation is not requested.
 type Runtime struct {
 	Backup  string `json:"backup,omitempty"`
 	Restore string `json:"restore,omitempty"`
 }
 
-// PutRuntime leaves a request for the next leader.
+// PutRuntime stores a request for the next leader.
 func (s *Store) PutRuntime(ctx context.Context, r Runtime) error {
 	raw, err := core.EncodeJSON(r)
 	if err != nil {
@@ -331,7 +335,7 @@ func (s *Store) PutRuntime(ctx context.Context, r Runtime) error {
 	return s.runtime(ctx, op{opPut, s.root + keyRuntime, raw})
 }
 
-// TakeRuntime reads what the last leader asked for and removes it, so that it is tried once.
+// TakeRuntime returns the previous leader's request and deletes it, so that it is attempted only once.
 func (s *Store) TakeRuntime(ctx context.Context) (r Runtime, err error) {
 	p, err := s.db.scan(ctx, s.root+keyRuntime, s.root+keyRuntime+"\x00", 0, 1)
 	if err != nil {

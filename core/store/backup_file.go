@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 )
 
-// partialBackup is the name of a backup that is not whole yet.
+// partialBackup is the name pattern of a backup file that is still being written.
 const partialBackup = ".stadion-backup-*"
 
-// BackupFile writes a backup to a file, replacing what is there, and returns its manifest and number of keys. The
-// backup is written beside its place first, so that a file of that name is always a whole one. Backups hold whatever
-// users put into environments: only the owner may read them.
+// BackupFile writes a backup to a file, replacing any existing file, and returns the manifest and the number of keys.
+// It writes to a temporary file and renames it, so the named file is always complete. Only the owner may read the file,
+// because environment variables in a backup can contain secrets.
 func (s *Store) BackupFile(ctx context.Context, file string) (m Manifest, keys int, err error) {
 	out, err := os.CreateTemp(filepath.Dir(file), partialBackup)
 	if err != nil {
@@ -42,7 +42,7 @@ func (s *Store) BackupFile(ctx context.Context, file string) (m Manifest, keys i
 	return m, keys, nil
 }
 
-// CheckBackupFile tells why no backup could be written to a file; nil when one can.
+// CheckBackupFile returns an error if a backup cannot be written to the file.
 func CheckBackupFile(file string) error {
 	if there, err := os.Stat(file); err == nil && !there.Mode().IsRegular() {
 		return fmt.Errorf("backup to %s: it is a directory or a device, not a file", file)
@@ -57,7 +57,8 @@ func CheckBackupFile(file string) error {
 	return nil
 }
 
-// ReadBackupFile reads a backup and checks it. An empty one is an error: to restore it would remove everything.
+// ReadBackupFile reads and verifies a backup file. An empty backup is an error, because restoring it would delete
+// everything.
 func ReadBackupFile(file string) (*Archive, error) {
 	in, err := os.Open(file)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"stadion/core/state"
 )
 
-// unknownFields are the fields of a stored object that this version does not know (U4).
+// unknownFields holds the fields of a stored object that this version does not recognize. They are written back
+// unchanged, so that a rollback loses no data.
 type unknownFields map[string]json.RawMessage
 
 type pointerRow struct {
@@ -27,13 +28,13 @@ type podRow struct {
 	configRow
 }
 
-// appRow is an app as the API shows it, and beside its fields what the API does not show.
+// appRow is the stored form of an app: its API representation plus the fields that the API does not show.
 type appRow struct {
 	*core.App
 	configRow
 }
 
-// configRow are the parts of core.VersionInfo that the API does not show.
+// configRow holds the fields of core.VersionInfo that the API does not show.
 type configRow struct {
 	RestartedAt core.Timestamp   `json:"restartedAt,omitzero"`
 	SameAs      []core.Timestamp `json:"sameConfigAs,omitempty"`
@@ -45,13 +46,13 @@ func configOf(s core.RunSpec) configRow {
 	return configRow{v.RestartedAt, v.SameAs, v.By}
 }
 
-// with puts them beside the stamps that are shown.
+// with returns v with the fields of c filled in.
 func (c configRow) with(v core.VersionInfo) core.VersionInfo {
 	v.RestartedAt, v.SameAs, v.By = c.RestartedAt, c.SameAs, c.By
 	return v
 }
 
-// encodeRow makes the stored form of a row's value, with the fields that this version does not know.
+// encodeRow returns the stored form of a row's value, including the unknown fields in ex.
 func encodeRow(w state.Write, ex unknownFields) ([]byte, error) {
 	if i, ok := w.Value.(*core.Instance); ok && len(ex) == 0 && packable(i) {
 		return packRow(i), nil
@@ -80,8 +81,8 @@ func encodeJSON(w state.Write) ([]byte, error) {
 	return nil, fmt.Errorf("table %s, key %s: value of type %T", w.Table, w.Key, w.Value)
 }
 
-// decodeRow reads the row stored under a key below the root of the layout. What it has in common with rows read before
-// comes from shared, which may be nil.
+// decodeRow decodes the row stored under key, which is relative to the root. Values that it shares with earlier rows
+// are taken from sh, which may be nil.
 func decodeRow(key string, raw []byte, sh *interned) (state.Write, unknownFields, error) {
 	if name, ok := strings.CutPrefix(key, dirInstances); ok && len(raw) > 0 && raw[0] == packInstance {
 		w, err := decodePacked(name, raw, sh)
@@ -155,8 +156,8 @@ func version(v core.RunSpec) state.Write {
 	return state.Write{Table: state.TableVersion, Key: fmt.Sprintf("%s@%016d", v.SpecID(), v.SpecVersion()), Value: v}
 }
 
-// bearable reports a definition that would keep every leader busy until it loses its lease, unless there is an error
-// already: an earlier release took it.
+// bearable returns err if it is not nil. Otherwise, it returns an error for a definition that is so expensive to
+// process that every leader would lose its lease. An earlier release may have accepted such a definition.
 func bearable(v core.RunSpec, err error) error {
 	if err == nil {
 		err = core.CheckStored(v)
@@ -164,7 +165,8 @@ func bearable(v core.RunSpec, err error) error {
 	return err
 }
 
-// same reports a value that stands under the key of another, unless there is an error already.
+// same returns err if it is not nil. Otherwise, it returns an error if the ID inside a value differs from the name in
+// its key.
 func same(err error, inside, name string) error {
 	if err == nil && inside != name {
 		return fmt.Errorf("the value is that of %q", inside)
@@ -172,7 +174,7 @@ func same(err error, inside, name string) error {
 	return err
 }
 
-// decodeJSON reads one value. Unknown fields are no error; those of the outermost object are returned.
+// decodeJSON decodes one JSON value into v. It tolerates unknown fields and returns those of the outermost object.
 func decodeJSON(raw []byte, v any) (unknownFields, error) {
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
@@ -204,7 +206,7 @@ func decodeJSON(raw []byte, v any) (unknownFields, error) {
 	return ex, nil
 }
 
-// merge puts remembered unknown fields back into an object that is written again.
+// merge adds the preserved unknown fields to a JSON object that is being rewritten.
 func merge(raw []byte, ex unknownFields) ([]byte, error) {
 	if len(ex) == 0 {
 		return raw, nil

@@ -10,10 +10,10 @@ import (
 	"stadion/core"
 )
 
-// coder writes values as bytes or reads them back. One description of a layout serves both ways, so that the two cannot
-// differ. While it writes, what it is shown is only read: it may be shared.
+// coder encodes values to bytes or decodes them again. The same code describes a layout in both directions, so the
+// encoder and the decoder cannot diverge. While encoding, a coder never modifies the values, so they may be shared.
 type coder struct {
-	b       []byte // what was written so far, or what is still to be read
+	b       []byte // the output so far, or the remaining input
 	reading bool
 	err     error
 }
@@ -27,7 +27,7 @@ func (c *coder) fail(err error) {
 	c.b = nil
 }
 
-// take reads n bytes.
+// take consumes and returns the next n bytes.
 func (c *coder) take(n uint64) []byte {
 	if n > uint64(len(c.b)) {
 		c.fail(errCutShort)
@@ -51,7 +51,7 @@ func (c *coder) uint(v *uint64) {
 	*v, c.b = n, c.b[used:]
 }
 
-// integer is a whole number that is small more often than not, of either sign.
+// integer encodes or decodes a signed integer as a zigzag varint.
 func integer[T ~int | ~int8 | ~int64](c *coder, v *T) {
 	var u uint64
 	if !c.reading {
@@ -62,7 +62,7 @@ func integer[T ~int | ~int8 | ~int64](c *coder, v *T) {
 	}
 }
 
-// stamp is a time near another one.
+// stamp encodes or decodes a timestamp as an offset from base.
 func (c *coder) stamp(v *core.Timestamp, base core.Timestamp) {
 	d := int64(*v - base)
 	if integer(c, &d); c.reading {
@@ -70,7 +70,8 @@ func (c *coder) stamp(v *core.Timestamp, base core.Timestamp) {
 	}
 }
 
-// length is the number of elements of a list, each of which takes a byte at least.
+// length encodes or decodes the length of a list. Each element takes at least one byte, so a length that exceeds the
+// remaining input is an error.
 func (c *coder) length(n int) int {
 	u := uint64(n)
 	if c.uint(&u); c.reading && u > uint64(len(c.b)) {
@@ -80,16 +81,18 @@ func (c *coder) length(n int) int {
 	return int(u)
 }
 
-// The kinds of texts, in the lowest bits of the number that stands before one.
+// The encodings of a string. A string starts with a varint whose lowest bits select the encoding and whose other bits
+// hold a number n.
 const (
-	textPlain = iota // so many bytes follow
-	textUUID         // the 16 bytes of a UUID, then so many bytes
-	textIPv4         // 4 bytes
-	textWord         // the number of a word
+	textPlain = iota // n bytes follow
+	textUUID         // the 16 bytes of a UUID follow, then n more bytes
+	textIPv4         // 4 bytes follow
+	textWord         // n is an index into words
 	textKinds
 )
 
-// words are the texts that nearly all rows have. Rows hold their places: new ones go to the end, none may ever move.
+// words lists the strings that occur in nearly all rows. Rows store their indexes, so append new words at the end and
+// never reorder them.
 var words = []string{"", "*",
 	"Scheduled", "Provisioned", "Staging", "Starting", "Running", "Killing", "Unreachable", "UnreachableInactive",
 	"Finished", "Killed", "Error", "Failed", "Gone", "Dropped", "Unknown", "Stopped", "Decommissioned",
@@ -170,12 +173,12 @@ func (c *coder) readText() string {
 }
 
 const (
-	uuidSize, uuidText = 16, 36 // bytes of a UUID and of its text
+	uuidSize, uuidText = 16, 36 // length of a UUID in binary and in string form
 	ipv4Size           = 4
-	ipv4Text           = 15 // the longest
+	ipv4Text           = 15 // maximum length of an IPv4 address in string form
 )
 
-// uuidBytes are the bytes of the UUID that a text begins with, if its form is the usual one.
+// uuidBytes returns the binary form of the UUID at the start of s. It accepts only the canonical lowercase form.
 func uuidBytes(s string) (id [uuidSize]byte, ok bool) {
 	if len(s) < uuidText || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
 		return id, false
@@ -195,7 +198,7 @@ func uuidBytes(s string) (id [uuidSize]byte, ok bool) {
 	return id, true
 }
 
-// hexDigit is the value of a lower-case digit, -1 for anything else.
+// hexDigit returns the value of a lowercase hexadecimal digit, or -1 for any other byte.
 func hexDigit(c byte) int {
 	switch {
 	case '0' <= c && c <= '9':
@@ -206,19 +209,19 @@ func hexDigit(c byte) int {
 	return -1
 }
 
-// ipv4Bytes are the bytes of an address, if its text is the usual one.
+// ipv4Bytes returns the binary form of s if s is an IPv4 address in canonical form.
 func ipv4Bytes(s string) (ip [ipv4Size]byte, ok bool) {
 	if len(s) > ipv4Text || s[0] < '0' || s[0] > '9' {
 		return ip, false
 	}
 	a, err := netip.ParseAddr(s)
-	if err != nil || !a.Is4() { // ParseAddr takes no other spelling of one
+	if err != nil || !a.Is4() { // ParseAddr accepts only the canonical form
 		return ip, false
 	}
 	return a.As4(), true
 }
 
-// mask says which of the fields behind it are there.
+// mask is a bit set that records which of the following optional fields are present.
 type mask struct {
 	c    *coder
 	at   int
@@ -226,7 +229,7 @@ type mask struct {
 	next uint
 }
 
-// mask begins a mask of so many bytes.
+// mask starts a mask of the given size in bytes.
 func (c *coder) mask(bytes int) mask {
 	m := mask{c: c, at: len(c.b)}
 	if !c.reading {
@@ -239,7 +242,8 @@ func (c *coder) mask(bytes int) mask {
 	return m
 }
 
-// has is asked for each field in order: while writing it notes whether the field is set.
+// has must be called for each optional field in order, and reports whether the field is present. While encoding, it
+// records set in the mask. While decoding, it ignores set.
 func (m *mask) has(set bool) bool {
 	n := m.next
 	m.next++
@@ -252,7 +256,7 @@ func (m *mask) has(set bool) bool {
 	return set
 }
 
-// end refuses fields that are not known.
+// end fails the decoding if the mask contains unknown fields.
 func (m *mask) end() {
 	if m.c.reading && m.bits>>m.next != 0 {
 		m.c.fail(errors.New("packed row has fields that are not known"))

@@ -9,25 +9,26 @@ import (
 	"io"
 )
 
-// Bounds of stored values, in bytes.
+// Size limits of stored values, in bytes.
 const (
-	// compressAbove is the size from which a value is compressed: deployments and root versions of large groups.
+	// compressAbove is the size above which a value is compressed. Deployments and root versions of large groups reach
+	// it.
 	compressAbove = 16 << 10
-	// MaxValue is the largest value of one key; a larger one is split into parts (D-38, I12).
+	// MaxValue is the maximum size of one key's value. A larger value is split into parts.
 	MaxValue = 256 << 10
-	// maxUnpacked bounds what a compressed value may unpack to, so that a corrupt one cannot eat the memory.
+	// maxUnpacked limits the decompressed size of a value, so that a corrupt value cannot exhaust the memory.
 	maxUnpacked = 256 << 20
-	// maxParts bounds the parts of one value.
+	// maxParts is the maximum number of parts of one value.
 	maxParts = maxUnpacked / MaxValue
 )
 
-// The first byte of a value says how it is packed; JSON never begins with these.
+// The first byte of a value identifies its encoding. JSON never starts with these bytes.
 const (
 	packDeflate byte = 1 // compressed bytes follow
-	packParts   byte = 2 // a number of parts follows, whose join is a packed value
+	packParts   byte = 2 // the number of parts follows; the joined parts form a packed value
 )
 
-// compress deflates a large value.
+// compress deflates a value that is larger than compressAbove, and returns a smaller value unchanged.
 func compress(raw []byte) ([]byte, error) {
 	if len(raw) <= compressAbove {
 		return raw, nil
@@ -72,10 +73,10 @@ func split(v []byte) [][]byte {
 	return append(out, v)
 }
 
-// partsHead is the value of a key whose value stands in parts.
+// partsHead returns the value that is stored under a key whose real value is split into n parts.
 func partsHead(n int) []byte { return binary.AppendUvarint([]byte{packParts}, uint64(n)) }
 
-// partsIn is the number of parts a value stands in, 0 when it is whole.
+// partsIn returns the number of parts that a value is split into, or 0 if it is not split.
 func partsIn(v []byte) (int, error) {
 	if len(v) == 0 || v[0] != packParts {
 		return 0, nil
@@ -89,8 +90,8 @@ func partsIn(v []byte) (int, error) {
 
 func partKey(key string, n int) string { return fmt.Sprintf("%s%s/%06d", dirParts, key, n) }
 
-// appendPut appends the operations that store a packed value under a key that had old parts until now; parts is how
-// many it has from now on. Keys are relative.
+// appendPut appends the operations that store a packed value under key, which is relative to the root. old is the
+// number of parts of the previous value, and the result parts is that of the new value.
 func appendPut(ops []op, key string, v []byte, old int) (_ []op, parts int) {
 	if len(v) > MaxValue {
 		pieces := split(v)
@@ -107,7 +108,7 @@ func appendPut(ops []op, key string, v []byte, old int) (_ []op, parts int) {
 	return ops, parts
 }
 
-// appendDelete appends the operations that remove a key with its parts.
+// appendDelete appends the operations that delete a key and its parts. old is the number of parts.
 func appendDelete(ops []op, key string, old int) []op {
 	ops = append(ops, op{opDelete, key, nil})
 	for n := range old {

@@ -11,7 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// New makes the store of a term on etcd. The client stays the caller's.
+// New returns the store of one term on etcd. The caller remains responsible for closing the client.
 func New(c *clientv3.Client, fence Fence, o Options) *Store {
 	o = o.withDefaults()
 	level := o.MaxTxnOps
@@ -19,15 +19,16 @@ func New(c *clientv3.Client, fence Fence, o Options) *Store {
 	return newStore(&etcd{c, o.Timeout, level}, fence, o)
 }
 
-// NestedOps is how many operations one transaction may have in an etcd with a given --max-txn-ops: that limit is for a
-// level of nesting together with the levels around it, so half of it as many transactions of half of it fit into one.
+// NestedOps returns the number of operations that fit into one transaction when etcd's --max-txn-ops is limit. The
+// limit applies to one nesting level together with its enclosing levels, so a transaction can hold limit/2 nested
+// transactions of limit/2 operations each.
 func NestedOps(limit int) int { return max(limit, (limit/2)*(limit-limit/2)) }
 
-// etcd is the real backend.
+// etcd is the production backend.
 type etcd struct {
 	c       *clientv3.Client
 	timeout time.Duration
-	level   int // operations on one level of a transaction
+	level   int // maximum operations on one nesting level of a transaction
 }
 
 func (e *etcd) apply(ctx context.Context, g guard, ops []op) (txnResult, error) {
@@ -44,7 +45,7 @@ func (e *etcd) apply(ctx context.Context, g guard, ops []op) (txnResult, error) 
 		}
 	}
 	then := make([]clientv3.Op, len(ops))
-	put := clientv3.OpPut("", "") // each call of it allocates an Op and copies the value
+	put := clientv3.OpPut("", "") // reused, because OpPut allocates an Op and copies the value
 	for i, o := range ops {
 		switch o.kind {
 		case opPut:
@@ -75,7 +76,7 @@ func (e *etcd) apply(ctx context.Context, g guard, ops []op) (txnResult, error) 
 	return v, nil
 }
 
-// nest puts operations that are too many for one level into transactions within the transaction.
+// nest groups the operations into nested transactions if there are too many for one level.
 func nest(ops []clientv3.Op, level int) []clientv3.Op {
 	if len(ops) <= level {
 		return ops
@@ -114,7 +115,8 @@ func (e *etcd) compact(ctx context.Context, rev int64) error {
 	return nil
 }
 
-// explain sorts the errors of the client into those the store knows. All others leave the outcome open.
+// explain maps an error of the etcd client to an error of the store. Unrecognized errors become ErrUnavailable, because
+// their outcome is unknown.
 func explain(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrNoSpace):

@@ -10,17 +10,17 @@ import (
 // instanceVersion is the version of the stored form of instances.
 const instanceVersion = 1
 
-// instanceRow is the stored form of an instance that is not packed (instance_binary.go). Not stored is what the key
-// says (id and spec) and what follows from other fields: task ids of the usual form, a task condition equal to the
-// instance's. Stamps are milliseconds since 1970 for Since and the spec version, and milliseconds relative to Since for
-// all others.
+// instanceRow is the JSON form of an instance that cannot be packed (see instance_binary.go). It omits the ID and the
+// spec, which are part of the key. It also omits values that can be derived: task IDs of the standard form, and task
+// conditions that equal the instance's. Since and Version are Unix milliseconds. All other timestamps are milliseconds
+// relative to Since.
 type instanceRow struct {
 	V        int             `json:"v"`
 	Version  int64           `json:"ver"`
 	Since    int64           `json:"at"`
 	Pod      bool            `json:"pod,omitempty"`
 	Role     string          `json:"role,omitempty"`
-	Goal     string          `json:"goal,omitempty"` // Running is left out
+	Goal     string          `json:"goal,omitempty"` // omitted for Running
 	Cond     string          `json:"cond"`
 	Active   *int64          `json:"act,omitempty"`
 	Queued   *int64          `json:"que,omitempty"`
@@ -42,9 +42,9 @@ type agentRow struct {
 }
 
 type taskRow struct {
-	ID        string           `json:"id,omitempty"` // only when it is not <instance>.<container>.<number>
+	ID        string           `json:"id,omitempty"` // set only if it is not <instance>.<container>.<number>
 	Number    int              `json:"n,omitempty"`
-	Container string           `json:"c,omitempty"` // left out for apps
+	Container string           `json:"c,omitempty"` // omitted for apps
 	Cond      string           `json:"cond,omitempty"`
 	Staged    *int64           `json:"sta,omitempty"`
 	Started   *int64           `json:"run,omitempty"`
@@ -54,7 +54,7 @@ type taskRow struct {
 }
 
 type statusRow struct {
-	State       string            `json:"s"` // without TASK_
+	State       string            `json:"s"` // without the TASK_ prefix
 	Reason      string            `json:"why,omitempty"`
 	Message     string            `json:"msg,omitempty"`
 	At          *int64            `json:"at,omitempty"`
@@ -65,9 +65,9 @@ type statusRow struct {
 
 type reservationRow struct {
 	ID        string      `json:"id"`
-	Volumes   [][2]string `json:"vol,omitempty"` // persistence id, container path
-	Sizes     []float64   `json:"mib,omitempty"` // of the volumes, in their order
-	Unwanted  []bool      `json:"del,omitempty"` // the same; left out when all are false
+	Volumes   [][2]string `json:"vol,omitempty"` // persistence ID and container path
+	Sizes     []float64   `json:"mib,omitempty"` // in MiB, in the order of Volumes
+	Unwanted  []bool      `json:"del,omitempty"` // in the order of Volumes; omitted if all are false
 	Orphaned  *int64      `json:"orph,omitempty"`
 	Holds     *[4]float64 `json:"has,omitempty"` // cpus, mem, disk, gpus
 	New       bool        `json:"new,omitempty"`
@@ -76,7 +76,7 @@ type reservationRow struct {
 	Framework string      `json:"fw,omitempty"`
 }
 
-// rel makes a stamp relative to a base; an unset stamp is nil.
+// rel returns t as an offset from base, or nil if t is not set.
 func rel(t, base core.Timestamp) *int64 {
 	if t == 0 {
 		return nil

@@ -10,12 +10,13 @@ import (
 	"stadion/core"
 )
 
-// packInstance is the first byte of a packed instance row: a coder's bytes follow. A running task takes some 60 bytes
-// so, and 290 as JSON (P10); it is also read back many times faster, which is most of the time of a failover (P27).
+// packInstance is the first byte of a packed instance row, and is followed by the output of a coder. A running task
+// takes about 60 bytes in this form and 290 as JSON. The packed form also decodes many times faster, and decoding takes
+// most of the time of a failover.
 const packInstance byte = 3
 
-// packable tells whether the packed form holds all of an instance. The others, few and odd, are stored as JSON
-// (instance.go), and so is whatever has fields that this version does not know (U4).
+// packable reports whether the packed form can represent the instance completely. The few other instances are stored as
+// JSON (see instance.go), as are rows with fields that this version does not recognize.
 func packable(i *core.Instance) bool {
 	if i.Reservation != nil {
 		return false
@@ -28,7 +29,7 @@ func packable(i *core.Instance) bool {
 	return true
 }
 
-// packRow makes the packed form of an instance.
+// packRow returns the packed form of an instance.
 func packRow(i *core.Instance) []byte {
 	const usual = 96 // bytes
 	c := &coder{b: append(make([]byte, 0, usual), packInstance)}
@@ -36,7 +37,7 @@ func packRow(i *core.Instance) []byte {
 	return c.b
 }
 
-// unpackRow is the reverse of packRow. What rows have in common is taken from shared.
+// unpackRow is the reverse of packRow. Values shared with earlier rows are taken from sh.
 func unpackRow(raw []byte, id core.InstanceID, spec core.PathID, sh *interned) (*core.Instance, error) {
 	c := &coder{b: raw[1:], reading: true}
 	i := &core.Instance{ID: id, Spec: spec}
@@ -100,7 +101,8 @@ func (c *coder) instance(i *core.Instance, sh *interned) {
 	m.end()
 }
 
-// goal and condition are stored by their names: their numbers may be others in the next version.
+// goal encodes or decodes a goal. Goals and conditions are stored by name, because their numeric values may change
+// between versions.
 func (c *coder) goal(v *core.Goal) {
 	if !c.reading {
 		c.writeText(v.String())
@@ -127,7 +129,8 @@ func (c *coder) condition(v *core.Condition) {
 	*v = cond
 }
 
-// agent has its length before it, so that those that are known already need not be read again.
+// agent encodes or decodes an agent. The encoding starts with its length, so that the decoder can skip an agent that it
+// has already seen.
 func (c *coder) agent(p **core.AgentInfo, sh *interned) {
 	if !c.reading {
 		at := len(c.b)
@@ -225,7 +228,7 @@ func (c *coder) task(t *core.Task, i *core.Instance) {
 	m.end()
 }
 
-// taskID is the number of the launch, or the whole id where it has not the usual form.
+// taskID encodes or decodes a task ID. It stores only the launch number, unless the ID has a nonstandard form.
 func (c *coder) taskID(m *mask, t *core.Task, i *core.Instance) {
 	number := 0
 	if !c.reading {
@@ -240,7 +243,7 @@ func (c *coder) taskID(m *mask, t *core.Task, i *core.Instance) {
 	}
 }
 
-// taskNumber is the number in a task id of the usual form, <instance>.<container>.<number>; 0 for any other.
+// taskNumber returns the number in a task ID of the form <instance>.<container>.<number>, or 0 for any other ID.
 func taskNumber(id core.InstanceID, t *core.Task) int {
 	rest, ok := strings.CutPrefix(string(t.ID), string(id))
 	if ok && len(rest) > len(t.Container)+2 && rest[0] == '.' && rest[1:1+len(t.Container)] == t.Container &&
@@ -274,14 +277,15 @@ func (c *coder) status(s *core.TaskStatus, since core.Timestamp) {
 	m.end()
 }
 
-// interned is what the rows of one load have in common, so that it is read once and held once. One goroutine uses it.
+// interned caches the values that many rows of one load share, so that each is decoded and allocated once. It is not
+// safe for concurrent use.
 type interned struct {
-	agents map[string]*core.AgentInfo // by their packed form
-	safe   string                     // the last safe path
-	spec   core.PathID                // and its id
+	agents map[string]*core.AgentInfo // keyed by their packed form
+	safe   string                     // the most recently decoded safe path
+	spec   core.PathID                // the ID that corresponds to safe
 }
 
-// known is an agent that was read before, nil for a new one.
+// known returns the cached agent with the given packed form, or nil if there is none.
 func (s *interned) known(raw []byte) *core.AgentInfo {
 	if s == nil {
 		return nil
@@ -299,7 +303,7 @@ func (s *interned) add(raw []byte, a *core.AgentInfo) {
 	s.agents[string(raw)] = a
 }
 
-// owner is the spec of an instance whose key has the usual form; "" for any other.
+// owner returns the spec ID in an instance key of the standard form, or "" for any other key.
 func (s *interned) owner(name string) core.PathID {
 	slash := strings.LastIndexByte(name, '/')
 	if slash < 0 || strings.IndexByte(name[slash:], '.') >= 0 || strings.HasPrefix(name[slash+1:], "marathon-") {

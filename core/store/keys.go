@@ -9,7 +9,7 @@ import (
 	"stadion/core/state"
 )
 
-// The names below the root of the layout.
+// The keys and directories below the root of the layout.
 const (
 	keySchema    = "schema"
 	keySeq       = "seq"
@@ -32,10 +32,10 @@ const (
 	dirEndedInstances   = "ended/instances/"
 )
 
-// reserved are names that hold no row.
+// reserved lists the keys and directories that hold no rows of the state.
 var reserved = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime, dirTakeover}
 
-// rootName stands for the root group, whose safe path is empty.
+// rootName is the key name of the root group, whose safe path is empty.
 const rootName = "_"
 
 func safe(id core.PathID) string {
@@ -52,8 +52,8 @@ func fromSafe(s string) core.PathID {
 	return core.FromSafePath(s)
 }
 
-// instanceName turns an instance id into <safe path>/<uuid>; the older form keeps its marker: <safe
-// path>/marathon-<uuid>. What is no instance id stays as it is.
+// instanceName converts an instance ID to <safe path>/<uuid>. A legacy ID keeps its marker and becomes <safe
+// path>/marathon-<uuid>. Any other string is returned unchanged.
 func instanceName(id string) string {
 	i := strings.LastIndexByte(id, '.')
 	if i < 0 {
@@ -81,7 +81,7 @@ func instanceID(name string) string {
 	return spec + ".instance-" + rest
 }
 
-// versionName turns the row key id@stamp into <safe path>/<stamp>.
+// versionName converts the row key <id>@<milliseconds> to <safe path>/<timestamp>.
 func versionName(key string) (string, error) {
 	i := strings.LastIndexByte(key, '@')
 	if i < 0 {
@@ -94,7 +94,7 @@ func versionName(key string) (string, error) {
 	return safe(core.PathID(key[:i])) + "/" + core.Timestamp(ms).String(), nil
 }
 
-// isReserved reports a key that holds no row.
+// isReserved reports whether a key is one that holds no row of the state.
 func isReserved(key string) bool {
 	for _, r := range reserved {
 		if key == r || strings.HasSuffix(r, "/") && strings.HasPrefix(key, r) {
@@ -104,10 +104,10 @@ func isReserved(key string) bool {
 	return false
 }
 
-// seqText is the value of the seq key.
+// seqText returns the value of the seq key for a batch and a term.
 func seqText(seq uint64, term int64) string { return fmt.Sprintf("%d %d", seq, term) }
 
-// parseSeq reads the number of the last batch; nothing stored is batch 0.
+// parseSeq returns the batch number in a value of the seq key. An empty value means batch 0.
 func parseSeq(s string) (uint64, error) {
 	if s == "" {
 		return 0, nil
@@ -120,7 +120,7 @@ func parseSeq(s string) (uint64, error) {
 	return seq, nil
 }
 
-// pathOfRun is the path of the run that a key names, if it names one.
+// pathOfRun returns the path of the job run that is stored under key, or "" if key is not that of a run.
 func pathOfRun(key string) core.PathID {
 	if parts := strings.Split(key, "/"); len(parts) == 4 && parts[0] == string(state.TableRun) {
 		return core.Dialect(parts[1]).Key(parts[2]).RunPath(parts[3])

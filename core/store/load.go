@@ -12,15 +12,16 @@ import (
 	"stadion/core/state"
 )
 
-// maxQuarantined bounds the reports of one load but for those of instances and definitions; rows beyond are left out
-// all the same.
+// maxQuarantined limits the number of unreadable rows that one load reports. Instances and definitions are always
+// reported. Rows beyond the limit are still left out of the state.
 const maxQuarantined = 1000
 
-// Load reads the whole state at one revision, after bringing an interrupted large batch to its end. Rows it cannot
-// read are left out and listed by Quarantined; current definitions whose version is gone fall back to the newest
-// stored one (behaviour.md 1.10) and are listed too. Load fails with ErrFenced when another leader has taken over,
-// with ErrNewerSchema for data of a later version, and with ErrUnavailable when etcd does not answer (D-56: a term
-// does not begin on half a state).
+// Load completes any interrupted large batch and then reads the whole state at one revision. It skips unreadable rows,
+// which Quarantined lists. If the current version of a definition is missing, Load uses the newest stored version and
+// lists that definition too.
+//
+// Load returns ErrFenced if another leader has taken over, ErrNewerSchema if a later version wrote the data, and
+// ErrUnavailable if etcd does not respond. It never returns a partial state.
 func (s *Store) Load(ctx context.Context) (*state.State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,7 +39,7 @@ func (s *Store) Load(ctx context.Context) (*state.State, error) {
 	seq, err := parseSeq(l.seq)
 	if err != nil {
 		s.report(keySeq, err)
-		seq = uint64(s.fence.Rev) // batches must not count backwards; revisions never do
+		seq = uint64(s.fence.Rev) // Batch numbers must not decrease, and etcd revisions never do.
 	}
 	l.joinParts()
 	for _, id := range l.st.Finish() {
@@ -48,8 +49,8 @@ func (s *Store) Load(ctx context.Context) (*state.State, error) {
 	return l.st, nil
 }
 
-// checkSchema writes the version of the layout where there is none or an older one, and refuses a later one that this
-// version cannot read. It is also the first proof of the fence.
+// checkSchema stores this version's layout number if the stored number is missing or older. It rejects a newer layout
+// that this version cannot read. It is also the first check of the fence in a term.
 func (s *Store) checkSchema(ctx context.Context) error {
 	found := ""
 	for {
@@ -79,26 +80,26 @@ func (s *Store) checkSchema(ctx context.Context) error {
 	}
 }
 
-// loading is one load in progress.
+// loading holds the state of a load in progress.
 type loading struct {
 	s     *Store
 	st    *state.State
 	seq   string
-	parts map[string][]byte // pieces of split values, by relative key
+	parts map[string][]byte // parts of split values, by relative key
 	heads []pair            // rows whose value is split
-	same  []interned        // what rows have in common, one for each processor
+	same  []interned        // one cache of shared values per decoding goroutine
 }
 
-// row is one read key on its way into the state.
+// row is a key that has been read but not yet added to the state.
 type row struct {
-	key   string // relative
+	key   string // relative to the root
 	raw   []byte
 	write state.Write
 	extra unknownFields
 	err   error
 }
 
-// read scans all keys, page by page at one revision. While a page is decoded the next one is on its way.
+// read scans all keys page by page at one revision. It fetches the next page while it decodes the current one.
 func (l *loading) read(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -137,7 +138,7 @@ func (s *Store) scanAll(ctx context.Context, from, end string, f func(pair) erro
 	return s.scanAt(ctx, from, end, 0, f)
 }
 
-// scanAt is scanAll at a given revision; 0 is the present one.
+// scanAt is like scanAll, but reads at the given revision. Revision 0 means the current one.
 func (s *Store) scanAt(ctx context.Context, from, end string, rev int64, f func(pair) error) error {
 	return s.scanPages(ctx, from, end, rev, func(pairs []pair) error {
 		for _, kv := range pairs {
@@ -149,7 +150,7 @@ func (s *Store) scanAt(ctx context.Context, from, end string, rev int64, f func(
 	})
 }
 
-// scanPages is scanAt page by page.
+// scanPages is like scanAt, but calls f once per page.
 func (s *Store) scanPages(ctx context.Context, from, end string, rev int64, f func([]pair) error) error {
 	w := newWindow(from, end)
 	for {
@@ -166,7 +167,7 @@ func (s *Store) scanPages(ctx context.Context, from, end string, rev int64, f fu
 	}
 }
 
-// decodeAll decodes rows on all processors, each of which takes neighbours.
+// decodeAll decodes rows in parallel. Each goroutine takes a contiguous range, because adjacent rows share values.
 func (l *loading) decodeAll(rows []row) {
 	var wg sync.WaitGroup
 	n := len(l.same)
@@ -180,7 +181,7 @@ func (l *loading) decodeAll(rows []row) {
 	wg.Wait()
 }
 
-// errSplit marks a row whose value must be joined first.
+// errSplit marks a row whose parts must be joined before it can be decoded.
 var errSplit = errors.New("value stands in parts")
 
 func (r *row) decode(sh *interned) {
@@ -199,7 +200,7 @@ func (r *row) decode(sh *interned) {
 	r.write, r.extra, r.err = decodeRow(r.key, raw, sh)
 }
 
-// take puts a decoded row into the state.
+// take adds a decoded row to the state, or quarantines it if it is unreadable.
 func (l *loading) take(r *row) {
 	switch {
 	case r.key == keySeq:
@@ -222,7 +223,7 @@ func (l *loading) take(r *row) {
 	}
 }
 
-// joinParts decodes the rows whose values stand in parts.
+// joinParts decodes the rows whose values are split into parts.
 func (l *loading) joinParts() {
 	for _, h := range l.heads {
 		n, err := partsIn(h.value)
@@ -261,7 +262,7 @@ func (s *Store) report(key string, err error) {
 			}
 		}
 	}
-	// What keeps tasks and volumes alive is never left out of the list.
+	// Always list instances and definitions, because these entries protect their tasks and volumes from cleanup.
 	if len(s.quarantined) < maxQuarantined || q.Instance != "" || q.Spec != "" {
 		s.quarantined = append(s.quarantined, q)
 	}

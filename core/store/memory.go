@@ -8,22 +8,22 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Fault says what goes wrong with one transaction of the in-memory twin.
+// Fault is a failure that is injected into one transaction of the in-memory store.
 type Fault int8
 
-// The faults.
+// The faults that can be injected.
 const (
 	NoFault    Fault = iota
-	LoseBefore       // ErrUnavailable, and the transaction did not happen
-	LoseAfter        // ErrUnavailable, although the transaction happened (F9)
-	Full             // ErrNoSpace
+	LoseBefore       // returns ErrUnavailable without applying the transaction
+	LoseAfter        // returns ErrUnavailable after applying the transaction
+	Full             // returns ErrNoSpace
 )
 
-// Memory is the data of the in-memory twin. It outlives the terms that are opened on it.
+// Memory holds the data of an in-memory store. It outlives the terms that are opened on it.
 type Memory struct {
-	// Faults, when set, is asked before each transaction. It must be set before the first.
+	// Faults, if set, is called before each transaction to choose a fault. Set it before the first transaction.
 	Faults func() Fault
-	// Watch, when set, is told the size of each transaction: operations and bytes (I12).
+	// Watch, if set, is called with the number of operations and bytes of each transaction.
 	Watch func(ops, bytes int)
 
 	mu   sync.Mutex
@@ -32,10 +32,10 @@ type Memory struct {
 	term int64
 }
 
-// NewMemory returns an empty twin.
+// NewMemory returns an empty Memory.
 func NewMemory() *Memory { return &Memory{} }
 
-// Open begins a term: it returns a store whose fence holds until the next call of Open.
+// Open starts a new term and returns its store. The store's fence holds until the next call of Open or Fence.
 func (m *Memory) Open(o Options) *Store {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -44,15 +44,15 @@ func (m *Memory) Open(o Options) *Store {
 	return newStore(m, Fence{Key: "leader", Rev: m.term}, o)
 }
 
-// Join returns another store of the present term, to look at what a new leader would load without taking over. It
-// must not commit.
+// Join returns a second store for the current term. It shows the state that a new leader would load, without taking
+// over. The returned store must not commit.
 func (m *Memory) Join(o Options) *Store {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return newStore(m, Fence{Key: "leader", Rev: m.term}, o)
 }
 
-// Fence ends the present term, as another process that takes over does.
+// Fence ends the current term, as if another process had taken over.
 func (m *Memory) Fence() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -60,7 +60,7 @@ func (m *Memory) Fence() {
 	m.term = m.rev
 }
 
-// Keys lists the stored keys with the sizes of their values.
+// Keys returns the stored keys and the sizes of their values in bytes.
 func (m *Memory) Keys() map[string]int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -69,7 +69,7 @@ func (m *Memory) Keys() map[string]int {
 	return out
 }
 
-// Set stores a raw value behind the store's back, as a foreign writer would; nil deletes (F14).
+// Set stores a raw value directly, as a foreign writer would. A nil value deletes the key.
 func (m *Memory) Set(key string, value []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -140,7 +140,7 @@ func (m *Memory) decide(g guard, ops []op) txnResult {
 	return txnResult{ok: true, rev: m.rev}
 }
 
-// scan reads the present data: there is one writer at a time, so a load needs no old revision.
+// scan always reads the current data. There is only one writer at a time, so a load does not need old revisions.
 func (m *Memory) scan(_ context.Context, from, end string, _ int64, limit int) (page, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

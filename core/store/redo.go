@@ -8,14 +8,15 @@ import (
 	"fmt"
 )
 
-// redoLog is a large batch that is committed and whose rows are being written.
+// redoLog is a large batch that has been committed and whose rows are still being written.
 type redoLog struct {
 	seq    uint64
 	marker string // value of the redo key
 	ops    []op
 }
 
-// redoMarker is the value of the redo key: the commit point of a large batch. Its log has Chunks pieces.
+// redoMarker is the value of the redo key. Writing it is the commit point of a large batch. Chunks is the number of
+// parts of the log.
 type redoMarker struct {
 	Seq    uint64 `json:"seq"`
 	Chunks int    `json:"chunks"`
@@ -23,8 +24,9 @@ type redoMarker struct {
 
 func redoChunk(seq uint64, n int) string { return fmt.Sprintf("%s%020d/%06d", dirRedo, seq, n) }
 
-// writeLarge commits a batch that does not fit into one transaction: first the log, with its last piece the commit
-// point, then the rows. Until the commit point nothing has happened; after it, Load would finish what is missing.
+// writeLarge commits a batch that does not fit into one transaction. It writes the log, then the marker that commits
+// it, and then the rows. A crash before the marker leaves the state unchanged. After the marker, Load writes any
+// missing rows.
 func (s *Store) writeLarge(ctx context.Context, seq uint64, b *encoded) error {
 	log, err := compress(encodeOps(b.ops, len(s.root)))
 	if err != nil {
@@ -54,7 +56,8 @@ func (s *Store) writeLarge(ctx context.Context, seq uint64, b *encoded) error {
 	return s.finish(ctx, s.logged)
 }
 
-// stages cuts a log into transactions. Its two last operations, the commit point, are never parted.
+// stages splits the operations that write a log into transactions. The last two operations form the commit point and
+// always stay together.
 func (s *Store) stages(ops []op) [][]op {
 	parts := s.chunks(ops)
 	if n := len(parts); n > 1 && len(parts[n-1]) == 1 {
@@ -63,7 +66,7 @@ func (s *Store) stages(ops []op) [][]op {
 	return parts
 }
 
-// finish writes the rows of a committed log and removes it. It may be repeated.
+// finish writes the rows of a committed log and then deletes the log. It is idempotent.
 func (s *Store) finish(ctx context.Context, l *redoLog) error {
 	g := guard{s.fence, s.root + keyRedo, l.marker}
 	clean := []op{{opDelete, s.root + keyRedo, nil}, {opDeleteTree, s.root + dirRedo, nil}}
@@ -77,7 +80,7 @@ func (s *Store) finish(ctx context.Context, l *redoLog) error {
 		case v.fenced:
 			return ErrFenced
 		case v.found == "":
-			return nil // an earlier attempt came to the end
+			return nil // an earlier attempt has already finished
 		default:
 			return fmt.Errorf("%w: %s holds another log", ErrFenced, keyRedo)
 		}
@@ -85,7 +88,7 @@ func (s *Store) finish(ctx context.Context, l *redoLog) error {
 	return nil
 }
 
-// chunks cuts operations into transactions.
+// chunks splits operations into groups that each fit into one transaction.
 func (s *Store) chunks(ops []op) [][]op {
 	var out [][]op
 	start, size := 0, 0
@@ -102,8 +105,8 @@ func (s *Store) chunks(ops []op) [][]op {
 	return out
 }
 
-// recoverLog brings an interrupted large batch of an earlier term to its end, or drops it where its commit point was
-// not reached. A log that cannot be read is quarantined like any other row (F14).
+// recoverLog completes an interrupted large batch of an earlier term, or drops it if it did not reach its commit point.
+// An unreadable log is quarantined like any other row.
 func (s *Store) recoverLog(ctx context.Context) error {
 	var marker string
 	chunks := map[string][]byte{} // by relative key
@@ -137,7 +140,7 @@ func (s *Store) recoverLog(ctx context.Context) error {
 	return err
 }
 
-// readLog joins the pieces of a committed log.
+// readLog joins and decodes the parts of a committed log.
 func (s *Store) readLog(marker string, chunks map[string][]byte) (*redoLog, error) {
 	var m redoMarker
 	if err := json.Unmarshal([]byte(marker), &m); err != nil {
@@ -162,10 +165,11 @@ func (s *Store) readLog(marker string, chunks map[string][]byte) (*redoLog, erro
 	return &redoLog{m.Seq, marker, ops}, nil
 }
 
-// opMark keeps the first byte of a log apart from those that say how a value is packed (compress.go).
+// opMark is set in the first byte of each operation, so that a log never starts with one of the encoding markers in
+// compress.go.
 const opMark byte = 0x10
 
-// encodeOps writes operations as bytes, keys without the first skip bytes.
+// encodeOps serializes operations and omits the first skip bytes of each key.
 func encodeOps(ops []op, skip int) []byte {
 	var b []byte
 	for _, o := range ops {

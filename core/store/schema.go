@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// The layout this version writes, and the oldest version of it that can read what this one writes: what a later version
-// adds, an earlier one keeps without knowing it (U4), so that servers can be rolled back (U1, R14). They are variables
-// so that tests can build a binary of the next layout.
+// layoutVersion is the layout that this version writes. layoutReaders is the oldest layout version whose servers can
+// read that data. An older server preserves the fields that it does not recognize, which makes a rollback possible.
+// Both are variables so that tests can build a binary with the next layout.
 var (
 	layoutVersion = "2" // 2: instances are packed (instance_binary.go)
 	layoutReaders = "2"
@@ -17,7 +17,7 @@ var (
 // schema is the value of the schema key.
 type schema struct {
 	Version int `json:"version"`
-	// Readers is the oldest layout version that can work on this store; without it none but Version itself.
+	// Readers is the oldest layout version that can use this store. It defaults to Version.
 	Readers int `json:"readers,omitempty"`
 }
 
@@ -25,13 +25,13 @@ func own() schema {
 	v, err1 := strconv.Atoi(layoutVersion)
 	r, err2 := strconv.Atoi(layoutReaders)
 	if err1 != nil || err2 != nil || r > v {
-		// a mistake of whoever built this
+		// The variables were set incorrectly at build time.
 		panic(fmt.Sprintf("store: layout %s, readers %s", layoutVersion, layoutReaders))
 	}
 	return schema{v, r}
 }
 
-// String is the value as it is stored.
+// String returns the stored form of s.
 func (s schema) String() string {
 	return fmt.Sprintf(`{"version":%d,"readers":%d}`, s.Version, s.Readers)
 }
@@ -43,7 +43,7 @@ func parseSchema(raw []byte) (s schema, err error) {
 	return s, err
 }
 
-// readable refuses a layout that this version must not work on.
+// readable returns ErrNewerSchema if this version cannot use the layout.
 func (s schema) readable() error {
 	if s.Readers > own().Version {
 		return fmt.Errorf("%w: schema %d, which versions from schema %d on can read; known is %d", ErrNewerSchema,

@@ -19,27 +19,28 @@ type Fence struct {
 	Rev int64
 }
 
-// Options are the settings of a store; zero values mean the defaults.
+// Options configures a store. Zero values select the defaults.
 type Options struct {
-	Prefix string // root of all keys, DefaultPrefix
-	// operations per transaction; on etcd its --max-txn-ops, from which New derives them (see NestedOps)
+	Prefix string // root of all keys; defaults to DefaultPrefix
+	// MaxTxnOps limits the operations per transaction. For New, set it to etcd's --max-txn-ops, from which the
+	// effective limit is derived (see NestedOps).
 	MaxTxnOps   int
-	MaxTxnBytes int           // bytes per transaction; not more than etcd's --max-request-bytes
-	Timeout     time.Duration // for one request to etcd
+	MaxTxnBytes int           // bytes per transaction; must not exceed etcd's --max-request-bytes
+	Timeout     time.Duration // timeout of one request to etcd
 	PageSize    int           // rows per range read while loading
 }
 
-// The defaults and bounds.
+// Defaults and limits.
 const (
 	DefaultPrefix    = "/marathon"
 	DefaultMaxTxnOps = 128             // etcd's own default
 	etcdRequestLimit = 3 << 19         // 1.5 MiB, etcd's own default
-	requestSlack     = 128 << 10       // for what a request carries besides its operations
-	DefaultTimeout   = 5 * time.Second // one request
+	requestSlack     = 128 << 10       // bytes reserved for the rest of a request
+	DefaultTimeout   = 5 * time.Second // per request
 	DefaultPageSize  = 1000            // rows
-	// written since the last compaction, from which the next one is due earlier
+	// CompactBytes is the number of bytes written since the last compaction that triggers an early compaction.
 	CompactBytes = 8 << 20
-	minTxnOps    = 4                     // below this etcd is not usable
+	minTxnOps    = 4                     // etcd is not usable with a lower limit
 	minTxnBytes  = MaxValue + opOverhead // one part must fit
 )
 
@@ -62,22 +63,22 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// root is what all keys of this layout begin with.
+// root returns the common prefix of all keys of this layout.
 func (o Options) root() string { return strings.TrimSuffix(o.Prefix, "/") + "/v1/" }
 
-// Quarantined is a stored row that was left out of the state because it cannot be read (F14).
+// Quarantined is a stored row that was left out of the state because it is unreadable.
 type Quarantined struct {
 	Key string // full key
 	Err error
-	// Instance is the instance whose row it is, if any: its task may well be alive and is not to be killed as unknown.
+	// Instance is set if the row is an instance. Its task may still be running and must not be killed as unknown.
 	Instance core.InstanceID
-	// Spec is the app or pod whose definition it is, if any: if it is missing in the state, it was not deleted by
-	// anybody.
+	// Spec is set if the row defines an app, pod or job run. If that spec is missing from the state, it must not be
+	// treated as deleted.
 	Spec core.PathID
 }
 
-// Store writes and loads the rows of one leader's term. Load comes first. Its methods may be called from several
-// goroutines, but commits are serial by nature.
+// Store loads and writes the rows of one leader's term. Call Load before Commit. The methods are safe for concurrent
+// use, but commits run one at a time.
 type Store struct {
 	db    backend
 	opts  Options
@@ -87,13 +88,13 @@ type Store struct {
 	mu          sync.Mutex
 	loaded      bool
 	seq         uint64 // last committed batch
-	seqValue    string // its text in etcd; "" before the first
+	seqValue    string // value of the seq key in etcd; "" before the first batch
 	logged      *redoLog
-	parts       map[string]int           // number of parts of rows that have any
-	extras      map[string]unknownFields // unknown fields of rows that have any (U4)
+	parts       map[string]int           // number of parts of each split row
+	extras      map[string]unknownFields // unknown fields of each row that has any
 	quarantined []Quarantined
-	rev         int64 // of the last commit
-	compacted   int64 // revision that the next compaction goes up to
+	rev         int64 // revision of the last commit
+	compacted   int64 // revision up to which the next compaction discards history
 
 	written atomic.Int64 // bytes since the last compaction
 }
@@ -104,26 +105,28 @@ func newStore(db backend, fence Fence, o Options) *Store {
 		extras: map[string]unknownFields{}}
 }
 
-// Seq is the number of the last committed batch, 0 before the first.
+// Seq returns the number of the last committed batch, or 0 if there is none.
 func (s *Store) Seq() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.seq
 }
 
-// Term is the number of the leader's term: the create revision of its key, which only grows.
+// Term returns the number of the leader's term. It is the create revision of the leader key, so it only increases.
 func (s *Store) Term() int64 { return s.fence.Rev }
 
-// Quarantined lists the rows that Load left out.
+// Quarantined returns the rows that Load left out.
 func (s *Store) Quarantined() []Quarantined {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]Quarantined(nil), s.quarantined...)
 }
 
-// Commit makes a batch durable: all of it or nothing, and only under this leader's fence. The number of a batch must
-// be greater than that of the last one. Errors: ErrFenced ends the term; ErrNoSpace and ErrUnavailable mean that the
-// same batch is to be committed again, unchanged; anything else is a batch that cannot be stored.
+// Commit stores a batch atomically, provided that this leader's fence still holds. seq must be greater than the number
+// of the previous batch.
+//
+// ErrFenced means that the term is over. After ErrNoSpace or ErrUnavailable, commit the same batch again without
+// changes. Any other error means that the batch cannot be stored.
 func (s *Store) Commit(ctx context.Context, seq uint64, writes []state.Write) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +152,7 @@ func (s *Store) Commit(ctx context.Context, seq uint64, writes []state.Write) er
 	}
 }
 
-// encoded is a batch as operations, with what is to be remembered once it is committed.
+// encoded is a batch converted to operations, with the bookkeeping that accept applies after the commit.
 type encoded struct {
 	ops     []op
 	size    int
@@ -192,7 +195,7 @@ func (s *Store) encode(writes []state.Write) (*encoded, error) {
 	return b, nil
 }
 
-// write commits in one transaction, or through the redo log where one is too small.
+// write commits a batch in one transaction, or through the redo log if the batch is too large.
 func (s *Store) write(ctx context.Context, seq uint64, b *encoded) error {
 	if s.logged != nil && s.logged.seq == seq {
 		return s.finish(ctx, s.logged)
@@ -205,9 +208,9 @@ func (s *Store) write(ctx context.Context, seq uint64, b *encoded) error {
 	return err
 }
 
-// advance runs a transaction only if the leader key is still ours, which stops a leader that was replaced, and only
-// between the last committed batch and batch seq. done reports that seq already holds the new batch: an earlier attempt
-// with an unknown outcome did happen (D-20, F9).
+// advance runs a transaction only if this server still holds the leader key, which stops a replaced leader, and only if
+// the seq key still holds the last committed batch. done reports that the seq key already holds the new batch, which
+// means that an earlier attempt with an unknown outcome was applied.
 func (s *Store) advance(ctx context.Context, seq uint64, ops []op) (done bool, err error) {
 	v, err := s.db.apply(ctx, guard{s.fence, s.root + keySeq, s.seqValue}, ops)
 	switch {
@@ -224,7 +227,7 @@ func (s *Store) advance(ctx context.Context, seq uint64, ops []op) (done bool, e
 	return false, fmt.Errorf("%w: %s holds %q instead of %q", ErrFenced, keySeq, v.found, s.seqValue)
 }
 
-// accept remembers a committed batch.
+// accept updates the store's bookkeeping after a batch has been committed.
 func (s *Store) accept(seq uint64, b *encoded) {
 	s.seq, s.seqValue, s.logged = seq, seqText(seq, s.fence.Rev), nil
 	s.written.Add(int64(b.size))
@@ -240,7 +243,8 @@ func (s *Store) accept(seq uint64, b *encoded) {
 	}
 }
 
-// shrink adapts to an etcd that takes less than its defaults; false when there is nothing left to give up.
+// shrink halves the transaction limits, to adapt to an etcd with lower limits than the defaults. It returns false if
+// they are already at their minimum.
 func (s *Store) shrink() bool {
 	if s.opts.MaxTxnOps <= minTxnOps && s.opts.MaxTxnBytes <= minTxnBytes {
 		return false
@@ -250,12 +254,13 @@ func (s *Store) shrink() bool {
 	return true
 }
 
-// CompactionDue reports that much was written since the last compaction: a storm would fill etcd before the next
-// regular one (P14, F11).
+// CompactionDue reports whether at least CompactBytes have been written since the last compaction. A burst of writes
+// could otherwise fill etcd before the next periodic compaction.
 func (s *Store) CompactionDue() bool { return s.written.Load() >= CompactBytes }
 
-// Compact forgets the history of etcd up to where the store stood at the call before. Called every few minutes it
-// keeps the database small and leaves watchers one interval to catch up (F11). It concerns the whole etcd cluster.
+// Compact discards etcd's history up to the store's revision at the previous call. Calling it every few minutes keeps
+// the database small and gives watchers one interval to catch up. It affects the whole etcd cluster, not only this
+// prefix.
 func (s *Store) Compact(ctx context.Context) error {
 	s.mu.Lock()
 	upTo, now := s.compacted, s.rev

@@ -10,20 +10,20 @@ import (
 	"stadion/core/state"
 )
 
-// table is where and how the rows of one table of the state are stored.
+// table describes where and how the rows of one state table are stored.
 type table struct {
 	name state.Table
 	dir  string
-	// key is what follows dir in the key of a row. holds, where it is given, tells whether a row with such a value
-	// stands here; a deleted row has none, and may have stood in each directory of its table.
+	// key returns the part of a row's etcd key that follows dir. holds, if set, reports whether a value belongs in this
+	// directory. A deleted row has no value, so it is deleted from every directory of its table.
 	key   func(rowKey string) (string, error)
 	holds func(value any) bool
-	// decode reads a row; name is what follows dir in its key.
+	// decode decodes a row. name is the part of its key that follows dir.
 	decode func(name string, raw []byte) (state.Write, unknownFields, error)
 }
 
-// tables are all that is stored but for what belongs to the store itself (reserved). Only those are listed that have
-// keys or values of a special form.
+// tables describes all stored keys except the reserved ones. Only tables with a special key or value format are listed
+// explicitly.
 var tables = withDefaultTables([]table{
 	{state.TableInstance, dirInstances, plain(instanceName), nil, decodeInstance},
 	{state.TableVersion, dirApps, versionName, is[*core.App], decodeApp},
@@ -56,7 +56,7 @@ var tables = withDefaultTables([]table{
 		}},
 })
 
-// withDefaultTables adds the other tables of the state, as JSON under their names.
+// withDefaultTables adds the remaining state tables, each stored as JSON in a directory named after the table.
 func withDefaultTables(all []table) []table {
 	for _, name := range state.Tables() {
 		if !slices.ContainsFunc(all, func(t table) bool { return t.name == name }) {
@@ -66,7 +66,7 @@ func withDefaultTables(all []table) []table {
 	return all
 }
 
-// jsonTable is a table of pointers whose rows stand as JSON under their keys.
+// jsonTable returns a table whose values are pointers, stored as JSON under their unchanged keys.
 func jsonTable(name state.Table, dir string) table {
 	row := name.ValueType().Elem()
 	return table{name, dir, asItIs, nil, func(key string, raw []byte) (state.Write, unknownFields, error) {
@@ -79,7 +79,8 @@ func jsonTable(name state.Table, dir string) table {
 	}}
 }
 
-// ringTable is a jsonTable whose keys are used again for other rows, which must not inherit unknown fields.
+// ringTable returns a jsonTable for a ring buffer. Its keys are reused for other rows, which must not inherit unknown
+// fields.
 func ringTable(name state.Table, dir string) table {
 	t := jsonTable(name, dir)
 	decode := t.decode
@@ -97,7 +98,7 @@ func plain(name func(string) string) func(string) (string, error) {
 	return func(key string) (string, error) { return name(key), nil }
 }
 
-// engineKey is empty for Mesos, whose framework id has a key of its own.
+// engineKey returns the suffix of an engine's framework ID key. The suffix is empty for Mesos.
 func engineKey(key string) (string, error) {
 	if core.ParseEngine(key) == core.Mesos {
 		return "", nil
@@ -110,8 +111,8 @@ func is[T any](value any) bool {
 	return ok
 }
 
-// appendKeys appends the keys a row may stand under. It is one, except for a version that is deleted: whether it was an
-// app's or a pod's is no longer known.
+// appendKeys appends the keys under which a row may be stored. There is one key, except for a deleted version, because
+// it is no longer known whether that version belonged to an app or a pod.
 func appendKeys(keys []string, w state.Write) ([]string, error) {
 	before := len(keys)
 	for n := range tables {

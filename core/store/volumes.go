@@ -8,13 +8,14 @@ import (
 	"stadion/core/state"
 )
 
-// keepVolumes is what to restore: the archive, and of the instances that it does not know those that hold volumes. A
-// backup is older than what came since, and no reason to destroy the data of that: such rows are orphaned from now on,
-// so that the volumes are listed, found again by their app, or freed on demand. kept is the number of volumes. The
-// framework stays the same one where the archive has none.
+// keepVolumes returns the keys to restore and the number of volumes kept. The result contains the archive plus the
+// current instances that hold volumes and are missing from the archive. Restoring an old backup must not destroy newer
+// data, so these instances are marked as orphaned. Their volumes can then be listed, reused by their app, or released
+// on request. If the archive has no framework ID, the current one is kept.
 func keepVolumes(archived, have map[string][]byte, now core.Timestamp) (pairs map[string][]byte, kept int) {
 	pairs = maps.Clone(archived)
-	if id, known := have[keyFramework]; known && archived[keyFramework] == nil { // older than the first registration
+	// the backup predates the first registration
+	if id, known := have[keyFramework]; known && archived[keyFramework] == nil {
 		pairs[keyFramework] = id
 	}
 	for key, raw := range have {
@@ -23,7 +24,7 @@ func keepVolumes(archived, have map[string][]byte, now core.Timestamp) (pairs ma
 		}
 		w, ex, err := decodeRow(key, raw, nil)
 		if err != nil {
-			continue // the volumes of such a row are found when their agent offers them
+			continue // The volumes of an unreadable row are found when their agent offers them.
 		}
 		i, ok := w.Value.(*core.Instance)
 		if !ok || !i.HoldsData() {
@@ -42,11 +43,12 @@ func keepVolumes(archived, have map[string][]byte, now core.Timestamp) (pairs ma
 	return pairs, kept
 }
 
-// orphan is an instance whose tasks end and whose volumes are kept for nobody. One that was to be freed still is.
+// orphan returns a copy of an instance that stops its tasks and keeps its volumes as orphans. An instance that is being
+// decommissioned keeps that goal.
 func orphan(i *core.Instance, framework string, now core.Timestamp) *core.Instance {
 	c := i.Clone()
 	r := *i.Reservation
-	if r.Framework == "" { // the archive may have another one
+	if r.Framework == "" { // the archive may have a different framework ID
 		var id string
 		if _, err := decodeJSON([]byte(framework), &id); err == nil {
 			r.Framework = id

@@ -1,19 +1,22 @@
 package store
 
-// window is the part of a range that the next page is looked for in. etcd counts all keys of the range it is asked for,
-// also those behind the page, so that pages of an open range cost the square of its rows: a million took a minute. A
-// window ends a little behind where the page will end; whatever it ends at, no key is left out or read twice.
+// window is the part of a key range in which the next page is requested. etcd counts all keys in the requested range,
+// even those beyond the page limit, so paging through an open range takes quadratic time (one minute for a million
+// rows). A window ends slightly after the expected end of the page. Its size affects only speed: no key is skipped or
+// read twice.
 type window struct {
 	from, to string
-	end      string // of the whole range
+	end      string // end of the whole range
 }
 
 func newWindow(from, end string) *window { return &window{from: from, to: end, end: end} }
 
-// next moves behind a page that was asked for with a limit; false: the range has been read.
+// next advances the window past a page that was requested with the given limit. It returns false when the whole range
+// has been read.
 //
-//	full page  ends as deep in the tree of prefixes as the page's own keys differ: at most one step of one byte further
-//	a rest     the next step of that size; of the next larger size, if there was little in this one
+// After a full page, the window covers the keys that share a prefix with the page's last key. That prefix is one byte
+// longer than the common prefix of the page. After a partial page, the window covers the next prefix of the same
+// length, or a prefix one byte shorter if the page was less than a quarter full.
 func (w *window) next(p page, limit int) bool {
 	n := len(p.pairs)
 	if p.more && n > 0 {
@@ -34,7 +37,7 @@ func (w *window) next(p page, limit int) bool {
 	return true
 }
 
-// until ends the window behind all keys with a prefix, and with the range.
+// until ends the window after all keys with the given prefix, or at the end of the range if that comes first.
 func (w *window) until(prefix string) {
 	w.to = w.end
 	if prefix == "" {
@@ -45,7 +48,7 @@ func (w *window) until(prefix string) {
 	}
 }
 
-// common is how many bytes two keys have in common at their beginning.
+// common returns the length of the common prefix of a and b.
 func common(a, b string) int {
 	n := 0
 	for n < len(a) && n < len(b) && a[n] == b[n] {

@@ -1,7 +1,6 @@
 /*
-Package etcdtest runs a real etcd inside a test, and a proxy that can lose what etcd answers.
-
-It is for tests only; no binary links it.
+Package etcdtest runs a real etcd inside a test, and provides a proxy that can drop etcd's responses. It is for tests
+only, and no binary links it.
 */
 package etcdtest
 
@@ -29,10 +28,10 @@ type Server struct {
 	stop     sync.Once
 }
 
-// Stop ends the server before the test does.
+// Stop stops the server before the end of the test.
 func (s *Server) Stop() { s.stop.Do(s.Etcd.Close) }
 
-// Start runs an etcd in a temporary directory until the test ends. Settings may be changed by edit.
+// Start runs etcd in a temporary directory until the test ends. The edit functions may change its configuration.
 func Start(t testing.TB, edit ...func(*embed.Config)) *Server {
 	t.Helper()
 	cfg := newConfig(t)
@@ -70,7 +69,7 @@ func newConfig(t testing.TB) *embed.Config {
 	cfg.LogLevel = "fatal"
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 	cfg.UnsafeNoFsync = true
-	cfg.BcryptCost = 4                   // the least; passwords are not what is tested
+	cfg.BcryptCost = 4                   // the minimum, to keep tests fast
 	cfg.TickMs, cfg.ElectionMs = 10, 100 // the shortest lease is 1.5 election timeouts
 	client, peer := freeURL(t), freeURL(t)
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
@@ -99,7 +98,8 @@ func (s *Server) awaitReady(t testing.TB) {
 	}
 }
 
-// Client connects to the server, or to another address such as a proxy's, until the test ends.
+// Client returns a client that is closed when the test ends. It connects to the server, or to the given endpoints, such
+// as a proxy's.
 func (s *Server) Client(t testing.TB, endpoint ...string) *clientv3.Client {
 	t.Helper()
 	if len(endpoint) == 0 {
@@ -113,7 +113,7 @@ func (s *Server) Client(t testing.TB, endpoint ...string) *clientv3.Client {
 	return c
 }
 
-// Context ends with the test, or when it takes absurdly long.
+// Context returns a context that is canceled when the test ends, or after three minutes.
 func Context(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)

@@ -12,16 +12,16 @@ import (
 	"time"
 )
 
-// The ports of tests lie below the range from which the kernel takes those of connections and of listeners that want
-// any, and below those of the tests in compat-tests.
+// The test ports are below the kernel's ephemeral port range and below the ports that compat-tests uses.
 const firstPort, ports = 11000, 1000
 
-// FreePort is a port of the loopback that belongs to the test until it ends, whether or not somebody listens on it. The
-// lock is on a file, so that the processes of other packages' tests see it.
+// FreePort returns a loopback port that is reserved for the test until it ends, even while nothing listens on it. The
+// reservation is a file lock, so that the test processes of other packages respect it.
 func FreePort(t testing.TB) int {
 	t.Helper()
 	for range ports {
-		port := firstPort + rand.IntN(ports) // a port just left may still be asked by those who knew its last owner
+		// random, because clients of a port's previous owner may still connect to it
+		port := firstPort + rand.IntN(ports)
 		f, err := os.OpenFile(filepath.Join(os.TempDir(), fmt.Sprintf("stadion-port-%d.lock", port)),
 			os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
@@ -37,8 +37,8 @@ func FreePort(t testing.TB) int {
 	return 0
 }
 
-// unused reports whether nobody listens on the port. It asks and does not listen itself: a process that is being
-// started has a copy of every socket until it runs its own program, and the port would stay in use.
+// unused reports whether nothing listens on the port. It dials instead of listening, because a forked child process
+// holds a copy of every socket until it calls exec, which would keep the port in use.
 func unused(port int) bool {
 	c, err := net.DialTimeout("tcp", fmt.Sprintf("127.0.0.1:%d", port), time.Second)
 	if err == nil {

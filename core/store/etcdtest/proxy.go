@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Proxy is a TCP proxy in front of a server. While deaf it forwards what the client sends and drops what the server
-// answers, so that a request takes effect and its outcome stays unknown (F9).
+// Proxy is a TCP proxy in front of a server. After Deafen, it forwards requests but drops responses, so that a request
+// takes effect without the client learning its outcome.
 type Proxy struct {
 	Addr   string
 	target string
@@ -19,7 +19,7 @@ type Proxy struct {
 	conns map[net.Conn]struct{}
 }
 
-// NewProxy listens until the test ends.
+// NewProxy returns a proxy for target that listens until the test ends.
 func NewProxy(t testing.TB, target string) *Proxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -40,16 +40,16 @@ func NewProxy(t testing.TB, target string) *Proxy {
 	return p
 }
 
-// Deafen drops all answers from now on.
+// Deafen makes the proxy drop all further responses.
 func (p *Proxy) Deafen() { p.set(true, false) }
 
-// Cut ends all connections and refuses new ones until Heal.
+// Cut closes all connections and rejects new ones until Heal is called.
 func (p *Proxy) Cut() {
 	p.set(false, true)
 	p.closeAll()
 }
 
-// Heal ends what was broken; clients connect anew.
+// Heal undoes Deafen and Cut. It closes all connections, so that clients reconnect.
 func (p *Proxy) Heal() {
 	p.closeAll()
 	p.set(false, false)
