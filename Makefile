@@ -2,7 +2,7 @@
 GO      ?= go
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X main.buildVersion=$(VERSION)
-# Packages with goroutines run under the race detector as well.
+# These packages start goroutines, so they are also tested with the race detector.
 RACY    := ./core/loop/... ./core/store/... ./core/probe/... ./leader/... ./marathonapi ./marathonapi/auth/... ./marathonapi/chronos ./marathonapi/client ./marathonapi/events ./marathonapi/metrics/... ./offers/kubernetes ./offers/mesos/... ./offers/minimesos/...
 ARGS    ?=
 
@@ -54,22 +54,22 @@ test-long: ## Run the soak, overload and mutation tests; takes hours
 test-race:
 	CGO_ENABLED=1 $(GO) test -race -timeout 30m $(RACY)
 
-# Containers of the emulated Mesos, with real images; .ci/docker finds or starts a daemon. The test that kills the daemon
-# has one of its own.
+# Tests containers on the emulated Mesos with real images. .ci/docker finds or starts a Docker daemon. The test that kills
+# the daemon runs separately.
 test-docker: build
 	.ci/docker sh -c '$(GO) test -count=1 -run Docker ./offers/minimesos/agent && cd compat-tests && \
 		STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -count=1 -skip TestDockerKills ./containers'
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/docker $(GO) test -C compat-tests -count=1 ./containers \
 		-run TestDockerKills -containers.daemon
 
-# Pods on a real node; .ci/kubernetes starts a cluster. They wait more than they compute, so many run at once.
+# Tests pods on a real node in a cluster that .ci/kubernetes starts. The tests mostly wait, so many run in parallel.
 test-kubernetes: build
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c '$(GO) test -count=1 -parallel 20 ./offers/kubernetes && \
 		cd compat-tests && $(GO) test -count=1 -skip OnBothEngines ./kubernetes && \
 		../.ci/docker $(GO) test -count=1 -run OnBothEngines ./kubernetes'
 
-# A short run of every fuzz target; make fuzz runs them for long. Counted, because a run that is ended by the clock may
-# fail with "context deadline exceeded".
+# Runs every fuzz target briefly; use "make fuzz" for long runs. The limit is a number of executions, because a run with a
+# time limit can fail with "context deadline exceeded".
 FUZZERS := FuzzApp FuzzUpdate FuzzGroup FuzzPod
 test-fuzz:
 	@for f in $(FUZZERS); do $(GO) test ./marathonapi/definitions -run '^$$' -fuzz "^$$f\$$" -fuzztime 5000x -fuzzminimizetime 100x || exit 1; done
@@ -77,12 +77,12 @@ test-fuzz:
 test-compat: build
 	$(BLACK_BOX) ./...
 
-# What clients of Marathon find, as a table: against stadion dev and a cluster, or against MARATHON_URL=http://host:port alone.
+# The clients run against stadion dev and a cluster, or only against MARATHON_URL=http://host:port if it is set.
 compat: build ## Print which Marathon clients work; MARATHON_URL selects a running server
 	cd compat-tests && $(GO) test -c -o ../bin/compat ./clients
 	STADION_BINARY=$(CURDIR)/bin/stadion MARATHON_URL=$(MARATHON_URL) bin/compat -test.run 'TestClients' -test.count 1
 
-# The same table with Kubernetes as the only engine, on a real node.
+# Prints the same table as "make compat", with Kubernetes as the only engine and a real node.
 compat-kubernetes: build
 	cd compat-tests && $(GO) test -c -o ../bin/compat ./clients
 	bin/compat -test.run TestPrograms
@@ -99,7 +99,8 @@ lint: ## Run gofmt, go vet and staticcheck
 	$(GO) tool staticcheck ./...
 	cd compat-tests && $(GO) vet ./...
 
-# The whole against its bars, on small sizes; BENCH=full for the real ones, MEASURES="P1 G1" for a few. Go's own benchmarks: bench-micro.
+# Measures the whole system against its performance targets, at small sizes. BENCH=full selects the full sizes, and
+# MEASURES="P1 G1" selects measurements. Use "make bench-micro" for the Go benchmarks.
 bench: build ## Run the benchmarks
 	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
 	export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
@@ -109,13 +110,14 @@ bench: build ## Run the benchmarks
 bench-micro:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-# More seeds of the simulation than CI has time for; FIRST=100000 takes others than last night's.
+# Runs the simulation with more seeds than CI has time for. Set FIRST, for example to 100000, to start at another seed.
 SEEDS ?= 20000
 FIRST ?= 1
 soak:
 	$(GO) test ./core/simulation -run TestWorlds -first $(FIRST) -seeds $(SEEDS) -timeout 24h -v
 
-# Faults on real processes for long: every place to die in every workload, and a cluster in which everything fails.
+# Runs long fault tests with real processes: every crash point in every workload, and a cluster with random faults
+# for the duration RAGE.
 RAGE ?= 1h
 soak-processes: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./crash -v -crash.points 0 -crash.kills 400 -timeout 2h
@@ -124,26 +126,28 @@ soak-processes: build
 		-jobs.period 9s -jobs.simulated -jobs.elements 10000
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./cluster -v -cluster.for $(RAGE) -timeout 24h
 
-# Disasters on a real Kubernetes: its API server away for 10 min, either side restored from an old backup; and the manifest.
+# Tests disaster recovery on a real Kubernetes: a 10-minute outage of the API server, and restoring Stadion or Kubernetes
+# from an old backup. It also tests the deployment manifest.
 soak-kubernetes: build
 	cd compat-tests && $(GO) test -c -o ../bin/soak-kubernetes ./kubernetes
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c 'cd compat-tests/kubernetes && \
 		../../bin/soak-kubernetes -test.run Long -test.v -kubernetes.long $(ARGS)'
 
-# Mistakes made on purpose: do the tests notice? ONLY='fence|seq' for those whose name matches, JOBS at a time. It takes two hours of one core.
+# Injects bugs and checks that the tests detect them, which takes about two hours on one core. ONLY='fence|seq' selects
+# mutations by name, and JOBS sets how many run in parallel.
 ONLY ?= .
 JOBS ?= 1
 mutation:
 	cd compat-tests && $(GO) run ./mutation -run '$(ONLY)' -j $(JOBS)
 
-# Servers under churn for an hour, and whether anything grows: a report in bin/soak.svg and bin/soak.txt.
+# Runs servers under churn for an hour to detect resource leaks. The report is written to bin/soak.svg and bin/soak.txt.
 DURATION ?= 1h
 APPS     ?= 1000
 soak-churn: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./soak -run TestChurn -count=1 -v -timeout 0 \
 		-soak.duration $(DURATION) -soak.apps $(APPS) -soak.report $(CURDIR)/bin/soak
 
-# A master at its worst, in full size: 5,000 offers a second for a minute, 200,000 updates at once.
+# Runs the overload tests at full size: 5,000 offers per second for a minute, and 200,000 status updates at once.
 overload: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./overload -count=1 -v -timeout 1h -test.parallel 1 \
 		-overload.offers 300000 -overload.agents 500 -overload.updates 200000

@@ -1,5 +1,4 @@
-// Package badinput gives the built binary what it should not get: broken and
-// oversized requests, wrong command lines, taken ports, and stores and clusters
-// that are not there. Each time the answer must name what is wrong, nothing may
-// be stored, and a server that runs must go on.
+// Package badinput tests the built binary with invalid input: malformed and oversized requests, invalid command lines,
+// ports that are in use, and unreachable stores and clusters. In each case the error must name the problem, nothing may
+// be stored, and a running server must keep running.
 package badinput

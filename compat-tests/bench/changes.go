@@ -11,8 +11,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// changes times changes of the tree, each followed by a put of a thousand bytes into the same etcd: what disk and
-// machine do meanwhile shows in both, and growth is that of the ratio.
+// changes times changes to the group tree. Each change is followed by a put of 1,000 bytes into the same etcd. Noise
+// from the disk and the machine affects both equally, so growth is measured on their ratio.
 type changes struct {
 	*world
 	raw  *clientv3.Client
@@ -37,7 +37,7 @@ func (c *changes) close() {
 	c.world.close()
 }
 
-// inPuts is the median time of some changes in puts, and in milliseconds.
+// inPuts runs change repeatedly and returns its median duration, both relative to a put and in milliseconds.
 func (c *changes) inPuts(rounds int, change func(i int) error) (ratio, ms float64, err error) {
 	var ours, puts []float64
 	text := strings.Repeat("x", 1000)
@@ -57,13 +57,13 @@ func (c *changes) inPuts(rounds int, change func(i int) error) (ratio, ms float6
 	return median(ours) / median(puts), median(ours), nil
 }
 
-// edit gives an app without instances another command.
+// edit changes the command of an app that has no instances.
 func (c *changes) edit(id string, k int) error {
 	_, err := c.do(http.MethodPut, "/v2/apps"+id, map[string]any{"cmd": "sleep " + strconv.Itoa(k)})
 	return err
 }
 
-// growthOfVersions is G8: the time of an update of an app that has ever more versions.
+// growthOfVersions measures G8, the time to update an app as its number of versions grows.
 func (b *bench) growthOfVersions() error {
 	most := b.versions[len(b.versions)-1]
 	c, err := b.newChanges("--zk_max_versions", strconv.Itoa(2*most))
@@ -73,7 +73,8 @@ func (b *bench) growthOfVersions() error {
 	defer c.close()
 	var x, y, ms []float64
 	for _, n := range b.versions {
-		// Updates make versions: so many apps that none grows by more than a tenth, but one at least.
+		// Each update adds a version, so spread the updates over enough apps that each grows by at most a tenth (but by
+		// at least one version).
 		apps := (b.pieces + max(n/10, 1) - 1) / max(n/10, 1)
 		name := func(k int) string { return fmt.Sprintf("/v%d/app-%d", n, k) }
 		if err := c.postMany(fmt.Sprintf("/v%d", n), apps, 0, clients); err != nil {
@@ -97,7 +98,8 @@ func (b *bench) growthOfVersions() error {
 	return nil
 }
 
-// growthOfGroups is G9: the time of a change deep in the tree, and in a group of many apps; the steeper slope counts.
+// growthOfGroups measures G9, the time of a change deep in the tree and in a group with many apps. It reports the
+// steeper of the two slopes.
 func (b *bench) growthOfGroups() error {
 	c, err := b.newChanges()
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 
 const checkInterval = 10 // seconds
 
-// checks is H1: what the server spends on the health checks of many instances, probes, verdicts and all. The agents are
-// addresses of this machine, so one listener answers for all instances.
+// checks measures H1, the server's total CPU use for the health checks of many instances. All agents have addresses on
+// this machine, so one listener responds for all instances.
 func (b *bench) checks() error {
 	l, err := net.Listen("tcp4", "0.0.0.0:0")
 	if err != nil {
@@ -34,10 +34,10 @@ func (b *bench) checks() error {
 	if _, err := w.do(http.MethodPost, "/v2/apps", a); err != nil {
 		return err
 	}
-	if err := w.until("all are healthy", w.settled); err != nil { // a deployment ends when they are
+	if err := w.until("all are healthy", w.settled); err != nil { // the deployment finishes when all are healthy
 		return err
 	}
-	time.Sleep(checkInterval * time.Second) // until they are spread over the interval
+	time.Sleep(checkInterval * time.Second) // let the checks spread over the interval
 	seconds := 2 * checkInterval
 	spent, before, began := w.server.cpu(), asked.Load(), time.Now()
 	most, least := int64(0), int64(1<<62)

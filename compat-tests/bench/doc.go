@@ -1,21 +1,27 @@
-// Command bench measures what one machine can show of the goals of performance: it starts the built binary, an emulated
-// Mesos with simulated agents and an etcd with real fsync, each as a process of its own, and prints a table of bar,
-// moonshot and measured value, and a JSON line for each measure.
+// Command bench measures the goals of performance.md, as far as that is possible on one machine. It runs the built
+// binary, an emulated Mesos with simulated agents, and etcd with real fsync as separate processes. It prints a table
+// with the required value ("must"), the stretch goal ("moonshot") and the measured value, and writes one JSON line per
+// measurement.
 //
-// Rules: both sides of a ratio run in the same session, by turns; CPU time of the process under test is the main
-// measure, as all processes share the cores; a time in seconds is never pass or fail on its own; and every table says
-// on which machine, with which disk, commit and sizes it was made.
+// Both sides of a ratio are measured alternately in the same run. All processes share the cores, so the main metric is
+// the CPU time of the process under test, and elapsed time alone never decides the result. Every table states the
+// machine, disk, commit and sizes that produced it.
 //
-//	bench            all measures, small sizes
-//	bench P1 G1      only these
+//	bench            all measurements, at small sizes
+//	bench P1 G1      only the named measurements
 //
-// The environment: STADION_BINARY is the binary (../bin/stadion), BENCH=full asks for the real sizes, BENCH_OUT names
-// the file for the JSON lines, BENCH_ROUNDS the rounds of the launch race, BENCH_PIN=1 pins the subject to core 0 and
-// all else to core 1, BENCH_TXN_OPS sets the size of transactions on both etcd and the server.
+// The command reads these environment variables:
 //
-// K1 to K4 run by themselves, under .ci/kubernetes, beside a real API server without kubelets. Their lines go
-// to BENCH_OUT with the ending .kubernetes.
+//	STADION_BINARY   path of the binary (default ../bin/stadion)
+//	BENCH=full       use the full sizes
+//	BENCH_OUT        file for the JSON lines
+//	BENCH_ROUNDS     number of rounds of the launch comparison
+//	BENCH_PIN=1      pin the process under test to core 0 and all others to core 1
+//	BENCH_TXN_OPS    maximum operations per transaction, for both etcd and the server
 //
-// The yardstick of the launch path is a framework that does nothing: it takes offers, launches a ready-made task as
-// often as it fits, acknowledges and forgets (noop.go).
+// K1 to K4 run separately under .ci/kubernetes, against a real API server without kubelets. Their results are written
+// to BENCH_OUT with the suffix .kubernetes.
+//
+// The baseline for launches is a no-op framework (noop.go). It fills each offer with copies of a fixed task,
+// acknowledges status updates and stores nothing.
 package main

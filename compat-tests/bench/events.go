@@ -15,17 +15,18 @@ import (
 )
 
 const (
-	eventRate     = 1000            // events per second of P19 and G10
-	toldFor       = 4 * time.Second // each number of streams is told events for
-	tellers       = 4               // clients that make changes
-	readBuffer    = 64 << 10        // bytes of one read of a stream
+	eventRate     = 1000            // events per second in P19 and G10
+	toldFor       = 4 * time.Second // duration of the measurement for each number of streams
+	tellers       = 4               // concurrent clients that make changes
+	readBuffer    = 64 << 10        // bytes per read from a stream
 	stampLength   = len("2006-01-02T15:04:05.000Z")
-	leastShare    = 0.9  // of the rate that must be reached for the lag to count
-	encodeSamples = 2000 // encodings timed
+	leastShare    = 0.9  // fraction of eventRate that must be reached for the lag to be valid
+	encodeSamples = 2000 // number of encodings to time
 )
 
-// streams is P19 and G10: ever more streams, each told the same steady flow of events. The CPU time per event is that
-// of the whole server, changes included; what a stream adds is the difference to nobody listening.
+// streams measures P19 and G10 by sending the same steady flow of events to a growing number of streams. The CPU time
+// per event covers the whole server, including the changes that cause the events. The cost of a stream is the
+// difference from a run without subscribers.
 func (b *bench) streams() error {
 	w, err := newWorld(1)
 	if err != nil {
@@ -69,14 +70,14 @@ func (b *bench) streams() error {
 	return nil
 }
 
-// sample is what one change is told in.
+// sample describes the events that one change produces.
 type sample struct {
-	perChange float64 // events
-	bytes     float64 // of an event
-	encoding  float64 // microseconds to encode an event once more
+	perChange float64 // events per change
+	bytes     float64 // bytes per event
+	encoding  float64 // microseconds to encode one event
 }
 
-// sampleOfChange listens to a few changes.
+// sampleOfChange makes a few changes and measures their events.
 func (w *world) sampleOfChange() (s sample, err error) {
 	const changes = 10
 	c, err := w.listen(1, "", true)
@@ -88,7 +89,7 @@ func (w *world) sampleOfChange() (s sample, err error) {
 			return s, err
 		}
 	}
-	// The last change is told when its event of success is there.
+	// The last change is complete when its success event has arrived.
 	done := []byte("event: deployment_success")
 	err = w.until("the changes are told", func() (bool, error) { return bytes.Count(c.text(), done) >= changes, nil })
 	c.stop()
@@ -116,22 +117,22 @@ func (w *world) sampleOfChange() (s sample, err error) {
 	return s, nil
 }
 
-// change edits one of the apps without instances; its deployment has nothing to do and ends at once.
+// change edits one of the apps without instances. The deployment has nothing to do and finishes immediately.
 func (w *world) change(app, k int) error {
 	_, err := w.do(http.MethodPut, fmt.Sprintf("/v2/apps/told/app-%d", app),
 		map[string]any{"cmd": fmt.Sprintf("sleep %d", 1e9+k)})
 	return err
 }
 
-// told is what a flow of events did.
+// told holds the measurements of one flow of events.
 type told struct {
 	rate    float64 // events per second
-	cpu     float64 // seconds of the server per event
-	share   float64 // of a core that the server used
+	cpu     float64 // server CPU seconds per event
+	share   float64 // fraction of a core that the server used
 	readers *crowd
 }
 
-// tell opens streams and makes changes that are told in eventRate events a second.
+// tell opens the given number of streams and makes changes at a pace that produces eventRate events per second.
 func (w *world) tell(streams int, perChange float64) (t told, err error) {
 	if t.readers, err = w.listen(streams, "", false); err != nil {
 		return t, err
@@ -162,17 +163,17 @@ func (w *world) tell(streams int, perChange float64) (t told, err error) {
 	return t, <-failed
 }
 
-// crowd are the readers of streams.
+// crowd is a set of event stream readers.
 type crowd struct {
 	bytes  atomic.Int64
 	cancel context.CancelFunc
 	all    sync.WaitGroup
 	mu     sync.Mutex
 	lags   []lags
-	kept   []byte // what was read, if it is wanted
+	kept   []byte // the data read, if it was requested
 }
 
-// lags is one read: how old its oldest event was, and how many events it brought.
+// lags describes one read: the age of its oldest event and the number of events in it.
 type lags struct{ ms, events int64 }
 
 func (c *crowd) stop() {
@@ -186,7 +187,7 @@ func (c *crowd) text() []byte {
 	return c.kept
 }
 
-// lag is a quantile over all deliveries, in milliseconds.
+// lag returns the q-quantile of the delivery lag over all events, in milliseconds.
 func (c *crowd) lag(q float64) float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -203,7 +204,7 @@ func (c *crowd) lag(q float64) float64 {
 	return 0
 }
 
-// listen opens streams of events; keep has their text kept.
+// listen opens n event streams. If keep is true, it retains their data.
 func (w *world) listen(n int, query string, keep bool) (*crowd, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &crowd{cancel: cancel}
@@ -229,8 +230,8 @@ var (
 	stampMark = []byte(`"timestamp":"`)
 )
 
-// read takes what comes. The oldest event of what one read brings stands for all of it, which is to the server's
-// disadvantage.
+// read consumes a stream. It attributes the lag of the oldest event in each read to all events in that read, which
+// overstates the server's lag.
 func (c *crowd) read(body io.ReadCloser, keep bool) {
 	defer body.Close()
 	buf := make([]byte, readBuffer)
@@ -252,12 +253,12 @@ func (c *crowd) read(body io.ReadCloser, keep bool) {
 			}
 		}
 		if err != nil {
-			return // the stream was ended
+			return // the stream was closed
 		}
 	}
 }
 
-// deploymentEvents is P20: what streams are told of deployments, per instance that these launch.
+// deploymentEvents measures P20, the bytes of deployment events per launched instance.
 func (b *bench) deploymentEvents() error {
 	w, err := newWorld(b.agents, "--max_running_deployments", "1000000")
 	if err != nil {
@@ -276,7 +277,7 @@ func (b *bench) deploymentEvents() error {
 		if err = launch(); err == nil {
 			err = w.until("all instances run", w.settled)
 		}
-		time.Sleep(time.Second) // the last events are on their way
+		time.Sleep(time.Second) // wait for the last events to arrive
 		c.stop()
 		return float64(c.bytes.Load()), err
 	}

@@ -17,13 +17,13 @@ const dueAtOnce = 1000
 
 type object = map[string]any
 
-// dailyJob is due twelve hours from now.
+// dailyJob returns a job that is due in about twelve hours.
 func dailyJob(id string) object {
 	return object{"id": id, "run": object{"cpus": 0.1, "mem": 32, "disk": 0, "cmd": "./report --all"},
 		"schedules": []object{{"id": "daily", "cron": fmt.Sprintf("0 %d * * *", (time.Now().UTC().Hour()+12)%24)}}}
 }
 
-// postEach sends n bodies, many at a time.
+// postEach posts n bodies concurrently.
 func (w *world) postEach(path string, n int, body func(k int) object) error {
 	errs := make([]error, 64)
 	var all sync.WaitGroup
@@ -38,7 +38,7 @@ func (w *world) postEach(path string, n int, body func(k int) object) error {
 	return errors.Join(errs...)
 }
 
-// timings are the seconds of n calls.
+// timings makes n calls and returns the duration of each in seconds.
 func timings(n int, call func(k int) error) (took []float64, err error) {
 	for k := 0; k < n && err == nil; k++ {
 		began := time.Now()
@@ -55,7 +55,7 @@ func (b *bench) addJobs(id, what, unit string, value, bar float64) {
 
 // manyJobs measures a server that holds many jobs (jobs.md 12).
 func (b *bench) manyJobs() error {
-	w, err := newWorldOn([]string{"--simulation", "run=1s"}, 200) // as a task takes whose image is there
+	w, err := newWorldOn([]string{"--simulation", "run=1s"}, 200) // typical start time when the image is cached
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (b *bench) manyJobs() error {
 	few, err1 := post("few.")
 	err2 := w.postEach("/v1/jobs", b.jobs, func(k int) object { return dailyJob(fmt.Sprint("daily.", k)) })
 	many, err3 := post("many.")
-	time.Sleep(2 * settleTime) // until unused memory is given back
+	time.Sleep(2 * settleTime) // wait for unused memory to be released
 	cpu := w.server.cpu()
 	time.Sleep(time.Duration(b.seconds) * time.Second)
 	cpu = w.server.cpu() - cpu
@@ -86,7 +86,7 @@ func (b *bench) manyJobs() error {
 	return b.burst(w)
 }
 
-// deploy is the time from the POST of an app until its deployment has ended.
+// deploy posts an app and returns the seconds until its deployment has finished.
 func (w *world) deploy(id string) (float64, error) {
 	began := time.Now()
 	_, err := w.do(http.MethodPost, "/v2/apps", app(id, 100))
@@ -94,7 +94,7 @@ func (w *world) deploy(id string) (float64, error) {
 	return time.Since(began).Seconds(), err
 }
 
-// awaitDue defines n jobs that are due at one instant, and returns at that instant.
+// awaitDue creates n jobs with the same scheduled time and waits until that time.
 func (w *world) awaitDue(name string, n int, command string, cpus float64) (core.Timestamp, error) {
 	due := core.At(time.Now().Add(10 * time.Second))
 	err := w.postEach("/scheduler/iso8601", n, func(k int) object {
@@ -105,7 +105,7 @@ func (w *world) awaitDue(name string, n int, command string, cpus float64) (core
 	return due, err
 }
 
-// burst lets 1,000 jobs be due at one instant, and deploys an app at that instant.
+// burst schedules 1,000 jobs for the same time and deploys an app at that time.
 func (b *bench) burst(w *world) error {
 	alone, err := w.deploy("/alone")
 	if err != nil {
@@ -149,7 +149,7 @@ func (b *bench) burst(w *world) error {
 	return nil
 }
 
-// realBurst is A4: jobs with real processes are due at once, each of which writes one byte.
+// realBurst measures A4, in which many jobs with real processes are due at once. Each job writes one byte.
 func (b *bench) realBurst() error {
 	const n = 200
 	w, err := newWorldOn([]string{"--simulated=false"}, 3)
@@ -170,6 +170,6 @@ func (b *bench) realBurst() error {
 	}
 	b.add(measure{ID: "A4", What: "due at once: all commands have run", Unit: "s", Must: 10, Moonshot: 5, Judged: true,
 		Value: time.Since(due.Time()).Seconds(), Size: fmt.Sprint(n, " real processes")})
-	time.Sleep(settleTime) // their shims still write into the directory
+	time.Sleep(settleTime) // the task shims are still writing to the directory
 	return nil
 }

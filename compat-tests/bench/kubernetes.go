@@ -10,8 +10,8 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// newKubernetesWorld is a server whose apps run in a namespace of their own. Launches may take as long as they like:
-// the API server shares its cores with everything else.
+// newKubernetesWorld starts a server whose apps run in their own namespace. The launch timeouts are very long because
+// the API server shares its cores with all other processes.
 func newKubernetesWorld(kubeconfig, namespace string) (*world, error) {
 	w, err := newWorld(0, "--kubeconfig", kubeconfig, "--default_engine", "kubernetes",
 		"--kubernetes_namespace", namespace, "--kubernetes_default_image", "busybox", "--kubernetes_binding", "direct",
@@ -24,17 +24,18 @@ func newKubernetesWorld(kubeconfig, namespace string) (*world, error) {
 	return w, err
 }
 
-// awaitEngines waits until the server knows all nodes and pods: it lists no agents before.
+// awaitEngines waits until the server has loaded all nodes and pods. The server lists no agents before that.
 func (w *world) awaitEngines() error {
 	return w.until("the server knows the cluster", func() (bool, error) {
-		time.Sleep(100 * time.Millisecond) // a list of agents is not for free
+		time.Sleep(100 * time.Millisecond) // listing agents is expensive
 		var list client.AgentList
 		err := w.get("/v2/agents?limit=1", &list)
 		return len(list.Problems) == 0, err
 	})
 }
 
-// podRace is K1: pods made per second by the server, from the POST on, against a client that only creates the same pods.
+// podRace measures K1, the rate at which the server creates pods after a POST, relative to a client that only creates
+// the same pods.
 func (b *bench) podRace() error {
 	k, err := connectKubernetes(b.racePods / 10)
 	if err != nil {
@@ -68,7 +69,8 @@ func (b *bench) podRace() error {
 	return nil
 }
 
-// largeCluster is K2 to K4: what a cluster full of running pods costs, and how soon the next leader knows it.
+// largeCluster measures K2 to K4: the memory and CPU use with a cluster full of running pods, and the time that the
+// next leader needs to load that cluster.
 func (b *bench) largeCluster() error {
 	nodes := b.pods / 10
 	onMesos, err := newWorld(nodes)
@@ -121,14 +123,14 @@ func (b *bench) largeCluster() error {
 	return nil
 }
 
-// atRest runs one large app and tells the server's memory in KiB and its CPU in percent once that has settled.
+// atRest runs one large app and returns the server's idle memory in KiB and its idle CPU use in percent.
 func (b *bench) atRest(w *world) (rss, cpu float64, err error) {
 	_, err = w.do("POST", "/v2/apps", app("/large", b.pods))
 	if err == nil {
 		err = w.until("the instances run", w.settled)
 	}
 	rest := time.Duration(b.seconds) * time.Second
-	time.Sleep(3 * rest) // unused memory is given back once a minute at most
+	time.Sleep(3 * rest) // unused memory is released at most once a minute
 	before := w.server.cpu()
 	time.Sleep(rest)
 	return w.server.rss(), 100 * (w.server.cpu() - before).Seconds() / rest.Seconds(), err

@@ -30,13 +30,13 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// bareWriters is how many requests the bare client has under way: as many as the server.
+// bareWriters is the number of concurrent requests of the baseline client. The server uses the same number.
 const bareWriters = 64
 
 // apiServer is a real API server without scheduler, controllers and kubelets.
 type apiServer struct{ *typed.CoreV1Client }
 
-// connectKubernetes gives it so many nodes that have been ready for long.
+// connectKubernetes connects to the API server and creates the given number of nodes, marked as ready since long ago.
 func connectKubernetes(nodes int) (k apiServer, err error) {
 	config, err := clientcmd.BuildConfigFromFlags("", os.Getenv("KUBECONFIG"))
 	if err != nil {
@@ -72,7 +72,7 @@ func inParallel(n int, do func(int) error) error {
 	return g.Wait()
 }
 
-// onNewPods calls a function for each pod that is made in a namespace, until it is stopped.
+// onNewPods calls made for each pod that is created in a namespace, until stop is called.
 func (k apiServer) onNewPods(namespace string, made func(*corev1.Pod)) (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	_, informer := cache.NewInformerWithOptions(cache.InformerOptions{ObjectType: &corev1.Pod{},
@@ -83,7 +83,7 @@ func (k apiServer) onNewPods(namespace string, made func(*corev1.Pod)) (stop fun
 	return stop
 }
 
-// timeCreation is how long it takes from the call of launch until a watch has shown n pods.
+// timeCreation calls launch and returns the time until a watch has reported n pods, and those pods.
 func (k apiServer) timeCreation(namespace string, n int, launch func() error) (
 	took time.Duration, pods []*corev1.Pod, err error) {
 	made := make(chan *corev1.Pod, n)
@@ -100,7 +100,7 @@ func (k apiServer) timeCreation(namespace string, n int, launch func() error) (
 	return time.Since(began), pods, err
 }
 
-// createCopies is the bare client.
+// createCopies is the baseline client. It creates copies of the pods in a new namespace.
 func (k apiServer) createCopies(namespace string, pods []*corev1.Pod) error {
 	ctx := context.Background()
 	_, err := k.Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}},
@@ -121,9 +121,10 @@ func (k apiServer) deletePods(namespace string) error {
 		metav1.DeleteOptions{GracePeriodSeconds: new(int64(0))}, metav1.ListOptions{})
 }
 
-// runPodsAtOnce stands before the API server and writes new pods into its etcd as pods that run: admitting 50,000 and
-// playing their kubelets would take it a quarter of an hour. Lists and watches are its own. A server gets there by the
-// kubeconfig that is written to the file.
+// runPodsAtOnce starts a proxy for the API server that writes new pods directly to the API server's etcd, already in
+// the running state. Admitting 50,000 pods and simulating their kubelets would take a quarter of an hour. All other
+// requests, including lists and watches, reach the real API server. A kubeconfig for the proxy is written to the given
+// path.
 func (k apiServer) runPodsAtOnce(kubeconfig string) (stop func(), err error) {
 	etcd, err := clientv3.NewFromURL("http://127.0.0.1:2379")
 	if err != nil {
@@ -155,7 +156,7 @@ func storeRunning(etcd *clientv3.Client, r *http.Request) ([]byte, error) {
 		return nil, err
 	}
 	p.APIVersion, p.Kind, p.CreationTimestamp = "v1", "Pod", metav1.Now()
-	p.UID = types.UID(fmt.Sprintf("%.18x", sha256.Sum256([]byte(p.Name)))) // the same for a request that is repeated
+	p.UID = types.UID(fmt.Sprintf("%.18x", sha256.Sum256([]byte(p.Name)))) // stable across retries
 	setRunning(p)
 	if body, err = runtime.Encode(codec, p); err == nil {
 		_, err = etcd.Put(r.Context(), "/registry/pods/"+p.Namespace+"/"+p.Name, string(body))
@@ -163,7 +164,7 @@ func storeRunning(etcd *clientv3.Client, r *http.Request) ([]byte, error) {
 	return body, err
 }
 
-// setRunning writes as much as a kubelet does: the server has to hold or to drop it.
+// setRunning fills in as much status as a kubelet would, because the server has to keep or discard all of it.
 func setRunning(p *corev1.Pod) {
 	now, s, c := metav1.Now(), &p.Status, &p.Spec.Containers[0]
 	s.Phase, s.StartTime, s.HostIP, s.PodIP = corev1.PodRunning, &now, "10.0.0.1", "10.0.0.1"

@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// lap is one launch of many instances.
+// lap holds the measurements of one launch of many instances.
 type lap struct {
 	seconds float64
-	cpu     float64 // seconds of the subject
-	master  float64 // seconds of the emulated Mesos meanwhile
-	store   float64 // seconds of etcd meanwhile
-	client  float64 // seconds of this program meanwhile
-	memory  float64 // KiB per instance that the subject grew by
-	kill    float64 // seconds until all are gone again
-	idle    float64 // share of a core while nothing happens
+	cpu     float64 // CPU seconds of the process under test
+	master  float64 // CPU seconds of the emulated Mesos
+	store   float64 // CPU seconds of etcd
+	client  float64 // CPU seconds of this program
+	memory  float64 // memory growth of the process under test, in KiB per instance
+	kill    float64 // seconds to kill all instances
+	idle    float64 // fraction of a core used while idle
 }
 
-// lapOfNoop lets the framework that does nothing launch n tasks on a new master.
+// lapOfNoop lets the no-op framework launch n tasks on a new master.
 func (b *bench) lapOfNoop(form string, n int) (l lap, err error) {
 	dir, err := os.MkdirTemp(os.Getenv("BENCH_DIR"), "stadion-bench-")
 	if err != nil {
@@ -38,7 +38,7 @@ func (b *bench) lapOfNoop(form string, n int) (l lap, err error) {
 		return l, err
 	}
 	before := master.cpu()
-	// It is "ready" when all is done, and then waits to be ended with its CPU time still to be read.
+	// The framework prints "ready" when it has finished, and then stays alive so that its CPU time can be read.
 	p, err := start(subjectCore, self, form, master.said, strconv.Itoa(n))
 	if err != nil {
 		return l, err
@@ -49,14 +49,14 @@ func (b *bench) lapOfNoop(form string, n int) (l lap, err error) {
 	return l, err
 }
 
-// lapOfServer posts one app of n instances to a new server and waits until all run.
+// lapOfServer posts one app with n instances to a new server and waits until all of them are running.
 func (b *bench) lapOfServer(n int, more func(w *world, l *lap) error) (l lap, err error) {
 	w, err := newWorld(b.agents)
 	if err != nil {
 		return l, err
 	}
 	defer w.close()
-	if err := w.launch("/warm", 1000); err != nil { // what a first launch allocates is not counted per instance
+	if err := w.launch("/warm", 1000); err != nil { // warm up, to exclude one-time allocations
 		return l, err
 	}
 	rss := w.server.rss()
@@ -67,7 +67,7 @@ func (b *bench) lapOfServer(n int, more func(w *world, l *lap) error) (l lap, er
 	return l, err
 }
 
-// timed is the time that some work takes, and the CPU time of each process meanwhile.
+// timed runs work and returns the elapsed time and the CPU time of each process.
 func (w *world) timed(work func() error) (lap, error) {
 	self := os.Getpid()
 	server, master, store, client, began := w.server.cpu(), w.master.cpu(), w.store.cpu(), cpuOf(self), time.Now()
@@ -77,7 +77,7 @@ func (w *world) timed(work func() error) (lap, error) {
 		client: (cpuOf(self) - client).Seconds()}, err
 }
 
-// launch posts one app and waits until all its instances run.
+// launch posts one app and waits until all its instances are running.
 func (w *world) launch(id string, n int) error {
 	if _, err := w.do(http.MethodPost, "/v2/apps", app(id, n)); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (w *world) launch(id string, n int) error {
 	})
 }
 
-// race is P1, P2 and P5, and with the same server P7, P21 and P30.
+// race measures P1, P2 and P5, and uses the same server for P7, P21 and P30.
 func (b *bench) race() error {
 	var ours, theirs, piped []lap
 	for range b.rounds {
@@ -166,9 +166,9 @@ func (b *bench) reportRace(ours, theirs, piped []lap) {
 	b.add(list...)
 }
 
-const settleTime = 3 * time.Second // for the runtime to give memory back, and before idling is measured
+const settleTime = 3 * time.Second // time to release memory before idle measurements
 
-// afterLaunch measures memory and idling with everything running, then the way down.
+// afterLaunch measures memory and idle CPU while all instances are running, and then the time to scale to zero.
 func (b *bench) afterLaunch(w *world, l *lap) error {
 	if err := w.until("no deployment runs", w.settled); err != nil {
 		return err
@@ -189,7 +189,7 @@ func (b *bench) afterLaunch(w *world, l *lap) error {
 	return nil
 }
 
-// growthOfLaunch is G1.
+// growthOfLaunch measures G1, the launch time as the number of instances grows.
 func (b *bench) growthOfLaunch() error {
 	var x, y []float64
 	for _, n := range b.growth {
@@ -215,7 +215,7 @@ func points(x, y []float64, unit string) (text string) {
 	return text[:max(len(text)-2, 0)]
 }
 
-// beside is P6 and P16: what others notice of a large launch.
+// beside measures P6 and P16, the effect of a large launch on other apps and clients.
 func (b *bench) beside() error {
 	w, err := newWorld(b.agents)
 	if err != nil {
@@ -267,16 +267,16 @@ func (b *bench) beside() error {
 	return nil
 }
 
-// timeSmall is how long an app of three instances takes to run.
+// timeSmall returns the seconds that it takes to launch an app with three instances.
 func (w *world) timeSmall(id string) (float64, error) {
 	began := time.Now()
 	err := w.launch(id, 3)
 	return time.Since(began).Seconds(), err
 }
 
-const readPause = 5 * time.Millisecond // about 200 reads a second
+const readPause = 5 * time.Millisecond // about 200 reads per second
 
-// timeReads reads an app with its tasks until stop is closed.
+// timeReads repeatedly reads an app with its tasks and records each duration, until stop is closed.
 func (w *world) timeReads(stop chan struct{}, took *[]float64) error {
 	for {
 		select {

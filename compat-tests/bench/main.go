@@ -7,36 +7,36 @@ import (
 	"strconv"
 )
 
-// sizes are what a run does; the bars speak of the full ones.
+// sizes holds the workload sizes of a run. The targets are defined for the full sizes.
 type sizes struct {
-	rounds    int   // of the launch race
-	instances int   // of the launch race
-	agents    int   // in all but G5
-	growth    []int // instances of G1
-	apps      []int // apps of G2, G3, P12
-	many      int   // apps of P3, ten instances each
-	agentsOf  []int // G5
-	pending   []int // G6
-	unplaced  int   // P31
-	replaced  int   // P8
-	checked   int   // H1
-	posts     int   // POSTs per side of P11 and per point of G3
-	seconds   int   // of P30 and P31
-	kept      []int // instances of G7; the last one also of P10, P23, P24, P27, P28
-	grouped   int   // apps of P13
-	losing    int   // P29
-	deploying int   // P17
-	listening []int // streams of G10; the last one also of P19
-	versions  []int // G8
-	pieces    int   // of each kind of read or write per point of P17, G4, G8 and G9
-	persisted int   // instances of P9
-	changes   int   // status changes of P14
-	storm     int   // tasks of P32
-	waitStart int   // seconds between launch and STARTING in P32: all must be launched within
-	simple    int   // instances of P4
+	rounds    int   // rounds of the launch comparison
+	instances int   // instances in the launch comparison
+	agents    int   // agents in all measurements except G5
+	growth    []int // instances in G1
+	apps      []int // apps in G2, G3 and P12
+	many      int   // apps in P3, with ten instances each
+	agentsOf  []int // agents in G5
+	pending   []int // waiting apps in G6
+	unplaced  int   // unplaceable instances in P31
+	replaced  int   // instances restarted in P8
+	checked   int   // instances with health checks in H1
+	posts     int   // POSTs per side in P11 and per data point in G3
+	seconds   int   // duration of P30 and P31
+	kept      []int // instances in G7; the last value also applies to P10, P23, P24, P27 and P28
+	grouped   int   // apps in P13
+	losing    int   // lost tasks in P29
+	deploying int   // deployments in P17
+	listening []int // streams in G10; the last value also applies to P19
+	versions  []int // app versions in G8
+	pieces    int   // reads or writes of each kind per data point in P17, G4, G8 and G9
+	persisted int   // instances in P9
+	changes   int   // status changes in P14
+	storm     int   // tasks in P32
+	waitStart int   // seconds from launch to STARTING in P32; all launches must fit into this time
+	simple    int   // instances in P4
 	jobs      int
-	racePods  int // K1
-	pods      int // K2 to K4, ten on each node
+	racePods  int // pods in K1
+	pods      int // pods in K2 to K4, ten per node
 }
 
 func small() sizes {
@@ -61,14 +61,14 @@ func full() sizes {
 		racePods: 3000, pods: 50_000}
 }
 
-// bench is a run.
+// bench is one benchmark run.
 type bench struct {
 	sizes
 	*report
 	only []string
 }
 
-// part is a group of measures that share a world.
+// part is a group of measurements that share their setup.
 type part struct {
 	ids []string
 	run func() error
@@ -133,7 +133,7 @@ func runAll(only []string) (good bool, err error) {
 }
 
 func (b *bench) parts() []part {
-	if os.Getenv("KUBERNETES_TESTS") != "" { // beside an API server, which would disturb all other measures
+	if os.Getenv("KUBERNETES_TESTS") != "" { // an API server is running and would disturb the other measurements
 		return []part{{[]string{"K1"}, b.podRace}, {[]string{"K2", "K3", "K4"}, b.largeCluster}}
 	}
 	return []part{

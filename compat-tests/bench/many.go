@@ -16,12 +16,13 @@ import (
 )
 
 const (
-	clients     = 64 // of P3
-	perApp      = 10 // instances of an app of P3
-	readsOfList = 15 // of each side of P15
+	clients     = 64 // concurrent clients in P3
+	perApp      = 10 // instances per app in P3
+	readsOfList = 15 // reads per side in P15
 )
 
-// manyApps is P3: many small apps from many clients against one large app with as many instances.
+// manyApps measures P3, which compares many small apps posted by many clients with one app that has the same total
+// number of instances.
 func (b *bench) manyApps() error {
 	var one, many []lap
 	for range max(b.rounds/2, 1) {
@@ -41,7 +42,7 @@ func (b *bench) manyApps() error {
 	return nil
 }
 
-// medianLap is the lap in the middle by time; of two the slower.
+// medianLap returns the lap with the median duration. For an even count, it returns the slower of the two middle laps.
 func medianLap(laps []lap) lap {
 	slices.SortFunc(laps, func(a, b lap) int { return cmp.Compare(a.seconds, b.seconds) })
 	return laps[len(laps)/2]
@@ -58,14 +59,14 @@ func (b *bench) lapOfMany() (lap, error) {
 		return lap{}, err
 	}
 	defer w.close()
-	if err := w.launch("/warm", 1000); err != nil { // as the other side does
+	if err := w.launch("/warm", 1000); err != nil { // warm up, as lapOfServer does
 		return lap{}, err
 	}
 	return w.timed(func() error {
 		if err := w.postMany("/m", b.many, perApp, clients); err != nil {
 			return err
 		}
-		return w.until("all apps run", func() (bool, error) { // a list of thousands of deployments would be work
+		return w.until("all apps run", func() (bool, error) { // avoid listing thousands of deployments
 			time.Sleep(4 * pollEvery)
 			m, err := w.metrics()
 			active, told := m["deployments.active.gauge"]
@@ -74,7 +75,7 @@ func (b *bench) lapOfMany() (lap, error) {
 	})
 }
 
-// postMany posts apps in a group from several clients.
+// postMany posts apps to a group from several concurrent clients.
 func (w *world) postMany(group string, apps, instances, clients int) error {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -99,7 +100,8 @@ func (w *world) postMany(group string, apps, instances, clients int) error {
 	return <-failed
 }
 
-// posting is P11, P12, G2 and G3 on apps without instances, and P15 and P18 on the list they make.
+// posting measures P11, P12, G2 and G3 with apps that have no instances, and then P15 and P18 with the resulting app
+// list.
 func (b *bench) posting() error {
 	w, err := newWorld(1)
 	if err != nil {
@@ -122,7 +124,7 @@ func (b *bench) posting() error {
 			append(put, median(puts)*1000)
 	}
 	last := len(x) - 1
-	// What the machine and the disk do meanwhile shows in the puts alike: growth is that of the ratio.
+	// Noise from the machine and the disk affects the puts equally, so growth is measured on the ratio.
 	relative := make([]float64, len(x))
 	for i := range x {
 		relative[i] = single[i] / put[i]
@@ -141,7 +143,8 @@ func (b *bench) posting() error {
 	return b.lists(w)
 }
 
-// postsAndPuts posts apps and puts as many bytes into etcd, by turns; the apps are removed again.
+// postsAndPuts alternates between posting an app and putting the same bytes into etcd, and returns the durations in
+// seconds. It deletes the apps afterwards.
 func (w *world) postsAndPuts(n, rounds int) (posts, puts []float64, err error) {
 	c, err := w.etcdClient()
 	if err != nil {
@@ -167,7 +170,7 @@ func (w *world) postsAndPuts(n, rounds int) (posts, puts []float64, err error) {
 	return posts, puts, w.until("the extra apps are gone", w.settled)
 }
 
-// lists is P15 and P18.
+// lists measures P15 and P18, the time of a full and of a conditional read of the app list.
 func (b *bench) lists(w *world) error {
 	text, err := w.do(http.MethodGet, "/v2/apps", nil)
 	if err != nil {
@@ -220,7 +223,8 @@ func (b *bench) lists(w *world) error {
 
 var errChanged = errors.New("the list changed between two reads")
 
-// fetch reads a page, or asks whether it is still that of a tag, and returns the seconds and the page's tag.
+// fetch reads url and returns the duration in seconds and the ETag. If tag is not empty, the request is conditional and
+// the response must be 304.
 func (w *world) fetch(url, tag string) (float64, string, error) {
 	req, err := http.NewRequest(http.MethodGet, url, nil)
 	if err != nil {
@@ -244,7 +248,7 @@ func (w *world) fetch(url, tag string) (float64, string, error) {
 	return time.Since(began).Seconds(), res.Header.Get("ETag"), nil
 }
 
-// plainServer serves the same bytes from memory.
+// plainServer starts an HTTP server that serves text from memory.
 func plainServer(text []byte) (url string, stop func(), err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -253,13 +257,13 @@ func plainServer(text []byte) (url string, stop func(), err error) {
 	s := &http.Server{ReadHeaderTimeout: readyTimeout,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			_, _ = io.Copy(w, bytes.NewReader(text)) // the client sees a short answer
+			_, _ = io.Copy(w, bytes.NewReader(text)) // on failure, the client sees a truncated response
 		})}
 	go func() { _ = s.Serve(l) }()
 	return "http://" + l.Addr().String() + "/", func() { _ = s.Close() }, nil
 }
 
-// memory is P22: many apps and many instances.
+// memory measures P22, the resident memory with many apps and instances.
 func (b *bench) memory() error {
 	w, err := newWorld(b.agents, "--max_running_deployments", "1000000")
 	if err != nil {

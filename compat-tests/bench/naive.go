@@ -27,20 +27,20 @@ const (
 	naivePrefix = "/naive/"
 )
 
-// naive is a small rebuild of the design of Swan, not Swan itself: a goroutine for each event, a map under a lock, one
-// write into the store for each change of a task, one task on an offer, offers looked for by polling, one launch at a
-// time, and updates acknowledged before they are stored.
+// naive is a small reimplementation of the design of the Swan scheduler. It uses one goroutine per event, a map under a
+// lock, and one store write per task change. It polls for offers, launches one task per offer and one task at a time,
+// and acknowledges updates before storing them.
 type naive struct {
 	*noop
 	db     *clientv3.Client
 	mu     sync.RWMutex
 	offers map[string]mesos.Offer
-	tasks  map[string]string // state by id
-	slot   chan struct{}     // of the one launch
+	tasks  map[string]string // state by task ID
+	slot   chan struct{}     // allows one launch at a time
 	run    atomic.Int64
 }
 
-// runNaive launches the wanted number of tasks and says how many seconds that took.
+// runNaive launches the requested number of tasks and prints the elapsed seconds.
 func runNaive(url, store, wanted string) error {
 	n, err := strconv.Atoi(wanted)
 	if err != nil {
@@ -119,7 +119,7 @@ func (f *naive) listenNaively(body io.Reader) error {
 	}
 }
 
-// handle is the goroutine of one event.
+// handle processes one event. Each call runs in its own goroutine.
 func (f *naive) handle(e *scheduler.Event) error {
 	switch e.Type {
 	case scheduler.Event_ERROR:
@@ -149,7 +149,7 @@ func (f *naive) handle(e *scheduler.Event) error {
 	return nil
 }
 
-// keep stores the state of a task, in memory and in etcd.
+// keep stores the state of a task in memory and in etcd.
 func (f *naive) keep(task, state string) error {
 	f.mu.Lock()
 	f.tasks[task] = state
@@ -160,7 +160,7 @@ func (f *naive) keep(task, state string) error {
 	return err
 }
 
-// launchOne launches one task when it is its turn and an offer is there.
+// launchOne waits for the launch slot and for an offer, and then launches one task.
 func (f *naive) launchOne(task string) error {
 	f.slot <- struct{}{}
 	defer func() { <-f.slot }()
@@ -190,8 +190,9 @@ func (f *naive) takeOffer() *mesos.Offer {
 	return nil
 }
 
-// againstNaive is P4: the rate of P1 against that of the rebuild at as many instances as it lives to launch. What the
-// server does at so few, where half of the time is the first offers' way, is told beside it.
+// againstNaive measures P4, the server's launch rate from P1 relative to the rate of the naive scheduler, which gets
+// only as many instances as it can launch in a reasonable time. The server's rate at that small size is also reported,
+// although half of that time is spent waiting for the first offers.
 func (b *bench) againstNaive() error {
 	var ratio, ours, few, theirs []float64
 	for range b.rounds {

@@ -24,39 +24,39 @@ import (
 const (
 	mediaType     = "application/x-protobuf"
 	streamHeader  = "Mesos-Stream-Id"
-	perOffer      = 100 // tasks launched on one offer, the server's own default
+	perOffer      = 100 // tasks per offer, as in the server's default
 	schedulerPath = "/api/v1/scheduler"
 	plainForm     = "-noop"
 	pipedForm     = "-noop-piped"
 	stormForm     = "-noop-storm"
-	ackSenders    = 8   // connections for acknowledgements
-	ackWindow     = 256 // acknowledgements in one write of the pipelined form
+	ackSenders    = 8   // connections for acknowledgments
+	ackWindow     = 256 // acknowledgments per write in the pipelined variant
 	ackQueue      = 1 << 16
 	recordsBuffer = 1 << 20
 )
 
-// noop is a framework that does nothing but launch: the most that this machine and this codec allow. It remembers no
-// task, stores nothing and decides nothing. It comes in two forms: with an HTTP client as any Go program has it, and
-// pipelined, where a connection carries many acknowledgements in one write before their answers are read.
+// noop is a framework that only launches tasks, which shows the highest rate that this machine and this codec allow. It
+// tracks no tasks, stores nothing and makes no decisions. The plain variant uses Go's standard HTTP client. The
+// pipelined variant writes many acknowledgments to a connection before it reads their responses.
 type noop struct {
 	url     string
 	host    string
 	piped   bool
-	storm   bool // ready is when all are launched, and the end is when all run
+	storm   bool // print "ready" when all tasks are launched, and exit when all are running
 	wanted  int
 	client  *http.Client
 	id      *mesos.FrameworkID
 	stream  string
 	started int // tasks launched
 	body    mesos.TaskInfo
-	acked   atomic.Int64 // acknowledgements of them that were taken
+	acked   atomic.Int64 // acknowledgments of TASK_RUNNING that the master accepted
 	acks    chan *mesos.TaskStatus
 	failed  chan error
 	ended   chan struct{}
 }
 
-// runNoop launches the wanted number of tasks and says how many seconds that took, from the subscription to the last
-// acknowledgement.
+// runNoop launches the requested number of tasks and prints the seconds from the subscription to the last
+// acknowledgment.
 func runNoop(form, url, wanted string) error {
 	n, err := strconv.Atoi(wanted)
 	if err != nil {
@@ -91,7 +91,7 @@ func runNoop(form, url, wanted string) error {
 	fmt.Printf("ready: %f\n", time.Since(began).Seconds())
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
-	<-stop // until then its CPU time can be read
+	<-stop // stay alive so that the parent can read the CPU time
 	return nil
 }
 
@@ -146,7 +146,7 @@ func (f *noop) call(c *scheduler.Call) error {
 	return nil
 }
 
-// listen takes the records of the stream.
+// listen reads and handles the events of the subscription stream.
 func (f *noop) listen(body io.Reader) error {
 	r := bufio.NewReaderSize(body, recordsBuffer)
 	var buf []byte
@@ -200,7 +200,7 @@ func (f *noop) hear(e *scheduler.Event) error {
 	return nil
 }
 
-// launch fills one offer.
+// launch launches up to perOffer tasks on one offer.
 func (f *noop) launch(o *mesos.Offer) error {
 	tasks := make([]mesos.TaskInfo, 0, perOffer)
 	f.body.AgentID = o.AgentID
@@ -222,7 +222,7 @@ func scalar(name string, v float64, o *mesos.Offer) mesos.Resource {
 		AllocationInfo: o.AllocationInfo}
 }
 
-// acknowledge sends acknowledgements, one at a time, until all tasks are known to run.
+// acknowledge sends acknowledgments one at a time until all tasks are running.
 func (f *noop) acknowledge() {
 	for {
 		var st *mesos.TaskStatus
@@ -247,7 +247,7 @@ func (f *noop) ackOf(st *mesos.TaskStatus) *scheduler.Call {
 		Acknowledge: &scheduler.Call_Acknowledge{AgentID: *st.AgentID, TaskID: st.TaskID, UUID: st.UUID}}
 }
 
-// taken counts an acknowledgement that the master took.
+// taken counts an acknowledgment that the master accepted.
 func (f *noop) taken(st *mesos.TaskStatus) error {
 	switch st.GetState() {
 	case mesos.TASK_STAGING, mesos.TASK_STARTING:
@@ -261,7 +261,7 @@ func (f *noop) taken(st *mesos.TaskStatus) error {
 	return nil
 }
 
-// pipe sends what waits in one write, then reads the answers.
+// pipe repeatedly sends the pending acknowledgments in one write and then reads the responses.
 func (f *noop) pipe() {
 	conn, err := net.Dial("tcp", f.host)
 	if err != nil {
@@ -307,7 +307,7 @@ func (f *noop) pipe() {
 	}
 }
 
-// answered reads the answers of a window: empty ones of status 202.
+// answered reads the responses to a window of acknowledgments. Each must have status 202.
 func (f *noop) answered(r *bufio.Reader, window []*mesos.TaskStatus) error {
 	for _, st := range window {
 		res, err := http.ReadResponse(r, nil)

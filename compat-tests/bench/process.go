@@ -17,21 +17,21 @@ import (
 const (
 	readyTimeout = 60 * time.Second
 	stopTimeout  = 20 * time.Second
-	clockTick    = 10 * time.Millisecond // of /proc/PID/stat on Linux
-	keptOutput   = 16 << 10              // bytes of stderr kept of a process
+	clockTick    = 10 * time.Millisecond // unit of the CPU times in /proc/PID/stat
+	keptOutput   = 16 << 10              // bytes of stderr kept per process
 )
 
-// process is one child that has said that it is ready.
+// process is a child process that has reported that it is ready.
 type process struct {
 	cmd   *exec.Cmd
 	name  string
-	said  string // what stood behind "ready: "
+	said  string // the text after "ready: "
 	ended chan struct{}
 	mu    sync.Mutex
 	err   bytes.Buffer
 }
 
-// start runs a program and waits for its line "ready: …". core pins it when pinning is asked for.
+// start runs a program and waits for its line "ready: …". If BENCH_PIN is set, it pins the process to core.
 func start(core int, program string, args ...string) (*process, error) {
 	if os.Getenv("BENCH_PIN") != "" {
 		args = append([]string{"-c", strconv.Itoa(core), program}, args...)
@@ -55,7 +55,7 @@ func start(core int, program string, args ...string) (*process, error) {
 				ready <- s
 			}
 		}
-		_ = p.cmd.Wait() // how it ended shows in what it wrote
+		_ = p.cmd.Wait() // stderr shows why the process exited
 		close(p.ended)
 	}()
 	select {
@@ -69,7 +69,7 @@ func start(core int, program string, args ...string) (*process, error) {
 	}
 }
 
-// Write keeps the end of stderr.
+// Write retains the last keptOutput bytes of stderr.
 func (p *process) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,14 +86,14 @@ func (p *process) output() string {
 	return p.err.String()
 }
 
-// lastWords is the end of what the process wrote to stderr.
+// lastWords returns the end of the process's stderr.
 func (p *process) lastWords() string {
 	const enough = 1500 // bytes
 	text := p.output()
 	return text[max(len(text)-enough, 0):]
 }
 
-// stop ends the process in order, or at once when it does not.
+// stop sends SIGTERM and kills the process if it has not exited after stopTimeout.
 func (p *process) stop() {
 	if p == nil {
 		return
@@ -107,7 +107,7 @@ func (p *process) stop() {
 	}
 }
 
-// cpu is the CPU time the process has used, user and system.
+// cpu returns the user and system CPU time that the process has used.
 func (p *process) cpu() time.Duration { return cpuOf(p.cmd.Process.Pid) }
 
 func cpuOf(pid int) time.Duration {
@@ -116,7 +116,7 @@ func cpuOf(pid int) time.Duration {
 		return 0
 	}
 	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	const utime, stime = 11, 12 // counted behind the name
+	const utime, stime = 11, 12 // field indexes after the command name
 	u, err1 := strconv.ParseInt(fields[utime], 10, 64)
 	s, err2 := strconv.ParseInt(fields[stime], 10, 64)
 	if errors.Join(err1, err2) != nil {
@@ -125,7 +125,7 @@ func cpuOf(pid int) time.Duration {
 	return time.Duration(u+s) * clockTick
 }
 
-// rss is the resident memory in KiB.
+// rss returns the resident memory in KiB.
 func (p *process) rss() float64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {

@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	rawClients  = 64    // of etcdraw (a)
-	rawPuts     = 127   // in a transaction of etcdraw (b)
-	rawSingles  = 20000 // puts of etcdraw (a), at most
+	rawClients  = 64    // concurrent clients in etcdraw (a)
+	rawPuts     = 127   // puts per transaction in etcdraw (b)
+	rawSingles  = 20000 // maximum number of puts in etcdraw (a)
 	rawPrefix   = "/raw/"
 	instanceDir = keysOfServer + "instances/"
 )
 
-// persisting is P9: the rows of instances that the server makes durable in the time its commits take, while it
-// launches, against the same bytes written to the same etcd by a plain loop that has the machine for itself.
+// persisting measures P9, the number of instance rows that the server stores per second of commit time during a launch.
+// The baseline is a plain loop that writes the same bytes to the same etcd on an otherwise idle machine.
 func (b *bench) persisting() error {
 	var plain, single, share []float64
 	var rates [3]float64
@@ -45,7 +45,7 @@ func (b *bench) persisting() error {
 	return nil
 }
 
-// lapOfPersisting is the rows per second of the server, of etcdraw (b) and of etcdraw (a).
+// lapOfPersisting returns the rows per second of the server, of etcdraw (b) and of etcdraw (a).
 func (b *bench) lapOfPersisting() (rates [3]float64, err error) {
 	w, err := newWorld(b.agents)
 	if err != nil {
@@ -84,7 +84,7 @@ func (b *bench) lapOfPersisting() (rates [3]float64, err error) {
 	return rates, err
 }
 
-// rawRow is a key below a prefix and its value.
+// rawRow is an etcd key and its value.
 type rawRow struct{ key, value string }
 
 func allBelow(db *clientv3.Client, prefix string) (rows []rawRow, err error) {
@@ -104,7 +104,7 @@ func allBelow(db *clientv3.Client, prefix string) (rows []rawRow, err error) {
 	}
 }
 
-// rawTransactions is etcdraw (b).
+// rawTransactions is the baseline etcdraw (b), which writes the rows in sequential transactions.
 func rawTransactions(db *clientv3.Client, rows []rawRow) (perSecond float64, err error) {
 	began := time.Now()
 	for at := 0; at < len(rows); at += rawPuts {
@@ -119,7 +119,7 @@ func rawTransactions(db *clientv3.Client, rows []rawRow) (perSecond float64, err
 	return float64(len(rows)) / time.Since(began).Seconds(), nil
 }
 
-// rawSinglePuts is etcdraw (a).
+// rawSinglePuts is the baseline etcdraw (a), which writes the rows as single puts from concurrent clients.
 func rawSinglePuts(db *clientv3.Client, rows []rawRow) (perSecond float64, err error) {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -140,8 +140,8 @@ func rawSinglePuts(db *clientv3.Client, rows []rawRow) (perSecond float64, err e
 	return float64(len(rows)) / time.Since(began).Seconds(), <-failed
 }
 
-// churn is P14: instances come and go until so many status updates were stored, while etcd is compacted as the server
-// thinks fit.
+// churn measures P14, the growth of etcd's database under the server's own compaction. It scales an app up and down
+// until the configured number of status updates has been stored.
 func (b *bench) churn() error {
 	w, err := newWorld(b.agents)
 	if err != nil {
@@ -197,7 +197,7 @@ func dbSize(db *clientv3.Client, endpoint string) (float64, error) {
 	return float64(s.DbSize), nil
 }
 
-// updates is how many status updates the server has heard.
+// updates returns the number of status updates that the server has received.
 func (w *world) updates() (n float64, err error) {
 	m, err := w.metrics()
 	for _, state := range []string{"starting", "running", "killing", "killed"} {

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// deploymentsAndQueue is P17: the two lists that dashboards and release tools poll, while many deployments wait.
-// Between reads one of them is replaced, so that no answer is that of the time before.
+// deploymentsAndQueue measures P17, the time to read the deployments and the launch queue while many deployments are
+// waiting. Dashboards and release tools poll both lists. One deployment is replaced between reads, so that no response
+// can come from a cache.
 func (b *bench) deploymentsAndQueue() error {
 	w, err := newWorld(1, "--max_running_deployments", "1000000")
 	if err != nil {
@@ -48,9 +49,9 @@ func (b *bench) deploymentsAndQueue() error {
 	return nil
 }
 
-const cpuWanted = 300 * time.Millisecond // of the server, so that steps of 10 ms do not matter
+const cpuWanted = 300 * time.Millisecond // enough server CPU time to hide the 10 ms resolution
 
-// growthOfList is G4: what a byte of the list of apps costs, from a short list to a long one.
+// growthOfList measures G4, the CPU time per byte of the app list as the list grows.
 func (b *bench) growthOfList() error {
 	w, err := newWorld(1)
 	if err != nil {

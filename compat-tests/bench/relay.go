@@ -16,8 +16,8 @@ import (
 
 const relayForm = "-relay"
 
-// runRelay is the floor of P11: a server that reads nothing of a body, stores it under a fence as one row, and sends it
-// back.
+// runRelay runs a minimal server that gives the lower limit for P11. It stores each request body unparsed in one fenced
+// transaction and echoes it.
 func runRelay(store string) error {
 	db, err := dialEtcd(store)
 	if err != nil {
@@ -41,11 +41,11 @@ func runRelay(store string) error {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
-		_, _ = w.Write(body) // the client sees a short answer
+		_, _ = w.Write(body) // on failure, the client sees a truncated response
 	}))
 }
 
-// postingFloor is P11f: the same bytes go to the server, to the relay and straight to etcd, by turns.
+// postingFloor measures P11f by sending the same bytes in turn to the server, to the relay and directly to etcd.
 func (b *bench) postingFloor() error {
 	w, err := newWorld(1)
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"time"
 )
 
-// measure is one line of the table. Value is what is compared with the bars; smaller is better unless AtLeast.
+// measure is one row of the table. Value is compared with the targets Must and Moonshot. Smaller values are better
+// unless AtLeast is set.
 type measure struct {
 	ID       string  `json:"id"`
 	What     string  `json:"what"`
@@ -26,12 +27,13 @@ type measure struct {
 	Low      float64 `json:"low,omitempty"`
 	High     float64 `json:"high,omitempty"`
 	Rounds   int     `json:"rounds,omitempty"`
-	Size     string  `json:"size"` // what was really done
+	Size     string  `json:"size"` // the workload that was actually run
 	Judged   bool    `json:"judged"`
 	Error    string  `json:"error,omitempty"`
 }
 
-// verdict compares with the bars. Measures that only mean something at their full size are not judged below it.
+// verdict compares the value with the targets. A measurement that is meaningful only at full size is not judged at
+// smaller sizes.
 func (m *measure) verdict() string {
 	better := func(bar float64) bool {
 		if m.AtLeast {
@@ -52,7 +54,7 @@ func (m *measure) verdict() string {
 	return "MISSED"
 }
 
-// spread sets value, low and high from the rounds.
+// spread sets Value, Low and High to the median, minimum and maximum of the rounds.
 func (m *measure) spread(rounds []float64) {
 	if len(rounds) == 0 {
 		m.Error = "nothing measured"
@@ -63,7 +65,8 @@ func (m *measure) spread(rounds []float64) {
 
 func median(v []float64) float64 { return quantile(v, 0.5) }
 
-// quantile of a sample, by nearest rank for the tails and the mean of the two middle values for an even median.
+// quantile returns the q-quantile of v by nearest rank. The median of an even number of values is the mean of the two
+// middle values.
 func quantile(v []float64, q float64) float64 {
 	if len(v) == 0 {
 		return math.NaN()
@@ -75,7 +78,7 @@ func quantile(v []float64, q float64) float64 {
 	return s[min(int(q*float64(len(s))), len(s)-1)]
 }
 
-// slope is that of the line through the points on logarithmic axes, by least squares.
+// slope returns the slope of the least-squares line through the points on logarithmic axes.
 func slope(x, y []float64) float64 {
 	var sx, sy, sxx, sxy float64
 	for i := range x {
@@ -86,7 +89,7 @@ func slope(x, y []float64) float64 {
 	return (n*sxy - sx*sy) / (n*sxx - sx*sx)
 }
 
-// report prints the table and writes the lines.
+// report prints the table and writes the JSON lines.
 type report struct {
 	full  bool
 	file  *os.File
@@ -100,7 +103,7 @@ func newReport(full bool) (*report, error) {
 	if name == "" {
 		name = filepath.Join(os.TempDir(), "stadion-bench.jsonl")
 	}
-	if os.Getenv("KUBERNETES_TESTS") != "" { // the second run of make bench
+	if os.Getenv("KUBERNETES_TESTS") != "" { // the Kubernetes part of make bench
 		name += ".kubernetes"
 	}
 	f, err := os.Create(name)
@@ -112,7 +115,7 @@ func newReport(full bool) (*report, error) {
 	return r, nil
 }
 
-// conditions tells where and with what the numbers were made.
+// conditions prints and records the machine, disk, commit and settings of this run.
 func (r *report) conditions() error {
 	p, err := probeDisk()
 	if err != nil {
@@ -139,7 +142,7 @@ func (r *report) conditions() error {
 	return r.lines.Encode(c)
 }
 
-// add notes measures and shows them at once.
+// add records measurements and prints them immediately.
 func (r *report) add(list ...measure) {
 	for _, m := range list {
 		if math.IsNaN(m.Value) || math.IsInf(m.Value, 0) {
@@ -187,7 +190,7 @@ func number(v float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00")
 }
 
-// table prints everything; it fails when a judged measure misses its bar.
+// table prints all measurements. It returns false if any of them failed or missed its required target.
 func (r *report) table() bool {
 	fmt.Printf("%-4s %-58s %9s %9s %10s %-8s %-8s %s\n", "id", "measure", "must", "moonshot", "measured", "unit",
 		"verdict", "rounds; size")
@@ -204,7 +207,7 @@ func (r *report) table() bool {
 
 type diskProbe struct{ p50, p99 float64 } // milliseconds
 
-// probeDisk measures writes of 8 KiB with fsync where the databases will be.
+// probeDisk times 8 KiB writes with fsync in the directory that will hold the databases.
 func probeDisk() (diskProbe, error) {
 	const writes = 200
 	f, err := os.CreateTemp(os.Getenv("BENCH_DIR"), "stadion-bench-probe")

@@ -8,12 +8,12 @@ import (
 )
 
 const (
-	offerCycle  = 1.0 // seconds between two rounds of offers of the master
-	leastHealth = 0.9 // minimumHealthCapacity of P8
+	offerCycle  = 1.0 // seconds between the master's offer rounds
+	leastHealth = 0.9 // minimumHealthCapacity in P8
 )
 
-// restarts replaces all instances of an app, with a tenth of them missing at most and none on top, and tells the
-// seconds and the server's CPU seconds of each round.
+// restarts repeatedly restarts an app, with at most a tenth of its instances down and no extra instances. It returns
+// the elapsed seconds and the server's CPU seconds for each round.
 func (b *bench) restarts(agents, instances, backoffSeconds int) (took, cpu []float64, err error) {
 	w, err := newWorld(agents)
 	if err != nil {
@@ -43,8 +43,8 @@ func (b *bench) restarts(agents, instances, backoffSeconds int) (took, cpu []flo
 	return took, cpu, nil
 }
 
-// waves is P8w: each wave takes the room that the last one has freed at once. The first one is not watched for
-// backoffSeconds, as it is otherwise where an app has no checks.
+// waves measures P8w, in which each wave immediately uses the resources that the previous wave freed. It sets
+// backoffSeconds to 0, because the first wave of an app without checks is otherwise observed for that long.
 func (b *bench) waves() error {
 	took, _, err := b.restarts(100, 1000, 0)
 	if err != nil {
@@ -57,8 +57,8 @@ func (b *bench) waves() error {
 	return nil
 }
 
-// rolling is P8. A wave is a tenth of the instances: one round of offers launches it, and the next one may go when it
-// runs.
+// rolling measures P8, the duration of a rolling restart. A wave is a tenth of the instances. It needs one offer round,
+// and the next wave can start once it is running.
 func (b *bench) rolling() error {
 	took, cpu, err := b.restarts(b.agents, b.replaced, 1)
 	if err != nil {

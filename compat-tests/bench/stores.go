@@ -16,13 +16,13 @@ import (
 
 const (
 	keysOfServer  = "/marathon/v1/"
-	scanPage      = 1000 // keys in one range read, as the server does
-	restarts      = 3    // rounds of the load at election
+	scanPage      = 1000 // keys per range read, as in the server
+	restarts      = 3    // number of failovers to measure
 	steadyTime    = 25 * time.Second
 	metricsPrefix = "marathon."
 )
 
-// metrics reads counters and gauges of the server.
+// metrics returns the server's counters and gauges by name.
 func (w *world) metrics() (map[string]float64, error) {
 	var all struct {
 		Counters map[string]struct {
@@ -45,7 +45,7 @@ func (w *world) metrics() (map[string]float64, error) {
 	return out, nil
 }
 
-// die ends the server without a warning.
+// die kills the server with SIGKILL and waits for it to exit.
 func (w *world) die() error {
 	if err := w.server.cmd.Process.Kill(); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (w *world) die() error {
 	return nil
 }
 
-// held is P10, P23, P24, P27, P28 and G7: one app that grows, then a server that takes it over.
+// held measures P10, P23, P24, P27, P28 and G7. It scales one app up in steps and then lets a new server take over.
 func (b *bench) held() error {
 	w, err := newWorld(b.agents)
 	if err != nil {
@@ -98,7 +98,7 @@ func scaled(v []float64, by float64) (out []float64) {
 	return out
 }
 
-// scale sets the number of instances and waits until they run.
+// scale sets the number of instances and waits until they are running.
 func (w *world) scale(id string, n int) error {
 	if _, err := w.do(http.MethodPut, "/v2/apps"+id, map[string]any{"instances": n}); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (w *world) scale(id string, n int) error {
 	return w.until("no deployment runs", w.settled)
 }
 
-// squeezed is the size of the database when all history is gone and all free pages are given back.
+// squeezed compacts and defragments etcd and returns the size of its database in bytes.
 func squeezed(c *clientv3.Client, endpoint string) (float64, error) {
 	ctx := context.Background()
 	now, err := c.Get(ctx, keysOfServer+"seq")
@@ -132,7 +132,8 @@ func squeezed(c *clientv3.Client, endpoint string) (float64, error) {
 	return float64(s.DbSizeInUse), nil
 }
 
-// rawScan reads all keys of the server page by page, and tells how long that took and what it saw.
+// rawScan reads all of the server's keys page by page. It returns the duration, the number of keys and the size of the
+// largest value.
 func rawScan(c *clientv3.Client) (seconds float64, keys, largest int, err error) {
 	began, from := time.Now(), keysOfServer
 	end := clientv3.GetPrefixRangeEnd(keysOfServer)
@@ -153,7 +154,7 @@ func rawScan(c *clientv3.Client) (seconds float64, keys, largest int, err error)
 
 var loadedIn = regexp.MustCompile(`"loaded in": ([0-9.]+)`)
 
-// loaded is how many seconds the server says that its load at the election took.
+// loaded returns the seconds that the server took to load its state after the election, according to its log.
 func (w *world) loaded() (s float64, err error) {
 	m := loadedIn.FindStringSubmatch(w.server.output())
 	if m == nil {
@@ -163,7 +164,7 @@ func (w *world) loaded() (s float64, err error) {
 	return s, err
 }
 
-// takenOver is P27 and P28, round by round, and with the last server P23 and P24.
+// takenOver measures P27 and P28 over several failovers, and then P23 and P24 on the last server.
 func (b *bench) takenOver(w *world, db *clientv3.Client) error {
 	n := b.kept[len(b.kept)-1]
 	if _, err := w.do(http.MethodPost, "/v2/apps", app("/probe", 0)); err != nil {
@@ -183,7 +184,7 @@ func (b *bench) takenOver(w *world, db *clientv3.Client) error {
 		if err := w.serve(); err != nil {
 			return err
 		}
-		l, err := w.loaded() // before the log of all that is asked below pushes it out
+		l, err := w.loaded() // read it before request logs displace that line
 		if err != nil {
 			return err
 		}
@@ -229,10 +230,11 @@ func (b *bench) takenOver(w *world, db *clientv3.Client) error {
 	return nil
 }
 
-// reconciliation is what a new leader shows while it asks for all tasks.
+// reconciliation holds the measurements of a new leader that reconciles all tasks: the total time, the slowest request
+// and the longest loop iteration, all in seconds.
 type reconciliation struct{ seconds, stall, turn float64 }
 
-// reconciled waits until a new server has heard of n tasks, and asks it for something all the while.
+// reconciled waits until a new server has reconciled n tasks, and times API requests in the meantime.
 func (w *world) reconciled(n int) (r reconciliation, err error) {
 	began, last := time.Now(), time.Now()
 	for {
@@ -266,7 +268,7 @@ func (w *world) reconciled(n int) (r reconciliation, err error) {
 	}
 }
 
-// largest is P13: the largest value that is ever written while a group of many apps comes and goes.
+// largest measures P13, the largest value written to etcd while a group with many apps is created and deleted.
 func (b *bench) largest() error {
 	w, err := newWorld(b.agents, "--max_running_deployments", "1000000")
 	if err != nil {
@@ -309,7 +311,7 @@ func (b *bench) largest() error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(settleTime) // for the watch to come to the end
+	time.Sleep(settleTime) // let the watch catch up
 	cancel()
 	s := <-seen
 	b.add(measure{ID: "P13", What: "largest value ever written, one group of many apps", Unit: "KiB", Must: 512,
@@ -319,7 +321,7 @@ func (b *bench) largest() error {
 	return nil
 }
 
-// seenValues are the values that a watch saw.
+// seenValues summarizes the values that a watch reported.
 type seenValues struct {
 	values, largest int
 	key             string
@@ -338,7 +340,7 @@ func watchValues(stream clientv3.WatchChan) *seenValues {
 	return s
 }
 
-// agentsOf counts the tasks of an app on each agent, those with most first.
+// agentsOf returns the agents that run tasks of an app, sorted by descending task count, and the count for each agent.
 func (w *world) agentsOf(id string) (agents []string, tasks map[string]int, err error) {
 	var v struct {
 		App struct {
@@ -360,8 +362,9 @@ func (w *world) agentsOf(id string) (agents []string, tasks map[string]int, err 
 	return agents, tasks, nil
 }
 
-// lost is P29: agents with many tasks are gone at once. A task that is gone counts as a failure (behaviour.md 4.3), and
-// of so many failures the delay of the next launch is 300 s; the app has none, so that what is measured is the work.
+// lost measures P29, the time to replace the tasks of many agents that disappear at once. Each such task counts as a
+// failure, which would delay the next launch by 300 s. The app therefore has no backoff, so that only the scheduler's
+// work is measured.
 func (b *bench) lost() error {
 	w, err := newWorld(b.agents)
 	if err != nil {
@@ -410,7 +413,7 @@ func (b *bench) lost() error {
 	return nil
 }
 
-// operate calls the operator API of the master.
+// operate calls the master's operator API.
 func (w *world) operate(call map[string]any) error {
 	at := w.url
 	defer func() { w.url = at }()

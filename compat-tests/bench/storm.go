@@ -10,11 +10,12 @@ import (
 )
 
 const (
-	updatesPerTask = 2 // STARTING, which waits at the master, and RUNNING, which comes when that is acknowledged
+	updatesPerTask = 2 // STARTING queues at the master, and RUNNING follows its acknowledgment
 	rssEvery       = 20 * time.Millisecond
 )
 
-// updateStorm is P32: a framework launches, is stopped while the first update of each task comes, and goes on.
+// updateStorm measures P32, the rate at which a backlog of status updates is drained. The framework launches its tasks,
+// is suspended while the first update of each task arrives, and then resumes.
 func (b *bench) updateStorm() error {
 	var ratio, grown, ours, theirs []float64
 	for range max(b.rounds/2, 1) {
@@ -47,7 +48,7 @@ func (b *bench) slowStart() []string {
 	return []string{"--simulation", fmt.Sprintf("start=%ds", b.waitStart)}
 }
 
-// pause stops a process until the last update is due, and lets it go on.
+// pause suspends a process until the last update is due and then resumes it.
 func (b *bench) pause(p *process) error {
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -91,7 +92,7 @@ func (b *bench) stormOfNoop() (seconds float64, err error) {
 	return time.Since(began).Seconds(), nil
 }
 
-// stormOfServer is the time of the drain in seconds and the memory it took in KiB.
+// stormOfServer returns the seconds that the server needs to drain the backlog and its peak memory growth in KiB.
 func (b *bench) stormOfServer() (seconds, rss float64, err error) {
 	w, err := newWorldOn(b.slowStart(), b.agents, "--etcd_lease_ttl", "300")
 	if err != nil {

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// neverFits is an app that no agent can take, of one of several shapes.
+// neverFits returns an app that is too large for every agent. Each value of shape gives different resource
+// requirements.
 func neverFits(id string, instances, shape int) map[string]any {
 	a := app(id, instances)
 	a["cpus"] = 1000 + shape
 	return a
 }
 
-// everyRound makes the master offer everything again in each round.
+// everyRound holds the server flags that make the master offer all resources again in each round.
 var everyRound = []string{"--decline_offer_duration", "1", "--max_running_deployments", "1000000"}
 
-// unplaceable is P31.
+// unplaceable measures P31, the CPU use while instances cannot be placed.
 func (b *bench) unplaceable() error {
 	w, err := newWorld(b.agents, everyRound...)
 	if err != nil {
@@ -36,7 +37,8 @@ func (b *bench) unplaceable() error {
 	return nil
 }
 
-// cpuPerOffer is the share of a core that the server uses while it looks at offers in vain, and how many they were.
+// cpuPerOffer returns the fraction of a core that the server uses for unsuccessful offer matching during d, and the
+// number of offers.
 func (w *world) cpuPerOffer(id string, d time.Duration) (share, offers float64, err error) {
 	before, err := w.processed(id)
 	for end := time.Now().Add(d); err == nil && before == 0 && time.Now().Before(end); before, err = w.processed(id) {
@@ -56,7 +58,7 @@ func (w *world) cpuPerOffer(id string, d time.Duration) (share, offers float64, 
 	return share, float64(after - before), err
 }
 
-// processed is how many offers a waiting app was matched with.
+// processed returns the number of offers that were evaluated for a waiting app.
 func (w *world) processed(id string) (int, error) {
 	var q struct {
 		Queue []struct {
@@ -79,7 +81,7 @@ func (w *world) processed(id string) (int, error) {
 	return 0, fmt.Errorf("%s does not wait", id)
 }
 
-// growthOfAgents is G5: the same waiting app on ever more agents.
+// growthOfAgents measures G5, the CPU time per offer for one waiting app as the number of agents grows.
 func (b *bench) growthOfAgents() error {
 	var x, y []float64
 	for _, n := range b.agentsOf {
@@ -89,7 +91,7 @@ func (b *bench) growthOfAgents() error {
 		}
 		if _, err = w.do(http.MethodPost, "/v2/apps", neverFits("/never", 1, 0)); err == nil {
 			var share, offers float64
-			// Few offers need a longer look: CPU time is counted in steps of 10 ms.
+			// CPU time has a resolution of 10 ms, so measure for longer when there are few offers.
 			d := time.Duration(b.seconds) * time.Second
 			if n < 1000 {
 				d *= 2
@@ -113,7 +115,8 @@ const (
 	agentsForQueue = 1000
 )
 
-// growthOfPending is G6: ever more waiting apps of few shapes.
+// growthOfPending measures G6, the CPU time per offer round for a growing number of waiting apps with few distinct
+// resource requirements.
 func (b *bench) growthOfPending() error {
 	w, err := newWorld(agentsForQueue, everyRound...)
 	if err != nil {

@@ -28,20 +28,20 @@ const (
 	agentResources         = "cpus:32;mem:65536;disk:100000;ports:[10000-20000]"
 	pollEvery              = 10 * time.Millisecond
 	requestTimeout         = 2 * time.Minute
-	waitLimit              = 10 * time.Minute // for anything that is waited for
-	etcdTick, etcdElection = 20, 200          // milliseconds: one member needs no patience
+	waitLimit              = 10 * time.Minute // timeout for any condition
+	etcdTick, etcdElection = 20, 200          // milliseconds; a single member can use short timeouts
 	etcdQuota              = 8 << 30
 )
 
-// world is a server with all it needs.
+// world is a server together with its etcd and emulated Mesos.
 type world struct {
 	dir             string
 	master          *process
 	store           *process
 	server          *process
-	url             string // of the server
+	url             string // base URL of the server
 	client          *http.Client
-	serverArguments []string // of each server of this world
+	serverArguments []string // used for every start of the server
 }
 
 // newMaster starts an emulated Mesos with simulated agents.
@@ -54,7 +54,7 @@ func newMaster(dir string, agents int, flags ...string) (*process, error) {
 // newWorld starts etcd, an emulated Mesos and the server.
 func newWorld(agents int, flags ...string) (*world, error) { return newWorldOn(nil, agents, flags...) }
 
-// newWorldOn is newWorld with flags for the emulated Mesos.
+// newWorldOn is like newWorld, but passes masterFlags to the emulated Mesos.
 func newWorldOn(masterFlags []string, agents int, flags ...string) (w *world, err error) {
 	w = &world{}
 	defer func() {
@@ -110,7 +110,7 @@ func (w *world) close() {
 	}
 }
 
-// do sends a request and returns the answer's body; any status but 2xx is an error.
+// do sends a request and returns the response body. Any status other than 2xx is an error.
 func (w *world) do(method, path string, body any) ([]byte, error) {
 	var r io.Reader
 	if body != nil {
@@ -145,7 +145,7 @@ func (w *world) get(path string, out any) error {
 	return json.Unmarshal(b, out)
 }
 
-// until asks until done says yes.
+// until polls done until it returns true or an error, or until waitLimit elapses.
 func (w *world) until(what string, done func() (bool, error)) error {
 	for end := time.Now().Add(waitLimit); ; time.Sleep(pollEvery) {
 		ok, err := done()
@@ -161,8 +161,8 @@ func (w *world) until(what string, done func() (bool, error)) error {
 	}
 }
 
-// running is how many tasks of an app run, read from the list of apps without their tasks, which costs the server
-// little.
+// running returns the number of running tasks of an app. It reads only the task counts from the app list, which is
+// cheap for the server.
 func (w *world) running(id string) (int, error) {
 	var v struct {
 		Apps []struct {
@@ -181,19 +181,19 @@ func (w *world) running(id string) (int, error) {
 	return 0, nil
 }
 
-// settled reports that no deployment runs.
+// settled reports whether all deployments have finished.
 func (w *world) settled() (bool, error) {
 	b, err := w.do(http.MethodGet, "/v2/deployments", nil)
 	return strings.TrimSpace(string(b)) == "[]", err
 }
 
-// app is the definition of an app whose instances fit anywhere.
+// app returns the definition of an app whose instances fit on any agent.
 func app(id string, instances int) map[string]any {
 	return map[string]any{"id": id, "cmd": "sleep 1000", "cpus": 0.1, "mem": 32, "instances": instances,
 		"portDefinitions": []any{}}
 }
 
-// binary is the program under test.
+// binary returns the path of the binary under test.
 func binary() string {
 	if b := os.Getenv("STADION_BINARY"); b != "" {
 		return b
@@ -201,7 +201,7 @@ func binary() string {
 	return "../bin/stadion"
 }
 
-// txnOps is how many operations a transaction may have: etcd's default unless the environment says otherwise.
+// txnOps returns the maximum number of operations per transaction: BENCH_TXN_OPS, or etcd's default.
 func txnOps() int {
 	if n, err := strconv.Atoi(os.Getenv("BENCH_TXN_OPS")); err == nil {
 		return n
@@ -209,7 +209,7 @@ func txnOps() int {
 	return 128
 }
 
-// runEtcd is one etcd member with real fsync, until it is told to stop.
+// runEtcd runs one etcd member with real fsync until it receives SIGTERM or SIGINT.
 func runEtcd(dir string) error {
 	at := func() (url.URL, error) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -248,7 +248,7 @@ func runEtcd(dir string) error {
 	return nil
 }
 
-// etcdClient is a client of the world's etcd.
+// etcdClient returns a new client for the world's etcd.
 func (w *world) etcdClient() (*clientv3.Client, error) { return dialEtcd(w.store.said) }
 
 func dialEtcd(endpoint string) (*clientv3.Client, error) {

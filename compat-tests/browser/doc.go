@@ -1,3 +1,3 @@
-// Package browser holds the tests with a real browser, Debian's Chromium, which they install where it is missing.
-// Those of the UI run one after the other: a browser takes a core.
+// Package browser contains the tests that use a real browser, Debian's Chromium, which .ci/setup installs. The UI tests
+// run sequentially because a browser occupies a whole core.
 package browser

@@ -1,12 +1,14 @@
-// Package clients runs Marathon's public clients, proxies and scripts against a server and prints a table client ×
-// feature. The server is stadion dev and a cluster of three, entered through a standby, or any that MARATHON_URL names.
+// Package clients runs Marathon's public clients, proxies and scripts against a server and prints a table of results by
+// client and feature. The targets are stadion dev and a three-server cluster that is accessed through a standby, or the
+// server that MARATHON_URL names.
 //
-//	suite      clients ──features──► cells of the table
-//	targets    what the clients are pointed at
+//	suite      runs the features of each client and fills the table
+//	targets    the servers that the clients run against
 //
-// Everything a client makes lies below a group of its own, so that clients run side by side on a server that others
-// use. Where a client cannot work with Marathon 1.11 itself (callback subscriptions, KillTask's guess of the app's id,
-// TaskEndpoints' old place of port mappings) the test expects what Marathon answers there. marathon-python hands every
-// key of an answer to a constructor and so breaks on the few that came with Marathon 1.8 and 1.9; the script lets it
-// pass over exactly those and no other.
+// Each client creates its apps in a separate group, so the clients can run in parallel on a shared server.
+//
+// Some client features do not work with Marathon 1.11 itself: callback subscriptions, the way KillTask derives the app
+// ID, and the old location of port mappings that TaskEndpoints reads. For these, the tests expect Marathon's response.
+// marathon-python passes every key of a response to a constructor, so it fails on a few keys that Marathon 1.8 and 1.9
+// added. The test script makes it ignore exactly those keys.
 package clients

@@ -1,16 +1,19 @@
-// Package crash kills the server with SIGKILL at random moments of an app's life
-// while etcd and the cluster stay up, and starts it again each time.
+// Package crash repeatedly kills the server with SIGKILL at random points in an app's lifecycle and restarts it, while
+// etcd and the cluster keep running.
 //
-//	script  one operation after the other, each asked again until it is known to be done, then:
-//	          all deployments end, the app has the tasks it should have, and
-//	          tasks of the API = processes of the machine, one to one
-//	killer  beside it: wait a random time, kill -9, start, ready, again
+//	script  runs operations in sequence and retries each until it is known to have succeeded; then
+//	        checks that all deployments finish, that the app has the expected tasks, and that the
+//	        tasks in the API match the processes on the machine one to one
+//	killer  runs concurrently: waits a random time, kills the server, restarts it, and repeats
 //
-// What must hold: a write that was acknowledged is there, every deployment ends,
-// no task runs that the API does not know (orphan), no task has two processes
-// (double), and a task's process is the same for as long as the task is listed
-// (not restarted), unless an operation replaces it.
+// The tests check these invariants:
 //
-// The moments come from a seed that is printed; -crash.seed repeats them as far as
-// the machine's own timing allows.
+//   - Every acknowledged write is present.
+//   - Every deployment finishes.
+//   - Every running task is known to the API (no orphans).
+//   - No task has two processes (no duplicates).
+//   - A task keeps the same process for as long as it is listed, unless an operation replaces it.
+//
+// The kill times are derived from a seed, which is printed. Use -crash.seed to repeat them, as far as the machine's
+// timing allows.
 package crash

@@ -1,5 +1,5 @@
-// Package e2e drives stadion dev through go-marathon, with real processes, the
-// way of an app from its creation to its end: deploy, reach, scale, upgrade under
-// load, lose tasks, crash, roll back, restart, nest, delete. A server that passes
-// does the job; everything else in compat-tests is about its corners.
+// Package e2e uses go-marathon to take an app with real processes through its whole lifecycle on stadion dev. The tests
+// deploy the app, connect to it, scale it, upgrade it under load, lose tasks, let it crash, roll it back, restart it,
+// nest it in groups and delete it. This package covers the main use cases, and the other packages in compat-tests cover
+// the edge cases.
 package e2e

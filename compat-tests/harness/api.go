@@ -12,17 +12,17 @@ import (
 
 const (
 	requestTimeout = time.Minute
-	askAgain       = 25 * time.Millisecond // between two looks at the same thing
+	askAgain       = 25 * time.Millisecond // polling interval
 )
 
-// API is the client of one server in a test.
+// API is a test client for one server.
 type API struct {
 	URL    string
 	t      testing.TB
 	client *client.Client
 }
 
-// NewAPI makes a client for the server at url. It follows no redirects.
+// NewAPI returns a client for the server at url. The client does not follow redirects.
 func NewAPI(t testing.TB, url string) *API {
 	t.Helper()
 	c, err := client.New([]string{url}, client.Options{HTTP: &http.Client{Timeout: requestTimeout,
@@ -33,10 +33,10 @@ func NewAPI(t testing.TB, url string) *API {
 	return &API{URL: url, t: t, client: c}
 }
 
-// Answer is an HTTP answer of any status with its whole body.
+// Answer is an HTTP response of any status, with its complete body.
 type Answer client.Response
 
-// JSON is the body as decoded JSON; nil when it is none.
+// JSON returns the decoded body, or nil if the body is not valid JSON.
 func (a Answer) JSON() any {
 	var v any
 	if json.Unmarshal(a.Body, &v) != nil {
@@ -45,8 +45,8 @@ func (a Answer) JSON() any {
 	return v
 }
 
-// Try sends a request; a nil body sends none, a string or bytes go as they are,
-// anything else as JSON.
+// Try sends a request and returns the response or the transport error. A string or byte slice body is sent unchanged, a
+// nil body is omitted, and any other body is encoded as JSON.
 func (a *API) Try(method, path string, body any) (Answer, error) {
 	res, err := a.client.Send(context.Background(), method, path, body)
 	if err != nil {
@@ -55,7 +55,7 @@ func (a *API) Try(method, path string, body any) (Answer, error) {
 	return Answer(*res), nil
 }
 
-// Do is Try where no answer is a failure of the test.
+// Do is like Try, but fails the test if there is no response.
 func (a *API) Do(method, path string, body any) Answer {
 	a.t.Helper()
 	res, err := a.Try(method, path, body)
@@ -65,8 +65,7 @@ func (a *API) Do(method, path string, body any) Answer {
 	return res
 }
 
-// Must is Do where every status but those in want is a failure; no want stands
-// for any 2xx.
+// Must is like Do, but also fails the test unless the status is in want. If want is empty, any 2xx status is accepted.
 func (a *API) Must(method, path string, body any, want ...int) Answer {
 	a.t.Helper()
 	res := a.Do(method, path, body)
@@ -80,7 +79,7 @@ func (a *API) Must(method, path string, body any, want ...int) Answer {
 	return res
 }
 
-// Get decodes the answer of a GET into out; any other status than 200 fails.
+// Get sends a GET request and decodes the response into out. Any status other than 200 fails the test.
 func (a *API) Get(path string, out any) {
 	a.t.Helper()
 	res := a.Must(http.MethodGet, path, nil, http.StatusOK)
@@ -89,7 +88,8 @@ func (a *API) Get(path string, out any) {
 	}
 }
 
-// Await asks until done says yes, and fails with done's last word when limit is over.
+// Await polls done until it returns true. If limit elapses first, Await fails the test and prints the state that done
+// reported last.
 func Await(t testing.TB, limit time.Duration, what string, done func() (ok bool, seen string)) {
 	t.Helper()
 	end := time.Now().Add(limit)

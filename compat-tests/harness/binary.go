@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// BinaryVariable names the environment variable with the path of a built binary.
+// BinaryVariable is the environment variable that holds the path of a prebuilt binary.
 const BinaryVariable = "STADION_BINARY"
 
 var binary struct {
@@ -20,8 +20,8 @@ var binary struct {
 	err       error
 }
 
-// Binary is the path of the binary under test: STADION_BINARY, or what is built
-// from the parent module once per test process. Call Main to remove it again.
+// Binary returns the path of the binary under test. If STADION_BINARY is not set, it builds the binary from the parent
+// module, once per test process. Main removes that build.
 func Binary(t testing.TB) string {
 	t.Helper()
 	binary.Do(buildBinary)
@@ -61,8 +61,8 @@ func compile(path string, settings ...string) error {
 	return nil
 }
 
-// Build builds another binary from the sources of the parent module, with settings for the linker
-// ("package.variable=value").
+// Build builds an additional binary from the parent module and returns its path. Each setting has the form
+// "package.variable=value" and is passed to the linker.
 func Build(t testing.TB, settings ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "stadion")
@@ -72,15 +72,15 @@ func Build(t testing.TB, settings ...string) string {
 	return path
 }
 
-// sideBySide is how many tests of a package run at once. They mostly wait, so more
-// than a small machine has cores.
+// sideBySide is the default number of tests of a package that run in parallel. The tests mostly wait, so the number
+// exceeds the core count of a small machine.
 const sideBySide = 6
 
-// Main runs the tests of a package and removes the binary that was built for
-// them. A TestMain ends with it. -parallel wins over sideBySide.
+// Main runs the tests of a package, removes the binary that was built for them, and exits. Call it last in TestMain.
+// The -parallel flag overrides sideBySide.
 func Main(m *testing.M) { MainWith(m, func() {}) }
 
-// MainWith is Main with something to do after the tests.
+// MainWith is like Main, but calls after once the tests have finished.
 func MainWith(m *testing.M, after func()) {
 	flag.Parse()
 	given := false

@@ -6,11 +6,11 @@ import (
 	"testing"
 )
 
-// Disk is a directory on a disk of its own that holds so many bytes. Only root can make one; others skip the test.
+// Disk returns a directory on a new file system that holds size bytes. It skips the test unless it runs as root.
 func Disk(t testing.TB, size int) string {
 	t.Helper()
 	at := t.TempDir()
-	// The mount lives in the name space of a process that holds it, and is seen from outside through that.
+	// The mount exists only in the namespace of a holder process, and the test reaches it through /proc/PID/root.
 	holder := StartBinary(t, "/usr/bin/unshare", nil, "--mount", "sh", "-c",
 		fmt.Sprintf(`mount -t tmpfs -o size=%d none "$0" && echo "ready: $0" && exec sleep infinity`, size), at)
 	if _, err := holder.AwaitReady(ReadyTimeout); err != nil {

@@ -1,20 +1,18 @@
-// Package harness starts and stops what black-box tests need: the built
-// binary in its three forms and a real etcd. It knows the server only through
-// its command line, its first line on stdout and its HTTP API, spoken by
-// marathonapi/client.
+// Package harness starts and stops the components that black-box tests need: the built binary in its three modes, and a
+// real etcd. It interacts with the server only through its command line, its first line on stdout and its HTTP API, for
+// which it uses marathonapi/client.
 //
 //	Dev        stadion dev: etcd, an emulated Mesos and the server in one process
 //	Minimesos  stadion minimesos: a cluster that outlives servers
-//	Server     stadion server: dies and returns, its tasks stay
-//	Etcd       etcd in the test's own process, with its real client
+//	Server     stadion server: can be killed and restarted while its tasks keep running
+//	Etcd       etcd inside the test process, with its real client
 //
-// Rules:
+// The package follows these rules:
 //
-//   - Nothing waits for a fixed time: Await asks again until an answer or a
-//     deadline, and a start waits for the line "ready: URL".
-//   - Ports come from blocks of the loopback that are locked per block, so that
-//     tests of several packages, and several runs, never share one.
-//   - What a test started is ended by pid when the test ends; Processes finds the
-//     tasks of one work directory in /proc, so that a test can tell what is left.
-//   - stderr of every process is kept and shown when a test fails.
+//   - Nothing sleeps for a fixed time. Await polls until a condition holds or a deadline passes, and starting a process
+//     waits for the line "ready: URL".
+//   - Loopback ports are allocated in locked blocks, so tests of different packages or runs never share a port.
+//   - Every process that a test starts is killed by PID when the test finishes. Processes finds the tasks of a work
+//     directory in /proc, so a test can check for leftovers.
+//   - The stderr of every process is kept and printed when a test fails.
 package harness

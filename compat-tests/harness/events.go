@@ -23,14 +23,14 @@ type Stream struct {
 	t      testing.TB
 	Events chan Event // closed when the stream has ended
 	Cancel context.CancelFunc
-	err    error // why it has ended; for readers of Events after its end
+	err    error // why the stream ended; valid after Events is closed
 }
 
-// eventBuffer is how many events a test may lag behind before the reader stops.
+// eventBuffer is the number of events by which a test may lag behind before the reader blocks.
 const eventBuffer = 4096
 
-// OpenEvents opens the stream with query ("" or "?event_type=x") and further
-// headers, and reads it until the test ends.
+// OpenEvents opens the event stream with the given query ("" or "?event_type=x") and additional headers, and reads it
+// until the test finishes.
 func (a *API) OpenEvents(query string, headers map[string]string) *Stream {
 	a.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -70,8 +70,7 @@ func (s *Stream) read(from *client.Stream) error {
 	}
 }
 
-// Next waits for the next event that wanted accepts, and returns it with those
-// that came before it.
+// Next waits for the next event for which wanted returns true. It returns that event and the events that it skipped.
 func (s *Stream) Next(limit time.Duration, what string, wanted func(Event) bool) (Event, []Event) {
 	s.t.Helper()
 	var before []Event

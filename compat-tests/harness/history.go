@@ -13,30 +13,30 @@ import (
 	"testing"
 )
 
-// Ended are the states of tasks that have ended.
+// Ended is the set of task states that the tests treat as terminal.
 var Ended = map[string]bool{"TASK_KILLED": true, "TASK_FAILED": true, "TASK_FINISHED": true, "TASK_GONE": true,
 	"TASK_DROPPED": true, "TASK_LOST": true, "TASK_ERROR": true}
 
-// History is the life of every task as the master tells it: the truth that no server can colour.
+// History records the lifecycle of every task as the Mesos master reports it, independently of the server under test.
 type History struct {
-	steady   string // tasks of this app must never end
+	steady   string // ID prefix of the tasks that must never terminate
 	mu       sync.Mutex
 	launches int
-	alive    map[string]string // the task of an instance, by instance id
-	seen     map[string]bool   // every task id
+	alive    map[string]string // live task ID by instance ID
+	seen     map[string]bool   // every task ID seen so far
 	apps     map[string]*capacity
 	bad      []string
-	failed   error // the stream ended before its time
+	failed   error // set if the stream ended prematurely
 }
 
-// capacity follows the running tasks of one app.
+// capacity tracks the running tasks of one app.
 type capacity struct {
 	running map[string]bool
-	left    []int // how many ran when the history began, and each time one stopped running
+	left    []int // running tasks at the start of the history and after each task that stopped running
 }
 
-// FollowMaster begins to follow the master at host:port, which must have all its agents. steady is the beginning of
-// the ids of those tasks that nobody touches, "" if there are none.
+// FollowMaster starts recording the events of the master at host:port. All agents must have registered already. steady
+// is the ID prefix of the tasks that must never terminate, or "" if there are no such tasks.
 func FollowMaster(t testing.TB, master, steady string) *History {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodPost, "http://"+master+"/api/v1", strings.NewReader(`{"type":"SUBSCRIBE"}`))
@@ -65,7 +65,7 @@ func newHistory(steady string) *History {
 		apps: map[string]*capacity{}}
 }
 
-// ReadHistory reads a history from the answer to a master's SUBSCRIBE, up to its end.
+// ReadHistory builds a history from the complete response to a master's SUBSCRIBE call.
 func ReadHistory(from io.Reader, steady string) *History {
 	c := newHistory(steady)
 	if err := c.read(from); err != io.EOF {
@@ -74,7 +74,7 @@ func ReadHistory(from io.Reader, steady string) *History {
 	return c
 }
 
-// read takes RecordIO: a length in decimal and a newline before each event.
+// read consumes a RecordIO stream, in which each event is preceded by its decimal length and a newline.
 func (c *History) read(from io.Reader) error {
 	in := bufio.NewReader(from)
 	for {
@@ -119,7 +119,8 @@ type masterEvent struct {
 	} `json:"task_updated"`
 }
 
-// note checks I3 (one live task per instance), I4 (no task id is used twice) and R6 for what nobody touches.
+// note records an event. It checks that an instance has at most one live task (I3), that no task ID is reused (I4), and
+// that the steady tasks keep running (R6).
 func (c *History) note(e masterEvent) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +174,7 @@ func (c *History) update(id, state string) {
 	}
 }
 
-// instanceOf is the instance of a task: the id without the incarnation and the container.
+// instanceOf returns the instance ID of a task, which is the task ID without the incarnation and the container.
 func instanceOf(task string) string {
 	for range 2 {
 		if i := strings.LastIndexByte(task, '.'); i >= 0 {
@@ -183,14 +184,14 @@ func instanceOf(task string) string {
 	return task
 }
 
-// Launches counts the tasks so far.
+// Launches returns the number of tasks launched so far.
 func (c *History) Launches() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.launches
 }
 
-// Living are the tasks that have not ended.
+// Living returns the IDs of the tasks that have not terminated.
 func (c *History) Living() map[string]bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -201,8 +202,9 @@ func (c *History) Living() map[string]bool {
 	return out
 }
 
-// LeftRunning tells how many tasks of an app ran when the history began, if it had any, and how many ran on each time
-// one stopped running (R7). The app is named as in the ids of its tasks.
+// LeftRunning returns a series of counts of an app's running tasks, for checking minimum capacity (R7). There is one
+// count for the start of the history, if the app had tasks then, and one for each time a task stopped running. app is
+// the app's name as it appears in task IDs.
 func (c *History) LeftRunning(app string) []int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -212,7 +214,7 @@ func (c *History) LeftRunning(app string) []int {
 	return nil
 }
 
-// Faults are all things that went wrong, and that the history is not whole, if so.
+// Faults returns all violations found so far. An incomplete history counts as a violation.
 func (c *History) Faults() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -223,7 +225,7 @@ func (c *History) Faults() []string {
 	return out
 }
 
-// Judge fails for each of them.
+// Judge reports each violation as a test error.
 func (c *History) Judge(t testing.TB) {
 	t.Helper()
 	for _, bad := range c.Faults() {

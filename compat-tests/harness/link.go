@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// Link is a TCP connection point that passes bytes on to a server, until it is cut
-// (connections end, new ones are refused), frozen (bytes wait, as in a network
-// partition) or muted (what is asked arrives, the answers wait), and mended again.
+// Link is a TCP proxy that injects network faults. It can be cut (connections are closed and new ones are refused),
+// frozen (traffic is held, as in a network partition) or muted (requests arrive, but responses are held). Mend restores
+// it.
 type Link struct {
 	t      testing.TB
 	addr   string
@@ -19,17 +19,17 @@ type Link struct {
 	flowing  *sync.Cond
 	frozen   bool
 	muted    bool
-	listener net.Listener // nil while cut
+	listener net.Listener // nil while the link is cut
 	conns    map[net.Conn]bool
 }
 
-// NewLink opens a link to target (host:port) that ends with the test.
+// NewLink opens a link to target (host:port). The link is closed when the test finishes.
 func NewLink(t testing.TB, ports *Ports, target string) *Link {
 	t.Helper()
 	return NewLinkAt(t, net.JoinHostPort("127.0.0.1", strconv.Itoa(ports.Next(t))), target)
 }
 
-// NewLinkAt is NewLink with an address to listen at.
+// NewLinkAt is like NewLink, but listens on addr.
 func NewLinkAt(t testing.TB, addr, target string) *Link {
 	t.Helper()
 	l := &Link{t: t, addr: addr, target: target, conns: map[net.Conn]bool{}}
@@ -39,10 +39,10 @@ func NewLinkAt(t testing.TB, addr, target string) *Link {
 	return l
 }
 
-// Addr is the host:port to connect to.
+// Addr returns the host:port on which the link listens.
 func (l *Link) Addr() string { return l.addr }
 
-// Cut ends all connections and refuses new ones.
+// Cut closes all connections and refuses new ones.
 func (l *Link) Cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,21 +58,21 @@ func (l *Link) Cut() {
 	l.flowing.Broadcast()
 }
 
-// Freeze lets bytes wait in both directions.
+// Freeze holds traffic in both directions.
 func (l *Link) Freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.frozen = true
 }
 
-// Mute lets what the server answers wait; what it is asked arrives and is done.
+// Mute holds the server's responses. Requests still reach the server and are executed.
 func (l *Link) Mute() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.muted = true
 }
 
-// Mend lets bytes flow again.
+// Mend restores a link that was cut, frozen or muted.
 func (l *Link) Mend() {
 	l.t.Helper()
 	l.mu.Lock()
@@ -102,7 +102,7 @@ func (l *Link) accept(listener net.Listener) {
 			continue
 		}
 		l.mu.Lock()
-		if l.listener != listener { // cut meanwhile
+		if l.listener != listener { // the link was cut in the meantime
 			l.mu.Unlock()
 			_, _ = near.Close(), far.Close()
 			return
@@ -114,7 +114,7 @@ func (l *Link) accept(listener net.Listener) {
 	}
 }
 
-// pass copies one direction, except while it is held, and ends both when it ends.
+// pass copies traffic in one direction, pausing while held returns true. On an error or EOF it closes both connections.
 func (l *Link) pass(from, to net.Conn, held func() bool) {
 	buf := make([]byte, 32<<10)
 	for {

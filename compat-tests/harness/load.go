@@ -14,13 +14,13 @@ import (
 	"time"
 )
 
-// WebService is the Python program of a well-behaved web service; its arguments are a port and the word it answers. At
-// SIGTERM it drains until who has said hello to it says good-bye.
+// WebService is the Python source of a web service that shuts down gracefully. Its arguments are a port and the word
+// with which it responds. After SIGTERM it keeps serving until every client that called SayHello has called SayGoodbye.
 //
 //go:embed web.py
 var WebService string
 
-// WriteWebService puts the web service's program at path.
+// WriteWebService writes the source of the web service to path.
 func WriteWebService(t testing.TB, path string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(WebService), 0o600); err != nil {
@@ -29,29 +29,29 @@ func WriteWebService(t testing.TB, path string) {
 }
 
 const (
-	loadPace  = 8 * time.Millisecond   // between two requests
-	pollPace  = 100 * time.Millisecond // between two looks of a polling proxy
-	loadLimit = time.Minute            // a request that takes longer has failed
+	loadPace  = 8 * time.Millisecond   // interval between requests
+	pollPace  = 100 * time.Millisecond // interval at which a polling proxy refreshes its backends
+	loadLimit = time.Minute            // request timeout
 )
 
-// Load is a client behind a proxy. It opens a connection for each request. The web service's instances learn from it
-// when it has left them, so that a busy machine makes nobody leave too soon.
+// Load simulates a client behind a proxy and opens a new connection for each request. It notifies an instance of the
+// web service when it stops using it, so that no instance exits too early on a busy machine.
 type Load struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 	client http.Client
 
-	using    sync.RWMutex // held for reading while a request is on its way
+	using    sync.RWMutex // read-locked while a request is in flight
 	backends []string     // host:port
 
 	mu     sync.Mutex
 	asked  int
-	words  map[string]int // answers by their first word
+	words  map[string]int // number of responses by their first word
 	failed []string
 }
 
-// StartLoad sends requests until Judge is called to what look lists as host:port. It looks again after each event of
-// news; without news it polls.
+// StartLoad sends requests to the backends (host:port) that look returns, until Judge is called. It refreshes the
+// backends after each event on news, or by polling if news is nil.
 func StartLoad(t testing.TB, news <-chan Event, look func() ([]string, error)) *Load {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -64,8 +64,8 @@ func StartLoad(t testing.TB, news <-chan Event, look func() ([]string, error)) *
 	return l
 }
 
-// Addresses are those of an app's tasks that run and whose health checks all hold, as proxies take them from the API; a
-// task without a result counts as healthy only if checked is false.
+// Addresses returns the host:port of each running task of an app that passes all its health checks, which is how
+// proxies select backends. A task without health results counts as healthy only if checked is false.
 func (a *API) Addresses(app string, checked bool) ([]string, error) {
 	var list struct {
 		Tasks []struct {
@@ -112,7 +112,7 @@ func (l *Load) discover(ctx context.Context, look func() ([]string, error), news
 	}
 }
 
-// look changes the backends.
+// look refreshes the list of backends.
 func (l *Load) look(look func() ([]string, error)) {
 	found, err := look()
 	if err != nil {
@@ -122,10 +122,10 @@ func (l *Load) look(look func() ([]string, error)) {
 	l.change(found)
 }
 
-// change says hello to new backends, and good-bye to those that are none any more once no request is on its way to
-// them. A new one that goes already is none.
+// change replaces the backends. It registers with each new backend and skips those that are already shutting down. It
+// deregisters from removed backends once no request is in flight.
 func (l *Load) change(found []string) {
-	before := l.backends // nobody else changes them
+	before := l.backends // no other goroutine modifies the list
 	now := slices.DeleteFunc(slices.Clone(found), func(b string) bool {
 		return !slices.Contains(before, b) && !SayHello(&l.client, b)
 	})
@@ -139,16 +139,17 @@ func (l *Load) change(found []string) {
 	}
 }
 
-// SayHello tells an instance of the web service at host:port that it will be used, and whether it agrees.
+// SayHello registers as a client of the web service instance at addr (host:port) and reports whether the instance
+// accepted.
 func SayHello(client *http.Client, addr string) bool { return say(client, addr, "hello") }
 
-// SayGoodbye tells it that it is used no more.
+// SayGoodbye notifies the web service instance at addr that this client no longer uses it.
 func SayGoodbye(client *http.Client, addr string) { say(client, addr, "bye") }
 
 func say(client *http.Client, addr, word string) bool {
 	res, err := client.Post("http://"+addr+"/"+word, "text/plain", nil)
 	if err != nil {
-		return false // it has ended already
+		return false // the instance has already exited
 	}
 	_ = res.Body.Close()
 	return res.StatusCode == http.StatusOK
@@ -200,14 +201,14 @@ func (l *Load) fail(what string) {
 	l.failed = append(l.failed, time.Now().Format("15:04:05.000 ")+what)
 }
 
-// Heard counts the answers of a version so far.
+// Heard returns the number of responses so far from the version that responds with word.
 func (l *Load) Heard(word string) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.words[word]
 }
 
-// Judge ends the load: no request may have failed, and each word must have been heard.
+// Judge stops the load. It fails the test if any request failed, or if one of the words never appeared in a response.
 func (l *Load) Judge(t testing.TB, words ...string) {
 	t.Helper()
 	l.cancel()

@@ -17,13 +17,13 @@ import (
 	"time"
 )
 
-// Blocks lie below the range from which the kernel takes ports for outgoing
-// connections, and away from the ports of stadion's own tests (31000 and up).
+// The port blocks are below the kernel's ephemeral range and do not overlap the ports that the main module's tests use
+// (31000 and up).
 const (
 	firstBlock   = 20000
 	blockSize    = 100
 	blockCount   = 100
-	serversShare = 10 // ports of a block that are for servers, the rest is for tasks
+	serversShare = 10 // ports per block for servers; the remaining ports are for tasks
 )
 
 // Ports is a block of loopback ports that belongs to one test.
@@ -33,8 +33,8 @@ type Ports struct {
 	used  int
 }
 
-// NewPorts locks a block until the test ends. The lock is on a file, so that
-// other test processes of this machine see it.
+// NewPorts reserves a block of ports until the test finishes. It uses a file lock, so the reservation also holds
+// against other test processes on this machine.
 func NewPorts(t testing.TB) *Ports {
 	t.Helper()
 	for n := range blockCount {
@@ -48,7 +48,7 @@ func NewPorts(t testing.TB) *Ports {
 			_ = f.Close()
 			continue
 		}
-		if !free(first) { // what a killed test left
+		if !free(first) { // still used by leftovers of a killed test
 			_ = f.Close()
 			continue
 		}
@@ -59,9 +59,8 @@ func NewPorts(t testing.TB) *Ports {
 	return nil
 }
 
-// free reports whether nobody listens on the ports for servers. It asks and does not listen itself: a process that is
-// being started has a copy of every socket until it runs its own program, and a port that was only looked at would stay
-// in use.
+// free reports whether the server ports of a block are unused. It connects to each port instead of listening on it,
+// because a forked child holds a copy of every socket until it calls exec, which could keep a probed port in use.
 func free(first int) bool {
 	for port := first; port < first+serversShare; port++ {
 		c, err := net.DialTimeout("tcp", fmt.Sprintf("127.0.0.1:%d", port), time.Second)
@@ -76,7 +75,7 @@ func free(first int) bool {
 	return true
 }
 
-// Next is a port for a server, never given twice.
+// Next returns a port for a server. It never returns the same port twice.
 func (p *Ports) Next(t testing.TB) int {
 	t.Helper()
 	p.mu.Lock()
@@ -88,13 +87,12 @@ func (p *Ports) Next(t testing.TB) int {
 	return p.first + p.used - 1
 }
 
-// Resources are an agent's resources in the syntax of the Mesos agent, with the
-// block's ports for tasks.
+// Resources returns agent resources in the syntax of the Mesos agent, including the block's task ports.
 func (p *Ports) Resources() string {
 	return fmt.Sprintf("cpus:8;mem:8192;disk:10000;ports:[%d-%d]", p.first+serversShare, p.first+blockSize-1)
 }
 
-// Listening are the addresses on which a process takes TCP connections.
+// Listening returns the addresses on which a process accepts TCP connections.
 func Listening(t testing.TB, pid int) []netip.AddrPort {
 	t.Helper()
 	sockets, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
@@ -103,14 +101,14 @@ func Listening(t testing.TB, pid int) []netip.AddrPort {
 	}
 	own := map[string]bool{}
 	for _, fd := range sockets {
-		if to, err := os.Readlink(fd); err == nil { // else it was closed meanwhile
+		if to, err := os.Readlink(fd); err == nil { // the descriptor may have been closed
 			own[to] = true
 		}
 	}
 	var out []netip.AddrPort
 	for _, table := range []string{"tcp", "tcp6"} {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/net/%s", pid, table))
-		if err != nil && !os.IsNotExist(err) { // a kernel without IPv6 lacks the second
+		if err != nil && !os.IsNotExist(err) { // a kernel without IPv6 has no tcp6 table
 			t.Fatal(err)
 		}
 		for _, line := range strings.Split(string(text), "\n") {
@@ -124,7 +122,7 @@ func Listening(t testing.TB, pid int) []netip.AddrPort {
 	return out
 }
 
-// kernelAddress reads an address as /proc/net shows it: words of four bytes, the lowest first.
+// kernelAddress parses an address from /proc/net, which consists of little-endian 4-byte words in hexadecimal.
 func kernelAddress(t testing.TB, text string) netip.AddrPort {
 	t.Helper()
 	host, port, _ := strings.Cut(text, ":")

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The look at ports leaves none of them in use, also while other processes are started.
+// Probing the ports leaves none of them in use, even while other processes are being started.
 func TestFreeIsFree(t *testing.T) {
 	first := NewPorts(t).first
 	stop, ended := make(chan struct{}), make(chan struct{})
@@ -32,7 +32,7 @@ func TestFreeIsFree(t *testing.T) {
 	<-ended
 }
 
-// A port that is held for a moment does not keep etcd from starting.
+// etcd starts even if its port is briefly in use.
 func TestEtcdAwaitsItsPort(t *testing.T) {
 	ports := NewPorts(t)
 	held, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", ports.first))

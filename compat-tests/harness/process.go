@@ -14,45 +14,44 @@ import (
 )
 
 const (
-	// ReadyTimeout bounds the wait for the line "ready:".
+	// ReadyTimeout is how long to wait for the line "ready:".
 	ReadyTimeout = 2 * time.Minute
-	// StopTimeout bounds an orderly end. The binary promises 10 s, on a machine that does nothing else.
+	// StopTimeout is how long to wait for a graceful shutdown. The binary promises 10 s, but only on an idle machine.
 	StopTimeout = time.Minute
-	keepOutput  = 32 << 10 // bytes of stderr that are shown, from the end
+	keepOutput  = 32 << 10 // trailing bytes of stderr that are shown
 )
 
-// Process is one running binary.
+// Process is a running binary.
 type Process struct {
 	t      testing.TB
 	name   string
 	cmd    *exec.Cmd
-	ready  chan string   // the URL of the line "ready: URL"
-	ended  chan struct{} // closed when the process has ended
-	code   int           // valid after ended
-	stderr *os.File      // unlike a pipe, a file has all that was written before an answer
+	ready  chan string   // receives the URL from the line "ready: URL"
+	ended  chan struct{} // closed when the process has exited
+	code   int           // exit code; valid after ended is closed
+	stderr *os.File      // unlike a pipe, a file already holds all output that preceded a response
 }
 
-// Start starts the binary with args. It is killed when the test ends, if it
-// still runs then.
+// Start starts the binary with args. The process is killed if it is still running when the test finishes.
 func Start(t testing.TB, args ...string) *Process {
 	t.Helper()
 	return StartEnv(t, nil, args...)
 }
 
-// StartEnv is Start with further environment variables.
+// StartEnv is like Start, but sets additional environment variables.
 func StartEnv(t testing.TB, env []string, args ...string) *Process {
 	t.Helper()
 	return StartBinary(t, Binary(t), env, args...)
 }
 
-// StartBinary is StartEnv with another binary than the one under test.
+// StartBinary is like StartEnv, but starts the binary at path.
 func StartBinary(t testing.TB, path string, env []string, args ...string) *Process {
 	t.Helper()
 	return start(t, exec.Command(path, args...), env, args)
 }
 
-// StartAs is Start by another user, in an empty environment and in a directory where that user must not write. It needs
-// root.
+// StartAs starts the binary at path as another user, with a minimal environment and a working directory that the user
+// cannot write to. It requires root.
 func StartAs(t testing.TB, path string, user uint32, args ...string) *Process {
 	t.Helper()
 	cmd := exec.Command(path, args...)
@@ -69,7 +68,7 @@ func start(t testing.TB, cmd *exec.Cmd, env, args []string) *Process {
 	}
 	p.stderr = scratchFile(t)
 	p.cmd.Stderr = p.stderr
-	// A group of its own: an interrupt at the terminal is for the test, which then ends the process in order.
+	// Use a separate process group, so that Ctrl-C reaches only the test, which then stops the process itself.
 	if p.cmd.SysProcAttr == nil {
 		p.cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
@@ -91,7 +90,7 @@ func start(t testing.TB, cmd *exec.Cmd, env, args []string) *Process {
 	return p
 }
 
-// scratchFile is a file without a name that lasts as long as the test.
+// scratchFile returns an unlinked temporary file that stays open until the test finishes.
 func scratchFile(t testing.TB) *os.File {
 	t.Helper()
 	f, err := os.CreateTemp("", "stderr")
@@ -105,7 +104,7 @@ func scratchFile(t testing.TB) *os.File {
 	return f
 }
 
-// watch reads stdout to its end and then reaps the process.
+// watch reads stdout until EOF and then reaps the process.
 func (p *Process) watch(out io.Reader) {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
@@ -137,7 +136,7 @@ func (p *Process) Ready() string {
 	return url
 }
 
-// AwaitReady is Ready for callers that live with a failure.
+// AwaitReady is like Ready, but returns an error instead of failing the test.
 func (p *Process) AwaitReady(limit time.Duration) (string, error) {
 	select {
 	case url := <-p.ready:
@@ -149,10 +148,10 @@ func (p *Process) AwaitReady(limit time.Duration) (string, error) {
 	}
 }
 
-// Pid is the process id.
+// Pid returns the process ID.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Stderr is what the process wrote there so far, or the end of it.
+// Stderr returns the last keepOutput bytes that the process has written to stderr.
 func (p *Process) Stderr() string {
 	info, err := p.stderr.Stat()
 	if err != nil {
@@ -166,13 +165,13 @@ func (p *Process) Stderr() string {
 	return string(text)
 }
 
-// Kill ends the process at once, as a crash would, and waits until it is gone.
+// Kill simulates a crash with SIGKILL and waits for the process to exit.
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill()
 	<-p.ended
 }
 
-// Stop ends the process in order and returns its exit code.
+// Stop shuts the process down with SIGTERM and returns its exit code.
 func (p *Process) Stop() int {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
@@ -181,7 +180,7 @@ func (p *Process) Stop() int {
 	return p.Exit(StopTimeout)
 }
 
-// Exit waits for the process to end by itself and returns its exit code.
+// Exit waits up to limit for the process to exit and returns its exit code.
 func (p *Process) Exit(limit time.Duration) int {
 	p.t.Helper()
 	select {
@@ -193,13 +192,13 @@ func (p *Process) Exit(limit time.Duration) int {
 	}
 }
 
-// Wait waits for the end of the process, however long it takes, and returns its exit code.
+// Wait waits without a timeout for the process to exit and returns its exit code.
 func (p *Process) Wait() int {
 	<-p.ended
 	return p.code
 }
 
-// Ended tells whether the process has ended.
+// Ended reports whether the process has exited.
 func (p *Process) Ended() bool {
 	select {
 	case <-p.ended:

@@ -18,7 +18,7 @@ import (
 
 const sandboxLimit = 3 * time.Minute
 
-// Client is the typed client of the server.
+// Client returns the typed API client for the server.
 func (a *API) Client() *client.Client { return a.client }
 
 // SandboxScript is the command of a task for CheckSandbox. It needs sh, sleep, mkdir, ln, cat and stty.
@@ -43,7 +43,7 @@ func (a *API) RunningTasks(t testing.TB, app string, n int) (tasks []client.Task
 	return tasks
 }
 
-// ReadAll is the text of a log or a file, followed by the error that there was.
+// ReadAll returns the content of a log or file, followed by the error message if there was an error.
 func ReadAll(r io.ReadCloser, err error) string {
 	var text []byte
 	if err == nil {
@@ -56,8 +56,8 @@ func ReadAll(r io.ReadCloser, err error) string {
 	return string(text)
 }
 
-// CheckSandbox holds log, files and commands of a task that runs SandboxScript to what every engine promises (U-20,
-// U-21). It lets the task end.
+// CheckSandbox verifies that logs, files and command execution work as they must on every engine (U-20, U-21). The task
+// must be running SandboxScript, and it exits during the check.
 func CheckSandbox(t *testing.T, c *client.Client, task client.TaskRef) {
 	ctx, cancel := context.WithTimeout(t.Context(), sandboxLimit)
 	defer cancel()
@@ -77,7 +77,7 @@ func CheckSandbox(t *testing.T, c *client.Client, task client.TaskRef) {
 	checkTerminal(ctx, t, c, task)
 	followed, err := c.Logs(ctx, task, client.LogOptions{Stream: "stdout", Tail: 2, Follow: true})
 	must(t, err)
-	// The command may end with its container.
+	// The command may be terminated together with its container.
 	_, _ = c.Exec(ctx, task, core.Process{Command: []string{"sh", "-c", ": > $MESOS_SANDBOX/end"}})
 	if log := ReadAll(followed, nil); !strings.HasSuffix(log, "\nlast words\n") || strings.Count(log, "\n") > 3 {
 		t.Errorf("followed to its end: %.300q", log)
@@ -150,14 +150,14 @@ func checkTerminal(ctx context.Context, t *testing.T, c *client.Client, task cli
 	}
 }
 
-// CheckPodSandbox is CheckSandbox for the second container of a new pod, named by its instance.
+// CheckPodSandbox creates a pod and runs CheckSandbox on its second container, which it addresses by instance ID.
 func CheckPodSandbox(t *testing.T, a *API) {
 	type object = map[string]any
 	container := func(name, script string) object {
 		return object{"name": name, "resources": object{"cpus": 0.01, "mem": 32},
 			"exec": object{"command": object{"shell": script}}, "lifecycle": object{"killGracePeriodSeconds": 300}}
 	}
-	// On Kubernetes the logs of a pod that is stopped go with its last container.
+	// On Kubernetes, the logs of a stopped pod disappear when its last container exits.
 	const lingering = `trap "" TERM; until [ -e end ]; do sleep 0.1; done 2>/dev/null`
 	a.Must("POST", "/v2/pods", object{"id": "/sandboxes", "scheduling": object{"backoff": object{"backoff": 3000,
 		"maxLaunchDelay": 3600}}, "containers": []object{container("one", lingering),
@@ -182,7 +182,7 @@ func CheckPodSandbox(t *testing.T, a *API) {
 		core.Process{Command: []string{"sh", "-c", ": > end"}})
 }
 
-// CheckHangUp sees that a command is killed when its client goes away.
+// CheckHangUp verifies that a command is killed when its client disconnects.
 func CheckHangUp(t *testing.T, c *client.Client, task client.TaskRef) {
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()

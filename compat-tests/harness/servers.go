@@ -19,15 +19,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// Server is a running API: stadion dev or stadion server.
+// Server is a running stadion dev or stadion server, with a client for its API.
 type Server struct {
 	*Process
 	*API
-	Dir string // below it lie the sandboxes of the tasks; empty for stadion server
+	Dir string // contains the task sandboxes; empty for stadion server
 }
 
-// Dev starts stadion dev with one agent, waits until it is ready, and at the end
-// of the test stops it and kills what it left. Later flags win over the defaults.
+// Dev starts stadion dev with one agent and waits until it is ready. When the test finishes, the server and any
+// leftover tasks are killed. The given flags override the defaults.
 func Dev(t testing.TB, flags ...string) *Server {
 	t.Helper()
 	dir := t.TempDir()
@@ -40,8 +40,8 @@ func Dev(t testing.TB, flags ...string) *Server {
 	return &Server{Process: p, API: NewAPI(t, p.Ready()), Dir: dir}
 }
 
-// Minimesos starts an emulated Mesos whose tasks live below dir, and returns its
-// address as --master takes it.
+// Minimesos starts an emulated Mesos that keeps its sandboxes under dir. It returns the process and its address in the
+// format of --master.
 func Minimesos(t testing.TB, dir string, flags ...string) (*Process, string) {
 	t.Helper()
 	ports := NewPorts(t)
@@ -69,15 +69,14 @@ type Etcds struct {
 const (
 	etcdStart    = 180 * time.Second
 	heldLimit    = 30 * time.Second
-	portHeld     = 50 * time.Millisecond // between two tries
-	etcdTick     = 20                    // milliseconds: one member needs no patience
+	portHeld     = 50 * time.Millisecond // retry interval while a port is in use
+	etcdTick     = 20                    // milliseconds; a single member can use short timeouts
 	etcdElection = 200                   // milliseconds
-	manyPatience = 5                     // several members need so many times more
+	manyPatience = 5                     // factor for both timeouts in a cluster of several members
 )
 
-// StartEtcd runs one etcd member on free ports in a directory of the test until the
-// test ends. It never dies but in order, so it need not wait for the disk (no fsync),
-// which may be slow for seconds where others use it as well.
+// StartEtcd runs a single etcd member on free ports, with its data in a temporary directory, until the test finishes.
+// The member never crashes, so fsync is disabled. On a shared disk, fsync can take seconds.
 func StartEtcd(t testing.TB, ports *Ports, configure ...func(*embed.Config)) *Etcd {
 	t.Helper()
 	e := startEtcds(t, ports, 1, configure...)
@@ -141,8 +140,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// begin starts a member. Its ports may still be held for a moment, by a process that has not begun its own program yet
-// and has copies of the sockets that were open when it was started.
+// begin starts a member and retries while its ports are in use. A forked child holds copies of all open sockets until
+// it calls exec, so a closed port can stay in use briefly.
 func (e *Etcds) begin(i int) error {
 	for began := time.Now(); ; time.Sleep(portHeld) {
 		server, err := embed.StartEtcd(e.members[i])
@@ -167,7 +166,7 @@ func (e *Etcds) ready(i int) error {
 	}
 }
 
-// Stop ends a member; its data stay.
+// Stop stops a member and keeps its data.
 func (e *Etcds) Stop(i int) {
 	if e.running[i] != nil {
 		e.running[i].Close()
@@ -175,7 +174,7 @@ func (e *Etcds) Stop(i int) {
 	}
 }
 
-// Start starts a stopped member with its data.
+// Start restarts a stopped member with its existing data.
 func (e *Etcds) Start(i int) error {
 	if err := e.begin(i); err != nil {
 		return err
@@ -183,8 +182,8 @@ func (e *Etcds) Start(i int) error {
 	return e.ready(i)
 }
 
-// Replace makes an empty member take the place of a stopped one: the old one is removed from the cluster, the new one
-// added. etcd refuses that while others are not well, so it is tried until ctx ends.
+// Replace removes a stopped member from the cluster and adds an empty member in its place. etcd rejects membership
+// changes while other members are unhealthy, so Replace retries until ctx is done.
 func (e *Etcds) Replace(ctx context.Context, i int) error {
 	cfg := e.members[i]
 	for {
@@ -203,8 +202,8 @@ func (e *Etcds) Replace(ctx context.Context, i int) error {
 	return e.Start(i)
 }
 
-// knownToAll tells that all running members have heard of a new one. It asks any of them who belongs to the cluster,
-// and does not start where that one is behind.
+// knownToAll reports whether all running members know about a new member. The new member fetches the membership from an
+// arbitrary peer and fails to start if that peer is behind.
 func (e *Etcds) knownToAll(peer string) bool {
 	for _, r := range e.running {
 		if r == nil {
@@ -220,7 +219,8 @@ func (e *Etcds) knownToAll(peer string) bool {
 	return true
 }
 
-// swap removes the member at a peer's URL, adds one that has not started, and lists the others; it may be repeated.
+// swap removes the member with the given peer URL, adds an unstarted member with the same URL, and returns the other
+// members. It is idempotent.
 func (e *Etcds) swap(ctx context.Context, peer string) (others []string, err error) {
 	all, err := e.Client.MemberList(ctx)
 	if err != nil {
@@ -231,7 +231,7 @@ func (e *Etcds) swap(ctx context.Context, peer string) (others []string, err err
 		switch {
 		case m.PeerURLs[0] != peer:
 			others = append(others, m.Name+"="+m.PeerURLs[0])
-		case m.Name == "": // has not started
+		case m.Name == "": // the member has not started yet
 			added = true
 		default:
 			if _, err := e.Client.MemberRemove(ctx, m.ID); err != nil {
@@ -247,7 +247,8 @@ func (e *Etcds) swap(ctx context.Context, peer string) (others []string, err err
 	return others, nil
 }
 
-// MoveLeader makes another member the leader of the cluster, if one leads and another one is there.
+// MoveLeader transfers etcd's leadership to another running member. It does nothing if there is no leader or no other
+// member.
 func (e *Etcds) MoveLeader(ctx context.Context) error {
 	for _, s := range e.running {
 		if s == nil || s.Server.Leader() != s.Server.MemberID() {

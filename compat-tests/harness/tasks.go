@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// TaskProcess is a process that belongs to a task of some work directory.
+// TaskProcess is a process that belongs to a task in a work directory.
 type TaskProcess struct {
 	Pid     int
-	TaskID  string // empty: the process has no task in its environment
+	TaskID  string // empty if the environment of the process names no task
 	Command string
 }
 
@@ -25,9 +25,8 @@ func (p TaskProcess) String() string {
 	return fmt.Sprintf("pid %d task %s: %s", p.Pid, p.TaskID, p.Command)
 }
 
-// Processes lists the living processes of tasks whose sandboxes lie below dir,
-// found by environment or working directory. The processes that watch over tasks
-// for the agent are among them, without a task id.
+// Processes lists the live processes of the tasks whose sandboxes are under dir. It identifies them by their
+// environment or working directory. The list includes the agent's task shims, which have no task ID.
 func Processes(dir string) ([]TaskProcess, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if os.IsNotExist(err) {
@@ -52,7 +51,8 @@ func Processes(dir string) ([]TaskProcess, error) {
 	return out, nil
 }
 
-// taskProcess looks at one process; what has ended meanwhile, zombies included, is none.
+// taskProcess inspects one process and reports whether it belongs to a task under dir. Zombies and processes that have
+// exited do not.
 func taskProcess(pid int, dir string) (TaskProcess, bool) {
 	at := fmt.Sprintf("/proc/%d/", pid)
 	command, environ, ok := program(at)
@@ -78,9 +78,9 @@ func taskProcess(pid int, dir string) (TaskProcess, bool) {
 	return p, inside
 }
 
-// program reads the arguments and the environment of a process. Both are empty while it becomes another program (exec),
-// which it may do at any time, also after its task has been reported as running: then they are read again. There is no
-// program in zombies, in threads of the kernel, and in what has ended or belongs to others.
+// program reads the arguments and the environment of a process. Both are empty during an exec, which can happen at any
+// time, even after the task was reported as running, so program retries in that case. It returns false for zombies,
+// kernel threads, processes that have exited and processes of other users.
 func program(at string) (command, environ []byte, ok bool) {
 	for {
 		before := addresses(at)
@@ -98,22 +98,22 @@ func program(at string) (command, environ []byte, ok bool) {
 	}
 }
 
-// execPause lies between two looks at a process that becomes another program.
+// execPause is the retry interval for reading a process that is in the middle of an exec.
 const execPause = time.Millisecond
 
-// addresses are where a process has its arguments and its environment (proc_pid_stat(5)): others for each program, and
-// 0 until the kernel has put them there.
+// addresses returns the memory addresses of a process's arguments and environment (see proc_pid_stat(5)). They change
+// with each exec and are 0 until the kernel has set them up.
 func addresses(at string) []string {
 	const first, last = 48, 51 // arg_start … env_end
 	text, err := os.ReadFile(at + "stat")
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // from the third on
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // starts at field 3
 	if err != nil || len(fields) <= last-3 {
 		return nil
 	}
 	return fields[first-3 : last-3+1]
 }
 
-// TaskPids are the pids of each running task below dir.
+// TaskPids returns the PIDs of each running task under dir, by task ID.
 func TaskPids(t testing.TB, dir string) map[string][]int {
 	t.Helper()
 	all, err := Processes(dir)
@@ -129,8 +129,8 @@ func TaskPids(t testing.TB, dir string) map[string][]int {
 	return out
 }
 
-// Sandbox is the working directory of a running task below dir. A task's processes may come and go, so they are looked
-// for until one tells.
+// Sandbox returns the working directory of a running task under dir. The task's processes may be short-lived, so
+// Sandbox retries until it can read the directory of one of them.
 func Sandbox(t testing.TB, dir, id string, limit time.Duration) string {
 	t.Helper()
 	var at string
@@ -146,7 +146,7 @@ func Sandbox(t testing.TB, dir, id string, limit time.Duration) string {
 	return at
 }
 
-// KillTask kills every process of a running task below dir, as the kernel does when it is out of memory.
+// KillTask sends SIGKILL to every process of a running task under dir, as the OOM killer would.
 func KillTask(t testing.TB, dir, id string) {
 	t.Helper()
 	var pids []int
@@ -161,7 +161,7 @@ func KillTask(t testing.TB, dir, id string) {
 	}
 }
 
-// NoneLeft waits until no process of any task below dir lives.
+// NoneLeft waits until all task processes under dir have exited.
 func NoneLeft(t testing.TB, dir string, limit time.Duration) {
 	t.Helper()
 	Await(t, limit, "no process of any task is left", func() (bool, string) {
@@ -170,8 +170,8 @@ func NoneLeft(t testing.TB, dir string, limit time.Duration) {
 	})
 }
 
-// KillLeftovers kills, at the end of the test, every task process below dir by
-// its pid. Call it before the servers start, so that it runs after their end.
+// KillLeftovers arranges for every task process under dir to be killed by PID when the test finishes. Call it before
+// starting the servers, so that the cleanup runs after they have stopped.
 func KillLeftovers(t testing.TB, dir string) {
 	t.Cleanup(func() {
 		left, err := Processes(dir)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A process is seen with its task at every moment, also while it becomes another program.
+// A process is always attributed to its task, even during an exec.
 func TestProcessesSeesExec(t *testing.T) {
 	dir := t.TempDir()
 	restless := exec.Command("/bin/sh", "-c", `exec /bin/sh -c "$AGAIN"`)

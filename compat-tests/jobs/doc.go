@@ -1,2 +1,3 @@
-// Package jobs runs scheduled jobs and workflows on the built binary, with real processes, and kills leaders meanwhile.
+// Package jobs runs scheduled jobs and workflows with real processes on the built binary, including while leaders are
+// killed.
 package jobs

@@ -1,3 +1,3 @@
-// Package launch measures the built binary from outside: how fast instances come
-// to run on simulated agents, and how many etcd transactions that takes.
+// Package launch measures how quickly the built binary launches instances on simulated agents, and how many etcd
+// transactions it needs.
 package launch

@@ -1,29 +1,26 @@
-// Package mesosproto says what a framework may expect of an Apache Mesos 1.12
-// master, as tests that know nothing but HTTP. They run against any master, and
-// by themselves against the minimesos of the stadion binary, which must answer
-// the same way.
+// Package mesosproto specifies the behavior that a framework can expect from an Apache Mesos 1.12 master, as tests that
+// use only HTTP. The tests can run against any master. By default they run against stadion minimesos, which must behave
+// in the same way.
 //
 //	go test ./mesosproto                      builds and starts minimesos
-//	MESOS_URL=http://host:5050 go test ...    a real master with two agents
-//	STADION_BINARY=/path go test ...          a binary that is built already
+//	MESOS_URL=http://host:5050 go test ...    uses a real master with two agents
+//	STADION_BINARY=/path go test ...          uses a prebuilt binary
 //
-// The agents of a real cluster have to be on this machine, run tasks as its user,
-// and have nothing else to do: the tests serve files and health checks on
-// 127.0.0.1 and expect whole agents.
+// The agents of a real cluster must run on this machine, run tasks as the current user and be otherwise idle, because
+// the tests serve files and health checks on 127.0.0.1 and expect offers of whole agents.
 //
-//	main_test.go       the binary, the master under test, who may use it
-//	client_test.go     typed events, calls, one framework and its stream
+//	main_test.go       the binary, the master under test and access to it
+//	client_test.go     typed events and calls, and a framework with its stream
 //	*_test.go          one file per topic, one subtest per fact
 //	FACTS.md           which test checks which fact
 //
-// Rules:
+// The tests follow these rules:
 //
-//   - Every expectation was recorded from a real Mesos. The name of a subtest
-//     says the fact; the number of the recording stands at the test (REC 05).
-//     Where minimesos differs, minimesos is wrong: no test is weakened.
-//   - Each test has a minimesos of its own, so that frameworks do not take each
-//     other's offers and long timers run side by side. A real master is one: the
-//     tests take turns.
-//   - What needs a hand on an agent or on the master process is skipped against a real
-//     master, and says which recording has it; nothing is skipped against minimesos.
+//   - Every expectation was recorded from a real Mesos. The name of a subtest states the fact, and the test's comment
+//     gives the number of the recording (such as REC 05). If minimesos differs, fix minimesos instead of weakening the
+//     test.
+//   - Each test has its own minimesos, so frameworks do not compete for offers and long timers run in parallel. Against
+//     a real master, the tests run one at a time.
+//   - A test that must manipulate an agent or the master process is skipped against a real master, and it names the
+//     recording that covers it. No test is skipped against minimesos.
 package mesosproto

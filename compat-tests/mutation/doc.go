@@ -1,14 +1,15 @@
-// Command mutation measures the tests: it makes one mistake after the other in the sources and asks the tests that
-// should notice.
+// Command mutation measures the quality of the tests. It injects one bug at a time into the source and runs the tests
+// that should detect it.
 //
-//	table ─► old text → new text, through go's -overlay: no file of the tree is touched
-//	      ─► does it still build?           no: the mutation is void, the table is to be mended
-//	      ─► go test of the packages named  fails: caught      passes: survived, and a test is missing
+//	table ─► replace the old text with the new text, using go's -overlay (no source file is modified)
+//	      ─► does it still build?        no: the mutation is void, and its entry must be fixed
+//	      ─► test the listed packages    failure: caught    success: survived, so a test is missing
 //
-// Each entry is a mistake that somebody could make, with the rule that it breaks (reliability I, F, R; behaviour D).
-// The tests named are those that every change must pass: no seed, time or test more than there. It takes minutes and
-// is not part of them (make mutation); that every entry still fits the sources is (TestTableFits).
+// Each entry is a plausible bug and names the rule that it violates (I, F and R in reliability.md, D in behaviour.md).
+// The listed tests run as they do for every change, without additional seeds or time. A mutation run is slow, so it is
+// separate from the regular tests (make mutation). TestTableFits, which checks that every entry still matches the
+// source, is one of the regular tests.
 //
-//	go run ./mutation                    all, with the share caught; below the bar of 95 % it exits with 1
-//	go run ./mutation -run 'fence|seq'   those whose name matches
+//	go run ./mutation                    runs all mutations; exits with 1 if fewer than 95% are caught
+//	go run ./mutation -run 'fence|seq'   runs the mutations whose name matches
 package main

@@ -18,20 +18,20 @@ import (
 )
 
 const (
-	bar = 0.95 // share of mistakes that the tests must catch
+	bar = 0.95 // fraction of the mutations that the tests must catch
 )
 
-// testLimit is for the tests of one package: a test that hangs has noticed.
+// testLimit is the timeout for the tests of one package. A timeout counts as catching the mutation.
 var testLimit = 5 * time.Minute
 
-// outcome is what came of one mistake.
+// outcome is the result of one mutation.
 type outcome int8
 
 const (
 	caught outcome = iota
-	hung           // caught as well: the tests do not end any more
+	hung           // the tests timed out, which counts as caught
 	survived
-	void // the mutation does not fit or does not build
+	void // the mutation does not match the source or does not build
 )
 
 func (o outcome) String() string { return [...]string{"caught", "hung", "SURVIVED", "VOID"}[o] }
@@ -65,8 +65,9 @@ func main() {
 	}
 }
 
-// report tries the mistakes and prints what came of each as it comes, and at the end how many were tried and caught and
-// the names of the others; it tells whether the bar is met. Interrupted, it counts what was tried until then.
+// report runs the mutations, prints each outcome as it arrives, and finishes with a summary that names the hung,
+// surviving and void mutations. It returns true if all mutations ran and enough of them were caught. After an
+// interrupt, the summary covers the mutations that had finished.
 func report(ctx context.Context, root string, chosen []mutation, jobs int) bool {
 	var (
 		mu    sync.Mutex
@@ -110,7 +111,7 @@ func report(ctx context.Context, root string, chosen []mutation, jobs int) bool 
 	return share >= bar && tried == len(chosen)
 }
 
-// findRoot looks upwards for the module of the server.
+// findRoot searches the parent directories for the root of the server's module.
 func findRoot() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -127,7 +128,7 @@ func findRoot() (string, error) {
 	}
 }
 
-// mutate is the file with the mistake in it.
+// mutate returns the content of the file with the mutation applied.
 func (m mutation) mutate(root string) ([]byte, error) {
 	text, err := os.ReadFile(filepath.Join(root, m.file))
 	if err != nil {
@@ -146,13 +147,13 @@ var (
 	opening = regexp.MustCompile(`\\[({[]`)
 )
 
-// anyLayout matches the code wherever its lines are broken.
+// anyLayout returns a pattern that matches code regardless of its line breaks.
 func anyLayout(code string) *regexp.Regexp {
 	quoted := opening.ReplaceAllString(regexp.QuoteMeta(code), `$0\s*`)
 	return regexp.MustCompile(space.ReplaceAllLiteralString(quoted, `\s+`))
 }
 
-// try makes the mistake and runs the tests.
+// try applies the mutation and runs its tests.
 func (m mutation) try(ctx context.Context, root string) (outcome, string) {
 	text, err := m.mutate(root)
 	if err != nil {
@@ -179,7 +180,8 @@ func (m mutation) try(ctx context.Context, root string) (outcome, string) {
 	return survived, strings.Join(m.tests, " ") + " do not notice: " + m.file
 }
 
-// overlay writes what go's -overlay wants: a file that stands for another.
+// overlay writes a configuration for go's -overlay flag that replaces file with text. It returns the path of the
+// configuration and a cleanup function.
 func overlay(file string, text []byte) (name string, clean func(), err error) {
 	dir, err := os.MkdirTemp("", "mutation-")
 	if err != nil {
@@ -204,10 +206,10 @@ func goTool(ctx context.Context, root string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// A test that failed; a deeper one says more.
+// failure matches the name of a failed test or subtest.
 var failure = regexp.MustCompile(`(?m)^\s*--- FAIL: (\S+)`)
 
-// A test that was under way when time was over.
+// running matches the name of a test that was running when the timeout expired.
 var running = regexp.MustCompile(`(?m)^\s+(Test\S+) \(`)
 
 func firstRunning(out string) string {

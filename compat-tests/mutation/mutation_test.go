@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The mistakes of the table can still be made: their text occurs once, and the packages that are to notice have tests.
-// Whoever changes such a line mends its entry with it: one that does not fit tries nothing, and nobody would notice.
+// Every mutation in the table still applies: its text occurs exactly once, and its packages have tests. If you change a
+// quoted line, update its entry too. Otherwise the entry would silently stop testing anything.
 func TestTableFits(t *testing.T) {
 	root, err := findRoot()
 	if err != nil {
@@ -38,7 +38,7 @@ func TestTableFits(t *testing.T) {
 	}
 }
 
-// The tool tells apart what is caught, what survives and what does not fit.
+// The tool distinguishes caught, surviving, hung and void mutations.
 func TestOutcomes(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{"go.mod": "module stadion\n\ngo 1.24\n",

@@ -2,15 +2,15 @@ package main
 
 import "slices"
 
-// mutation is one mistake.
+// mutation is one injected bug.
 type mutation struct {
 	name, rule string
-	file       string // below the root of the server's module
+	file       string // relative to the root of the server's module
 	old, new   string
-	tests      []string // packages; one that fails is enough
+	tests      []string // packages to test; a failure in any of them catches the mutation
 }
 
-// The packages with tests that know the rules.
+// These packages have tests that check the rules.
 const (
 	simulation = "./core/simulation"
 	machine    = "./core/machine"
@@ -26,7 +26,7 @@ const (
 
 var mutations = slices.Concat(durable, decided, placed, edges, guarded)
 
-// durable are mistakes about what is stored, when, and under which fence.
+// durable lists bugs in persistence: which data is stored, when, and under which fence.
 var durable = []mutation{
 	{"drop the fence compare", "R8 F3", "core/store/etcd.go",
 		`clientv3.Compare(clientv3.CreateRevision(g.fence.Key), "=", g.fence.Rev)`, `clientv3.Compare(clientv3.CreateRevision(g.fence.Key), ">", -1)`, []string{store}},

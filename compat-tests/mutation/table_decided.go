@@ -1,6 +1,7 @@
 package main
 
-// decided are mistakes of the machine and the plans: what is launched, killed, forgotten and waited for.
+// decided lists bugs in the state machine and the deployment plans, which decide when to launch, kill, expunge and
+// wait.
 var decided = []mutation{
 	{"never acknowledge", "I9", "core/machine/status.go",
 		"if len(u.UUID) > 0 {", "if len(u.UUID) > 1<<20 {", []string{machine, simulation}},
@@ -113,7 +114,7 @@ var decided = []mutation{
 		"kill := max(p.live-target, named, 0)", "kill := max(p.live-target+1, named, 0)", []string{plans}},
 }
 
-// placed are mistakes with offers and resources.
+// placed lists bugs in the handling of offers and resources.
 var placed = []mutation{
 	{"reuse a task id", "I4", "offers/match.go",
 		"Incarnation: t.inst.Incarnation + 1", "Incarnation: max(t.inst.Incarnation, 1)", []string{offers, machine, simulation}},
@@ -157,7 +158,7 @@ var placed = []mutation{
 		"n := min(*want, milli(r.Value))", "n := *want", []string{offers, simulation}},
 }
 
-// edges are mistakes of what surrounds the heart: the election, the driver of the master, the API.
+// edges lists bugs in the components around the scheduler: the election, the Mesos driver and the API.
 var edges = []mutation{
 	{"lead without the own key", "R8", "leader/election.go",
 		"if len(own.Kvs) == 0 || own.Kvs[0].CreateRevision != t.Rev {\n\t\t\t\treturn errors.New", "if len(own.Kvs) > 100 {\n\t\t\t\treturn errors.New", []string{leader}},

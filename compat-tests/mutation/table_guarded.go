@@ -6,7 +6,7 @@ const (
 	server  = "./cmd/stadion/server"
 )
 
-// guarded are mistakes about who may do what, and who gets to know of it.
+// guarded lists bugs in authentication, authorization and auditing.
 var guarded = []mutation{
 	{"let everybody in who gives a name", "S1", "marathonapi/auth/guard.go",
 		"if !ok || !users.Check(name, password) {", "if !ok || password == name+name {", []string{access}},

@@ -1,17 +1,22 @@
-// Package overload shows that a built server stands a master at its worst: floods of offers that nobody wants, offers
-// taken back while they are used, inverse offers (F19); updates ten times over, in a wild order, of tasks that nobody
-// launched or that are another framework's (F20); a storm of updates when a new master brings all agents back at once
-// (F21).
+// Package overload tests that the built server withstands worst-case behavior of the Mesos master:
+//
+//   - floods of unwanted offers, offers that are rescinded while in use, and inverse offers (F19)
+//   - status updates that are repeated ten times, arrive out of order, or concern unknown tasks or tasks of another
+//     framework (F20)
+//   - a burst of status updates when all agents reregister with a new master (F21)
+//
+// The setup is:
 //
 //	/call_stats of the master <-- stadion minimesos --simulated --faults_port --> floods, replays, storms
-//	chronicle of the master              |
-//	                              stadion server  <-- readers and a writer, whose every answer counts
+//	task history of the master           |
+//	                              stadion server  <-- readers and a writer; every response is checked
 //
-// Rules:
+// The tests follow these rules:
 //
-//   - The master counts the answers to each offer, which must be one (I8), and to each update, which must be as many as
-//     it was sent (I9). Its chronicle shows that no task was launched twice, lost or ended (I3, I4, R6).
-//   - How long a flood lasts is counted in offers and updates, not in seconds. Times and sizes are told, not judged;
-//     only memory has a bound, with much room.
-//   - CI runs small ones. The sizes of reliability.md 4.3 are asked for with flags: make overload.
+//   - The master counts the responses that it receives. Each offer must be answered exactly once (I8), and each update
+//     must be acknowledged as often as it was sent (I9). The master's task history must show that no task was launched
+//     twice, lost or terminated (I3, I4, R6).
+//   - The length of a flood is measured in offers and updates, not in seconds. Durations and sizes are reported but not
+//     checked. Only memory has a limit, and it is generous.
+//   - CI runs small sizes. "make overload" passes the flags for the sizes in reliability.md 4.3.
 package overload

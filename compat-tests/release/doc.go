@@ -1,3 +1,3 @@
-// Package release looks at what is shipped: the binary comes out the same each time and names what is in it (S9), and
-// the packaging runs it without root and without writing anywhere (S11).
+// Package release tests the release artifacts. The binary must be reproducible and list its components (S9), and the
+// packaging must run it without root and without write access (S11).
 package release

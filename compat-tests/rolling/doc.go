@@ -1,3 +1,3 @@
-// Package rolling replaces servers by those of the next version and back while clients write: no task restarts, nothing
-// acknowledged is lost (U1).
+// Package rolling upgrades servers to the next version and downgrades them again while clients write. No task may
+// restart, and no acknowledged write may be lost (U1).
 package rolling

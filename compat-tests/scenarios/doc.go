@@ -1,8 +1,9 @@
-// Package scenarios holds what users of Marathon can rely on beyond single answers: what Marathon's own integration and
-// system tests go through with a running cluster, told as facts and checked against one stadion dev with real tasks.
-// Scenarios run side by side, each below an id of its own; what happened in the meantime they learn from one event
-// stream that is recorded from the start, so that no event is missed by looking too late.
+// Package scenarios tests the behavior that Marathon users rely on across several requests. It covers the scenarios of
+// Marathon's own integration and system tests, using one stadion dev with real tasks. The scenarios run in parallel,
+// each under its own ID. They share one event stream that is recorded from the start, so no scenario can miss an event
+// by subscribing too late.
 //
-// Only what no other package shows is here: upgrades, readiness and health under load are in proxies, rolling and e2e,
-// volumes in stateful, lost agents and constraints in placement, leaders in cluster and crash.
+// The package contains only scenarios that no other package covers. Upgrades, readiness and health under load are in
+// proxies, rolling and e2e. Volumes are in stateful, lost agents and constraints are in placement, and leader changes
+// are in cluster and crash.
 package scenarios

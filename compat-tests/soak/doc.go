@@ -1,10 +1,11 @@
-// Package soak keeps servers busy for as long as it is told and looks whether anything grows: deployments, scaling,
-// kills, restarts, agents that are lost and return, leaders that hand over.
+// Package soak detects resource leaks by keeping servers busy for a configurable time. The workload consists of
+// deployments, scaling, kills, restarts, agents that are lost and return, and leader handovers.
 //
 //	make soak-churn                       # one hour, 1,000 apps; DURATION=20m, APPS=200
 //
-// Every few seconds a sample is taken: of each server's process the resident memory, goroutines and open files, of etcd
-// its size, the part in use and the keys. At the end they stand in a report (SVG and text), with the medians of the
-// thirds of the run, for what belongs to a leader of each term, and a run of ten minutes or more fails where the last
-// is clearly above the middle. As part of the tests it runs for some seconds, to show that it works.
+// Every few seconds, the test samples the resident memory, goroutines and open files of each server, and the total
+// size, used size and key count of etcd. It writes the samples to a report (SVG and text), together with the median of
+// each third of the run. For values that depend on the leader, it uses the thirds of each leader's term. A run of ten
+// minutes or more fails if the last third is clearly above the middle third. The regular test suite runs the test for a
+// few seconds, only to verify that it works.
 package soak

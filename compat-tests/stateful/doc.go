@@ -1,13 +1,13 @@
-// Package stateful asks a built server for what users cannot move elsewhere: groups
-// of containers that live and die together, and services with data on an agent.
+// Package stateful tests the workloads that are hardest to move to another scheduler: pods, whose containers start and
+// stop together, and services that keep data on an agent.
 //
 //	stadion (killed at random) --> minimesos (killed, same work_dir) --> counter.sh
 //	                                   |                                   | flock, append
 //	                             GET /slaves: reservations            data/count, data/second
 //
-// Rules:
+// The tests follow these rules:
 //
-//   - Data are judged by themselves: the counter's numbers have no gap and no
-//     repetition, and a second writer would have left its mark.
-//   - Reservations and volumes are judged at the master, not by the API.
+//   - The data is checked directly. The counter's numbers must have no gaps or repetitions, and a second writer would
+//     have left a marker file.
+//   - Reservations and volumes are checked at the master, not through the server's API.
 package stateful

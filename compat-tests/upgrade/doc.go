@@ -1,12 +1,12 @@
-// Package upgrade replaces the tasks of a service while clients use it. A proxy of
-// the test learns the backends the two ways proxies do, by polling the API and from
-// the event stream, and sends every request to one of them: none may fail.
+// Package upgrade replaces the tasks of a service while clients use it. A test proxy discovers the backends as real
+// proxies do, either by polling the API or from the event stream, and sends each request to one of them. No request may
+// fail.
 //
 //	clients --> proxy --(one connection per request)--> web service on agent 0, 1
 //	              ^ /v2/apps/service/tasks, /v2/events
 //	              |
 //	           stadion  <-- PUT, DELETE /v2/deployments/{id}, force, scale, a version that crashes
 //
-// The web service behaves as services should: at SIGTERM it reports itself unhealthy, goes on
-// serving until the proxy has noticed, and ends. How the two do this stands in harness (Load, web.py).
+// The web service shuts down gracefully. After SIGTERM it reports itself as unhealthy, keeps serving until the proxy
+// has noticed, and then exits. See Load and web.py in the harness package for the protocol.
 package upgrade

@@ -1,3 +1,3 @@
-// Package zookeeper holds the test that finds the leading Mesos master through a real ZooKeeper, Debian's, which it
-// installs where it is missing.
+// Package zookeeper tests the discovery of the leading Mesos master through a real ZooKeeper. It uses Debian's package,
+// which .ci/setup installs.
 package zookeeper
