@@ -118,7 +118,7 @@ func (m *Machine) workOn(d *core.Deployment, a core.Action) {
 		return
 	}
 	if a.Kind == core.ActionStop {
-		m.terminated(a.Spec)
+		m.finishSpecRemoval(a.Spec)
 	}
 	if m.done[d.ID] == nil {
 		m.done[d.ID] = make(map[core.PathID]bool)
@@ -235,7 +235,7 @@ func (m *Machine) advance(id string) {
 		return
 	}
 	last := d.Current == len(d.Steps)
-	if last && !m.giveUpRemoved(d) {
+	if last && !m.releaseRemovedVolumes(d) {
 		m.markActionsDirty(d)
 		return
 	}
@@ -256,9 +256,9 @@ func (m *Machine) advance(id string) {
 	}
 }
 
-// giveUpRemoved releases the volumes of the specs that a deployment has removed. They are kept until the deployment
-// finishes because it could still be rolled back. The result is false if the batch filled up first.
-func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
+// releaseRemovedVolumes releases the volumes of the specs that a deployment has removed. They are kept until the
+// deployment finishes because it could still be rolled back. The result is false if the batch filled up first.
+func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 	for _, a := range d.AffectedSpecs() {
 		if a.Kind != core.ActionStop {
 			continue
@@ -270,7 +270,7 @@ func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
 			if !m.budget.HasRoom() {
 				return false
 			}
-			if c, _ := d.ChangeOf(a.Spec); deployments.KeepsVolumes(i, c.From, reverts(d)) {
+			if c, _ := d.ChangeOf(a.Spec); deployments.KeepsVolumes(i, c.From, isRollback(d)) {
 				m.orphan(i)
 			} else {
 				m.setGoal(i, core.GoalDecommissioned, "DeletingApp")
@@ -280,8 +280,9 @@ func (m *Machine) giveUpRemoved(d *core.Deployment) (all bool) {
 	return true
 }
 
-// terminated cleans up after the last instance of a removed spec has terminated, and publishes app_terminated_event.
-func (m *Machine) terminated(id core.PathID) {
+// finishSpecRemoval cleans up after the last instance of a removed spec has terminated, and publishes
+// app_terminated_event.
+func (m *Machine) finishSpecRemoval(id core.PathID) {
 	m.st.RemoveFailure(id)
 	m.resetBackoff(id)
 	m.st.SetStats(id, nil)

@@ -266,14 +266,14 @@ func (m *Machine) healthResult(i *core.Instance, app *core.App, check int, outco
 		m.st.SetLastAlive(i.ID, alive)
 	}
 	if n := hc.MaxConsecutiveFailures; !healthy && hc.ServerRun() && n > 0 && r.ConsecutiveFailures >= n &&
-		!m.termIsYoung(hc) && m.mayKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc) {
+		!m.isFirstCheckInterval(hc) && m.mayKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc) {
 		m.killUnhealthy(i, cmp.Or(was.LastFailureCause, cause))
 	}
 }
 
-// termIsYoung reports whether less than one interval of the check has passed since this server became the leader.
-// Failures in that period do not kill, because they may be caused by the server itself.
-func (m *Machine) termIsYoung(hc core.HealthCheck) bool {
+// isFirstCheckInterval reports whether less than one interval of the check has passed since this server became the
+// leader. Failures in that period do not kill, because they may be caused by the server itself.
+func (m *Machine) isFirstCheckInterval(hc core.HealthCheck) bool {
 	return m.now < m.began.Add(ms(int64(hc.IntervalSeconds)*1000))
 }
 

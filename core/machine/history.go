@@ -31,8 +31,8 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, e ending) {
 		return
 	}
 	m.st.AddEndedDeployment(&core.EndedDeployment{ID: d.ID, Version: d.Version, By: d.By, StartedAt: d.StartedAt,
-		EndedAt: m.now, Result: e.result, EndedBy: e.by, Successor: e.successor, Reason: e.reason, Revert: reverts(d),
-		Step: d.Current, Steps: len(d.Steps), Specs: d.Specs})
+		EndedAt: m.now, Result: e.result, EndedBy: e.by, Successor: e.successor, Reason: e.reason,
+		Revert: isRollback(d), Step: d.Current, Steps: len(d.Steps), Specs: d.Specs})
 }
 
 // recordEndedInstance adds a terminated launch to the history, unless its spec has been deleted.
@@ -53,7 +53,7 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 		e.Reason, e.Message = s.Reason, shortened(s.Message)
 	}
 	if failed(i) {
-		m.countInRow(e, spec.BackoffPolicy())
+		m.countConsecutiveFailures(e, spec.BackoffPolicy())
 	}
 	m.st.AddEndedInstance(e)
 }
@@ -81,9 +81,9 @@ func failed(i *core.Instance) bool {
 	return i.Condition.IncreasesBackoff() && i.Condition != core.Gone
 }
 
-// countInRow sets the number of consecutive failures of e's configuration. The count restarts at 1 after a period
-// without failures.
-func (m *Machine) countInRow(e *core.EndedInstance, backoff core.Backoff) {
+// countConsecutiveFailures sets the number of consecutive failures of e's configuration. The count restarts at 1 after
+// a period without failures.
+func (m *Machine) countConsecutiveFailures(e *core.EndedInstance, backoff core.Backoff) {
 	e.Failures, e.FailingSince = 1, m.now
 	for _, last := range m.st.EndedInstances(e.Spec) {
 		if last.Failed() && last.Configuration == e.Configuration {

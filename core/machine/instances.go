@@ -16,7 +16,7 @@ func (m *Machine) schedule(spec core.RunSpec, n int) {
 	}
 	m.created += n
 	if spec.Resident() {
-		n -= m.wake(spec, n)
+		n -= m.restartStopped(spec, n)
 		n -= m.stillEnding(spec.SpecID())
 	}
 	for uuid := m.uuidsFor(spec.InstanceCount()); n > 0; n-- {
@@ -53,13 +53,13 @@ func (m *Machine) stillEnding(id core.PathID) (n int) {
 	return n
 }
 
-// wake reschedules up to n stopped instances that hold a reservation, and returns their number. They keep their ID,
-// reservation, agent and role.
-func (m *Machine) wake(spec core.RunSpec, n int) int {
+// restartStopped reschedules up to n stopped instances that hold a reservation, and returns their number. They keep
+// their ID, reservation, agent and role.
+func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 	var resting []*core.Instance
 	for i := range m.st.InstancesOf(spec.SpecID()) {
 		if len(resting) < n && i.Reservation != nil && !i.Launched() && i.Goal == core.GoalStopped &&
-			(!i.Orphaned() || wakes(spec, i)) {
+			(!i.Orphaned() || canRestartOrphan(spec, i)) {
 			resting = append(resting, i)
 		}
 	}
@@ -81,7 +81,7 @@ func (m *Machine) wake(spec core.RunSpec, n int) int {
 
 // stop sets an instance's goal so that it is killed and not relaunched. The goal is Stopped if the instance holds data,
 // or if it holds a reservation and forGood is false. Otherwise it is Decommissioned. Data is released only when a
-// deployment finishes (see giveUpRemoved).
+// deployment finishes (see releaseRemovedVolumes).
 func (m *Machine) stop(i *core.Instance, reason string, forGood bool) {
 	goal := core.GoalDecommissioned
 	if i.Reservation != nil && !forGood || i.HoldsData() {

@@ -134,7 +134,7 @@ func (m *Machine) jobsHaveRoom() bool {
 
 func (m *Machine) settleJob(key core.JobKey) {
 	if _, ok := m.st.Job(key); ok {
-		m.fire(key)
+		m.runSchedule(key)
 		m.followParents(key)
 		m.trimHistory(key)
 	}
@@ -179,9 +179,9 @@ func (m *Machine) afterRun(key core.JobKey) {
 	m.jobs.jobs.add(key)
 }
 
-// beyond returns the finished runs of a job that exceed a history limit, oldest first. The newest keep successful runs
-// and the newest keep other runs are within the limit.
-func beyond(e *state.JobEntry, keep int) (old []*core.Run) {
+// runsOverLimit returns the finished runs of a job that exceed a history limit, oldest first. The newest keep
+// successful runs and the newest keep other runs are within the limit.
+func runsOverLimit(e *state.JobEntry, keep int) (old []*core.Run) {
 	if len(e.History) <= keep {
 		return nil
 	}
@@ -201,14 +201,14 @@ func beyond(e *state.JobEntry, keep int) (old []*core.Run) {
 
 // trimHistory enforces HistoryCount for one job.
 func (m *Machine) trimHistory(key core.JobKey) {
-	for _, r := range beyond(m.job(key), m.cfg.Jobs.HistoryCount) {
+	for _, r := range runsOverLimit(m.job(key), m.cfg.Jobs.HistoryCount) {
 		if !m.budget.HasRoom() {
 			m.jobs.jobs.add(key)
 			break
 		}
 		m.st.RemoveRun(r)
 	}
-	if old := beyond(m.job(key), historyFloor); len(old) > 0 {
+	if old := runsOverLimit(m.job(key), historyFloor); len(old) > 0 {
 		m.jobs.oldest.set(timerJob, string(key), old[0].Ended)
 	}
 }
@@ -224,7 +224,7 @@ func (m *Machine) settleHistory() {
 			return
 		}
 		key := core.JobKey(t.key)
-		if old := beyond(m.job(key), historyFloor); len(old) > 0 {
+		if old := runsOverLimit(m.job(key), historyFloor); len(old) > 0 {
 			m.st.RemoveRun(old[0])
 			m.trimHistory(key)
 		}

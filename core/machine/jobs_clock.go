@@ -11,9 +11,9 @@ const (
 	instantEffort = 2     // cost of computing one scheduled time; see state.MaxEffort
 )
 
-// fire runs or skips the scheduled times of a job that are due, and sets the timer for the next one. The job's progress
-// and the new run are stored in the same batch, so each scheduled time is handled exactly once.
-func (m *Machine) fire(key core.JobKey) {
+// runSchedule runs or skips the scheduled times of a job that are due, and sets the timer for the next one. The job's
+// progress and the new run are stored in the same batch, so each scheduled time is handled exactly once.
+func (m *Machine) runSchedule(key core.JobKey) {
 	for {
 		e := m.job(key)
 		due := core.Timestamp(0)
@@ -27,15 +27,15 @@ func (m *Machine) fire(key core.JobKey) {
 		case due > m.now:
 			m.timers.set(timerJob, string(key), due)
 			return
-		case !m.decide(e, due):
+		case !m.runOrSkipDue(e, due):
 			return
 		}
 	}
 }
 
-// decide runs or skips the first scheduled time that is due, and may skip later ones with it. It returns false if that
-// time has to wait until an active run has finished.
-func (m *Machine) decide(e *state.JobEntry, due core.Timestamp) bool {
+// runOrSkipDue runs or skips the first scheduled time that is due, and may skip later ones with it. It returns false if
+// that time has to wait until an active run has finished.
+func (m *Machine) runOrSkipDue(e *state.JobEntry, due core.Timestamp) bool {
 	s := e.Schedule
 	if expired := m.now - core.Timestamp(s.DeadlineMs); s.DeadlineMs > 0 && due <= expired {
 		m.skipUntil(e, expired, core.SkipDeadline)

@@ -150,7 +150,7 @@ func (edit EditJobs) apply(m *Machine) (any, error) {
 func (m *Machine) putJob(j core.Job, ch *JobChange) {
 	kind, old, st := core.JobCreated, &core.Job{Created: m.now}, core.JobState{JobCounters: ch.Counters}
 	if e, ok := m.st.Job(j.Key); ok {
-		m.fire(j.Key) // times that are already due belong to the old definition
+		m.runSchedule(j.Key) // times that are already due belong to the old definition
 		kind, old, st = core.JobUpdated, e.Job, m.job(j.Key).State
 	}
 	j.Created, j.Version = old.Created, old.Version

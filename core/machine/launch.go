@@ -85,7 +85,7 @@ func (m planner) LaunchSpec(i *core.Instance) core.RunSpec { return m.launchSpec
 
 func (m planner) Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation) {
 	ids = offers.ReservationIDs(m.isOwnReservation, o)
-	m.notOffered(o, ids)
+	m.checkMissingReservations(o, ids)
 	if len(ids) == 0 {
 		return nil, nil
 	}

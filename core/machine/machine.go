@@ -52,8 +52,8 @@ type Machine struct {
 	renamed          map[string][]core.InstanceID // instances by reservation ID, where the two IDs differ
 	orphaned         map[core.InstanceID]int      // number of volumes of each orphaned instance
 	orphanedVolumes  int                          // sum over orphaned
-	bares            map[string]core.Timestamp    // see bare
-	lookUntil        core.Timestamp               // see lookRound
+	bares            map[string]core.Timestamp    // see isEmptyReservation
+	lookUntil        core.Timestamp               // see startVolumeSearch
 	writes           int                          // tree changes since the last version collection
 	collectedAt      core.Timestamp               // start of the last version collection
 	updated          []core.StatusUpdated         // preallocated event bodies; see next

@@ -97,7 +97,7 @@ func (m *Machine) settleReconciliation(c *connection) {
 	if !c.connected {
 		return
 	}
-	if r.looking && m.lookForTasks(c) {
+	if r.looking && m.collectOpenTasks(c) {
 		r.looking = false
 		m.trustIfNothingAtRisk(c)
 		if r.ask(); r.open.Len() == 0 {
@@ -110,7 +110,7 @@ func (m *Machine) settleReconciliation(c *connection) {
 		}
 		return
 	}
-	if r.asking = !m.askForTasks(c); r.asking {
+	if r.asking = !m.requestOpenTasks(c); r.asking {
 		m.budget.Continue()
 		return
 	}
@@ -124,9 +124,9 @@ func (m *Machine) settleReconciliation(c *connection) {
 	}
 }
 
-// lookForTasks adds the tasks of the next reconcileStep instances to the open tasks. It reports whether all instances
-// have been examined.
-func (m *Machine) lookForTasks(c *connection) bool {
+// collectOpenTasks adds the tasks of the next reconcileStep instances to the open tasks. It reports whether all
+// instances have been examined.
+func (m *Machine) collectOpenTasks(c *connection) bool {
 	r := &c.reconciling
 	seen := 0
 	for i := range m.st.InstancesFrom(r.instance) {
@@ -148,9 +148,9 @@ func (m *Machine) lookForTasks(c *connection) bool {
 	return true
 }
 
-// askForTasks sends RECONCILE calls for the next reconcileStep open tasks. It reports whether all of them have been
-// requested.
-func (m *Machine) askForTasks(c *connection) (all bool) {
+// requestOpenTasks sends RECONCILE calls for the next reconcileStep open tasks. It reports whether all of them have
+// been requested.
+func (m *Machine) requestOpenTasks(c *connection) (all bool) {
 	r := &c.reconciling
 	var chunk []offers.TaskRef
 	sent := 0

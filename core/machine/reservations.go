@@ -64,7 +64,8 @@ func (m *Machine) unreservesIn(role string) (found bool) {
 func (m *Machine) unreserve(o *offers.Offer) []offers.Operation {
 	c := offers.ReconcileReservations(m.isOwnReservation, o, func(id string) offers.Owner {
 		i, ok := m.instanceOfOffered(o, id)
-		if m.unreadable(id) || !ok && !m.bare(o, id) { // keep it: its owner is unreadable, or it may still have volumes
+		// Keep a reservation whose owner is unreadable, or that may still have volumes.
+		if m.unreadable(id) || !ok && !m.isEmptyReservation(o, id) {
 			return offers.Owner{Instance: &core.Instance{Condition: core.Running}}
 		}
 		if !ok {
@@ -109,9 +110,9 @@ func (m *Machine) unreserved(r offers.Released) {
 	}
 }
 
-// notOffered checks which of an agent's pending reservations are absent from an offer, and expunges the instances whose
-// reservations count as gone. held lists the IDs of the reservations in the offer.
-func (m *Machine) notOffered(o *offers.Offer, held []string) {
+// checkMissingReservations checks which of an agent's pending reservations are absent from an offer, and expunges the
+// instances whose reservations count as gone. held lists the IDs of the reservations in the offer.
+func (m *Machine) checkMissingReservations(o *offers.Offer, held []string) {
 	var gone []*core.Instance
 	m.pendingUnreserve.Ascend(o.Agent.ID+"/", func(key string, f *unreserving) bool {
 		if !strings.HasPrefix(key, o.Agent.ID+"/") {
@@ -185,11 +186,11 @@ func (m *Machine) reservationDue(id core.InstanceID) {
 // reservations whose original instance now runs elsewhere.
 func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
 	own, known := m.st.Instance(core.InstanceID(id))
-	if known && (len(volumes) == 0 || explains(own, volumes)) {
+	if known && (len(volumes) == 0 || ownsAnyVolume(own, volumes)) {
 		return own, true
 	}
 	for _, other := range m.renamed[id] {
-		if i, ok := m.st.Instance(other); ok && (len(volumes) == 0 || explains(i, volumes)) {
+		if i, ok := m.st.Instance(other); ok && (len(volumes) == 0 || ownsAnyVolume(i, volumes)) {
 			return i, true
 		}
 	}

@@ -7,12 +7,12 @@ import (
 	"stadion/deployments"
 )
 
-// reverts reports whether a deployment is a rollback. A rollback is never rolled back automatically.
-func reverts(d *core.Deployment) bool { return d.Settings != nil && d.Settings.Revert }
+// isRollback reports whether a deployment is a rollback. A rollback is never rolled back automatically.
+func isRollback(d *core.Deployment) bool { return d.Settings != nil && d.Settings.Revert }
 
 // armDeadline sets a timer for the earliest rollout deadline among the deployment's specs.
 func (m *Machine) armDeadline(d *core.Deployment) {
-	if reverts(d) {
+	if isRollback(d) {
 		return
 	}
 	for _, a := range d.AffectedSpecs() {
@@ -27,7 +27,7 @@ func (m *Machine) armDeadline(d *core.Deployment) {
 // deadlinePassed rolls back a deployment that has exceeded its deadline.
 func (m *Machine) deadlinePassed(id string) {
 	if d, ok := m.st.Deployment(id); ok {
-		m.takeBack(d, "its deadline has passed")
+		m.rollBackAutomatically(d, "its deadline has passed")
 	}
 }
 
@@ -38,7 +38,7 @@ func (m *Machine) countFailure(c *core.Instance) {
 		return
 	}
 	d, ok := m.st.DeploymentOf(c.Spec)
-	if !ok || reverts(d) {
+	if !ok || isRollback(d) {
 		return
 	}
 	spec, ok := m.st.Spec(c.Spec)
@@ -58,12 +58,12 @@ func (m *Machine) countFailure(c *core.Instance) {
 	n.Settings = &r
 	m.st.PutDeployment(&n)
 	if r.Failures >= limit {
-		m.takeBack(&n, strconv.Itoa(r.Failures)+" new instances failed")
+		m.rollBackAutomatically(&n, strconv.Itoa(r.Failures)+" new instances failed")
 	}
 }
 
-// takeBack rolls a deployment back automatically and logs the reason.
-func (m *Machine) takeBack(d *core.Deployment, why string) {
+// rollBackAutomatically rolls a deployment back automatically and logs the reason.
+func (m *Machine) rollBackAutomatically(d *core.Deployment, why string) {
 	if _, err := m.revert(d, core.Author{Client: core.ClientServer}, why); err != nil {
 		m.log(true, "", "deployment %s cannot be taken back, although %s: %v", d.ID, why, err)
 		return

@@ -75,11 +75,11 @@ func (m *Machine) settleRun(path core.PathID) {
 	case r.Awaiting:
 		m.settleReport(r, t)
 	case i != nil && i.Launched():
-		if t.TimeoutMs > 0 && i.Condition == core.Running && m.reached(r, i.ActiveSince.Add(ms(t.TimeoutMs))) {
+		if t.TimeoutMs > 0 && i.Condition == core.Running && m.hasTimePassed(r, i.ActiveSince.Add(ms(t.TimeoutMs))) {
 			m.killToRestart(i, killTimeLimit)
 		}
 	case r.Reason == core.BySchedule && r.Attempts == 0 && j.Schedule != nil && j.Schedule.DeadlineMs > 0 &&
-		m.reached(r, r.Scheduled.Add(ms(j.Schedule.DeadlineMs))):
+		m.hasTimePassed(r, r.Scheduled.Add(ms(j.Schedule.DeadlineMs))):
 		m.endRun(*r, core.StateFailed,
 			fmt.Sprintf("it was not launched within its starting deadline of %v", ms(j.Schedule.DeadlineMs)))
 	case i == nil:
@@ -87,8 +87,8 @@ func (m *Machine) settleRun(path core.PathID) {
 	}
 }
 
-// reached reports whether the given time has come. If not, it sets a timer to reconcile the run at that time.
-func (m *Machine) reached(r *core.Run, at core.Timestamp) bool {
+// hasTimePassed reports whether the given time has come. If not, it sets a timer to reconcile the run at that time.
+func (m *Machine) hasTimePassed(r *core.Run, at core.Timestamp) bool {
 	if m.now < at {
 		m.timers.ensure(timerRun, string(r.Path()), at)
 	}
@@ -103,7 +103,7 @@ func (m *Machine) enqueue(r *core.Run, t *core.JobTask) {
 		m.putRun(c)
 		return
 	}
-	if !m.reached(r, r.RetryAt) {
+	if !m.hasTimePassed(r, r.RetryAt) {
 		return
 	}
 	path := r.Path()
@@ -118,7 +118,7 @@ func (m *Machine) settleReport(r *core.Run, t *core.JobTask) {
 		m.endRun(*r, core.StateSucceeded, "")
 	case r.Reported != nil:
 		m.attemptFailed(*r, t, fmt.Sprintf("the task reported status %d", *r.Reported), false)
-	case t.TimeoutMs > 0 && m.reached(r, r.Tasks[len(r.Tasks)-1].Started.Add(ms(t.TimeoutMs))):
+	case t.TimeoutMs > 0 && m.hasTimePassed(r, r.Tasks[len(r.Tasks)-1].Started.Add(ms(t.TimeoutMs))):
 		m.attemptFailed(*r, t, "the task reported no result within its time limit", false)
 	}
 }
@@ -194,14 +194,14 @@ func notLaunched(old *core.Instance, s *core.TaskStatus) bool {
 	case "TASK_DROPPED":
 		return old.ActiveSince == 0
 	case "TASK_UNKNOWN", "TASK_GONE", "TASK_LOST":
-		return neverLeft(old.Tasks[0], offers.StatusUpdate{Reason: s.Reason})
+		return neverReachedAgent(old.Tasks[0], offers.StatusUpdate{Reason: s.Reason})
 	}
 	return false
 }
 
-// forgotten reports whether the task's agent is registered but no longer knows the task. The task may have completed
-// its work, for example before a backup was restored.
-func forgotten(s *core.TaskStatus) bool {
+// isForgottenByAgent reports whether the task's agent is registered but no longer knows the task. The task may have
+// completed its work, for example before a backup was restored.
+func isForgottenByAgent(s *core.TaskStatus) bool {
 	return s != nil && s.State == "TASK_GONE" && s.Reason == "RECONCILIATION"
 }
 
@@ -240,7 +240,7 @@ func (m *Machine) launchEnded(i *core.Instance) {
 	case finished:
 		m.endRun(r, core.StateSucceeded, "")
 	default:
-		lost := conditionOf(offers.StatusUpdate{State: a.State}).Lost() && !forgotten(i.Tasks[0].Status)
+		lost := conditionOf(offers.StatusUpdate{State: a.State}).Lost() && !isForgottenByAgent(i.Tasks[0].Status)
 		m.attemptFailed(r, t, cmp.Or(a.Message, a.State), lost)
 	}
 }

@@ -126,21 +126,21 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 	if from.doubt.unconfirmed {
 		m.trust(from)
 	}
-	if cond.Terminal() && neverLeft(old, u) {
+	if cond.Terminal() && neverReachedAgent(old, u) {
 		cond = core.Unknown // nothing failed, so the launch delay must not increase
 	}
 	if cond == core.Unreachable && (old.Condition == core.Unreachable || old.Condition == core.UnreachableInactive) {
 		m.armUnreachable(i)
 		return
 	}
-	if !changes(old, u, cond) || overtaken(old, u, cond) {
+	if !changes(old, u, cond) || isStaleUpdate(old, u, cond) {
 		return
 	}
 	c, status := i.CloneWithStatus()
 	t := &c.Tasks[k]
 	t.Condition = cond
-	t.Status = m.keep(status, old.Status, u, cond)
-	if len(u.IPs) > 0 && !ends(cond) {
+	t.Status = m.retainStatus(status, old.Status, u, cond)
+	if len(u.IPs) > 0 && !isTerminating(cond) {
 		t.IPs = u.IPs
 	} else if cond.Terminal() {
 		t.IPs = old.Addresses()
@@ -151,21 +151,21 @@ func (m *Machine) taskUpdate(from *connection, i *core.Instance, k int, u offers
 	m.instanceUpdate(i, c, k, u)
 }
 
-// overtaken reports whether an update is stale, because the task has already reported a later stage with a timestamp
-// that is at least as recent. If both have the same timestamp, the later stage wins.
-func overtaken(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
+// isStaleUpdate reports whether an update is stale, because the task has already reported a later stage with a
+// timestamp that is at least as recent. If both have the same timestamp, the later stage wins.
+func isStaleUpdate(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
 	return t.Status != nil && u.Timestamp <= t.Status.At && cond < t.Condition && cond >= core.Staging &&
 		t.Condition <= core.Killing
 }
 
-// neverLeft reports whether a launch was stored but never reached an agent.
-func neverLeft(t core.Task, u offers.StatusUpdate) bool {
+// neverReachedAgent reports whether a launch was stored but never reached an agent.
+func neverReachedAgent(t core.Task, u offers.StatusUpdate) bool {
 	return t.Status == nil && (u.Reason == "RECONCILIATION" || u.Reason == "MASTER_DISCONNECTED")
 }
 
-// ends reports whether a task in this condition is being killed or has terminated. The IP addresses in such a status
-// are unreliable: if the executor omits them, as the Docker executor does, the agent substitutes its own.
-func ends(c core.Condition) bool { return c == core.Killing || c.Terminal() }
+// isTerminating reports whether a task in this condition is being killed or has terminated. The IP addresses in such a
+// status are unreliable: if the executor omits them, as the Docker executor does, the agent substitutes its own.
+func isTerminating(c core.Condition) bool { return c == core.Killing || c.Terminal() }
 
 // changes reports whether an update differs from the stored status of a task in its state, health, addresses or check
 // result.
@@ -175,7 +175,7 @@ func changes(t core.Task, u offers.StatusUpdate, cond core.Condition) bool {
 		return true
 	}
 	if u.Healthy != core.HealthUnknown && u.Healthy != t.Status.Healthy ||
-		len(u.IPs) > 0 && !ends(cond) && !slices.Equal(u.IPs, t.IPs) {
+		len(u.IPs) > 0 && !isTerminating(cond) && !slices.Equal(u.IPs, t.IPs) {
 		return true
 	}
 	return u.Check != nil && (t.Status.Check == nil || !sameCheck(*u.Check, *t.Status.Check))
@@ -187,9 +187,9 @@ func sameCheck(a, b core.CheckResult) bool {
 
 func same[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
-// keep writes the retained fields of an update to s and returns s. While the task is running or unreachable, a health
-// status or check result that the update omits is carried over from old.
-func (m *Machine) keep(s, old *core.TaskStatus, u offers.StatusUpdate, cond core.Condition) *core.TaskStatus {
+// retainStatus writes the retained fields of an update to s and returns s. While the task is running or unreachable, a
+// health status or check result that the update omits is carried over from old.
+func (m *Machine) retainStatus(s, old *core.TaskStatus, u offers.StatusUpdate, cond core.Condition) *core.TaskStatus {
 	*s = core.TaskStatus{State: u.State, Reason: u.Reason, Message: u.Message, At: u.Timestamp, Healthy: u.Healthy,
 		Check: u.Check}
 	if old != nil && (cond == core.Running || cond == core.Unreachable) {
@@ -248,7 +248,7 @@ func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUp
 	m.recordFailure(old, c, k, u)
 	if broke {
 		delete(m.surplusKeptUntil, c.Spec)
-		if !neverLeft(old.Tasks[k], u) {
+		if !neverReachedAgent(old.Tasks[k], u) {
 			m.recordEndedInstance(c)
 		}
 		m.countFailure(c)
@@ -396,7 +396,7 @@ func ports(slots []int) []int {
 // recordFailure stores the lastTaskFailure of the spec if the update has a failure state. As in Marathon, TASK_LOST
 // counts even if it only makes the task unreachable.
 func (m *Machine) recordFailure(old, c *core.Instance, k int, u offers.StatusUpdate) {
-	if !failureStates[u.State] || neverLeft(old.Tasks[k], u) {
+	if !failureStates[u.State] || neverReachedAgent(old.Tasks[k], u) {
 		return
 	}
 	f := &core.TaskFailure{AppID: c.Spec, Message: u.Message, State: u.State, TaskID: c.Tasks[k].ID, Timestamp: m.now,

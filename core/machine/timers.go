@@ -31,7 +31,7 @@ const (
 	timerUnreserve                             // check whether a reservation is gone; key: unreserveKey
 	timerGC                                    // continue collecting old versions
 	timerReconcileUnreachable                  // reconcile unreachable tasks; key: instance ID
-	timerLook                                  // search offers for orphaned volumes; see lookRound
+	timerLook                                  // search offers for orphaned volumes; see startVolumeSearch
 	timerSafeMode                              // report or log safe mode again; key: engine
 	timerSafeModeTimeout                       // a cause of safe mode may have timed out; key: engine
 	timerOrphan                                // orphaned volumes have expired; key: instance ID
@@ -177,7 +177,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerUnreserve:
 		m.unreserveDue(t.key)
 	case timerLook:
-		m.lookRound()
+		m.startVolumeSearch()
 	case timerSafeMode:
 		m.repeatSafeModes(core.Engine(t.key))
 	case timerSafeModeTimeout:

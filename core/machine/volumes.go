@@ -41,9 +41,9 @@ func (m *Machine) discover(o *offers.Offer) {
 			continue
 		}
 		i, known := m.instanceOfReservation(id, r.Volumes)
-		if !known || !explains(i, r.Volumes) {
+		if !known || !ownsAnyVolume(i, r.Volumes) {
 			if !m.relabel(r) {
-				m.adopt(o, r, role)
+				m.createOrphan(o, r, role)
 			}
 		} else if i.Orphaned() && !i.Reservation.Holds.Covers(r.Holds) { // part of it was in use when it was discovered
 			c := i.Clone()
@@ -55,8 +55,8 @@ func (m *Machine) discover(o *offers.Offer) {
 	}
 }
 
-// explains reports whether any of the volumes belongs to the instance.
-func explains(i *core.Instance, volumes []core.Volume) bool {
+// ownsAnyVolume reports whether any of the volumes belongs to the instance.
+func ownsAnyVolume(i *core.Instance, volumes []core.Volume) bool {
 	return i.Reservation != nil && slices.ContainsFunc(i.Reservation.Volumes, func(own core.Volume) bool {
 		return slices.ContainsFunc(volumes, func(v core.Volume) bool { return v.ID == own.ID })
 	})
@@ -67,7 +67,7 @@ func explains(i *core.Instance, volumes []core.Volume) bool {
 func (m *Machine) relabel(r *core.Reservation) bool {
 	spec, _ := r.Volumes[0].Owner()
 	for i := range m.st.InstancesOf(spec) {
-		if explains(i, r.Volumes) {
+		if ownsAnyVolume(i, r.Volumes) {
 			c, own := i.Clone(), *i.Reservation
 			own.ID = r.ID
 			c.Reservation = &own
@@ -85,10 +85,10 @@ func (m *Machine) unreadable(reservation string) bool {
 	return m.cfg.UnreadableInstances[id] || m.specUnreadable(id.Spec())
 }
 
-// adopt creates an orphaned instance for a reservation that belongs to no instance. If the reservation suits its spec
-// and an instance of that spec is waiting for a new reservation, the waiting instance is removed so that the existing
-// data is used instead.
-func (m *Machine) adopt(o *offers.Offer, r *core.Reservation, role string) {
+// createOrphan creates an orphaned instance for a reservation that belongs to no instance. If the reservation suits its
+// spec and an instance of that spec is waiting for a new reservation, the waiting instance is removed so that the
+// existing data is used instead.
+func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string) {
 	r.Orphaned = m.now
 	i := &core.Instance{ID: m.orphanID(r), Role: role, Goal: core.GoalStopped, Condition: core.Killed, Since: m.now,
 		Agent:       o.Agent,
@@ -131,9 +131,9 @@ func (m *Machine) orphanID(r *core.Reservation) core.InstanceID {
 	return id
 }
 
-// wakes reports whether an orphaned instance can be restarted for a spec. The reservation must suit the spec, and none
-// of its volumes may be marked for deletion.
-func wakes(spec core.RunSpec, i *core.Instance) bool {
+// canRestartOrphan reports whether an orphaned instance can be restarted for a spec. The reservation must suit the
+// spec, and none of its volumes may be marked for deletion.
+func canRestartOrphan(spec core.RunSpec, i *core.Instance) bool {
 	unwanted := func(v core.Volume) bool { return v.Unwanted }
 	return !slices.ContainsFunc(i.Reservation.Volumes, unwanted) && offers.Suits(spec, i)
 }
@@ -250,8 +250,9 @@ func VolumeInUse(i *core.Instance, volume string) error {
 		". To free it with its data: " + i.WipeRequest()}
 }
 
-// lookRound requests offers for lookMs for all roles that can hold reservations, in order to discover orphaned volumes.
-func (m *Machine) lookRound() {
+// startVolumeSearch requests offers for lookMs for all roles that can hold reservations, in order to discover orphaned
+// volumes.
+func (m *Machine) startVolumeSearch() {
 	maps.DeleteFunc(m.bares, func(_ string, since core.Timestamp) bool { return m.now >= since+bareForgetMs })
 	if !m.keepsVolumes() || !slices.ContainsFunc(m.connections, func(c *connection) bool {
 		return c.match.Principal != ""
@@ -266,8 +267,9 @@ func (m *Machine) lookRound() {
 // hold reservations.
 func (m *Machine) looksForReservations(role string) bool { return m.now < m.lookUntil && role != "*" }
 
-// bare reports whether an unowned reservation has been offered without volumes for long enough to be released.
-func (m *Machine) bare(o *offers.Offer, reservation string) bool {
+// isEmptyReservation reports whether an unowned reservation has been offered without volumes for long enough to be
+// released.
+func (m *Machine) isEmptyReservation(o *offers.Offer, reservation string) bool {
 	if !m.keepsVolumes() {
 		return true
 	}

@@ -183,8 +183,8 @@ func (m *Machine) moveStep(r *core.Run, s core.StepRun) {
 	m.publishRun(core.WorkflowUpdated, r, core.JobEvent{Step: s.ID, State: string(s.State), Message: s.Message})
 }
 
-// triggered returns the next state of a waiting step, based on its trigger and the states of its parents.
-func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState {
+// triggerState returns the next state of a waiting step, based on its trigger and the states of its parents.
+func (m *Machine) triggerState(r *core.Run, step *core.WorkflowStep) core.RunState {
 	n := map[core.RunState]int{}
 	for _, id := range step.After {
 		n[m.st.Step(r, id).State]++
@@ -208,7 +208,7 @@ func (m *Machine) triggered(r *core.Run, step *core.WorkflowStep) core.RunState 
 // openStep starts a waiting step if its trigger and condition are satisfied. Otherwise the step keeps waiting, is
 // skipped or fails.
 func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowStep, s *core.StepRun) {
-	if s.State = m.triggered(r, step); s.State != core.StateRunning {
+	if s.State = m.triggerState(r, step); s.State != core.StateRunning {
 		return
 	}
 	if !m.mayExpand(r, s) {
@@ -220,7 +220,7 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 		s.State = core.StateWaiting
 		return
 	}
-	if step.When != nil && !m.meets(w, r, step.When, s) {
+	if step.When != nil && !m.evaluateCondition(w, r, step.When, s) {
 		return
 	}
 	total := 1
@@ -243,9 +243,9 @@ func (m *Machine) openStep(w *core.Workflow, r *core.Run, step *core.WorkflowSte
 	s.Started, s.Total = m.now, total
 }
 
-// meets reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting, skipped or
-// failed.
-func (m *Machine) meets(w *core.Workflow, r *core.Run, c *core.When, s *core.StepRun) bool {
+// evaluateCondition reports whether the condition of a step is satisfied. If not, it sets the step's state to waiting,
+// skipped or failed.
+func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.When, s *core.StepRun) bool {
 	v, ok := m.operand(w, r, c.Reference, s)
 	if !ok {
 		return false
