@@ -16,8 +16,9 @@ import (
 
 // storeRows returns the flags of stadion backup and stadion restore.
 func storeRows() []flagRow {
-	rows := []flagRow{{"force", "false", toggle, kept, "store", "overwrite what is there"},
-		{"logging_level", "info", text, kept, "store", "debug, info, warn or error"}}
+	rows := []flagRow{{"force", "false", toggle, kept, "store",
+		"Overwrite an existing file (backup) or existing data in etcd (restore)"},
+		{"logging_level", "info", text, kept, "store", "Log level: debug, info, warn or error"}}
 	for _, r := range flagTable {
 		if r.group == "store" && (r.use == kept || r.name == "zk") && r.name != "backup_location" {
 			rows = append(rows, r)

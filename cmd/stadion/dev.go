@@ -24,13 +24,18 @@ import (
 // devRows returns the flags that stadion dev has in addition to those of the server.
 func devRows() []flagRow {
 	return []flagRow{
-		{"data_dir", "", text, kept, "dev", "directory of etcd, the sandboxes and Mesos's state; default: stadion/dev in the user's state directory"},
-		{"mesos_port", "0", number, kept, "dev", "port of the emulated Mesos; 0: any"},
-		{"agents", "1", number, kept, "dev", "agents the machine is divided into; 0: a cluster without offers"},
-		{"resources", "", text, kept, "dev", "resources of each agent, as for the Mesos agent; default: this machine's, divided"},
-		{"attributes", "", text, kept, "dev", "attributes of each agent, as for the Mesos agent; %d becomes the agent's number"},
+		{"data_dir", "", text, kept, "dev",
+			"Directory for etcd data, Mesos state and task sandboxes (default: $XDG_STATE_HOME/stadion/dev or " +
+				"~/.local/state/stadion/dev)"},
+		{"mesos_port", "0", number, kept, "dev", "Port of the emulated Mesos master, or 0 for any free port"},
+		{"agents", "1", number, kept, "dev",
+			"Number of agents to divide this machine into, or 0 for a cluster without offers"},
+		{"resources", "", text, kept, "dev",
+			"Resources of each agent, in Mesos agent syntax (default: an equal share of this machine)"},
+		{"attributes", "", text, kept, "dev",
+			"Attributes of each agent, in Mesos agent syntax; %d is replaced with the agent's number"},
 		{"secrets_dir", "", text, kept, "dev", secretsDirHelp},
-		{"simulated", "false", toggle, kept, "dev", "tasks are rows, no processes are started"},
+		{"simulated", "false", toggle, kept, "dev", "Simulate tasks instead of starting processes"},
 	}
 }
 

@@ -17,7 +17,7 @@ import (
 // translated to pods.
 func exportRows() []flagRow {
 	rows := []flagRow{{"server", "", text, kept, "export",
-		"URLs of the servers, separated by commas; default: STADION_URL, MARATHON_URL or http://127.0.0.1:8080"}}
+		"Comma-separated server URLs (default: STADION_URL, MARATHON_URL or http://127.0.0.1:8080)"}}
 	for _, r := range flagTable {
 		if strings.HasPrefix(r.name, kubernetesFlags) {
 			rows = append(rows, r)
@@ -32,9 +32,9 @@ const (
 )
 
 func exportCommand() *cobra.Command {
-	c := &cobra.Command{Use: "export", Short: "what runs, in the words of others",
+	c := &cobra.Command{Use: "export", Short: "Export apps as Kubernetes manifests",
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	c.AddCommand(sub("kubernetes [ID]", "plain manifests of an app, a pod or a group, to run without Stadion",
+	c.AddCommand(sub("kubernetes [ID]", "Print manifests that run apps without Stadion",
 		exportRows(),
 		runExportKubernetes))
 	return c

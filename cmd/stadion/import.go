@@ -14,12 +14,12 @@ func importRows() []flagRow {
 	return []flagRow{
 		{"from", "", text, kept, "import", "URL of the Marathon to import, http(s)://[user:password@]host:port"},
 		{"from_ca_file", "", text, kept, "import", "PEM file with additional CAs to trust when Marathon uses HTTPS"},
-		{"mesos_url", "", text, kept, "import", "URL of the Mesos master; default: the URL that Marathon reports"},
+		{"mesos_url", "", text, kept, "import", "URL of the Mesos master (default: the URL that Marathon reports)"},
 		{"mesos_authentication_principal", "", text, kept, "import",
-			"principal that Marathon registered with; default: the one that the Mesos master reports"},
+			"Principal that Marathon registered with (default: the principal that Mesos reports)"},
 		{"force", "false", toggle, kept, "import",
-			"overwrite the file, and import although a deployment is running or something would be lost"},
-		{"logging_level", "info", text, kept, "import", "debug, info, warn or error"},
+			"Overwrite an existing file, and import even if a deployment is running or data would be lost"},
+		{"logging_level", "info", text, kept, "import", "Log level: debug, info, warn or error"},
 	}
 }
 

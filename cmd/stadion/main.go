@@ -46,14 +46,14 @@ func main() {
 // names, environment variables and errors match Marathon's.
 func rootCommand() *cobra.Command {
 	root := cli.Root(
-		sub("server", "schedule on Mesos or Kubernetes, with state in etcd", serverRows(), runServer),
-		sub("dev", "etcd, an emulated Mesos and a server on this machine",
+		sub("server", "Run a server for a Mesos or Kubernetes cluster", serverRows(), runServer),
+		sub("dev", "Run a local server with etcd and an emulated Mesos",
 			append(devRows(), serverRows()...), runDev),
-		sub("minimesos", "the emulated Mesos alone", minimesosRows(), runMinimesos),
-		sub("backup FILE", "write everything the servers store into a file", storeRows(), runBackup),
-		sub("import FILE", "a backup of a running Marathon, to take over from it",
+		sub("minimesos", "Run only the emulated Mesos cluster", minimesosRows(), runMinimesos),
+		sub("backup FILE", "Back up the state in etcd to a file", storeRows(), runBackup),
+		sub("import FILE", "Save a running Marathon's state as a backup file",
 			importRows(), runImport),
-		sub("restore FILE", "replace what the servers store by a backup", storeRows(), runRestore),
+		sub("restore FILE", "Replace the state in etcd with a backup", storeRows(), runRestore),
 		takeoverCommand(),
 		exportCommand(),
 		versionCommand(),
@@ -65,14 +65,14 @@ func rootCommand() *cobra.Command {
 }
 
 func versionCommand() *cobra.Command {
-	c := &cobra.Command{Use: "version", Short: "what this binary is",
+	c := &cobra.Command{Use: "version", Short: "Print version information",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return exitWith(exitFlag, "invalid command line: unexpected argument %q", args[0])
 			}
 			return nil
 		}}
-	list := c.Flags().Bool("sbom", false, "list all that is built in (CycloneDX)")
+	list := c.Flags().Bool("sbom", false, "Print the software bill of materials (CycloneDX)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if !*list {
 			fmt.Fprintln(c.OutOrStdout(), versionText())

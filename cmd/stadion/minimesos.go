@@ -18,37 +18,44 @@ import (
 	"stadion/offers/minimesos"
 )
 
-const secretsDirHelp = "directory with a Docker config.json for each pullConfig of an image; the file is named as " +
-	`the key in "secrets", not as its source, and the server needs --enable_features secrets`
+const secretsDirHelp = "Directory with a Docker config.json file for each image pullConfig. Name each file after " +
+	`its key in "secrets", not its source. The server needs --enable_features secrets`
 
 // minimesosRows returns the flags of stadion minimesos.
 func minimesosRows() []flagRow {
 	return []flagRow{
-		{"port", "5050", number, kept, "minimesos", "port of the master on 127.0.0.1; 0: any"},
+		{"port", "5050", number, kept, "minimesos", "Port of the master on 127.0.0.1, or 0 for any free port"},
 		{"masters", "1", number, kept, "minimesos",
-			"number of masters; the others redirect to the leading one, on the next ports"},
-		{"agents", "1", number, kept, "minimesos", "number of agents; 0: a cluster without offers"},
-		{"work_dir", "", text, kept, "minimesos", "directory of the master's state and the sandboxes; required"},
+			"Number of masters. Additional masters listen on the following ports and redirect to the leader"},
+		{"agents", "1", number, kept, "minimesos", "Number of agents, or 0 for a cluster without offers"},
+		{"work_dir", "", text, kept, "minimesos", "Directory for the master's state and task sandboxes (required)"},
 		{"resources", "", text, kept, "minimesos",
-			"resources of each agent, as for the Mesos agent: cpus:4;mem:4096;disk:10000;ports:[31000-31999]; default: this machine's, divided"},
+			"Resources of each agent, such as cpus:4;mem:4096;disk:10000;ports:[31000-31999] (default: an equal share of " +
+				"this machine)"},
 		{"attributes", "", text, kept, "minimesos",
-			"attributes of each agent, as for the Mesos agent; %d becomes the agent's number"},
-		{"simulated", "false", toggle, kept, "minimesos", "tasks are rows, no processes are started"},
+			"Attributes of each agent, in Mesos agent syntax; %d is replaced with the agent's number"},
+		{"simulated", "false", toggle, kept, "minimesos", "Simulate tasks instead of starting processes"},
 		{"simulation", "", text, kept, "minimesos",
-			"how simulated tasks behave: start=10ms,run=1s,health=1s,kill=1s,duration=5m,launch_failures=0.01,task_failures=0.01,seed=7"},
-		{"allocation_interval", "1000", millis, kept, "minimesos", "between two rounds of offers"},
-		{"offer_timeout", "0", millis, kept, "minimesos", "an offer that is held so long is rescinded; 0: never"},
-		{"agent_ping_timeout", "75000", millis, kept, "minimesos", "an agent that is silent so long is unreachable"},
-		{"agent_return_spread", "0", millis, kept, "minimesos", "the agents come back to a new master over this time"},
+			"Delays and failure rates of simulated tasks, such as " +
+				"start=10ms,run=1s,health=1s,kill=1s,duration=5m,launch_failures=0.01,task_failures=0.01,seed=7"},
+		{"allocation_interval", "1000", millis, kept, "minimesos", "Milliseconds between rounds of offers"},
+		{"offer_timeout", "0", millis, kept, "minimesos",
+			"Milliseconds after which an unused offer is rescinded, or 0 to never rescind offers"},
+		{"agent_ping_timeout", "75000", millis, kept, "minimesos",
+			"Milliseconds after which an unresponsive agent is marked unreachable"},
+		{"agent_return_spread", "0", millis, kept, "minimesos",
+			"Milliseconds over which agents reregister after a master failover"},
 		{"credentials", "", text, kept, "minimesos",
-			"file of lines \"principal secret\": frameworks must authenticate"},
+			"File with one \"principal secret\" pair per line. If it is set, frameworks must authenticate"},
 		{"secrets_dir", "", text, kept, "minimesos", secretsDirHelp},
-		{"domain", "", text, kept, "minimesos", "region/zone of the master and all agents; %d in it becomes the agent's number"},
+		{"domain", "", text, kept, "minimesos",
+			"Fault domain of the master and all agents, as region/zone; %d is replaced with the agent's number"},
 		{"http_command_executor", "false", toggle, kept, "minimesos",
-			"command tasks obey the kill policy of a KILL and the grace period of a drain"},
+			"Make command tasks honor the kill policy of a KILL call and the grace period of a drain"},
 		{"faults_port", "0", number, kept, "minimesos",
-			"for tests: loopback port that makes Mesos misbehave on request; 0: any"},
-		{"logging_level", "info", text, kept, "minimesos", "debug, info, warn or error"},
+			"Loopback port of the fault injection API for tests, or 0 for any free port. The API runs only if this flag " +
+				"is given"},
+		{"logging_level", "info", text, kept, "minimesos", "Log level: debug, info, warn or error"},
 	}
 }
 

@@ -21,10 +21,10 @@ import (
 // takeoverFlags are the flags of a server that concern the takeover from Marathon.
 var takeoverFlags = []flagRow{
 	{"takeover_from", "", text, kept, "takeover",
-		"URL of a running Marathon to take over, http(s)://[user:password@]host:port; no effect after the takeover"},
+		"URL of a running Marathon to take over, as http(s)://[user:password@]host:port. Ignored after the takeover"},
 	{"takeover_ca_file", "", text, kept, "takeover", "PEM file with additional CAs for Marathon's certificate"},
 	{"takeover_mesos_url", "", text, kept, "takeover",
-		"URL of the Mesos master to read tasks and agents from; default: the URL that Marathon reports"},
+		"URL of the Mesos master to read tasks and agents from (default: the URL that Marathon reports)"},
 	{"takeover_force", "false", toggle, kept, "takeover",
 		"Take over even if a deployment is running or a task, definition or change would be lost"},
 	{"takeover_identity_check", "true", toggle, kept, "takeover",
@@ -65,7 +65,8 @@ func takeoverOptions(f *flagSet, host string) (takeover.Options, error) {
 
 func takeoverCommand() *cobra.Command {
 	c := &cobra.Command{Use: "takeover", Short: "Rehearse or revert a takeover from Marathon",
-		Long: `To take over from Marathon, run "stadion takeover rehearse", then the server command that it prints.`,
+		Long: `To take over from Marathon, run "stadion takeover rehearse", then the server
+command that it prints.`,
 		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
 	c.AddCommand(
 		sub("rehearse", "Check a takeover without changing anything", rehearseRows(), runRehearse),
@@ -78,12 +79,12 @@ func rehearseRows() []flagRow {
 		{"from", "", text, kept, "rehearse", "URL of Marathon, http(s)://[user:password@]host:port"},
 		{"from_ca_file", "", text, kept, "rehearse", "PEM file with additional CAs for Marathon's certificate"},
 		{"zk", "", text, kept, "rehearse",
-			"Marathon's ZooKeeper URL, needed if it contains credentials; default: the URL that Marathon reports"},
-		{"master", "", text, kept, "rehearse", "Mesos masters for the server; default: Marathon's --master"},
+			"Marathon's ZooKeeper URL, needed if it contains credentials (default: the URL that Marathon reports)"},
+		{"master", "", text, kept, "rehearse", "Mesos masters for the server (default: Marathon's --master)"},
 		{"mesos_url", "", text, kept, "rehearse",
-			"URL of the Mesos master to read tasks and agents from; default: the URL that Marathon reports"},
+			"URL of the Mesos master to read tasks and agents from (default: the URL that Marathon reports)"},
 		{"mesos_authentication_principal", "", text, kept, "rehearse",
-			"Marathon's principal; default: the principal that Mesos reports"},
+			"Marathon's principal (default: the principal that Mesos reports)"},
 		{"etcd_endpoints", "", text, kept, "rehearse", "etcd URLs to include in the printed server command"},
 	}
 }
@@ -126,7 +127,7 @@ func runRehearse(ctx context.Context, f *flagSet) error {
 func revertRows() []flagRow {
 	rows := []flagRow{
 		{"to", "", text, kept, "revert",
-			"URL of Marathon, http(s)://[user:password@]host:port; default: the takeover's URL without credentials"},
+			"URL of Marathon, http(s)://[user:password@]host:port (default: the takeover's URL without credentials)"},
 		{"to_ca_file", "", text, kept, "revert", "PEM file with additional CAs for Marathon's certificate"},
 		{"dry_run", "false", toggle, kept, "revert", "Only list what Marathon would kill or destroy"},
 		{"force", "false", toggle, kept, "revert",

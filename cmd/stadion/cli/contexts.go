@@ -67,9 +67,9 @@ func parseEndpoint(urls string) (e endpoint, err error) {
 type servers struct{ urls, context, caFile string }
 
 func (s *servers) register(c *cobra.Command) {
-	c.Flags().StringVar(&s.urls, "server", "", "`URL` of the server, or several with commas")
-	c.Flags().StringVar(&s.context, "context", "", "`NAME` of a context; see: stadion context --help")
-	c.Flags().StringVar(&s.caFile, "ca-file", "", "`FILE` with further authorities to trust (PEM)")
+	c.Flags().StringVar(&s.urls, "server", "", "Server `URL`, or a comma-separated list of URLs")
+	c.Flags().StringVar(&s.context, "context", "", "`NAME` of the context to use")
+	c.Flags().StringVar(&s.caFile, "ca-file", "", "PEM `FILE` with additional CAs to trust")
 	_ = c.RegisterFlagCompletionFunc("context", completion(&options{}, contextNames)) // cannot fail: the flag exists
 }
 

@@ -15,38 +15,48 @@ import (
 	"stadion/marathonapi/status"
 )
 
-var jobCommand = command{use: "job", short: "scheduled jobs and workflows; see: stadion job --help", needs: onlyStadion,
-	long: "JOB is a name or, where two dialects have it, metronome/NAME, chronos/NAME or\nworkflow/NAME.",
+var jobCommand = command{use: "job", short: "Manage scheduled jobs and workflows", needs: onlyStadion,
+	long: `JOB is the name of a job. If jobs of different types share a name, write
+metronome/NAME, chronos/NAME or workflow/NAME.`,
 	sub: []command{
-		{use: "list [WORD…]", short: "failed ones first", run: (*call).listJobs, flags: "output"},
-		{use: "show JOB [RUN]", short: "when it starts, its last runs; or one run", run: (*call).showJob,
+		{use: "list [WORD…]", short: "List jobs, failed ones first", run: (*call).listJobs, flags: "output"},
+		{use: "show JOB [RUN]", short: "Show a job's schedule and recent runs, or one run", run: (*call).showJob,
 			flags: "definition output", complete: jobNames},
-		{use: "why JOB", short: "why it runs or not", run: (*call).whyJob, flags: "output", complete: jobNames},
-		{use: "history JOB", short: "its runs", run: (*call).jobHistory, flags: "limit output", complete: jobNames},
-		{use: "logs JOB [RUN]", short: "the output of a run, or of the last one", run: (*call).jobLogs,
-			flags: "follow tail stream", complete: jobNames},
-		{use: "queue [WORD…]", short: "the runs that wait", run: (*call).jobQueue, flags: "output"},
-		{use: "deploy FILE…|DIR|-", short: "create or replace jobs of any dialect", run: (*call).deployJobs,
-			flags: "dry-run", long: `One with steps is a workflow, one with run is Metronome's, and any other is
-Chronos'. They are sent one by one, parents first. A job of Metronome keeps its
-schedule unless the file has schedules.`},
-		{use: "run JOB [NAME=VALUE…]", short: "now, with parameters of a workflow; --wait", run: (*call).runJob,
-			flags: "wait timeout output", complete: jobNames},
-		{use: "retry JOB RUN [STEP…]", short: "what failed in a workflow, or all from these steps on",
-			run: (*call).retryRun, flags: "wait timeout output", complete: jobNames},
-		{use: "kill JOB [RUN]", short: "one run, or all that are active", run: (*call).killRuns, flags: "yes",
+		{use: "why JOB", short: "Explain why a job is or is not running", run: (*call).whyJob, flags: "output",
 			complete: jobNames},
-		{use: "schedule JOB WHEN", short: `"0 2 * * *", for Chronos R/START/P1D, or none`, run: (*call).scheduleJob,
-			flags: "zone", complete: jobNames},
-		{use: "pause JOB…", short: "do not start by itself", run: switchJobs("pause"), complete: jobNames},
-		{use: "resume JOB…", short: "start by itself again", run: switchJobs("resume"), complete: jobNames},
-		{use: "delete JOB", short: "with its history; --force stops its runs", run: (*call).deleteJob,
-			flags: "force yes", complete: jobNames},
-		{use: "import --from URL", short: "from a running Metronome or Chronos, paused", run: (*call).importJobs,
-			flags: "from dry-run force", long: `Takes definitions, schedules, counters and, of Metronome, the last runs. Nothing
-is changed there, and nothing starts here. Jobs that are here already are left
-alone; --force takes those anew that are paused and have not run here. It prints
-the ones that are enabled there:
+		{use: "history JOB", short: "List the runs of a job", run: (*call).jobHistory, flags: "limit output",
+			complete: jobNames},
+		{use: "logs JOB [RUN]", short: "Print the logs of a run (default: the latest run)", run: (*call).jobLogs,
+			flags: "follow tail stream", complete: jobNames},
+		{use: "queue [WORD…]", short: "List the runs that are waiting to start", run: (*call).jobQueue, flags: "output"},
+		{use: "deploy FILE…|DIR|-", short: "Create or replace jobs and workflows from files", run: (*call).deployJobs,
+			flags: "dry-run", long: `A definition with a "steps" field is a workflow, and a definition with a "run"
+field is a Metronome job. Any other definition is a Chronos job. Jobs are sent
+one at a time, parents first. A Metronome job keeps its schedule unless the file
+has a "schedules" field.`},
+		{use: "run JOB [NAME=VALUE…]", short: "Start a run now", run: (*call).runJob,
+			flags: "wait timeout output", complete: jobNames,
+			long: "Each NAME=VALUE argument sets a parameter of a workflow."},
+		{use: "retry JOB RUN [STEP…]", short: "Retry the failed steps of a workflow run",
+			run: (*call).retryRun, flags: "wait timeout output", complete: jobNames,
+			long: "If you name steps, the workflow runs again from those steps."},
+		{use: "kill JOB [RUN]", short: "Kill one run, or all active runs of a job", run: (*call).killRuns, flags: "yes",
+			complete: jobNames},
+		{use: "schedule JOB WHEN", short: "Set or remove a job's schedule", run: (*call).scheduleJob,
+			flags: "zone", complete: jobNames,
+			long: `WHEN is a cron expression such as "0 2 * * *", or an ISO 8601 repeating interval
+such as R/START/P1D for a Chronos job. Use "none" to remove the schedule.`},
+		{use: "pause JOB…", short: "Stop starting runs automatically", run: switchJobs("pause"), complete: jobNames},
+		{use: "resume JOB…", short: "Resume starting runs automatically", run: switchJobs("resume"), complete: jobNames},
+		{use: "delete JOB", short: "Delete a job and its history", run: (*call).deleteJob,
+			flags: "force yes", complete: jobNames,
+			long: "If the job has active runs, use --force to stop them."},
+		{use: "import --from URL", short: "Import jobs from a running Metronome or Chronos", run: (*call).importJobs,
+			flags: "from dry-run force", long: `This copies definitions, schedules and counters, and from Metronome also the
+most recent runs. It does not change the source, and all imported jobs are
+paused. Existing jobs are skipped, but --force imports a job again if it is
+paused and has never run in Stadion. The command prints the jobs that are
+enabled in the source, so that you can resume them later:
 
   stadion job import --from http://metronome:9000 > enabled
   # stop Metronome

@@ -61,7 +61,7 @@ func Root(servers ...*cobra.Command) *cobra.Command {
 		}
 	}
 	for _, c := range servers {
-		add("Server", c)
+		add("Run and maintain a server", c)
 	}
 	return root
 }
@@ -180,6 +180,6 @@ func help(c *cobra.Command, _ []string) {
 		fmt.Fprintf(out, "\nFlags\n%s", flags)
 	}
 	if c.HasAvailableSubCommands() {
-		fmt.Fprintf(out, "\nMore: %s COMMAND --help\n", c.CommandPath())
+		fmt.Fprintf(out, "\nRun \"%s COMMAND --help\" for more information.\n", c.CommandPath())
 	}
 }
