@@ -245,9 +245,9 @@ func roomSentence(rows []*agentRow) string {
 		words.Size(most.Mem), host)
 }
 
-// theAgent finds an agent by ID or host name. A reinstalled host gets a new agent ID, so a reachable agent is preferred
-// if several share the host name. If the name is still ambiguous, the error is a conflict.
-func theAgent(rows []*agentRow, name string) (*agentRow, error) {
+// findAgent finds an agent by ID or host name. A reinstalled host gets a new agent ID, so a reachable agent is
+// preferred if several share the host name. If the name is still ambiguous, the error is a conflict.
+func findAgent(rows []*agentRow, name string) (*agentRow, error) {
 	var found []*agentRow
 	for _, a := range rows {
 		if a.ID == name {
@@ -270,7 +270,7 @@ func theAgent(rows []*agentRow, name string) (*agentRow, error) {
 // getAgent handles GET /v2/agents/{id}.
 func (s *Server) getAgent(r *request) error {
 	rows, _ := s.agentRows(r.snap)
-	a, err := theAgent(rows, r.vars["agent"])
+	a, err := findAgent(rows, r.vars["agent"])
 	if err != nil {
 		return err
 	}
@@ -280,7 +280,7 @@ func (s *Server) getAgent(r *request) error {
 // setDrain handles POST and DELETE /v2/agents/{id}/drain. Both are idempotent.
 func (s *Server) setDrain(r *request) error {
 	rows, _ := s.agentRows(r.snap)
-	a, err := theAgent(rows, r.vars["agent"])
+	a, err := findAgent(rows, r.vars["agent"])
 	if err != nil {
 		return err
 	}

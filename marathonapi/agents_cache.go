@@ -11,11 +11,11 @@ import (
 
 const (
 	// A Mesos master does no other work while it lists its agents. The list is therefore requested at most once per
-	// agentsFresh, however many clients want it. After a slow response, the interval is agentsRest times the response
-	// time, up to agentsOld.
-	agentsFresh   = time.Second
-	agentsRest    = 20
-	agentsTimeout = 30 * time.Second
+	// agentsFresh, however many clients want it. After a slow response, the interval is agentsBackoffFactor times the
+	// response time, up to agentsOld.
+	agentsFresh         = time.Second
+	agentsBackoffFactor = 20
+	agentsTimeout       = 30 * time.Second
 	// A request waits up to agentsShortWait for a refreshed list, or up to agentsLongWait if the cached list is older
 	// than agentsOld.
 	agentsShortWait = 100 * time.Millisecond
@@ -25,11 +25,11 @@ const (
 
 // agentCache caches the most recent list of an engine's agents.
 type agentCache struct {
-	mu      sync.Mutex
-	list    []inspect.Agent
-	err     error // result of the last refresh
-	at, due time.Time
-	asking  chan struct{} // closed when the running refresh finishes; nil if none is running
+	mu         sync.Mutex
+	list       []inspect.Agent
+	err        error // result of the last refresh
+	at, due    time.Time
+	refreshing chan struct{} // closed when the running refresh finishes; nil if none is running
 }
 
 // get returns the engine's most recent agent list and refreshes it if it is due. The list is shared and must not be
@@ -44,11 +44,11 @@ func (c *agentCache) get(e inspect.Engine, now func() time.Time) ([]inspect.Agen
 	if now().Sub(c.at) > agentsOld {
 		wait, c.err = agentsLongWait, errors.New("no answer yet")
 	}
-	if c.asking == nil {
-		c.asking = make(chan struct{})
-		go c.ask(e, now)
+	if c.refreshing == nil {
+		c.refreshing = make(chan struct{})
+		go c.refreshList(e, now)
 	}
-	answered := c.asking
+	answered := c.refreshing
 	c.mu.Unlock()
 	select {
 	case <-answered:
@@ -58,7 +58,7 @@ func (c *agentCache) get(e inspect.Engine, now func() time.Time) ([]inspect.Agen
 	return c.list, c.err
 }
 
-func (c *agentCache) ask(e inspect.Engine, now func() time.Time) {
+func (c *agentCache) refreshList(e inspect.Engine, now func() time.Time) {
 	ctx, cancel := context.WithTimeout(context.Background(), agentsTimeout)
 	defer cancel()
 	began := now()
@@ -66,8 +66,8 @@ func (c *agentCache) ask(e inspect.Engine, now func() time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.at, c.err = now(), err; err == nil {
-		c.list, c.due = list, c.at.Add(min(agentsOld, max(agentsFresh, agentsRest*c.at.Sub(began))))
+		c.list, c.due = list, c.at.Add(min(agentsOld, max(agentsFresh, agentsBackoffFactor*c.at.Sub(began))))
 	}
-	close(c.asking)
-	c.asking = nil
+	close(c.refreshing)
+	c.refreshing = nil
 }

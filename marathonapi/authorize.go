@@ -226,7 +226,7 @@ func (r *request) recordChange(tree core.Tree, ch core.Change) {
 	if rec == nil || r.dry {
 		return
 	}
-	rec.Later(func() { writeDown(rec, tree, ch) })
+	rec.Later(func() { addAuditEntries(rec, tree, ch) })
 }
 
 // recordRevert adds the rollback of the deployment in the path to the audit record. A forced cancellation changes no
@@ -241,9 +241,9 @@ func (r *request) recordRevert(force bool) {
 	}
 }
 
-// writeDown adds the audit entries for a change to a tree. Both must be immutable. Removals are added first, because
-// the number of entries is limited and the removal of an app must never be missing from the log.
-func writeDown(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
+// addAuditEntries adds the audit entries for a change to a tree. Both must be immutable. Removals are added first,
+// because the number of entries is limited and the removal of an app must never be missing from the log.
+func addAuditEntries(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 	for _, id := range ch.Remove {
 		rec.Add(auth.Entry{ID: id, Change: "remove"})
 	}

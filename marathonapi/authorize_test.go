@@ -546,7 +546,7 @@ func TestLostAppsAreNamed(t *testing.T) {
 		ch.Put = append(ch.Put, &core.App{ID: core.PathID(fmt.Sprintf("/team/n%d", n))})
 	}
 	record := &auth.AuditRecord{}
-	writeDown(record, &tree.View, ch)
+	addAuditEntries(record, &tree.View, ch)
 	entries, more := record.Taken()
 	if more != 102 || entries[0].Change != "remove" || entries[0].ID != "/team/web" ||
 		entries[1].Change != "remove-group" {

@@ -82,7 +82,7 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 			return err
 		}
 		spec, ok := u.Target.Spec(c.ID)
-		if ok && (c.Change == "create" || c.Change == "update") && !r.marathonsOwnDryRun() {
+		if ok && (c.Change == "create" || c.Change == "update") && !r.isStepsOnlyDryRun() {
 			c.Unsupported = s.unsupported(r.Request().Context(), spec)
 		}
 		if c.Change == "remove" {
@@ -101,7 +101,7 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 	for _, id := range slices.Sorted(maps.Keys(locks)) {
 		out.Locks = append(out.Locks, deploymentID{id})
 	}
-	if r.marathonsOwnDryRun() {
+	if r.isStepsOnlyDryRun() {
 		out.Changes, out.Locks = nil, nil
 	}
 	return s.answerDry(r, out, u.Target)
@@ -210,9 +210,9 @@ func (s *Server) dryCancel(r *request, force bool) error {
 	return s.dryRun(r, ch)
 }
 
-// marathonsOwnDryRun reports whether the response must contain only the steps. That applies to group updates, where
+// isStepsOnlyDryRun reports whether the response must contain only the steps. That applies to group updates, where
 // Marathon supports dryRun itself, unless the client requests more with embed=changes or embed=plan.
-func (r *request) marathonsOwnDryRun() bool {
+func (r *request) isStepsOnlyDryRun() bool {
 	req := r.Request()
 	return req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups") &&
 		!r.embeds("changes") && !r.embeds("plan")

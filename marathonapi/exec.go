@@ -29,7 +29,7 @@ var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash
 // the request as a write: it rejects cross-origin requests, taking proxies into account, and it writes the audit entry
 // before the command starts.
 func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
-	p, err := r.theProcess()
+	p, err := r.parseProcess()
 	if err == nil {
 		err = r.checkExec(b)
 	}
@@ -62,7 +62,7 @@ func (s *Server) taskExec(ctx context.Context, r *request, b sandbox) error {
 	return nil
 }
 
-func (r *request) theProcess() (core.Process, error) {
+func (r *request) parseProcess() (core.Process, error) {
 	p := core.Process{Command: r.QueryParams()["command"], TTY: r.flag("tty")}
 	if len(p.Command) == 0 {
 		p.Command = defaultShell

@@ -21,7 +21,7 @@ func (s *Server) explain(r *request) error {
 	}
 	a, err := r.theApp()
 	if err != nil {
-		return s.left(r, err)
+		return s.describeMissing(r, err)
 	}
 	return s.explainSpec(r, a)
 }
@@ -30,14 +30,14 @@ func (s *Server) explain(r *request) error {
 func (s *Server) explainPod(r *request) error {
 	p, err := r.thePod()
 	if err != nil {
-		return s.left(r, err)
+		return s.describeMissing(r, err)
 	}
 	return s.explainSpec(r, p)
 }
 
-// left returns the 404 error for an app or pod that does not exist. If the spec still has orphaned volumes or
-// terminating instances, the message describes them. Otherwise, it returns missing unchanged.
-func (s *Server) left(r *request, missing error) error {
+// describeMissing returns the 404 error for an app or pod that does not exist. If the spec still has orphaned volumes
+// or terminating instances, the message describes them. Otherwise, it returns missing unchanged.
+func (s *Server) describeMissing(r *request, missing error) error {
 	id, _ := r.id()
 	if n := len(r.snap.OrphanedVolumes(id)); n > 0 {
 		return missingText(fmt.Sprintf("'%s' does not exist. %d persistent volumes of it are kept, see GET /v2/volumes: "+

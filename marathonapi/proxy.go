@@ -28,8 +28,8 @@ const (
 	leaderPause                = 10 * time.Millisecond // interval between those checks; 2.5 s in total, as in Marathon
 	proxyIdleTimeout           = 20 * time.Second      // shorter than the leader's idle timeout
 	proxyBuffer                = 32 << 10
-	failureEvery               = 10 * time.Second
-	lastSign                   = time.Second // time in which a replaced leader must respond to a ping
+	failureLogInterval         = 10 * time.Second
+	livenessTimeout            = time.Second // time in which a replaced leader must respond to a ping
 )
 
 // The error messages of the proxy.
@@ -62,13 +62,13 @@ type ProxyConfig struct {
 // Proxy handles requests while a server is a standby. Like Marathon, it forwards them to the leader and streams bodies
 // in both directions. It does not check permissions, because the leader does.
 type Proxy struct {
-	cfg     ProxyConfig
-	via     string
-	leader  Leadership
-	local   http.Handler
-	reverse *httputil.ReverseProxy
-	slots   chan struct{}
-	told    atomic.Int64 // time of the last logged forwarding failure, in Unix milliseconds
+	cfg            ProxyConfig
+	via            string
+	leader         Leadership
+	local          http.Handler
+	reverse        *httputil.ReverseProxy
+	slots          chan struct{}
+	lastFailureLog atomic.Int64 // time of the last logged forwarding failure, in Unix milliseconds
 }
 
 // NewProxy returns a Proxy. The handler local serves the paths that a standby handles itself, and all requests once
@@ -115,7 +115,7 @@ func NewProxy(cfg ProxyConfig, leadership Leadership, local http.Handler) *Proxy
 
 // ServeHTTP serves a request locally, forwards it to the leader, or redirects it if it is for an event stream.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if ownPath(r) {
+	if isLocalPath(r) {
 		p.local.ServeHTTP(w, r)
 		return
 	}
@@ -162,8 +162,9 @@ func (p *Proxy) elected() bool {
 	return p.leader.Leading() || known && who == p.cfg.Self
 }
 
-// ownPath reports whether a standby serves the request itself. That applies to /ping, and to metrics with local=true.
-func ownPath(r *http.Request) bool {
+// isLocalPath reports whether a standby serves the request itself. That applies to /ping, and to metrics with
+// local=true.
+func isLocalPath(r *http.Request) bool {
 	path := r.URL.Path
 	if path == pingPath {
 		return true
@@ -224,7 +225,7 @@ func (p *Proxy) pass(w http.ResponseWriter, r *http.Request, leader string) (aga
 	if isStream(r) { // the leader limits streams, and they must not block other requests
 		release()
 	}
-	if p.follows(leader) {
+	if p.isReplaced(leader) {
 		return true
 	}
 	ctx, cancel := context.WithCancelCause(r.Context())
@@ -240,8 +241,8 @@ func (p *Proxy) pass(w http.ResponseWriter, r *http.Request, leader string) (aga
 	return on.again
 }
 
-// follows reports whether a different server has replaced the given leader.
-func (p *Proxy) follows(leader string) bool {
+// isReplaced reports whether a different server has replaced the given leader.
+func (p *Proxy) isReplaced(leader string) bool {
 	who, known := p.leader.Leader()
 	return known && who != leader
 }
@@ -251,7 +252,7 @@ func (p *Proxy) follows(leader string) bool {
 func (p *Proxy) watch(ctx context.Context, on *passing) {
 	for {
 		changed := p.leader.Changed()
-		if p.follows(on.leader) {
+		if p.isReplaced(on.leader) {
 			break
 		}
 		select {
@@ -260,14 +261,14 @@ func (p *Proxy) watch(ctx context.Context, on *passing) {
 			return
 		}
 	}
-	if !p.lives(ctx, on.leader) {
+	if !p.isAlive(ctx, on.leader) {
 		on.cancel(errDeposed)
 	}
 }
 
-// lives reports whether a server responds to /ping with any status.
-func (p *Proxy) lives(ctx context.Context, server string) bool {
-	ctx, cancel := context.WithTimeout(ctx, lastSign)
+// isAlive reports whether a server responds to /ping with any status.
+func (p *Proxy) isAlive(ctx context.Context, server string) bool {
+	ctx, cancel := context.WithTimeout(ctx, livenessTimeout)
 	defer cancel()
 	u := url.URL{Scheme: p.cfg.Scheme, Host: server, Path: pingPath}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
@@ -339,16 +340,16 @@ func (p *Proxy) fail(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(context.Cause(r.Context()), errSilent), errors.As(err, &late) && late.Timeout():
 		http.Error(w, textTimedOut, http.StatusGatewayTimeout)
 	default:
-		p.tell(err)
+		p.logFailure(err)
 		http.Error(w, textNotConnected, http.StatusBadGateway)
 	}
 }
 
-// tell logs an error that prevents forwarding to the leader, such as an untrusted certificate. It logs at most once per
-// failureEvery.
-func (p *Proxy) tell(err error) {
-	now, last := time.Now().UnixMilli(), p.told.Load()
-	if now-last < failureEvery.Milliseconds() || !p.told.CompareAndSwap(last, now) {
+// logFailure logs an error that prevents forwarding to the leader, such as an untrusted certificate. It logs at most
+// once per failureLogInterval.
+func (p *Proxy) logFailure(err error) {
+	now, last := time.Now().UnixMilli(), p.lastFailureLog.Load()
+	if now-last < failureLogInterval.Milliseconds() || !p.lastFailureLog.CompareAndSwap(last, now) {
 		return
 	}
 	hint := ""

@@ -64,7 +64,7 @@ type sandbox struct {
 func inSandbox(right auth.Right,
 	handle func(*Server, context.Context, *request, sandbox) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
-		b, err := r.theSandbox()
+		b, err := r.findSandbox()
 		if err != nil {
 			return err
 		}
@@ -83,9 +83,9 @@ func inSandbox(right auth.Right,
 	}
 }
 
-// theSandbox finds the task in the path by its task ID or instance ID. A task that the client may not view is reported
+// findSandbox finds the task in the path by its task ID or instance ID. A task that the client may not view is reported
 // as not found.
-func (r *request) theSandbox() (sandbox, error) {
+func (r *request) findSandbox() (sandbox, error) {
 	id, container := r.vars["task"], r.QueryParam("container")
 	b, tasks := findLaunch(r.snap, id)
 	if len(tasks) == 0 || !r.mayView(b.spec) {

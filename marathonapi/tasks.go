@@ -339,7 +339,7 @@ func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 		if !overtaken {
 			now = base
 		}
-		less := stillWanted(now, sentenced)
+		less := countActiveVictims(now, sentenced)
 		ch := core.Change{Sentenced: sentenced, GroupID: core.Root}
 		for _, id := range order {
 			spec, ok := tree.Spec(id)
@@ -356,8 +356,8 @@ func (s *Server) killAndScale(r *request, victims []*core.Instance) error {
 	return r.deployed(http.StatusOK, res)
 }
 
-// stillWanted counts, per spec, the given instances that are active and not already selected for termination.
-func stillWanted(v *state.View, ids []core.InstanceID) map[core.PathID]int {
+// countActiveVictims counts, per spec, the given instances that are active and not already selected for termination.
+func countActiveVictims(v *state.View, ids []core.InstanceID) map[core.PathID]int {
 	counts, named, seen := map[core.PathID]int{}, map[core.InstanceID]bool{}, map[string]bool{}
 	for _, id := range ids {
 		i, ok := v.Instance(id)

@@ -50,7 +50,7 @@ func (s *Server) volumesOf(snap *state.Snapshot, i *core.Instance, yield func(vo
 			info.Size = definedSize(snap, i, v.ContainerPath)
 		}
 		if info.Since == 0 {
-			info.Since = madeAt(info.ID)
+			info.Since = uuidTime(info.ID)
 		}
 		switch {
 		case i.Goal == core.GoalDecommissioned, v.Unwanted:
@@ -80,8 +80,8 @@ func definedSize(snap *state.Snapshot, i *core.Instance, path string) core.Num {
 	return 0
 }
 
-// madeAt returns the timestamp in a version 1 UUID, or zero for any other string.
-func madeAt(uuid string) core.Timestamp {
+// uuidTime returns the timestamp in a version 1 UUID, or zero for any other string.
+func uuidTime(uuid string) core.Timestamp {
 	// gregorian counts the 100 ns ticks from October 15, 1582 to 1970
 	const length, ticksPerMs, gregorian = 36, 10_000, 0x01b21dd213814000
 	if len(uuid) != length || uuid[14] != '1' {

@@ -47,7 +47,7 @@ const (
 	devTxnOps = 1024
 	etcdStart = time.Minute // startup timeout; allows for a slow disk
 	etcdTries = 10          // attempts to find two free ports
-	devQuiet  = time.Second // time to wait for tasks to exit before logging a hint
+	hintDelay = time.Second // time to wait for tasks to exit before logging a hint
 )
 
 // devDefaults overrides the defaults of the server's flags in stadion dev. Anyone who can reach the server can run
@@ -94,7 +94,7 @@ func runDev(ctx context.Context, f *flagSet) error {
 	if err != nil {
 		return err
 	}
-	etcd, endpoint, err := startEtcd(filepath.Join(dir, "etcd"), freeURL, lastWords{dir: dir})
+	etcd, endpoint, err := startEtcd(filepath.Join(dir, "etcd"), freeURL, etcdFatalHook{dir: dir})
 	if err != nil {
 		return exitWith(exitStoreUnreachable, "start the embedded etcd in %s: %w%s", dir, err, remedy(dir, err))
 	}
@@ -129,7 +129,7 @@ func runDev(ctx context.Context, f *flagSet) error {
 func endTasks(cluster *minimesos.Cluster, log *zap.Logger) {
 	hurry, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	hint := time.AfterFunc(devQuiet, func() { log.Info("tasks have their grace period; Ctrl-C again kills them now") })
+	hint := time.AfterFunc(hintDelay, func() { log.Info("tasks have their grace period; Ctrl-C again kills them now") })
 	cluster.KillTasks(hurry)
 	hint.Stop()
 	_ = cluster.Close(true)
@@ -221,10 +221,11 @@ func tryEtcd(dir string, free func() (url.URL, error), last zapcore.CheckWriteHo
 	}
 }
 
-// lastWords is a log hook that reports a fatal error of the embedded etcd and exits the process. Tasks keep running.
-type lastWords struct{ dir string }
+// etcdFatalHook is a log hook that reports a fatal error of the embedded etcd and exits the process. Tasks keep
+// running.
+type etcdFatalHook struct{ dir string }
 
-func (l lastWords) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) {
+func (l etcdFatalHook) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) {
 	text := entry.Message
 	var cause error
 	for _, f := range fields {

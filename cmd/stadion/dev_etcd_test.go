@@ -21,7 +21,7 @@ func TestDevEtcdTriesOtherPorts(t *testing.T) {
 				return url.URL{Scheme: "http", Host: taken.Addr().String()}, nil
 			}
 			return freeURL()
-		}, lastWords{})
+		}, etcdFatalHook{})
 		if err != nil {
 			t.Errorf("%s is taken: %v", name, err)
 			continue
@@ -33,7 +33,7 @@ func TestDevEtcdTriesOtherPorts(t *testing.T) {
 	}
 	if _, _, err := startEtcd(filepath.Join(t.TempDir(), "etcd"), func() (url.URL, error) {
 		return url.URL{Scheme: "http", Host: taken.Addr().String()}, nil
-	}, lastWords{}); err == nil {
+	}, etcdFatalHook{}); err == nil {
 		t.Error("started on ports that are taken")
 	}
 }

@@ -85,7 +85,7 @@ func (g *Guard) foreign(r *http.Request) bool {
 	} else if slices.Contains(g.Origins, "*") || slices.Contains(g.Origins, r.Header.Get("Origin")) {
 		return false
 	}
-	if g.rebound(r) {
+	if g.isDNSRebinding(r) {
 		return true
 	}
 	if g.sites.Check(r) == nil {
@@ -108,8 +108,8 @@ func requestedHost(r *http.Request) string {
 	return strings.TrimSpace(first)
 }
 
-// rebound reports whether a write request comes from a page whose host OnlyName does not allow.
-func (g *Guard) rebound(r *http.Request) bool {
+// isDNSRebinding reports whether a write request comes from a page whose host OnlyName does not allow.
+func (g *Guard) isDNSRebinding(r *http.Request) bool {
 	if g.OnlyName == "" || g.Users() != nil || !changes(r.Method) || r.Header.Get("Origin") == "" {
 		return false
 	}

@@ -22,7 +22,7 @@ type Users struct {
 	single  [sha256.Size]byte
 	named   bool // whether single is set
 	hashes  map[string][]byte
-	dearest int // highest bcrypt cost among the hashes; every failed check takes that long
+	maxCost int // highest bcrypt cost among the hashes; every failed check takes that long
 
 	key   []byte
 	slots chan struct{} // limits the number of concurrent bcrypt computations
@@ -65,7 +65,7 @@ func ReadUsers(single, file string) (*Users, error) {
 		if _, twice := c.hashes[user]; twice {
 			return fmt.Errorf("user %s is there twice", user)
 		}
-		c.hashes[user], c.dearest = []byte(hash), max(c.dearest, cost)
+		c.hashes[user], c.maxCost = []byte(hash), max(c.maxCost, cost)
 		return nil
 	})
 	if err != nil {
@@ -116,18 +116,18 @@ func (c *Users) Check(user, password string) bool {
 func (c *Users) compare(user, password string, hashes func(hash, password []byte) error) bool {
 	hash, there := c.hashes[user]
 	if !there {
-		hash = vain(c.dearest)
+		hash = dummyHash(c.maxCost)
 	}
 	if hashes(hash, []byte(password)) == nil {
 		return there
 	}
-	for cost, _ := bcrypt.Cost(hash); cost < c.dearest; cost++ {
-		_ = hashes(vain(cost), []byte(password))
+	for cost, _ := bcrypt.Cost(hash); cost < c.maxCost; cost++ {
+		_ = hashes(dummyHash(cost), []byte(password))
 	}
 	return false
 }
 
-// vain returns a bcrypt hash of the given cost that matches no password.
-func vain(cost int) []byte {
+// dummyHash returns a bcrypt hash of the given cost that matches no password.
+func dummyHash(cost int) []byte {
 	return fmt.Appendf(nil, "$2a$%02d$%s", cost, strings.Repeat(".", 53))
 }

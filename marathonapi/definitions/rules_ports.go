@@ -72,8 +72,8 @@ type knownNetworks struct {
 	text  string // violation for a reference to an unknown network
 }
 
-// mostNames is the maximum number of network names that a violation lists.
-const mostNames = 20
+// maxListedNames is the maximum number of network names that a violation lists.
+const maxListedNames = 20
 
 func newKnownNetworks(nets []core.Network) knownNetworks {
 	k := knownNetworks{names: map[string]bool{}, count: countNetworks(nets, core.NetworkContainer)}
@@ -84,8 +84,8 @@ func newKnownNetworks(nets []core.Network) knownNetworks {
 			list = append(list, *n.Name)
 		}
 	}
-	if len(list) > mostNames {
-		list = append(list[:mostNames], "…")
+	if len(list) > maxListedNames {
+		list = append(list[:maxListedNames], "…")
 	}
 	k.text = "is not one of (" + strings.Join(list, ",") + ")"
 	return k

@@ -105,7 +105,7 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 	for _, e := range t.o.Engines {
 		l := Leadership{Log: t.log.Named(e.Name.String()), Address: t.address, Extend: t.lease.Extend,
 			Specs:   func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
-			Waiting: func() iter.Seq2[core.RunSpec, int] { return t.withoutRoom(e.Name) },
+			Waiting: func() iter.Seq2[core.RunSpec, int] { return t.specsWithoutCapacity(e.Name) },
 			Store:   fmt.Sprintf("%x%s", t.lease.Cluster, t.o.Store.Prefix)}
 		driver := e.New(l, func(ev offers.Event) { t.onEvent(e.Name, ev) })
 		t.drivers[e.Name] = driver
@@ -118,9 +118,9 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 // noRoomAfter is how long an instance must wait for an offer before the engine is assumed to have no capacity for it.
 const noRoomAfter = 10 * time.Second
 
-// withoutRoom yields the job runs, apps and pods that have instances which have waited for an engine for at least
-// noRoomAfter, with the number of those instances.
-func (t *term) withoutRoom(engine core.Engine) iter.Seq2[core.RunSpec, int] {
+// specsWithoutCapacity yields the job runs, apps and pods that have instances which have waited for an engine for at
+// least noRoomAfter, with the number of those instances.
+func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, int] {
 	return func(yield func(core.RunSpec, int) bool) {
 		snap, now := t.loop.Snapshot(), core.At(time.Now())
 		for r := range snap.LiveRunsBelow(core.Root) {

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	headerTimeout = 5 * time.Second // protects against clients that send headers slowly
-	idleTimeout   = 30 * time.Second
-	bodyRate      = 4 << 10         // minimum average rate of a request body in bytes per second
-	lastRequests  = 5 * time.Second // time for requests in progress to finish during shutdown
+	headerTimeout      = 5 * time.Second // protects against clients that send headers slowly
+	idleTimeout        = 30 * time.Second
+	bodyRate           = 4 << 10         // minimum average rate of a request body in bytes per second
+	requestGracePeriod = 5 * time.Second // time for requests in progress to finish during shutdown
 )
 
 // HTTP holds the addresses on which a server listens and the limits that it applies to clients.

@@ -65,7 +65,8 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	defer watch.Wait()
 	defer stopWatching()
 	l.serve(election.Handler(access.guard(o, front)), o.Log)
-	defer l.stop(min(o.StopTimeout, lastRequests)) // until then, remaining requests are forwarded to the next leader
+	// While the server shuts down, it forwards the remaining requests to the next leader.
+	defer l.stop(min(o.StopTimeout, requestGracePeriod))
 	lease, err := campaign(ctx, election, identity, o.Log)
 	if lease == nil {
 		return err

@@ -26,9 +26,9 @@ import (
 const (
 	compactEvery = time.Minute // interval between compactions; short, so that even brief terms compact etcd
 	// minimum interval between compactions, so that reads of old revisions can finish
-	compactGap  = 5 * time.Second
-	loadPause   = 500 * time.Millisecond // interval between attempts to load the state
-	lastSubmits = time.Second            // time for changes in progress to finish during a handover
+	compactGap   = 5 * time.Second
+	loadPause    = 500 * time.Millisecond // interval between attempts to load the state
+	drainTimeout = time.Second            // time for changes in progress to finish during a handover
 )
 
 // term is one term of leadership.
@@ -165,7 +165,7 @@ func (t *term) handOver(stop func(), ended <-chan error, lost bool) {
 	took := newPhaseTimes()
 	t.front.stopLeading()
 	if !lost {
-		t.front.current.drain(lastSubmits)
+		t.front.current.drain(drainTimeout)
 	}
 	took.done("settled")
 	stop()
