@@ -9,11 +9,11 @@ import (
 	"stadion/core"
 )
 
-// commandExecutor is Mesos's own executor for single commands (behaviour.md 6.3).
+// commandExecutor is the name that selects the built-in command executor of Mesos.
 const commandExecutor = "//cmd"
 
-// appPorts pairs the requested ports with the allocated ones. containerPort 0 with a host port means "the same"
-// (behaviour.md 6.5).
+// appPorts pairs the requested ports of an app with the allocated host ports. A containerPort of 0 takes the number of
+// its host port.
 func appPorts(a *core.App, host []int) []TaskPort {
 	out := make([]TaskPort, len(host))
 	for i := range host {
@@ -35,7 +35,7 @@ func appPorts(a *core.App, host []int) []TaskPort {
 	return out
 }
 
-// protocols splits "udp,tcp".
+// protocols splits a protocol list such as "udp,tcp". The default is tcp.
 func protocols(p string) []string {
 	if p == "" {
 		return []string{"tcp"}
@@ -50,7 +50,7 @@ func text(s *string) string {
 	return *s
 }
 
-// sortedLabels is a label map as a list sorted by key.
+// sortedLabels converts a label map to a list sorted by key.
 func sortedLabels(m map[string]string) []Label {
 	if len(m) == 0 {
 		return nil
@@ -62,7 +62,7 @@ func sortedLabels(m map[string]string) []Label {
 	return out
 }
 
-// launchApp builds the task of an app (behaviour.md 6.2).
+// launchApp builds the task of an app and adds its launch to m.
 func (t *attempt) launchApp(m *Match, got pieces, ports, volumes []Resource, host []int) {
 	a := t.c.app
 	id := t.inst.NextTaskID(core.AppContainer, t.cfg.Compat)
@@ -104,16 +104,17 @@ func (t *attempt) launchApp(m *Match, got pieces, ports, volumes []Resource, hos
 
 func customExecutorID(id core.TaskID) string { return "marathon-" + string(id) }
 
-// ExecutorsOf are the ids that the executor of a task may have, the likelier first, and whether it runs a group.
+// ExecutorsOf returns the possible IDs of a task's executor, the most likely first, and whether it runs a task group.
 func ExecutorsOf(id core.TaskID) (ids []string, group bool) {
 	if name, err := core.ParseTaskID(id); err == nil && name.Container != core.AppContainer {
-		// Marathon, whose tasks may have been taken over, gives all launches of an instance the id of the first.
+		// The task may have been taken over from Marathon, which reuses the first executor ID for every launch of an
+		// instance.
 		return []string{executorID(name.Instance, name.Incarnation), executorID(name.Instance, 1)}, true
 	}
 	return []string{string(id), customExecutorID(id)}, false
 }
 
-// customExecutor is the path of the app's own executor, empty for the command executor (behaviour.md 6.3).
+// customExecutor returns the path of the app's custom executor, or "" if the app uses the command executor.
 func (t *attempt) customExecutor(a *core.App) string {
 	e := a.Executor
 	if e == "" {
@@ -125,9 +126,9 @@ func (t *attempt) customExecutor(a *core.App) string {
 	return e
 }
 
-// limits are the limits of a task that requests so much. The master refuses a limit below the request, so both are
-// rounded alike, and a limit of what is not requested at all, so that one is left out (validateResourceLimits in
-// Mesos's src/master/validation.cpp).
+// limits returns the resource limits of a task with the given request. The master rejects a limit below the request, so
+// both are rounded in the same way. It also rejects a limit on a resource that is not requested, so such a limit is
+// omitted. See validateResourceLimits in src/master/validation.cpp of Mesos.
 func limits(l *core.ResourceLimits, request scalars) map[string]float64 {
 	if l == nil {
 		return nil
@@ -150,7 +151,7 @@ func limits(l *core.ResourceLimits, request scalars) map[string]float64 {
 	return out
 }
 
-// appCommand is the command for the command executor (behaviour.md 6.3).
+// appCommand returns the command of an app that uses the command executor.
 func appCommand(a *core.App, env []EnvVar) *CommandInfo {
 	c := &CommandInfo{URIs: uris(a.Fetch), User: a.User, Env: env}
 	if cmd := text(a.Cmd); cmd != "" {
@@ -158,8 +159,8 @@ func appCommand(a *core.App, env []EnvVar) *CommandInfo {
 	}
 	if len(a.Args) > 0 {
 		c.Shell, c.Arguments = false, a.Args
-		// The entrypoint of an image stays. Without an image there is none, and the executor dies of a command without
-		// a value ("Executor terminated"): so end Marathon's tasks whose container has no image.
+		// With an image, the arguments go to its entrypoint. Without an image, the command needs a value, or the
+		// executor fails with "Executor terminated", as it does under Marathon.
 		if a.Container == nil || a.Container.Docker == nil {
 			c.Value = &c.Arguments[0]
 		}
@@ -167,7 +168,7 @@ func appCommand(a *core.App, env []EnvVar) *CommandInfo {
 	return c
 }
 
-// pathCommand starts a custom executor that was fetched into the sandbox (behaviour.md 6.3).
+// pathCommand returns the command that starts a custom executor fetched into the sandbox.
 func pathCommand(a *core.App, path string, env []EnvVar) *CommandInfo {
 	what := text(a.Cmd)
 	if what == "" {
@@ -215,7 +216,7 @@ func discovery(name string, hostNet bool, nets []core.Network, ports []TaskPort)
 	return d
 }
 
-// portNetworks are the networks a port is visible in: those it names, else all container networks.
+// portNetworks returns the networks in which a port is visible: those that it names, or else all container networks.
 func portNetworks(named []string, all []core.Network) []string {
 	if len(named) > 0 {
 		return named

@@ -2,11 +2,10 @@ package offers
 
 import "stadion/core"
 
-// Call is something to tell an engine, such as the Mesos master. Calls go out in the order of the batch, after its
-// commit.
+// Call is a request to an engine, such as the Mesos master. The calls of a batch are sent in order after its commit.
 type Call interface{ call() }
 
-// Operation is one operation of an ACCEPT; besides Spec exactly one field is set.
+// Operation is one operation of an ACCEPT call. Exactly one field other than Spec is set.
 type Operation struct {
 	Launch      *TaskInfo
 	LaunchGroup *TaskGroup
@@ -15,11 +14,11 @@ type Operation struct {
 	Create      []Resource
 	Destroy     []Resource
 
-	// Spec is the definition behind a launch, for engines with other words than Mesos's.
+	// Spec is the definition behind a launch. Engines other than Mesos need it to build their own objects.
 	Spec core.RunSpec `json:"-"`
 }
 
-// Tasks are those that the operation launches.
+// Tasks returns the tasks that the operation launches.
 func (o *Operation) Tasks() (all []*TaskInfo) {
 	if o.Launch != nil {
 		all = append(all, o.Launch)
@@ -38,7 +37,7 @@ type TaskGroup struct {
 	Tasks    []TaskInfo
 }
 
-// Accept uses offers of one agent.
+// Accept applies operations to the offers of one agent.
 type Accept struct {
 	OfferIDs      []string
 	AgentID       string
@@ -46,18 +45,18 @@ type Accept struct {
 	RefuseSeconds float64
 }
 
-// Decline refuses offers; a nil RefuseSeconds leaves Mesos's default of 5 s.
+// Decline declines offers. If RefuseSeconds is nil, Mesos applies its default filter of 5 s.
 type Decline struct {
 	OfferIDs      []string
 	RefuseSeconds *float64
 }
 
-// Kill ends a task, with the grace period that it was launched with or with another one, which all executors but the
-// old command executor obey.
+// Kill kills a task. It can override the grace period that the task was launched with. All executors except the old
+// command executor honor the override.
 type Kill struct {
 	TaskID      core.TaskID
 	AgentID     string // empty if unknown
-	GraceMillis *int64 // nil: that of the task
+	GraceMillis *int64 // nil keeps the task's grace period
 }
 
 // Acknowledge confirms a status update.
@@ -73,7 +72,7 @@ type TaskRef struct {
 	AgentID string
 }
 
-// Reconcile asks for the state of tasks; without tasks for all (implicit).
+// Reconcile requests the current state of tasks. Without tasks, it is an implicit reconciliation of all tasks.
 type Reconcile struct{ Tasks []TaskRef }
 
 // Revive removes filters and suppression for roles (all roles when empty).
@@ -86,14 +85,14 @@ type Suppress struct{ Roles []string }
 type UpdateFramework struct {
 	Roles      []string
 	Suppressed []string
-	// how many of the suppressed ones it tells of for the first time: a SUPPRESS by other means (behaviour.md 5.8.8)
+	// Quieted is the number of roles that this call newly suppresses. For these roles, it has the effect of a SUPPRESS.
 	Quieted int
 }
 
-// AcceptInverse and DeclineInverse answer inverse offers.
+// AcceptInverse accepts inverse offers.
 type AcceptInverse struct{ IDs []string }
 
-// DeclineInverse refuses inverse offers.
+// DeclineInverse declines inverse offers.
 type DeclineInverse struct{ IDs []string }
 
 func (Accept) call()          {}
@@ -107,53 +106,55 @@ func (UpdateFramework) call() {}
 func (AcceptInverse) call()   {}
 func (DeclineInverse) call()  {}
 
-// Event is something that an engine tells.
+// Event is a notification from an engine.
 type Event interface{ event() }
 
-// Subscribed begins a stream. The adapter sends it before any other event of the stream.
+// Subscribed starts an event stream. The driver sends it before any other event of the stream.
 type Subscribed struct {
 	FrameworkID string
 	MasterURL   string // http://host:port of the leading master
 	MasterID    string
 	HomeRegion  string // region of the master's domain, empty if unknown
-	Principal   string // under which the engine keeps reservations, where it needs none of ours
+	Principal   string // principal for reservations, set by engines that need no configured one
 	// Running lists the tasks of the framework at the first subscription after an import, if they could be read.
 	Running []RunningTask
 }
 
-// Disconnected ends a stream: offers of it are void, calls must wait for the next Subscribed (D-25).
+// Disconnected ends an event stream. The offers of that stream become invalid, and calls must wait for the next
+// Subscribed event.
 type Disconnected struct{ Reason string }
 
-// Received brings offers.
+// Received delivers new offers.
 type Received struct{ Offers []Offer }
 
-// Rescinded takes one back.
+// Rescinded withdraws an offer.
 type Rescinded struct{ OfferID string }
 
-// StatusUpdate is a task status. UUID is empty where no acknowledgement is wanted.
+// StatusUpdate reports the status of a task. UUID is empty if the update needs no acknowledgment.
 type StatusUpdate struct {
 	TaskID           core.TaskID
 	AgentID          string
-	State            string // TASK_RUNNING …
-	Source           string // without SOURCE_
-	Reason           string // without REASON_
-	Message          string // at most 10,000 characters (behaviour.md 7.2)
+	State            string // for example TASK_RUNNING
+	Source           string // without the SOURCE_ prefix
+	Reason           string // without the REASON_ prefix
+	Message          string // at most 10,000 characters
 	Timestamp        core.Timestamp
 	UUID             []byte
 	Healthy          core.Health
 	Check            *core.CheckResult
 	IPs              []core.IPAddress
-	UnreachableSince core.Timestamp // on the same clock as Timestamp, which is not the leader's; zero if unknown
+	UnreachableSince core.Timestamp // on the engine's clock, like Timestamp; zero if unknown
 	ExecutorID       string
 }
 
-// LaunchFailed is the reason of a task that could not be started. With a state that is no end the engine tries again.
+// LaunchFailed is the status reason of a task that could not be started. If the state is not terminal, the engine
+// retries the start.
 const LaunchFailed = "CONTAINER_LAUNCH_FAILED"
 
-// InverseOffers asks to leave an agent.
+// InverseOffers asks the framework to vacate an agent.
 type InverseOffers struct{ IDs []string }
 
-// Failure reports a lost agent or ended executor.
+// Failure reports a lost agent or a terminated executor.
 type Failure struct {
 	AgentID, ExecutorID string
 	Status              *int32
@@ -165,13 +166,13 @@ type Message struct {
 	Data                []byte
 }
 
-// FatalError means that the framework cannot go on with this identity (behaviour.md 9.4).
+// FatalError means that the framework cannot continue with its current identity.
 type FatalError struct {
 	Message  string
 	ExitCode int // 106, 108 or 110
 }
 
-// RoleRefused reports that the master refuses a role (D-49).
+// RoleRefused reports that the master has rejected roles of the framework.
 type RoleRefused struct {
 	Roles   []string
 	Message string

@@ -5,16 +5,18 @@ import (
 	"strings"
 )
 
-// Class is equal for specs that ask the same of an offer: a no to one is a no to all of them, with the same reasons, as
-// long as what is left of the offer only shrinks. It lets a caller with many waiting specs ask once per class.
-// Specs whose answer also depends on where instances stand or what they hold (counting constraints, persistent
-// volumes) have no class: it is empty.
+// Class returns a key that is equal for specs with the same requirements. An offer that does not fit one of these specs
+// fits none of them, for the same reasons, as long as its free resources only shrink. A caller with many waiting specs
+// can therefore match once per class.
+//
+// The class is empty if the result also depends on where other instances run or on what they have reserved, that is,
+// for specs with counting constraints or persistent volumes.
 func (c *Compiled) Class() string { return c.class }
 
-// Counting reports whether the answer depends on where other instances of the spec are.
+// Counting reports whether the result of a match depends on where the other instances of the spec run.
 func (c *Compiled) Counting() bool { return c.counting }
 
-// classify makes the text of the class from everything check looks at.
+// classify builds the class key from every input of attempt.check.
 func (c *Compiled) classify() string {
 	if c.counting || len(c.volumes) > 0 {
 		return ""

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// scalars are amounts in thousandths.
+// scalars holds resource amounts in thousandths of a CPU, MiB or GPU.
 type scalars struct{ cpus, mem, disk, gpus int64 }
 
 func scalarsOf(a core.Amount) scalars {
@@ -18,7 +18,8 @@ func (s scalars) plus(o scalars) scalars {
 	return scalars{addSat(s.cpus, o.cpus), addSat(s.mem, o.mem), addSat(s.disk, o.disk), addSat(s.gpus, o.gpus)}
 }
 
-// add adds a resource, as far as it is one of these. Disks with a source are for volumes alone.
+// add adds r to the matching amount and ignores other resources. Only root disk counts, because disks with a source are
+// used only for volumes.
 func (s *scalars) add(r *Resource) {
 	if r.Type != Scalar {
 		return
@@ -44,9 +45,9 @@ func addSat(a, b int64) int64 {
 	return a + b
 }
 
-// volumeWant is a persistent volume to reserve (behaviour.md 5.3.2); sizes in thousandths of MiB.
+// volumeWant is a persistent volume to reserve. Sizes are in thousandths of a MiB.
 type volumeWant struct {
-	name          string // in the volume id, and its path: container path for apps, name for pods
+	name          string // container path for apps, name for pods; part of the volume ID
 	kind          string // root, path, mount
 	mode          string
 	size, maxSize int64
@@ -54,36 +55,36 @@ type volumeWant struct {
 	constraints   []constraint
 }
 
-// Compiled is a spec made ready for matching: everything that does not depend on the offer. It may be shared by all
-// needs of one spec version, within one goroutine.
+// Compiled holds the data for matching a spec that does not depend on the offer. All needs of one spec version may
+// share it, but it is not safe for concurrent use.
 type Compiled struct {
 	spec        core.RunSpec
 	app         *core.App
 	pod         *core.Pod
-	total       scalars   // of all tasks and the executor
-	executor    scalars   // part of total
-	parts       []scalars // of the containers of a pod
+	total       scalars   // all tasks and the executor
+	executor    scalars   // the executor's resources
+	parts       []scalars // one entry per container of a pod
 	ports       []int32
-	impossible  bool   // requirePorts with port 0: no offer can ever match (behaviour.md 5.4)
-	name        string // hostname form of the id
+	impossible  bool   // requirePorts with port 0, which no offer can match
+	name        string // hostname form of the ID
 	class       string // see Class
 	labels      []Label
-	env         []EnvVar // of an app: what no launch changes
+	env         []EnvVar // the variables of an app that are the same for every launch
 	roles       []string
 	gpuBehavior string
 	constraints []constraint
-	counting    bool             // a constraint looks at where other instances are
-	domains     bool             // a constraint names @region or @zone: the region rule is off (behaviour.md 5.5.3)
-	stamps      core.VersionInfo // tell which instances the constraints count
+	counting    bool             // a constraint depends on where other instances run
+	domains     bool             // a constraint names @region or @zone, which disables the home region rule
+	stamps      core.VersionInfo // determines which instances the constraints count
 	volumes     []volumeWant
-	engine      core.Engine // that it is meant for
-	engines     []engineFit // all that there are; empty: not known, so every offer is of the right one
-	size        int         // what a launch has to put together, in microseconds of a slow machine
+	engine      core.Engine // the engine that the spec selects
+	engines     []engineFit // all configured engines; if empty, any engine matches
+	size        int         // estimated cost of building a launch, in microseconds
 	spent       *int        // see Spent
 }
 
-// Spent is about how many microseconds of a slow machine were spent on the spec since it was last asked, as told by the
-// size of what was gone through: to compile it, to try patterns, to build launches.
+// Spent returns the estimated work done for the spec since the previous call, in microseconds on a slow machine. It
+// covers compiling, pattern matching and building launches, and is computed from input sizes rather than measured.
 func (c *Compiled) Spent() int {
 	n := *c.spent
 	*c.spent = 0
@@ -92,7 +93,7 @@ func (c *Compiled) Spent() int {
 
 const labelGPUBehavior = "GPU_SCHEDULING_BEHAVIOR"
 
-// Compile prepares a spec. The result serves every need of the spec version (Need.Compiled).
+// Compile prepares a spec for matching. The result can serve as Need.Compiled for every need of that spec version.
 func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 	spent := new(int)
 	c := &Compiled{spec: spec, spent: spent, constraints: compileConstraints(spec.PlacementConstraints(), spent),
@@ -148,8 +149,8 @@ func persistentWant(p core.WantedVolume, spent *int) volumeWant {
 	return w
 }
 
-// launchSize is the number of variables, labels, ports and the like of a launch: each costs about a microsecond, and so
-// do a hundred bytes of text.
+// launchSize estimates the cost of building a launch, in microseconds. Each variable, label, port or similar item costs
+// about one microsecond, and so do 100 bytes of strings.
 func launchSize(spec core.RunSpec) int {
 	n := 20 + len(spec.SpecLabels()) + core.LaunchBytes(spec)/100
 	switch s := spec.(type) {

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// The fields with a meaning of their own; every other name is an agent attribute (behaviour.md 5.5.1).
+// The built-in constraint fields. Any other field name refers to an agent attribute.
 const (
 	fieldHost   = "hostname"
 	fieldHostAt = "@hostname"
@@ -16,7 +16,7 @@ const (
 	fieldEngine = "@engine"
 )
 
-// fieldValue is the value of a field on an agent and whether the agent has it.
+// fieldValue returns the value of a constraint field on an agent, and whether the agent has that field.
 func fieldValue(a *core.AgentInfo, field string) (string, bool) {
 	switch {
 	case a == nil:
@@ -43,8 +43,8 @@ type constraint struct {
 	field  string
 	value  string
 	op     *operator
-	regex  func(string) bool // LIKE, UNLIKE; nil: the stored pattern is unusable and matches nothing (D-15)
-	number int               // GROUP_BY, MAX_PER; 0: none given
+	regex  func(string) bool // for LIKE and UNLIKE; nil if the pattern is invalid and matches nothing
+	number int               // for GROUP_BY and MAX_PER; 0 if no number is given
 }
 
 func compileConstraints(list []core.Constraint, spent *int) []constraint {
@@ -62,8 +62,7 @@ func compileConstraints(list []core.Constraint, spent *int) []constraint {
 	return out
 }
 
-// dearSteps is the size of patterns from which on the answer for a value is remembered: there are as many values as
-// agents.
+// dearSteps is the pattern size from which match results are cached. The cache has at most one entry per agent.
 const dearSteps = 500
 
 // wholeMatch compiles a pattern that must match the whole string. It returns nil if the pattern is invalid. The cost of
@@ -131,14 +130,14 @@ func backtrackingMatch(pattern string, onTimeout bool, spent *int) func(string) 
 	}
 }
 
-// unmet reports whether the agent breaks some constraint, given where the others are. wanted is the instance count
-// of the spec of the placed instances.
+// unmet reports whether placing an instance on the agent would violate a constraint, given the placed instances in
+// counts. wanted is the desired instance count of their spec.
 func (c *Compiled) unmet(agent *core.AgentInfo, counts *Counts, wanted int) bool {
 	for i := range c.constraints {
 		k := &c.constraints[i]
 		v, ok := fieldValue(agent, k.field)
 		if !ok {
-			// An unusable pattern matches nothing, not even an agent without the field (D-15).
+			// An invalid pattern matches nothing, not even an agent without the field.
 			if !k.op.missing || k.regex == nil {
 				return true
 			}

@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 )
 
-// appContainer is the ContainerInfo of an app's task, nil where none is needed (behaviour.md 6.5).
+// appContainer returns the ContainerInfo of an app's task, or nil if the task needs none.
 func appContainer(cfg *Config, a *core.App, taskID string, ports []TaskPort) *ContainerInfo {
 	if a.Container == nil && a.HostNetworking() {
 		return nil
@@ -48,7 +48,7 @@ func hasOnlyImplicitMappings(a *core.App) bool {
 		!slices.ContainsFunc(mappings, func(m core.PortMapping) bool { return m.ContainerPort != 0 })
 }
 
-// dockerContainer fills in what Docker's own containerizer needs.
+// dockerContainer fills in the settings for the Docker containerizer.
 func dockerContainer(c *ContainerInfo, a *core.App, taskID string, ports []TaskPort) {
 	d := a.Container.Docker
 	c.Docker = true
@@ -120,7 +120,8 @@ func mesosNetworks(cfg *Config, nets []core.Network, ports []TaskPort) []Network
 	return out
 }
 
-// appVolumes are the volumes besides persistent ones, which come as resources, and secrets, which need a plugin.
+// appVolumes returns the host and external volumes of an app. Persistent volumes are passed as resources, and secret
+// volumes are omitted because they need a plugin.
 func appVolumes(list []core.AppVolume) []VolumeInfo {
 	var out []VolumeInfo
 	for i := range list {

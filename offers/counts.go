@@ -4,29 +4,29 @@ import (
 	"stadion/core"
 )
 
-// Counts tallies where the placed instances of a spec are, per constraint. A caller that keeps it up to date with
-// Add and Remove spares TryMatch to count anew for every offer. It belongs to one configuration:
-// make a new one when the spec's config changes; a version that only scales may go on with it.
+// Counts records where the placed instances of a spec run, for each constraint. If the caller keeps it current with Add
+// and Remove, TryMatch does not have to recount for every offer. A Counts belongs to one configuration of the spec:
+// create a new one when the configuration changes. A version that only scales can reuse it.
 type Counts struct {
 	compiled *Compiled
 	tallies  []tally
 	members  map[core.InstanceID]*core.AgentInfo
-	agents   map[string]int // instances per agent id
+	agents   map[string]int // instances per agent ID
 	total    int
 }
 
-// tally counts the placed instances by the value of one field. Those whose agent lacks the field are one more group for
-// the number of groups and quotas (behaviour.md 5.5.2a), but not for the smallest group: no offer can make that
-// group grow, so waiting for it would be waiting for ever.
+// tally counts the placed instances by the value of one field. Instances whose agent lacks the field form one extra
+// group, which counts toward the number of groups and the quotas. That group is never treated as the smallest, because
+// no offer can make it grow and the spec would wait forever.
 type tally struct {
 	groups  map[string]int
 	missing int
-	sizes   []int // sizes[n] is how many groups have n members, n ≥ 1
-	min     int   // size of the smallest group, 0 without groups
+	sizes   []int // sizes[n] is the number of groups with n members, for n ≥ 1
+	min     int   // size of the smallest group, or 0 if there are no groups
 }
 
-// NewCounts tallies placed for the constraints of c. Instances older than the last config change do not count
-// (behaviour.md 5.5.2).
+// NewCounts counts the placed instances for the constraints of c. Instances that predate the last configuration change
+// are ignored, as in Marathon.
 func NewCounts(c *Compiled, placed []Placed) *Counts {
 	k := emptyCounts(c, len(placed))
 	for i := range placed {
@@ -41,7 +41,7 @@ func emptyCounts(c *Compiled, size int) *Counts {
 		agents:  make(map[string]int)}
 }
 
-// Add counts one more placed instance; one that is known already, too old or without agent changes nothing.
+// Add counts a placed instance. It ignores an instance that is already counted, is outdated or has no agent.
 func (k *Counts) Add(p Placed) {
 	if _, known := k.members[p.Instance]; known || p.Agent == nil || !k.compiled.stamps.UpToDate(p.Version) {
 		return
@@ -52,7 +52,7 @@ func (k *Counts) Add(p Placed) {
 	k.each(p.Agent, (*tally).grow)
 }
 
-// Remove takes an instance out again; unknown ones change nothing.
+// Remove stops counting an instance. It ignores an unknown instance.
 func (k *Counts) Remove(id core.InstanceID) {
 	agent, known := k.members[id]
 	if !known {
@@ -66,7 +66,7 @@ func (k *Counts) Remove(id core.InstanceID) {
 	k.each(agent, (*tally).shrink)
 }
 
-// serves reports whether the tally is for the constraints and the configuration of c.
+// serves reports whether k is valid for the constraints and the configuration of c.
 func (k *Counts) serves(c *Compiled) bool {
 	if k.compiled == c {
 		return true
@@ -82,10 +82,10 @@ func (k *Counts) serves(c *Compiled) bool {
 	return true
 }
 
-// Len is how many instances count.
+// Len returns the number of counted instances.
 func (k *Counts) Len() int { return k.total }
 
-// without is a copy that does not count one instance; k itself when it does not count it anyway.
+// without returns a copy of k that does not count the given instance, or k itself if the instance is not counted.
 func (k *Counts) without(id core.InstanceID) *Counts {
 	if _, known := k.members[id]; !known {
 		return k
@@ -154,7 +154,7 @@ func (t *tally) shrink(v string, has bool) {
 	}
 }
 
-// distinct is the number of groups.
+// distinct returns the number of groups.
 func (t *tally) distinct() int {
 	n := len(t.groups)
 	if t.missing > 0 {
@@ -163,7 +163,7 @@ func (t *tally) distinct() int {
 	return n
 }
 
-// above sums by how much groups exceed quota.
+// above returns the total number of instances by which the groups exceed quota.
 func (t *tally) above(quota int) int {
 	used := max(0, t.missing-quota)
 	for n := quota + 1; n < len(t.sizes); n++ {
@@ -172,8 +172,8 @@ func (t *tally) above(quota int) int {
 	return used
 }
 
-// first is the value that CLUSTER without a value follows. Normally all instances share one; should they not, the
-// most frequent counts, the smallest of equals, so that the answer does not depend on any order.
+// first returns the value that a CLUSTER constraint without a value must match. Normally all instances share one value.
+// Otherwise, it picks the most frequent value and breaks ties by the smallest, so that the result is deterministic.
 func (t *tally) first() string {
 	best, most := "", 0
 	for v, n := range t.groups {

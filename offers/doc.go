@@ -1,15 +1,16 @@
 /*
-Package offers decides, without I/O, what to do with an offer: it matches offers against the needs of waiting
-instances, builds the tasks to launch and counts why an offer did not fit. It also holds the plain values that go
-to and come from Mesos (Call, Event): the adapter in offers/mesos turns them into the protocol and back, so that
-no Mesos type ever enters the heart.
+Package offers matches offers against the needs of waiting instances, builds the tasks to launch, and reports why an
+offer did not fit. It performs no I/O.
+
+It also defines the plain values that are exchanged with an engine (Call and Event). The driver in offers/mesos converts
+them to and from the Mesos protocol, so the scheduler never sees a Mesos type.
 
 	Mesos ──Event──► machine ──Offer, Need──► offers.TryMatch ──► Match (TaskInfo, Operation)
-	  ▲                                                            │ durable
+	  ▲                                                            │ commit
 	  └───────────────────────── Call ◄────────────────────────────┘
 
-Everything here is a pure function of its arguments (behaviour.md 5 and 6). Randomness for port and role choice
-comes from a generator that the caller seeds.
+All functions are deterministic. Random choices, such as ports, use a generator that the caller seeds. core/behaviour.md
+specifies the rules for matching and for building tasks.
 
 # How a need is matched
 
@@ -18,34 +19,44 @@ comes from a generator that the caller seeds.
 	         ├─ persistent volumes ─► unreserved resources and disks ─► RESERVE, CREATE (the launch follows later)
 	         └─ else ─► resources of the accepted roles ─► LAUNCH or LAUNCH_GROUP
 
-Every path asks the same questions (check in match.go) and collects every reason against the offer; ports are only
-looked at when nothing else is wrong. Amounts are whole thousandths (scalar.go), as in Mesos, so sums never drift.
+Every path runs the same checks (check in match.go) and collects all reasons to reject the offer. Ports are checked only
+if everything else fits. Amounts are integer thousandths (scalar.go), as in Mesos, so sums have no rounding errors.
 
-# Which of several offers
+# Choosing among offers
 
-The matcher says whether an offer fits; Score says how well, under the placement strategy of a spec (its label, else the
-server's flag). The caller tries the best first. Without a strategy the first that fits is taken, as in Marathon.
+TryMatch reports whether an offer fits. Score rates how well it fits under the spec's placement strategy, which comes
+from a label or else from the server's flag. The caller tries the best offer first. Without a strategy, the first offer
+that fits is used, as in Marathon.
 
-# A new constraint operator
+# Adding a constraint operator
 
- 1. One row of operators (operator.go) with the functions it names. The API's checks, texts and the kills that keep
-    groups even follow from the row.
- 2. Its rows in behaviour.md 5.5.2 and http-api.md, and in rules.md with their tests.
- 3. The refusal of an unknown operator lists all: two fixtures in marathonapi/testdata quote it.
- 4. If Kubernetes has a counterpart, a case in kubernetes/export_place.go; without one the export says that it has none.
+ 1. Add a row to operators (operator.go), with the functions that it names. The API's validation and messages
+    are derived from that row, and so is the choice of instances to kill.
+ 2. Specify the operator in behaviour.md and http-api.md, and list its rules with their tests in rules.md.
+ 3. Update the two fixtures in marathonapi/testdata that quote the error for an unknown operator, which lists
+    all operators.
+ 4. If Kubernetes has an equivalent, add a case to kubernetes/export_place.go. Otherwise, the export reports
+    that there is none.
 
-# Speed
+# Performance
 
-What depends on the spec alone is prepared once per spec version (Compile): amounts, port requests, regular
-expressions, labels, environment. What depends on where other instances are is tallied per constraint (Counts); a
-caller that adds and removes instances as they come and go makes the cost of a constraint independent of how many
-there are. Saying no uses no memory.
+Compile prepares the data that depends only on the spec once per version: amounts, port requests, regular expressions,
+labels and the environment. Counts tracks where the other instances run. If the caller keeps it current, the cost of a
+constraint does not depend on the number of instances. Rejecting an offer does not allocate.
 
-# Where it differs from Marathon on purpose
+# Deliberate differences from Marathon
 
-D-11 (region mismatch has a reason), D-15 (RE2 patterns), D-16 (GROUP_BY without value, contained panics), D-34 (an
-instance with a reservation counts: the caller lists it), D-35 (one mapping per protocol), D-36 (executor resources
-are matched), D-37 (several networkNames); reservations that their instance has given up are freed (reconcile.go); of
-mount disks the smallest is taken; constraint-driven kills do not stop where two groups are equally large (kills.go).
+The codes refer to the list of deviations in behaviour.md.
+
+  - A region mismatch has a reject reason (D-11).
+  - Patterns use RE2 where possible (D-15).
+  - GROUP_BY without a value has its own rule, and a panic affects only one spec (D-16).
+  - An instance with a reservation counts for constraints, because the caller lists it as placed (D-34).
+  - A port has one mapping per protocol (D-35).
+  - Executor resources are included in the match (D-36).
+  - A port may name several networks (D-37).
+  - Reservations that their instance has abandoned are released (reconcile.go).
+  - The smallest mount disk that fits is used.
+  - Choosing instances to kill by constraints continues when two groups are equally large (kills.go).
 */
 package offers

@@ -7,22 +7,23 @@ import (
 	"stadion/core"
 )
 
-// LabelEngine names the engine that an app or pod runs on (K-20).
+// LabelEngine is the label that selects the engine of an app or pod.
 const LabelEngine = "STADION_ENGINE"
 
-// Engine is a cluster manager that offers come from.
+// Engine is a cluster manager that sends offers.
 type Engine struct {
 	Name core.Engine
-	// Unsupported lists everything in a definition that has no counterpart there; nil: there is no such thing.
+	// Unsupported lists the features of a definition that the engine cannot provide. It is nil if the engine supports
+	// all features.
 	Unsupported func(core.RunSpec) []string
 }
 
-// HasEngine reports whether there is such an engine.
+// HasEngine reports whether the named engine is configured.
 func (c *Config) HasEngine(name core.Engine) bool {
 	return slices.ContainsFunc(c.Engines, func(e Engine) bool { return e.Name == name })
 }
 
-// EngineNames are the engines as labels and flags name them.
+// EngineNames returns the names of the configured engines, as used in labels and flags.
 func (c *Config) EngineNames() []string {
 	names := make([]string, len(c.Engines))
 	for i, e := range c.Engines {
@@ -31,8 +32,8 @@ func (c *Config) EngineNames() []string {
 	return names
 }
 
-// engineOf is the engine that a definition is meant for. It is chosen by the definition's label, else by the nearest
-// group that was given one, else it is the default.
+// engineOf returns the engine that a definition selects: the one in its label, or else that of the nearest enclosing
+// group that has one, or else the default.
 func (c *Config) engineOf(spec core.RunSpec) core.Engine {
 	if name, given := spec.SpecLabels()[LabelEngine]; given {
 		return core.ParseEngine(name)
@@ -47,18 +48,18 @@ func (c *Config) engineOf(spec core.RunSpec) core.Engine {
 	return c.DefaultEngine
 }
 
-// engineFit is what an engine means for a definition.
+// engineFit records whether a definition can run on one engine.
 type engineFit struct {
 	name        core.Engine
-	chosen      bool // new instances are meant for it
+	chosen      bool // new instances may be placed on this engine
 	unsupported []string
 }
 
-// translationSize is what it costs to find what is unsupported, in microseconds of a slow machine.
+// translationSize is the estimated cost of Engine.Unsupported, in microseconds on a slow machine.
 const translationSize = 200
 
-// chooseEngines finds the engines that the spec may run on. Like the rule of the home region, the choice of groups and
-// of the server does not count where a constraint speaks of engines.
+// chooseEngines determines the engines on which the spec may run. A constraint on @engine overrides the defaults of the
+// groups and the server, just as a constraint on @region overrides the home region.
 func (c *Compiled) chooseEngines(cfg *Config) {
 	c.engine = cfg.engineOf(c.spec)
 	_, labelled := c.spec.SpecLabels()[LabelEngine]
@@ -66,7 +67,8 @@ func (c *Compiled) chooseEngines(cfg *Config) {
 		slices.ContainsFunc(c.constraints, func(k constraint) bool { return k.field == fieldEngine })
 	for _, e := range cfg.Engines {
 		f := engineFit{name: e.Name, chosen: free || e.Name == c.engine}
-		if e.Unsupported != nil && (f.chosen || len(c.volumes) > 0) { // residents may be there from earlier times
+		// resident instances may remain on a previous engine
+		if e.Unsupported != nil && (f.chosen || len(c.volumes) > 0) {
 			f.unsupported = e.Unsupported(c.spec)
 			*c.spent += translationSize
 		}
@@ -74,7 +76,8 @@ func (c *Compiled) chooseEngines(cfg *Config) {
 	}
 }
 
-// meant reports whether an engine is the right one for an instance: one with a reservation stays where its volumes are.
+// meant reports whether the instance belongs on this engine. An instance with a reservation stays on the engine that
+// has its volumes.
 func (f *engineFit) meant(i *core.Instance) bool {
 	if i.Reservation != nil && i.Agent != nil {
 		return f.name == i.Agent.Engine
@@ -92,7 +95,7 @@ func (c *Compiled) RunsOn(e core.Engine, i *core.Instance) bool {
 	return len(c.engines) == 0
 }
 
-// EngineNames are the engines that an instance of the spec may run on, as labels and flags name them; never nil.
+// EngineNames returns the names of the engines on which an instance of the spec may run. The result is never nil.
 func (c *Compiled) EngineNames(i *core.Instance) []string {
 	names := []string{}
 	for n := range c.engines {
@@ -103,7 +106,7 @@ func (c *Compiled) EngineNames(i *core.Instance) []string {
 	return names
 }
 
-// Unsupported says why an instance of the spec can run on no engine; empty: it can.
+// Unsupported explains why an instance of the spec cannot run on any engine. It returns "" if the instance can run.
 func (c *Compiled) Unsupported(i *core.Instance) string {
 	var why []string
 	for n := range c.engines {

@@ -10,14 +10,14 @@ import (
 	"stadion/core"
 )
 
-// The range of generated ports for container ports nobody chose (behaviour.md 6.4).
+// The range from which a port is generated when neither a container port nor a host port is set.
 const (
 	firstRandomPort = 1025
 	lastRandomPort  = 65535
 )
 
-// appContextEnv is the part of an app's environment that no launch changes: context and labels, and over them what
-// the user set (behaviour.md 6.4).
+// appContextEnv returns the variables of an app that are the same for every launch: the MARATHON_APP_ variables, the
+// labels, and the user's variables, which take precedence.
 func appContextEnv(a *core.App) []EnvVar {
 	env := make(map[string]string, 16+len(a.Env)+2*len(a.Labels))
 	env["MARATHON_APP_ID"] = string(a.ID)
@@ -34,7 +34,7 @@ func appContextEnv(a *core.App) []EnvVar {
 	return sortedEnv(env)
 }
 
-// appEnv is the environment of an app's task: context, then ports, then what the user set (behaviour.md 6.4).
+// appEnv returns the complete environment of an app's task. The user's variables override the generated ones.
 func (t *attempt) appEnv(id core.TaskID, ports []TaskPort) []EnvVar {
 	prefix := t.cfg.EnvPrefix
 	own := make([]EnvVar, 0, 5+3*len(ports))
@@ -44,8 +44,8 @@ func (t *attempt) appEnv(id core.TaskID, ports []TaskPort) []EnvVar {
 	return mergeEnv(t.c.env, portEnv(own, prefix, ports, t.rnd), t.c.app.Env)
 }
 
-// mergeEnv joins the variables of one launch, of which later ones win, with the sorted ones of the spec. Of equal names
-// the one the user set wins, else that of the launch.
+// mergeEnv merges the variables of one launch into the sorted variables of the spec. Within launch, the last of several
+// equal names wins. A launch variable overrides a spec variable unless the user has set it.
 func mergeEnv(spec, launch []EnvVar, user map[string]core.EnvValue) []EnvVar {
 	slices.SortStableFunc(launch, func(a, b EnvVar) int { return strings.Compare(a.Name, b.Name) })
 	out := make([]EnvVar, 0, len(spec)+len(launch))
@@ -74,8 +74,7 @@ func upperBool(b bool) string {
 	return "FALSE"
 }
 
-// userEnv adds plain values; references to secrets need a secrets plugin and are dropped without one
-// (behaviour.md 6.4).
+// userEnv adds the user's plain variables. It drops references to secrets, as Marathon does without a secrets plugin.
 func userEnv(env map[string]string, user map[string]core.EnvValue) {
 	for k, v := range user {
 		if v.Secret == "" {
@@ -92,7 +91,7 @@ func sortedEnv(env map[string]string) []EnvVar {
 	return out
 }
 
-// portEnv appends PORT, PORTS, PORT<i>, PORT_<p> and PORT_<NAME> (behaviour.md 6.4); of equal names the last counts.
+// portEnv appends PORT, PORTS, PORT<i>, PORT_<p> and PORT_<NAME>. If a name occurs twice, the last one applies.
 func portEnv(env []EnvVar, prefix string, ports []TaskPort, rnd *rand.Rand) []EnvVar {
 	if len(ports) == 0 {
 		return env
@@ -142,7 +141,7 @@ func usedPorts(ports []TaskPort) map[int]bool {
 	return used
 }
 
-// unusedPort invents a port for a container port that nobody chose and marks it used.
+// unusedPort picks a random port that is not in used and adds it to used.
 func unusedPort(used map[int]bool, rnd *rand.Rand) int {
 	const n = lastRandomPort - firstRandomPort + 1
 	at := 0

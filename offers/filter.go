@@ -7,24 +7,24 @@ import (
 	"stadion/core"
 )
 
-// The labels of our reservations (behaviour.md 5.6).
+// The labels that identify this framework's reservations.
 const (
 	labelFramework   = "marathon_framework_id"
 	labelReservation = "marathon_task_id"
 )
 
-// filter says which resources of an offer a need may use.
+// filter selects the resources of an offer that a need may use.
 type filter struct {
-	roles       []string          // accepted roles; empty: star and own decide
-	star, own   bool              // resources without role, resources of the need's role
-	unreserved  bool              // only what is not reserved at all, for new reservations
+	roles       []string          // accepted roles; if empty, star and own apply
+	star, own   bool              // accept resources of the role "*", and of the need's role
+	unreserved  bool              // accept only unreserved resources, for a new reservation
 	role        string            // the instance's role
-	reservation *core.Reservation // only what belongs to this reservation
-	framework   string            // with a reservation: the framework that made it
+	reservation *core.Reservation // if set, accept only resources of this reservation
+	framework   string            // owner of the reservation, unless it names another framework
 }
 
-// accepts reports whether the need may use r (behaviour.md 5.3, 5.6). Persistent volumes are never used as plain
-// disk, and what carries our reservation labels belongs to a resident.
+// accepts reports whether the need may use r. A persistent volume is never used as plain disk. A resource with
+// reservation labels belongs to a resident instance, and only that instance may use it.
 func (f *filter) accepts(r *Resource) bool {
 	if r.Revocable || r.Disk != nil && r.Disk.PersistenceID != "" {
 		return false
@@ -63,7 +63,7 @@ func (f *filter) owns(r *Resource) bool {
 	return id == f.reservation.ID && fw == cmp.Or(f.reservation.Framework, f.framework)
 }
 
-// ReservationLabels are the values of our two labels on a resource, empty where it has none.
+// ReservationLabels returns the framework ID and reservation ID in the labels of a resource. A missing label yields "".
 func ReservationLabels(r *Resource) (framework, reservation string) {
 	if n := len(r.Reservations); n > 0 {
 		for _, l := range r.Reservations[n-1].Labels {
@@ -78,8 +78,8 @@ func ReservationLabels(r *Resource) (framework, reservation string) {
 	return framework, reservation
 }
 
-// acceptedRoles is the filter of a spec without reservation. Without a list in the spec the flag
-// accepted_resource_roles_default_behavior decides (behaviour.md 5.3).
+// acceptedRoles returns the filter for a spec without a reservation. If the spec lists no accepted roles, the flag
+// accepted_resource_roles_default_behavior applies.
 func acceptedRoles(cfg *Config, c *Compiled, role string) filter {
 	return filter{role: role, roles: c.roles, star: cfg.AcceptedRolesDefault != "reserved",
 		own: cfg.AcceptedRolesDefault != "unreserved"}

@@ -2,8 +2,8 @@ package offers
 
 import "stadion/core"
 
-// appHealthCheck is the first check that Mesos runs, nil if there is none or its port cannot be told
-// (behaviour.md 6.2, 8.5).
+// appHealthCheck returns the app's first health check that Mesos runs. It returns nil if there is none or if its port
+// cannot be determined.
 func appHealthCheck(a *core.App, ports []TaskPort) *HealthCheck {
 	for i := range a.HealthChecks {
 		if h := &a.HealthChecks[i]; !h.ServerRun() {
@@ -45,8 +45,9 @@ func mesosHealthCheck(h *core.HealthCheck, ports []TaskPort) *HealthCheck {
 	return out
 }
 
-// slashed is the path of an HTTP check as Mesos takes it: the master refuses the task when a path that is set does not
-// begin with a slash, and without one the root is asked for (validateHealthCheck in its src/common/validation.cpp).
+// slashed returns the path of an HTTP check with a leading slash, and whether a path is set. The master rejects a task
+// whose path lacks the slash, and a check without a path requests the root. See validateHealthCheck in
+// src/common/validation.cpp of Mesos.
 func slashed(path *string) (string, bool) {
 	p := text(path)
 	if p != "" && p[0] != '/' {
@@ -55,8 +56,8 @@ func slashed(path *string) (string, bool) {
 	return p, p != ""
 }
 
-// checkPort is the port a check of the executor connects to: the given one, else the container port of the
-// indexed port, else its host port (behaviour.md 8.5). Without any hint the first port counts.
+// checkPort returns the port to which an executor's check connects. It uses the explicit port if there is one.
+// Otherwise, it uses the container port of the indexed port, or else its host port. The default index is 0.
 func checkPort(port, index *int, ports []TaskPort) (int, bool) {
 	if port != nil {
 		return *port, true
@@ -74,7 +75,7 @@ func checkPort(port, index *int, ports []TaskPort) (int, bool) {
 	return ports[i].Host, ports[i].Host != 0
 }
 
-// appCheck is the general check of an app (behaviour.md 8.7), nil if there is none or its port cannot be told.
+// appCheck returns the general check of an app. It returns nil if there is none or if its port cannot be determined.
 func appCheck(a *core.App, ports []TaskPort) *CheckInfo {
 	c := a.Check
 	if c == nil {

@@ -7,11 +7,11 @@ import (
 	"stadion/core"
 )
 
-// spread is how live instances are distributed over the values of one GROUP_BY field.
+// spread is the distribution of live instances over the values of one GROUP_BY field.
 type spread struct {
 	of       []int // group of each live instance
 	sizes    []int // instances left in each group
-	original int   // difference before anybody was chosen
+	original int   // result of difference before any instance was chosen
 }
 
 func newSpread(field string, live []*core.Instance) *spread {
@@ -20,7 +20,7 @@ func newSpread(field string, live []*core.Instance) *spread {
 	for n, i := range live {
 		v, ok := fieldValue(i.Agent, field)
 		if ok {
-			v = "=" + v // keeps a missing field apart from an empty value
+			v = "=" + v // distinguishes an empty value from a missing field
 		}
 		g, known := at[v]
 		if !known {
@@ -35,7 +35,7 @@ func newSpread(field string, live []*core.Instance) *spread {
 	return s
 }
 
-// difference is max − min over the groups.
+// difference returns the size of the largest group minus that of the smallest.
 func (s *spread) difference() int {
 	if len(s.sizes) == 0 {
 		return 0
@@ -43,9 +43,9 @@ func (s *spread) difference() int {
 	return slices.Max(s.sizes) - slices.Min(s.sizes)
 }
 
-// moreEvenWithout reports whether the distribution stays even, or becomes more even than it was at first, without
-// instance i. A member of a largest group may always go: with two groups of that size the difference does not
-// shrink by one removal, but it does by the next.
+// moreEvenWithout reports whether removing instance i leaves the distribution even, or more even than it was
+// originally. A member of a largest group can always be removed: if two groups share that size, the first removal does
+// not reduce the difference, but the next one does.
 func (s *spread) moreEvenWithout(i int) bool {
 	g := s.of[i]
 	if s.sizes[g] == slices.Max(s.sizes) {
@@ -57,9 +57,9 @@ func (s *spread) moreEvenWithout(i int) bool {
 	return after <= 1 || after < s.original
 }
 
-// ConstraintKills chooses which of the live instances to kill so that constraints such as GROUP_BY stay as even as
-// possible (behaviour.md 5.5.4). Of equals the first in live goes, so the caller orders live by its own wishes. The
-// result may hold fewer than n: then the constraints do not care which go. Without GROUP_BY it is empty.
+// ConstraintKills chooses up to n of the live instances to kill, so that GROUP_BY constraints stay as even as possible.
+// Ties go to the earliest instance in live, so the caller should sort live by its own preference. If it returns fewer
+// than n instances, the constraints have no preference among the rest. It returns nil for a spec without GROUP_BY.
 func ConstraintKills(spec core.RunSpec, live []*core.Instance, n int) []core.InstanceID {
 	var spreads []*spread
 	for _, c := range spec.PlacementConstraints() {
@@ -95,8 +95,8 @@ func ConstraintKills(spec core.RunSpec, live []*core.Instance, n int) []core.Ins
 	return out
 }
 
-// nextKill is the index in rest of the instance to kill next, -1 if every removal would make some distribution less
-// even. Members of the largest groups of the most uneven distribution are tried first, then all others.
+// nextKill returns the index in rest of the next instance to kill, or -1 if every removal would make a distribution
+// less even. It tries the largest groups of the most uneven distribution first, and then all other instances.
 func nextKill(spreads []*spread, rest []int) int {
 	fits := func(i int) bool {
 		return !slices.ContainsFunc(spreads, func(s *spread) bool { return !s.moreEvenWithout(i) })

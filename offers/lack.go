@@ -1,17 +1,17 @@
 package offers
 
-// Lack is a resource of which an offer has too little for a need.
+// Lack is the amount by which an offer falls short of a need for one resource.
 type Lack struct {
 	Reason Reason  // InsufficientCpus, InsufficientMemory, InsufficientDisk or InsufficientGpus
-	Amount float64 // cpus, MiB or GPUs
-	Volume int     // which of the persistent volumes of the spec lacks disk, or NoVolume
+	Amount float64 // in CPUs, MiB or GPUs
+	Volume int     // index of the persistent volume that lacks disk, or NoVolume
 }
 
-// NoVolume is the Volume of a lack of the tasks themselves.
+// NoVolume is the value of Lack.Volume when the tasks themselves lack the resource.
 const NoVolume = -1
 
-// Lacks tells how much an offer whose free resources are given lacks of each resource, where TryMatch names only the
-// reasons. A volume lies on one disk, so it lacks what the largest disk of its type has too little.
+// Lacks returns the shortfall of each resource in an offer whose free resources are left. TryMatch reports only the
+// reasons. A volume must fit on one disk, so its shortfall is measured against the largest disk of its type.
 func Lacks(cfg *Config, offer *Offer, left []Resource, need *Need) (list []Lack) {
 	t := attempt{cfg: cfg, offer: offer, left: left, need: need, c: Compile(cfg, need.Spec), inst: need.Instance}
 	t.prepare()

@@ -9,30 +9,30 @@ import (
 	"stadion/core"
 )
 
-// Config holds the flags that matching and task building depend on (behaviour.md Appendix A).
+// Config holds the settings that matching and task building depend on.
 type Config struct {
 	FrameworkID          string
 	Principal            string             // needed for reservations
 	Compat               core.CompatVersion // determines the form of task IDs
-	DefaultExecutor      string             // flag executor, "//cmd"
+	DefaultExecutor      string             // flag executor; "//cmd" by default
 	EnvPrefix            string             // flag env_vars_prefix
 	BridgeName           string             // flag mesos_bridge_name
 	AcceptedRolesDefault string             // any, reserved, unreserved
 	GPUBehavior          string             // restricted, unrestricted
 	MaintenanceMode      bool
-	IgnoreDrains         bool // to find out what would fit without them
+	IgnoreDrains         bool // match drained agents too, to find out what would fit without the drains
 	DrainingSeconds      int
 	HomeRegion           string
 	MaxInstancesPerOffer int
 	ReservationTimeoutMs int64
-	Placement            string // flag placement_strategy, one of Strategies; empty: PlaceFirst
+	Placement            string // flag placement_strategy, one of Strategies; empty means PlaceFirst
 
-	Engines       []Engine                    // that there are; empty: not known, so every offer is of the right one
-	DefaultEngine core.Engine                 // of definitions that say nothing
-	EngineOfGroup map[core.PathID]core.Engine // of those below a group
+	Engines       []Engine                    // configured engines; if empty, any engine matches
+	DefaultEngine core.Engine                 // for definitions that select no engine
+	EngineOfGroup map[core.PathID]core.Engine // default engine of the definitions below a group
 }
 
-// Reason is why an offer did not fit, in the order of the funnel of /v2/queue (behaviour.md 4.5).
+// Reason is a reason for rejecting an offer. The values are ordered like the summaries (the funnel) of /v2/queue.
 type Reason uint8
 
 // The reasons, in funnel order.
@@ -50,45 +50,46 @@ const (
 	ReasonCount
 )
 
-// Placed is an instance that counts for constraints: where it stands and which version it runs (behaviour.md 5.2).
+// Placed is an instance that counts for constraints, with its agent and its version.
 type Placed struct {
 	Instance core.InstanceID
 	Version  core.Timestamp
 	Agent    *core.AgentInfo
 }
 
-// Need is what one waiting instance of a spec asks of an offer.
+// Need describes the requirements of one waiting instance.
 type Need struct {
-	Spec             core.RunSpec   // in the version to launch
+	Spec             core.RunSpec   // the version to launch
 	Instance         *core.Instance // the waiting instance
-	EnforceRole      bool           // of the top group, for the environment (behaviour.md 6.4)
-	Placed           []Placed       // known instances for constraints, before the version filter
-	InstancesOfFirst int            // instance count of the spec of Placed[0] (behaviour.md 5.5.2a); 0: use Spec's
+	EnforceRole      bool           // enforceRole of the top-level group, for the environment
+	Placed           []Placed       // instances for constraints, including outdated versions
+	InstancesOfFirst int            // instance count for GROUP_BY quotas; 0 uses that of Spec
 
 	// LaunchSpec, if set, returns the complete definition once an offer fits. Spec then only has to request the same
 	// resources and placement, and may be shared between instances with different IDs.
 	LaunchSpec func() core.RunSpec
 
-	Compiled *Compiled // of Spec; TryMatch fills it in where it is missing, so keep the Need
-	Counts   *Counts   // of Placed, kept up to date by the caller; nil: counted anew from Placed for every offer
+	Compiled *Compiled // cache for Spec, which TryMatch fills if it is nil; reuse the Need
+	Counts   *Counts   // tally of Placed, maintained by the caller; if nil, Placed is counted for every offer
 }
 
-// Match is the outcome of one need against one offer.
+// Match is the result of matching one need against one offer.
 type Match struct {
-	Operations  []Operation      // nil when it did not fit
-	Reasons     []Reason         // all reasons, in funnel order, when it did not fit; shared, not to be changed
-	Consumed    []Resource       // what was taken from the offer, as it was offered
-	Instance    core.InstanceID  // of a launch; it differs from the waiting instance if that is replaced
-	HostPorts   map[string][]int // per container (core.AppContainer for apps), in order of the requested ports
-	TaskIDs     []core.TaskID    // of the tasks launched
+	Operations  []Operation      // nil if the offer does not fit
+	Reasons     []Reason         // all reject reasons in funnel order; shared and read-only
+	Consumed    []Resource       // resources taken from the offer, in their offered form
+	Instance    core.InstanceID  // the launched instance, which may replace the waiting one
+	HostPorts   map[string][]int // per container (core.AppContainer for apps), in request order
+	TaskIDs     []core.TaskID    // the launched tasks
 	Incarnation int
-	Reservation *core.Reservation // set when the operations reserve instead of launch
-	Problem     string            // a defect to tell the operator of: a contained panic (D-16), a missing principal
+	Reservation *core.Reservation // set if the operations reserve instead of launching
+	Problem     string            // a message for the operator, such as a panic or a missing principal
 }
 
-// TryMatch decides whether the need fits the offer whose free resources are given, and builds the operations.
-// It reads now for maintenance windows and rnd for the choice of ports. left is not changed; use Subtract. A panic
-// while matching is contained: it becomes UnfulfilledConstraint and a Problem (D-16).
+// TryMatch decides whether a need fits an offer whose free resources are left, and builds the operations if it does. It
+// uses now for maintenance windows and rnd to choose ports. It does not modify left; use Subtract to remove the
+// consumed resources. A panic is recovered and reported as UnfulfilledConstraint with a Problem, so that one spec
+// cannot crash the scheduler.
 func TryMatch(cfg *Config, now core.Timestamp, rnd *rand.Rand, offer *Offer, left []Resource, need *Need) (m Match) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -113,7 +114,7 @@ func TryMatch(cfg *Config, now core.Timestamp, rnd *rand.Rand, offer *Offer, lef
 	return t.launchFresh()
 }
 
-// attempt is one call of TryMatch.
+// attempt holds the state of one call of TryMatch.
 type attempt struct {
 	cfg   *Config
 	now   core.Timestamp
@@ -124,10 +125,10 @@ type attempt struct {
 	c     *Compiled
 	inst  *core.Instance
 	role  string
-	want  scalars // what all tasks and the executor need together
+	want  scalars // total resources of all tasks and the executor
 }
 
-// prepare sets what is wanted, and for which role.
+// prepare computes the required resources and the role.
 func (t *attempt) prepare() {
 	t.want = t.c.total
 	if t.c.app != nil && t.customExecutor(t.c.app) != "" {
@@ -136,7 +137,7 @@ func (t *attempt) prepare() {
 	t.role = cmp.Or(t.inst.Role, t.need.Spec.SpecRole())
 }
 
-// filter says which resources of the offer the instance may use.
+// filter returns the filter for the resources that the instance may use.
 func (t *attempt) filter() filter {
 	switch {
 	case t.inst.Reservation != nil:
@@ -147,7 +148,7 @@ func (t *attempt) filter() filter {
 	return acceptedRoles(t.cfg, t.c, t.role)
 }
 
-// launchFresh launches an instance without reservation (behaviour.md 5.3).
+// launchFresh launches an instance that needs no reservation.
 func (t *attempt) launchFresh() Match {
 	f := t.filter()
 	no := t.check(&f, true)
@@ -157,8 +158,7 @@ func (t *attempt) launchFresh() Match {
 	return t.launch(&f, nil)
 }
 
-// check collects every reason against the offer; ports are only looked at when nothing else is wrong (behaviour.md
-// 5.3).
+// check returns all reasons to reject the offer. As in Marathon, it checks ports only if everything else fits.
 func (t *attempt) check(f *filter, scarcity bool) (no reasonSet) {
 	free, usable, gpus := t.sum(f)
 	want := &t.want
@@ -194,8 +194,8 @@ func (t *attempt) check(f *filter, scarcity bool) (no reasonSet) {
 	return no
 }
 
-// sum adds up what the filter lets through. usable reports whether that was anything, gpus whether the offer has
-// any GPU at all.
+// sum adds up the resources that the filter accepts. usable reports whether it accepted any, and gpus reports whether
+// the offer contains any GPUs.
 func (t *attempt) sum(f *filter) (free scalars, usable, gpus bool) {
 	for i := range t.left {
 		r := &t.left[i]
@@ -209,13 +209,15 @@ func (t *attempt) sum(f *filter) (free scalars, usable, gpus bool) {
 	return free, usable, gpus
 }
 
-// regionFits is the rule of the home region (behaviour.md 5.5.3).
+// regionFits reports whether the agent is in the home region or has no region. A constraint on @region or @zone lifts
+// this restriction.
 func (t *attempt) regionFits() bool {
 	r := t.offer.Agent.Region
 	return t.c.domains || r == "" || r == t.cfg.HomeRegion
 }
 
-// counts are the placed instances without the one to launch (behaviour.md 5.6), nil where no constraint asks for them.
+// counts returns the tally of placed instances, excluding the one to launch. It returns nil if no constraint needs a
+// tally.
 func (t *attempt) counts() *Counts {
 	if !t.c.counting {
 		return nil
@@ -238,7 +240,8 @@ func (t *attempt) wanted() int {
 	return t.c.spec.InstanceCount()
 }
 
-// inMaintenance is the rule of behaviour.md 5.5.5, and that of drains: residents go on where their volumes are (U-25).
+// inMaintenance reports whether the agent is drained, or is in or near a maintenance window. A drain does not apply to
+// an instance with a reservation, because it can run only where its volumes are.
 func (t *attempt) inMaintenance() bool {
 	if t.offer.Drained && !t.cfg.IgnoreDrains && t.inst.Reservation == nil {
 		return true
@@ -251,7 +254,8 @@ func (t *attempt) inMaintenance() bool {
 		!(u.Duration > 0 && t.now > u.Start+core.Timestamp(u.Duration))
 }
 
-// restrictsGPUs is the rule of behaviour.md 5.5.6.
+// restrictsGPUs reports whether a spec that needs no GPUs must stay off agents that offer GPUs. The spec's label
+// overrides the server's flag.
 func (t *attempt) restrictsGPUs() bool {
 	if t.c.gpuBehavior != "" {
 		return t.c.gpuBehavior == "restricted"
@@ -259,7 +263,7 @@ func (t *attempt) restrictsGPUs() bool {
 	return t.cfg.GPUBehavior != "unrestricted"
 }
 
-// portsFit decides whether pickPorts will succeed, without using memory.
+// portsFit reports whether pickPorts will succeed, without allocating.
 func (t *attempt) portsFit(f *filter) bool {
 	if t.c.impossible {
 		return false
@@ -295,7 +299,7 @@ func (t *attempt) portsFit(f *filter) bool {
 	return random <= free
 }
 
-// offerOfPort is the resource that offers a port, nil if none does.
+// offerOfPort returns the resource that offers the port, or nil if there is none.
 func (t *attempt) offerOfPort(f *filter, port uint64) *Resource {
 	for i := range t.left {
 		r := &t.left[i]
@@ -310,7 +314,8 @@ func (t *attempt) offerOfPort(f *filter, port uint64) *Resource {
 	return nil
 }
 
-// launch builds the LAUNCH of a need that fits. volumes are the offered resources of the instance's volumes.
+// launch builds the launch operation for a need that fits. volumes holds the offered resources of the instance's
+// persistent volumes.
 func (t *attempt) launch(f *filter, volumes []Resource) Match {
 	ports, ok := pickPorts(t.left, f, t.c.ports, t.rnd)
 	if !ok {

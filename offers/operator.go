@@ -10,29 +10,30 @@ import (
 	"stadion/core"
 )
 
-// operator is all there is to know of one constraint operator (behaviour.md 5.5.2, http-api.md 4.11.8). A new one is a
-// row of operators and a test of its rows in rules.md; texts and checks of the API follow from it. One whose value is a
-// regular expression also goes into core.Constraint.HasPattern, which bounds what it costs.
+// operator defines one constraint operator. To add one, add a row to operators and test its rules in rules.md. The
+// API's validation and messages are derived from the row. An operator that takes a regular expression must also be
+// added to core.Constraint.HasPattern, which limits the cost of patterns.
 type operator struct {
 	name string
-	// accepts says what is wrong with a value, nothing when it is right. given: there is one.
+	// accepts returns the validation message for an invalid value, or "". given reports whether the constraint has a
+	// value.
 	accepts func(value string, given bool) string
-	// counts: the operator looks at where other instances of the spec are.
+	// counts is true if the operator depends on where other instances of the spec run.
 	counts bool
-	// missing is the verdict for an agent without the field.
+	// missing is the result for an agent that lacks the field.
 	missing bool
-	// even: instances are killed so that the groups stay even.
+	// even is true if scaling down must keep the groups even.
 	even bool
-	// prepare reads the value once; nil where the text is used as it is.
+	// prepare parses the value once. It is nil if the value is used as is.
 	prepare func(c *constraint, spent *int)
-	// match decides on the value v of the offer's agent; t is nil unless counts.
+	// match reports whether an agent with the field value v satisfies the constraint. t is nil unless counts is true.
 	match func(c *constraint, v string, t *tally, n totals) bool
 }
 
-// totals is how many instances there are: those placed, and those the spec of the placed ones wants.
+// totals holds the number of placed instances and the desired instance count of their spec.
 type totals struct{ placed, wanted int }
 
-// operators are in the order in which people are told of them.
+// operators lists the operators in the order in which messages show them.
 var operators = []*operator{
 	{name: "UNIQUE", accepts: noValue, counts: true, match: matchUnique},
 	{name: "CLUSTER", accepts: anyValue, counts: true, match: matchCluster},
@@ -43,7 +44,8 @@ var operators = []*operator{
 	{name: "IS", accepts: isValue, prepare: prepareIs, match: matchIs},
 }
 
-// unknownOperator stands for one that nobody knows: a stored definition with it stays readable but is not placed.
+// unknownOperator represents an unrecognized operator. A stored definition that uses one can be loaded, but never
+// matches.
 var unknownOperator = &operator{match: func(*constraint, string, *tally, totals) bool { return false }}
 
 func operatorNamed(name string) *operator {
@@ -55,7 +57,7 @@ func operatorNamed(name string) *operator {
 	return unknownOperator
 }
 
-// Operators are the names of the constraint operators.
+// Operators returns the names of the constraint operators.
 func Operators() []string {
 	names := make([]string, len(operators))
 	for i, o := range operators {
@@ -66,8 +68,8 @@ func Operators() []string {
 
 const textIllegalConstraint = "illegal constraint specification"
 
-// CheckConstraint says what is wrong with a constraint of an app or pod, nothing when it is right (http-api.md 4.11.8).
-// Patterns are bounded by core.Patterns.
+// CheckConstraint returns the validation message for an invalid constraint of an app or pod, or "" if it is valid. The
+// cost of patterns is limited separately by core.Patterns.
 func CheckConstraint(c core.Constraint) string {
 	o, names := operatorNamed(c.Operator), Operators()
 	switch {
@@ -76,7 +78,7 @@ func CheckConstraint(c core.Constraint) string {
 	case o != unknownOperator:
 		return o.accepts(c.Value, c.HasValue)
 	case slices.Contains(names, strings.ToUpper(c.Operator)):
-		// Marathon's rules let a lower-case operator pass and its conversion then fails (http-api.md 4.11.9, 18).
+		// Marathon's validation accepts a lowercase operator, but its conversion then fails.
 		return textIllegalConstraint + ": operator " + c.Operator + " must be written in upper case"
 	}
 	last := len(names) - 1
@@ -111,7 +113,7 @@ func patternGiven(_ string, given bool) string {
 	return unless(given, "LIKE and UNLIKE require a non-empty, regular expression value")
 }
 
-// mesosText is a Mesos attribute value that is text or a scalar, not a range or a set.
+// mesosText matches a Mesos attribute value that is text or a scalar, but not a range or a set.
 var mesosText = regexp.MustCompile(`^[a-zA-Z0-9_/.\-]*$`)
 
 func isValue(v string, _ bool) string {
@@ -136,7 +138,7 @@ func prepareRegex(c *constraint, spent *int) {
 
 var plainNumber = regexp.MustCompile(`^\d+(\.\d+)?$`)
 
-// prepareIs formats numbers as SCALAR attributes are, so that IS 1.0 meets the attribute 1 (behaviour.md 5.5.2).
+// prepareIs formats a numeric value like a SCALAR attribute, so that IS 1.0 matches the attribute value 1.
 func prepareIs(c *constraint, _ *int) {
 	if plainNumber.MatchString(c.value) {
 		if f, err := strconv.ParseFloat(c.value, 64); err == nil {
@@ -161,7 +163,9 @@ func matchUnlike(c *constraint, v string, _ *tally, _ totals) bool {
 }
 func matchIs(c *constraint, v string, _ *tally, _ totals) bool { return v == c.value }
 
-// matchGroupBy is behaviour.md 5.5.2a; without a value the rule of D-16.
+// matchGroupBy implements GROUP_BY. With a number, a new group may start until that many exist, and each group gets an
+// equal share of the desired instances, with the remainder going to the first groups to reach it. Without a number, the
+// agent's group must be new or among the smallest, which differs from Marathon (D-16).
 func matchGroupBy(c *constraint, v string, t *tally, n totals) bool {
 	count := t.groups[v]
 	if c.number == 0 {

@@ -8,11 +8,12 @@ import (
 	"stadion/core"
 )
 
-// minExecutorCPUs is what a master asks for of an executor, in thousandths; it refuses a group with less for ever, and
-// the API takes less (its schema's minimum counts as 0), so the executor gets it.
+// minExecutorCPUs is the minimum that the master requires for an executor, in thousandths of a CPU. The master always
+// rejects a task group with less. The API accepts smaller values, so they are raised to this minimum.
 const minExecutorCPUs = 10
 
-// compilePod adds up executor and containers: the sum is matched and dealt out again at launch (behaviour.md 11.4).
+// compilePod adds up the resources of the executor and the containers. The sum is matched, and is split again at
+// launch.
 func (c *Compiled) compilePod(p *core.Pod, w core.Workload) {
 	c.pod, c.executor = p, scalarsOf(w.Executor)
 	c.executor.cpus = max(c.executor.cpus, minExecutorCPUs)
@@ -23,7 +24,7 @@ func (c *Compiled) compilePod(p *core.Pod, w core.Workload) {
 	}
 }
 
-// podLaunch is one launch of a pod.
+// podLaunch holds the state for building one launch of a pod.
 type podLaunch struct {
 	*attempt
 	pod      *core.Pod
@@ -33,7 +34,7 @@ type podLaunch struct {
 
 // launchPod builds the task group of a pod. All host ports and volumes belong to the executor.
 func (t *attempt) launchPod(m *Match, got pieces, ports, volumes []Resource, host []int) {
-	own := *t // so that t itself need not live on the heap for every offer that does not fit
+	own := *t // copied, so that t does not escape to the heap for offers that do not fit
 	number := t.inst.NextTaskNumber(t.cfg.Compat)
 	l := podLaunch{attempt: &own, pod: t.c.pod, executor: executorID(t.inst.ID, min(number, m.Incarnation))}
 	m.Incarnation = max(m.Incarnation, number)
@@ -56,9 +57,9 @@ func (t *attempt) launchPod(m *Match, got pieces, ports, volumes []Resource, hos
 	m.Operations = []Operation{{LaunchGroup: group, Spec: l.pod}}
 }
 
-// executorID is "instance-<safePath>.<uuid>" for the first launch of the instance "<safePath>.instance-<uuid>"
-// (behaviour.md 6.1). Each further one has an executor of its own, ".2" and so on: an agent hands a group whose
-// executor it still knows to that one, which is about to end and takes the group with it ("Executor terminated").
+// executorID returns "instance-<safePath>.<uuid>" for the first launch of the instance "<safePath>.instance-<uuid>".
+// Later launches add ".2", ".3" and so on. If the ID were reused, the agent could pass the new task group to the old
+// executor, which is about to exit and would fail the group with "Executor terminated".
 func executorID(id core.InstanceID, incarnation int) string {
 	out := "instance-" + string(id)
 	at := strings.LastIndexByte(string(id), '.')
@@ -91,14 +92,14 @@ func endpointPorts(list []core.Endpoint, host []int) []TaskPort {
 	return out
 }
 
-// executorContainer is the outer container that holds the pod's networks and shared settings.
+// executorContainer returns the outer container, which holds the pod's networks and shared settings.
 func (l *podLaunch) executorContainer() *ContainerInfo {
 	c := &ContainerInfo{Networks: mesosNetworks(l.cfg, l.pod.Networks, slices.Concat(l.ports...))}
 	c.LinuxInfo = l.linuxInfo(l.pod.LinuxInfo)
 	return c
 }
 
-// linuxInfo always tells whether the containers share the cgroups of the executor.
+// linuxInfo converts own and always sets whether the containers share the executor's cgroups.
 func (l *podLaunch) linuxInfo(own *core.LinuxInfo) *LinuxInfo {
 	info := linuxInfo(own)
 	if info == nil {
@@ -135,8 +136,8 @@ func (l *podLaunch) command(k *core.PodContainer, id core.TaskID) *CommandInfo {
 	c := &CommandInfo{}
 	if x := k.Exec; x != nil {
 		c = shellOrArgv(x.Command)
-		// The entrypoint of an image stays unless it is to be overridden. Without an image there is none, and the
-		// containerizer wants to know what to run ("Executable path is not specified"): Marathon's tasks fail there.
+		// An image keeps its entrypoint unless overrideEntrypoint is set. Without an image, the command needs a value,
+		// or the task fails with "Executable path is not specified", as it does under Marathon.
 		if !c.Shell && k.Image != nil && (x.OverrideEntrypoint == nil || !*x.OverrideEntrypoint) {
 			c.Value = nil
 		}
@@ -160,7 +161,7 @@ func (l *podLaunch) container(k *core.PodContainer) *ContainerInfo {
 	return c
 }
 
-// volumes are the mounts of a container; secrets need a plugin and are left out (behaviour.md 11.2).
+// volumes returns the mounts of a container. Secret volumes are omitted because they need a plugin.
 func (l *podLaunch) volumes(k *core.PodContainer) []VolumeInfo {
 	var out []VolumeInfo
 	for _, m := range k.VolumeMounts {
@@ -187,8 +188,8 @@ func (l *podLaunch) volumes(k *core.PodContainer) []VolumeInfo {
 	return out
 }
 
-// env is the environment of a container; what the system sets overrides what the user set, the reverse of apps
-// (behaviour.md 11.3).
+// env returns the environment of a container. As in Marathon, generated variables override the user's, which is the
+// opposite of the rule for apps.
 func (l *podLaunch) env(k *core.PodContainer, id core.TaskID) []EnvVar {
 	env := make(map[string]string, 16+len(l.pod.Environment)+len(k.Environment))
 	userEnv(env, l.pod.Environment)
@@ -230,7 +231,7 @@ func (l *podLaunch) endpointEnv(env map[string]string) {
 	}
 }
 
-// healthCheck is the check of a container, nil without one or when its endpoint has no port (behaviour.md 8.5).
+// healthCheck returns the health check of a container, or nil if it has none or if the check's endpoint has no port.
 func (l *podLaunch) healthCheck(k *core.PodContainer, ports []TaskPort) *HealthCheck {
 	h := k.HealthCheck
 	if h == nil {

@@ -7,11 +7,11 @@ import (
 	"stadion/core"
 )
 
-// portPool is the offered ports a spec may use.
+// portPool holds the offered ports that a spec may use.
 type portPool struct {
-	ranges   []poolRange // for all
-	total    uint64      // ports in ranges
-	byNumber []poolRange // only for requests of a certain port
+	ranges   []poolRange // available to any request
+	total    uint64      // number of ports in ranges
+	byNumber []poolRange // available only to requests for a specific port
 }
 
 // poolRange is one offered range and the index of its resource.
@@ -47,7 +47,7 @@ func newPool(left []Resource, usable *filter) portPool {
 	return p
 }
 
-// find returns the resource that offers port.
+// find returns the index of the resource that offers port.
 func (p *portPool) find(port uint64) (int, bool) {
 	for _, list := range [][]poolRange{p.ranges, p.byNumber} {
 		for _, r := range list {
@@ -59,9 +59,9 @@ func (p *portPool) find(port uint64) (int, bool) {
 	return 0, false
 }
 
-// pickPorts chooses a host port per request, all or nothing. The result has an entry per request; empty slots have
-// port 0. Random ports are walked consecutively from a random start over the shuffled ranges, so that the ports of
-// one task lie together and freed ones are seldom reused at once (behaviour.md 5.4).
+// pickPorts chooses a host port for every request, or returns false. The result has one entry per request, with port 0
+// for a request that needs no host port. Random ports are taken consecutively from a random position in the shuffled
+// ranges. This keeps the ports of one task together and makes it unlikely that a freed port is reused immediately.
 func pickPorts(left []Resource, usable *filter, want []int32, rnd *rand.Rand) ([]picked, bool) {
 	pool := newPool(left, usable)
 	out := make([]picked, len(want))
@@ -123,8 +123,8 @@ func (p *portPool) fillRandom(out []picked, want []int32, fixed []uint64, rnd *r
 	return true
 }
 
-// portResources makes one RANGES resource per run of ports with equal role and reservation, in order, adjacent
-// increasing ports merged (behaviour.md 5.4).
+// portResources converts the chosen ports to RANGES resources, in order. Consecutive entries with the same role and
+// reservation share a resource, and adjacent ascending ports share a range.
 func portResources(left []Resource, ports []picked) []Resource {
 	var out []Resource
 	last := -1
@@ -148,7 +148,7 @@ func portResources(left []Resource, ports []picked) []Resource {
 	return out
 }
 
-// hostPorts are the chosen numbers, 0 for an empty slot.
+// hostPorts returns the chosen port numbers, with 0 for a request that has no host port.
 func hostPorts(ports []picked) []int {
 	out := make([]int, len(ports))
 	for i, p := range ports {

@@ -2,12 +2,12 @@ package offers
 
 import "math/bits"
 
-// reasonSet is a set of reasons; bit r stands for Reason r.
+// reasonSet is a set of reasons in which bit r represents Reason r.
 type reasonSet uint16
 
 func (s *reasonSet) add(r Reason) { *s |= 1 << r }
 
-// reasonLists holds the list of each set in funnel order, so that saying no costs no memory.
+// reasonLists holds the list form of every set, so that rejecting an offer does not allocate.
 var reasonLists = func() (lists [1 << ReasonCount][]Reason) {
 	for s := range lists {
 		for r := Reason(0); r < ReasonCount; r++ {
@@ -19,24 +19,24 @@ var reasonLists = func() (lists [1 << ReasonCount][]Reason) {
 	return lists
 }()
 
-// list is the set as a list in funnel order; it is shared and must not be changed.
+// list returns the reasons in funnel order. The slice is shared and read-only.
 func (s reasonSet) list() []Reason { return reasonLists[s] }
 
-// first is the reason the offer counts under in the funnel.
+// first returns the reason under which the funnel counts the offer.
 func (s reasonSet) first() Reason { return Reason(bits.TrailingZeros16(uint16(s))) }
 
 var reasonNames = [ReasonCount]string{"UnfulfilledRole", "UnfulfilledConstraint", "NoCorrespondingReservationFound",
 	"AgentMaintenance", "InsufficientCpus", "InsufficientMemory", "InsufficientDisk", "InsufficientGpus",
 	"InsufficientPorts", "DeclinedScarceResources"}
 
-// String is the name in /v2/queue (behaviour.md 4.5).
+// String returns the name that /v2/queue uses.
 func (r Reason) String() string { return reasonNames[r] }
 
-// Funnel counts rejected offers by their first reason: the summaries of /v2/queue (behaviour.md 4.5).
+// Funnel counts rejected offers by their first reason, for the summaries of /v2/queue.
 type Funnel [ReasonCount]int
 
-// Add counts one rejected offer under its first reason. A rejection without reason counts as UnfulfilledConstraint,
-// so that the funnel always adds up (D-11).
+// Add counts a rejected offer under its first reason. A rejection without a reason counts as UnfulfilledConstraint, so
+// that the totals always add up.
 func (f *Funnel) Add(reasons []Reason) { f[firstOf(reasons)]++ }
 
 func firstOf(reasons []Reason) Reason {
@@ -57,8 +57,8 @@ type FunnelRow struct {
 	Processed int    `json:"processed"`
 }
 
-// Rows is the funnel as /v2/queue shows it: always ten rows; processed starts at total and drops by what each row
-// declined (behaviour.md 4.5).
+// Rows returns the funnel as /v2/queue shows it, with one row for each of the ten reasons. Processed starts at total
+// and decreases by the number of offers that each row declined.
 func (f *Funnel) Rows(total int) []FunnelRow {
 	rows := make([]FunnelRow, ReasonCount)
 	for r := range ReasonCount {
@@ -68,7 +68,7 @@ func (f *Funnel) Rows(total int) []FunnelRow {
 	return rows
 }
 
-// Top is the reason that declined most, the first of equals; false when nothing was declined (D-02 topRejectReason).
+// Top returns the reason that declined the most offers, or false if none was declined. Ties go to the earlier reason.
 func (f *Funnel) Top() (Reason, bool) {
 	best := Reason(0)
 	for r := range ReasonCount {

@@ -7,18 +7,18 @@ import (
 	"stadion/core"
 )
 
-// Owner is what the caller knows of the instance a reservation belongs to.
+// Owner describes the instance that a reservation belongs to.
 type Owner struct {
-	Instance   *core.Instance // nil: unknown
+	Instance   *core.Instance // nil if the instance is unknown
 	SpecExists bool
 }
 
-// Cleanup is what the reservation reconciler wants done with an offer. With operations the rest of the offer is not
-// to be used for launches (behaviour.md 5.7).
+// Cleanup holds the operations that release the unwanted reservations in an offer. If there are any, the rest of the
+// offer must not be used for launches.
 type Cleanup struct {
 	Operations []Operation // DESTROY and UNRESERVE
-	Consumed   []Resource  // what they free, as it was offered
-	Released   []Released  // instances whose reservations they free
+	Consumed   []Resource  // the released resources, in their offered form
+	Released   []Released  // the instances whose reservations are released
 }
 
 // Released is an instance whose reservation is being freed.
@@ -27,11 +27,12 @@ type Released struct {
 	Whole    bool // all volumes of the reservation are destroyed
 }
 
-// ReconcileReservations finds reservations of this framework in the offer that nobody owns any more and builds the
-// operations that free them (behaviour.md 5.7, E.1 13). owner looks up the value of the label marathon_task_id. A
-// reservation is freed when its instance is unknown, or its spec is gone, or it is decommissioned and its tasks have
-// ended, or it holds no reservation at all (given up after TASK_GONE_BY_OPERATOR, behaviour.md 5.6). One whose instance
-// is orphaned is kept.
+// ReconcileReservations finds this framework's unwanted reservations in an offer and builds the operations that release
+// them. owner looks up a reservation by the value of its marathon_task_id label.
+//
+// A reservation is released if its instance is unknown. It is kept if the instance is launched or orphaned. Otherwise,
+// it is released if the spec is gone, the instance is decommissioned, or the instance has abandoned its reservation
+// after TASK_GONE_BY_OPERATOR.
 func ReconcileReservations(ours IsOwn, offer *Offer, owner func(reservationID string) Owner) Cleanup {
 	var c Cleanup
 	for _, id := range ReservationIDs(ours, offer) {
@@ -48,11 +49,11 @@ func ReconcileReservations(ours IsOwn, offer *Offer, owner func(reservationID st
 	return c
 }
 
-// IsOwn tells whether the reservation with these labels was made by this framework, or by what it was before it had to
-// register anew (F22).
+// IsOwn reports whether the reservation with these labels belongs to this framework, either under its current ID or
+// under an ID that it had before it registered again.
 type IsOwn func(framework, reservation string) bool
 
-// ReservationIDs lists our reservations that the offer holds, in order of their appearance.
+// ReservationIDs returns the IDs of this framework's reservations in the offer, in order of appearance.
 func ReservationIDs(ours IsOwn, offer *Offer) (ids []string) {
 	for i := range offer.Resources {
 		fw, id := ReservationLabels(&offer.Resources[i])
@@ -63,7 +64,7 @@ func ReservationIDs(ours IsOwn, offer *Offer) (ids []string) {
 	return ids
 }
 
-// ReservationOf is what the offer holds of one of our reservations, and the role it was made for.
+// ReservationOf reconstructs one of this framework's reservations from the offered resources, and returns its role.
 func ReservationOf(ours IsOwn, offer *Offer, id string) (r *core.Reservation, role string) {
 	r = &core.Reservation{ID: id}
 	for i := range offer.Resources {
@@ -91,9 +92,9 @@ func ReservationOf(ours IsOwn, offer *Offer, id string) (r *core.Reservation, ro
 	return r, role
 }
 
-// Suits tells whether the spec could run on the reservation of an orphaned instance: it has the volumes of the
-// definition, each large enough, and all else that it needs, as far as that is known; and no constraint forbids its
-// agent even to the first instance.
+// Suits reports whether the spec could run on the reservation of an orphaned instance. The reservation must have the
+// spec's volumes at a sufficient size, and enough of all other resources as far as they are known. The constraints must
+// also allow a first instance on its agent.
 func Suits(spec core.RunSpec, orphan *core.Instance) bool {
 	c, r := Compile(&Config{}, spec), orphan.Reservation
 	if len(c.volumes) != len(r.Volumes) || len(orphan.Tasks) > 0 && !portsSuffice(spec, orphan.Tasks) {
@@ -115,7 +116,8 @@ func Suits(spec core.RunSpec, orphan *core.Instance) bool {
 		milli(h.Disk) >= c.total.disk && milli(h.GPUs) >= c.total.gpus
 }
 
-// portsSuffice tells whether the host ports that tasks had, and so their reservation, are enough for a spec.
+// portsSuffice reports whether the host ports of the tasks, and therefore of their reservation, are enough for the
+// spec.
 func portsSuffice(spec core.RunSpec, tasks []core.Task) bool {
 	held := map[int]bool{}
 	for _, t := range tasks {
@@ -136,14 +138,15 @@ func portsSuffice(spec core.RunSpec, tasks []core.Task) bool {
 	return random <= len(left)
 }
 
-// all tells whether volumes are all that a reservation has.
+// all reports whether volumes includes every volume of the reservation.
 func all(r *core.Reservation, volumes []Resource) bool {
 	return r != nil && !slices.ContainsFunc(r.Volumes, func(v core.Volume) bool {
 		return !slices.ContainsFunc(volumes, func(d Resource) bool { return d.Disk.PersistenceID == v.ID })
 	})
 }
 
-// leaked decides whether a reservation is to be freed and whether it is that of an instance which then is to end.
+// leaked reports whether a reservation should be released, and whether it belongs to an instance that is removed with
+// it.
 func leaked(o Owner) (free, owned bool) {
 	switch i := o.Instance; {
 	case i == nil:
@@ -157,8 +160,8 @@ func leaked(o Owner) (free, owned bool) {
 	}
 }
 
-// release destroys the volumes of a reservation and gives its resources back, per provider; disks are unreserved
-// without their volume, keeping the source. The result is the destroyed volumes.
+// release adds the operations that destroy the volumes of a reservation and unreserve its resources, grouped by
+// provider. A disk is unreserved with its source but without its volume. It returns the destroyed volumes.
 func (c *Cleanup) release(ours IsOwn, offer *Offer, id string) []Resource {
 	var all, volumes, plain []Resource
 	for i := range offer.Resources {

@@ -12,15 +12,14 @@ import (
 	"stadion/core"
 )
 
-// noPrincipal is Marathon's text for a reservation that cannot be made (behaviour.md 5.6).
+// noPrincipal is Marathon's message for a reservation that fails because no principal is set.
 const noPrincipal = "No principal set. Set --mesos_authentication_principal to enable using local volumes in Marathon."
 
-// maxID is the longest id that Mesos takes, in bytes. A task with a longer one is refused with a status that says so; a
-// CREATE is dropped without a word.
+// maxID is the maximum length of an ID in Mesos, in bytes. Mesos rejects a task with a longer ID with a status update,
+// but drops such a CREATE silently.
 const maxID = 255
 
-// launchReserved launches an instance on what is reserved for it: all its volumes must be in the offer
-// (behaviour.md 5.6.1).
+// launchReserved launches an instance on its reservation. The offer must contain all of its volumes.
 func (t *attempt) launchReserved() Match {
 	volumes, all := t.offeredVolumes()
 	if !all {
@@ -33,7 +32,7 @@ func (t *attempt) launchReserved() Match {
 	return t.launch(&f, volumes)
 }
 
-// offeredVolumes are the volumes of the instance's reservation in the offer and whether that is all of them.
+// offeredVolumes returns the offered volumes of the instance's reservation, or false if any is missing.
 func (t *attempt) offeredVolumes() ([]Resource, bool) {
 	want := t.inst.Reservation.Volumes
 	var out []Resource
@@ -49,8 +48,8 @@ func (t *attempt) offeredVolumes() ([]Resource, bool) {
 	return out, true
 }
 
-// reserve makes a reservation for an instance that has none, out of unreserved resources only (behaviour.md 5.6.2).
-// The launch follows with a later offer that carries the reservation.
+// reserve creates a reservation for an instance that has none, using only unreserved resources. The instance is
+// launched on a later offer that contains the reservation.
 func (t *attempt) reserve() Match {
 	f := t.filter()
 	no := t.check(&f, true)
@@ -106,7 +105,7 @@ func (t *attempt) newReservation() *core.Reservation {
 	return r
 }
 
-// reserved is a resource as RESERVE names it.
+// reserved returns a resource in the form that RESERVE expects.
 func (t *attempt) reserved(r Resource, to *core.Reservation) Resource {
 	r.Reservations = append(slices.Clone(r.Reservations),
 		ReservationInfo{Dynamic: true, Role: t.role, Principal: t.cfg.Principal,
@@ -114,7 +113,7 @@ func (t *attempt) reserved(r Resource, to *core.Reservation) Resource {
 	return r
 }
 
-// volume is a reserved disk as CREATE names it.
+// volume returns a reserved disk in the form that CREATE expects for volume i.
 func (t *attempt) volume(r Resource, i int, of *core.Reservation) Resource {
 	d := DiskInfo{}
 	if r.Disk != nil {
@@ -126,8 +125,8 @@ func (t *attempt) volume(r Resource, i int, of *core.Reservation) Resource {
 	return r
 }
 
-// merged adds up scalars of one kind, such as scratch space and volumes of one disk, so that an operation names each
-// kind once.
+// merged adds up scalars of the same kind, such as scratch space and volumes on one disk, so that an operation lists
+// each kind once.
 func merged(list []Resource) []Resource {
 	var out []Resource
 	for i := range list {
@@ -144,7 +143,7 @@ func merged(list []Resource) []Resource {
 	return out
 }
 
-// byProvider groups resources by provider in order of first appearance: operations must not mix them.
+// byProvider groups resources by provider, in order of first appearance, because an operation must not mix providers.
 func byProvider(list []Resource) [][]Resource {
 	var out [][]Resource
 	at := map[string]int{}
@@ -160,9 +159,9 @@ func byProvider(list []Resource) [][]Resource {
 	return out
 }
 
-// takeVolumes chooses a disk for every volume, larger ones first; the result is in the order of the spec
-// (behaviour.md 5.3.2). Root disk that scratch space took is not free any more. Without a disk for every volume it
-// returns false, and the largest disk there is for those that lack one.
+// takeVolumes chooses a disk for each volume, largest volume first, and returns the disks in the order of the spec. It
+// excludes the root disk that scratch has taken. If a volume does not fit, all is false and its entry is the largest
+// suitable disk.
 func (t *attempt) takeVolumes(f *filter, scratch *pieces) (out []Resource, all bool) {
 	free := Subtract(t.left, scratch.disk)
 	order := make([]int, len(t.c.volumes))
@@ -182,7 +181,7 @@ func (t *attempt) takeVolumes(f *filter, scratch *pieces) (out []Resource, all b
 	return out, all
 }
 
-// largestDisk is the largest disk that a volume could use if it were smaller, empty when there is none.
+// largestDisk returns the largest disk that would suit the volume apart from its size, or a zero Resource.
 func largestDisk(free []Resource, f *filter, v *volumeWant) (largest Resource) {
 	small := *v
 	small.size = 0
@@ -195,9 +194,9 @@ func largestDisk(free []Resource, f *filter, v *volumeWant) (largest Resource) {
 	return largest
 }
 
-// findDisk chooses one offered disk for a volume. Mesos offers all that is free of one source as one resource, so a
-// volume never needs several. Of path disks the largest is used, of mount disks the smallest that is large
-// enough; the volume takes a mount disk whole. A disk that is made to measure is better than any other.
+// findDisk chooses an offered disk for a volume. Mesos offers the free space of one source as one resource, so a volume
+// never spans several. It picks the largest path disk, or the smallest mount disk that is large enough. A volume takes
+// a whole mount disk. A dynamically provisioned (CLAIM) disk is preferred over all others.
 func findDisk(free []Resource, f *filter, v *volumeWant) (Resource, bool) {
 	best := -1
 	for i := range free {
@@ -228,7 +227,7 @@ func findDisk(free []Resource, f *filter, v *volumeWant) (Resource, bool) {
 	return piece, true
 }
 
-// fits reports whether the disk has the volume's type, size, profile and path (behaviour.md 5.3.2).
+// fits reports whether the disk satisfies the volume's type, size, profile and path constraints.
 func (v *volumeWant) fits(r *Resource) bool {
 	size, profile, root := milli(r.Value), "", ""
 	if r.Disk != nil && r.Disk.Source != nil {
@@ -263,10 +262,10 @@ func (v *volumeWant) fits(r *Resource) bool {
 	return true
 }
 
-// gregorianOffset is the distance from the start of version 1 UUIDs (15 October 1582) to 1970, in 100 ns.
+// gregorianOffset is the time from the epoch of version 1 UUIDs (15 October 1582) to 1970, in units of 100 ns.
 const gregorianOffset = 0x01b21dd213814000
 
-// timeUUID makes a version 1 UUID of now; what a clock and a node would add comes from rnd.
+// timeUUID returns a version 1 UUID for the time now. The sub-millisecond part, clock sequence and node come from rnd.
 func timeUUID(now core.Timestamp, rnd *rand.Rand) string {
 	var a, b uint64
 	if rnd != nil {
@@ -278,6 +277,6 @@ func timeUUID(now core.Timestamp, rnd *rand.Rand) string {
 	binary.BigEndian.PutUint16(u[4:], uint16(ticks>>32))
 	binary.BigEndian.PutUint16(u[6:], uint16(ticks>>48)&0x0fff|0x1000)
 	binary.BigEndian.PutUint64(u[8:], b&^(3<<62)|1<<63)
-	u[10] |= 1 // multicast bit: a node that is no network card
+	u[10] |= 1 // the multicast bit marks a node that is not a MAC address
 	return u.String()
 }

@@ -2,7 +2,7 @@ package offers
 
 import "stadion/core"
 
-// ResourceType tells which of a resource's values is set.
+// ResourceType identifies which value of a resource is set.
 type ResourceType int8
 
 // The types of resources.
@@ -28,15 +28,15 @@ type ReservationInfo struct {
 
 // DiskSource is where a disk resource comes from.
 type DiskSource struct {
-	Type    string // PATH, MOUNT, BLOCK, RAW; CLAIM: made to measure, on engines that have it
-	Root    string // path of PATH and MOUNT
+	Type    string // PATH, MOUNT, BLOCK, RAW, or CLAIM for dynamically provisioned disks
+	Root    string // path of a PATH or MOUNT disk
 	ID      string
 	Profile string
 
-	// Vendor and Metadata are set by storage resource providers (Mesos 1.8+). Frameworks only hand them on: with
-	// another value it would be another disk (operator== of DiskInfo::Source in src/common/resources.cpp).
+	// Vendor and Metadata are set by storage resource providers (Mesos 1.8+). A framework must pass them on unchanged,
+	// because they are part of the disk's identity (operator== of DiskInfo::Source in src/common/resources.cpp).
 	Vendor   string
-	Metadata []Label // nil: none, as opposed to an empty list
+	Metadata []Label // nil means absent, which differs from an empty list
 }
 
 // DiskInfo describes a disk resource: its source and, for a volume, its persistence.
@@ -48,7 +48,7 @@ type DiskInfo struct {
 	Mode          string // RW, RO
 }
 
-// Resource is a part of an offer or of a task. cpus are shares, mem and disk MiB.
+// Resource is a resource of an offer or a task. cpus is measured in CPU shares, and mem and disk in MiB.
 type Resource struct {
 	Name           string // cpus mem disk gpus ports
 	Type           ResourceType
@@ -61,10 +61,10 @@ type Resource struct {
 	ProviderID     string
 	Revocable      bool
 	Shared         bool
-	ByNumber       bool // ports that only those get who ask for them by number
+	ByNumber       bool // these ports are assigned only to requests for a specific number
 }
 
-// Role is the role the resource is reserved for, "*" when it is not.
+// Role returns the role for which the resource is reserved, or "*" if it is unreserved.
 func (r *Resource) Role() string {
 	if n := len(r.Reservations); n > 0 {
 		return r.Reservations[n-1].Role
@@ -72,29 +72,28 @@ func (r *Resource) Role() string {
 	return "*"
 }
 
-// Unavailability is a maintenance window; zero Duration means "without end".
+// Unavailability is a maintenance window. A zero Duration means that it has no end.
 type Unavailability struct {
 	Start    core.Timestamp
 	Duration int64 // milliseconds
 }
 
-// Offer is what is free on one agent for one role.
+// Offer holds the free resources of one agent for one role.
 type Offer struct {
 	ID             string
 	FrameworkID    string
-	Agent          *core.AgentInfo // host, id, fault domain, attributes in text form (behaviour.md 5.5.1)
+	Agent          *core.AgentInfo // host, ID, fault domain, and attributes as strings
 	Role           string          // allocation role
 	Resources      []Resource
 	Unavailability *Unavailability
-	Drained        bool // its agent takes nothing new (U-25)
+	Drained        bool // the agent is drained and accepts no new instances
 	ReceivedAt     core.Timestamp
 	ExecutorIDs    []string
-	// of the agent, with their types, for those who want to see them; shared, not to be changed
+	// Attributes holds the agent's attributes with their types, for display. It is shared and read-only.
 	Attributes []Attribute
 }
 
-// Attribute is an attribute of an agent as the master tells of it. Exactly one value is set, unless its kind is one
-// that nobody knows.
+// Attribute is an agent attribute as the master reports it. Exactly one value is set, unless its type is unrecognized.
 type Attribute struct {
 	Name   string
 	Text   *string

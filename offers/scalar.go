@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// thousandths is how finely Mesos counts scalars; sums are made in these units so that they never drift.
+// thousandths is the precision of scalars in Mesos. Sums use these integer units to avoid rounding errors.
 const thousandths = 1000
 
-// milli converts a scalar to whole thousandths, saturating where it would not fit.
+// milli converts a scalar to whole thousandths. It clamps the result to the range from 0 to math.MaxInt64.
 func milli(v float64) int64 {
 	m := math.Round(v * thousandths)
 	switch {
@@ -23,8 +23,8 @@ func milli(v float64) int64 {
 
 func fromMilli(m int64) float64 { return float64(m) / thousandths }
 
-// FormatScalar is the text form of a SCALAR attribute: at most three fraction digits, half-even, without trailing
-// zeros (behaviour.md 5.5.1).
+// FormatScalar formats a SCALAR attribute as Marathon does: with at most three decimals, rounded half to even, and
+// without trailing zeros.
 func FormatScalar(v float64) string {
 	s := strconv.FormatFloat(v, 'f', 3, 64)
 	s = strings.TrimRight(strings.TrimRight(s, "0"), ".")
@@ -34,7 +34,7 @@ func FormatScalar(v float64) string {
 	return s
 }
 
-// javaDouble is a number as Java prints a double: 1.0, 0.1, 1.0E7 (behaviour.md 6.4).
+// javaDouble formats a number as Java prints a double, for example 1.0, 0.1 or 1.0E7.
 func javaDouble(v float64) string {
 	a := math.Abs(v)
 	if v == 0 || a >= 1e-3 && a < 1e7 {

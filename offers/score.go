@@ -7,21 +7,22 @@ import (
 	"stadion/core"
 )
 
-// The placement strategies (extension): which of the offers that fit an instance takes. Hard constraints come first.
+// The placement strategies, an extension of Marathon. A strategy chooses among the offers that satisfy all constraints.
 const (
 	PlaceFirst   = "first"   // the oldest offer, as Marathon does
-	PlaceSpread  = "spread"  // the agent with the fewest instances of the spec, of equals the emptiest
+	PlaceSpread  = "spread"  // the agent with the fewest instances of the spec, then the emptiest
 	PlaceBinpack = "binpack" // the fullest agent
-	PlaceRandom  = "random"  // any
+	PlaceRandom  = "random"  // a random agent
 )
 
-// LabelPlacement is the label of a spec that names its placement strategy; any other value is the server's default.
+// LabelPlacement is the label that selects a spec's placement strategy. An unknown value selects the server's default.
 const LabelPlacement = "STADION_PLACEMENT"
 
-// Strategies are the values of LabelPlacement and of the flag placement_strategy, the default first.
+// Strategies lists the valid values of LabelPlacement and of the flag placement_strategy. The first is the default.
 var Strategies = []string{PlaceFirst, PlaceSpread, PlaceBinpack, PlaceRandom}
 
-// strategies rates an offer for a need; higher is better, PlaceFirst rates all alike.
+// strategies maps each strategy to its scoring function. Higher scores are better. PlaceFirst has no entry, because it
+// rates all offers equally.
 var strategies = map[string]func(rnd *rand.Rand, offer *Offer, left []Resource, need *Need) float64{
 	PlaceSpread: func(_ *rand.Rand, o *Offer, left []Resource, need *Need) float64 {
 		return copies(left, need) - samePenalty*float64(placedOn(o.Agent, need))
@@ -59,19 +60,21 @@ func configuredStrategy(cfg *Config, spec core.RunSpec) string {
 	return PlaceFirst
 }
 
-// Accumulates tells whether a new score of a strategy is to be added to the last one of the same offer.
+// Accumulates reports whether a strategy's new score for an offer must be added to the previous score.
 func Accumulates(strategy string) bool { return strategy == PlaceRandom }
 
-// samePenalty outweighs any free capacity: an agent that already runs the spec comes after all that do not.
+// samePenalty outweighs any free capacity, so an agent that already runs the spec ranks below all that do not.
 const samePenalty = 1e9
 
-// maxCopies bounds the capacity part of a score below samePenalty.
+// maxCopies limits the capacity part of a score, to keep it below samePenalty.
 const maxCopies = 1e6
 
-// Score rates an offer for a need under a placement strategy; of the offers that fit the highest score is to be used,
-// equals in the caller's order. Capacity is counted in further copies of the spec that what is left could hold.
-// PlaceSpread counts the instances of need.Counts or, without, of need.Placed. PlaceRandom draws a waiting time:
-// whoever adds a new one to the old after each use (Accumulates) uses all offers equally often.
+// Score rates an offer for a need under a placement strategy. The caller should use the fitting offer with the highest
+// score and break ties in its own order.
+//
+// Capacity is measured as the number of instances of the spec that would fit into left. PlaceSpread counts the
+// instances in need.Counts, or in need.Placed if that is nil. PlaceRandom draws a random waiting time. If the caller
+// adds a new score to the old one after each use (see Accumulates), all offers are used equally often.
 func Score(strategy string, rnd *rand.Rand, offer *Offer, left []Resource, need *Need) float64 {
 	if rate := strategies[strategy]; rate != nil {
 		return rate(rnd, offer, left, need)
@@ -79,7 +82,7 @@ func Score(strategy string, rnd *rand.Rand, offer *Offer, left []Resource, need 
 	return 0
 }
 
-// copies is how many times the need would fit by its scarcest scalar.
+// copies returns how many times the need fits into left, as limited by the scarcest scalar resource.
 func copies(left []Resource, need *Need) float64 {
 	c := need.Compiled
 	if c == nil || c.spec != need.Spec {

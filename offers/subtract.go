@@ -2,9 +2,9 @@ package offers
 
 import "slices"
 
-// Subtract returns what is left of resources after consumed was taken from them; neither argument is changed.
-// Pieces are matched by all that makes a resource distinct to Mesos: name, reservations with their labels, disk,
-// provider and allocation role. What is not there to take is ignored, so no amount ever becomes negative (I7).
+// Subtract returns the resources in left minus those in consumed, without modifying either. It matches resources by
+// everything that distinguishes them in Mesos: name, reservations and their labels, disk, provider and allocation role.
+// It ignores anything that left does not contain, so no amount becomes negative.
 func Subtract(left, consumed []Resource) []Resource {
 	out := slices.Clone(left)
 	for i := range consumed {
@@ -85,18 +85,18 @@ func subtractSet(from []Resource, take *Resource) {
 	}
 }
 
-// exclusiveDisk: a MOUNT disk or a persistent volume cannot be shared out, it is taken whole.
+// exclusiveDisk reports whether r is a MOUNT disk or a persistent volume, which can only be used as a whole.
 func (r *Resource) exclusiveDisk() bool {
 	return r.Disk != nil && (r.Disk.PersistenceID != "" || r.Disk.Source != nil && r.Disk.Source.Type == "MOUNT")
 }
 
-// sameKind reports whether Mesos would add the two up: only their amounts may differ.
+// sameKind reports whether a and b differ only in their amounts, so that Mesos would merge them.
 func sameKind(a, b *Resource) bool {
 	return a.Name == b.Name && a.Type == b.Type && a.ProviderID == b.ProviderID && a.Revocable == b.Revocable &&
 		a.Shared == b.Shared && sameReservations(a, b) && sameDisk(a.Disk, b.Disk)
 }
 
-// sameReservations compares allocation role and reservation stack.
+// sameReservations reports whether a and b have the same allocation role and reservation stack.
 func sameReservations(a, b *Resource) bool {
 	if a.AllocationRole != b.AllocationRole || len(a.Reservations) != len(b.Reservations) {
 		return false

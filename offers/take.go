@@ -2,14 +2,14 @@ package offers
 
 import "slices"
 
-// The kinds of disk (behaviour.md 5.3.2).
+// diskType is the kind of a disk resource.
 type diskType int8
 
 const (
 	diskRoot diskType = iota
 	diskPath
 	diskMount
-	diskClaim // made to measure for whatever volume asks for it
+	diskClaim // provisioned dynamically for any volume
 	diskOther // BLOCK and RAW are not used
 )
 
@@ -28,16 +28,16 @@ func diskKind(r *Resource) diskType {
 	return diskOther
 }
 
-// pieces are consumed scalar resources by kind, each in the order of the offer.
+// pieces holds the consumed scalar resources by kind, each in the order of the offer.
 type pieces struct{ cpus, mem, disk, gpus []Resource }
 
-// with lists all pieces, then ports and volumes.
+// with returns all pieces, followed by ports and volumes.
 func (p *pieces) with(ports, volumes []Resource) []Resource {
 	return slices.Concat(p.cpus, p.mem, p.disk, p.gpus, ports, volumes)
 }
 
-// take consumes the wanted scalars greedily in the order of the offer; each piece keeps role, reservation and
-// provider (behaviour.md 5.3.1). check has made sure that there is enough.
+// take consumes the required scalars greedily, in the order of the offer. Each piece keeps its role, reservation and
+// provider. The caller uses check to verify that the offer has enough.
 func (t *attempt) take(f *filter) pieces {
 	want := t.want
 	var p pieces
@@ -73,9 +73,8 @@ func takeFrom(out []Resource, r *Resource, want *int64) []Resource {
 	return append(out, piece)
 }
 
-// split gives the next demand its share of the pieces and returns it; the pieces shrink (behaviour.md 11.4). Splitting
-// the demands one after another always works out, because pieces can be split at thousandths and the demands
-// add up to what was consumed.
+// split removes the resources for one task or executor from the pieces and returns them. Successive splits always
+// succeed, because pieces can be divided into thousandths and the demands add up to the consumed total.
 func (p *pieces) split(want scalars) []Resource {
 	var out []Resource
 	out = splitKind(out, &p.cpus, want.cpus)

@@ -1,6 +1,6 @@
 package offers
 
-// TaskInfo is a task to launch, in plain values that mirror Mesos's TaskInfo (behaviour.md 6.2).
+// TaskInfo is a task to launch. It mirrors the TaskInfo of Mesos in plain values.
 type TaskInfo struct {
 	Name            string
 	TaskID          string
@@ -18,16 +18,17 @@ type TaskInfo struct {
 	MaxCompletionMs *int64
 	Data            []byte `json:",omitempty"` // for a custom executor
 
-	// Ports are what the definition asked for, with what it got, in its order. Mesos is told of them by other fields.
+	// Ports lists the requested ports and their allocations, in the order of the definition. Mesos receives them
+	// through other fields.
 	Ports []TaskPort `json:"-"`
 }
 
-// TaskPort is a requested port of a task with what it got.
+// TaskPort is a requested port of a task and its allocation.
 type TaskPort struct {
 	Name      string
 	Requested int // containerPort of a mapping, port of a definition
 	Container int // port inside the container; in host mode the host port
-	Host      int // 0: none
+	Host      int // 0 if there is no host port
 	Protocols []string
 	Labels    map[string]string
 	Networks  []string // networkNames of a mapping
@@ -35,7 +36,7 @@ type TaskPort struct {
 	Unannounced bool
 }
 
-// CommandInfo is what to run.
+// CommandInfo is the command that a task or executor runs.
 type CommandInfo struct {
 	Shell     bool
 	Value     *string
@@ -45,7 +46,7 @@ type CommandInfo struct {
 	Env       []EnvVar // sorted by name
 }
 
-// URI is something to fetch.
+// URI is an artifact to fetch into the sandbox.
 type URI struct {
 	Value      string
 	Executable bool
@@ -71,9 +72,9 @@ type ExecutorInfo struct {
 	Container *ContainerInfo
 }
 
-// ContainerInfo mirrors Mesos's ContainerInfo (behaviour.md 6.5).
+// ContainerInfo mirrors the ContainerInfo of Mesos.
 type ContainerInfo struct {
-	Docker     bool // type DOCKER, else MESOS
+	Docker     bool // true for the type DOCKER, false for MESOS
 	DockerInfo *DockerInfo
 	Image      *Image // MESOS with an image
 	Networks   []NetworkInfo
@@ -115,7 +116,7 @@ type NetworkInfo struct {
 	IPProtocols  []string // one default address each when non-empty
 }
 
-// VolumeInfo is a volume of a container; exactly one source besides HostPath may be set.
+// VolumeInfo is a volume of a container. At most one source other than HostPath may be set.
 type VolumeInfo struct {
 	ContainerPath string
 	Mode          string
@@ -141,7 +142,7 @@ type LinuxInfo struct {
 	SeccompProfile    string
 	SeccompUnconfined bool
 	IPCMode           string // PRIVATE, SHARE_PARENT
-	ShmSize           int    // MiB, 0 unset
+	ShmSize           int    // in MiB; 0 if unset
 }
 
 // DiscoveryInfo mirrors DiscoveryInfo with visibility FRAMEWORK.
@@ -158,7 +159,7 @@ type DiscoveryPort struct {
 	Labels   []Label
 }
 
-// HealthCheck mirrors Mesos's HealthCheck; durations in seconds.
+// HealthCheck mirrors the HealthCheck of Mesos. Durations are in seconds.
 type HealthCheck struct {
 	Type                string // COMMAND HTTP TCP
 	Command             *CommandInfo
@@ -171,7 +172,7 @@ type HealthCheck struct {
 	ConsecutiveFailures int
 }
 
-// CheckInfo mirrors Mesos's general check; durations in seconds.
+// CheckInfo mirrors the general check of Mesos. Durations are in seconds.
 type CheckInfo struct {
 	Type                     string // COMMAND HTTP TCP
 	Command                  *CommandInfo

@@ -1,6 +1,6 @@
-// Package inspect says what people may ask of an engine beside scheduling: its agents, and the logs, the files and a
-// shell of a task (U-20, U-21, U-25).
+// Package inspect defines the queries that users can send to an engine apart from scheduling: the list of agents, and
+// the logs, files and shell of a task.
 //
-// None of it passes through the loop and no decision rests on it: the API asks the adapter of the present term, in the
-// goroutine of the request, so an agent that hangs holds up nobody but who asked.
+// These queries bypass the scheduler loop, and no decision depends on them. The API calls the driver of the current
+// term in the request's goroutine, so an unresponsive agent blocks only that request.
 package inspect

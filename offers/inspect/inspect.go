@@ -7,21 +7,24 @@ import (
 	"stadion/core"
 )
 
-// Engine answers for one engine; several goroutines may ask at once. Errors that a user can act upon are *core.Error:
-// core.NotFound for what is not there, or no longer. All others mean that engine or agent did not answer.
+// Engine serves the queries for one engine and is safe for concurrent use. An error that the user can act on is a
+// *core.Error, such as core.NotFound for something that does not exist or no longer exists. Any other error means that
+// the engine or the agent did not respond.
 //
-// Paths are clean and begin with "/", which is the sandbox. No link leads out of it.
+// Paths are cleaned and start with "/", which is the root of the sandbox. Symbolic links cannot lead out of the
+// sandbox.
 type Engine interface {
-	// Agents are all that the engine knows, in no order.
+	// Agents returns all agents that the engine knows, in no particular order.
 	Agents(ctx context.Context) ([]Agent, error)
-	// Log copies what a task wrote. As soon as the log is found it writes to w, be it nothing.
+	// Log copies the output of a task to w. It calls w.Write as soon as the log is found, even if there is no output
+	// yet.
 	Log(ctx context.Context, t Task, o LogOptions, w io.Writer) error
-	// Files are the entries of a directory, in no order.
+	// Files returns the entries of a directory, in no particular order.
 	Files(ctx context.Context, t Task, dir string) ([]core.File, error)
-	// Download copies a file.
+	// Download copies a file to w.
 	Download(ctx context.Context, t Task, file string, w io.Writer) error
-	// Exec runs a process, which has a command and all three streams, until it or ctx ends. The exit code of one that
-	// a signal ended is 128 and its number.
+	// Exec runs a process until it exits or ctx is done. p must have a command and all three streams. If a signal
+	// terminates the process, the exit code is 128 plus the signal number.
 	Exec(ctx context.Context, t Task, p core.Process) (exitCode int, err error)
 }
 
@@ -37,33 +40,33 @@ type Namespace interface {
 	VolumeOwner(name string) (core.PathID, error)
 }
 
-// Task is a task that was launched, and where.
+// Task identifies a launched task and its agent.
 type Task struct {
 	ID      core.TaskID
 	AgentID string
 }
 
-// Agent is what an engine knows of an agent.
+// Agent is an engine's view of an agent.
 type Agent struct {
 	*core.AgentInfo
-	Total, Used core.Amount // by everybody
+	Total, Used core.Amount // across all frameworks
 	Unreachable bool
-	Closed      bool           // somebody told the engine to place nothing new there
-	ClosedSince core.Timestamp // zero where the engine does not tell
+	Closed      bool           // an operator has closed the agent to new tasks in the engine
+	ClosedSince core.Timestamp // zero if the engine does not report it
 }
 
-// AllLines is the Tail of a whole log.
+// AllLines is the value of Tail that selects the whole log.
 const AllLines = -1
 
-// LogOptions choose a part of a log.
+// LogOptions selects a part of a log.
 type LogOptions struct {
 	Streams []string // stdout, stderr or both
-	Tail    int      // lines from the end of each, or AllLines
-	// Follow tells whether the task may write more, and the log goes on while it does; nil: the log is not followed.
+	Tail    int      // number of lines from the end of each stream, or AllLines
+	// Follow, if set, reports whether the task may still produce output. The log is streamed until it returns false.
 	Follow func() bool
 }
 
-// NoFile is the error for a path that leads nowhere; what is "file" or "directory".
+// NoFile returns the error for a path that does not exist. what is "file" or "directory".
 func NoFile(what, path string) error {
 	return core.Errorf(core.NotFound, "The sandbox has no %s %s.", what, path)
 }

@@ -12,26 +12,26 @@ import (
 	"stadion/offers"
 )
 
-// schedulingClass groups ready specs with the same requirements in the same role. Each offer is checked once per class,
-// so one that fits nobody costs the same however many specs wait.
+// schedulingClass groups ready specs that have the same requirements and role. Each offer is checked once per class, so
+// the cost of an offer that does not fit is independent of the number of waiting specs.
 //
-// Unclassed specs are matched one by one: those whose match depends on where instances are or what they hold
-// (offers.Compiled.Class is empty), and those that wait in several roles or versions.
+// Unclassed specs are matched one by one. These are specs whose match depends on other instances or on reservations
+// (offers.Compiled.Class is empty), and specs that wait in several roles or versions.
 type schedulingClass struct {
 	key, name     string
 	role          string
-	scored        bool                                 // they have a placement strategy
-	runs          bool                                 // they are runs, which take their turn together as if they were one spec
+	scored        bool                                 // the members have a placement strategy
+	runs          bool                                 // the members are job runs, which share one turn
 	members       btree.Map[core.PathID, *pendingSpec] // by rank
-	rejection     *rejection                           // of the last offer that fits none of them
-	rejectedOffer uint64                               // and its number
+	rejection     *rejection                           // why the last rejected offer did not fit
+	rejectedOffer uint64                               // number of that offer
 	stats         state.ClassStats
-	rejections    int // ever counted
+	rejections    int // total number of rejected offers
 	dirty         bool
 	published     core.Timestamp
 }
 
-// classKey is the key of those who ask the same; the role comes first, so that those of a role follow each other.
+// classKey returns the key of a class. The role comes first, so that the classes of one role are adjacent.
 func classKey(role, class string, chooses bool) string {
 	if chooses {
 		return role + "\x00c" + class
@@ -39,7 +39,7 @@ func classKey(role, class string, chooses bool) string {
 	return role + "\x00f" + class
 }
 
-// reclassify notes that the next instance of a spec may have other requirements now.
+// reclassify marks a spec for classification, because the requirements of its next instance may have changed.
 func (q *Queue) reclassify(d *pendingSpec) {
 	if d.classified {
 		d.classified = false
@@ -47,8 +47,8 @@ func (q *Queue) reclassify(d *pendingSpec) {
 	}
 }
 
-// Classify puts every spec whose requirements may have changed into its class. It reports whether that is
-// done for all: where they are many or dear it goes on in the next batch.
+// Classify assigns each marked spec to its class and reports whether it finished. If the batch runs out of time, the
+// remaining specs are classified in the next batch.
 func (q *Queue) Classify() (all bool) {
 	n := 0
 	for ; n < len(q.unclassified); n++ {
@@ -70,7 +70,7 @@ func (q *Queue) assignClass(d *pendingSpec) {
 	d.first, d.firstNeed = nil, nil
 	if len(d.roles) == 1 && !d.mixed {
 		i, need, _ := q.candidate(d, d.roles[0], nil, nil)
-		if !d.ready { // a delay holds it up
+		if !d.ready { // the spec is held back by a launch delay
 			return
 		}
 		if need != nil {
@@ -102,7 +102,8 @@ func (q *Queue) assignClass(d *pendingSpec) {
 	q.markStatsDirty(d)
 }
 
-// leaveClass takes a spec out of its class. It keeps the rejections that were counted for the class meanwhile.
+// leaveClass removes a spec from its class. The spec keeps the rejections that were counted for the class while it was
+// a member.
 func (q *Queue) leaveClass(d *pendingSpec) {
 	q.unclassed.Delete(d.spec)
 	k := d.class
@@ -127,7 +128,7 @@ func (q *Queue) leaveClass(d *pendingSpec) {
 	}
 }
 
-// classOf is the class that a need of the spec belongs to; nil when its requirements have changed meanwhile.
+// classOf returns the class of a need of the spec, or nil if the need's requirements no longer match that class.
 func (d *pendingSpec) classOf(need *offers.Need, role string) *schedulingClass {
 	if k := d.class; k != nil && k.role == role && k.name == need.Compiled.Class() {
 		return k
@@ -135,7 +136,7 @@ func (d *pendingSpec) classOf(need *offers.Need, role string) *schedulingClass {
 	return nil
 }
 
-// rejectForClass counts an offer that fits no spec of the class.
+// rejectForClass records an offer that fits no member of the class.
 func (q *Queue) rejectForClass(k *schedulingClass, s *heldOffer, no *rejection) {
 	k.rejections++
 	tallyOffer(&k.stats.OfferTally, q.planner.Now(), no)
@@ -147,13 +148,13 @@ func (q *Queue) rejectForClass(k *schedulingClass, s *heldOffer, no *rejection) 
 	k.dirty, q.dirty = true, true
 }
 
-// unclassedAfter is the unclassed spec that follows another one in the order of ids.
+// unclassedAfter returns the next unclassed spec after the given ID, or nil.
 func (q *Queue) unclassedAfter(after core.PathID) *pendingSpec {
 	_, next := follower(&q.unclassed, after)
 	return next
 }
 
-// follower is the entry that follows a spec in the order of ids; none: the zero values.
+// follower returns the first entry whose key is greater than after, or zero values if there is none.
 func follower(of *btree.Map[core.PathID, *pendingSpec], after core.PathID) (id core.PathID, d *pendingSpec) {
 	of.Ascend(after, func(next core.PathID, x *pendingSpec) bool {
 		if next == after {
@@ -165,16 +166,16 @@ func follower(of *btree.Map[core.PathID, *pendingSpec], after core.PathID) (id c
 	return id, d
 }
 
-// turn is the place of a class, or of an unclassed spec, in the round robin over an offer.
+// turn is the position of a class or an unclassed spec in the round robin over an offer.
 type turn struct {
-	round    int // how often it has had its turn
+	round    int // number of completed rounds
 	spec     core.PathID
 	class    *schedulingClass
-	single   *pendingSpec // unclassed
-	rejected int          // members in a row that launched nothing
+	single   *pendingSpec // set instead of class for an unclassed spec
+	rejected int          // consecutive members that launched nothing
 }
 
-// turns is a heap of those that may use an offer, first the one that has waited longest (D-40).
+// turns is a heap of the candidates for an offer. The candidate that has waited longest for its turn comes first.
 type turns []turn
 
 func (t turns) Len() int { return len(t) }
@@ -185,7 +186,7 @@ func (t turns) Swap(i, j int) { t[i], t[j] = t[j], t[i] }
 func (t *turns) Push(x any)   { *t = append(*t, x.(turn)) }
 func (t *turns) Pop() any     { return t.last() }
 
-// drop takes the first out.
+// drop removes the first element.
 func (t *turns) drop() {
 	if n := t.last(); len(*t) > 0 {
 		(*t)[0] = n
@@ -199,7 +200,7 @@ func (t *turns) last() turn {
 	return last
 }
 
-// next moves on to the next member of the class; false when there is none.
+// next advances to the next member of the class. It returns false if the class is empty.
 func (t *turn) next() bool {
 	if t.class.runs {
 		if t.spec >= firstRunRank {
@@ -216,8 +217,8 @@ func (t *turn) next() bool {
 	return d != nil
 }
 
-// roundRobin lists the classes and specs that may use an offer of a role. Without all it leaves out those with a
-// placement strategy.
+// roundRobin returns the classes and specs that may use an offer for the role. Unless all is true, it omits those with
+// a placement strategy.
 func (q *Queue) roundRobin(role string, all bool) turns {
 	t := q.turns[:0]
 	q.classes.Ascend(role+"\x00", func(_ string, k *schedulingClass) bool {
@@ -244,7 +245,7 @@ func (q *Queue) roundRobin(role string, all bool) turns {
 	return t
 }
 
-// offerToAll offers one offer to the waiting specs in turns, until none of them can use more of it.
+// offerToAll matches one offer against the waiting specs in turn, until none of them can use any more of it.
 func (q *Queue) offerToAll(s *heldOffer, all bool) {
 	if s.cleanupOnly || q.ready == 0 {
 		return
@@ -267,7 +268,8 @@ func (q *Queue) offerToAll(s *heldOffer, all bool) {
 	}
 }
 
-// offerToClass offers it to the next member of a class; false when none of them can use more of it.
+// offerToClass matches the offer against the next member of a class. It returns false if no member can use any more of
+// it.
 func (q *Queue) offerToClass(t *turn, s *heldOffer) bool {
 	k := t.class
 	if no := s.rejectionFor(k); no != nil {
@@ -292,11 +294,11 @@ func (q *Queue) offerToClass(t *turn, s *heldOffer) bool {
 	return t.next()
 }
 
-// firstRunRank sorts behind all ids.
+// firstRunRank sorts after all spec IDs.
 const firstRunRank core.PathID = "~"
 
-// rank is the place of a spec in the order in which offers are served. Runs come behind apps and pods: those of high
-// priority first, then the oldest.
+// rank returns the sort key that determines the order in which specs receive offers. Job runs come after apps and pods,
+// ordered by priority and then by age.
 func (q *Queue) rank(id core.PathID) core.PathID {
 	if !id.IsRun() {
 		return id

@@ -1,17 +1,20 @@
 /*
-Package queue is the launch queue: it knows which instances wait, and decides who gets which offer. Package offers says
-whether one instance fits one offer; a [Planner] stores the result. The queue is deterministic and does no I/O.
+Package queue implements the launch queue, which tracks waiting instances and assigns offers to them. Package offers
+decides whether one instance fits one offer, and a [Planner] stores the result. The queue is deterministic and performs
+no I/O.
 
 	Follow(instance) ─► waiting ─► ready (no delay) ─► classes of equal requirements
 	                                                       │
 	Hold(offer) ──────► held ─────────────────────────► Match ─► Planner.Place, Planner.Call
 
-Match (match.go) serves an offer in three steps: the holders of its reservations; specs with a placement strategy, which
-choose among all held offers (placement.go); then everybody by round robin (classes.go). Launch tokens limit the rate
-(tokens.go), agents on which launches fail are passed over for a while (penalty.go), an instance may wait
-briefly for an agent with an unused GROUP_BY value (unused_values.go), and rejections are counted for
+Match (match.go) distributes an offer in three steps. Instances whose reservations are in the offer come first. Specs
+with a placement strategy then choose among all held offers (placement.go). Finally, all specs share the rest in a round
+robin (classes.go).
+
+Launch tokens limit the launch rate (tokens.go). Agents on which launches fail are avoided for a while (penalty.go). An
+instance may wait briefly for an agent with an unused GROUP_BY value (unused_values.go). Rejections are counted for
 /v2/queue (stats.go).
 
-Most of its rules are tested together with the life of instances, in core/machine and core/simulation.
+Most of these rules are tested together with the instance lifecycle, in core/machine and core/simulation.
 */
 package queue

@@ -8,19 +8,19 @@ import (
 	"stadion/offers"
 )
 
-const maxHeldOffers = 20000 // offers waiting to be matched; more are declined at once
+const maxHeldOffers = 20000 // further offers are declined immediately
 
-// heldOffer is an offer while specs are matched with it.
+// heldOffer is an offer that is being matched.
 type heldOffer struct {
 	engine             core.Engine
 	config             *offers.Config
 	offer              *offers.Offer
-	number             uint64   // in order of arrival
-	reservationsServed bool     // those whose reservations it holds were served
-	cleanupOnly        bool     // it frees reservations and is used for nothing else
-	reserved           []string // reservations of ours in it
+	number             uint64   // sequence number in order of arrival
+	reservationsServed bool     // matchReservations has processed the offer
+	cleanupOnly        bool     // the offer is used only to release reservations
+	reserved           []string // IDs of this framework's reservations in the offer
 	free               []offers.Resource
-	rejections         map[*schedulingClass]*rejection // those with a placement strategy that it does not fit
+	rejections         map[*schedulingClass]*rejection // rejections by classes with a placement strategy
 	ops                []offers.Operation
 }
 
@@ -34,8 +34,8 @@ func (s *heldOffer) remainder() *offers.Offer {
 	return &rest
 }
 
-// rejectionFor is why the offer fits none of the class, nil while that is not known. It stays true, as an offer only
-// shrinks.
+// rejectionFor returns why the offer fits no member of the class, or nil if that is not known yet. A rejection stays
+// valid, because the free resources of an offer only shrink.
 func (s *heldOffer) rejectionFor(k *schedulingClass) *rejection {
 	switch {
 	case k == nil:
@@ -46,8 +46,8 @@ func (s *heldOffer) rejectionFor(k *schedulingClass) *rejection {
 	return s.rejections[k]
 }
 
-// reject notes that the offer fits none of the class. Classes with a placement strategy see an offer several times, so
-// their rejections are kept with the offer.
+// reject records that the offer fits no member of the class. A class with a placement strategy sees an offer several
+// times, so its rejection is also stored with the offer.
 func (s *heldOffer) reject(k *schedulingClass, no *rejection) {
 	if k == nil {
 		return
@@ -61,7 +61,8 @@ func (s *heldOffer) reject(k *schedulingClass, no *rejection) {
 	}
 }
 
-// Hold keeps an offer for Match, which uses it with the engine's config. The offer is not to be changed afterwards.
+// Hold queues an offer for Match, which matches it with the given config of its engine. The caller must not modify the
+// offer afterwards.
 func (q *Queue) Hold(engine core.Engine, config *offers.Config, o *offers.Offer) {
 	if len(q.held) >= maxHeldOffers {
 		q.planner.Call(engine, offers.Decline{OfferIDs: []string{o.ID}})
@@ -74,7 +75,7 @@ func (q *Queue) Hold(engine core.Engine, config *offers.Config, o *offers.Offer)
 		free: o.Resources})
 }
 
-// Held iterates over the offers of an engine that have no answer yet, oldest first.
+// Held iterates over the offers of an engine that have been neither accepted nor declined, oldest first.
 func (q *Queue) Held(engine core.Engine) iter.Seq[*offers.Offer] {
 	return func(yield func(*offers.Offer) bool) {
 		for _, s := range q.held {
@@ -85,28 +86,29 @@ func (q *Queue) Held(engine core.Engine) iter.Seq[*offers.Offer] {
 	}
 }
 
-// Rescind forgets one offer without an answer.
+// Rescind drops a held offer without declining it.
 func (q *Queue) Rescind(engine core.Engine, id string) {
 	q.held = slices.DeleteFunc(q.held, func(s *heldOffer) bool { return s.engine == engine && s.offer.ID == id })
 }
 
-// RescindAll forgets all offers of an engine without an answer.
+// RescindAll drops all held offers of an engine without declining them.
 func (q *Queue) RescindAll(engine core.Engine) {
 	q.held = slices.DeleteFunc(q.held, func(s *heldOffer) bool { return s.engine == engine })
 }
 
-// SetDrained marks the held offers of an agent whose drain begins or ends (U-25).
+// SetDrained updates the held offers of an agent when its drain starts or ends.
 func (q *Queue) SetDrained(agentID string, drained bool) {
 	for _, s := range q.held {
 		if s.offer.Agent.ID == agentID {
-			o := *s.offer // snapshots may show the old one
+			o := *s.offer // copied, because snapshots may still refer to the offer
 			o.Drained = drained
 			s.offer = &o
 		}
 	}
 }
 
-// DeclineLate declines, with the short filter, offers that full batches have kept waiting too long (D-13, D-40).
+// DeclineLate declines the offers that have exceeded the offer timeout because batches were full. It uses the default
+// filter, which is short, so that the resources are offered again soon.
 func (q *Queue) DeclineLate() {
 	var late []*heldOffer
 	limit := core.Timestamp(q.cfg.OfferTimeoutMs)
@@ -116,7 +118,7 @@ func (q *Queue) DeclineLate() {
 	q.decline(late, nil)
 }
 
-// decline refuses offers, with one call for each engine. It uses the list up.
+// decline declines offers with one call per engine. It overwrites the contents of list.
 func (q *Queue) decline(list []*heldOffer, seconds *float64) {
 	for len(list) > 0 {
 		engine, others := list[0].engine, list[:0]

@@ -6,12 +6,13 @@ import (
 )
 
 const (
-	problemEveryMs = 60000 // a defect of matching one spec is logged at most this often
-	offersPerBatch = 4000  // offers looked at in one batch when nothing matches
+	problemEveryMs = 60000 // minimum interval between warnings about matching one spec
+	offersPerBatch = 4000  // maximum number of offers examined in one batch
 )
 
-// Match matches the held offers against the waiting specs until the batch is full: first specs with a placement
-// strategy (placeScored), then the offers are served to all, oldest first, and answered.
+// Match matches the held offers against the waiting specs until the batch is full. Specs with a placement strategy
+// choose first (placeScored). Each offer is then shared among all specs, oldest offer first, and is accepted or
+// declined.
 func (q *Queue) Match() {
 	if len(q.held) > 0 && !q.Classify() {
 		return
@@ -36,7 +37,7 @@ func (q *Queue) Match() {
 			q.recordAgent(s.offer, s.free)
 			q.planner.Call(s.engine, offers.Accept{OfferIDs: []string{s.offer.ID}, AgentID: s.offer.Agent.ID,
 				Operations: s.ops})
-		case served && q.budget.HasRoom(): // all that wait were asked
+		case served && q.budget.HasRoom(): // every waiting spec has been tried
 			refused = append(refused, s)
 		default:
 			kept = append(kept, s)
@@ -53,7 +54,8 @@ func (q *Queue) Match() {
 	}
 }
 
-// matchReservations launches those whose reservations an offer holds, before all others (D-40).
+// matchReservations handles the reservations in an offer before any other spec sees it. It either releases unwanted
+// reservations or launches the instances that own them.
 func (q *Queue) matchReservations(s *heldOffer) {
 	if s.reservationsServed {
 		return
@@ -66,7 +68,7 @@ func (q *Queue) matchReservations(s *heldOffer) {
 	q.launchReserved(s)
 }
 
-// hasRoom reports whether one more operation fits into the offer's share, the batch and the period.
+// hasRoom reports whether the per-offer limit, the batch and the launch tokens allow one more operation.
 func (q *Queue) hasRoom(s *heldOffer) bool {
 	return len(s.ops) < q.cfg.Offers.MaxInstancesPerOffer && q.budget.HasRoom() && q.hasToken()
 }
@@ -93,8 +95,9 @@ func (q *Queue) launchReserved(s *heldOffer) {
 
 var noReservation = rejectionOf([]offers.Reason{offers.NoCorrespondingReservationFound})
 
-// tryLaunch matches a waiting instance of a spec against what is left of an offer, of several versions one of each
-// until one fits (behaviour.md 5.2.3). A rejection is counted where count says so.
+// tryLaunch matches a waiting instance of a spec against the rest of an offer, and reports whether it launched. If the
+// spec waits in several versions, it tries one instance of each until one fits. If count is true, a rejection is added
+// to the spec's statistics.
 func (q *Queue) tryLaunch(d *pendingSpec, s *heldOffer, count bool) bool {
 	if d.class != nil && d.classified && d.first != nil && d.class.role == s.offer.Role && d.first.Reservation == nil {
 		no, fits := q.match(d, d.first, d.firstNeed, s)
@@ -130,8 +133,8 @@ func (q *Queue) tryLaunch(d *pendingSpec, s *heldOffer, count bool) bool {
 	return false
 }
 
-// match tries one instance on an offer and launches it if it fits; no is nil when it rather waits for another agent. A
-// rejection of one member of a class holds for all of it.
+// match matches one instance against an offer and launches it if it fits. If the instance prefers to wait for another
+// agent, no is nil and fits is false. A rejection of one member applies to its whole class.
 func (q *Queue) match(d *pendingSpec, i *core.Instance, need *offers.Need, s *heldOffer) (no *rejection, fits bool) {
 	k := d.classOf(need, s.offer.Role)
 	if known := s.rejectionFor(k); known != nil {

@@ -7,12 +7,12 @@ import (
 	"stadion/offers"
 )
 
-const maxDelayedLook = 256 // waiting instances of one spec looked at for one whose delay is over
+const maxDelayedLook = 256 // maximum number of a spec's waiting instances that candidate examines
 
-// candidate is the instance of a spec to try on an offer, with its need: one whose reservation is offered, else the
-// first without reservation, of the offer's role and without delay (behaviour.md 5.6). Without an offer any one that
-// could be launched will do. Versions to skip are left out. parked tells that some wait for the agents that hold their
-// reservations.
+// candidate returns the instance of a spec to try on an offer, and its need. It considers only instances of the given
+// role that have no launch delay and whose version is not in skip. It prefers an instance whose reservation is in the
+// offer, and otherwise takes the first without a reservation. If s is nil, it returns any launchable instance. parked
+// reports that some instances are waiting for the agents that hold their reservations.
 func (q *Queue) candidate(d *pendingSpec, role string, s *heldOffer, skip []core.Timestamp) (inst *core.Instance,
 	need *offers.Need, parked bool) {
 	looked, delayed, others := 0, false, false
@@ -47,13 +47,13 @@ func (q *Queue) candidate(d *pendingSpec, role string, s *heldOffer, skip []core
 			parked = true
 		}
 	}
-	if delayed && !others { // every one of them waits for a delay; a timer tells when it is over
+	if delayed && !others { // all instances are delayed; a timer fires when the delay ends
 		q.delay(d)
 	}
 	return inst, need, parked
 }
 
-// need is what an instance of the spec asks of an offer; it is kept per version.
+// need returns the need of an instance of the spec. Needs are cached per version.
 func (q *Queue) need(d *pendingSpec, i *core.Instance) (*offers.Need, bool) {
 	n, ok := d.needs[i.Version]
 	if !ok {
@@ -71,8 +71,8 @@ func (q *Queue) need(d *pendingSpec, i *core.Instance) (*offers.Need, bool) {
 			q.tally(d, i.Version, n)
 		}
 	}
-	// Quotas of GROUP_BY are shares of the count that is wanted now. Placed instances keep the version they had before
-	// the spec was scaled: with the count of that version (behaviour.md 5.5.2a) no scaling up could ever end.
+	// GROUP_BY quotas use the current instance count. Placed instances keep the version from before the spec was
+	// scaled, and with the count of that version, scaling up could never finish.
 	if n.Counts != nil {
 		if s, ok := q.st.Spec(d.spec); ok {
 			n.InstancesOfFirst = s.InstanceCount()
@@ -81,7 +81,7 @@ func (q *Queue) need(d *pendingSpec, i *core.Instance) (*offers.Need, bool) {
 	return n, true
 }
 
-// tally counts the placed instances for the constraints of a need; from then on Follow keeps the count.
+// tally counts the placed instances for the constraints of a need. Follow keeps the counts current afterwards.
 func (q *Queue) tally(d *pendingSpec, version core.Timestamp, n *offers.Need) {
 	n.Counts = offers.NewCounts(n.Compiled, nil)
 	d.counts[version] = n.Counts
@@ -93,7 +93,7 @@ func (q *Queue) tally(d *pendingSpec, version core.Timestamp, n *offers.Need) {
 	}
 }
 
-// strategy is how the instances of a spec are placed.
+// strategy returns the placement strategy of a spec.
 func (q *Queue) strategy(id core.PathID) string {
 	if s, ok := q.st.Spec(id); ok {
 		return offers.Strategy(&q.cfg.Offers, s)
@@ -101,13 +101,13 @@ func (q *Queue) strategy(id core.PathID) string {
 	return offers.PlaceFirst
 }
 
-// enforces tells whether the top-level group of a spec enforces its role.
+// enforces reports whether the top-level group of a spec enforces its role.
 func (q *Queue) enforces(id core.PathID) bool {
 	g, ok := q.st.Group(id.Top())
 	return ok && g.EnforceRole != nil && *g.EnforceRole
 }
 
-// delayed tells whether launches of a configuration must wait (behaviour.md 4.3).
+// delayed reports whether the configuration of spec has an active launch delay.
 func (q *Queue) delayed(spec core.RunSpec) bool {
 	if !q.st.Delayed() {
 		return false
@@ -116,9 +116,9 @@ func (q *Queue) delayed(spec core.RunSpec) bool {
 	return ok && q.planner.Now() < d.Deadline()
 }
 
-// isDelayed tells whether the launch of an instance must wait.
+// isDelayed reports whether the instance has an active launch delay.
 func (q *Queue) isDelayed(i *core.Instance) bool {
-	if !q.st.Delayed() { // as mostly
+	if !q.st.Delayed() { // the common case
 		return false
 	}
 	spec, ok := q.planner.Spec(i)

@@ -10,26 +10,27 @@ import (
 )
 
 const (
-	penaltyMs     = 300000 // failures of launches count together for this long (D-64)
-	penaltyWaitMs = 10000  // a spec waits this long for other agents before it takes one that failed it
-	otherAgents   = 200    // agents whose last offers are kept to know whether waiting for another one makes sense
+	penaltyMs     = 300000 // a launch failure counts against an agent for this long
+	penaltyWaitMs = 10000  // how long an instance waits before it accepts a penalized agent
+	otherAgents   = 200    // maximum number of offers kept for fitsElsewhere
 )
 
-// penaltyKey is a spec on an agent.
+// penaltyKey identifies a spec on an agent.
 type penaltyKey struct {
 	spec  core.PathID
 	agent string
 }
 
-// agentPenalty counts the launches of a spec that failed on an agent in a row (D-64).
+// agentPenalty counts the consecutive failed launches of a spec on an agent.
 type agentPenalty struct {
 	failed int
 	last   core.Timestamp
-	asked  core.Timestamp // for the attempt since then it was looked for other agents
-	others bool           // and there were some
+	asked  core.Timestamp // readySince of the attempt for which others was computed
+	others bool           // another agent could take the instance
 }
 
-// RecordLaunch learns from how a launch ends: it failed before it ever ran, or it runs.
+// RecordLaunch updates the penalties after an instance has changed from old to c. A failure before the instance ever
+// ran counts against the agent, and a running instance clears the count.
 func (q *Queue) RecordLaunch(old, c *core.Instance) {
 	if c.Condition == old.Condition || q.cfg.AvoidAfter == 0 || c.Agent == nil {
 		return
@@ -50,9 +51,9 @@ func (q *Queue) RecordLaunch(old, c *core.Instance) {
 	}
 }
 
-// penalised tells whether an instance should rather wait a little for another agent. It is never a hard exclusion:
-// after penaltyWaitMs any agent will do, so a timer asks for offers again. Where no other agent could take it, it does not
-// wait.
+// penalised reports whether an instance should skip this agent and wait briefly for another one. An agent is never
+// excluded permanently: after penaltyWaitMs, a timer requests offers again and any agent is accepted. The instance does
+// not wait if no other agent could take it.
 func (q *Queue) penalised(i *core.Instance, need *offers.Need, agent *core.AgentInfo) bool {
 	if len(q.penalties) == 0 || i.Reservation != nil || !q.failsOn(i.Spec, agent.ID) {
 		return false
@@ -80,13 +81,13 @@ func (q *Queue) readySince(i *core.Instance, need *offers.Need) core.Timestamp {
 	return i.QueuedAt
 }
 
-// failsOn reports that so many launches of the spec failed on the agent lately that another one is preferred.
+// failsOn reports whether the spec has recently failed to launch on the agent often enough to prefer other agents.
 func (q *Queue) failsOn(spec core.PathID, agent string) bool {
 	a := q.penalties[penaltyKey{spec, agent}]
 	return a != nil && a.failed >= q.cfg.AvoidAfter && q.planner.Now() < a.last+penaltyMs
 }
 
-// recordAgent keeps what is left of an agent's last offer while launches fail somewhere.
+// recordAgent remembers the unused resources of an agent's last offer. It does so only while there are penalties.
 func (q *Queue) recordAgent(o *offers.Offer, left []offers.Resource) {
 	if len(q.penalties) == 0 {
 		return
@@ -100,7 +101,7 @@ func (q *Queue) recordAgent(o *offers.Offer, left []offers.Resource) {
 	q.lastOffers.Set(key, &c)
 }
 
-// fitsElsewhere: an agent that does not fail the spec could take the instance, by what it last offered.
+// fitsElsewhere reports whether the instance would fit the last offer of an agent that is not penalized for the spec.
 func (q *Queue) fitsElsewhere(i *core.Instance, need *offers.Need) (found bool) {
 	need.Instance = i
 	q.lastOffers.Ascend(i.Role+"\x00", func(key string, o *offers.Offer) bool {
@@ -114,7 +115,7 @@ func (q *Queue) fitsElsewhere(i *core.Instance, need *offers.Need) (found bool) 
 	return found
 }
 
-// ForgetFailures drops failures of launches that are too old to count.
+// ForgetFailures drops the launch failures that have expired.
 func (q *Queue) ForgetFailures() {
 	maps.DeleteFunc(q.penalties, func(k penaltyKey, a *agentPenalty) bool {
 		old := q.planner.Now() >= a.last+penaltyMs

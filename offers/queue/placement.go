@@ -10,26 +10,27 @@ import (
 )
 
 const (
-	scoresPerBatch = 100000 // offers that specs with a placement strategy rate or try in one batch
-	holdFraction   = 2      // offers are kept for them for this fraction of the offer timeout
+	scoresPerBatch = 100000 // maximum number of offers scored or tried in one batch
+	holdFraction   = 2      // offers are held for scoring for the offer timeout divided by this
 )
 
-// placement gives specs with a placement strategy (offers.Strategy) the best of the held offers, in turns. It goes on
-// in the next batch where it stops; a spec does not score an offer that did not fit again (pendingSpec.scoredUpTo).
+// placement assigns the best held offers to the specs with a placement strategy (offers.Strategy), in turn. If the
+// batch fills up, it continues in the next batch. A spec does not rescore an offer that did not fit
+// (pendingSpec.scoredUpTo).
 //
-//	held ──► matchReservations ──► placeScored: best offer of each spec, one share after the other
+//	held ──► matchReservations ──► placeScored: the best offers for each spec, one share at a time
 //	                     │
-//	                     ├─ over: every offer is offered to all specs in turns, then answered (offerToAll)
-//	                     └─ not over: what has launches is answered, the rest is kept
+//	                     ├─ over: each offer goes to all specs in turn and is accepted or declined (offerToAll)
+//	                     └─ not over: offers with launches are accepted, and the others stay held
 type placement struct {
 	q         *Queue
-	limit     int                       // rows in the batch at which it stops
-	budget    int                       // that it still may take
-	exhausted map[*schedulingClass]bool // of whom one has tried everything in vain
+	limit     int                       // number of rows in the batch at which placement stops
+	budget    int                       // remaining number of offers to score or try
+	exhausted map[*schedulingClass]bool // classes for which no held offer fits
 }
 
-// specsWithStrategy are the ready specs with a strategy, those first that have waited longest for their turn; others
-// tells whether there are ready specs without one.
+// specsWithStrategy returns the ready specs that have a placement strategy, starting with the one that has waited
+// longest for its turn. others reports whether any ready spec has no strategy.
 func (q *Queue) specsWithStrategy() (line []*pendingSpec, others bool) {
 	q.Classify()
 	add := func(d *pendingSpec) {
@@ -63,11 +64,11 @@ func (q *Queue) specsWithStrategy() (line []*pendingSpec, others bool) {
 	return line, others
 }
 
-// placeScored runs until no spec with a strategy can place any more, or the oldest offer has waited long enough for
-// that (over), or the batch has had enough.
+// placeScored places the specs with a strategy until none can place another instance or the batch is full. over is true
+// if placement is finished, or if the oldest offer has been held for too long to continue in the next batch.
 func (q *Queue) placeScored(line []*pendingSpec, others bool) (over bool) {
 	a := placement{q: q, limit: q.budget.MaxRows, budget: scoresPerBatch, exhausted: map[*schedulingClass]bool{}}
-	if others { // they get the other half
+	if others { // leave half of the batch for specs without a strategy
 		a.limit = max(1, a.limit/2)
 	}
 	for _, s := range q.held {
@@ -94,8 +95,8 @@ func (q *Queue) placeScored(line []*pendingSpec, others bool) (over bool) {
 	return true
 }
 
-// place launches up to n instances of a spec, each on the best offer. enough reports that the batch is full or the
-// budget is used up.
+// place launches up to n instances of a spec, each on the best offer. enough reports that the batch is full or that the
+// scoring budget is exhausted.
 func (a *placement) place(d *pendingSpec, n int) (placed int, enough bool) {
 	q := a.q
 	if a.exhausted[d.class] {
@@ -128,7 +129,7 @@ func (a *placement) place(d *pendingSpec, n int) (placed int, enough bool) {
 			ranked.list[0].score = ranked.score(best.heldOffer)
 		}
 		heap.Fix(&ranked, 0)
-		if ranked.counting { // whether it fits depends on where others are
+		if ranked.counting { // offers that were rejected may fit after this placement
 			for _, l := range missed {
 				heap.Push(&ranked, l)
 			}
@@ -152,13 +153,14 @@ type scoredOffer struct {
 	used  int // offers.Need.UsedValues when it was last computed; a lower count outranks any score
 }
 
-// scoredOffers is a heap of the offers that a spec may still use: the best first, of equals the oldest.
+// scoredOffers is a heap of the offers that a spec may still use. The best offer comes first, and ties go to the
+// oldest.
 type scoredOffers struct {
 	list     []scoredOffer
 	score    func(*heldOffer) float64
 	used     func(*heldOffer) int
 	counting bool // an offer that does not fit may fit later
-	sum      bool // offers.Accumulates
+	sum      bool // see offers.Accumulates
 }
 
 func (l *scoredOffers) Len() int { return len(l.list) }
@@ -177,7 +179,7 @@ func (l *scoredOffers) Pop() any {
 	return last
 }
 
-// scoreOffers lists the held offers that have not been tried for a spec yet.
+// scoreOffers scores the held offers that have not been tried for the spec yet.
 func (a *placement) scoreOffers(d *pendingSpec) scoredOffers {
 	q := a.q
 	needs := map[string]*offers.Need{}

@@ -12,44 +12,44 @@ import (
 	"stadion/offers"
 )
 
-// Config holds the flags of the queue; durations are milliseconds.
+// Config holds the settings of the queue. Durations are in milliseconds.
 type Config struct {
 	Offers         offers.Config
-	LaunchTokens   int   // launches until RefillTokens; 0: unlimited
-	AvoidAfter     int   // failed launches in a row from which an agent is penalised; 0: never
-	DeclineMs      int64 // filter for offers that nobody wants
-	OfferTimeoutMs int64 // longest time an offer is held
+	LaunchTokens   int   // launches allowed between calls of RefillTokens; 0 means unlimited
+	AvoidAfter     int   // consecutive failed launches before an agent is penalized; 0 disables penalties
+	DeclineMs      int64 // filter duration for unused offers
+	OfferTimeoutMs int64 // maximum time for which an offer is held
 }
 
-// Planner carries out what the queue decides. It owns the rows of instances, the timers and the connections to engines.
+// Planner carries out the queue's decisions. It owns the instance rows, the timers and the connections to the engines.
 type Planner interface {
-	// Now is the time of the event in work.
+	// Now returns the time of the event that is being processed.
 	Now() core.Timestamp
-	// Spec is the definition that an instance is to run.
+	// Spec returns the definition that an instance will run.
 	Spec(i *core.Instance) (core.RunSpec, bool)
 	// LaunchSpec returns the definition of a run's instance including its environment, which Spec omits.
 	LaunchSpec(i *core.Instance) core.RunSpec
-	// Reservations lists the ids of our reservations in an offer, and the operations that free unwanted ones. It is
-	// called once for each offer.
+	// Reservations returns the IDs of this framework's reservations in an offer, and the operations that release
+	// unwanted ones. It is called once per offer.
 	Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation)
-	// Holder is the instance that an offered reservation belongs to.
+	// Holder returns the instance that owns an offered reservation.
 	Holder(o *offers.Offer, reservation string) (*core.Instance, bool)
-	// Place stores a launch or a reservation, and tells Follow of the new row.
+	// Place stores a launch or a reservation and passes the new row to Follow.
 	Place(i *core.Instance, o *offers.Offer, match offers.Match)
-	// Call sends an answer to offers once the batch is durable.
+	// Call sends a call to an engine after the batch has been committed.
 	Call(engine core.Engine, call offers.Call)
-	// Revive asks all engines for the offers of a role, also for those that were declined.
+	// Revive requests the offers for a role from all engines, including offers that were declined.
 	Revive(role string)
-	// RequestOffersAt has RequestOffers called at that time, or at an earlier one that was asked for.
+	// RequestOffersAt schedules a call of RequestOffers, unless an earlier call is already scheduled.
 	RequestOffersAt(spec core.PathID, at core.Timestamp)
-	// DropStatsAt has DropStats called at that time instead of any other; 0: never.
+	// DropStatsAt schedules a call of DropStats and replaces any scheduled call. A time of 0 cancels it.
 	DropStatsAt(spec core.PathID, at core.Timestamp)
-	// Warn writes to the log.
+	// Warn logs a warning about a spec.
 	Warn(spec core.PathID, format string, args ...any)
 }
 
-// Queue holds the specs that wait and the offers that are still to be matched. It is derived from
-// the instances and can be thrown away at any time.
+// Queue holds the waiting specs and the offers that have not been matched yet. It is derived from the instances, so it
+// can be discarded and rebuilt at any time.
 type Queue struct {
 	cfg     Config
 	st      *state.State
@@ -57,19 +57,19 @@ type Queue struct {
 	rnd     *rand.Rand
 	planner Planner
 
-	waiting      btree.Map[core.PathID, *pendingSpec] // every spec with an instance that waits
-	ready        int                                  // how many of them are not held up by a delay as a whole
-	lastServed   core.PathID                          // spec that was served last (D-40)
-	classes      btree.Map[string, *schedulingClass]  // the ready specs by what they ask for
-	unclassed    btree.Map[core.PathID, *pendingSpec] // and those that are looked at one by one
-	unclassified []*pendingSpec                       // specs that may belong elsewhere now
+	waiting      btree.Map[core.PathID, *pendingSpec] // all specs with a waiting instance
+	ready        int                                  // number of waiting specs that are not fully delayed
+	lastServed   core.PathID                          // last spec served by the round robin
+	classes      btree.Map[string, *schedulingClass]  // ready specs, grouped by their requirements
+	unclassed    btree.Map[core.PathID, *pendingSpec] // ready specs that are matched one by one
+	unclassified []*pendingSpec                       // specs whose class may have changed
 	turns        turns                                // reused by roundRobin
-	held         []*heldOffer                         // offers to be looked at, first in, first out (D-13)
+	held         []*heldOffer                         // offers to match, oldest first
 	lastOffer    uint64                               // number of the last held offer
-	lastScored   core.PathID                          // spec with a placement strategy that was served last
+	lastScored   core.PathID                          // last spec served by a placement strategy
 	tokens       int
-	dirty        bool           // some statistics are to be published
-	publishAt    core.Timestamp // when that may happen again
+	dirty        bool           // some statistics have not been published
+	publishAt    core.Timestamp // earliest time of the next publication
 
 	templates  map[templateKey]*runTemplate
 	penalties  map[penaltyKey]*agentPenalty
@@ -77,24 +77,24 @@ type Queue struct {
 	agents     map[string]knownAgent            // by agent ID; see rememberAgent
 }
 
-// New makes an empty queue; Follow fills it. Of the state it writes only statistics and penalties.
+// New returns an empty queue. Call Follow to fill it. The queue writes only statistics and penalties to st.
 func New(cfg Config, st *state.State, budget *state.Budget, rnd *rand.Rand, p Planner) *Queue {
 	return &Queue{cfg: cfg, st: st, budget: budget, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
 		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent),
 		templates: make(map[templateKey]*runTemplate)}
 }
 
-// Size counts what a queue holds.
+// Size holds the counts of a queue's contents.
 type Size struct {
-	Ready     int // specs that no delay holds up
-	Classes   int // of ready specs
+	Ready     int // specs that are not delayed
+	Classes   int // classes of ready specs
 	Unclassed int // ready specs that are matched one by one
-	Held      int // offers
+	Held      int // held offers
 	Tokens    int // launches left in this period
 	Penalties int // pairs of a spec and an agent with failed launches
 }
 
-// Size counts what the queue holds now.
+// Size returns the current counts.
 func (q *Queue) Size() Size {
 	return Size{Ready: q.ready, Classes: q.classes.Len(), Unclassed: q.unclassed.Len(), Held: len(q.held),
 		Tokens: q.tokens, Penalties: len(q.penalties)}
@@ -104,25 +104,25 @@ func (q *Queue) Size() Size {
 type pendingSpec struct {
 	spec       core.PathID
 	rank       core.PathID      // see Queue.rank
-	roles      []string         // of its waiting instances, in order of their appearance
-	ready      bool             // no delay holds all of it up
-	removed    bool             // it waits no more
+	roles      []string         // roles of the waiting instances, in order of appearance
+	ready      bool             // not all of its instances are delayed
+	removed    bool             // it has left the queue
 	mixed      bool             // it waits in several versions
-	version    core.Timestamp   // of a waiting instance
-	classified bool             // class tells the requirements of its next instance
-	class      *schedulingClass // nil: unclassed, or not known yet
-	first      *core.Instance   // while classified and with a class: the one that is launched next
+	version    core.Timestamp   // version of the first waiting instance
+	classified bool             // class reflects the requirements of its next instance
+	class      *schedulingClass // nil if unclassed or not classified yet
+	first      *core.Instance   // next instance to launch; valid if classified and in a class
 	firstNeed  *offers.Need
-	template   *runTemplate                      // of a run; nil for apps and pods
-	strategy   string                            // offers.Strategy of its present definition
-	scoredUpTo uint64                            // with a strategy: no offer up to this one fits
+	template   *runTemplate                      // set for a job run; nil for apps and pods
+	strategy   string                            // offers.Strategy of its current definition
+	scoredUpTo uint64                            // with a strategy, no offer up to this number fits
 	needs      map[core.Timestamp]*offers.Need   // by spec version; Instance is set per attempt
 	counts     map[core.Timestamp]*offers.Counts // placed instances per version, for specs with constraints
 	awaited    awaitedAgents                     // see awaitsUnusedValue
 	stats      state.QueueStats                  // Funnel and LastOffers of this attempt
 	dirty      bool
 	published  core.Timestamp
-	warned     core.Timestamp // when a defect of matching was last logged
+	warned     core.Timestamp // when a matching problem was last logged
 }
 
 func newPendingSpec(spec core.PathID, strategy string) *pendingSpec {
@@ -131,8 +131,8 @@ func newPendingSpec(spec core.PathID, strategy string) *pendingSpec {
 		stats: state.QueueStats{LastOffers: make(map[string]state.LastOffer)}}
 }
 
-// Follow keeps the set of waiting specs in line with an instance that changed; old is what it was, nil if that is not
-// known.
+// Follow updates the queue after an instance has changed. old is the previous value of the instance, or nil if it is
+// unknown.
 func (q *Queue) Follow(old, i *core.Instance) {
 	wants := i.Scheduled() || q.st.Waits(i.Spec)
 	d, in := q.waiting.Get(i.Spec)
@@ -141,7 +141,7 @@ func (q *Queue) Follow(old, i *core.Instance) {
 		d = newPendingSpec(i.Spec, q.strategy(i.Spec))
 		d.rank = q.rank(i.Spec)
 		q.waiting.Set(i.Spec, d)
-		q.DropStats(i.Spec) // D-12: a new attempt
+		q.DropStats(i.Spec) // a new launch attempt starts with empty statistics
 		q.planner.DropStatsAt(i.Spec, 0)
 	case !wants && in:
 		q.remove(d)
@@ -149,7 +149,7 @@ func (q *Queue) Follow(old, i *core.Instance) {
 	case !in:
 		return
 	}
-	if old == nil || old.Scheduled() || i.Scheduled() { // others are not in line
+	if old == nil || old.Scheduled() || i.Scheduled() { // only waiting instances affect the class
 		q.reclassify(d)
 	}
 	if i.Scheduled() {
@@ -161,7 +161,7 @@ func (q *Queue) Follow(old, i *core.Instance) {
 			d.roles = append(d.roles, i.Role)
 		}
 		if q.isDelayed(i) {
-			q.lookAgain(d) // offers are of no use before the end of the delay, when its timer asks for them
+			q.lookAgain(d) // the delay's timer requests offers when it expires
 		} else {
 			q.RequestOffers(i.Spec)
 		}
@@ -169,13 +169,13 @@ func (q *Queue) Follow(old, i *core.Instance) {
 	d.recount(i, q.st.Placed(i))
 }
 
-// remove ends a launch attempt. What is known of it stays to be seen for a while (D-12).
+// remove ends the launch attempt of a spec. Its statistics remain visible for statsKeptMs.
 func (q *Queue) remove(d *pendingSpec) {
 	q.waiting.Delete(d.spec)
 	d.removed = true
 	q.releaseTemplate(d)
 	q.delay(d)
-	if d.spec.IsRun() { // nobody can ask for them any more
+	if d.spec.IsRun() { // the statistics of a run can no longer be queried
 		q.DropStats(d.spec)
 		return
 	}
@@ -185,26 +185,26 @@ func (q *Queue) remove(d *pendingSpec) {
 	q.planner.DropStatsAt(d.spec, q.planner.Now()+statsKeptMs)
 }
 
-// recount brings the tallies for constraints in line with an instance that changed.
+// recount updates the constraint tallies after an instance has changed.
 func (d *pendingSpec) recount(i *core.Instance, placed bool) {
 	for _, c := range d.counts {
 		c.Remove(i.ID)
 		if placed {
 			c.Add(offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent})
 		} else {
-			d.scoredUpTo = 0 // a place that was taken may be free now
+			d.scoredUpTo = 0 // the freed place may make a rejected offer fit
 		}
 	}
 }
 
-// Recount follows an instance whose row is the same, but which counts differently for constraints now.
+// Recount updates the constraint tallies for an instance whose row is unchanged but which now counts differently.
 func (q *Queue) Recount(i *core.Instance) {
 	if d, ok := q.waiting.Get(i.Spec); ok {
 		d.recount(i, q.st.Placed(i))
 	}
 }
 
-// Forget follows an instance that was removed from the state.
+// Forget updates the queue after an instance has been removed from the state.
 func (q *Queue) Forget(i *core.Instance) {
 	q.Follow(nil, i)
 	if d, ok := q.waiting.Get(i.Spec); ok {
@@ -213,7 +213,7 @@ func (q *Queue) Forget(i *core.Instance) {
 	}
 }
 
-// RebuildNeeds makes the needs of a spec be built anew.
+// RebuildNeeds discards the cached needs of a spec, so that they are built again.
 func (q *Queue) RebuildNeeds(id core.PathID) {
 	if d, ok := q.waiting.Get(id); ok {
 		clear(d.needs)
@@ -222,13 +222,13 @@ func (q *Queue) RebuildNeeds(id core.PathID) {
 	}
 }
 
-// delay takes a spec out of those that are ready.
+// delay marks a spec as not ready and removes it from its class.
 func (q *Queue) delay(d *pendingSpec) {
 	q.setReady(d, false)
 	q.leaveClass(d)
 }
 
-// RequestOffers notes that a spec needs offers now, of whichever engine.
+// RequestOffers marks a waiting spec as ready and requests offers for its roles from all engines.
 func (q *Queue) RequestOffers(id core.PathID) {
 	d, ok := q.waiting.Get(id)
 	if !ok {
@@ -240,14 +240,14 @@ func (q *Queue) RequestOffers(id core.PathID) {
 	}
 }
 
-// RequestAllOffers does so for every waiting spec.
+// RequestAllOffers calls RequestOffers for every waiting spec.
 func (q *Queue) RequestAllOffers() {
 	for _, id := range q.waiting.Keys() {
 		q.RequestOffers(id)
 	}
 }
 
-// lookAgain matches a spec with the next offers, whatever was known of it.
+// lookAgain marks a spec as ready and reclassifies it, so that it is matched against the next offers.
 func (q *Queue) lookAgain(d *pendingSpec) {
 	q.setReady(d, true)
 	q.reclassify(d)
@@ -262,7 +262,7 @@ func (q *Queue) setReady(d *pendingSpec, ready bool) {
 	}
 }
 
-// Wants reports whether an instance of a role could be launched now, if there were an offer.
+// Wants reports whether an instance of the role could be launched now if an offer fit.
 func (q *Queue) Wants(role string) bool {
 	q.Classify()
 	found := false

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	statsEveryMs   = 1000   // statistics of one spec are published at most this often
-	statsLookMs    = 100    // and looked through for what is to be published at most this often
-	statsPerSecond = 100000 // remembered offers copied per second for publishing; more makes it happen less often
-	statsKeptMs    = 600000 // statistics of a spec that waits no more are kept this long (D-12)
+	statsEveryMs   = 1000   // minimum interval between publications for one spec
+	statsLookMs    = 100    // minimum interval between scans for unpublished statistics
+	statsPerSecond = 100000 // remembered offers copied per second; beyond this, the interval grows
+	statsKeptMs    = 600000 // retention of statistics after a spec has left the queue
 )
 
-// countUnused counts an offer that did not fit, under its first reason (behaviour.md 4.5).
+// countUnused records a rejected offer under its first reason.
 func (q *Queue) countUnused(d *pendingSpec, s *heldOffer, no *rejection) {
 	q.markStatsDirty(d)
 	tallyOffer(&d.stats.OfferTally, q.planner.Now(), no)
@@ -30,22 +30,22 @@ func tallyOffer(t *state.OfferTally, now core.Timestamp, no *rejection) {
 	t.Funnel[no.raw[0]]++
 }
 
-// keepLastOffer keeps an agent's last offer that did not match (D-12).
+// keepLastOffer records an agent's last rejected offer, for up to state.MaxLastOffers agents.
 func keepLastOffer(all map[string]state.LastOffer, o state.LastOffer, agent string) {
 	if _, known := all[agent]; known || len(all) < state.MaxLastOffers {
 		all[agent] = o
 	}
 }
 
-// markStatsDirty notes that the statistics of a spec are to be published.
+// markStatsDirty marks the statistics of a spec for publication.
 func (q *Queue) markStatsDirty(d *pendingSpec) {
 	d.dirty, q.dirty = true, true
 }
 
-// rejection is why an offer did not fit: all reasons in funnel order. It is shared and must not be changed.
+// rejection lists all reasons why an offer did not fit, in funnel order. It is shared and read-only.
 type rejection struct{ raw []uint8 }
 
-// rejections holds one for every set of reasons, so that rejecting an offer takes no memory.
+// rejections holds the rejection for every set of reasons, so that rejecting an offer does not allocate.
 var rejections = func() (all [1 << offers.ReasonCount]rejection) {
 	for set := range all {
 		for r := range offers.ReasonCount {
@@ -57,7 +57,7 @@ var rejections = func() (all [1 << offers.ReasonCount]rejection) {
 	return all
 }()
 
-// rejectionOf keeps reasons; without any the constraints are to blame (D-11).
+// rejectionOf returns the shared rejection for the given reasons. An empty list counts as UnfulfilledConstraint.
 func rejectionOf(why []offers.Reason) *rejection {
 	set := 0
 	for _, r := range why {
@@ -69,7 +69,7 @@ func rejectionOf(why []offers.Reason) *rejection {
 	return &rejections[set]
 }
 
-// publish is a copy of the statistics for readers.
+// publish returns a copy of the statistics for readers and marks them as published.
 func (d *pendingSpec) publish(now core.Timestamp) *state.QueueStats {
 	c := d.stats
 	c.LastOffers = maps.Clone(d.stats.LastOffers)
@@ -77,8 +77,8 @@ func (d *pendingSpec) publish(now core.Timestamp) *state.QueueStats {
 	return &c
 }
 
-// PublishStats makes the statistics visible to readers, each spec at most once per statsEveryMs. It returns
-// when it has more to publish; 0: it has not.
+// PublishStats makes the statistics visible to readers, at most once per statsEveryMs for each spec. It returns the
+// time at which to call it again, or 0 if everything has been published.
 func (q *Queue) PublishStats() (again core.Timestamp) {
 	if !q.dirty {
 		return 0
@@ -88,7 +88,7 @@ func (q *Queue) PublishStats() (again core.Timestamp) {
 	}
 	q.dirty = false
 	next := core.Timestamp(0)
-	// due tells whether something may be published again; if not, it is put off.
+	// due reports whether an entry should be published now. If it is too early, due schedules the next attempt.
 	due := func(dirty bool, published core.Timestamp, all, remembered int) bool {
 		if !dirty {
 			return false
@@ -124,7 +124,7 @@ func (q *Queue) PublishStats() (again core.Timestamp) {
 	return 0
 }
 
-// DropStats forgets the statistics of a spec.
+// DropStats deletes the statistics of a spec.
 func (q *Queue) DropStats(id core.PathID) {
 	if q.st.Stats(id) != nil {
 		q.st.SetStats(id, nil)

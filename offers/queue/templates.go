@@ -5,7 +5,7 @@ import (
 	"stadion/offers"
 )
 
-// templateKey identifies the runs that ask the same of an offer.
+// templateKey identifies the job runs that have the same requirements.
 type templateKey struct {
 	job     core.JobKey
 	version core.Timestamp

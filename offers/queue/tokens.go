@@ -1,16 +1,16 @@
 package queue
 
-// hasToken reports whether the limit of launches per period allows one more (behaviour.md 7.6).
+// hasToken reports whether the rate limit allows another launch in the current period.
 func (q *Queue) hasToken() bool { return q.cfg.LaunchTokens == 0 || q.tokens > 0 }
 
-// RefillTokens begins a new period of launches.
+// RefillTokens starts a new period of the launch rate limit.
 func (q *Queue) RefillTokens() { q.setTokens(q.cfg.LaunchTokens) }
 
-// ReturnToken lets one more launch go out, as one has arrived.
+// ReturnToken allows one more launch, because an earlier launch has been confirmed.
 func (q *Queue) ReturnToken() { q.setTokens(min(q.tokens+1, q.cfg.LaunchTokens)) }
 
 func (q *Queue) setTokens(n int) {
-	if !q.hasToken() { // offers were declined meanwhile
+	if !q.hasToken() { // offers were declined while there were no tokens
 		q.RequestAllOffers()
 	}
 	q.tokens = n
