@@ -7,7 +7,7 @@ import (
 
 const mebibyte = 1 << 20
 
-// amounts is how much there is of what pods share on a node.
+// amounts holds quantities of the resources that pods share on a node.
 type amounts struct {
 	cpus   int64 // thousandths
 	memory int64 // bytes
@@ -20,14 +20,15 @@ func (a amounts) minus(b amounts) amounts {
 	return amounts{a.cpus - b.cpus, a.memory - b.memory, a.disk - b.disk, a.gpus - b.gpus, a.pods - b.pods}
 }
 
-// amountsOf reads a list of resources.
+// amountsOf converts a Kubernetes resource list to amounts.
 func (c *Config) amountsOf(l corev1.ResourceList) amounts {
 	gpus := l[corev1.ResourceName(c.GPUResource)]
 	return amounts{l.Cpu().MilliValue(), l.Memory().Value(), l.StorageEphemeral().Value(), gpus.Value(),
 		l.Pods().Value()}
 }
 
-// requests is what the cluster's scheduler counts for a pod: sidecars, init containers and overhead included.
+// requests returns the resources that the Kubernetes scheduler accounts for a pod, including sidecars, init containers
+// and overhead.
 func (c *Config) requests(p *corev1.Pod) amounts {
 	out := c.amountsOf(resource.PodRequests(p, resource.PodResourcesOptions{}))
 	out.pods = 1

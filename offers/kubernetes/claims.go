@@ -21,38 +21,40 @@ import (
 )
 
 const (
-	// annotationVolume holds on a claim what was reserved and created with it, as a claimRecord.
+	// annotationVolume holds the claimRecord of a claim, as JSON.
 	annotationVolume = "stadion.io/volume"
-	// annotationUnwanted is since when a claim is to go because somebody ordered it.
+	// annotationUnwanted holds the time at which a claim was marked for deletion.
 	annotationUnwanted = "stadion.io/unwanted"
-	// madeToMeasure is the size of the disk that is offered for volumes, in MiB: a storage class sets the bounds.
+	// madeToMeasure is the size of the disk that is offered for persistent volumes, in MiB. It is effectively
+	// unlimited, because the storage class sets the real limits.
 	madeToMeasure = 1 << 30
-	principal     = "stadion" // of reservations, which nobody but us can make here
+	principal     = "stadion" // of all reservations; only Stadion reserves on Kubernetes
 )
 
-// claimRecord is what a claim is to Mesos: a volume and what is reserved beside it, for one instance.
+// claimRecord describes a claim in the terms of Mesos: one volume of an instance and the resources reserved with it.
 type claimRecord struct {
 	Reservation string
 	Role        string
-	Node        string            // on which it was reserved
-	Beside      []offers.Resource // cpus, mem, ports and so on, the same on all claims of a reservation
+	Node        string            // node on which it was reserved
+	Beside      []offers.Resource // cpus, mem, ports and so on; equal for all claims of a reservation
 	Volume      offers.Resource
 }
 
-// reservation is what a resident instance has in the cluster (K-12). Nothing is set aside on any node: while no pod
-// uses the claims, the offers of one node that can mount them show them, with the amounts that the instance needs.
+// reservation represents the claims of a resident instance. No capacity is set aside on any node. Instead, while no pod
+// uses the claims, the offers of one node that can mount them include the volumes and the resources that the instance
+// needs.
 type reservation struct {
 	claimRecord
 	claims map[string]*corev1.PersistentVolumeClaim // by name
-	shown  bool                                     // by an offer that nobody has answered
+	shown  bool                                     // included in an outstanding offer
 }
 
-// reserve makes the claims of the reservations that an offer is used for.
+// reserve carries out the RESERVE, CREATE and DESTROY operations of an accepted offer by creating and deleting claims.
 func (c *cluster) reserve(node string, ops []offers.Operation) {
 	beside := make(map[string][]offers.Resource)
 	for i := range ops {
 		for _, r := range ops[i].Reserve {
-			if r.Disk == nil { // the disks of volumes are made with their claims
+			if r.Disk == nil { // the disk of a volume is recorded with its own claim
 				id := reservationID(&r)
 				beside[id] = append(beside[id], r)
 			}
@@ -64,14 +66,14 @@ func (c *cluster) reserve(node string, ops []offers.Operation) {
 			record := claimRecord{Reservation: id, Role: v.Role(), Node: node, Beside: beside[id], Volume: v}
 			text, err := json.Marshal(record)
 			if err != nil {
-				panic(err) // plain values
+				panic(err) // cannot fail for plain values
 			}
 			c.writer.claim(c.newClaim(&v, string(text)))
 		}
 		for _, v := range ops[i].Destroy {
 			name := claimName(v.Disk.PersistenceID)
 			if r := c.reservations[reservationID(&v)]; r != nil && r.claims[name] != nil &&
-				r.claims[name].Spec.VolumeName == "" { // there are no data to keep, and it would take the next disk
+				r.claims[name].Spec.VolumeName == "" { // unbound: it holds no data and would take the next free disk
 				c.writer.deleteClaim(name)
 			} else {
 				c.writer.unwant(name)
@@ -80,7 +82,7 @@ func (c *cluster) reserve(node string, ops []offers.Operation) {
 	}
 }
 
-// reservationID is the instance that something is reserved for.
+// reservationID returns the ID of the reservation that a resource belongs to.
 func reservationID(r *offers.Resource) string {
 	_, id := offers.ReservationLabels(r)
 	return id
@@ -130,7 +132,7 @@ func (c *cluster) claimSeen(o *corev1.PersistentVolumeClaim) {
 	r.claims[o.Name] = o
 }
 
-// claimGone forgets a claim, and the reservation with its last one.
+// claimGone forgets a claim, and forgets its reservation if that was the last claim.
 func (c *cluster) claimGone(o *corev1.PersistentVolumeClaim) {
 	delete(c.unwanted, o.Name)
 	for id, r := range c.reservations {
@@ -140,7 +142,8 @@ func (c *cluster) claimGone(o *corev1.PersistentVolumeClaim) {
 	}
 }
 
-// mount notes whether a pod uses its claims. Reservations that it leaves are offered again, first where it was.
+// mount records whether a pod uses its claims. When it stops using them, its reservation is offered again, preferably
+// on the same node.
 func (c *cluster) mount(p *pod, uses bool) {
 	if len(p.claims) == 0 || p.mounting == uses {
 		return
@@ -161,7 +164,7 @@ func (c *cluster) mount(p *pod, uses bool) {
 	}
 }
 
-// claimsOf are the claims that a pod mounts.
+// claimsOf returns the names of the claims that a pod mounts.
 func claimsOf(o *corev1.Pod) (names []string) {
 	for i := range o.Spec.Volumes {
 		if claim := o.Spec.Volumes[i].PersistentVolumeClaim; claim != nil {
@@ -171,7 +174,7 @@ func claimsOf(o *corev1.Pod) (names []string) {
 	return names
 }
 
-// free: no pod runs with the claims.
+// free reports whether no pod uses the claims of a reservation.
 func (c *cluster) free(r *reservation) bool {
 	for name := range r.claims {
 		if c.mounted[name] > 0 {
@@ -181,7 +184,7 @@ func (c *cluster) free(r *reservation) bool {
 	return true
 }
 
-// showAgain has a reservation offered, whatever its role has refused so far.
+// showAgain causes a free reservation to be offered, even if its role has declined the node.
 func (c *cluster) showAgain(r *reservation) {
 	if n := c.nodeFor(r); n != nil && c.free(r) {
 		delete(n.refused, r.Role)
@@ -189,8 +192,8 @@ func (c *cluster) showAgain(r *reservation) {
 	}
 }
 
-// nodeFor is the node whose offers show a reservation: the last one if pods can go there, else the first that can mount
-// the claims.
+// nodeFor returns the node whose offers include a reservation. It uses the previous node if that is still suitable, or
+// else the first node that can mount the claims. It returns nil if there is none.
 func (c *cluster) nodeFor(r *reservation) *node {
 	now := time.Now()
 	can := func(n *node) bool { return n != nil && n.offerable(now) && c.mounts(n, r) }
@@ -205,8 +208,7 @@ func (c *cluster) nodeFor(r *reservation) *node {
 	return nil
 }
 
-// mounts tells whether the disks behind the claims can be mounted on a node. Claims that nothing was made for yet go
-// anywhere.
+// mounts reports whether a node can mount the volumes behind the claims. An unbound claim fits any node.
 func (c *cluster) mounts(n *node, r *reservation) bool {
 	for _, claim := range r.claims {
 		disk := c.disks[claim.Spec.VolumeName]
@@ -217,8 +219,8 @@ func (c *cluster) mounts(n *node, r *reservation) bool {
 	return true
 }
 
-// show adds to an offer the reservations of its role, as far as there is room for them. Their ports are others where
-// somebody else has taken those.
+// show returns the resources of the role's reservations that fit on the node, and subtracts them from free. Reserved
+// ports that other pods have taken are replaced by free ones.
 func (c *cluster) show(n *node, role string, free *amounts, taken []int32) (out []offers.Resource,
 	shown []*reservation, ports []int32) {
 	for _, id := range slices.Sorted(maps.Keys(c.reservations)) {
@@ -255,7 +257,7 @@ func allocated(r offers.Resource, role string) offers.Resource {
 	return r
 }
 
-// freePorts are as many ports as there were, the same ones where they are free; each is a range of its own.
+// freePorts returns as many ports as were contains, keeping each one that is still free. Each port is a separate range.
 func freePorts(cfg *Config, were []offers.Range, taken []int32) (out []offers.Range) {
 	next := cfg.HostPorts.Begin
 	used := func(p uint64) bool {
@@ -301,7 +303,8 @@ func (c *cluster) sweepClaims(now time.Time) {
 	}
 }
 
-// claim makes a claim. One that exists is of an earlier try: names come from persistence ids.
+// claim queues the creation of a claim. If the claim already exists, an earlier attempt created it, because its name is
+// derived from the persistence ID.
 func (w *writer) claim(o *corev1.PersistentVolumeClaim) {
 	w.do("make the claim "+o.Name, func(ctx context.Context) error {
 		if err := w.leads(ctx); err != nil {

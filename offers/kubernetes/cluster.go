@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	// settled is how long a node must have been ready before it is offered: pods of DaemonSets arrive first (K-30).
+	// settled is how long a node must have been ready before it is offered, so that the pods of DaemonSets start first.
 	settled = 30 * time.Second
-	// lostAfter is how long a node must be silent, from when the cluster says so, until its pods count as unreachable.
-	// It says so after 50 s, a Mesos master after 75; and once its API server was away it says so of nodes that live,
-	// until they are heard again.
+	// lostAfter is how long Kubernetes must have reported a node as unresponsive before its pods count as unreachable.
+	// Kubernetes reports this after 50 s and a Mesos master after 75 s, so this makes up the difference. It also covers
+	// an outage of the API server, after which healthy nodes appear unresponsive until their next heartbeat.
 	lostAfter = 25 * time.Second
-	// leastCPUs and leastMemory are the smallest room that is offered, as Mesos does.
+	// leastCPUs and leastMemory are the smallest amounts that are offered, as in Mesos.
 	leastCPUs, leastMemory = 10, 32 * mebibyte
-	sweepInterval          = time.Minute // between two looks for ended pods to delete
+	sweepInterval          = time.Minute // interval between checks for finished pods to delete
 )
 
-// cluster is what the driver knows of nodes and of our pods, and what it offers. It is used by one goroutine.
+// cluster is the driver's view of the nodes, its own pods and its offers. Only the run goroutine uses it.
 type cluster struct {
 	cfg    *Config
 	emit   func(offers.Event)
-	clock  *remoteclock.Clock // of the API server
+	clock  *remoteclock.Clock // clock of the API server
 	writer interface {
 		create(*corev1.Pod)
-		delete(name string, uid types.UID, grace *int64) // of so many seconds; nil: that of the pod
-		look(name string)                                // how it is
+		delete(name string, uid types.UID, grace *int64) // grace is in seconds; nil uses the pod's own
+		look(name string)                                // reads the current state of a pod
 		claim(*corev1.PersistentVolumeClaim)
 		unwant(claim string)
 		release(pod string)
@@ -45,17 +45,18 @@ type cluster struct {
 	connected bool
 
 	nodes   map[string]*node
-	pods    map[string]*pod // ours, by name
-	changed map[string]bool // nodes whose offers are to be looked at
+	pods    map[string]*pod // this framework's pods, by name
+	changed map[string]bool // nodes whose offers must be recomputed
 	offered map[string]*node
-	offers  int       // made so far
-	swept   time.Time // when ended pods were last looked for
-	series  string    // tells the offers of one connection from those of others
+	offers  int       // number of offers made so far
+	swept   time.Time // time of the last sweep for finished pods
+	series  string    // prefix that makes offer IDs unique to a connection
 
-	reservations map[string]*reservation             // by the instance that they are for
-	mounted      map[string]int                      // pods that run with a claim, by its name
-	unwanted     map[string]time.Time                // claims to delete, and since when on the API server's clock
-	disks        map[string]*corev1.PersistentVolume // by name
+	reservations map[string]*reservation // by reservation ID
+	mounted      map[string]int          // number of active pods per claim name
+	// claims to delete, with the time of marking on the API server's clock
+	unwanted map[string]time.Time
+	disks    map[string]*corev1.PersistentVolume // by name
 
 	roles      []string
 	suppressed map[string]bool
@@ -71,7 +72,7 @@ func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, s
 	return c
 }
 
-// node is the row of a node. Pods may be seen before their node.
+// node returns the entry for a node and creates it if necessary, because a pod may be seen before its node.
 func (c *cluster) node(name string) *node {
 	n := c.nodes[name]
 	if n == nil {
@@ -82,10 +83,10 @@ func (c *cluster) node(name string) *node {
 	return n
 }
 
-// nodeSeen takes in a node that is new or has changed.
+// nodeSeen records a new or changed node.
 func (c *cluster) nodeSeen(o *corev1.Node) {
 	n := c.node(o.Name)
-	if !maps.Equal(n.labels, o.Labels) { // constraints may want it now, or no longer
+	if !maps.Equal(n.labels, o.Labels) { // new labels may change the result of constraints
 		c.rescind(n)
 		clear(n.refused)
 	}
@@ -95,7 +96,7 @@ func (c *cluster) nodeSeen(o *corev1.Node) {
 	c.lookAtSilent(n, time.Now())
 }
 
-// lookAtSilent finds out whether anybody knows how the pods of a node are, and tells of them what that changes (K-04).
+// lookAtSilent updates whether a node counts as lost, and reports the resulting status changes of its pods.
 func (c *cluster) lookAtSilent(n *node, now time.Time) {
 	if lost := !n.known || n.silent && now.Sub(n.silentSince) >= lostAfter; lost != n.lost {
 		n.lost = lost
@@ -103,7 +104,7 @@ func (c *cluster) lookAtSilent(n *node, now time.Time) {
 	}
 }
 
-// nodeGone: the object of a node is missing. Its pods may run on (K-04).
+// nodeGone handles the deletion of a Node object. Its pods may still be running.
 func (c *cluster) nodeGone(name string) {
 	n := c.node(name)
 	n.readySince = time.Time{}
@@ -115,7 +116,7 @@ func (c *cluster) nodeGone(name string) {
 	c.forget(name, n)
 }
 
-// forget drops the row of a node that is gone with all its pods.
+// forget removes the entry of a node once the node and all its pods are gone.
 func (c *cluster) forget(name string, n *node) {
 	if !n.known && len(n.others) == 0 && len(n.ours) == 0 {
 		c.rescind(n)
@@ -124,13 +125,13 @@ func (c *cluster) forget(name string, n *node) {
 	}
 }
 
-// othersSeen takes in a bound pod that is not ours.
+// othersSeen records a bound pod that belongs to another owner.
 func (c *cluster) othersSeen(p *corev1.Pod) {
 	c.node(p.Spec.NodeName).others[p.UID] = c.cfg.holdingOf(p)
 	c.changed[p.Spec.NodeName] = true
 }
 
-// othersGone: such a pod has ended or is gone.
+// othersGone handles the termination or deletion of another owner's pod.
 func (c *cluster) othersGone(p *corev1.Pod) {
 	n := c.node(p.Spec.NodeName)
 	delete(n.others, p.UID)
@@ -138,7 +139,7 @@ func (c *cluster) othersGone(p *corev1.Pod) {
 	c.forget(p.Spec.NodeName, n)
 }
 
-// subscribed begins a connection.
+// subscribed starts a connection and emits Subscribed.
 func (c *cluster) subscribed(url string) {
 	c.series, c.connected = uuid.NewString(), true
 	c.emit(offers.Subscribed{FrameworkID: c.framework, MasterURL: url, HomeRegion: c.homeRegion(),
@@ -148,7 +149,7 @@ func (c *cluster) subscribed(url string) {
 	}
 }
 
-// disconnected ends the connection: its offers are void, pods run on.
+// disconnected ends the connection. Its offers become invalid, but pods keep running.
 func (c *cluster) disconnected(why string) {
 	c.connected = false
 	for _, n := range c.nodes {
@@ -157,7 +158,7 @@ func (c *cluster) disconnected(why string) {
 	c.emit(offers.Disconnected{Reason: why})
 }
 
-// homeRegion is the region of most nodes: specs without a constraint on regions stay there (K-24).
+// homeRegion returns the region with the most nodes. Specs without a region constraint run only there.
 func (c *cluster) homeRegion() (home string) {
 	count := make(map[string]int)
 	for _, n := range c.nodes {
@@ -173,7 +174,7 @@ func (c *cluster) homeRegion() (home string) {
 	return home
 }
 
-// setRoles says for which roles the framework is there, and which of them want no offers.
+// setRoles sets the framework's roles, and those of them for which offers are suppressed.
 func (c *cluster) setRoles(roles, suppressed []string) {
 	c.roles, c.suppressed = slices.Clone(roles), make(map[string]bool)
 	for _, r := range suppressed {
@@ -182,7 +183,7 @@ func (c *cluster) setRoles(roles, suppressed []string) {
 	c.lookAgain()
 }
 
-// revive ends suppression and refusals of some roles, of all if none is named.
+// revive clears the suppression and the filters of the given roles, or of all roles if none is given.
 func (c *cluster) revive(roles []string) {
 	for _, r := range c.named(roles) {
 		delete(c.suppressed, r)
@@ -212,7 +213,7 @@ func (c *cluster) lookAgain() {
 	}
 }
 
-// offer tells of new room on nodes that have changed, and takes back what is no longer there.
+// offer sends offers for the nodes that have changed, and rescinds offers whose resources are no longer available.
 func (c *cluster) offer(now time.Time) {
 	if !c.connected || len(c.changed) == 0 {
 		return
@@ -238,12 +239,13 @@ func (c *cluster) offer(now time.Time) {
 	}
 }
 
-// offerable: new pods may go there now.
+// offerable reports whether new pods may be placed on the node.
 func (n *node) offerable(now time.Time) bool {
 	return n.known && n.open && n.ready && now.Sub(n.readySince) >= settled
 }
 
-// next is the role that gets the next offer of a node: one role at a time, by turns.
+// next returns the role that receives the next offer for a node. Roles take turns, and a node is offered to one role at
+// a time.
 func (c *cluster) next(n *node, free amounts, now time.Time) (string, bool) {
 	if !n.offerable(now) || free.pods < 1 || free.cpus < leastCPUs && free.memory < leastMemory {
 		return "", false
@@ -283,7 +285,7 @@ func (c *cluster) rescind(n *node) {
 	}
 }
 
-// withdraw ends the offer of a node; the reservations in it may be shown again.
+// withdraw removes the outstanding offer of a node, so that its reservations can be offered again.
 func (c *cluster) withdraw(n *node) {
 	if n.offer == nil {
 		return
@@ -295,7 +297,8 @@ func (c *cluster) withdraw(n *node) {
 	n.offer = nil
 }
 
-// decline ends offers; the role gets no other one of these nodes for so many seconds, unless their room grows.
+// decline withdraws offers. The role receives no new offer for these nodes for the given number of seconds, unless
+// their free resources grow.
 func (c *cluster) decline(now time.Time, ids []string, seconds float64) {
 	for _, id := range ids {
 		if n := c.offered[id]; n != nil {
@@ -312,7 +315,7 @@ func (c *cluster) refuse(n *node, now time.Time, seconds float64) {
 	c.changed[n.agent.ID] = true
 }
 
-// tick looks at what only time changes.
+// tick handles the changes that depend only on the passage of time.
 func (c *cluster) tick(now time.Time) {
 	wanted := slices.ContainsFunc(c.roles, func(role string) bool { return !c.suppressed[role] })
 	for name, n := range c.nodes {

@@ -21,52 +21,54 @@ import (
 	"stadion/offers"
 )
 
-// Config is where the cluster is and what its operator decided.
+// Config holds the connection settings and the operator's policies for a Kubernetes cluster.
 type Config struct {
-	Kubeconfig string // path of a kubeconfig; empty: the server runs in the cluster
-	Address    string // of this server, as host:port
-	Store      string // which state this server leads with: a copy of it must not lead, too
-	Recover    bool   // a stored framework of another cluster is given up instead of ending the server
-	// Extend keeps the lead and tells until when nobody else can have it. Pods are made only while it lasts (K-25).
+	Kubeconfig string // path of a kubeconfig; empty uses the in-cluster configuration
+	Address    string // address of this server, as host:port
+	Store      string // identifies this server's stored state, so that a copy cannot also lead
+	Recover    bool   // abandon a stored framework of another cluster instead of exiting
+	// Extend renews the leader's lease and returns the time until which no other server can lead. Pods are created only
+	// before that time.
 	Extend    func(context.Context) (until time.Time, err error)
-	Specs     func() iter.Seq[core.RunSpec]       // all apps and pods, for what they have beside their instances
-	Waiting   func() iter.Seq2[core.RunSpec, int] // those of them that find no room, and how many instances
-	Namespace string                              // of the apps
+	Specs     func() iter.Seq[core.RunSpec]       // all apps and pods, for their Services and disruption budgets
+	Waiting   func() iter.Seq2[core.RunSpec, int] // specs that fit on no node, with the number of waiting instances
+	Namespace string                              // namespace of the apps
 
-	// WaitingNamespace is where pods stand for what finds no room, so that the cluster may grow; empty: nowhere.
+	// WaitingNamespace is the namespace for placeholder pods, which trigger the cluster autoscaler when instances fit
+	// on no node. If it is empty, no placeholders are created.
 	WaitingNamespace string
 
 	NodeAddress      string       // type of the address by which load balancers and health checks reach a node
-	NodeSelector     string       // nodes that may run apps, as a label selector
-	Tolerations      []string     // keys of taints that do not keep apps away
-	DirectBinding    bool         // we bind pods to nodes, not the cluster's scheduler
-	HostPorts        offers.Range // for ports that definitions leave open
-	DefaultImage     string       // of apps that name none; empty: they wait
+	NodeSelector     string       // label selector for the nodes that may run apps
+	Tolerations      []string     // keys of the taints that apps tolerate
+	DirectBinding    bool         // bind pods to nodes directly, bypassing the Kubernetes scheduler
+	HostPorts        offers.Range // range for dynamically assigned host ports
+	DefaultImage     string       // image for apps without one; if empty, such apps cannot launch
 	HelperImage      string       // Stadion's own image, which fetches artifacts
 	ImagePullSecrets []string
-	Users            map[string]int64 // numbers of the users that definitions name
-	CPULimits        bool             // cpus are a hard limit, too
-	DiskLimits       bool             // disk is a hard limit, too
-	GPUResource      string           // what the cluster calls gpus
-	StorageClass     string           // of persistent volumes; empty: the cluster's default
-	VolumeRetention  time.Duration    // how long a volume stays after somebody had it destroyed
+	Users            map[string]int64 // numeric IDs of the user names in definitions
+	CPULimits        bool             // also enforce cpus as a hard limit
+	DiskLimits       bool             // also enforce disk as a hard limit
+	GPUResource      string           // name of the GPU resource in the cluster
+	StorageClass     string           // for persistent volumes; empty uses the cluster's default
+	VolumeRetention  time.Duration    // how long a destroyed volume is kept before it is deleted
 
-	StopDelay   time.Duration // before SIGTERM, until proxies have heard that the instance goes
-	StopTimeout time.Duration // longest time for what is left to write when the server ends
+	StopDelay   time.Duration // delay before SIGTERM, so that proxies can remove the instance
+	StopTimeout time.Duration // maximum time to finish pending writes at shutdown
 	Log         *zap.Logger
 
-	wrap func(http.RoundTripper) http.RoundTripper // between us and the API server, for tests
+	wrap func(http.RoundTripper) http.RoundTripper // wraps the transport to the API server, for tests
 }
 
-// DefaultConfig is a cluster without special wishes.
+// DefaultConfig returns the default configuration.
 func DefaultConfig() Config {
 	return Config{Namespace: "marathon", NodeAddress: "InternalIP", NodeSelector: "kubernetes.io/os=linux",
 		HostPorts: offers.Range{Begin: 21000, End: 29999}, GPUResource: "nvidia.com/gpu", StopDelay: 3 * time.Second,
 		StopTimeout: 5 * time.Second, VolumeRetention: 7 * 24 * time.Hour, Log: zap.NewNop()}
 }
 
-// connection is how to reach the API server. The server's own answers set the pace, so the client's limit is off
-// (K-29).
+// connection returns the client configuration for the API server. Client-side rate limiting is disabled, because the
+// driver follows the server's own flow control.
 func (c *Config) connection() (*rest.Config, error) {
 	out, err := rest.InClusterConfig()
 	if c.Kubeconfig != "" {
@@ -82,13 +84,14 @@ func (c *Config) connection() (*rest.Config, error) {
 	return out, nil
 }
 
-// logged has what client-go says in our own log: it takes the context's logger, else stderr.
+// logged returns a context that sends the output of client-go to the server's log. Without it, client-go writes to
+// stderr.
 func (c *Config) logged(ctx context.Context) context.Context {
 	return logr.NewContext(ctx, funcr.New(func(prefix, text string) { c.Log.Debug(prefix + " " + text) },
 		funcr.Options{}))
 }
 
-// Validate finds values that no cluster could make sense of.
+// Validate returns an error if the configuration is invalid for any cluster.
 func (c *Config) Validate() error {
 	if _, err := labels.Parse(c.NodeSelector); err != nil {
 		return fmt.Errorf("selector of nodes %q: %w", c.NodeSelector, err)
@@ -96,13 +99,13 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// selects tells whether the operator lets apps run on a node (K-30).
+// selects reports whether a node matches the operator's node selector.
 func (c *Config) selects(o *corev1.Node) bool {
 	s, err := labels.Parse(c.NodeSelector)
 	return err == nil && s.Matches(labels.Set(o.Labels))
 }
 
-// tolerated tells whether apps may run on a node in spite of a taint.
+// tolerated reports whether apps may run on a node with the given taint.
 func (c *Config) tolerated(t *corev1.Taint) bool {
 	return t.Effect == corev1.TaintEffectPreferNoSchedule || slices.Contains(c.Tolerations, t.Key)
 }

@@ -15,7 +15,7 @@ import (
 
 const sandbox = "/mnt/mesos/sandbox"
 
-// fields are the names of what apps and containers of pods have in common.
+// fields holds the field names that error messages use for settings that both apps and pod containers have.
 type fields struct{ image, fetch, volumes, ports string }
 
 var (
@@ -23,7 +23,7 @@ var (
 	podFields = fields{"image", "artifacts", "volumeMounts", "endpoints"}
 )
 
-// container is one container while it is being translated.
+// container holds the state of translating one container.
 type container struct {
 	corev1.Container
 	*translation
@@ -32,7 +32,7 @@ type container struct {
 	env  map[string]corev1.EnvVar
 }
 
-// app makes the one container of an app.
+// app builds the single container of an app.
 func (t *translation) app(a *core.App, task *offers.TaskInfo) {
 	t.secrets = a.Secrets
 	t.shareNode(a.HostNetworking(), task.Container)
@@ -55,18 +55,18 @@ func (t *translation) app(a *core.App, task *offers.TaskInfo) {
 		}
 	}
 	if a.Container == nil || a.Container.Docker == nil {
-		// As on Mesos, a command is not the first process of all: that one would ignore SIGTERM unless it handles it.
+		// As on Mesos, the command must not run as PID 1, which ignores SIGTERM unless it installs a handler.
 		t.pod.Spec.ShareProcessNamespace = new(true)
 	}
 	c.setSecretEnv(a.Env)
 	c.setReadiness(a)
-	if a.Check != nil { // it would only be shown
+	if a.Check != nil { // the result of a general check is only informational
 		t.ignored = append(t.ignored, "check")
 	}
 	c.add()
 }
 
-// group makes the containers of a pod of Marathon.
+// group builds the containers of a Marathon pod.
 func (t *translation) group(p *core.Pod, g *offers.TaskGroup) {
 	t.secrets, t.executor = p.Secrets, &g.Executor
 	t.shareNode(p.HostNetworking(), g.Executor.Container)
@@ -87,7 +87,7 @@ func (t *translation) group(p *core.Pod, g *offers.TaskGroup) {
 	t.field = ""
 }
 
-// container translates a task, but for what only its definition says.
+// container translates a task. The caller adds the settings that only the definition contains.
 func (t *translation) container(name string, at fields, task *offers.TaskInfo) *container {
 	c := &container{translation: t, at: at, task: task, env: make(map[string]corev1.EnvVar)}
 	c.Name, c.TerminationMessagePolicy = name, corev1.TerminationMessageFallbackToLogsOnError
@@ -124,7 +124,7 @@ func (t *translation) container(name string, at fields, task *offers.TaskInfo) *
 	return c
 }
 
-// add puts the container into the pod, behind what fetches its artifacts.
+// add adds the container to the pod, together with the init container that fetches its artifacts.
 func (c *container) add() {
 	for _, name := range slices.Sorted(maps.Keys(c.env)) {
 		c.Env = append(c.Env, c.env[name])
@@ -133,7 +133,8 @@ func (c *container) add() {
 	c.pod.Spec.Containers = append(c.pod.Spec.Containers, c.Container)
 }
 
-// setImage also sets the working directory, which is the sandbox for those without an image of their own (K-09).
+// setImage sets the image and the pull policy. A container without its own image uses the default image, with the
+// sandbox as its working directory.
 func (c *container) setImage(name string, force bool) {
 	if name == "" {
 		c.WorkingDir = sandbox
@@ -157,7 +158,7 @@ func (c *container) setImage(name string, force bool) {
 	c.Image = full.String()
 }
 
-// setCommand: a program to run replaces the entry point of the image, arguments alone follow it (K-09).
+// setCommand sets the command. A command replaces the image's entrypoint, while arguments alone are passed to it.
 func (c *container) setCommand() {
 	switch cmd := c.task.Command; {
 	case cmd.Shell:
@@ -171,7 +172,7 @@ func (c *container) setCommand() {
 
 func shell(command string) []string { return []string{"/bin/sh", "-c", literal(command)} }
 
-// literal is text in which Kubernetes finds nothing to replace (K-26).
+// literal escapes a string so that Kubernetes does not expand $(VAR) references in it.
 func literal(s string) string { return strings.ReplaceAll(s, "$", "$$") }
 
 func literals(list []string) []string {
@@ -182,7 +183,7 @@ func literals(list []string) []string {
 	return out
 }
 
-// setEnv sets what an agent of Mesos tells its tasks, and over it what the launch sets.
+// setEnv sets the variables that a Mesos agent would provide, and then the task's own variables, which override them.
 func (c *container) setEnv() {
 	for name, value := range map[string]string{
 		"MESOS_SANDBOX": sandbox, "MESOS_DIRECTORY": sandbox, "MESOS_SLAVE_ID": c.task.AgentID,
@@ -203,7 +204,7 @@ func (c *container) setVariable(name, value string) {
 	c.env[name] = corev1.EnvVar{Name: name, Value: literal(value)}
 }
 
-// setPorts declares the ports, so that the scheduler and Services know them (K-08, K-13).
+// setPorts declares the container's ports, so that the Kubernetes scheduler and Services can use them.
 func (c *container) setPorts() {
 	for _, p := range c.task.Ports {
 		n := c.ports
@@ -226,7 +227,7 @@ func (c *container) setPorts() {
 	}
 }
 
-// protocolOf takes other words, which pods of Marathon may have for discovery, for what is spoken over TCP.
+// protocolOf converts a protocol name. Marathon pods may use other names for discovery, and these are treated as TCP.
 func protocolOf(word string) corev1.Protocol {
 	if p := corev1.Protocol(strings.ToUpper(word)); p == corev1.ProtocolUDP || p == corev1.ProtocolSCTP {
 		return p
@@ -234,7 +235,8 @@ func protocolOf(word string) corev1.Protocol {
 	return corev1.ProtocolTCP
 }
 
-// portName is the name of the port with that number in the definition, as in PORT0. Services find it by this name.
+// portName returns the name of the port at index n of the definition, numbered like PORT0. Services refer to the port
+// by this name.
 func portName(n int, p corev1.Protocol) string {
 	name := "port" + strconv.Itoa(n)
 	if p != corev1.ProtocolTCP {

@@ -1,22 +1,22 @@
-// Package kubernetes is the adapter to a Kubernetes cluster: nodes are agents, their free room is an offer, pods are
-// tasks, and what a watch shows of them are status updates. It has the same methods as the adapter to Mesos, so nothing
-// outside asks which engine it speaks to. No type of client-go leaves the package.
+// Package kubernetes is the driver for a Kubernetes cluster. It presents nodes as agents, their free resources as
+// offers, pods as tasks, and changes of pods as status updates. It has the same methods as the Mesos driver, so callers
+// do not need to know which engine they use. No client-go type is exposed outside the package.
 //
 //	           +-- lists and watches: nodes, all bound pods, our pods
 //	           v
-//	driver: rows of nodes and pods --> offers --------> sink(Event)
-//	           ^                  \--> statuses ---/
+//	driver: state of nodes and pods --> offers --------> sink(Event)
+//	           ^                   \--> statuses ---/
 //	           |
 //	Send --> launches, kills --> API server
 //
-// What a pod looks like is in pod.go (its node, names and end), container.go, resources.go, volume.go, probe.go,
-// fetch.go, security.go and parameters.go (flags of docker run). testdata/pods shows it for one definition each.
-// Whatever has no counterpart is refused there and nowhere else: Config.Unsupported translates a launch that never
-// happens.
+// A launch is translated to a pod in pod.go (placement, names and termination), container.go, resources.go, volume.go,
+// probe.go, fetch.go, security.go and parameters.go (flags of docker run). testdata/pods has an example for each kind
+// of definition. This translation is the only place that rejects unsupported features: Config.Unsupported finds them by
+// translating a sample launch.
 //
-// Rules (K-01 to K-33, named where they are kept, are in engine.md beside this file):
+// engine.md in this directory specifies the driver's rules (K-01 to K-33). The main principles are:
 //
-//   - States are compared, events are not counted: whatever a watch missed is found by the next list.
-//   - The cluster's scheduler binds, its controllers clean up; we only choose the node.
-//   - Nothing here may hinder the cluster's people: drains, upgrades and deletions work while the server is away.
+//   - The driver compares states instead of counting events, so the next list finds anything that a watch missed.
+//   - The driver only chooses the node. The Kubernetes scheduler binds the pod, and the cluster's controllers clean up.
+//   - The driver never blocks cluster administrators. Drains, upgrades and deletions work while Stadion is down.
 package kubernetes

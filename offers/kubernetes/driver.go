@@ -18,13 +18,15 @@ import (
 )
 
 const (
-	exitSchedulerError = 106 // behaviour.md 9.4
+	exitSchedulerError = 106 // Marathon's exit code for a scheduler error
 	tickInterval       = time.Second
-	// maxInputs is how many changes of the cluster wait for the driver; behind them the watches wait.
+	// maxInputs is the number of cluster changes that can be queued for the driver. When the queue is full, the watches
+	// block.
 	maxInputs = 1000
 )
 
-// Driver keeps a framework in a cluster. Make one for each term of leadership: Start and Stop work once.
+// Driver runs a framework on a Kubernetes cluster. Create one for each term of leadership, because Start and Stop work
+// only once.
 type Driver struct {
 	cfg    Config
 	sink   func(offers.Event)
@@ -32,28 +34,28 @@ type Driver struct {
 	rest   *rest.Config
 	ctx    context.Context
 	cancel context.CancelFunc
-	done   chan struct{} // closed when everything has ended
+	done   chan struct{} // closed when all goroutines have exited
 
-	inputs chan func() // changes of the cluster, answers of the API server: steps of run
+	inputs chan func() // cluster changes and API responses, executed by run
 
-	online atomic.Bool // registered, and the API server answers
+	online atomic.Bool // the driver is registered and the API server responds
 
 	mu      sync.Mutex
 	started bool
-	calls   []offers.Call // not taken yet
-	wake    chan struct{} // there is something in calls
+	calls   []offers.Call // calls that run has not taken yet
+	wake    chan struct{} // signals that calls is not empty
 
-	// of run alone
+	// Only the run goroutine uses these fields.
 	writer  *writer
 	objects *objects
 	lists   []*relister
-	heard   time.Time // when it last answered
-	known   bool      // all that there was at the start
-	failed  error     // why the framework cannot go on
+	heard   time.Time // time of the API server's last response
+	known   bool      // the initial lists are complete
+	failed  error     // fatal error that stops the framework
 	cluster
 }
 
-// New makes a driver that gives events to sink. sink may block: the watches are then read more slowly.
+// New returns a driver that delivers events to sink. sink may block, which slows down the reading of the watches.
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	d := &Driver{cfg: cfg, sink: sink, done: make(chan struct{}), inputs: make(chan func(), maxInputs),
 		wake: make(chan struct{}, 1)}
@@ -61,8 +63,8 @@ func New(cfg Config, sink func(offers.Event)) *Driver {
 	return d
 }
 
-// Start connects in the background, with the stored framework id (empty: there is a new one), and goes on until Stop or
-// Close, or until the framework cannot go on (offers.FatalError).
+// Start connects in the background with the stored framework ID, or creates a new ID if it is empty. The driver runs
+// until Stop or Close is called, or until it emits offers.FatalError.
 func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -83,7 +85,7 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	}()
 }
 
-// Send queues calls in their order and never blocks.
+// Send queues calls in order. It never blocks.
 func (d *Driver) Send(calls []offers.Call) {
 	d.mu.Lock()
 	d.calls = append(d.calls, calls...)
@@ -94,7 +96,7 @@ func (d *Driver) Send(calls []offers.Call) {
 	}
 }
 
-// takeAll does what was sent.
+// takeAll executes all queued calls.
 func (d *Driver) takeAll() {
 	d.mu.Lock()
 	calls := d.calls
@@ -105,15 +107,15 @@ func (d *Driver) takeAll() {
 	}
 }
 
-// emit gives one event to the sink, unless the driver was closed.
+// emit delivers an event to the sink, unless the driver has been closed.
 func (d *Driver) emit(e offers.Event) {
 	if d.ctx.Err() == nil {
 		d.sink(e)
 	}
 }
 
-// Stop ends the driver after writing what waits, for at most Config.StopTimeout. Without failover everything that the
-// framework made goes, too.
+// Stop finishes pending writes for at most Config.StopTimeout and then closes the driver. If failover is false, it also
+// deletes the framework's pods.
 func (d *Driver) Stop(failover bool) {
 	ctx, cancel := context.WithTimeout(d.ctx, d.cfg.StopTimeout)
 	defer cancel()
@@ -150,7 +152,7 @@ func (d *Driver) flush(ctx context.Context, teardown bool) error {
 	}
 }
 
-// Close ends the driver at once; pods run on. It waits for the end of all goroutines.
+// Close stops the driver immediately and waits for its goroutines to exit. Pods keep running.
 func (d *Driver) Close() {
 	d.cancel()
 	d.mu.Lock()
@@ -161,11 +163,11 @@ func (d *Driver) Close() {
 	}
 }
 
-// StopReconnecting reports whether the cluster would tell that another server has taken over the framework: it does by
-// the Lease, which is taken once for each driver.
+// StopReconnecting reports whether the driver is connected, in which case the Lease would reveal a takeover by another
+// server. It has nothing to stop, because each driver acquires the Lease only once.
 func (d *Driver) StopReconnecting() bool { return d.online.Load() }
 
-// do hands a step to run.
+// do queues a function for execution by the run goroutine.
 func (d *Driver) do(step func()) {
 	select {
 	case d.inputs <- step:
@@ -173,7 +175,8 @@ func (d *Driver) do(step func()) {
 	}
 }
 
-// run registers the framework and follows the cluster until the driver ends. What runs beside it ends with d.ctx.
+// run registers the framework and processes cluster changes until the driver stops. The goroutines that it starts exit
+// when d.ctx is done.
 func (d *Driver) run(running *sync.WaitGroup) error {
 	rest, err := d.cfg.connection()
 	if err != nil {
@@ -230,7 +233,7 @@ func (t clockTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // WrappedRoundTripper lets client-go reach the underlying transport.
 func (t clockTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
-// register finds the cluster and takes the framework, as often as it takes until the API server answers.
+// register identifies the cluster and acquires the Lease. It retries while the errors are transient.
 func (d *Driver) register(lease *registration) error {
 	for {
 		err := d.identify(d.ctx)
@@ -248,7 +251,7 @@ func (d *Driver) register(lease *registration) error {
 	}
 }
 
-// drain takes what waits, so that one offer tells of many changes.
+// drain executes the queued inputs, so that one round of offers covers many changes.
 func (d *Driver) drain() {
 	for range maxInputs {
 		select {
@@ -260,7 +263,7 @@ func (d *Driver) drain() {
 	}
 }
 
-// call does what the machine asks for.
+// call executes one call from the state machine.
 func (d *Driver) call(c offers.Call) {
 	now := time.Now()
 	switch c := c.(type) {
@@ -285,11 +288,11 @@ func (d *Driver) call(c offers.Call) {
 	case offers.Acknowledge:
 		d.writer.release(podName(c.TaskID))
 	case offers.AcceptInverse, offers.DeclineInverse:
-		// A drain asks nobody.
+		// Kubernetes drains nodes without inverse offers.
 	}
 }
 
-// begin begins a connection.
+// begin starts a connection.
 func (d *Driver) begin() {
 	d.heard, d.known = time.Now(), true
 	d.online.Store(true)
@@ -297,8 +300,8 @@ func (d *Driver) begin() {
 	d.subscribed(d.rest.Host)
 }
 
-// renewed takes the outcome of a heartbeat: an API server that is silent for long ends the connection, its next answer
-// begins another one (K-06).
+// renewed handles the result of a Lease renewal, which serves as the heartbeat. The connection ends when the API server
+// has not responded for the duration of silence, and the next response starts a new one.
 func (d *Driver) renewed(err error) {
 	var replaced *replacedError
 	switch {

@@ -12,10 +12,11 @@ import (
 	"stadion/core"
 )
 
-const dryRunTimeout = 10 * time.Second // a webhook may take this long
+const dryRunTimeout = 10 * time.Second // admission webhooks may take this long
 
-// DryRunner makes a function that asks the API server whether it would take the pods of a definition: quotas, policies
-// and webhooks answer before anything moves (K-31). Its error says why not. It may be called by several goroutines.
+// DryRunner returns a function that submits a definition's pod to the API server as a dry run, so that quotas, policies
+// and webhooks can reject it before anything changes. The function's error gives the reason. It is safe for concurrent
+// use.
 func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 	connect := sync.OnceValues(func() (kubernetes.Interface, error) {
 		to, err := c.connection()
@@ -27,7 +28,7 @@ func (c Config) DryRunner() func(context.Context, core.RunSpec) error {
 	return func(ctx context.Context, spec core.RunSpec) error {
 		op := c.sampleLaunch(spec)
 		if op == nil {
-			return nil // no node of any engine fits, which is another matter
+			return nil // the spec fits no node on any engine, which is reported elsewhere
 		}
 		pod, err := c.pod(sample, sample, op)
 		if err != nil {

@@ -23,18 +23,19 @@ import (
 	"stadion/offers"
 )
 
-// labelName is by which the objects of an exported app find its pods.
+// labelName is the label by which the objects of an exported app select its pods.
 const labelName = "app.kubernetes.io/name"
 
-// Export writes plain manifests of apps and pods, for those who leave Marathon's API behind (K-23): a Deployment each,
-// or a StatefulSet where there are persistent volumes, a Service for those with ports, and an autoscaler where a label
-// asks for one. Their pods are those that run here, with a network of their own. Comments tell what has no counterpart.
+// Export returns plain Kubernetes manifests for apps and pods, for users who migrate away from Marathon's API. Each
+// spec becomes a Deployment, or a StatefulSet if it has persistent volumes. It also gets a Service if it has ports, and
+// an autoscaler if a label requests one. The pods match those that the driver would launch, except that they always
+// have their own network. YAML comments list the features that have no equivalent.
 func (c *Config) Export(specs []core.RunSpec) ([]byte, error) {
 	var out bytes.Buffer
 	names := make(map[string]bool)
 	for _, spec := range specs {
 		m := manifest{Config: c, spec: spec, name: plainName(spec.SpecID())}
-		if names[m.name] { // of /a/b-c and /a-b/c
+		if names[m.name] { // for example /a/b-c and /a-b/c
 			m.name = objectName(spec.SpecID(), string(spec.SpecID()))
 		}
 		names[m.name] = true
@@ -50,10 +51,11 @@ type manifest struct {
 	*Config
 	spec    core.RunSpec
 	name    string
-	missing []string // what has no counterpart
+	missing []string // features without a Kubernetes equivalent
 }
 
-// plainName is the id as people would write it here, or one that is no longer than allowed.
+// plainName converts an ID to a readable object name. If that name is invalid or too long, it returns the generated
+// name.
 func plainName(id core.PathID) string {
 	name := strings.NewReplacer("/", "-", ".", "-").Replace(strings.Trim(string(id), "/"))
 	if len(validation.IsDNS1035Label(name)) > 0 {
@@ -84,7 +86,7 @@ func (m *manifest) write(out *bytes.Buffer) error {
 	return nil
 }
 
-// plainYAML is an object without what only the cluster fills in.
+// plainYAML returns an object as YAML, without its status.
 func plainYAML(o any) ([]byte, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
@@ -98,7 +100,7 @@ func plainYAML(o any) ([]byte, error) {
 	return yaml.Marshal(fields)
 }
 
-// objects are those of the app; none if it cannot run here.
+// objects returns the Kubernetes objects of the spec, or nil if it cannot run on Kubernetes.
 func (m *manifest) objects() ([]any, error) {
 	op := m.sampleLaunch(ownPorts(m.spec))
 	if op == nil {
@@ -129,7 +131,7 @@ func (m *manifest) objects() ([]any, error) {
 	scaler := m.autoscaler(len(claims) > 0)
 	replicas := new(int32(m.spec.InstanceCount()))
 	if scaler != nil {
-		replicas = nil // it would be set back with every change
+		replicas = nil // otherwise, every apply would undo the autoscaler's work
 	}
 	out := []any{m.workload(replicas, template, claims)}
 	if ports := m.servicePorts(m.spec); len(ports) > 0 && wantsService(m.spec) {
@@ -141,12 +143,13 @@ func (m *manifest) objects() ([]any, error) {
 	return out, nil
 }
 
-// ownPorts is the definition with host ports equal to those of its containers: each pod has an address of its own.
+// ownPorts returns the definition with its host ports set to its container ports, because each exported pod has its own
+// address.
 func ownPorts(spec core.RunSpec) core.RunSpec {
 	return core.WithHostPorts(spec, func(host, container *int) *int { return cmp.Or(container, host) })
 }
 
-// dependencies tells of fields that only Marathon obeys.
+// dependencies reports the dependencies and readiness checks of the spec, which only Marathon implements.
 func (m *manifest) dependencies() {
 	if after := m.spec.DependsOn(); len(after) > 0 {
 		m.missing = append(m.missing, fmt.Sprintf("dependencies %v: let it wait for them itself", after))
@@ -156,7 +159,7 @@ func (m *manifest) dependencies() {
 	}
 }
 
-// template is the pod without what ties it to this server and to one node.
+// template returns a pod template without the settings that tie the pod to this server or to one node.
 func (m *manifest) template(p *corev1.Pod) corev1.PodTemplateSpec {
 	ours := func(key, _ string) bool {
 		domain, _, _ := strings.Cut(key, "/")
@@ -192,8 +195,8 @@ func (m *manifest) template(p *corev1.Pod) corev1.PodTemplateSpec {
 	return corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: p.Labels, Annotations: p.Annotations}, Spec: *s}
 }
 
-// ofInstance are the variables that differ from instance to instance, and where Kubernetes has their values; those
-// without one mean nothing here.
+// ofInstance maps the variables that differ between instances to the pod fields that provide their values. Variables
+// with an empty field are dropped.
 var ofInstance = map[string]string{"HOST": "status.podIP", "MESOS_TASK_ID": "metadata.name",
 	"MESOS_EXECUTOR_ID": "metadata.name", "MESOS_SLAVE_ID": "spec.nodeName", "MESOS_FRAMEWORK_ID": "",
 	"MESOS_ALLOCATION_ROLE": "", "MARATHON_APP_VERSION": "", "MARATHON_APP_ENFORCE_GROUP_ROLE": ""}
@@ -212,7 +215,7 @@ func plainEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 	return out
 }
 
-// setLiveness has the kubelet do what the server does after failed checks: end the instance.
+// setLiveness adds a liveness probe, so that the kubelet kills an unhealthy instance as the server would.
 func (m *manifest) setLiveness(k *corev1.Container) {
 	a, ok := m.spec.(*core.App)
 	if !ok || k.LivenessProbe != nil || k.ReadinessProbe == nil {
@@ -228,7 +231,7 @@ func (m *manifest) setLiveness(k *corev1.Container) {
 	}
 }
 
-// claims are the persistent volumes, which each instance of a StatefulSet has for itself.
+// claims moves the persistent volumes out of the pod template and returns them as the claim templates of a StatefulSet.
 func (m *manifest) claims(op *offers.Operation, t *corev1.PodTemplateSpec) (out []corev1.PersistentVolumeClaim) {
 	sizes := make(map[string]float64) // by the claim's name
 	note := func(list []offers.Resource) {
@@ -264,7 +267,7 @@ func (m *manifest) claims(op *offers.Operation, t *corev1.PodTemplateSpec) (out 
 	return out
 }
 
-// workload keeps the instances.
+// workload returns the Deployment or StatefulSet of the spec.
 func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []corev1.PersistentVolumeClaim) any {
 	meta := metav1.ObjectMeta{Name: m.name, Labels: map[string]string{labelName: m.name}}
 	selector := &metav1.LabelSelector{MatchLabels: map[string]string{labelName: m.name}}
@@ -280,7 +283,7 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 	}
 	u := m.spec.Upgrade()
 	surge, missing := percent(u.MaximumOverCapacity), percent(1-u.MinimumHealthCapacity)
-	if surge.StrVal == "0%" && missing.StrVal == "0%" { // Marathon starts one more then
+	if surge.StrVal == "0%" && missing.StrVal == "0%" { // Marathon allows one extra instance in this case
 		surge = new(intstr.FromInt32(1))
 	}
 	return &appsv1.Deployment{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"}, ObjectMeta: meta,
@@ -292,18 +295,18 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 // serviceName returns the Service name that the definition requests, or else the name of the workload.
 func (m *manifest) serviceName() string { return cmp.Or(core.RequestedServiceName(m.spec), m.name) }
 
-// service gives the pods one name, and each its own where they are not alike.
+// service returns the Service of the spec. It is headless for a StatefulSet, so that each pod has its own DNS name.
 func (m *manifest) service(ports []*applycorev1.ServicePortApplyConfiguration, stateful bool) any {
 	s := applycorev1.ServiceSpec().WithSelector(map[string]string{labelName: m.name}).WithPorts(ports...)
 	if stateful || isHeadless(m.spec) {
 		s.WithClusterIP(corev1.ClusterIPNone)
 	}
 	out := applycorev1.Service(m.serviceName(), "").WithLabels(map[string]string{labelName: m.name}).WithSpec(s)
-	out.Namespace = nil // that of whoever applies it
+	out.Namespace = nil // the user chooses the namespace when applying it
 	return out
 }
 
-// nodeLabel is the label of nodes behind a field of a constraint.
+// nodeLabel returns the node label that corresponds to a constraint field.
 func nodeLabel(field string) string {
 	return cmp.Or(map[string]string{"hostname": corev1.LabelHostname, "@hostname": corev1.LabelHostname,
 		"@region": corev1.LabelTopologyRegion, "@zone": corev1.LabelTopologyZone}[field], field)

@@ -13,10 +13,10 @@ import (
 	"stadion/core"
 )
 
-// plainWords is a pattern that names values and nothing else.
+// plainWords matches a pattern that is only a list of literal alternatives.
 var plainWords = regexp.MustCompile(`^\(?([\w.\-]+(\|[\w.\-]+)*)\)?$`)
 
-// place says where the pods may run, as far as Kubernetes has words for the constraints.
+// place translates the constraints that have a Kubernetes equivalent, and reports the others as missing.
 func (m *manifest) place(s *corev1.PodSpec) {
 	own := &metav1.LabelSelector{MatchLabels: map[string]string{labelName: m.name}}
 	var nodes []corev1.NodeSelectorRequirement
@@ -57,10 +57,10 @@ func (m *manifest) place(s *corev1.PodSpec) {
 	}
 }
 
-// labelAutoscale asks for a number of instances that follows the load, such as "2-20 cpu=70%".
+// labelAutoscale is the label that requests an autoscaler, with a value such as "2-20 cpu=70%".
 const labelAutoscale = "STADION_AUTOSCALE"
 
-// autoscaler follows the label; nil: there is none, or it cannot be read.
+// autoscaler returns the HorizontalPodAutoscaler that the label requests, or nil if the label is missing or invalid.
 func (m *manifest) autoscaler(stateful bool) any {
 	wish := m.spec.SpecLabels()[labelAutoscale]
 	if wish == "" {

@@ -10,13 +10,13 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// fetchMemory is what the fetcher may use, in MiB, if its container has less.
+// fetchMemory is the minimum memory limit of the fetcher, in MiB.
 const fetchMemory = 128
 
-// registryCredentials are how the paths of files end by which Mesos logs in to registries.
+// registryCredentials matches the paths of the files that Mesos uses to log in to registries.
 var registryCredentials = regexp.MustCompile(`/(docker\.tar\.gz|\.dockercfg|\.docker/config\.json)$`)
 
-// artifact is a URI as Mesos writes it in JSON, for `stadion fetch`.
+// artifact is a URI in the JSON form of Mesos, which `stadion fetch` reads.
 type artifact struct {
 	Value      string `json:"value"`
 	Executable bool   `json:"executable"`
@@ -24,7 +24,7 @@ type artifact struct {
 	OutputFile string `json:"output_file,omitempty"`
 }
 
-// setFetch has the artifacts of the task brought into its sandbox (K-10).
+// setFetch adds an init container that downloads the task's artifacts into its sandbox.
 func (c *container) setFetch() {
 	var list []artifact
 	for _, u := range c.task.Command.URIs {
@@ -56,8 +56,8 @@ func (c *container) setFetch() {
 	c.pod.Spec.InitContainers = append(c.pod.Spec.InitContainers, c.fetcher(string(text)))
 }
 
-// fetcher is a container of Stadion's own image that runs before all others. It may use what its task may, so that the
-// pod needs no more, and the files belong to the user of the task.
+// fetcher returns an init container that runs Stadion's own image. It requests the same resources as its task, so that
+// the pod needs no more in total. It runs as the task's user, who therefore owns the files.
 func (c *container) fetcher(artifacts string) corev1.Container {
 	f := corev1.Container{
 		Name:                     fmt.Sprintf("stadion-fetch-%d", len(c.pod.Spec.InitContainers)),
@@ -79,7 +79,8 @@ func (c *container) fetcher(artifacts string) corev1.Container {
 	return f
 }
 
-// needPullSecret: the kubelet logs in to registries by secrets that only the operator can name.
+// needPullSecret rejects registry credentials unless image pull secrets are configured. The kubelet logs in only with
+// these secrets, and only the operator can set them.
 func (c *container) needPullSecret(field, what string) {
 	if len(c.ImagePullSecrets) == 0 {
 		c.refuse(field, "%s has credentials of a registry: make a secret of them and name it in "+

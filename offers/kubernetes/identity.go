@@ -12,8 +12,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// identify finds out which cluster this is and makes sure that it is the one of the stored framework id, whose first
-// part is the UID of the namespace kube-system (K-25).
+// identify verifies that this is the cluster of the stored framework ID, which starts with the UID of the namespace
+// kube-system. It creates the ID if there is none, and creates the namespace for the apps.
 func (d *Driver) identify(ctx context.Context) error {
 	system, err := d.api.CoreV1().Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
 	if err != nil {
@@ -28,7 +28,8 @@ func (d *Driver) identify(ctx context.Context) error {
 			"has the UID %s: go back to the former cluster, or use --recover_framework to begin anew here", d.framework,
 			cluster)
 	}
-	// As in stadion.yaml: host ports and host networks are refused below that level, which some clusters enforce.
+	// As in stadion.yaml, the namespace is privileged, because the lower Pod Security levels reject host ports and host
+	// networking.
 	_, err = d.api.CoreV1().Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
 		Name: d.cfg.Namespace, Labels: map[string]string{"pod-security.kubernetes.io/enforce": "privileged"}}},
 		metav1.CreateOptions{})
@@ -38,7 +39,7 @@ func (d *Driver) identify(ctx context.Context) error {
 	return nil
 }
 
-// passing tells errors that may go away by themselves from those that somebody has to mend.
+// passing reports whether an error is transient, as opposed to one that an operator must fix.
 func passing(err error) bool {
 	var answer apierrors.APIStatus
 	var network net.Error

@@ -24,7 +24,8 @@ import (
 
 var errOffline = errors.New("there is no connection to the API server")
 
-// Agents are the nodes that the operator lets apps run on (U-25). A cordon or a taint of others closes one.
+// Agents returns the nodes on which apps may run. A node is closed if it is cordoned or has a taint that apps do not
+// tolerate.
 func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 	if !d.online.Load() {
 		return nil, errOffline
@@ -54,7 +55,7 @@ func (a amounts) amount() core.Amount {
 		Disk: float64(a.disk / mebibyte), GPUs: float64(a.gpus)}
 }
 
-// containerOf finds the container of a task.
+// containerOf returns the status of a task's container.
 func (d *Driver) containerOf(ctx context.Context, t inspect.Task) (*corev1.ContainerStatus, error) {
 	if !d.online.Load() {
 		return nil, errOffline
@@ -74,7 +75,7 @@ func (d *Driver) containerOf(ctx context.Context, t inspect.Task) (*corev1.Conta
 	return nil, core.Errorf(core.NotFound, "The container of this task has not started.")
 }
 
-// Log copies the log of the task's container, in which Kubernetes does not keep stdout and stderr apart (U-20).
+// Log copies the log of the task's container to w. Kubernetes does not separate stdout from stderr.
 func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, w io.Writer) error {
 	c, err := d.containerOf(ctx, t)
 	if err != nil {
@@ -95,8 +96,8 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	return err
 }
 
-// Exec runs a process in the container of a task (U-21). One that ctx ends loses its input and output: Kubernetes has
-// no way to kill it.
+// Exec runs a process in the container of a task. When ctx is done, the process only loses its input and output,
+// because Kubernetes has no way to kill it.
 func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(d.cfg.logged(ctx))
 	defer cancel()
@@ -141,8 +142,8 @@ func (q *terminalSizes) Next() *remotecommand.TerminalSize {
 	return &remotecommand.TerminalSize{Width: size.Columns, Height: size.Rows}
 }
 
-// Kubernetes has no API for files, so a shell in the container reads them, as for kubectl cp. The path is an argument
-// and never a part of the script.
+// Kubernetes has no API for files, so these scripts read them with a shell in the container, much like kubectl cp. The
+// path is passed as an argument and is never interpolated into the script.
 const (
 	noSuchFile    = 66
 	resolveScript = `command -v readlink >/dev/null || exit 127; f=$(readlink -f "$1") || exit 66; ` +
@@ -155,7 +156,7 @@ const (
 func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, what, name string, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// The executor may still write when it has returned, and w must not be written to then.
+	// The executor may still write after it has returned. The pipe keeps such writes away from w.
 	output, pipe := io.Pipe()
 	defer output.Close()
 	go func() {
@@ -174,18 +175,18 @@ func (d *Driver) readSandbox(ctx context.Context, t inspect.Task, script, what, 
 	return err
 }
 
-// Download copies a file of the sandbox of a task that runs (U-20).
+// Download copies a file from the sandbox of a running task to w.
 func (d *Driver) Download(ctx context.Context, t inspect.Task, file string, w io.Writer) error {
 	return d.readSandbox(ctx, t, downloadScript, "file", file, w)
 }
 
-// Files lists a directory of the sandbox of a task that runs (U-20).
+// Files lists a directory in the sandbox of a running task.
 func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) (files []core.File, err error) {
 	var out listing
 	if err := d.readSandbox(ctx, t, listScript, "directory", dir, &out); err != nil {
 		return nil, err
 	}
-	for entry := range strings.SplitSeq(out.text.String(), "//\n") { // a name may hold anything but a slash
+	for entry := range strings.SplitSeq(out.text.String(), "//\n") { // a name may contain anything except a slash
 		numbers, name, _ := strings.Cut(entry, " ./")
 		var mode, size, seconds int64
 		if _, err := fmt.Sscanf(numbers, "%x %d %d", &mode, &size, &seconds); err == nil {
@@ -196,7 +197,8 @@ func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) (files [
 	return files, nil
 }
 
-// listing takes no more than maxListing: the programs that write it are the app's.
+// listing is a buffer that is limited to maxListing bytes, because the programs that write to it come from the app's
+// image.
 type listing struct{ text bytes.Buffer }
 
 func (l *listing) Write(data []byte) (int, error) {

@@ -12,30 +12,34 @@ import (
 
 const (
 	leaseName = "stadion"
-	// annotationStore says on the Lease which state its holder leads with: a copy of it must not lead, too.
+	// annotationStore records on the Lease which stored state its holder uses, so that a server with a copy of that
+	// state cannot also lead.
 	annotationStore = "stadion.io/store"
 	renewInterval   = 10 * time.Second
-	// silence is how long the API server may be silent until the connection counts as lost, as for a Mesos master.
+	// silence is how long the API server may be unresponsive before the connection counts as lost. The same timeout
+	// applies to a Mesos master.
 	silence = 75 * time.Second
 )
 
-// registration is the Lease by which servers of one framework know of each other (K-25): taking it is what SUBSCRIBE
-// is at a Mesos master, renewing it the heartbeat.
+// registration manages the Lease through which the servers of one framework detect each other. Acquiring the Lease
+// corresponds to SUBSCRIBE on Mesos, and renewing it corresponds to the heartbeat.
 type registration struct {
 	d    *Driver
 	last *coordinationv1.Lease
-	// interrupted: a renewal has failed, or has found another Lease than the one before. Either may be a restore.
+	// interrupted is set when a renewal has failed or has found a different Lease. Either can mean that the cluster was
+	// restored from a backup.
 	interrupted bool
 }
 
-// replacedError: another server has registered this framework.
+// replacedError means that another server has registered this framework.
 type replacedError struct{ holder string }
 
 func (e *replacedError) Error() string {
 	return "the framework failed over: " + e.holder + " has taken it"
 }
 
-// take makes this server the holder. It fails while a server that keeps its state in another etcd renews the Lease.
+// take makes this server the holder of the Lease. It fails if a server that stores its state in another etcd is still
+// renewing the Lease.
 func (r *registration) take(ctx context.Context) error {
 	api, cfg := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace), &r.d.cfg
 	for {
@@ -61,12 +65,13 @@ func (r *registration) take(ctx context.Context) error {
 	}
 }
 
-// renewed tells whether the holder of a Lease lives: whether it changes within the time for two renewals.
+// renewed reports whether the holder of a Lease is alive, that is, whether the Lease changes within a little more than
+// two renewal intervals.
 func (r *registration) renewed(ctx context.Context, old *coordinationv1.Lease) bool {
 	watch, err := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace).Watch(ctx, metav1.ListOptions{
 		FieldSelector: "metadata.name=" + leaseName, ResourceVersion: old.ResourceVersion})
 	if err != nil {
-		return true // try again rather than lead twice
+		return true // assume that it is alive rather than risk two leaders
 	}
 	defer watch.Stop()
 	select {
@@ -95,7 +100,7 @@ func (r *registration) sign(l *coordinationv1.Lease) {
 		LeaseDurationSeconds: new(int32(silence.Seconds()))}
 }
 
-// holder is who signed a Lease, empty if somebody took the name out.
+// holder returns the holder of a Lease, or "" if it has none.
 func holder(l *coordinationv1.Lease) string {
 	if l.Spec.HolderIdentity == nil {
 		return ""
@@ -103,14 +108,14 @@ func holder(l *coordinationv1.Lease) string {
 	return *l.Spec.HolderIdentity
 }
 
-// renew keeps the Lease. One that is missing, as after the deletion of its namespace, is made again (K-28).
+// renew renews the Lease. It recreates a missing Lease, for example after its namespace was deleted.
 func (r *registration) renew(ctx context.Context) error {
 	api := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace)
 	next := r.last.DeepCopy()
 	r.sign(next)
 	now, err := api.Update(ctx, next, metav1.UpdateOptions{})
 	r.interrupted = r.interrupted || err != nil && !apierrors.IsNotFound(err)
-	if apierrors.IsConflict(err) { // somebody changed or deleted it, or the answer to an earlier renewal was lost
+	if apierrors.IsConflict(err) { // it was changed or deleted, or an earlier renewal's response was lost
 		now, err = api.Get(ctx, leaseName, metav1.GetOptions{})
 		if other := holder(now); err == nil && other != "" &&
 			(other != r.d.cfg.Address || now.Annotations[annotationStore] != r.d.cfg.Store) {
@@ -124,14 +129,14 @@ func (r *registration) renew(ctx context.Context) error {
 		if err := r.make(ctx); err != nil && !apierrors.IsNotFound(err) && !apierrors.IsForbidden(err) {
 			return fmt.Errorf("make the Lease %s anew: %w", leaseName, err)
 		}
-		// without its namespace there is no Lease, and nobody else can take it
+		// While the namespace is missing, there is no Lease that another server could acquire.
 	default:
 		return fmt.Errorf("renew the Lease %s: %w", leaseName, err)
 	}
 	return nil
 }
 
-// keep renews the Lease until the driver ends, and tells it what came of that.
+// keep renews the Lease until the driver stops, and reports each result to the driver.
 func (r *registration) keep(ctx context.Context) {
 	tick := time.NewTicker(renewInterval)
 	defer tick.Stop()

@@ -13,44 +13,44 @@ import (
 	"stadion/offers/remoteclock"
 )
 
-const labelHostname = "stadion.io/hostname" // how others reach the node, if not by its address
+const labelHostname = "stadion.io/hostname" // node label that overrides the node's address
 
-// EngineName is this engine's name in rows, attributes and labels.
+// EngineName is the name of this engine in stored rows, attributes and labels.
 const EngineName core.Engine = "kubernetes"
 
-// node is what we know of a node.
+// node is the driver's view of a node.
 type node struct {
 	agent       *core.AgentInfo
 	attributes  []offers.Attribute
 	labels      map[string]string
 	allocatable amounts
-	role        string    // that the node is reserved for; empty: none
-	selected    bool      // the operator lets apps run there
-	open        bool      // takes new pods
-	ready       bool      // its kubelet answers
-	readySince  time.Time // when its kubelet first answered, as far as we have seen
-	silent      bool      // its kubelet is not heard
-	silentSince time.Time // or since when its object is missing
-	lost        bool      // nobody knows how its pods are
-	known       bool      // its object exists; pods may be seen first, and stay when it goes
+	role        string    // role for which the node is reserved, if any
+	selected    bool      // matches the operator's node selector
+	open        bool      // accepts new pods
+	ready       bool      // the Ready condition is True
+	readySince  time.Time // when the node was first known to be ready
+	silent      bool      // the Ready condition is Unknown, because the kubelet does not report
+	silentSince time.Time // when the node became silent or its object was deleted
+	lost        bool      // the state of its pods is unknown
+	known       bool      // the Node object exists; pods may be seen before it and may outlast it
 
 	// readyStatus is the last seen status of the Ready condition. It is empty until the node has reported one.
 	readyStatus corev1.ConditionStatus
 
-	others  map[types.UID]holding // bound pods that are not ours and have not ended
-	ours    map[string]*pod       // by the name of the pod
-	offer   *outstanding          // what is offered at present
+	others  map[types.UID]holding // active pods of other owners
+	ours    map[string]*pod       // this framework's pods, by name
+	offer   *outstanding          // nil if there is no outstanding offer
 	refused map[string]refusal    // by role
 	lastTo  string                // role of the last offer
 }
 
-// holding is what a pod takes of its node.
+// holding is the resources and host ports that a pod occupies on its node.
 type holding struct {
 	amounts
 	ports []int32
 }
 
-// outstanding is an offer that was neither used nor refused yet.
+// outstanding is an offer that has been neither accepted nor declined.
 type outstanding struct {
 	id    string
 	role  string
@@ -58,13 +58,14 @@ type outstanding struct {
 	shows []*reservation
 }
 
-// refusal is a filter: the role wants no offer of this node before it ends, unless there is more room than it refused.
+// refusal is an offer filter. The role receives no offer for the node until the filter expires, unless more resources
+// are free than it declined.
 type refusal struct {
 	until time.Time
 	room  amounts
 }
 
-// refuse notes that a role wants nothing of what is free now for so many seconds.
+// refuse records that a role declines the currently free resources for the given number of seconds.
 func (n *node) refuse(role string, now time.Time, seconds float64) {
 	n.refused[role] = refusal{now.Add(time.Duration(seconds * float64(time.Second))), n.room()}
 }
@@ -114,7 +115,7 @@ func (n *node) readReadiness(o *corev1.Node, clock *remoteclock.Clock, now time.
 	n.readyStatus = current.Status
 }
 
-// hostname is how load balancers and health checks reach the node.
+// hostname returns the address at which load balancers and health checks reach the node.
 func (c *Config) hostname(o *corev1.Node) string {
 	if h := o.Labels[labelHostname]; h != "" {
 		return h
@@ -127,8 +128,9 @@ func (c *Config) hostname(o *corev1.Node) string {
 	return o.Name
 }
 
-// attributes are the node's labels under their full names and, where that is unambiguous, under the part after the
-// slash, by name. "hostname" is the host in constraints, so no label takes that name.
+// attributes converts a node's labels to attributes, sorted by name. Each label appears under its full name and, if
+// that is unambiguous, also under the part after the slash. No attribute is named "hostname", because constraints use
+// that name for the host.
 func attributes(labels map[string]string) []offers.Attribute {
 	short := make(map[string]int)
 	for name := range labels {
@@ -151,7 +153,7 @@ func attributes(labels map[string]string) []offers.Attribute {
 	return out
 }
 
-// room is what is free for new pods.
+// room returns the resources that are free for new pods.
 func (n *node) room() amounts {
 	free := n.allocatable
 	for _, h := range n.others {
@@ -165,13 +167,13 @@ func (n *node) room() amounts {
 	return free
 }
 
-// covers tells whether there is at least as much of everything.
+// covers reports whether a has at least as much of every resource as b.
 func (a amounts) covers(b amounts) bool {
 	return a.cpus >= b.cpus && a.memory >= b.memory && a.disk >= b.disk && a.gpus >= b.gpus && a.pods >= b.pods
 }
 
-// resources are the room in the words of an offer. Ports beyond those for everybody are for definitions that ask for
-// them by number (K-08).
+// resources converts the free amounts to the resources of an offer. Ports outside Config.HostPorts are available only
+// to definitions that request them by number.
 func (n *node) resources(c *Config, role string, free amounts, taken []int32) []offers.Resource {
 	var reserved []offers.ReservationInfo
 	if n.role != "" {
@@ -202,10 +204,11 @@ func (n *node) resources(c *Config, role string, free amounts, taken []int32) []
 	return out
 }
 
-// LastHostPort is the last port that a definition may ask for: Services get their node ports from there on.
+// LastHostPort is the highest host port that a definition may request. Higher ports are used as the node ports of
+// Services.
 const LastHostPort = 29999
 
-// takenPorts are the host ports that pods on the node declare, sorted.
+// takenPorts returns the sorted host ports that the pods on the node declare.
 func (n *node) takenPorts() []int32 {
 	var out []int32
 	for _, h := range n.others {
@@ -220,7 +223,7 @@ func (n *node) takenPorts() []int32 {
 	return slices.Compact(out)
 }
 
-// without cuts sorted ports out of ranges.
+// without removes the ports in taken, which must be sorted, from the ranges.
 func without(in []offers.Range, taken []int32) []offers.Range {
 	var out []offers.Range
 	for _, r := range in {
@@ -239,7 +242,7 @@ func without(in []offers.Range, taken []int32) []offers.Range {
 	return out
 }
 
-// holdingOf is what a pod takes: its requests and the host ports of its containers.
+// holdingOf returns a pod's resource requests and the host ports of its containers.
 func (c *Config) holdingOf(p *corev1.Pod) holding {
 	h := holding{amounts: c.requests(p)}
 	for _, list := range [][]corev1.Container{p.Spec.InitContainers, p.Spec.Containers} {

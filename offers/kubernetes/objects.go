@@ -33,41 +33,42 @@ import (
 )
 
 const (
-	// annotationSpec is of which version of the definition an object was made.
+	// annotationSpec holds the version of the definition from which an object was built.
 	annotationSpec = "stadion.io/version"
-	// objectsInterval is how often the objects of apps are compared with what they should be.
+	// objectsInterval is the interval at which the objects of apps are reconciled.
 	objectsInterval = 5 * time.Second
-	// ownerKept is for how long the owner of a new pod stays, whether or not the watches show the pod and its app.
+	// ownerKept is how long the owner of a new pod is kept, even if the watches do not show the pod or its app yet.
 	ownerKept = time.Minute
 )
 
-// objects keeps what apps have in the cluster beside their pods: an owner of the pods, a Service and a budget for
-// disruptions (K-13, K-19). It compares what is there with what should be, again and again, so that nothing depends on
-// having seen a change. An app has them from its first pod here until it is removed.
+// objects manages the objects that accompany an app's pods: their owner, a Service and a PodDisruptionBudget. It
+// reconciles them periodically, so a missed change does no harm. The objects exist from the app's first pod on
+// Kubernetes until the app is removed.
 type objects struct {
 	d                                  *Driver
 	pods, templates, services, budgets cache.Store
 	claims                             cache.Store       // persistent volumes of all apps
-	waiting                            cache.Store       // nil: nobody is shown what waits
-	complaints                         map[string]string // by object: the last one, told once
+	waiting                            cache.Store       // placeholder pods; nil if they are disabled
+	complaints                         map[string]string // last error per object, so that it is logged only once
 
-	making singleflight.Group // of owners: the first pods of an app all want the same
+	making singleflight.Group // deduplicates the creation of an owner by an app's first pods
 
 	mu     sync.Mutex
 	owners map[string]ownerUse // by name
 }
 
-// ownerUse is what happened to an owner last: the cluster ends the pods whose owner is gone.
+// ownerUse tracks the recent use of an owner. It prevents the use of an owner that is being deleted, because Kubernetes
+// deletes the pods whose owner is gone.
 type ownerUse struct {
-	last  time.Time // when a pod got it
-	going types.UID // no pod may get this one
+	last  time.Time // when it was last assigned to a pod
+	going types.UID // UID of an owner that is being deleted and must not be assigned
 }
 
 func newObjects(d *Driver) *objects {
 	return &objects{d: d, complaints: make(map[string]string), owners: make(map[string]ownerUse)}
 }
 
-// follow keeps the objects until the driver ends.
+// follow reconciles the objects periodically until the driver stops.
 func (o *objects) follow(ctx context.Context) {
 	tick := time.NewTicker(objectsInterval)
 	defer tick.Stop()
@@ -103,7 +104,7 @@ func (o *objects) compare(ctx context.Context) {
 		}
 	}
 	owners := make(map[string]bool)
-	for _, x := range o.pods.List() { // the cluster removes pods whose owner is gone
+	for _, x := range o.pods.List() { // Kubernetes deletes the pods whose owner is gone
 		owners[x.(*packedPod).owner.Value()] = true
 	}
 	for name := range owners {
@@ -114,7 +115,7 @@ func (o *objects) compare(ctx context.Context) {
 	o.showWaiting(ctx)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if o.d.writer.leads(ctx) == nil { // else the apps may be others by now
+	if o.d.writer.leads(ctx) == nil { // a former leader's list of apps may be outdated
 		o.sweep(ctx, "owner", o.retire(wanted), wanted, o.d.api.CoreV1().PodTemplates(namespace).Delete)
 	}
 }
@@ -182,7 +183,8 @@ func (o *objects) write(ctx context.Context, api rest.Interface, resource, name 
 	return err
 }
 
-// retire decides which owners go: those that nobody wants and that no pod got of late. It returns all of them.
+// retire marks the owners for deletion that are not wanted and were not recently assigned to a pod. It updates wanted
+// accordingly and returns all owners.
 func (o *objects) retire(wanted map[string]bool) []any {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -203,7 +205,7 @@ func (o *objects) retire(wanted map[string]bool) []any {
 	return all
 }
 
-// use notes that a pod is to get an owner.
+// use records that an owner is about to be assigned to a pod.
 func (o *objects) use(name string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -225,7 +227,7 @@ func (o *objects) sweep(ctx context.Context, kind string, all []any, wanted map[
 		name, uid := x.(metav1.Object).GetName(), x.(metav1.Object).GetUID()
 		if !wanted[kind+" "+name] && o.d.owns(x.(metav1.Object)) {
 			err := remove(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}})
-			if !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) { // it is gone, or another one
+			if !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) { // it is already gone or has been replaced
 				o.note(kind, name, err)
 			}
 		}
@@ -250,18 +252,19 @@ func isCurrent(object metav1.Object, spec core.RunSpec) bool {
 	return object.GetAnnotations()[annotationSpec] == spec.SpecVersion().String()
 }
 
-// marks are the labels by which objects of an app are found, and the annotations that tell people of which.
+// marks returns the labels that select the objects of an app, and the annotations that give its ID and version.
 func (d *Driver) marks(app core.PathID, version core.Timestamp) (labels, annotations map[string]string) {
 	return map[string]string{labelFramework: d.framework, labelApp: hash(string(app))},
 		map[string]string{annotationApp: string(app), annotationSpec: version.String()}
 }
 
-// owner is the controller of the pods of an app: drains ask for one, and a PodTemplate does nothing by itself. It is
-// made before the first pod and never replaced (K-19).
+// owner returns the controller reference for the pods of an app. Drains require pods to have a controller, and a
+// PodTemplate serves as one without doing anything itself. It is created before the app's first pod and is never
+// replaced.
 func (o *objects) owner(ctx context.Context, first *corev1.Pod) (*metav1.OwnerReference, error) {
 	app := core.PathID(first.Annotations[annotationApp])
 	name := objectName(app, string(app))
-	o.use(name) // first, so that it stays from now on or is seen to go
+	o.use(name) // first, so that retire either keeps the owner or has already marked it
 	found, there, _ := o.templates.GetByKey(o.d.cfg.Namespace + "/" + name)
 	t, _ := found.(*corev1.PodTemplate)
 	if !there {
@@ -330,8 +333,8 @@ func (o *objects) serviceName(spec core.RunSpec) string {
 	return objectName(spec.SpecID(), string(spec.SpecID()))
 }
 
-// servicePorts are the ports under which others find an app: that of its VIP, else the fixed port of the container,
-// else the service port. The cluster looks up by name where each instance listens (K-13).
+// servicePorts returns the ports of an app's Service. Each uses the port of its VIP label, or else the fixed container
+// port, or else the service port. Target ports are referenced by name, because instances may listen on different ports.
 func (c *Config) servicePorts(spec core.RunSpec) (out []*applycorev1.ServicePortApplyConfiguration) {
 	var services []int
 	if app, ok := spec.(*core.App); ok {
@@ -370,7 +373,7 @@ func (c *Config) servicePorts(spec core.RunSpec) (out []*applycorev1.ServicePort
 	return out
 }
 
-// vipPort is the port of a label such as VIP_0=/shop:80, 0 without one.
+// vipPort returns the port in a label such as VIP_0=/shop:80, or 0 if there is none.
 func vipPort(labels map[string]string) int {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		if !strings.HasPrefix(k, "VIP_") {
@@ -383,8 +386,8 @@ func vipPort(labels map[string]string) int {
 	return 0
 }
 
-// budget lets the cluster's people drain nodes: of two and more instances one may be missing, or as many as an upgrade
-// may stop, if that is more; nil: there is one instance at most (K-19).
+// budget returns the PodDisruptionBudget of a spec, or nil if it has fewer than two instances. So that administrators
+// can drain nodes, the budget allows one disruption, or as many as an upgrade may cause if that is more.
 func (o *objects) budget(spec core.RunSpec) *applypolicyv1.PodDisruptionBudgetApplyConfiguration {
 	n := spec.InstanceCount()
 	if n < 2 {

@@ -11,14 +11,14 @@ import (
 	"stadion/core"
 )
 
-// packedPod is a pod as it is kept (K-29): in protobuf, beside what is asked of all pods again and again. As a value of
-// client-go even a trimmed one takes 4 KiB, mostly of fields that are empty.
+// packedPod is the compact form in which pods are cached: protobuf, plus the fields that are read frequently. Even a
+// trimmed corev1.Pod takes 4 KiB, mostly for empty fields.
 type packedPod struct {
 	name, version           string
-	namespace, owner        unique.Handle[string] // many have the same
+	namespace, owner        unique.Handle[string] // interned, because many pods share them
 	uid                     types.UID
 	pending, ended, deleted bool
-	finalized               bool           // it has our finalizer
+	finalized               bool           // the pod has the driver's finalizer
 	changed                 core.Timestamp // see lastChange
 	data                    []byte
 }
@@ -26,7 +26,7 @@ type packedPod struct {
 func pack(o *corev1.Pod) *packedPod {
 	data, err := o.Marshal()
 	if err != nil {
-		panic(err) // plain values
+		panic(err) // cannot fail for plain values
 	}
 	owner := ""
 	for _, r := range o.OwnerReferences {
@@ -40,7 +40,7 @@ func pack(o *corev1.Pod) *packedPod {
 		changed: lastChange(o), data: data}
 }
 
-// GetObjectMeta is what the lists of client-go know an object by.
+// GetObjectMeta returns the metadata by which client-go's caches identify the pod.
 func (p *packedPod) GetObjectMeta() metav1.Object {
 	return &metav1.ObjectMeta{Name: p.name, Namespace: p.namespace.Value(), UID: p.uid, ResourceVersion: p.version}
 }
@@ -48,12 +48,12 @@ func (p *packedPod) GetObjectMeta() metav1.Object {
 func (p *packedPod) unpack() *corev1.Pod {
 	o := &corev1.Pod{}
 	if err := o.Unmarshal(p.data); err != nil {
-		panic(err) // pack wrote it
+		panic(err) // cannot fail for the output of pack
 	}
 	return o
 }
 
-// packed keeps what trim leaves of a pod.
+// packed returns a function that trims a pod and packs the result.
 func packed(trim func(*corev1.Pod)) func(*corev1.Pod) *packedPod {
 	return func(o *corev1.Pod) *packedPod {
 		trim(o)
@@ -61,7 +61,7 @@ func packed(trim func(*corev1.Pod)) func(*corev1.Pod) *packedPod {
 	}
 }
 
-// unpacked hands pods that were kept to a function that does not keep them.
+// unpacked adapts a function on pods to take packed pods. The function must not retain the pod.
 func unpacked(take func(*corev1.Pod)) func(*packedPod) {
 	return func(p *packedPod) { take(p.unpack()) }
 }

@@ -16,7 +16,7 @@ import (
 	"stadion/offers"
 )
 
-// parameters are the flags of docker run that have a counterpart (K-09).
+// parameters maps the flags of docker run that have a Kubernetes equivalent to their translations.
 var parameters = map[string]func(c *container, value string) error{
 	"add-host": (*container).addHost,
 	"cap-add": func(c *container, v string) error {
@@ -30,7 +30,7 @@ var parameters = map[string]func(c *container, value string) error{
 		return nil
 	},
 	"dns": func(c *container, v string) error {
-		c.pod.Spec.DNSPolicy = corev1.DNSNone // as with Docker, it stands in for what there is
+		c.pod.Spec.DNSPolicy = corev1.DNSNone // as in Docker, it replaces the default name servers
 		dns := dnsOf(c)
 		dns.Nameservers = append(dns.Nameservers, v)
 		return nil
@@ -103,11 +103,12 @@ var parameters = map[string]func(c *container, value string) error{
 	},
 }
 
-// loggingParameters only say where Docker writes the output, which here is the container's log.
+// loggingParameters only select where Docker writes the output. They are ignored, because output always goes to the
+// container's log.
 var loggingParameters = []string{"log-driver", "log-opt"}
 
-// setDocker sets what only containers of Docker have. Like there, they run as the user of their image, whatever the
-// definition says.
+// setDocker applies the settings of a Docker container. As with the Docker containerizer, the container runs as the
+// image's user and ignores the user field of the definition.
 func (c *container) setDocker(d *offers.DockerInfo) {
 	const field = "container.docker.parameters"
 	if d.Privileged {
@@ -128,7 +129,7 @@ func (c *container) setDocker(d *offers.DockerInfo) {
 	}
 }
 
-// toggle is a parameter that is true or false.
+// toggle returns the translation of a boolean parameter.
 func toggle(set func(*container, bool)) func(*container, string) error {
 	return func(c *container, v string) error {
 		on, err := strconv.ParseBool(v)
@@ -144,7 +145,7 @@ func firstOf(problems []string) error {
 	return errors.New(problems[0])
 }
 
-// capability is its name without the prefix that Docker takes, too.
+// capability normalizes a capability name by removing the optional CAP_ prefix that Docker accepts.
 func capability(name string) corev1.Capability {
 	return corev1.Capability(strings.TrimPrefix(strings.ToUpper(name), "CAP_"))
 }
@@ -156,7 +157,7 @@ func dnsOf(c *container) *corev1.PodDNSConfig {
 	return c.pod.Spec.DNSConfig
 }
 
-// addHost takes name:address.
+// addHost translates an add-host value of the form name:address.
 func (c *container) addHost(v string) error {
 	name, address, _ := strings.Cut(v, ":")
 	if _, err := netip.ParseAddr(address); err != nil {
@@ -171,7 +172,8 @@ func (c *container) addHost(v string) error {
 	return nil
 }
 
-// securityOption takes no-new-privileges, and how seccomp and AppArmor confine the container.
+// securityOption translates a security-opt value. It supports no-new-privileges, unconfined seccomp, and AppArmor
+// profiles.
 func (c *container) securityOption(v string) error {
 	switch name, value, _ := strings.Cut(strings.Replace(v, ":", "=", 1), "="); {
 	case name == "no-new-privileges":
@@ -189,8 +191,8 @@ func (c *container) securityOption(v string) error {
 	return nil
 }
 
-// memoryVolume mounts an empty directory in memory, which all containers share that give it the same owner. size is in
-// bytes, 0: without a limit of its own.
+// memoryVolume mounts an in-memory emptyDir volume. Containers that pass the same owner and path share it. size is in
+// bytes, and 0 means no limit.
 func (c *container) memoryVolume(owner, at string, size int64) {
 	dir := &corev1.EmptyDirVolumeSource{Medium: corev1.StorageMediumMemory}
 	if size > 0 {

@@ -19,32 +19,34 @@ import (
 const labelKeepNode = "STADION_KEEP_NODE"
 
 const (
-	taintRole = "stadion.io/role" // its value is the role that a node is reserved for
-	// defaultGrace is Mesos's time between SIGTERM and SIGKILL.
+	taintRole = "stadion.io/role" // taint whose value is the role for which a node is reserved
+	// defaultGrace is the default time between SIGTERM and SIGKILL in Mesos.
 	defaultGrace = 3 * time.Second
 )
 
-// unsupported is all of a definition that has no counterpart in Kubernetes: which field, why, and what to do about it.
+// unsupported is an error that lists the features of a definition that Kubernetes cannot provide. Each entry names the
+// field, the reason and a remedy.
 type unsupported []string
 
 func (u unsupported) Error() string { return strings.Join(u, "; ") }
 
-// translation makes the pod of one launch. What has no counterpart does not end it, so that all of that is found.
+// translation builds the pod for one launch. It continues after an unsupported feature, so that all of them are
+// reported.
 type translation struct {
 	*Config
 	pod       *corev1.Pod
 	framework string
-	role      string               // that the resources were offered to
-	ports     int                  // of the containers so far
-	field     string               // of the definition, in which the container is that is being translated
-	executor  *offers.ExecutorInfo // of a pod of Marathon
+	role      string               // role to which the resources were offered
+	ports     int                  // number of ports declared so far
+	field     string               // field path of the current container, for error messages
+	executor  *offers.ExecutorInfo // set for a Marathon pod
 	secrets   map[string]core.Secret
-	volumes   map[string]string // names of the volumes in the pod, by what they are
+	volumes   map[string]string // names of the pod's volumes, by kind and source name
 	problems  unsupported
-	ignored   []string // fields that are left out without harm
+	ignored   []string // fields that can safely be omitted
 }
 
-// pod is the pod of a launch on a node. The error is of type unsupported.
+// pod builds the pod for a launch on a node. Any error is of type unsupported.
 func (c *Config) pod(framework, node string, op *offers.Operation) (*corev1.Pod, error) {
 	t := translation{Config: c, framework: framework, role: roleOf(op), pod: &corev1.Pod{},
 		volumes: make(map[string]string)}
@@ -73,16 +75,16 @@ func (c *Config) pod(framework, node string, op *offers.Operation) (*corev1.Pod,
 	return t.pod, nil
 }
 
-// refuse notes something that has no counterpart.
+// refuse records an unsupported feature.
 func (t *translation) refuse(field, why string, args ...any) {
 	t.problems = append(t.problems, t.field+field+": "+fmt.Sprintf(why, args...))
 }
 
-// describe sets names, labels and annotations (K-26).
+// describe sets the pod's name, labels and annotations.
 func (t *translation) describe(spec core.RunSpec, tasks []offers.TaskInfo) {
 	t.pod.Name, t.pod.Namespace = podName(core.TaskID(tasks[0].TaskID)), t.Namespace
 	_, keep := spec.SpecLabels()[labelKeepNode]
-	if spec.SpecID().IsRun() { // an autoscaler that evicts it throws its work away
+	if spec.SpecID().IsRun() { // evicting a job run would discard its work
 		keep, t.pod.Finalizers = true, []string{finalizer}
 	}
 	t.pod.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"] = fmt.Sprint(!keep)
@@ -102,7 +104,7 @@ func (t *translation) describe(spec core.RunSpec, tasks []offers.TaskInfo) {
 	}
 }
 
-// label makes a label of Marathon an annotation and, where Kubernetes takes it, a label.
+// label copies a Marathon label to an annotation and, if it is valid as one, to a Kubernetes label.
 func (t *translation) label(key, value string) {
 	domain, _, qualified := strings.Cut(key, "/")
 	owned := func(by string) bool { return qualified && (domain == by || strings.HasSuffix(domain, "."+by)) }
@@ -115,7 +117,8 @@ func (t *translation) label(key, value string) {
 	}
 }
 
-// stop sets how the pod ends: instances behind a Service go on until proxies have heard of it (K-05, K-13).
+// stop configures the pod's termination. An instance behind a Service keeps running for StopDelay, so that proxies can
+// remove it first.
 func (t *translation) stop(spec core.RunSpec, tasks []offers.TaskInfo) {
 	grace, served := time.Duration(0), false
 	for i := range tasks {
@@ -132,8 +135,8 @@ func (t *translation) stop(spec core.RunSpec, tasks []offers.TaskInfo) {
 	t.pod.Spec.TerminationGracePeriodSeconds = new(int64(math.Ceil(grace.Seconds())))
 }
 
-// graceOf is the time between SIGTERM and SIGKILL. With none at all a pod is gone from the API before its processes
-// have ended (K-05).
+// graceOf returns the time between SIGTERM and SIGKILL. It is at least one second, because a pod with no grace period
+// disappears from the API before its processes have exited.
 func graceOf(millis *int64) time.Duration {
 	if millis == nil {
 		return defaultGrace
@@ -141,7 +144,7 @@ func graceOf(millis *int64) time.Duration {
 	return max(time.Duration(*millis)*time.Millisecond, time.Second)
 }
 
-// place sends the pod to its node, in spite of taints that are meant for it (K-04, K-16).
+// place assigns the pod to its node and adds its tolerations.
 func (t *translation) place(node string) {
 	tolerate := func(key, value string, effect corev1.TaintEffect) {
 		out := corev1.Toleration{Key: key, Operator: corev1.TolerationOpExists, Effect: effect}
@@ -150,10 +153,11 @@ func (t *translation) place(node string) {
 		}
 		t.pod.Spec.Tolerations = append(t.pod.Spec.Tolerations, out)
 	}
-	// Without an end: what becomes of unreachable instances says their unreachableStrategy.
+	// Tolerate these taints indefinitely, because the app's unreachableStrategy decides what happens to unreachable
+	// instances.
 	tolerate(corev1.TaintNodeNotReady, "", corev1.TaintEffectNoExecute)
 	tolerate(corev1.TaintNodeUnreachable, "", corev1.TaintEffectNoExecute)
-	if len(validation.IsValidLabelValue(t.role)) == 0 { // no taint can have another value
+	if len(validation.IsValidLabelValue(t.role)) == 0 { // other roles cannot appear in a taint
 		tolerate(taintRole, t.role, corev1.TaintEffectNoSchedule)
 	}
 	for _, key := range t.Tolerations {
@@ -169,7 +173,7 @@ func (t *translation) place(node string) {
 	t.pod.Spec.Affinity = onlyOn(node)
 }
 
-// onlyOn leaves the cluster's scheduler the choice of one node (K-16).
+// onlyOn returns an affinity that restricts the Kubernetes scheduler to one node.
 func onlyOn(node string) *corev1.Affinity {
 	only := corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{{Key: metav1.ObjectNameField,
 		Operator: corev1.NodeSelectorOpIn, Values: []string{node}}}}
@@ -178,7 +182,7 @@ func onlyOn(node string) *corev1.Affinity {
 			NodeSelectorTerms: []corev1.NodeSelectorTerm{only}}}}
 }
 
-// roleOf is the role that the resources of a launch were offered to.
+// roleOf returns the role to which the resources of a launch were offered.
 func roleOf(op *offers.Operation) string {
 	var all []offers.Resource
 	if op.Launch != nil {

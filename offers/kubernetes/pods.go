@@ -14,37 +14,37 @@ import (
 )
 
 const (
-	// keptOfApp, keptFor and keptEnded bound the ended pods that stay: of an app, by age, and in all.
+	// keptOfApp, keptFor and keptEnded limit the finished pods that are kept: per app, by age, and in total.
 	keptOfApp, keptFor, keptEnded = 2, 24 * time.Hour, 1000
-	unseen                        = 30 * time.Second // how long a watch may lag behind before somebody looks
+	unseen                        = 30 * time.Second // how long the watch may lag before a new pod is read directly
 )
 
-// pod is a pod of ours, or one that is being made.
+// pod is a pod of this framework, which may still be waiting for creation.
 type pod struct {
 	name  string
-	node  string // that we chose
+	node  string // the node that the driver chose
 	uid   types.UID
 	tasks []core.TaskID
 
-	seen   *packedPod // by the watch, whose list shares it; nil before
-	made   time.Time  // when the API server said that it exists, zero before
-	asked  time.Time  // when it was last looked for, as it seemed to wait for too long
-	holds  holding    // on its node
-	ending bool       // it was to be deleted
+	seen   *packedPod // last state from the watch, shared with its cache; nil until seen
+	made   time.Time  // when the API server confirmed the creation; zero until then
+	asked  time.Time  // when it was last read because it seemed to be stuck
+	holds  holding    // resources that it occupies on its node
+	ending bool       // its deletion has been requested
 
 	stage      startStage
 	stageSince time.Time // when this server first saw the pod in that stage
 
-	claims   []string // that it mounts
-	mounting bool     // it has not ended
+	claims   []string // names of the claims that it mounts
+	mounting bool     // it is counted in cluster.mounted
 
-	told []lastWord // of its tasks
+	told []lastWord // last reported status of each task
 }
 
-// lastWord is what was last told of a task.
+// lastWord is the last status that was reported for a task.
 type lastWord struct {
 	task    core.TaskID
-	state   string // empty: nothing
+	state   string // empty if nothing has been reported
 	reason  string
 	healthy core.Health
 	ips     []core.IPAddress
@@ -54,7 +54,7 @@ func (t *lastWord) note(u *offers.StatusUpdate) {
 	t.state, t.reason, t.healthy, t.ips = u.State, u.Reason, u.Healthy, u.IPs
 }
 
-// last is what was last told of a task of the pod.
+// last returns the last reported status of a task of the pod, and creates an empty entry if there is none.
 func (p *pod) last(id core.TaskID) *lastWord {
 	for i := range p.told {
 		if p.told[i].task == id {
@@ -65,10 +65,10 @@ func (p *pod) last(id core.TaskID) *lastWord {
 	return &p.told[len(p.told)-1]
 }
 
-// holdsRoom: the pod has not ended. It does so from the moment when its node is chosen.
+// holdsRoom reports whether the pod occupies resources. It does so from the choice of its node until it terminates.
 func (p *pod) holdsRoom() bool { return p.seen == nil || !p.seen.ended }
 
-// accept uses an offer: its pods are made.
+// accept applies the operations of an accepted offer and queues the creation of its pods.
 func (c *cluster) accept(now time.Time, a offers.Accept) {
 	var n *node
 	for _, id := range a.OfferIDs {
@@ -98,7 +98,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.tellOf(ids, a.AgentID, "TASK_ERROR", "TASK_INVALID", err.Error())
 			continue
 		}
-		if other := c.pods[wanted.Name]; other != nil { // of a launch that a restored state does not know
+		if other := c.pods[wanted.Name]; other != nil { // left from a launch that a restored state does not contain
 			c.tellOf(ids, a.AgentID, "TASK_DROPPED", "TASK_INVALID", "The pod "+other.name+" exists already")
 			c.end(other, nil)
 			continue
@@ -113,7 +113,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 	}
 }
 
-// launched are the tasks that an operation launches.
+// launched returns the IDs of the tasks that an operation launches.
 func launched(op *offers.Operation) (ids []core.TaskID) {
 	for _, t := range op.Tasks() {
 		ids = append(ids, core.TaskID(t.TaskID))
@@ -121,7 +121,7 @@ func launched(op *offers.Operation) (ids []core.TaskID) {
 	return ids
 }
 
-// tellOf tells the same of tasks that have no pod.
+// tellOf emits the same status for several tasks that have no pod.
 func (c *cluster) tellOf(ids []core.TaskID, agent, state, reason, message string) {
 	for _, id := range ids {
 		c.emit(offers.StatusUpdate{TaskID: id, AgentID: agent, State: state, Reason: reason, Message: message,
@@ -129,7 +129,7 @@ func (c *cluster) tellOf(ids []core.TaskID, agent, state, reason, message string
 	}
 }
 
-// podSeen takes in a pod of ours that is new or has changed. One that we did not make in this term is found here.
+// podSeen records a new or changed pod of this framework. It also adopts the pods that were created in an earlier term.
 func (c *cluster) podSeen(seen *packedPod) {
 	o := seen.unpack()
 	p := c.pods[o.Name]
@@ -144,7 +144,7 @@ func (c *cluster) podSeen(seen *packedPod) {
 		c.pods[p.name], p.claims = p, claimsOf(o)
 	}
 	if p.seen != nil && !ended(o) && (p.seen.ended || p.seen.deleted && !seen.deleted) {
-		p.told, p.ending = nil, false // a restored cluster has brought it back (K-06)
+		p.told, p.ending = nil, false // the cluster was restored from a backup that contains the pod
 	}
 	if stage := startStageOf(o); p.seen == nil || stage != p.stage {
 		p.stage, p.stageSince = stage, time.Now()
@@ -163,7 +163,7 @@ func (c *cluster) podSeen(seen *packedPod) {
 	}
 }
 
-// chosenNode is the node that a pod is to run on, though nobody bound it yet.
+// chosenNode returns the node to which a pod's affinity restricts it, or "" if there is none.
 func chosenNode(o *corev1.Pod) string {
 	if o.Spec.Affinity == nil || o.Spec.Affinity.NodeAffinity == nil {
 		return ""
@@ -179,7 +179,7 @@ func ended(o *corev1.Pod) bool {
 	return o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed
 }
 
-// podGone: a pod of ours no longer exists.
+// podGone handles the deletion of a pod of this framework.
 func (c *cluster) podGone(o *corev1.Pod) {
 	p := c.pods[o.Name]
 	if p == nil || p.uid != o.UID {
@@ -188,7 +188,7 @@ func (c *cluster) podGone(o *corev1.Pod) {
 	lost := c.lost(p)
 	c.remove(p)
 	for _, u := range gone(o) {
-		if lost && !ended(o) { // with its node (K-04)
+		if lost && !ended(o) { // the pod disappeared with its node
 			u.State, u.Reason, u.Message = "TASK_GONE", "AGENT_REMOVED", "The pod is gone with its node"
 		}
 		c.tellOnce(p, u)
@@ -206,27 +206,27 @@ func (c *cluster) remove(p *pod) {
 	}
 }
 
-// lost: nobody knows how the pod is (K-04).
+// lost reports whether the state of the pod is unknown because its node is lost.
 func (c *cluster) lost(p *pod) bool {
 	n := c.nodes[p.node]
 	return n != nil && n.lost
 }
 
-// tellAll tells of all pods on a node that was lost or is back.
+// tellAll reports the status changes of all pods on a node that was lost or has returned.
 func (c *cluster) tellAll(n *node) {
 	for _, p := range n.ours {
 		c.tell(p, c.statuses(p))
 	}
 }
 
-// tell tells of the tasks of a pod what has changed.
+// tell emits the updates that differ from the last reported statuses of the pod's tasks.
 func (c *cluster) tell(p *pod, updates []offers.StatusUpdate) {
 	for _, u := range updates {
 		c.tellOnce(p, u)
 	}
 }
 
-// statuses are the states of the tasks of a pod as far as they can be known.
+// statuses returns the current statuses of a pod's tasks, as far as they are known.
 func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 	if p.seen == nil {
 		out := make([]offers.StatusUpdate, len(p.tasks))
@@ -239,7 +239,7 @@ func (c *cluster) statuses(p *pod) []offers.StatusUpdate {
 	return c.statusesOf(p, p.seen.unpack())
 }
 
-// statusesOf is statuses for a pod that is unpacked already, as o.
+// statusesOf is like statuses, for a pod that has already been unpacked as o.
 func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
 	out := statuses(o)
 	if c.lost(p) && !p.seen.ended {
@@ -254,22 +254,22 @@ func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
 	return out
 }
 
-// tellOnce tells a status unless it says the same as the last one, or the task had ended: the pod changes until it is
-// gone.
+// tellOnce emits a status unless it repeats the last one or the task has already terminated. A pod keeps changing after
+// its tasks have terminated.
 func (c *cluster) tellOnce(p *pod, u offers.StatusUpdate) {
 	last := p.last(u.TaskID)
 	if terminal(last.state) || last.state == u.State && last.healthy == u.Healthy && slices.Equal(last.ips, u.IPs) &&
 		(last.reason == u.Reason || u.Reason != offers.LaunchFailed) {
 		return
 	}
-	u.AgentID = p.node // also before the pod is bound to it
+	u.AgentID = p.node // set even if the pod is not bound yet
 	last.note(&u)
 	if c.connected {
 		c.emit(p.toAcknowledge(u))
 	}
 }
 
-// reconcile answers with the states of tasks, of all that live if none is named (K-06).
+// reconcile reports the statuses of the given tasks, or of all active tasks if none is given.
 func (c *cluster) reconcile(tasks []offers.TaskRef) {
 	for _, t := range tasks {
 		p := c.pods[podName(t.TaskID)]
@@ -296,15 +296,15 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 	}
 }
 
-// answer tells a status that somebody asked for.
+// answer emits a status in response to a reconciliation, even if it has not changed.
 func (c *cluster) answer(p *pod, u offers.StatusUpdate) {
-	u.AgentID = p.node // also before the pod is bound to it
+	u.AgentID = p.node // set even if the pod is not bound yet
 	p.last(u.TaskID).note(&u)
 	u.Reason = cmp.Or(u.Reason, "RECONCILIATION")
 	c.emit(p.toAcknowledge(u))
 }
 
-// kill ends the pod of a task (K-05).
+// kill deletes the pod of a task.
 func (c *cluster) kill(k offers.Kill) {
 	p := c.pods[podName(k.TaskID)]
 	if p == nil {
@@ -315,13 +315,14 @@ func (c *cluster) kill(k offers.Kill) {
 		c.reconcile([]offers.TaskRef{{TaskID: k.TaskID}})
 		return
 	}
-	if p.unacknowledged() { // why it ends is stored already
+	if p.unacknowledged() { // the reason for the kill is already stored
 		c.writer.release(p.name)
 	}
 	c.end(p, k.GraceMillis)
 }
 
-// lookAtWaiting asks for a pod that seems to wait for too long, and for one that was made and that no watch shows.
+// lookAtWaiting reads a pod from the API server if it seems to be stuck, or if it was created but the watch has not
+// shown it.
 func (c *cluster) lookAtWaiting(p *pod, now time.Time) {
 	if p.seen == nil && !p.made.IsZero() && now.Sub(p.made) >= unseen {
 		p.made = now
@@ -351,7 +352,7 @@ func (c *cluster) found(o *corev1.Pod, now time.Time) {
 	}
 }
 
-// end has a pod deleted, with the grace of its definition or with another one.
+// end queues the deletion of a pod. graceMillis, if not nil, overrides the grace period of its definition.
 func (c *cluster) end(p *pod, graceMillis *int64) {
 	var seconds *int64
 	if graceMillis != nil {
@@ -361,7 +362,8 @@ func (c *cluster) end(p *pod, graceMillis *int64) {
 	c.writer.delete(p.name, p.uid, seconds)
 }
 
-// sleeps is for how many seconds a pod goes on before it hears of its end; its grace begins with them.
+// sleeps returns the number of seconds for which a pod's preStop hook delays SIGTERM. This delay counts toward the
+// grace period.
 func (c *cluster) sleeps(p *pod) int64 {
 	if p.seen != nil && slices.ContainsFunc(p.seen.unpack().Spec.Containers, func(x corev1.Container) bool {
 		return x.Lifecycle != nil && x.Lifecycle.PreStop != nil
@@ -371,7 +373,7 @@ func (c *cluster) sleeps(p *pod) int64 {
 	return 0
 }
 
-// sweep deletes ended pods, but for the last ones of each app, which people may want to see the logs of (K-02).
+// sweep deletes finished pods. It keeps the most recent ones of each app, so that users can read their logs.
 func (c *cluster) sweep(now time.Time) {
 	var all []*pod
 	for _, p := range c.pods {
@@ -396,7 +398,8 @@ func (c *cluster) sweep(now time.Time) {
 	}
 }
 
-// created ends the making of a pod: o exists, or why tells what the API server has against it (K-18).
+// created handles the result of creating a pod. Either o is the new pod, or why is the API server's reason for
+// rejecting it.
 func (c *cluster) created(name string, o *corev1.Pod, why error) {
 	p := c.pods[name]
 	if p == nil {
@@ -416,7 +419,7 @@ func (c *cluster) created(name string, o *corev1.Pod, why error) {
 	}
 }
 
-// missing: a pod that was to be deleted does not exist.
+// missing handles a pod that the API server reports as not found and that the watch has never shown.
 func (c *cluster) missing(name string) {
 	if p := c.pods[name]; p != nil && p.seen == nil {
 		c.remove(p)

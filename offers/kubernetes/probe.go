@@ -12,11 +12,13 @@ import (
 	"stadion/offers"
 )
 
-// longestInterval is how often, in seconds, Services ask at least whether an instance is ready (K-11).
+// longestInterval is the maximum period, in seconds, of a readiness probe that mirrors a health check run by the
+// server.
 const longestInterval = 5
 
-// setProbes makes three probes of a check that Mesos would run (K-11): until the first one succeeds, failures are
-// allowed for the grace period; then the second says whether the task is healthy, and the third ends it.
+// setProbes translates a health check that Mesos would run into three probes. The startup probe tolerates failures
+// during the grace period. After its first success, the readiness probe reports the task's health and the liveness
+// probe kills an unhealthy task.
 func (c *container) setProbes() {
 	h := c.task.HealthCheck
 	if h == nil {
@@ -27,7 +29,8 @@ func (c *container) setProbes() {
 	c.StartupProbe.InitialDelaySeconds = int32(h.Delay)
 }
 
-// setThreeProbes makes them of one. grace is in seconds; failures is how many in a row end the container.
+// setThreeProbes derives the startup, readiness and liveness probes from one probe. grace is in seconds, and failures
+// is the number of consecutive failures that kill the container.
 func setThreeProbes(c *corev1.Container, probe corev1.Probe, grace float64, failures int) {
 	startup, ready, alive := probe, probe, probe
 	alive.FailureThreshold = int32(max(failures, 1))
@@ -36,7 +39,7 @@ func setThreeProbes(c *corev1.Container, probe corev1.Probe, grace float64, fail
 	c.StartupProbe, c.ReadinessProbe, c.LivenessProbe = &startup, &ready, &alive
 }
 
-// seconds is a time that Kubernetes takes for one: whole seconds, and at least one.
+// seconds rounds a duration in seconds up to a whole number of at least 1, as probes require.
 func seconds(s float64) int32 { return int32(max(math.Ceil(s), 1)) }
 
 func (c *container) handler(h *offers.HealthCheck) (out corev1.ProbeHandler) {
@@ -49,7 +52,7 @@ func (c *container) handler(h *offers.HealthCheck) (out corev1.ProbeHandler) {
 		return out
 	}
 	host, port := "", intstr.FromInt(h.Port)
-	if c.pod.Spec.HostNetwork { // where Mesos asks; what has a network of its own cannot be asked there
+	if c.pod.Spec.HostNetwork { // Mesos checks the loopback, which the kubelet can reach only with host networking
 		host = "127.0.0.1"
 		if h.IPv6 {
 			host = "::1"
@@ -64,7 +67,8 @@ func (c *container) handler(h *offers.HealthCheck) (out corev1.ProbeHandler) {
 	return out
 }
 
-// setReadiness lets Services follow the first check that the server runs, unless another one says what is ready (K-11).
+// setReadiness adds a readiness probe that mirrors the first health check that the server runs, so that Services follow
+// it. It does nothing if the container already has a readiness probe.
 func (c *container) setReadiness(a *core.App) {
 	first := slices.IndexFunc(a.HealthChecks, core.HealthCheck.ServerRun)
 	if c.ReadinessProbe != nil || first < 0 {
@@ -88,12 +92,11 @@ func (c *container) setReadiness(a *core.App) {
 	c.ReadinessProbe = p
 }
 
-// checkPort is the port at the pod's own address that a check of the server reaches (behaviour.md 6.7), 0 if there is
-// none.
+// checkPort returns the container port that a health check of the server reaches, or 0 if there is none.
 func (c *container) checkPort(h *core.HealthCheck, networks []core.Network) int {
 	at := 0
 	switch {
-	case h.Port != nil && len(networks) > 0 && networks[0].Mode == core.NetworkBridge: // it is one of the node
+	case h.Port != nil && len(networks) > 0 && networks[0].Mode == core.NetworkBridge: // the port is a host port
 		at = slices.IndexFunc(c.task.Ports, func(p offers.TaskPort) bool { return p.Host == *h.Port })
 	case h.Port != nil:
 		return *h.Port

@@ -11,16 +11,17 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// relister is the source of an informer that can be made to begin again with a list (K-06). An API server that was
-// restored from a backup takes a watch from a version of its future without a word, and shows nothing on it.
+// relister is an informer source that can be forced to start again with a full list. This is needed because an API
+// server that was restored from a backup silently accepts a watch from a future resource version, and then sends no
+// events.
 //
-// Lists are of the present: by default a reflector takes what any API server has in its cache, and a pod that is
-// missing there would be told as killed.
+// Lists always read the latest state. By default, a reflector accepts the cache of any API server, and a pod that is
+// missing from a stale cache would be reported as killed.
 type relister struct {
 	from *cache.ListWatch
 
 	mu      sync.Mutex
-	expired bool // nothing was listed since expire
+	expired bool // no list has started since expire was called
 	stop    context.CancelFunc
 }
 
@@ -28,7 +29,7 @@ func (r *relister) source() *cache.ListWatch {
 	return &cache.ListWatch{ListWithContextFunc: r.list, WatchFuncWithContext: r.watch}
 }
 
-// expire ends the request that is under way, and refuses to go on where it ended.
+// expire cancels the current request and rejects any attempt to resume it, which forces a new list.
 func (r *relister) expire() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -37,7 +38,7 @@ func (r *relister) expire() {
 	}
 }
 
-// begin is the context of the next request; anew tells that it asks for all there is.
+// begin returns the context for the next request. anew is true if the request lists everything instead of resuming.
 func (r *relister) begin(ctx context.Context, anew bool, o *metav1.ListOptions) (context.Context, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

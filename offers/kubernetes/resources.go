@@ -10,10 +10,10 @@ import (
 	"stadion/offers"
 )
 
-// executorMemory is what a Mesos agent grants a command task on top of its own, for the executor, in MiB.
+// executorMemory is the extra memory that a Mesos agent grants a command task for its executor, in MiB.
 const executorMemory = 32
 
-// setResources requests what the launch took, and limits memory as Mesos does (K-07).
+// setResources requests the resources that the launch consumed, and limits memory as Mesos does.
 func (c *container) setResources() {
 	sum := make(map[string]float64)
 	for _, r := range c.task.Resources {

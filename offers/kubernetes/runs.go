@@ -11,11 +11,11 @@ import (
 	"stadion/offers"
 )
 
-// finalizer keeps the pod of a run until its end is stored, as a Mesos agent keeps an update: a run whose pod is gone
-// with its exit code would be lost, or run twice (K-02).
+// finalizer keeps the pod of a job run until its result has been stored, just as a Mesos agent keeps an unacknowledged
+// update. If the pod and its exit code disappeared earlier, the run would be lost or repeated.
 const finalizer = "stadion.io/unacknowledged"
 
-// keptOfJob bounds the ended pods of a job, or of a step of a workflow's run, that stay for their logs.
+// keptOfJob is the number of finished pods that are kept for their logs, per job or per step of a workflow run.
 const keptOfJob = 10
 
 func ofRun(id core.TaskID) bool {
@@ -27,7 +27,8 @@ func (p *pod) unacknowledged() bool {
 	return p.seen != nil && p.seen.finalized
 }
 
-// toAcknowledge marks the status whose acknowledgement lets the pod go.
+// toAcknowledge adds a UUID to a terminal status if the pod has the finalizer. The acknowledgment then releases the
+// pod.
 func (p *pod) toAcknowledge(u offers.StatusUpdate) offers.StatusUpdate {
 	if p.unacknowledged() && terminal(u.State) {
 		u.UUID = []byte(p.uid)
@@ -35,7 +36,8 @@ func (p *pod) toAcknowledge(u offers.StatusUpdate) offers.StatusUpdate {
 	return u
 }
 
-// withoutPod is the state of a task that has none. Nobody has killed that of a run: it was never made.
+// withoutPod returns the state of a task that has no pod. For a job run, the finalizer guarantees that the pod was
+// never created, so the task is gone rather than killed.
 func withoutPod(id core.TaskID) string {
 	if ofRun(id) {
 		return "TASK_GONE"
@@ -43,7 +45,7 @@ func withoutPod(id core.TaskID) string {
 	return "TASK_KILLED"
 }
 
-// release takes the finalizer from a pod.
+// release removes the finalizer from a pod.
 func (w *writer) release(name string) {
 	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + finalizer + `"]}}`
 	w.do("release the pod "+name, func(ctx context.Context) error {

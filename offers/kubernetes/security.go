@@ -12,7 +12,7 @@ import (
 
 const sharedMemory = "/dev/shm"
 
-// shareNode lets the pod share what its container of Mesos shares with the agent.
+// shareNode makes the pod share the node's network and IPC namespaces where the Mesos container would.
 func (t *translation) shareNode(network bool, c *offers.ContainerInfo) {
 	if network {
 		t.pod.Spec.HostNetwork, t.pod.Spec.DNSPolicy = true, corev1.DNSClusterFirstWithHostNet
@@ -20,7 +20,7 @@ func (t *translation) shareNode(network bool, c *offers.ContainerInfo) {
 	t.pod.Spec.HostIPC = c != nil && c.LinuxInfo != nil && c.LinuxInfo.IPCMode == "SHARE_PARENT"
 }
 
-// setLinux sets what the container says, else what its pod says.
+// setLinux applies the container's seccomp and shared memory settings, and falls back to those of its pod.
 func (c *container) setLinux(own *offers.LinuxInfo) {
 	owner := c.Name
 	l := offers.LinuxInfo{}
@@ -48,7 +48,7 @@ func (c *container) setLinux(own *offers.LinuxInfo) {
 	}
 }
 
-// setUser takes a number, root or one of the names that the operator has given numbers; after a colon a group.
+// setUser sets the user from a value of the form user[:group]. Each part is a number, root, or a name in Config.Users.
 func (c *container) setUser(v string) error {
 	name, group, grouped := strings.Cut(v, ":")
 	uid, err := c.userID(name)

@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// placeTimeout is how long a pod may wait for a node that the scheduler finds unfit (K-16).
+	// placeTimeout is how long a pod may wait while the Kubernetes scheduler rejects its node.
 	placeTimeout = 10 * time.Second
-	// startTimeout is how long a pod may wait with an error, such as that of a missing image (K-03).
+	// startTimeout is how long a pod may wait with an error, such as a missing image.
 	startTimeout = 60 * time.Second
-	// endedBySignal is what a shell adds to the number of the signal that ended a command.
+	// endedBySignal is the offset that a shell adds to a signal number to form the exit code.
 	endedBySignal = 128
 )
 
-// statuses is what the state of a pod tells of its tasks, in the order of their containers (K-03). Containers that
-// admission added are no tasks. What only time decides is told by overdue, the end of the pod itself by gone.
+// statuses derives the statuses of a pod's tasks from its state, in the order of their containers. Containers that
+// admission added are not tasks. Timeouts are handled by overdue, and deleted pods by gone.
 func statuses(p *corev1.Pod) []offers.StatusUpdate {
 	return tell(p, func(c *corev1.Container) offers.StatusUpdate { return taskStatus(p, c) })
 }
 
-// gone is what is told of the tasks of a pod that no longer exists; p is how it was last seen.
+// gone returns the final statuses of the tasks of a deleted pod. p is its last known state.
 func gone(p *corev1.Pod) []offers.StatusUpdate {
 	return tell(p, func(c *corev1.Container) offers.StatusUpdate {
 		u := taskStatus(p, c)
@@ -73,7 +73,7 @@ func overdue(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate {
 	return tell(p, func(*corev1.Container) offers.StatusUpdate { return u })
 }
 
-// tell asks what to say of each task of a pod.
+// tell builds one status update for each task of a pod by calling of with the task's container.
 func tell(p *corev1.Pod, of func(*corev1.Container) offers.StatusUpdate) (out []offers.StatusUpdate) {
 	for i := range p.Spec.Containers {
 		c := &p.Spec.Containers[i]
@@ -86,7 +86,7 @@ func tell(p *corev1.Pod, of func(*corev1.Container) offers.StatusUpdate) (out []
 	return out
 }
 
-// terminal tells whether a task has ended with that state.
+// terminal reports whether state is a terminal task state.
 func terminal(state string) bool {
 	switch state {
 	case "TASK_FINISHED", "TASK_FAILED", "TASK_KILLED", "TASK_DROPPED", "TASK_GONE", "TASK_ERROR":
@@ -124,14 +124,14 @@ func taskStatus(p *corev1.Pod, c *corev1.Container) offers.StatusUpdate {
 	if initialized := condition(p, corev1.PodInitialized); initialized.Status == corev1.ConditionTrue {
 		u.State, u.Timestamp = "TASK_STARTING", moment(initialized.LastTransitionTime)
 	}
-	if u.Message != "" { // the node tries again, and people may want to know before overdue gives up
+	if u.Message != "" { // the kubelet retries, but users should see the error before the timeout
 		u.Reason = offers.LaunchFailed
 	}
 	return u
 }
 
-// running tells of the readiness probe, too (K-11). With a startup probe of the same check nothing is known before its
-// first success.
+// running returns the status of a running container, with its health taken from the readiness probe. If there is a
+// startup probe, the health is unknown until the first success.
 func running(p *corev1.Pod, c *corev1.Container, s *corev1.ContainerStatus) offers.StatusUpdate {
 	u := offers.StatusUpdate{State: "TASK_RUNNING", Timestamp: moment(s.State.Running.StartedAt)}
 	for _, ip := range p.Status.PodIPs {
@@ -154,7 +154,7 @@ func running(p *corev1.Pod, c *corev1.Container, s *corev1.ContainerStatus) offe
 	return u
 }
 
-// exited tells of a container that has ended, or that could not be started.
+// exited returns the status of a container that has terminated or could not be started.
 func exited(p *corev1.Pod, t *corev1.ContainerStateTerminated) offers.StatusUpdate {
 	u := offers.StatusUpdate{State: "TASK_FAILED", Timestamp: moment(t.FinishedAt)}
 	if stop, is := stopped(p); is && (stop.Timestamp <= u.Timestamp || t.FinishedAt.IsZero()) {
@@ -162,7 +162,7 @@ func exited(p *corev1.Pod, t *corev1.ContainerStateTerminated) offers.StatusUpda
 		return stop
 	}
 	switch {
-	case t.ExitCode == 0: // with the reason OOMKilled only a child was killed
+	case t.ExitCode == 0: // if the reason is OOMKilled, only a child process was killed
 		u.State, u.Message = "TASK_FINISHED", "Command exited with status 0"
 	case t.Reason == "OOMKilled":
 		u.Reason, u.Message = "CONTAINER_LIMITATION_MEMORY", "Memory limit exceeded"
@@ -180,7 +180,7 @@ func exited(p *corev1.Pod, t *corev1.ContainerStateTerminated) offers.StatusUpda
 	return u
 }
 
-// neverRan tells of a container that has no end of its own although its pod has.
+// neverRan returns the status of a container that has no termination state although its pod has terminated.
 func neverRan(p *corev1.Pod) offers.StatusUpdate {
 	if u, is := stopped(p); is {
 		u.Timestamp = max(u.Timestamp, lastChange(p))
@@ -197,22 +197,22 @@ func neverRan(p *corev1.Pod) offers.StatusUpdate {
 		Timestamp: lastChange(p)}
 }
 
-// stopped tells whether the whole pod was stopped, why, and since when where that is known. The exit codes of its
-// containers then mean nothing (K-03). Once a pod has ended, nothing tells when its deletion was asked for: its
-// containers are taken to have ended before.
+// stopped reports whether the whole pod was stopped, and returns a status with the reason and, if known, the time. The
+// exit codes of its containers are then meaningless. Once a pod has terminated, the time of a deletion request can no
+// longer be determined, so its containers are assumed to have exited before it.
 func stopped(p *corev1.Pod) (offers.StatusUpdate, bool) {
 	switch c := condition(p, corev1.DisruptionTarget); {
-	case p.Status.Reason == "Evicted": // by its kubelet, for what it used or because the node ran out of it
+	case p.Status.Reason == "Evicted": // by the kubelet, for exceeding a limit or because of node pressure
 		return offers.StatusUpdate{State: "TASK_FAILED", Reason: "CONTAINER_LIMITATION", Message: p.Status.Message},
 			true
-	case c.Reason == "DeletionByPodGC": // the node no longer exists (K-04)
+	case c.Reason == "DeletionByPodGC": // the node no longer exists
 		return offers.StatusUpdate{State: "TASK_GONE", Reason: "AGENT_REMOVED", Message: c.Message,
 			Timestamp: moment(c.LastTransitionTime)}, true
 	case c.Status == corev1.ConditionTrue:
 		return offers.StatusUpdate{State: "TASK_KILLED", Reason: "AGENT_DRAINING", Message: c.Message,
 			Timestamp: moment(c.LastTransitionTime)}, true
 	case p.DeletionTimestamp != nil:
-		at := moment(*p.DeletionTimestamp) // when its grace ends
+		at := moment(*p.DeletionTimestamp) // the end of the grace period
 		if grace := p.DeletionGracePeriodSeconds; grace != nil {
 			at = at.Add(-time.Duration(*grace) * time.Second)
 		}
@@ -221,12 +221,12 @@ func stopped(p *corev1.Pod) (offers.StatusUpdate, bool) {
 	return offers.StatusUpdate{}, false
 }
 
-// lastChange is when the pod's containers became ready, or no longer were, at first when the pod was made.
+// lastChange returns the time at which the readiness of the pod's containers last changed, or else its creation time.
 func lastChange(p *corev1.Pod) core.Timestamp {
 	return max(moment(p.CreationTimestamp), moment(condition(p, corev1.ContainersReady).LastTransitionTime))
 }
 
-// outlived tells whether all tasks of a pod have ended and only sidecars keep it alive, which admission added (K-18).
+// outlived reports whether all tasks of a pod have terminated and only injected sidecars keep it running.
 func outlived(p *corev1.Pod) bool {
 	alive := false
 	for i := range p.Status.ContainerStatuses {
@@ -239,8 +239,8 @@ func outlived(p *corev1.Pod) bool {
 	return alive && !ended(p) && p.DeletionTimestamp == nil
 }
 
-// waitingError says why our containers cannot start. Sidecars that admission added do not matter, but all that has to
-// run before ours does.
+// waitingError returns the reason why the task containers cannot start, or "". It ignores injected sidecars, but
+// includes all init containers.
 func waitingError(p *corev1.Pod) string {
 	for i := range p.Status.InitContainerStatuses {
 		if why := errorOf(&p.Status.InitContainerStatuses[i]); why != "" {
@@ -264,7 +264,7 @@ func errorOf(s *corev1.ContainerStatus) string {
 	return strings.TrimSuffix(w.Reason+": "+w.Message, ": ")
 }
 
-// condition is one of a pod's conditions, empty if the pod has none of that type.
+// condition returns the pod's condition of the given type, or a zero value if it has none.
 func condition(p *corev1.Pod, kind corev1.PodConditionType) corev1.PodCondition {
 	for i := range p.Status.Conditions {
 		if p.Status.Conditions[i].Type == kind {
@@ -274,7 +274,7 @@ func condition(p *corev1.Pod, kind corev1.PodConditionType) corev1.PodCondition 
 	return corev1.PodCondition{}
 }
 
-// moment is zero where the time is not set.
+// moment converts a Kubernetes time to a timestamp. It returns 0 if the time is not set.
 func moment(t metav1.Time) core.Timestamp {
 	if t.Unix() <= 0 {
 		return 0

@@ -10,12 +10,12 @@ import (
 	"stadion/offers"
 )
 
-// Unsupported lists everything in a definition that has no counterpart here, and what to do about it. It is found by
-// translating a launch, so there is no second list of rules.
+// Unsupported lists the features of a definition that Kubernetes cannot provide, each with a remedy. It finds them by
+// translating a sample launch, so there is no second list of rules to maintain.
 func (c *Config) Unsupported(spec core.RunSpec) []string {
 	op := c.sampleLaunch(spec)
 	if op == nil {
-		return nil // no node of any engine fits, which is another matter
+		return nil // the spec fits no node on any engine, which is reported elsewhere
 	}
 	_, err := c.pod(sample, sample, op)
 	var all unsupported
@@ -23,11 +23,11 @@ func (c *Config) Unsupported(spec core.RunSpec) []string {
 	return all
 }
 
-// manyDefinitions is how many answers Checker remembers.
+// manyDefinitions is the maximum number of results that Checker caches.
 const manyDefinitions = 10000
 
-// Checker is Unsupported for callers that ask for the same definitions again and again, from any goroutine. It relies
-// on definitions never changing once they are shared.
+// Checker returns a caching version of Unsupported that is safe for concurrent use. It relies on definitions being
+// immutable once they are shared.
 func (c Config) Checker() func(core.RunSpec) []string {
 	var mu sync.Mutex
 	known := make(map[core.RunSpec][]string)
@@ -49,9 +49,10 @@ func (c Config) Checker() func(core.RunSpec) []string {
 	}
 }
 
-const sample = "sample" // stands for all names in a launch that never happens
+const sample = "sample" // placeholder for all names in a sample launch
 
-// sampleLaunch launches a definition on a node that has everything.
+// sampleLaunch returns the launch of a definition on an imaginary node with unlimited resources, or nil if it does not
+// fit even there.
 func (c *Config) sampleLaunch(spec core.RunSpec) *offers.Operation {
 	cfg := &offers.Config{FrameworkID: sample, Principal: sample, AcceptedRolesDefault: "any",
 		GPUBehavior: "unrestricted"}
@@ -61,7 +62,7 @@ func (c *Config) sampleLaunch(spec core.RunSpec) *offers.Operation {
 	offer := &offers.Offer{Agent: &core.AgentInfo{ID: sample, Host: sample}, Role: spec.SpecRole(),
 		Resources: c.everything(spec.SpecRole())}
 	m := offers.TryMatch(cfg, 0, nil, offer, offer.Resources, &offers.Need{Spec: spec, Instance: inst})
-	if m.Reservation != nil { // the launch follows with what was reserved
+	if m.Reservation != nil { // match again to launch on the reserved resources
 		inst.Reservation, offer.Resources = m.Reservation, nil
 		for _, op := range m.Operations {
 			offer.Resources = slices.Concat(offer.Resources, op.Reserve, op.Create)
@@ -74,7 +75,7 @@ func (c *Config) sampleLaunch(spec core.RunSpec) *offers.Operation {
 	return &m.Operations[0]
 }
 
-// everything is more than any definition asks for. Ports that a definition leaves open come from the range for them.
+// everything returns more resources than any definition can request. Dynamic ports are taken from Config.HostPorts.
 func (c *Config) everything(role string) (all []offers.Resource) {
 	for _, name := range []string{"cpus", "mem", "disk", "gpus"} {
 		all = append(all, offers.Resource{Name: name, Value: math.MaxInt32, AllocationRole: role})
@@ -83,7 +84,7 @@ func (c *Config) everything(role string) (all []offers.Resource) {
 		c.HostPorts, {Begin: 1, End: c.HostPorts.Begin - 1}, {Begin: c.HostPorts.End + 1, End: math.MaxUint16}}})
 }
 
-// anywhere is the definition without what says where it may run.
+// anywhere returns the definition without its placement restrictions.
 func anywhere(spec core.RunSpec) core.RunSpec {
 	return core.WithWorkload(spec, func(w *core.Workload) {
 		w.Constraints, w.AcceptedRoles = nil, nil

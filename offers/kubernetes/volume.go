@@ -15,7 +15,7 @@ import (
 	"stadion/offers"
 )
 
-// volume adds a volume to the pod, unless it has the one of that kind and name, and returns what it is called there.
+// volume adds a volume to the pod, unless one of that kind and name exists, and returns its name in the pod.
 func (t *translation) volume(kind, name string, source corev1.VolumeSource) string {
 	key := kind + " " + name
 	if t.volumes[key] == "" {
@@ -25,7 +25,7 @@ func (t *translation) volume(kind, name string, source corev1.VolumeSource) stri
 	return t.volumes[key]
 }
 
-// scratch is an empty directory that lives as long as the pod.
+// scratch adds an emptyDir volume, which lives as long as the pod, and returns its name.
 func (t *translation) scratch(kind, name string) string {
 	return t.volume(kind, name, corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}})
 }
@@ -35,7 +35,7 @@ func (t *translation) claim(name string) string {
 		ClaimName: name}})
 }
 
-// mount shows a volume, or the part of it under a path of its own, at a path that counts from the sandbox.
+// mount mounts a volume, or its subpath part, at the path at. A relative path is resolved against the sandbox.
 func (c *container) mount(volume, at, part string, readOnly bool) {
 	if !path.IsAbs(at) {
 		at = path.Join(sandbox, at)
@@ -130,7 +130,7 @@ func pathWithin(dir, p string) (below string, ok bool) {
 	return strings.CutPrefix(p, dir+"/")
 }
 
-// persistenceID is the id of the persistent volume at a path, empty if there is none.
+// persistenceID returns the ID of the persistent volume at a container path, or "" if there is none.
 func persistenceID(list []offers.Resource, at string) string {
 	i := slices.IndexFunc(list, func(r offers.Resource) bool {
 		return r.Disk != nil && r.Disk.PersistenceID != "" && r.Disk.ContainerPath == at
@@ -157,7 +157,7 @@ func (c *container) external(name, at string, readOnly bool) error {
 	return nil
 }
 
-// dockerVolume takes source:path[:mode], or the path alone for an empty directory.
+// dockerVolume translates a volume parameter of the form source:path[:mode]. A path alone creates an empty directory.
 func (c *container) dockerVolume(v string) error {
 	parts := strings.Split(v, ":")
 	switch {
@@ -175,7 +175,8 @@ func (c *container) dockerVolume(v string) error {
 	return c.external(parts[0], parts[1], readOnly)
 }
 
-// secret is the key in a secret of Kubernetes that a secret of the definition stands for, nil if it is none.
+// secret resolves a secret of the definition to a key of a Kubernetes Secret. If the source is invalid, it records a
+// problem and returns nil.
 func (t *translation) secret(name string) *corev1.SecretKeySelector {
 	source := t.secrets[name].Source
 	object, key, _ := strings.Cut(source, "/")
@@ -187,7 +188,7 @@ func (t *translation) secret(name string) *corev1.SecretKeySelector {
 	return &corev1.SecretKeySelector{LocalObjectReference: corev1.LocalObjectReference{Name: object}, Key: key}
 }
 
-// setSecretEnv sets variables whose values are secrets.
+// setSecretEnv sets the variables that refer to secrets.
 func (c *container) setSecretEnv(env map[string]core.EnvValue) {
 	for name, v := range env {
 		if v.Secret == "" {

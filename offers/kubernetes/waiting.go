@@ -11,18 +11,18 @@ import (
 	"stadion/core"
 )
 
-// Clusters that grow by need look at pods that fit nowhere. Ours are made once a node is chosen, so what waits for room
-// is shown to them by pods that nobody ever binds (K-17).
+// Cluster autoscalers react to unschedulable pods. The driver creates a pod only after it has chosen a node, so it
+// represents waiting instances with placeholder pods that are never bound.
 const (
-	// labelWaiting is the hash of the app that such a pod stands for.
+	// labelWaiting holds the hash of the app that a placeholder represents.
 	labelWaiting = "stadion.io/waiting"
-	// nobody is the scheduler that they ask for, so that the cluster's own leaves them alone.
+	// nobody is the name of a scheduler that does not exist. It makes the Kubernetes scheduler ignore the placeholders.
 	nobody = "stadion-nobody"
-	// maxWaitingOf and maxWaiting bound them, for one app and in all.
+	// maxWaitingOf and maxWaiting limit the number of placeholders per app and in total.
 	maxWaitingOf, maxWaiting = 100, 1000
 )
 
-// showWaiting keeps as many pods as there are instances that wait because nothing fits.
+// showWaiting maintains one placeholder pod for each instance that fits on no node.
 func (o *objects) showWaiting(ctx context.Context) {
 	if o.waiting == nil {
 		return
@@ -59,8 +59,8 @@ func (o *objects) showWaiting(ctx context.Context) {
 	o.sweep(ctx, "waiting", o.waiting.List(), wanted, api.Delete)
 }
 
-// placeholder is the nth pod that stands for an app: it asks for the same room, and for the same nodes as far as
-// Kubernetes can say that. nil: the app could not run here.
+// placeholder returns the nth placeholder pod of an app. It requests the same resources and, as far as Kubernetes can
+// express the constraints, the same nodes. It returns nil if the app cannot run on Kubernetes.
 func (o *objects) placeholder(spec core.RunSpec, n int) *corev1.Pod {
 	op := o.d.cfg.sampleLaunch(spec)
 	if op == nil {
@@ -97,7 +97,7 @@ func (o *objects) placeholder(spec core.RunSpec, n int) *corev1.Pod {
 	return out
 }
 
-// apart keeps a pod away from nodes that have pods with a label.
+// apart returns an anti-affinity term for the nodes that run pods with the given label.
 func apart(label, value, namespace string) corev1.PodAffinityTerm {
 	return corev1.PodAffinityTerm{TopologyKey: corev1.LabelHostname, Namespaces: []string{namespace},
 		LabelSelector: &metav1.LabelSelector{MatchLabels: map[string]string{label: value}}}

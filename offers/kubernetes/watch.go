@@ -14,17 +14,18 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// boundPods selects the pods that take room: those of everybody that have a node and have not ended.
+// boundPods selects the pods that occupy resources: all pods that have a node and have not terminated.
 const boundPods = "spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed"
 
-// watches are the lists that the driver keeps up to date.
+// watches holds the informers that the driver runs.
 type watches struct {
 	d       *Driver
 	running *sync.WaitGroup
 	synced  []cache.InformerSynced
 }
 
-// watch follows nodes, all bound pods and what is ours. The first connection begins once all is known that there was.
+// watch starts the informers for nodes, all bound pods and the framework's own objects. The first connection starts
+// when all of them have synced.
 func (d *Driver) watch(running *sync.WaitGroup) {
 	w := &watches{d: d, running: running}
 	core, policy := d.api.CoreV1().RESTClient(), d.api.PolicyV1().RESTClient()
@@ -53,16 +54,16 @@ func (d *Driver) watch(running *sync.WaitGroup) {
 	d.objects.services = follow(w, from(core, "services"), &corev1.Service{}, untrimmed, nil, nil)
 	d.objects.budgets = follow(w, from(policy, "poddisruptionbudgets"), &policyv1.PodDisruptionBudget{}, untrimmed, nil, nil)
 	if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {
-		d.do(d.begin) // after all that was seen before
+		d.do(d.begin) // queued after all events of the initial lists
 		d.objects.follow(d.ctx)
 	}
 }
 
-// untrimmed keeps all of an object.
+// untrimmed returns an object unchanged.
 func untrimmed[T any](o T) T { return o }
 
-// follow keeps a list, of each object what keep makes of it, and hands the driver each one that is new or has changed,
-// and each that is gone.
+// follow runs an informer that caches the result of keep for each object. It calls seen for each new or changed object
+// and gone for each deleted one, both in the driver's run goroutine.
 func follow[T runtime.Object, K any](w *watches, from *cache.ListWatch, kind T, keep func(T) K,
 	seen, gone func(K)) cache.Store {
 	do := func(what func(K), o any) {
@@ -84,7 +85,7 @@ func follow[T runtime.Object, K any](w *watches, from *cache.ListWatch, kind T, 
 		Handler: cache.ResourceEventHandlerFuncs{
 			AddFunc: func(o any) { do(seen, o) },
 			UpdateFunc: func(old, o any) {
-				// Another pod has taken the name while no watch showed it. All else is known by its name alone.
+				// Another pod took this name during a gap in the watch. All other objects are identified by name alone.
 				if p, ok := old.(*packedPod); ok && p.uid != o.(*packedPod).uid {
 					do(gone, old)
 				}
@@ -102,21 +103,21 @@ func follow[T runtime.Object, K any](w *watches, from *cache.ListWatch, kind T, 
 	return store
 }
 
-// listAgain has all lists read anew.
+// listAgain forces all informers to list their objects again.
 func (d *Driver) listAgain() {
 	for _, list := range d.lists {
 		list.expire()
 	}
 }
 
-// trimNode drops what nobody here reads: lists of images are most of a node.
+// trimNode drops the fields that the driver does not read. The list of images is the largest part of a node.
 func trimNode(o *corev1.Node) *corev1.Node {
 	o.ManagedFields, o.Annotations, o.Status.Images = nil, nil, nil
 	o.Status.Capacity = nil
 	return o
 }
 
-// trimOthers keeps where a pod runs and what it takes.
+// trimOthers keeps only the node and the resource requests of another owner's pod.
 func trimOthers(o *corev1.Pod) {
 	meta := metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, UID: o.UID, ResourceVersion: o.ResourceVersion}
 	spec := corev1.PodSpec{NodeName: o.Spec.NodeName, Overhead: o.Spec.Overhead, Resources: o.Spec.Resources,
@@ -124,7 +125,7 @@ func trimOthers(o *corev1.Pod) {
 	o.ObjectMeta, o.Spec, o.Status = meta, spec, corev1.PodStatus{}
 }
 
-// trimContainers keeps what containers ask for.
+// trimContainers keeps only the names, ports, restart policies and resource requests of containers.
 func trimContainers(in []corev1.Container) []corev1.Container {
 	if len(in) == 0 {
 		return nil
@@ -137,8 +138,8 @@ func trimContainers(in []corev1.Container) []corev1.Container {
 	return out
 }
 
-// trimPod drops of our own pods what we have said ourselves, but for what they take and what decides on their states:
-// without a probe nothing is known of health.
+// trimPod reduces one of the framework's pods to its resources and the fields that determine the statuses of its tasks.
+// The probes are kept, because health is reported only for containers that have one.
 func trimPod(o *corev1.Pod) {
 	o.ManagedFields, o.Labels = nil, map[string]string{labelApp: o.Labels[labelApp]}
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
@@ -164,7 +165,7 @@ func trimPod(o *corev1.Pod) {
 	trimStatus(&o.Status)
 }
 
-// trimStatus keeps what statuses are made of.
+// trimStatus keeps only the fields from which task statuses are derived.
 func trimStatus(s *corev1.PodStatus) {
 	*s = corev1.PodStatus{Phase: s.Phase, Reason: s.Reason, Message: s.Message, NominatedNodeName: s.NominatedNodeName,
 		PodIPs: s.PodIPs, InitContainerStatuses: s.InitContainerStatuses, ContainerStatuses: s.ContainerStatuses,

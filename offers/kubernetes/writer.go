@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// creators and killers are how many requests of each kind are under way at once: kills never wait for launches
-	// (K-29).
+	// creators and killers are the numbers of concurrent requests of each kind. They use separate workers, so that
+	// kills never wait for launches.
 	creators, killers = 64, 16
-	// requestTimeout is the longest time for one write; the API server keeps to it, too (K-25).
+	// requestTimeout is the timeout of one write. It is also passed to the API server, which enforces it.
 	requestTimeout = 5 * time.Second
-	shortestKill   = 1 // seconds: 0 removes a pod from the API before its processes have ended (K-05)
+	shortestKill   = 1 // minimum grace in seconds; 0 would remove a pod before its processes exit
 )
 
-// writer makes and deletes pods, each until it is done, refused or no longer wanted.
+// writer creates and deletes pods. It retries each write until it succeeds, is rejected or is no longer needed.
 type writer struct {
 	d       *Driver
 	creates workqueue.TypedRateLimitingInterface[string]
@@ -32,19 +32,19 @@ type writer struct {
 	others  workqueue.TypedRateLimitingInterface[string]
 
 	leading sync.Mutex
-	until   time.Time // nobody else can lead before
+	until   time.Time // no other server can become the leader before this time
 
 	mu       sync.Mutex
-	wanted   map[string]*packedPod // to be made, by name
-	unwanted map[string]deletion   // to be deleted, by name
-	jobs     map[string]job        // other writes, by what they do
-	done     sync.Cond             // something was made, deleted or given up
+	wanted   map[string]*packedPod // pods to create, by name
+	unwanted map[string]deletion   // pods to delete, by name
+	jobs     map[string]job        // other writes, by description
+	done     sync.Cond             // signaled when a write finishes or is abandoned
 }
 
-// job is a write that may be tried again.
+// job is a write that can be retried.
 type job func(context.Context) error
 
-// deletion is a pod that is to go.
+// deletion is a pending deletion of a pod.
 type deletion struct {
 	uid   types.UID
 	grace *int64 // seconds
@@ -61,7 +61,7 @@ func newWriter(d *Driver) *writer {
 	return w
 }
 
-// run works until the driver ends.
+// run processes the queues until the driver stops.
 func (w *writer) run() {
 	var running sync.WaitGroup
 	for range creators {
@@ -78,7 +78,8 @@ func (w *writer) run() {
 	running.Wait()
 }
 
-// work takes names from a queue; one that could not be done comes back when the API server says, else after a while.
+// work processes the items of a queue. A failed item is retried after the delay that the API server suggests, or else
+// with exponential backoff.
 func work(q workqueue.TypedRateLimitingInterface[string], do func(string) (again error)) {
 	for {
 		name, stop := q.Get()
@@ -97,7 +98,7 @@ func work(q workqueue.TypedRateLimitingInterface[string], do func(string) (again
 	}
 }
 
-// flush waits until nothing is left to write.
+// flush waits until all pending writes have finished or ctx is done.
 func (w *writer) flush(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { w.mu.Lock(); defer w.mu.Unlock(); w.done.Broadcast() })
 	defer stop()
@@ -109,16 +110,16 @@ func (w *writer) flush(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// create makes a pod (K-01).
+// create queues the creation of a pod.
 func (w *writer) create(p *corev1.Pod) {
-	waiting := pack(p) // tens of thousands may wait for the API server
+	waiting := pack(p) // packed, because tens of thousands may be queued
 	w.mu.Lock()
 	w.wanted[p.Name] = waiting
 	w.mu.Unlock()
 	w.creates.Add(p.Name)
 }
 
-// delete ends a pod, or its making. Without a uid it was not seen yet.
+// delete queues the deletion of a pod, or cancels its pending creation. uid is empty if the pod has not been seen yet.
 func (w *writer) delete(name string, uid types.UID, grace *int64) {
 	w.mu.Lock()
 	w.unwanted[name] = deletion{uid: uid, grace: grace}
@@ -126,7 +127,7 @@ func (w *writer) delete(name string, uid types.UID, grace *int64) {
 	w.kills.Add(name)
 }
 
-// look asks how a pod is.
+// look queues a read of a pod and passes the result to the driver.
 func (w *writer) look(name string) {
 	w.do("look for the pod "+name, func(ctx context.Context) error {
 		found, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).Get(ctx, name, metav1.GetOptions{})
@@ -141,7 +142,7 @@ func (w *writer) look(name string) {
 	})
 }
 
-// do has a write done, in place of an earlier one of the same name. What is refused is logged.
+// do queues a write, replacing any pending write with the same description. Failures are logged.
 func (w *writer) do(what string, j job) {
 	w.mu.Lock()
 	w.jobs[what] = j
@@ -245,11 +246,11 @@ func (w *writer) deleteOne(name string) error {
 	x, there := w.unwanted[name]
 	creating := w.wanted[name] != nil
 	w.mu.Unlock()
-	if !there { // done before it was queued again
+	if !there { // already deleted before this retry
 		return nil
 	}
 	if creating {
-		return errBeingMade // the next try of the creation sees that it is no longer wanted
+		return errBeingMade // the next attempt to create it will see the deletion and stop
 	}
 	ctx, cancel := context.WithTimeout(w.d.ctx, requestTimeout)
 	defer cancel()
@@ -259,7 +260,7 @@ func (w *writer) deleteOne(name string) error {
 		return err
 	}
 	w.mu.Lock()
-	if w.unwanted[name] == x { // else it is to be deleted now, or with another grace
+	if w.unwanted[name] == x { // otherwise, a different deletion was requested in the meantime
 		delete(w.unwanted, name)
 	}
 	w.done.Broadcast()
@@ -270,8 +271,8 @@ func (w *writer) deleteOne(name string) error {
 	return nil
 }
 
-// leads makes sure that this server leads for as long as a request may take: a successor must not find launches of its
-// predecessor after it has looked for them.
+// leads returns an error unless this server is certain to remain the leader for the duration of a request. Otherwise, a
+// pod could be created after the next leader has already listed the pods.
 func (w *writer) leads(ctx context.Context) error {
 	if w.d.cfg.Extend == nil {
 		return nil
@@ -295,12 +296,12 @@ var errShortLease = fmt.Errorf("the lease in etcd must last longer than %s: rais
 
 var errBeingMade = errors.New("the pod is being made")
 
-// retryable tells errors that may pass from refusals. A time-out leaves open what happened; names make it harmless to
-// try again.
+// retryable reports whether a request should be retried after err. The outcome of a request that timed out is unknown,
+// but retrying is safe because object names are deterministic.
 func retryable(err error) bool {
 	var answer apierrors.APIStatus
 	if !errors.As(err, &answer) {
-		return true // no answer
+		return true // no response
 	}
 	code := answer.Status().Code
 	return code == 429 || code >= 500
