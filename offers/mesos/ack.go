@@ -7,13 +7,13 @@ import (
 	"stadion/offers"
 )
 
-// ackPrefix is the part of an ACKNOWLEDGE call that is the same for all of a framework: framework id and type.
+// ackPrefix returns the encoded framework ID and call type, which all ACKNOWLEDGE calls of a framework share.
 func ackPrefix(frameworkID string) []byte {
 	b := appendBytes(nil, 1, appendBytes(nil, 1, frameworkID))
 	return appendVarint(b, 2, uint64(scheduler.Call_ACKNOWLEDGE))
 }
 
-// appendAck appends an ACKNOWLEDGE call; it allocates nothing when b is large enough.
+// appendAck appends an encoded ACKNOWLEDGE call to b. It does not allocate if b has enough capacity.
 func appendAck(b, prefix []byte, a *offers.Acknowledge) []byte {
 	b = append(b, prefix...)
 	agent, task := idSize(len(a.AgentID)), idSize(len(a.TaskID))
@@ -24,11 +24,11 @@ func appendAck(b, prefix []byte, a *offers.Acknowledge) []byte {
 	return appendBytes(b, 3, a.UUID)
 }
 
-// ackSize is the length of what appendAck appends.
+// ackSize returns the number of bytes that appendAck appends.
 func ackSize(prefix []byte, a *offers.Acknowledge) int {
 	size := idSize(idSize(len(a.AgentID))) + idSize(idSize(len(a.TaskID))) + idSize(len(a.UUID))
 	return len(prefix) + idSize(size)
 }
 
-// idSize is the size of a length-delimited field of n bytes with a field number below 16.
+// idSize returns the encoded size of a length-delimited field of n bytes whose field number is below 16.
 func idSize(n int) int { return 1 + protowire.SizeBytes(n) }

@@ -12,7 +12,7 @@ import (
 	"stadion/offers"
 )
 
-// attributes are agent attributes in their text form, in the order of the offer (behaviour 5.5.1).
+// attributes converts agent attributes to the string form that constraints compare, and keeps their order.
 func attributes(list []mesos.Attribute) []core.Attribute {
 	if len(list) == 0 {
 		return nil
@@ -41,7 +41,7 @@ func attributeText(a *mesos.Attribute) string {
 	}
 }
 
-// typedAttributes are agent attributes as the master tells of them (http-api 9.1).
+// typedAttributes converts agent attributes to the typed form that the API shows.
 func typedAttributes(list []mesos.Attribute) []offers.Attribute {
 	if len(list) == 0 {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"stadion/offers"
 )
 
-// encode makes the body of a call. UpdateFramework needs more than the call and is made by encodeUpdate.
+// encode returns the request body of a call. UpdateFramework also needs the configuration, and is encoded by
+// encodeUpdate.
 func (e *encoder) encode(c offers.Call) ([]byte, error) {
 	out := scheduler.Call{FrameworkID: &mesos.FrameworkID{Value: e.frameworkID}}
 	switch c := c.(type) {
@@ -145,7 +146,7 @@ func (e *encoder) group(g *offers.TaskGroup) (*mesos.Offer_Operation_LaunchGroup
 	return out, nil
 }
 
-// launchStatuses lists the tasks that a call launches, as statuses of tasks that were not launched.
+// launchStatuses returns a status update for each task in an ACCEPT call, to report that the tasks were not launched.
 func launchStatuses(a *offers.Accept, state, reason, message string, now core.Timestamp) []offers.Event {
 	var out []offers.Event
 	for i := range a.Operations {
@@ -163,14 +164,15 @@ func launchStatuses(a *offers.Accept, state, reason, message string, now core.Ti
 	return out
 }
 
-// subscription has the id and the roles of the framework, for SUBSCRIBE and UPDATE_FRAMEWORK.
+// subscription holds the ID and the roles of the framework, for SUBSCRIBE and UPDATE_FRAMEWORK.
 type subscription struct {
 	id         string
 	roles      []string
 	suppressed []string
 }
 
-// suppressedRoles are the suppressed roles among the wanted ones: others make the master refuse the whole call.
+// suppressedRoles returns the suppressed roles that the framework subscribes to. Any other role would make the master
+// reject the whole call.
 func (sub *subscription) suppressedRoles() []string {
 	return filter(sub.suppressed, func(r string) bool { return slices.Contains(sub.roles, r) })
 }

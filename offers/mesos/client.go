@@ -20,13 +20,13 @@ const (
 	streamIDHeader = "Mesos-Stream-Id"
 )
 
-// client speaks HTTP with masters: net/http for streams, raw connections for calls (pipeline).
+// client makes HTTP requests to Mesos. It uses net/http for streams and raw connections for calls (see pipeline).
 type client struct {
 	authorization string
 	tls           *tls.Config
 	dialer        *net.Dialer
 	streams       *http.Client
-	operator      *http.Client // for what people ask of masters and agents
+	operator      *http.Client // for the operator APIs of masters and agents
 	timeout       time.Duration
 }
 
@@ -40,8 +40,8 @@ func newClient(c *Config) *client {
 	out.streams = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
 		DialContext: out.dialer.DialContext, TLSClientConfig: c.TLS.Clone(), DisableCompression: true,
 		TLSHandshakeTimeout: dialTimeout, ResponseHeaderTimeout: c.CallTimeout,
-		DisableKeepAlives: true, // the end of a stream is the end of its connection
-		// HTTP/2 would need other handling of lost streams; Mesos speaks 1.1.
+		DisableKeepAlives: true, // closing a stream also closes its connection
+		// Disable HTTP/2. Mesos uses HTTP/1.1, and lost streams would need different handling.
 		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 	}}
 	out.operator = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
@@ -69,7 +69,8 @@ func (c *client) request(ctx context.Context, to *url.URL, body []byte) (*http.R
 	return req, nil
 }
 
-// subscribe opens a stream at the leading master, following redirects from other ones. The caller closes the body.
+// subscribe opens a stream to the leading master, following redirects from other masters. The caller must close the
+// response body.
 func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http.Response, *url.URL, error) {
 	to, err := url.Parse(base + schedulerPath)
 	if err != nil {
@@ -93,7 +94,7 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 			return resp, to, nil
 		}
 		answer := checkAnswer(resp.StatusCode, errorText(resp))
-		if answer == nil { // 202 makes no sense here
+		if answer == nil { // 202 is not a valid response to SUBSCRIBE
 			return nil, nil, fmt.Errorf("subscribe at %s: the master answered %d without a stream", to.Host,
 				resp.StatusCode)
 		}
@@ -110,7 +111,8 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 	}
 }
 
-// errorText reads the body of an answer to its end, within a bound, so that the connection can be used again.
+// errorText returns up to maxErrorText bytes of a response body. It reads and closes the body, so that the connection
+// can be reused.
 func errorText(resp *http.Response) string {
 	defer closeBody(resp)
 	if resp.StatusCode == http.StatusOK && resp.ContentLength == 0 {
@@ -123,10 +125,10 @@ func errorText(resp *http.Response) string {
 	return strings.TrimSpace(string(b))
 }
 
-// closeBody ends a response; there is nothing to do about an error of closing.
+// closeBody closes a response body and ignores any error.
 func closeBody(resp *http.Response) { _ = resp.Body.Close() }
 
-// callHead is the head of the request of a call, up to the value of Content-Length.
+// callHead returns the request line and headers of a call, up to the value of Content-Length.
 func (c *client) callHead(to *url.URL, streamID string) []byte {
 	var b strings.Builder
 	b.WriteString("POST " + to.RequestURI() + " HTTP/1.1\r\nHost: " + to.Host + "\r\nContent-Type: " + protobuf +

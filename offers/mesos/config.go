@@ -12,36 +12,38 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// Bounds and timings of the adapter.
+// Limits and timeouts of the driver.
 const (
-	// maxFrame bounds one RecordIO frame. The largest are OFFERS events; a master with 10,000 agents stays below it.
+	// maxFrame is the maximum size of a RecordIO frame, in bytes. The largest frames are OFFERS events, and those of a
+	// master with 10,000 agents stay below it.
 	maxFrame = 64 << 20
-	// maxKeptBuffer is the largest frame buffer kept between frames.
+	// maxKeptBuffer is the size of the largest buffer that is kept for reuse, in bytes.
 	maxKeptBuffer = 1 << 20
-	// maxRedirects bounds the redirects followed for one SUBSCRIBE.
+	// maxRedirects is the maximum number of redirects for one SUBSCRIBE.
 	maxRedirects = 5
-	// maxErrorText bounds what is read of an error answer.
+	// maxErrorText is the maximum number of bytes read from an error response.
 	maxErrorText = 4096
-	// maxQueued bounds the calls waiting in the ordered queue of a stream.
+	// maxQueued is the maximum number of calls in the ordered queue of a stream.
 	maxQueued = 1 << 17
-	// maxAcks bounds the acknowledgements waiting; above ackHighWater the stream is read no further until they went
-	// out.
+	// maxAcks is the maximum number of queued acknowledgments. Above ackHighWater, reading the stream pauses until more
+	// of them have been sent.
 	maxAcks      = 1 << 17
 	ackHighWater = 1 << 14
-	// ackConnections is how many connections carry acknowledgements, ackWindow how many are in flight on each.
+	// ackConnections is the number of connections for acknowledgments, and ackWindow is the number in flight on each.
 	ackConnections = 2
 	ackWindow      = 64
-	// callWindow is how many ordered calls are in flight on their one connection.
+	// callWindow is the maximum number of ordered calls in flight on their single connection.
 	callWindow = 32
-	// windowBytes ends a window early: launches of large definitions are not all encoded at once.
+	// windowBytes is the size at which a window is closed early, so that many large launches are not encoded at once.
 	windowBytes = 512 << 10
-	// maxUnreadWrite bounds what is written before answers are read; the buffers of a connection hold more.
+	// maxUnreadWrite is the maximum number of bytes written before responses are read. It is smaller than the socket
+	// buffers.
 	maxUnreadWrite = 32 << 10
-	// idleOperatorConnections stay open to one agent, for those who follow logs there.
+	// idleOperatorConnections is the number of idle connections kept to one agent, for users who follow logs.
 	idleOperatorConnections = 64
-	// maxInterned bounds the agents remembered for sharing their values.
+	// maxInterned is the maximum number of entries in each cache of shared agent values.
 	maxInterned = 1 << 17
-	// maxMessage bounds the message of a status update, in characters (behaviour 7.2).
+	// maxMessage is the maximum length of a status message in characters, as in Marathon.
 	maxMessage = 10_000
 
 	defaultHeartbeat         = 15 * time.Second
@@ -58,7 +60,7 @@ const (
 	defaultPort              = "5050"
 )
 
-// FrameworkInfo is what the framework tells the master of itself (behaviour 9.4).
+// FrameworkInfo describes the framework to the master.
 type FrameworkInfo struct {
 	Name            string
 	User            string
@@ -67,40 +69,41 @@ type FrameworkInfo struct {
 	Principal       string
 	FailoverTimeout float64 // seconds
 	Checkpoint      bool
-	Capabilities    []string // PARTITION_AWARE, REGION_AWARE, MULTI_ROLE …
+	Capabilities    []string // for example PARTITION_AWARE, REGION_AWARE or MULTI_ROLE
 	Labels          map[string]string
 }
 
-// Config is how to reach the master and as whom.
+// Config holds the address of the master, the framework's identity and the driver's timeouts.
 type Config struct {
-	// Master is host:port, a comma list of them, http(s)://h:p[,…], zk://[user:pass@]h1:p1,h2:p2/path, or file://path
-	// of a file that holds one of the other forms.
+	// Master is the address of the master. It is a comma-separated list of host:port or http(s)://host:port, a
+	// ZooKeeper URL of the form zk://[user:pass@]h1:p1,h2:p2/path, or file://path for a file that contains one of the
+	// other forms.
 	Master    string
 	Framework FrameworkInfo
-	Secret    string // HTTP basic with Framework.Principal; empty: no authentication
+	Secret    string // HTTP basic password of Framework.Principal; empty disables authentication
 	TLS       *tls.Config
 	Log       *zap.Logger
 
-	// Recover: when the master has removed the framework, register as a new one (F22).
+	// Recover makes the driver register a new framework if the master has removed the stored one.
 	Recover bool
 
-	HeartbeatFailures int           // missed heartbeats until the stream counts as lost, 5
-	BackoffMin        time.Duration // first wait before subscribing again, 1 s
-	BackoffMax        time.Duration // longest wait, 30 s
-	CallTimeout       time.Duration // for the answer of one call, 30 s
-	StopTimeout       time.Duration // for flushing when stopping, 5 s
+	HeartbeatFailures int           // missed heartbeats before the stream counts as lost; default 5
+	BackoffMin        time.Duration // initial delay before subscribing again; default 1 s
+	BackoffMax        time.Duration // maximum delay before subscribing again; default 30 s
+	CallTimeout       time.Duration // timeout for the response to one call; default 30 s
+	StopTimeout       time.Duration // timeout for sending queued calls in Stop; default 5 s
 
-	// OpenZooKeeper opens a ZooKeeper session; nil for the real one.
+	// OpenZooKeeper opens a ZooKeeper session. If it is nil, the real client is used.
 	OpenZooKeeper func(servers []string, user, password string) (ZooKeeper, error)
 }
 
-// String shows the configuration without its secrets.
+// String returns a summary of the configuration without its secrets.
 func (c Config) String() string {
 	return fmt.Sprintf("master %s, framework %s, principal %s", hideUserInfo(c.Master), c.Framework.Name,
 		c.Framework.Principal)
 }
 
-// GoString is String, so that no form of printing shows the secret.
+// GoString returns the same as String, so that %#v does not reveal the secret either.
 func (c Config) GoString() string { return c.String() }
 
 // hideUserInfo removes user:password@ from a master address.
@@ -115,7 +118,7 @@ func hideUserInfo(s string) string {
 	return s
 }
 
-// Validate reports what is wrong with the configuration; errors name the field and never hold a secret.
+// Validate returns an error if the configuration is invalid. The error names the setting and never contains a secret.
 func (c Config) Validate() error {
 	if c.Framework.Name == "" {
 		return errors.New("mesos: the framework has no name")
@@ -129,7 +132,7 @@ func (c Config) Validate() error {
 		}
 	}
 	if strings.HasPrefix(c.Master, "file://") {
-		return nil // read when needed: it may be written later
+		return nil // the file is read on each attempt and may be written later
 	}
 	_, err := parseMaster(c.Master, c.TLS != nil)
 	return err

@@ -8,7 +8,7 @@ import (
 	"stadion/offers"
 )
 
-// container converts behaviour 6.5's container.
+// container converts a ContainerInfo to its Mesos form.
 func (e *encoder) container(c *offers.ContainerInfo) (*mesos.ContainerInfo, error) {
 	if c == nil {
 		return nil, nil
@@ -138,7 +138,7 @@ func (e *encoder) volume(v *offers.VolumeInfo) (mesos.Volume, error) {
 	return out, nil
 }
 
-// toLinux converts the kernel-level settings; shm sizes are MiB on both sides.
+// toLinux converts the kernel-level settings. Shared memory sizes are in MiB on both sides.
 func toLinux(l *offers.LinuxInfo) (*mesos.LinuxInfo, error) {
 	if l == nil {
 		return nil, nil

@@ -8,14 +8,15 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// CSI volumes. Volume.Source of mesos-go ends at type SECRET. A CSI volume is encoded by hand and travels through
-// mesos-go as the driver of a DockerVolume in a source of type csiVolume; placeCSI then puts it into its true field.
+// mesos-go does not support CSI volumes, because its Volume.Source ends at the type SECRET. A CSI volume is therefore
+// encoded by hand and passed through mesos-go in the driver field of a DockerVolume, in a source of type csiVolume.
+// placeCSI then moves it to the correct field.
 const (
 	csiVolume      = 5 // Volume.Source.Type CSI_VOLUME
 	csiVolumeField = 6 // Volume.Source.csi_volume
 )
 
-// csiPaths lead from a Call to every Volume.Source that may hold a CSI volume.
+// csiPaths lists the field numbers that lead from a Call to each Volume.Source that may hold a CSI volume.
 var csiPaths = [][]protowire.Number{
 	{4, 2, 2, 1, 9, 2, 5},     // accept.operations.launch.task_infos.container.volumes.source
 	{4, 2, 2, 1, 5, 11, 2, 5}, // … .task_infos.executor.container.volumes.source
@@ -23,7 +24,7 @@ var csiPaths = [][]protowire.Number{
 	{4, 2, 7, 2, 1, 9, 2, 5},  // … .launch_group.task_group.tasks.container.volumes.source
 }
 
-// placeCSI moves the hand-made CSI volumes of an encoded Call to where Mesos looks for them.
+// placeCSI moves the hand-encoded CSI volumes in an encoded Call to the field in which Mesos expects them.
 func placeCSI(call []byte) (_ []byte, err error) {
 	for _, path := range csiPaths {
 		if call, err = rewrite(call, path, csiSource); err != nil {

@@ -10,19 +10,19 @@ import (
 	"strings"
 )
 
-// maxMasterFile bounds the file that a file:// address names.
+// maxMasterFile is the maximum size of the file behind a file:// address, in bytes.
 const maxMasterFile = 64 << 10
 
 // master is a parsed master address: either a list of base URLs or a ZooKeeper path.
 type master struct {
 	bases    []string // http://host:port
 	servers  []string // ZooKeeper host:port
-	path     string   // ZooKeeper node that the masters announce themselves under
+	path     string   // ZooKeeper node under which the masters register
 	user     string
 	password string
 }
 
-// parseMaster reads every form but file://. Errors never show credentials (S4).
+// parseMaster parses any master address except file://. Its errors never contain credentials.
 func parseMaster(s string, secure bool) (master, error) {
 	scheme, rest, ok := strings.Cut(s, "://")
 	if !ok {
@@ -45,7 +45,7 @@ func parseList(scheme, rest string) (master, error) {
 	var m master
 	for _, part := range strings.Split(rest, ",") {
 		part = strings.TrimSpace(part)
-		for _, prefix := range []string{"http://", "https://"} { // each may repeat the scheme
+		for _, prefix := range []string{"http://", "https://"} { // each entry may repeat the scheme
 			if after, ok := strings.CutPrefix(part, prefix); ok {
 				part, scheme = after, strings.TrimSuffix(prefix, "://")
 			}
@@ -63,7 +63,7 @@ func parseList(scheme, rest string) (master, error) {
 	return m, nil
 }
 
-// hostPort checks host[:port] and adds the default port.
+// hostPort validates host[:port] and adds the default port if there is none.
 func hostPort(s, port string) (string, error) {
 	if s == "" {
 		return "", errors.New("a host is missing")
@@ -102,17 +102,19 @@ func parseZooKeeper(rest string) (master, error) {
 	return m, nil
 }
 
-// detector finds masters to try.
+// detector finds the masters to connect to.
 type detector interface {
-	// leader waits for a base URL to subscribe at. changed is closed when it leads no longer; nil if that is not known.
+	// leader blocks until it has the base URL of a master to subscribe to. changed is closed when that master is no
+	// longer the leader. It is nil if the detector cannot know this.
 	leader(ctx context.Context) (base string, changed <-chan struct{}, err error)
-	// failed says that the stream at the base ended or never began. It reports whether there is another master that was
-	// not yet tried in this round.
+	// failed records that the stream to base has ended or could not be opened. It reports whether there is another
+	// master that has not been tried in this round.
 	failed(base string) (another bool)
 	close()
 }
 
-// newDetector makes the detector for the configured address. A file is read each time, so that it may change.
+// newDetector returns the detector for the configured address. It reads a file:// address on every call, so the file
+// may change.
 func newDetector(c *Config) (detector, error) {
 	address := c.Master
 	if path, ok := strings.CutPrefix(address, "file://"); ok {
@@ -150,7 +152,7 @@ func readSmall(path string) (string, error) {
 type masterList struct {
 	bases []string
 	at    int
-	tried int // since the round began
+	tried int // masters tried in the current round
 }
 
 func (l *masterList) leader(context.Context) (string, <-chan struct{}, error) {

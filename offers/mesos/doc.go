@@ -1,7 +1,8 @@
-// Package mesos is the adapter to an Apache Mesos master: the v1 scheduler HTTP API with protobuf and RecordIO.
+// Package mesos is the driver for an Apache Mesos master. It uses the v1 scheduler HTTP API with protobuf and RecordIO.
 //
-// It finds the leading master, subscribes, turns what the master says into offers.Event and offers.Call into requests,
-// and subscribes again for ever when the stream is lost (D-25). No type of mesos-go leaves the package.
+// The driver finds the leading master and subscribes to it. It converts the master's events to offers.Event, and
+// offers.Call to requests. When the stream is lost, it subscribes again and retries indefinitely, instead of exiting
+// like Marathon (D-25). No mesos-go type is exposed outside the package.
 //
 //	             +-------------------- session (one stream) --------------------+
 //	detector --> | SUBSCRIBE --> RecordIO frames --> decode ----> sink(Event)   |
@@ -11,21 +12,21 @@
 //	             |          (calls are pipelined, in windows)                   |
 //	             +--------------------------------------------------------------+
 //
-// Beside the stream it answers people (inspect.Engine) from the operator APIs of master and agents, with the
-// credentials of the framework: operator.go, sandbox.go, exec.go.
+// The driver also implements inspect.Engine, using the operator APIs of the master and the agents with the framework's
+// credentials (operator.go, sandbox.go and exec.go).
 //
-// Rules:
+// The driver follows these rules:
 //
-//   - The sink is called by one goroutine at a time, in the order of the stream. While it blocks, the stream is not
-//     read and silence is not counted. It must return soon after Close was called.
-//   - A call belongs to the stream that was current when it was handed in. When that stream ends, waiting calls are
-//     dropped: the state machine makes them again on Subscribed. It cannot know that a launch was never
-//     sent, so every task of such an ACCEPT gets a TASK_DROPPED with reason MASTER_DISCONNECTED, as with the C++ driver
-//     of Mesos.
-//   - An ACCEPT is sent only if all its offers came on the current stream (D-25).
-//   - Acknowledgements depend on nothing but the stream: an agent sends the next update of a task only after the last
-//     one was acknowledged, so two of one task never race. They may overtake other calls, except TEARDOWN, which waits
+//   - The sink is called by one goroutine at a time, in stream order. While it blocks, the stream is not read and the
+//     heartbeat timeout is paused. It must return soon after Close is called.
+//   - A call belongs to the stream that was current when it was queued. When that stream ends, its queued calls are
+//     dropped, and the state machine repeats them after the next Subscribed event. The machine cannot know that a
+//     launch was never sent, so each task of a dropped ACCEPT gets TASK_DROPPED with the reason MASTER_DISCONNECTED, as
+//     with the C++ driver of Mesos.
+//   - An ACCEPT is sent only if all its offers were received on the current stream.
+//   - Acknowledgments need no ordering. An agent sends the next update of a task only after the previous one was
+//     acknowledged, so two acknowledgments for one task never race. They may overtake other calls, but TEARDOWN waits
 //     for them.
-//   - A queue that is full breaks the stream rather than losing a call in silence.
-//   - Credentials are in no log line, no error and no String form (S4).
+//   - A full queue ends the stream instead of silently losing a call.
+//   - Credentials never appear in logs, errors or String results.
 package mesos

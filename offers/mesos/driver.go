@@ -18,29 +18,30 @@ import (
 	"stadion/offers/remoteclock"
 )
 
-// Driver keeps a framework subscribed. Make one for each term of leadership: Start and Stop work once.
+// Driver keeps a framework subscribed to the master. Create one for each term of leadership, because Start and Stop
+// work only once.
 type Driver struct {
 	cfg    Config
 	sink   func(offers.Event)
 	client *client
-	clock  *remoteclock.Clock // of the master; only used to warn about skew
+	clock  *remoteclock.Clock // the master's clock; only used to warn about skew
 	ctx    context.Context
 	cancel context.CancelCauseFunc
-	done   chan struct{} // closed when everything has ended
+	done   chan struct{} // closed when all goroutines have exited
 
-	sinkMu sync.Mutex // one event at a time
+	sinkMu sync.Mutex // serializes the calls of sink
 
 	mu              sync.Mutex
 	subscription    subscription
-	accepted        []string // roles that the master took last
+	accepted        []string // roles that the master last accepted
 	session         *session // nil while not subscribed
 	started         bool
-	lastStream      bool           // the present stream is the last one
-	droppedLaunches []offers.Event // statuses of tasks whose launch was dropped or refused
-	wake            chan struct{}  // there is something in droppedLaunches
+	lastStream      bool           // do not subscribe again after the current stream
+	droppedLaunches []offers.Event // statuses of tasks whose launch was dropped or rejected
+	wake            chan struct{}  // signals that droppedLaunches is not empty
 }
 
-// New makes a driver that gives events to sink. sink may block: the stream is then read more slowly.
+// New returns a driver that delivers events to sink. sink may block, which slows down the reading of the stream.
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	cfg.setDefaults()
 	d := &Driver{cfg: cfg, sink: sink, client: newClient(&cfg), done: make(chan struct{}), wake: make(chan struct{}, 1)}
@@ -49,8 +50,8 @@ func New(cfg Config, sink func(offers.Event)) *Driver {
 	return d
 }
 
-// Start subscribes in the background, with the stored framework id (empty: the master gives one), and goes on until
-// Stop or Close, or until the framework cannot go on (offers.FatalError).
+// Start subscribes in the background with the stored framework ID. If the ID is empty, the master assigns one. The
+// driver runs until Stop or Close is called, or until it emits offers.FatalError.
 func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -69,9 +70,9 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	}()
 }
 
-// StopReconnecting makes the present stream the last one, for a server that may no longer lead: it must not take the
-// framework back from its successor. When the stream ends the sink gets a FatalError. It returns false if there is no
-// stream now.
+// StopReconnecting makes the current stream the last one. A server that may have lost its leadership calls it, so that
+// it cannot take the framework back from its successor. When the stream ends, the sink receives a FatalError. It
+// returns false if there is no current stream.
 func (d *Driver) StopReconnecting() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -79,22 +80,22 @@ func (d *Driver) StopReconnecting() bool {
 	return d.lastStream
 }
 
-// forgetFrameworkID drops the id of the framework: the next SUBSCRIBE asks for a new one.
+// forgetFrameworkID clears the framework ID, so that the next SUBSCRIBE requests a new one.
 func (d *Driver) forgetFrameworkID() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.subscription.id = ""
 }
 
-// reconnectingStopped reports whether no other stream may follow.
+// reconnectingStopped reports whether StopReconnecting has taken effect.
 func (d *Driver) reconnectingStopped() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.lastStream
 }
 
-// Send queues calls in their order and never blocks. Calls that cannot go out on the current stream are dropped;
-// for the tasks of a dropped launch the sink gets TASK_DROPPED.
+// Send queues calls in order and never blocks. Calls that cannot be sent on the current stream are dropped, and the
+// sink receives TASK_DROPPED for the tasks of a dropped launch.
 func (d *Driver) Send(calls []offers.Call) {
 	d.mu.Lock()
 	for _, c := range calls {
@@ -111,7 +112,7 @@ func (d *Driver) Send(calls []offers.Call) {
 	}
 }
 
-// rememberRoles keeps the roles that a call sets for the next SUBSCRIBE. d.mu is held.
+// rememberRoles records the role changes of a call for the next SUBSCRIBE. The caller must hold d.mu.
 func (d *Driver) rememberRoles(c offers.Call) {
 	switch c := c.(type) {
 	case offers.UpdateFramework:
@@ -132,7 +133,7 @@ func (d *Driver) rememberRoles(c offers.Call) {
 	}
 }
 
-// drop reports the tasks that will not start because their calls are not sent.
+// drop reports TASK_DROPPED for the tasks in calls that will not be sent.
 func (d *Driver) drop(calls []offers.Call, why string) {
 	for _, c := range calls {
 		if a, ok := c.(offers.Accept); ok {
@@ -142,13 +143,14 @@ func (d *Driver) drop(calls []offers.Call, why string) {
 	}
 }
 
-// queueReport lets reportDropped give events to the sink: the caller may be the goroutine that the sink waits for.
+// queueReport passes events to the sink through reportDropped. Calling the sink directly could deadlock, because the
+// sink may be waiting for the caller's goroutine.
 func (d *Driver) queueReport(events []offers.Event) {
 	if len(events) == 0 {
 		return
 	}
 	if d.ctx.Err() != nil {
-		return // nobody listens any more
+		return // the driver is closed
 	}
 	d.mu.Lock()
 	d.droppedLaunches = append(d.droppedLaunches, events...)
@@ -159,7 +161,7 @@ func (d *Driver) queueReport(events []offers.Event) {
 	}
 }
 
-// reportDropped gives the sink the statuses of launches that were dropped or refused, until the driver ends.
+// reportDropped delivers the statuses of dropped or rejected launches to the sink until the driver stops.
 func (d *Driver) reportDropped() {
 	for {
 		select {
@@ -177,7 +179,7 @@ func (d *Driver) reportDropped() {
 	}
 }
 
-// emit gives one event to the sink, unless the driver was closed.
+// emit delivers an event to the sink, unless the driver has been closed.
 func (d *Driver) emit(e offers.Event) {
 	d.sinkMu.Lock()
 	defer d.sinkMu.Unlock()
@@ -188,8 +190,9 @@ func (d *Driver) emit(e offers.Event) {
 
 func (d *Driver) now() core.Timestamp { return core.At(time.Now()) }
 
-// Stop ends the driver after sending what waits, for at most Config.StopTimeout. With failover the framework stays
-// registered at the master, for its failover timeout; without, TEARDOWN ends it and all its tasks.
+// Stop sends the queued calls for at most Config.StopTimeout and then closes the driver. If failover is true, the
+// framework stays registered until its failover timeout expires. Otherwise, TEARDOWN removes it and kills all its
+// tasks.
 func (d *Driver) Stop(failover bool) {
 	d.mu.Lock()
 	s := d.session
@@ -207,8 +210,8 @@ func (d *Driver) Stop(failover bool) {
 	d.Close()
 }
 
-// Close ends the driver at once; the framework stays registered. It waits for the end of all goroutines, but no longer
-// than Config.StopTimeout in case the sink does not return.
+// Close stops the driver immediately and leaves the framework registered. It waits for the goroutines to exit, but for
+// at most Config.StopTimeout, in case the sink does not return.
 func (d *Driver) Close() {
 	d.cancel(errClosed)
 	d.mu.Lock()
@@ -224,12 +227,12 @@ func (d *Driver) Close() {
 	}
 }
 
-// fatalError ends the driver.
+// fatalError is an error that stops the driver.
 type fatalError struct{ event offers.FatalError }
 
 func (e *fatalError) Error() string { return e.event.Message }
 
-// run subscribes again and again.
+// run subscribes to the master and resubscribes with backoff until the driver stops.
 func (d *Driver) run() {
 	if err := d.cfg.Validate(); err != nil {
 		d.emit(offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError})
@@ -259,7 +262,7 @@ func (d *Driver) run() {
 			return
 		}
 		if time.Since(began) >= d.cfg.BackoffMax {
-			wait = d.cfg.BackoffMin // the stream was fine for long: this is a new failure
+			wait = d.cfg.BackoffMin // the stream lasted a long time, so reset the backoff
 		}
 		pause := jitter(wait)
 		d.cfg.Log.Warn("no stream from Mesos, trying again", zap.Error(err), zap.Duration("in", pause))
@@ -271,12 +274,13 @@ func (d *Driver) run() {
 	}
 }
 
-// jitter is between half of and the whole wait, so that frameworks do not come all at once after a master failover.
+// jitter returns a random duration between wait/2 and wait, so that frameworks do not all reconnect at once after a
+// master failover.
 func jitter(wait time.Duration) time.Duration {
 	return wait/2 + rand.N(wait/2+1)
 }
 
-// connect finds the leading master and reads one stream there to its end; of a list it tries each master once.
+// connect finds the leading master and reads one stream until it ends. With a list of masters, it tries each one once.
 func (d *Driver) connect(finder *detector) error {
 	if *finder == nil {
 		f, err := newDetector(&d.cfg)
@@ -296,13 +300,14 @@ func (d *Driver) connect(finder *detector) error {
 		}
 		if strings.HasPrefix(d.cfg.Master, "file://") {
 			(*finder).close()
-			*finder = nil // the file may say something else now
+			*finder = nil // read the file again on the next attempt
 		}
 		return err
 	}
 }
 
-// tryNextMaster reports whether another master is worth trying at once: this one was not reached, or does not lead.
+// tryNextMaster reports whether to try another master immediately, because this one is unreachable or is not the
+// leader.
 func tryNextMaster(err error) bool {
 	var answer *answerError
 	var network *url.Error
@@ -312,7 +317,7 @@ func tryNextMaster(err error) bool {
 	return errors.As(err, &network)
 }
 
-// runStream subscribes at base and reads the stream to its end. The error is never nil.
+// runStream subscribes at base and reads the stream until it ends. It always returns a non-nil error.
 func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancelCause(d.ctx)
 	defer cancel(nil)
@@ -340,8 +345,8 @@ func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 	return err
 }
 
-// refuseRoles reports refused roles and removes them from the subscription. If no other role is left, they stay and are
-// tried again (D-49).
+// refuseRoles reports the roles that the master has rejected and removes them from the subscription. If no role would
+// be left, it keeps them, so that they are tried again.
 func (d *Driver) refuseRoles(wanted []string, message string) {
 	d.mu.Lock()
 	refused := refusedRoles(wanted, d.accepted, message)

@@ -7,39 +7,40 @@ import (
 	"strings"
 )
 
-// What can be wrong with a connection to the master. Each ends the stream; the driver then subscribes again.
+// Errors of a connection to the master. Each one ends the stream, and the driver then subscribes again.
 var (
-	// ErrUnauthorized: 401, principal or secret are wrong or missing.
+	// ErrUnauthorized means that the principal or the secret is wrong or missing (HTTP 401).
 	ErrUnauthorized = errors.New("the master refuses principal and secret")
-	// ErrNotSubscribed: 403, the master thinks that the framework is disconnected.
+	// ErrNotSubscribed means that the master considers the framework disconnected (HTTP 403).
 	ErrNotSubscribed = errors.New("the master holds the framework for disconnected")
-	// ErrStaleStream: 400, another stream of this framework is current, or the framework is unknown.
+	// ErrStaleStream means that the framework has a newer stream or is unknown (HTTP 400).
 	ErrStaleStream = errors.New("the stream is not the current one of the framework")
-	// ErrNotFound: 404, what answers is no Mesos master.
+	// ErrNotFound means that the server at the address is not a Mesos master (HTTP 404).
 	ErrNotFound = errors.New("no scheduler API at the master's address")
-	// ErrNoLeader: 503, no master leads or the leader still recovers.
+	// ErrNoLeader means that there is no leading master or that it is still recovering (HTTP 5xx or 429).
 	ErrNoLeader = errors.New("the master is not ready")
-	// ErrMoved: 307 to a call, another master leads.
+	// ErrMoved means that a call was redirected because another master is the leader (HTTP 307).
 	ErrMoved = errors.New("another master leads")
-	// ErrRedirectLoop: the masters send each other's way.
+	// ErrRedirectLoop means that the masters keep redirecting to each other.
 	ErrRedirectLoop = errors.New("too many redirects between masters")
-	// ErrSilent: no heartbeat came for too long.
+	// ErrSilent means that too many heartbeats were missed.
 	ErrSilent = errors.New("the stream is silent")
-	// ErrQueueFull: the master takes calls more slowly than they are made.
+	// ErrQueueFull means that calls are queued faster than the master accepts them.
 	ErrQueueFull = errors.New("too many calls wait to be sent")
-	// ErrLeaderChanged: ZooKeeper names another leading master.
+	// ErrLeaderChanged means that ZooKeeper reports a different leading master.
 	ErrLeaderChanged = errors.New("the leading master changed")
-	// ErrNotUpdated: UPDATE_FRAMEWORK was refused, so that only a new SUBSCRIBE tells the master of the roles.
+	// ErrNotUpdated means that the master rejected UPDATE_FRAMEWORK, so the roles can be changed only by a new
+	// SUBSCRIBE.
 	ErrNotUpdated = errors.New("the master takes new roles only with a new subscription")
 
 	errClosed = errors.New("the driver was closed")
 )
 
-// answerError is an answer of the master that is not 200 or 202.
+// answerError is a response from the master with a status other than 200 or 202.
 type answerError struct {
 	status int
 	text   string
-	kind   error // one of the above; nil when only this call was refused
+	kind   error // one of the errors above; nil if only this call was rejected
 }
 
 func (e *answerError) Error() string {
@@ -55,7 +56,7 @@ func (e *answerError) Error() string {
 
 func (e *answerError) Unwrap() error { return e.kind }
 
-// checkAnswer names what an answer to a call means; nil when the call was taken.
+// checkAnswer classifies the response to a call. It returns nil if the call was accepted.
 func checkAnswer(status int, text string) *answerError {
 	e := &answerError{status: status, text: text}
 	switch {
@@ -78,18 +79,19 @@ func checkAnswer(status int, text string) *answerError {
 	return e
 }
 
-// roleRefusals are what the texts of masters contain that refuse roles: those that the framework may not use (up to
-// Mesos 1.9 and from 1.10 on), that the master's --roles leaves out, or that are malformed (D-49).
+// roleRefusals lists substrings of the messages with which a master rejects roles. They cover roles that the framework
+// is not authorized to use (the wording changed in Mesos 1.10), roles missing from the master's --roles, and malformed
+// roles.
 var roleRefusals = []string{
 	"Not authorized to use roles", "Not authorized to register framework", "Authorization failure", outsideRoles,
 	"contains invalid role",
 	"is not a valid role",
 }
 
-// outsideRoles ends a text that begins with exactly the refused roles: Roles { a, b } are not present in ...
+// outsideRoles is the end of a message that lists exactly the rejected roles: "Roles { a, b } are not present in ...".
 const outsideRoles = " are not present in the master's --roles"
 
-// roleRefusal reports whether a text of the master refuses roles.
+// roleRefusal reports whether a message from the master is a rejection of roles.
 func roleRefusal(text string) bool {
 	for _, part := range roleRefusals {
 		if strings.Contains(text, part) {
@@ -99,7 +101,7 @@ func roleRefusal(text string) bool {
 	return false
 }
 
-// namedRoles are the wanted roles that a refusal names as the refused ones; most refusals name none.
+// namedRoles returns the wanted roles that a rejection message lists. Most messages list none.
 func namedRoles(wanted []string, text string) []string {
 	list, _, ok := strings.Cut(text, " }"+outsideRoles)
 	if !ok {
@@ -112,7 +114,7 @@ func namedRoles(wanted []string, text string) []string {
 	return filter(wanted, func(r string) bool { return slices.Contains(names, r) })
 }
 
-// malformedRole reports whether Mesos takes a role for invalid whatever the principal.
+// malformedRole reports whether Mesos rejects a role name as invalid, regardless of the principal.
 func malformedRole(role string) bool {
 	if role == "" || strings.HasPrefix(role, "/") || strings.HasSuffix(role, "/") ||
 		strings.ContainsAny(role, " \t\n\v\f\r\b\x7f") {
@@ -126,9 +128,14 @@ func malformedRole(role string) bool {
 	return false
 }
 
-// refusedRoles works out which of the wanted roles a refusal is about: those that it names; else the malformed ones;
-// else those that are new since the master last took the roles; else all but the first, which is the framework's own;
-// else the only one.
+// refusedRoles infers which of the wanted roles the master has rejected. It returns the first of these sets that is not
+// empty:
+//
+//   - the roles that the message lists
+//   - the malformed roles
+//   - the roles that were added since the master last accepted the roles, unless all are new
+//   - all roles except the first, which is the framework's own
+//   - the only role
 func refusedRoles(wanted, accepted []string, text string) []string {
 	if named := namedRoles(wanted, text); len(named) > 0 {
 		return named

@@ -11,20 +11,21 @@ import (
 	"stadion/offers"
 )
 
-// decoded is one record of the stream. At most one field is set; none for what is ignored (heartbeats, unknown types).
+// decoded is one record of the stream. At most one field is set. None is set for an ignored record, such as a heartbeat
+// or an unknown event type.
 type decoded struct {
 	event      offers.Event
 	subscribed *scheduler.Event_Subscribed
-	failure    string // text of an ERROR event
+	failure    string // message of an ERROR event
 }
 
-// decoder turns records of a stream into events. Not for concurrent use.
+// decoder converts the records of a stream to events. It is not safe for concurrent use.
 type decoder struct {
 	in  *interned
 	now func() core.Timestamp
 }
 
-// decode reads one record. Unknown event types are ignored, as newer masters may send them.
+// decode decodes one record. It ignores unknown event types, because newer masters may send them.
 func (d *decoder) decode(record []byte) (decoded, error) {
 	kind, update, err := eventKind(record)
 	if err != nil {
@@ -50,7 +51,7 @@ func (d *decoder) decode(record []byte) (decoded, error) {
 	return d.convert(&e), nil
 }
 
-// eventKind reads the type of an event, and the message of an update.
+// eventKind returns the type of an encoded event and, for an UPDATE, its still encoded update message.
 func eventKind(record message) (kind scheduler.Event_Type, update message, err error) {
 	var f field
 	for {
@@ -108,8 +109,8 @@ func (d *decoder) convert(e *scheduler.Event) decoded {
 		agent, executor := m.GetAgentID(), m.GetExecutorID()
 		return decoded{event: offers.Message{AgentID: agent.Value, ExecutorID: executor.Value, Data: m.GetData()}}
 	default:
-		// RESCIND_INVERSE_OFFER: an answer to a dead one is harmless. UPDATE_OPERATION_STATUS: no operation id is ever
-		// given.
+		// RESCIND_INVERSE_OFFER is ignored, because responding to a rescinded inverse offer is harmless.
+		// UPDATE_OPERATION_STATUS is ignored, because operations are sent without an ID.
 		return decoded{}
 	}
 }

@@ -21,18 +21,19 @@ import (
 
 const (
 	recordIO       = "application/recordio"
-	signalExitBase = 128     // as shells tell of a signal
+	signalExitBase = 128     // added to a signal number to form the exit code, as in shells
 	maxOutputFrame = 1 << 20 // bytes
 )
 
-// nestedSession is a container inside that of a task. The agent ends it with the connection that launched it.
+// nestedSession is a container nested in that of a task. The agent destroys it when the connection that launched it
+// closes.
 type nestedSession struct {
 	agent endpoint
 	id    mesos.ContainerID
 	user  string
 }
 
-// Exec runs a process in a nested container (U-21). Apache Mesos has none for tasks of its Docker containerizer.
+// Exec runs a process in a nested container. Apache Mesos does not support this for tasks of the Docker containerizer.
 func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -54,8 +55,8 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	return s.wait(ctx)
 }
 
-// nestIn asks the master for the container and the user of a task. Without its user a process would be its executor's,
-// which is root where the task has an image.
+// nestIn queries the master for the container and the user of a task. Without an explicit user, the process would run
+// as the executor's user, which is root if the task has an image.
 func (d *Driver) nestIn(ctx context.Context, t inspect.Task) (s nestedSession, err error) {
 	m, framework, err := d.leadingMaster()
 	if err != nil {
@@ -134,8 +135,8 @@ func copyOutput(output io.Reader, p core.Process) error {
 	}
 }
 
-// attachInput sends input and sizes in one request that lasts as long as the process. It fails for a process that has
-// ended already, which is no fault; only a missing right is worth telling.
+// attachInput streams the input and the terminal sizes in one request that lasts as long as the process. The request
+// fails harmlessly if the process has already exited, so only a missing permission is reported.
 func (s nestedSession) attachInput(ctx context.Context, p core.Process) {
 	body, pipe := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = pipe.Close() })
@@ -149,7 +150,8 @@ func (s nestedSession) attachInput(ctx context.Context, p core.Process) {
 	}
 }
 
-// inputStream is the body of ATTACH_CONTAINER_INPUT. The pipe keeps the records of several writers apart.
+// inputStream is the body of ATTACH_CONTAINER_INPUT. The pipe keeps the records of concurrent writers from
+// interleaving.
 type inputStream struct{ pipe *io.PipeWriter }
 
 func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Process) {
@@ -159,7 +161,7 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 	}
 	go func() {
 		if _, err := io.Copy(in, p.Stdin); err == nil {
-			_, _ = in.Write([]byte{}) // the end of the input
+			_, _ = in.Write([]byte{}) // an empty record signals EOF
 		}
 	}()
 	for err == nil {
@@ -194,7 +196,7 @@ func (in inputStream) send(m agent.Call_AttachContainerInput) error {
 	return err
 }
 
-// wait is the exit code of the process, whose output has ended.
+// wait returns the exit code of the process. Call it after the output has ended.
 func (s nestedSession) wait(ctx context.Context) (int, error) {
 	var answer agent.Response
 	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_WAIT_NESTED_CONTAINER,
@@ -202,7 +204,7 @@ func (s nestedSession) wait(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	// Where this fails, its directories go with those of the task.
+	// If the removal fails, the container's directories are deleted together with those of the task.
 	_ = s.agent.call(ctx, &agent.Call{Type: agent.Call_REMOVE_NESTED_CONTAINER,
 		RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerID: s.id}}, &agent.Response{})
 	if answer.WaitNestedContainer == nil || answer.WaitNestedContainer.ExitStatus == nil {

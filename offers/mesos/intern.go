@@ -7,14 +7,14 @@ import (
 	"stadion/offers"
 )
 
-// interned shares values that come again and again: agent ids and what is known of agents (one AgentInfo per agent
-// as long as nothing of it changes). One goroutine, the reader of the stream, uses it.
+// interned deduplicates values that recur in events: agent IDs, addresses and agent descriptions. An agent keeps the
+// same AgentInfo until one of its fields changes. Only the goroutine that reads the stream uses it.
 type interned struct {
 	strings map[string]string
 	agents  map[string]knownAgent
 }
 
-// knownAgent is an agent as the scheduler sees it, and its attributes with their types for the API.
+// knownAgent holds the scheduler's view of an agent, and its typed attributes for the API.
 type knownAgent struct {
 	info  *core.AgentInfo
 	kinds []mesos.Value_Type
@@ -25,7 +25,7 @@ func newInterned() *interned {
 	return &interned{strings: map[string]string{}, agents: map[string]knownAgent{}}
 }
 
-// text is b as a string, shared with earlier equal ones.
+// text returns b as a string, and reuses an earlier equal string if there is one.
 func (in *interned) text(b []byte) string {
 	if s, ok := in.strings[string(b)]; ok {
 		return s
@@ -38,7 +38,7 @@ func (in *interned) text(b []byte) string {
 	return s
 }
 
-// agent is a with its attributes, or earlier equal values.
+// agent returns a and its typed attributes, or the cached values if the agent is unchanged.
 func (in *interned) agent(a *core.AgentInfo, list []mesos.Attribute) (*core.AgentInfo, []offers.Attribute) {
 	if old, ok := in.agents[a.ID]; ok && sameAgent(old.info, a) && sameKinds(old.kinds, list) {
 		return old.info, old.typed
@@ -54,7 +54,8 @@ func (in *interned) agent(a *core.AgentInfo, list []mesos.Attribute) (*core.Agen
 	return k.info, k.typed
 }
 
-// sameKinds: the number 1 and the text "1" are written alike.
+// sameKinds reports whether the attributes have the given types. This needs a separate check, because the number 1 and
+// the text "1" have the same string form.
 func sameKinds(kinds []mesos.Value_Type, list []mesos.Attribute) bool {
 	if len(kinds) != len(list) {
 		return false

@@ -26,7 +26,7 @@ type endpoint struct {
 	url    url.URL // scheme and host
 }
 
-// statusError is an answer of an endpoint that is no success.
+// statusError is an unsuccessful response from an endpoint.
 type statusError struct {
 	host, text string
 	status     int
@@ -45,7 +45,7 @@ func hasStatus(err error, status int) bool {
 	return ok && e.status == status
 }
 
-// open sends a request and returns the body of a success, which the caller closes.
+// open sends a request and returns the body of a successful response. The caller must close it.
 func (e endpoint) open(ctx context.Context, method, path string, h http.Header, body io.Reader) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, method, e.url.String()+path, body)
 	if err != nil {
@@ -64,7 +64,7 @@ func (e endpoint) open(ctx context.Context, method, path string, h http.Header, 
 	return resp.Body, nil
 }
 
-// read is a whole answer, within bounds of time and size.
+// read sends a request and returns the whole response body, subject to a timeout and a size limit.
 func (e endpoint) read(ctx context.Context, method, path string, h http.Header, body string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.client.timeout)
 	defer cancel()
@@ -76,7 +76,8 @@ func (e endpoint) read(ctx context.Context, method, path string, h http.Header, 
 	return io.ReadAll(http.MaxBytesReader(nil, answer, maxFrame))
 }
 
-// get decodes one of the unversioned endpoints; only they can be asked for a single agent or task.
+// get decodes the JSON response of an unversioned endpoint. Only these endpoints can be queried for a single agent or
+// task.
 func (e endpoint) get(ctx context.Context, path string, query url.Values, out any) error {
 	text, err := e.read(ctx, http.MethodGet, path+"?"+query.Encode(), http.Header{}, "")
 	if err != nil {
@@ -103,7 +104,7 @@ func (e endpoint) call(ctx context.Context, call, answer protoMessage) error {
 	return answer.Unmarshal(data)
 }
 
-// leadingMaster is the master that the framework is subscribed at, and the framework's id.
+// leadingMaster returns the master that the framework is subscribed to, and the framework ID.
 func (d *Driver) leadingMaster() (e endpoint, frameworkID string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -113,7 +114,7 @@ func (d *Driver) leadingMaster() (e endpoint, frameworkID string, err error) {
 	return endpoint{d.client, url.URL{Scheme: d.session.to.Scheme, Host: d.session.to.Host}}, d.subscription.id, nil
 }
 
-// agent asks a master where an agent listens.
+// agent queries the master for the endpoint of an agent.
 func (e endpoint) agent(ctx context.Context, id string) (endpoint, error) {
 	var list struct {
 		Slaves []struct{ ID, Hostname, PID string }
@@ -126,7 +127,7 @@ func (e endpoint) agent(ctx context.Context, id string) (endpoint, error) {
 			continue
 		}
 		_, e.url.Host, _ = strings.Cut(a.PID, "@")
-		if e.url.Scheme == "https" { // certificates name hosts
+		if e.url.Scheme == "https" { // certificates contain host names rather than IP addresses
 			e.url.Host = net.JoinHostPort(a.Hostname, e.url.Port())
 		}
 		return e, nil
@@ -134,7 +135,7 @@ func (e endpoint) agent(ctx context.Context, id string) (endpoint, error) {
 	return e, core.Errorf(core.NotFound, "The agent %s is not registered at Mesos: it is unreachable or gone.", id)
 }
 
-// Agents are those that are registered at the master (U-25).
+// Agents returns the agents that are registered with the master.
 func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 	m, _, err := d.leadingMaster()
 	if err != nil {

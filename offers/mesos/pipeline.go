@@ -13,30 +13,30 @@ import (
 	"time"
 )
 
-// pipeline sends calls on one connection: a window of requests in one write, then their answers. One HTTP request for
-// each call is what the API asks for; this way it costs little more than the copying. The master carries calls of one
-// connection out in their order.
+// pipeline sends calls over one connection with HTTP pipelining: it writes a window of requests at once and then reads
+// their responses. The API requires one request per call, and pipelining makes that cheap. The master executes the
+// calls of one connection in order.
 type pipeline struct {
 	client      *client
 	to          *url.URL
-	head        []byte // of a request, up to the value of Content-Length
+	head        []byte // start of each request, up to the value of Content-Length
 	conn        net.Conn
 	stopClosing func() bool
 	r           *bufio.Reader
 	buf         []byte
-	used        time.Time // when the connection was last known to stand
+	used        time.Time // when the connection was last known to work
 }
 
-// window is a number of calls that are sent together.
+// window is a group of calls that are sent together.
 type window struct {
 	n      int
-	size   func(i int) int                  // of the body of call i
-	body   func(b []byte, i int) []byte     // appends it
-	answer func(i int, answer *answerError) // told of every answer; nil is a call that was taken
+	size   func(i int) int                  // returns the body size of call i
+	body   func(b []byte, i int) []byte     // appends the body of call i
+	answer func(i int, answer *answerError) // called for each response, with nil if the call was accepted
 }
 
-// exchange sends a window and reads the answers; done of them came. The error is that of the connection, or else the
-// first answer that says that the stream is of no use.
+// exchange sends a window and reads the responses. done is the number of responses received. The error is the first
+// response that invalidates the stream, or else an error of the connection.
 func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error) {
 	if err := p.connect(ctx); err != nil {
 		return 0, err
@@ -50,7 +50,7 @@ func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error
 	}
 	written := make(chan error, 1)
 	if len(p.buf) > maxUnreadWrite {
-		// Too much for the buffers of the connection: the answers must be read meanwhile, lest both sides wait.
+		// The requests may not fit into the socket buffers, so read the responses concurrently to avoid a deadlock.
 		conn, buf := p.conn, p.buf
 		go func() {
 			_, err := conn.Write(buf)
@@ -77,8 +77,8 @@ func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error
 	return done, err
 }
 
-// answers reads the answers of a window. stale is the first that ends the stream; the later ones are read all the same,
-// for whether a call was taken matters.
+// answers reads the responses to a window. stale is the first response that invalidates the stream. The later responses
+// are still read, because the caller needs to know which calls were accepted.
 func (p *pipeline) answers(w *window) (done int, stale, err error) {
 	for ; done < w.n; done++ {
 		if done%ackWindow == 0 {
@@ -107,7 +107,8 @@ func (p *pipeline) answers(w *window) (done int, stale, err error) {
 	return done, stale, nil
 }
 
-// connect makes sure that there is a connection. One that was idle is tested, as the other side may have closed it.
+// connect opens a connection if there is none. It tests an idle connection first, because the master may have closed
+// it.
 func (p *pipeline) connect(ctx context.Context) error {
 	if p.conn != nil && time.Since(p.used) > idleBeforeTest {
 		err := p.conn.SetReadDeadline(time.Now().Add(time.Millisecond))
@@ -133,15 +134,15 @@ func (p *pipeline) connect(ctx context.Context) error {
 func (p *pipeline) close() {
 	if p.conn != nil {
 		p.stopClosing()
-		_ = p.conn.Close() // of no use any more, whatever closing says
+		_ = p.conn.Close()
 		p.conn = nil
 	}
 }
 
 var errAnswer = errors.New("the master's answer is no HTTP/1.1")
 
-// readAnswer reads one answer. ended says that the connection takes no more requests. An answer whose end is not
-// told by Content-Length is taken without its text and ends the connection.
+// readAnswer reads one HTTP response. ended reports that the connection cannot take more requests. If the
+// Content-Length is missing or too large, the body is not read and the connection ends.
 func readAnswer(r *bufio.Reader) (status int, text string, ended bool, err error) {
 	line, err := readLine(r)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Protobuf without generated code is read and written for two things: the two most frequent messages (status.go,
-// ack.go), and fields of Mesos that mesos-go does not know and would drop (csi.go).
+// This file reads and writes protobuf without generated code. It is used for the two most frequent messages (status.go
+// and ack.go), and for fields that mesos-go does not know and would drop (csi.go).
 
 var errProtobuf = errors.New("protobuf: broken message")
 
@@ -16,14 +16,14 @@ var errProtobuf = errors.New("protobuf: broken message")
 type field struct {
 	num  protowire.Number
 	typ  protowire.Type
-	val  uint64 // of a varint or of a field with a fixed size
-	data []byte // of a length-delimited field
+	val  uint64 // value of a varint or fixed-size field
+	data []byte // value of a length-delimited field
 }
 
-// message is an encoded message, or what is left of it.
+// message is an encoded message, or its unread remainder.
 type message []byte
 
-// next takes the next field off; ok is false at the end.
+// next consumes the next field and stores it in f. ok is false at the end of the message.
 func (m *message) next(f *field) (ok bool, err error) {
 	if len(*m) == 0 {
 		return false, nil
@@ -42,7 +42,7 @@ func (m *message) next(f *field) (ok bool, err error) {
 		f.val, n = protowire.ConsumeFixed64(rest)
 	case protowire.BytesType:
 		f.data, n = protowire.ConsumeBytes(rest)
-	default: // no field that is read here
+	default: // skip wire types that this package does not read
 		n = protowire.ConsumeFieldValue(num, typ, rest)
 	}
 	if n < 0 {
@@ -52,7 +52,7 @@ func (m *message) next(f *field) (ok bool, err error) {
 	return true, nil
 }
 
-// value reads the string of an id message, whose only field is "value = 1".
+// value returns the string in an ID message, whose only field is "value = 1".
 func value(m message) ([]byte, error) {
 	var f field
 	for {
@@ -74,13 +74,15 @@ func appendBytes[T string | []byte](b []byte, num protowire.Number, v T) []byte 
 	return append(appendLength(b, num, len(v)), v...)
 }
 
-// appendLength begins a length-delimited field with a number below 16, whose n bytes the caller appends.
+// appendLength appends the tag and length of a length-delimited field whose number is below 16. The caller appends the
+// n bytes of its value.
 func appendLength(b []byte, num protowire.Number, n int) []byte {
 	b = append(b, byte(num)<<3|byte(protowire.BytesType))
 	return binary.AppendUvarint(b, uint64(n))
 }
 
-// rewrite copies a message; the sub-messages that the path of field numbers leads to go through change.
+// rewrite returns a copy of a message in which change has been applied to each nested message at the given path of
+// field numbers.
 func rewrite(m message, path []protowire.Number, change func(message) ([]byte, error)) ([]byte, error) {
 	if len(path) == 0 {
 		return change(m)

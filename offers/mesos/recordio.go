@@ -9,8 +9,8 @@ import (
 
 var errBadFrame = errors.New("RecordIO: broken frame")
 
-// recordReader reads RecordIO: a decimal length, a newline, that many bytes. A frame longer than max is an error before
-// anything is allocated for it (F18).
+// recordReader reads RecordIO frames, which consist of a decimal length, a newline and that many bytes. It rejects a
+// frame longer than max before it allocates any memory for it.
 type recordReader struct {
 	in  *bufio.Reader
 	buf []byte
@@ -21,8 +21,8 @@ func newRecordReader(r io.Reader, max int) *recordReader {
 	return &recordReader{in: bufio.NewReaderSize(r, 64<<10), max: max}
 }
 
-// next returns the next frame; it is valid until the following call. A clean end between frames is io.EOF, an end
-// inside one io.ErrUnexpectedEOF.
+// next returns the next frame, which is valid until the following call. It returns io.EOF if the input ends between
+// frames, and io.ErrUnexpectedEOF if it ends within one.
 func (r *recordReader) next() ([]byte, error) {
 	n, err := r.length()
 	if err != nil {
@@ -32,7 +32,7 @@ func (r *recordReader) next() ([]byte, error) {
 		r.buf = nil
 	}
 	r.buf = r.buf[:0]
-	// The buffer grows with the bytes that came, not with the length that was promised.
+	// Grow the buffer as bytes arrive instead of trusting the announced length.
 	for len(r.buf) < n {
 		step := min(n-len(r.buf), max(len(r.buf), 64<<10))
 		at := len(r.buf)
@@ -75,7 +75,7 @@ func (r *recordReader) length() (int, error) {
 	}
 }
 
-// unexpectedEOF tells an end inside a frame from a clean end.
+// unexpectedEOF converts io.EOF to io.ErrUnexpectedEOF, for reads within a frame.
 func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

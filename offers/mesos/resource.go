@@ -8,8 +8,8 @@ import (
 	"stadion/offers"
 )
 
-// fromResource converts a resource of an offer. ok is false for one that the plain form cannot hold: giving it back in
-// an ACCEPT would name a resource that the master does not know, so it is left out of the offer (F23).
+// fromResource converts a resource of an offer. ok is false if offers.Resource cannot represent it exactly. Such a
+// resource is omitted from the offer, because the master would not recognize it in an ACCEPT.
 func fromResource(r *mesos.Resource) (out offers.Resource, ok bool) {
 	out = offers.Resource{
 		Name:           r.Name,
@@ -47,7 +47,8 @@ func fromResource(r *mesos.Resource) (out offers.Resource, ok bool) {
 	return out, true
 }
 
-// fromReservations reads both forms: the list of RESERVATION_REFINEMENT, and role with reservation before it.
+// fromReservations converts both reservation formats: the list used with RESERVATION_REFINEMENT, and the older role and
+// reservation fields.
 func fromReservations(r *mesos.Resource) []offers.ReservationInfo {
 	if len(r.Reservations) > 0 {
 		out := make([]offers.ReservationInfo, len(r.Reservations))
@@ -73,7 +74,8 @@ func fromReservations(r *mesos.Resource) []offers.ReservationInfo {
 	return []offers.ReservationInfo{{Role: role}}
 }
 
-// fromLabels keeps the difference between no labels (nil) and a list of none, as the master compares it.
+// fromLabels converts labels. It preserves the difference between absent labels (nil) and an empty list, because the
+// master distinguishes them.
 func fromLabels(l *mesos.Labels) []offers.Label {
 	if l == nil {
 		return nil
@@ -85,8 +87,8 @@ func fromLabels(l *mesos.Labels) []offers.Label {
 	return out
 }
 
-// labelsHaveValues reports whether every label has a value: to the master one without is another label than one whose
-// value is empty, and the plain form cannot tell the two apart.
+// labelsHaveValues reports whether every label has a value. The master distinguishes a missing value from an empty one,
+// but offers.Label cannot.
 func labelsHaveValues(l *mesos.Labels) bool {
 	if l == nil {
 		return true
@@ -126,8 +128,8 @@ func fromDisk(d *mesos.Resource_DiskInfo) (*offers.DiskInfo, bool) {
 	return out, true
 }
 
-// toResources converts resources to the form that the master expects of the framework: refinement tells whether it has
-// the capability RESERVATION_REFINEMENT.
+// toResources converts resources to the format that the master expects. refinement is true if the framework has the
+// capability RESERVATION_REFINEMENT.
 func toResources(list []offers.Resource, refinement bool) ([]mesos.Resource, error) {
 	out := make([]mesos.Resource, len(list))
 	for i := range list {
@@ -179,7 +181,8 @@ func toResource(r *offers.Resource, refinement bool) (mesos.Resource, error) {
 	return out, nil
 }
 
-// toReservations writes the reservations. The old form has one level; more can only be said in the new one.
+// toReservations sets the reservations of out. The old format has only one level, so several levels always use the new
+// format.
 func toReservations(r *offers.Resource, out *mesos.Resource, refinement bool) {
 	if !refinement && len(r.Reservations) <= 1 {
 		if len(r.Reservations) == 0 {
@@ -257,7 +260,7 @@ func volumeMode(mode string) (*mesos.Volume_Mode, error) {
 	}
 }
 
-// optional is an optional string, which is unset when empty.
+// optional returns a pointer to s, or nil if s is empty.
 func optional(s string) *string {
 	if s == "" {
 		return nil

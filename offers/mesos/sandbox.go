@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	filePiece    = 64 << 10               // bytes that an agent reads at once, at most
-	maxTail      = 4 << 20                // bytes at the end of a log in which its last lines are looked for
-	pollInterval = 250 * time.Millisecond // agents do not tell when a file grows
+	filePiece    = 64 << 10               // maximum number of bytes that an agent returns per read
+	maxTail      = 4 << 20                // bytes at the end of a log that are searched for its last lines
+	pollInterval = 250 * time.Millisecond // agents do not report when a file grows
 )
 
 // sandbox is the directory of a task on its agent.
@@ -28,8 +28,8 @@ type sandbox struct {
 	dir   string
 }
 
-// sandbox finds it by the name under which agents serve the last run of an executor until they remove it. Their lists
-// of executors forget it much earlier.
+// sandbox locates the sandbox of a task. It uses the virtual path of an executor's latest run, which the agent serves
+// until it deletes the sandbox. The agent's list of executors drops the entry much earlier.
 func (d *Driver) sandbox(ctx context.Context, t inspect.Task) (s sandbox, err error) {
 	m, framework, err := d.leadingMaster()
 	if err != nil {
@@ -43,7 +43,7 @@ func (d *Driver) sandbox(ctx context.Context, t inspect.Task) (s sandbox, err er
 		if s.dir = path.Join("/frameworks", framework, "executors", id, "runs/latest"); grouped {
 			s.dir = path.Join(s.dir, "tasks", string(t.ID))
 		}
-		// A directory that is there is refused as one; listing it would cost by its entries.
+		// Reading an existing directory fails with 400, which is a cheaper test than listing its entries.
 		if _, _, err := s.read(ctx, "/", 0, 0); hasStatus(err, http.StatusBadRequest) {
 			return s, nil
 		} else if !hasStatus(err, http.StatusNotFound) {
@@ -53,7 +53,7 @@ func (d *Driver) sandbox(ctx context.Context, t inspect.Task) (s sandbox, err er
 	return s, core.Errorf(core.NotFound, "The agent has no sandbox of this task: it has not started, or it was removed.")
 }
 
-// read is a piece of a file and the size of the whole.
+// read returns a part of a file and the total size of the file.
 func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([]byte, int64, error) {
 	var answer agent.Response
 	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: &agent.Call_ReadFile{
@@ -61,8 +61,8 @@ func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([
 	return answer.ReadFile.GetData(), int64(answer.ReadFile.GetSize_()), err
 }
 
-// copy writes a file from an offset up to the size that it has when this begins, and returns where to go on. A file
-// that has shrunk was rotated, and goes on at its begin.
+// copy writes a file to w, from offset up to the file's size at the first read, and returns the next offset. If the
+// file has shrunk, it was rotated, and the next offset is 0.
 func (s sandbox) copy(ctx context.Context, w io.Writer, file string, offset int64) (int64, error) {
 	for end := int64(math.MaxInt64); offset < end; {
 		data, size, err := s.read(ctx, file, offset, min(filePiece, end-offset))
@@ -80,7 +80,7 @@ func (s sandbox) copy(ctx context.Context, w io.Writer, file string, offset int6
 	return offset, nil
 }
 
-// tail is the offset of the last lines of a file.
+// tail returns the offset at which the last lines of a file start.
 func (s sandbox) tail(ctx context.Context, file string, lines int) (int64, error) {
 	_, size, err := s.read(ctx, file, 0, 0)
 	if err != nil || lines == inspect.AllLines {
@@ -90,7 +90,7 @@ func (s sandbox) tail(ctx context.Context, file string, lines int) (int64, error
 		return size, nil
 	}
 	first := max(0, size-maxTail)
-	for end := size - 1; end > first; end -= filePiece { // the last byte begins no line, whatever it is
+	for end := size - 1; end > first; end -= filePiece { // skip the last byte, because a final newline starts no line
 		begin := max(first, end-filePiece)
 		data, _, err := s.read(ctx, file, begin, end-begin)
 		if err != nil {
@@ -107,8 +107,8 @@ func (s sandbox) tail(ctx context.Context, file string, lines int) (int64, error
 	return first, nil
 }
 
-// Log copies the files stdout and stderr of the sandbox, in which Docker's output ends up, too (U-20). They have no
-// times, so what is there of one comes before what is there of the other.
+// Log copies the sandbox's stdout and stderr files to w. They also contain the output of Docker containers. The files
+// have no timestamps, so the existing content of one is written before that of the other.
 func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, w io.Writer) error {
 	s, err := d.sandbox(ctx, t)
 	if err != nil {
@@ -124,11 +124,11 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 		return err
 	}
 	for out := (&mergedLog{to: w}); ; {
-		more := o.Follow != nil && o.Follow() // asked first, or the last words could be missed
+		more := o.Follow != nil && o.Follow() // checked before reading, so that the final output is not missed
 		for i, file := range o.Streams {
 			out.file = file
 			offsets[i], err = s.copy(ctx, out, file, offsets[i])
-			if err != nil && !hasStatus(err, http.StatusNotFound) { // missing while it is rotated
+			if err != nil && !hasStatus(err, http.StatusNotFound) { // the file is missing during a rotation
 				return err
 			}
 		}
@@ -143,11 +143,11 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 	}
 }
 
-// mergedLog keeps the output of two files out of one line.
+// mergedLog writes the output of several files without mixing them within one line.
 type mergedLog struct {
 	to         io.Writer
-	file       string // that is being copied
-	unfinished string // the file that began the present line; empty: none
+	file       string // the file that is being copied
+	unfinished string // the file that started the current line, if it is incomplete
 }
 
 func (m *mergedLog) Write(data []byte) (int, error) {
@@ -162,7 +162,8 @@ func (m *mergedLog) Write(data []byte) (int, error) {
 	return m.to.Write(data)
 }
 
-// noFile turns an agent's refusal of a path into words. It calls a link out of the sandbox a bad request.
+// noFile converts an agent's rejection of a path to a not-found error. The agent responds with 400 to a link that leads
+// out of the sandbox.
 func noFile(err error, what, path string) error {
 	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusBadRequest) {
 		return inspect.NoFile(what, path)
@@ -170,7 +171,7 @@ func noFile(err error, what, path string) error {
 	return err
 }
 
-// Files lists a directory of a sandbox (U-20).
+// Files lists a directory in the sandbox of a task.
 func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) ([]core.File, error) {
 	s, err := d.sandbox(ctx, t)
 	if err != nil {
@@ -187,7 +188,7 @@ func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) ([]core.
 	return out, noFile(err, "directory", dir)
 }
 
-// Download copies a file of a sandbox (U-20).
+// Download copies a file from the sandbox of a task to w.
 func (d *Driver) Download(ctx context.Context, t inspect.Task, file string, w io.Writer) error {
 	s, err := d.sandbox(ctx, t)
 	if err != nil {

@@ -16,7 +16,7 @@ func (s *session) startSenders() {
 	for range ackConnections {
 		s.senders.Go(s.sendAcks)
 	}
-	// Senders that wait for work must notice the end of the stream.
+	// Wake the waiting senders when the stream ends.
 	context.AfterFunc(s.ctx, func() {
 		s.mu.Lock()
 		s.changed.Broadcast()
@@ -28,7 +28,7 @@ func (s *session) newPipeline() *pipeline {
 	return &pipeline{client: s.d.client, to: s.to, head: s.d.client.callHead(s.to, s.streamID)}
 }
 
-// enqueue queues calls for the stream. It returns them if the stream has ended.
+// enqueue queues calls for the stream. If the stream has ended, it returns them instead.
 func (s *session) enqueue(calls []offers.Call) (left []offers.Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,7 +38,7 @@ func (s *session) enqueue(calls []offers.Call) (left []offers.Call) {
 	for _, c := range calls {
 		switch c := c.(type) {
 		case offers.Acknowledge:
-			if len(c.UUID) > 0 { // without one there is nothing to acknowledge
+			if len(c.UUID) > 0 { // an update without a UUID needs no acknowledgment
 				s.acks = append(s.acks, c)
 			}
 		default:
@@ -70,7 +70,8 @@ func (s *session) sendOrdered() {
 	}
 }
 
-// nextCalls waits for calls; none come at the end of the stream. TEARDOWN comes alone.
+// nextCalls waits for the next window of calls, and returns nil when the stream has ended. TEARDOWN always starts a new
+// window.
 func (s *session) nextCalls() []offers.Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,14 +95,14 @@ func (s *session) nextCalls() []offers.Call {
 	return calls
 }
 
-// putBack returns calls to the head of the ordered queue.
+// putBack returns calls to the front of the ordered queue.
 func (s *session) putBack(calls []offers.Call) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ordered = slices.Insert(s.ordered, 0, calls...)
 }
 
-// windowDone counts a window of nextCalls or nextAcks as sent.
+// windowDone records that a window from nextCalls or nextAcks has been sent.
 func (s *session) windowDone() {
 	s.mu.Lock()
 	s.sending--
@@ -109,11 +110,11 @@ func (s *session) windowDone() {
 	s.mu.Unlock()
 }
 
-// ended reports the end of the stream. s.mu is held.
+// ended reports whether the stream has ended. The caller must hold s.mu.
 func (s *session) ended() bool { return s.closed || s.ctx.Err() != nil }
 
-// sendCalls sends calls in one window; those beyond windowBytes wait for the next. An error means that the stream is
-// of no use any more.
+// sendCalls sends calls in one window. Calls beyond windowBytes are queued again for the next window. An error means
+// that the stream is no longer usable.
 func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 	if t, ok := calls[0].(teardown); ok {
 		return s.sendTeardown(t)
@@ -145,7 +146,7 @@ func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 	return nil
 }
 
-// body encodes a call; nil means that its offers are gone, so that it is not sent.
+// body encodes a call. It returns nil if the call must not be sent because its offers are no longer open.
 func (s *session) body(c offers.Call) ([]byte, error) {
 	switch c := c.(type) {
 	case offers.Accept:
@@ -164,7 +165,7 @@ func (s *session) body(c offers.Call) ([]byte, error) {
 	return s.encoder.encode(c)
 }
 
-// handleAnswer takes the answer to a call.
+// handleAnswer processes the response to a call.
 func (s *session) handleAnswer(c offers.Call, answer *answerError) {
 	switch {
 	case answer == nil:
@@ -175,13 +176,13 @@ func (s *session) handleAnswer(c offers.Call, answer *answerError) {
 		}
 	case answer.kind == nil:
 		s.handleRefusal(c, answer)
-	case answer.status < 500: // it was certainly not carried out
+	case answer.status < 500: // the call was definitely not executed
 		s.d.drop([]offers.Call{c}, answer.Error())
 	}
 }
 
-// useOffers removes the offers of a call from the open ones and reports whether the call can be sent. With all, every
-// offer must be open on this stream, else one is enough.
+// useOffers removes the offers of a call from the open offers and reports whether the call can be sent. If all is true,
+// every offer must be open on this stream. Otherwise, one is enough.
 func (s *session) useOffers(ids []string, all bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +201,8 @@ func (s *session) useOffers(ids []string, all bool) bool {
 	return true
 }
 
-// declineUnused declines those of the offers that are still open. The caller counts them as used and never would.
+// declineUnused declines the given offers that are still open. The state machine considers them used, so it would never
+// decline them.
 func (s *session) declineUnused(ids []string) {
 	s.mu.Lock()
 	open := filter(ids, func(id string) bool {
@@ -214,7 +216,7 @@ func (s *session) declineUnused(ids []string) {
 	}
 }
 
-// handleRefusal reports a call that the master or the encoder refused while the stream goes on.
+// handleRefusal handles a call that the master or the encoder has rejected without invalidating the stream.
 func (s *session) handleRefusal(c offers.Call, err error) {
 	d := s.d
 	d.cfg.Log.Warn("Mesos refused a call", zap.String("call", fmt.Sprintf("%T", c)), zap.Error(err))
@@ -222,7 +224,7 @@ func (s *session) handleRefusal(c offers.Call, err error) {
 	case offers.Accept:
 		d.queueReport(launchStatuses(&c, "TASK_ERROR", "TASK_INVALID", "Launch was refused: "+err.Error(), d.now()))
 		s.mu.Lock()
-		for _, id := range c.OfferIDs { // they were not used after all
+		for _, id := range c.OfferIDs { // the offers were not consumed
 			s.openOffers[id] = struct{}{}
 		}
 		s.mu.Unlock()
@@ -239,16 +241,16 @@ func (s *session) handleRefusal(c offers.Call, err error) {
 	}
 }
 
-// saidInSubscribe reports whether this stream's SUBSCRIBE already had the roles of an UPDATE_FRAMEWORK. Masters refuse
-// UPDATE_FRAMEWORK when user or checkpoint have changed since the framework was registered, which SUBSCRIBE ignores
-// (recordings 02 and 17), and before 1.9.
+// saidInSubscribe reports whether this stream's SUBSCRIBE already contained the roles of an UPDATE_FRAMEWORK call.
+// Masters before 1.9 reject UPDATE_FRAMEWORK. Newer masters reject it if user or checkpoint has changed since the
+// framework was registered, although SUBSCRIBE ignores such a change (recordings 02 and 17).
 func (s *session) saidInSubscribe(c *offers.UpdateFramework) bool {
 	wanted := subscription{roles: c.Roles, suppressed: c.Suppressed}
 	return slices.Equal(s.subscription.roles, wanted.roles) && slices.Equal(s.subscription.suppressedRoles(),
 		wanted.suppressedRoles())
 }
 
-// sendAcks sends acknowledgements in windows.
+// sendAcks sends acknowledgments in windows until the stream ends.
 func (s *session) sendAcks() {
 	p := s.newPipeline()
 	defer p.close()
@@ -268,13 +270,14 @@ func (s *session) sendAcks() {
 	}
 }
 
-// sendAckWindow sends acknowledgements. When the connection breaks it tries what was not answered again on a new one,
-// as a repeated acknowledgement has no effect; it gives up when that brings no progress.
+// sendAckWindow sends one window of acknowledgments. If the connection breaks, it resends those without a response on a
+// new connection, because a duplicate acknowledgment is harmless. It fails after two consecutive attempts without
+// progress.
 func (s *session) sendAckWindow(p *pipeline, prefix []byte, acks []offers.Acknowledge) error {
 	w := window{
 		size:   func(i int) int { return ackSize(prefix, &acks[i]) },
 		body:   func(b []byte, i int) []byte { return appendAck(b, prefix, &acks[i]) },
-		answer: func(int, *answerError) {}, // one that is refused comes again with its update
+		answer: func(int, *answerError) {}, // if one is rejected, the agent resends the update
 	}
 	for idle := 0; ; {
 		w.n = len(acks)
@@ -295,7 +298,7 @@ func (s *session) sendAckWindow(p *pipeline, prefix []byte, acks []offers.Acknow
 	}
 }
 
-// nextAcks waits for acknowledgements; none come at the end of the stream.
+// nextAcks waits for acknowledgments and appends them to acks. It appends none when the stream has ended.
 func (s *session) nextAcks(acks []offers.Acknowledge) []offers.Acknowledge {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -313,14 +316,14 @@ func (s *session) nextAcks(acks []offers.Acknowledge) []offers.Acknowledge {
 	return acks
 }
 
-// teardown ends the framework; done gets the outcome.
+// teardown is the call that removes the framework. done receives its result.
 type teardown struct {
 	offers.Call
 	done chan error
 }
 
-// sendTeardown sends TEARDOWN on a connection of its own: the master ends the stream before it answers, and so this
-// call must outlive the stream.
+// sendTeardown sends TEARDOWN on a separate connection. The master closes the stream before it responds, so this call
+// must outlive the stream.
 func (s *session) sendTeardown(t teardown) error {
 	p := s.newPipeline()
 	defer p.close()
@@ -344,7 +347,7 @@ func (s *session) sendTeardown(t teardown) error {
 	return err
 }
 
-// flush waits until everything queued was sent, and then ends the framework if asked to.
+// flush waits until all queued calls have been sent. If endFramework is true, it then sends TEARDOWN.
 func (s *session) flush(ctx context.Context, endFramework bool) error {
 	unhook := context.AfterFunc(ctx, func() {
 		s.mu.Lock()

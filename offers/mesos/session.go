@@ -17,13 +17,13 @@ import (
 	"stadion/offers"
 )
 
-// Exit codes of behaviour 9.6.
+// Exit codes, as in Marathon.
 const (
 	exitSchedulerError   = 106
 	exitFrameworkRemoved = 110
 )
 
-// session is one stream, from the answer to SUBSCRIBE to its end.
+// session is one event stream, from the response to SUBSCRIBE until the stream ends.
 type session struct {
 	d              *Driver
 	ctx            context.Context
@@ -34,16 +34,16 @@ type session struct {
 	encoder        encoder
 	watchdog       *time.Timer
 	silenceTimeout time.Duration
-	subscribed     bool // SUBSCRIBED came
+	subscribed     bool // SUBSCRIBED has been received
 
 	senders sync.WaitGroup
 
 	mu         sync.Mutex
-	changed    sync.Cond // something was queued or sent, or the session ended
+	changed    sync.Cond // signaled when a call is queued or sent, or the session ends
 	closed     bool
 	ordered    []offers.Call
 	acks       []offers.Acknowledge
-	sending    int                 // senders that are sending
+	sending    int                 // number of windows in flight
 	openOffers map[string]struct{} // offers of this stream that are still open
 }
 
@@ -58,10 +58,10 @@ func newSession(d *Driver, ctx context.Context, cancel context.CancelCauseFunc, 
 	return s
 }
 
-// abort ends the stream. Only the reason of the first call is kept.
+// abort ends the stream. If it is called several times, the first error is kept.
 func (s *session) abort(err error) { s.cancel(err) }
 
-// reason is why the stream ended: the reason given to abort, else the error of reading.
+// reason returns why the stream ended: the error passed to abort, or else the read error.
 func (s *session) reason(err error) error {
 	if cause := context.Cause(s.ctx); cause != nil {
 		return cause
@@ -72,9 +72,9 @@ func (s *session) reason(err error) error {
 	return fmt.Errorf("read the stream: %w", err)
 }
 
-// read takes records until the stream ends. The error is never nil.
+// read processes records until the stream ends. It always returns a non-nil error.
 func (s *session) read(body io.ReadCloser, changed <-chan struct{}) error {
-	// Closing the body wakes a read that waits.
+	// Closing the body interrupts a blocked read.
 	defer context.AfterFunc(s.ctx, func() { _ = body.Close() })()
 	if changed != nil {
 		go func() {
@@ -98,7 +98,7 @@ func (s *session) read(body io.ReadCloser, changed <-chan struct{}) error {
 		if err != nil {
 			return s.reason(err)
 		}
-		// A sink that blocks must not count as silence of the master.
+		// Time spent blocked in the sink must not count toward the heartbeat timeout.
 		s.watchdog.Stop()
 		what, err := dec.decode(record)
 		if err != nil {
@@ -113,7 +113,7 @@ func (s *session) read(body io.ReadCloser, changed <-chan struct{}) error {
 	}
 }
 
-// waitForAcks holds the reader back while too many acknowledgements wait.
+// waitForAcks blocks the reader while too many acknowledgments are queued.
 func (s *session) waitForAcks() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,7 +161,7 @@ func (s *session) handle(what *decoded) error {
 	return nil
 }
 
-// handleSubscribed starts to send calls and reports the subscription.
+// handleSubscribed starts the senders and emits Subscribed.
 func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	if s.subscribed {
 		return errors.New("a second SUBSCRIBED on one stream")
@@ -200,7 +200,7 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	return nil
 }
 
-// handleError decides by the text of an ERROR event whether to subscribe again or to end the driver (behaviour 9.4).
+// handleError uses the message of an ERROR event to decide whether to subscribe again or to stop the driver.
 func (s *session) handleError(message string) error {
 	lower := strings.ToLower(message)
 	switch {
@@ -234,7 +234,7 @@ func frameworkRemoved(message string) bool {
 	return strings.Contains(message, "framework has been removed")
 }
 
-// end closes the session: waiting calls are dropped, and the sink gets Disconnected.
+// end closes the session. It drops the queued calls and emits Disconnected.
 func (s *session) end(err error) {
 	s.abort(err)
 	s.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"stadion/offers"
 )
 
-// Status updates are the most frequent events, so they are read straight from the wire: no message of mesos-go is
-// built. A test compares the outcome with that of mesos-go's decoder.
+// Status updates are the most frequent events, so they are decoded directly from the wire format without building
+// mesos-go messages. A test compares the result with that of mesos-go's decoder.
 
 var (
 	stateNames  = enumNames(mesos.TaskState_name, "")
@@ -22,7 +22,7 @@ var (
 	reasonNames = enumNames(mesos.TaskStatus_Reason_name, "REASON_")
 )
 
-// enumNames turns a table of mesos-go into a slice, without the common prefix of the names.
+// enumNames converts an enum table of mesos-go to a slice, and removes prefix from the names.
 func enumNames(table map[int32]string, prefix string) []string {
 	var names []string
 	for n, name := range table {
@@ -34,7 +34,7 @@ func enumNames(table map[int32]string, prefix string) []string {
 	return names
 }
 
-// enumName is the name of an enum value; a value that is newer than mesos-go is shown as its number.
+// enumName returns the name of an enum value, or its number if mesos-go does not know the value.
 func enumName(names []string, v uint64) string {
 	if v < uint64(len(names)) && names[v] != "" {
 		return names[v]
@@ -42,7 +42,7 @@ func enumName(names []string, v uint64) string {
 	return strconv.FormatUint(v, 10)
 }
 
-// decodeUpdate reads an Event.Update message.
+// decodeUpdate decodes an Event.Update message.
 func decodeUpdate(m message, in *interned) (u offers.StatusUpdate, err error) {
 	var f field
 	for {
@@ -71,7 +71,7 @@ func decodeStatus(m message, in *interned, u *offers.StatusUpdate) error {
 	}
 }
 
-// statusField takes one field of a TaskStatus.
+// statusField decodes one field of a TaskStatus into u.
 func statusField(f *field, in *interned, u *offers.StatusUpdate) error {
 	var id []byte
 	var err error
@@ -121,7 +121,7 @@ func statusField(f *field, in *interned, u *offers.StatusUpdate) error {
 	return err
 }
 
-// fromSeconds converts Mesos's seconds since 1970; absurd values (not a number, infinite) are unset.
+// fromSeconds converts Unix seconds to a timestamp. It returns 0 for NaN and for values that are out of range.
 func fromSeconds(s float64) core.Timestamp {
 	ms := s * 1000
 	if !(ms > -1e18 && ms < 1e18) {
@@ -130,7 +130,7 @@ func fromSeconds(s float64) core.Timestamp {
 	return core.Timestamp(ms)
 }
 
-// truncate cuts a message to maxMessage characters (behaviour 7.2).
+// truncate shortens a message to maxMessage characters.
 func truncate(b []byte) string {
 	if len(b) <= maxMessage || utf8.RuneCount(b) <= maxMessage {
 		return string(b)
@@ -143,7 +143,7 @@ func truncate(b []byte) string {
 	return string(b[:at])
 }
 
-// decodeAddresses reads container_status.network_infos.ip_addresses; addresses without text are left out.
+// decodeAddresses decodes container_status.network_infos.ip_addresses and omits empty addresses.
 func decodeAddresses(m message, in *interned) (ips []core.IPAddress, err error) {
 	var f field
 	for {

@@ -8,11 +8,11 @@ import (
 	"stadion/offers"
 )
 
-// encoder turns plain values into messages for one framework.
+// encoder converts the types of package offers to Mesos messages for one framework.
 type encoder struct {
 	frameworkID string
 	refinement  bool // the framework has RESERVATION_REFINEMENT
-	hasCSI      bool // set when a CSI volume was met: the encoded call needs placeCSI
+	hasCSI      bool // the call contains a CSI volume, so it needs placeCSI
 }
 
 func (e *encoder) task(t *offers.TaskInfo) (mesos.TaskInfo, error) {
@@ -107,7 +107,7 @@ func toCommand(c *offers.CommandInfo) *mesos.CommandInfo {
 	return out
 }
 
-// plainVariable is shared: messages are only encoded.
+// plainVariable can be shared, because messages are only encoded and never modified.
 var plainVariable = mesos.Environment_Variable_VALUE.Enum()
 
 func toVariable(v *offers.EnvVar) mesos.Environment_Variable {

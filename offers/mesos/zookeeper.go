@@ -15,19 +15,19 @@ import (
 	"go.uber.org/zap"
 )
 
-// ZooKeeper is what is needed of a ZooKeeper session. *zk.Conn is one.
+// ZooKeeper is the part of a ZooKeeper session that the driver needs. *zk.Conn implements it.
 type ZooKeeper interface {
 	ChildrenW(path string) ([]string, *zk.Stat, <-chan zk.Event, error)
 	Get(path string) ([]byte, *zk.Stat, error)
 	Close()
 }
 
-// quietLogger keeps the client's own log lines out: they go to stderr and would show addresses only.
+// quietLogger discards the log of the ZooKeeper client, which would go to stderr and show only addresses.
 type quietLogger struct{}
 
 func (quietLogger) Printf(string, ...any) {}
 
-// openZooKeeper opens a session; it does not wait for the connection.
+// openZooKeeper opens a session without waiting for the connection.
 func openZooKeeper(servers []string, user, password string) (ZooKeeper, error) {
 	conn, _, err := zk.Connect(servers, zkSessionTimeout, zk.WithLogger(quietLogger{}), zk.WithLogInfo(false),
 		zk.WithDialer(dialWithDeadline(zkSessionTimeout)))
@@ -35,14 +35,16 @@ func openZooKeeper(servers []string, user, password string) (ZooKeeper, error) {
 		return nil, fmt.Errorf("connect to ZooKeeper %s: %w", strings.Join(servers, ","), err)
 	}
 	if user != "" {
-		// The client adds it again whenever it reconnects; an error here only means that it is not connected yet.
+		// The client resends the credentials whenever it reconnects, so an error here only means that it is not
+		// connected yet.
 		go func() { _ = conn.AddAuth("digest", []byte(user+":"+password)) }()
 	}
 	return conn, nil
 }
 
-// dialWithDeadline makes connections on which no read or write waits longer than the limit. Otherwise the client waits
-// seven session time-outs for a ZooKeeper that accepts connections but is not ready; now it tries the next server.
+// dialWithDeadline returns a dialer whose connections cap every read and write deadline at limit. Without it, the
+// client would wait seven session timeouts for a server that accepts connections but is not ready, instead of trying
+// the next server.
 func dialWithDeadline(limit time.Duration) zk.Dialer {
 	return func(network, address string, timeout time.Duration) (net.Conn, error) {
 		conn, err := net.DialTimeout(network, address, timeout)
@@ -72,8 +74,8 @@ func (c deadlineConn) SetWriteDeadline(t time.Time) error {
 	return c.Conn.SetWriteDeadline(c.capped(t))
 }
 
-// infoPrefix begins the names of the nodes in which masters announce themselves; a sequence number follows. The
-// smallest one is the leader's.
+// infoPrefix is the prefix of the nodes in which masters register, and is followed by a sequence number. The node with
+// the lowest number belongs to the leader.
 const infoPrefix = "json.info_"
 
 // zkDetector finds the leading master through ZooKeeper.
@@ -84,7 +86,7 @@ type zkDetector struct {
 	log    *zap.Logger
 
 	conn ZooKeeper
-	stop chan struct{} // ends the watch of the last leader
+	stop chan struct{} // stops the watch on the current leader
 }
 
 func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error) {
@@ -96,7 +98,7 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 		}
 		z.conn = conn
 	}
-	// The client's calls know no context: when it ends, the session is closed under them.
+	// The client's calls take no context, so interrupt them by closing the session when ctx is done.
 	unhook := context.AfterFunc(ctx, z.conn.Close)
 	defer unhook()
 	for {
@@ -118,7 +120,7 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 		}
 		data, _, err := z.conn.Get(z.master.path + "/" + node)
 		if errors.Is(err, zk.ErrNoNode) {
-			continue // it left between the two calls
+			continue // the master left between the two calls
 		}
 		if err != nil {
 			return "", nil, fmt.Errorf("read master %s in ZooKeeper: %w", node, err)
@@ -131,8 +133,8 @@ func (z *zkDetector) leader(ctx context.Context) (string, <-chan struct{}, error
 	}
 }
 
-// watch closes the returned channel when another node leads, or none. When the ZooKeeper session is lost the watch is
-// renewed; the stream to the master does not depend on it.
+// watch returns a channel that is closed when node is no longer the leader. It renews the watch after every event,
+// including the loss of the ZooKeeper session. The stream to the master does not depend on the watch.
 func (z *zkDetector) watch(conn ZooKeeper, node string, events <-chan zk.Event) <-chan struct{} {
 	changed, stop := make(chan struct{}), make(chan struct{})
 	z.stop = stop
@@ -165,7 +167,7 @@ func (z *zkDetector) endWatch() {
 	}
 }
 
-// failed keeps the master: only ZooKeeper knows a better one. The session is kept as well.
+// failed always returns false, because only ZooKeeper can name another leader. The session stays open.
 func (z *zkDetector) failed(string) bool { return false }
 
 func (z *zkDetector) close() {
@@ -176,7 +178,7 @@ func (z *zkDetector) close() {
 	}
 }
 
-// leaderNode is the announcement with the smallest sequence number.
+// leaderNode returns the master's node with the lowest sequence number.
 func leaderNode(children []string) (node string, ok bool) {
 	best := int64(0)
 	for _, c := range children {
@@ -195,7 +197,8 @@ func leaderNode(children []string) (node string, ok bool) {
 	return node, ok
 }
 
-// masterURL reads the JSON form of MasterInfo. With TLS the host name is preferred, as certificates name it.
+// masterURL returns the base URL of a master from its MasterInfo in JSON. With TLS, it prefers the host name, because
+// certificates contain that name.
 func masterURL(data []byte, secure bool) (string, error) {
 	var info struct {
 		IP       uint32 `json:"ip"`
@@ -214,7 +217,7 @@ func masterURL(data []byte, secure bool) (string, error) {
 	if name == "" {
 		name = info.Hostname
 	}
-	if ip == "" && info.IP != 0 { // network order in a little-endian integer
+	if ip == "" && info.IP != 0 { // network byte order, stored in a little-endian integer
 		ip = net.IP(binary.LittleEndian.AppendUint32(nil, info.IP)).String()
 	}
 	if port == 0 {
