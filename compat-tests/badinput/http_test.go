@@ -12,17 +12,17 @@ import (
 func TestMain(m *testing.M) { harness.Main(m) }
 
 const (
-	definitionLimit = 512 << 10 // bytes of one definition (D-38)
-	bodyLimit       = 32 << 20  // bytes of a request
+	definitionLimit = 512 << 10 // maximum bytes per definition (D-38)
+	bodyLimit       = 32 << 20  // maximum bytes per request
 )
 
-// request is one bad request and what must come back.
+// request is an invalid request and its expected response.
 type request struct {
 	name, method, path string
 	body               any
 	status             int
-	message            string // part of the answer's message
-	details            string // "text", "path error" that must be found, or "" for no claim
+	message            string // substring of the response's message
+	details            string // expected entry in the details ("text" or "path error"), or "" to skip the check
 }
 
 var requests = []request{
@@ -97,7 +97,7 @@ var requests = []request{
 	{"a body beyond the limit", "POST", "/v2/apps", strings.Repeat(" ", bodyLimit+1), 413, "", ""},
 }
 
-// TestRequests sends every bad request to one server and looks afterwards at what it holds.
+// TestRequests sends every invalid request to one server and then checks that its state has not changed.
 func TestRequests(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--agents", "0")
@@ -120,7 +120,7 @@ func TestRequests(t *testing.T) {
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/good", "cmd": "sleep 1"}, http.StatusCreated)
 }
 
-// state is what a bad request must leave as it is.
+// state returns the groups and deployments, which an invalid request must not change.
 func state(srv *harness.Server) string {
 	return string(srv.Must("GET", "/v2/groups", nil).Body) + string(srv.Must("GET", "/v2/deployments", nil).Body)
 }
@@ -180,7 +180,7 @@ func hasDetail(details json.RawMessage, path, want string) bool {
 	return false
 }
 
-// TestHeaders: content types nobody can read or write (http-api.md 1.7, 1.9).
+// TestHeaders sends unsupported content types for requests and responses (http-api.md 1.7, 1.9).
 func TestHeaders(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--agents", "0")

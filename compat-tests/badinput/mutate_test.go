@@ -22,19 +22,18 @@ var (
 	mutSeed   = flag.Uint64("badinput.seed", 0, "seed of the choice among all mutations; 0: any")
 )
 
-// wrong are the values that take the place of a part of a definition.
+// wrong lists the values that are substituted for parts of a definition.
 var wrong = []any{nil, true, -1.0, 1e99, 0.5, "x", "", "/", "ünï/çødé\u0000", []any{}, []any{nil}, map[string]any{},
 	map[string]any{"": nil}, "unlimited", 65536.0}
 
-// definition is a request body of a fixture.
+// definition is the request body of a fixture.
 type definition struct {
 	file, method, path string
 	body               any
 }
 
-// TestMutations puts wrong values into every place of the fixtures' definitions.
-// Whatever that makes of them, the answer is a 2xx or a 4xx in JSON, never a 5xx,
-// and a 4xx has a message.
+// TestMutations substitutes wrong values at every position in the fixtures' definitions. The response must be a 2xx or
+// a 4xx in JSON, never a 5xx, and a 4xx must have a message.
 func TestMutations(t *testing.T) {
 	t.Parallel()
 	seed := *mutSeed
@@ -52,7 +51,7 @@ func TestMutations(t *testing.T) {
 		place := places[rng.IntN(len(places))]
 		value := wrong[rng.IntN(len(wrong))]
 		if value == 65536.0 && (strings.HasSuffix(place, "instances") || strings.HasSuffix(place, "scaleBy")) {
-			value = -1.0 // a count that is allowed, and that many instances are a test of load
+			value = -1.0 // a valid but huge instance count would be a load test
 		}
 		text, err := json.Marshal(replace(d.body, "", place, value))
 		if err != nil {
@@ -83,7 +82,7 @@ func judge(res harness.Answer) string {
 	return ""
 }
 
-// definitions are the bodies of all fixtures that create or change something.
+// definitions returns the bodies of all fixtures that create or update an object.
 func definitions(t *testing.T) []definition {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(fixtureFolder, "*.json"))
@@ -110,7 +109,7 @@ func definitions(t *testing.T) []definition {
 	return out
 }
 
-// walk lists the places in v, each by its path.
+// walk appends the path of every position in v to out.
 func walk(v any, path string, out *[]string) {
 	*out = append(*out, path)
 	switch v := v.(type) {
@@ -119,7 +118,7 @@ func walk(v any, path string, out *[]string) {
 		for k := range v {
 			keys = append(keys, k)
 		}
-		sort.Strings(keys) // the same seed gives the same mutations
+		sort.Strings(keys) // so that a seed always gives the same mutations
 		for _, k := range keys {
 			walk(v[k], path+"\x01"+k, out)
 		}
@@ -130,7 +129,7 @@ func walk(v any, path string, out *[]string) {
 	}
 }
 
-// replace is a copy of v with another value at a place.
+// replace returns a copy of v in which the position with the path place is set to value.
 func replace(v any, path, place string, value any) any {
 	if path == place {
 		return value

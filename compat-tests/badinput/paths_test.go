@@ -12,7 +12,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// oddPaths are targets as no client library would send them.
+// oddPaths are request targets that no client library would send.
 var oddPaths = []string{
 	"/v2/apps/..", "/v2/apps/../..", "/v2/apps/%2e%2e/x", "/v2/apps/%00", "/v2/apps/%ff%fe", "/v2/apps/%zz",
 	"/v2/apps/%", "/v2/apps//", "/v2/apps///",
@@ -32,8 +32,8 @@ var oddPaths = []string{
 	"/public/../../etc/passwd",
 }
 
-// TestPaths sends every odd target with every method on the wire as it is: no 5xx
-// but the 503 and 505 that say so, no file of the machine, and the server goes on.
+// TestPaths sends every odd target unmodified with every method. The only 5xx statuses allowed are an explicit 503 or
+// 505. No response may expose a local file, and the server must keep running.
 func TestPaths(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--agents", "0")
@@ -42,7 +42,7 @@ func TestPaths(t *testing.T) {
 	for _, path := range oddPaths {
 		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "MOON"} {
 			if strings.HasPrefix(path, "/v2/leader") && method == "DELETE" {
-				continue // a trailing part may be taken for the leader itself: that would end the server
+				continue // this could match /v2/leader and stop the server
 			}
 			status, body, err := raw(address, method, path)
 			if err != nil || status/100 == 5 || strings.Contains(body, "root:") {
@@ -55,7 +55,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// raw sends one request line byte for byte.
+// raw sends a request line without escaping or normalizing it.
 func raw(address, method, path string) (int, string, error) {
 	c, err := net.Dial("tcp", address)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// The exit codes of behaviour.md 9.6.
+// These exit codes are specified in behaviour.md 9.6.
 const (
 	exitStore = 100
 	exitBind  = 111
@@ -21,17 +21,17 @@ const (
 )
 
 const (
-	refuseLimit = time.Minute // a wrong command line is refused at once, but on a busy machine
+	refuseLimit = time.Minute // rejection is immediate, but the machine may be busy
 	runLimit    = 60 * time.Second
 )
 
-// TestFlags: a wrong command line ends with 112 and names the flag.
+// TestFlags checks that an invalid command line exits with 112 and that the error names the flag.
 func TestFlags(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		line  string
 		env   string
-		names string // what the message must hold
+		names string // required substring of the message
 	}{
 		{"server --no_such_flag 1", "", "no_such_flag"},
 		{"dev --no_such_flag", "", "no_such_flag"},
@@ -77,10 +77,10 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// base is a command line of a server that lacks nothing.
+// base is a complete, valid command line for a server.
 const base = "server --master 127.0.0.1:1 --etcd_endpoints http://127.0.0.1:1 --http_address 127.0.0.1 --http_port 0 "
 
-// TestHelp: asking is no mistake.
+// TestHelp checks that requesting the help or the version exits with 0.
 func TestHelp(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"version", "server --help", "dev --help", "minimesos --help", "--help"} {
@@ -90,7 +90,7 @@ func TestHelp(t *testing.T) {
 	}
 }
 
-// TestPortTaken: a port somebody else has ends the process with 111.
+// TestPortTaken checks that the process exits with 111 if its port is in use.
 func TestPortTaken(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -114,7 +114,8 @@ func TestPortTaken(t *testing.T) {
 	}
 }
 
-// TestDirectoryTaken: a second process on the data of a running one says so and ends, and leaves the first alone.
+// TestDirectoryTaken checks that a second process on the same data directory exits with an error and does not disturb
+// the first.
 func TestDirectoryTaken(t *testing.T) {
 	t.Parallel()
 	first := harness.Dev(t)
@@ -129,8 +130,8 @@ func TestDirectoryTaken(t *testing.T) {
 	first.Must(http.MethodGet, "/v2/apps", nil)
 }
 
-// TestNoEtcd: a store that does not answer ends the start with 100 and its name,
-// after a bounded wait.
+// TestNoEtcd checks that the server exits with 100 after a timeout if etcd is unreachable, and that the error names the
+// endpoint.
 func TestNoEtcd(t *testing.T) {
 	t.Parallel()
 	nobody := fmt.Sprintf("http://127.0.0.1:%d", harness.NewPorts(t).Next(t))
@@ -145,8 +146,8 @@ func TestNoEtcd(t *testing.T) {
 	}
 }
 
-// TestNoMesos: without a master the API is readable, writes are accepted and wait,
-// and they happen once the master is there.
+// TestNoMesos checks that the API serves reads and accepts writes without a master, and that the writes take effect
+// once the master is available.
 func TestNoMesos(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

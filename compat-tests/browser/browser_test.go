@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 //go:embed foreign.html
 var foreign string
 
-// site serves a page under a name of its own and returns its address.
+// site serves a handler under its own host name and returns the URL.
 func site(t *testing.T, name string, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -38,14 +38,14 @@ func evil(t *testing.T) string {
 	})
 }
 
-// attackFrom lets the foreign page do all it can.
+// attackFrom opens the malicious page and lets it try all its cross-site requests against target.
 func (p *page) attackFrom(page, target string) {
 	p.t.Helper()
 	p.visit(page)
 	if n := p.run(fmt.Sprintf("attack(%q)", target)); n == "0" {
 		p.t.Fatal("nothing was tried")
 	}
-	// the one type whose body can be JSON
+	// Submit a form with each content type. Only text/plain allows a JSON body.
 	for kind, path := range map[string]string{"text/plain": "/v2/groups?force=true",
 		"application/x-www-form-urlencoded": "/v2/apps/victim/restart?force=true",
 		"multipart/form-data":               "/v2/apps/victim/restart?force=true"} {
@@ -55,8 +55,8 @@ func (p *page) attackFrom(page, target string) {
 	}
 }
 
-// TestTheAttackIsReal: a site without a guard is reached by what the page of another site sends, also with the password
-// that the browser remembers.
+// TestTheAttackIsReal is the control experiment. It checks that the cross-site requests do reach an unprotected site,
+// including with the password that the browser has cached.
 func TestTheAttackIsReal(t *testing.T) {
 	var mu sync.Mutex
 	arrived := map[string]int{}
@@ -85,13 +85,13 @@ func TestTheAttackIsReal(t *testing.T) {
 	}
 }
 
-// servers are a leader that listens with and without TLS, and a standby.
+// servers holds a leader, which listens with and without TLS, and a standby.
 type servers struct {
 	api     *harness.API
-	targets map[string]string // addresses by name, as a browser opens them
+	targets map[string]string // URLs for the browser, by name
 }
 
-// start runs two servers; user is user:password@ or empty.
+// start runs two servers. user is either "user:password@" or empty.
 func start(t *testing.T, user string) *servers {
 	t.Helper()
 	ports := harness.NewPorts(t)
@@ -126,7 +126,7 @@ func start(t *testing.T, user string) *servers {
 	return s
 }
 
-// certificate writes the one that Go's test servers show, with its key.
+// certificate writes the certificate and key of Go's test servers to a file and returns its path.
 func certificate(t *testing.T) string {
 	t.Helper()
 	s := httptest.NewTLSServer(nil)
@@ -145,7 +145,7 @@ func certificate(t *testing.T) string {
 	return file
 }
 
-// state is all that a foreign page could change.
+// state returns all the state that a malicious page could change.
 func (s *servers) state() string {
 	out := ""
 	for _, path := range []string{"/v2/groups?embed=group.apps&embed=group.pods&embed=group.groups",
@@ -156,8 +156,9 @@ func (s *servers) state() string {
 	return out
 }
 
-// TestForeignPagesChangeNothing: neither over plain HTTP to a name, where browsers tell less, nor over HTTPS, nor
-// through a standby, with and without a password; the server's own page may change what it likes.
+// TestForeignPagesChangeNothing checks that cross-site requests have no effect, with or without a password. It covers
+// plain HTTP to a host name (where browsers send fewer headers), HTTPS and a standby. The server's own page must still
+// be able to make changes.
 func TestForeignPagesChangeNothing(t *testing.T) { // S10
 	chromium(t)
 	for name, user := range map[string]string{"open": "", "with a password": "u:secret@"} {
@@ -181,7 +182,7 @@ func TestForeignPagesChangeNothing(t *testing.T) { // S10
 				if after := s.state(); after != before {
 					t.Fatalf("a foreign page changed something over %s:\n%s\nbefore:\n%s", way, after, before)
 				}
-				p.visit(u.String() + "/ui/") // with the password that the browser remembers
+				p.visit(u.String() + "/ui/") // uses the password that the browser has cached
 				const own = `fetch("/v2/apps/victim", {method: "PUT", headers: {"Content-Type": "application/json"}, body: '{"labels":{}}'})
 					.then(r => r.status)`
 				if status := p.run(own); status != "200" {

@@ -15,10 +15,10 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const limit = 2 * time.Minute // for anything that a browser does, on a busy machine
+const limit = 2 * time.Minute // timeout for any browser operation on a busy machine
 
-// page is the open tab of a browser, driven over the DevTools protocol: JSON texts that end with a zero byte, through
-// two pipes.
+// page is a browser tab that is controlled through the DevTools protocol. The protocol exchanges NUL-terminated JSON
+// messages over two pipes.
 type page struct {
 	t       testing.TB
 	out     *os.File
@@ -40,7 +40,7 @@ func chromium(t testing.TB) string {
 	return "chromium"
 }
 
-// open starts a browser that finds all names at 127.0.0.1. It ends with the test.
+// open starts a browser that resolves all host names to 127.0.0.1. The browser is stopped when the test finishes.
 func open(t testing.TB) *page {
 	t.Helper()
 	args := []string{"--headless=new", "--remote-debugging-pipe",
@@ -79,7 +79,7 @@ func open(t testing.TB) *page {
 	return p
 }
 
-// renew goes on in a tab that knows nothing of the ones before, passwords included.
+// renew switches to a tab in a new browser context, which shares no state or passwords with earlier tabs.
 func (p *page) renew() {
 	p.t.Helper()
 	p.session = ""
@@ -91,11 +91,11 @@ func (p *page) renew() {
 	var attached struct{ SessionID string }
 	p.call("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached)
 	p.session = attached.SessionID
-	p.screen(1280, "light") // and no motion, which would keep a core busy
+	p.screen(1280, "light") // also disables animations, which would keep a core busy
 	p.call("Emulation.setFocusEmulationEnabled", map[string]any{"enabled": true}, &struct{}{})
 }
 
-// listen takes the answers; events are not asked for.
+// listen reads the responses from the browser and ignores events.
 func (p *page) listen(in *os.File) {
 	defer close(p.in)
 	for r := bufio.NewReader(in); ; {
@@ -117,7 +117,7 @@ func (p *page) call(method string, params, into any) {
 	}
 }
 
-// try is call for questions that a page may be unable to answer because it is just being left.
+// try is like call, but returns the error. Use it for commands that can fail while the page is navigating away.
 func (p *page) try(method string, params, into any) error {
 	p.last++
 	text, err := json.Marshal(map[string]any{"id": p.last, "method": method, "params": params, "sessionId": p.session})
@@ -141,7 +141,7 @@ func (p *page) try(method string, params, into any) error {
 	}
 }
 
-// visit opens an address and waits until the page is there.
+// visit opens a URL and waits until the page has loaded.
 func (p *page) visit(url string) {
 	p.t.Helper()
 	var res struct{ ErrorText string }
@@ -152,7 +152,7 @@ func (p *page) visit(url string) {
 	p.await(url[strings.LastIndexAny(url, "@/"):])
 }
 
-// await waits until a page is there whose address has this in it.
+// await waits until a page whose URL contains address has loaded.
 func (p *page) await(address string) {
 	p.t.Helper()
 	harness.Await(p.t, limit, address+" is loaded", func() (bool, string) {
@@ -162,7 +162,7 @@ func (p *page) await(address string) {
 	})
 }
 
-// run evaluates an expression in the page, waits for it if it is a promise, and returns its text.
+// run evaluates an expression in the page, awaits the result if it is a promise, and returns it as a string.
 func (p *page) run(expression string) string {
 	p.t.Helper()
 	text, err := p.ask(expression)

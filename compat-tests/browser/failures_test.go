@@ -24,8 +24,8 @@ func written(t *testing.T, text string) string {
 	return file
 }
 
-// TestBehindAProxy: with users and rights, under a prefix and through a standby (U-07), while the way there, the leader,
-// the engine and the store fail one after the other (U-14, U-18).
+// TestBehindAProxy uses the UI with users and permissions, under a path prefix and through a standby (U-07). The
+// connection, the leader, the engine and the store then fail in turn (U-14, U-18).
 func TestBehindAProxy(t *testing.T) {
 	p, ports := open(t), harness.NewPorts(t)
 	mesos, master := harness.Minimesos(t, t.TempDir(), "--simulated")
@@ -59,7 +59,7 @@ func TestBehindAProxy(t *testing.T) {
 	}
 
 	enter("ben")
-	v.click("web") // he starts in his group (U-65)
+	v.click("web") // the user starts in their own group (U-65)
 	v.see("Configuration")
 	v.until(`!document.querySelector("[href*='ask='], [name=ask], [href*='edit/']")`) // U-02
 	v.at("apps/shop/web?ask=restart&id=/shop/web")

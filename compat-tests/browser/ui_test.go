@@ -8,7 +8,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// visitor is somebody with a browser in front of a cluster.
+// visitor is a user who accesses a cluster with a browser.
 type visitor struct {
 	*page
 	api *harness.API
@@ -32,7 +32,7 @@ func (v *visitor) put(id, fields string) {
 	v.api.Must("PUT", "/v2/apps"+id+"?force=true", `{"cpus":0.01,`+fields+`}`)
 }
 
-// answers waits until the API says all of these.
+// answers waits until the API's response for path contains all the given strings.
 func (v *visitor) answers(path string, texts ...string) {
 	v.t.Helper()
 	harness.Await(v.t, limit, fmt.Sprint(path, " says ", texts), func() (bool, string) {
@@ -54,8 +54,8 @@ func (v *visitor) runs(id string, instances int) {
 
 const sleeps = `"cmd":"sleep 1000","mem":16`
 
-// TestAnAppThatDoesNotStart does the tasks of U-40 that are about one app, with no more clicks than it allows, and then
-// with the keyboard alone.
+// TestAnAppThatDoesNotStart performs the single-app tasks of U-40 within the allowed number of clicks, and then with
+// only the keyboard.
 func TestAnAppThatDoesNotStart(t *testing.T) {
 	v := visitDev(t)
 	v.at("")
@@ -111,7 +111,7 @@ func TestAnAppThatDoesNotStart(t *testing.T) {
 	v.see("2 of 2")
 }
 
-// TestFindingAndComparing does the other tasks of U-40, with the keyboard alone.
+// TestFindingAndComparing performs the remaining tasks of U-40 with only the keyboard.
 func TestFindingAndComparing(t *testing.T) {
 	v := visitDev(t, "--simulated")
 	long := "/" + strings.Repeat("averylongname", 4) + "/" + strings.Repeat("averylongname", 4)
@@ -172,7 +172,7 @@ func TestFindingAndComparing(t *testing.T) {
 	}
 }
 
-// TestFromTheFormToTheShell: an app is made, looked into and changed without another tool (U-52, U-53, U-54, U-63).
+// TestFromTheFormToTheShell creates, inspects and changes an app using only the UI (U-52, U-53, U-54, U-63).
 func TestFromTheFormToTheShell(t *testing.T) {
 	v := visitDev(t)
 	v.at("")
@@ -237,7 +237,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.see("Creates /nginx.")
 }
 
-// TestActions presses the buttons of deployments (U-55), instances and lists.
+// TestActions clicks the buttons for deployments (U-55), instances and lists.
 func TestActions(t *testing.T) {
 	v := visitDev(t, "--simulated")
 	v.put("/a/web", sleeps+`,"instances":3`)
@@ -278,7 +278,7 @@ func TestActions(t *testing.T) {
 	v.click("a/", "More actions", "Suspend…", "Suspend in production")
 	v.see("web Suspended")
 
-	// U-03: values change under the pointer, rows do not come.
+	// U-03: while the pointer is over the table, values are updated but no rows are inserted.
 	var row [2]float64
 	_, _ = fmt.Sscan(v.run(`(r => r.x + " " + r.y)(`+control("web")+`.getBoundingClientRect())`), &row[0], &row[1])
 	v.call("Input.dispatchMouseEvent", map[string]any{"type": "mouseMoved", "x": row[0], "y": row[1]}, &struct{}{})

@@ -21,7 +21,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// The release of axe-core that judges pages.
+// These constants pin the release of axe-core that checks the pages for accessibility.
 const (
 	axePackage   = "/axe-core/-/axe-core-4.14.1.tgz"
 	axeIntegrity = "sha512-FHfa+lmNjQZfJz1q8wKqIDwC6DExcHt/pkjNQb09a3NPjCKg2rhu5qb2S4r76ASyFNNtuFooJpZe37OgudVGtQ=="
@@ -29,7 +29,7 @@ const (
 
 var screenshots = flag.String("screenshots", "", "a directory for pictures of the pages, in three widths, by day and night")
 
-// until waits for an expression to be true in a page that is loaded and not being left.
+// until waits for an expression to be true in a page that has loaded and is not navigating away.
 func (p *page) until(expression string) {
 	p.t.Helper()
 	harness.Await(p.t, limit, expression, func() (bool, string) {
@@ -53,7 +53,7 @@ func (p *page) seeNo(text string) {
 	p.until(fmt.Sprintf(`!%s.includes(%q)`, shownText, text))
 }
 
-// goTo opens an address, wherever that leads.
+// goTo opens a URL and follows any redirects.
 func (p *page) goTo(url string) {
 	p.t.Helper()
 	p.visit("about:blank#/")
@@ -61,14 +61,15 @@ func (p *page) goTo(url string) {
 	p.until(`document.querySelector("main") && !location.hash.startsWith("#/")`)
 }
 
-// control is the first one within reach whose name begins with a text.
+// control returns a JavaScript expression for the first visible control whose label starts with name.
 func control(name string) string {
 	return fmt.Sprintf(`[...(document.querySelector("dialog[open]") ?? document).querySelectorAll(
 		"a, button, input, textarea, summary")].find(e => e.checkVisibility() &&
 		(e.ariaLabel ?? (e.labels?.[0] ?? e).innerText).trim().startsWith(%q))`, name)
 }
 
-// click presses each in turn. Finding and pressing are one step, because pages move.
+// click clicks the named controls in order. It finds and clicks each one in a single step, because pages update
+// themselves.
 func (p *page) click(names ...string) {
 	p.t.Helper()
 	for _, name := range names {
@@ -112,7 +113,7 @@ func (p *page) press(keys ...string) {
 	}
 }
 
-// tabTo presses Tab until a control has the focus, and then Enter.
+// tabTo presses Tab until the named control has the focus, and then presses Enter.
 func (p *page) tabTo(name string) {
 	p.t.Helper()
 	p.until(control(name))
@@ -134,15 +135,16 @@ func (p *page) screen(width int, scheme string) {
 		&struct{}{})
 }
 
-// judge holds the page against axe-core, wide by day and narrow by night: that covers names, roles and contrast (U-06,
-// U-60). It never scrolls sideways (U-62), and has letters of 14 px on at most 1360 px (U-61).
+// judge checks the page's labels, roles and contrast with axe-core, at a wide size in light mode and a narrow size in
+// dark mode (U-06, U-60). It also checks that the page does not scroll horizontally (U-62), uses 14 px text and is at
+// most 1360 px wide (U-61).
 func (p *page) judge(name string) {
 	p.t.Helper()
 	source, err := axe()
 	if err != nil {
 		p.t.Fatalf("axe-core: %v", err)
 	}
-	// A hidden tab is left alone (U-03), so the page stands still while it is judged.
+	// A hidden tab is not refreshed (U-03), so this keeps the page stable during the check.
 	p.run(`Object.defineProperty(document, "hidden", {value: true, configurable: true});
 		document.dispatchEvent(new Event("visibilitychange")); ` + source + `; 0`)
 	for width, scheme := range map[int]string{1500: "light", 360: "dark"} {
@@ -177,9 +179,9 @@ func (p *page) photograph(name string) {
 	}
 }
 
-// axe is the script of axe-core, from the registry of npm.
+// axe downloads the axe-core script from the npm registry once and returns it.
 var axe = sync.OnceValues(func() (source string, err error) {
-	for try := range 4 { // a registry may refuse one download
+	for try := range 4 { // a download may fail temporarily
 		time.Sleep(time.Duration(try) * 5 * time.Second)
 		if source, err = fetchAxe(); err == nil {
 			break

@@ -28,8 +28,8 @@ func TestDrainWaitsForRuns(t *testing.T) {
 	waiting.exits(0, `is drained`)
 }
 
-// F16: when most machines never return, the survivors keep being repaired, the commands explain the safe mode, and the
-// lost instances are replaced after the timeout without an operator.
+// F16: when most machines never return, failed instances on the remaining machines are still replaced, the commands
+// explain safe mode, and the lost instances are replaced after the timeout without operator action.
 func TestSafeModeAfterLosingMachines(t *testing.T) {
 	t.Parallel()
 	ports := harness.NewPorts(t)

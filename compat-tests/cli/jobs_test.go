@@ -25,7 +25,7 @@ id: huge
 run: {cpus: 0.01, mem: 9999999, disk: 0, cmd: "true"}
 `
 
-// U-30, U-57: jobs of all dialects by the same commands.
+// U-30, U-57: the same commands work for jobs of all dialects.
 func TestJobs(t *testing.T) {
 	s, _ := production(t)
 	s.write("jobs.yaml", threeDialects)
@@ -52,7 +52,7 @@ func TestJobs(t *testing.T) {
 	s.run("for j in huge after flow; do stadion job delete $j -y; done; stadion job list -o name | wc -l", 0, `^ *2$`)
 }
 
-// oldScheduler gives fixed answers, in the forms of Metronome and Chronos.
+// oldScheduler starts a fake Metronome or Chronos with fixed responses and returns its URL.
 func oldScheduler(t *testing.T, answers map[string]string) string {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet || r.Header.Get("Authorization") != "" {
@@ -67,7 +67,7 @@ func oldScheduler(t *testing.T, answers map[string]string) string {
 	return server.URL
 }
 
-// Imported jobs come with their history and paused; what is printed resumes those that were enabled, and no others.
+// Imported jobs keep their history and are paused. The printed command resumes exactly the jobs that were enabled.
 func TestImportJobs(t *testing.T) {
 	s, _ := production(t, "--simulated")
 	const run = `"labels":{},"run":{"cpus":0.01,"mem":32,"disk":0,"gpus":0,"cmd":"true","env":{},"placement":{"constraints":[]},

@@ -13,8 +13,8 @@ import (
 
 var extension = regexp.MustCompile(`^/v2/(status|changes|agents|jobs)|explain|/(logs|exec|files|pause|resume|promote)|dryRun`)
 
-// onlyMarathon hides all that Marathon does not have. To ask for any of it, but for the first look, fails the test: a
-// Marathon would take a dry run for real.
+// onlyMarathon starts a proxy that hides all extensions to Marathon's API. Apart from the initial feature detection, a
+// request for an extension fails the test, because a real Marathon would execute a dry run as a real change.
 func onlyMarathon(t *testing.T, server string) string {
 	target, _ := url.Parse(server)
 	proxy := httputil.NewSingleHostReverseProxy(target)
@@ -31,7 +31,7 @@ func onlyMarathon(t *testing.T, server string) string {
 	return front.URL
 }
 
-// U-33: what Marathon's API has works by that alone; the rest says what it needs.
+// U-33: commands that need only Marathon's API work against Marathon. The other commands report that they need Stadion.
 func TestMarathon(t *testing.T) {
 	t.Parallel()
 	s := newShell(t, onlyMarathon(t, harness.Dev(t).URL))

@@ -14,7 +14,7 @@ var rewrite = flag.Bool("rewrite", false, "make the recording in the README of t
 
 const readme = "../../cmd/stadion/cli/README.md"
 
-// What differs from run to run: times, ports and random ids, and with them the widths of columns.
+// These patterns match the output that varies between runs: times, ports, random IDs and the resulting column widths.
 var (
 	varying = regexp.MustCompile(`(?i)just now|\d+ (s|min)\b( ago)?|\d+ \w{3} \d\d:\d\d:\d\d|\b[0-9a-f]{5}([0-9a-f]{3})?\b|` +
 		`:\d+\b|\d{4}-\d\d-\d\dT[\d:.]+Z`)
@@ -25,7 +25,7 @@ func lasting(text string) string {
 	return blanks.ReplaceAllString(varying.ReplaceAllString(text, "…"), " ")
 }
 
-// U-09, U-30, U-32: the commands of the README, typed into a terminal, say what stands there.
+// U-09, U-30, U-32: when the README's commands run in a terminal, they print the output that the README shows.
 func TestRecording(t *testing.T) {
 	s, _ := production(t)
 	s.write("checkout.json", checkout("2.7.4", serves))

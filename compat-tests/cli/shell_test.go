@@ -21,10 +21,10 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// limit is for anything that is waited for.
+// limit is the timeout for every wait.
 const limit = 2 * time.Minute
 
-// shell is somebody in an empty directory who has stadion in the path.
+// shell is a user session in an empty directory with stadion in the PATH.
 type shell struct {
 	*testing.T
 	dir string
@@ -40,7 +40,7 @@ func newShell(t *testing.T, server string) *shell {
 		"TERM=xterm", "STADION_URL=" + server}}
 }
 
-// production is a shell with a server of its own, at which it is ben.
+// production starts a server and returns its URL and a shell that is logged in to it as ben.
 func production(t *testing.T, flags ...string) (*shell, string) {
 	t.Parallel()
 	s := harness.Dev(t, append(flags, "--cluster_name", "production", "--http_credentials", "ben:s3cret")...)
@@ -53,7 +53,7 @@ func (s *shell) write(name, text string) {
 	}
 }
 
-// output is what a process has written so far.
+// output collects the output of a process and is safe for concurrent use.
 type output struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -71,7 +71,7 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// process is a command line that runs.
+// process is a running command line.
 type process struct {
 	*testing.T
 	cmd         *exec.Cmd
@@ -90,7 +90,7 @@ func (s *shell) process(line string) *process {
 	return p
 }
 
-// start runs a line as a pipeline does: without a terminal.
+// start runs a command line without a terminal, as a CI pipeline would.
 func (s *shell) start(line string) *process {
 	p := s.process(line)
 	p.cmd.Stdout, p.cmd.Stderr = io.MultiWriter(&p.stdout, &p.all), &p.all
@@ -106,7 +106,7 @@ func (s *shell) start(line string) *process {
 
 const columns = 110
 
-// terminal runs a line on one.
+// terminal runs a command line on a pseudo-terminal.
 func (s *shell) terminal(line string) *process {
 	p := s.process(line)
 	tty, err := pty.StartWithSize(p.cmd, &pty.Winsize{Rows: 40, Cols: columns})
@@ -146,11 +146,12 @@ func (p *process) over() bool {
 const ctrlC = "\x03"
 
 func (p *process) press(keys string) *process {
-	_, _ = io.WriteString(p.keyboard, keys) // what it makes of them is checked
+	_, _ = io.WriteString(p.keyboard, keys) // the test checks the effect of the keys instead
 	return p
 }
 
-// exits checks the exit code, and that the output matches each pattern; one with ! first, that it does not.
+// exits waits for the process, checks its exit code, and checks that the output matches each pattern. A pattern that
+// starts with "!" must not match.
 func (p *process) exits(code int, patterns ...string) *process {
 	p.Helper()
 	<-p.ended
@@ -167,13 +168,13 @@ func (p *process) exits(code int, patterns ...string) *process {
 	return p
 }
 
-// run is start and exits. It returns stdout.
+// run combines start and exits, and returns stdout.
 func (s *shell) run(line string, code int, patterns ...string) string {
 	s.Helper()
 	return strings.TrimSpace(s.start(line).exits(code, append(patterns, "!\x1b")...).stdout.String())
 }
 
-// until repeats a line until its output matches.
+// until repeats a command line until its output matches pattern.
 func (s *shell) until(line, pattern string) {
 	s.Helper()
 	harness.Await(s.T, limit, line+" to match "+pattern, func() (bool, string) {
@@ -188,7 +189,7 @@ var (
 	erase     = regexp.MustCompile("^.*\x1b\\[(\\d+)A\x1b\\[J")
 )
 
-// screen is what stands on the terminal in the end.
+// screen returns the final content of the terminal, after applying erase sequences.
 func (p *process) screen() string {
 	var lines []string
 	for line := range strings.Lines(invisible.ReplaceAllString(p.all.String(), "")) {

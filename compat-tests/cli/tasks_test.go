@@ -17,7 +17,8 @@ const (
 	crashes = ""
 )
 
-// checkout is an app that needs an address to start. It is tried three times within seconds, and then not for long.
+// checkout returns an app that crashes unless it has a payments URL. It is launched three times within seconds and then
+// backs off for a long time.
 func checkout(version, payments string) string {
 	return fmt.Sprintf(`{"id":"/shop/checkout","cpus":0.01,"mem":32,"backoffSeconds":1,"backoffFactor":8,
 		"cmd":"echo loading 14 routes; [ $PAYMENTS_URL ] || { echo fatal: PAYMENTS_URL is not set >&2; exit 1; }; `+
@@ -26,7 +27,7 @@ func checkout(version, payments string) string {
 		"env":{"PAYMENTS_URL":%q},"labels":{"STADION_VERSION":%q,"team":"shop"}}`, payments, version)
 }
 
-// app is one that says who it is and sleeps; more are further fields, each with a comma first.
+// app returns an app that prints its task ID and sleeps. more holds additional JSON fields, each preceded by a comma.
 func app(id, more string) string {
 	return `{"id":"` + id + `","cmd":"echo I am $MESOS_TASK_ID; exec sleep 1000","cpus":0.01,"mem":16` + more + `}`
 }
@@ -38,7 +39,7 @@ containers:
 - {name: two, resources: {cpus: 0.01, mem: 16}, exec: {command: {shell: "echo second; sleep 1000"}}}
 `
 
-// U-18, U-40: from an empty directory to a page that answers. With -v it tells how long that took.
+// U-18, U-40: a new user gets from an empty directory to a running web page. With -v, the test logs how long that took.
 func TestFirstApp(t *testing.T) {
 	harness.RequireProgram(t, "python3")
 	s, _ := production(t)
@@ -60,7 +61,7 @@ func TestFirstApp(t *testing.T) {
 	t.Logf("the page answered after %v", time.Since(began))
 }
 
-// U-40: the ten tasks, each by one command. U-24, U-31, U-35 on the way.
+// U-40: each of the ten common tasks takes one command. The test also covers U-24, U-31 and U-35.
 func TestTenTasks(t *testing.T) {
 	s, url := production(t, "--agents", "2")
 	s.write("checkout.json", checkout("2.7.4", serves))
@@ -71,7 +72,7 @@ func TestTenTasks(t *testing.T) {
 	s.write("checkout.json", checkout("2.8.0", crashes))
 	s.run("stadion deploy checkout.json --wait", 1, `2.7.4 → 2.8.0`, `exited with code 1 .*3 times`,
 		`\| fatal: PAYMENTS_URL`, `Undo: stadion rollback /shop/checkout`)
-	s.run("stadion deploy checkout.json --wait", 1, `fatal`) // a build that is run again
+	s.run("stadion deploy checkout.json --wait", 1, `fatal`) // as when a CI build is rerun
 	s.until("stadion why checkout", `Exits with code 1(?s:.*)fatal(?s:.*)ben changed(?s:.*)stadion rollback`)
 	s.run("stadion logs checkout --ended", 0, `^fatal: PAYMENTS_URL is not set`)
 	s.run("stadion rollback /shop/checkout"+wait, 0, `2.8.0 → 2.7.4`, `ben is deploying .* replaces that`)
@@ -99,7 +100,7 @@ func TestTenTasks(t *testing.T) {
 	s.run("stadion --context production delete /shop --yes --wait", 0, `production: .*Deletes`)
 }
 
-// U-11, U-35: the file is the truth, but for the number of instances; of apps, pods and groups.
+// U-11, U-35: for apps, pods and groups, the file is the source of truth, except for the number of instances.
 func TestFiles(t *testing.T) {
 	s, _ := production(t, "--simulated")
 	s.write("pod.yaml", pod)
@@ -127,7 +128,8 @@ func TestFiles(t *testing.T) {
 	s.run("stadion deploy group web.json", 2, `by itself`)
 	s.run("stadion group create /empty && stadion group list", 0, `^/empty +0`, `^/g/in +1`)
 
-	// More than a page, in parts: on a busy machine one commit of them all takes longer than etcd is given.
+	// Create more apps than fit on one page. Deploy them in parts, because on a busy machine a single commit would
+	// exceed the etcd timeout.
 	for part := range 11 {
 		var many strings.Builder
 		for n := range 91 {
@@ -139,7 +141,7 @@ func TestFiles(t *testing.T) {
 	s.run("stadion list many -o name | sort -u | wc -l", 0, `^ *1001$`)
 }
 
-// U-20, U-21: logs, files and commands of apps, pods and tasks, and what goes with tasks.
+// U-20, U-21: logs, files and command execution for apps, pods and tasks, and the other task commands.
 func TestTasks(t *testing.T) {
 	s, url := production(t)
 	s.write("pod.yaml", pod)

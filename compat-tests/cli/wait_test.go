@@ -11,8 +11,8 @@ import (
 
 const nowhere = `,"constraints":[["rack","IS","none"]]`
 
-// U-31: an app without health checks that crashes after its deployment has ended is not deployed; --rollback undoes it,
-// as it does one whose time is up.
+// U-31: a deployment counts as failed if an app without health checks crashes shortly after it finishes. --rollback
+// reverts such a deployment, and also one that times out.
 func TestWaitSeesLateCrash(t *testing.T) {
 	s, _ := production(t)
 	s.write("web.json", app("/web", ""))
@@ -23,7 +23,8 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run("stadion diff web.json", 0)
 }
 
-// U-31, U-34, U-35: each exit code, and what others do to a deployment that is waited for.
+// U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting
+// for.
 func TestExitCodes(t *testing.T) {
 	s, url := production(t, "--simulated")
 	s.write("a.json", app("/shop/a", nowhere))
@@ -53,7 +54,7 @@ func TestExitCodes(t *testing.T) {
 	s.run("stadion deployment promote /c"+wait, 0, `3 instances of /c serve`)
 }
 
-// U-32, U-36: on a terminal there are colours, tables that fit, and questions.
+// U-32, U-36: on a terminal, the output has colors, tables fit the width, and commands prompt for confirmation.
 func TestTerminal(t *testing.T) {
 	s, url := production(t, "--simulated")
 	long := "/" + strings.Repeat("long", 6)
@@ -83,7 +84,8 @@ func TestTerminal(t *testing.T) {
 	s.run("stadion context list", 0, `no context yet`)
 }
 
-// U-24, U-31: a wait through a standby outlasts the leader, and the next one knows who changed what; so does a backup.
+// U-24, U-31: a wait through a standby survives the loss of the leader. Both the next leader and a backup retain the
+// author of each change.
 func TestLeaderDies(t *testing.T) {
 	t.Parallel()
 	ports := harness.NewPorts(t)

@@ -23,40 +23,40 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// balancer is a running HAProxy with what keeps its configuration up to date.
+// balancer is a running HAProxy and the controller that keeps its configuration up to date.
 type balancer struct {
 	c        *caller
 	dir      string
-	host     string // a loopback address that is ours alone, for any service ports
-	frontend string // host:port where services are told apart by name
+	host     string // a private loopback address, so that any service port is free
+	frontend string // host:port that routes to services by virtual host
 	output   outputLog
-	running  sync.WaitGroup // of all HAProxy processes
+	running  sync.WaitGroup // counts the HAProxy processes
 
 	mu      sync.Mutex
 	addrs   []string // backends of the running configuration
-	ports   []int    // service ports of it
+	ports   []int    // service ports of the running configuration
 	text    string
 	reloads int
-	pid     int           // of the process that takes connections
-	ended   chan struct{} // closed when that has ended
-	served  []string      // backends it may have sent requests to
+	pid     int           // the process that accepts connections
+	ended   chan struct{} // closed when that process has exited
+	served  []string      // backends that it may have sent requests to
 	all     []*os.Process
 }
 
-// lbEvents are the events that marathon-lb asks for.
+// lbEvents is the query with which marathon-lb subscribes to events.
 const lbEvents = "?plan-format=light&event_type=api_post_event&event_type=health_status_changed_event&event_type=status_update_event"
 
-// startBalancer runs until the end of the feature.
+// startBalancer starts a balancer that runs until the feature's test finishes.
 func startBalancer(c *caller) *balancer {
 	c.Helper()
-	dir, err := os.MkdirTemp("", "lb") // the path of a socket must be short
+	dir, err := os.MkdirTemp("", "lb") // socket paths must be short
 	if err != nil {
 		c.Fatal(err)
 	}
 	b := &balancer{c: c, dir: dir, host: loopback(c.base)}
 	b.frontend = b.host + ":8000"
 	c.Cleanup(func() { _ = os.RemoveAll(dir) })
-	events := c.api.OpenEvents(lbEvents, nil).Events // before the first look, so that nothing is missed
+	events := c.api.OpenEvents(lbEvents, nil).Events // subscribe first, so that no change is missed
 	b.look()
 	c.Cleanup(b.stop)
 	if err := b.reload(); err != nil {
@@ -72,7 +72,7 @@ func startBalancer(c *caller) *balancer {
 	return b
 }
 
-// outputLog keeps what HAProxy says.
+// outputLog collects the output of HAProxy.
 type outputLog struct {
 	mu   sync.Mutex
 	text strings.Builder
@@ -90,7 +90,7 @@ func (o *outputLog) String() string {
 	return o.text.String()
 }
 
-// loopback is an address of this machine that belongs to name.
+// loopback returns a loopback address that is derived from name.
 func loopback(name string) string {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(name))
@@ -100,7 +100,7 @@ func loopback(name string) string {
 
 func (b *balancer) file() string { return filepath.Join(b.dir, "haproxy.cfg") }
 
-// follow looks again after each event; events that come together make one look.
+// follow refreshes the configuration after each event. Events that arrive together cause only one refresh.
 func (b *balancer) follow(ctx context.Context, events <-chan harness.Event) {
 	for {
 		select {
@@ -129,7 +129,7 @@ func (b *balancer) follow(ctx context.Context, events <-chan harness.Event) {
 	}
 }
 
-// look reads all apps and writes the configuration; it tells whether it has changed.
+// look reads all apps, writes the configuration and reports whether it changed.
 func (b *balancer) look() bool {
 	res, err := b.c.api.Try(http.MethodGet, "/v2/apps?embed=apps.tasks", nil)
 	var list struct{ Apps []lbApp }
@@ -143,7 +143,7 @@ func (b *balancer) look() bool {
 	text, addrs := haproxyConfig(list.Apps, b.c.base, filepath.Join(b.dir, "s"), b.host)
 	slices.Sort(addrs)
 	for _, addr := range addrs {
-		harness.SayHello(&proxied, addr) // one that goes already is found ill by HAProxy
+		harness.SayHello(&proxied, addr) // HAProxy's health check excludes a backend that is already stopping
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -167,9 +167,9 @@ func (b *balancer) look() bool {
 	return true
 }
 
-// reload starts a process with the new configuration, which takes the sockets over and then tells the old one to finish
-// what it has, so that no connection is refused. When the new one answers and the old one has ended it says good-bye to
-// the backends that only the old one used.
+// reload starts an HAProxy process with the new configuration. The new process takes over the sockets and signals the
+// old one to finish its requests, so no connection is refused. Once the new process responds and the old one has
+// exited, reload deregisters from the backends that only the old one used.
 func (b *balancer) reload() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -204,7 +204,7 @@ func (b *balancer) reload() error {
 	return errors.New("it does not answer")
 }
 
-// leave tells the backends that are not among the others that nothing more will come.
+// leave deregisters from every served backend that is not in others.
 func (b *balancer) leave(others []string) {
 	for _, addr := range b.served {
 		if !slices.Contains(others, addr) {
@@ -214,7 +214,7 @@ func (b *balancer) leave(others []string) {
 	b.served = slices.Clone(others)
 }
 
-// answersAs asks who takes commands at the socket.
+// answersAs reports whether the process with the given PID is serving HAProxy's admin socket.
 func answersAs(socket string, pid int) bool {
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
@@ -229,12 +229,12 @@ func answersAs(socket string, pid int) bool {
 	return err == nil && strings.Contains(string(info), fmt.Sprintf("\nPid: %d\n", pid))
 }
 
-// stop ends all processes; most of the old ones have ended by themselves.
+// stop terminates all HAProxy processes. Most of the old ones have already exited.
 func (b *balancer) stop() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, p := range b.all {
-		_ = p.Signal(syscall.SIGTERM) // an error where it has been waited for
+		_ = p.Signal(syscall.SIGTERM) // fails if the process was already reaped
 	}
 	b.running.Wait()
 	b.leave(nil)
@@ -243,14 +243,14 @@ func (b *balancer) stop() {
 	}
 }
 
-// backends are the addresses of the running configuration.
+// backends returns the backend addresses of the running configuration.
 func (b *balancer) backends() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.addrs
 }
 
-// servicePort is the address of the only service's port.
+// servicePort returns the host:port of the only service's service port.
 func (b *balancer) servicePort() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -260,7 +260,7 @@ func (b *balancer) servicePort() string {
 	return fmt.Sprintf("%s:%d", b.host, b.ports[0])
 }
 
-// answers waits until the service answers word under its name and under its port.
+// answers waits until the service responds with word on both its virtual host and its service port.
 func (b *balancer) answers(c *caller, word string) {
 	c.Helper()
 	for _, where := range []func() string{func() string { return b.frontend }, b.servicePort} {
@@ -272,10 +272,10 @@ func (b *balancer) answers(c *caller, word string) {
 	}
 }
 
-// proxied sends each request over a connection of its own, as many clients would.
+// proxied opens a new connection for each request, to simulate many clients.
 var proxied = http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
 
-// get asks the proxy at addr for the service of that name; no answer is status 0.
+// get sends a request for the virtual host name to the proxy at addr. The status is 0 if there is no response.
 func get(t testing.TB, addr, name string) harness.Answer {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodGet, "http://"+addr+"/", nil)
@@ -295,7 +295,7 @@ func get(t testing.TB, addr, name string) harness.Answer {
 	return harness.Answer{Status: res.StatusCode, Body: body}
 }
 
-// load are clients of the service, through the proxy.
+// load sends requests to the service through the proxy.
 type load struct {
 	b      *balancer
 	cancel context.CancelFunc
@@ -306,7 +306,7 @@ type load struct {
 	failed []string
 }
 
-const loadPace = 20 * time.Millisecond // between two requests
+const loadPace = 20 * time.Millisecond // interval between requests
 
 func startLoad(b *balancer) *load {
 	ctx, cancel := context.WithCancel(context.Background())
@@ -337,7 +337,7 @@ func (l *load) note(res harness.Answer) {
 	l.words[word]++
 }
 
-// until waits for an answer of a version.
+// until waits for a response from the version that responds with word.
 func (l *load) until(c *caller, word string) {
 	c.Helper()
 	harness.Await(c, waitLimit, word+" has answered", func() (bool, string) {
@@ -347,7 +347,7 @@ func (l *load) until(c *caller, word string) {
 	})
 }
 
-// judge ends the load: no request may have failed.
+// judge stops the load and fails the test if any request failed.
 func (l *load) judge(c *caller) {
 	c.Helper()
 	l.cancel()

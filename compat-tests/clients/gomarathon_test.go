@@ -15,7 +15,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// goChecks name the methods of the client that each of its features is about.
+// goChecks lists the features of go-marathon and the client methods that each one covers.
 var goChecks = []struct {
 	column, methods string
 	run             func(*goCaller)
@@ -43,11 +43,11 @@ func goMarathon() client {
 	return cl
 }
 
-// goCaller is a feature with a go-marathon client.
+// goCaller is a caller with a go-marathon client.
 type goCaller struct {
 	*caller
 	m   marathon.Marathon
-	one string // the app that all features are about
+	one string // ID of the app that all features use
 }
 
 func goClient(c *caller) *goCaller {
@@ -61,7 +61,7 @@ func goClient(c *caller) *goCaller {
 	return &goCaller{caller: c, m: m, one: c.id("one")}
 }
 
-// TestGoMarathonMethods: every method of the client has a check.
+// TestGoMarathonMethods verifies that goChecks covers every method of the client.
 func TestGoMarathonMethods(t *testing.T) {
 	var named []string
 	for _, c := range goChecks {
@@ -78,7 +78,7 @@ func TestGoMarathonMethods(t *testing.T) {
 	}
 }
 
-// value unpacks a result that has to be there.
+// value returns a function that yields v, or fails the test if err is not nil.
 func value[V any](v V, err error) func(*goCaller) V {
 	return func(c *goCaller) V {
 		c.Helper()
@@ -89,7 +89,7 @@ func value[V any](v V, err error) func(*goCaller) V {
 	}
 }
 
-// fails wants an API error of the class.
+// fails expects err to be an API error of the given class.
 func (c *goCaller) fails(what string, err error, class int) {
 	c.Helper()
 	var e *marathon.APIError
@@ -129,7 +129,7 @@ func (c *goCaller) system() {
 	}
 	c.equal("Leader", value(c.m.Leader())(c), info.Leader)
 	if !c.own {
-		return // its flags are its owner's
+		return // the flags of an external server are unknown
 	}
 	if host := strings.TrimPrefix(c.url, "http://"); (info.Leader == host) != c.alone {
 		c.Errorf("the leader is %s, the entry %s", info.Leader, host)
@@ -146,7 +146,7 @@ func (c *goCaller) system() {
 	c.equal("mesos_role", config.MesosRole, "*")
 }
 
-// callbacks were removed in Marathon 1.5 (http-api.md 10.4).
+// callbacks checks that the subscription endpoints are absent, because Marathon 1.5 removed them (http-api.md 10.4).
 func (c *goCaller) callbacks() {
 	_, err := c.m.Subscriptions()
 	c.fails("Subscriptions", err, marathon.ErrCodeNotFound)
@@ -193,7 +193,7 @@ func (c *goCaller) events() {
 	}
 }
 
-// judge checks the content of an event that is about the app; others come from other clients.
+// judge checks the content of an event for this client's app. It returns false for events caused by other clients.
 func (c *goCaller) judge(e *marathon.Event, made *marathon.Application, running map[string]bool) bool {
 	c.Helper()
 	switch body := e.Event.(type) {
@@ -242,7 +242,7 @@ func (c *goCaller) apps() {
 	}
 	with := value(c.m.ApplicationBy(c.one, &marathon.GetAppOpts{Embed: []string{"app.taskStats", "app.counts"}}))(c)
 	c.equal("id", with.ID, c.one)
-	c.equal("number of tasks", len(with.Tasks), 2) // GET of one app always has them
+	c.equal("number of tasks", len(with.Tasks), 2) // a GET of a single app always includes its tasks
 	all := value(c.m.Applications(url.Values{"embed": {"apps.tasks"}, "id": {c.base}, "label": {"tier==front"}}))(c)
 	if len(all.Apps) != 1 || len(all.Apps[0].Tasks) != 2 {
 		c.Errorf("Applications by label: %+v", all.Apps)
@@ -273,7 +273,7 @@ func (c *goCaller) apps() {
 
 func (c *goCaller) updates() {
 	first := value(c.m.Application(c.one))(c)
-	// What users do: read, change, write back. The version alone would ask for a rollback.
+	// Read, modify and write back, as users do. The version must be cleared, because it would request a rollback.
 	changed := value(c.m.Application(c.one))(c)
 	changed.Version = ""
 	c.wait(c.m.UpdateApplication(changed.AddEnv("COLOUR", "green").Count(1), false))
@@ -302,7 +302,7 @@ func (c *goCaller) updates() {
 	c.fails("ScaleApplicationInstances", err, marathon.ErrCodeInvalidBean)
 }
 
-// running waits until the app has n running tasks, none of them in without.
+// running waits until the app has n running tasks, none of whose IDs is in without.
 func (c *goCaller) running(id string, n int, without ...string) []marathon.Task {
 	c.Helper()
 	var out []marathon.Task
@@ -351,11 +351,12 @@ func (c *goCaller) tasks() {
 	}
 	c.running(c.one, 1, two[0].ID)
 	c.equal("instances after a kill with scale", *value(c.m.Application(c.one))(c).Instances, 1)
-	// KillTask takes all before the last dot of a task id for the id of its app, which is not so since Marathon 1.5.
+	// KillTask treats everything before the last dot of a task ID as the app ID, which has been wrong since Marathon
+	// 1.5.
 	_, err := c.m.KillTask(two[1].ID, nil)
 	c.fails("KillTask", err, marathon.ErrCodeNotFound)
 	c.running(c.one, 1, two[0].ID)
-	// TaskEndpoints looks for port mappings where Marathon has not shown them since 1.5.
+	// TaskEndpoints reads port mappings from a location that Marathon stopped using in 1.5.
 	docker := new(marathon.Application).Name(c.id("docker")).CPU(0.1).Memory(16).Count(0)
 	docker.Container = new(marathon.Container)
 	docker.Container.Type, docker.Container.Docker = "DOCKER", &marathon.Docker{Image: "busybox", Network: "BRIDGE",
@@ -369,7 +370,7 @@ func (c *goCaller) tasks() {
 	c.wait(c.m.DeleteApplication(c.id("docker"), false))
 }
 
-// waiting looks at an app that finds no offer.
+// waiting inspects an app that matches no offer.
 func (c *goCaller) waiting() {
 	made := value(c.m.CreateApplication(sleeper(c.id("big")).CPU(1000)))(c)
 	id := made.Deployments[0]["id"]
@@ -411,7 +412,7 @@ func (c *goCaller) waiting() {
 	c.fails("DeleteQueueDelay", c.m.DeleteQueueDelay(c.id("none")), marathon.ErrCodeNotFound)
 	_, err := c.m.UpdateApplication(sleeper(c.id("big")), false)
 	c.fails("UpdateApplication of a locked app", err, marathon.ErrCodeAppLocked)
-	c.wait(c.m.DeleteDeployment(id, false)) // a deployment that restores what was before: no app
+	c.wait(c.m.DeleteDeployment(id, false)) // the rollback deletes the app
 	_, err = c.m.Application(c.id("big"))
 	c.fails("Application after its deployment was taken back", err, marathon.ErrCodeNotFound)
 	_, err = c.m.DeleteDeployment(id, false)
@@ -470,7 +471,7 @@ func (c *goCaller) deleting() {
 	}
 }
 
-// abdication ends the process, as leaving leadership does (http-api.md 10.2).
+// abdication makes the leader abdicate, which terminates its process (http-api.md 10.2).
 func (c *goCaller) abdication() {
 	c.mayAbdicate()
 	c.equal("message", value(c.m.AbdicateLeader())(c), "Leadership abdicated")

@@ -9,15 +9,15 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// marathonctl sends what the command line tool of that name sends: ids with their slashes escaped, numbers with six
-// decimals, bodies whose length it does not know.
+// marathonctl reproduces the requests of the marathonctl tool, which escapes the slashes in IDs, formats numbers with
+// six decimals and sends bodies without a Content-Length.
 func marathonctl() client {
 	return client{name: "marathonctl", group: "ctl", features: []feature{
 		{"apps", (*caller).ctlApps}, {"updates", (*caller).ctlUpdates}, {"tasks", (*caller).ctlTasks},
 		{"groups", (*caller).ctlGroups}, {"delete", (*caller).ctlDelete}}}
 }
 
-// send is a request with the headers that many tools set whether there is a body or not. A body goes in chunks.
+// send sends a request with the headers that many tools set even without a body. A body is sent with chunked encoding.
 func (c *caller) send(method, path, body string, headers map[string]string) harness.Answer {
 	c.Helper()
 	var reader io.Reader
@@ -45,7 +45,7 @@ func (c *caller) send(method, path, body string, headers map[string]string) harn
 	return harness.Answer{Status: res.StatusCode, Header: res.Header, Body: text}
 }
 
-// ctl is a request of the tool, which takes one status for success.
+// ctl sends a request as marathonctl does. The tool accepts only the status want as success.
 func (c *caller) ctl(method, path, body string, want int) any {
 	c.Helper()
 	res := c.send(method, path, body, nil)
@@ -55,7 +55,7 @@ func (c *caller) ctl(method, path, body string, want int) any {
 	return res.JSON()
 }
 
-// ctlApp is the path of the app, as the tool writes it: /v2/apps/%2Fgroup%2Fapp.
+// ctlApp returns the app's path as marathonctl writes it, such as /v2/apps/%2Fgroup%2Fapp.
 func (c *caller) ctlApp() string { return "/v2/apps/" + url.QueryEscape(c.id("app")) }
 
 func (c *caller) ctlApps() {

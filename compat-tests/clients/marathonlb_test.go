@@ -10,8 +10,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// marathonLB is a proxy that works as marathon-lb does: it hears of changes by events, reads all apps with their tasks,
-// writes a configuration of HAProxy and reloads it when it has changed. HAProxy is the real one.
+// marathonLB reproduces marathon-lb with a real HAProxy. On each event it reads all apps with their tasks, generates an
+// HAProxy configuration and reloads HAProxy if the configuration changed.
 func marathonLB() client {
 	return client{name: "marathon-lb + HAProxy", group: "lb", ready: func(t *testing.T) string {
 		return harness.Program(t, "haproxy")
@@ -22,13 +22,13 @@ func marathonLB() client {
 
 const vhost = "shop.example.com"
 
-// balanced is a service that marathon-lb serves under its service port and a name.
+// balanced returns a service that marathon-lb exposes on its service port and on a virtual host.
 func (c *caller) balanced(word string, instances int) object {
 	return c.webService(c.id("shop"), word, instances,
 		object{"labels": object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": vhost}})
 }
 
-// lbDiscovery: the service is served under its name and its service port soon after its start.
+// lbDiscovery checks that a service is reachable on its virtual host and its service port soon after it starts.
 func (c *caller) lbDiscovery() {
 	b := startBalancer(c)
 	c.put(c.balanced("blue", 2))
@@ -45,7 +45,7 @@ func (c *caller) lbDiscovery() {
 	}
 }
 
-// lbTraffic: not one request fails while a new version replaces the old one.
+// lbTraffic checks that no request fails while a new version replaces the old one.
 func (c *caller) lbTraffic() {
 	b := startBalancer(c)
 	b.answers(c, "blue")
@@ -60,7 +60,7 @@ func (c *caller) lbTraffic() {
 	c.Logf("%d reloads of HAProxy", b.reloads)
 }
 
-// lbScaling: instances that are added are served, and nothing fails when some are taken away.
+// lbScaling checks that added instances receive traffic and that no request fails when instances are removed.
 func (c *caller) lbScaling() {
 	b := startBalancer(c)
 	b.answers(c, "green")
@@ -75,7 +75,7 @@ func (c *caller) lbScaling() {
 	load.judge(c)
 }
 
-// lbDelete: a deleted app leaves the configuration.
+// lbDelete checks that a deleted app is removed from the configuration.
 func (c *caller) lbDelete() {
 	b := startBalancer(c)
 	b.answers(c, "green")
@@ -86,12 +86,13 @@ func (c *caller) lbDelete() {
 	})
 }
 
-// excludedStates are the states of tasks that get no traffic: all but running and those that may be (http-api.md 15).
+// excludedStates are the task states that receive no traffic. Only tasks that are or may still be running receive
+// traffic (http-api.md 15).
 var excludedStates = []string{"TASK_STAGING", "TASK_STARTING", "TASK_KILLING", "TASK_FINISHED", "TASK_FAILED",
 	"TASK_KILLED", "TASK_ERROR", "TASK_DROPPED",
 	"TASK_GONE", "TASK_GONE_BY_OPERATOR", "TASK_UNKNOWN"}
 
-// lbApp is what marathon-lb reads of an app.
+// lbApp holds the fields of an app that marathon-lb reads.
 type lbApp struct {
 	ID              string
 	Labels          map[string]string
@@ -110,7 +111,7 @@ type lbTask struct {
 	HealthCheckResults []struct{ Alive bool }
 }
 
-// servers are the lines of the backend of the app's first port, and the addresses in them.
+// servers returns the HAProxy server lines for the app's first port, and the addresses in them.
 func (a lbApp) servers() (lines, addrs []string) {
 	for _, task := range a.Tasks {
 		alive := len(a.HealthChecks) == 0
@@ -133,7 +134,7 @@ func (a lbApp) servers() (lines, addrs []string) {
 	return lines, addrs
 }
 
-// haproxyConfig is the configuration for the apps below base, and all addresses in it.
+// haproxyConfig returns the configuration for the apps under base, and all backend addresses in it.
 func haproxyConfig(apps []lbApp, base, socket, host string) (text string, addrs []string) {
 	var names, ports, backends strings.Builder
 	slices.SortFunc(apps, func(a, b lbApp) int { return strings.Compare(a.ID, b.ID) })
@@ -176,7 +177,7 @@ frontend marathon_http_in
 %s%s%s`, socket, host, &names, &ports, &backends), addrs
 }
 
-// TestHAProxyConfig: tasks that must not get traffic are left out.
+// TestHAProxyConfig checks that the configuration omits tasks that must not receive traffic.
 func TestHAProxyConfig(t *testing.T) {
 	var a lbApp
 	a.ID, a.Labels = "/x/web", map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "web"}

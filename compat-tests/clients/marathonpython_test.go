@@ -11,13 +11,13 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// debianPython is the interpreter that Debian's packages are for.
+// debianPython is the interpreter for which Debian's Python packages are installed.
 const debianPython = "/usr/bin/python3"
 
 //go:embed marathon_python.py
 var pythonScript string
 
-// pythonSteps are the functions of marathon_python.py in the order in which they build on each other.
+// pythonSteps lists the functions of marathon_python.py in dependency order.
 var pythonSteps = []struct{ column, name string }{
 	{"system", "system"}, {"apps", "create"}, {"health", "health_checks"}, {"updates", "update"}, {"scaling", "scale"},
 	{"tasks", "kill"},
@@ -25,7 +25,7 @@ var pythonSteps = []struct{ column, name string }{
 	{"delete", "delete"}, {leaderColumn, "abdicate"},
 }
 
-// marathonPython runs marathon_python.py: once for all features, and once more for the end of the leader.
+// marathonPython runs marathon_python.py once for all regular features and again for the abdication.
 func marathonPython() client {
 	cl := client{name: "marathon-python", group: "py", ready: func(t *testing.T) string {
 		return harness.Need(t, "python3-marathon", func() bool {
@@ -33,7 +33,7 @@ func marathonPython() client {
 		})
 	}}
 	var once sync.Once
-	said := map[string]string{} // by step: PASS, or FAIL and why
+	said := map[string]string{} // result by step: PASS, or FAIL and the reason
 	run := func(c *caller, steps ...string) {
 		script := exec.Command(debianPython, append([]string{"-", c.url, c.base}, steps...)...)
 		script.Stdin = strings.NewReader(pythonScript)
@@ -68,7 +68,7 @@ func marathonPython() client {
 	return cl
 }
 
-// quietSteps are all steps that leave the leader alone.
+// quietSteps returns all steps that do not affect the leader.
 func quietSteps() []string {
 	var out []string
 	for _, step := range pythonSteps {
@@ -79,7 +79,7 @@ func quietSteps() []string {
 	return out
 }
 
-// lastLine is the end of a Python trace, whose lines are separated by tabs: what went wrong.
+// lastLine returns the error message at the end of a Python traceback whose lines are separated by tabs.
 func lastLine(trace string) string {
 	lines := strings.Split(strings.TrimSpace(trace), "\t")
 	return lines[len(lines)-1]

@@ -15,14 +15,14 @@ import (
 	"github.com/prometheus/prometheus/discovery/targetgroup"
 )
 
-// prometheusSD is Prometheus's own marathon_sd.
+// prometheusSD runs the real marathon_sd service discovery of Prometheus.
 func prometheusSD() client {
 	return client{name: "Prometheus marathon_sd", group: "prom",
 		features: []feature{{"discovery", (*caller).promDiscovery}, {"scaling", (*caller).promScaling},
 			{"delete", (*caller).promDelete}}}
 }
 
-// promTargets runs the discovery until wanted accepts the groups of our apps.
+// promTargets runs the discovery until wanted returns true for the target groups of this client's apps.
 func (c *caller) promTargets(what string,
 	wanted func(map[string]*targetgroup.Group) bool) map[string]*targetgroup.Group {
 	c.Helper()
@@ -61,7 +61,7 @@ func (c *caller) promTargets(what string,
 	}
 }
 
-// promDiscovery: each port of each task is a target with the labels that relabelling rules use.
+// promDiscovery checks that each port of each task is a target with the labels that relabeling rules use.
 func (c *caller) promDiscovery() {
 	id := c.id("web")
 	c.put(c.webService(id, "metrics", 2, object{"labels": object{"team": "shop"},
@@ -96,7 +96,7 @@ func (c *caller) promDiscovery() {
 	}
 }
 
-// promScaling: targets follow the instances.
+// promScaling checks that the targets follow the number of instances.
 func (c *caller) promScaling() {
 	id := c.id("web")
 	c.put(object{"id": id, "instances": 1})
@@ -105,12 +105,12 @@ func (c *caller) promScaling() {
 	})
 }
 
-// promDelete: the group of a deleted app is gone.
+// promDelete checks that the target group of a deleted app disappears.
 func (c *caller) promDelete() {
 	id := c.id("web")
 	deleted := false
 	c.promTargets("no targets", func(g map[string]*targetgroup.Group) bool {
-		if !deleted { // after it was seen once
+		if !deleted { // delete the app after it has been discovered
 			deleted = g[id] != nil
 			if deleted {
 				c.deployed(at(c.api.Must(http.MethodDelete, "/v2/apps"+id, nil).JSON(), "deploymentId"))

@@ -9,16 +9,17 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// What programs rely on that hear of changes by events and then read: each in the manner of its own requests.
+// This file covers programs that subscribe to events and then read the state. Each test reproduces that program's
+// requests.
 
-// marathonConsul registers tasks as services: it sends a password that nobody set, and asks for one app with two
-// slashes.
+// marathonConsul reproduces marathon-consul, which registers tasks as Consul services. It sends credentials even if
+// none are configured, and it requests an app with a double slash in the path.
 func marathonConsul() client {
 	return client{name: "marathon-consul", group: "consul",
 		features: []feature{{"discovery", (*caller).consulDiscovery}, {"events", (*caller).consulEvents}}}
 }
 
-// bamboo and nixy write configurations of HAProxy and nginx.
+// bamboo reproduces Bamboo, which generates HAProxy configurations. nixy below does the same for nginx.
 func bamboo() client {
 	return client{name: "Bamboo", group: "bamboo", features: []feature{{"discovery", (*caller).bambooDiscovery}}}
 }
@@ -28,32 +29,33 @@ func nixy() client {
 		features: []feature{{"system", (*caller).nixySystem}, {"discovery", (*caller).nixyDiscovery}}}
 }
 
-// marathonAcme gets certificates for what it reads in labels.
+// marathonAcme reproduces marathon-acme, which obtains certificates for the domains in app labels.
 func marathonAcme() client {
 	return client{name: "marathon-acme", group: "acme", features: []feature{{"events", (*caller).acmeEvents}}}
 }
 
-// zdd is marathon-lb's script for blue/green deployments.
+// zdd reproduces marathon-lb's script for blue/green deployments.
 func zdd() client {
 	return client{name: "zdd.py", group: "zdd", features: []feature{{"scaling", (*caller).zddSwap}}}
 }
 
-// exporter shows metrics to Prometheus: those of apps and those of the server, in their old JSON form.
+// exporter reproduces marathon_exporter, which exports app metrics and the server's legacy JSON metrics to Prometheus.
 func exporter() client {
 	return client{name: "marathon_exporter", group: "exporter",
 		features: []feature{{"system", (*caller).exporterMetrics}, {"discovery", (*caller).exporterApps}}}
 }
 
-// bridge is the script that came with Marathon and makes a configuration of HAProxy out of a plain text list of tasks.
+// bridge reproduces Marathon's haproxy-marathon-bridge script, which generates an HAProxy configuration from the plain
+// text task list.
 func bridge() client {
 	return client{name: "haproxy-marathon-bridge", group: "bridge",
 		features: []feature{{"discovery", (*caller).bridgeDiscovery}}}
 }
 
-// anonymous are the headers of a client whose user and password are empty.
+// anonymous holds the headers of a client with an empty user name and password.
 var anonymous = map[string]string{"Authorization": "Basic Og==", "User-Agent": "Marathon-Consul"}
 
-// read is a GET that expects 200.
+// read sends a GET request, expects status 200 and returns the decoded body.
 func (c *caller) read(path string, headers map[string]string) any {
 	c.Helper()
 	res := c.send(http.MethodGet, path, "", headers)
@@ -63,7 +65,7 @@ func (c *caller) read(path string, headers map[string]string) any {
 	return res.JSON()
 }
 
-// named is an app out of a list, nil if it is not there.
+// named returns the app with the given ID from a list response, or nil if it is missing.
 func named(list any, id string) any {
 	apps, _ := at(list, "apps").([]any)
 	for _, a := range apps {
@@ -74,7 +76,7 @@ func named(list any, id string) any {
 	return nil
 }
 
-// sleeperOf starts an app that only sleeps. more overrides.
+// sleeperOf starts an app that only sleeps. The fields in more override the defaults.
 func (c *caller) sleeperOf(id string, instances int, more object) {
 	c.Helper()
 	app := object{"id": id, "cmd": "sleep 1000", "cpus": 0.1, "mem": 16, "instances": instances}
@@ -99,7 +101,8 @@ func (c *caller) consulDiscovery() {
 	c.equal("task by its own path", at(tasks, "tasks", 0, "id"), at(app, "app", "tasks", 0, "id"))
 }
 
-// consulEvents: a service is taken out once its task is about to end, by the id it was registered with.
+// consulEvents checks that a terminating task is reported with the ID under which it was registered, so that its
+// service can be removed.
 func (c *caller) consulEvents() {
 	events := c.api.OpenEvents("?event_type=status_update_event&event_type=health_status_changed_event", anonymous)
 	id := c.read("/v2/apps"+c.id("web")+"/tasks", anonymous)
@@ -115,12 +118,12 @@ func (c *caller) consulEvents() {
 		}
 		killing = killing || e.Data["taskId"] == last.Data["taskId"] && e.Data["taskStatus"] == "TASK_KILLING"
 	}
-	if c.own && !killing { // of other servers it is not known whether they have task_killing
+	if c.own && !killing { // an external server may not have task_killing enabled
 		c.Error("no TASK_KILLING before")
 	}
 }
 
-// bambooDiscovery: what is to be embedded is named app.… in the list too.
+// bambooDiscovery checks that the app list also accepts embed values with the singular prefix "app.".
 func (c *caller) bambooDiscovery() {
 	c.sleeperOf(c.id("web"), 1, object{"env": object{"BAMBOO_TCP_PORT": "1080"}})
 	app := named(c.read("/v2/apps?embed=app.tasks&embed=app.deployments&embed=app.readiness", nil), c.id("web"))
@@ -135,7 +138,8 @@ func (c *caller) bambooDiscovery() {
 	}
 }
 
-// nixySystem: every server of a list is up when it answers /ping, and a stream that says nothing for 15 s is given up.
+// nixySystem checks /ping, which nixy uses to decide that a server is up, and the first event of a stream, because nixy
+// drops a stream that is silent for 15 s.
 func (c *caller) nixySystem() {
 	c.api.Must(http.MethodGet, "/ping", nil, http.StatusOK)
 	c.api.OpenEvents("", nil).Next(waitLimit, "the first event", func(e harness.Event) bool {
@@ -195,7 +199,7 @@ func (c *caller) exporterApps() {
 	}
 }
 
-// bridgeDiscovery: name, service port and the addresses of all tasks stand on one line.
+// bridgeDiscovery checks that one line holds the app's name, its service port and the addresses of all its tasks.
 func (c *caller) bridgeDiscovery() {
 	c.sleeperOf(c.id("web"), 2, nil)
 	name := strings.ReplaceAll(strings.TrimPrefix(c.id("web"), "/"), "/", "_")
@@ -212,7 +216,7 @@ func (c *caller) bridgeDiscovery() {
 	c.Errorf("%s is missing in %q", name, text)
 }
 
-// acmeEvents: after the event about a new app its list has it, and content types are compared as a whole.
+// acmeEvents checks that a new app is in the list once its event has arrived, and that content types match exactly.
 func (c *caller) acmeEvents() {
 	events := c.api.OpenEvents("?event_type=api_post_event&event_type=event_stream_attached",
 		map[string]string{"Cache-Control": "no-store"})
@@ -235,8 +239,8 @@ func (c *caller) acmeEvents() {
 		[]any{"www.example.com", "host"})
 }
 
-// zddSwap: the old colour loses exactly the drained task and one instance, at once, while the new colour grows; then it
-// goes.
+// zddSwap checks a blue/green swap. The old app loses exactly the drained task and is scaled down by one in the same
+// step, while the new app grows. The old app is then deleted.
 func (c *caller) zddSwap() {
 	labels := func(colour, port string) object {
 		return object{"labels": object{"HAPROXY_DEPLOYMENT_GROUP": "shop", "HAPROXY_DEPLOYMENT_COLOUR": colour,

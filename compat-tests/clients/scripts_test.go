@@ -26,14 +26,14 @@ func shellReady(t *testing.T) string {
 	return ""
 }
 
-// scripts are deployment scripts as users write them.
+// scripts runs deployment scripts of the kind that users write.
 func scripts() client {
 	return client{name: "curl and jq", group: "sh", ready: shellReady, features: []feature{
 		{"apps", (*caller).shDeploy}, {"updates", (*caller).shUpdate}, {"deployments", (*caller).shLocked},
 		{"traffic", (*caller).shBlueGreen}}}
 }
 
-// dcos are the calls behind the commands of dcos marathon.
+// dcos reproduces the API calls of the "dcos marathon" commands.
 func dcos() client {
 	cl := client{name: "dcos marathon", group: "dcos", ready: shellReady}
 	for _, step := range []struct{ column, name string }{{"system", "system"}, {"apps", "add"}, {"updates", "update"},
@@ -48,7 +48,7 @@ func dcos() client {
 	return cl
 }
 
-// shell runs a script and returns what it said and its exit code.
+// shell runs a script and returns its output and exit code.
 func (c *caller) shell(name string, args ...string) (string, int) {
 	c.Helper()
 	text, err := scriptFiles.ReadFile("scripts/" + name)
@@ -65,7 +65,7 @@ func (c *caller) shell(name string, args ...string) (string, int) {
 	return strings.TrimSpace(string(out)), cmd.ProcessState.ExitCode()
 }
 
-// file writes an app where scripts find it.
+// file writes an app definition to a temporary file and returns its path.
 func (c *caller) file(app object) string {
 	c.Helper()
 	text, err := json.Marshal(app)
@@ -98,7 +98,7 @@ func (c *caller) shDeploy() {
 	}
 }
 
-// shUpdate: a good version replaces the old one, a broken one is rolled back.
+// shUpdate checks that a working version replaces the old one and that a broken version is rolled back.
 func (c *caller) shUpdate() {
 	if out, code := c.shell("deploy.sh", c.url, c.file(c.shApp("two"))); code != 0 {
 		c.Fatalf("deploy.sh ends with %d: %s", code, out)
@@ -116,7 +116,7 @@ func (c *caller) shUpdate() {
 	}
 }
 
-// shLocked: a locked app is taken over with force after the 409 that names the deployment.
+// shLocked checks that the script updates a locked app with force after a 409 that names the blocking deployment.
 func (c *caller) shLocked() {
 	stuck := c.shApp("four")
 	stuck["cpus"] = 10000
@@ -127,7 +127,7 @@ func (c *caller) shLocked() {
 	}
 }
 
-// shBlueGreen: the name moves from one app to the other, and traffic would find one of them at any time.
+// shBlueGreen checks that the script moves the virtual host to a new, healthy app and deletes the old app.
 func (c *caller) shBlueGreen() {
 	if out, code := c.shell("bluegreen.sh", c.url, c.id("web"), c.id("web-green")); code != 0 {
 		c.Fatalf("bluegreen.sh ends with %d: %s", code, out)

@@ -10,8 +10,8 @@ import (
 
 type object = map[string]any
 
-// webService is an app that answers word over HTTP. Its program travels in the environment, so that it runs on any
-// agent that has python3. more overrides.
+// webService returns an app that responds with word over HTTP. Its source is passed in the environment, so it runs on
+// any agent that has python3. The fields in more override the defaults.
 func (c *caller) webService(id, word string, instances int, more object) object {
 	app := object{"id": id, "instances": instances, "cpus": 0.1, "mem": 32, "taskKillGracePeriodSeconds": 60,
 		"backoffSeconds":  1,
@@ -28,14 +28,14 @@ func (c *caller) webService(id, word string, instances int, more object) object 
 	return app
 }
 
-// put changes an app and waits until its deployment has left the list.
+// put creates or updates an app and waits for its deployment to finish.
 func (c *caller) put(app object) {
 	c.Helper()
 	res := c.api.Must(http.MethodPut, "/v2/apps"+app["id"].(string), app, 200, 201)
 	c.deployed(at(res.JSON(), "deploymentId"))
 }
 
-// deployed waits until a deployment has left the list, as scripts do.
+// deployed waits until a deployment is no longer listed, as scripts do.
 func (c *caller) deployed(id any) {
 	c.Helper()
 	name, ok := id.(string)
@@ -48,7 +48,7 @@ func (c *caller) deployed(id any) {
 	})
 }
 
-// at walks into decoded JSON by field names and indexes; nil where nothing is.
+// at returns the value at a path of field names and indexes in decoded JSON, or nil if the path does not exist.
 func at(v any, path ...any) any {
 	for _, p := range path {
 		switch key := p.(type) {
@@ -66,7 +66,7 @@ func at(v any, path ...any) any {
 	return v
 }
 
-// tasksOf are the addresses of an app's running tasks.
+// tasksOf returns the addresses of an app's running tasks.
 func (c *caller) tasksOf(id string) []string {
 	c.Helper()
 	list, _ := at(c.api.Must(http.MethodGet, "/v2/apps"+id+"/tasks", nil).JSON(), "tasks").([]any)
@@ -79,7 +79,7 @@ func (c *caller) tasksOf(id string) []string {
 	return out
 }
 
-// reachable skips the feature where the agents' addresses cannot be reached from here.
+// reachable skips the feature if the tasks of an external server are not reachable from this machine.
 func (c *caller) reachable(id string) {
 	c.Helper()
 	for _, addr := range c.tasksOf(id) {

@@ -20,32 +20,32 @@ const (
 )
 
 const (
-	urlVariable      = "MARATHON_URL"    // the server to test instead of servers of our own
-	abdicateVariable = "COMPAT_ABDICATE" // "yes": the leader of that server may be deposed
+	urlVariable      = "MARATHON_URL"    // an external server to test instead of starting servers
+	abdicateVariable = "COMPAT_ABDICATE" // "yes" allows making that server's leader abdicate
 )
 
 // TestMain prints the table after the tests.
 func TestMain(m *testing.M) { harness.MainWith(m, table.print) }
 
-// target is a server that clients are pointed at.
+// target is a server that the clients run against.
 type target struct {
 	name  string
-	url   string // the entry
-	own   bool   // nobody else uses it
-	alone bool   // the entry is the leader and there is no other server
-	base  string // group of everything that is made, for example /compat-1f3a
-	ended func() // waits until the leader's process has ended; nil where that cannot be seen
-	again func() // starts a server after its end, under another URL; nil where another takes over
+	url   string // the URL that clients use
+	own   bool   // started by the test and not shared
+	alone bool   // url is the leader, and there is no other server
+	base  string // group for all test apps, such as /compat-1f3a
+	ended func() // waits for the leader to exit; nil if that is not observable
+	again func() // starts a new server at a new URL; nil if a standby takes over
 }
 
-// id is the id of an app or group below the base.
+// id returns the ID of an app or group under the base group.
 func (tg *target) id(rest string) string { return tg.base + "/" + rest }
 
-// client is a row of the table: its features run in this order, one client beside the other.
+// client is a row of the table. Its features run in order, and different clients run in parallel.
 type client struct {
 	name     string
-	group    string                  // of its apps, below the base
-	ready    func(*testing.T) string // why the client cannot run here; nil: it always can
+	group    string                  // group for its apps, under the base group
+	ready    func(*testing.T) string // returns the reason to skip the client; may be nil
 	features []feature
 }
 
@@ -55,7 +55,7 @@ type feature struct {
 	run    func(*caller)
 }
 
-// suite are all clients. What disturbs others comes after all of them have run.
+// suite returns all clients. Features that disturb other clients run after all other features.
 func suite() []client {
 	return []client{goMarathon(), marathonPython(), marathonLB(), traefik(), prometheusSD(), terraform(), dcos(),
 		scripts(),
@@ -68,38 +68,38 @@ type caller struct {
 	*target
 	api *harness.API
 	row *row
-	why string // the first failure or the reason to skip
+	why string // the first failure or the reason for skipping
 }
 
-// Errorf keeps the first failure for the table; the other ways to fail do the same.
+// Errorf records the first failure for the table and then calls testing.T.Errorf.
 func (c *caller) Errorf(format string, args ...any) {
 	c.Helper()
 	c.keep(fmt.Sprintf(format, args...))
 	c.T.Errorf(format, args...)
 }
 
-// Error is Errorf without a format.
+// Error is like Errorf, but without a format.
 func (c *caller) Error(args ...any) {
 	c.Helper()
 	c.keep(fmt.Sprint(args...))
 	c.T.Error(args...)
 }
 
-// Fatalf is Errorf that ends the feature.
+// Fatalf is like Errorf, but also stops the feature.
 func (c *caller) Fatalf(format string, args ...any) {
 	c.Helper()
 	c.keep(fmt.Sprintf(format, args...))
 	c.T.Fatalf(format, args...)
 }
 
-// Fatal is Error that ends the feature.
+// Fatal is like Error, but also stops the feature.
 func (c *caller) Fatal(args ...any) {
 	c.Helper()
 	c.keep(fmt.Sprint(args...))
 	c.T.Fatal(args...)
 }
 
-// Skipf ends the feature without a verdict.
+// Skipf records the reason and skips the feature.
 func (c *caller) Skipf(format string, args ...any) {
 	c.Helper()
 	c.keep(fmt.Sprintf(format, args...))
@@ -112,7 +112,7 @@ func (c *caller) keep(why string) {
 	}
 }
 
-// TestPrograms installs what the clients need, for runs that have no network.
+// TestPrograms checks that the programs that the clients need are installed, and logs the clients that will be skipped.
 func TestPrograms(t *testing.T) {
 	for _, cl := range suite() {
 		if cl.ready != nil {
@@ -123,8 +123,9 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// TestClients runs every client against every target: the server of MARATHON_URL alone, else one with Kubernetes if
-// there is a cluster around the test, else stadion dev and three servers entered through a standby.
+// TestClients runs every client against every target. If MARATHON_URL is set, that server is the only target.
+// Otherwise, if a Kubernetes cluster is available, the target is a server that uses it. By default, the targets are
+// stadion dev and three servers that are accessed through a standby.
 func TestClients(t *testing.T) {
 	if url := os.Getenv(urlVariable); url != "" {
 		runSuite(t, &target{name: url, url: strings.TrimRight(url, "/")})
@@ -145,7 +146,7 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// runSuite runs the clients side by side, and then, one after the other, what disturbs others.
+// runSuite runs the clients in parallel and then runs the disruptive features one at a time.
 func runSuite(t *testing.T, tg *target) {
 	tg.base = freshBase()
 	t.Cleanup(func() { cleanUp(t, tg) })
@@ -194,7 +195,7 @@ func runSuite(t *testing.T, tg *target) {
 	}
 }
 
-// freshBase is a group that is nobody else's.
+// freshBase returns a random, unused group ID.
 func freshBase() string {
 	var b [4]byte
 	_, _ = rand.Read(b[:])
@@ -219,7 +220,7 @@ func runFeature(t *testing.T, tg *target, r *row, f feature) {
 	})
 }
 
-// mayAbdicate skips the feature where the leader is not ours to depose.
+// mayAbdicate skips the feature on an external server unless abdication is explicitly allowed.
 func (c *caller) mayAbdicate() {
 	c.Helper()
 	if !c.own && os.Getenv(abdicateVariable) != "yes" {
@@ -227,8 +228,8 @@ func (c *caller) mayAbdicate() {
 	}
 }
 
-// abdicated waits for the end of the deposed leader, where it can be seen, and for another to answer, where there is
-// one.
+// abdicated waits for the former leader to exit, if that is observable, and for a new leader to respond, if there is a
+// standby.
 func (c *caller) abdicated() {
 	c.Helper()
 	if c.ended != nil {
@@ -243,10 +244,10 @@ func (c *caller) abdicated() {
 	})
 }
 
-// cleanUp removes what the clients made, without waiting where the server has ended.
+// cleanUp deletes the clients' apps from an external server. It does not wait if the server has stopped.
 func cleanUp(t *testing.T, tg *target) {
 	if tg.own {
-		return // it ends with the test
+		return // the server stops with the test
 	}
 	api := harness.NewAPI(t, tg.url)
 	res, err := api.Try("DELETE", "/v2/groups"+tg.base+"?force=true", nil)
@@ -255,7 +256,7 @@ func cleanUp(t *testing.T, tg *target) {
 	}
 }
 
-// equal compares what a client got with what it should have got.
+// equal reports an error if got differs from want.
 func (c *caller) equal(what string, got, want any) {
 	c.Helper()
 	if fmt.Sprintf("%#v", got) != fmt.Sprintf("%#v", want) {

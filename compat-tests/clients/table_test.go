@@ -11,14 +11,15 @@ import (
 	"text/tabwriter"
 )
 
-// columns of the table, in this order.
+// columns lists the columns of the table in order.
 var columns = []string{"system", "apps", "updates", "scaling", "tasks", "deployments", "groups", podsColumn, "events",
 	"callbacks", "health", "discovery", "traffic", "delete", leaderColumn}
 
-// Features of these columns disturb other clients. They run alone, after all others and in this order.
+// The features in these columns disturb other clients. They run one at a time, after all other features and in this
+// order.
 const (
-	podsColumn   = "pods"   // marathon-python reads no queue with a pod in it, of any server
-	leaderColumn = "leader" // ends a leader
+	podsColumn   = "pods"   // marathon-python cannot parse a queue that contains a pod
+	leaderColumn = "leader" // terminates the leader
 )
 
 var lateColumns = []string{podsColumn, leaderColumn}
@@ -31,10 +32,10 @@ const (
 	red     verdict = "RED"
 	skipped verdict = "skip"
 	absent  verdict = "-" // the client has no such feature
-	notRun  verdict = "?" // an earlier failure, or -test.run, left it out
+	notRun  verdict = "?" // not run because of an earlier failure or -test.run
 )
 
-// cell is what came of one feature, with the reason where it is not green.
+// cell is the result of one feature, with the reason if it is not green.
 type cell struct {
 	verdict verdict
 	why     string
@@ -47,7 +48,7 @@ type row struct {
 	cells          map[string]cell
 }
 
-// set notes a verdict. Of two features in one column the worse stands.
+// set records a verdict. If two features share a column, the worse verdict is kept.
 func (r *row) set(column string, v verdict, why string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,7 +59,7 @@ func (r *row) set(column string, v verdict, why string) {
 	r.cells[column] = cell{v, why}
 }
 
-// results are all rows of a run.
+// results holds all rows of a run.
 type results struct {
 	mu   sync.Mutex
 	rows []*row
@@ -79,7 +80,7 @@ func (s *results) row(target string, cl client) *row {
 
 func (s *results) print() { s.write(os.Stdout) }
 
-// write prints a table for each target and, below it, why a cell is not green.
+// write prints a table for each target, followed by the reasons for the cells that are not green.
 func (s *results) write(w io.Writer) {
 	var targets []string
 	for _, r := range s.rows {
@@ -125,7 +126,7 @@ func firstLine(s string) string {
 	return line
 }
 
-// TestTable: every cell of every client is there, and what is not green says why.
+// TestTable checks that the table has every cell of every client and gives a reason for each cell that is not green.
 func TestTable(t *testing.T) {
 	var s results
 	r := s.row("here", client{name: "one", features: []feature{{column: "apps"}, {column: "events"}, {column: "tasks"},
@@ -148,7 +149,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestColumns: every feature of every client has a column.
+// TestColumns checks that every feature of every client has a column.
 func TestColumns(t *testing.T) {
 	for _, cl := range suite() {
 		for _, f := range cl.features {

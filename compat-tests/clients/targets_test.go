@@ -11,7 +11,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// devTarget is stadion dev with two agents and real processes.
+// devTarget starts stadion dev with two agents and real processes.
 func devTarget(t *testing.T) *target {
 	tg := &target{alone: true}
 	tg.again = func() {
@@ -27,8 +27,8 @@ func devTarget(t *testing.T) *target {
 	return tg
 }
 
-// clusterTarget is an etcd, a cluster and three servers; the entry is a standby. A server that ends is started again,
-// as a supervisor does.
+// clusterTarget starts etcd, an emulated Mesos and three servers, and points the clients at a standby. Like a
+// supervisor, it restarts a server that exits.
 func clusterTarget(t *testing.T) *target {
 	dir := t.TempDir()
 	harness.KillLeftovers(t, dir)
@@ -75,7 +75,7 @@ func clusterTarget(t *testing.T) *target {
 	return tg
 }
 
-// kubernetesTarget is a server whose only engine is the cluster of .ci/kubernetes.
+// kubernetesTarget starts a server whose only engine is the cluster from .ci/kubernetes.
 func kubernetesTarget(t *testing.T) *target {
 	ports := harness.NewPorts(t)
 	args := []string{"server", "--kubeconfig", os.Getenv("KUBECONFIG"), "--kubernetes_default_image", "busybox",

@@ -7,8 +7,8 @@ import (
 	marathon "github.com/gambol99/go-marathon"
 )
 
-// terraform does what the Terraform provider for Marathon does: for each change it listens for the events of
-// deployments first, makes the change, waits for the event that names its deployment, and reads the app back.
+// terraform reproduces the Terraform provider for Marathon. For each change, it subscribes to deployment events, makes
+// the change, waits for the event with its deployment ID, and reads the app back.
 func terraform() client {
 	return client{name: "Terraform provider", group: "tf", features: []feature{
 		{"apps", (*caller).tfCreate}, {"updates", (*caller).tfUpdate}, {"scaling", (*caller).tfScale},
@@ -17,7 +17,7 @@ func terraform() client {
 
 const tfMask = marathon.EventIDDeploymentSuccess | marathon.EventIDDeploymentFailed
 
-// tfApply makes a change and waits for the success of the deployments it returns.
+// tfApply calls change and waits for the deployments that it returns to succeed.
 func (c *caller) tfApply(change func(m marathon.Marathon) []string) {
 	c.Helper()
 	m := c.traefikClient()
@@ -51,7 +51,7 @@ func (c *caller) tfApply(change func(m marathon.Marathon) []string) {
 	}
 }
 
-// tfApp is the resource as the provider sends it: everything, each time.
+// tfApp returns the complete resource, which the provider sends with every change.
 func (c *caller) tfApp(colour string, instances int) *marathon.Application {
 	app := sleeper(c.id("resource")).Count(instances).AddEnv("COLOUR", colour).AddLabel("managed-by", "terraform")
 	app.SetUpgradeStrategy(marathon.UpgradeStrategy{MinimumHealthCapacity: ptr(0.5), MaximumOverCapacity: ptr(0.5)})
@@ -96,7 +96,7 @@ func (c *caller) tfPut(colour string, instances int) func(marathon.Marathon) []s
 	}
 }
 
-// tfSame reads the app back: a plan made now must find no difference.
+// tfSame reads the app back and checks that a Terraform plan would find no differences.
 func (c *caller) tfSame(colour string, instances int) {
 	c.Helper()
 	got, err := c.traefikClient().Application(c.id("resource"))

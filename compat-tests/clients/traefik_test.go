@@ -13,20 +13,20 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// traefik reads apps as the Marathon provider of Traefik 1.7 does: go-marathon with events, and on each event all apps
-// with their tasks, deployments and readiness results.
+// traefik reproduces the Marathon provider of Traefik 1.7. It subscribes to events with go-marathon, and on each event
+// it reads all apps with their tasks, deployments and readiness results.
 func traefik() client {
 	return client{name: "Traefik 1.7", group: "traefik", features: []feature{
 		{"events", (*caller).traefikEvents}, {"discovery", (*caller).traefikDiscovery},
 		{"health", (*caller).traefikReadiness}, {"delete", (*caller).traefikDelete}}}
 }
 
-// traefikMask are the events the provider listens for.
+// traefikMask selects the events to which the provider subscribes.
 const traefikMask = marathon.EventIDApplications | marathon.EventIDAddHealthCheck |
 	marathon.EventIDDeploymentSuccess | marathon.EventIDDeploymentFailed | marathon.EventIDDeploymentInfo |
 	marathon.EventIDDeploymentStepSuccess | marathon.EventIDDeploymentStepFailed
 
-// traefikClient makes the provider's client.
+// traefikClient returns a client that is configured like the provider's.
 func (c *caller) traefikClient() marathon.Marathon {
 	c.Helper()
 	config := marathon.NewDefaultConfig()
@@ -39,7 +39,8 @@ func (c *caller) traefikClient() marathon.Marathon {
 	return m
 }
 
-// traefikApp is what the provider reads of an app; its go-marathon is a later one than ours and has all of it.
+// traefikApp holds the fields of an app that the provider reads. The provider uses a newer go-marathon than these
+// tests, which has all of these fields.
 type traefikApp struct {
 	ID              string
 	Labels          map[string]string
@@ -57,7 +58,7 @@ type traefikApp struct {
 	}
 }
 
-// traefikApps are the apps the provider would see below our group.
+// traefikApps returns the apps in this client's group, as the provider would read them.
 func (c *caller) traefikApps() []traefikApp {
 	c.Helper()
 	var all struct{ Apps []traefikApp }
@@ -65,8 +66,8 @@ func (c *caller) traefikApps() []traefikApp {
 	return slices.DeleteFunc(all.Apps, func(a traefikApp) bool { return !strings.HasPrefix(a.ID, c.base+"/") })
 }
 
-// traefikBackend is the rule of the app's frontend and the URLs of its servers; tasks that do not run or are not ready
-// are left out.
+// traefikBackend returns the app's frontend rule and the URLs of its servers. It omits tasks that are not running or
+// not ready.
 func traefikBackend(a traefikApp) (rule string, servers []string) {
 	label := func(name string) string { return a.Labels[name] }
 	if label("traefik.enable") == "false" {
@@ -101,7 +102,7 @@ func traefikBackend(a traefikApp) (rule string, servers []string) {
 	return rule, servers
 }
 
-// traefikReady is the provider's rule with respectReadinessChecks.
+// traefikReady reports whether a task is ready, using the provider's logic for respectReadinessChecks.
 func traefikReady(id, startedAt string, a traefikApp) bool {
 	if len(a.Deployments) == 0 || len(a.ReadinessChecks) == 0 {
 		return true
@@ -116,7 +117,7 @@ func traefikReady(id, startedAt string, a traefikApp) bool {
 	return err == nil && time.Since(started) > limit
 }
 
-// traefikEvents: a start is heard of, and the look that follows in the end shows it.
+// traefikEvents checks that starting an app produces events, and that the read after one of them shows the running app.
 func (c *caller) traefikEvents() {
 	m := c.traefikClient()
 	events, err := m.AddEventsListener(traefikMask)
@@ -146,7 +147,7 @@ func (c *caller) traefikEvents() {
 	}
 }
 
-// traefikDiscovery: rule, port and scheme follow the labels, and the servers answer.
+// traefikDiscovery checks that the rule, port and scheme follow the labels and that the servers respond.
 func (c *caller) traefikDiscovery() {
 	apps := c.traefikApps()
 	if len(apps) != 1 {
@@ -169,7 +170,7 @@ func (c *caller) traefikDiscovery() {
 	}
 }
 
-// traefikReadiness: while a deployment waits for the readiness of its new tasks they are no servers.
+// traefikReadiness checks that new tasks are not used as servers while their deployment waits for them to become ready.
 func (c *caller) traefikReadiness() {
 	id := c.id("slow")
 	app := c.webService(id, "slow", 1, object{"readinessChecks": []any{object{"name": "up", "portName": "http",
@@ -203,7 +204,7 @@ func (c *caller) traefikReadiness() {
 	c.deployed(at(c.api.Must(http.MethodDelete, "/v2/apps"+id, nil).JSON(), "deploymentId"))
 }
 
-// traefikDelete: a deleted app is seen no more.
+// traefikDelete checks that a deleted app disappears.
 func (c *caller) traefikDelete() {
 	c.deployed(at(c.api.Must(http.MethodDelete, "/v2/apps"+c.id("web"), nil).JSON(), "deploymentId"))
 	if apps := c.traefikApps(); len(apps) > 0 {

@@ -18,14 +18,15 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// call is one operation on a register: an app whose label is the value; 0 is an app that is not there.
+// call is one operation on a register. A register is an app whose label holds the value, and 0 means that the app does
+// not exist.
 type call struct {
 	key   int
 	write bool
 	value int
 }
 
-// register is the model: a read returns what the last write wrote.
+// register is the Porcupine model, in which a read returns the value of the last write.
 var register = porcupine.Model{
 	Partition: func(all []porcupine.Operation) [][]porcupine.Operation {
 		by := map[int][]porcupine.Operation{}
@@ -48,12 +49,12 @@ var register = porcupine.Model{
 	},
 }
 
-// history records what clients did. A write without an answer may take effect at any later time.
+// history records the clients' operations. A write without a response may take effect at any later time.
 type history struct {
 	mu    sync.Mutex
 	began time.Time
 	ops   []porcupine.Operation
-	stale int // reads that nobody judges, as their leader was in trouble
+	stale int // reads that are not checked because their leader was impaired
 }
 
 func (h *history) since() int64 { return int64(time.Since(h.began)) }
@@ -72,7 +73,7 @@ func (h *history) leaveOut() {
 
 const never = int64(1) << 62
 
-// work is one client: it writes and reads the registers through any server, until end.
+// work runs one client, which reads and writes the registers through random servers until end.
 func (w *world) work(h *history, id int, rng *rand.Rand, end time.Time) {
 	value := id * 1_000_000
 	apis := map[*node]*harness.API{}
@@ -101,11 +102,11 @@ func (w *world) work(h *history, id int, rng *rand.Rand, end time.Time) {
 				h.leaveOut()
 			}
 		}
-		time.Sleep(time.Duration(5+rng.IntN(30)) * time.Millisecond) // the pace of a client
+		time.Sleep(time.Duration(5+rng.IntN(30)) * time.Millisecond) // pace the client
 	}
 }
 
-// available is the share of the time, by quarters of a second, in which some write was acknowledged.
+// available returns the fraction of 250 ms intervals in which at least one write was acknowledged.
 func (h *history) available(during time.Duration) float64 {
 	const slot = time.Second / 4
 	h.mu.Lock()
@@ -119,7 +120,8 @@ func (h *history) available(during time.Duration) float64 {
 	return float64(len(seen)) / float64((during+slot-1)/slot)
 }
 
-// fresh: the leader that answered was not stopped or cut off, after which its reads may be old for a while (R13).
+// fresh reports whether the responding leader was not recently suspended or partitioned. After such a fault, its reads
+// may be stale for a while (R13).
 func (w *world) fresh(res harness.Answer) bool {
 	for _, n := range w.nodes {
 		if n.name == res.Header.Get("X-Marathon-Leader") {
@@ -143,7 +145,7 @@ func valueOf(res harness.Answer) (v int, ok bool) {
 	return v, err == nil
 }
 
-// linearizable fails unless the history is one of registers (R1, R2, R11).
+// linearizable fails the test unless the history is linearizable (R1, R2, R11).
 func (h *history) linearizable(t *testing.T) {
 	t.Helper()
 	h.mu.Lock()
@@ -168,8 +170,9 @@ func (h *history) linearizable(t *testing.T) {
 	}
 }
 
-// judgeable leaves out the writes without an answer that nobody has read: each can always be the last one, so the
-// verdict is the same without them, and the search, which is exponential in open writes, comes to an end.
+// judgeable removes the writes that got no response and were never read. Such a write can always be ordered last, so
+// removing it does not change the verdict. It keeps the search feasible, because the search is exponential in the
+// number of pending writes.
 func judgeable(ops []porcupine.Operation) []porcupine.Operation {
 	read := map[int]bool{}
 	for _, o := range ops {
@@ -182,7 +185,8 @@ func judgeable(ops []porcupine.Operation) []porcupine.Operation {
 	})
 }
 
-// The judge sees a read of what was overwritten, answered or not, and lets open writes happen at any time or never.
+// The checker detects a read of an overwritten value, whether or not the write got a response. A pending write may take
+// effect at any time or never.
 func TestJudgeOfRegisters(t *testing.T) {
 	write := func(v int, from, to int64) porcupine.Operation {
 		return porcupine.Operation{ClientId: v, Input: call{write: true, value: v}, Call: from, Output: 0, Return: to}
@@ -206,16 +210,16 @@ func TestJudgeOfRegisters(t *testing.T) {
 	}
 }
 
-// listener rebuilds the tasks from the event stream of whoever leads.
+// listener reconstructs the running tasks from the event stream of the current leader.
 type listener struct {
 	mu      sync.Mutex
 	running map[string]bool
-	bad     []string // ids that did not grow
+	bad     []string // event IDs that did not increase
 	streams int
 }
 
-// listen follows the stream until ctx ends. Each stream begins with a look at what is there: a new leader does
-// not know the events of the one before.
+// listen follows the event stream until ctx is done. It reads the current state for each new stream, because a new
+// leader does not have its predecessor's events.
 func (w *world) listen(ctx context.Context, l *listener) {
 	for n := 0; ; n++ {
 		select {

@@ -27,7 +27,8 @@ var (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// rolling is upgraded over and over: from 4 instances at most one more may live, at least two must.
+// The rolling app has four instances and is upgraded repeatedly. It must always have between two and five live
+// instances.
 const (
 	rollingMost  = 5
 	rollingLeast = 2
@@ -41,9 +42,10 @@ func app(cmd string, instances int, generation int) map[string]any {
 			"maximumOverCapacity": 0.25}}
 }
 
-// TestCluster: whatever goes wrong with servers, etcd and the network, no acknowledged write is lost and registers are
-// linearizable, upgrades keep to their capacity, nothing runs twice or unknown, what nobody touched lives on, and all
-// goes on when it is over (R1 to R10, F2, F3, F5, F8, F13). F2 alone and in full:
+// TestCluster injects faults into the servers, etcd and the network. No acknowledged write may be lost, the registers
+// must be linearizable, and upgrades must respect their capacity limits. No task may be duplicated or orphaned,
+// unchanged apps must keep running, and the cluster must recover afterwards (R1 to R10, F2, F3, F5, F8, F13). To test
+// only F2 at full length, run:
 //
 //	go test ./cluster -run 'TestCluster$' -v -timeout 2h -cluster.for 1h -cluster.faults 'kill -9' -cluster.every 3s -cluster.available 0.6
 func TestCluster(t *testing.T) {
@@ -89,7 +91,8 @@ func TestCluster(t *testing.T) {
 		t.Error(b)
 	}
 
-	// All is healed. Writes are taken again, deployments end, everything is as the clients were told.
+	// All faults are healed. Writes must be accepted again, deployments must finish, and the state must match the
+	// responses that the clients received.
 	healed := time.Now()
 	w.put("/v2/apps/rolling?force=true", app("exec sleep 100000", 4, 1_000_000))
 	t.Logf("a write is taken %s after the last fault", time.Since(healed).Round(time.Millisecond))
@@ -111,9 +114,9 @@ func TestCluster(t *testing.T) {
 	end()
 }
 
-// keptCapacity checks how many tasks of the rolling app ran on whenever one stopped, and when a new master had its
-// agents (R7). The master is asked, since looks at the processes cannot tell that too few live: while one lasts, those
-// that it has listed can be replaced.
+// keptCapacity checks the number of running tasks of the rolling app after each task stopped and after each new master
+// had its agents (R7). It uses the master's history, because a process scan cannot prove that too few tasks are alive:
+// tasks can be replaced during the scan.
 func (w *world) keptCapacity() {
 	w.t.Helper()
 	var left []int
@@ -140,7 +143,7 @@ func (w *world) put(path string, body any) {
 	})
 }
 
-// get repeats a read until some leader answers.
+// get retries a read until a leader responds.
 func (w *world) get(path string) (out harness.Answer) {
 	w.t.Helper()
 	n := 0
@@ -153,7 +156,7 @@ func (w *world) get(path string) (out harness.Answer) {
 	return out
 }
 
-// settle waits until no deployment runs, and the tasks of an app and the processes are the same and so many.
+// settle waits until all deployments have finished and the app has want tasks that match its processes.
 func (w *world) settle(id string, want int) {
 	w.t.Helper()
 	harness.Await(w.t, patience, id+" comes to rest", func() (bool, string) {
@@ -179,7 +182,7 @@ func tasksOf(pids map[string][]int, id string) map[string][]int {
 	return out
 }
 
-// upgrade replaces the rolling app over and over.
+// upgrade repeatedly upgrades the rolling app until end and returns the number of acknowledged upgrades.
 func (w *world) upgrade(end time.Time) (acknowledged int) {
 	for n := 1; time.Now().Before(end); n++ {
 		res, err := harness.NewAPI(w.t, w.nodes[n%servers].url).Try("PUT", "/v2/apps/rolling?force=true",
@@ -187,13 +190,13 @@ func (w *world) upgrade(end time.Time) (acknowledged int) {
 		if err == nil && res.Status == http.StatusOK {
 			acknowledged++
 		}
-		time.Sleep(700 * time.Millisecond) // the pace of a client
+		time.Sleep(700 * time.Millisecond) // pace the client
 	}
 	return acknowledged
 }
 
-// watch looks at the processes themselves: the truth that no server can colour. A look takes a while, so two in a row
-// are taken together: what both saw lived between them.
+// watch checks the task processes directly, independently of the servers. A scan is not atomic, so watch intersects two
+// consecutive scans. The processes that appear in both were alive at the same time.
 func (w *world) watch(end time.Time) (bad []string) {
 	last := map[string][]int{}
 	for time.Now().Before(end) {
@@ -217,12 +220,12 @@ func (w *world) watch(end time.Time) (bad []string) {
 			bad = append(bad, fmt.Sprintf("%d processes of the rolling app, allowed are %d", n, rollingMost))
 		}
 		last = now
-		time.Sleep(20 * time.Millisecond) // between two looks
+		time.Sleep(20 * time.Millisecond) // interval between scans
 	}
 	return bad
 }
 
-// look lists the processes of each task.
+// look returns the PIDs of each task.
 func look(dir string) (map[string][]int, error) {
 	all, err := harness.Processes(dir)
 	out := map[string][]int{}
@@ -234,7 +237,7 @@ func look(dir string) (map[string][]int, error) {
 	return out, err
 }
 
-// heard compares what the event stream told with what is there.
+// heard waits until the tasks reconstructed from the event stream match the tasks in the API.
 func (w *world) heard(l *listener) {
 	w.t.Helper()
 	harness.Await(w.t, patience, "the listener knows what runs", func() (bool, string) {

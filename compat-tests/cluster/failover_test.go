@@ -29,16 +29,16 @@ var (
 
 const (
 	loadClients = 4
-	loadApps    = 5 // of each client
+	loadApps    = 5 // apps per client
 	loadTTL     = "5"
 	handOvers   = 3
 	steadyTasks = 20
 )
 
-// TestFailoverUnderLoad: apps go up and down all the time, and the leader is killed over and over. Another server
-// answers writes soon (P25), after a planned hand-over sooner (P26). From the first launch to the last no task id is
-// used twice, no instance has two tasks and what nobody touches lives on and is shown by every read; at the end the
-// tasks of the API, those of Mesos and what was acknowledged are the same: none lost, none double, no orphan.
+// TestFailoverUnderLoad repeatedly kills the leader while apps are continuously scaled up and down. Another server must
+// accept writes soon (P25), and sooner after a planned handover (P26). Throughout the test, no task ID may be reused,
+// no instance may have two tasks, and the unchanged app must keep running and appear in every read. At the end, the
+// API, Mesos and the acknowledged writes must agree on the tasks, with none lost, duplicated or orphaned.
 //
 //	go test ./cluster -run Failover -v -cluster.kills 100 -cluster.rate 1500 -cluster.size 50 -cluster.calm 2s
 func TestFailoverUnderLoad(t *testing.T) {
@@ -74,12 +74,12 @@ func TestFailoverUnderLoad(t *testing.T) {
 	}
 	clients.Go(func() { l.look(w, over) })
 	var gaps, planned, between []time.Duration
-	launched := 0 // between the kills
+	launched := 0 // launches between the kills
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range *kills {
 		began, before := time.Now(), lives.Launches()
 		gaps = append(gaps, w.gap(func(n *node) {
-			time.Sleep(time.Duration(rng.Int64N(int64(*calm)))) // at any moment of the load
+			time.Sleep(time.Duration(rng.Int64N(int64(*calm)))) // kill at a random point in the load
 			between, launched = append(between, time.Since(began)), launched+lives.Launches()-before
 			n.signal(9)
 		}))
@@ -105,7 +105,7 @@ func sum(d []time.Duration) (total time.Duration) {
 	return total
 }
 
-// spread is the median, the 99th percentile and the largest of a list.
+// spread formats the median, the 99th percentile and the maximum of d.
 func spread(d []time.Duration) string {
 	slices.Sort(d)
 	if len(d) == 0 {
@@ -116,7 +116,7 @@ func spread(d []time.Duration) string {
 		ms(d[len(d)-1]), len(d))
 }
 
-// gap ends the term of the leader and tells for how long no write through another server is acknowledged.
+// gap removes the leader with strike and returns how long no other server acknowledged a write.
 func (w *world) gap(strike func(*node)) time.Duration {
 	w.t.Helper()
 	var lead, other *node
@@ -144,8 +144,8 @@ func (w *world) gap(strike func(*node)) time.Duration {
 		return lead != nil && other != nil, said
 	})
 	strike(lead)
-	// of the gap: the end of the term, or the last write that was taken in it (a leader that was asked to leave takes
-	// some)
+	// The gap starts when the leader is removed, or at the last write that it accepted. A leader that was asked to
+	// abdicate still accepts some writes.
 	began := time.Now()
 	api := harness.NewAPI(w.t, other.url)
 	n := began.UnixNano() % 1e9
@@ -162,15 +162,15 @@ func (w *world) gap(strike func(*node)) time.Duration {
 	return time.Since(began)
 }
 
-// load is apps that go up and down.
+// load continuously scales apps up and down.
 type load struct {
 	lives               *harness.History
 	acknowledged, reads atomic.Int64
 	mu                  sync.Mutex
-	wanted              map[string]int // as acknowledged last
+	wanted              map[string]int // last acknowledged instance count by app
 }
 
-// run is one client, which changes one of its apps after the other, at its share of the wanted rate.
+// run runs one client, which scales its apps in turn at its share of the target rate.
 func (l *load) run(w *world, client int, over <-chan struct{}) {
 	pause := time.NewTicker(time.Duration(*size*loadClients) * time.Second / time.Duration(2**rate))
 	defer pause.Stop()
@@ -190,7 +190,7 @@ func (l *load) run(w *world, client int, over <-chan struct{}) {
 	}
 }
 
-// look reads what nobody touches all the time, through every server: whatever answer comes must show it (R11).
+// look continuously reads the unchanged app through every server. Every successful response must show its tasks (R11).
 func (l *load) look(w *world, over <-chan struct{}) {
 	for n := 0; ; n++ {
 		select {
@@ -200,7 +200,7 @@ func (l *load) look(w *world, over <-chan struct{}) {
 		}
 		res, err := harness.NewAPI(w.t, w.nodes[n%servers].url).Try("GET", "/v2/apps/steady/tasks", nil)
 		if err != nil || res.Status >= http.StatusInternalServerError {
-			continue // that much is said openly
+			continue // an explicit failure is acceptable
 		}
 		var list struct{ Tasks []struct{ State string } }
 		if res.Status != http.StatusOK || json.Unmarshal(res.Body, &list) != nil || len(list.Tasks) != steadyTasks {
@@ -210,7 +210,8 @@ func (l *load) look(w *world, over <-chan struct{}) {
 	}
 }
 
-// told notes what a client knows of an app: without an answer nothing, until it is asked again (R2).
+// told records the acknowledged instance count of an app. If there was no response, the count is unknown until the next
+// acknowledged request (R2).
 func (l *load) told(id string, instances int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -222,7 +223,7 @@ func (l *load) told(id string, instances int, ok bool) {
 	l.wanted[id] = instances
 }
 
-// rest waits until nothing is deployed any more and compares the tasks of the API, of Mesos, and what was acknowledged.
+// rest waits until all deployments have finished and the API, Mesos and the acknowledged writes agree on the tasks.
 func (l *load) rest(w *world) {
 	w.t.Helper()
 	harness.Await(w.t, patience, "the tasks of the API, those of Mesos and what was acknowledged are the same",

@@ -26,7 +26,7 @@ func historyOf(events ...string) *harness.History {
 	return harness.ReadHistory(strings.NewReader(stream.String()), "steady.")
 }
 
-// The history notices a task id used twice, two tasks of an instance, and the end of what nobody touches.
+// The history detects a reused task ID, two tasks for one instance, and the termination of a steady task.
 func TestHistoryJudges(t *testing.T) { // I3, I4, R6
 	for name, x := range map[string]struct {
 		events []string
@@ -47,7 +47,8 @@ func TestHistoryJudges(t *testing.T) { // I3, I4, R6
 	}
 }
 
-// Tasks that ran before the history began are capacity; those that are staged, being killed or of another app are not.
+// Tasks that were running before the history began count as capacity. Tasks that are staging, are being killed or
+// belong to another app do not.
 func TestHistoryCountsCapacity(t *testing.T) { // R7
 	before := `{"type":"SUBSCRIBED","subscribed":{"get_state":{"get_tasks":{"tasks":[
 		{"task_id":{"value":"a.i._app.1"},"state":"TASK_RUNNING"},

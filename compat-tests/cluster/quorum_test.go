@@ -16,13 +16,14 @@ import (
 
 var outage = flag.Duration("cluster.outage", 12*time.Second, "how long etcd has no quorum")
 
-// steadyLease is less than half of the outage, and long enough for the leader to keep it until the outage begins: a
-// shorter one ends on a busy machine while members stop, and then there is no leader who could go on with the reads.
+// steadyLease is shorter than half of the outage, but long enough for the leader to keep it until the outage begins. On
+// a busy machine, a shorter lease expires while the members are stopping, and then there is no leader to keep serving
+// reads.
 const steadyLease = "5" // seconds
 
-// TestQuorumLost: two of three members of etcd are gone for longer than a lease lasts. No task ends, no write is taken,
-// reads go on and show what ran before, directly and through standbys, to the end; and when the members return all goes
-// on without a hand, with the same processes (F8, R13).
+// TestQuorumLost stops two of the three etcd members for longer than the lease. No task may terminate and no write may
+// be accepted. Reads must keep showing the earlier state throughout the outage, both directly and through standbys.
+// When the members return, the cluster must recover without intervention and with the same processes (F8, R13).
 //
 //	go test ./cluster -run QuorumLost -v -cluster.outage 10m
 func TestQuorumLost(t *testing.T) {
@@ -51,10 +52,10 @@ func TestQuorumLost(t *testing.T) {
 			t.Errorf("after %s without a quorum: processes %v, were %v", time.Since(began), now, before)
 			break
 		}
-		time.Sleep(20 * time.Millisecond) // between two looks
+		time.Sleep(20 * time.Millisecond) // interval between scans
 	}
 	clients.Wait()
-	if over.Sub(last) > *outage/2 { // each server is asked by turns, so half of it is many reads
+	if over.Sub(last) > *outage/2 { // servers are read in turn, so half the outage spans many reads
 		t.Errorf("the last read was answered %s before the end of the outage", over.Sub(last))
 	}
 	for i := range 2 {
@@ -74,13 +75,13 @@ func TestQuorumLost(t *testing.T) {
 	end()
 }
 
-// readStable reads what nobody touches all the time and counts the answers, which must show it; last is when the last
-// one came.
+// readStable continuously reads the stable app and checks that each response shows it. It returns the number of
+// responses and the time of the last one.
 func (w *world) readStable(end time.Time) (answered int, last time.Time) {
 	for n := 0; time.Now().Before(end); n++ {
 		res, err := harness.NewAPI(w.t, w.nodes[n%servers].url).Try("GET", "/v2/apps/stable/tasks", nil)
 		switch {
-		case err != nil || res.Status >= http.StatusInternalServerError: // that much is said openly
+		case err != nil || res.Status >= http.StatusInternalServerError: // an explicit failure is acceptable
 		case !showsStable(res):
 			w.t.Errorf("a read of %d tasks without a quorum: %d %s", stableTasks, res.Status, res.Body)
 			return answered, last
@@ -88,12 +89,12 @@ func (w *world) readStable(end time.Time) (answered int, last time.Time) {
 			answered++
 			last = time.Now()
 		}
-		time.Sleep(10 * time.Millisecond) // the pace of a client
+		time.Sleep(10 * time.Millisecond) // pace the client
 	}
 	return answered, last
 }
 
-// writeNothing tries to write all the time and counts the refusals; there must be nothing else.
+// writeNothing continuously attempts writes and returns the number of rejections. An accepted write fails the test.
 func (w *world) writeNothing(end time.Time) (refused int) {
 	for n := 0; time.Now().Before(end); n++ {
 		res, err := harness.NewAPI(w.t, w.nodes[n%servers].url).Try("PUT", "/v2/apps/never?force=true",
@@ -105,7 +106,7 @@ func (w *world) writeNothing(end time.Time) (refused int) {
 		if err == nil {
 			refused++
 		}
-		time.Sleep(10 * time.Millisecond) // the pace of a client
+		time.Sleep(10 * time.Millisecond) // pace the client
 	}
 	return refused
 }

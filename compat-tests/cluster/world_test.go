@@ -24,18 +24,18 @@ const (
 	patience = 90 * time.Second
 )
 
-// node is one server with links of its own to all that it talks to.
+// node is one server, with a separate link to each component that it talks to.
 type node struct {
 	url   string // for clients
-	name  string // URL by which the servers know it
+	name  string // URL that the other servers use
 	args  []string
 	etcd  []*harness.Link
 	mesos *harness.Link
-	door  *harness.Link // through which the other servers come
+	door  *harness.Link // link for requests from the other servers
 
 	mu       sync.Mutex
 	process  *harness.Process
-	troubled time.Time // until then its reads may be old: it does not know yet what it missed
+	troubled time.Time // until this time, its reads may be stale
 }
 
 type world struct {
@@ -45,12 +45,12 @@ type world struct {
 	mesos *harness.Process
 
 	mesosArgs []string
-	lives     []*harness.History // as each master told them
+	lives     []*harness.History // one history per master process
 
 	nodes []*node
 	rng   *rand.Rand
-	done  map[string]int // faults by kind
-	pause time.Duration  // until a server that ended is started again
+	done  map[string]int // number of injected faults by kind
+	pause time.Duration  // delay before a server that exited is restarted
 }
 
 func newWorld(t *testing.T, seed uint64, lease string) *world {
@@ -69,7 +69,7 @@ func newWorld(t *testing.T, seed uint64, lease string) *world {
 	for i := range servers {
 		ports := harness.NewPorts(t)
 		port := strconv.Itoa(ports.Next(t))
-		name := fmt.Sprintf("127.0.0.%d", 101+i) // as the others know it
+		name := fmt.Sprintf("127.0.0.%d", 101+i) // the address that the other servers use
 		n := &node{url: "http://127.0.0.1:" + port, name: "http://" + name + ":" + port,
 			mesos: harness.NewLink(t, ports, master), door: harness.NewLinkAt(t, name+":"+port, "127.0.0.1:"+port)}
 		var endpoints []string
@@ -86,7 +86,8 @@ func newWorld(t *testing.T, seed uint64, lease string) *world {
 	return w
 }
 
-// startMesos starts a master and follows it from when its agents are there: before that it knows only some of the tasks.
+// startMesos starts a master and begins recording its history once its agents have registered. Before that, the master
+// knows only some of the tasks.
 func (w *world) startMesos() (master string, err error) {
 	w.mesos = harness.Start(w.t, w.mesosArgs...)
 	url, err := w.mesos.AwaitReady(patience)
@@ -103,11 +104,11 @@ func (w *world) startMesos() (master string, err error) {
 	return master, nil
 }
 
-// judge fails for what the present master has seen go wrong.
+// judge fails the test for each violation in the current master's history.
 func (w *world) judge() { w.lives[len(w.lives)-1].Judge(w.t) }
 
-// keepUp starts every server again whenever it ends, until end is called. What runs beside the servers is
-// waited for by end and stops with ctx.
+// keepUp restarts every server that exits, until end is called. Goroutines that run alongside the servers should join
+// beside and stop when ctx is done. end waits for them.
 func (w *world) keepUp() (beside *sync.WaitGroup, ctx context.Context, end func()) {
 	beside = &sync.WaitGroup{}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -123,7 +124,7 @@ func (w *world) keepUp() (beside *sync.WaitGroup, ctx context.Context, end func(
 	})
 }
 
-// supervise starts a server again whenever it ends, as systemd does, until ctx ends.
+// supervise restarts a server whenever it exits, as systemd would, until ctx is done.
 func (w *world) supervise(ctx context.Context, n *node) {
 	for {
 		n.mu.Lock()
@@ -133,7 +134,7 @@ func (w *world) supervise(ctx context.Context, n *node) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(w.pause): // systemd's
+		case <-time.After(w.pause): // like systemd's restart delay
 		}
 		n.mu.Lock()
 		n.process = harness.Start(w.t, n.args...)
@@ -147,7 +148,8 @@ func (n *node) signal(s syscall.Signal) {
 	_ = syscall.Kill(n.process.Pid(), s)
 }
 
-// trouble notes that what the server reads may be old, from now until a lease after the trouble is over.
+// trouble marks the server's reads as possibly stale for the duration d of a fault, plus enough time for its lease to
+// expire.
 func (n *node) trouble(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -165,7 +167,7 @@ type fault struct {
 	do   func(w *world, n *node, d time.Duration) error
 }
 
-// faults are what goes wrong; each takes effect, lasts and ends.
+// faults lists the faults to inject. Each function applies its fault, waits and then heals it.
 var faults = []fault{
 	{"kill -9", func(_ *world, n *node, _ time.Duration) error { n.signal(syscall.SIGKILL); return nil }}, // F2
 	{"abdicate", func(w *world, n *node, _ time.Duration) error {
@@ -198,10 +200,10 @@ var faults = []fault{
 		return during([]*harness.Link{n.mesos}, d, (*harness.Link).Mute)
 	}}, // F5
 	{"cut from the other servers", func(_ *world, n *node, d time.Duration) error {
-		n.trouble(d) // a leader that nobody reaches is deposed, and does not know it yet
+		n.trouble(d) // an unreachable leader is replaced before it notices
 		return during([]*harness.Link{n.door}, d, (*harness.Link).Cut)
 	}}, // F5
-	// F15: tasks and what the agents know outlive it
+	// F15: the tasks and the agents' state survive a restart of the master.
 	{"Mesos master restarted", func(w *world, _ *node, d time.Duration) error {
 		w.judge()
 		w.mesos.Kill()
@@ -225,7 +227,7 @@ var faults = []fault{
 	{"etcd leader moved", func(w *world, _ *node, _ time.Duration) error { // F13
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		_ = w.etcds.MoveLeader(ctx) // no other member may be ready for it
+		_ = w.etcds.MoveLeader(ctx) // fails if no other member is ready
 		return nil
 	}},
 }
@@ -241,8 +243,8 @@ func during(links []*harness.Link, d time.Duration, do func(*harness.Link)) erro
 	return nil
 }
 
-// rage lets one thing after the other go wrong, until end. The first of them come in order, so that none is left out
-// of a run that is long enough.
+// rage injects one fault after another until end. It first goes through the list in order, so that a sufficiently long
+// run covers every fault.
 func (w *world) rage(end time.Time) error {
 	chosen, err := regexp.Compile(*only)
 	if err != nil {
@@ -262,7 +264,7 @@ func (w *world) rage(end time.Time) error {
 			time.Duration(300+w.rng.IntN(2500))*time.Millisecond); err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
 		}
-		time.Sleep(time.Duration(w.rng.Int64N(2 * int64(*every)))) // the faults are spread at random
+		time.Sleep(time.Duration(w.rng.Int64N(2 * int64(*every)))) // random pause between faults
 	}
 	return nil
 }

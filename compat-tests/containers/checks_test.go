@@ -8,7 +8,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestDockerChecks: commands of health checks and checks run inside the container of an app.
+// TestDockerChecks verifies that the commands of health checks and checks run inside the app's container.
 func TestDockerChecks(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)
@@ -21,7 +21,7 @@ func TestDockerChecks(t *testing.T) {
 	}
 	docker, mesos := newApp("docker"), newApp("mesos")
 	mesos["check"] = object{"exec": object{"command": object{"shell": "cat /inside && exit 7"}}, "delaySeconds": 0,
-		"intervalSeconds": 1, "timeoutSeconds": 10} // apps of type DOCKER may have none
+		"intervalSeconds": 1, "timeoutSeconds": 10} // not allowed for apps of type DOCKER
 	s.Must("PUT", "/v2/groups", object{"id": "/", "apps": []any{docker, mesos}})
 	for id, check := range map[string]string{"/docker": "", "/mesos": `{"command":{"exitCode":7}}`} {
 		harness.Await(t, startLimit, "the results of the checks of "+id, func() (bool, string) {
@@ -40,7 +40,8 @@ func TestDockerChecks(t *testing.T) {
 	}
 }
 
-// TestDockerChecksAreKilled: each check hangs, unless it finds that the one before it has ended.
+// TestDockerChecksAreKilled verifies that a timed-out check is killed. Each check hangs unless it finds that the
+// previous one has exited.
 func TestDockerChecksAreKilled(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)

@@ -14,25 +14,26 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// has is a list that must contain the value.
+// has matches a list that contains the value.
 type has struct{ value any }
 
-// field is a row: fields of a definition, and what docker inspect shows for them.
+// field is a test case: fields of a definition, and the values that docker inspect must show for them.
 type field struct {
 	name string
 	body string // merged into the definition
 	want object // by path in docker inspect
 }
 
-// sandbox stands for the directory of the task in the values of a row, volumes for that of the test's own volumes.
+// In the expected values, sandbox is a placeholder for the task's directory, and volumes for the directory of the
+// test's volumes.
 const sandbox, volumes = "$SANDBOX", "$VOLUMES"
 
-// app is the body of an app with the image; top and inside are further fields of the app and of its container.
+// app returns the body of an app that uses image. top and inside are additional fields of the app and of its container.
 func app(image, top, inside string) string {
 	return fmt.Sprintf(`{%s "container": {%s "docker": {"image": %q}}}`, top, inside, image)
 }
 
-// parameter is the body of an app with parameters, given as keys and values in turn.
+// parameter returns the body of an app with Docker parameters, given as alternating keys and values.
 func parameter(pairs ...string) string {
 	var list []string
 	for p := range slices.Chunk(pairs, 2) {
@@ -58,7 +59,7 @@ func publishes(ports ...string) object {
 
 const mib = 1 << 20
 
-// appFields are the fields of an app that its container shows. The base is cmd "sleep 1000", cpus 0.1, mem 32.
+// appFields lists the app fields that affect the container. The base app has cmd "sleep 1000", cpus 0.1 and mem 32.
 var appFields = []field{
 	{"image", app(image, "", ""), object{"Config.Image": image}},
 	{"cmd", app(image, "", ""),
@@ -77,8 +78,8 @@ var appFields = []field{
 	{"resourceLimits", app(image, `"resourceLimits": {"cpus": 2, "mem": 128},`, ""),
 		object{"HostConfig.CpuQuota": 200000.0, "HostConfig.Memory": 128.0 * mib,
 			"HostConfig.MemoryReservation": 32.0 * mib}},
-	{"user", app(image, `"user": "root",`, ""), object{"Config.User": ""}}, // that of the image
-	{"tty", app(image, `"tty": true,`, ""), object{"Config.Tty": false}},   // it takes the parameter
+	{"user", app(image, `"user": "root",`, ""), object{"Config.User": ""}}, // the image's user applies
+	{"tty", app(image, `"tty": true,`, ""), object{"Config.Tty": false}},   // requires the Docker parameter
 	{"role", app(image, "", ""), object{"Config.Env": has{"MESOS_ALLOCATION_ROLE=*"}}},
 
 	{"host", app(image, "", ""), object{"HostConfig.NetworkMode": "host"}},
@@ -161,7 +162,7 @@ var appFields = []field{
 		object{"HostConfig.Binds": has{"/etc:/x:ro"}}},
 }
 
-// TestDockerFields is the table of all fields of an app's container.
+// TestDockerFields checks every entry of appFields against docker inspect.
 func TestDockerFields(t *testing.T) {
 	needDocker(t)
 	dir := t.TempDir()
@@ -169,7 +170,7 @@ func TestDockerFields(t *testing.T) {
 	s := harness.Dev(t, "--resources", "cpus:100;mem:100000;disk:10000;ports:[31000-32000]",
 		"--enable_features", "external_volumes")
 	var apps []any
-	var fixed []string // go first, or the random port of another app may be theirs
+	var fixed []string // deployed first, so that no random port takes theirs
 	for i, f := range appFields {
 		if strings.Contains(f.body, `"hostPort": 31`) {
 			fixed = append(fixed, fmt.Sprint("/f", i))
@@ -203,7 +204,7 @@ func TestDockerFields(t *testing.T) {
 	}
 }
 
-// missing tells why the apps without a container have none.
+// missing returns the last task failure of each app that has no container.
 func missing(s *harness.Server, found map[string]object) string {
 	out := ""
 	for i, f := range appFields {
@@ -229,13 +230,13 @@ func variable(c object, name string) string {
 	return ""
 }
 
-// compare checks the values of a row.
+// compare checks the expected values of one test case.
 func compare(t *testing.T, s *harness.Server, c, wanted object, dir string) {
 	t.Helper()
 	for path, want := range wanted {
 		i := strings.LastIndexByte(path, '.')
 		got := at(c, path[:i])[path[i+1:]]
-		if text, err := json.Marshal(got); err == nil { // the directory of the task is known by its label alone
+		if text, err := json.Marshal(got); err == nil { // the task's directory is known only from its label
 			for _, b := range strings.Split(string(text), `"`) {
 				if box, ok := strings.CutSuffix(b, ":/mnt/mesos/sandbox:rw"); ok && strings.HasPrefix(box, s.Dir) {
 					text = []byte(strings.ReplaceAll(string(text), box, sandbox))

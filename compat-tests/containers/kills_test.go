@@ -20,15 +20,15 @@ import (
 var (
 	kills    = flag.Int("containers.kills", 3, "processes to kill in TestDockerKills")
 	killSeed = flag.Uint64("containers.seed", 0, "seed of their moments; 0: another one each time")
-	// A daemon that is killed while it starts a container may leave that one's interface on the bridge and give its
-	// address to a later container, which then loses connections. So no other test may use that daemon afterwards.
+	// A daemon that is killed while starting a container can leave the container's interface on the bridge and assign
+	// its address to a later container, which then loses connections. No other test may use that daemon afterwards.
 	killDaemon = flag.Bool("containers.daemon", false, "TestDockerKills also kills a daemon that .ci/docker has started")
 )
 
-// maxKillDelay is how long after the beginning of an upgrade a process is killed at most: it takes about as long.
+// maxKillDelay is the longest delay from the start of an upgrade to a kill. An upgrade takes about this long.
 const maxKillDelay = 2 * time.Second
 
-// cluster is a server and an emulated Mesos that can be killed; their containers stay.
+// cluster is a server and an emulated Mesos, which can be killed while their containers keep running.
 type cluster struct {
 	*testing.T
 	*harness.API
@@ -59,7 +59,7 @@ func (c *cluster) start(name string) {
 	}
 }
 
-// kill kills a process and starts it again. The daemon of Docker is started again by .ci/docker.
+// kill kills a process and restarts it. The Docker daemon is restarted by .ci/docker instead.
 func (c *cluster) kill(name string) {
 	c.Helper()
 	if name != "dockerd" {
@@ -84,7 +84,7 @@ func (c *cluster) kill(name string) {
 	})
 }
 
-// upgrade gives the pod and all apps but /steady another version.
+// upgrade deploys a new version of the pod and of all apps except /steady.
 func (c *cluster) upgrade(version string) {
 	c.Helper()
 	apps := []any{object{"id": "/steady", "cmd": "sleep 100000", "cpus": 0.1, "mem": 32,
@@ -109,8 +109,7 @@ func (c *cluster) upgrade(version string) {
 			"exec":      object{"command": object{"shell": "exec sleep 100000"}}}}})
 }
 
-// tasks are the states of all tasks by id. That without an id stands for the container that holds the network of the
-// pod.
+// tasks returns the state of each task by ID. The empty ID represents the container that holds the pod's network.
 func (c *cluster) tasks() map[string]string {
 	c.Helper()
 	var apps struct{ Tasks []struct{ ID, State string } }
@@ -133,8 +132,8 @@ func (c *cluster) tasks() map[string]string {
 	return out
 }
 
-// settled waits until the tasks of the API are all that there should be, each with one container of the version and no
-// container without a task. It returns the container of /steady.
+// settled waits until the API lists all expected tasks, each task has one container of the given version, and no
+// container is orphaned. It returns the container of /steady.
 func (c *cluster) settled(version string) (steady string) {
 	c.Helper()
 	const wanted = services*serviceInstances + 1 + 2
@@ -159,8 +158,8 @@ func (c *cluster) settled(version string) (steady string) {
 	return steady
 }
 
-// TestDockerKills kills the server, the agent and the daemon of Docker at random moments of upgrades: afterwards all
-// containers that should run do, and no others.
+// TestDockerKills kills the server, the agent and the Docker daemon at random points during upgrades. Afterwards,
+// exactly the expected containers must be running.
 func TestDockerKills(t *testing.T) {
 	needDocker(t)
 	victims := []string{"server", "agent"}

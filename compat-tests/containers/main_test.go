@@ -1,5 +1,5 @@
-// Package containers runs apps and pods with Docker images through stadion dev, and compares what Docker has made of
-// them with what Marathon 1.11 and a Mesos agent would have. It needs a Docker daemon: make test-docker.
+// Package containers runs apps and pods with Docker images on stadion dev and compares the resulting containers with
+// those that Marathon 1.11 and a Mesos agent would create. It needs a Docker daemon; use "make test-docker".
 package containers
 
 import (
@@ -19,12 +19,12 @@ func TestMain(m *testing.M) { harness.Main(m) }
 type object = map[string]any
 
 const (
-	image   = "stadion-test:1" // nothing but busybox
+	image   = "stadion-test:1" // contains only busybox
 	entry   = "stadion-entry:1"
 	network = "stadion-test"
 	// startLimit is how long a container may take to start.
 	startLimit = time.Minute
-	// rollLimit is how long all the apps of a test may take to start, or to be replaced.
+	// rollLimit is the timeout for starting or replacing all apps of a test.
 	rollLimit = 3 * time.Minute
 )
 
@@ -38,7 +38,7 @@ func docker(t testing.TB, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// needDocker skips the test without a daemon, and makes the images and the network of these tests.
+// needDocker creates the images and the network for these tests. It skips the test if there is no Docker daemon.
 func needDocker(t testing.TB) {
 	t.Helper()
 	if out, err := exec.Command("docker", "version").CombinedOutput(); err != nil {
@@ -70,8 +70,8 @@ func needDocker(t testing.TB) {
 	docker(t, "import", archive, image)
 	docker(t, "import", "--change", `ENTRYPOINT ["/bin/sh","-c"]`, "--change", `CMD ["sleep 1000"]`,
 		"--change", "WORKDIR /bin", archive, entry)
-	_ = exec.Command("docker", "network", "create", network).Run() // there already
-	// The cleanup of the test, which kills the server and so leaves its containers, comes before this one.
+	_ = exec.Command("docker", "network", "create", network).Run() // fails if the network already exists
+	// This runs after the test's own cleanup, which kills the server and leaves its containers behind.
 	t.Cleanup(func() {
 		harness.Await(t, startLimit, "the end of all containers", func() (bool, string) {
 			left := strings.Fields(docker(t, "ps", "-aq", "--filter", "ancestor="+image, "--filter", "ancestor="+entry))
@@ -80,21 +80,21 @@ func needDocker(t testing.TB) {
 			}
 			out, _ := exec.Command("docker", append([]string{"rm", "--force", "--volumes"},
 				left...)...).CombinedOutput()
-			return false, string(out) // such as: removal is already in progress
+			return false, string(out) // for example, removal is already in progress
 		})
 		docker(t, "network", "rm", network)
 		docker(t, "rmi", image, entry)
 	})
 }
 
-// inspect is docker inspect of all containers that belong to the tasks below dir.
+// inspect returns the docker inspect output for all containers of the tasks under dir.
 func inspect(t testing.TB, dir string) []object {
 	t.Helper()
 	ids := strings.Fields(docker(t, "ps", "-aq", "--filter", "label=minimesos.work_dir"))
 	if len(ids) == 0 {
 		return nil
 	}
-	// An error tells of those that have ended meanwhile; the others are in the output.
+	// The command fails if a container has disappeared in the meantime, but it still prints the others.
 	out, _ := exec.Command("docker", append([]string{"inspect"}, ids...)...).Output()
 	var all, own []object
 	if err := json.Unmarshal(out, &all); err != nil {
@@ -108,7 +108,7 @@ func inspect(t testing.TB, dir string) []object {
 	return own
 }
 
-// at is the object at a path with dots.
+// at returns the object at a dotted path.
 func at(o object, path string) object {
 	for _, key := range strings.Split(path, ".") {
 		o, _ = o[key].(object)

@@ -14,7 +14,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// podFields are the fields of a pod's container that Docker shows. The base is sleep 1000, cpus 0.1, mem 32.
+// podFields lists the fields of a pod container that affect the Docker container. The base container runs "sleep 1000"
+// with cpus 0.1 and mem 32.
 var podFields = []field{
 	{"image", `{}`, object{"Config.Image": image, "Config.WorkingDir": "/mnt/mesos/sandbox"}},
 	{"shell", `{"exec": {"command": {"shell": "sleep 1001"}}}`,
@@ -39,7 +40,7 @@ var podFields = []field{
 		object{"HostConfig.Binds": has{"/etc:/etc2:ro"}}},
 }
 
-// TestDockerPodFields is the table of all fields of a pod's container.
+// TestDockerPodFields checks every entry of podFields against docker inspect.
 func TestDockerPodFields(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)
@@ -72,15 +73,15 @@ func TestDockerPodFields(t *testing.T) {
 }
 
 const (
-	// writer serves a page of a shared volume.
+	// writer serves a page from a shared volume.
 	writer = "echo $MESOS_CONTAINER_IP; echo hello > /shared/index.html; exec httpd -f -p 80 -h /shared"
 	// reader is ready when it has read that page.
 	reader = "until wget -qO- http://127.0.0.1/index.html 2> /dev/null; do sleep 0.1; done; " +
 		"echo > /ready; pwd >&2; sleep 1000"
 )
 
-// TestDockerPod: the containers of a pod have images and output of their own, and share localhost and volumes. Its
-// address is in its status, ports lead into it, and checks run inside.
+// TestDockerPod checks that the containers of a pod have separate images and output, but share localhost and volumes.
+// The pod's status shows its address, its mapped ports are reachable, and its checks run inside the containers.
 func TestDockerPod(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)
@@ -153,7 +154,7 @@ func TestDockerPod(t *testing.T) {
 	})
 }
 
-// get asks a port of this machine by HTTP.
+// get fetches index.html from a local port and returns the body.
 func get(t *testing.T, port int) string {
 	t.Helper()
 	client := http.Client{Timeout: 10 * time.Second}

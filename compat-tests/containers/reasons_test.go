@@ -11,14 +11,15 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// failure is an app that cannot run, and why by Docker's words.
+// failure is an app that cannot run, with the error message that Docker reports for it.
 type failure struct {
 	name string
 	body string // merged into the app; cmd is "sleep 1000"
 	want string
 }
 
-// failures are for a registry, a configuration with a wrong password, one with the right one, and a port that is taken.
+// failures returns the test cases. It takes a registry, Docker configurations with a wrong and a correct password, and
+// a port that is in use.
 func failures(r *registry, wrong, right string, port int) []failure {
 	fetched := func(file, name string) string {
 		return app(r.address+"/"+name, fmt.Sprintf(`"fetch": [{"uri": %q, "destPath": ".docker/config.json"}],`, file),
@@ -49,8 +50,8 @@ func failures(r *registry, wrong, right string, port int) []failure {
 	}
 }
 
-// TestDockerReasons: why a container does not run is in the words of Docker in the event, in lastTaskFailure and in the
-// explanation of the app.
+// TestDockerReasons checks that Docker's error message for a failed container appears in the event, in lastTaskFailure
+// and in the app's explanation.
 func TestDockerReasons(t *testing.T) {
 	needDocker(t)
 	r := startRegistry(t)
@@ -99,7 +100,7 @@ func TestDockerReasons(t *testing.T) {
 	}
 }
 
-// TestDockerMixedPod: a container that could not share the network of its pod is refused, with the reason.
+// TestDockerMixedPod checks that a container that cannot share its pod's network is rejected with the reason.
 func TestDockerMixedPod(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)

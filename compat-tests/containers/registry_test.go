@@ -13,13 +13,13 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// passwordHash is for "p", the password of the user u.
+// passwordHash is the hash of "p", the password of the user "u".
 const passwordHash = "$2a$04$/vMRVPBcR4jUOFMrvjoXVueKAcxoCh8PCcExxeMmbpHyrht.2.3yW"
 
-// registry is a registry of images on a loopback port, which asks for a password.
+// registry is a password-protected image registry on a loopback port.
 type registry struct {
 	address string
-	config  string // a directory with Docker's configuration for it
+	config  string // Docker configuration directory for this registry
 }
 
 func startRegistry(t *testing.T) *registry {
@@ -53,13 +53,14 @@ func startRegistry(t *testing.T) *registry {
 	return r
 }
 
-// credentials is a configuration of Docker for the registry.
+// credentials returns a Docker configuration that logs in to the registry with password.
 func (r *registry) credentials(password string) string {
 	user := base64.StdEncoding.EncodeToString([]byte("u:" + password))
 	return fmt.Sprintf(`{"auths": {%q: {"auth": %q}}}`, r.address, user)
 }
 
-// push publishes image as name:1 with a variable that tells its version, and removes it from the daemon.
+// push publishes the test image as name:1, with the environment variable VERSION set, and removes that reference from
+// the daemon.
 func (r *registry) push(t *testing.T, name, version string) string {
 	t.Helper()
 	ref := r.address + "/" + name + ":1"
@@ -69,7 +70,7 @@ func (r *registry) push(t *testing.T, name, version string) string {
 	return ref
 }
 
-// tagVersion gives the daemon an image that tells its version.
+// tagVersion creates a local image named ref whose environment variable VERSION is set to version.
 func tagVersion(t *testing.T, ref, version string) {
 	t.Helper()
 	id := docker(t, "create", image, "/bin/sh")
@@ -84,7 +85,8 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// TestDockerPull: an image is pulled when it is missing or the app wants it always, with credentials that were fetched.
+// TestDockerPull checks that an image is pulled if it is missing or the app forces a pull, using credentials from a
+// fetched file.
 func TestDockerPull(t *testing.T) {
 	needDocker(t)
 	r := startRegistry(t)
@@ -120,7 +122,7 @@ func TestDockerPull(t *testing.T) {
 	}
 }
 
-// TestDockerPullConfig: an app and a pod get their images with the credentials that a secret holds.
+// TestDockerPullConfig checks that an app and a pod pull their images with credentials from a secret.
 func TestDockerPullConfig(t *testing.T) {
 	needDocker(t)
 	r := startRegistry(t)

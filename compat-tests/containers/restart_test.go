@@ -9,8 +9,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestDockerRestart: containers survive the death of stadion dev, which finds them again with their addresses, and none
-// is left when it ends, not even of an agent that its last start did not have.
+// TestDockerRestart checks that containers survive a crash of stadion dev, which recovers them with their addresses. A
+// graceful shutdown removes all containers, including those of an agent that the last start did not have.
 func TestDockerRestart(t *testing.T) {
 	needDocker(t)
 	dir, ports := t.TempDir(), harness.NewPorts(t)
@@ -32,8 +32,8 @@ func TestDockerRestart(t *testing.T) {
 	s.Must("POST", "/v2/pods", object{"id": "/pod", "networks": []any{object{"mode": "container/bridge"}},
 		"containers": []any{object{"name": "c", "image": object{"kind": "DOCKER", "id": image}, "resources": res,
 			"exec": object{"command": object{"shell": "sleep 1000"}}}}})
-	const wanted = 5 // with the one that holds the network of the pod
-	// world is what runs: the containers, and the addresses of the tasks.
+	const wanted = 5 // includes the pod's network container
+	// world describes the running containers and the addresses of the tasks.
 	world := func(s *harness.Server) (string, int) {
 		out := ""
 		list := inspect(t, dir)
@@ -54,7 +54,7 @@ func TestDockerRestart(t *testing.T) {
 				running++
 			}
 		}
-		if running < 3 { // pods are not among them
+		if running < 3 { // the list does not include pods
 			return out, 0
 		}
 		return out, len(list)

@@ -13,8 +13,8 @@ const (
 	serviceInstances = 2
 )
 
-// webService is an app in a bridge network that answers a word. Its image has no Python, so it takes that of this
-// machine.
+// webService returns an app in a bridge network that responds with word. Its image has no Python, so it mounts the
+// host's.
 func webService(id, script, word string) object {
 	host := func(path, at string) object { return object{"hostPath": path, "containerPath": at, "mode": "RO"} }
 	return object{"id": id, "cmd": "HOST=0.0.0.0 exec python3 /srv/web.py 80 " + word, "cpus": 0.1, "mem": 64,
@@ -28,7 +28,7 @@ func webService(id, script, word string) object {
 				host(script, "/srv/web.py")}}}
 }
 
-// TestDockerRolling upgrades five apps at once while clients ask all of them: no request may fail.
+// TestDockerRolling upgrades five apps at once while clients send requests to all of them. No request may fail.
 func TestDockerRolling(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)

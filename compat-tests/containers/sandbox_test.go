@@ -8,7 +8,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// U-20, U-21: logs, files and commands of tasks with images.
+// U-20, U-21: logs, files and command execution for tasks with images.
 func TestDockerSandbox(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)
@@ -17,7 +17,7 @@ func TestDockerSandbox(t *testing.T) {
 			"container": object{"type": strings.ToUpper(kind), "docker": object{"image": image}}})
 		t.Run(kind, func(t *testing.T) {
 			task := s.RunningTasks(t, "/"+kind, 1)[0]
-			if os.Getenv("DOCKER_TESTS_DIR") != "" { // the processes of another daemon may be out of reach
+			if os.Getenv("DOCKER_TESTS_DIR") != "" { // an external daemon's processes may be inaccessible
 				harness.CheckHangUp(t, s.Client(), task)
 			}
 			harness.CheckSandbox(t, s.Client(), task)

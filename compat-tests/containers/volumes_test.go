@@ -7,7 +7,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// awaitText asks until an answer holds a text.
+// awaitText polls path until the response contains text.
 func awaitText(t *testing.T, api *harness.API, path, text string) {
 	t.Helper()
 	harness.Await(t, startLimit, path+" says "+text, func() (bool, string) {
@@ -16,8 +16,8 @@ func awaitText(t *testing.T, api *harness.API, path, text string) {
 	})
 }
 
-// TestDockerPersistentVolume: a second volume shows a persistent one, or a part of it, where a database wants it. Each
-// task ends with 2 if it finds the file of an earlier one there.
+// TestDockerPersistentVolume checks that a second volume can mount a persistent volume, or a subdirectory of it, at the
+// path that a database expects. A task exits with 2 if it finds the file that an earlier task wrote there.
 func TestDockerPersistentVolume(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)

@@ -16,7 +16,8 @@ var (
 	kills = flag.Int("crash.kills", 20, "how often the server is killed")
 )
 
-// worlds run side by side: most of the time a world waits for a lease to end.
+// worlds is the number of independent setups that run in parallel. Each spends most of its time waiting for a lease to
+// expire.
 const worlds = 2
 
 func TestMain(m *testing.M) {
@@ -27,7 +28,7 @@ func TestMain(m *testing.M) {
 	harness.Main(m)
 }
 
-// TestKill: the server dies at random moments and nothing else does.
+// TestKill kills only the server, at random times.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	t.Logf("seed %d", *seed)
@@ -43,7 +44,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// stable is what lives through all rounds: an app, one with a volume, and a pod.
+// stable creates the workloads that must survive all rounds: an app, an app with a volume, and a pod.
 var stable = []operation{
 	{"create an app", "PUT", "/v2/apps/stable",
 		map[string]any{"cmd": "exec sleep 100000", "cpus": 0.01, "mem": 16, "instances": 3}, nil, size(3)},
@@ -65,7 +66,7 @@ func container(name string) map[string]any {
 		"exec": map[string]any{"command": map[string]any{"shell": "exec sleep 100000"}}}
 }
 
-// live repeats the script until the server has died often enough, and once more to its end.
+// live repeats the script until the server has been killed share times, and then completes one more round.
 func live(t *testing.T, seed uint64, share int) {
 	w := newWorld(t, seed)
 	s := &script{t: t, w: w, pids: map[string]int{}}
@@ -82,7 +83,7 @@ func live(t *testing.T, seed uint64, share int) {
 		defer close(finished)
 		done <- w.kill(share, stop)
 	}()
-	defer func() { // a failed script must not leave a killer behind
+	defer func() { // stop the killer even if the script fails
 		close(stop)
 		<-finished
 	}()
@@ -110,7 +111,7 @@ func live(t *testing.T, seed uint64, share int) {
 	harness.NoneLeft(t, w.dir, processLimit)
 }
 
-// taskIDs are the ids of an app's tasks, sorted.
+// taskIDs returns the sorted IDs of an app's tasks.
 func taskIDs(a *app, _ bool) []string {
 	var out []string
 	for _, task := range a.Tasks {
@@ -120,7 +121,7 @@ func taskIDs(a *app, _ bool) []string {
 	return out
 }
 
-// cutQuery splits a path from its query and from the sub-resource of an operation.
+// cutQuery splits off the query of a path and strips a /restart or /tasks suffix.
 func cutQuery(path string) (id, query string, ok bool) {
 	id, query, ok = strings.Cut(path, "?")
 	return strings.TrimSuffix(strings.TrimSuffix(id, "/restart"), "/tasks"), query, ok

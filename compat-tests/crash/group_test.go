@@ -16,9 +16,8 @@ const (
 	groupTrials = 8
 )
 
-// TestGroupIsAtomic: the server dies while a change of 300 apps is being stored.
-// Afterwards all of them are changed or none is, all of them if the change was
-// acknowledged, and the deployment goes on to its end.
+// TestGroupIsAtomic kills the server while it stores a change to 300 apps. Afterwards, either all apps or none must be
+// changed, and all must be changed if the change was acknowledged. The deployment must then finish.
 func TestGroupIsAtomic(t *testing.T) {
 	t.Parallel()
 	t.Logf("seed %d", *seed)
@@ -50,11 +49,11 @@ func TestGroupIsAtomic(t *testing.T) {
 			if err != nil {
 				res.Status = 0
 			} else {
-				took = min(took, time.Since(began)) // the first one is slow on a busy machine
+				took = min(took, time.Since(began)) // the first request is slow on a busy machine
 			}
 			answered <- res.Status
 		}()
-		time.Sleep(moment) // the random moment
+		time.Sleep(moment) // a random delay before the kill
 		srv.Kill()
 		status := <-answered
 		srv = start()
@@ -99,7 +98,7 @@ type bigAnswer struct {
 	}
 }
 
-// generations counts the apps by the change they carry.
+// generations counts the apps by the value of their GENERATION variable.
 func generations(t *testing.T, api *harness.API) map[int]int {
 	t.Helper()
 	var list bigAnswer

@@ -14,14 +14,14 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// parts are an etcd, a cluster and servers that die one at a time.
+// parts holds etcd, an emulated Mesos and servers, which the tests make fail one at a time.
 type parts struct {
 	t        *testing.T
 	dir      string
 	ports    *harness.Ports
 	etcd     *harness.Etcd
-	endpoint string // of etcd, for servers
-	lease    string // of servers, in seconds
+	endpoint string // etcd endpoint that the servers use
+	lease    string // lease TTL of the servers, in seconds
 	mesos    *harness.Process
 	master   string
 }
@@ -52,8 +52,7 @@ func (p *parts) server(port int) *harness.Process {
 		"--http_port", strconv.Itoa(port), "--hostname", "127.0.0.1", "--etcd_lease_ttl", p.lease)
 }
 
-// settled waits until the app has n running tasks and each has one process, and no
-// other process runs.
+// settled waits until the app has n running tasks with one process each, and no other task process is running.
 func (p *parts) settled(api *harness.API, id string, n int) map[string]int {
 	p.t.Helper()
 	out := map[string]int{}
@@ -77,8 +76,8 @@ func sleepers(n int) map[string]any {
 	return map[string]any{"id": "/app", "cmd": "exec sleep 100000", "cpus": 0.01, "mem": 16, "instances": n}
 }
 
-// TestTasksDieMeanwhile: a task that ends while no server runs is replaced once
-// there is one again, and only that task.
+// TestTasksDieMeanwhile checks that a task that terminates while no server is running is replaced once a server is
+// back, and that no other task is replaced.
 func TestTasksDieMeanwhile(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)
@@ -107,8 +106,8 @@ func TestTasksDieMeanwhile(t *testing.T) {
 	harness.NoneLeft(t, p.dir, processLimit)
 }
 
-// TestMasterReturns: a cluster that dies and comes back finds its tasks, and the
-// server finds the cluster; nothing is restarted (D-25: the server stays leader).
+// TestMasterReturns checks that a restarted Mesos recovers its tasks and that the server reconnects. No task is
+// restarted, and the server remains the leader (D-25).
 func TestMasterReturns(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)
@@ -139,8 +138,8 @@ func TestMasterReturns(t *testing.T) {
 	harness.NoneLeft(t, p.dir, processLimit)
 }
 
-// TestStandby: a second server passes requests on, and takes over when the first
-// dies; the tasks do not notice (http-api.md 1.6).
+// TestStandby checks that a second server forwards requests and takes over when the leader dies, without affecting the
+// tasks (http-api.md 1.6).
 func TestStandby(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)

@@ -15,8 +15,8 @@ import (
 
 var matrix = flag.Int("crash.points", 6, "how many pairs of a place to die and a workload are tried; 0: all")
 
-// points are the places where the server kills itself, with the largest count: it dies when it comes there for a random
-// time up to that (cmd/stadion/server/failpoints.go).
+// points maps each failpoint (see cmd/stadion/server/failpoints.go) to a maximum count. The server kills itself when it
+// reaches the failpoint for the nth time, where n is random and at most that count.
 var points = map[string]int{"inside the load": 2, "after a step": 3, "after settling": 8, "before the commit": 5,
 	"inside the commit":     3,
 	"after the transaction": 8, "after the commit": 5, "before the events": 5, "before a launch": 3,
@@ -24,8 +24,9 @@ var points = map[string]int{"inside the load": 2, "after a step": 3, "after sett
 	"before a kill": 2, "after a kill": 2, "after an update": 4, "before an ack": 4, "after a reconciliation": 2,
 	"inside a compaction": 3, "before resigning": 1}
 
-// workloads are those of Marathon's Jepsen suite. Each is repeated until the server has died; with every one comes what
-// leads past all places: a group too large for one transaction, an app on several agents, an abdication, removals.
+// workloads are taken from Marathon's Jepsen suite. Each is repeated until the server has died. It is combined with
+// operations that reach every failpoint: a group that is too large for one transaction, an app on several agents, an
+// abdication and deletions.
 var workloads = map[string]func(*script, int) []operation{
 	"app": func(s *script, n int) []operation {
 		return []operation{{"create", "PUT", "/v2/apps/web?force=true", sleeper(n, 2), nil, size(2)}}
@@ -78,8 +79,8 @@ func sleeper(n, instances int) map[string]any {
 		"env": map[string]string{"GENERATION": strconv.Itoa(n)}}
 }
 
-// chain is a group of apps that depend on each other, and of more that run nothing: too many rows for one transaction
-// of the small etcd limit that these tests set.
+// chain returns a group of apps that depend on each other, padded with apps without instances. The group has too many
+// rows for one transaction under the small etcd limit that these tests set.
 func chain(generation string, ids ...string) map[string]any {
 	var apps []any
 	before := ""
@@ -98,7 +99,7 @@ func chain(generation string, ids ...string) map[string]any {
 	return map[string]any{"apps": apps}
 }
 
-// lists expects so many tasks whose names begin so.
+// lists returns a check that exactly want tasks have an ID that starts with prefix.
 func (s *script) lists(prefix string, want int) func(_, _ []string) string {
 	return func(_, _ []string) string {
 		var found []string
@@ -114,8 +115,8 @@ func (s *script) lists(prefix string, want int) func(_, _ []string) string {
 	}
 }
 
-// TestPoints: the server dies at a named place of a workload and nothing else does (F1). No acknowledged change is
-// lost, every deployment ends, tasks and processes are the same, and what nobody touched lives on.
+// TestPoints crashes only the server, at a named failpoint during a workload (F1). No acknowledged change may be lost,
+// every deployment must finish, the tasks must match the processes, and unchanged apps must keep running.
 func TestPoints(t *testing.T) {
 	t.Parallel()
 	var pairs [][2]string
@@ -140,7 +141,7 @@ func TestPoints(t *testing.T) {
 	}
 }
 
-// rounds bounds how often a workload is repeated until the server has come to its place.
+// rounds is the maximum number of times that a workload is repeated to reach the failpoint.
 const rounds = 4
 
 func dieAt(t *testing.T, point string, count int, workload func(*script, int) []operation) {
@@ -167,7 +168,8 @@ func dieAt(t *testing.T, point string, count int, workload func(*script, int) []
 			}
 		}
 	}
-	// A compaction comes by itself, not by operations, and the terms of a fast machine may have been too short for it.
+	// Compaction is not triggered by operations, and on a fast machine the leader terms may have been too short for
+	// one.
 	harness.Await(t, processLimit, fmt.Sprintf("the server comes %s for the %d. time", point, count),
 		func() (bool, string) { return v.died(), "it lives" })
 	t.Logf("died %s for the %d. time; %d operations, %d acknowledged", point, count, s.operations, s.acknowledged)
@@ -179,17 +181,16 @@ func removal(s *script, path string) operation {
 	}, size(0)}
 }
 
-// there tells whether a GET finds something.
+// there reports whether a GET of path returns 200.
 func (s *script) there(path string) bool { s.t.Helper(); return s.read(path).Status == 200 }
 
-// exists tells whether there is something for a DELETE.
+// exists reports whether the target of a DELETE operation exists.
 func (s *script) exists(op operation) bool {
 	path, _, _ := cutQuery(op.path)
 	return op.path == abdicate.path || s.there(path)
 }
 
-// newPlace is a world with several agents that each take one launch per offer, and an etcd whose transactions hold
-// little.
+// newPlace returns a world with several agents, one launch per offer and a small limit on etcd transactions.
 func newPlace(t *testing.T) *world {
 	t.Helper()
 	w := &world{t: t, dir: t.TempDir()}
@@ -206,7 +207,8 @@ func newPlace(t *testing.T) *world {
 	return w
 }
 
-// supervisor starts a server again whenever it ends, as systemd does. Until one has died at its place all are to.
+// supervisor restarts the server whenever it exits, as systemd would. Every server starts with the failpoint armed
+// until one has died there.
 type supervisor struct {
 	mu     sync.Mutex
 	server *harness.Process
@@ -215,7 +217,7 @@ type supervisor struct {
 	done   chan struct{}
 }
 
-// killed is the exit code of a process that SIGKILL ended.
+// killed is the exit code of a process that was terminated by SIGKILL.
 const killed = 128 + 9
 
 func supervise(w *world, place string) *supervisor {

@@ -14,17 +14,17 @@ import (
 
 const (
 	settleLimit  = 3 * time.Minute
-	processLimit = 90 * time.Second // for processes that were told to end, or will by themselves
+	processLimit = 90 * time.Second // timeout for processes that are expected to exit
 
 	operationsPerRound = 9
 	askAgain           = 50 * time.Millisecond
 )
 
-// script is the operations on a world, and what was seen.
+// script runs operations on a world and records the results.
 type script struct {
 	t    *testing.T
 	w    *world
-	pids map[string]int // process of each task ever seen
+	pids map[string]int // PID of every task seen so far
 
 	operations, acknowledged, lost, restarted, orphaned, doubled int
 }
@@ -47,19 +47,20 @@ type task struct {
 type operation struct {
 	name, method, path string
 	body               any
-	// applied tells from an answer to GET path whether the operation is done: asked when no answer came.
+	// applied reports whether the operation took effect, given the response to a GET of path. It is used when the
+	// operation got no response.
 	applied func(a *app, found bool) bool
-	// expect judges the tasks of the app before and after.
+	// expect checks the app's task IDs before and after the operation, and describes any problem.
 	expect func(before, after []string) string
 }
 
-// round is the life of an app and of a nested one, from creation to deletion.
+// round returns the operations that take an app and a nested app from creation to deletion.
 func (s *script) round(n int) []operation {
 	generation := func(g string) map[string]string {
 		return map[string]string{"GENERATION": fmt.Sprintf("%d-%s", n, g)}
 	}
 	definition := func(g string, instances int) map[string]any {
-		// Little room for the upgrade: it takes several waves, each of them a moment to die in.
+		// A tight upgrade strategy forces several waves, each of which is an opportunity for a crash.
 		return map[string]any{"cmd": "exec sleep 100000", "cpus": 0.01, "mem": 16, "instances": instances,
 			"env":             generation(g),
 			"upgradeStrategy": map[string]any{"minimumHealthCapacity": 0.8, "maximumOverCapacity": 0.2}}
@@ -123,7 +124,7 @@ func both(a, b func(_, _ []string) string) func(_, _ []string) string {
 	}
 }
 
-// do runs one operation to its end and checks the world.
+// do runs one operation to completion and checks the resulting state.
 func (s *script) do(op operation) {
 	s.t.Helper()
 	s.w.say(op.name)
@@ -146,7 +147,7 @@ func (s *script) do(op operation) {
 	s.compare(op)
 }
 
-// send repeats the request until it is known to be done.
+// send retries the request until it is known to have taken effect.
 func (s *script) send(op operation, id string) {
 	s.t.Helper()
 	var last string
@@ -158,7 +159,7 @@ func (s *script) send(op operation, id string) {
 			return
 		case err == nil && res.Status/100 == 4:
 			if a, found := s.find(id); op.applied != nil && op.applied(a, found) {
-				return // an earlier request whose answer was lost
+				return // an earlier attempt succeeded, but its response was lost
 			}
 			s.t.Fatalf("%s: %s %s answers %d %s", op.name, op.method, op.path, res.Status, res.Body)
 		case err == nil:
@@ -173,7 +174,7 @@ func (s *script) send(op operation, id string) {
 	s.t.Fatalf("%s: not done within %s: %s", op.name, settleLimit, last)
 }
 
-// read is a GET that outlives the death of the server.
+// read sends a GET request and retries it across server crashes.
 func (s *script) read(path string) harness.Answer {
 	s.t.Helper()
 	var out harness.Answer
@@ -185,7 +186,7 @@ func (s *script) read(path string) harness.Answer {
 	return out
 }
 
-// find gets an app by its path in the API.
+// find reads the app at an API path and reports whether it exists.
 func (s *script) find(path string) (*app, bool) {
 	s.t.Helper()
 	res := s.read(path)
@@ -199,7 +200,7 @@ func (s *script) find(path string) (*app, bool) {
 	return &body.App, true
 }
 
-// settle waits until no deployment runs.
+// settle waits until all deployments have finished.
 func (s *script) settle(op operation) {
 	s.t.Helper()
 	harness.Await(s.t, settleLimit, "the deployment of "+op.name+" ends", func() (bool, string) {
@@ -208,7 +209,7 @@ func (s *script) settle(op operation) {
 	})
 }
 
-// listed are the tasks of all apps and the containers of all pods.
+// listed returns the tasks of all apps and the containers of all pods.
 func (s *script) listed() []task {
 	s.t.Helper()
 	var apps struct{ Tasks []task }
@@ -232,7 +233,7 @@ func (s *script) listed() []task {
 	return apps.Tasks
 }
 
-// untouched are the tasks that no operation of a round touches.
+// untouched returns the sorted IDs of the tasks that no operation in a round affects.
 func (s *script) untouched() []string {
 	s.t.Helper()
 	var out []string
@@ -245,7 +246,7 @@ func (s *script) untouched() []string {
 	return out
 }
 
-// compare holds the tasks of the API against the processes of the machine.
+// compare checks the tasks in the API against the processes on the machine.
 func (s *script) compare(op operation) {
 	s.t.Helper()
 	var known, orphans, doubles, missing []string

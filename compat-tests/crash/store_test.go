@@ -15,16 +15,17 @@ import (
 )
 
 const (
-	shortAway = 500 * time.Millisecond // less than the lease lasts
+	shortAway = 500 * time.Millisecond // shorter than the lease
 	clients   = 16
 	perClient = 12
 )
 
-// The exit codes a server may end with when its store has gone (behaviour.md 9.6):
-// the store or the lease was missed first, or the master told of a successor.
+// storeGone holds the exit codes that are valid after the server has lost its store (behaviour.md 9.6). The code
+// depends on whether it first notices the missing store, the lost lease, or the master's report of a successor.
 var storeGone = map[int]bool{101: true, 103: true, 106: true}
 
-// TestStoreShortlyAway: the connection to etcd is lost for less than a lease, and the server goes on (R13, F8).
+// TestStoreShortlyAway checks that the server keeps running if it loses its etcd connection for less than the lease
+// (R13, F8).
 func TestStoreShortlyAway(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)
@@ -38,7 +39,7 @@ func TestStoreShortlyAway(t *testing.T) {
 		lose()
 		answered := p.change(api, n)
 		api.Must("GET", "/v2/apps/app", nil, http.StatusOK)
-		time.Sleep(shortAway) // the outage itself
+		time.Sleep(shortAway) // the outage
 		link.Mend()
 		if res := <-answered; res.Status != http.StatusOK {
 			t.Errorf("a write during a short outage: %d %s", res.Status, res.Body)
@@ -58,8 +59,8 @@ func TestStoreShortlyAway(t *testing.T) {
 	harness.NoneLeft(t, p.dir, processLimit)
 }
 
-// TestStoreAway: the connection to etcd is lost for longer than a lease: the server shows what it knows, marked as old,
-// changes nothing, and ends by itself when etcd is back: the next one finds everything as it was (R13, F8).
+// TestStoreAway cuts the etcd connection for longer than the lease. The server must serve its last known state marked
+// as stale, make no changes, and exit once etcd is back. The next server must find the state unchanged (R13, F8).
 func TestStoreAway(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)
@@ -110,7 +111,7 @@ func (p *parts) linkStore() *harness.Link {
 	return link
 }
 
-// change asks for another number of instances and hands over the answer when it comes.
+// change sets the number of instances in the background and returns a channel that receives the response.
 func (p *parts) change(api *harness.API, instances int) <-chan harness.Answer {
 	out := make(chan harness.Answer, 1)
 	go func() {
@@ -123,9 +124,8 @@ func (p *parts) change(api *harness.API, instances int) <-chan harness.Answer {
 	return out
 }
 
-// TestPartitionedLeader: a leader that cannot reach etcd while everybody else can
-// must stop before another one acts: it acknowledges nothing that is not stored,
-// ends by itself, and the new leader's decisions stand.
+// TestPartitionedLeader cuts only the leader off from etcd. It must stop acting before another server starts to,
+// acknowledge no write that was not stored, and exit. The new leader's decisions must prevail.
 func TestPartitionedLeader(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)
@@ -157,7 +157,7 @@ func TestPartitionedLeader(t *testing.T) {
 	if res := <-answered; res.Status/100 == 2 {
 		t.Errorf("a write without a store was acknowledged: %d %s", res.Status, res.Body)
 	}
-	link.Mend() // what the old leader had on the wire arrives now, behind the new leader's fence
+	link.Mend() // the old leader's pending writes now arrive and are fenced off
 	harness.Await(t, settleLimit, "the new leader still leads", func() (bool, string) {
 		res, err := young.Try("GET", "/v2/leader", nil)
 		return err == nil && res.Status == http.StatusOK, fmt.Sprint(res.Status, err)
@@ -169,8 +169,8 @@ func TestPartitionedLeader(t *testing.T) {
 	harness.NoneLeft(t, p.dir, processLimit)
 }
 
-// TestReadYourWrites: whoever got a 2xx sees what was written at once, on the
-// leader and on a standby, with many clients at work.
+// TestReadYourWrites checks that a write is visible immediately after its 2xx response, on both the leader and a
+// standby, with many concurrent clients.
 func TestReadYourWrites(t *testing.T) {
 	t.Parallel()
 	p := newParts(t)
@@ -206,8 +206,8 @@ func TestReadYourWrites(t *testing.T) {
 	harness.NoneLeft(t, p.dir, processLimit)
 }
 
-// writeAndRead creates, changes and deletes an app through one server and looks
-// after each step through the other; it returns what was not as it should be.
+// writeAndRead creates, updates and deletes an app through one server and reads it through the other after each step.
+// It returns a description of the first problem, or "".
 func writeAndRead(write, read *harness.API, id string) string {
 	step := func(method string, body any, want int) string {
 		res, err := write.Try(method, "/v2/apps"+id+"?force=true", body)

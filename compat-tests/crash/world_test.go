@@ -14,29 +14,29 @@ import (
 )
 
 const (
-	leaseTTL    = "60"                   // seconds; nobody waits for its end, and a busy machine must not cost it
-	awaitedTTL  = "20"                   // seconds, where a test waits for the end of a lease
-	runMoment   = 2 * time.Second        // a running server dies within this time
-	workMoment  = 120 * time.Millisecond // or within this time after the script began some operation
-	startMoment = 300 * time.Millisecond // a starting server dies within this time
-	// all but one of so many kills are counted from an operation's begin: operations are short
+	leaseTTL    = "60"                   // seconds; long enough not to expire on a busy machine
+	awaitedTTL  = "20"                   // seconds; for tests that wait for the lease to expire
+	runMoment   = 2 * time.Second        // maximum delay before killing a running server
+	workMoment  = 120 * time.Millisecond // maximum delay from the start of an operation to a kill
+	startMoment = 300 * time.Millisecond // maximum delay before killing a starting server
+	// Operations are short, so all but one in workShare kills are timed from the start of an operation.
 	workShare  = 4
-	earlyShare = 4 // one of so many kills strikes a server that is still starting
+	earlyShare = 4 // one in earlyShare kills hits a server that is still starting
 )
 
-// world is an etcd, a cluster and a server that dies again and again.
+// world is an etcd, an emulated Mesos and a server that is killed repeatedly.
 type world struct {
 	t         *testing.T
 	api       *harness.API
-	dir       string // of the tasks
+	dir       string // work directory of the tasks
 	args      []string
 	rng       *rand.Rand
 	mu        sync.Mutex
-	operation string         // what the script is doing
-	struck    map[string]int // kills by operation
-	began     chan struct{}  // receives when the script begins an operation and the killer waits for it
+	operation string         // the script's current operation
+	struck    map[string]int // number of kills by operation
+	began     chan struct{}  // signals the start of an operation to a waiting killer
 	early     int            // kills before the server was ready
-	resumed   int            // returns that found a deployment to finish
+	resumed   int            // restarts that found an unfinished deployment
 	back      []time.Duration
 	server    *harness.Process
 }
@@ -59,7 +59,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-// say tells the killer what the script is doing.
+// say notifies the killer that the script is starting an operation.
 func (w *world) say(operation string) {
 	w.mu.Lock()
 	w.operation = operation
@@ -70,8 +70,7 @@ func (w *world) say(operation string) {
 	}
 }
 
-// moment waits for the next random moment to kill; false: stop came first. Nothing
-// is awaited here but the moment itself.
+// moment sleeps until the next random time for a kill. It returns false if stop was closed first.
 func (w *world) moment(ready bool, stop <-chan struct{}) bool {
 	within := runMoment
 	switch {
@@ -95,8 +94,8 @@ func (w *world) moment(ready bool, stop <-chan struct{}) bool {
 	}
 }
 
-// kill kills the server n times and leaves one running, or ends early when stop is
-// closed. It runs beside the script.
+// kill kills and restarts the server n times, or until stop is closed, and leaves a server running. It runs
+// concurrently with the script.
 func (w *world) kill(n int, stop <-chan struct{}) error {
 	ready := true
 	for left := n; left > 0; left-- {

@@ -13,7 +13,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// appTasks are the tasks of an app by id, with their host.
+// appTasks returns the host of each of an app's tasks, by task ID.
 func (k *kind) appTasks(id string) map[string]string {
 	k.Helper()
 	var list struct {
@@ -29,11 +29,10 @@ func (k *kind) appTasks(id string) map[string]string {
 	return out
 }
 
-// TestFailedUpgrade: a version that crashes and has a health check replaces nobody
-// at minimumHealthCapacity 1 (without one, it would count as healthy while it runs:
-// D-01); cancelling the deployment brings the old definition back, as a new version
-// to which all tasks move (behaviour 1.3 and 2.5), without ever going below the
-// capacity.
+// TestFailedUpgrade checks that a crashing version with a health check replaces no task at minimumHealthCapacity 1.
+// Without a health check, it would count as healthy while it runs (D-01). Canceling the deployment restores the old
+// definition as a new version, and all tasks move to that version without dropping below the minimum capacity
+// (behaviour.md 1.3 and 2.5).
 func TestFailedUpgrade(t *testing.T) {
 	t.Parallel()
 	k := &kind{T: t, srv: harness.Dev(t)}
@@ -80,8 +79,8 @@ func TestFailedUpgrade(t *testing.T) {
 	harness.NoneLeft(t, k.srv.Dir, reachLimit)
 }
 
-// TestConstraint: at most one task per host, on three hosts; the fourth waits and
-// the queue says why.
+// TestConstraint checks that a UNIQUE constraint places one task on each of three hosts. The fourth task waits, and the
+// queue shows the reason.
 func TestConstraint(t *testing.T) {
 	t.Parallel()
 	k := &kind{T: t, srv: harness.Dev(t, "--agents", "3", "--attributes", "rack:r%d")}
@@ -121,7 +120,7 @@ func TestConstraint(t *testing.T) {
 	harness.NoneLeft(t, k.srv.Dir, reachLimit)
 }
 
-// TestTaskEnvironment: what a task finds in its environment (behaviour 6.4).
+// TestTaskEnvironment checks the environment variables of a task (behaviour.md 6.4).
 func TestTaskEnvironment(t *testing.T) {
 	t.Parallel()
 	k := &kind{T: t, srv: harness.Dev(t)}
@@ -177,7 +176,7 @@ func TestTaskEnvironment(t *testing.T) {
 	harness.NoneLeft(t, k.srv.Dir, reachLimit)
 }
 
-// TestKillGrace: a task has its grace period between SIGTERM and SIGKILL, and no more.
+// TestKillGrace checks that a task gets its grace period between SIGTERM and SIGKILL, and no longer.
 func TestKillGrace(t *testing.T) {
 	t.Parallel()
 	k := &kind{T: t, srv: harness.Dev(t)}

@@ -17,7 +17,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// dev is one data directory on which stadion dev starts again and again.
+// dev is a data directory on which stadion dev is started repeatedly.
 type dev struct {
 	t    *testing.T
 	dir  string
@@ -41,8 +41,8 @@ func (d *dev) start() *harness.Server {
 	return &harness.Server{Process: p, API: harness.NewAPI(d.t, p.Ready()), Dir: d.dir}
 }
 
-// settled waits until the app has n running tasks and these are the machine's
-// processes, one each, and returns them.
+// settled waits until the app has n running tasks that match the machine's task processes one to one, and returns their
+// PIDs.
 func (d *dev) settled(srv *harness.Server, id string, n int) map[string][]int {
 	d.t.Helper()
 	var pids map[string][]int
@@ -59,17 +59,17 @@ func (d *dev) settled(srv *harness.Server, id string, n int) map[string][]int {
 	return pids
 }
 
-// TestDevRestart: state survives an orderly end, which takes the tasks along; the
-// next start brings them back.
+// TestDevRestart checks that a graceful shutdown stops the tasks but keeps the state, and that the next start
+// relaunches the tasks.
 func TestDevRestart(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
 	srv := d.start()
-	// One of them takes no notice of SIGTERM: the end must not wait for it without bound.
+	// This app ignores SIGTERM. The shutdown must not wait for it indefinitely.
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/deaf", "cmd": `trap "" TERM; while :; do sleep 1; done`,
 		"cpus": 0.1, "mem": 16})
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16,
-		"instances": 2, "backoffSeconds": 300}) // the end is no failure
+		"instances": 2, "backoffSeconds": 300}) // a shutdown must not count as a failure
 	harness.Await(t, deployLimit, "all run", func() (bool, string) {
 		deployments := string(srv.Must("GET", "/v2/deployments", nil).Body)
 		return deployments == "[]", deployments
@@ -98,7 +98,8 @@ func TestDevRestart(t *testing.T) {
 				}
 			}
 			srv.Get("/v2/apps", &list)
-			ok := len(list.Apps) == 2 && len(harness.TaskPids(t, d.dir)) == 3 // not only what was stored
+			// check the processes, not only the stored state
+			ok := len(list.Apps) == 2 && len(harness.TaskPids(t, d.dir)) == 3
 			for _, a := range list.Apps {
 				ok = ok && a.Instances == a.TasksRunning
 			}
@@ -109,7 +110,7 @@ func TestDevRestart(t *testing.T) {
 	harness.NoneLeft(t, d.dir, reachLimit)
 }
 
-// TestDevGracePeriod: at the end tasks have all of their grace period, until a second signal.
+// TestDevGracePeriod checks that tasks get their full grace period during a shutdown, unless a second signal arrives.
 func TestDevGracePeriod(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -132,7 +133,7 @@ func TestDevGracePeriod(t *testing.T) {
 	harness.NoneLeft(t, d.dir, reachLimit)
 }
 
-// TestDevRestartOfMany: more tasks end with the process than may vanish on another cluster before safe mode begins.
+// TestDevRestartOfMany checks a restart that terminates more tasks than would trigger safe mode on another cluster.
 func TestDevRestartOfMany(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -149,8 +150,8 @@ func TestDevRestartOfMany(t *testing.T) {
 	d.settled(srv, "/web", many)
 }
 
-// TestDevSimulatedRestart: simulated tasks are lost with the process, however it ends. The next start knows its agents
-// and the volumes there, and launches the tasks anew.
+// TestDevSimulatedRestart checks a restart with simulated tasks, which are lost whenever the process exits. The next
+// start recognizes its agents and their volumes and relaunches the tasks.
 func TestDevSimulatedRestart(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -180,7 +181,7 @@ func TestDevSimulatedRestart(t *testing.T) {
 		}
 		srv.Exit(harness.StopTimeout)
 		other := filepath.Join(d.dir, "other"+sig.String())
-		if err := os.WriteFile(other, make([]byte, 4<<20), 0o600); err != nil { // less disk is free
+		if err := os.WriteFile(other, make([]byte, 4<<20), 0o600); err != nil { // reduce the free disk space
 			t.Fatal(err)
 		}
 		srv = d.start()
@@ -190,8 +191,8 @@ func TestDevSimulatedRestart(t *testing.T) {
 	}
 }
 
-// TestDevCrash: everything in one process dies at once, the tasks go on; the next
-// start finds them as they are.
+// TestDevCrash checks that the tasks keep running when the whole stadion dev process is killed, and that the next start
+// recovers them.
 func TestDevCrash(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -213,8 +214,7 @@ func TestDevCrash(t *testing.T) {
 	harness.NoneLeft(t, d.dir, reachLimit)
 }
 
-// newcomer is stadion dev as a newcomer starts it, but for the directory and the ports, on a machine where new files
-// are closed to others.
+// newcomer starts stadion dev with default flags, except for the directory and the ports, and with umask 077.
 func newcomer(t *testing.T, flags ...string) *harness.Server {
 	t.Helper()
 	dir := t.TempDir()
@@ -227,14 +227,14 @@ func newcomer(t *testing.T, flags ...string) *harness.Server {
 	return &harness.Server{Process: p, API: harness.NewAPI(t, p.Ready()), Dir: dir}
 }
 
-// TestDevListens: other machines reach nothing of it until they are meant to, and then it says that they need no
-// password.
+// TestDevListens checks that stadion dev listens only on loopback by default. If it is exposed to other machines
+// without a password, it prints a warning.
 func TestDevListens(t *testing.T) {
 	t.Parallel()
 	const warning = "without a password"
 	srv := newcomer(t, "--agents", "3")
 	at := harness.Listening(t, srv.Pid())
-	if len(at) < 7 { // API, master, three agents, and etcd for clients and for its like
+	if len(at) < 7 { // API, master, three agents, and etcd's client and peer ports
 		t.Errorf("listens on %v alone", at)
 	}
 	for _, a := range at {
@@ -245,7 +245,7 @@ func TestDevListens(t *testing.T) {
 	if text := srv.Stderr(); strings.Contains(text, warning) {
 		t.Errorf("warned for nothing:\n%s", text)
 	}
-	// Without agents there is nothing to harm.
+	// These servers are exposed, so they have no agents that could run a task.
 	awaitLines(t, newcomer(t, "--agents", "0", "--http_address", "0.0.0.0"), warning)
 	if text := newcomer(t, "--agents", "0", "--http_address", "0.0.0.0", "--http_credentials",
 		"me:secret").Stderr(); strings.Contains(text, warning) {
@@ -253,7 +253,7 @@ func TestDevListens(t *testing.T) {
 	}
 }
 
-// TestDevVolume: tasks have persistent volumes without any flag.
+// TestDevVolume checks that persistent volumes work without any flags.
 func TestDevVolume(t *testing.T) {
 	t.Parallel()
 	srv := newcomer(t)
@@ -265,7 +265,7 @@ func TestDevVolume(t *testing.T) {
 	awaitTask(t, srv, "/team/db", "data/log", "kept\n")
 }
 
-// awaitTask waits until a task of the app runs and has written the text into a file of its sandbox.
+// awaitTask waits until a task of the app is running and has written text to a file in its sandbox.
 func awaitTask(t *testing.T, srv *harness.Server, id, file, text string) {
 	t.Helper()
 	harness.Await(t, deployLimit, id+" writes "+file, func() (bool, string) {
@@ -279,8 +279,8 @@ func awaitTask(t *testing.T, srv *harness.Server, id, file, text string) {
 	})
 }
 
-// TestDevOtherUser: a task of another user has its sandbox, by relative and absolute paths, and its volume, though all
-// of it lies below directories that only root may enter.
+// TestDevOtherUser checks that a task of another user can access its sandbox, by relative and absolute paths, and its
+// volume, although both are under directories that only root may enter.
 func TestDevOtherUser(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -303,7 +303,7 @@ func TestDevOtherUser(t *testing.T) {
 	})
 }
 
-// TestDevBackup: stadion dev says how to back up what it keeps, and what the backup holds can be brought back.
+// TestDevBackup checks that stadion dev prints a backup command and that the resulting backup can be restored.
 func TestDevBackup(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -326,8 +326,8 @@ func TestDevBackup(t *testing.T) {
 	d.settled(d.start(), "/web", 1)
 }
 
-// TestDevFullDisk: where its disk is full, at the start or later, stadion dev ends with what is wrong and what to do,
-// and goes on with all it had accepted once there is room.
+// TestDevFullDisk checks that stadion dev exits with the cause and a remedy if its disk is full, at startup or later.
+// Once there is free space, it continues with all changes that it had accepted.
 func TestDevFullDisk(t *testing.T) {
 	t.Parallel()
 	d := newDev(t)
@@ -348,7 +348,7 @@ func TestDevFullDisk(t *testing.T) {
 	free = fill(t, d.dir)
 	accepted := 0
 	harness.Await(t, deployLimit, "no room for another app", func() (bool, string) {
-		noise := make([]byte, 75<<10) // the store compresses its rows
+		noise := make([]byte, 75<<10) // random, because the store compresses its rows
 		rand.Read(noise)
 		answer, err := srv.Try("PUT", fmt.Sprint("/v2/apps/app", accepted),
 			map[string]any{"cmd": "true", "instances": 0, "labels": map[string]any{"long": noise}})
@@ -365,9 +365,9 @@ func TestDevFullDisk(t *testing.T) {
 	}
 }
 
-const diskSize = 160 << 20 // etcd takes 128 MiB at once
+const diskSize = 160 << 20 // etcd preallocates 128 MiB
 
-// fill leaves no room in dir until free is called.
+// fill uses up all free space in dir until free is called.
 func fill(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "fill"))
@@ -376,7 +376,7 @@ func fill(t *testing.T, dir string) (free func()) {
 	}
 	for block := make([]byte, 1<<20); len(block) > 0; {
 		if _, err = f.Write(block); err != nil {
-			block = block[:len(block)/2] // down to the last byte
+			block = block[:len(block)/2] // fill the disk to the last byte
 		}
 	}
 	if !errors.Is(err, syscall.ENOSPC) {

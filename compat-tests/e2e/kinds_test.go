@@ -11,13 +11,13 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// kind is a server with what the tests of pods and volumes ask it.
+// kind is a server with helpers for the tests of pods and volumes.
 type kind struct {
 	*testing.T
 	srv *harness.Server
 }
 
-// quiet waits until no deployment runs.
+// quiet waits until all deployments have finished.
 func (k *kind) quiet() {
 	k.Helper()
 	harness.Await(k, deployLimit, "no deployment runs", func() (bool, string) {
@@ -59,7 +59,7 @@ func (k *kind) stable(n int, without ...string) podStatus {
 	return out
 }
 
-// TestPod: two containers of one pod live and die together.
+// TestPod checks that the two containers of a pod start and stop together.
 func TestPod(t *testing.T) {
 	t.Parallel()
 	k := &kind{T: t, srv: harness.Dev(t)}
@@ -113,8 +113,8 @@ func TestPod(t *testing.T) {
 	harness.NoneLeft(t, k.srv.Dir, reachLimit)
 }
 
-// TestPersistentVolume: what a task wrote to its volume is there for the next one,
-// and the volume ends with the app.
+// TestPersistentVolume checks that data in a volume is available to the next task, and that the volume is deleted with
+// the app.
 func TestPersistentVolume(t *testing.T) {
 	t.Parallel()
 	k := &kind{T: t, srv: harness.Dev(t, "--mesos_role", "db", "--mesos_authentication_principal", "stadion")}
@@ -174,8 +174,7 @@ func TestPersistentVolume(t *testing.T) {
 	})
 }
 
-// logs are the files called log that have something in them, wherever the agents
-// keep volumes; links to volumes are not followed.
+// logs finds the files named "log" in the agents' volumes. It does not follow symbolic links to volumes.
 func (k *kind) logs() []string {
 	k.Helper()
 	var out []string

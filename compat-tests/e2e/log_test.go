@@ -8,8 +8,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestDebugLog: level debug, set while the server runs, lets an operator follow an app from its offer to its end, and
-// one that fits nowhere to the reason; at level info none of that is written.
+// TestDebugLog checks that the debug level, set at runtime, lets an operator trace an app from its offer to its
+// termination, and shows why an app cannot be placed. None of this is logged at the info level.
 func TestDebugLog(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)

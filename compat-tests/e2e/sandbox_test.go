@@ -40,8 +40,8 @@ func leaderAndStandby(t *testing.T, flags ...string) (*harness.Process, *harness
 	return leader, standby
 }
 
-// U-20, U-21: logs, files and commands of processes on Mesos, through a standby whose one connection for requests no
-// stream may take.
+// U-20, U-21: logs, files and command execution on Mesos work through a standby. The standby has only one connection
+// for forwarded requests, and streams must not occupy it.
 func TestSandboxThroughStandby(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
 	leader, s := leaderAndStandby(t, "--task_exec", "--audit_log_file", audit, "--access_control_allow_origin", "*",
@@ -79,7 +79,7 @@ func TestSandboxThroughStandby(t *testing.T) {
 	}
 }
 
-// U-20: a line without an end is not read from its begin, and a log that is rotated goes on.
+// U-20: a very long unterminated line is not read from its beginning, and following a log continues after rotation.
 func TestLongLineAndRotation(t *testing.T) {
 	s := harness.Dev(t)
 	s.Must("POST", "/v2/apps", map[string]any{"id": "/a", "cpus": 0.1, "mem": 32, "cmd": "exec sleep 1000"})
@@ -104,7 +104,7 @@ func TestLongLineAndRotation(t *testing.T) {
 	}
 }
 
-// U-25: a drain moves what runs on an agent, and goes on under the next leader.
+// U-25: a drain moves the instances off an agent and continues under the next leader.
 func TestDrainOverFailover(t *testing.T) {
 	leader, s := leaderAndStandby(t)
 	c, ctx := s.Client(), t.Context()
@@ -122,7 +122,7 @@ func TestDrainOverFailover(t *testing.T) {
 	if from.Instances == 0 {
 		from, to = to, from
 	}
-	for _, a := range []client.Agent{to, from} { // both, so that the move has to wait for the next leader
+	for _, a := range []client.Agent{to, from} { // drain both, so that the move waits for the next leader
 		if _, err := c.Drain(ctx, a.ID, false); err != nil {
 			t.Fatal(err)
 		}

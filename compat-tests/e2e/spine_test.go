@@ -22,7 +22,7 @@ const (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// story is one server with the client that drives it.
+// story is a server and the go-marathon client that drives it.
 type story struct {
 	*testing.T
 	srv *harness.Server
@@ -41,7 +41,7 @@ func newStory(t *testing.T, flags ...string) *story {
 	return &story{T: t, srv: srv, m: m}
 }
 
-// step runs a part of the story; when it fails the rest has no ground to stand on.
+// step runs f as a subtest. If it fails, the test stops, because later steps depend on it.
 func (s *story) step(name string, f func(*story)) {
 	s.Helper()
 	if !s.Run(name, func(t *testing.T) { f(&story{T: t, srv: s.srv, m: s.m}) }) {
@@ -49,7 +49,7 @@ func (s *story) step(name string, f func(*story)) {
 	}
 }
 
-// must unpacks a result that has to be there.
+// must returns a function that yields v, or fails the test if err is not nil.
 func must[V any](v V, err error) func(*story) V {
 	return func(s *story) V {
 		s.Helper()
@@ -60,7 +60,7 @@ func must[V any](v V, err error) func(*story) V {
 	}
 }
 
-// wait waits until a deployment has left the list.
+// wait waits until a deployment is no longer listed.
 func (s *story) wait(id *marathon.DeploymentID, err error) {
 	s.Helper()
 	if err != nil {
@@ -84,7 +84,7 @@ func (s *story) create(app *marathon.Application) {
 	s.wait(&marathon.DeploymentID{DeploymentID: made.Deployments[0]["id"], Version: made.Version}, nil)
 }
 
-// tasks are the running tasks of an app; exactly n are expected.
+// tasks returns the running tasks of an app and fails the test unless there are exactly n.
 func (s *story) tasks(id string, n int) []marathon.Task {
 	s.Helper()
 	app := must(s.m.Application(id))(s)
@@ -101,7 +101,7 @@ func (s *story) tasks(id string, n int) []marathon.Task {
 	return list
 }
 
-// reach asks each task over HTTP, until it answers, and returns the answers.
+// reach sends HTTP requests to each task until it responds, and returns the response bodies.
 func (s *story) reach(tasks []marathon.Task) []string {
 	s.Helper()
 	var out []string
@@ -130,12 +130,12 @@ func ids(tasks []marathon.Task) map[string]bool {
 	return out
 }
 
-// plain is the app of the README: a file server on the port it is given.
+// plain returns the app from the README, a file server on its assigned port.
 func plain(id string) *marathon.Application {
 	return new(marathon.Application).Name(id).Command("exec python3 -m http.server $PORT0").CPU(0.1).Memory(32)
 }
 
-// graceful is an app of the harness's web service that says word.
+// graceful returns an app that runs the harness's web service and responds with word.
 func graceful(script, id, word string) *marathon.Application {
 	app := new(marathon.Application).Name(id).CPU(0.1).Memory(32).Count(3).
 		Command(fmt.Sprintf("exec python3 %s $PORT0 %s", script, word)).SetTaskKillGracePeriod(120)
@@ -146,8 +146,7 @@ func graceful(script, id, word string) *marathon.Application {
 	return app.SetUpgradeStrategy(marathon.UpgradeStrategy{}.SetMinimumHealthCapacity(1).SetMaximumOverCapacity(1))
 }
 
-// TestSpine is the whole way of apps on one server, ended by the question whether
-// any process is left.
+// TestSpine takes apps through their whole lifecycle on one server and finally checks that no process is left.
 func TestSpine(t *testing.T) {
 	t.Parallel()
 	s := newStory(t)
@@ -208,7 +207,7 @@ func (s *story) scale() {
 			s.Errorf("scaling down started task %s", id)
 		}
 	}
-	// Marathon stops the youngest first (behaviour 3.6).
+	// Marathon stops the youngest tasks first (behaviour.md 3.6).
 	if !ids(two)[first[0].ID] {
 		s.Errorf("scaling down stopped the oldest task %s", first[0].ID)
 	}
@@ -219,7 +218,7 @@ func (s *story) scale() {
 	})
 }
 
-// loseTasks kills one task through the API and one behind the server's back.
+// loseTasks kills one task through the API and another directly with a signal.
 func (s *story) loseTasks() {
 	before := s.tasks("/web", 2)
 	kills := map[string]func(id string) error{
@@ -257,7 +256,7 @@ func (s *story) loseTasks() {
 	}
 }
 
-// crash shows how back-off grows in the launch queue, and how it is forgotten on demand.
+// crash checks that the backoff of a crashing app grows in the launch queue and can be reset on request.
 func (s *story) crash() {
 	backoff, factor := 1.0, 40.0
 	app := new(marathon.Application).Name("/crash").Command("exit 3").CPU(0.1).Memory(16)
@@ -319,8 +318,8 @@ func (s *story) nest() {
 	}
 }
 
-// TestUpgradeUnderLoad replaces all tasks twice while a client asks the service
-// without a pause: no request may be refused at minimumHealthCapacity 1.
+// TestUpgradeUnderLoad replaces all tasks twice while a client sends continuous requests. With minimumHealthCapacity 1,
+// no request may fail.
 func TestUpgradeUnderLoad(t *testing.T) {
 	t.Parallel()
 	s := newStory(t)
@@ -348,7 +347,7 @@ func TestUpgradeUnderLoad(t *testing.T) {
 	harness.NoneLeft(t, s.srv.Dir, reachLimit)
 }
 
-// says checks what all tasks of the service answer.
+// says checks that the service has n tasks and that all of them respond with word.
 func (s *story) says(word string, n int) {
 	s.Helper()
 	for _, body := range s.reach(s.tasks("/service", n)) {

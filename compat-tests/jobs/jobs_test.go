@@ -24,7 +24,7 @@ type object = map[string]any
 
 func run(cmd string) object { return object{"cpus": 0.01, "mem": 32, "disk": 0, "cmd": cmd} }
 
-// awaitJob asks for a job until it is as wanted.
+// awaitJob polls a job until wanted returns true.
 func awaitJob(t *testing.T, api *harness.API, key string, wanted func(*jobs.Detail) bool) (d jobs.Detail) {
 	t.Helper()
 	harness.Await(t, patience, key+" is as wanted", func() (bool, string) {
@@ -38,7 +38,8 @@ func awaitJob(t *testing.T, api *harness.API, key string, wanted func(*jobs.Deta
 
 func hasEnded(d *jobs.Detail) bool { return d.LastResult != "" }
 
-// TestOwnPorts: both APIs on their ports, with events, the log of an ended run, metrics and the audit log.
+// TestOwnPorts checks the Metronome and Chronos APIs on their own ports, including events, the log of a finished run,
+// metrics and the audit log.
 func TestOwnPorts(t *testing.T) {
 	t.Parallel()
 	ports, audit := harness.NewPorts(t), filepath.Join(t.TempDir(), "audit")
@@ -71,7 +72,8 @@ func TestOwnPorts(t *testing.T) {
 	}
 }
 
-// TestOutputsNeedNoPassword: a task hands in outputs with its token alone, and the next step gets them.
+// TestOutputsNeedNoPassword checks that a task can submit outputs with only its token, and that the next step receives
+// them.
 func TestOutputsNeedNoPassword(t *testing.T) {
 	t.Parallel()
 	harness.RequireProgram(t, "curl")

@@ -26,7 +26,7 @@ var (
 	simulated = flag.Bool("jobs.simulated", false, "start no processes, and judge by the master's launches alone")
 )
 
-// cluster is three servers, each of which is started again when it was killed.
+// cluster is three servers, each of which is restarted after it is killed.
 type cluster struct {
 	t       *testing.T
 	api     *harness.API
@@ -53,7 +53,7 @@ func newCluster(t *testing.T, dir string) *cluster {
 	return c
 }
 
-// leader waits for one, and makes it the one that is asked.
+// leader waits for a leader, directs further requests to it and returns its address.
 func (c *cluster) leader() string {
 	var told struct{ Leader string }
 	harness.Await(c.t, patience, "a server leads", func() (bool, string) {
@@ -72,9 +72,9 @@ func (c *cluster) leader() string {
 	return told.Leader
 }
 
-// TestEachInstantOnce kills the leader again and again, mostly just after a job was due. Tasks write down for which
-// instant they ran: each runs once, and none is left out but by the rule for instants that no leader came to in time
-// (J-02, J-15, J-50). So does each element of a workflow.
+// TestEachInstantOnce kills the leader repeatedly, mostly just after a job was due. Each task records its scheduled
+// time. Each scheduled time must run exactly once, unless it is skipped under the rule for times that no leader reached
+// before the deadline (J-02, J-15, J-50). Each element of a workflow must also run once.
 func TestEachInstantOnce(t *testing.T) {
 	dir := t.TempDir()
 	c, file := newCluster(t, dir), filepath.Join(dir, "ran")
@@ -91,7 +91,7 @@ func TestEachInstantOnce(t *testing.T) {
 	c.api.Must("POST", "/v1/workflows/w/runs", nil)
 	for n := range *kills {
 		leader := c.leader()
-		if n%3 == 2 { // if every leader died while taking over, none would die while it launches
+		if n%3 == 2 { // let some leaders get past the takeover, so that they die while launching
 			c.awaitCaughtUp(int(time.Since(start)/apart+1) % *count)
 		}
 		time.Sleep(rand.N(400 * time.Millisecond))
@@ -109,7 +109,8 @@ func TestEachInstantOnce(t *testing.T) {
 	c.judge(file)
 }
 
-// awaitCaughtUp waits until a job that is due next has run. Runs are launched oldest first.
+// awaitCaughtUp waits until the given job has a recent successful run. Runs are launched oldest first, so the backlog
+// is then cleared.
 func (c *cluster) awaitCaughtUp(job int) {
 	recently := core.At(time.Now().Add(-*period / 2))
 	awaitJob(c.t, c.api, fmt.Sprint("chronos/j", job), func(d *jobs.Detail) bool {

@@ -32,7 +32,7 @@ func resident() object {
 			"volumes": []any{object{"containerPath": "data", "mode": "RW", "persistent": object{"size": 10}}}}}
 }
 
-// withApps is a server with an app that nobody touches, one to be changed, and a resident.
+// withApps starts a server with an app that is never changed, an app that the tests change, and a resident app.
 func withApps(t *testing.T) (*server, map[string]pod) {
 	needLong(t)
 	s := startServer(t)
@@ -43,13 +43,14 @@ func withApps(t *testing.T) (*server, map[string]pod) {
 	return s, s.asWanted()
 }
 
-// claims are the UIDs of all claims, with the marks of those that are to go.
+// claims returns the UIDs of all persistent volume claims, with any deletion marks.
 func (s *server) claims() string {
 	return kubectl(s.t, "get", "pvc", "-n", s.namespace, "-o", "jsonpath={range .items[*]}{.metadata.uid}"+
 		`{.metadata.deletionTimestamp}{.metadata.annotations.stadion\.io/unwanted} {end}`)
 }
 
-// unharmed waits until all is as wanted, and sees that /quiet has the pods and the residents the claims that they had.
+// unharmed waits for the desired state and checks that /quiet has kept its pods and the resident apps have kept their
+// claims.
 func (s *server) unharmed(pods map[string]pod, claims string) {
 	s.t.Helper()
 	began, now := time.Now(), s.asWanted()
@@ -64,15 +65,15 @@ func (s *server) unharmed(pods map[string]pod, claims string) {
 	}
 }
 
-// moveOn makes a backup old: instances are replaced, and the resident runs in its next incarnation.
+// moveOn makes an earlier backup stale. It replaces instances and moves the resident app to its next incarnation.
 func (s *server) moveOn() {
 	s.deploy("/changing", object{"env": object{"NEWER": "1"}})
 	s.deploy("/team/db", object{"env": object{"NEWER": "1"}})
 	s.asWanted()
 }
 
-// K-06: while the API server hangs, load balancers keep their backends and changes are taken; they happen when it is
-// back, and nothing else does.
+// K-06: while the API server hangs, load balancers keep their backends and changes are accepted. When it returns, those
+// changes are applied and nothing else changes.
 func TestLongAPIServerAway(t *testing.T) {
 	s, pods := withApps(t)
 	claims := s.claims()
@@ -87,7 +88,8 @@ func TestLongAPIServerAway(t *testing.T) {
 	s.unharmed(pods, claims)
 }
 
-// K-06: Kubernetes goes back to an old backup while the server runs on, and nobody raises the revision of its etcd.
+// K-06: Kubernetes is restored from an old backup while the server keeps running, without bumping the revision of its
+// etcd.
 func TestLongKubernetesRestored(t *testing.T) {
 	s, pods := withApps(t)
 	claims, data := s.claims(), filepath.Join(os.Getenv("KUBERNETES_TESTS_DIR"), "etcd")
@@ -105,8 +107,9 @@ func TestLongKubernetesRestored(t *testing.T) {
 	s.unharmed(pods, claims)
 }
 
-// K-25, K-27: an old backup of Stadion on a second etcd does not start while the original lives. After that it takes
-// over: all is as the backup wants it, and the data of an app that it does not know stay.
+// K-25, K-27: a server that is restored from an old backup on a second etcd does not start while the original is
+// running. Afterwards it takes over, converges on the backup's state, and keeps the data of an app that the backup does
+// not contain.
 func TestLongStadionRestored(t *testing.T) {
 	s, pods := withApps(t)
 	ports, file := harness.NewPorts(t), filepath.Join(t.TempDir(), "backup.tar.gz")

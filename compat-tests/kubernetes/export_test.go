@@ -10,7 +10,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// K-23: the exported manifests are taken by the API server as they are, and what they describe runs.
+// K-23: the API server accepts the exported manifests unchanged, and the workloads in them run.
 func TestExport(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos")
 	s.Must("PUT", "/v2/groups", object{"id": "/shop", "apps": []any{

@@ -12,7 +12,7 @@ import (
 	"stadion/marathonapi/jobs"
 )
 
-// awaitRun waits until the latest run of a job is as wanted.
+// awaitRun waits until wanted returns true for the latest run of a job.
 func (s *server) awaitRun(key, what string, wanted func(jobs.Run) bool) jobs.Run {
 	s.t.Helper()
 	var d jobs.Detail
@@ -25,7 +25,7 @@ func (s *server) awaitRun(key, what string, wanted func(jobs.Run) bool) jobs.Run
 	return d.Runs[0]
 }
 
-// awaitPods waits until no pod has a text at a path.
+// awaitPods waits until no pod has any of the given strings at a JSONPath.
 func (s *server) awaitPods(path string, without ...string) {
 	s.t.Helper()
 	for _, text := range without {
@@ -37,8 +37,8 @@ func (s *server) awaitPods(path string, without ...string) {
 	}
 }
 
-// Runs are tried again, stopped and read as on Mesos. One that ends and whose pod is deleted while no server leads
-// keeps its result (K-02).
+// Runs are retried, stopped and inspected as on Mesos. A run keeps its result even if it finishes and its pod is
+// deleted while there is no leader (K-02).
 func TestJobs(t *testing.T) {
 	s := startServer(t)
 	ended := func(r jobs.Run) bool { return r.EndedAt != 0 && r.WaitsFor == "" }

@@ -19,18 +19,18 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const quietLimit = 3 * time.Minute // from the last fault until all is as wanted
+const quietLimit = 3 * time.Minute // timeout for converging after the last fault
 
 var seed = flag.Uint64("kubernetes.seed", 0, "seed of who dies when in TestKills; 0: any")
 
-// server runs apps on the cluster alone. It can be ended and started again.
+// server is a server whose only engine is Kubernetes. It can be stopped and restarted.
 type server struct {
 	*harness.API
 	*harness.Process
 	t         *testing.T
 	args      []string
 	namespace string
-	deployed  map[string]object // apps as they should be, by id
+	deployed  map[string]object // desired app definitions by ID
 }
 
 func startServer(t *testing.T) *server {
@@ -53,7 +53,7 @@ func startServer(t *testing.T) *server {
 
 func (s *server) start() { s.Process = harness.Start(s.t, s.args...) }
 
-// deploy changes an app as soon as a server takes that.
+// deploy changes an app, retrying until a server accepts the change.
 func (s *server) deploy(id string, change object) {
 	s.t.Helper()
 	app := s.deployed[id]
@@ -69,13 +69,13 @@ func (s *server) deploy(id string, change object) {
 	})
 }
 
-// pod is one that has not ended.
+// pod is a Kubernetes pod that has not terminated.
 type pod struct {
 	uid, app string
 	runs     bool
 }
 
-// pods are those that have not ended, by task id.
+// pods returns the pods that have not terminated, by task ID.
 func (s *server) pods() (map[string]pod, error) {
 	out, err := exec.Command("kubectl", "get", "pods", "-n", s.namespace, "-o", "json",
 		"--request-timeout=10s").Output()
@@ -108,8 +108,8 @@ func (s *server) pods() (map[string]pod, error) {
 	return found, nil
 }
 
-// asWanted waits until no deployment is left, each app has as many running tasks as it should have, and the pods are
-// exactly these tasks.
+// asWanted waits until all deployments have finished, each app has its desired number of running tasks, and the pods
+// match these tasks exactly.
 func (s *server) asWanted() (pods map[string]pod) {
 	s.t.Helper()
 	harness.Await(s.t, quietLimit, "all is as wanted", func() (bool, string) {
@@ -138,7 +138,7 @@ func (s *server) asWanted() (pods map[string]pod) {
 	return pods
 }
 
-// signalProcess signals a program of the cluster; one that ends is started again at once.
+// signalProcess sends a signal to a Kubernetes component. A component that exits is restarted immediately.
 func signalProcess(t *testing.T, program string, signal syscall.Signal) {
 	t.Helper()
 	names, err := filepath.Glob("/proc/[0-9]*/comm")
@@ -158,8 +158,8 @@ func signalProcess(t *testing.T, program string, signal syscall.Signal) {
 	}
 }
 
-// Programs of the cluster and the server itself die at random moments while one app is replaced again and again and
-// another one grows. In the end there is one pod for each task, and no pod that nobody wanted to end was replaced.
+// Kubernetes components and the server are killed at random times while one app is upgraded repeatedly and another is
+// scaled up. At the end, each task has one pod, and no pod was replaced unnecessarily.
 func TestKills(t *testing.T) {
 	const rounds, pause = 12, 4 * time.Second
 	if *seed == 0 {
@@ -177,7 +177,7 @@ func TestKills(t *testing.T) {
 		s.deploy("/growing", object{"instances": 4 + round/2})
 		s.deploy("/changing", object{"env": object{"ROUND": strconv.Itoa(round)}})
 		time.Sleep(time.Duration(random.Int64N(int64(pause))))
-		if pods, err := s.pods(); err == nil { // else the API server has not come back
+		if pods, err := s.pods(); err == nil { // the API server may still be down
 			for task, p := range pods {
 				if p.runs && p.app == "/growing" {
 					stay[task] = p
@@ -202,12 +202,14 @@ func TestKills(t *testing.T) {
 	t.Logf("%d pods, %d of them watched", len(pods), len(stay))
 }
 
-// K-28: a node is drained and comes back while no server runs, and the namespace of the apps is deleted and made again,
-// also while one runs. Then all apps are as wanted, and what nobody touched runs on.
+// K-28: a node is drained and returns while no server is running. The apps' namespace is deleted and recreated, both
+// with and without a running server. Afterwards, all apps are in their desired state and unaffected pods are still
+// running.
 func TestDisruptions(t *testing.T) {
 	s := startServer(t)
 	for n := range 3 {
-		// All instances may go at once: nobody replaces them, so a budget would hold up the drain.
+		// Allow all instances to be evicted at once. No server is running to replace them, so a disruption budget would
+		// block the drain.
 		s.deploy(fmt.Sprintf("/app%d", n), object{"instances": n + 1,
 			"upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 0}})
 	}
@@ -215,7 +217,7 @@ func TestDisruptions(t *testing.T) {
 	anew := [][]string{{"delete", "namespace", s.namespace, "--timeout=60s"}, {"create", "namespace", s.namespace}}
 	for _, c := range []struct {
 		what     string
-		runs     bool // the server, meanwhile
+		runs     bool // whether the server is running meanwhile
 		commands [][]string
 	}{
 		{"a restart", false, nil},

@@ -18,9 +18,9 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// K-14: the manifest, applied word for word, gives three servers on three members of etcd. Through their Service they
-// run an app and show its log and files, and it runs on when all of them are replaced. The test brings what this
-// cluster lacks: the images, disks, DNS and kube-proxy.
+// K-14: the unmodified manifest starts three servers and three etcd members. Through their Service, the servers run an
+// app and serve its log and files, and the app keeps running when all servers are replaced. The test supplies the parts
+// that this cluster lacks: images, disks, DNS and kube-proxy.
 func TestLongManifest(t *testing.T) {
 	needLong(t)
 	text, err := os.ReadFile(manifest)
@@ -68,7 +68,7 @@ func TestLongManifest(t *testing.T) {
 	}
 }
 
-// importImage gives the node an image of one program and the libraries that it needs.
+// importImage loads an image with one program and its shared libraries into the node.
 func importImage(t *testing.T, name, binary, program, user string) {
 	dir := t.TempDir()
 	run(t, dir, "sh", "-ec", `mkdir -m 755 root; cp "$0" "root/$1"
@@ -86,7 +86,8 @@ func importImage(t *testing.T, name, binary, program, user string) {
 		tar -c manifest.json config.json layer.tar | ctr -n k8s.io images import -`, config, list)
 }
 
-// serveDNS answers for the pods of headless Services, from their endpoints, where .ci/kubernetes tells pods to ask.
+// serveDNS resolves the pods of headless Services from their endpoints. It listens on the DNS address that
+// .ci/kubernetes configures for pods.
 func serveDNS(t *testing.T) {
 	conn, err := net.ListenPacket("udp", "10.89.0.1:53")
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package kubernetes runs apps on both engines of one server: an emulated Mesos and a real Kubernetes. It needs a
-// cluster: make test-kubernetes.
+// cluster; use "make test-kubernetes".
 package kubernetes
 
 import (
@@ -20,11 +20,11 @@ type object = map[string]any
 
 const (
 	instances = 20
-	// moveLimit is how long a move may take: a new node is left alone for 30 s.
+	// moveLimit is the timeout for a move. It allows for the 30 s during which a new node is not used.
 	moveLimit = 5 * time.Minute
 )
 
-// dev is a server with both engines; apps that say nothing run on Kubernetes, unless flags say otherwise.
+// dev starts a server with both engines. Kubernetes is the default engine unless flags override it.
 func dev(t *testing.T, flags ...string) *harness.Server {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
@@ -39,8 +39,8 @@ func dev(t *testing.T, flags ...string) *harness.Server {
 		"--kubernetes_default_image", "busybox")...)
 }
 
-// webService is an app that runs on both engines: as a process on the agent, and in a pod whose image has nothing but
-// busybox, with the Python of this machine.
+// webService returns an app that runs on both engines: as a process on the Mesos agent, and in a busybox pod that
+// mounts the host's Python.
 func webService(dir string) object {
 	var volumes []any
 	for _, path := range []string{"/usr", "/lib", "/lib64", dir} {
@@ -53,7 +53,7 @@ func webService(dir string) object {
 			"gracePeriodSeconds": 60}}}
 }
 
-// K-21: an app moves from Mesos to Kubernetes and back while a client behind a proxy asks it without a pause, and no
+// K-21: an app moves from Mesos to Kubernetes and back while a client sends continuous requests through a proxy. No
 // request fails.
 func TestMove(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos")

@@ -19,7 +19,7 @@ func kubectl(t *testing.T, args ...string) string {
 	return run(t, "", "kubectl", args...)
 }
 
-// run is the output of a program that has to succeed.
+// run runs a program and returns its output. It fails the test if the program fails.
 func run(t *testing.T, dir, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(program, args...)
@@ -31,8 +31,8 @@ func run(t *testing.T, dir, program string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// K-14: the cluster takes the manifest as it is, and a server with no more rights than it grants runs an app with all
-// that belongs to it, and removes everything again.
+// K-14: the cluster accepts the manifest unchanged. A server with only the permissions that the manifest grants can run
+// an app with all its related objects, and can delete them again.
 func TestLeastRights(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-kubernetes")
@@ -65,7 +65,7 @@ func TestLeastRights(t *testing.T) {
 			s.Must("DELETE", "/v2/apps/web", nil, 200)
 		}
 	}
-	// K-17: what fits nowhere is shown to those who add nodes, as long as it waits.
+	// K-17: instances that fit on no node have placeholder pods for the autoscaler while they wait.
 	s.Must("POST", "/v2/apps", object{"id": "/huge", "cmd": "true", "cpus": 5000, "mem": 16, "instances": 3,
 		"constraints": []any{[]any{"@zone", "IS", "b"}}}, 201)
 	waiting := func() string {

@@ -12,7 +12,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// disks makes volumes for claims: this cluster has no provisioner.
+// disks creates n persistent volumes, because this cluster has no provisioner.
 func disks(t *testing.T, n int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -30,7 +30,7 @@ func disks(t *testing.T, n int) (dir string) {
 	return dir
 }
 
-// K-12: an app with a persistent volume finds its files again each time it is started again.
+// K-12: an app with a persistent volume finds its files after every restart.
 func TestResident(t *testing.T) {
 	s := dev(t)
 	dir := disks(t, 1)

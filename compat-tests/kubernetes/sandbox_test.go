@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// U-20, U-21, U-25 on Kubernetes, where stadion dev runs what says nothing once it has a cluster.
+// U-20, U-21 and U-25 on Kubernetes, which is the default engine of stadion dev when it has a cluster.
 func TestSandbox(t *testing.T) {
 	s := dev(t)
 	s.Must("POST", "/v2/apps", object{"id": "/a", "cpus": 0.25, "mem": 64, "cmd": harness.SandboxScript})

@@ -13,14 +13,14 @@ import (
 
 const (
 	runLimit  = 60 * time.Second
-	perSleep  = 0.01 // cpus of one instance
+	perSleep  = 0.01 // CPUs per instance
 	resources = "cpus:100;mem:100000;disk:10000;ports:[20000-29999]"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// BenchmarkLaunch creates one app and waits until all its instances run; each
-// round deletes it again outside the clock.
+// BenchmarkLaunch creates one app and waits until all its instances are running. Deleting the app after each round is
+// not timed.
 func BenchmarkLaunch(b *testing.B) {
 	for _, instances := range []int{200, 2000} {
 		b.Run(fmt.Sprint(instances, " instances"), func(b *testing.B) { launch(b, instances) })

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// machine is the id of an agent's machine as maintenance wants it.
+// machine returns the ID of an agent's machine in the format of the maintenance API.
 func machine(o offer) obj {
 	url, _ := o.Raw["url"].(obj)
 	address, _ := url["address"].(obj)
 	return obj{"hostname": o.Hostname, "ip": address["ip"]}
 }
 
-// accepted is an operator call that must work.
+// accepted sends an operator call that must succeed.
 func (m *master) accepted(t *testing.T, kind string, body obj) {
 	t.Helper()
 	if r := m.operator(obj{"type": kind, strings.ToLower(kind): body}); r.status != 200 || r.body != "" {
@@ -31,7 +31,7 @@ func (m *master) refused(t *testing.T, kind string, body obj, status int, text s
 
 func agentID(id string) obj { return obj{"agent_id": obj{"value": id}} }
 
-// agentState is the entry of an agent in GET_AGENTS.
+// agentState returns the entry of an agent in GET_AGENTS.
 func (m *master) agentState(id string) obj {
 	m.t.Helper()
 	r := m.operator(obj{"type": "GET_AGENTS"})
@@ -57,7 +57,7 @@ func (f *framework) rescinded(t *testing.T, id string) {
 	})
 }
 
-// TestAgentGone is MARK_AGENT_GONE (REC 26).
+// TestAgentGone tests MARK_AGENT_GONE (REC 26).
 func TestAgentGone(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "26", "the agent would be lost to the cluster for good")
@@ -107,7 +107,7 @@ func TestAgentGone(t *testing.T) {
 	})
 }
 
-// TestDrain is DRAIN_AGENT, REACTIVATE_AGENT and DEACTIVATE_AGENT (REC 27).
+// TestDrain tests DRAIN_AGENT, REACTIVATE_AGENT and DEACTIVATE_AGENT (REC 27).
 func TestDrain(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -121,7 +121,7 @@ func TestDrain(t *testing.T) {
 		f.course(t, id, starting, running)
 	}
 	held := f.offerOf(t, o.AgentID)
-	m.marked(t, "d2", "d3") // the traps
+	m.marked(t, "d2", "d3") // wait until the signal traps are set
 	start := time.Now()
 	m.accepted(t, "DRAIN_AGENT", obj{"agent_id": obj{"value": o.AgentID}, "max_grace_period": obj{"seconds": 1}})
 	draining := func(state, message string) want {
@@ -194,7 +194,7 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// TestDrainWithoutCapabilities: no TASK_KILLING (REC 27).
+// TestDrainWithoutCapabilities checks that a framework without the capability receives no TASK_KILLING (REC 27).
 func TestDrainWithoutCapabilities(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"capabilities": capabilities("MULTI_ROLE")}).subscribe()
@@ -208,7 +208,7 @@ func TestDrainWithoutCapabilities(t *testing.T) {
 	m.accepted(t, "REACTIVATE_AGENT", agentID(o.AgentID))
 }
 
-// TestMaintenance is schedules, inverse offers and a machine that goes down (REC 28).
+// TestMaintenance tests maintenance schedules, inverse offers and taking a machine down (REC 28).
 func TestMaintenance(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()

@@ -10,7 +10,7 @@ import (
 
 func basic(pair string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(pair)) }
 
-// authenticatingMaster knows the principals of recording 32.
+// authenticatingMaster starts a master with the principals of recording 32.
 func authenticatingMaster(t *testing.T) *master {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "credentials")
@@ -22,7 +22,7 @@ func authenticatingMaster(t *testing.T) *master {
 	return m
 }
 
-// TestAuthentication: 401 and principals (REC 32).
+// TestAuthentication tests 401 responses and principals (REC 32).
 func TestAuthentication(t *testing.T) {
 	m := authenticatingMaster(t)
 	subscribe := encode(obj{"type": "SUBSCRIBE",
@@ -55,7 +55,7 @@ func TestAuthentication(t *testing.T) {
 	}
 }
 
-// TestPrincipals is the life of a framework that has authenticated (REC 32).
+// TestPrincipals tests the lifecycle of an authenticated framework (REC 32).
 func TestPrincipals(t *testing.T) {
 	m := authenticatingMaster(t)
 	const right, other = "framework:framework-secret", "operator:operator-secret"

@@ -44,7 +44,7 @@ func (w *wire) write(text string) {
 	}
 }
 
-// post is a scheduler call as bytes.
+// post returns the raw HTTP request for a scheduler call.
 func post(call obj, headers ...string) string {
 	body := encode(call)
 	lines := append([]string{"POST " + schedulerPath + " HTTP/1.1", "Host: master", "Content-Type: " + typeJSON,
@@ -60,7 +60,7 @@ func (w *wire) deadline(d time.Duration) {
 	}
 }
 
-// head reads the head of an answer.
+// head reads the status line and headers of a response.
 func (w *wire) head() (string, http.Header) {
 	w.t.Helper()
 	w.deadline(patience)
@@ -82,7 +82,7 @@ func (w *wire) head() (string, http.Header) {
 	}
 }
 
-// answer reads an answer that has a Content-Length.
+// answer reads a response that has a Content-Length.
 func (w *wire) answer() (line string, h http.Header, body string) {
 	w.t.Helper()
 	line, h = w.head()
@@ -134,7 +134,7 @@ func (w *wire) record(within time.Duration) obj {
 	return v
 }
 
-// ends waits for the end of the TCP stream and gives what came before.
+// ends waits for the end of the TCP stream and returns the remaining data.
 func (w *wire) ends(within time.Duration) string {
 	w.t.Helper()
 	w.deadline(within)
@@ -145,7 +145,7 @@ func (w *wire) ends(within time.Duration) string {
 	return string(rest)
 }
 
-// quiet is a framework that is offered nothing.
+// quiet returns a SUBSCRIBE call that suppresses offers.
 func quiet() obj {
 	return obj{"type": "SUBSCRIBE", "subscribe": obj{"framework_info": frameworkInfo(nil),
 		"suppressed_roles": list{"web"}}}
@@ -158,7 +158,7 @@ func frameworkOf(v obj) string {
 	return text
 }
 
-// TestStreamAsBytes is the stream on the wire, record by record (REC 02b).
+// TestStreamAsBytes checks the wire format of the stream, record by record (REC 02b).
 func TestStreamAsBytes(t *testing.T) {
 	m := newMaster(t)
 	a := m.dial(t)
@@ -237,7 +237,7 @@ func TestStreamAsBytes(t *testing.T) {
 	})
 }
 
-// TestHeartbeats: the second comes 15 s after the first (REC 02b, timings).
+// TestHeartbeats checks that the second heartbeat arrives 15 s after the first (REC 02b, timings).
 func TestHeartbeats(t *testing.T) {
 	m := newMaster(t)
 	a := m.dial(t)

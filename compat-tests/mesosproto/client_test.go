@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// patience is how long a test waits for what should come at once.
+// patience is the timeout for events that should arrive immediately.
 const patience = time.Minute
 
 const (
@@ -63,7 +63,7 @@ type offer struct {
 	Raw                      obj
 }
 
-// UnmarshalJSON keeps the raw object beside the parts most tests look at.
+// UnmarshalJSON decodes the commonly used fields and also keeps the raw object.
 func (o *offer) UnmarshalJSON(b []byte) error {
 	var w struct {
 		ID          value                 `json:"id"`
@@ -83,7 +83,7 @@ func (o *offer) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, &o.Raw)
 }
 
-// scalar is the sum of a scalar resource in the offer.
+// scalar returns the total of a scalar resource in the offer.
 func (o offer) scalar(name string) float64 {
 	sum := 0.0
 	for _, r := range o.Resources {
@@ -94,7 +94,7 @@ func (o offer) scalar(name string) float64 {
 	return sum
 }
 
-// port is the first port of the offer.
+// port returns the first port of the offer.
 func (o offer) port(t *testing.T) uint64 {
 	t.Helper()
 	for _, r := range o.Resources {
@@ -169,14 +169,14 @@ type operationStatus struct {
 	UUID      value `json:"uuid"`
 }
 
-// reply is the whole answer to one request.
+// reply is a complete HTTP response.
 type reply struct {
 	status int
 	header http.Header
 	body   string
 }
 
-// request sends anything anywhere and reads the whole answer.
+// request sends an arbitrary HTTP request to the master and reads the complete response.
 func (m *master) request(method, path string, header map[string]string, body string) reply {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -207,7 +207,7 @@ var noRedirects = &http.Client{CheckRedirect: func(*http.Request, []*http.Reques
 func encode(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // only values of this package's own making
+		panic(err) // this package only encodes its own values
 	}
 	return string(b)
 }
@@ -218,7 +218,7 @@ func (m *master) call(call obj, stream string) reply {
 	return m.callAs("", call, stream)
 }
 
-// callAs is call with credentials.
+// callAs is like call, but sends credentials.
 func (m *master) callAs(auth string, call obj, stream string) reply {
 	m.t.Helper()
 	h := map[string]string{"Content-Type": typeJSON, "Accept": typeJSON}
@@ -231,7 +231,7 @@ func (m *master) callAs(auth string, call obj, stream string) reply {
 	return m.request(http.MethodPost, schedulerPath, h, encode(call))
 }
 
-// operator posts a call of the operator API.
+// operator posts a call to the operator API.
 func (m *master) operator(call obj) reply {
 	m.t.Helper()
 	return m.request(http.MethodPost, "/api/v1", map[string]string{"Content-Type": typeJSON, "Accept": typeJSON},
@@ -270,8 +270,7 @@ func taskUser() string {
 	return "root"
 }
 
-// frameworkInfo is the FrameworkInfo of the recordings, changed as asked; a nil
-// value takes a field out.
+// frameworkInfo returns the FrameworkInfo of the recordings with changes applied. A nil value removes a field.
 func frameworkInfo(changes obj) obj {
 	info := obj{"user": taskUser(), "name": "compat", "roles": list{"web"}, "failover_timeout": 60.0,
 		"checkpoint":   true,
@@ -284,23 +283,22 @@ func frameworkInfo(changes obj) obj {
 	return info
 }
 
-// framework is one scheduler with its stream. Everything that came is kept, and
-// each event is given out once.
+// framework is one scheduler and its event stream. It keeps all received events and returns each of them only once.
 type framework struct {
 	m       *master
 	info    obj
-	extra   obj    // beside framework_info in SUBSCRIBE
-	auth    string // Authorization of all its requests
+	extra   obj    // additional fields of SUBSCRIBE
+	auth    string // Authorization header for all requests
 	id      string
-	header  http.Header // of the answer to SUBSCRIBE
+	header  http.Header // headers of the SUBSCRIBE response
 	autoAck bool
 
 	mu      sync.Mutex
 	stream  string
 	log     []*event
-	known   map[string]bool // updates by uuid
+	known   map[string]bool // UUIDs of the updates received
 	ended   bool
-	endErr  error // nil for a clean end of the body
+	endErr  error // nil if the body ended cleanly
 	changed chan struct{}
 	cancel  context.CancelFunc
 }
@@ -309,7 +307,7 @@ func (m *master) framework(changes obj) *framework {
 	return &framework{m: m, info: frameworkInfo(changes), autoAck: true, known: map[string]bool{}}
 }
 
-// oldFramework has none of the capabilities.
+// oldFramework returns a framework without any capabilities.
 func (m *master) oldFramework() *framework {
 	return m.framework(obj{"capabilities": list{}, "roles": nil, "role": "web"})
 }
@@ -339,7 +337,7 @@ func (f *framework) streamID() string {
 	return f.stream
 }
 
-// open sends SUBSCRIBE and starts to read; it fails the test unless the answer is 200.
+// open sends SUBSCRIBE and starts reading the stream. It fails the test unless the status is 200.
 func (f *framework) open(accept string) {
 	f.m.t.Helper()
 	sub := obj{"framework_info": f.info}
@@ -363,14 +361,14 @@ func (f *framework) open(accept string) {
 	if f.auth != "" {
 		req.Header.Set("Authorization", f.auth)
 	}
-	transport := &http.Transport{} // closing it closes the connection for certain
+	transport := &http.Transport{} // a private transport, so that the connection can be closed reliably
 	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		cancel()
 		f.m.t.Fatalf("SUBSCRIBE: %v", err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(resp.Body) // only for the message
+		text, _ := io.ReadAll(resp.Body) // only used in the error message
 		cancel()
 		f.m.t.Fatalf("SUBSCRIBE: %d %s", resp.StatusCode, text)
 	}
@@ -381,14 +379,14 @@ func (f *framework) open(accept string) {
 	go f.read(resp.Body, transport, f.stream)
 }
 
-// close ends the connection as a framework does that goes away.
+// close closes the connection, which simulates a framework that disconnects.
 func (f *framework) close() {
 	if f.cancel != nil {
 		f.cancel()
 	}
 }
 
-// readRecord reads one RecordIO record: its length in decimal, LF, that many bytes.
+// readRecord reads one RecordIO record: a decimal length, a line feed and that many bytes.
 func readRecord(r *bufio.Reader) ([]byte, error) {
 	line, err := r.ReadString('\n')
 	if err != nil {
@@ -446,8 +444,7 @@ func (f *framework) frameworkID() string {
 	return f.id
 }
 
-// note adds an event to the log, or the end of the stream. A stream that was
-// replaced by a newer one has no say.
+// note records an event or the end of the stream. It ignores a stream that has been replaced by a newer one.
 func (f *framework) note(stream string, ev *event, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -455,7 +452,8 @@ func (f *framework) note(stream string, ev *event, err error) {
 		return
 	}
 	if ev != nil {
-		// What was acknowledged too late comes once more; a framework that acknowledges by itself takes no notice.
+		// An update that is acknowledged too late is sent again. With automatic acknowledgments, such duplicates are
+		// ignored.
 		if id := ev.Update.Status.UUID; f.autoAck && ev.Type == "UPDATE" && id != "" {
 			ev.used = f.known[id]
 			f.known[id] = true
@@ -468,8 +466,8 @@ func (f *framework) note(stream string, ev *event, err error) {
 	f.changed = make(chan struct{})
 }
 
-// post sends a call from the reader, where a test cannot be failed: a lost
-// acknowledgement shows by what then does not come.
+// post sends a call from the reader goroutine, which cannot fail the test. It ignores errors, because a lost
+// acknowledgment shows up as a missing update later.
 func (f *framework) post(stream string, call obj) {
 	req, err := http.NewRequest(http.MethodPost, f.m.url+schedulerPath, bytes.NewReader([]byte(encode(call))))
 	if err != nil {
@@ -489,7 +487,7 @@ func (f *framework) acknowledge(stream string, st status) {
 		"acknowledge": obj{"agent_id": st.Agent, "task_id": st.Task, "uuid": st.UUID}})
 }
 
-// find gives the first event not yet used that fits.
+// find returns the first unused event for which fits returns true, and marks it as used.
 func (f *framework) find(fits func(*event) bool) (ev *event, ended bool, changed chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -502,7 +500,7 @@ func (f *framework) find(fits func(*event) bool) (ev *event, ended bool, changed
 	return nil, f.ended, f.changed
 }
 
-// seek waits for an event that fits; nil when none came in time.
+// seek waits for a matching event. It returns nil after the timeout or at the end of the stream.
 func (f *framework) seek(within time.Duration, fits func(*event) bool) *event {
 	deadline := time.After(within)
 	for {
@@ -518,13 +516,13 @@ func (f *framework) seek(within time.Duration, fits func(*event) bool) *event {
 	}
 }
 
-// await is seek for what must come.
+// await is like seek, but fails the test if no event arrives.
 func (f *framework) await(what string, within time.Duration, fits func(*event) bool) *event {
 	f.m.t.Helper()
 	return f.awaitIn(f.m.t, what, within, fits)
 }
 
-// awaitIn fails the subtest t instead of the test that has the master.
+// awaitIn is like await, but fails the subtest t instead of the test that owns the master.
 func (f *framework) awaitIn(t *testing.T, what string, within time.Duration, fits func(*event) bool) *event {
 	t.Helper()
 	ev := f.seek(within, fits)
@@ -534,7 +532,7 @@ func (f *framework) awaitIn(t *testing.T, what string, within time.Duration, fit
 	return ev
 }
 
-// never fails when an event that fits comes within a time.
+// never fails the test if a matching event arrives within the given time.
 func (f *framework) never(t *testing.T, what string, within time.Duration, fits func(*event) bool) {
 	t.Helper()
 	if ev := f.seek(within, fits); ev != nil {
@@ -542,7 +540,7 @@ func (f *framework) never(t *testing.T, what string, within time.Duration, fits 
 	}
 }
 
-// unused lists what came and was not asked for, for messages.
+// unused lists the events that were received but not consumed, for use in error messages.
 func (f *framework) unused() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -562,7 +560,7 @@ func (f *framework) unused() string {
 	return b.String()
 }
 
-// awaitEnd waits for the end of the stream; nil is a clean one.
+// awaitEnd waits for the end of the stream and returns nil if it ended cleanly.
 func (f *framework) awaitEnd(t *testing.T, within time.Duration) error {
 	t.Helper()
 	deadline := time.After(within)
@@ -581,7 +579,7 @@ func (f *framework) awaitEnd(t *testing.T, within time.Duration) error {
 	}
 }
 
-// send makes a call of the framework.
+// send sends a scheduler call on behalf of the framework.
 func (f *framework) send(kind string, body obj) reply {
 	f.m.t.Helper()
 	call := obj{"type": kind, "framework_id": obj{"value": f.id}}
@@ -591,7 +589,7 @@ func (f *framework) send(kind string, body obj) reply {
 	return f.m.callAs(f.auth, call, f.streamID())
 }
 
-// must is send for calls that the master takes.
+// must is like send, but fails the test unless the master accepts the call.
 func (f *framework) must(t *testing.T, kind string, body obj) {
 	t.Helper()
 	if r := f.send(kind, body); r.status != http.StatusAccepted || r.body != "" {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestFactsNameTests: every test that FACTS.md names exists, and every test is named there
-// or is no check of a fact.
+// TestFactsNameTests checks that every test named in FACTS.md exists, and that FACTS.md names every test that checks a
+// fact.
 func TestFactsNameTests(t *testing.T) {
 	table, err := os.ReadFile("FACTS.md")
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// fault makes minimesos misbehave; a real cluster has no call for it.
+// fault injects a fault into minimesos. A real cluster has no such API.
 func (m *master) fault(t *testing.T, name, key, val string) {
 	t.Helper()
 	side := &master{t: t, url: m.faults}
@@ -20,8 +20,8 @@ func (m *master) fault(t *testing.T, name, key, val string) {
 	}
 }
 
-// TestAgentLostAndBack: an agent is cut off, given up and comes back, with tasks of a
-// framework that knows partitions and of one that does not (REC 24).
+// TestAgentLostAndBack partitions an agent until it is marked unreachable and then lets it return. The agent runs tasks
+// of a partition-aware framework and of one that is not (REC 24).
 func TestAgentLostAndBack(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "24", "an agent has to be cut off")
@@ -114,7 +114,7 @@ func TestAgentLostAndBack(t *testing.T) {
 	})
 	t.Run("implicit reconciliation leaves it out", func(t *testing.T) {
 		f.must(t, "RECONCILE", obj{"tasks": list{}})
-		reconcile(t, f, "end", "", "TASK_UNKNOWN", unknown) // answered behind it
+		reconcile(t, f, "end", "", "TASK_UNKNOWN", unknown) // its response arrives after any earlier update
 		f.never(t, "update", 0, func(e *event) bool { return e.Type == "UPDATE" })
 	})
 	t.Run("id of an unreachable task is taken (source)", func(t *testing.T) {
@@ -141,8 +141,8 @@ func TestAgentLostAndBack(t *testing.T) {
 	})
 }
 
-// TestAgentRestart: an agent process dies and comes back, for a framework that
-// checkpoints and one that does not (REC 25).
+// TestAgentRestart kills and restarts an agent process, with one framework that uses checkpointing and one that does
+// not (REC 25).
 func TestAgentRestart(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "25", "an agent has to be killed and started again")
@@ -197,7 +197,7 @@ func TestAgentRestart(t *testing.T) {
 	t.Run("it can be killed", func(t *testing.T) { f.kill(t, "kept") })
 }
 
-// TestGoneAgentAgain: an agent that was marked gone is started again (REC 26).
+// TestGoneAgentAgain restarts an agent that was marked as gone (REC 26).
 func TestGoneAgentAgain(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "26", "the agent would be lost to the cluster for good")
@@ -209,7 +209,7 @@ func TestGoneAgentAgain(t *testing.T) {
 	f.rescinded(t, o.ID)
 	m.fault(t, "restart_agent", "host", o.Hostname)
 	f.decline(t, 0, all[1])
-	f.offerOf(t, all[1].AgentID) // a whole round later
+	f.offerOf(t, all[1].AgentID) // wait for a full offer round
 	f.never(t, "offer of it", 0, offerOfAgent(o.AgentID))
 	if a := m.agentState(o.AgentID); a != nil {
 		t.Errorf("it is listed: %v", a)
@@ -218,7 +218,7 @@ func TestGoneAgentAgain(t *testing.T) {
 	f.course(t, "x", reconciled("TASK_GONE_BY_OPERATOR", "Task is gone"))
 }
 
-// TestAgentUnregisters is SIGUSR1 to an agent (REC 25).
+// TestAgentUnregisters tests the effect of sending SIGUSR1 to an agent (REC 25).
 func TestAgentUnregisters(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "25", "an agent has to be ended")
@@ -235,8 +235,8 @@ func TestAgentUnregisters(t *testing.T) {
 	f.course(t, "u1", reconciled("TASK_UNKNOWN", "Task is unknown"))
 }
 
-// TestNotTheLeader: a master that does not lead redirects, answers 503 while nobody
-// leads, and takes over (source: master/http.cpp; Mesos's guide to high availability).
+// TestNotTheLeader checks that a non-leading master redirects requests, responds with 503 while there is no leader, and
+// can take over (source: master/http.cpp and the Mesos high availability guide).
 func TestNotTheLeader(t *testing.T) {
 	m := newMasterWith(t, agentResources, agentAttributes, "--masters", "2")
 	onlyMinimesos(t, "none (source)", "a second master is needed")
@@ -283,7 +283,7 @@ func TestNotTheLeader(t *testing.T) {
 	})
 }
 
-// twoMasters splits the list of addresses of a minimesos with two masters.
+// twoMasters returns a separate handle for each master of a minimesos with two masters.
 func (m *master) twoMasters(t *testing.T) (first, second *master) {
 	t.Helper()
 	a, b, ok := strings.Cut(m.url, ",")
@@ -295,7 +295,8 @@ func (m *master) twoMasters(t *testing.T) (first, second *master) {
 	return &one, &other
 }
 
-// TestRecoveringMaster: a new leader that still reads its registry is 503 (source).
+// TestRecoveringMaster checks that a new leader responds with 503 while it is reading its registry (from the Mesos
+// source).
 func TestRecoveringMaster(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "none (source)", "the registry has to be slow")

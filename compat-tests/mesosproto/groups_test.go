@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// group launches tasks under a default executor of 0.1 cpus and 32 MiB.
+// group returns an operation that launches tasks under a default executor with 0.1 CPUs and 32 MiB.
 func (f *framework) group(executor string, o offer, tasks []obj, changes ...obj) obj {
 	ex := obj{"type": "DEFAULT", "executor_id": obj{"value": executor}, "framework_id": obj{"value": f.id},
 		"resources": list{cpus(0.1, o.Role), mem(32, o.Role), amount("disk", 10, o.Role)},
@@ -20,7 +20,7 @@ func (f *framework) group(executor string, o offer, tasks []obj, changes ...obj)
 	return obj{"type": "LAUNCH_GROUP", "launch_group": obj{"executor": ex, "task_group": obj{"tasks": tasks}}}
 }
 
-// failure waits for the end of an executor; -1 stands for no status.
+// failure waits for the FAILURE event of an executor and checks its exit status. A wanted value of -1 means no status.
 func (f *framework) failure(t *testing.T, agent, executor string, wanted int) {
 	t.Helper()
 	ev := f.awaitIn(t, "FAILURE of "+executor, patience, func(e *event) bool {
@@ -37,7 +37,7 @@ func (f *framework) failure(t *testing.T, agent, executor string, wanted int) {
 
 const terminated = "Command terminated with signal Terminated"
 
-// TestGroups is the default executor (REC 21).
+// TestGroups tests task groups under the default executor (REC 21).
 func TestGroups(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -84,7 +84,7 @@ func TestGroups(t *testing.T) {
 			[]obj{task("g2.a", o, m.gate("g2.a")+"; exit 4"), task("g2.b", o, "sleep 600"),
 				task("g2.c", o, `trap "exit 0" TERM; `+m.mark("g2.c")+`; while true; do sleep 0.1; done`)}))
 		run(t, "g2.a", "g2.b", "g2.c")
-		m.marked(t, "g2.c") // the trap
+		m.marked(t, "g2.c") // wait until the signal trap is set
 		m.open(t, "g2.a")
 		f.course(t, "g2.a", ended("TASK_FAILED", "Command exited with status 4"))
 		f.course(t, "g2.b", killing, ended("TASK_KILLED", terminated))
@@ -121,7 +121,7 @@ func TestGroups(t *testing.T) {
 				task("g5.b", o, "sleep 600")}))
 		f.course(t, "g5.a", starting, ended("TASK_FAILED", "Command exited with status 1"))
 		f.course(t, "g5.b", starting)
-		// the fetch may be quicker
+		// The fetch may finish first, in which case the task is running before it is killed.
 		if st := f.awaitIn(t, "update", patience, updateOf("g5.b")).Update.Status; st.State == "TASK_RUNNING" {
 			killing.check(t, f.update(t, "g5.b", "TASK_KILLING"))
 		} else {
@@ -154,7 +154,7 @@ type invalidGroup struct {
 	message  string
 }
 
-// TestInvalidGroups: every task of the group gets the same ERROR (REC 21, 21b).
+// TestInvalidGroups checks that every task of an invalid group gets the same error (REC 21, 21b).
 func TestInvalidGroups(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -183,7 +183,7 @@ func TestInvalidGroups(t *testing.T) {
 	}
 	inside := func(c obj) obj { return obj{"container": c} }
 	own := inside(obj{"type": "MESOS", "linux_info": obj{"share_cgroups": false}})
-	cases = append(cases, []invalidGroup{ // (source)
+	cases = append(cases, []invalidGroup{ // from the Mesos source
 		{"executor without disk", "s1", []obj{task("s1.a", o, "true")},
 			obj{"resources": list{cpus(0.1, "web"), mem(32, "web")}}, "Executor 'ex-s1' uses no disk"},
 		{"executor with an image", "s2", []obj{task("s2.a", o, "true")},
@@ -250,7 +250,7 @@ func TestInvalidGroups(t *testing.T) {
 	})
 }
 
-// TestExecutors is MESSAGE, SHUTDOWN and a custom executor (REC 23).
+// TestExecutors tests MESSAGE, SHUTDOWN and a custom executor (REC 23).
 func TestExecutors(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -292,7 +292,7 @@ func TestExecutors(t *testing.T) {
 	})
 }
 
-// TestDiskLimit is the form of a container limitation (REC 35).
+// TestDiskLimit checks how a container limitation is reported (REC 35).
 func TestDiskLimit(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestHealth is health checks and checks (REC 22).
+// TestHealth tests health checks and general checks (REC 22).
 func TestHealth(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()

@@ -9,7 +9,7 @@ import (
 
 const unknownUUID = "1837c077-c177-4ff4-81cd-7959ba16a506"
 
-// check compares the answer to a call that is refused with a text.
+// check verifies the status and the plain text body of a rejected call.
 func (r reply) check(t *testing.T, status int, text string) {
 	t.Helper()
 	if r.status != status || r.body != text {
@@ -20,7 +20,7 @@ func (r reply) check(t *testing.T, status int, text string) {
 	}
 }
 
-// TestRequest is the table "HTTP and calls" as far as it needs no framework (REC 01).
+// TestRequest covers the rows of the table "HTTP and calls" that need no framework (REC 01).
 func TestRequest(t *testing.T) {
 	m := newMaster(t)
 	subscribe := obj{"type": "SUBSCRIBE", "subscribe": obj{"framework_info": frameworkInfo(nil)}}
@@ -109,7 +109,7 @@ func TestRequest(t *testing.T) {
 	}
 }
 
-// TestFrameworkIDsOfSubscribe: both ids are there and equal, or none is (REC 01).
+// TestFrameworkIDsOfSubscribe checks that the two framework IDs in SUBSCRIBE must be equal or both absent (REC 01).
 func TestFrameworkIDsOfSubscribe(t *testing.T) {
 	m := newMaster(t)
 	const differs = "Failed to validate scheduler::Call: 'framework_id' differs from 'subscribe.framework_info.id'"
@@ -139,8 +139,8 @@ func TestFrameworkIDsOfSubscribe(t *testing.T) {
 	})
 }
 
-// TestContentOfFrameworkInfo: what is wrong in it is no 400 but a stream of one
-// ERROR; JSON is read leniently (REC 01).
+// TestContentOfFrameworkInfo checks that an invalid FrameworkInfo results in a stream with one ERROR event instead of a
+// 400, and that JSON is parsed leniently (REC 01).
 func TestContentOfFrameworkInfo(t *testing.T) {
 	m := newMaster(t)
 	const invalidRole = "'FrameworkInfo.roles' contains invalid role: "
@@ -149,7 +149,7 @@ func TestContentOfFrameworkInfo(t *testing.T) {
 		name    string
 		changes obj
 		extra   obj
-		err     string // empty: SUBSCRIBED
+		err     string // empty if SUBSCRIBED is expected
 	}{
 		{"role with a space", obj{"roles": list{"a b"}}, nil,
 			invalidRole + "Role component 'a b' is invalid because it contains backspace or whitespace"},
@@ -227,7 +227,7 @@ func TestContentOfFrameworkInfo(t *testing.T) {
 	})
 }
 
-// TestContentNegotiation: who allows JSON gets JSON (REC 01).
+// TestContentNegotiation checks that a client that accepts JSON receives JSON (REC 01).
 func TestContentNegotiation(t *testing.T) {
 	m := newMaster(t)
 	for _, c := range []struct{ name, accept, kind string }{
@@ -251,7 +251,7 @@ func TestContentNegotiation(t *testing.T) {
 	}
 }
 
-// TestCallsOfAFramework is the table "HTTP and calls" for a known framework (REC 02).
+// TestCallsOfAFramework covers the rows of the table "HTTP and calls" for a subscribed framework (REC 02).
 func TestCallsOfAFramework(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -312,7 +312,7 @@ func TestCallsOfAFramework(t *testing.T) {
 	})
 }
 
-// TestRedirect: the leader names itself, without a scheme (REC 33).
+// TestRedirect checks that the leader redirects to its own address, without a scheme (REC 33).
 func TestRedirect(t *testing.T) {
 	m := newMaster(t)
 	for _, path := range []string{"/redirect", "/master/redirect"} {

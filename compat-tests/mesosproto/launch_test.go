@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Builders of what a framework sends, and waits for what it gets.
+// This file contains helpers that build a framework's calls and wait for its events.
 
 func ids(offers ...offer) list {
 	out := list{}
@@ -17,7 +17,7 @@ func ids(offers ...offer) list {
 	return out
 }
 
-// again is a filter that lets the rest of an offer come back at the next round.
+// again returns a filter that lets the unused resources be offered again in the next round.
 func again() obj { return obj{"refuse_seconds": 0} }
 
 func cpus(v float64, role string) obj { return amount("cpus", v, role) }
@@ -33,7 +33,7 @@ func amount(name string, v float64, role string) obj {
 
 func shell(command string) obj { return obj{"value": command} }
 
-// task is a command task of 0.1 cpus and 32 MiB on the agent of an offer.
+// task returns a command task with 0.1 CPUs and 32 MiB for the agent of an offer.
 func task(id string, o offer, command string, changes ...obj) obj {
 	t := obj{"name": id, "task_id": obj{"value": id}, "agent_id": obj{"value": o.AgentID},
 		"resources": list{cpus(0.1, o.Role), mem(32, o.Role)}, "command": shell(command)}
@@ -51,7 +51,7 @@ func launch(tasks ...obj) obj {
 	return obj{"type": "LAUNCH", "launch": obj{"task_infos": tasks}}
 }
 
-// accept uses offers and gives the rest back at once.
+// accept applies operations to offers and returns the unused resources immediately.
 func (f *framework) accept(t *testing.T, offers []offer, ops ...obj) {
 	t.Helper()
 	f.must(t, "ACCEPT", obj{"offer_ids": ids(offers...), "operations": ops, "filters": again()})
@@ -62,8 +62,8 @@ func (f *framework) decline(t *testing.T, seconds float64, offers ...offer) {
 	f.must(t, "DECLINE", obj{"offer_ids": ids(offers...), "filters": obj{"refuse_seconds": seconds}})
 }
 
-// offers waits for offers of n agents and gives the newest of each; offers that
-// came and were not asked for count.
+// offers waits until at least n offers have arrived and returns them. It includes earlier offers that have not been
+// consumed.
 func (f *framework) offers(t *testing.T, n int) []offer {
 	t.Helper()
 	var out []offer
@@ -75,8 +75,8 @@ func (f *framework) offers(t *testing.T, n int) []offer {
 
 func isOffers(e *event) bool { return e.Type == "OFFERS" }
 
-// offerOf waits for an offer of an agent ("" for any) and keeps the others of the
-// same event for later.
+// offerOf waits for an offer from an agent, or from any agent if agent is "". Other offers in the same event remain
+// available.
 func (f *framework) offerOf(t *testing.T, agent string) offer {
 	t.Helper()
 	return f.offerWith(t, "offer of "+agent, func(o offer) bool { return agent == "" || o.AgentID == agent })
@@ -91,7 +91,7 @@ func (f *framework) offerWith(t *testing.T, what string, fits func(offer) bool) 
 	return o
 }
 
-// seekOffer takes one offer out of the events that came.
+// seekOffer waits for a matching offer and removes it from the received events.
 func (f *framework) seekOffer(within time.Duration, fits func(offer) bool) (offer, bool) {
 	var found offer
 	take := func(e *event) bool {
@@ -120,7 +120,7 @@ func (f *framework) seekOffer(within time.Duration, fits func(offer) bool) (offe
 	return found, true
 }
 
-// forgetOffers drops what was offered so far.
+// forgetOffers discards all offers received so far.
 func (f *framework) forgetOffers() {
 	for f.seek(0, isOffers) != nil {
 	}
@@ -145,7 +145,7 @@ func updateOf(id string) func(*event) bool {
 	return func(e *event) bool { return e.Type == "UPDATE" && e.Update.Status.Task.Value == id }
 }
 
-// run launches a task that goes on and waits until it runs.
+// run launches a long-running task and waits until it is running.
 func (f *framework) run(t *testing.T, id string, o offer, changes ...obj) status {
 	t.Helper()
 	f.accept(t, []offer{o}, launch(task(id, o, "sleep 600", changes...)))
@@ -153,7 +153,7 @@ func (f *framework) run(t *testing.T, id string, o offer, changes ...obj) status
 	return f.update(t, id, "TASK_RUNNING")
 }
 
-// kill ends a task of a framework with TASK_KILLING_STATE.
+// kill kills a task and waits for TASK_KILLED. The framework must have the TASK_KILLING_STATE capability.
 func (f *framework) kill(t *testing.T, id string) {
 	t.Helper()
 	f.must(t, "KILL", obj{"task_id": obj{"value": id}})
@@ -161,8 +161,8 @@ func (f *framework) kill(t *testing.T, id string) {
 	f.update(t, id, "TASK_KILLED")
 }
 
-// want is what a status must say. Empty means that the field must be missing;
-// "..." at the end of the message stands for the rest of it.
+// want describes an expected status. An empty field must be absent from the status. A message that ends in "..."
+// matches as a prefix.
 type want struct {
 	state, source, reason, message string
 	uuid                           bool
@@ -190,7 +190,7 @@ func (w want) check(t *testing.T, st status) {
 	}
 }
 
-// course waits for the statuses of a task one after another.
+// course waits for a sequence of statuses of a task and returns the last one.
 func (f *framework) course(t *testing.T, id string, steps ...want) status {
 	t.Helper()
 	var last status
@@ -201,24 +201,24 @@ func (f *framework) course(t *testing.T, id string, steps ...want) status {
 	return last
 }
 
-// Statuses that many tasks have in common.
+// These statuses are common to many tests.
 var (
 	starting = want{state: "TASK_STARTING", source: "SOURCE_EXECUTOR", uuid: true}
 	running  = want{state: "TASK_RUNNING", source: "SOURCE_EXECUTOR", uuid: true}
 	killing  = want{state: "TASK_KILLING", source: "SOURCE_EXECUTOR", uuid: true}
 )
 
-// ended is a terminal status from the executor.
+// ended returns a terminal status from the executor.
 func ended(state, message string) want {
 	return want{state: state, source: "SOURCE_EXECUTOR", message: message, uuid: true}
 }
 
-// fromMaster is a status that the master makes: never with a uuid.
+// fromMaster returns a status that the master generates. Such a status never has a UUID.
 func fromMaster(state, reason, message string) want {
 	return want{state: state, source: "SOURCE_MASTER", reason: reason, message: message}
 }
 
-// fromAgent is a status that the agent makes.
+// fromAgent returns a status that the agent generates.
 func fromAgent(state, reason, message string) want {
 	return want{state: state, source: "SOURCE_AGENT", reason: reason, message: message, uuid: true}
 }

@@ -18,7 +18,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// exact judges how late things come as well; how early they may come is always judged.
+// exact enables the upper limits on timing. The lower limits are always checked.
 var exact = flag.Bool("exact", realURL != "",
 	"judge how late things come too: only where nothing else runs on the machine")
 
@@ -26,10 +26,10 @@ const (
 	agentCount      = 2
 	agentResources  = "cpus:4;mem:4096;disk:10000;ports:[31000-31499]"
 	agentAttributes = "rack:r1;zone:z1"
-	// sideBySide is how many tests run at once. They mostly wait, so more than cores.
+	// sideBySide is the number of tests that run in parallel. The tests mostly wait, so it exceeds the number of cores.
 	sideBySide   = 14
 	startTimeout = 2 * time.Minute
-	tasksTimeout = 6 * time.Second // more than the grace period of a kill
+	tasksTimeout = 6 * time.Second // longer than the kill grace period
 )
 
 var (
@@ -75,24 +75,24 @@ func stadionBinary() (string, error) {
 	return binary.path, binary.err
 }
 
-// master is what a test talks to: the real one, or a minimesos of the test's own.
+// master is the master under test: either a real one, or a minimesos that belongs to the test.
 type master struct {
 	t                     *testing.T
 	url                   string
-	faults                string // where minimesos takes orders to misbehave
+	faults                string // URL of the fault injection API of minimesos
 	dir                   string
 	resources, attributes string   // of each agent
-	more                  []string // flags of minimesos
+	more                  []string // additional flags for minimesos
 	proc                  *exec.Cmd
 }
 
-// newMaster lets the test run beside others and gives it a master.
+// newMaster marks the test as parallel and returns a master for it.
 func newMaster(t *testing.T) *master {
 	t.Helper()
 	return newMasterWith(t, agentResources, agentAttributes)
 }
 
-// newMasterWith is newMaster with other agents; a real master has those it has.
+// newMasterWith is like newMaster, but configures the agents. The configuration is ignored for a real master.
 func newMasterWith(t *testing.T, resources, attributes string, more ...string) *master {
 	t.Helper()
 	t.Parallel()
@@ -103,7 +103,7 @@ func newMasterWith(t *testing.T, resources, attributes string, more ...string) *
 		return m
 	}
 	m.dir = t.TempDir()
-	m.start(harness.NewPorts(t).Next(t)) // nobody takes it while the master is away
+	m.start(harness.NewPorts(t).Next(t)) // the port stays reserved during restarts
 	t.Cleanup(func() {
 		m.awaitTasks()
 		m.stop(os.Interrupt)
@@ -112,8 +112,7 @@ func newMasterWith(t *testing.T, resources, attributes string, more ...string) *
 	return m
 }
 
-// awaitTasks waits for the end of the processes of tasks, which do not end with
-// minimesos, and kills what is left of them.
+// awaitTasks waits for the task processes, which outlive minimesos, to exit. It kills any that remain after a timeout.
 func (m *master) awaitTasks() {
 	for deadline := time.Now().Add(tasksTimeout); ; time.Sleep(20 * time.Millisecond) {
 		left := m.processes()
@@ -126,18 +125,18 @@ func (m *master) awaitTasks() {
 		for _, pid := range left {
 			m.t.Logf("process %d of a task is left over", pid)
 			if p, err := os.FindProcess(pid); err == nil {
-				_ = p.Kill() // it may have ended in the meantime
+				_ = p.Kill() // it may already have exited
 			}
 		}
 		deadline = time.Now().Add(tasksTimeout)
 	}
 }
 
-// processes finds what runs for minimesos beside itself: tasks work below its
-// directory, what watches them has it among its arguments.
+// processes returns the PIDs of the tasks and shims of minimesos. A task has its working directory under the minimesos
+// directory, and a shim has that directory in its arguments.
 func (m *master) processes() []int { return m.processesWith("") }
 
-// processesWith finds those that have a text among their arguments.
+// processesWith is like processes, but returns only the processes whose arguments contain text.
 func (m *master) processesWith(text string) []int {
 	all, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -149,7 +148,7 @@ func (m *master) processesWith(text string) []int {
 		if err != nil || m.proc != nil && pid == m.proc.Process.Pid {
 			continue
 		}
-		cwd, _ := os.Readlink(p + "/cwd")      // empty for one of another user, or gone
+		cwd, _ := os.Readlink(p + "/cwd")      // empty if it has exited or belongs to another user
 		args, _ := os.ReadFile(p + "/cmdline") // likewise
 		if (strings.HasPrefix(cwd, m.dir+"/") || strings.Contains(string(args), m.dir+"/")) &&
 			strings.Contains(string(args), text) {
@@ -171,7 +170,7 @@ func (m *master) start(port int) {
 		"--work_dir", m.dir, "--resources", m.resources, "--attributes", m.attributes, "--faults_port", "0")
 	cmd.Args = append(cmd.Args, m.more...)
 	cmd.Stderr = os.Stderr
-	cmd.Env = append(os.Environ(), "DOCKER_HOST=unix:///nonexistent") // as recorded: Mesos without Docker
+	cmd.Env = append(os.Environ(), "DOCKER_HOST=unix:///nonexistent") // the recordings used Mesos without Docker
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		m.t.Fatal(err)
@@ -198,12 +197,12 @@ func (m *master) start(port int) {
 		}
 		m.url, m.faults, m.proc = url, <-faults, cmd
 	case <-time.After(startTimeout):
-		_ = cmd.Process.Kill() // it may have ended in the meantime
+		_ = cmd.Process.Kill() // it may already have exited
 		m.t.Fatalf("minimesos is not ready after %s", startTimeout)
 	}
 }
 
-// stop ends minimesos with a signal and waits for its end.
+// stop sends a signal to minimesos and waits for it to exit.
 func (m *master) stop(sig os.Signal) {
 	if m.proc == nil {
 		return
@@ -218,8 +217,8 @@ func (m *master) stop(sig os.Signal) {
 	m.proc = nil
 }
 
-// gate is a command that takes as long as it takes until open is called with its name; a moment on a real master, whose
-// agents may be elsewhere.
+// gate returns a command that blocks until open is called with the same name. With a real master, whose agents may be
+// remote, the command sleeps briefly instead.
 func (m *master) gate(name string) string {
 	if realURL != "" {
 		return "sleep 2"
@@ -237,7 +236,7 @@ func (m *master) open(t *testing.T, name string) {
 	}
 }
 
-// mark is a command after which marked returns for its name.
+// mark returns a command that makes marked return for the same name.
 func (m *master) mark(name string) string {
 	if realURL != "" {
 		return "true"
@@ -245,7 +244,8 @@ func (m *master) mark(name string) string {
 	return "touch " + filepath.Join(m.dir, name)
 }
 
-// marked waits until commands have come to their marks. On a real master nothing tells, so it gives them time.
+// marked waits until the commands have reached the named marks. With a real master the marks are not observable, so it
+// sleeps instead.
 func (m *master) marked(t *testing.T, names ...string) {
 	t.Helper()
 	if realURL != "" {
@@ -260,7 +260,7 @@ func (m *master) marked(t *testing.T, names ...string) {
 	}
 }
 
-// onlyMinimesos skips what kills or stops processes of the cluster.
+// onlyMinimesos skips the test if it runs against a real master. Use it for tests that kill or stop cluster processes.
 func onlyMinimesos(t *testing.T, recording, why string) {
 	t.Helper()
 	if realURL != "" {

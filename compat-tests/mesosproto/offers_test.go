@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestOffers is what an offer has (REC 03).
+// TestOffers checks the content of an offer (REC 03).
 func TestOffers(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -87,7 +87,7 @@ func TestOffers(t *testing.T) {
 	})
 }
 
-// TestOddOffers are resources and attributes that not every agent has (REC 03).
+// TestOddOffers checks offers with uncommon resources and attributes (REC 03).
 func TestOddOffers(t *testing.T) {
 	m := newMasterWith(t, "cpus:4;mem:4096;disk:10000;ports:[31500-31599,31700-31799];licenses:3;tags:{x,y};cpus(web):1;mem(web):256",
 		"rack:r1;level:3.5;slots:[1-10,20-30]")
@@ -124,7 +124,7 @@ func TestOddOffers(t *testing.T) {
 	})
 }
 
-// decimal is a whole number as the JSON of Mesos has it.
+// decimal formats a number as Mesos does in JSON, where whole numbers end in ".0".
 func decimal(v float64) string {
 	text := encode(v)
 	if !strings.Contains(text, ".") {
@@ -133,8 +133,8 @@ func decimal(v float64) string {
 	return text
 }
 
-// span is a time between two values; rounds come every second. The later one is judged with -exact alone, since a
-// machine may be busy with something else for any time.
+// span is an expected range for a duration, given that offer rounds are one second apart. The upper limit is checked
+// only with -exact, because a busy machine can cause arbitrary delays.
 type span struct{ from, to time.Duration }
 
 func (s span) check(t *testing.T, took time.Duration) {
@@ -144,8 +144,8 @@ func (s span) check(t *testing.T, took time.Duration) {
 	}
 }
 
-// TestFilters is when a declined agent comes back (REC 04). The subtests share
-// two agents, each is for one agent at a time.
+// TestFilters checks when a declined agent is offered again (REC 04). The subtests share two agents, and each uses one
+// agent at a time.
 func TestFilters(t *testing.T) {
 	const round, slack = time.Second, 400 * time.Millisecond
 	after := func(d time.Duration) span { return span{d - slack/4, d + round + slack} }
@@ -203,7 +203,7 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// TestFilterRules are the other facts about filters (REC 04).
+// TestFilterRules checks the remaining facts about filters (REC 04).
 func TestFilterRules(t *testing.T) {
 	t.Run("REVIVE removes filters and offers at once", func(t *testing.T) {
 		m := newMaster(t)
@@ -299,12 +299,12 @@ func offerOfAgent(id string) func(*event) bool {
 	}
 }
 
-// TestAcceptErrors is what is wrong with the offers of an ACCEPT (REC 05).
+// TestAcceptErrors tests ACCEPT calls with invalid offers (REC 05).
 func TestAcceptErrors(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
 	all := f.offers(t, agentCount)
-	g := m.oldFramework().subscribe() // wants nothing: what f gives back is offered to f again
+	g := m.oldFramework().subscribe() // suppressed, so that f gets its declined resources back
 	g.must(t, "SUPPRESS", nil)
 	const intro = "Task launched with invalid offers: "
 	dropped := func(text string) want { return fromMaster("TASK_DROPPED", "REASON_INVALID_OFFERS", intro+text) }
@@ -343,7 +343,7 @@ func TestAcceptErrors(t *testing.T) {
 		g.accept(t, []offer{b}, launch(task("g1", b, "true")))
 		g.course(t, "g1", lost("Offer "+b.ID+" has invalid framework "+f.id+" while framework "+g.id+" is expected"))
 		old := b.ID
-		b = f.offerOf(t, b.AgentID) // used up by the other framework, without RESCIND
+		b = f.offerOf(t, b.AgentID) // consumed by the other framework, without a RESCIND
 		f.never(t, "RESCIND", 0, func(e *event) bool { return e.Type == "RESCIND" && e.Rescind.OfferID.Value == old })
 	})
 	t.Run("offers of two agents", func(t *testing.T) {
@@ -378,7 +378,7 @@ func TestAcceptErrors(t *testing.T) {
 	t.Run("offers of one agent may be joined", func(t *testing.T) { joinedOffers(t, f, b) })
 }
 
-// wholeOffer collects the offers of an agent until one has all of it again.
+// wholeOffer declines partial offers of an agent until one offer contains all of its resources again.
 func (f *framework) wholeOffer(t *testing.T, was offer) offer {
 	t.Helper()
 	for {
@@ -390,7 +390,7 @@ func (f *framework) wholeOffer(t *testing.T, was offer) offer {
 	}
 }
 
-// joinedOffers holds the rest of an agent while a task ends, and so gets two offers of it.
+// joinedOffers obtains two offers for one agent by holding its remaining resources while a task terminates.
 func joinedOffers(t *testing.T, f *framework, o offer) {
 	f.accept(t, []offer{o}, launch(task("y0", o, "sleep 600", obj{"resources": list{cpus(1, "web"), mem(128, "web")}})))
 	first := f.offerOf(t, o.AgentID)
@@ -405,7 +405,7 @@ func joinedOffers(t *testing.T, f *framework, o offer) {
 	f.course(t, "y1", starting, running, ended("TASK_FINISHED", "Command exited with status 0"))
 }
 
-// TestFaultDomain is the domain of an agent in its offer (REC 03).
+// TestFaultDomain checks that an offer includes the agent's fault domain (REC 03).
 func TestFaultDomain(t *testing.T) {
 	m := newMasterWith(t, agentResources, agentAttributes, "--domain", "r1/z1")
 	onlyMinimesos(t, "03", "agents with --domain are needed")
@@ -415,8 +415,8 @@ func TestFaultDomain(t *testing.T) {
 	}
 }
 
-// TestOfferTimeout: a master with --offer_timeout takes offers back that are held too
-// long (source: master.cpp).
+// TestOfferTimeout checks that a master with --offer_timeout rescinds offers that are held for too long (source:
+// master.cpp).
 func TestOfferTimeout(t *testing.T) {
 	m := newMasterWith(t, agentResources, agentAttributes, "--offer_timeout", "300")
 	onlyMinimesos(t, "none (source)", "a master with --offer_timeout is needed")

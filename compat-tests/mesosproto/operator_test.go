@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// agentAt is the agent of an offer, spoken to as a master is.
+// agentAt returns a handle for sending HTTP requests to the agent of an offer.
 func agentAt(t *testing.T, o offer) *master {
 	t.Helper()
 	u, _ := o.Raw["url"].(obj)
@@ -21,7 +21,7 @@ func agentAt(t *testing.T, o offer) *master {
 	return &master{t: t, url: fmt.Sprintf("http://%v:%v", a["ip"], a["port"])}
 }
 
-// TestEndpoints is what is read beside the scheduler API (REC 33).
+// TestEndpoints tests the read-only endpoints outside the scheduler API (REC 33).
 func TestEndpoints(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"webui_url": "http://fw:1/", "hostname": "fwhost"}).subscribe()
@@ -146,7 +146,7 @@ func testOperatorCalls(t *testing.T, m *master) {
 	})
 }
 
-// testFiles reads the sandbox of web.1 as a tail does.
+// testFiles reads the sandbox of web.1 as a log follower would.
 func testFiles(t *testing.T, f *framework, o offer, st status) {
 	a := agentAt(t, o)
 	latest := "/frameworks/" + f.id + "/executors/web.1/runs/latest"
@@ -262,7 +262,7 @@ func testFiles(t *testing.T, f *framework, o offer, st status) {
 	}
 }
 
-// TestOperatorStream is SUBSCRIBE of the operator API (REC 34).
+// TestOperatorStream tests the SUBSCRIBE call of the operator API (REC 34).
 func TestOperatorStream(t *testing.T) {
 	m := newMaster(t)
 	ctx, cancel := context.WithCancel(context.Background())

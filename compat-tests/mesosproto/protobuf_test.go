@@ -79,7 +79,7 @@ func (s *protoStream) until(t *testing.T, kind scheduler.Event_Type) *scheduler.
 	}
 }
 
-// send is a call in protobuf.
+// send sends a call encoded as protobuf.
 func (s *protoStream) send(t *testing.T, call *scheduler.Call) {
 	t.Helper()
 	b, err := call.Marshal()
@@ -114,7 +114,7 @@ func protoTask(id, command string, o *mesos.Offer) mesos.TaskInfo {
 		Resources: []mesos.Resource{scalar("cpus", 0.1), scalar("mem", 32)}}
 }
 
-// TestProtobuf is the other codec: same framing, same calls (REC 01).
+// TestProtobuf checks that protobuf uses the same framing and calls as JSON (REC 01).
 func TestProtobuf(t *testing.T) {
 	m := newMaster(t)
 	t.Run("call in JSON, stream in protobuf", func(t *testing.T) {
@@ -176,11 +176,9 @@ func TestProtobuf(t *testing.T) {
 	})
 }
 
-// TestMesosGoScheduler is the flow of the example scheduler that mesos-go
-// publishes, with command tasks: its controller subscribes, launches upon offers,
-// acknowledges by rule and revives, until all tasks have finished.
-// It does so in protobuf: the JSON codec of mesos-go 0.0.11 does not know the
-// capability QUOTA_V2, which every Mesos 1.12 master sends.
+// TestMesosGoScheduler runs the flow of mesos-go's example scheduler with command tasks. Its controller subscribes,
+// launches tasks on offers, acknowledges updates and revives until all tasks have finished. The test uses protobuf,
+// because the JSON codec of mesos-go 0.0.11 does not know the capability QUOTA_V2, which every Mesos 1.12 master sends.
 func TestMesosGoScheduler(t *testing.T) {
 	runExample(t, newMaster(t), codecs.ByMediaType[codecs.MediaTypeProtobuf])
 }
@@ -252,9 +250,8 @@ func runExample(t *testing.T, m *master, media encoding.Codec) {
 	}
 }
 
-// TestMesosGoCommand runs the program that mesos-go publishes for a command on a
-// cluster, msh, as it is: it subscribes, launches a task or a group of one,
-// acknowledges and ends with the status of the command.
+// TestMesosGoCommand runs the unmodified msh tool of mesos-go, which runs a command on a cluster. The tool subscribes,
+// launches a task or a single-task group, acknowledges updates and exits with the command's status.
 func TestMesosGoCommand(t *testing.T) {
 	m := newMaster(t)
 	path := filepath.Join(t.TempDir(), "msh")

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// question is one entry of RECONCILE, or a KILL.
+// question returns one entry of a RECONCILE call, which is also the body of a KILL call.
 func question(id, agent string) obj {
 	q := obj{"task_id": obj{"value": id}}
 	if agent != "" {
@@ -14,7 +14,7 @@ func question(id, agent string) obj {
 	return q
 }
 
-// ask sends a KILL or a RECONCILE of one task.
+// ask sends a KILL or a RECONCILE for one task.
 func (f *framework) ask(t *testing.T, kind, id, agent string) {
 	t.Helper()
 	if kind == "KILL" {
@@ -24,8 +24,8 @@ func (f *framework) ask(t *testing.T, kind, id, agent string) {
 	f.must(t, kind, obj{"tasks": list{question(id, agent)}})
 }
 
-// TestTableOfUnknownTasks is the table "KILL of an unknown task and reconciliation"
-// for PARTITION_AWARE frameworks and others (REC 13, 14, 15).
+// TestTableOfUnknownTasks covers the table "KILL of an unknown task and reconciliation" for frameworks with and without
+// PARTITION_AWARE (REC 13, 14, 15).
 func TestTableOfUnknownTasks(t *testing.T) {
 	m := newMaster(t)
 	for _, fw := range []struct {
@@ -81,7 +81,7 @@ func TestTableOfUnknownTasks(t *testing.T) {
 	}
 }
 
-// TestReconcile is what is asked in other ways (REC 15).
+// TestReconcile tests the other forms of reconciliation (REC 15).
 func TestReconcile(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil)
@@ -123,8 +123,8 @@ func TestReconcile(t *testing.T) {
 	}
 }
 
-// TestReconcileUnacknowledged: the answer is what the agent has forwarded; after a
-// reconnect it is sent again at once (REC 15).
+// TestReconcileUnacknowledged checks that reconciliation returns the state that the agent has forwarded, and that an
+// unacknowledged update is resent immediately after a reconnect (REC 15).
 func TestReconcileUnacknowledged(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -140,7 +140,7 @@ func TestReconcileUnacknowledged(t *testing.T) {
 		t.Error("no executor_pid")
 	}
 	t.Run("explicit is TASK_KILLING although the task is dead", func(t *testing.T) {
-		time.Sleep(time.Second) // the task ends, which nothing may tell yet
+		time.Sleep(time.Second) // the task exits, but no update may report that yet
 		g.ask(t, "RECONCILE", "r1", "")
 		g.course(t, "r1", reconciled("TASK_KILLING", "Latest task state"))
 	})

@@ -8,7 +8,7 @@ import (
 
 const principal = "framework"
 
-// owned is a resource under a dynamic reservation of the framework's principal.
+// owned returns a resource with a dynamic reservation for the framework's principal.
 func owned(r obj, labels ...any) obj {
 	res := obj{"type": "DYNAMIC", "role": "web", "principal": principal}
 	if len(labels) > 0 {
@@ -25,7 +25,7 @@ func reserved(r, reservation obj) obj {
 	return out
 }
 
-// volume makes a disk a persistent volume.
+// volume turns a disk resource into a persistent volume.
 func volume(disk obj, id, path string) obj {
 	out := obj{"disk": obj{"persistence": obj{"id": id, "principal": principal},
 		"volume": obj{"container_path": path, "mode": "RW"}}}
@@ -47,7 +47,7 @@ func operation(kind string, id string, resources ...obj) obj {
 	return op
 }
 
-// part is the reserved part of an offer: cpus and the persistent volumes' ids.
+// part returns the reserved CPUs and the IDs of the persistent volumes in an offer.
 func part(o offer) (reservedCpus float64, volumes []string) {
 	for _, r := range o.Resources {
 		if r.Name == "cpus" && len(r.Reserv) > 0 {
@@ -61,7 +61,7 @@ func part(o offer) (reservedCpus float64, volumes []string) {
 	return reservedCpus, volumes
 }
 
-// TestReserve is RESERVE to UNRESERVE without feedback (REC 19).
+// TestReserve tests the operations from RESERVE to UNRESERVE without operation feedback (REC 19).
 func TestReserve(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"principal": principal}).subscribe()
@@ -179,7 +179,7 @@ func (f *framework) outcome(t *testing.T, id, state, message string) operationSt
 	return st
 }
 
-// TestOperations is feedback, and operations that are invalid (REC 20).
+// TestOperations tests operation feedback and invalid operations (REC 20).
 func TestOperations(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"principal": principal}).subscribe()
@@ -319,7 +319,7 @@ func TestOperations(t *testing.T) {
 	})
 }
 
-// TestOperationsNotAcknowledged: statuses of operations come again too (REC 20, timings).
+// TestOperationsNotAcknowledged checks that unacknowledged operation statuses are resent (REC 20, timings).
 func TestOperationsNotAcknowledged(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"principal": principal})

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// restart kills minimesos as kill -9 does and starts it on its old port.
+// restart kills minimesos with SIGKILL and starts it again on the same port.
 func (m *master) restart(t *testing.T) {
 	t.Helper()
 	u, err := url.Parse(m.url)
@@ -20,15 +20,15 @@ func (m *master) restart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Mesos loses its master alone; here the agents die too, and what they have just
-	// reported they may report once more. That is not what the tests are about.
+	// In a real cluster only the master would die. Here the agents die too and could repeat their latest updates, so
+	// let those updates settle first.
 	time.Sleep(500 * time.Millisecond)
 	m.stop(os.Kill)
 	m.start(port)
 }
 
-// TestMasterRestart: the process dies and another one takes over (REC 29). In the
-// minimesos the agents are in the same process and come back with it.
+// TestMasterRestart kills the master and lets a new one take over (REC 29). In minimesos, the agents run in the same
+// process and restart with it.
 func TestMasterRestart(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "29", "the master process has to be killed")
@@ -102,8 +102,8 @@ func TestMasterRestart(t *testing.T) {
 	})
 }
 
-// TestMasterRestartAgentsAway: until the agents are back, nothing is said of their
-// tasks (REC 29).
+// TestMasterRestartAgentsAway checks that a new master reports nothing about tasks until their agents have reregistered
+// (REC 29).
 func TestMasterRestartAgentsAway(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "29", "the agents have to stay away longer than the master")
@@ -127,7 +127,7 @@ func TestMasterRestartAgentsAway(t *testing.T) {
 				f.ask(t, kind, id, o.AgentID)
 			}
 			f.ask(t, kind, "stray", "nosuch")
-			f.course(t, "stray", reconciled("TASK_UNKNOWN", "Task is unknown")) // answered behind the others
+			f.course(t, "stray", reconciled("TASK_UNKNOWN", "Task is unknown")) // its response arrives after any others
 			f.never(t, "UPDATE", 0, func(e *event) bool { return e.Type == "UPDATE" })
 		})
 	}
@@ -147,7 +147,7 @@ func TestMasterRestartAgentsAway(t *testing.T) {
 	})
 }
 
-// TestMasterRestartWithoutFramework: the agents bring the framework back (REC 29b).
+// TestMasterRestartWithoutFramework checks that a new master recovers the framework from the agents (REC 29b).
 func TestMasterRestartWithoutFramework(t *testing.T) {
 	m := newMaster(t)
 	onlyMinimesos(t, "29b", "the master process has to be killed")

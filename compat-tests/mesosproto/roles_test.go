@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestSuppress is SUPPRESS and REVIVE (REC 16).
+// TestSuppress tests SUPPRESS and REVIVE (REC 16).
 func TestSuppress(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"roles": list{"web", "db"}}).subscribe()
@@ -94,7 +94,8 @@ func TestSuppress(t *testing.T) {
 	})
 }
 
-// TestUpdateFramework: success is 200, and what SUBSCRIBE ignores is refused (REC 17).
+// TestUpdateFramework checks that UPDATE_FRAMEWORK returns 200 on success and rejects the changes that SUBSCRIBE
+// ignores (REC 17).
 func TestUpdateFramework(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -202,7 +203,7 @@ func TestUpdateFramework(t *testing.T) {
 	}
 }
 
-// TestRoles is a framework with several (REC 18).
+// TestRoles tests a framework with several roles (REC 18).
 func TestRoles(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"roles": list{"web", "db", "ops/night"}}).subscribe()

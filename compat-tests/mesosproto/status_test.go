@@ -14,7 +14,7 @@ import (
 
 const status0 = "Command exited with status 0"
 
-// TestLaunch is a good task in full (REC 10).
+// TestLaunch checks the status updates of a successful task in full (REC 10).
 func TestLaunch(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -63,7 +63,8 @@ func TestLaunch(t *testing.T) {
 	})
 }
 
-// TestNotAcknowledged: one update per task is in flight and comes again (REC 11, timings).
+// TestNotAcknowledged checks that only one update per task is in flight, and that it is resent until it is acknowledged
+// (REC 11, timings).
 func TestNotAcknowledged(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil)
@@ -73,7 +74,7 @@ func TestNotAcknowledged(t *testing.T) {
 	f.accept(t, []offer{o}, launch(task("na", o, "sleep 600")))
 	first := f.await("update", patience, updateOf("na"))
 	st := first.Update.Status
-	f.offerOf(t, o.AgentID) // the rest
+	f.offerOf(t, o.AgentID) // the agent's remaining resources
 	t.Run("first again after 10 s, the same byte for byte", func(t *testing.T) {
 		next := f.awaitIn(t, "update", 10*time.Second+patience, updateOf("na"))
 		span{7 * time.Second, 11500 * time.Millisecond}.check(t, next.at.Sub(first.at))
@@ -107,7 +108,7 @@ func TestNotAcknowledged(t *testing.T) {
 	start := time.Now()
 	f.must(t, "KILL", obj{"task_id": obj{"value": "na"}})
 	t.Run("later updates wait; the timer starts anew for each", func(t *testing.T) {
-		next := f.update(t, "na", "TASK_RUNNING") // again, not KILLING
+		next := f.update(t, "na", "TASK_RUNNING") // resent instead of TASK_KILLING
 		span{7 * time.Second, 11500 * time.Millisecond}.check(t, time.Since(start))
 		f.acknowledge(f.streamID(), next)
 		kill := f.course(t, "na", killing)
@@ -121,7 +122,7 @@ func TestNotAcknowledged(t *testing.T) {
 	})
 }
 
-// TestEnds is the table of states as far as a task brings them about itself (REC 12).
+// TestEnds covers the terminal states that a task causes itself (REC 12).
 func TestEnds(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -132,7 +133,7 @@ func TestEnds(t *testing.T) {
 			http.NotFound(w, r)
 			return
 		}
-		_, _ = w.Write([]byte("hello")) // the fetcher judges what arrives
+		_, _ = w.Write([]byte("hello")) // the fetcher checks the content
 	}))
 	defer files.Close()
 	fetch := func(name, command string) obj {
@@ -193,7 +194,7 @@ func TestEnds(t *testing.T) {
 	})
 }
 
-// TestExecutorDies: the process tree of the task goes with the executor (REC 12).
+// TestExecutorDies checks that a task's process tree is terminated with its executor (REC 12).
 func TestExecutorDies(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -207,7 +208,7 @@ func TestExecutorDies(t *testing.T) {
 	}
 }
 
-// TestKill is KILL in its forms (REC 13, 13b).
+// TestKill tests the variants of KILL (REC 13, 13b).
 func TestKill(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -233,7 +234,7 @@ func TestKill(t *testing.T) {
 	for _, c := range commands {
 		f.course(t, c.id, starting, running)
 	}
-	m.marked(t, "k2", "k3", "k7", "k4") // the traps
+	m.marked(t, "k2", "k3", "k7", "k4") // wait until the signal traps are set
 	kill := func(t *testing.T, id string, more obj) {
 		t.Helper()
 		body := obj{"task_id": obj{"value": id}}
@@ -279,7 +280,7 @@ func TestKill(t *testing.T) {
 		}
 	})
 	t.Run("right after the launch", func(t *testing.T) {
-		// A file that never comes keeps the task from its executor, however late the KILL is.
+		// A download that never finishes keeps the task from reaching its executor, however late the KILL arrives.
 		files := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-t.Context().Done() }))
 		t.Cleanup(files.Close)
 		f.accept(t, all[1:2], launch(task("early", all[1], "",
@@ -290,8 +291,8 @@ func TestKill(t *testing.T) {
 	})
 }
 
-// TestKillOfHTTPCommandExecutor: it obeys the policy of a KILL and of a drain, and a
-// second, shorter one (REC 13b, 27).
+// TestKillOfHTTPCommandExecutor checks that the HTTP command executor honors the kill policy of a KILL and of a drain,
+// including a second, shorter policy (REC 13b, 27).
 func TestKillOfHTTPCommandExecutor(t *testing.T) {
 	m := newMasterWith(t, agentResources, agentAttributes, "--http_command_executor")
 	onlyMinimesos(t, "13b", "agents with --http_command_executor are needed")
@@ -351,14 +352,14 @@ func TestKillOfHTTPCommandExecutor(t *testing.T) {
 	})
 }
 
-// sandboxFiles counts the files of a name in all sandboxes of minimesos.
+// sandboxFiles counts the files with the given name in all sandboxes of minimesos.
 func (m *master) sandboxFiles(name string) int {
 	n := 0
 	err := filepath.WalkDir(m.dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Name() == name && !d.IsDir() {
 			n++
 		}
-		return nil // what goes away meanwhile does not count
+		return nil // ignore files that disappear during the walk
 	})
 	if err != nil {
 		m.t.Fatal(err)
@@ -366,7 +367,8 @@ func (m *master) sandboxFiles(name string) int {
 	return n
 }
 
-// TestKillWithoutCapabilities: no TASK_KILLING, and TASK_LOST for the unknown (REC 14).
+// TestKillWithoutCapabilities checks that a framework without the capabilities receives no TASK_KILLING, and receives
+// TASK_LOST for an unknown task (REC 14).
 func TestKillWithoutCapabilities(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(obj{"capabilities": capabilities("MULTI_ROLE")}).subscribe()
@@ -375,7 +377,7 @@ func TestKillWithoutCapabilities(t *testing.T) {
 		task("p2", o, `trap "" TERM; `+m.mark("p2")+`; while true; do sleep 0.1; done`)))
 	f.course(t, "p1", starting, running)
 	f.course(t, "p2", starting, running)
-	m.marked(t, "p2") // the trap
+	m.marked(t, "p2") // wait until the signal trap is set
 	start := time.Now()
 	for _, id := range []string{"p1", "p2"} {
 		f.must(t, "KILL", obj{"task_id": obj{"value": id}})

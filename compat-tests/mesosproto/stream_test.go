@@ -11,14 +11,14 @@ const (
 	removed    = "Framework has been removed"
 )
 
-// twin is another connection for the id of a framework.
+// twin returns a second scheduler with the same framework ID.
 func (f *framework) twin(changes obj) *framework {
 	g := f.m.framework(changes)
 	g.id = f.id
 	return g
 }
 
-// refusedWith subscribes and wants one ERROR and the end.
+// refusedWith subscribes and expects one ERROR event with the given text, followed by the end of the stream.
 func (f *framework) refusedWith(t *testing.T, text string) {
 	t.Helper()
 	f.open(typeJSON)
@@ -32,8 +32,8 @@ func (f *framework) refusedWith(t *testing.T, text string) {
 	}
 }
 
-// framework looks a framework up in the list of the master; nil when it is not in
-// the section ("frameworks" or "completed_frameworks").
+// lookup finds a framework in a section ("frameworks" or "completed_frameworks") of the master's list. It returns nil
+// if the framework is not there.
 func (m *master) lookup(section, id string) obj {
 	m.t.Helper()
 	all, _ := m.get("/frameworks")[section].(list)
@@ -45,7 +45,7 @@ func (m *master) lookup(section, id string) obj {
 	return nil
 }
 
-// eventually polls what no event tells.
+// eventually polls a condition for which there is no event.
 func eventually(t *testing.T, what string, within time.Duration, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(within); !holds(); time.Sleep(20 * time.Millisecond) {
@@ -55,7 +55,7 @@ func eventually(t *testing.T, what string, within time.Duration, holds func() bo
 	}
 }
 
-// TestSubscribed is the first event in full (REC 02).
+// TestSubscribed checks the SUBSCRIBED event in full (REC 02).
 func TestSubscribed(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil)
@@ -103,7 +103,7 @@ func TestSubscribed(t *testing.T) {
 	})
 }
 
-// TestTakeover: a second SUBSCRIBE always wins (REC 02).
+// TestTakeover checks that a second SUBSCRIBE always replaces the first (REC 02).
 func TestTakeover(t *testing.T) {
 	m := newMaster(t)
 	a := m.framework(nil).subscribe()
@@ -168,7 +168,7 @@ func TestTakeover(t *testing.T) {
 	}
 }
 
-// TestTeardown: the end that a framework asks for (REC 31).
+// TestTeardown tests a framework that requests its own removal (REC 31).
 func TestTeardown(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -214,7 +214,7 @@ func TestTeardown(t *testing.T) {
 	})
 }
 
-// TestDisconnect: the framework goes away (REC 30).
+// TestDisconnect tests a framework that disconnects (REC 30).
 func TestDisconnect(t *testing.T) {
 	m := newMaster(t)
 	t.Run("failover_timeout 0 removes at once and kills the tasks", func(t *testing.T) {
@@ -277,10 +277,11 @@ func TestDisconnect(t *testing.T) {
 	})
 }
 
-// completedKept is how many frameworks a master remembers after their end.
+// completedKept is the number of completed frameworks that a master remembers.
 const completedKept = 50
 
-// TestForgottenFrameworks: only so many removed ids are refused (source; timings).
+// TestForgottenFrameworks checks that the master rejects only the IDs of the most recently removed frameworks (from the
+// Mesos source; timings).
 func TestForgottenFrameworks(t *testing.T) {
 	m := newMaster(t)
 	first := m.framework(nil).subscribe()

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestInvalidTasks launches all at once: what is wrong with one task does not
-// touch the others (REC 06; those with an id that begins with s are from the source).
+// TestInvalidTasks launches all its tasks at once, because an invalid task must not affect the others (REC 06). The
+// cases whose ID starts with "s" come from the Mesos source.
 func TestInvalidTasks(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -118,7 +118,7 @@ func TestInvalidTasks(t *testing.T) {
 		{"limits below the request", "e13", obj{"limits": obj{"cpus": obj{"value": 0.05}}},
 			"The cpu limit must be greater than or equal to the cpu request"},
 	}
-	var operations []obj // one for each: a resource in a wrong form spoils its whole operation (Master::accept)
+	var operations []obj // one per task, because a malformed resource fails its whole operation (Master::accept)
 	for _, c := range cases {
 		operations = append(operations, launch(task(c.id, o, "true", c.changes)))
 	}
@@ -134,7 +134,7 @@ func TestInvalidTasks(t *testing.T) {
 	t.Run("unused part is offered at the next round", func(t *testing.T) { f.offerOf(t, o.AgentID) })
 }
 
-// TestBorderlineTasks are those that look wrong and run (REC 06).
+// TestBorderlineTasks tests tasks that look invalid but run (REC 06).
 func TestBorderlineTasks(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -166,8 +166,8 @@ func TestBorderlineTasks(t *testing.T) {
 	})
 }
 
-// TestFieldsOfTasks: what protobuf requires is a 400 for the whole ACCEPT, and the
-// offer stays good (REC 06).
+// TestFieldsOfTasks checks that a missing required protobuf field fails the whole ACCEPT with 400, and that the offer
+// remains valid (REC 06).
 func TestFieldsOfTasks(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -193,7 +193,7 @@ func TestFieldsOfTasks(t *testing.T) {
 	t.Run("offer is still good", func(t *testing.T) { f.run(t, "good", o) })
 }
 
-// TestTaskIDs: ids that are in use (REC 06).
+// TestTaskIDs tests task IDs that are already in use (REC 06).
 func TestTaskIDs(t *testing.T) {
 	m := newMaster(t)
 	f := m.framework(nil).subscribe()
@@ -234,7 +234,7 @@ func TestTaskIDs(t *testing.T) {
 		f.course(t, "good", running, ended("TASK_FINISHED", status0))
 	})
 	t.Run("the same some seconds later", func(t *testing.T) {
-		for { // nothing tells of the executor's end
+		for { // no event reports the executor's exit
 			o := f.offerOf(t, all[0].AgentID)
 			f.accept(t, []offer{o}, launch(task("good", o, "true")))
 			st := f.awaitIn(t, "update", patience, updateOf("good")).Update.Status

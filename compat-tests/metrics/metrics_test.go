@@ -16,7 +16,7 @@ const limit = 2 * time.Minute
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// still are the metrics that this run does not move, and why.
+// still lists the metrics that this test does not change, with the reason.
 var still = map[string]string{
 	"http.responses.1xx.rate.meter":                     "the server has no 1xx of its own",
 	"http.responses.5xx.rate.meter":                     "a 5xx is an error of the server",
@@ -57,7 +57,8 @@ var still = map[string]string{
 
 type object = map[string]any
 
-// TestAllMove runs one of everything and wants a value other than zero of every metric that is not in the list.
+// TestAllMove triggers every kind of operation and expects a nonzero value for every metric that is not listed in
+// still.
 func TestAllMove(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -78,7 +79,7 @@ func TestAllMove(t *testing.T) {
 	w.refusals()
 	w.methods()
 	w.versions()
-	w.until("no offers are wanted", "mesos.calls.suppress.counter") // before a job waits for good
+	w.until("no offers are wanted", "mesos.calls.suppress.counter") // must precede the job that waits forever
 	w.jobs()
 	stream.Cancel()
 	harness.Await(t, limit, "every metric has moved", func() (bool, string) {
@@ -99,11 +100,11 @@ func TestAllMove(t *testing.T) {
 	}
 }
 
-// run is a server with what its metrics have shown so far.
+// run is a server and the metrics that it has reported so far.
 type run struct {
 	*testing.T
 	*harness.API
-	moved map[string]bool // by name without prefix: was other than zero at some time
+	moved map[string]bool // metrics that have been nonzero, by name without the prefix
 }
 
 // look reads all metrics.
@@ -144,7 +145,7 @@ func (w *run) quiet() {
 	})
 }
 
-// launches starts an app with a health check, a pod, a resident app and tasks that fail and finish.
+// launches starts an app with a health check, a pod, a resident app, and tasks that fail or finish.
 func (w *run) launches() {
 	web := object{"id": "/web", "cmd": "exec python3 -S -m http.server $PORT0 --bind $HOST", "cpus": 0.1, "mem": 32,
 		"portDefinitions": []any{object{"port": 0}},
@@ -169,7 +170,7 @@ func (w *run) launches() {
 	}
 }
 
-// kills ends a task that does not want to end, so that the kill can be seen in flight.
+// kills kills a task that ignores SIGTERM, so that the kill can be observed in flight.
 func (w *run) kills() {
 	w.Must(http.MethodPost, "/v2/apps", object{"id": "/stubborn",
 		"cmd": "trap '' TERM; while true; do sleep 0.1; done", "cpus": 0.1, "mem": 32,
@@ -183,7 +184,7 @@ func (w *run) kills() {
 	w.quiet()
 }
 
-// refusals starts as many deployments as may run, and one more.
+// refusals starts the maximum number of deployments and then one more.
 func (w *run) refusals() {
 	for n := range 2 {
 		w.Must(http.MethodPost, "/v2/apps", object{"id": fmt.Sprintf("/big%d", n), "cmd": "sleep 1", "cpus": 1000,
@@ -197,7 +198,7 @@ func (w *run) refusals() {
 	w.quiet()
 }
 
-// methods asks with every method, for a redirection and for a compressed answer.
+// methods sends requests with every HTTP method, and requests that cause a redirect and a compressed response.
 func (w *run) methods() {
 	for _, method := range []string{"GET", "HEAD", "OPTIONS", "PATCH", "PUT", "TRACE"} {
 		w.Do(method, "/v2/apps", nil)
@@ -215,7 +216,7 @@ func (w *run) methods() {
 	_ = res.Body.Close()
 }
 
-// versions makes so many changes that old versions are looked for.
+// versions makes enough changes to trigger the garbage collection of old versions.
 func (w *run) versions() {
 	for n := range 110 {
 		w.Must(http.MethodPut, "/v2/apps/many", object{"id": "/many", "cmd": fmt.Sprint("sleep ", n), "instances": 0,
@@ -226,7 +227,7 @@ func (w *run) versions() {
 	}
 }
 
-// jobs runs one by its schedule that fails, and one that finds no agent.
+// jobs starts a scheduled job that fails and a job that fits on no agent.
 func (w *run) jobs() {
 	w.Must(http.MethodPost, "/v1/scheduler/iso8601",
 		`{"name":"fails","command":"sleep 1; exit 1","retries":0,"schedule":"R1//PT1H"}`)

@@ -30,9 +30,9 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // cluster is an emulated Mesos with real processes, an etcd, and a directory in ZooKeeper for Marathon's election.
 type cluster struct {
 	*testing.T
-	version  string      // that Marathon reports
-	password string      // of Marathon's API and of its ZooKeeper nodes; empty for none
-	tls      *tls.Config // of Marathon, which then runs as with --disable_http; nil for plain HTTP
+	version  string      // the version that Marathon reports
+	password string      // for Marathon's API and ZooKeeper nodes; empty for none
+	tls      *tls.Config // if set, Marathon serves only HTTPS, as with --disable_http
 
 	workDir, master string
 	ports           *harness.Ports
@@ -121,7 +121,8 @@ func (c *cluster) serverArgs(port int, flags ...string) []string {
 		"--mesos_authentication_principal", principal, "--min_revive_offers_interval", "100"}, flags...)
 }
 
-// expectExit runs the binary to its end, checks the exit code and that the output has every phrase, and returns it.
+// expectExit runs the binary to completion, checks its exit code and that its output contains every phrase, and returns
+// the output.
 func (c *cluster) expectExit(code int, args []string, phrases ...string) string {
 	c.Helper()
 	cmd := exec.CommandContext(c.Context(), harness.Binary(c), args...)
@@ -155,7 +156,7 @@ func (c *cluster) processes(tasks int) (pids map[string][]int) {
 }
 
 // expectNoRestart waits until Mesos has confirmed the given number of tasks to the scheduler behind api. It then checks
-// that exactly so many tasks run, and that those in before still have their processes.
+// that exactly that many tasks are running, and that the tasks in before still have the same processes.
 func (c *cluster) expectNoRestart(api *harness.API, before map[string][]int, tasks int) {
 	c.Helper()
 	harness.Await(c, limit, "every task has been reconciled", func() (bool, string) {

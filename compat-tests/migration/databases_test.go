@@ -15,10 +15,11 @@ import (
 
 type object = map[string]any
 
-// keeps is what a database runs here: it writes its first task's id to its volume, once, and waits.
+// keeps is the command of a test database. It writes the ID of its first task to its volume and then sleeps.
 const keeps = `test -s data/word || echo "$MESOS_TASK_ID" > data/word; exec sleep 1000`
 
-// database is an app with a volume at data; hosts is what its agents' names match.
+// database returns an app with a persistent volume mounted at data. hosts is a pattern for the host names of its
+// agents.
 func database(id string, instances int, hosts string) object {
 	volume := object{"containerPath": "data", "mode": "RW", "persistent": object{"size": 16}}
 	return object{"id": id, "cmd": keeps, "cpus": 0.05, "mem": 16, "instances": instances, "portDefinitions": []any{},
@@ -26,7 +27,7 @@ func database(id string, instances int, hosts string) object {
 		"container":   object{"type": "MESOS", "volumes": []any{volume}}}
 }
 
-// databasePod is the same as a pod.
+// databasePod is like database, but returns a pod.
 func databasePod(instances int, hosts string) object {
 	constraint := object{"fieldName": "hostname", "operator": "LIKE", "value": hosts}
 	container := object{"name": "db", "resources": object{"cpus": 0.05, "mem": 16},
@@ -38,7 +39,7 @@ func databasePod(instances int, hosts string) object {
 		"scheduling": object{"placement": object{"constraints": []any{constraint}}}}
 }
 
-// words reads the files of all n databases that run, by the persistence ids of their volumes.
+// words waits for n running databases and returns the content of their files, by persistence ID.
 func words(t *testing.T, api *harness.API, dir string, n int) (out map[string]string) {
 	t.Helper()
 	type volumes []struct{ PersistenceID string }
@@ -75,7 +76,7 @@ func words(t *testing.T, api *harness.API, dir string, n int) (out map[string]st
 			if len(volumes) != 1 {
 				t.Fatalf("%s has volumes %v", id, volumes)
 			}
-			for _, pid := range harness.TaskPids(t, dir)[id] { // some of them may end at any time
+			for _, pid := range harness.TaskPids(t, dir)[id] { // any of these processes may exit at any time
 				if word, err := os.ReadFile(fmt.Sprintf("/proc/%d/cwd/data/word", pid)); err == nil && len(word) > 0 {
 					out[volumes[0].PersistenceID] = string(word)
 				}
@@ -86,7 +87,7 @@ func words(t *testing.T, api *harness.API, dir string, n int) (out map[string]st
 	return out
 }
 
-// command runs the binary to its end.
+// command runs the binary to completion and returns its output.
 func command(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(harness.Binary(t), args...).CombinedOutput()
@@ -96,8 +97,8 @@ func command(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// TestDatabases: a server of this kind in Marathon's place has databases that run, are suspended, scaled down and out
-// of reach. After the move every one of them, scaled up again, finds its file (U3).
+// TestDatabases uses a Stadion server in place of Marathon, with databases that are running, suspended, scaled down and
+// unreachable. After the migration and scaling up again, every database must find its file (U3).
 func TestDatabases(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -160,8 +161,8 @@ func TestDatabases(t *testing.T) {
 	}
 }
 
-// TestRestoredState: a backup that is older than a database is no reason to destroy its volume. It is listed, the
-// database finds it when it is made again, and goes when somebody asks for that.
+// TestRestoredState checks that restoring a backup that predates a database does not destroy its volume. The volume is
+// listed as orphaned, is reused if the database is recreated, and is deleted only on request.
 func TestRestoredState(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -215,7 +216,7 @@ func TestRestoredState(t *testing.T) {
 
 type volume struct{ ID, PersistenceID, State string }
 
-// orphans waits until n volumes are kept for nobody.
+// orphans waits until there are n orphaned volumes and returns them.
 func orphans(t *testing.T, api *harness.API, n int) (out []volume) {
 	t.Helper()
 	harness.Await(t, limit, fmt.Sprint(n, " orphaned volumes"), func() (bool, string) {

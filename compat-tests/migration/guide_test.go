@@ -20,11 +20,11 @@ import (
 type guide struct {
 	*cluster
 	dir, marathonURL string
-	port             int      // of the server that the guide starts
-	blocks           []string // not yet run
+	port             int      // port of the server that the guide starts
+	blocks           []string // code blocks that have not been run yet
 }
 
-// openGuide fails the test at its end unless every command of the section has been run.
+// openGuide loads the commands of one section of the guide. The test fails if it finishes without running all of them.
 func (c *cluster) openGuide(section, marathonURL string) *guide {
 	for _, name := range []string{"bash", "curl", "jq"} {
 		harness.RequireProgram(c.T, name)
@@ -47,7 +47,7 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 	return g
 }
 
-// next returns the next block, which has to start with prefix, with the addresses of the test.
+// next returns the next code block with the test's addresses substituted. The block must start with prefix.
 func (g *guide) next(prefix string) string {
 	g.Helper()
 	if len(g.blocks) == 0 || !strings.HasPrefix(g.blocks[0], prefix) {
@@ -81,7 +81,7 @@ func (g *guide) start(command string, port int) *harness.Process {
 		fmt.Sprint("MARATHON_HTTP_PORT=", port)}, "-c", "exec "+command)
 }
 
-// changeDefinitions makes one change of every kind that a revert has to reapply. It ends as many tasks as it starts.
+// changeDefinitions makes one change of every kind that a revert has to reapply. It stops as many tasks as it starts.
 func changeDefinitions(t *testing.T, api *harness.API) {
 	api.Must(http.MethodPut, "/v2/apps/alone", object{"instances": 2})
 	api.Must(http.MethodPost, "/v2/pods", sleepingPod("/fresh/pod"))
@@ -91,7 +91,7 @@ func changeDefinitions(t *testing.T, api *harness.API) {
 	quiet(t, api)
 }
 
-// survivors removes the tasks that changeDefinitions ends.
+// survivors removes the tasks that changeDefinitions stops from pids.
 func survivors(pids map[string][]int) map[string][]int {
 	for id := range pids {
 		if strings.HasPrefix(id, "pod.") || strings.HasPrefix(id, "shop_jobs_pod.") {

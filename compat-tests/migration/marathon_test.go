@@ -23,7 +23,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// marathon stands in for one Marathon server and for the supervisor that restarts it.
+// marathon simulates one Marathon server and the supervisor that restarts it.
 type marathon struct {
 	*harness.API
 	cluster       *cluster
@@ -90,7 +90,7 @@ func (m *marathon) listen(config *tls.Config, address string, checksPassword boo
 	return listener.Addr().String()
 }
 
-// run is the life of one Marathon process: it joins the latch, leads when its node sorts first, and then exits.
+// run simulates one Marathon process. It joins the latch, leads when its node sorts first, and then exits.
 func (m *marathon) run(ctx context.Context) error {
 	dir := m.cluster.latchDir()
 	own, err := m.conn.Create(dir+"/_c_"+m.address+"-latch-", []byte(m.address), zk.FlagEphemeral|zk.FlagSequence,
@@ -207,7 +207,7 @@ func (m *marathon) serveAsLeader(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// completeResponse adds what a real Marathon does and its stand-in scheduler does not.
+// completeResponse adds the behavior of a real Marathon that the stand-in's scheduler lacks.
 func (m *marathon) completeResponse(res *http.Response) error {
 	c := m.cluster
 	switch path := res.Request.URL.Path; {

@@ -23,7 +23,7 @@ const (
 	newVersion = "1.11.30"
 )
 
-// TestTakeover runs the tests that need ZooKeeper. They share one server, because it takes long to start.
+// TestTakeover runs the tests that need ZooKeeper. They share one ZooKeeper server, because it is slow to start.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	zooKeeper := harness.StartZooKeeper(t)

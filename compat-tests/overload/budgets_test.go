@@ -41,10 +41,10 @@ type teams struct {
 	*testing.T
 	server *harness.Process
 	url    string
-	dir    string // of the sandboxes
+	dir    string // contains the sandboxes
 
 	mu       sync.Mutex
-	statuses map[string]map[int]int // of the large requests, by kind; 0 is a connection that was closed
+	statuses map[string]map[int]int // status counts by kind of request; 0 is a closed connection
 }
 
 func newTeams(t *testing.T) *teams {
@@ -96,7 +96,7 @@ func (c *teams) send(ctx context.Context, user, request string, out io.Writer, b
 		return 0
 	}
 	defer res.Body.Close()
-	_, _ = io.Copy(out, res.Body) // The status says enough about a response that breaks off.
+	_, _ = io.Copy(out, res.Body) // A truncated body does not matter, because only the status is checked.
 	return res.StatusCode
 }
 
@@ -157,7 +157,7 @@ func largeRequests() map[string]largeRequest {
 	}
 }
 
-// flood repeats a kind of request as alice until ctx ends.
+// flood repeats one kind of request as alice until ctx is done.
 func (c *teams) flood(ctx context.Context, kind string, next largeRequest) {
 	tick := time.NewTicker(5 * pace) // Otherwise the cheapest kind would take most of the CPU time.
 	defer tick.Stop()
@@ -245,7 +245,7 @@ func TestLargestRequests(t *testing.T) {
 	}
 }
 
-// deleteRepeatedly frees alice's share now and then, so that her requests keep being accepted.
+// deleteRepeatedly periodically frees alice's share, so that her requests keep being accepted.
 func (c *teams) deleteRepeatedly(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Second)
 	defer tick.Stop()

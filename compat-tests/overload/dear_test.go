@@ -10,8 +10,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestDearDefinitions: definitions made to be dear are refused with the bound that they break, or taken while others
-// write on. How long the others waited is told, not judged.
+// TestDearDefinitions sends definitions that are designed to be expensive. Each must be rejected with the limit that it
+// exceeds, or be accepted while other clients keep writing. The latency of those clients is reported but not checked.
 func TestDearDefinitions(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, "--attributes", "rack:r%d")
@@ -35,7 +35,7 @@ func TestDearDefinitions(t *testing.T) {
 		name      string
 		instances int
 		more      object
-		bound     string // empty: taken
+		bound     string // empty if the definition is accepted
 	}{
 		{"patterns", 1, object{"constraints": list(200, like(strings.Repeat(".{1000}", 200)))}, "20000 steps"},
 		{"patterns-taken", 3, object{"constraints": list(19, like("(?:.?){500}"))}, ""},
@@ -74,7 +74,7 @@ func TestDearDefinitions(t *testing.T) {
 				return err == nil && a.Status == http.StatusNotFound, fmt.Sprint(a.Status, err)
 			})
 		}
-		others.ask(0) // a refusal may be quicker than their pace
+		others.ask(0) // a rejection may finish before their next request
 		others.judge(c.name, room)
 	}
 }

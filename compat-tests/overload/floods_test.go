@@ -19,11 +19,12 @@ var (
 	times   = flag.Int("overload.times", 2, "of them of each task")
 )
 
-const room = 512 // MiB more than before that a server may take in a flood
+const room = 512 // allowed memory growth during a flood, in MiB
 
-// TestOfferFlood is F19: the master offers everything ten times a second, whatever filter was asked for, takes every
-// tenth offer back at once, and wants its agents back all the time. Each offer is answered once (I8), tasks are as they
-// were; an app that is launched in the middle of it, with accepts that come too late, has its tasks once.
+// TestOfferFlood tests F19. The master offers all resources ten times per second regardless of filters, immediately
+// rescinds every tenth offer, and keeps sending inverse offers. Each offer must be answered once (I8), and existing
+// tasks must not change. An app that is launched during the flood must get each task exactly once, even though some
+// accepts arrive too late.
 func TestOfferFlood(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, *agents)
@@ -62,7 +63,7 @@ func TestOfferFlood(t *testing.T) {
 	w.settled()
 }
 
-// leave schedules the agents of tasks for maintenance in the far future, so that inverse offers come.
+// leave schedules maintenance in the far future for the agents of the given tasks, which triggers inverse offers.
 func (w *world) leave(tasks map[string]task) {
 	w.Helper()
 	var state struct {
@@ -86,10 +87,10 @@ func (w *world) leave(tasks map[string]task) {
 					10000 * time.Hour).UnixNano()}}}}}}}, 200)
 }
 
-// TestUpdatesGoneWild is F20: every update comes ten times, then all of them ten times more in a wild order, also those
-// of tasks that have ended; tasks run and fail that nobody has launched, some of them another framework's. Each arrival
-// is acknowledged once (I9), nothing that is told anew changes anything, and what runs unknown is killed (R4, behaviour
-// 7.8).
+// TestUpdatesGoneWild tests F20. Every update arrives ten times, and then all updates are replayed ten more times in
+// random order, including those of terminated tasks. Unknown tasks run and fail, and some belong to another framework.
+// Each delivery must be acknowledged once (I9), a repeated update must change nothing, and unknown running tasks must
+// be killed (R4, behaviour.md 7.8).
 func TestUpdatesGoneWild(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3)
@@ -111,7 +112,7 @@ func TestUpdatesGoneWild(t *testing.T) {
 		return atRest(a) && len(w.lives.Living()) == len(before)
 	})
 	w.fault("duplicate_updates", "n=0")
-	// An update is acknowledged before its event is told: what is said up to here is of the life and the end of /short.
+	// An update is acknowledged before its event is published, so skip the events about the lifecycle of /short.
 	events.Next(patience, "/short is removed", func(e harness.Event) bool {
 		return e.Type == "deployment_success" && e.Data["id"] == removal.DeploymentID
 	})
@@ -176,8 +177,9 @@ func TestUpdatesGoneWild(t *testing.T) {
 	w.settled()
 }
 
-// TestUpdateStorm is F21: a master dies, every task has health results to tell, a new master comes and all agents with
-// it. The server takes the storm in while it answers clients, in bounded memory, and acknowledges each update.
+// TestUpdateStorm tests F21. The master dies, every task accumulates health results, and all agents then reregister
+// with a new master. The server must acknowledge every update while it keeps serving clients and stays within a memory
+// limit.
 func TestUpdateStorm(t *testing.T) {
 	t.Parallel()
 	tasks := *updates / *times
@@ -212,7 +214,7 @@ func TestUpdateStorm(t *testing.T) {
 	a := w.awaitCallStats("all updates are acknowledged", func(a callStats) bool {
 		return a.Updates.Made >= tasks**times && a.Updates.Unacknowledged == 0
 	})
-	c.judge(fmt.Sprintf("storm of %d updates of %d tasks", tasks**times, tasks), room+*updates/200) // 5 KiB for each
+	c.judge(fmt.Sprintf("storm of %d updates of %d tasks", tasks**times, tasks), room+*updates/200) // 5 KiB per update
 	t.Logf("%+v", a.Updates)
 	if a.Updates.Made != tasks**times || a.Updates.AcknowledgedTooOften+a.Updates.Unknown > 0 || a.Launches > 0 ||
 		len(a.Kills) > 0 {

@@ -16,7 +16,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// patience is for what comes as fast as the machine can.
+// patience is the timeout for work that is limited only by the speed of the machine.
 const patience = 10 * time.Minute
 
 func TestMain(m *testing.M) { harness.Main(m) }
@@ -61,13 +61,13 @@ func app(id string, instances int, more object) object {
 	return a
 }
 
-// fault makes the master misbehave; args are key=value.
+// fault injects a fault into the master. Each argument has the form key=value.
 func (w *world) fault(name string, args ...string) {
 	w.Helper()
 	w.faults.Must(http.MethodPost, "/"+name+"?"+strings.Join(args, "&"), nil, 200)
 }
 
-// callStats is minimesos.CallStats.
+// callStats mirrors minimesos.CallStats.
 type callStats struct {
 	Offers, Inverse struct{ Made, Open, Answered, Rescinded, AnsweredLate, AnsweredTwice, Unknown int }
 	Updates         struct{ Made, Sent, Acknowledged, Unacknowledged, AcknowledgedTooOften, Unknown int }
@@ -82,7 +82,7 @@ func (w *world) callStats() (a callStats) {
 	return a
 }
 
-// awaitCallStats waits until ok holds for the calls that the master has seen.
+// awaitCallStats waits until ok returns true for the calls that the master has received.
 func (w *world) awaitCallStats(what string, ok func(callStats) bool) (a callStats) {
 	w.Helper()
 	harness.Await(w, patience, what, func() (bool, string) {
@@ -92,12 +92,12 @@ func (w *world) awaitCallStats(what string, ok func(callStats) bool) (a callStat
 	return a
 }
 
-// task is what must not change by an update that says nothing new.
+// task holds the fields that a redundant update must not change.
 type task struct {
 	ID, State, StagedAt, StartedAt, Version, SlaveID string
 }
 
-// running waits until all tasks of an app run and no deployment does, and returns them by id.
+// running waits until all tasks of an app are running and its deployments have finished. It returns the tasks by ID.
 func (w *world) running(id string, n int) map[string]task {
 	w.Helper()
 	var out map[string]task
@@ -120,7 +120,8 @@ func (w *world) running(id string, n int) map[string]task {
 	return out
 }
 
-// settled: tasks of the API and of the master are the same, and nothing was lost, doubled or ended that must not be.
+// settled waits until the API and the master list the same tasks, and checks that no task was wrongly lost, duplicated
+// or terminated.
 func (w *world) settled() {
 	w.Helper()
 	harness.Await(w, patience, "API and master have the same tasks", func() (bool, string) {
@@ -137,7 +138,7 @@ func (w *world) settled() {
 	w.lives.Judge(w)
 }
 
-// clients ask the API all the time; every answer must be a good one.
+// clients send continuous requests to the API, all of which must succeed.
 type clients struct {
 	w      *world
 	cancel context.CancelFunc
@@ -147,10 +148,10 @@ type clients struct {
 	bad    []string
 	began  time.Time
 	cpu    time.Duration
-	rss    int // MiB, when they began
+	rss    int // the server's initial memory, in MiB
 }
 
-const pace = 20 * time.Millisecond // between two requests
+const pace = 20 * time.Millisecond // interval between requests
 
 func (w *world) clients() *clients { return w.clientsEvery(pace) }
 
@@ -177,7 +178,7 @@ func (w *world) clientsEvery(pause time.Duration) *clients {
 	return c
 }
 
-// ask reads four times and writes once in five.
+// ask sends the nth request. Four out of five requests are reads, and the fifth is a write.
 func (c *clients) ask(n int) {
 	paths := []string{"/v2/apps?embed=apps.counts", "/v2/info", "/v2/deployments", "/v2/queue",
 		"/v2/apps/poke?force=true"}
@@ -202,8 +203,8 @@ func (c *clients) ask(n int) {
 	c.took[kind] = append(c.took[kind], time.Since(began))
 }
 
-// judge ends the clients, tells what they saw and what the server used meanwhile, and fails for every bad answer and
-// for memory beyond room MiB more than before.
+// judge stops the clients and logs their latencies and the server's resource use. It fails the test if any request
+// failed or if the server's memory grew by more than room MiB.
 func (c *clients) judge(what string, room int) {
 	c.w.Helper()
 	c.cancel()
@@ -232,7 +233,7 @@ func spread(d []time.Duration) string {
 	return fmt.Sprintf("%d, median %v, p99 %v, longest %v", len(d), at(0.5), at(0.99), at(1))
 }
 
-// used is the processor time of the server so far.
+// used returns the CPU time that the server has used so far.
 func (c *clients) used() time.Duration {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", c.w.server.Pid()))
 	if err != nil {
@@ -241,10 +242,10 @@ func (c *clients) used() time.Duration {
 	f := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	user, _ := strconv.Atoi(f[11])
 	system, _ := strconv.Atoi(f[12])
-	return time.Duration(user+system) * 10 * time.Millisecond // the clock of /proc has 100 ticks a second
+	return time.Duration(user+system) * 10 * time.Millisecond // /proc counts 100 ticks per second
 }
 
-// memory is a row of /proc/pid/status in MiB.
+// memory returns a field of /proc/PID/status in MiB.
 func (c *clients) memory(row string) int {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.w.server.Pid()))
 	if err != nil {
@@ -258,8 +259,8 @@ func (c *clients) memory(row string) int {
 	return kib >> 10
 }
 
-// forgetPeak sets the highest RSS back to the present one; where that is not allowed the peak is that of the whole
-// life.
+// forgetPeak resets the server's peak RSS to the current value. If that is not permitted, the peak covers the whole
+// lifetime of the process.
 func (c *clients) forgetPeak() {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", c.w.server.Pid()), []byte("5"), 0)
 }

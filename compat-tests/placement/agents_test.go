@@ -12,10 +12,10 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// settle is how long a thing that must not happen is watched for.
+// settle is how long a test watches for a change that must not happen.
 const settle = 2 * time.Second
 
-// site is a cluster whose master and agents can be killed while their tasks live on.
+// site is a cluster whose master and agents can be killed while their tasks keep running.
 type site struct {
 	*cluster
 	dir    string
@@ -23,8 +23,8 @@ type site struct {
 	port   int
 	mesos  *harness.Process
 	master *harness.API
-	faults *harness.API // makes the master misbehave
-	side   int          // its port
+	faults *harness.API // fault injection API of the master
+	side   int          // port of that API
 }
 
 func newSite(t *testing.T, agents int, flags ...string) *site {
@@ -42,7 +42,7 @@ func newSite(t *testing.T, agents int, flags ...string) *site {
 	return s
 }
 
-// start starts master and agents; those of the same number return with their tasks.
+// start starts the master and the agents. Agents that existed before recover their tasks.
 func (s *site) start(agents int) {
 	s.Helper()
 	s.mesos = harness.Start(s, "minimesos", "--port", strconv.Itoa(s.port), "--work_dir", s.dir, "--resources",
@@ -51,7 +51,7 @@ func (s *site) start(agents int) {
 	s.master = harness.NewAPI(s, s.mesos.Ready())
 }
 
-// operator sends a call of the operator API about the agent of a task.
+// operator sends an operator API call for an agent.
 func (s *site) operator(call, agent string) {
 	s.Helper()
 	kinds := map[string]string{"DRAIN_AGENT": "drain_agent", "MARK_AGENT_GONE": "mark_agent_gone",
@@ -59,7 +59,7 @@ func (s *site) operator(call, agent string) {
 	s.master.Must("POST", "/api/v1", object{"type": call, kinds[call]: object{"agent_id": object{"value": agent}}}, 200)
 }
 
-// elsewhere waits until all n tasks run and none is on an agent.
+// elsewhere waits until n tasks of the app are running and none of them is on the given agent.
 func (s *site) elsewhere(id string, n int, agent string) []task {
 	s.Helper()
 	var out []task
@@ -70,7 +70,7 @@ func (s *site) elsewhere(id string, n int, agent string) []task {
 	return out
 }
 
-// untouched: tasks of before that were not on the agent are there as they were.
+// untouched checks that the tasks in before that were not on the agent are unchanged in now.
 func (s *site) untouched(before, now []task, agent string) {
 	s.Helper()
 	for _, t := range before {
@@ -82,8 +82,8 @@ func (s *site) untouched(before, now []task, agent string) {
 	}
 }
 
-// TestAgentLeaves: tasks of an agent that drains, or is gone for good, run again
-// elsewhere; the others are not touched.
+// TestAgentLeaves checks that the tasks of a drained or permanently removed agent are relaunched elsewhere, and that
+// other tasks are unaffected.
 func TestAgentLeaves(t *testing.T) {
 	for _, call := range []string{"DRAIN_AGENT", "MARK_AGENT_GONE"} {
 		t.Run(call, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestAgentLeaves(t *testing.T) {
 	}
 }
 
-// returns: a drained agent gets tasks again once the operator lets it, and nothing moves because of that.
+// returns checks that a drained agent receives tasks again after it is reactivated, and that no existing task moves.
 func (s *site) returns(agent string, before []task) {
 	s.Helper()
 	harness.Await(s, placeLimit, "the agent may return", func() (bool, string) {
@@ -120,8 +120,8 @@ func (s *site) returns(agent string, before []task) {
 	s.untouched(before, s.running("/web", 6), "")
 }
 
-// TestMasterRestart: master and agents die and come back twice; no task is killed,
-// launched or told anew (F15).
+// TestMasterRestart kills and restarts the master and the agents twice. No task may be killed, launched or reported
+// again (F15).
 func TestMasterRestart(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 2)
@@ -139,9 +139,8 @@ func TestMasterRestart(t *testing.T) {
 	s.untouched(before, s.running("/web", 8), "")
 }
 
-// TestAgentForgotten: a master comes back that does not know one of the agents any
-// more, so its tasks are unknown and replaced; the agent returns with them, and what
-// is too much is killed (F17, behaviour 7.6 and 7.8).
+// TestAgentForgotten restarts the master without one of its agents, so that agent's tasks become unknown and are
+// replaced. When the agent returns with them, the surplus tasks are killed (F17, behaviour.md 7.6 and 7.8).
 func TestAgentForgotten(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 2)
@@ -175,7 +174,7 @@ func TestAgentForgotten(t *testing.T) {
 	}
 }
 
-// connected waits until the master knows the server's framework as connected.
+// connected waits until the master lists the server's framework as connected.
 func (s *site) connected() {
 	s.Helper()
 	harness.Await(s, placeLimit, "the server has subscribed again", func() (bool, string) {
@@ -186,7 +185,7 @@ func (s *site) connected() {
 	})
 }
 
-// same: for a while nothing happens to the tasks.
+// same checks that the tasks stay unchanged for the settle period.
 func (s *site) same(before []task, pids string) {
 	s.Helper()
 	for end := time.Now().Add(settle); time.Now().Before(end); time.Sleep(settle / 20) {
@@ -202,8 +201,8 @@ func (s *site) same(before []task, pids string) {
 	}
 }
 
-// TestFixedPort: two apps want one fixed port of one agent; the second waits, says
-// why, and runs as soon as the first has left.
+// TestFixedPort lets two apps request the same fixed port on one agent. The second app waits, shows the reason, and
+// runs as soon as the first is gone.
 func TestFixedPort(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -225,8 +224,8 @@ func TestFixedPort(t *testing.T) {
 	}
 }
 
-// TestRoles: reserved resources go to those that accept their role only, and what
-// is reserved for others is never used (behaviour 5.2).
+// TestRoles checks that reserved resources go only to apps that accept their role, and that resources reserved for
+// other roles are never used (behaviour.md 5.2).
 func TestRoles(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--mesos_role", "dev", "--resources",

@@ -8,17 +8,18 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// rule is one way to use an operator: n instances, of which some run, on these racks.
+// rule is a test case for a constraint operator. It gives the number of instances, how many of them must run, and a
+// check of their racks.
 type rule struct {
 	name        string
 	instances   int
 	constraints [][]string
 	runs        int
 	fits        func(racks map[int]int) bool
-	waits       int // refused by the constraint on all agents that were asked last
+	waits       int // instances that must wait because every agent violates the constraint
 }
 
-// even: every rack has n tasks.
+// even returns a check that exactly over racks are used, with n tasks each.
 func even(over, n int) func(map[int]int) bool {
 	return func(got map[int]int) bool {
 		for _, c := range got {
@@ -30,7 +31,7 @@ func even(over, n int) func(map[int]int) bool {
 	}
 }
 
-// only: all tasks are on these racks.
+// only returns a check that all tasks are on the allowed racks.
 func only(allowed ...int) func(map[int]int) bool {
 	return func(got map[int]int) bool {
 		rest := maps.Clone(got)
@@ -41,7 +42,7 @@ func only(allowed ...int) func(map[int]int) bool {
 	}
 }
 
-// rules are the operators of behaviour 5.5.2, with their values.
+// rules covers the operators of behaviour.md 5.5.2 and their values.
 var rules = []rule{
 	{"UNIQUE hostname", racks + 1, [][]string{{"hostname", "UNIQUE"}}, racks, even(racks, 1), 1},
 	{"UNIQUE attribute", racks + 2, [][]string{{"rack", "UNIQUE"}}, racks, even(racks, 1), 2},
@@ -108,7 +109,8 @@ func TestGroupByIdleRacks(t *testing.T) {
 	}
 }
 
-// scaled: groups stay even, and a cluster stays where it is, when apps grow and shrink (behaviour 5.5.4).
+// scaled checks that GROUP_BY stays balanced and CLUSTER stays in place when apps are scaled up and down (behaviour.md
+// 5.5.4).
 func scaled(c *cluster) {
 	c.create(sleeper("/even", 10, constraint("rack", "GROUP_BY", fmt.Sprint(racks))))
 	c.create(sleeper("/close", 2, constraint("rack", "CLUSTER")))
@@ -135,7 +137,7 @@ func scaled(c *cluster) {
 	}
 }
 
-// waiting: an app that fits nowhere is in the queue, with the row that says why.
+// waiting checks that an app that fits on no agent is listed in the queue with the reason.
 func waiting(c *cluster) {
 	for _, w := range []struct {
 		id, reason string
@@ -161,7 +163,7 @@ func waiting(c *cluster) {
 	}
 }
 
-// TestBadConstraints: what no offer could ever satisfy is refused at once.
+// TestBadConstraints checks that invalid constraints are rejected immediately.
 func TestBadConstraints(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--agents", "0")

@@ -10,13 +10,13 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// fault does something to the master's picture of an agent.
+// fault injects a fault for the agent on host into the master.
 func (s *site) fault(name, host string) {
 	s.Helper()
 	s.faults.Must("POST", "/"+name+"?"+url.Values{"host": {host}}.Encode(), nil, 200)
 }
 
-// tasksOf are all tasks that the API tells of, in whatever state.
+// tasksOf returns all tasks of an app that the API lists, in any state.
 func (s *site) tasksOf(id string) []task {
 	s.Helper()
 	var a appAnswer
@@ -24,7 +24,7 @@ func (s *site) tasksOf(id string) []task {
 	return a.App.Tasks
 }
 
-// await waits until the tasks of an app are in these states: how many in each.
+// await waits until the number of the app's tasks in each state matches want.
 func (s *site) await(id string, want map[string]int) []task {
 	s.Helper()
 	var out []task
@@ -39,9 +39,9 @@ func (s *site) await(id string, want map[string]int) []task {
 	return out
 }
 
-// TestAgentLost: an agent with a task of every unreachable strategy is cut off, given up and comes back. Who waits for
-// its task keeps it, who replaced it in the meantime loses the surplus one, and who had forgotten it has it killed;
-// nothing else is launched or killed (F16, F17, behaviour 7.6, 7.8, 7.9).
+// TestAgentLost partitions an agent that runs one task for each unreachable strategy, until it is marked unreachable,
+// and then lets it return. An app that waited keeps its task. An app that replaced its task loses the surplus one, and
+// a task that was expunged is killed. No other task is launched or killed (F16, F17, behaviour.md 7.6, 7.8, 7.9).
 func TestAgentLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)
@@ -56,7 +56,7 @@ func TestAgentLost(t *testing.T) {
 		before[id] = s.running(id, 1)[0]
 		s.deployed(id)
 	}
-	// A second agent joins, and a third app that must not notice anything of all this.
+	// Add a second agent with another app, which must remain unaffected.
 	s.mesos.Kill()
 	s.start(2)
 	s.connected()
@@ -73,7 +73,7 @@ func TestAgentLost(t *testing.T) {
 	if _, queued := s.queued("/waits"); queued {
 		t.Error("a replacement is looked for before its time")
 	}
-	// the tasks go on: three lost ones, two replacements, the other
+	// All tasks are still running: three unreachable tasks, two replacements and the task of /other.
 	if pids := harness.TaskPids(t, s.dir); len(pids) != 6 {
 		t.Errorf("processes %v", pids)
 	}

@@ -7,9 +7,9 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestWrongMaster: a server that is started once with the address of another cluster starts nothing there and gives
-// nothing up; back at the right one the same 14 tasks run as before, in the same processes. With the command that ends
-// the safe mode it does start them anew.
+// TestWrongMaster starts a server against another cluster's master. It must neither launch nor expunge any task. Back
+// on the correct master, the same 14 tasks run in the same processes. The server launches the tasks on the other
+// cluster only if an operator ends safe mode.
 func TestWrongMaster(t *testing.T) {
 	t.Parallel()
 	here, there := t.TempDir(), t.TempDir()

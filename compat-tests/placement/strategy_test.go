@@ -12,8 +12,8 @@ func strategy(name string) object {
 	return object{"labels": object{"STADION_PLACEMENT": name}}
 }
 
-// TestPlacementStrategies (extension): the label of an app, else the server's flag, says which of the agents that fit
-// it takes. Without either the first will do, as with Marathon.
+// TestPlacementStrategies tests an extension that chooses among the agents that fit. The app's label takes precedence
+// over the server's flag. If neither is set, the first matching agent is used, as in Marathon.
 func TestPlacementStrategies(t *testing.T) {
 	t.Parallel()
 	const agents = 4
@@ -22,7 +22,8 @@ func TestPlacementStrategies(t *testing.T) {
 			t.Parallel()
 			srv := harness.Dev(t, append([]string{"--agents", fmt.Sprint(agents)}, flags...)...)
 			c := &cluster{t, harness.NewAPI(t, srv.URL)}
-			c.create(sleeper("/everywhere", agents, constraint("hostname", "UNIQUE"))) // all agents are there
+			// ensures that all agents have registered
+			c.create(sleeper("/everywhere", agents, constraint("hostname", "UNIQUE")))
 			c.running("/everywhere", agents)
 			spread := strategy("spread")
 			if flags != nil {

@@ -10,7 +10,8 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// pod waits until the pod has one instance of this status, on that agent if one is named, and returns its id.
+// pod waits until the pod has one instance with the given status, on host unless that is empty, and returns the
+// instance ID.
 func (s *site) pod(id, status, host string) string {
 	s.Helper()
 	var p struct {
@@ -27,7 +28,7 @@ func (s *site) pod(id, status, host string) string {
 	return p.Instances[0].ID
 }
 
-// volumes are the persistent volumes that the master has on its agents.
+// volumes returns the persistent volumes that the master lists on its agents.
 func (s *site) volumes() []string {
 	s.Helper()
 	var list struct {
@@ -53,9 +54,9 @@ func (s *site) volumes() []string {
 	return out
 }
 
-// TestWipeLost plays Marathon's TaskUnreachableIntegrationTest and AgentGoneByOperatorIntegrationTest: instances on a
-// lost agent can be given up, with and without a volume, and are killed and cleared away when it returns; scaling down
-// takes the lost ones first; a volume on an agent that is gone for good is given up by itself.
+// TestWipeLost reproduces Marathon's TaskUnreachableIntegrationTest and AgentGoneByOperatorIntegrationTest. Instances
+// on a lost agent can be wiped, with or without a volume, and they are killed and cleaned up when the agent returns.
+// Scaling down removes lost instances first. A volume on an agent that is permanently gone is abandoned automatically.
 func TestWipeLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, "--mesos_role", "dev", "--mesos_authentication_principal", "p")
@@ -86,7 +87,7 @@ func TestWipeLost(t *testing.T) {
 	half := map[string]int{"TASK_RUNNING": 2, "TASK_UNREACHABLE": 2}
 	spread := s.await("/spread", half)
 	s.api.Must("PUT", "/v2/apps/spread", object{"instances": 2}, 200)
-	s.deployed("/spread") // at once, with the lost ones as its victims
+	s.deployed("/spread") // finishes immediately by removing the lost instances
 	s.untouched(spread, s.await("/spread", half), "")
 	for id, lost := range map[string]string{"/plain": plain, "/holds": holds} {
 		if s.pod(id, "DEGRADED", "") != lost {

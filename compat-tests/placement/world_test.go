@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	placeLimit = 2 * time.Minute // until tasks run, or a refusal is counted
-	racks      = 5               // agents of the shared server, each in a rack of its own
+	placeLimit = 2 * time.Minute // timeout for tasks to run or for a declined offer to be counted
+	racks      = 5               // agents of the shared server, one per rack
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
 type object = map[string]any
 
-// task is what the API tells about one task.
+// task is a task as the API reports it.
 type task struct {
 	ID, Host, State, SlaveID, StartedAt string
 	Ports                               []int
@@ -35,13 +35,13 @@ type appAnswer struct {
 	}
 }
 
-// cluster is a server with what the tests ask it.
+// cluster is a server with helpers for the tests.
 type cluster struct {
 	*testing.T
 	api *harness.API
 }
 
-// sleeper is an app of sleeping tasks; more overrides.
+// sleeper returns an app whose tasks sleep. The fields in more override the defaults.
 func sleeper(id string, instances int, more object) object {
 	app := object{"id": id, "cmd": "exec sleep 1000", "cpus": 0.01, "mem": 32, "instances": instances,
 		"portDefinitions": []any{}}
@@ -74,7 +74,7 @@ func (c *cluster) running(id string, n int) []task {
 	return out
 }
 
-// deployed waits until no deployment of the app runs.
+// deployed waits until the app's deployments have finished.
 func (c *cluster) deployed(id string) {
 	c.Helper()
 	harness.Await(c, placeLimit, id+" is deployed", func() (bool, string) {
@@ -84,7 +84,7 @@ func (c *cluster) deployed(id string) {
 	})
 }
 
-// agentOf is the number of the agent on host 127.0.0.n+1; a single agent is named 127.0.0.1 too.
+// agentOf returns the number n of a task's agent, whose host is 127.0.0.(n+1). A single agent is also named 127.0.0.1.
 func agentOf(t task) int {
 	n, err := strconv.Atoi(strings.TrimPrefix(t.Host, "127.0.0."))
 	if err != nil {
@@ -93,7 +93,7 @@ func agentOf(t task) int {
 	return n - 1
 }
 
-// byRack counts the tasks of each agent.
+// byRack counts the tasks in each rack. Each rack has one agent.
 func byRack(tasks []task) map[int]int {
 	out := map[int]int{}
 	for _, t := range tasks {
@@ -110,7 +110,7 @@ func ids(tasks []task) []string {
 	return out
 }
 
-// row is one row of a funnel of /v2/queue.
+// row is one row of an offer summary in /v2/queue.
 type row struct {
 	Reason              string
 	Declined, Processed int
@@ -138,13 +138,13 @@ func (c *cluster) queued(id string) (queueItem, bool) {
 	return queueItem{}, false
 }
 
-// funnel is the order of the rows (behaviour 4.5).
+// funnel lists the rows of an offer summary in order (behaviour.md 4.5).
 var funnel = []string{"UnfulfilledRole", "UnfulfilledConstraint", "NoCorrespondingReservationFound",
 	"AgentMaintenance", "InsufficientCpus",
 	"InsufficientMemory", "InsufficientDisk", "InsufficientGpus", "InsufficientPorts", "DeclinedScarceResources"}
 
-// waits awaits that the app waits for count instances, that the offers of so many
-// agents were refused for reason, and for nothing else.
+// waits waits until count instances of the app are queued and the offers of the given number of agents were declined
+// for reason, and for no other reason.
 func (c *cluster) waits(id string, count int, reason string, agents int) {
 	c.Helper()
 	harness.Await(c, placeLimit, fmt.Sprintf("%d instances of %s wait: %s on %d agents", count, id, reason, agents),

@@ -10,7 +10,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const soon = 3 * time.Second // for what must not come
+const soon = 3 * time.Second // how long to watch for an event that must not arrive
 
 func of(kind string, fields ...any) func(harness.Event) bool {
 	return func(e harness.Event) bool {
@@ -22,8 +22,7 @@ func of(kind string, fields ...any) func(harness.Event) bool {
 	}
 }
 
-// TestEvents follows one app with health checks through the stream, in the order
-// of http-api.md 11.5.
+// TestEvents checks the events of an app with health checks, in the order of http-api.md 11.5.
 func TestEvents(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)
@@ -74,8 +73,8 @@ func TestEvents(t *testing.T) {
 	replay(t, srv, last.ID)
 }
 
-// replay asks for what came after an event (D-33): not that event, and at least the
-// end of the app.
+// replay resumes the stream after the event with the given ID (D-33). The replay must omit that event and include the
+// termination of the app.
 func replay(t *testing.T, srv *harness.Server, id string) {
 	t.Helper()
 	again := srv.OpenEvents("", map[string]string{"Last-Event-ID": id})
@@ -97,8 +96,8 @@ func replay(t *testing.T, srv *harness.Server, id string) {
 	}
 }
 
-// TestUnhealthy: a task that answers with 404 one day is killed after its failures and
-// replaced, with the events proxies and operators wait for.
+// TestUnhealthy checks that a task that starts responding with 404 is killed after the allowed failures and replaced,
+// with the events that proxies and operators rely on.
 func TestUnhealthy(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)
@@ -108,7 +107,7 @@ func TestUnhealthy(t *testing.T) {
 	app["cmd"] = "touch here; " + app["cmd"].(string)
 	app["healthChecks"] = []any{map[string]any{"protocol": "HTTP", "path": "/here", "portIndex": 0,
 		"gracePeriodSeconds": 120, "intervalSeconds": 1,
-		// so long it is shown as unhealthy, also to who looks seldom
+		// Allow many failures, so that the task is shown as unhealthy for long enough even for a slow poller.
 		"timeoutSeconds": 30, "maxConsecutiveFailures": 10}}
 	deploy(t, srv.API, app)
 	var first struct{ Tasks []struct{ ID string } }
@@ -137,8 +136,8 @@ func TestUnhealthy(t *testing.T) {
 	harness.NoneLeft(t, srv.Dir, limit)
 }
 
-// TestReadiness: a deployment waits for the readiness check, shows its results, and
-// ends when the service says it is ready.
+// TestReadiness checks that a deployment waits for the readiness check, shows its results, and finishes when the
+// service is ready.
 func TestReadiness(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)
@@ -170,7 +169,7 @@ func TestReadiness(t *testing.T) {
 	harness.NoneLeft(t, srv.Dir, limit)
 }
 
-// TestDependencies: a group is started and stopped in the order of its dependencies.
+// TestDependencies checks that a group is started and stopped in dependency order.
 func TestDependencies(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)

@@ -2,7 +2,7 @@ package proxies
 
 import "os"
 
-// touch makes an empty file.
+// touch creates an empty file.
 func touch(path string) error {
 	f, err := os.Create(path)
 	if err != nil {

@@ -16,7 +16,7 @@ const limit = 2 * time.Minute
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// web is a service whose proxies want to know everything about it.
+// web returns a service with all the fields that proxies read.
 func web(id string, instances int) map[string]any {
 	return map[string]any{"id": id, "cmd": "exec python3 -m http.server $PORT0", "cpus": 0.1, "mem": 32,
 		"instances": instances,
@@ -30,8 +30,7 @@ func web(id string, instances int) map[string]any {
 			"timeoutSeconds": 1}}}
 }
 
-// at walks into decoded JSON by field names and indexes, as scripts do; nil where
-// nothing is.
+// at returns the value at a path of field names and indexes in decoded JSON, or nil if the path does not exist.
 func at(v any, path ...any) any {
 	for _, p := range path {
 		switch key := p.(type) {
@@ -49,7 +48,7 @@ func at(v any, path ...any) any {
 	return v
 }
 
-// deploy creates an app and waits for the end of its deployment, as scripts do.
+// deploy creates an app and waits for its deployment to finish, as scripts do.
 func deploy(t *testing.T, api *harness.API, app map[string]any) {
 	t.Helper()
 	id := at(api.Must("PUT", "/v2/apps/"+app["id"].(string), app, http.StatusCreated).JSON(), "deploymentId")
@@ -59,7 +58,7 @@ func deploy(t *testing.T, api *harness.API, app map[string]any) {
 	})
 }
 
-// TestReads deploys one service and reads it in the ways of section 15.
+// TestReads deploys one service and reads it in each of the ways that http-api.md 15 lists.
 func TestReads(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)
@@ -74,7 +73,7 @@ func TestReads(t *testing.T) {
 	harness.NoneLeft(t, srv.Dir, limit)
 }
 
-// has wants a value at a path, of the kind of the example.
+// has returns the value at a path and reports an error unless it has the type V.
 func has[V any](t *testing.T, v any, path ...any) V {
 	t.Helper()
 	out, ok := at(v, path...).(V)
@@ -174,7 +173,7 @@ func marathonUI(t *testing.T, api *harness.API) {
 	}
 }
 
-// get asks with one header and without the transport's own compression.
+// get sends a request with one header and with the transport's automatic compression disabled.
 func get(t *testing.T, method, url, name, value string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequest(method, url, nil)

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 const root = "../.."
 
-// TestBuildIsReproducible: two builds give the same bytes, with nothing of the machine in them (S9).
+// TestBuildIsReproducible checks that two builds are identical and contain no details of the build machine (S9).
 func TestBuildIsReproducible(t *testing.T) {
 	t.Parallel()
 	read := func(path string) []byte {
@@ -48,8 +48,8 @@ func TestBuildIsReproducible(t *testing.T) {
 	}
 }
 
-// TestModulesArePinned: each module of the binary has a version and a sum that go.sum holds, none comes from a
-// directory, and the list that the binary prints is complete (S9).
+// TestModulesArePinned checks that each module in the binary has a version and a checksum in go.sum, that no module
+// comes from a local directory, and that the binary's SBOM is complete (S9).
 func TestModulesArePinned(t *testing.T) {
 	t.Parallel()
 	info, err := buildinfo.ReadFile(harness.Binary(t))
@@ -114,8 +114,8 @@ func unit(t *testing.T) (text string, settings map[string]string) {
 	return string(b), settings
 }
 
-// TestUnit: the systemd unit gives no root, no place to write and no new rights, comes back after a lost lead, and does
-// not after a wrong flag; systemd finds no fault in it where there is one to ask (S11).
+// TestUnit checks that the systemd unit grants no root, write access or new privileges. It must restart the server
+// after a loss of leadership, but not after an invalid flag. If systemd is installed, it must accept the unit (S11).
 func TestUnit(t *testing.T) {
 	t.Parallel()
 	text, settings := unit(t)
@@ -144,7 +144,7 @@ func TestUnit(t *testing.T) {
 	}
 }
 
-// TestContainerFile: the image holds the binary and runs it as nobody in particular (S11).
+// TestContainerFile checks that the image contains the binary and runs it as an unprivileged user (S11).
 func TestContainerFile(t *testing.T) {
 	t.Parallel()
 	b, err := os.ReadFile(root + "/cmd/stadion/packaging/Dockerfile")
@@ -167,8 +167,8 @@ func TestContainerFile(t *testing.T) {
 	}
 }
 
-// TestRunsWithoutRoot: a server leads, deploys and hands over as a user that may write nowhere, and has no file open
-// for writing (S11).
+// TestRunsWithoutRoot checks that a server can lead, deploy and hand over as a user without write access, and that it
+// has no file open for writing (S11).
 func TestRunsWithoutRoot(t *testing.T) {
 	t.Parallel()
 	const nobody = 65534
@@ -205,7 +205,7 @@ func TestRunsWithoutRoot(t *testing.T) {
 	}
 }
 
-// readable is a copy of the binary that every user may run.
+// readable returns the path of a copy of the binary that every user can run.
 func readable(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "stadion-release-")
@@ -234,7 +234,7 @@ func readable(t *testing.T) string {
 	return out.Name()
 }
 
-// writable are the regular files that a process has open for writing, but for the stderr that it was given.
+// writable returns the regular files that a process has open for writing, except its stderr.
 func writable(t *testing.T, pid int) (names []string) {
 	t.Helper()
 	dir := fmt.Sprintf("/proc/%d/", pid)
@@ -245,7 +245,7 @@ func writable(t *testing.T, pid int) (names []string) {
 	for _, fd := range list {
 		name, err := os.Readlink(dir + "fd/" + fd.Name())
 		if err != nil || fd.Name() == "2" || !strings.HasPrefix(name, "/") || strings.HasPrefix(name, "/dev/") {
-			continue // closed meanwhile, or a socket, a pipe
+			continue // already closed, or a socket or pipe
 		}
 		info, err := os.ReadFile(dir + "fdinfo/" + fd.Name())
 		if err != nil {

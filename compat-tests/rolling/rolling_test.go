@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 const (
 	fixedApps  = 4
 	fixedTasks = 3
-	moment     = 60 * time.Second // for anything that is to happen soon
+	moment     = 60 * time.Second // timeout for events that should happen soon
 	pace       = 10 * time.Millisecond
 )
 
@@ -34,7 +34,7 @@ type world struct {
 	args    [2][]string
 	servers [2]*harness.Process
 	apis    [2]*harness.API
-	writes  atomic.Int64 // that were acknowledged
+	writes  atomic.Int64 // number of acknowledged writes
 }
 
 func newWorld(t *testing.T, binary string) *world {
@@ -63,7 +63,7 @@ func (w *world) start(n int, binary string) {
 	})
 }
 
-// leader is the number of the server that leads.
+// leader returns the index of the leading server.
 func (w *world) leader() (leader int) {
 	w.t.Helper()
 	harness.Await(w.t, moment, "somebody leads", func() (bool, string) {
@@ -84,7 +84,7 @@ func (w *world) leader() (leader int) {
 	return leader
 }
 
-// roll replaces one server after the other, the leader last, with some writes after each.
+// roll replaces the servers one at a time, the leader last, and waits for some writes after each replacement.
 func (w *world) roll(binary string) {
 	w.t.Helper()
 	first := 1 - w.leader()
@@ -100,7 +100,7 @@ func (w *world) roll(binary string) {
 	}
 }
 
-// ask asks one server after the other until one answers.
+// ask sends a request to each server in turn until one responds.
 func (w *world) ask(method, path string, body any) (res harness.Answer) {
 	w.t.Helper()
 	harness.Await(w.t, moment, method+" "+path, func() (bool, string) {
@@ -115,7 +115,7 @@ func (w *world) ask(method, path string, body any) (res harness.Answer) {
 	return res
 }
 
-// tasks are the ids of the tasks of the fixed apps, by what the API says.
+// tasks returns the IDs of the fixed apps' tasks, according to the API.
 func (w *world) tasks() map[string]bool {
 	w.t.Helper()
 	var list struct{ Tasks []struct{ ID string } }
@@ -130,7 +130,7 @@ func (w *world) tasks() map[string]bool {
 	return out
 }
 
-// load writes until ctx ends: new apps, each acknowledged by whichever server answers. It returns the ids.
+// load creates apps through both servers until ctx is done. It returns the IDs of the apps that were acknowledged.
 func (w *world) load(ctx context.Context) (acknowledged []string) {
 	for n := 0; ctx.Err() == nil; n++ {
 		id := fmt.Sprintf("/load/app-%d", n)
@@ -142,7 +142,7 @@ func (w *world) load(ctx context.Context) (acknowledged []string) {
 				w.writes.Add(1)
 				break
 			}
-			n++ // the other server, another app: what was not acknowledged may be there or not
+			n++ // switch server and app; the unacknowledged app may or may not exist
 			id = fmt.Sprintf("/load/app-%d", n)
 		}
 		time.Sleep(pace)
@@ -150,7 +150,7 @@ func (w *world) load(ctx context.Context) (acknowledged []string) {
 	return acknowledged
 }
 
-// cluster is what the master knows: tasks that live, and tasks that have ended.
+// cluster returns the live and the terminated tasks, according to the master.
 func (w *world) cluster() (live, ended []string) {
 	w.t.Helper()
 	res, err := http.Get("http://" + w.master + "/master/state")
@@ -189,8 +189,8 @@ func (w *world) schema() string {
 	return string(res.Kvs[0].Value)
 }
 
-// TestRollingUpgradeAndBack: N -> N+1, which writes a later layout, and back, while clients write (U1, R14): zero task
-// restarts, nothing acknowledged is lost.
+// TestRollingUpgradeAndBack upgrades from version N to N+1, which writes a newer storage layout, and downgrades again
+// while clients write (U1, R14). No task may restart, and no acknowledged write may be lost.
 func TestRollingUpgradeAndBack(t *testing.T) {
 	t.Parallel()
 	now := harness.Binary(t)
@@ -214,7 +214,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	loading.Go(func() { acknowledged = w.load(ctx) })
 	for _, step := range []struct{ name, binary, schema string }{
 		{"up", next, `"version":3`},
-		{"back", now, `"version":3`}, // the older one works on what the newer one wrote and leaves its stamp
+		{"back", now, `"version":3`}, // the older server uses the newer data and keeps its layout version
 	} {
 		w.roll(step.binary)
 		if after := w.tasks(); !maps.Equal(before, after) {

@@ -14,7 +14,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// ids are the ids of all tasks of apps and of the containers of pods that a server shows.
+// ids returns the IDs of all app tasks and pod containers that a server lists.
 func ids(api *harness.API) map[string]bool {
 	out := map[string]bool{}
 	var list struct{ Tasks []struct{ ID string } }
@@ -60,8 +60,8 @@ func idle(t *testing.T, api *harness.API, tasks int) {
 	})
 }
 
-// TestTakeOver: a server that starts on what stadion import took from another one with the same API goes on with its
-// framework id and its tasks: zero restarts; and the old one takes them back (U3).
+// TestTakeOver checks that a server that starts from the output of stadion import keeps the framework ID and the tasks
+// of the source server, without any restarts. The source server can then take the tasks back (U3).
 func TestTakeOver(t *testing.T) {
 	t.Parallel()
 	ports := harness.NewPorts(t)
@@ -95,7 +95,7 @@ func TestTakeOver(t *testing.T) {
 		"networks": []any{map[string]any{"mode": "host"}}})
 	const tasks = 2 + 3 + 4
 	idle(t, api, tasks)
-	// tasks of an older version than the app's
+	// Scale the app, so that some tasks have an older version than the app.
 	api.Must(http.MethodPut, "/v2/apps/shop/web/front", map[string]any{"instances": 4})
 	idle(t, api, tasks+1)
 	before, shown := ids(api), api.Must(http.MethodGet, "/v2/apps/shop/web/front/tasks", nil)
@@ -119,7 +119,7 @@ func TestTakeOver(t *testing.T) {
 	if now := api.Must(http.MethodGet, "/v2/apps/shop/web/front/tasks", nil); !sameTasks(t, shown, now) {
 		t.Errorf("tasks were shown as\n%s\nand are\n%s", shown.Body, now.Body)
 	}
-	// A change touches nothing but what it changes: what was taken over is not outdated.
+	// Scaling must not restart the imported tasks, because they are not outdated.
 	api.Must(http.MethodPut, "/v2/apps/shop/web/front", map[string]any{"instances": 5})
 	idle(t, api, tasks+2)
 	api.Must(http.MethodPut, "/v2/groups", map[string]any{"scaleBy": 1.0})
@@ -129,7 +129,7 @@ func TestTakeOver(t *testing.T) {
 		t.Errorf("%d tasks live, ended %v", len(live), ended)
 	}
 
-	// The way back: the old server still has its state and the framework id.
+	// Go back to the old server, which still has its state and the framework ID.
 	next.Stop()
 	_, api = serve(oldEtcd, oldPort)
 	idle(t, api, tasks+1)
@@ -138,7 +138,7 @@ func TestTakeOver(t *testing.T) {
 	}
 }
 
-// sameTasks compares what clients see of tasks.
+// sameTasks reports whether two task lists look the same to clients.
 func sameTasks(t *testing.T, a, b harness.Answer) bool {
 	t.Helper()
 	read := func(x harness.Answer) map[string]string {

@@ -43,7 +43,7 @@ var apps = map[string]func(*scene){
 	"as it was read": (*scene).asItWasRead,
 }
 
-// sameAgain: an update that changes nothing is a deployment that restarts nothing.
+// sameAgain checks that an update without changes creates a deployment that restarts nothing.
 func (s *scene) sameAgain() {
 	s.done(s.create(nil))
 	before := ids(s.running(s.id, 1))
@@ -51,7 +51,7 @@ func (s *scene) sameAgain() {
 	if after := ids(s.running(s.id, 1)); after != before {
 		s.Errorf("%s became %s", before, after)
 	}
-	// A client may send everything it knows as null, which says nothing.
+	// A client may send null for every field, which leaves them all unchanged.
 	nothing := object{}
 	for _, name := range strings.Fields("cmd user env instances cpus mem disk executor constraints uris ports backoffSeconds container healthChecks dependencies version ipAddress") {
 		nothing[name] = nil
@@ -62,7 +62,7 @@ func (s *scene) sameAgain() {
 	}
 }
 
-// backOff creates an app that fails at once and then waits for an hour.
+// backOff creates an app that fails immediately and then backs off for an hour.
 func (s *scene) backOff() {
 	s.Helper()
 	s.create(object{"cmd": "false", "backoffSeconds": 3600, "maxLaunchDelaySeconds": 3600})
@@ -89,7 +89,8 @@ func (s *scene) delayEndsWithRestart() {
 	s.status(s.status(mark, "TASK_RUNNING"), "TASK_FAILED")
 }
 
-// versions: the first version is that of the creation's answer; each is read as it was.
+// versions checks that the first version is the one in the creation response, and that each version can be read back
+// unchanged.
 func (s *scene) versions() {
 	first := s.text(s.done(s.create(nil)), "version")
 	if got := string(s.Must("GET", "/v2/apps"+s.id+"/versions", nil).Body); got != `{"versions":["`+first+`"]}` {
@@ -103,8 +104,9 @@ func (s *scene) versions() {
 	}
 }
 
-// kills: a task that is killed comes back as the next incarnation of its instance, a wiped one as another instance, and
-// with scale it does not come back. Who follows the events sees it being killed first (feature task_killing).
+// kills checks that a killed task returns as the next incarnation of its instance, that a wiped task returns as a new
+// instance, and that a task killed with scale does not return. Event subscribers see TASK_KILLING first (feature
+// task_killing).
 func (s *scene) kills() {
 	s.done(s.create(object{"instances": 2}))
 	before := s.running(s.id, 2)
@@ -136,7 +138,7 @@ func (s *scene) kills() {
 	}
 }
 
-// incarnation is the id of a later task of the same instance.
+// incarnation returns the ID of a later task of the same instance.
 func incarnation(s *scene, id string, later int) string {
 	s.Helper()
 	at := strings.LastIndexByte(id, '.')
@@ -149,7 +151,7 @@ func incarnation(s *scene, id string, later int) string {
 
 var impossible = object{"constraints": []any{[]string{"nonExistent", "CLUSTER", "na"}}, "cmd": "na", "instances": 5}
 
-// stopDeployment: with force a deployment just ends, and what it has done so far stays.
+// stopDeployment checks that deleting a deployment with force stops it and keeps the changes that it has made so far.
 func (s *scene) stopDeployment() {
 	id := s.create(impossible).Header.Get("Marathon-Deployment-Id")
 	if !s.listed(id) {
@@ -166,7 +168,8 @@ func (s *scene) stopDeployment() {
 	s.Must("GET", "/v2/apps"+s.id, nil, 200)
 }
 
-// rollBackCreation: without force a new deployment undoes it; of an app that was being created nothing is left.
+// rollBackCreation checks that deleting a deployment without force starts a rollback, which removes an app that was
+// being created.
 func (s *scene) rollBackCreation() {
 	id := s.create(impossible).Header.Get("Marathon-Deployment-Id")
 	back := s.done(s.Must("DELETE", "/v2/deployments/"+id, nil, 200))
@@ -177,8 +180,8 @@ func (s *scene) rollBackCreation() {
 	s.Must("GET", "/v2/apps"+s.id, nil, 404)
 }
 
-// rollBackUpdate: an update that no agent can run is undone, and the old number of tasks runs in the end
-// (MARATHON-8537).
+// rollBackUpdate rolls back an update that fits on no agent and checks that the original number of tasks is running
+// afterwards (MARATHON-8537).
 func (s *scene) rollBackUpdate(instances int, update object) {
 	first := object{"instances": instances, "backoffFactor": 1}
 	if u, ok := update["upgradeStrategy"]; ok {
@@ -194,7 +197,7 @@ func (s *scene) rollBackUpdate(instances int, update object) {
 	}
 }
 
-// containerWithoutImage: a Mesos container gets no docker part by itself, not by an update either.
+// containerWithoutImage checks that a Mesos container does not gain a docker section on creation or on update.
 func (s *scene) containerWithoutImage() {
 	s.done(s.create(object{"container": object{"type": "MESOS"}, "instances": 0}))
 	for range 2 {
@@ -223,7 +226,8 @@ func (s *scene) movedContainerPort() {
 	}
 }
 
-// oldFormByPut: an app in the form of Marathon 1.4 that PUT creates has a service port of the range.
+// oldFormByPut checks that an app in the Marathon 1.4 format that is created with PUT gets a service port from the
+// configured range.
 func (s *scene) oldFormByPut() {
 	s.Must("PUT", "/v2/apps/"+s.id, object{"id": strings.TrimPrefix(s.id, "/"), "mem": 512, "cpus": 1.0, "instances": 0,
 		"container": object{"type": "DOCKER", "docker": object{"image": "tomcat:8.0", "network": "HOST"}}}, 201)
@@ -236,14 +240,14 @@ func (s *scene) oldFormByPut() {
 	}
 }
 
-// moveDown makes a group of the scenario's id and an app below it, and returns the role that goes with the group.
+// moveDown turns the scenario's ID into a group with an app under it, and returns the role of that group.
 func (s *scene) moveDown() (role string) {
 	role = strings.TrimPrefix(s.id, "/")
 	s.id += "/app"
 	return role
 }
 
-// declined: the queue tells why offers do not fit, in both of its tables.
+// declined checks that both offer summaries in the queue show why the offers do not fit.
 func (s *scene) declined(fields object, reason string) {
 	s.create(fields)
 	s.queue("declined for "+reason, func(q queued) bool {
@@ -261,7 +265,7 @@ func (s *scene) declined(fields object, reason string) {
 	})
 }
 
-// neverKilled: maxConsecutiveFailures 0 means that no number of failures is too many.
+// neverKilled checks that maxConsecutiveFailures 0 allows any number of failures.
 func (s *scene) neverKilled() {
 	s.create(object{"cmd": "exec sleep 1000", "portDefinitions": []any{object{"port": 0}},
 		"healthChecks": []any{object{"protocol": "HTTP", "path": "/",
@@ -281,7 +285,7 @@ func (s *scene) neverKilled() {
 	})
 }
 
-// fails: the reason of a failed launch stands in lastTaskFailure, in the words of Mesos.
+// fails checks that lastTaskFailure contains the reason that Mesos gave for a failed launch.
 func (s *scene) fails(fields object, reason string) {
 	s.create(fields)
 	harness.Await(s, limit, "the failure is told", func() (bool, string) {
@@ -292,8 +296,8 @@ func (s *scene) fails(fields object, reason string) {
 	})
 }
 
-// asItWasRead: an answer can be sent back without the versions, and restarts nothing; with partialUpdate=false even
-// whole.
+// asItWasRead checks that an app that was read can be sent back without its version fields and restarts nothing. With
+// partialUpdate=false, it can be sent back unchanged.
 func (s *scene) asItWasRead() {
 	s.done(s.create(object{"labels": object{"a": "b"}, "portDefinitions": []any{object{"port": 0, "name": "x"}}}))
 	before := ids(s.running(s.id, 1))

@@ -20,7 +20,8 @@ func (s *scene) putGroup(body object) harness.Answer {
 	return s.done(s.Must("PUT", "/v2/groups"+s.id, body, 200))
 }
 
-// group: the same again restarts nothing, a change replaces, an earlier version comes back, and a scale multiplies.
+// group checks that an identical update restarts nothing, a change replaces the tasks, an earlier version can be
+// restored, and scaling multiplies the instances.
 func (s *scene) group() {
 	id := s.id + "/a"
 	body := func(cmd string) object {
@@ -43,7 +44,7 @@ func (s *scene) group() {
 	s.running(id, 2)
 	s.putGroup(object{"scaleBy": 2})
 	s.running(id, 4)
-	// What is read can be put again, once the versions are gone that would be a rollback.
+	// A group that was read can be written back after removing the version, which would request a rollback.
 	now := ids(s.running(id, 4))
 	read, _ := s.Must("GET", "/v2/groups"+s.id, nil).JSON().(object)
 	delete(read, "version")
@@ -53,7 +54,8 @@ func (s *scene) group() {
 	}
 }
 
-// lockedGroup: a group that is being deployed is neither changed nor deleted without force, and the events say so.
+// lockedGroup checks that a group that is being deployed cannot be changed or deleted without force, and that events
+// report the rejection.
 func (s *scene) lockedGroup() {
 	body := object{"id": s.id, "apps": []any{app(s.id+"/a", impossible)}}
 	s.Must("POST", "/v2/groups", body, 201)
@@ -69,7 +71,7 @@ func (s *scene) lockedGroup() {
 	s.Must("GET", "/v2/groups"+s.id, nil, 404)
 }
 
-// orderOfGroups: groups start in the order of their dependencies, which may be relative.
+// orderOfGroups checks that groups start in the order of their dependencies, which may be relative paths.
 func (s *scene) orderOfGroups() {
 	part := func(name string, needs ...string) object {
 		return object{"id": name, "apps": []any{app(name, nil)}, "dependencies": needs}
@@ -88,8 +90,8 @@ func (s *scene) orderOfGroups() {
 	}
 }
 
-// eventsOfGroup: an app tells of its parent group as what has changed, and plans come without the trees (http-api.md
-// 11.4).
+// eventsOfGroup checks that a change to an app is reported for its parent group, and that the plans in events omit the
+// group trees (http-api.md 11.4).
 func (s *scene) eventsOfGroup() {
 	id := s.done(s.Must("POST", "/v2/apps", app(s.id+"/a", nil), 201)).Header.Get("Marathon-Deployment-Id")
 	s.event(-1, "group_change_success", object{"groupId": s.id})

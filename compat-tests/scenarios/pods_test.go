@@ -53,7 +53,7 @@ func (s *scene) stable(n int) []podInstance {
 	return out.Instances
 }
 
-// podVersions: each version is read as it was, and an old one can be put again.
+// podVersions checks that each version can be read back unchanged and that an old version can be deployed again.
 func (s *scene) podVersions() {
 	first := s.done(s.Must("POST", "/v2/pods", pod(s.id, 1, nil), 201))
 	s.stable(1)
@@ -79,7 +79,8 @@ func (s *scene) podVersions() {
 	}
 }
 
-// podInstances: a killed instance keeps its id and its tasks get the next one, a wiped one is gone with the answer.
+// podInstances checks that a killed instance keeps its ID while its tasks get the next incarnation, and that a wiped
+// instance is gone as soon as the response arrives.
 func (s *scene) podInstances() {
 	s.done(s.Must("POST", "/v2/pods", pod(s.id, 2, nil), 201))
 	first := s.stable(2)[0]
@@ -104,7 +105,7 @@ func (s *scene) podInstances() {
 	}
 }
 
-// podStopped: as with apps, a forced stop leaves the pod, a rollback of its creation does not.
+// podStopped checks that, as with apps, a forced stop keeps the pod and a rollback of its creation removes it.
 func (s *scene) podStopped() {
 	nowhere := pod(s.id, 1, object{"scheduling": object{"placement": object{
 		"constraints": []any{object{"fieldName": "nonExistent", "operator": "CLUSTER", "value": "na"}}}}})
@@ -126,7 +127,7 @@ func (s *scene) podStopped() {
 	}
 }
 
-// podInGroup: a group takes its pods along when it is deleted.
+// podInGroup checks that deleting a group deletes its pods.
 func (s *scene) podInGroup() {
 	group := s.id
 	s.id += "/pod"

@@ -4,8 +4,8 @@ import (
 	"strings"
 )
 
-// volumes are the scenarios of Marathon's ResidentTaskIntegrationTest and MultiRoleIntegrationTest that stateful leaves
-// out.
+// volumes are the scenarios of Marathon's ResidentTaskIntegrationTest and MultiRoleIntegrationTest that the stateful
+// package does not cover.
 var volumes = map[string]func(*scene){
 	"suspended":      (*scene).suspended,
 	"role of volume": (*scene).roleOfVolume,
@@ -21,8 +21,8 @@ func resident(role string, fields object) object {
 	return out
 }
 
-// suspended: tasks of an app that keeps volumes stay in the list when it is scaled down, and come back for a change or
-// a restart in the same number.
+// suspended checks that the tasks of a resident app stay listed when it is scaled down, and that their number stays the
+// same after an update or a restart.
 func (s *scene) suspended() {
 	s.done(s.create(resident("foo", object{"instances": 3})))
 	s.running(s.id, 3)
@@ -46,8 +46,8 @@ func (s *scene) suspended() {
 	}
 }
 
-// roleOfVolume: a reservation stays with the role that made it; only new instances have the new role, and only for
-// whoever insists.
+// roleOfVolume checks that a reservation keeps the role that created it. Changing the role requires force and affects
+// only new instances.
 func (s *scene) roleOfVolume() {
 	role := s.moveDown()
 	s.done(s.create(resident("foo", nil)))

@@ -14,11 +14,11 @@ import (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-const limit = 2 * time.Minute // for anything that is to happen soon on a quiet machine
+const limit = 2 * time.Minute // timeout for events that are quick on an idle machine
 
 type object = map[string]any
 
-// log is the event stream from its beginning.
+// log records the event stream from its beginning.
 type log struct {
 	mu     sync.Mutex
 	events []harness.Event
@@ -36,14 +36,14 @@ func record(stream *harness.Stream) *log {
 	return l
 }
 
-// now is the place of the next event.
+// now returns the index that the next event will have.
 func (l *log) now() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.events)
 }
 
-// find returns the place of the first event from place on that is of a kind and says what is wanted, or -1.
+// find returns the index of the first event at or after place that has the given type and the wanted fields, or -1.
 func (l *log) find(place int, kind string, wanted object) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,16 +64,17 @@ func says(data, wanted object) bool {
 	return true
 }
 
-// scene is one scenario: a client, the log, and an id below which it may do what it likes.
+// scene is the context of one scenario: a client, the event log and an ID that only this scenario uses.
 type scene struct {
 	*testing.T
 	*harness.API
 	log  *log
-	id   string // of its app, pod or group
-	from int    // where the log was when the scenario began
+	id   string // ID of its app, pod or group
+	from int    // log index at the start of the scenario
 }
 
-// event waits for an event since the scenario began, after the one at place after if that is not negative.
+// event waits for a matching event and returns its index. It searches the events that follow the index after, or all
+// events of the scenario if after is negative.
 func (s *scene) event(after int, kind string, wanted object) int {
 	s.Helper()
 	place := s.from
@@ -94,7 +95,7 @@ func (s *scene) status(after int, state string) int {
 	return s.event(after, "status_update_event", object{"appId": s.id, "taskStatus": state})
 }
 
-// done waits for the success of the deployment that an answer tells of.
+// done waits for the deployment named in a response to succeed.
 func (s *scene) done(a harness.Answer) harness.Answer {
 	s.Helper()
 	id := a.Header.Get("Marathon-Deployment-Id")
@@ -105,7 +106,7 @@ func (s *scene) done(a harness.Answer) harness.Answer {
 	return a
 }
 
-// app is a definition that sleeps, with some fields changed.
+// app returns the definition of an app that sleeps, with the given fields overridden.
 func app(id string, fields object) object {
 	out := object{"id": id, "cmd": "exec sleep 1000", "cpus": 0.01, "mem": 8, "portDefinitions": []any{},
 		"backoffSeconds": 1}
@@ -137,7 +138,7 @@ func (s *scene) tasks(id string) []task {
 	return list.Tasks
 }
 
-// running waits until an app has n tasks and all of them run.
+// running waits until an app has n tasks and all of them are running.
 func (s *scene) running(id string, n int) []task {
 	s.Helper()
 	var out []task
@@ -175,7 +176,7 @@ type rejected struct {
 	Declined, Processed int
 }
 
-// queue waits until the scenario's spec is in the launch queue as wanted.
+// queue waits until wanted returns true for the scenario's entry in the launch queue.
 func (s *scene) queue(what string, wanted func(queued) bool) {
 	s.Helper()
 	harness.Await(s, limit, s.id+" is in the queue, "+what, func() (bool, string) {
@@ -190,7 +191,7 @@ func (s *scene) queue(what string, wanted func(queued) bool) {
 	})
 }
 
-// listed tells whether a deployment is in the list.
+// listed reports whether a deployment is listed.
 func (s *scene) listed(id string) bool {
 	s.Helper()
 	return strings.Contains(string(s.Must("GET", "/v2/deployments", nil).Body), id)
@@ -218,7 +219,7 @@ func (s *scene) text(a harness.Answer, path ...string) string {
 	return text
 }
 
-// TestScenarios plays all of them on one server.
+// TestScenarios runs all scenarios on one server.
 func TestScenarios(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--agents", "2", "--mesos_role", "foo", "--mesos_authentication_principal", "stadion",
@@ -250,7 +251,7 @@ func merged(t *testing.T, tables ...map[string]func(*scene)) map[string]func(*sc
 	return out
 }
 
-// list decodes an answer that is an array of texts.
+// list decodes a response that is an array of strings.
 func list(a harness.Answer) (out []string) {
 	_ = json.Unmarshal(a.Body, &out)
 	return out

@@ -24,16 +24,16 @@ var (
 const (
 	workers   = 4
 	agents    = 20
-	handOvers = 3 // leaders that hand over during a run
+	handOvers = 3 // leader handovers per run
 	losses    = 12
 	group     = "/soak"
 	limit     = 2 * time.Minute
-	pulse     = 200 * time.Millisecond // of the supervisor
+	pulse     = 200 * time.Millisecond // polling interval of the supervisor
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// TestChurn churns, samples and judges.
+// TestChurn runs the workload, samples resource use and checks it for growth.
 func TestChurn(t *testing.T) {
 	w := newWorld(t)
 	w.deployAll()
@@ -46,7 +46,7 @@ func TestChurn(t *testing.T) {
 	}
 	all.Go(func() {
 		if n := w.every(ctx, *duration/losses, w.loseAgent); n%2 == 1 {
-			w.loseAgent(n) // brings the last one back: no deployment is to wait for it
+			w.loseAgent(n) // bring the last agent back, so that no deployment waits for it
 		}
 	})
 	all.Go(func() { w.every(ctx, *duration/(handOvers+1), w.handOver) })
@@ -67,7 +67,7 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// every does something at each interval, and returns how often.
+// every calls do at each interval until ctx is done, and returns the number of calls.
 func (w *world) every(ctx context.Context, interval time.Duration, do func(n int)) int {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -84,7 +84,7 @@ func (w *world) every(ctx context.Context, interval time.Duration, do func(n int
 	}
 }
 
-// world is an etcd, a cluster and two servers that are started again when they end.
+// world is an etcd, a cluster and two servers that are restarted when they exit.
 type world struct {
 	*testing.T
 	etcd    *harness.Etcd
@@ -141,7 +141,7 @@ func (w *world) deployAll() {
 	w.quiet()
 }
 
-// quiet waits until no deployment runs.
+// quiet waits until all deployments have finished.
 func (w *world) quiet() {
 	harness.Await(w, limit, "no deployment runs", func() (bool, string) {
 		res, err := w.apis[0].Try(http.MethodGet, "/v2/deployments", nil)
@@ -149,8 +149,8 @@ func (w *world) quiet() {
 	})
 }
 
-// churn makes changes until ctx ends. A refusal of a locked app and an answer that says that no leader is known are
-// part of it.
+// churn makes changes until ctx is done. Rejections because an app is locked or because there is no leader are
+// expected.
 func (w *world) churn(ctx context.Context, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	tick := time.NewTicker(*pace)
@@ -191,7 +191,7 @@ func (w *world) churn(ctx context.Context, seed uint64) {
 	}
 }
 
-// loseAgent lets an agent go out of sight, or brings the last one back.
+// loseAgent alternates between making an agent unreachable and bringing it back.
 func (w *world) loseAgent(n int) {
 	fault := "lose_agent"
 	if n%2 == 1 {
@@ -205,7 +205,7 @@ func (w *world) loseAgent(n int) {
 	w.lost.Add(int64(n % 2))
 }
 
-// handOver deposes the leader.
+// handOver makes the leader abdicate.
 func (w *world) handOver(int) {
 	res, err := w.apis[0].Try(http.MethodDelete, "/v2/leader", nil)
 	if err != nil || res.Status != http.StatusOK {
@@ -215,8 +215,8 @@ func (w *world) handOver(int) {
 	w.handed.Add(1)
 }
 
-// supervise starts servers again that have ended, as systemd would: deposed leaders, and those that lost their lease
-// because the machine was too busy.
+// supervise restarts the servers that have exited, as systemd would. These are leaders that abdicated or that lost
+// their lease because the machine was too busy.
 func (w *world) supervise(int) {
 	for n := range w.servers {
 		if w.process(n).Ended() {

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// Sizes of the picture, in pixels.
+// The dimensions of the chart, in pixels.
 const (
 	panelWidth, panelHeight = 720, 120
 	margin                  = 50
 )
 
-// draw makes an SVG with one panel per curve. Gaps are where no value could be had.
+// draw returns an SVG with one panel per curve. Missing values appear as gaps.
 func draw(samples []sample) string {
 	var b strings.Builder
 	height := len(curves)*(panelHeight+margin) + margin

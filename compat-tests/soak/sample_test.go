@@ -19,14 +19,14 @@ import (
 const (
 	samplesPerRun = 300
 	fastest       = 500 * time.Millisecond
-	judgedFrom    = 10 * time.Minute // shorter runs are not judged
-	judgedTerm    = 30               // samples; what a leader of fewer does is not judged
+	judgedFrom    = 10 * time.Minute // shorter runs are not checked
+	judgedTerm    = 30               // minimum number of samples for a leader's term to be checked
 	mib           = 1 << 20
 )
 
-// curve is one thing that is watched. Slack is how much more the last third may have than the middle one: a share of it
-// and an amount. What belongs to a leader is judged term by term: a new leader begins small, which would hide that each
-// grows.
+// curve is one monitored value. share and amount give the relative and the absolute margin by which the last third may
+// exceed the middle third. A leader's values are checked per term, because each new leader starts small, which would
+// hide the growth.
 type curve struct {
 	name, unit    string
 	share, amount float64
@@ -44,10 +44,10 @@ var curves = []curve{
 	{"changes per second", "", math.Inf(1), 0, false},
 }
 
-// sample has a value for each curve; NaN where none could be had, as while leaders change.
+// sample has one value per curve. A value is NaN if it was unavailable, for example during a leader change.
 type sample struct {
 	at     time.Duration
-	leader int // the process, 0: none
+	leader int // PID of the leader, or 0 if there is none
 	values []float64
 }
 
@@ -58,7 +58,7 @@ type sampler struct {
 	changes int64
 }
 
-// run takes samples until ctx ends.
+// run takes samples until ctx is done.
 func (s *sampler) run(ctx context.Context) {
 	last := time.Now()
 	s.w.every(ctx, max(*duration/samplesPerRun, fastest), func(int) {
@@ -72,7 +72,7 @@ func (s *sampler) run(ctx context.Context) {
 	})
 }
 
-// processes fills in what the servers' processes tell, and names the leader's.
+// processes fills in the values for the server processes and returns the leader's PID.
 func (s *sampler) processes(values []float64) (leader int) {
 	for n := range s.w.servers {
 		p := s.w.process(n)
@@ -86,7 +86,7 @@ func (s *sampler) processes(values []float64) (leader int) {
 	return leader
 }
 
-// spans are the parts of a run over which a curve may not grow.
+// spans returns the parts of the run within which a curve must not grow.
 func (s *sampler) spans(c curve) (spans [][]sample) {
 	if !c.leader {
 		return [][]sample{s.samples}
@@ -103,8 +103,8 @@ func (s *sampler) spans(c curve) (spans [][]sample) {
 	return spans
 }
 
-// leads asks a server's own metrics: a standby passes the question on, so the leader is who says so with its own
-// address.
+// leads reports whether server n is the leader and, if so, returns its goroutine count. A standby forwards requests, so
+// the leader is the server that reports its own address.
 func (s *sampler) leads(n int) (goroutines float64, leads bool) {
 	res, err := s.w.apis[n].Try(http.MethodGet, "/v2/leader", nil)
 	if err != nil || !strings.Contains(string(res.Body), ":"+s.w.args[n][httpPort]+`"`) {
@@ -133,10 +133,11 @@ func (s *sampler) store(ctx context.Context, values []float64) {
 		}
 		return float64(res.Count)
 	}
-	values[6] = keys("/marathon") - keys("/marathon/v1/ended/") // ring buffers, which may take all the run to fill
+	// exclude ring buffers, which may take the whole run to fill
+	values[6] = keys("/marathon") - keys("/marathon/v1/ended/")
 }
 
-// memory is the resident memory of a process in MiB.
+// memory returns the resident memory of a process in MiB.
 func memory(pid int) float64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	fields := strings.Fields(string(text))
@@ -158,7 +159,7 @@ func openFiles(pid int) float64 {
 	return float64(len(list))
 }
 
-// third is the median of a curve over the n-th third of a span.
+// third returns the median of a curve over the nth third of a span.
 func third(span []sample, curve, n int) float64 {
 	var v []float64
 	for _, x := range span[len(span)*n/3 : len(span)*(n+1)/3] {
@@ -173,7 +174,7 @@ func third(span []sample, curve, n int) float64 {
 	return v[len(v)/2]
 }
 
-// finish writes the report and, after a long run, judges it.
+// finish writes the report and, after a long run, checks for growth.
 func (s *sampler) finish(t *testing.T) {
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s, %d apps, %d workers with a pause of %s: medians of the thirds of the run, of a leader's curves of each term\n", *duration, *apps, workers, *pace)

@@ -19,14 +19,14 @@ var (
 	serverKills = flag.Int("stateful.kills", 20, "how often the server dies under the counter")
 )
 
-const killMoment = 700 * time.Millisecond // the server dies within this time after a change
+const killMoment = 700 * time.Millisecond // maximum delay from a change to the kill of the server
 
-// counter is a service that counts into a file on its volume.
+// counter is a service that appends increasing numbers to a file on its volume.
 type counter struct {
 	*world
 	script string
-	volume string                       // persistence id
-	at     func() (task, volume string) // where it runs
+	volume string                       // persistence ID
+	at     func() (task, volume string) // returns its current task and volume
 }
 
 func (w *world) counter() *counter {
@@ -47,8 +47,8 @@ func (c *counter) app(word string) object {
 		"portDefinitions": []any{}, "backoffSeconds": 1, "backoffFactor": 1, "container": volume()}
 }
 
-// lines are the counter's lines; the numbers must be 1, 2, 3 ... and nobody may
-// have found a second writer.
+// lines returns the counter's lines. It checks that the numbers are 1, 2, 3 and so on, and that no task has detected a
+// second writer.
 func (c *counter) lines() []string {
 	c.Helper()
 	task, id := c.at()
@@ -76,7 +76,7 @@ func (c *counter) lines() []string {
 	return lines
 }
 
-// goesOn waits until the counter has grown by a line that accept accepts.
+// goesOn waits until the counter has appended a line for which accept returns true.
 func (c *counter) goesOn(what string, accept func(line string) bool) {
 	c.Helper()
 	before := len(c.lines())
@@ -95,8 +95,8 @@ func (c *counter) goesOn(what string, accept func(line string) bool) {
 
 func anyLine(string) bool { return true }
 
-// TestCounter: data on a volume outlive restarts, upgrades, the server's death at any
-// moment and the death of the agent's process (I4, I6).
+// TestCounter checks that the data on a volume survives restarts, upgrades, a server crash at any time and a crash of
+// the agent process (I4, I6).
 func TestCounter(t *testing.T) {
 	t.Parallel()
 	if *seed == 0 {
@@ -117,7 +117,7 @@ func TestCounter(t *testing.T) {
 	for n := range *serverKills {
 		word := fmt.Sprint("word", n)
 		w.Must("PUT", "/v2/apps/counter", c.app(word), 200)
-		time.Sleep(time.Duration(rng.Int64N(int64(killMoment)))) // the random moment
+		time.Sleep(time.Duration(rng.Int64N(int64(killMoment)))) // a random delay before the kill
 		w.server.Kill()
 		w.startServer()
 		w.quiet()
@@ -144,9 +144,8 @@ func TestCounter(t *testing.T) {
 	harness.NoneLeft(t, w.dir, limit)
 }
 
-// TestRelease: volumes and reservations end with a wiped task and with a deleted app.
-// Nothing else ends them: instances that are scaled away rest on their volumes and
-// wake up on them (behaviour 1.8, 2.7).
+// TestRelease checks that volumes and reservations are released only when a task is wiped or its app is deleted.
+// Instances that are scaled down stay suspended on their volumes and resume on them (behaviour.md 1.8, 2.7).
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -200,7 +199,8 @@ func TestRelease(t *testing.T) {
 	harness.NoneLeft(t, w.dir, limit)
 }
 
-// forgotten checks that nothing shows what was wiped, from the answer on (D-52), though its volume may still be there.
+// forgotten checks that a wiped instance is no longer shown once the response has arrived (D-52), although its volume
+// may still exist.
 func (w *world) forgotten(path, id string) {
 	w.Helper()
 	if body := string(w.Must("GET", path, nil, 200).Body); strings.Contains(body, id) {
@@ -208,7 +208,7 @@ func (w *world) forgotten(path, id string) {
 	}
 }
 
-// rest waits until n tasks run and others rest, and returns these.
+// rest waits until n tasks are running and the given number of others are suspended, and returns the suspended tasks.
 func (w *world) rest(n, others int) []task {
 	w.Helper()
 	var out []task

@@ -33,7 +33,7 @@ type podStatus struct {
 	TerminationHistory []struct{ InstanceID string }
 }
 
-// group is a pod whose containers meet on localhost and in a volume.
+// group returns a pod whose containers communicate over localhost and through a volume.
 func group(word string, instances int) object {
 	resources := object{"cpus": 0.05, "mem": 32}
 	mount := []any{object{"name": "shared", "mountPath": "shared"}}
@@ -52,8 +52,9 @@ sys.stdout.write(urllib.request.urlopen('http://127.0.0.1:$ENDPOINT_HTTP/web').r
 		}}
 }
 
-// stable waits for n stable instances whose containers all run, and no others; accept may ask for more. An instance is
-// stable still while the first of its containers has ended, which then has no id.
+// stable waits until the pod has exactly n stable instances whose containers are all running, and accept returns true.
+// It checks the containers because an instance is still reported as stable just after its first container has exited.
+// That container then has no ID.
 func (w *world) stable(n int, what string, accept func(podStatus) bool) podStatus {
 	w.Helper()
 	var out podStatus
@@ -72,7 +73,7 @@ func (w *world) stable(n int, what string, accept func(podStatus) bool) podStatu
 
 func anyStatus(podStatus) bool { return true }
 
-// met waits until the side container has read from the web container what that has written.
+// met waits until the side container has fetched the word that the web container wrote.
 func (w *world) met(i instance, word string) {
 	w.Helper()
 	for _, c := range i.Containers {
@@ -126,7 +127,8 @@ func TestPod(t *testing.T) {
 
 func mentions(s podStatus, id string) bool { return strings.Contains(fmt.Sprintf("%+v", s), id) }
 
-// failOne kills one container: the whole group is replaced, once, after one backoff (behaviour 11.6).
+// failOne kills one container and checks that the whole instance is replaced once, after one backoff (behaviour.md
+// 11.6).
 func (w *world) failOne(i instance) {
 	w.Helper()
 	news := w.OpenEvents("?event_type=instance_changed_event", nil)
@@ -143,7 +145,7 @@ func (w *world) failOne(i instance) {
 		}
 		return failures > 0 && e.Data["condition"] == "Running"
 	})
-	// two backoffs would be longer than limit
+	// Two backoffs would exceed limit, so they need no separate check.
 	if took := time.Since(died); failures != 1 || took < podBackoff-time.Second {
 		w.Errorf("%d failures, back after %s with a backoff of %s; events %v", failures, took, podBackoff, before)
 	}

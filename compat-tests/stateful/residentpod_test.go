@@ -12,7 +12,7 @@ import (
 
 const podPath = "/v2/pods/team/group"
 
-// residentPod is a pod whose one container counts on a persistent volume that the other may read.
+// residentPod returns a pod in which one container counts on a persistent volume and the other mounts it read-only.
 func residentPod(script, word string, instances int) object {
 	resources := object{"cpus": 0.05, "mem": 32}
 	mount := func(readOnly bool) []any {
@@ -41,8 +41,9 @@ func (w *world) containerOf(i instance, name string) string {
 	return ""
 }
 
-// TestResidentPod: a pod returns to its volume after failures, kills, upgrades and the deaths of server and agent, and
-// loses it by wipe and deletion alone (behaviour 1.8, 5.6, 11.6). The instance keeps its id, the tasks do not.
+// TestResidentPod checks that a pod returns to its volume after failures, kills, upgrades and crashes of the server and
+// the agent. Only a wipe or a deletion releases the volume (behaviour.md 1.8, 5.6, 11.6). The instance keeps its ID,
+// but the tasks do not.
 func TestResidentPod(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

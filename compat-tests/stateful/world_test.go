@@ -13,7 +13,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// leaseTTL is in seconds. Nobody waits for its end, and a server whose machine is busy must not lose it.
+// leaseTTL is in seconds. No test waits for the lease to expire, and it must not expire on a busy machine.
 const leaseTTL = "60"
 
 const limit = 2 * time.Minute
@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 type object = map[string]any
 
-// world is a cluster and a server that can both be killed; their tasks stay.
+// world is a cluster and a server that can both be killed while their tasks keep running.
 type world struct {
 	*testing.T
 	*harness.API
@@ -33,7 +33,7 @@ type world struct {
 	mesosArgs    []string
 	serverArgs   []string
 	serverStarts int
-	executorDisk int // MiB that an instance reserves beside its volume
+	executorDisk int // MiB that an instance reserves in addition to its volume
 }
 
 func newWorld(t *testing.T) *world {
@@ -67,7 +67,7 @@ func (w *world) startServer() {
 	w.serverStarts++
 }
 
-// script puts a program where tasks find it.
+// script copies a script to a place where tasks can read it and returns the path.
 func (w *world) script(name string) string {
 	w.Helper()
 	text, err := os.ReadFile(name)
@@ -81,7 +81,7 @@ func (w *world) script(name string) string {
 	return at
 }
 
-// volume is an app's container with one persistent volume at data.
+// volume returns an app container with one persistent volume mounted at data.
 func volume() object {
 	return object{"type": "MESOS", "volumes": []any{object{"containerPath": "data", "mode": "RW",
 		"persistent": object{"size": 16}}}}
@@ -100,7 +100,7 @@ type task struct {
 	LocalVolumes []struct{ PersistenceID string }
 }
 
-// running waits until exactly n tasks of the app run.
+// running waits until exactly n tasks of the app are running.
 func (w *world) running(id string, n int) []task {
 	w.Helper()
 	var list struct{ Tasks []task }
@@ -116,14 +116,13 @@ func (w *world) running(id string, n int) []task {
 	return list.Tasks
 }
 
-// sandbox is the working directory of a running task.
+// sandbox returns the working directory of a running task.
 func (w *world) sandbox(id string) string {
 	w.Helper()
 	return harness.Sandbox(w, w.dir, id, limit)
 }
 
-// reserved is what the master says is reserved on its agents, in MiB of disk; a
-// volume is part of it.
+// reserved returns the reserved disk space in MiB, including volumes, and the volume IDs, according to the master.
 func (w *world) reserved() (disk float64, volumes []string) {
 	w.Helper()
 	res, err := harness.NewAPI(w, "http://"+w.master).Try("GET", "/slaves", nil)
@@ -155,7 +154,7 @@ func (w *world) reserved() (disk float64, volumes []string) {
 	return disk, volumes
 }
 
-// holds waits until the master knows n volumes and disk of their size is reserved.
+// holds waits until the master lists n volumes and the matching amount of reserved disk space.
 func (w *world) holds(n int) []string {
 	w.Helper()
 	var out []string

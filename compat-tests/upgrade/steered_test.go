@@ -9,7 +9,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// waitsFor waits until a deployment says that it waits for that.
+// waitsFor waits until a deployment reports the given reason for being stalled.
 func (w *world) waitsFor(id, what string) {
 	w.Helper()
 	harness.Await(w, deployLimit, "the deployment waits for "+what, func() (bool, string) {
@@ -27,7 +27,7 @@ func (w *world) waitsFor(id, what string) {
 	})
 }
 
-// answers are the words that the service's healthy tasks answer, sorted.
+// answers returns the sorted words with which the service's healthy tasks respond.
 func (w *world) answers() (out []string) {
 	w.Helper()
 	for _, t := range w.app().App.Tasks {
@@ -41,8 +41,9 @@ func (w *world) answers() (out []string) {
 	return out
 }
 
-// TestCanary: a canary of one waits for a person, over kill -9 of the server; promoted it goes on, paused it stands
-// still and says why, resumed it comes to its end. No request fails.
+// TestCanary checks that a single canary waits for an operator, even across a SIGKILL of the server. The deployment
+// continues when it is promoted, stops and shows the reason when it is paused, and finishes when it is resumed. No
+// request may fail.
 func TestCanary(t *testing.T) {
 	t.Parallel()
 	const n = 2
@@ -74,13 +75,13 @@ func TestCanary(t *testing.T) {
 	load.Judge(t, "second")
 }
 
-// TestTakenBack: what a label asks for, by real failures and by a real clock, while clients go on being served by the
-// old version, which is complete again at the end.
+// TestTakenBack tests the automatic rollbacks that labels request, with real failures and a real clock. The old version
+// keeps serving clients and has all its instances again at the end.
 func TestTakenBack(t *testing.T) {
 	const n = 2
 	for name, c := range map[string]struct{ label, value, cmd string }{
-		// It has no check, so for the moments in which it runs all that is known of it is that it runs: not one old
-		// instance may go for that (R7).
+		// This version has no check, so it briefly looks fine while it is running. No old instance may be stopped
+		// because of that (R7).
 		"failures, without any check": {"STADION_ROLLBACK_ON_FAILURES", "6", "sleep 0.05; exit 7"},
 		"deadline":                    {"STADION_DEPLOYMENT_DEADLINE_SECONDS", "3", "sleep 1000"},
 	} {
@@ -101,7 +102,7 @@ func TestTakenBack(t *testing.T) {
 			harness.Await(t, deployLimit, "the deployment is taken back", func() (bool, string) {
 				now, list := w.ids(), w.deployments()
 				over := !slices.ContainsFunc(list, func(d deployment) bool { return d.ID == id })
-				for _, old := range before { // it was not over yet when these were read
+				for _, old := range before { // over is false only if these were read before the rollback
 					if !over && !slices.Contains(now, old) {
 						t.Fatalf("old task %s went for a version that never worked", old)
 					}

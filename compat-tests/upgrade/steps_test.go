@@ -25,7 +25,7 @@ func (w *world) failing() {
 	})
 }
 
-// ids are the tasks that run.
+// ids returns the IDs of the running tasks.
 func (w *world) ids() []string {
 	w.Helper()
 	var out []string
@@ -37,8 +37,7 @@ func (w *world) ids() []string {
 	return out
 }
 
-// watch checks until stop that never fewer than low tasks are healthy and never more
-// than high are there.
+// watch checks, until stop is called, that there are always at least low healthy tasks and at most high tasks in total.
 func (w *world) watch(low, high int) (stop func()) {
 	end := make(chan struct{})
 	var done sync.WaitGroup
@@ -69,7 +68,7 @@ func (w *world) watch(low, high int) (stop func()) {
 	}
 }
 
-// open makes n tasks ready that answer word, as they appear.
+// open marks n tasks that respond with word as ready, as soon as they appear.
 func (w *world) open(word string, n int) {
 	w.Helper()
 	opened := map[string]bool{}

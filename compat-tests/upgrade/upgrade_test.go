@@ -8,11 +8,10 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// wide lets more tasks be replaced at once where that is not what a test is about.
+// wide replaces more tasks at once, which speeds up the tests that are not about the upgrade strategy.
 var wide = object{"upgradeStrategy": object{"minimumHealthCapacity": 1, "maximumOverCapacity": 0.5}}
 
-// TestRollingUpgrade: 20 tasks are replaced four at a time beside the old ones, and
-// no request fails (R7, I5).
+// TestRollingUpgrade replaces 20 tasks, starting four at a time alongside the old ones. No request may fail (R7, I5).
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	const n = 20
@@ -30,9 +29,9 @@ func TestRollingUpgrade(t *testing.T) {
 	load.Judge(t, "first", "second")
 }
 
-// TestCrashingVersion: a version that never runs is taken back, by hand or by the
-// label, while the old one goes on serving and is complete again at the end. What is
-// put back is a new version with the old configuration, so its tasks are replaced too.
+// TestCrashingVersion rolls back a version that never runs, either manually or through a label. The old version keeps
+// serving and has all its instances again at the end. The rollback creates a new version with the old configuration, so
+// the old tasks are replaced too.
 func TestCrashingVersion(t *testing.T) {
 	const n = 5
 	t.Run("by hand", func(t *testing.T) {
@@ -70,8 +69,8 @@ func TestCrashingVersion(t *testing.T) {
 	})
 }
 
-// TestForcedOverride: half-way through an upgrade another version is forced, then the
-// service is scaled while that one is still under way.
+// TestForcedOverride forces another version halfway through an upgrade, and then scales the service while that
+// deployment is still running.
 func TestForcedOverride(t *testing.T) {
 	t.Parallel()
 	const n = 6
@@ -82,7 +81,7 @@ func TestForcedOverride(t *testing.T) {
 	load := w.load(false)
 	gate := object{"upgradeStrategy": wide["upgradeStrategy"],
 		"readinessChecks": []any{object{"name": "gate", "protocol": "HTTP", "path": "/ready", "portName": "http"}}}
-	second := w.put(w.web("second", n, gate), "") // it does not get beyond the two that are made ready
+	second := w.put(w.web("second", n, gate), "") // stalls after the two tasks that are marked ready
 	w.open("second", 2)
 	harness.Await(t, deployLimit, "the second version answers", func() (bool, string) {
 		return load.Heard("second") > 0, w.counts()
@@ -103,7 +102,7 @@ func TestForcedOverride(t *testing.T) {
 	load.Judge(t, "first", "second", "third")
 }
 
-// TestUnhealthy: a task that answers 500 is killed by its health check and replaced.
+// TestUnhealthy checks that a task that responds with 500 fails its health check and is replaced.
 func TestUnhealthy(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -130,8 +129,9 @@ func TestUnhealthy(t *testing.T) {
 	}
 }
 
-// TestReadiness: a new task that is not ready holds up the upgrade, and an old one goes only when it is (behaviour
-// 8.8); a server that begins in the middle asks it again and goes on with it, as in Marathon's RestartIntegrationTest.
+// TestReadiness checks that a new task that is not ready blocks the upgrade, and that an old task is stopped only once
+// the new one is ready (behaviour.md 8.8). A server that starts during the upgrade repeats the check and continues with
+// the same task, as in Marathon's RestartIntegrationTest.
 func TestReadiness(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
@@ -162,7 +162,7 @@ func TestReadiness(t *testing.T) {
 	}
 }
 
-// heldUp waits until one new task runs beside the old ones and is seen as not ready.
+// heldUp waits until one new task is running alongside the old ones and is reported as not ready.
 func (w *world) heldUp(old []string) {
 	w.Helper()
 	harness.Await(w, deployLimit, "one new task runs and is seen as not ready", func() (bool, string) {

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 type object = map[string]any
 
-// world is a server with two agents and the service's program.
+// world is a server with two agents, and the script of the web service.
 type world struct {
 	*testing.T
 	*harness.Server
@@ -48,14 +48,14 @@ func (w *world) start(dir string) {
 	w.Server = &harness.Server{Process: p, API: harness.NewAPI(w, p.Ready()), Dir: dir}
 }
 
-// crash kills the server with kill -9 and starts it again; the tasks go on.
+// crash kills the server with SIGKILL and restarts it. The tasks keep running.
 func (w *world) crash() {
 	w.Helper()
 	w.Kill()
 	w.start(w.Dir)
 }
 
-// web is the service that answers word; more overrides.
+// web returns the service that responds with word. The fields in more override the defaults.
 func (w *world) web(word string, instances int, more object) object {
 	app := object{"id": service, "instances": instances, "cpus": 0.01, "mem": 32, "taskKillGracePeriodSeconds": 120,
 		"cmd":             fmt.Sprintf("exec python3 -S %s $PORT0 %s", w.script, word),
@@ -70,7 +70,8 @@ func (w *world) web(word string, instances int, more object) object {
 	return app
 }
 
-// load sends requests until it is judged, to what proxies take from the API by polling or by events.
+// load sends requests to the service until Judge is called. It discovers the backends from events if byEvents is true,
+// and by polling otherwise.
 func (w *world) load(byEvents bool) *harness.Load {
 	w.Helper()
 	var news <-chan harness.Event
@@ -80,7 +81,7 @@ func (w *world) load(byEvents bool) *harness.Load {
 	return harness.StartLoad(w, news, func() ([]string, error) { return w.Addresses(service, true) })
 }
 
-// crashing is a version whose tasks fail at once.
+// crashing returns a version of the service whose tasks fail immediately.
 func (w *world) crashing(instances int, more object) object {
 	app := w.web("broken", instances, more)
 	app["cmd"] = "exit 7"
@@ -91,7 +92,7 @@ type deployed struct {
 	Version, DeploymentID string
 }
 
-// put changes the service and returns the deployment.
+// put updates the service and returns the deployment ID.
 func (w *world) put(app object, query string) string {
 	w.Helper()
 	var d deployed
@@ -118,7 +119,7 @@ func (w *world) deployments() []deployment {
 	return out
 }
 
-// quiet waits until no deployment runs.
+// quiet waits until all deployments have finished.
 func (w *world) quiet() {
 	w.Helper()
 	harness.Await(w, deployLimit, "no deployment runs", func() (bool, string) {
@@ -156,7 +157,7 @@ func (w *world) counts() string {
 		a.TasksRunning, a.TasksHealthy, a.TasksUnhealthy)
 }
 
-// complete waits until the service has exactly n healthy tasks, and returns their ids.
+// complete waits until the service has exactly n healthy tasks, and returns their IDs.
 func (w *world) complete(n int) []string {
 	w.Helper()
 	var out []string
@@ -172,7 +173,7 @@ func (w *world) complete(n int) []string {
 	return out
 }
 
-// says waits until every task of the service answers word.
+// says checks that every task of the service responds with word.
 func (w *world) says(word string) {
 	w.Helper()
 	for _, t := range w.app().App.Tasks {

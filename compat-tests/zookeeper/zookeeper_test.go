@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 const limit = 3 * time.Minute
 
-// publish makes a node as Mesos masters do: the smallest sequence leads.
+// publish creates an election node as a Mesos master does. The node with the lowest sequence number leads.
 func publish(t *testing.T, c *zk.Conn, master string) string {
 	u, err := url.Parse("http://" + master)
 	if err != nil {
@@ -35,8 +35,8 @@ func publish(t *testing.T, c *zk.Conn, master string) string {
 	return node
 }
 
-// TestMasterThroughZooKeeper: --master zk://…/mesos finds the leading master, and when another one takes over the
-// server follows it; tasks are launched through either (behaviour 9.4, D-25, F15).
+// TestMasterThroughZooKeeper checks that --master zk://…/mesos finds the leading master and that the server follows a
+// change of leader. Tasks are launched through both masters (behaviour.md 9.4, D-25, F15).
 func TestMasterThroughZooKeeper(t *testing.T) {
 	addr := harness.StartZooKeeper(t)
 	c := harness.ConnectZooKeeper(t, addr)
@@ -74,8 +74,8 @@ func TestMasterThroughZooKeeper(t *testing.T) {
 		text := server.Stderr()
 		return strings.Contains(text, second), text
 	})
-	// The second master is another cluster here, with agents of its own: nobody but an operator can say that it is the
-	// right one.
+	// In this test, the second master belongs to another cluster with its own agents, so an operator has to confirm
+	// that it is the right one.
 	harness.Await(t, limit, "it is doubted", func() (bool, string) {
 		var mode struct{ Active bool }
 		api.Get("/v2/safemode", &mode)

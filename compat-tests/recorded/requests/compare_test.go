@@ -87,8 +87,8 @@ func isReordered(a, b []string) bool {
 
 var stepTimestamp = regexp.MustCompile(`^<t\d+>$`)
 
-// stabilize removes what differs between two runs of Marathon itself, and writes each number in one way. key is the
-// name of the field that holds the value.
+// stabilize removes the values that differ between two runs of Marathon itself, and normalizes numbers. key is the name
+// of the field that holds the value.
 func stabilize(value any, key string) any {
 	switch v := value.(type) {
 	case map[string]any:

@@ -145,7 +145,7 @@ func (s *server) isSettled() bool {
 	})
 }
 
-// reset removes everything that the previous case has left.
+// reset removes all state that the previous case left behind.
 func (s *server) reset() {
 	s.await("an empty tree", func() bool {
 		for _, d := range list(s.get("/v2/deployments")) {
@@ -209,7 +209,7 @@ func recordedHeaders(header http.Header) map[string]any {
 	return out
 }
 
-// history is what the earlier steps of a case have produced.
+// history holds the results of the earlier steps of a case.
 type history struct {
 	address string
 	bodies  []any

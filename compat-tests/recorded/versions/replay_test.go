@@ -99,7 +99,7 @@ func (c cluster) createEstate(sent map[string]map[string]any) {
 	c.deploy(http.MethodPut, "/v2/pods/pod", sent["/v2/pods/pod"])
 }
 
-// ignoredFacts matches what the replay does not compare.
+// ignoredFacts matches the facts that the replay does not compare.
 var ignoredFacts = regexp.MustCompile(strings.Join([]string{
 	// Whether a task started before or after the last scaling depends on the timing of the recording.
 	`\.startedAfterLastScaling\b`,
