@@ -102,7 +102,7 @@ func TestTakenBack(t *testing.T) {
 			harness.Await(t, deployLimit, "the deployment is taken back", func() (bool, string) {
 				now, list := w.ids(), w.deployments()
 				over := !slices.ContainsFunc(list, func(d deployment) bool { return d.ID == id })
-				for _, old := range before { // over is false only if these were read before the rollback
+				for _, old := range before { // the tasks were read first, so !over also held when they were read
 					if !over && !slices.Contains(now, old) {
 						t.Fatalf("old task %s went for a version that never worked", old)
 					}
