@@ -41,12 +41,19 @@ func TestDryRunIsWhatHappens(t *testing.T) {
 				}
 			}
 		}
+		// A canceled deployment's surplus instances stay until the next scale check, which abandon runs at once.
+		abandon := func(deployment string) {
+			r.request(CancelDeployment{ID: deployment, Force: true})
+			clear(r.m.surplusKeptUntil)
+			r.m.markDirty("/web")
+			r.do(Tick{})
+		}
 		if d, ok := r.m.st.DeploymentOf("/web"); ok {
-			r.request(CancelDeployment{ID: d.ID, Force: true})
+			abandon(d.ID)
 		}
 		if rapid.Bool().Draw(rt, "half done") {
 			res, _ := r.force(text(3, "two"))
-			r.request(CancelDeployment{ID: res.Deployment, Force: true})
+			abandon(res.Deployment)
 		}
 		var ch core.Change
 		ch.Force = true

@@ -331,9 +331,14 @@ var inRunning = []situationCase{
 		r.status(r.resident(db), "TASK_UNREACHABLE")
 		r.put(strings.Replace(db, `{`, `{"cmd":"new",`, 1))
 	}, "agent", "on a is unreachable, for 2s: bring it back, or give the volumes up: "},
-	{"a resident that has got one more port", func(r *rig) {
+	{"a resident whose reservation lacks a port", func(r *rig) {
 		id := r.resident(db)
-		r.put(strings.Replace(db, `"portDefinitions":[]`, `"portDefinitions":[{"port":0}]`, 1))
+		// Validation rejects this change, but an imported state can contain it.
+		spec, _ := r.m.st.Spec("/db")
+		withPort := *spec.(*core.App)
+		withPort.PortDefinitions = []core.PortDefinition{{Port: 10000, Protocol: "tcp"}}
+		withPort.Version++
+		r.m.st.PutSpec(&withPort)
 		r.status(id, "TASK_KILLED")
 		r.give(r.dbOffer("a", id))
 	}, "resources", "its reservation lacks ports that it asks for now"},
