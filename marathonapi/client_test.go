@@ -42,7 +42,7 @@ func TestErrorsAtTheClient(t *testing.T) {
 		}
 		var got *core.Error
 		if err := c.Get(t.Context(), "/v2/apps", nil); !errors.As(err, &got) || !reflect.DeepEqual(got, sent) {
-			t.Errorf("sent %+v, got %+v", sent, err)
+			t.Errorf("sent %#v, got %#v", sent, err)
 		}
 	}
 }

@@ -432,7 +432,7 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/unknowntasks/{id}", Query: []string{"dryRun"}, Produces: asJSON, Section: "18",
-		Summary: "kill an unknown task (extension)", Success: []int{202}, Answer: wrap("task", ref("UnknownTask")),
+		Summary: "kill an unknown task (extension)", Answer: wrap("task", ref("UnknownTask")),
 		Needs: needAny, handle: (*Server).killUnknownTask,
 	},
 	{

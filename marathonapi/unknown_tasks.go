@@ -46,5 +46,5 @@ func (s *Server) killUnknownTask(r *request) error {
 	}
 	requested := *t
 	requested.KillRequested = true
-	return r.answer(http.StatusAccepted, map[string]any{"task": requested})
+	return r.answer(http.StatusOK, map[string]any{"task": requested})
 }

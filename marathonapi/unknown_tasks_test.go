@@ -18,7 +18,7 @@ func TestUnknownTasksAreListedAndKilled(t *testing.T) {
 		want         string
 	}{
 		{"GET", "/v2/unknowntasks", http.StatusOK, `"id":"gone.u-1","runSpecId":"/gone","agentId":"S0"`},
-		{"DELETE", "/v2/unknowntasks/gone.u-1?dryRun=true", http.StatusAccepted, `"killRequested":true`},
+		{"DELETE", "/v2/unknowntasks/gone.u-1?dryRun=true", http.StatusOK, `"killRequested":true`},
 		{"DELETE", "/v2/unknowntasks/other", http.StatusNotFound, "not in the list of unknown tasks"},
 	} {
 		w := send(s, c.method, c.path, "")

@@ -32,7 +32,9 @@ func (s *Server) update(r *request, force bool, origin *machine.Origin, make bui
 			return ch, err
 		}
 		ch.Force, ch.By, ch.Limited = force, by, !r.actor.IsOperator()
-		ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
+		if actor.Restricted() {
+			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
+		}
 		if tree == base {
 			r.recordChange(base.tree, ch)
 		}

@@ -45,7 +45,7 @@ var decided = []mutation{
 	{"kill what is no orphan", "R6", "core/machine/deploy.go",
 		"\tspec, ok := m.st.Spec(id)\n\tif !ok {\n\t\tm.orphans(id)", "\tspec, ok := m.st.Spec(id)\n\tif !ok || m.connections[0].reconciling.answered {\n\t\tm.orphans(id)", []string{machine, simulation}},
 	{"launch without a stored intent", "R3 I2", "core/machine/launch.go",
-		"\tm.put(c)\n\tm.announce(c)\n}", "\tm.announce(c)\n}", []string{machine, simulation}},
+		"\tm.put(c)\n\tif c.ID != i.ID {", "\tif c.ID != i.ID {", []string{machine, simulation}},
 	{"forget that a relaunch waits", "I11 R9", "core/machine/status.go",
 		"\tif ended && c.Goal == core.GoalRunning {\n\t\tc.QueuedAt = m.now\n\t}\n", "", []string{machine, simulation}},
 	{"leave the row of an ended deployment", "E.1.14", "core/machine/deploy.go",

@@ -335,10 +335,9 @@ var inRunning = []situationCase{
 		id := r.resident(db)
 		// Validation rejects this change, but an imported state can contain it.
 		spec, _ := r.m.st.Spec("/db")
-		withPort := *spec.(*core.App)
-		withPort.PortDefinitions = []core.PortDefinition{{Port: 10000, Protocol: "tcp"}}
-		withPort.Version++
-		r.m.st.PutSpec(&withPort)
+		spec.(*core.App).PortDefinitions = []core.PortDefinition{{Port: 10000, Protocol: "tcp"}}
+		r.crash()
+		r.status(id, "TASK_RUNNING")
 		r.status(id, "TASK_KILLED")
 		r.give(r.dbOffer("a", id))
 	}, "resources", "its reservation lacks ports that it asks for now"},
