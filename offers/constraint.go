@@ -62,8 +62,8 @@ func compileConstraints(list []core.Constraint, spent *int) []constraint {
 	return out
 }
 
-// dearSteps is the pattern size from which match results are cached. The cache has at most one entry per agent.
-const dearSteps = 500
+// cachedPatternSteps is the pattern size from which match results are cached, with at most one entry per agent.
+const cachedPatternSteps = 500
 
 // wholeMatch compiles a pattern that must match the whole string. It returns nil if the pattern is invalid. The cost of
 // compiling and matching is added to spent. onTimeout is the result of a match that exceeds its time limit.
@@ -81,7 +81,7 @@ func wholeMatch(pattern string, onTimeout bool, spent *int) func(string) bool {
 		return nil
 	}
 	steps := core.PatternSteps(plain)
-	if *spent += steps; steps < dearSteps {
+	if *spent += steps; steps < cachedPatternSteps {
 		return whole.MatchString
 	}
 	known := make(map[string]bool)

@@ -137,7 +137,7 @@ func decodeApp(name string, raw []byte) (state.Write, unknownFields, error) {
 	if v.VersionInfo != nil {
 		*v.VersionInfo = v.with(*v.VersionInfo)
 	}
-	return version(v.App), ex, bearable(v.App, same(err, safe(v.ID)+"/"+v.Version.String(), name))
+	return version(v.App), ex, checkCost(v.App, same(err, safe(v.ID)+"/"+v.Version.String(), name))
 }
 
 func decodePod(name string, raw []byte) (state.Write, unknownFields, error) {
@@ -149,16 +149,16 @@ func decodePod(name string, raw []byte) (state.Write, unknownFields, error) {
 		return state.Write{Table: state.TableVersion}, nil, err
 	}
 	p := v.Pod.WithVersion(v.Pod.Version, v.with(v.Stamps))
-	return version(p), ex, bearable(p, same(nil, safe(v.Pod.ID)+"/"+v.Pod.Version.String(), name))
+	return version(p), ex, checkCost(p, same(nil, safe(v.Pod.ID)+"/"+v.Pod.Version.String(), name))
 }
 
 func version(v core.RunSpec) state.Write {
 	return state.Write{Table: state.TableVersion, Key: fmt.Sprintf("%s@%016d", v.SpecID(), v.SpecVersion()), Value: v}
 }
 
-// bearable returns err if it is not nil. Otherwise, it returns an error for a definition that is so expensive to
+// checkCost returns err if it is not nil. Otherwise, it returns an error for a definition that is so expensive to
 // process that every leader would lose its lease. An earlier release may have accepted such a definition.
-func bearable(v core.RunSpec, err error) error {
+func checkCost(v core.RunSpec, err error) error {
 	if err == nil {
 		err = core.CheckStored(v)
 	}

@@ -25,9 +25,9 @@ const (
 	annotationVolume = "stadion.io/volume"
 	// annotationUnwanted holds the time at which a claim was marked for deletion.
 	annotationUnwanted = "stadion.io/unwanted"
-	// madeToMeasure is the size of the disk that is offered for persistent volumes, in MiB. It is effectively
+	// claimDiskSize is the size of the disk that is offered for persistent volumes, in MiB. It is effectively
 	// unlimited, because the storage class sets the real limits.
-	madeToMeasure = 1 << 30
+	claimDiskSize = 1 << 30
 	principal     = "stadion" // of all reservations; only Stadion reserves on Kubernetes
 )
 
@@ -127,7 +127,7 @@ func (c *cluster) claimSeen(o *corev1.PersistentVolumeClaim) {
 	}
 	if r.claims[o.Name] == nil {
 		r.claims[o.Name] = o
-		c.showAgain(r)
+		c.reofferReservation(r)
 	}
 	r.claims[o.Name] = o
 }
@@ -159,7 +159,7 @@ func (c *cluster) mount(p *pod, uses bool) {
 	for _, r := range c.reservations {
 		if !uses && r.claims[p.claims[0]] != nil {
 			r.Node = p.node
-			c.showAgain(r)
+			c.reofferReservation(r)
 		}
 	}
 }
@@ -184,8 +184,8 @@ func (c *cluster) free(r *reservation) bool {
 	return true
 }
 
-// showAgain causes a free reservation to be offered, even if its role has declined the node.
-func (c *cluster) showAgain(r *reservation) {
+// reofferReservation causes a free reservation to be offered, even if its role has declined the node.
+func (c *cluster) reofferReservation(r *reservation) {
 	if n := c.nodeFor(r); n != nil && c.free(r) {
 		delete(n.refused, r.Role)
 		c.changed[n.agent.ID] = true

@@ -93,14 +93,14 @@ func (c *cluster) nodeSeen(o *corev1.Node) {
 	n.read(c.cfg, o)
 	n.readReadiness(o, c.clock, time.Now())
 	c.changed[o.Name] = true
-	c.lookAtSilent(n, time.Now())
+	c.checkNodeLost(n, time.Now())
 }
 
-// lookAtSilent updates whether a node counts as lost, and reports the resulting status changes of its pods.
-func (c *cluster) lookAtSilent(n *node, now time.Time) {
+// checkNodeLost updates whether a node counts as lost, and reports the resulting status changes of its pods.
+func (c *cluster) checkNodeLost(n *node, now time.Time) {
 	if lost := !n.known || n.silent && now.Sub(n.silentSince) >= lostAfter; lost != n.lost {
 		n.lost = lost
-		c.tellAll(n)
+		c.emitNodeChanges(n)
 	}
 }
 
@@ -112,7 +112,7 @@ func (c *cluster) nodeGone(name string) {
 		n.silentSince = time.Now()
 	}
 	c.changed[name] = true
-	c.lookAtSilent(n, time.Now())
+	c.checkNodeLost(n, time.Now())
 	c.forget(name, n)
 }
 
@@ -322,10 +322,10 @@ func (c *cluster) tick(now time.Time) {
 		if wanted && n.offer == nil && n.known {
 			c.changed[name] = true
 		}
-		c.lookAtSilent(n, now)
+		c.checkNodeLost(n, now)
 	}
 	for _, p := range c.pods {
-		c.lookAtWaiting(p, now)
+		c.checkStuckPod(p, now)
 	}
 	if now.Sub(c.swept) >= sweepInterval {
 		c.swept = now

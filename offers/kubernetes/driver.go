@@ -240,7 +240,7 @@ func (d *Driver) register(lease *registration) error {
 		if err == nil {
 			err = lease.take(d.ctx)
 		}
-		if err == nil || !passing(err) || d.ctx.Err() != nil {
+		if err == nil || !isTransient(err) || d.ctx.Err() != nil {
 			return err
 		}
 		d.cfg.Log.Warn("no connection to Kubernetes, trying again", zap.Error(err))

@@ -39,8 +39,8 @@ func (d *Driver) identify(ctx context.Context) error {
 	return nil
 }
 
-// passing reports whether an error is transient, as opposed to one that an operator must fix.
-func passing(err error) bool {
+// isTransient reports whether an error is transient, as opposed to one that an operator must fix.
+func isTransient(err error) bool {
 	var answer apierrors.APIStatus
 	var network net.Error
 	if errors.As(err, &answer) {

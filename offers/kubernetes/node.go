@@ -197,7 +197,7 @@ func (n *node) resources(c *Config, role string, free amounts, taken []int32) []
 		}
 	}
 	ports(false, c.HostPorts)
-	out = append(out, offers.Resource{Name: "disk", Type: offers.Scalar, Value: madeToMeasure, AllocationRole: role,
+	out = append(out, offers.Resource{Name: "disk", Type: offers.Scalar, Value: claimDiskSize, AllocationRole: role,
 		Reservations: reserved, Disk: &offers.DiskInfo{Source: &offers.DiskSource{Type: "CLAIM"}}})
 	ports(true, offers.Range{Begin: 1, End: c.HostPorts.Begin - 1}, offers.Range{Begin: c.HostPorts.End + 1,
 		End: LastHostPort})

@@ -38,11 +38,11 @@ type pod struct {
 	claims   []string // names of the claims that it mounts
 	mounting bool     // it is counted in cluster.mounted
 
-	told []lastWord // last reported status of each task
+	told []reportedStatus // last reported status of each task
 }
 
-// lastWord is the last status that was reported for a task.
-type lastWord struct {
+// reportedStatus is the last status that was reported for a task.
+type reportedStatus struct {
 	task    core.TaskID
 	state   string // empty if nothing has been reported
 	reason  string
@@ -50,18 +50,18 @@ type lastWord struct {
 	ips     []core.IPAddress
 }
 
-func (t *lastWord) note(u *offers.StatusUpdate) {
+func (t *reportedStatus) note(u *offers.StatusUpdate) {
 	t.state, t.reason, t.healthy, t.ips = u.State, u.Reason, u.Healthy, u.IPs
 }
 
 // last returns the last reported status of a task of the pod, and creates an empty entry if there is none.
-func (p *pod) last(id core.TaskID) *lastWord {
+func (p *pod) last(id core.TaskID) *reportedStatus {
 	for i := range p.told {
 		if p.told[i].task == id {
 			return &p.told[i]
 		}
 	}
-	p.told = append(p.told, lastWord{task: id})
+	p.told = append(p.told, reportedStatus{task: id})
 	return &p.told[len(p.told)-1]
 }
 
@@ -90,16 +90,16 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			continue
 		}
 		if n == nil {
-			c.tellOf(ids, a.AgentID, "TASK_DROPPED", "INVALID_OFFERS", "The offer was no longer valid")
+			c.emitWithoutPod(ids, a.AgentID, "TASK_DROPPED", "INVALID_OFFERS", "The offer was no longer valid")
 			continue
 		}
 		wanted, err := c.cfg.pod(c.framework, a.AgentID, op)
 		if err != nil {
-			c.tellOf(ids, a.AgentID, "TASK_ERROR", "TASK_INVALID", err.Error())
+			c.emitWithoutPod(ids, a.AgentID, "TASK_ERROR", "TASK_INVALID", err.Error())
 			continue
 		}
 		if other := c.pods[wanted.Name]; other != nil { // left from a launch that a restored state does not contain
-			c.tellOf(ids, a.AgentID, "TASK_DROPPED", "TASK_INVALID", "The pod "+other.name+" exists already")
+			c.emitWithoutPod(ids, a.AgentID, "TASK_DROPPED", "TASK_INVALID", "The pod "+other.name+" exists already")
 			c.end(other, nil)
 			continue
 		}
@@ -121,8 +121,8 @@ func launched(op *offers.Operation) (ids []core.TaskID) {
 	return ids
 }
 
-// tellOf emits the same status for several tasks that have no pod.
-func (c *cluster) tellOf(ids []core.TaskID, agent, state, reason, message string) {
+// emitWithoutPod emits the same status for several tasks that have no pod.
+func (c *cluster) emitWithoutPod(ids []core.TaskID, agent, state, reason, message string) {
 	for _, id := range ids {
 		c.emit(offers.StatusUpdate{TaskID: id, AgentID: agent, State: state, Reason: reason, Message: message,
 			Source: "MASTER", Timestamp: core.At(time.Now())})
@@ -157,7 +157,7 @@ func (c *cluster) podSeen(seen *packedPod) {
 		c.changed[p.node] = true
 	}
 	c.mount(p, !ended(o))
-	c.tell(p, c.statusesOf(p, o))
+	c.emitChanges(p, c.statusesOf(p, o))
 	if !p.ending && outlived(o) {
 		c.end(p, nil)
 	}
@@ -191,7 +191,7 @@ func (c *cluster) podGone(o *corev1.Pod) {
 		if lost && !ended(o) { // the pod disappeared with its node
 			u.State, u.Reason, u.Message = "TASK_GONE", "AGENT_REMOVED", "The pod is gone with its node"
 		}
-		c.tellOnce(p, u)
+		c.emitIfChanged(p, u)
 	}
 }
 
@@ -212,17 +212,17 @@ func (c *cluster) lost(p *pod) bool {
 	return n != nil && n.lost
 }
 
-// tellAll reports the status changes of all pods on a node that was lost or has returned.
-func (c *cluster) tellAll(n *node) {
+// emitNodeChanges reports the status changes of all pods on a node that was lost or has returned.
+func (c *cluster) emitNodeChanges(n *node) {
 	for _, p := range n.ours {
-		c.tell(p, c.statuses(p))
+		c.emitChanges(p, c.statuses(p))
 	}
 }
 
-// tell emits the updates that differ from the last reported statuses of the pod's tasks.
-func (c *cluster) tell(p *pod, updates []offers.StatusUpdate) {
+// emitChanges emits the updates that differ from the last reported statuses of the pod's tasks.
+func (c *cluster) emitChanges(p *pod, updates []offers.StatusUpdate) {
 	for _, u := range updates {
-		c.tellOnce(p, u)
+		c.emitIfChanged(p, u)
 	}
 }
 
@@ -254,9 +254,9 @@ func (c *cluster) statusesOf(p *pod, o *corev1.Pod) []offers.StatusUpdate {
 	return out
 }
 
-// tellOnce emits a status unless it repeats the last one or the task has already terminated. A pod keeps changing after
-// its tasks have terminated.
-func (c *cluster) tellOnce(p *pod, u offers.StatusUpdate) {
+// emitIfChanged emits a status unless it repeats the last one or the task has already terminated. A pod keeps changing
+// after its tasks have terminated.
+func (c *cluster) emitIfChanged(p *pod, u offers.StatusUpdate) {
 	last := p.last(u.TaskID)
 	if terminal(last.state) || last.state == u.State && last.healthy == u.Healthy && slices.Equal(last.ips, u.IPs) &&
 		(last.reason == u.Reason || u.Reason != offers.LaunchFailed) {
@@ -274,7 +274,7 @@ func (c *cluster) reconcile(tasks []offers.TaskRef) {
 	for _, t := range tasks {
 		p := c.pods[podName(t.TaskID)]
 		if p == nil {
-			c.tellOf([]core.TaskID{t.TaskID}, t.AgentID, withoutPod(t.TaskID), "RECONCILIATION",
+			c.emitWithoutPod([]core.TaskID{t.TaskID}, t.AgentID, withoutPod(t.TaskID), "RECONCILIATION",
 				"Reconciliation: there is no such pod")
 			continue
 		}
@@ -308,7 +308,7 @@ func (c *cluster) answer(p *pod, u offers.StatusUpdate) {
 func (c *cluster) kill(k offers.Kill) {
 	p := c.pods[podName(k.TaskID)]
 	if p == nil {
-		c.tellOf([]core.TaskID{k.TaskID}, k.AgentID, "TASK_KILLED", "RECONCILIATION", "There is no such pod")
+		c.emitWithoutPod([]core.TaskID{k.TaskID}, k.AgentID, "TASK_KILLED", "RECONCILIATION", "There is no such pod")
 		return
 	}
 	if p.seen != nil && p.seen.ended {
@@ -321,9 +321,9 @@ func (c *cluster) kill(k offers.Kill) {
 	c.end(p, k.GraceMillis)
 }
 
-// lookAtWaiting reads a pod from the API server if it seems to be stuck, or if it was created but the watch has not
+// checkStuckPod reads a pod from the API server if it seems to be stuck, or if it was created but the watch has not
 // shown it.
-func (c *cluster) lookAtWaiting(p *pod, now time.Time) {
+func (c *cluster) checkStuckPod(p *pod, now time.Time) {
 	if p.seen == nil && !p.made.IsZero() && now.Sub(p.made) >= unseen {
 		p.made = now
 		c.writer.look(p.name)
@@ -346,7 +346,7 @@ func (c *cluster) found(o *corev1.Pod, now time.Time) {
 	}
 	if late := overdue(o, now.Sub(p.stageSince)); len(late) > 0 {
 		for _, u := range late {
-			c.tellOnce(p, u)
+			c.emitIfChanged(p, u)
 		}
 		c.end(p, nil)
 	}
@@ -407,7 +407,8 @@ func (c *cluster) created(name string, o *corev1.Pod, why error) {
 	}
 	if why != nil {
 		c.remove(p)
-		c.tellOf(p.tasks, p.node, "TASK_FAILED", offers.LaunchFailed, "Kubernetes refuses the pod: "+why.Error())
+		c.emitWithoutPod(p.tasks, p.node, "TASK_FAILED", offers.LaunchFailed,
+			"Kubernetes refuses the pod: "+why.Error())
 		return
 	}
 	p.made = time.Now()
@@ -423,6 +424,6 @@ func (c *cluster) created(name string, o *corev1.Pod, why error) {
 func (c *cluster) missing(name string) {
 	if p := c.pods[name]; p != nil && p.seen == nil {
 		c.remove(p)
-		c.tellOf(p.tasks, p.node, "TASK_KILLED", "RECONCILIATION", "The pod was never made")
+		c.emitWithoutPod(p.tasks, p.node, "TASK_KILLED", "RECONCILIATION", "The pod was never made")
 	}
 }

@@ -24,12 +24,12 @@ const (
 // statuses derives the statuses of a pod's tasks from its state, in the order of their containers. Containers that
 // admission added are not tasks. Timeouts are handled by overdue, and deleted pods by gone.
 func statuses(p *corev1.Pod) []offers.StatusUpdate {
-	return tell(p, func(c *corev1.Container) offers.StatusUpdate { return taskStatus(p, c) })
+	return updatesForTasks(p, func(c *corev1.Container) offers.StatusUpdate { return taskStatus(p, c) })
 }
 
 // gone returns the final statuses of the tasks of a deleted pod. p is its last known state.
 func gone(p *corev1.Pod) []offers.StatusUpdate {
-	return tell(p, func(c *corev1.Container) offers.StatusUpdate {
+	return updatesForTasks(p, func(c *corev1.Container) offers.StatusUpdate {
 		u := taskStatus(p, c)
 		if terminal(u.State) {
 			return u
@@ -70,11 +70,11 @@ func overdue(p *corev1.Pod, waited time.Duration) []offers.StatusUpdate {
 	if waited < timeout {
 		return nil
 	}
-	return tell(p, func(*corev1.Container) offers.StatusUpdate { return u })
+	return updatesForTasks(p, func(*corev1.Container) offers.StatusUpdate { return u })
 }
 
-// tell builds one status update for each task of a pod by calling of with the task's container.
-func tell(p *corev1.Pod, of func(*corev1.Container) offers.StatusUpdate) (out []offers.StatusUpdate) {
+// updatesForTasks builds one status update for each task of a pod by calling of with the task's container.
+func updatesForTasks(p *corev1.Pod, of func(*corev1.Container) offers.StatusUpdate) (out []offers.StatusUpdate) {
 	for i := range p.Spec.Containers {
 		c := &p.Spec.Containers[i]
 		if id := p.Annotations[annotationTask+c.Name]; id != "" {
