@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// documents are the texts whose sections and rules code and tests name, by the name that they use.
+// documents maps the names that code and tests use in references to the paths of the documents.
 var documents = map[string]string{
 	"behaviour": "core/behaviour.md", "design": "core/design.md", "reliability": "core/reliability.md",
 	"http-api": "marathonapi/http-api.md", "performance": "compat-tests/bench/performance.md",
@@ -37,10 +37,10 @@ var (
 	source   = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b`)
 )
 
-// kinds are the files that are read as texts, by the end of their names.
+// kinds lists the extensions of the files that are searched for references.
 var kinds = []string{".go", ".md", ".sh", ".script", ".txt", ".yaml", ".json"}
 
-// texts are the sources, scripts and documents of the repository, by their paths in it.
+// texts returns the contents of the repository's sources, scripts and documents, keyed by path.
 func texts(t *testing.T) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -64,7 +64,7 @@ func texts(t *testing.T) map[string]string {
 	return out
 }
 
-// rulesOf are the rules that a document states: the ids in the first cells of its tables.
+// rulesOf returns the rule codes that a document defines in the first column of its tables.
 func rulesOf(text string) (ids []string) {
 	for line := range strings.Lines(text) {
 		if first, _, isRow := strings.Cut(strings.TrimPrefix(line, "| "), " |"); isRow &&
@@ -77,7 +77,7 @@ func rulesOf(text string) (ids []string) {
 	return ids
 }
 
-// sectionsOf are the numbers of a document's sections and of the points of their lists and tables.
+// sectionsOf returns the numbers of a document's sections and of the items in their lists and tables.
 func sectionsOf(text string) map[string]bool {
 	out, now := map[string]bool{}, ""
 	for line := range strings.Lines(text) {
@@ -95,7 +95,7 @@ func sectionsOf(text string) map[string]bool {
 	return out
 }
 
-// TestReferencesExist: every rule, section and source file that a text names is there.
+// TestReferencesExist checks that every referenced rule, section and source file exists.
 func TestReferencesExist(t *testing.T) {
 	all := texts(t)
 	sources := map[string]bool{}
@@ -142,8 +142,8 @@ func TestReferencesExist(t *testing.T) {
 	}
 }
 
-// TestRulesAreTested: every rule is named by a test or by what a test reads. That proves nothing by itself: it says
-// where the proof is.
+// TestRulesAreTested checks that every rule is named in a test or in test data. This does not prove that the rule
+// holds, but it lets a reader find the test that does.
 func TestRulesAreTested(t *testing.T) {
 	all := texts(t)
 	named := map[string]bool{}
@@ -174,7 +174,7 @@ var (
 	noise = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
-// anchorsOf are the names by which the headings of a page can be linked.
+// anchorsOf returns the link anchors of a page's headings.
 func anchorsOf(text string) map[string]bool {
 	out := map[string]bool{}
 	for line := range strings.Lines(text) {
@@ -186,7 +186,7 @@ func anchorsOf(text string) map[string]bool {
 	return out
 }
 
-// TestLinksLeadSomewhere: files and headings that a page links are there.
+// TestLinksLeadSomewhere checks that all linked files and headings exist.
 func TestLinksLeadSomewhere(t *testing.T) {
 	all := texts(t)
 	for file, text := range all {
@@ -211,7 +211,8 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// TestWalksAreTrue: what the walks through the code name is in the files that they name.
+// TestWalksAreTrue checks that the identifiers in the design document's code walkthroughs are declared in the linked
+// files.
 func TestWalksAreTrue(t *testing.T) {
 	all := texts(t)
 	row := regexp.MustCompile("(?m)^\\| (\\[.*) \\| (`.*) \\| .* \\|$")
@@ -233,7 +234,8 @@ func TestWalksAreTrue(t *testing.T) {
 	}
 }
 
-// TestPromisesAreShown: the tests that are named as the proofs of promises exist where they are said to be.
+// TestPromisesAreShown checks that the tests cited as evidence for the reliability promises exist in the cited
+// packages.
 func TestPromisesAreShown(t *testing.T) {
 	all := texts(t)
 	_, promises, _ := strings.Cut(all[documents["reliability"]], "\n## 2. Promises\n")

@@ -2,8 +2,8 @@ package core
 
 import "testing"
 
-// TestPayloads pins the text of events (http-api.md 11.4): fields in Marathon's order, markup as it is, nothing for
-// what is not known, null for the agent of an instance without one.
+// TestPayloads checks the JSON of events (http-api.md 11.4). Fields appear in Marathon's order, HTML is not escaped,
+// unknown values are omitted, and the agent is null for an instance that has none.
 func TestPayloads(t *testing.T) {
 	at, err := ParseTimestamp("2020-05-07T09:00:00.1Z")
 	if err != nil {

@@ -2,7 +2,7 @@ package core
 
 import "testing"
 
-// TestTaskIDForms is the table of behaviour.md 6.1, newest form first.
+// TestTaskIDForms checks the task ID formats of behaviour.md 6.1, starting with the newest.
 func TestTaskIDForms(t *testing.T) {
 	const u = "3f0c5a1e-9d1b-11ec-8d5d-0242ac110002"
 	for id, want := range map[TaskID]TaskName{
@@ -33,7 +33,7 @@ func TestTaskIDForms(t *testing.T) {
 	}
 }
 
-// TestParsersAgree: the fast way and the expressions give the same answer wherever the fast way gives one.
+// TestParsersAgree checks that the fast parser agrees with the regular expressions on every ID that it accepts.
 func TestParsersAgree(t *testing.T) {
 	for _, s := range []string{"a.instance-x._app.1", "a.instance-b.instance-c._app.1", "a.instance-x.y.z.1",
 		"a.instance-x_y.1", "a.instance-.c.1", ".instance-x.c.1",
@@ -49,7 +49,8 @@ func TestParsersAgree(t *testing.T) {
 	}
 }
 
-// TestInstanceIDForms: both forms of behaviour.md 6.1 are read from their end, and nothing else is an instance.
+// TestInstanceIDForms checks that both formats of behaviour.md 6.1 are parsed from the right and that other strings are
+// rejected.
 func TestInstanceIDForms(t *testing.T) {
 	for s, want := range map[string]PathID{"a_b.instance-1-2": "/a/b", "a.b.marathon-1": "/a.b",
 		"a.instance-1.marathon-2": "/a.instance-1", "a.instance-": "", ".instance-1": "", "instance-1": "",
@@ -60,7 +61,8 @@ func TestInstanceIDForms(t *testing.T) {
 	}
 }
 
-// TestGoalsAndConditions: nothing leaves Decommissioned (E.1 5); a terminal condition is only left by a relaunch (I10).
+// TestGoalsAndConditions checks that the goal Decommissioned is final (E.1 5) and that only a relaunch leaves a
+// terminal condition (I10).
 func TestGoalsAndConditions(t *testing.T) {
 	if GoalDecommissioned.MayBecome(GoalRunning) || !GoalStopped.MayBecome(GoalRunning) ||
 		!GoalRunning.MayBecome(GoalDecommissioned) {
@@ -77,7 +79,8 @@ func TestGoalsAndConditions(t *testing.T) {
 	}
 }
 
-// TestInstanceOfTask: the quick way to the instance of a task id says what the parser says, or nothing.
+// TestInstanceOfTask checks that the fast lookup of a task's instance either agrees with the parser or reports no
+// result.
 func TestInstanceOfTask(t *testing.T) {
 	for id, want := range map[TaskID]InstanceID{
 		"a_b.instance-1-2._app.3": "a_b.instance-1-2", "a.b.instance-1.c.4": "a.b.instance-1",
@@ -101,7 +104,7 @@ func TestInstanceOfTask(t *testing.T) {
 	}
 }
 
-// TestEveryConditionHasAState (behaviour 7.3): the state of a task as the API tells of it.
+// TestEveryConditionHasAState checks the task state that the API reports for each condition (behaviour 7.3).
 func TestEveryConditionHasAState(t *testing.T) {
 	for c, want := range map[Condition]string{Scheduled: "TASK_STAGING", Provisioned: "TASK_STAGING",
 		Staging: "TASK_STAGING", Starting: "TASK_STARTING",
@@ -115,7 +118,8 @@ func TestEveryConditionHasAState(t *testing.T) {
 	}
 }
 
-// TestErased (D-52): only what is given up, has a reservation left and cannot run any more where we would see it.
+// TestErased checks that an instance counts as erased only if it is decommissioned, still has a reservation, and cannot
+// be running on a reachable agent (D-52).
 func TestErased(t *testing.T) {
 	volume := &Reservation{ID: "i"}
 	for _, x := range []struct {
@@ -138,7 +142,7 @@ func TestErased(t *testing.T) {
 	}
 }
 
-// TestPaths: ids are resolved and refused by one parser (F30).
+// TestPaths checks that a single parser resolves valid IDs and rejects invalid ones (F30).
 func TestPaths(t *testing.T) {
 	for text, want := range map[string]PathID{"web": "/g/web", "/a/b": "/a/b", "../x": "/x", "": "/g", "./y/": "/g/y",
 		"/a//b": "/a/b"} {
@@ -157,7 +161,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// TestMarkerInNames: specs and containers may be called like the parts of an id.
+// TestMarkerInNames checks that spec and container names may contain the markers that are used in IDs.
 func TestMarkerInNames(t *testing.T) {
 	for _, spec := range []PathID{"/a", "/a.instance-1", "/a.marathon-1.b.2", "/instance-1/2"} {
 		for _, container := range []string{AppContainer, "instance-1", "marathon-1", "7"} {

@@ -16,7 +16,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// follows holds a calendar to a row of times in UTC: the first is where it begins, "-" is its end.
+// follows checks that a calendar yields a list of UTC times. The first time is the starting point, and "-" means that
+// the calendar has no further time.
 func follows(t *testing.T, name string, c Calendar, row string) {
 	t.Helper()
 	times := strings.Fields(row)
@@ -63,7 +64,7 @@ func TestCronForms(t *testing.T) {
 	}
 }
 
-// TestClockChanges is J-22, by cases that were worked out by hand.
+// TestClockChanges checks daylight saving changes (J-22) against cases that were computed by hand.
 func TestClockChanges(t *testing.T) {
 	for _, c := range [][3]string{
 		{"Europe/Berlin", "30 2 * * *", "2024-03-30T01:30 2024-03-31T01:30 2024-04-01T00:30"},
@@ -78,8 +79,8 @@ func TestClockChanges(t *testing.T) {
 	}
 }
 
-// TestClockChangesMinuteByMinute is J-22 in 96 cases: both changes of a year in six zones, judged by looking at the
-// wall clock each minute.
+// TestClockChangesMinuteByMinute checks J-22 in 96 cases that cover both clock changes of a year in six zones. The
+// expected times are found by reading the wall clock every minute.
 func TestClockChangesMinuteByMinute(t *testing.T) {
 	fits := map[string]func(h, m int) bool{
 		"30 2 * * *":     func(h, m int) bool { return h == 2 && m == 30 },
@@ -134,7 +135,7 @@ func byTheWall(change time.Time, fit func(h, m int) bool, everyHour bool) map[in
 	return due
 }
 
-// TestIntervals: instants count from the start, by the calendar of the zone (J-66).
+// TestIntervals checks that scheduled times are counted from the start time, using the calendar of the zone (J-66).
 func TestIntervals(t *testing.T) {
 	for _, c := range [][3]string{
 		{"", "R/2023-01-31T07:00:00Z/P1M", "2023-01-01T00:00 2023-01-31T07:00 2023-02-28T07:00 2023-03-31T07:00"},

@@ -12,7 +12,7 @@ func TestHowItEnded(t *testing.T) {
 	path := strings.Repeat("/long", 100)
 	for _, c := range []struct {
 		end  core.EndedInstance
-		want string // its end
+		want string // expected suffix
 	}{
 		{core.EndedInstance{Condition: core.Killed, Failures: 1, Message: "Container exited with status 137"},
 			"was killed for failing its health check after 0 s"},

@@ -16,8 +16,8 @@ import (
 	"stadion/leader"
 )
 
-// I1, R1, R8: whatever the store does to single transactions, and whenever another leader takes over, what was
-// answered is stored and what was shown is stored.
+// TestAnsweredIsStored checks that every change that was acknowledged or visible is stored, despite failed transactions
+// and leader changes (I1, R1, R8).
 func TestAnsweredIsStored(t *testing.T) {
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { answeredIsStored(t, seed) })
@@ -33,7 +33,7 @@ func answeredIsStored(t *testing.T, seed uint64) {
 		t.Fatal(err)
 	}
 	txns, last := 0, 20+rnd.IntN(150)
-	mem.Faults = func() store.Fault { // called by the one goroutine that commits
+	mem.Faults = func() store.Fault { // only the committing goroutine calls this
 		if txns++; txns == last {
 			mem.Fence()
 		}
@@ -57,7 +57,8 @@ func answeredIsStored(t *testing.T, seed uint64) {
 				spec := core.PathID(fmt.Sprintf("/c%d/n%d", c, n))
 				_, err := l.Submit(context.Background(), machine.ResetDelay{Spec: spec})
 				if err != nil {
-					time.Sleep(100 * time.Microsecond) // refused while the store is away: try again a little later
+					// commands are rejected while the store is unavailable, so retry later
+					time.Sleep(100 * time.Microsecond)
 				} else {
 					if _, shown := l.Snapshot().Failure(spec); !shown {
 						t.Errorf("%s: own write is not shown", spec) // R11
@@ -102,8 +103,8 @@ func answeredIsStored(t *testing.T, seed uint64) {
 	}
 }
 
-// F8, R13 with a real etcd and a real election: while etcd is cut off, reads go on and writes are refused; all heals
-// by itself. Then another leader takes over and the term ends.
+// TestEtcdGoesAndComes checks F8 and R13 with a real etcd and a real election. While etcd is unreachable, reads succeed
+// and writes are rejected. The loop then recovers without help, and its term ends when another leader takes over.
 func TestEtcdGoesAndComes(t *testing.T) {
 	srv := etcdtest.Start(t)
 	proxy := etcdtest.NewProxy(t, srv.Endpoint)
@@ -145,7 +146,7 @@ func TestEtcdGoesAndComes(t *testing.T) {
 	}
 	await(t, "the store", func() bool { return put("/after") == nil })
 
-	if _, err := srv.Client(t).Delete(ctx, term.Key); err != nil { // as a take-over does
+	if _, err := srv.Client(t).Delete(ctx, term.Key); err != nil { // simulates a takeover
 		t.Fatal(err)
 	}
 	var open *core.Error

@@ -20,18 +20,18 @@ import (
 
 var _ Machine = (*machine.Machine)(nil)
 
-// fakeMachine stores one failure row per command when it settles, and answers it. A health report with a task stores a
-// row at once, one with a cause makes a call.
+// fakeMachine stores one failure row per command when it settles, and replies to the command. A health report with a
+// task stores a row immediately, and a health report with a cause produces a call.
 type fakeMachine struct {
 	st      *state.State
 	settles int
-	limit   int // rows per batch, 0: no limit
+	limit   int // maximum rows per batch, or 0 for no limit
 	todo    []machine.Request
 	timer   core.Timestamp
 	ticks   int
 	began   uint64
 	stepped func(machine.Input)
-	taken   atomic.Int64 // commands
+	taken   atomic.Int64 // number of commands received
 }
 
 func (f *fakeMachine) Step(now core.Timestamp, ev machine.Input, b *machine.Batch) {
@@ -78,7 +78,7 @@ func (f *fakeMachine) NextTimer() (core.Timestamp, bool) { return f.timer, f.tim
 func (f *fakeMachine) Pending() bool                     { return len(f.todo) > 0 }
 func (f *fakeMachine) State() *state.State               { return f.st }
 
-// fakeStore hands each commit to the test, which decides how it ends.
+// fakeStore passes each commit to the test, which decides its outcome.
 type fakeStore struct {
 	asked chan asked
 }
@@ -108,7 +108,7 @@ type again struct{ error }
 
 func (again) Retry() bool { return true }
 
-// edges records what leaves the loop, in order.
+// edges records the output of the loop in order.
 type edges struct {
 	mu  sync.Mutex
 	out []string
@@ -125,7 +125,7 @@ func (e *edges) Publish(seq uint64, ns []core.Event) { e.add("notices %d of %d",
 func (e *edges) Apply(ps []machine.Probe)            { e.add("probes %d", len(ps)) }
 func (e *edges) seen() (out []string)                { e.mu.Lock(); defer e.mu.Unlock(); return append(out, e.out...) }
 
-// handClock stands still until the test moves it; pauses end at once.
+// handClock is a clock that only the test advances. Its pauses return immediately.
 type handClock struct {
 	mu  sync.Mutex
 	now core.Timestamp
@@ -242,7 +242,7 @@ func TestNothingLeavesBeforeTheCommit(t *testing.T) { // design 2.3, R1, R11, D-
 	}
 }
 
-// Whoever hears of a batch finds it in the snapshot (R11).
+// TestTheSnapshotComesFirst checks that a batch is visible in the snapshot before its events are published (R11).
 func TestTheSnapshotComesFirst(t *testing.T) {
 	shown := make(chan uint64, 1)
 	b := start(t, func(b *bench, c *Config) {
@@ -260,7 +260,7 @@ type publisher func(seq uint64)
 
 func (p publisher) Publish(seq uint64, _ []core.Event) { p(seq) }
 
-// A command that was in the inbox when the store went away is refused, not taken (R13).
+// A command that is still in the inbox when the store becomes unavailable is rejected (R13).
 func TestQueuedCommandsAreRefusedWhileTheStoreIsAway(t *testing.T) {
 	m := &fakeMachine{st: state.New()}
 	l := New(Config{Machine: m, Store: &fakeStore{}, MaxRows: 1})
@@ -274,7 +274,8 @@ func TestQueuedCommandsAreRefusedWhileTheStoreIsAway(t *testing.T) {
 	}
 }
 
-// A kill waits for a commit although no row changes: only that proves the fence (R8, F3).
+// A kill waits for a commit even if no row changes, because only a commit proves that the server is still the leader
+// (R8, F3).
 func TestKillsNeedTheFence(t *testing.T) {
 	b := start(t, nil)
 	b.Post(machine.HealthReport{Cause: "kill"})
@@ -305,7 +306,7 @@ func TestTheNextBatchFillsDuringACommit(t *testing.T) {
 	await(t, "the event", func() bool { return len(b.events) == 0 })
 	c.end <- nil
 	<-first
-	if s := b.Snapshot(); s.Seq != 12 { // 13 waits for the test
+	if s := b.Snapshot(); s.Seq != 12 { // the test still blocks batch 13
 		t.Errorf("snapshot %d", s.Seq)
 	} else if _, shown := s.Failure("/early"); shown {
 		t.Error("the snapshot shows what is not durable")
@@ -412,7 +413,7 @@ func TestBoundsHold(t *testing.T) { // R12
 	b := start(t, nil)
 	first := b.submit("/a")
 	c := b.commit(t)
-	// Events: the batch being filled takes MaxBatch, the inbox MaxEvents, then Post waits.
+	// The open batch takes MaxBatch events and the inbox takes MaxEvents. After that, Post blocks.
 	posted := make(chan bool, 1)
 	var taken atomic.Int64
 	go func() {
@@ -428,7 +429,7 @@ func TestBoundsHold(t *testing.T) { // R12
 		t.Fatal("Post did not wait")
 	case <-time.After(20 * time.Millisecond):
 	}
-	// Commands: MaxCommands wait, the next is refused.
+	// Up to MaxCommands commands are queued, and the next one is rejected.
 	var waiting []chan answer
 	for range MaxCommands {
 		waiting = append(waiting, b.submit("/w"))
@@ -490,7 +491,7 @@ func TestContextEndsTheWaiting(t *testing.T) { // R2
 		got <- err
 	}()
 	b.commit(t).end <- nil
-	if err := <-got; err != nil { // the batch after it
+	if err := <-got; err != nil { // the following batch
 		t.Fatal(err)
 	}
 	if _, done := b.Snapshot().Failure("/a"); !done {

@@ -7,7 +7,7 @@ import (
 	"stadion/core/machine"
 )
 
-// TestTurns: the longest turn is remembered for one to two periods, then forgotten (P24).
+// TestTurns checks that the longest loop iteration is remembered for one to two periods (P24).
 func TestTurns(t *testing.T) {
 	var all iterations
 	start := time.Unix(1000, 0)
@@ -28,7 +28,7 @@ func TestTurns(t *testing.T) {
 	}
 }
 
-// TestLongestTurn: a time in which the machine decides is a turn (P24).
+// TestLongestTurn checks that time spent in the machine counts toward the duration of an iteration (P24).
 func TestLongestTurn(t *testing.T) {
 	const slow = 20 * time.Millisecond
 	b := start(t, func(b *bench, _ *Config) {
@@ -42,7 +42,7 @@ func TestLongestTurn(t *testing.T) {
 	await(t, "the turn", func() bool { return b.MaxIteration() >= slow })
 }
 
-// answering is told how many events are in each batch that answers.
+// answering is a meter that reports the number of events in each batch that contains a reply.
 type answering struct {
 	noMeter
 	events chan int
@@ -54,7 +54,7 @@ func (a answering) Settled(b *machine.Batch, events int, _ time.Duration) {
 	}
 }
 
-// A command that meets a full inbox is answered with a small part of it, not after all of it (P28).
+// A command that arrives when the inbox is full is answered after only a small part of the queued events (P28).
 func TestACommandDoesNotWaitForAllEvents(t *testing.T) {
 	held, release, meter := make(chan bool), make(chan bool), answering{events: make(chan int, 1)}
 	b := start(t, func(b *bench, c *Config) {

@@ -12,7 +12,7 @@ import (
 	"stadion/offers"
 )
 
-// failOnce lets the instance of /web that waits run for 2 s and end.
+// failOnce launches the waiting instance of /web and makes it fail after 2 s.
 func (r *rig) failOnce(more ...func(*offers.StatusUpdate)) {
 	id := slices.Collect(r.m.st.WaitingOf("/web"))[0].ID
 	r.offer("a")
@@ -32,7 +32,8 @@ func situationNamed(name string) func(*rig) {
 	return all[slices.IndexFunc(all, func(c situationCase) bool { return c.name == name })].prepare
 }
 
-// TestAnswers holds status, sentence and buttons of the rows of U-15 (U-09, U-19), two seconds after they begin (U-23).
+// TestAnswers checks the status, sentence and buttons of each diagnosis in U-15 (U-09, U-19), two seconds after the
+// situation begins (U-23).
 func TestAnswers(t *testing.T) {
 	for _, c := range []struct {
 		name    string
@@ -124,7 +125,8 @@ func TestAnswers(t *testing.T) {
 	}
 }
 
-// TestStatusInACrashLoop: it stays Failing while the next attempt runs, until that has outlived the last one (U-19).
+// TestStatusInACrashLoop checks that the status stays Failing until the next attempt has run longer than the previous
+// one (U-19).
 func TestStatusInACrashLoop(t *testing.T) {
 	r := newRig(t)
 	is := func(want explain.Status) {

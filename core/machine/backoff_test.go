@@ -16,7 +16,7 @@ func (r *rig) delay(spec core.PathID) (ms float64, has bool) {
 	return d.Current, ok
 }
 
-// TestBackoffVector is D.6 (behaviour 4.3): the delays after each failure in a row, and its corners.
+// TestBackoffVector checks the delay after each consecutive failure, including edge cases (D.6, behaviour 4.3).
 func TestBackoffVector(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web"}`)
@@ -48,7 +48,7 @@ func TestBackoffVector(t *testing.T) {
 	}
 }
 
-// TestGoneTogether: tasks that go with their agent delay the next launch once, however many they are (D-67).
+// TestGoneTogether checks that tasks that are lost with their agent increase the backoff only once (D-67).
 func TestGoneTogether(t *testing.T) {
 	r := newRig(t)
 	ids := r.running(`{"id":"/web","instances":15}`)
@@ -65,8 +65,8 @@ func TestGoneTogether(t *testing.T) {
 	}
 }
 
-// An intent whose launch never reached an agent is no failure: the master's answer to our question, which has no uuid,
-// neither delays the next launch nor leaves a last failure (F1).
+// A stored launch that never reached an agent is not a failure. The master's reconciliation response, which has no
+// UUID, neither delays the next launch nor records a last failure (F1).
 func TestLaunchThatNeverLeft(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web"}`)
@@ -85,7 +85,7 @@ func TestLaunchThatNeverLeft(t *testing.T) {
 	}
 }
 
-// A relaunch waits since its task ended, also for a new leader (behaviour 4.1, 4.5).
+// The waiting time of a relaunch starts when its task terminated, even after a failover (behaviour 4.1, 4.5).
 func TestRelaunchWaitsSinceTheEnd(t *testing.T) {
 	r := newRig(t)
 	id := r.running(`{"id":"/web"}`)[0]
@@ -99,7 +99,7 @@ func TestRelaunchWaitsSinceTheEnd(t *testing.T) {
 	}
 }
 
-// TestBackoffResets are the resets of behaviour 4.3 and what leaves a delay alone (D-10).
+// TestBackoffResets checks which events reset the backoff (behaviour 4.3) and which leave it unchanged (D-10).
 func TestBackoffResets(t *testing.T) {
 	failed := func(t *testing.T) (*rig, core.InstanceID) {
 		r := newRig(t)

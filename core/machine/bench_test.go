@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// fill deploys one app with so many instances on simulated offers and returns their tasks, provisioned.
+// fill deploys one app with the given number of instances on simulated offers, and returns their provisioned tasks.
 func fill(b testing.TB, instances int) (*Machine, []offers.TaskRef) {
 	cfg := DefaultConfig()
 	cfg.MaxRows = 1 << 30
@@ -56,11 +56,11 @@ func fill(b testing.TB, instances int) (*Machine, []offers.TaskRef) {
 	return m, refs
 }
 
-// BenchmarkStatusUpdate is the micro bound of performance.md 2: Step for a status update among 100,000 instances.
+// BenchmarkStatusUpdate measures Step for one status update among 100,000 instances. The limit is in performance.md 2.
 func BenchmarkStatusUpdate(b *testing.B) {
 	m, refs := fill(b, 100_000)
 	now := core.Timestamp(1_700_001_000_000)
-	var events []Input // made before, so that only what Step does is counted
+	var events []Input // built in advance, so that only Step is measured
 	for _, state := range []string{"TASK_STARTING", "TASK_RUNNING"} {
 		for _, r := range refs {
 			events = append(events, EngineEvent{Event: offers.StatusUpdate{TaskID: r.TaskID, AgentID: r.AgentID,
@@ -79,7 +79,7 @@ func BenchmarkStatusUpdate(b *testing.B) {
 	}
 }
 
-// BenchmarkLaunch is the whole way of an instance through the machine: scheduled, matched, placed.
+// BenchmarkLaunch measures the cost of scheduling, matching and placing one instance.
 func BenchmarkLaunch(b *testing.B) {
 	b.ReportAllocs()
 	for range b.N {
@@ -88,7 +88,8 @@ func BenchmarkLaunch(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Microseconds())/float64(b.N)/10_000, "µs/instance")
 }
 
-// BenchmarkMassKill is the end of an instance among 10,000 that end, in batches of 500: its time, and the rows it writes.
+// BenchmarkMassKill measures the time and the written rows per instance when 10,000 instances terminate in batches of
+// 500.
 func BenchmarkMassKill(b *testing.B) {
 	const instances = 10_000
 	rows := 0
@@ -109,8 +110,8 @@ func BenchmarkMassKill(b *testing.B) {
 	b.ReportMetric(float64(rows)/float64(b.N)/instances, "rows/instance")
 }
 
-// BenchmarkTakeOver is what a new leader of 100,000 running tasks does: begin, ask the master for all tasks, take in
-// the answers (P28). The longest turn of the loop, a batch of at most so many events, is what everybody else waits for.
+// BenchmarkTakeOver measures a new leader with 100,000 running tasks as it begins its term, requests reconciliation and
+// processes the responses (P28). The longest loop iteration matters because all other work waits for it.
 func BenchmarkTakeOver(b *testing.B) {
 	const tasks, batch = 100_000, 4096
 	m, refs := fill(b, tasks)

@@ -48,7 +48,8 @@ func TestCheckOutageKillsNothingUntilTimeout(t *testing.T) {
 	}
 }
 
-// When the network is back, an attempt that began before does not kill. A task that keeps failing is killed.
+// After the network recovers, a probe that started during the outage kills nothing. A task that keeps failing is
+// killed.
 func TestCheckOutageRecovers(t *testing.T) {
 	r := newRig(t)
 	ids := r.healthyApp("/web", 8, 3)

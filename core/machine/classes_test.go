@@ -10,7 +10,8 @@ import (
 	"stadion/offers"
 )
 
-// tallied are the published statistics of a spec as the sum of the funnel's rows and of the last offers.
+// tallied returns the published statistics of a spec: the processed and unused offers, the sum of the funnel's rows,
+// and the number of agents with a last offer.
 func (r *rig) tallied(id core.PathID) (processed, unused, funnel, agents int) {
 	s := r.m.st.Stats(id)
 	if s == nil {
@@ -22,8 +23,9 @@ func (r *rig) tallied(id core.PathID) (processed, unused, funnel, agents int) {
 	return s.Processed, s.Unused, funnel, len(lastOf(s))
 }
 
-// TestKinShareRefusals is behaviour 4.5 with D-12 and D-53 for specs that ask the same: each has the offers it saw
-// since it began to wait, and keeps them when it asks for something else or leaves.
+// TestKinShareRefusals checks the statistics of specs with identical requirements (behaviour 4.5, D-12, D-53). Each
+// spec counts the offers since it began to wait, and keeps its counts when its requirements change or it leaves the
+// class.
 func TestKinShareRefusals(t *testing.T) {
 	r := newRig(t)
 	want := func(id core.PathID, processed, agents int) {
@@ -44,11 +46,11 @@ func TestKinShareRefusals(t *testing.T) {
 	if n := r.m.queue.Size().Classes; n != 1 {
 		t.Errorf("%d classes", n)
 	}
-	r.put(`{"id":"/c","cpus":5}`) // asks for more
+	r.put(`{"id":"/c","cpus":5}`) // requires more CPUs
 	r.offer("z", cpus(1)...)
 	want("/a", 4, 3)
 	want("/c", 1, 1)
-	r.up("/b", "big") // both find their place
+	r.up("/b", "big") // both are placed
 	if p, u, _, a := r.tallied("/b"); p != 4 || u != 3 || a != 2 {
 		t.Errorf("after the launch: %d processed, %d unused, %d agents", p, u, a)
 	}
@@ -57,15 +59,15 @@ func TestKinShareRefusals(t *testing.T) {
 	}
 }
 
-// TestSeveralVersionsWait is behaviour 5.2.3: where instances of several versions wait, each version is tried, and an
-// offer that fits none counts once.
+// TestSeveralVersionsWait checks that each version with waiting instances is tried, and that an offer that fits none of
+// them is counted once (behaviour 5.2.3).
 func TestSeveralVersionsWait(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":3}`)
 	first, _ := r.m.st.Spec("/web")
 	r.force(`{"id":"/web","cpus":1,"instances":2}`)
 	for n, id := range r.ids("/web") {
-		if n == 0 { // the first in the order of ids, so that it is tried first
+		if n == 0 { // the lowest ID, so it is tried first
 			c := r.get(id).Clone()
 			c.Version = first.SpecVersion()
 			r.m.put(c)
@@ -86,8 +88,8 @@ func TestSeveralVersionsWait(t *testing.T) {
 	}
 }
 
-// TestKinFindPlaces: on random clusters and demands, nobody waits while an offer that would fit is declined, no offer
-// is used beyond what it holds (I7), and each is answered once (I8), however small the batches are.
+// TestKinFindPlaces checks placement with random clusters, requirements and batch sizes. No instance waits while a
+// matching offer is declined, no offer is overcommitted (I7), and each offer is answered once (I8).
 func TestKinFindPlaces(t *testing.T) {
 	for seed := range uint64(100) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
@@ -148,7 +150,8 @@ func TestKinFindPlaces(t *testing.T) {
 	}
 }
 
-// BenchmarkWaitingSpecs is the curve G6: what one offer costs that fits none of the waiting specs of 20 shapes.
+// BenchmarkWaitingSpecs measures curve G6, the cost of an offer that fits none of the waiting specs. The specs have 20
+// distinct requirements.
 func BenchmarkWaitingSpecs(b *testing.B) {
 	for _, n := range []int{20, 1000, 10000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -8,8 +8,8 @@ import (
 	"stadion/offers"
 )
 
-// TestEnginesAreApart: losing one engine touches neither the offers nor the kills nor the tasks of another, and each is
-// told what concerns it alone.
+// TestEnginesAreApart checks that losing one engine does not affect the offers, kills or tasks of another, and that
+// each engine receives only its own calls.
 func TestEnginesAreApart(t *testing.T) {
 	const other = core.Engine("other")
 	r := newRig(t, func(c *Config) {
@@ -78,7 +78,7 @@ func TestEnginesAreApart(t *testing.T) {
 			}
 		}
 	}
-	b.add(offer(core.Mesos, "agent-mesos")) // by which it shows that it knows us
+	b.add(offer(core.Mesos, "agent-mesos")) // the offer shows that the master knows our agents
 	if kills := killsIn(callsTo(b, core.Mesos)); kills != 1 {
 		t.Errorf("%d kills once the engine is back", kills)
 	}
@@ -96,8 +96,9 @@ func killsIn(calls []offers.Call) (n int) {
 	return n
 }
 
-// TestMove: an app changes its engine by its label alone, by a rolling upgrade: new instances there, then old ones here
-// (K-21). Another default restarts nothing, and instances that are launched later go to the new engine (K-20).
+// TestMove checks that changing an app's engine label causes a rolling upgrade, which starts instances on the new
+// engine before it stops the old ones (K-21). Changing the default engine restarts nothing, but later launches use the
+// new default (K-20).
 func TestMove(t *testing.T) {
 	const other = core.Engine("other")
 	r := newRig(t, func(c *Config) { c.Offers.Engines = []offers.Engine{{Name: core.Mesos}, {Name: other}} })
@@ -108,7 +109,7 @@ func TestMove(t *testing.T) {
 		r.m.trust(r.m.connection(other))
 	}
 	subscribe()
-	offer := func() { // of both engines
+	offer := func() { // sends an offer from each engine
 		r.offer("here")
 		r.do(EngineEvent{Engine: other, Event: offers.Received{Offers: []offers.Offer{r.offerOf("there")}}})
 	}

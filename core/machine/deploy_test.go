@@ -12,7 +12,7 @@ import (
 	"stadion/deployments"
 )
 
-// story lists a batch's notices of deployments: kind, and the step where there is one.
+// story returns the types of a batch's deployment events, each with its step if it has one.
 func story(b *Batch) (out []string) {
 	for _, n := range b.Events {
 		switch x := n.Body.(type) {
@@ -60,9 +60,9 @@ func TestEventOrder(t *testing.T) {
 	})
 }
 
-// TestConflicts is D.10 (behaviour 2.4, 2.5) with D-21, D-24 and D-26.
+// TestConflicts checks conflicting deployments (D.10, behaviour 2.4, 2.5, and D-21, D-24, D-26).
 func TestConflicts(t *testing.T) {
-	busy := func(t *testing.T) (*rig, UpdateResult) { // a deployment of /a and /b that cannot go on
+	busy := func(t *testing.T) (*rig, UpdateResult) { // starts a deployment of /a and /b that cannot progress
 		r := newRig(t)
 		res, _ := r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/a"}`), testApp(t, `{"id":"/b"}`)}})
 		return r, res
@@ -150,7 +150,7 @@ func TestConflicts(t *testing.T) {
 	})
 }
 
-// TestLimitOfDeployments is D-29 (behaviour 1.5.1).
+// TestLimitOfDeployments checks the limit on running deployments (D-29, behaviour 1.5.1).
 func TestLimitOfDeployments(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxRunningDeployments = 2 })
 	first, _ := r.put(`{"id":"/a"}`)
@@ -192,7 +192,7 @@ func TestOneUserCannotTakeAllDeployments(t *testing.T) {
 	}
 }
 
-// TestStamps is D-20, D-19: versions only grow, whatever the clock does.
+// TestStamps checks that versions always increase, even if the clock goes back (D-20, D-19).
 func TestStamps(t *testing.T) {
 	r := newRig(t)
 	a, _ := r.put(`{"id":"/a"}`)
@@ -205,7 +205,7 @@ func TestStamps(t *testing.T) {
 	}
 }
 
-// TestScaleCheck is behaviour 2.8, D-06: an unlocked spec is brought to its count without waiting for anything.
+// TestScaleCheck checks that an unlocked spec is scaled to its instance count without waiting (behaviour 2.8, D-06).
 func TestScaleCheck(t *testing.T) {
 	r := newRig(t)
 	r.running(`{"id":"/web","instances":3}`)
@@ -221,7 +221,8 @@ func TestScaleCheck(t *testing.T) {
 	}
 }
 
-// TestOutdated is D-58: what a stopped rollout leaves behind is counted, whoever stopped it, until a deployment cares.
+// TestOutdated checks that instances left behind by a stopped rollout count as outdated until a deployment replaces
+// them (D-58).
 func TestOutdated(t *testing.T) {
 	r := newRig(t)
 	r.running(`{"id":"/web","instances":2}`)
@@ -234,7 +235,7 @@ func TestOutdated(t *testing.T) {
 	if n := r.m.st.Outdated("/web"); n != 2 || r.m.st.OutdatedTotal() != 2 {
 		t.Errorf("%d outdated after the rollout was stopped", n)
 	}
-	r.m = New(r.cfg, r.m.st) // the next leader finds them
+	r.m = New(r.cfg, r.m.st) // a new leader must count them too
 	r.m.st.SetOutdated("/web", 0)
 	r.do(Begin{Seed: 1})
 	r.subscribe()
@@ -248,7 +249,7 @@ func TestOutdated(t *testing.T) {
 	}
 }
 
-// TestStall is D-02 with D-54 and D-57: a description appears when nothing has surpassed what was reached for 5 min.
+// TestStall checks that a deployment is reported as stalled after 5 minutes without new progress (D-02, D-54, D-57).
 func TestStall(t *testing.T) {
 	stall := func(r *rig, id string) string {
 		s, ok := r.m.st.Stall(id)
@@ -303,7 +304,7 @@ func TestStall(t *testing.T) {
 		for _, id := range []core.PathID{"/a", "/c"} {
 			r.status(r.ids(id)[0], "TASK_RUNNING")
 		}
-		for range 40 { // the others keep moving
+		for range 40 { // the other app keeps changing
 			r.wait(10 * time.Second)
 			r.status(r.ids("/a")[0], "TASK_FAILED")
 			r.wait(2 * time.Second)
@@ -334,7 +335,7 @@ func TestStall(t *testing.T) {
 	})
 }
 
-// others are the instances of a spec that are not among the given ones.
+// others returns the instances of a spec, except the given ones.
 func (r *rig) others(spec core.PathID, than []core.InstanceID) (out []core.InstanceID) {
 	for _, id := range r.ids(spec) {
 		if !slices.Contains(than, id) {
@@ -344,7 +345,8 @@ func (r *rig) others(spec core.PathID, than []core.InstanceID) (out []core.Insta
 	return out
 }
 
-// TestNoMinimumIsLost: a rolling upgrade with server-run checks replaces one by one (D-01, D-03, D-04, D-07).
+// TestNoMinimumIsLost checks that a rolling upgrade with server-run health checks replaces one instance at a time
+// (D-01, D-03, D-04, D-07).
 func TestNoMinimumIsLost(t *testing.T) {
 	r := newRig(t)
 	const app = `{"id":"/web","instances":2,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0},"healthChecks":[{"gracePeriodSeconds":30,"maxConsecutiveFailures":3}]}`
@@ -356,10 +358,11 @@ func TestNoMinimumIsLost(t *testing.T) {
 		t.Fatal("not done")
 	}
 	_, b := r.put(strings.Replace(app, `"id"`, `"cmd":"new","id"`, 1))
-	if len(kills(b)) > 0 || len(r.ids("/web")) != 3 { // H counts server-run checks (D-01); one extra at a time
+	// server-run checks count toward the healthy minimum (D-01), and only one extra instance starts at a time
+	if len(kills(b)) > 0 || len(r.ids("/web")) != 3 {
 		t.Fatalf("kills %v, %d instances", kills(b), len(r.ids("/web")))
 	}
-	r.crash() // an instance that only waits is not done (D-04)
+	r.crash() // a waiting instance does not count as done (D-04)
 	r.up("/web", "b")
 	first := r.others("/web", old)[0]
 	b = r.probe(first, ProbeHealthy)
@@ -375,15 +378,15 @@ func TestNoMinimumIsLost(t *testing.T) {
 	}
 }
 
-// TestCanary: with the label a rolling upgrade stops after so many new instances until it is promoted; pause and
-// resume.
+// TestCanary checks that the canary label stops a rolling upgrade after the given number of new instances until it is
+// promoted. It also covers pause and resume.
 func TestCanary(t *testing.T) {
 	r := newRig(t)
 	old := r.running(`{"id":"/web","instances":4}`)
 	res, _ := r.put(`{"id":"/web","instances":4,"cmd":"new","labels":{"STADION_CANARY":"1"}}`)
 	r.up("/web", "b")
-	r.wait(2 * time.Second) // it has proven itself
-	bury := func() {        // the old ones that were told to stop
+	r.wait(2 * time.Second) // the canary has run long enough to count
+	bury := func() {        // terminates the old instances that are being killed
 		for _, id := range old {
 			if !r.gone(id) && r.get(id).Goal == core.GoalDecommissioned {
 				r.status(id, "TASK_KILLED")
@@ -396,7 +399,7 @@ func TestCanary(t *testing.T) {
 		t.Fatalf("%d new instances", fresh())
 	}
 	waiting := func() explain.WaitingFor { return r.stalled(res.Deployment) }
-	if waiting() != "promotion" { // at once: nobody but a person can help
+	if waiting() != "promotion" { // reported immediately, because only an operator can promote
 		t.Errorf("waits for %q", waiting())
 	}
 	r.crash()
@@ -431,12 +434,13 @@ func TestCanary(t *testing.T) {
 	}
 }
 
-// TestCanaryAmongKept: instances that ran the wanted definition before are no canaries. So the definition of before
-// replaces a canary without a promotion, and one that never was promoted does not get past its canary that way.
+// TestCanaryAmongKept checks that instances that already ran the target definition do not count as canaries. The
+// previous definition therefore replaces a canary without promotion, while a definition that was never promoted still
+// stops at its canary.
 func TestCanaryAmongKept(t *testing.T) {
 	for _, row := range []struct {
 		cmds    []string
-		running int // of the last one
+		running int // instances that run the last command
 		waiting explain.WaitingFor
 	}{
 		{[]string{"bad", "good"}, 4, ""},
@@ -449,12 +453,12 @@ func TestCanaryAmongKept(t *testing.T) {
 				`","killSelection":"OLDEST_FIRST","labels":{"STADION_CANARY":"1"}}`
 		}
 		r.running(app("good"))
-		r.wait(time.Second) // these are the oldest
+		r.wait(time.Second) // makes these instances the oldest
 		for _, cmd := range row.cmds {
 			r.force(app(cmd))
 			for range 3 {
 				r.up("/web", "b")
-				r.wait(2 * time.Second) // they have proven themselves
+				r.wait(2 * time.Second) // the new instances have run long enough to count
 				for _, id := range r.ids("/web") {
 					if r.get(id).Goal == core.GoalDecommissioned {
 						r.status(id, "TASK_KILLED")
@@ -472,7 +476,8 @@ func TestCanaryAmongKept(t *testing.T) {
 	}
 }
 
-// TestTakenBack: a deadline or a number of failures reverts a deployment, once, and only where labels ask for it.
+// TestTakenBack checks that a deadline or a failure limit rolls a deployment back once, and only if a label requests
+// it.
 func TestTakenBack(t *testing.T) {
 	command := func(r *rig) string {
 		s, _ := r.m.st.Spec("/web")
@@ -484,7 +489,7 @@ func TestTakenBack(t *testing.T) {
 		r.running(`{"id":"/web","labels":{"STADION_DEPLOYMENT_DEADLINE_SECONDS":"600"}}`)
 		r.put(labels(`"STADION_DEPLOYMENT_DEADLINE_SECONDS":"600"`))
 		r.wait(300 * time.Second)
-		r.crash() // the clock is that of the deployment
+		r.crash() // the deadline counts from the start of the deployment
 		if r.wait(299 * time.Second); command(r) != "new" {
 			t.Fatal("too early")
 		}
@@ -526,7 +531,7 @@ func TestTakenBack(t *testing.T) {
 		if command(r) != "new" {
 			t.Error("taken back for an old one")
 		}
-		for _, unreadable := range []string{"soon", "-1", "9223372036854775807"} { // as older versions stored them
+		for _, unreadable := range []string{"soon", "-1", "9223372036854775807"} { // older releases stored such values
 			r = newRig(t)
 			r.running(`{"id":"/web"}`)
 			r.put(labels(`"STADION_DEPLOYMENT_DEADLINE_SECONDS":"` + unreadable + `"`))
@@ -537,8 +542,8 @@ func TestTakenBack(t *testing.T) {
 	})
 }
 
-// TestForcedInARow: of several forced changes each takes the place of the one before (behaviour 2.4); all that were
-// cancelled say so, and the last one comes to its end.
+// TestForcedInARow checks that each forced change replaces the previous deployment (behaviour 2.4). Every canceled
+// deployment reports its cancellation, and the last one completes.
 func TestForcedInARow(t *testing.T) {
 	r := newRig(t)
 	old := r.running(`{"id":"/web","instances":2}`)
@@ -585,8 +590,8 @@ func TestForcedInARow(t *testing.T) {
 	}
 }
 
-// TestDependenciesHoldBack (behaviour 2.2, 2.6): what depends on an app does not begin before that app is healthy; it
-// goes on by itself when it is, and a new leader holds it back as well (R9).
+// TestDependenciesHoldBack checks that an app starts only once its dependency is healthy (behaviour 2.2, 2.6), even
+// across a failover (R9).
 func TestDependenciesHoldBack(t *testing.T) {
 	r := newRig(t)
 	res, _ := r.change(core.Change{Put: []core.RunSpec{testApp(t,
@@ -615,7 +620,8 @@ func TestDependenciesHoldBack(t *testing.T) {
 	}
 }
 
-// TestNameThatContinuesAnother: the ids of the instances of /db.instance-1 begin like those of /db.
+// TestNameThatContinuesAnother checks that /db and /db.instance-1 are kept apart, although their instance IDs share a
+// prefix.
 func TestNameThatContinuesAnother(t *testing.T) {
 	r := newRig(t)
 	r.running(`{"id":"/db.instance-1","instances":2}`)

@@ -18,7 +18,7 @@ func (r *rig) drain(agent string) *Batch {
 	return b
 }
 
-// replacement is the one instance that an offer of an agent launches.
+// replacement sends an offer from the agent and returns the single instance that is launched on it.
 func (r *rig) replacement(agent string) core.InstanceID {
 	r.t.Helper()
 	tasks := launches(r.offer(agent))
@@ -29,8 +29,8 @@ func (r *rig) replacement(agent string) core.InstanceID {
 	return id
 }
 
-// U-25: nothing new goes to a drained agent, and an old instance goes when its replacement is healthy, whatever
-// minimumHealthCapacity would allow and whoever leads.
+// No new instance is placed on a drained agent, and an old instance is killed only when its replacement is healthy.
+// This holds for any minimumHealthCapacity and across failovers (U-25).
 func TestDrainStartsFirst(t *testing.T) {
 	r := newRig(t)
 	old := r.running(`{"id":"/web","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0.1},
@@ -56,7 +56,7 @@ func TestDrainStartsFirst(t *testing.T) {
 	}
 }
 
-// What must never run twice in an upgrade does not in a drain.
+// An app that must never run twice during an upgrade does not run twice during a drain either.
 func TestDrainOfSingleton(t *testing.T) {
 	r := newRig(t)
 	old := r.running(`{"id":"/one","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)[0]
@@ -82,7 +82,7 @@ func TestDrainAwaitsReadiness(t *testing.T) {
 	}
 }
 
-// An instance that leaves does not keep its replacement out of its rack.
+// An instance that is being drained does not block its replacement from using the same rack.
 func TestDrainAndConstraints(t *testing.T) {
 	r := newRig(t)
 	for _, name := range []string{"a", "b"} {
@@ -93,7 +93,7 @@ func TestDrainAndConstraints(t *testing.T) {
 	r.replacement("b")
 }
 
-// The end of a drain takes back replacements that wait, and asks for the offers that were refused.
+// Ending a drain cancels the waiting replacements and revives the declined offers.
 func TestDrainEnds(t *testing.T) {
 	r := newRig(t)
 	before := fmt.Sprint(r.running(`{"id":"/web","instances":3}`))

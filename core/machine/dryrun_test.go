@@ -13,9 +13,9 @@ import (
 	"stadion/deployments"
 )
 
-// TestDryRunIsWhatHappens: of any change, the instances that a dry run says would be started and stopped at first are
-// those that the change starts and stops, and its steps are the same: with sick instances (D-01, D-08), with what an
-// abandoned rollout left behind (D-58), with GROUP_BY, and with requested kills.
+// TestDryRunIsWhatHappens checks that a dry run predicts the steps of any change and the instances that it first starts
+// and stops. The cases include unhealthy instances (D-01, D-08), instances left by an abandoned rollout (D-58),
+// GROUP_BY, and requested kills.
 func TestDryRunIsWhatHappens(t *testing.T) {
 	kinds := map[string]int{}
 	rapid.Check(t, func(rt *rapid.T) {

@@ -10,8 +10,8 @@ import (
 	"stadion/offers"
 )
 
-// TestEffectsRestOnWrites: a launch leaves in the batch that stores its intent (D-14, R3, I2), and an update is
-// acknowledged once, in the batch that stores its effect (I9), also when the work takes several batches.
+// TestEffectsRestOnWrites checks that a launch is sent in the batch that stores it (D-14, R3, I2), and that an update
+// is acknowledged once, in the batch that stores its effect (I9). Both hold when the work spans several batches.
 func TestEffectsRestOnWrites(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxRows = 10 })
 	r.put(`{"id":"/web","cpus":0.1,"instances":95}`)
@@ -45,7 +45,7 @@ func TestEffectsRestOnWrites(t *testing.T) {
 		}
 		b = &Batch{}
 	}
-	if launched != 50 { // ten of each offer: an offer is used once, and what is left of it comes again
+	if launched != 50 { // ten per offer, because an offer is used only once and its remainder is offered again
 		t.Errorf("%d launched", launched)
 	}
 	for _, id := range r.ids("/web")[:20] {
@@ -64,8 +64,8 @@ func TestEffectsRestOnWrites(t *testing.T) {
 	}
 }
 
-// TestOfferFlood is F19: thousands of offers with nothing wanted cost one call and are each answered once; a rescinded
-// one is not answered (I8); an accept that came too late heals itself.
+// TestOfferFlood checks that thousands of unneeded offers are each declined once, in a single call (F19). A rescinded
+// offer is not answered (I8), and the machine recovers from an accept that arrives too late.
 func TestOfferFlood(t *testing.T) {
 	r := newRig(t)
 	r.running(`{"id":"/web"}`)

@@ -10,8 +10,8 @@ import (
 	"stadion/offers"
 )
 
-// TestDearDefinitionsTakeTurns: what definitions make dear is done in pieces, so that others' changes come in between,
-// and all of it is done in the end.
+// TestDearDefinitionsTakeTurns checks that work on expensive definitions is split up so that other changes can
+// interleave, and that all of it eventually completes.
 func TestDearDefinitionsTakeTurns(t *testing.T) {
 	const apps, steps, agents = 30, 10000, 4
 	r := newRig(t)
@@ -49,7 +49,7 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 	if n := settle(EngineEvent{Event: offers.Received{Offers: list}}); n < agents*apps*steps/2/state.MaxEffort {
 		t.Errorf("matched in %d turns", n)
 	}
-	for n := 0; len(launches(b)) < apps && n < apps; n++ { // what is left of an offer comes again
+	for n := 0; len(launches(b)) < apps && n < apps; n++ { // the remainder of an offer is offered again
 		offer("fits", "r1")
 		settle(EngineEvent{Event: offers.Received{Offers: list[len(list)-1:]}})
 	}
@@ -74,7 +74,7 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 	}
 }
 
-// TestLongTextsTakeTurns: few fields that are long cost as much as many that are short.
+// TestLongTextsTakeTurns checks that a few long fields count as much effort as many short ones.
 func TestLongTextsTakeTurns(t *testing.T) {
 	r, b := newRig(t), &Batch{}
 	a := testApp(t, `{"id":"/a","cpus":0.01,"mem":1,"instances":50}`)

@@ -21,7 +21,7 @@ func (r *rig) explain(id core.PathID) *explain.Explanation {
 	return explain.Explain(&r.m.st.View, r.cfg.Offers, s, r.now, nil)
 }
 
-// stalled is what embed=stall says that a deployment waits for.
+// stalled returns the reason that embed=stall reports for a waiting deployment.
 func (r *rig) stalled(deployment string) explain.WaitingFor {
 	s, ok := r.m.st.Stall(deployment)
 	if !ok {
@@ -30,7 +30,7 @@ func (r *rig) stalled(deployment string) explain.WaitingFor {
 	return explain.ExplainStall(&r.m.st.View, r.cfg.Offers, s, r.now, nil, false).WaitingFor
 }
 
-// TestExplain: the nearest miss, and where what is needed is tied to one agent (D-53, D-48).
+// TestExplain checks the explanation of the closest match, and of instances that are tied to one agent (D-53, D-48).
 func TestExplain(t *testing.T) {
 	t.Run("the funnel adds up, the constraint's end lets all of them run", func(t *testing.T) {
 		r := newRig(t)
@@ -65,8 +65,8 @@ func TestExplain(t *testing.T) {
 	})
 }
 
-// TestNamedChangeHelps: on random clusters the change that is named really lets an instance run, by asking the whole
-// machine again.
+// TestNamedChangeHelps applies the suggested change on random clusters and checks that the machine then launches an
+// instance.
 func TestNamedChangeHelps(t *testing.T) {
 	named := 0
 	for seed := range uint64(200) {
@@ -102,19 +102,19 @@ func TestNamedChangeHelps(t *testing.T) {
 	}
 }
 
-// namedChange is a cluster in which one thing alone is in the way of an instance.
+// namedChange describes a cluster in which exactly one requirement blocks an instance.
 type namedChange struct {
 	name  string
-	app   string          // without id and braces
-	first *core.AgentInfo // where a first instance runs; the second one waits
-	offer offers.Offer    // that does not do
-	want  string          // the change
-	lacks float64         // of the resource in the change
+	app   string          // JSON fields, without the ID and the braces
+	first *core.AgentInfo // agent of the first instance, if the second one waits
+	offer offers.Offer    // an offer that does not match
+	want  string          // the expected suggestion
+	lacks float64         // missing amount of the resource
 }
 
-// TestEachNamedChangeHelps: for every requirement that may be all that is in the way, the change that explain names is
-// carried out, on the definition or on the cluster as it says, and then the whole machine places the instance: in a new
-// cluster, where without the change it does not, and in the running one.
+// TestEachNamedChangeHelps applies the change that explain suggests for each blocking requirement, either to the
+// definition or to the cluster. The machine must then place the instance, both in the running cluster and in a fresh
+// cluster that rejects it without the change.
 func TestEachNamedChangeHelps(t *testing.T) {
 	gpus := func(n float64) offers.Resource { return offers.Resource{Name: "gpus", Value: n} }
 	reserved := plenty()
@@ -179,7 +179,7 @@ func TestEachNamedChangeHelps(t *testing.T) {
 	}
 }
 
-// check explains why the offer does not do, carries the change out and sees whether it helps.
+// check obtains the explanation for the rejected offer, applies the suggested change and verifies that it helps.
 func (c namedChange) check(t *testing.T) {
 	text := `{"id":"/web"`
 	if c.app != "" {
@@ -207,7 +207,7 @@ func (c namedChange) check(t *testing.T) {
 	again := func(app *core.App, o offers.Offer) int {
 		fresh := newRig(t)
 		fresh.change(core.Change{Put: []core.RunSpec{app}})
-		if c.first != nil { // which has room for one of the two
+		if c.first != nil { // this agent has room for one of the two instances
 			fresh.agents[c.first.Host] = c.first
 			if got := launches(fresh.offer(c.first.Host, less("cpus", float64(app.CPUs))...)); len(got) != 1 {
 				t.Fatalf("on the first agent: %v", got)
@@ -227,14 +227,15 @@ func (c namedChange) check(t *testing.T) {
 	}
 }
 
-// TestNamedVolumeHelps: with the volumes made smaller as explain says, and not before, an offer is enough to reserve.
+// TestNamedVolumeHelps checks that an offer suffices for a reservation once the volumes are reduced as explain
+// suggests, and not before.
 func TestNamedVolumeHelps(t *testing.T) {
 	disk := func(kind string, size float64) offers.Resource {
 		source := &offers.DiskSource{Type: kind, Root: "/" + kind}
 		return offers.Resource{Name: "disk", Value: size, Disk: &offers.DiskInfo{Source: source}}
 	}
 	for _, c := range []struct {
-		volumes []string // type, size and more
+		volumes []string // type, size and optional further fields
 		want    string
 		lacks   float64
 	}{
@@ -282,7 +283,7 @@ func TestNamedVolumeHelps(t *testing.T) {
 	}
 }
 
-// TestVolumesOfOnePath: an app may have two volumes at one path, and explain tells of each.
+// TestVolumesOfOnePath checks that explain reports both volumes when an app has two at the same path.
 func TestVolumesOfOnePath(t *testing.T) {
 	r := newRig(t)
 	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/db","role":"db","portDefinitions":[],
@@ -297,7 +298,7 @@ func TestVolumesOfOnePath(t *testing.T) {
 	}
 }
 
-// less is plenty of everything but one scalar.
+// less returns ample resources, except that the named scalar has the given value.
 func less(name string, value float64) []offers.Resource {
 	list := slices.DeleteFunc(plenty(), func(r offers.Resource) bool { return r.Name == name })
 	if value > 0 {
@@ -306,7 +307,7 @@ func less(name string, value float64) []offers.Resource {
 	return list
 }
 
-// like is a new offer like a given one, of an agent with plenty of everything for role * where it does not say.
+// like returns a new offer modeled on o. Unset fields default to ample resources for role *.
 func (r *rig) like(o offers.Offer) offers.Offer {
 	full := r.offerOf("a", o.Resources...)
 	full.Agent, full.Role, full.Unavailability = cmp.Or(o.Agent, full.Agent), cmp.Or(o.Role, full.Role),
@@ -314,8 +315,8 @@ func (r *rig) like(o offers.Offer) offers.Offer {
 	return full
 }
 
-// carryOut does what a change says, word by word, as an operator would who knows the text alone, to the definition or
-// to the agent and so to its offer.
+// carryOut applies a suggested change to the definition or to the offer. Like an operator, it uses only the text of the
+// suggestion.
 func carryOut(t *testing.T, change string, app *core.App, o offers.Offer) (*core.App, offers.Offer) {
 	t.Helper()
 	c := *app
@@ -368,9 +369,9 @@ func carryOut(t *testing.T, change string, app *core.App, o offers.Offer) (*core
 	return &c, o
 }
 
-// TestNamedChangesCountByKind: agents are counted only where the same change helps. One in maintenance or in another
-// region is not one of those that break a constraint, though all are refused for a constraint first; one that lacks
-// more memory is.
+// TestNamedChangesCountByKind checks that a suggestion counts only the agents for which the same change helps. An agent
+// in maintenance or in another region is not counted with those that violate a constraint, although all are first
+// rejected for a constraint. An agent that lacks a larger amount of memory is counted with the others that lack memory.
 func TestNamedChangesCountByKind(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","constraints":[["hostname","UNLIKE","[ab]"]]}`)

@@ -9,8 +9,8 @@ import (
 	"stadion/offers"
 )
 
-// TestGauges: kills in flight, their attempts and overdue launches are there to be charted, and gone afterwards
-// (behaviour 10.2, 7.10, 7.11.4).
+// TestGauges checks that the gauges show kills in flight, kill attempts and overdue launches, and return to zero
+// afterward (behaviour 10.2, 7.10, 7.11.4).
 func TestGauges(t *testing.T) {
 	t.Run("kills", func(t *testing.T) {
 		r := newRig(t)
@@ -19,7 +19,7 @@ func TestGauges(t *testing.T) {
 		if got := r.m.st.Gauges(); got.Kills != 2 || got.KillAttempts != 2 {
 			t.Errorf("%+v", got)
 		}
-		r.wait(31 * time.Second) // nobody answers
+		r.wait(31 * time.Second) // no status update arrives
 		if got := r.m.st.Gauges(); got.Kills != 2 || got.KillAttempts != 4 {
 			t.Errorf("after a retry: %+v", got)
 		}
@@ -59,7 +59,7 @@ func TestGauges(t *testing.T) {
 	})
 }
 
-// TestMarks: the stages of a launch are measured where they end, each once.
+// TestMarks checks that each stage of a launch is measured once, when it completes.
 func TestMarks(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cmd":"x","healthChecks":[{"protocol":"TCP","port":80}]}`)

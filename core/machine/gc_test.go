@@ -8,8 +8,8 @@ import (
 	"stadion/core"
 )
 
-// TestRetention is D-22 (behaviour 1.9, E.1.4): by timer and without deployments; never a version that the tree, a
-// deployment, an instance or a kept root names.
+// TestRetention checks that a timer deletes old versions without a deployment (D-22, behaviour 1.9, E.1.4). A version
+// is kept while the tree, a deployment, an instance or a retained root refers to it.
 func TestRetention(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions = 3 })
 	pinned := r.running(`{"id":"/pinned"}`)[0] // its instance keeps running the first version
@@ -49,13 +49,13 @@ func TestRetention(t *testing.T) {
 			t.Errorf("version %d: %v, want %v", n, has("/pinned", v), want)
 		}
 	}
-	if n := len(r.m.st.SpecVersions("/gone")); n != 1 { // to restore it (U-24)
+	if n := len(r.m.st.SpecVersions("/gone")); n != 1 { // kept so that the app can be restored (U-24)
 		t.Errorf("%d versions of a removed spec", n)
 	}
 	if has("/still", kept.Version) {
 		t.Error("an old version stays although nothing names it")
 	}
-	for root := range r.m.st.Roots() { // every kept root can be shown in full
+	for root := range r.m.st.Roots() { // every retained root must be complete
 		tree, ok := r.m.st.RootAt(root.Version)
 		if !ok {
 			t.Fatal("a kept root cannot be shown")
@@ -69,13 +69,14 @@ func TestRetention(t *testing.T) {
 			t.Errorf("root %v lacks /still", root.Version)
 		}
 	}
-	r.crash() // nothing that is stored is broken by it
+	r.crash() // the stored state must still load
 	if s, ok := r.m.specFor(r.get(pinned)); !ok || s.SpecVersion() != first {
 		t.Errorf("%v", s)
 	}
 }
 
-// TestRetentionAfterWrites: a busy server does not wait for the timer (behaviour 12.2, D-22).
+// TestRetentionAfterWrites checks that a busy server deletes old versions without waiting for the timer (behaviour
+// 12.2, D-22).
 func TestRetentionAfterWrites(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions = 3 })
 	for n := range 120 {
@@ -88,7 +89,7 @@ func TestRetentionAfterWrites(t *testing.T) {
 	}
 }
 
-// agedSpecs lists what the next retention run would look at.
+// agedSpecs returns the specs that the next retention run would examine.
 func (r *rig) agedSpecs() (all []core.PathID) {
 	for id, ok := r.m.st.NextGarbage(); ok; id, ok = r.m.st.NextGarbage() {
 		all = append(all, id)
@@ -99,8 +100,8 @@ func (r *rig) agedSpecs() (all []core.PathID) {
 	return all
 }
 
-// TestRetentionLooksAtChanges (P24): a retention run looks at the specs that changed since the last one, however many
-// others there are, and at a bounded number of them before it lets others have their turn.
+// TestRetentionLooksAtChanges checks that a retention run examines only the specs that changed since the previous run,
+// and yields to other work after a limited number of them (P24).
 func TestRetentionLooksAtChanges(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions, c.MaxRows = 3, 1<<20 })
 	var many []core.RunSpec
@@ -123,14 +124,14 @@ func TestRetentionLooksAtChanges(t *testing.T) {
 	if aged := r.agedSpecs(); len(aged) != 1 || aged[0] != "/many/app-7" {
 		t.Errorf("the next run would look at %d specs: %.3v", len(aged), aged)
 	}
-	r.crash() // a new leader knows nothing and looks at all
+	r.crash() // a new leader must examine all specs
 	if n := len(r.agedSpecs()); n != len(many) {
 		t.Errorf("after loading: %d of %d specs", n, len(many))
 	}
 }
 
-// BenchmarkRetention is what one change costs with its share of the retention runs, among few and among many apps
-// (P24).
+// BenchmarkRetention measures the cost of one change, including its share of the retention runs, with few and with many
+// apps (P24).
 func BenchmarkRetention(b *testing.B) {
 	for _, apps := range []int{100, 10_000} {
 		b.Run(fmt.Sprint(apps), func(b *testing.B) {

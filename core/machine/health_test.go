@@ -18,12 +18,13 @@ func (r *rig) probe(id core.InstanceID, o Outcome, cause ...string) *Batch {
 	return r.do(HealthReport{Instance: id, Task: i.Tasks[0].ID, Outcome: o, Cause: strings.Join(cause, " ")})
 }
 
-// TestHealthSequences is D.8 (behaviour 8.2, 8.4, D-27): S success, F failure, I ignored, g the grace period passes.
+// TestHealthSequences checks the sequences of D.8 (behaviour 8.2, 8.4, D-27). S is a success, F is a failure, I is an
+// ignored result, and g is the expiry of the grace period.
 func TestHealthSequences(t *testing.T) {
 	for _, c := range []struct {
 		name, seq string
 		max       int
-		kill      int // number of the event that kills, 0: none
+		kill      int // position of the result that causes a kill, or 0
 	}{
 		{"three failures", "gFFFF", 3, 3},
 		{"a success starts the count anew", "gFFSFFF", 3, 6},
@@ -57,7 +58,7 @@ func TestHealthSequences(t *testing.T) {
 	}
 }
 
-// TestHealthResults is the table of behaviour 8.2, row by row, and 8.6.
+// TestHealthResults checks each row of the table in behaviour 8.2, and 8.6.
 func TestHealthResults(t *testing.T) {
 	type want struct {
 		alive                bool
@@ -79,7 +80,7 @@ func TestHealthResults(t *testing.T) {
 	r := newRig(t)
 	id := r.running(checked)[0]
 	r.now += 15_000
-	// 3: grace, an empty record begins
+	// Row 3: a failure during the grace period creates an empty record.
 	look(t, r, id, r.probe(id, ProbeFailed, "refused"), want{events: "instance_health_changed_event"})
 	if c := r.m.st.Counts("/web"); c.Unhealthy != 1 || c.Healthy != 0 {
 		t.Errorf("3: %+v", c)
@@ -90,13 +91,14 @@ func TestHealthResults(t *testing.T) {
 			events: "health_status_changed_event instance_health_changed_event deployment_step_success deployment_success"})
 	first := r.m.st.Health(id).Results[0].FirstSuccess
 	r.now += 1000
-	look(t, r, id, r.probe(id, ProbeHealthy), want{alive: true, first: true, last: true}) // 1
+	look(t, r, id, r.probe(id, ProbeHealthy), want{alive: true, first: true, last: true}) // row 1
 	if x := r.m.st.Health(id).Results[0]; x.FirstSuccess != first || x.LastSuccess != r.now {
 		t.Errorf("1: %+v", x)
 	}
 	look(t, r, id, r.probe(id, ProbeFailed, "503 Service Unavailable"),
 		want{first: true, last: true, failures: 1, failure: true,
-			events: "failed_health_check_event health_status_changed_event instance_health_changed_event"}) // 4, 6
+			// rows 4 and 6
+			events: "failed_health_check_event health_status_changed_event instance_health_changed_event"})
 	if got := r.m.st.Health(id).Results[0].LastFailureCause; got != "503 Service Unavailable" {
 		t.Errorf("cause %q", got)
 	}
@@ -105,7 +107,7 @@ func TestHealthResults(t *testing.T) {
 	look(t, r, id, r.probe(id, ProbeHealthy),
 		want{alive: true, first: true, last: true, failure: true,
 			events: "health_status_changed_event instance_health_changed_event"})
-	r.status(id, "TASK_KILLING") // 2: not Running; its last result stays
+	r.status(id, "TASK_KILLING") // row 2: a task that is not running keeps its last result
 	if b := r.probe(id, ProbeFailed, "x"); len(b.Events) > 0 || !r.m.st.Health(id).Results[0].Alive {
 		t.Errorf("2: %+v", b.Events)
 	}
@@ -114,9 +116,9 @@ func TestHealthResults(t *testing.T) {
 	}
 }
 
-// TestFirstResultIsShown: whatever the first result is, from then on the instance has one, and it is not alive until a
-// probe has succeeded (behaviour 8.2, rows 3 and 5), also after a failover: clients that ask whether all is well wait
-// for that.
+// TestFirstResultIsShown checks that an instance has a health result after its first probe, and is not alive until a
+// probe succeeds (behaviour 8.2, rows 3 and 5). This also holds after a failover. Clients that wait for a healthy app
+// depend on it.
 func TestFirstResultIsShown(t *testing.T) {
 	for name, first := range map[string]Outcome{"failed": ProbeFailed, "ignored": ProbeIgnored} {
 		t.Run(name, func(t *testing.T) {
@@ -144,8 +146,8 @@ func TestFirstResultIsShown(t *testing.T) {
 	}
 }
 
-// TestUnhealthyKill is behaviour 8.4 and 1.7: what is told and stored when a check kills, and that the instance runs
-// again.
+// TestUnhealthyKill checks the events and records of a kill by a health check, and that the instance is relaunched
+// (behaviour 8.4 and 1.7).
 func TestUnhealthyKill(t *testing.T) {
 	r := newRig(t)
 	id := r.running(checked)[0]
@@ -160,7 +162,7 @@ func TestUnhealthyKill(t *testing.T) {
 			ev = x
 		}
 	}
-	// the cause before this failure
+	// The event reports the cause of the previous failure.
 	if ev.Reason != "second" || ev.TaskID != task || ev.Host != "a" || ev.SlaveID != "S-a" {
 		t.Errorf("%+v", ev)
 	}
@@ -180,8 +182,8 @@ func TestUnhealthyKill(t *testing.T) {
 	}
 }
 
-// TestExecutorRunChecks: results of Mesos's own checks arrive in statuses; only transitions count and none kills (D-27,
-// 8.4).
+// TestExecutorRunChecks checks the results of Mesos health checks, which arrive in status updates. Only transitions
+// count, and the server never kills because of them (D-27, 8.4).
 func TestExecutorRunChecks(t *testing.T) {
 	r := newRig(t)
 	id := r.running(checked)[0]
@@ -210,14 +212,14 @@ func TestExecutorRunChecks(t *testing.T) {
 		t.Errorf("repeated statuses count as new failures: %+v", x)
 	}
 	before := r.m.st.Health(id).Results[0]
-	r.crash() // 9.5: restored from what is stored
+	r.crash() // 9.5: restored from the store
 	if x := r.m.st.Health(id); x == nil || x.Results[0].Alive != before.Alive {
 		t.Errorf("after a failover: %+v", x)
 	}
 }
 
-// TestHealthAcrossFailover is D-45: what was alive stays so until the first probe of the term, and a server that has
-// just begun does not kill.
+// TestHealthAcrossFailover checks that a healthy instance stays healthy until the first probe of a new term, and that a
+// new leader does not kill immediately (D-45).
 func TestHealthAcrossFailover(t *testing.T) {
 	r := newRig(t)
 	ids := r.running(strings.Replace(checked, `"id":"/web"`, `"id":"/web","instances":2`, 1))
@@ -245,7 +247,8 @@ func TestHealthAcrossFailover(t *testing.T) {
 	}
 }
 
-// TestOldVersionsAreChecked: an instance whose version is gone is checked by the newest definition (D-45, 8.3).
+// TestOldVersionsAreChecked checks that the newest definition's health checks apply to an instance whose version was
+// deleted (D-45, 8.3).
 func TestOldVersionsAreChecked(t *testing.T) {
 	r := newRig(t)
 	id := r.running(checked)[0]
@@ -261,7 +264,7 @@ func TestOldVersionsAreChecked(t *testing.T) {
 	}
 }
 
-// TestCheckRegistration is behaviour 8.3: add_health_check_event once per new version and check, whatever touches it.
+// TestCheckRegistration checks that add_health_check_event is published once per new version and check (behaviour 8.3).
 func TestCheckRegistration(t *testing.T) {
 	count := func(b *Batch) (n int) {
 		for _, k := range told(b) {
@@ -301,8 +304,8 @@ func TestCheckRegistration(t *testing.T) {
 	}
 }
 
-// TestReadinessOfAnAction (behaviour 8.8.1, 8.8.6, 8.8.7): only instances that the running action brings in are asked;
-// nothing is listed of one before its first answer, nor of any after the step.
+// TestReadinessOfAnAction checks that only instances started by the running action are probed (behaviour 8.8.1, 8.8.6,
+// 8.8.7). No result is listed before an instance's first response or after the step completes.
 func TestReadinessOfAnAction(t *testing.T) {
 	const app = `{"id":"/web","instances":2,"portDefinitions":[{"name":"http","protocol":"tcp"}],
 		"readinessChecks":[{"name":"gate","protocol":"HTTP","path":"/","portName":"http","intervalSeconds":2,"timeoutSeconds":1,"httpStatusCodesForReady":[200]}]%s}`
@@ -347,7 +350,7 @@ func TestReadinessOfAnAction(t *testing.T) {
 		t.Error("an answer that comes after the action is listed")
 	}
 	r.put(fmt.Sprintf(app, `,"cmd":"new"`))
-	r.crash() // a new leader asks from the beginning, and again only the new ones
+	r.crash() // a new leader restarts the readiness checks, again only for the new instances
 	b := r.offer("b")
 	fresh := r.others("/web", old)
 	for _, id := range fresh {
@@ -370,8 +373,8 @@ func TestReadinessOfAnAction(t *testing.T) {
 	}
 }
 
-// TestHealthOverAbsence: what comes back from an agent that was out of reach is as healthy as it was, until a check
-// says otherwise: an upgrade that may not lose one does not take it for unhealthy (R7, D-45).
+// TestHealthOverAbsence checks that an instance returning from an unreachable agent keeps its previous health until the
+// next result. An upgrade that must keep all instances therefore does not treat it as unhealthy (R7, D-45).
 func TestHealthOverAbsence(t *testing.T) {
 	for _, c := range []struct {
 		kind string
@@ -409,8 +412,8 @@ func TestHealthOverAbsence(t *testing.T) {
 	}
 }
 
-// TestOnlyRunningOnesAreAsked (behaviour 8.2.2): no probe while a task is staged, lost or out of reach, and a verdict
-// that comes in then kills nothing.
+// TestOnlyRunningOnesAreAsked checks that staging, lost and unreachable tasks are not probed, and that a late result
+// for them kills nothing (behaviour 8.2.2).
 func TestOnlyRunningOnesAreAsked(t *testing.T) {
 	asked := func(b *Batch) (begun, ended int) {
 		for _, p := range b.Probes {

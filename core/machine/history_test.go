@@ -28,7 +28,7 @@ func (r *rig) command(c Command) {
 	}
 }
 
-// U-24: each way in which a deployment ends is remembered with who began and who ended it, also by the next leader.
+// Every outcome of a deployment is recorded with the users who started and ended it, and survives a failover (U-24).
 func TestEndedDeployments(t *testing.T) {
 	r := newRig(t)
 	r.putBy(ben, `{"id":"/web"}`)
@@ -57,7 +57,7 @@ func TestEndedDeployments(t *testing.T) {
 	}
 }
 
-// U-24: the first to pause is named, and the server where nobody asked for a rollback.
+// The first user to pause a deployment is recorded. An automatic rollback is attributed to the server (U-24).
 func TestWhoPausedAndRolledBack(t *testing.T) {
 	r := newRig(t)
 	id, at := r.putBy(ben, `{"id":"/web"}`), r.now
@@ -77,7 +77,7 @@ func TestWhoPausedAndRolledBack(t *testing.T) {
 	}
 }
 
-// U-24: a deleted app can be read until its deployment is forgotten; then nothing of it is left.
+// A deleted app stays readable until its deployment drops out of the history, and is then removed completely (U-24).
 func TestDeletedSpecIsKeptWithinTheBound(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions = 3 })
 	r.status(r.running(`{"id":"/old","cmd":"last words"}`)[0], "TASK_FAILED")
@@ -102,7 +102,8 @@ func TestDeletedSpecIsKeptWithinTheBound(t *testing.T) {
 	}
 }
 
-// U-24: failures are counted beyond the instances that are kept, across leaders, and anew after a quiet time.
+// The failure count can exceed the number of retained instances, survives a failover, and restarts after a period
+// without failures (U-24).
 func TestFailuresInARow(t *testing.T) {
 	r := newRig(t)
 	id := r.running(`{"id":"/web"}`)[0]
@@ -140,7 +141,8 @@ func TestFailuresInARow(t *testing.T) {
 	}
 }
 
-// U-24: a pod ends once, by the container that failed; an instance that is given up ends without a status.
+// A pod's termination is recorded once, with the container that failed. An expunged instance is recorded without a
+// status (U-24).
 func TestEndsOfPodsAndLostInstances(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)

@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// TestKillCalls is the table "API kills" of behaviour 7.11, for each condition an instance can be in (7.11.5, D-52).
+// TestKillCalls checks the table "API kills" of behaviour 7.11 for each instance condition (7.11.5, D-52).
 func TestKillCalls(t *testing.T) {
 	const patient = `{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":60,"expungeAfterSeconds":600}}`
 	lose := func(r *rig, id core.InstanceID) { r.status(id, "TASK_UNREACHABLE") }
@@ -20,8 +20,8 @@ func TestKillCalls(t *testing.T) {
 		prepare func(*rig, core.InstanceID)
 		wipe    bool
 		kill    bool // a KILL is sent
-		gone    bool // the record is gone at once
-		answer  bool // the answer comes at once
+		gone    bool // the record is deleted immediately
+		answer  bool // the response is sent immediately
 	}{
 		{name: "running", kill: true, answer: true},
 		{name: "running, wipe: gone when dead", wipe: true, kill: true},
@@ -80,7 +80,7 @@ func TestKillCalls(t *testing.T) {
 					res = x.Result
 				}
 			}
-			// as they were, inactive ones too
+			// The response shows the instances as they were before the kill, including inactive ones.
 			if got := res.(KillResult).Instances; len(got) != 1 || got[0].Condition != before.Condition ||
 				got[0].Goal != core.GoalRunning {
 				t.Errorf("answer %+v", got)
@@ -143,7 +143,8 @@ func TestKillCalls(t *testing.T) {
 	})
 }
 
-// TestKillQueue is behaviour 7.11.2 and 7.11.4: a window, repetition without end, and what leaves it (D-47).
+// TestKillQueue checks the limit on kills in flight, their unlimited retries, and their removal from the queue
+// (behaviour 7.11.2 and 7.11.4, D-47).
 func TestKillQueue(t *testing.T) {
 	fill := func(t *testing.T, agents map[string]int) (*rig, []core.InstanceID) {
 		r := newRig(t, func(c *Config) { c.KillChunk = 4 })
@@ -190,7 +191,7 @@ func TestKillQueue(t *testing.T) {
 	t.Run("a dead agent does not block the others; kills are repeated for ever (D-47)", func(t *testing.T) {
 		r, ids := fill(t, map[string]int{"a": 10})
 		r.request(KillInstances{IDs: ids})
-		b := r.wait(31 * time.Second) // nobody answers
+		b := r.wait(31 * time.Second) // no status update arrives
 		if got := len(kills(b)); got != 4+4 {
 			t.Errorf("%d kills after the first retry: 4 again and 4 new", got)
 		}
@@ -241,7 +242,7 @@ func TestKillQueue(t *testing.T) {
 	})
 }
 
-// TestOverdue is behaviour 7.10, at its bounds.
+// TestOverdue checks the launch timeouts of behaviour 7.10 just before and after they expire.
 func TestOverdue(t *testing.T) {
 	for _, c := range []struct {
 		name, state string
@@ -253,7 +254,7 @@ func TestOverdue(t *testing.T) {
 			id := r.ids("/web")[0]
 			r.wait(100 * time.Second)
 			if c.state != "" {
-				r.status(id, c.state) // the clock is that of the launch
+				r.status(id, c.state) // the timeout still counts from the launch
 			}
 			if b := r.wait(199 * time.Second); len(kills(b)) > 0 {
 				t.Fatal("too early")
@@ -276,7 +277,7 @@ func TestOverdue(t *testing.T) {
 	}
 }
 
-// TestReconciliation is behaviour 7.12 with D-23 and D-42.
+// TestReconciliation checks when and how tasks are reconciled (behaviour 7.12, D-23, D-42).
 func TestReconciliation(t *testing.T) {
 	asked := func(b *Batch) (explicit, implicit int) {
 		for _, c := range calls[offers.Reconcile](b) {
@@ -314,7 +315,7 @@ func TestReconciliation(t *testing.T) {
 			if e, i := asked(r.wait(199 * time.Second)); e > 0 || i > 0 {
 				t.Errorf("asked although all is known")
 			}
-			if e, i := asked(r.wait(2 * time.Second)); e != 2 || i != 1 { // the interval
+			if e, i := asked(r.wait(2 * time.Second)); e != 2 || i != 1 { // the reconciliation interval has passed
 				t.Errorf("%d explicit, %d implicit", e, i)
 			}
 		})
@@ -357,7 +358,7 @@ func TestReconciliation(t *testing.T) {
 	})
 }
 
-// What a full batch has no room for is done in the next, not when a timer happens to look (I11).
+// Work that does not fit into a full batch is done in the next batch, without waiting for a timer (I11).
 func TestFullBatchesForgetNothing(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxRows = 3 })
 	var all []core.PathID
@@ -376,8 +377,8 @@ func TestFullBatchesForgetNothing(t *testing.T) {
 	}
 }
 
-// One Settle schedules only so many instances, of one spec or of many: a million of them must not keep the loop busy
-// for longer than a lease (P24).
+// One Settle schedules a limited number of instances, whether of one spec or of many. A million instances must not
+// block the loop for longer than a lease (P24).
 func TestSettleSchedulesInChunks(t *testing.T) {
 	for name, specs := range map[string]int{"one spec": 1, "many specs": 16} {
 		r := newRig(t, func(c *Config) { c.MaxRows = 1 << 30 })

@@ -23,7 +23,7 @@ func (r *rig) byHost(id core.PathID) map[string]int {
 	return n
 }
 
-// sized are offers of agents with so many cpus each.
+// sized returns one offer per agent, with the given number of CPUs.
 func (r *rig) sized(cpus map[string]float64) (out []offers.Offer) {
 	for _, host := range slices.Sorted(maps.Keys(cpus)) {
 		out = append(out, r.offerOf(host, offers.Resource{Name: "cpus", Value: cpus[host]}, plenty()[1], plenty()[2],
@@ -32,7 +32,7 @@ func (r *rig) sized(cpus map[string]float64) (out []offers.Offer) {
 	return out
 }
 
-// TestPlacementStrategies: the label decides, else the flag, which of the agents that fit an instance takes.
+// TestPlacementStrategies checks which matching agent is chosen. The label takes precedence over the flag.
 func TestPlacementStrategies(t *testing.T) {
 	agents := map[string]float64{"a": 3, "b": 8, "c": 2, "d": 1}
 	for _, c := range []struct {
@@ -57,7 +57,7 @@ func TestPlacementStrategies(t *testing.T) {
 			`{"id":"/web","cpus":1,"instances":3,"labels":{"STADION_PLACEMENT":"first"}}`, map[string]int{"a": 3}},
 		{"constraints come first", "", `{"id":"/web","cpus":1,"instances":2,"constraints":[["hostname","UNLIKE","[cd]"]],"labels":{"STADION_PLACEMENT":"binpack"}}`, map[string]int{"a": 2}},
 		{"a counting constraint", "", `{"id":"/web","cpus":1,"instances":3,"constraints":[["hostname","UNIQUE"]],"labels":{"STADION_PLACEMENT":"binpack"}}`, map[string]int{"d": 1, "c": 1, "a": 1}},
-		// c fits only one before others have theirs: what was refused is looked at again.
+		// Agent c may take a second instance only after the others have one, so rejected offers must be reconsidered.
 		{"GROUP_BY evens out on the best agents", "",
 			`{"id":"/web","cpus":0.5,"instances":8,"constraints":[["hostname","GROUP_BY","4"]],"labels":{"STADION_PLACEMENT":"spread"}}`, map[string]int{"a": 2, "b": 2, "c": 2, "d": 2}},
 	} {
@@ -75,7 +75,7 @@ func TestPlacementStrategies(t *testing.T) {
 	}
 }
 
-// answered counts the offers that calls use or decline; an offer named twice counts twice.
+// answered counts the offers that a batch accepts or declines. An offer that is named twice counts twice.
 func answered(b *Batch) (n int) {
 	for _, a := range calls[offers.Accept](b) {
 		n += len(a.OfferIDs)
@@ -86,7 +86,8 @@ func answered(b *Batch) (n int) {
 	return n
 }
 
-// TestSpreadCounts: instances that run already count, those of an older configuration do not (behaviour 5.5.2).
+// TestSpreadCounts checks that spreading counts the running instances, except those of an older configuration
+// (behaviour 5.5.2).
 func TestSpreadCounts(t *testing.T) {
 	const app = `{"id":"/web","cpus":1,"instances":%d,"env":{"V":"%d"},"labels":{"STADION_PLACEMENT":"spread"}}`
 	r := newRig(t)
@@ -103,7 +104,7 @@ func TestSpreadCounts(t *testing.T) {
 	}
 }
 
-// TestRandomPlacement: over many launches every agent gets its share.
+// TestRandomPlacement checks that every agent gets a fair share of many launches.
 func TestRandomPlacement(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":0.1,"instances":200,"labels":{"STADION_PLACEMENT":"random"}}`)
@@ -118,8 +119,8 @@ func TestRandomPlacement(t *testing.T) {
 	}
 }
 
-// TestStrategiesShare is D-40 with placement strategies: specs with and without one take turns, batches end when they
-// are full, and what a full batch leaves is looked at in the next.
+// TestStrategiesShare checks that specs with and without a placement strategy take turns, and that work left over from
+// a full batch continues in the next (D-40).
 func TestStrategiesShare(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxRows = 20 })
 	r.put(`{"id":"/spread","cpus":1,"instances":100,"labels":{"STADION_PLACEMENT":"spread"}}`)
@@ -149,8 +150,8 @@ func TestStrategiesShare(t *testing.T) {
 	}
 }
 
-// TestStrategyStatistics: a spec with a strategy that fits nowhere counts every offer once (D-53), and nothing is held
-// beyond the timeout (D-40).
+// TestStrategyStatistics checks that a spec with a strategy counts each rejected offer once (D-53), and that no offer
+// is held beyond the timeout (D-40).
 func TestStrategyStatistics(t *testing.T) {
 	for _, app := range []string{`{"id":"/web","cpus":4,"labels":{"STADION_PLACEMENT":"spread"}}`,
 		`{"id":"/web","cpus":4,"constraints":[["hostname","UNIQUE"]],"labels":{"STADION_PLACEMENT":"binpack"}}`} {
@@ -168,8 +169,8 @@ func TestStrategyStatistics(t *testing.T) {
 	}
 }
 
-// TestBestOfferWins: on random clusters an instance takes an offer that no other offer that fits beats, as rated by the
-// matcher one by one.
+// TestBestOfferWins checks on random clusters that an instance takes an offer with the best score among the matching
+// offers.
 func TestBestOfferWins(t *testing.T) {
 	placed := 0
 	for seed := range uint64(200) {

@@ -29,7 +29,8 @@ func (r *rig) podStatus(id core.InstanceID, container, taskState string, more ..
 	return r.status(id, taskState, append(more, ofTask(id.Task(container, n)))...)
 }
 
-// TestPodLife: one LAUNCH_GROUP, one task per container, done when all run; killed as a whole (behaviour 11.1, 7.1).
+// TestPodLife checks that a pod starts with one LAUNCH_GROUP and one task per container, is deployed when all tasks
+// run, and is killed as a whole (behaviour 11.1, 7.1).
 func TestPodLife(t *testing.T) {
 	r := newRig(t)
 	p := testPod(t, twoContainers)
@@ -41,7 +42,7 @@ func TestPodLife(t *testing.T) {
 		t.Fatalf("launched %v", got)
 	}
 	r.podStatus(id, "one", "TASK_RUNNING")
-	if c := r.get(id).Condition; c != core.Provisioned { // the one behind decides
+	if c := r.get(id).Condition; c != core.Provisioned { // the least advanced task decides
 		t.Errorf("condition %s", c)
 	}
 	r.podStatus(id, "two", "TASK_STARTING")
@@ -54,7 +55,7 @@ func TestPodLife(t *testing.T) {
 		t.Errorf("kills %v", got)
 	}
 	r.podStatus(id, "one", "TASK_KILLED")
-	if i := r.get(id); i.Condition != core.Running || i.Scheduled() { // 7.1: Running stands before Killed
+	if i := r.get(id); i.Condition != core.Running || i.Scheduled() { // 7.1: Running takes precedence over Killed
 		t.Errorf("%s, waits %v", i.Condition, i.Scheduled())
 	}
 	r.podStatus(id, "two", "TASK_KILLED")
@@ -66,8 +67,8 @@ func TestPodLife(t *testing.T) {
 	}
 }
 
-// TestBrokenPod: when one container fails the instance has failed, but it may not run again before the others have
-// ended; whoever is left is killed (behaviour 11.1, 7.5; I3).
+// TestBrokenPod checks that one failed container fails the instance. The remaining containers are killed, and the
+// instance is not relaunched until they have terminated (behaviour 11.1, 7.5; I3).
 func TestBrokenPod(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)
@@ -95,8 +96,8 @@ func TestBrokenPod(t *testing.T) {
 	}
 }
 
-// TestFinishedContainer: a container that finishes leaves the others running; the instance is Finished when all are
-// (behaviour 11.1).
+// TestFinishedContainer checks that the other containers keep running when one finishes. The instance is Finished when
+// all of them are (behaviour 11.1).
 func TestFinishedContainer(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)
@@ -109,7 +110,8 @@ func TestFinishedContainer(t *testing.T) {
 	}
 }
 
-// TestPodHealth: an upgrade waits until every container with a check reports true (behaviour 11.6, D-01).
+// TestPodHealth checks that an upgrade waits until every container with a health check is healthy (behaviour 11.6,
+// D-01).
 func TestPodHealth(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(checkedPod)
@@ -124,14 +126,14 @@ func TestPodHealth(t *testing.T) {
 		t.Errorf("after the second: %v", told(b))
 	}
 	b = r.podStatus(id, "two", "TASK_RUNNING", health(core.Unhealthy))
-	// 8.4: never killed by us
+	// 8.4: the server never kills an unhealthy pod.
 	if r.get(id).Healthy != core.Unhealthy || !tells(b, "instance_health_changed_event") || len(kills(b)) > 0 {
 		t.Errorf("%v", told(b))
 	}
 }
 
-// TestPodWipe: a wiped pod is decommissioned, all its tasks are killed, and it is gone when all have ended (7.11,
-// D-52).
+// TestPodWipe checks that a wiped pod is decommissioned, its tasks are killed, and it is expunged when all of them have
+// terminated (7.11, D-52).
 func TestPodWipe(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)
@@ -149,8 +151,8 @@ func TestPodWipe(t *testing.T) {
 	}
 }
 
-// TestFinishedContainerHealth: a container that has finished is asked nothing more, so an upgrade does not wait for its
-// health, whether it reported any or not: the health of an instance is that of the containers that run (behaviour 7.1).
+// TestFinishedContainerHealth checks that an upgrade does not wait for the health of a finished container, whether or
+// not it reported any. Only running containers determine the health of an instance (behaviour 7.1).
 func TestFinishedContainerHealth(t *testing.T) {
 	for _, reported := range []bool{false, true} {
 		r := newRig(t)
@@ -168,7 +170,7 @@ func TestFinishedContainerHealth(t *testing.T) {
 	}
 }
 
-// TestPodHealthToldOnce: one change of a pod's health is one event (Appendix C).
+// TestPodHealthToldOnce checks that each change of a pod's health produces one event (Appendix C).
 func TestPodHealthToldOnce(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(checkedPod)
@@ -185,7 +187,8 @@ func TestPodHealthToldOnce(t *testing.T) {
 	}
 }
 
-// Of two PUTs that found no pod, only the one that makes it says so, in its answer and in its event.
+// If two PUT requests both found no pod, only the one that creates it reports the creation in its response and its
+// event.
 func TestPodIsCreatedOnce(t *testing.T) {
 	r := newRig(t)
 	for n, event := range []string{"pod_created_event", "pod_updated_event"} {

@@ -20,7 +20,7 @@ func cpus(n float64) []offers.Resource {
 
 func lastOf(s *state.QueueStats) map[string]state.LastOffer { return maps.Collect(s.Last()) }
 
-// TestStatistics is behaviour 4.5 with D-11, D-12 and D-53.
+// TestStatistics checks the offer statistics of the launch queue (behaviour 4.5, D-11, D-12, D-53).
 func TestStatistics(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":4}`)
@@ -88,8 +88,8 @@ func TestStatistics(t *testing.T) {
 	})
 }
 
-// TestWatch: the operator is told every 5 min why a spec waits (D-53), and with details at once, of each offer that was
-// not used too; both within bounds, and in turns.
+// TestWatch checks that the reason why a spec waits is logged every 5 minutes (D-53). With details enabled, it is
+// logged immediately, along with each unused offer. The output is limited, and specs take turns.
 func TestWatch(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxRunningDeployments = 1000 })
 	r.running(`{"id":"/fine"}`)
@@ -145,8 +145,9 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-// TestWhoCounts is behaviour 5.2.2: which instances count where another one of their spec wants a place. The inactive
-// do, the lost and those that wait do not; who rests on a reservation does, waiting or not (D-34).
+// TestWhoCounts checks which instances count when another instance of their spec is placed (behaviour 5.2.2). Inactive
+// instances count, while lost and waiting ones do not. An instance with a reservation counts even if it is waiting
+// (D-34).
 func TestWhoCounts(t *testing.T) {
 	always := map[core.Condition]bool{core.Provisioned: true, core.Staging: true, core.Starting: true,
 		core.Running: true, core.Killing: true, core.UnreachableInactive: true}
@@ -169,7 +170,8 @@ func TestWhoCounts(t *testing.T) {
 	}
 }
 
-// TestOfferOrder is D-13: first in first out, gone when rescinded, declined with the short filter when kept too long.
+// TestOfferOrder checks that offers are used in order of arrival, dropped when rescinded, and declined with the short
+// filter when held too long (D-13).
 func TestOfferOrder(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","instances":1}`)
@@ -195,8 +197,8 @@ func TestOfferOrder(t *testing.T) {
 	}
 }
 
-// TestFairness is D-40 and D-28: specs take turns on an offer and over offers; tokens are shared; a large backlog does
-// not keep a small spec waiting.
+// TestFairness checks that specs take turns within and across offers, that they share the launch tokens, and that a
+// large backlog does not starve a small spec (D-40, D-28).
 func TestFairness(t *testing.T) {
 	perSpec := func(b *Batch) map[core.PathID]int {
 		n := map[core.PathID]int{}
@@ -245,7 +247,7 @@ func TestFairness(t *testing.T) {
 		if n := launches(r.offer("a")); len(n) > 0 {
 			t.Errorf("launched %v without tokens", n)
 		}
-		b = r.status(r.ids("/small")[0], "TASK_RUNNING") // one token comes back
+		b = r.status(r.ids("/small")[0], "TASK_RUNNING") // returns one token
 		if len(calls[offers.Revive](b)) != 1 || len(launches(r.offer("a"))) != 1 {
 			t.Error("the token of a running instance does not come back")
 		}
@@ -263,7 +265,7 @@ func TestFairness(t *testing.T) {
 	})
 }
 
-// TestSoftAvoidance is D-64: an agent that fails every launch is left for others, but never for ever.
+// TestSoftAvoidance checks that an agent that fails every launch is avoided, but never permanently (D-64).
 func TestSoftAvoidance(t *testing.T) {
 	fail := func(r *rig, times int) core.InstanceID {
 		r.put(`{"id":"/web","backoffSeconds":0}`)
@@ -295,7 +297,7 @@ func TestSoftAvoidance(t *testing.T) {
 		id := fail(r, 3)
 		other := r.offerOf("good")
 		r.m.receive(r.m.connections[0], []offers.Offer{other})
-		r.m.queue.Rescind(core.Mesos, other.ID) // it was there, and comes no more
+		r.m.queue.Rescind(core.Mesos, other.ID) // another agent made an offer, but will make no more
 		if n := launches(r.offer("bad")); len(n) > 0 {
 			t.Fatalf("launched %v", n)
 		}
@@ -333,7 +335,7 @@ func TestSoftAvoidance(t *testing.T) {
 		id := fail(r, 2)
 		r.offer("bad")
 		r.status(id, "TASK_RUNNING")
-		r.status(id, "TASK_FAILED") // it did run, the agent is not to blame
+		r.status(id, "TASK_FAILED") // the task did run, so the failure does not count against the agent
 		if r.offer("bad"); r.get(id).Condition != core.Provisioned {
 			t.Error("avoided")
 		}

@@ -18,7 +18,7 @@ type situationCase struct {
 	name    string
 	prepare func(*rig)
 	want    explain.WaitingFor
-	text    string // part of it
+	text    string // expected substring
 }
 
 const (
@@ -129,7 +129,7 @@ var inDeployments = []situationCase{
 	}, "start", "Starting for 2s: ErrImagePull: no such host"},
 }
 
-// otherEngine gives the machine a second engine, which has no counterpart for a field where one is given.
+// otherEngine adds a second engine. If unsupported is not empty, it names a field that this engine does not support.
 func (r *rig) otherEngine(unsupported string) {
 	e := offers.Engine{Name: "other"}
 	if unsupported != "" {
@@ -374,7 +374,8 @@ var inRunning = []situationCase{
 	}, "reconciliation", "the master does not know the tasks of 1 of 1 instances yet"},
 }
 
-// wantReservedPort has /web wait for a port that is reserved for /db, which was scaled down or is not known any more.
+// wantReservedPort makes /web wait for a port that is reserved for /db, which is scaled down or, if orphaned is set, no
+// longer known.
 func (r *rig) wantReservedPort(orphaned bool) {
 	id := r.resident(db)
 	offer := r.dbOffer("a", id)
@@ -390,7 +391,7 @@ func (r *rig) wantReservedPort(orphaned bool) {
 	r.give(offer)
 }
 
-// TestReasonsOfPods: pods wait for the same things.
+// TestReasonsOfPods checks that pods report the same waiting reasons as apps.
 func TestReasonsOfPods(t *testing.T) {
 	for _, c := range []situationCase{
 		{"no offers", func(r *rig) {
@@ -422,8 +423,8 @@ func TestReasonsOfPods(t *testing.T) {
 	}
 }
 
-// TestReasons drives every reason for which something can wait, and holds all that tells of it against the table:
-// explain, the stall of its deployment and the log (D-02, D-48, D-49, D-53, D-54, D-64).
+// TestReasons triggers every waiting reason and checks its report in explain, in the deployment's stall and in the log
+// (D-02, D-48, D-49, D-53, D-54, D-64).
 func TestReasons(t *testing.T) {
 	driven := map[explain.WaitingFor]bool{}
 	for _, c := range slices.Concat(inConnection, inDeployments, inLaunching, inRunning) {
@@ -482,7 +483,8 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// TestRemovedOutOfReach: of a removed app nothing is about to be launched.
+// TestRemovedOutOfReach checks that the explanation for a removed app describes the release of its reservations and not
+// a launch.
 func TestRemovedOutOfReach(t *testing.T) {
 	for last, want := range map[string]string{"TASK_UNREACHABLE": "bring it back for them to be freed",
 		"TASK_FAILED": "is freed when its agents offer it"} {
@@ -496,7 +498,7 @@ func TestRemovedOutOfReach(t *testing.T) {
 	}
 }
 
-// TestWatchContainsPanics: the log of what waits runs in the leader's process and must not end it (D-16).
+// TestWatchContainsPanics checks that a panic while logging waiting reasons does not crash the leader (D-16).
 func TestWatchContainsPanics(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web"}`)
@@ -508,7 +510,7 @@ func TestWatchContainsPanics(t *testing.T) {
 	}
 }
 
-// said are the lines about a spec, unused offers left out.
+// said returns the log lines about a spec, except those about unused offers.
 func said(lines []explain.WaitLine, id core.PathID) (out []string) {
 	for _, l := range lines {
 		if l.Spec == id && strings.Contains(l.Text, " waits for ") {

@@ -9,8 +9,8 @@ import (
 	"stadion/offers"
 )
 
-// P28, D-23: a reconciliation of many tasks goes on from batch to batch, so that what comes meanwhile is decided in
-// between; each task is asked for once, those that nobody knows of in the end; a new connection begins anew.
+// A large reconciliation is spread over several batches, so that other events are handled in between (P28, D-23). Each
+// task is requested once, the implicit reconciliation comes last, and a new connection restarts the process.
 func TestReconciliationInSteps(t *testing.T) {
 	const tasks = 2*reconcileStep + 500
 	m, refs := fill(t, tasks)
@@ -83,9 +83,8 @@ func TestReconciliationInSteps(t *testing.T) {
 	}
 }
 
-// D-18, D-23: of a task that is out of sight the master is asked twice a minute, not with the next full reconciliation
-// only. Of an agent that was taken down for maintenance it has said TASK_LOST once, and says nothing when the agent is
-// back.
+// An unreachable task is reconciled twice a minute, in addition to the full reconciliation (D-18, D-23). When an agent
+// is taken down for maintenance, the master sends TASK_LOST once and sends nothing when the agent returns.
 func TestOutOfSightIsSought(t *testing.T) {
 	r := newRig(t)
 	id := r.running(`{"id":"/a","unreachableStrategy":"disabled"}`)[0]
@@ -107,7 +106,7 @@ func TestOutOfSightIsSought(t *testing.T) {
 			message("Agent a removed: Operator initiated 'Machine DOWN'"))
 	}
 	lost()
-	for n := range 3 { // the answer that it is still out of sight changes nothing
+	for n := range 3 { // a response that the task is still unreachable changes nothing
 		if asks(r.wait(2*time.Minute)) == 0 {
 			t.Fatalf("not asked for after %d minutes", 2*n+2)
 		}
@@ -122,8 +121,8 @@ func TestOutOfSightIsSought(t *testing.T) {
 	}
 }
 
-// F15: a new master without a registry says of every task whose agent has not come back yet that it does not know it.
-// What ran is asked for again until the agents had time, not replaced; what it still does not know then is.
+// A new master without a registry reports a task as unknown until its agent reregisters (F15). Running tasks are
+// reconciled again until the agents have had time to return, and only tasks that are still unknown then are replaced.
 func TestUnknownToANewMaster(t *testing.T) {
 	r := newRig(t)
 	ids := r.running(`{"id":"/a","instances":2}`)
@@ -148,8 +147,8 @@ func TestUnknownToANewMaster(t *testing.T) {
 	}
 }
 
-// K-06: a task that has ended and that a restored engine brings back is killed, also while its instance waits to run
-// again. An old update that is only repeated kills nothing.
+// A terminated task that reappears after the engine is restored is killed, even while its instance waits for a
+// relaunch. A duplicate of an old update kills nothing (K-06).
 func TestEndedTaskComesBack(t *testing.T) {
 	r := newRig(t)
 	id := r.running(`{"id":"/web"}`)[0]

@@ -11,11 +11,11 @@ import (
 	"stadion/offers"
 )
 
-// volume makes an app resident; role is not *, as for all residents.
+// volume holds the JSON fields that make an app resident. Resident apps cannot use the role *.
 const volume = `"role":"db","unreachableStrategy":"disabled","portDefinitions":[],"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0},
 "container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"type":"root","size":100}}]}`
 
-// dbOffer is an offer for role db with what an agent has free, and what is reserved there for instances.
+// dbOffer returns an offer for role db with an agent's free resources and the reservations of the given instances.
 func (r *rig) dbOffer(agent string, reserved ...core.InstanceID) offers.Offer {
 	o := r.offerOf(agent)
 	o.Role = "db"
@@ -29,7 +29,7 @@ func (r *rig) dbOffer(agent string, reserved ...core.InstanceID) offers.Offer {
 	return o
 }
 
-// reservedFor is what a reservation of the test volume holds.
+// reservedFor returns the resources that are reserved for an instance with the test volume.
 func reservedFor(i *core.Instance) []offers.Resource {
 	by := []offers.ReservationInfo{{Dynamic: true, Role: i.Role, Principal: "p", Labels: []offers.Label{
 		{Key: "marathon_framework_id", Value: "fw"}, {Key: "marathon_task_id", Value: i.Reservation.ID}}}}
@@ -59,8 +59,8 @@ func (r *rig) resident(text string) core.InstanceID {
 	return id
 }
 
-// TestTakenBackWhileItEnds: what is removed or scaled away and wanted again before its task has ended goes on with its
-// volumes.
+// TestTakenBackWhileItEnds checks that an instance keeps its volumes if its deletion or scale-down is reverted before
+// its task terminates.
 func TestTakenBackWhileItEnds(t *testing.T) {
 	for name, end := range map[string]func(*rig) string{
 		"deleted": func(r *rig) string {
@@ -97,8 +97,8 @@ func TestTakenBackWhileItEnds(t *testing.T) {
 	}
 }
 
-// TestTakenBackAfterItEnded: the volumes of what a deployment removes are there until the whole deployment has ended,
-// those of instances that were scaled away before included.
+// TestTakenBackAfterItEnded checks that the volumes of a removed app are kept until the whole deployment completes,
+// including those of instances that were scaled down earlier.
 func TestTakenBackAfterItEnded(t *testing.T) {
 	none := strings.Replace(db, `"/db",`, `"/db","instances":0,`, 1)
 	for name, scaledAway := range map[string]bool{"running": false, "scaled away": true} {
@@ -133,7 +133,7 @@ func TestTakenBackAfterItEnded(t *testing.T) {
 	}
 }
 
-// TestDeletionDestroys: once its task has ended, the volumes of a deleted app go.
+// TestDeletionDestroys checks that the volumes of a deleted app are destroyed once its task has terminated.
 func TestDeletionDestroys(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -144,7 +144,7 @@ func TestDeletionDestroys(t *testing.T) {
 
 const db = `{"id":"/db",` + volume + `}`
 
-// freed counts the operations of a batch that free reservations.
+// freed counts the resources that a batch destroys and unreserves.
 func freed(b *Batch) (destroyed, unreserved int) {
 	for _, a := range calls[offers.Accept](b) {
 		for _, op := range a.Operations {
@@ -155,7 +155,8 @@ func freed(b *Batch) (destroyed, unreserved int) {
 	return destroyed, unreserved
 }
 
-// frees expects that the offer frees the reservation of the test volume, and that the next ones show it.
+// frees checks that the offer releases the test reservation, and that the instance is expunged once a later offer
+// confirms it.
 func (r *rig) frees(id core.InstanceID, offer offers.Offer) {
 	r.t.Helper()
 	if d, u := freed(r.give(offer)); d != 1 || u != 3 {
@@ -167,8 +168,8 @@ func (r *rig) frees(id core.InstanceID, offer offers.Offer) {
 	}
 }
 
-// TestResidentLife is behaviour 5.6: reserve, launch on the reservation, stop and keep it, wake on it again with the
-// same id.
+// TestResidentLife checks that a resident instance reserves resources, launches on them, keeps them while stopped, and
+// restarts on them with the same ID (behaviour 5.6).
 func TestResidentLife(t *testing.T) {
 	r := newRig(t)
 	r.put(db)
@@ -212,8 +213,8 @@ func TestResidentLife(t *testing.T) {
 	}
 }
 
-// TestResidentsFindTheirAgents: each goes back to its own volume, whichever waits first (5.6.1, D-40: before all
-// others).
+// TestResidentsFindTheirAgents checks that each instance returns to its own volume, regardless of queue order.
+// Instances with a reservation are matched first (5.6.1, D-40).
 func TestResidentsFindTheirAgents(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Offers.MaxInstancesPerOffer = 1 })
 	two := `{"id":"/db","instances":2,"backoffSeconds":0,` + volume + `}`
@@ -237,8 +238,8 @@ func TestResidentsFindTheirAgents(t *testing.T) {
 	}
 }
 
-// TestReservationTimeout is behaviour 5.6: a reservation that is not used in time is given up, replaced, and freed by
-// the next offer (5.7); also after a failover.
+// TestReservationTimeout checks that a reservation that is not used in time is abandoned and replaced (behaviour 5.6),
+// and then released with the next offer (5.7). This also holds after a failover.
 func TestReservationTimeout(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		r := newRig(t)
@@ -259,7 +260,7 @@ func TestReservationTimeout(t *testing.T) {
 		}
 		r.frees(id, offer)
 	}
-	r := newRig(t) // one that runs keeps it, even while it is being killed for good
+	r := newRig(t) // a running instance keeps its reservation, even while it is being wiped
 	id := r.resident(db)
 	r.request(KillInstances{IDs: []core.InstanceID{id}, Wipe: true})
 	if r.wait(30 * time.Second); r.gone(id) {
@@ -267,8 +268,8 @@ func TestReservationTimeout(t *testing.T) {
 	}
 }
 
-// TestResidentWipe is behaviour 7.11 and 5.7: decommissioned, killed, answered when dead; reservation freed by an
-// offer.
+// TestResidentWipe checks that a wiped instance is decommissioned and killed, that the response waits for its
+// termination, and that an offer releases its reservation (behaviour 7.11 and 5.7).
 func TestResidentWipe(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -278,7 +279,7 @@ func TestResidentWipe(t *testing.T) {
 		t.Fatalf("%+v", b)
 	}
 	b := r.status(id, "TASK_KILLED")
-	// offers are wanted to free it
+	// Offers are revived to release the reservation.
 	if len(b.Replies) != 1 || r.get(id).Goal != core.GoalDecommissioned || len(calls[offers.Revive](b)) == 0 {
 		t.Errorf("%+v", b)
 	}
@@ -286,8 +287,8 @@ func TestResidentWipe(t *testing.T) {
 	r.frees(id, offer)
 }
 
-// TestResidentOutOfReach: a resident instance waits for its agent (7.6), and as that may come back without the task,
-// which Mesos tells only those who ask, the task is asked for again and again.
+// TestResidentOutOfReach checks that an unreachable resident instance waits for its agent (7.6) and is reconciled
+// repeatedly. The agent may return without the task, which Mesos reports only on request.
 func TestResidentOutOfReach(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -323,8 +324,8 @@ func TestResidentOutOfReach(t *testing.T) {
 	}
 }
 
-// TestRemovedResident: the deletion of a resident app does not wait for its reservations (2.6). What they belong to is
-// ending, which is nothing to warn of.
+// TestRemovedResident checks that deleting a resident app does not wait for the release of its reservations (2.6), and
+// that they cause no warning.
 func TestRemovedResident(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -340,8 +341,8 @@ func TestRemovedResident(t *testing.T) {
 	r.frees(id, offer)
 }
 
-// TestGoneByOperator is behaviour 5.6 and D-48: the agent is gone for good, so the reservation is abandoned and the
-// instance may run anywhere.
+// TestGoneByOperator checks that when an agent is gone permanently, the reservation is abandoned and the instance may
+// run anywhere (behaviour 5.6, D-48).
 func TestGoneByOperator(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -360,7 +361,8 @@ func TestGoneByOperator(t *testing.T) {
 	}
 }
 
-// TestResidentUpgrade: the old one stops first and the same instance runs the new version on its volume (3.2, D-62).
+// TestResidentUpgrade checks that the old task stops first and that the same instance then runs the new version on its
+// volume (3.2, D-62).
 func TestResidentUpgrade(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -376,7 +378,7 @@ func TestResidentUpgrade(t *testing.T) {
 	if i := r.get(id); i.Version != res.Version || i.Incarnation != 2 {
 		t.Fatalf("%+v", i)
 	}
-	if _, _, err := r.request(CancelDeployment{ID: res.Deployment}); err != nil { // and back again
+	if _, _, err := r.request(CancelDeployment{ID: res.Deployment}); err != nil { // roll back
 		t.Fatal(err)
 	}
 	r.status(id, "TASK_KILLED")
@@ -387,7 +389,7 @@ func TestResidentUpgrade(t *testing.T) {
 	}
 }
 
-// TestReservedCounts is D-34: an instance that only holds a reservation counts for constraints.
+// TestReservedCounts checks that an instance that only holds a reservation counts for constraints (D-34).
 func TestReservedCounts(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/db","instances":2,"constraints":[["hostname","UNIQUE"]],` + volume + `}`)
@@ -404,7 +406,8 @@ func TestReservedCounts(t *testing.T) {
 	}
 }
 
-// TestFrozenRole is behaviour 5.9: an instance keeps its role; both roles are asked for.
+// TestFrozenRole checks that an instance keeps its role when the app's role changes, and that offers are requested for
+// both roles (behaviour 5.9).
 func TestFrozenRole(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -422,8 +425,8 @@ func TestFrozenRole(t *testing.T) {
 	}
 }
 
-// TestOldReservation: a reservation whose id is not that of its instance is not taken for one that nobody owns (5.6,
-// 5.7).
+// TestOldReservation checks that a reservation is not treated as orphaned when its ID differs from that of its instance
+// (5.6, 5.7).
 func TestOldReservation(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -439,15 +442,15 @@ func TestOldReservation(t *testing.T) {
 	}
 }
 
-// offersWanted: the master was last told to offer the role, or has not been told otherwise.
+// offersWanted reports whether offers for the role are currently requested from the master.
 func (r *rig) offersWanted(role string) bool {
 	s, ok := r.m.connections[0].roles.Get(role)
 	return ok && s.wanted
 }
 
-// TestReleaseIsRetried: a reservation is owned by a record until it is gone (E.1.13, I6). However often the operations
-// that free it get lost, offers are wanted and they are sent again; also by the next leader, when the last one died
-// between the commit and the call.
+// TestReleaseIsRetried checks that an instance record owns a reservation until it is released (E.1.13, I6). Lost
+// release operations are retried with new offers, including by a new leader if the previous one crashed between the
+// commit and the call.
 func TestReleaseIsRetried(t *testing.T) {
 	for name, end := range map[string]func(*rig, core.InstanceID){
 		"wiped": func(r *rig, id core.InstanceID) {
@@ -474,7 +477,7 @@ func TestReleaseIsRetried(t *testing.T) {
 				}
 			}
 			r.give(offer())
-			r.give(r.dbOffer("a")) // one that was on its way
+			r.give(r.dbOffer("a")) // an offer that was already in flight
 			if r.gone(id) {
 				t.Fatal("forgotten because of an offer of the same moment")
 			}
@@ -493,8 +496,8 @@ func TestReleaseIsRetried(t *testing.T) {
 	}
 }
 
-// TestReleasedBefore: a new leader does not know what the last one has freed; what an agent does not offer for long
-// enough is gone.
+// TestReleasedBefore checks that a reservation counts as released once its agent has not offered it for long enough. A
+// new leader does not know which reservations its predecessor released.
 func TestReleasedBefore(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -513,7 +516,7 @@ func TestReleasedBefore(t *testing.T) {
 	if r.give(r.dbOffer("a")); !r.gone(id) {
 		t.Error("kept")
 	}
-	r = newRig(t) // freed, and then no offer of the agent comes: all it has is taken by others
+	r = newRig(t) // after the release, the agent makes no offer because all of its resources are in use
 	id = r.resident(db)
 	r.change(core.Change{Remove: []core.PathID{"/db"}})
 	r.status(id, "TASK_KILLED")
@@ -526,8 +529,8 @@ func TestReleasedBefore(t *testing.T) {
 	}
 }
 
-// TestReleaseInParts: what ends last of a pod is its executor, which holds the volumes. Freeing the rest before is not
-// the end of the reservation.
+// TestReleaseInParts checks that a partial release does not end a reservation. A pod's executor holds the volumes and
+// terminates last, so the other resources can be offered first.
 func TestReleaseInParts(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -553,8 +556,8 @@ func TestReleaseInParts(t *testing.T) {
 	}
 }
 
-// TestAgentGoneLater is D-48: one that waits for its agent learns by reconciliation that the operator has given that
-// up, although no task of it runs any more; so does one whose reservation is to be freed.
+// TestAgentGoneLater checks that an instance without a running task learns through reconciliation that the operator
+// marked its agent as gone (D-48). The same holds for an instance whose reservation is to be released.
 func TestAgentGoneLater(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -569,7 +572,7 @@ func TestAgentGoneLater(t *testing.T) {
 	if b := r.crash(); asked(b) != 1 {
 		t.Fatalf("%+v", b.Calls)
 	}
-	r.status(id, "TASK_GONE") // the agent is there
+	r.status(id, "TASK_GONE") // the agent still exists
 	if i := r.get(id); i.Reservation == nil || i.Agent == nil {
 		t.Fatalf("%+v", i)
 	}
@@ -596,8 +599,8 @@ func TestAgentGoneLater(t *testing.T) {
 	}
 }
 
-// TestUnreadDefinition is F14: an app that is missing because its definition cannot be read was not deleted. Its tasks
-// are no orphans and its volumes are not leaked, until it is put again.
+// TestUnreadDefinition checks that an app with an unreadable definition is not treated as deleted (F14). Its tasks and
+// volumes are not treated as orphaned while it waits to be defined again.
 func TestUnreadDefinition(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.UnreadableSpecs = map[core.PathID]bool{"/db": true} })
 	id := r.resident(db)
@@ -628,15 +631,15 @@ func TestUnreadDefinition(t *testing.T) {
 	}
 }
 
-// F22: the master has removed the framework, and it registers as a new one. What it had reserved before stays reserved,
-// under the old id; the residents are launched on it again, and it is freed with them.
+// When the master removes the framework and the server registers as a new one, the reservations keep the old framework
+// ID. Resident instances are relaunched on them, and deleting the app releases them (F22).
 func TestResidentOfARemovedFramework(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
 	r.reload()
 	r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw2", MasterURL: "http://m:5050"}})
 	r.status(id, "TASK_GONE", reason("RECONCILIATION"))
-	r.wait(time.Minute) // the delay of what has failed
+	r.wait(time.Minute) // wait for the backoff
 	if got := launches(r.give(r.dbOffer("a", id))); len(got) != 1 {
 		t.Fatalf("launches on the old reservation: %v", got)
 	}
@@ -649,7 +652,8 @@ func TestResidentOfARemovedFramework(t *testing.T) {
 	}
 }
 
-// TestFullBatchEndsAStepOnce: volumes that go in several batches do not end the step of their deployment several times.
+// TestFullBatchEndsAStepOnce checks that a deployment step completes only once when its volumes are released over
+// several batches.
 func TestFullBatchEndsAStepOnce(t *testing.T) {
 	r := newRig(t)
 	one, other := r.resident(db), r.resident(strings.Replace(db, "/db", "/db2", 1))

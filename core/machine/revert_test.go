@@ -7,9 +7,9 @@ import (
 	"stadion/core"
 )
 
-// TestRevertOfHalfARollout: taking back a deployment that was laid over a rollout which had not come to its end goes
-// back to what was rolled out in full, where a label steers deployments or the deployment only repeats the rollout.
-// Otherwise it goes to the definition of before, as in Marathon.
+// TestRevertOfHalfARollout checks the rollback of a deployment that replaced an unfinished rollout. If a label controls
+// the deployment, or it only repeats the rollout, the app returns to the last fully deployed definition. Otherwise it
+// returns to the previous definition, as in Marathon.
 func TestRevertOfHalfARollout(t *testing.T) {
 	app := func(cmd string, instances int, labels string) string {
 		return fmt.Sprintf(`{"id":"/web","cmd":%q,"instances":%d,"labels":{%s}}`, cmd, instances, labels)
@@ -17,7 +17,7 @@ func TestRevertOfHalfARollout(t *testing.T) {
 	const canary, failures = `"STADION_CANARY":"1"`, `"STADION_ROLLBACK_ON_FAILURES":"3"`
 	for name, c := range map[string]struct {
 		labels string
-		over   func(r *rig) string // what comes over the rollout of "new"
+		over   func(r *rig) string // starts the deployment that replaces the rollout of "new"
 		want   string              // command and instances
 	}{
 		"canary, scaled": {canary, func(r *rig) string {

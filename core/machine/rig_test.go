@@ -12,7 +12,7 @@ import (
 	"stadion/offers"
 )
 
-// rig drives one machine for table tests: events in, one merged batch out per event.
+// rig drives one machine in table tests. It returns one merged batch for each input event.
 type rig struct {
 	t      testing.TB
 	m      *Machine
@@ -24,7 +24,7 @@ type rig struct {
 
 const rigStart core.Timestamp = 1_700_000_000_000
 
-// newRig is a machine in a term that is connected to a master.
+// newRig returns a rig whose machine has begun a term and is connected to a master.
 func newRig(t testing.TB, settings ...func(*Config)) *rig {
 	t.Helper()
 	r := &rig{t: t, now: rigStart, agents: map[string]*core.AgentInfo{}, cfg: DefaultConfig()}
@@ -38,7 +38,8 @@ func newRig(t testing.TB, settings ...func(*Config)) *rig {
 	return r
 }
 
-// subscribe connects with a master that knows the agents of the state; register leaves open whether it does.
+// subscribe connects to a master and trusts it to know the stored agents. In contrast, register leaves the master
+// unconfirmed.
 func (r *rig) subscribe() *Batch {
 	b := r.register()
 	r.m.trust(r.m.connections[0])
@@ -61,14 +62,14 @@ func (r *rig) do(ev Input) *Batch {
 		}
 		r.m.Settle(r.now, b)
 	}
-	if _, timed := r.t.(*testing.B); !timed { // it looks at every spec
+	if _, timed := r.t.(*testing.B); !timed { // too slow for benchmarks, because it examines every spec
 		r.unasked()
 	}
 	return b
 }
 
-// unasked fails when a look at a spec would find something to do for its deployment: then an event that asks for a look
-// did not (I11). It holds after every event of every test.
+// unasked fails the test if any spec has deployment work left, which means that an event failed to mark the spec for
+// reconciliation (I11). It runs after every event of every test.
 func (r *rig) unasked() {
 	r.t.Helper()
 	st := &r.m.st.View
@@ -76,7 +77,7 @@ func (r *rig) unasked() {
 		id := spec.SpecID()
 		d, locked := st.DeploymentOf(id)
 		if !locked || st.Counts(id).Instances >= bigSpec || d.Paused() {
-			continue // what is not deployed has the scale check
+			continue // the scale check covers specs without a deployment
 		}
 		for _, a := range d.CurrentActions() {
 			if a.Spec != id || r.m.done[d.ID][id] {
@@ -90,7 +91,7 @@ func (r *rig) unasked() {
 	}
 }
 
-// wait lets time pass, firing each timer at its time; what follows is merged.
+// wait advances the clock, fires each timer when it is due, and returns the merged batches.
 func (r *rig) wait(d time.Duration) *Batch {
 	all := &Batch{}
 	for end := r.now.Add(d); ; {
@@ -114,13 +115,13 @@ func (b *Batch) add(o *Batch) {
 	b.Measurements = append(b.Measurements, o.Measurements...)
 }
 
-// crash replaces the machine by that of a new leader, connected again.
+// crash simulates a failover to a new leader that is connected to the master.
 func (r *rig) crash() *Batch {
 	r.reload()
 	return r.subscribe()
 }
 
-// reload replaces the machine by that of a new leader which has not heard the master yet.
+// reload simulates a failover to a new leader that has not yet connected to the master.
 func (r *rig) reload() *Batch {
 	st := state.New()
 	for _, w := range r.m.st.Durable() {
@@ -165,7 +166,7 @@ func (r *rig) force(text string) (UpdateResult, *Batch) {
 	return r.change(core.Change{Put: []core.RunSpec{testApp(r.t, text)}, Force: true})
 }
 
-// agent is an agent of that name.
+// agent returns the agent with the given name, creating it if necessary.
 func (r *rig) agent(name string) *core.AgentInfo {
 	if r.agents[name] == nil {
 		r.agents[name] = &core.AgentInfo{ID: "S-" + name, Host: name}
@@ -178,7 +179,7 @@ func plenty() []offers.Resource {
 		{Name: "ports", Type: offers.Ranges, Ranges: []offers.Range{{Begin: 31000, End: 31999}}}}
 }
 
-// offerOf is an offer of an agent for role *, with plenty of everything unless resources are given.
+// offerOf returns an offer from an agent for role *. It has ample resources unless res is given.
 func (r *rig) offerOf(agent string, res ...offers.Resource) offers.Offer {
 	r.serial++
 	if len(res) == 0 {
@@ -245,7 +246,7 @@ func (r *rig) running(text string) []core.InstanceID {
 	return r.up(testApp(r.t, text).ID, "a")
 }
 
-// up launches what waits of a spec on an agent and lets it run.
+// up launches the waiting instances of a spec on an agent and reports them as running.
 func (r *rig) up(spec core.PathID, agent string) []core.InstanceID {
 	r.t.Helper()
 	r.offer(agent)
@@ -298,7 +299,7 @@ func launches(b *Batch) (out []core.TaskID) {
 	return out
 }
 
-// told lists the types of a batch's notices in their order.
+// told returns the types of a batch's events in order.
 func told(b *Batch) (out []string) {
 	for _, n := range b.Events {
 		out = append(out, n.Type)
@@ -318,7 +319,7 @@ func calls[C offers.Call](b *Batch) (out []C) {
 	return out
 }
 
-// testPod makes a pod from JSON with Marathon's defaults.
+// testPod builds a pod from JSON with Marathon's defaults.
 func testPod(t testing.TB, text string) *core.Pod {
 	p := &core.Pod{Role: "*", Scaling: core.PodScaling{Kind: "fixed", Instances: 1},
 		ExecutorResources: core.ExecutorResources{CPUs: 0.1, Mem: 32, Disk: 10},

@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// TestRegistration is behaviour 9.4: the events of a connection and what is told to the master; D-25.
+// TestRegistration checks the events and calls that follow a connection to the master (behaviour 9.4, D-25).
 func TestRegistration(t *testing.T) {
 	r := &rig{t: t, now: rigStart, agents: map[string]*core.AgentInfo{}, cfg: DefaultConfig()}
 	r.m = New(r.cfg, state.New())
@@ -47,8 +47,8 @@ func TestRegistration(t *testing.T) {
 	}
 }
 
-// TestDisconnected is D-25: offers of a lost connection are void, nothing is accepted without one, and demand is told
-// anew.
+// TestDisconnected checks that a disconnect invalidates offers, that nothing is accepted while disconnected, and that
+// offers are requested again after reconnecting (D-25).
 func TestDisconnected(t *testing.T) {
 	r := newRig(t)
 	r.do(EngineEvent{Event: offers.Disconnected{Reason: "x"}})
@@ -65,8 +65,8 @@ func TestDisconnected(t *testing.T) {
 	}
 }
 
-// TestDemand is behaviour 5.8 with D-40 and D-43: suppress when idle, revive for new demand at most once per interval,
-// one repetition.
+// TestDemand checks that offers are suppressed when idle, and revived for new demand at most once per interval, with
+// one repetition (behaviour 5.8, D-40, D-43).
 func TestDemand(t *testing.T) {
 	revives := func(b *Batch) int { return len(calls[offers.Revive](b)) }
 	t.Run("idle: suppressed; waiting: revived; served: suppressed", func(t *testing.T) {
@@ -158,8 +158,8 @@ func TestDemand(t *testing.T) {
 	})
 }
 
-// TestRolesOfATerm (behaviour 5.8.1): a term begins with the server's own role, those of the specs and those of all
-// instances, also of one whose spec has another role by now (5.9).
+// TestRolesOfATerm checks that a term subscribes with the server's role and the roles of all specs and instances
+// (behaviour 5.8.1). This includes an instance whose spec has since changed its role (5.9).
 func TestRolesOfATerm(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -174,7 +174,8 @@ func TestRolesOfATerm(t *testing.T) {
 	}
 }
 
-// TestRoles: a new role is told with UPDATE_FRAMEWORK (5.8.3), and given up when nothing has used it for 10 min (D-43).
+// TestRoles checks that a new role is added with UPDATE_FRAMEWORK (5.8.3), and removed after 10 minutes without use
+// (D-43).
 func TestRoles(t *testing.T) {
 	r := newRig(t)
 	_, b := r.put(`{"id":"/dev/web","role":"dev"}`)
@@ -185,7 +186,7 @@ func TestRoles(t *testing.T) {
 	if b = r.offer("a"); len(launches(b)) != 0 {
 		t.Error("launched on an offer of another role")
 	}
-	if s := r.m.st.Stats("/dev/web"); s != nil && s.Processed > 0 { // 4.5: a foreign role is not counted
+	if s := r.m.st.Stats("/dev/web"); s != nil && s.Processed > 0 { // 4.5: offers for other roles are not counted
 		t.Errorf("%+v", s)
 	}
 	o := r.offerOf("a")
@@ -210,8 +211,8 @@ func TestRoles(t *testing.T) {
 	}
 }
 
-// TestRefusedRole is D-49: the role is left out, its specs say why they wait, the others go on, and after 5 min it is
-// tried again.
+// TestRefusedRole checks that a rejected role is dropped and retried after 5 minutes. Its specs report why they wait,
+// and other specs are unaffected (D-49).
 func TestRefusedRole(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/dev/web","role":"dev"}`)
@@ -243,7 +244,8 @@ func TestRefusedRole(t *testing.T) {
 	}
 }
 
-// TestInverseOffersAndMessages: inverse offers are declined, messages of executors become events (Appendix C).
+// TestInverseOffersAndMessages checks that inverse offers are declined and that executor messages become events
+// (Appendix C).
 func TestInverseOffersAndMessages(t *testing.T) {
 	r := newRig(t)
 	b := r.do(EngineEvent{Event: offers.InverseOffers{IDs: []string{"i1"}}})
@@ -256,8 +258,8 @@ func TestInverseOffersAndMessages(t *testing.T) {
 	}
 }
 
-// D-49: two roles were new in the call that the master refused, and it does not say which of them it means. Each is
-// tried alone before long, so that the one that may be used does not wait with the other.
+// When the master rejects a call with two new roles, it does not say which one is at fault. Each role is soon retried
+// alone, so that the permitted role is not blocked by the other (D-49).
 func TestRolesRefusedTogether(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/a","role":"dev"}`)
@@ -279,7 +281,7 @@ func TestRolesRefusedTogether(t *testing.T) {
 		!slices.Equal(got[len(got)-1], []string{"*", "ops"}) {
 		t.Fatalf("tried then: %v", got)
 	}
-	// of a call from before
+	// This rejection refers to an earlier call.
 	r.do(EngineEvent{Event: offers.RoleRefused{Roles: []string{"dev", "ops"}, Message: "late"}})
 	if got := tried(time.Minute); len(got) != 1 || !slices.Equal(got[0], []string{"*", "ops"}) {
 		t.Fatalf("tried at last, dev being known: %v", got)

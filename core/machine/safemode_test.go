@@ -27,7 +27,7 @@ func (r *rig) wantSafeModes(want string) {
 	}
 }
 
-// elsewhere connects with a master that knows none of the tasks, and answers for each that it does not.
+// elsewhere connects to a master that reports every task of the spec as unknown.
 func (r *rig) elsewhere(spec core.PathID) {
 	r.register()
 	r.unknown(spec)
@@ -40,7 +40,8 @@ func (r *rig) unknown(spec core.PathID) (b *Batch) {
 	return b
 }
 
-// I11: the first offers of a master often come in one batch with its registration. They do not wait for another event.
+// A master's first offers often arrive in the same batch as the registration. They are used without waiting for another
+// event (I11).
 func TestOfferWithTheRegistration(t *testing.T) {
 	for name, before := range map[string]string{"no tasks yet": `{"id":"/web","instances":0}`, "tasks": `{"id":"/web"}`} {
 		t.Run(name, func(t *testing.T) {
@@ -56,14 +57,14 @@ func TestOfferWithTheRegistration(t *testing.T) {
 	}
 }
 
-// TestWrongMaster: a server that is pointed at another cluster starts nothing there and gives nothing up, whatever the
-// other master says, and back at the right one everything is as it was.
+// TestWrongMaster checks that a server connected to the wrong cluster launches and expunges nothing. Its state is
+// unchanged when it reconnects to the right cluster.
 func TestWrongMaster(t *testing.T) {
 	r := newRig(t)
 	before := fmt.Sprint(r.running(`{"id":"/web","instances":14}`))
 	r.elsewhere("/web")
 	r.put(`{"id":"/new"}`)
-	for range 200 { // 20 min, through every retry and time-out
+	for range 200 { // 20 minutes, which covers every retry and timeout
 		if b := r.offer("other"); len(launches(b)) > 0 {
 			t.Fatal("it launches on a master that knows none of its agents")
 		}
@@ -88,8 +89,9 @@ func TestWrongMaster(t *testing.T) {
 	}
 }
 
-// TestSafeModeEnds: by an agent that the state names, also where it only holds volumes; by a command, after which what
-// the master does not know is launched anew; and by a master that has taken us as a new framework.
+// TestSafeModeEnds checks the three ways to leave safe mode. A stored agent makes an offer, even if it only holds
+// volumes. An operator ends it, after which unknown tasks are relaunched. Or the master registers the server as a new
+// framework.
 func TestSafeModeEnds(t *testing.T) {
 	t.Run("a known agent offers", func(t *testing.T) {
 		r := newRig(t)
@@ -132,8 +134,9 @@ func TestSafeModeEnds(t *testing.T) {
 	})
 }
 
-// TestMassLoss: when more than half of all instances, and at least MassLossMin, vanish within a minute, nothing is
-// replaced until most are back or somebody says so. Fewer are replaced as ever, and so are as many over a longer time.
+// TestMassLoss checks that nothing is replaced when more than half of all instances, and at least MassLossMin, are lost
+// within a minute. Replacement resumes when most return or an operator ends safe mode. Smaller or slower losses are
+// replaced as usual.
 func TestMassLoss(t *testing.T) {
 	for name, c := range map[string]struct {
 		all, lost int
@@ -229,7 +232,7 @@ func TestMassLossOverFailover(t *testing.T) {
 	}
 }
 
-// TestNoUpgradeInMassLoss: what survived is not stopped for replacements that could not be launched.
+// TestNoUpgradeInMassLoss checks that surviving instances are not stopped while their replacements cannot be launched.
 func TestNoUpgradeInMassLoss(t *testing.T) {
 	r := newRig(t)
 	r.resident(db)

@@ -20,9 +20,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the traces that the scripts produce instead of comparing them")
 
-// TestScripts runs every script in testdata: events in, trace of the batches out, compared as golden text. A script is
-// a list of commands, one a line; after "---" stands the trace. Ids are shown as i1, i2 … and d1, d2 … in order of
-// their first appearance.
+// TestScripts runs every script in testdata and compares the trace of its batches with the expected text. A script has
+// one command per line, followed by "---" and the trace. IDs appear as i1, i2 … and d1, d2 … in order of first
+// appearance.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.script")
 	if err != nil || len(files) == 0 {
@@ -71,7 +71,7 @@ type world struct {
 	now     core.Timestamp
 	names   map[string]string
 	counts  map[byte]int
-	tasks   map[string]core.TaskID // alias of instance → latest task
+	tasks   map[string]core.TaskID // latest task, by instance alias
 	agents  map[string]*core.AgentInfo
 	request uint64
 	nextO   int
@@ -143,7 +143,7 @@ func (w *world) command(line string) {
 			w.t.Fatal(err)
 		}
 		w.wait(d)
-	case "crash": // a new leader loads what is durable
+	case "crash": // a new leader loads the stored state
 		w.reload()
 	case "show":
 		w.show(core.PathID(rest))
@@ -173,7 +173,7 @@ func (w *world) step(ev Input) {
 	}
 }
 
-// wait lets time pass, firing each timer at its time.
+// wait advances the clock and fires each timer when it is due.
 func (w *world) wait(d time.Duration) {
 	end := w.now.Add(d)
 	for {
@@ -213,7 +213,7 @@ func (w *world) offer(f []string) {
 	w.step(EngineEvent{Event: offers.Received{Offers: []offers.Offer{o}}})
 }
 
-// status <instance alias or task id> TASK_X [reason=R] [healthy] [old]
+// status runs the command "status <instance alias or task id> TASK_X [reason=R] [healthy] [old]".
 func (w *world) status(f []string) {
 	id := core.InstanceID(w.real(f[0]))
 	u := offers.StatusUpdate{State: f[1], UUID: []byte{1}, Timestamp: w.now, AgentID: "S", TaskID: core.TaskID(f[0])}
@@ -238,13 +238,13 @@ func (w *world) status(f []string) {
 	w.step(EngineEvent{Event: u})
 }
 
-// reload throws everything volatile away, as a leader change does.
+// reload discards all volatile state, as a leader change does.
 func (w *world) reload() {
 	w.m = New(DefaultConfig(), durableCopy(w.t, w.m.st))
 	w.step(Begin{Seed: 2})
 }
 
-// durableCopy is what a new leader would load.
+// durableCopy returns the state that a new leader would load.
 func durableCopy(t *testing.T, old *state.State) *state.State {
 	st := state.New()
 	for _, wr := range old.Durable() {
@@ -270,7 +270,7 @@ var (
 	deploymentPattern = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
 )
 
-// alias names ids in order of their first appearance.
+// alias replaces the IDs in s with aliases that are numbered in order of first appearance.
 func (w *world) alias(s string) string {
 	s = instancePattern.ReplaceAllStringFunc(s, func(id string) string { return w.name('i', id) })
 	return deploymentPattern.ReplaceAllStringFunc(s, func(id string) string { return w.name('d', id) })
@@ -293,7 +293,7 @@ func (w *world) real(alias string) string {
 	return alias
 }
 
-// trace prints a batch: rows, calls, answers and notices, in the order of their release.
+// trace prints the rows, calls, replies and events of a batch in the order of their release.
 func (w *world) trace(b *Batch) {
 	p := func(format string, args ...any) { fmt.Fprintf(&w.out, "  %s\n", w.alias(fmt.Sprintf(format, args...))) }
 	for _, x := range b.Writes {
@@ -369,7 +369,7 @@ func noticeText(n core.Event) string {
 	return n.Type
 }
 
-// testApp makes an app from JSON with Marathon's defaults.
+// testApp builds an app from JSON with Marathon's defaults.
 func testApp(t testing.TB, text string) *core.App {
 	cmd := "sleep 1"
 	a := &core.App{Cmd: &cmd, BackoffFactor: 1.15, BackoffSeconds: 1, MaxLaunchDelaySeconds: 300, CPUs: 1, Mem: 128,

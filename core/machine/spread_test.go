@@ -8,8 +8,8 @@ import (
 	"stadion/core/state"
 )
 
-// TestTermStartIsSpread is D-60: at the start of a term the looks at all specs come in batches of 100 per second, and
-// the first probes of tasks that have run for long are spread over the interval.
+// TestTermStartIsSpread checks that a new leader reconciles 100 specs per second, and spreads the first probes of
+// long-running tasks over the check interval (D-60).
 func TestTermStartIsSpread(t *testing.T) {
 	const apps = 1000
 	st := state.New()

@@ -9,7 +9,7 @@ import (
 	"stadion/offers"
 )
 
-// TestConditionOfState is table 7.3 (behaviour 7.3): Mesos state, reason and message to condition.
+// TestConditionOfState checks the mapping from Mesos state, reason and message to a condition (behaviour 7.3).
 func TestConditionOfState(t *testing.T) {
 	for _, c := range []struct {
 		state, reason, message string
@@ -45,8 +45,7 @@ func TestConditionOfState(t *testing.T) {
 	}
 }
 
-// TestKnownTask is table 7.4 (behaviour 7.4): when an update of a known task changes anything. Every one is
-// acknowledged.
+// TestKnownTask checks which updates of a known task change the state, and that all are acknowledged (behaviour 7.4).
 func TestKnownTask(t *testing.T) {
 	ip := func(a string) func(*offers.StatusUpdate) {
 		return func(u *offers.StatusUpdate) { u.IPs = []core.IPAddress{{Address: a, Protocol: "IPv4"}} }
@@ -56,7 +55,7 @@ func TestKnownTask(t *testing.T) {
 	}
 	for _, c := range []struct {
 		rule    string
-		before  []func(*offers.StatusUpdate) // of the TASK_RUNNING before
+		before  []func(*offers.StatusUpdate) // options of the preceding TASK_RUNNING update
 		state   string
 		more    []func(*offers.StatusUpdate)
 		changes bool
@@ -108,7 +107,8 @@ func TestKnownTask(t *testing.T) {
 			}
 		})
 	}
-	t.Run("1 stored task is terminal", func(t *testing.T) { // D.11: Failed stored, late TASK_RUNNING for that task id
+	// D.11: a late TASK_RUNNING arrives for a task that is stored as Failed
+	t.Run("1 stored task is terminal", func(t *testing.T) {
 		r := newRig(t)
 		id := r.running(`{"id":"/web"}`)[0]
 		r.status(id, "TASK_FAILED")
@@ -119,7 +119,8 @@ func TestKnownTask(t *testing.T) {
 	})
 }
 
-// TestInstanceCondition is the order of behaviour 7.1: the first condition that any task has wins, and the health rule.
+// TestInstanceCondition checks the precedence of task conditions within an instance, and the rule for its health
+// (behaviour 7.1).
 func TestInstanceCondition(t *testing.T) {
 	order := []core.Condition{core.Unreachable, core.ErrorCondition, core.Failed, core.Gone, core.Dropped,
 		core.Killing, core.Starting,
@@ -157,8 +158,8 @@ func TestInstanceCondition(t *testing.T) {
 	}
 }
 
-// TestDecisionTable is table 7.6 with 7.5 and 4.3 (behaviour 7.5, 7.6, 4.3, 1.7): one running ephemeral instance with
-// goal Running, one update.
+// TestDecisionTable checks the effect of one update on a running ephemeral instance with the goal Running (behaviour
+// 7.5, 7.6, 4.3, 1.7).
 func TestDecisionTable(t *testing.T) {
 	for _, c := range []struct {
 		name, state string
@@ -229,7 +230,7 @@ func TestDecisionTable(t *testing.T) {
 	}
 }
 
-// boom is a message for updates that have none of their own.
+// boom returns the message that the options set, or "boom" if they set none.
 func boom(more []func(*offers.StatusUpdate)) string {
 	var u offers.StatusUpdate
 	for _, f := range more {
@@ -241,7 +242,7 @@ func boom(more []func(*offers.StatusUpdate)) string {
 	return "boom"
 }
 
-// TestUnreachableRows are the rows of behaviour 7.6 about instances out of sight, and D.11.
+// TestUnreachableRows checks the rules for unreachable instances in behaviour 7.6 and D.11.
 func TestUnreachableRows(t *testing.T) {
 	const patient = `{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":300,"expungeAfterSeconds":600}}`
 	t.Run("{0,0}: expunged as UnreachableInactive, another one instead", func(t *testing.T) {
@@ -387,7 +388,7 @@ func TestUnreachableRows(t *testing.T) {
 	})
 }
 
-// TestGoals are the last lines of behaviour 7.6: what an end means under the other goals (D.11).
+// TestGoals checks the effect of a task's termination under goals other than Running (behaviour 7.6, D.11).
 func TestGoals(t *testing.T) {
 	t.Run("Decommissioned, ephemeral: expunged", func(t *testing.T) {
 		r := newRig(t)
@@ -440,7 +441,7 @@ func TestGoals(t *testing.T) {
 	})
 }
 
-// TestUnknownTasks is table 7.8 (behaviour 7.8) and D-17.
+// TestUnknownTasks checks the handling of updates for unknown tasks (behaviour 7.8, D-17).
 func TestUnknownTasks(t *testing.T) {
 	known := func(r *rig) core.InstanceID {
 		id := r.running(`{"id":"/web"}`)[0]
@@ -530,8 +531,9 @@ func TestUnknownTasks(t *testing.T) {
 	})
 }
 
-// TestAddressesOfTheEnd: the docker executor does not repeat the addresses of its container when it ends, and the agent
-// fills in its own, so these are not taken; proxies find the task by those that it had (behaviour 7.4, 3).
+// TestAddressesOfTheEnd checks that a terminating task keeps its addresses, because proxies identify it by them
+// (behaviour 7.4, 3). The Docker executor omits the container's addresses from these updates, and the agent fills in
+// its own.
 func TestAddressesOfTheEnd(t *testing.T) {
 	ip := func(a string) func(*offers.StatusUpdate) {
 		return func(u *offers.StatusUpdate) { u.IPs = []core.IPAddress{{Address: a, Protocol: "IPv4"}} }
@@ -540,7 +542,7 @@ func TestAddressesOfTheEnd(t *testing.T) {
 	r.put(`{"id":"/web"}`)
 	r.offer("a")
 	id := r.ids("/web")[0]
-	r.status(id, "TASK_STARTING", ip("10.0.0.1")) // the agent's, too
+	r.status(id, "TASK_STARTING", ip("10.0.0.1")) // this update also has the agent's address
 	r.status(id, "TASK_RUNNING", ip("172.17.0.2"))
 	for _, state := range []string{"TASK_KILLING", "TASK_KILLED"} {
 		b := r.status(id, state, ip("10.0.0.1"))
@@ -555,16 +557,15 @@ func TestAddressesOfTheEnd(t *testing.T) {
 	}
 }
 
-// TestLostTaskShowsUp: what the master did not know is not dead: its agent may come back with the task. The instance
-// has been put down as ended, so the task is killed; ignored it would hold resources and volumes that its successor
-// waits for (behaviour 7.8, I3).
+// TestLostTaskShowsUp checks that a task is killed if its agent returns with it after the instance was recorded as
+// terminated. Otherwise the task would hold resources and volumes that its successor needs (behaviour 7.8, I3).
 func TestLostTaskShowsUp(t *testing.T) {
 	for _, state := range []string{"TASK_UNKNOWN", "TASK_GONE", "TASK_DROPPED"} {
 		for _, alive := range []string{"TASK_STARTING", "TASK_RUNNING"} {
 			r := newRig(t)
 			id := r.running(`{"id":"/web"}`)[0]
 			task := r.get(id).Tasks[0].ID
-			r.wait(15 * time.Second) // before that, what is unknown is doubted
+			r.wait(15 * time.Second) // a new master's reports of unknown tasks are not trusted at first
 			r.status(id, state, reason("RECONCILIATION"))
 			if b := r.status(id, alive, reason("AGENT_REREGISTERED")); !slices.Equal(kills(b), []core.TaskID{task}) ||
 				acks(b) != 1 || !r.get(id).Scheduled() {

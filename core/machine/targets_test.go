@@ -9,9 +9,9 @@ import (
 	"stadion/offers"
 )
 
-// What a server-run check asks where (behaviour 6.7, 8.2): an app is described by its networks, ports and container,
-// and its task by the host ports and the addresses that the agent reported. Marathon's cases of the effective port and
-// of the ports of readiness checks are among them.
+// TestProbeTargets checks the host and port that a server-run check connects to (behaviour 6.7, 8.2). Each case defines
+// an app's networks, ports and container, and its task's host ports and addresses. The cases include Marathon's tests
+// of the effective port and of readiness check ports.
 func TestProbeTargets(t *testing.T) {
 	const (
 		bridge    = `"networks":[{"mode":"container/bridge"}],"container":{"type":"DOCKER","portMappings":[%s]}`
@@ -86,8 +86,8 @@ func TestProbeTargets(t *testing.T) {
 	}
 }
 
-// TestAddressComesLater: a task's address may come with a later status than the one that says it runs; its checks then
-// ask there (behaviour 6.7, 8.2).
+// TestAddressComesLater checks that probes use a task's address even if it arrives after the first TASK_RUNNING update
+// (behaviour 6.7, 8.2).
 func TestAddressComesLater(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","networks":[{"mode":"container","name":"n"}],"container":{"type":"MESOS","portMappings":[{"containerPort":80,"name":"http"}]},

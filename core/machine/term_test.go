@@ -8,8 +8,8 @@ import (
 	"stadion/offers"
 )
 
-// TestExecutorHealthSurvivesATerm: what the executor said of a check counts in the next term too, or an upgrade would
-// kill the only healthy instance (R7, D-45).
+// TestExecutorHealthSurvivesATerm checks that health reported by the executor survives a failover. Otherwise an upgrade
+// would kill the only healthy instance (R7, D-45).
 func TestExecutorHealthSurvivesATerm(t *testing.T) {
 	r := newRig(t)
 	app := func(cmd string) *core.App {
@@ -32,7 +32,7 @@ func TestExecutorHealthSurvivesATerm(t *testing.T) {
 	}
 }
 
-// TestKillSurvivesATerm: a kill that was answered happens, whoever leads when it does (R1).
+// TestKillSurvivesATerm checks that an acknowledged kill request is carried out after a failover (R1).
 func TestKillSurvivesATerm(t *testing.T) {
 	r := newRig(t)
 	ids := r.running(`{"id":"/a"}`)
@@ -57,7 +57,7 @@ func (r *rig) up1(id core.InstanceID) *Batch {
 	return b
 }
 
-// TestOvertakenUpdate: an update of an earlier stage that comes late changes nothing (F20), unless it is newer.
+// TestOvertakenUpdate checks that a late update for an earlier stage is ignored (F20), unless its timestamp is newer.
 func TestOvertakenUpdate(t *testing.T) {
 	r := newRig(t)
 	ids := r.running(`{"id":"/a"}`)
@@ -75,8 +75,8 @@ func TestOvertakenUpdate(t *testing.T) {
 	}
 }
 
-// TestClockBehind: the clock of the new leader is an hour behind that of the old one. What waits for a time waits as
-// long as ever, not an hour longer (F4).
+// TestClockBehind checks that timeouts are not extended when the new leader's clock is an hour behind its predecessor's
+// (F4).
 func TestClockBehind(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/a"}`)
@@ -100,7 +100,7 @@ func TestClockBehind(t *testing.T) {
 	}
 }
 
-// TestMasterClockAhead: an instance is not given up later because the master's clock is ahead (F4).
+// TestMasterClockAhead checks that expunging an instance is not delayed when the master's clock is ahead (F4).
 func TestMasterClockAhead(t *testing.T) {
 	r := newRig(t)
 	lost := r.running(`{"id":"/b","unreachableStrategy":{"inactiveAfterSeconds":60,"expungeAfterSeconds":120}}`)[0]

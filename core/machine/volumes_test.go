@@ -15,8 +15,8 @@ import (
 // week is the default of --orphaned_volume_retention.
 const week = 7 * 24 * time.Hour
 
-// forget makes the machine that of a leader whose state knows nothing of the apps and instances of this one, as after
-// the loss of etcd or the restoration of an old backup.
+// forget simulates a new leader that has no record of the current apps and instances, as after losing etcd or restoring
+// an old backup.
 func (r *rig) forget() {
 	st := state.New()
 	st.SetFrameworkID(core.Mesos, "fw")
@@ -25,7 +25,7 @@ func (r *rig) forget() {
 	r.subscribe()
 }
 
-// logged tells whether a line of the log has the words.
+// logged reports whether a log line of the batch contains words.
 func logged(b *Batch, words string) bool {
 	for _, l := range b.Logs {
 		if strings.Contains(l.Text, words) {
@@ -35,8 +35,8 @@ func logged(b *Batch, words string) bool {
 	return false
 }
 
-// TestOrphanedVolume: a volume goes only when somebody asked for it. One that no instance explains is kept, counted,
-// and found again by its app, wherever the first offer comes from.
+// TestOrphanedVolume checks that a volume without an instance is kept and counted, and that its app reuses it no matter
+// which agent offers first.
 func TestOrphanedVolume(t *testing.T) {
 	for name, later := range map[string]bool{"the app comes first": false, "the volume is found first": true} {
 		t.Run(name, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestOrphanedVolume(t *testing.T) {
 			if n := len(r.ids("/db")); n != 1 || r.m.st.Gauges().OrphanedVolumes != 0 {
 				t.Errorf("%d instances, %+v", n, r.m.st.Gauges())
 			}
-			// Once used again it is like any other: scaled down it rests, however long.
+			// A reused volume is no longer orphaned, so it is kept indefinitely after a scale-down.
 			r.status(id, "TASK_RUNNING")
 			r.force(`{"id":"/db","instances":0,` + volume + `}`)
 			r.status(id, "TASK_KILLED")
@@ -86,8 +86,8 @@ func TestOrphanedVolume(t *testing.T) {
 	}
 }
 
-// TestOrphanExpires: nobody wanted it for --orphaned_volume_retention, whoever led in that time; 0 is Marathon's
-// behaviour.
+// TestOrphanExpires checks that an orphaned volume is released after --orphaned_volume_retention, even across
+// failovers. A retention of 0 matches Marathon.
 func TestOrphanExpires(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -113,8 +113,8 @@ func TestOrphanExpires(t *testing.T) {
 	}
 }
 
-// TestFreeVolume: what somebody asks for is done, what an instance uses is refused, and volumes of one reservation go
-// together, not one for another.
+// TestFreeVolume checks that a volume is released on request unless an instance uses it. The volumes of one reservation
+// are released together, and a request for one volume never releases another instead.
 func TestFreeVolume(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -144,8 +144,8 @@ func TestFreeVolume(t *testing.T) {
 	}
 }
 
-// TestAgentComesBack: an operator gave its agent up, the instance runs elsewhere, and the agent comes back with the
-// volume: that is not the instance's any more, and still somebody's data.
+// TestAgentComesBack checks an agent that returns with a volume after an operator marked it as gone and the instance
+// moved. The volume no longer belongs to the instance, but its data is kept.
 func TestAgentComesBack(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -165,8 +165,8 @@ func TestAgentComesBack(t *testing.T) {
 	}
 }
 
-// TestReservationsOfOldForms: volumes belong to the instance that names them, whatever form the id of their reservation
-// has; what nobody names gets an id by which its app finds it.
+// TestReservationsOfOldForms checks that a volume belongs to the instance that refers to it, for every format of
+// reservation ID. An orphaned volume gets an ID by which its app can find it.
 func TestReservationsOfOldForms(t *testing.T) {
 	for _, form := range []string{"db.marathon-", "db.", "db_"} {
 		r := newRig(t)
@@ -190,7 +190,7 @@ func TestReservationsOfOldForms(t *testing.T) {
 	}
 }
 
-// TestUnsuitedOrphan: an app that is made again and needs more than the reservation has gets a new one.
+// TestUnsuitedOrphan checks that a recreated app gets a new reservation if it needs more than the orphaned one holds.
 func TestUnsuitedOrphan(t *testing.T) {
 	for name, change := range map[string]string{"mem": `"mem":1024,`, "volume": ""} {
 		r := newRig(t)
@@ -210,8 +210,8 @@ func TestUnsuitedOrphan(t *testing.T) {
 	}
 }
 
-// TestBareReservation: what is reserved for nobody and has no volume holds no data and is freed, but not while an
-// executor that ends may hold the volume of it.
+// TestBareReservation checks that an unowned reservation without a volume is released, but not while a terminating
+// executor may still hold its volume.
 func TestBareReservation(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -227,7 +227,8 @@ func TestBareReservation(t *testing.T) {
 	}
 }
 
-// TestLookRound: what agents hold is looked at soon after the start although nothing waits for offers.
+// TestLookRound checks that a new leader soon requests offers to inspect the agents' reservations, even if no instance
+// is waiting.
 func TestLookRound(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MesosRole = "db" })
 	r.wait(time.Second)
@@ -242,7 +243,7 @@ func TestLookRound(t *testing.T) {
 	}
 }
 
-// withoutSpecs makes the machine that of a leader whose state has the instances of this one, and none of their apps.
+// withoutSpecs simulates a new leader whose state has the current instances but none of their apps.
 func (r *rig) withoutSpecs() {
 	r.t.Helper()
 	st := state.New()
@@ -260,7 +261,8 @@ func (r *rig) withoutSpecs() {
 	r.subscribe()
 }
 
-// TestMissingSpec: an instance whose app is missing in the tree although nobody removed it ends, and keeps its data.
+// TestMissingSpec checks that an instance is stopped but keeps its data if its app is missing without having been
+// deleted.
 func TestMissingSpec(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -274,8 +276,8 @@ func TestMissingSpec(t *testing.T) {
 	}
 }
 
-// TestMadeAgainAtOnce: an app that is made again while its old task is still ending waits for that one's volumes: on
-// new ones it would begin without its data.
+// TestMadeAgainAtOnce checks that an app that is recreated while its old task terminates waits for that task's volumes.
+// On new volumes it would start without its data.
 func TestMadeAgainAtOnce(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -293,8 +295,8 @@ func TestMadeAgainAtOnce(t *testing.T) {
 	}
 }
 
-// TestRollbackKeepsOlderVolumes: taking back the deployment that made an app destroys the volumes that were made for
-// it, and no others.
+// TestRollbackKeepsOlderVolumes checks that rolling back the creation of an app destroys only the volumes that were
+// created for it.
 func TestRollbackKeepsOlderVolumes(t *testing.T) {
 	labelled := func(label string) string { return strings.Replace(db, `{`, `{"labels":{"`+label+`":"1"},`, 1) }
 	for how, c := range map[string]struct {
@@ -352,8 +354,8 @@ func TestRollbackKeepsOlderVolumes(t *testing.T) {
 	}
 }
 
-// TestMadeAgainOtherwise: an app that takes the place of one that is being removed goes on with the volumes of that one
-// only if it can run on their reservation. Else it gets new ones, and the old ones are kept for nobody.
+// TestMadeAgainOtherwise checks that an app that replaces one being deleted reuses its volumes only if it fits their
+// reservation. Otherwise it gets new volumes, and the old ones are kept as orphaned.
 func TestMadeAgainOtherwise(t *testing.T) {
 	with := func(old, new string) string { return strings.Replace(db, old, new, 1) }
 	const ports = `"portDefinitions":[]`
@@ -385,8 +387,8 @@ func TestMadeAgainOtherwise(t *testing.T) {
 	}
 }
 
-// TestRemovedResidentKeepsItsPorts: what is reserved for the service port of an app with requirePorts is of no use with
-// another port, so nobody else gets that one while the removal can be taken back.
+// TestRemovedResidentKeepsItsPorts checks that the service port of a deleted app with requirePorts is not reassigned
+// while the deletion can be rolled back. The app's reservation would be useless with another port.
 func TestRemovedResidentKeepsItsPorts(t *testing.T) {
 	text := strings.Replace(db, `"portDefinitions":[]`, `"requirePorts":true,"portDefinitions":[{"port":0}]`, 1)
 	for how, c := range map[string]struct {
@@ -429,8 +431,8 @@ func TestRemovedResidentKeepsItsPorts(t *testing.T) {
 	}
 }
 
-// TestFreeingAsksForOffers: the agent of a volume that is to be freed may have been declined for minutes, while
-// something else waits.
+// TestFreeingAsksForOffers checks that releasing a volume revives offers. Its agent's offers may have been declined for
+// minutes while another app was waiting.
 func TestFreeingAsksForOffers(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
