@@ -19,18 +19,18 @@ func TestStepsOfPatterns(t *testing.T) {
 		if err != nil {
 			t.Fatal(p, err)
 		}
-		const frame = 2 // every program fails somewhere and matches somewhere
+		const frame = 2 // every program has a fail instruction and a match instruction
 		if have, made := PatternSteps(re), len(prog.Inst)-frame; have < made || have > 2*made+2 {
 			t.Errorf("%q: %d steps, compiled %d", p, have, made)
 		}
 	}
 }
 
-// TestPatternBounds fills each bound, and goes beyond.
+// TestPatternBounds checks that patterns are accepted up to each limit and rejected beyond it.
 func TestPatternBounds(t *testing.T) {
 	for _, c := range []struct {
 		pattern string
-		fits    int // so often
+		fits    int // number of copies that are accepted
 		bound   string
 	}{
 		{strings.Repeat("a", 1000), MaxPatternSteps / 1000, "20000 steps"},
@@ -49,7 +49,7 @@ func TestPatternBounds(t *testing.T) {
 				t.Fatalf("%.40q, the %d. time: %v", c.pattern, n+1, err)
 			}
 		}
-		for range 2 { // and then nothing more
+		for range 2 { // every further copy is rejected
 			if err := p.Add(c.pattern); err == nil || !strings.Contains(err.Error(), c.bound) {
 				t.Errorf("%.40q, more than %d times: %v", c.pattern, c.fits, err)
 			}
@@ -60,7 +60,8 @@ func TestPatternBounds(t *testing.T) {
 	}
 }
 
-// TestCheckStored: what an earlier release took is only refused where no leader could bear it.
+// TestCheckStored checks that a definition accepted by an earlier release is rejected only if it is too expensive for a
+// leader to evaluate.
 func TestCheckStored(t *testing.T) {
 	like := func(pattern string, n int) (out []Constraint) {
 		for range n {

@@ -16,7 +16,7 @@ func specOf[S any](t *testing.T, text string) *S {
 	return s
 }
 
-// alike are an app and a pod that ask for the same.
+// alike returns an app and a pod with the same requirements.
 func alike(t *testing.T) []RunSpec {
 	return []RunSpec{
 		specOf[App](t, `{"cpus":1,"mem":2,"disk":3,"gpus":4,"labels":{"a":"b"},"acceptedResourceRoles":["*"],
@@ -30,7 +30,8 @@ func alike(t *testing.T) []RunSpec {
 	}
 }
 
-// TestWorkload: apps and pods that ask for the same have the same workload, and changing it leaves the spec alone.
+// TestWorkload checks that apps and pods with the same requirements have the same workload, and that changing a
+// workload does not modify the original spec.
 func TestWorkload(t *testing.T) {
 	was := Workload{Tasks: []Amount{{1, 2, 3, 4}}, AcceptedRoles: []string{"*"}, Labels: map[string]string{"a": "b"},
 		Volumes:     []WantedVolume{{"x", "RW", &PersistentVolume{Size: 5}}, {"y", "RW", &PersistentVolume{Size: 6}}},
@@ -57,7 +58,7 @@ func TestWorkload(t *testing.T) {
 	}
 }
 
-// TestHostPorts (behaviour.md 5.4, 11.3): what each port asks of the agent, by network.
+// TestHostPorts checks the host ports that a spec requires in each network mode (behaviour.md 5.4, 11.3).
 func TestHostPorts(t *testing.T) {
 	const (
 		definitions = `"portDefinitions":[{"port":80},{"port":81}]`

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// One look at a spec of 100,000 instances: with nothing to do, with a few to stop, and with half of them to stop.
+// BenchmarkNext measures one decision for a spec of 100,000 instances, with none, a few, or half of them to stop.
 func BenchmarkNext(b *testing.B) {
 	const n = 100_000
 	for name, c := range map[string]struct {
@@ -36,7 +36,7 @@ func BenchmarkNext(b *testing.B) {
 	}
 }
 
-// One change in trees of different sizes: the cost must not grow with the tree.
+// BenchmarkPrepare measures one change in trees of different sizes. The cost must not grow with the tree.
 func BenchmarkPrepare(b *testing.B) {
 	for _, n := range []int{10, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

@@ -8,8 +8,8 @@ import (
 	"stadion/core"
 )
 
-// cluster plays the machine and the agents around Next for one spec: it carries out decisions and lets instances
-// live, fail and die.
+// cluster simulates the machine and the agents for one spec. It applies the decisions of Next, and starts, fails and
+// terminates instances.
 type cluster struct {
 	target   core.RunSpec
 	insts    []*core.Instance
@@ -19,8 +19,8 @@ type cluster struct {
 	hold     int
 	seq      int
 	now      core.Timestamp
-	timed    bool // instances have to prove themselves: Next is told the time
-	// born is what a new instance is once it runs.
+	timed    bool // pass the time to Next, so that instances must run for a while to count
+	// bornSick and bornUnready set the initial state of new instances once they run.
 	bornSick, bornUnready bool
 }
 
@@ -29,7 +29,7 @@ func newCluster(target core.RunSpec) *cluster {
 		sentence: map[core.InstanceID]bool{}, now: 1000}
 }
 
-// upgrade makes a spec of n instances at version 2, whose configuration is that version's.
+// upgrade returns an app with n instances whose configuration changed in version 2.
 func upgrade(n int, minimum, over float64) *core.App {
 	a := app("/a", "2", n)
 	a.Version = 2
@@ -82,7 +82,7 @@ func (c *cluster) view() *SpecView {
 	return v
 }
 
-// carryOut does what a decision says, as the contract of Next demands.
+// carryOut applies a decision as the contract of Next requires.
 func (c *cluster) carryOut(kind core.ActionKind, d Decision) {
 	for _, id := range d.Stop {
 		i := c.byID(id)
@@ -97,7 +97,7 @@ func (c *cluster) carryOut(kind core.ActionKind, d Decision) {
 	}
 }
 
-// ended: nothing is left to remember of it.
+// ended reports whether an instance can be expunged.
 func ended(i *core.Instance) bool {
 	return i.Goal == core.GoalDecommissioned && (i.Condition == core.Scheduled || i.Condition.Terminal())
 }
@@ -121,7 +121,7 @@ func (c *cluster) byID(id core.InstanceID) *core.Instance {
 	panic("unknown instance " + id)
 }
 
-// move lets an instance go to a condition; it forgets those that are gone for good.
+// move sets the condition of an instance, and removes the instances that can be expunged.
 func (c *cluster) move(i *core.Instance, to core.Condition) {
 	c.now++
 	i.Condition, i.Since = to, c.now
@@ -146,7 +146,7 @@ func (c *cluster) move(i *core.Instance, to core.Condition) {
 	c.insts = slices.DeleteFunc(c.insts, ended)
 }
 
-// settle asks Next and carries out until it asks for nothing more, with every kill taking effect only on die.
+// settle applies the decisions of Next until it requests nothing more. Kills take effect only when die is called.
 func (c *cluster) settle(kind core.ActionKind) Decision {
 	for range 1000 {
 		d := Next(core.Action{Kind: kind, Spec: "/a", Version: c.target.SpecVersion()}, c.view())
@@ -158,7 +158,7 @@ func (c *cluster) settle(kind core.ActionKind) Decision {
 	panic("Next never rests")
 }
 
-// launch brings everything that waits for an offer to Running.
+// launch moves all waiting instances to Running.
 func (c *cluster) launch() {
 	for _, i := range slices.Clone(c.insts) {
 		if i.Scheduled() {
@@ -173,7 +173,7 @@ func (c *cluster) launch() {
 	}
 }
 
-// die ends all kills in flight.
+// die completes all kills in flight.
 func (c *cluster) die() {
 	for _, i := range slices.Clone(c.insts) {
 		if dying(i) {
@@ -182,7 +182,8 @@ func (c *cluster) die() {
 	}
 }
 
-// tally is what a rolling upgrade looks like: "old 3+1x new 2" is 3 old to go, 1 old being killed, 2 new ones.
+// tally summarizes a rolling upgrade. For example, "old 3+1x new 2" means 3 old instances, 1 more being killed, and 2
+// new instances.
 func (c *cluster) tally() string {
 	var old, stopping, fresh, waiting int
 	for _, i := range c.insts {

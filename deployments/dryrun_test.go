@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 )
 
-// D-41, http-api.md 6.5: a preview names the fields that differ and what would happen at first.
+// A dry run lists the changed fields and the first actions of the deployment (D-41, http-api.md 6.5).
 func TestDryRun(t *testing.T) {
 	tree, _ := change(t, newTree(), put(app("/a", "x", 2, "/b", "/c"), app("/b", "x", 1), app("/gone", "x", 1),
 		app("/quiet", "x", 1)), 1)

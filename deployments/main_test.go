@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// schedules is how many random schedules each property gets unless -rapid.checks says otherwise: with the worlds of
-// core/simulation more than ten thousand in every run.
+// schedules is the default number of random schedules per property, which -rapid.checks overrides. Together with the
+// worlds of core/simulation, each test run covers more than ten thousand.
 const schedules = "5000"
 
 func TestMain(m *testing.M) {

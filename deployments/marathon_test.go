@@ -43,7 +43,7 @@ func TestNamedCasesExist(t *testing.T) {
 	}
 }
 
-// What TestSteps does not have of Marathon's tests of the plan.
+// TestMarathonPlans covers the cases of Marathon's plan tests that TestSteps lacks.
 func TestMarathonPlans(t *testing.T) {
 	withArgs := app("/a", "1", 1)
 	withArgs.Args = []string{"foo"}
@@ -76,7 +76,8 @@ func TestMarathonPlans(t *testing.T) {
 	}
 }
 
-// Marathon's tests of starting: what is there already is not started again, whatever it is doing.
+// TestMarathonStarts covers Marathon's tests of starting. Existing instances are not started again, regardless of their
+// condition.
 func TestMarathonStarts(t *testing.T) {
 	for name, c := range map[string]struct {
 		want  int
@@ -120,7 +121,7 @@ func TestMarathonStarts(t *testing.T) {
 	}
 }
 
-// Marathon's tests of replacing that TestUpgradeCourse does not have, and those of readiness.
+// TestMarathonUpgrades covers Marathon's readiness tests, and its replacement tests that TestUpgradeCourse lacks.
 func TestMarathonUpgrades(t *testing.T) {
 	upgrading := core.Action{Kind: core.ActionRestart}
 	t.Run("new ones that are there are kept and counted", func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 )
 
-// names makes "3,2,1" of instance ids.
+// names formats instance IDs as a list of their numbers, such as "3,2,1".
 func names(list []core.InstanceID) string {
 	var out string
 	for n, id := range list {
@@ -32,7 +32,8 @@ func sized(n int) *core.App {
 
 func id(n int) core.InstanceID { return core.InstanceID(fmt.Sprintf("a.instance-%05d", n)) }
 
-// behaviour.md D.2 and Marathon's tests of the proposal. Next starts what the proposal names as kills end (2.7 B, C).
+// TestProposal covers behaviour.md D.2 and Marathon's tests of the scaling proposal. Next starts the proposed instances
+// as the kills complete (2.7 B, C).
 func TestProposal(t *testing.T) {
 	for _, c := range []struct {
 		live, target int
@@ -40,7 +41,7 @@ func TestProposal(t *testing.T) {
 		driven       []core.InstanceID
 		kill         string
 		start        int
-		next         int // starts of Next at once
+		next         int // instances that Next starts immediately
 	}{
 		{3, 5, nil, nil, "", 2, 2},
 		{3, 3, []int{2, 3, 9}, nil, "3,2", 2, 0}, // both requested: their order follows killSelection
@@ -51,7 +52,7 @@ func TestProposal(t *testing.T) {
 		{0, -42, nil, nil, "", 0, 0},
 		{0, 42, nil, nil, "", 42, 42},
 		{1, 0, []int{1}, nil, "1", 0, 0},
-		{4, 5, []int{1}, nil, "1", 2, 1}, // one more is wanted at once, the other when the kill has ended
+		{4, 5, []int{1}, nil, "1", 2, 1}, // one starts immediately, and the other after the kill completes
 	} {
 		k := newCluster(sized(c.target))
 		k.addMany(c.live, 1, core.Running)
@@ -72,7 +73,8 @@ func TestProposal(t *testing.T) {
 	}
 }
 
-// 2.7, D-03, D-04: what counts for a scaling. The spec has version 5, what was there before an earlier one.
+// TestScaleCounts checks which instances count when scaling (2.7, D-03, D-04). The spec has version 5, and older
+// instances have an earlier version.
 func TestScaleCounts(t *testing.T) {
 	type inst struct {
 		version core.Timestamp
@@ -134,7 +136,7 @@ func TestScaleCounts(t *testing.T) {
 	}
 }
 
-// A scaling with readiness checks waits for them; a crash of the server in between changes nothing (D-04).
+// Scaling waits for readiness checks, and a server crash in between does not affect it (D-04).
 func TestScaleCourse(t *testing.T) {
 	k := newCluster(sized(3))
 	k.add(1, core.Running)
@@ -143,7 +145,7 @@ func TestScaleCourse(t *testing.T) {
 	if d := k.settle(core.ActionScale); d.Waiting != ForOffers || d.Missing != 2 {
 		t.Errorf("%+v", d)
 	}
-	// never stored
+	// Scheduled instances are not stored, so a crash loses them.
 	k.insts = slices.DeleteFunc(k.insts, func(i *core.Instance) bool { return i.Condition == core.Scheduled })
 	if d := Next(scale, k.view()); d.Start != 2 {
 		t.Errorf("after a crash: %+v", d)
@@ -159,7 +161,7 @@ func TestScaleCourse(t *testing.T) {
 		t.Errorf("a failed instance relaunches itself: %+v", d)
 	}
 	k.bornUnready = false
-	k.insts[2].Goal = core.GoalDecommissioned // by someone else: 2.7 C.4
+	k.insts[2].Goal = core.GoalDecommissioned // decommissioned outside the deployment (2.7 C.4)
 	k.settle(core.ActionScale)
 	k.launch()
 	if d := k.settle(core.ActionScale); !d.Done {
@@ -167,7 +169,7 @@ func TestScaleCourse(t *testing.T) {
 	}
 }
 
-// behaviour.md 2.6.
+// TestStartAndStop checks the Start and Stop actions (behaviour.md 2.6).
 func TestStartAndStop(t *testing.T) {
 	if d := Next(core.Action{Kind: core.ActionStart}, &SpecView{Target: sized(1)}); !d.Done {
 		t.Errorf("%+v", d)
@@ -193,7 +195,7 @@ func TestStartAndStop(t *testing.T) {
 	}
 }
 
-// behaviour.md 2.8, D-06, D-09: the check never waits and cancels what is not launched first.
+// The scale check never waits, and it removes unlaunched instances first (behaviour.md 2.8, D-06, D-09).
 func TestScaleCheck(t *testing.T) {
 	k := newCluster(sized(2))
 	k.addMany(2, 1, core.Running)
@@ -214,7 +216,8 @@ func TestScaleCheck(t *testing.T) {
 	}
 }
 
-// behaviour.md 3.6 as D-08 and D-09 put it; the moments are those of Marathon's tests.
+// TestKillOrder checks the order of behaviour.md 3.6, as amended by D-08 and D-09. The timestamps come from Marathon's
+// tests.
 func TestKillOrder(t *testing.T) {
 	at := func(n int, cond core.Condition, when core.Timestamp) *core.Instance {
 		return &core.Instance{ID: id(n), Condition: cond, ActiveSince: when, QueuedAt: when, Since: when,
@@ -266,8 +269,7 @@ func TestKillOrder(t *testing.T) {
 	}
 }
 
-// D-08: requested, not launched and unhealthy ones go before those that GROUP_BY would choose, and the choice is made
-// among what remains.
+// Requested, unlaunched and unhealthy instances are killed first, and GROUP_BY then chooses among the rest (D-08).
 func TestConstraintDriven(t *testing.T) {
 	k := newCluster(sized(2))
 	k.addMany(5, 1, core.Running)

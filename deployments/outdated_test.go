@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// runs lets instances of some versions run in the tree.
+// runs returns a copy of the tree in which the spec has one running instance of each given version.
 func (t *memTree) runs(id core.PathID, versions ...core.Timestamp) *memTree {
 	n := *t
 	n.running = nil
@@ -18,8 +18,8 @@ func (t *memTree) runs(id core.PathID, versions ...core.Timestamp) *memTree {
 	return &n
 }
 
-// D-58: every change that names a spec looks at what runs of it, also one that repeats the definition. What has the
-// wanted configuration already stays, whatever its version says, unless a restart was asked for since.
+// Every change that names a spec examines its running instances, even if it repeats the definition (D-58). An instance
+// with the wanted configuration is kept regardless of its version, unless a restart was requested since.
 func TestWhatRunsDecides(t *testing.T) {
 	restart := core.Change{Restart: []core.PathID{"/a"}}
 	repeat := core.Change{Repeated: []core.PathID{"/a"}}
@@ -29,10 +29,10 @@ func TestWhatRunsDecides(t *testing.T) {
 	first.Version = 1
 	for _, c := range []struct {
 		name    string
-		changes []core.Change // stamps 1, 2, …
+		changes []core.Change // applied as versions 1, 2, …
 		running []core.Timestamp
 		last    core.Change
-		held    bool // by a deployment
+		held    bool // a deployment locks the spec
 		steps   string
 		same    []core.Timestamp
 	}{

@@ -10,7 +10,8 @@ import (
 	"stadion/core"
 )
 
-// behaviour.md D.7: stamps and steps over the life of one app, with the rows that D-05 and a combination add.
+// TestStamps checks the version timestamps and steps over the life of one app (behaviour.md D.7), with extra rows for
+// D-05 and for a combined change.
 func TestStamps(t *testing.T) {
 	tree := newTree()
 	withResources := func(a *core.App, cpus core.Num) *core.App {
@@ -56,7 +57,8 @@ func TestStamps(t *testing.T) {
 	}
 }
 
-// D-05 for pods: killSelection, unreachableStrategy, executorResources and legacySharedCgroups restart nothing.
+// Changing a pod's killSelection, unreachableStrategy, executorResources or legacySharedCgroups restarts nothing
+// (D-05).
 func TestPodStamps(t *testing.T) {
 	tree, _ := change(t, newTree(), put(pod("/p", 1)), 1)
 	quiet := pod("/p", 1)
@@ -111,7 +113,7 @@ func TestGroups(t *testing.T) {
 		5); steps(u) != "Stop /a/b/c" {
 		t.Errorf("removal with content: %q", steps(u))
 	}
-	// Removed and put again in one change: kept where nothing differs.
+	// An app that is removed and added again unchanged in one change is kept.
 	same := core.Change{RemoveGroups: []core.PathID{"/a"}, Remove: []core.PathID{"/a/b/c"},
 		Put: []core.RunSpec{app("/a/b/c", "x", 1)}}
 	if next, u = change(t, full, same, 5); steps(u) != "" || len(next.specs) != 1 || len(next.groups) != 3 {
@@ -119,7 +121,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// http-api.md 6.7.
+// TestNameClashes checks that apps, pods and groups cannot share an ID (http-api.md 6.7).
 func TestNameClashes(t *testing.T) {
 	tree, _ := change(t, newTree(), put(app("/g/a", "x", 1), pod("/g/p", 1)), 1)
 	for name, c := range map[string]struct {
@@ -170,7 +172,7 @@ func bridge(id core.PathID, nums ...int) *core.App {
 	return a
 }
 
-// behaviour.md 1.6, http-api.md 4.13.
+// TestServicePorts checks the assignment of service ports (behaviour.md 1.6, http-api.md 4.13).
 func TestServicePorts(t *testing.T) {
 	base, _ := change(t, newTree(), put(host("/used", 10000, 10002)), 1)
 	for name, c := range map[string]struct {
@@ -213,12 +215,12 @@ func TestServicePorts(t *testing.T) {
 	mustFail(t, err, core.Invalid, "All ports in the range [10000-10009) are already in use")
 }
 
-// A port that was given to another app since is not taken back by a definition that is put back: load balancers would
-// mix the two. http-api.md 4.13.
+// A restored definition does not reclaim a service port that has since been assigned to another app, because load
+// balancers would mix the two apps (http-api.md 4.13).
 func TestPutBackPorts(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, since core.Change
-		want          int // port of /g/a, that had 10000, once it is back
+		want          int // port of /g/a after it is restored
 	}{
 		"nobody took it":         {put(host("/g/a", 0)), core.Change{}, 10000},
 		"another app has it":     {put(host("/g/a", 0)), put(host("/n", 0)), 10001},
@@ -246,7 +248,7 @@ func TestPutBackPorts(t *testing.T) {
 	}
 }
 
-// An app or a pod takes the id of a group that holds neither, with all empty groups in it; http-api.md 6.7.
+// An app or pod replaces a group with the same ID if the group contains only empty groups (http-api.md 6.7).
 func TestEmptyGroupGivesWay(t *testing.T) {
 	base, _ := change(t, newTree(), core.Change{PutGroups: []core.Group{group("/g/svc/inner/most")},
 		Put: []core.RunSpec{app("/h/a", "x", 1)}}, 1)
@@ -276,7 +278,8 @@ func TestEmptyGroupGivesWay(t *testing.T) {
 	}
 }
 
-// bookTree knows the next free port and refuses to list all apps: a change must not cost what the tree costs.
+// bookTree provides the next free port and fails the test if all apps are listed. The cost of a change must not depend
+// on the size of the tree.
 type bookTree struct {
 	*memTree
 	t *testing.T
@@ -320,7 +323,7 @@ func residentPod(id core.PathID) *core.Pod {
 	return p
 }
 
-// behaviour.md 1.8, http-api.md 4.12 and 7.6.
+// TestResidentChanges checks which changes of a resident spec are allowed (behaviour.md 1.8, http-api.md 4.12 and 7.6).
 func TestResidentChanges(t *testing.T) {
 	base, _ := change(t, newTree(), put(resident("/r"), residentPod("/p"), app("/plain", "x", 1)), 1)
 	claiming := func(port int) core.Change {
@@ -337,7 +340,7 @@ func TestResidentChanges(t *testing.T) {
 	reverted.Rollback = true
 	for name, c := range map[string]struct {
 		ch   core.Change
-		text string // empty: accepted
+		text string // expected error, or empty if accepted
 	}{
 		"scale":         {appWith(func(a *core.App) { a.Instances = 5 }), ""},
 		"cmd":           {appWith(func(a *core.App) { y := "y"; a.Cmd = &y }), ""},
@@ -390,7 +393,8 @@ func TestNoPlan(t *testing.T) {
 	}
 }
 
-// The target tree shows the change over the base: changed, removed and new entries, in order, bounded by the group.
+// The target tree overlays the changed, removed and new entries on the base tree. Its listings are sorted and limited
+// to the requested group.
 func TestTargetTree(t *testing.T) {
 	tree, _ := change(t, newTree(), put(app("/a/x", "1", 1), app("/a-b/y", "1", 1), app("/c/z", "1", 1)), 1)
 	next, u := change(t, tree, core.Change{Put: []core.RunSpec{app("/a/x", "2", 1), app("/a/b", "1", 1),
@@ -427,7 +431,8 @@ func TestTargetTree(t *testing.T) {
 	}
 }
 
-// TestPlansAreBounded: apps that depend on each other in a row make as many steps, and the plan is stored at each.
+// TestPlansAreBounded checks the limit on the size of a plan. A chain of dependent apps needs one step per app, and the
+// plan is stored at each step.
 func TestPlansAreBounded(t *testing.T) {
 	chain := func(n int) (ch core.Change) {
 		for i := range n {
@@ -440,7 +445,7 @@ func TestPlansAreBounded(t *testing.T) {
 		return ch
 	}
 	empty := newTree()
-	if _, err := Prepare(empty, chain(999), 2, ports); err != nil { // and a step in which they come into being
+	if _, err := Prepare(empty, chain(999), 2, ports); err != nil { // one more step creates the apps
 		t.Error(err)
 	}
 	if _, err := Prepare(empty, chain(1000), 2, ports); err == nil ||

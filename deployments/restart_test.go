@@ -8,24 +8,26 @@ import (
 	"stadion/core"
 )
 
-// behaviour.md D.1. Marathon computes killNow and maxCap once; 12.2 has neither and reaches the same by its loop and,
-// where both bounds are equal, by the branch "nothing can move". Kills are the old ones told to stop before any new
-// one runs; starts are what may then be scheduled in all. Rows that 12.2 changes say so.
+// TestIgnition checks the start of an upgrade (behaviour.md D.1). Marathon computes killNow and maxCap once. The
+// algorithm of 12.2 gets the same result by iterating and, when both limits are equal, through the branch "nothing can
+// move". In the table, kills counts the old instances that are stopped before any new one runs, and starts counts all
+// instances that may then be scheduled. Rows that differ under 12.2 are marked.
 func TestIgnition(t *testing.T) {
 	for _, c := range []struct {
 		resident     bool
 		n            int
 		min, over    float64
 		healthy, all int
-		kills        int // told to stop in the first round
-		rounds       int // in all, after those kills have ended and until the loop rests with new ones waiting
+		kills        int // kills in the first round
+		rounds       int // kills in all rounds, until only new instances are waiting
 		starts       int
 	}{
 		{true, 1, 0.5, 0, 1, 1, 1, 1, 1},
-		// 12.2: an unhealthy old one goes when nothing else can move; Marathon (killNow 0) hangs here.
+		// 12.2: an unhealthy old instance is killed when nothing else can progress. Marathon (killNow 0) hangs here.
 		{true, 1, 0.5, 0, 0, 1, 1, 1, 1},
 		{true, 5, 0.5, 0, 5, 5, 2, 2, 2},
-		// 12.2: 2 at once and the third, the dip, when they have ended; Marathon 3 at once.
+		// 12.2: two are killed immediately, and the third, which drops below the minimum, after they terminate.
+		// Marathon kills all three at once.
 		{true, 5, 1, 0, 7, 7, 2, 3, 1},
 		{true, 5, 1, 0, 5, 5, 1, 1, 1},
 		{true, 5, 1, 0, 3, 5, 1, 1, 1}, // 12.2: as in the second row
@@ -60,7 +62,7 @@ func TestIgnition(t *testing.T) {
 		k.settle(core.ActionRestart)
 		kills, ended := stopped(), 0
 		total := kills
-		for range 10 { // let the kills end; new ones are not launched
+		for range 10 { // complete the kills without launching new instances
 			before := len(k.insts)
 			ended += stopped()
 			k.die()
@@ -99,9 +101,9 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// The course of upgrades, as in Marathon's tests of its replace actor. A script is a list of moves, each followed by
-// the state once the loop rests: l launches what waits (sick, if the script says so), h heals one new instance, d ends
-// the kills in flight.
+// TestUpgradeCourse checks whole upgrades, as in Marathon's tests of its replace actor. A script is a list of moves,
+// each followed by the settled state. The move l launches the waiting instances (unhealthy if sick is set), h makes one
+// new instance healthy, and d completes the kills in flight.
 func TestUpgradeCourse(t *testing.T) {
 	for name, c := range map[string]struct {
 		spec   *core.App
@@ -177,7 +179,7 @@ func play(k *cluster, moves string) {
 	}
 }
 
-// What an upgrade does about single instances in single conditions.
+// TestUpgradeDetails checks how an upgrade treats instances in particular conditions.
 func TestUpgradeDetails(t *testing.T) {
 	stops := func(k *cluster) (out []core.Condition) {
 		for _, id := range Next(core.Action{Kind: core.ActionRestart}, k.view()).Stop {
@@ -205,7 +207,8 @@ func TestUpgradeDetails(t *testing.T) {
 			want string
 		}{{core.YoungestFirst, "2 6 5"}, {core.OldestFirst, "2 1 3"}} {
 			k.target.(*core.App).KillSelection = c.sel
-			// 5 healthy, 3 must stay: 2 kills, the sick one among them; the kill of the sick one frees none.
+			// Of 5 healthy instances 3 must stay, so 2 are killed, including the unhealthy one. Killing the unhealthy
+			// instance does not allow another kill.
 			want := strings.Fields(c.want)[:2]
 			d := Next(core.Action{Kind: core.ActionRestart}, k.view())
 			var got []string
@@ -321,7 +324,7 @@ func TestUpgradeDetails(t *testing.T) {
 			}{
 				{nil, []int{4}, []int{1, 2}, []core.InstanceID{"a.instance-00002", "a.instance-00001"}},
 				{nil, []int{2}, []int{1}, []core.InstanceID{"a.instance-00001", "a.instance-00002"}},
-				// readiness is asked anew
+				// Readiness is checked again.
 				{[]int{1}, []int{1, 2, 3, 4}, nil, []core.InstanceID{"a.instance-00001", "a.instance-00004"}},
 				{[]int{2}, []int{1}, nil, []core.InstanceID{"a.instance-00002", "a.instance-00001"}},
 			} {
@@ -339,21 +342,22 @@ func TestUpgradeDetails(t *testing.T) {
 			}
 		})
 	t.Run("D-08, R7: named ones go first as far as the capacity allows", func(t *testing.T) {
-		k := newCluster(upgrade(2, 0.5, 0)) // one of two may go
+		k := newCluster(upgrade(2, 0.5, 0)) // one of the two may be killed
 		k.addMany(2, 1, core.Running)
 		k.sentence["a.instance-00001"] = true
 		if d := Next(core.Action{Kind: core.ActionRestart}, k.view()); !slices.Equal(d.Stop,
 			[]core.InstanceID{"a.instance-00001"}) {
 			t.Errorf("%+v", d)
 		}
-		k = newCluster(upgrade(2, 1, 0)) // none may go, so only one that is of no use
+		k = newCluster(upgrade(2, 1, 0)) // no healthy instance may be killed
 		k.addMany(2, 1, core.Running)
 		k.sentence["a.instance-00001"], k.sick["a.instance-00002"] = true, true
 		if d := Next(core.Action{Kind: core.ActionRestart}, k.view()); !slices.Equal(d.Stop,
 			[]core.InstanceID{"a.instance-00002"}) {
 			t.Errorf("%+v", d)
 		}
-		k = newCluster(upgrade(2, 1, 2)) // the named new ones are of use until they go: they replace no old one
+		// new instances whose kill was requested count until they are killed, but replace no old instance
+		k = newCluster(upgrade(2, 1, 2))
 		k.addMany(2, 1, core.Running)
 		k.addMany(4, 2, core.Running)
 		k.unready["a.instance-00003"], k.unready["a.instance-00004"] = true, true
@@ -387,7 +391,7 @@ func TestUpgradeDetails(t *testing.T) {
 	})
 }
 
-// What an upgrade waits for is always told (D-02).
+// An upgrade always reports the reason why it waits (D-02).
 func TestUpgradeWaiting(t *testing.T) {
 	for name, c := range map[string]struct {
 		prepare func(*cluster)
@@ -415,7 +419,8 @@ func TestUpgradeWaiting(t *testing.T) {
 	}
 }
 
-// A hold set when there are more new instances already keeps only as many old ones as are still needed.
+// If a canary limit is set after more new instances have started, only the old instances that are still needed are
+// kept.
 func TestLateHold(t *testing.T) {
 	for _, c := range []struct{ old, fresh, stop int }{{1, 3, 1}, {2, 2, 1}, {1, 2, 0}} {
 		k := newCluster(upgrade(3, 0, 0))
@@ -465,16 +470,16 @@ func TestHold(t *testing.T) {
 	}
 }
 
-// Without any check, running is all that is known of a version. One that crashes at once may not take the old one with
-// it: the first has to run for backoffSeconds before any counts, and one that was launched again for ten times as long
-// (R7).
+// Without checks, uptime is the only evidence that a version works. A version that crashes immediately must not replace
+// the old one. The first new instance must therefore run for backoffSeconds before any counts, and a relaunched
+// instance must run ten times as long (R7).
 func TestTrust(t *testing.T) {
 	at := func(k *cluster, now core.Timestamp) Decision {
 		v := k.view()
 		v.Now = now
 		return Next(core.Action{Kind: core.ActionRestart}, v)
 	}
-	fresh := func(old, n int) *cluster { // n new ones that begin to run at 2000
+	fresh := func(old, n int) *cluster { // n new instances that start running at time 2000
 		k := newCluster(upgrade(4, 1, 1))
 		k.target.(*core.App).BackoffSeconds = 1
 		k.addMany(old, 1, core.Running)
@@ -570,8 +575,8 @@ func TestTrust(t *testing.T) {
 	})
 }
 
-// TestStuckInOneLook: what waits unborn gives no room when it goes, so the one that must go first is named in the same
-// decision; a dry run shows only one (12.2).
+// TestStuckInOneLook checks that one decision stops both the unlaunched instances and the instance that must be killed
+// first. Removing unlaunched instances frees no capacity, and a dry run shows only one decision (12.2).
 func TestStuckInOneLook(t *testing.T) {
 	k := newCluster(upgrade(1, 0, 0))
 	k.sick[k.add(1, core.Running).ID] = true

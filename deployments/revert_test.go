@@ -15,8 +15,8 @@ func deps(id core.PathID, on ...core.PathID) core.Change {
 	return core.Change{PutGroups: []core.Group{{ID: id, Dependencies: append([]core.PathID{}, on...)}}}
 }
 
-// behaviour.md 2.5 and Marathon's cases of reverting: the first change is reverted after the others happened; the
-// tree must then be as if only the others had happened.
+// TestRevert covers behaviour.md 2.5 and Marathon's rollback tests. The first change is reverted after the others were
+// applied, and the tree must then equal the result of the others alone.
 func TestRevert(t *testing.T) {
 	setup := []core.Change{
 		{PutGroups: []core.Group{group("/other1"), group("/other2"), group("/other3")}},
@@ -78,13 +78,13 @@ func TestRevert(t *testing.T) {
 		back, u := apply(tree, ch)
 		reverted := stamp
 		want := base
-		if name != "added and then removed" { // there, the others cannot happen without the first
+		if name != "added and then removed" { // in that case the other changes depend on the first
 			want, _ = apply(base, c.others...)
 		}
 		if back.text() != want.text() {
 			t.Errorf("%s:\n%s\nwant\n%s", name, back.text(), want.text())
 		}
-		for _, s := range u.Specs { // D-19: stamps go on, also back to an old definition
+		for _, s := range u.Specs { // D-19: versions increase even when an old definition is restored
 			if s.SpecVersion() != reverted {
 				t.Errorf("%s: %s has version %d", name, s.SpecID(), s.SpecVersion())
 			}
@@ -92,12 +92,12 @@ func TestRevert(t *testing.T) {
 	}
 }
 
-// 2.5 rule 2: a group made by the plan loses the plan's dependencies when it has to stay.
+// If a group that the plan created must be kept, it loses the dependencies that the plan added (2.5 rule 2).
 func TestRevertStripsDependencies(t *testing.T) {
 	tree, first := change(t, newTree(), deps("/w", "/a", "/b"), 1)
 	tree, _ = change(t, tree, deps("/w", "/a", "/b", "/mine"), 2)
 	filled, _ := change(t, tree, put(app("/w/x", "x", 1)), 3)
-	for _, tree := range []*memTree{tree, filled} { // empty, but someone else changed it; or not empty
+	for _, tree := range []*memTree{tree, filled} { // the group is empty but was changed since, or it is not empty
 		ch, err := Revert(deploymentOf(first), tree)
 		if err != nil {
 			t.Fatal(err)
@@ -110,8 +110,8 @@ func TestRevertStripsDependencies(t *testing.T) {
 	}
 }
 
-// 2.5 rule 2: only what the plan did to the dependencies is undone. Here it took out 1 and put in 3, someone else then
-// took out 2 and put in 4.
+// Only the plan's own changes to the dependencies are undone (2.5 rule 2). Here the plan removes 1 and adds 3, and a
+// later change removes 2 and adds 4.
 func TestRevertDependenciesAgainst(t *testing.T) {
 	tree, _ := change(t, newTree(), deps("/c", "/1", "/2"), 1)
 	tree, first := change(t, tree, deps("/c", "/2", "/3"), 2)
@@ -126,7 +126,7 @@ func TestRevertDependenciesAgainst(t *testing.T) {
 	}
 }
 
-// enforceRole is put back unless someone changed it since.
+// enforceRole is restored unless it has changed since.
 func TestRevertEnforceRole(t *testing.T) {
 	yes, no := true, false
 	tree, _ := change(t, newTree(), core.Change{PutGroups: []core.Group{{ID: "/g", EnforceRole: &no}}}, 1)
@@ -140,8 +140,8 @@ func TestRevertEnforceRole(t *testing.T) {
 	}
 }
 
-// The revert of a restart has the same content. It must still take the spec over and the wish for a restart back, or
-// the restart would go on.
+// Reverting a restart leaves the definition unchanged. The revert must still take over the spec and withdraw the
+// restart request, or the restart would continue.
 func TestRevertOfRestart(t *testing.T) {
 	tree, _ := change(t, newTree(), put(app("/a", "x", 2)), 1)
 	tree, u := change(t, tree, core.Change{Restart: []core.PathID{"/a"}}, 2)
@@ -162,7 +162,7 @@ func TestRevertOfRestart(t *testing.T) {
 	}
 }
 
-// D-62: the revert of an upgrade of a resident spec keeps what is reserved.
+// Reverting the upgrade of a resident spec keeps its reservations (D-62).
 func TestRevertResident(t *testing.T) {
 	tree, _ := change(t, newTree(), put(resident("/r")), 1)
 	a := resident("/r")

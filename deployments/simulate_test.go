@@ -11,9 +11,8 @@ import (
 	"stadion/core"
 )
 
-// world is one spec under random trouble: instances start, fail, flap, lose their agents and come back, users kill
-// and wipe, the server crashes, and deployments override each other. After each event Next decides, and every
-// decision is judged.
+// world simulates one spec under random faults. Instances start, fail, flap, lose their agents and return. Users kill
+// and wipe instances, the server crashes, and deployments override each other. Every decision of Next is checked.
 type world struct {
 	*cluster
 	t    *rapid.T
@@ -47,7 +46,7 @@ func newWorld(t *rapid.T) *world {
 	return w
 }
 
-// occupying counts what may hold a place on an agent or will, and is counted by R5.
+// occupying counts the instances that use or will use resources on an agent, as defined by R5.
 func (w *world) occupying() (n int) {
 	for _, i := range w.insts {
 		switch {
@@ -70,7 +69,7 @@ func (w *world) isOld(i *core.Instance) bool {
 	return i.Version < w.target.Stamps().LastConfigChangeAt
 }
 
-// good counts healthy old and healthy, ready new instances that are not told to stop.
+// good counts the instances that are not being stopped and are healthy. New instances must also be ready.
 func (w *world) good() (n int) {
 	for _, i := range w.insts {
 		if i.Goal == core.GoalRunning && i.Condition == core.Running && !w.sick[i.ID] &&
@@ -90,7 +89,7 @@ func (w *world) live() (n int) {
 	return n
 }
 
-// decide asks once, judges the answer and carries it out.
+// decide calls Next, checks the decision and applies it.
 func (w *world) decide() Decision {
 	a := core.Action{Kind: w.kind, Spec: "/a", Version: w.target.SpecVersion()}
 	d := Next(a, w.view())
@@ -122,7 +121,7 @@ func (w *world) decide() Decision {
 	return d
 }
 
-// nothingMoves: no kill is under way and every new instance is healthy and ready.
+// nothingMoves reports whether no kill is in flight and every new instance is healthy and ready.
 func (w *world) nothingMoves() bool {
 	return !slices.ContainsFunc(w.insts, func(i *core.Instance) bool {
 		fine := i.Condition == core.Running && !w.sick[i.ID] && !w.unready[i.ID]
@@ -163,7 +162,8 @@ func (w *world) judgeScale(d Decision) {
 	}
 }
 
-// judgeWaiting: what is waited for must exist, or nobody would ever end the wait (R9, I11).
+// judgeWaiting checks that some instance is in the state that the decision waits for. Otherwise the wait would never
+// end (R9, I11).
 func (w *world) judgeWaiting(d Decision) {
 	is := map[Waiting]func(*core.Instance) bool{
 		ForOffers: func(i *core.Instance) bool { return i.Scheduled() },
@@ -180,7 +180,7 @@ func (w *world) judgeWaiting(d Decision) {
 	}
 }
 
-// event is one random thing that happens.
+// event applies one random event.
 func (w *world) event() {
 	what := rapid.SampledFrom([]string{"launch", "launch", "progress", "progress", "progress", "fail", "flip", "ready",
 		"die", "die", "lose",
@@ -233,7 +233,7 @@ func (w *world) event() {
 	}
 }
 
-// override is a forced update in the middle of things: another count, another configuration, or both.
+// override applies a forced update that changes the instance count, the configuration, or both.
 func (w *world) override() {
 	next := *w.spec()
 	stamps := next.Stamps()
@@ -248,7 +248,7 @@ func (w *world) override() {
 	w.target = &next
 }
 
-// heal ends all trouble and lets the world go on fairly until the action is done.
+// heal ends all faults and lets the instances progress until the action is done.
 func (w *world) heal() {
 	w.hold = 0
 	for range 10*(len(w.insts)+w.spec().Instances) + 20 {
@@ -278,7 +278,7 @@ func (w *world) heal() {
 	w.t.Fatalf("%s never ends: %s", w.kind, w.tally())
 }
 
-// R7, R5 (I5), R9 and I11 for scalings and rolling upgrades under all kinds of trouble.
+// TestUpgradeProperties checks R7, R5 (I5), R9 and I11 for scaling and rolling upgrades under random faults.
 func TestUpgradeProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
@@ -307,9 +307,8 @@ func TestUpgradeProperties(t *testing.T) {
 	})
 }
 
-// A version without checks that never runs for as long as its backoffSeconds never costs one healthy old instance more
-// than the minimum allows, however often it comes up; and the action names what it waits for (R7, R9). Once it runs
-// well, the upgrade goes on to its end.
+// A version without checks that always crashes within backoffSeconds never takes the healthy old instances below the
+// minimum, and the action reports why it waits (R7, R9). Once the version is stable, the upgrade completes.
 func TestCrashingVersionProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 8).Draw(t, "n")
@@ -329,7 +328,7 @@ func TestCrashingVersionProperty(t *testing.T) {
 			default:
 				w.now += core.Timestamp(rapid.IntRange(1, 900).Draw(t, "ms"))
 			}
-			for _, i := range slices.Clone(w.insts) { // none gets to 1 s
+			for _, i := range slices.Clone(w.insts) { // no instance runs for 1 s
 				if i.Version == 2 && i.Condition == core.Running &&
 					(w.now >= i.ActiveSince+900 || rapid.Bool().Draw(t, "fails")) {
 					w.move(i, core.Failed)
@@ -350,7 +349,7 @@ func TestCrashingVersionProperty(t *testing.T) {
 	})
 }
 
-// The few best of many are those that sorting all would put first.
+// Selecting the best few instances gives the same result as sorting all of them.
 func TestPickerProperty(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sel := rapid.SampledFrom([]core.KillSelection{core.YoungestFirst, core.OldestFirst}).Draw(t, "selection")

@@ -11,7 +11,8 @@ import (
 
 func contains(s, part string) bool { return strings.Contains(s, part) }
 
-// behaviour.md 2.1, 2.2, D.9 and the cases of Marathon's tests of the plan: what runs before, and what changes.
+// TestSteps checks the steps that are planned for a change (behaviour.md 2.1, 2.2, D.9), including the cases of
+// Marathon's plan tests.
 func TestSteps(t *testing.T) {
 	d9 := []core.RunSpec{app("/db", "1", 1), app("/api", "1", 1, "/db"), app("/web", "1", 1, "/api"),
 		app("/cron", "1", 1, "/db")}
@@ -83,7 +84,7 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// behaviour.md 2.2.4.
+// TestCycles checks that dependency cycles are rejected (behaviour.md 2.2.4).
 func TestCycles(t *testing.T) {
 	base, _ := change(t, newTree(), core.Change{Put: []core.RunSpec{app("/a", "1", 1, "/b"),
 		app("/b", "1", 1, "/late"), app("/g/x", "1", 1, "/h"), app("/h/y", "1", 1)}}, 1)
@@ -117,7 +118,7 @@ func TestCycles(t *testing.T) {
 	}
 }
 
-// A circle that is stored already must not keep anyone from removing what is in it.
+// A dependency cycle that is already stored does not prevent the removal of its apps.
 func TestRemoveOutOfCircle(t *testing.T) {
 	tree := newTree()
 	tree.specs["/a"], tree.specs["/b"] = app("/a", "1", 1, "/b"), app("/b", "1", 1, "/a")
@@ -139,7 +140,7 @@ func TestLongChain(t *testing.T) {
 	}
 }
 
-// A ladder of diamonds has more paths than could ever be walked one by one.
+// A chain of diamond dependencies has exponentially many paths, so planning must not enumerate them.
 func TestManyPaths(t *testing.T) {
 	var specs []core.RunSpec
 	for i := range 60 {
@@ -152,7 +153,7 @@ func TestManyPaths(t *testing.T) {
 	}
 }
 
-// holders tells which of some deployments holds a spec.
+// holders returns a function that finds the deployment that locks a spec.
 func holders(running ...*core.Deployment) func(core.PathID) (*core.Deployment, bool) {
 	return func(id core.PathID) (*core.Deployment, bool) {
 		for _, d := range running {
@@ -166,11 +167,12 @@ func holders(running ...*core.Deployment) func(core.PathID) (*core.Deployment, b
 	}
 }
 
-// behaviour.md 2.4, D.10; force and delete are decided by the caller, from this list.
+// TestConflicts checks the list of conflicting deployments (behaviour.md 2.4, D.10). The caller uses this list to
+// handle force and delete.
 func TestConflicts(t *testing.T) {
 	plan := func(id string, specs ...core.PathID) *core.Deployment {
 		d := &core.Deployment{ID: id}
-		for _, s := range specs { // one step each: a spec counts in whatever step it stands
+		for _, s := range specs { // one step per spec, because a spec is locked regardless of its step
 			d.Steps = append(d.Steps, core.Step{Actions: []core.Action{{Kind: core.ActionScale, Spec: s}}})
 		}
 		return d

@@ -66,8 +66,8 @@ func drawChange(t *rapid.T, tree *memTree) core.Change {
 	return ch
 }
 
-// What Prepare says of a change holds: the target is what storing yields, unchanged things are not written, each
-// action has its place, and Revert brings the tree back (R9 for rollbacks, behaviour.md 2.5).
+// TestPrepareProperties checks that the target tree equals the stored result, that unchanged entries are not written,
+// that each action is in the right step, and that Revert restores the tree (R9 for rollbacks, behaviour.md 2.5).
 func TestPrepareProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tree := newTree()

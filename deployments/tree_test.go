@@ -18,7 +18,7 @@ type memTree struct {
 	groups   map[core.PathID]core.Group
 	versions map[string]core.RunSpec
 	roots    map[core.Timestamp]*memTree
-	running  []*core.Instance // of all specs
+	running  []*core.Instance // instances of all specs
 	holders  map[core.PathID]*core.Deployment
 }
 
@@ -108,7 +108,7 @@ func (t *memTree) with(u *Update) *memTree {
 	return n
 }
 
-// text shows specs with all that a user cares for but the stamps, and groups with their dependencies.
+// text describes the specs, without their timestamps, and the groups with their dependencies.
 func (t *memTree) text() string { return treeText(t) }
 
 func treeText(t core.Tree) string {

@@ -135,7 +135,8 @@ func TestLeaderCutOffFromEtcd(t *testing.T) { // F5, P25
 	t.Parallel()
 	srv := etcdtest.Start(t)
 	proxy := etcdtest.NewProxy(t, srv.Endpoint)
-	cut := New(srv.Client(t, proxy.Addr), Options{TTL: 4 * time.Second}) // long for a busy machine, short for who waits
+	// long enough for a busy machine, short enough to wait for
+	cut := New(srv.Client(t, proxy.Addr), Options{TTL: 4 * time.Second})
 	first := campaign(t, cut, "a:1")
 	watching, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -148,7 +149,7 @@ func TestLeaderCutOffFromEtcd(t *testing.T) { // F5, P25
 	if second := <-won; second.Rev <= first.Rev {
 		t.Errorf("term %d after %d", second.Rev, first.Rev)
 	}
-	leads(t, cut, "a:1") // it cannot know
+	leads(t, cut, "a:1") // it cannot see the new leader
 	select {
 	case <-first.Lost():
 		t.Error("the term is over for sure, and nobody has said so")
@@ -179,8 +180,8 @@ func TestRemovedKeyEndsTheTerm(t *testing.T) {
 	ended(t, term)
 }
 
-// A process that was stalled reads too late that its lease was extended. Its client gives the lease up; the term goes
-// on all the same if etcd still holds it, and no longer than that.
+// A stalled process may see a lease renewal too late, so that its client abandons the lease. The term continues for as
+// long as etcd still holds the lease.
 func TestLeaseOutlivesAStall(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t).Client(t)
@@ -227,7 +228,7 @@ func TestCancelledCandidateLeavesNothing(t *testing.T) {
 	}
 }
 
-// A candidate whose lease ends while it waits must not win with a key that is gone.
+// A candidate whose lease expires while it waits must not win with its deleted key.
 func TestLeaseLostWhileWaiting(t *testing.T) {
 	c := etcdtest.Start(t).Client(t)
 	first := campaign(t, New(c, Options{}), "a:1")
@@ -263,20 +264,20 @@ func TestSameIdentityTwice(t *testing.T) { // behaviour 9.1, F7
 	}
 }
 
-// A process killed and started again within its lease is no duplicate of itself.
+// A process that is killed and restarted within its lease is not rejected as a duplicate.
 func TestComeBackWithinTheLease(t *testing.T) {
 	srv := etcdtest.Start(t)
 	proxy := etcdtest.NewProxy(t, srv.Endpoint)
 	campaign(t, New(srv.Client(t, proxy.Addr), Options{TTL: time.Second}), "a:1")
 	proxy.Cut()
-	// so long it waits for the other's lease to end
+	// The new process waits up to this TTL for the old lease to expire.
 	campaign(t, New(srv.Client(t), Options{TTL: 30 * time.Second}), "a:1")
 }
 
-// With an etcd of its own a process that was killed leads again at once, however long its lease still is.
+// With an exclusive etcd, a restarted process becomes leader immediately, without waiting for its old lease.
 func TestExclusive(t *testing.T) {
 	c := etcdtest.Start(t).Client(t)
-	long := 10 * time.Minute // far beyond the test's own limit
+	long := 10 * time.Minute // much longer than the test's timeout
 	dead := campaign(t, New(c, Options{TTL: long}), "a:1")
 	again := campaign(t, New(c, Options{TTL: long, Exclusive: true}), "a:1")
 	if again.Rev <= dead.Rev {
@@ -349,8 +350,8 @@ func TestTLSFilesNameTheirTrouble(t *testing.T) { // S3
 	}
 }
 
-// lapsed is an etcd that does not renew the first lease that it is asked for: it has expired, and its keys are not
-// removed yet.
+// lapsed is a lease client that refuses to renew the first lease, as if it had expired but its keys were not yet
+// deleted.
 type lapsed struct {
 	clientv3.Lease
 	id atomic.Int64
@@ -363,8 +364,8 @@ func (l *lapsed) KeepAliveOnce(ctx context.Context, id clientv3.LeaseID) (*clien
 	return l.Lease.KeepAliveOnce(ctx, id)
 }
 
-// After etcd was away for as long as a lease lasts, the leases of all candidates end within moments. One that won with
-// what is left of its own would take the framework, and end like the leader before it.
+// After an etcd outage as long as the lease TTL, the leases of all candidates expire almost together. A candidate that
+// won with an expiring lease would take over the framework and immediately lose it again.
 func TestNoTermOnAnEndingLease(t *testing.T) { // F8
 	t.Parallel()
 	c := etcdtest.Start(t).Client(t)

@@ -15,7 +15,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// process is a server at an address, until it is killed.
+// process serves h on l until kill is called.
 func process(t *testing.T, l net.Listener, h http.Handler) (kill func()) {
 	t.Helper()
 	s := &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
@@ -35,7 +35,7 @@ func listenAt(t *testing.T, address string) net.Listener {
 	return l
 }
 
-// tellingProbe is the probe of a server, which tells when the leader has answered.
+// tellingProbe returns a peer probe and a channel that signals when the leader has responded to it.
 func tellingProbe() (probe func(ctx context.Context, identity, candidacy string) error, reached <-chan struct{}) {
 	answered := make(chan struct{}, 1)
 	return func(ctx context.Context, identity, candidacy string) error {
@@ -50,7 +50,7 @@ func tellingProbe() (probe func(ctx context.Context, identity, candidacy string)
 	}, answered
 }
 
-// A leader that was killed and that a supervisor started again at once, at the same address, does not count as alive.
+// A leader that was killed does not count as alive when a supervisor immediately restarts it at the same address.
 func TestTakeOverFromARestartedProcess(t *testing.T) { // P25
 	c := etcdtest.Start(t).Client(t)
 	l := listenAt(t, "127.0.0.1:0")
@@ -79,8 +79,8 @@ func TestTakeOverFromARestartedProcess(t *testing.T) { // P25
 	ended(t, first)
 }
 
-// A process that was started again where it listened before removes what it left; one that listens elsewhere does not,
-// and its name counts as a duplicate's.
+// A process that restarts with the same listen ID removes its old candidate key. A process with the same identity but
+// another listen ID is treated as a duplicate.
 func TestOwnCandidateOfBefore(t *testing.T) { // P25, F7
 	c := etcdtest.Start(t).Client(t)
 	dead := campaign(t, New(c, Options{TTL: longLease, ListenID: "here"}), "a:1")
@@ -103,7 +103,7 @@ func TestOwnCandidateOfBefore(t *testing.T) { // P25, F7
 	}
 }
 
-// A server of an older version reads the value of the key as the leader's identity, whatever the key is called.
+// An older release reads the key's value as the leader's identity, regardless of the key's name.
 func TestIdentityStaysReadable(t *testing.T) { // U1
 	c := etcdtest.Start(t).Client(t)
 	term := campaign(t, New(c, Options{ListenID: "here"}), "a:1")
@@ -116,7 +116,7 @@ func TestIdentityStaysReadable(t *testing.T) { // U1
 	}
 }
 
-// What a probe tells of each who may listen.
+// TestProbe checks the result of a probe for each kind of process that may listen at the leader's address.
 func TestProbe(t *testing.T) { // P25, U1
 	e := New(nil, Options{})
 	e.candidacy.Store("1.here")

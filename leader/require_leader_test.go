@@ -96,7 +96,7 @@ func TestLeaseIsRenewedWithoutSessionStream(t *testing.T) {
 	}
 }
 
-// renewalSpy signals the renewals that use a stream of their own.
+// renewalSpy signals each lease renewal that uses its own stream.
 type renewalSpy struct {
 	clientv3.Lease
 	renewed chan<- struct{}

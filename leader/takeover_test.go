@@ -19,9 +19,9 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-const longLease = 60 * time.Second // nobody waits for it
+const longLease = 60 * time.Second // longer than any test waits
 
-// A process that died is replaced long before its lease ends.
+// A dead leader is replaced long before its lease expires.
 func TestEarlyTakeOver(t *testing.T) { // P25
 	t.Parallel()
 	c := etcdtest.Start(t).Client(t)
@@ -44,13 +44,14 @@ func TestEarlyTakeOver(t *testing.T) { // P25
 	if d := time.Since(began); d > longLease/2 {
 		t.Errorf("took %v, as if the lease had been waited for", d)
 	}
-	ended(t, first) // it was no more than cut off: it learns that it leads no longer
+	ended(t, first) // the old leader was only cut off, and learns that it lost the leadership
 	if second.Rev <= first.Rev {
 		t.Errorf("term %d after %d", second.Rev, first.Rev)
 	}
 }
 
-// What proves nothing changes nothing: an address that never worked from here, a silent machine, a single refusal.
+// Inconclusive probes cause no takeover. Examples are an address that was never reachable, a silent host, and a single
+// refused connection.
 func TestNoTakeOverWithoutProof(t *testing.T) { // P25
 	for name, answer := range map[string]func(n int64) error{
 		"never reached":                      func(int64) error { return syscall.ECONNREFUSED },
@@ -105,7 +106,7 @@ func TestNoTakeOverWithoutProof(t *testing.T) { // P25
 	}
 }
 
-// The key that is removed is the one that was probed, not one that has come in its place.
+// A takeover deletes only the key that was probed, not a key that has replaced it.
 func TestTakeOverLeavesOtherKeys(t *testing.T) { // P25, R8
 	c := etcdtest.Start(t).Client(t)
 	ctx := etcdtest.Context(t)
@@ -140,7 +141,8 @@ func TestTakeOverLeavesOtherKeys(t *testing.T) { // P25, R8
 	candidates(t, c, 1)
 }
 
-// An etcd that comes back with its data of yesterday under the same name, and one that is another cluster.
+// TestEtcdWentBack checks the detection of an etcd that returns with old data, and of a different cluster at the same
+// address.
 func TestEtcdWentBack(t *testing.T) { // F12
 	t.Parallel()
 	base := t.TempDir()

@@ -17,7 +17,7 @@ import (
 	"stadion/core/machine"
 )
 
-const targetVariable = "STADION_PROBE_TARGET" // makes the test binary the target of the benchmark
+const targetVariable = "STADION_PROBE_TARGET" // if set, the test binary runs as the benchmark's target server
 
 func TestMain(m *testing.M) {
 	if os.Getenv(targetVariable) != "" {
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serveTarget answers every request on every connection with 200, as cheaply as can be, until it is killed.
+// serveTarget responds to every request with 200, as cheaply as possible, until the process is killed.
 func serveTarget() {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -56,9 +56,9 @@ func cpuTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkTenThousandChecks runs 10,000 HTTP checks at an interval of 10 s for three intervals against another
-// process, all begun at one moment, as after one large launch. It reports the share of a core that the prober takes
-// (bar: 40 %), and how far the time between two verdicts of a check is off the interval once the checks are spread.
+// BenchmarkTenThousandChecks runs 10,000 HTTP checks against another process for three intervals of 10 s. All checks
+// start at once, as after a large launch. It reports the prober's share of a core (limit: 40%), and how far the time
+// between two results deviates from the interval once the checks are spread.
 func BenchmarkTenThousandChecks(b *testing.B) {
 	const checks, interval, rounds = 10_000, 10 * time.Second, 3
 	child := exec.Command(os.Args[0])
@@ -85,7 +85,7 @@ func BenchmarkTenThousandChecks(b *testing.B) {
 		var mu sync.Mutex
 		last, failed := make(map[core.InstanceID]time.Time, checks), 0
 		var off []float64
-		settled := time.Now().Add(2 * interval) // the second verdict of each is early, to spread them
+		settled := time.Now().Add(2 * interval) // each check's second probe runs early to spread the load
 		p := New(func(e machine.Input) {
 			r, at := e.(machine.HealthReport), time.Now()
 			mu.Lock()

@@ -25,7 +25,7 @@ func target(t *testing.T, h http.HandlerFunc) machine.Probe {
 		TimeoutMs: patience}
 }
 
-// patience is a time-out in milliseconds of probes that get an answer.
+// patience is the timeout, in milliseconds, of probes that are expected to get a response.
 const patience = 60_000
 
 func start(t *testing.T, inFlight int) (*Prober, chan machine.Input) {
@@ -46,7 +46,7 @@ func next(t *testing.T, ch chan machine.Input) machine.Input {
 	}
 }
 
-// TestHealthVerdicts is the probe table of behaviour.md 8.2.
+// TestHealthVerdicts checks the table of probe results in behaviour.md 8.2.
 func TestHealthVerdicts(t *testing.T) {
 	status := func(code int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
@@ -58,7 +58,7 @@ func TestHealthVerdicts(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 	}
-	// nobody listens on tcpmux
+	// Nothing listens on port 1 (tcpmux).
 	refused := machine.Probe{Protocol: "TCP", Host: "127.0.0.1", Port: 1, TimeoutMs: patience}
 	slow := target(t, trickle)
 	slow.TimeoutMs = 300
@@ -92,7 +92,8 @@ func TestHealthVerdicts(t *testing.T) {
 	}
 }
 
-// TestReadiness: the wanted status makes ready, responses are preserved when asked for (behaviour.md 8.8, D-27).
+// TestReadiness checks that only an expected status counts as ready, and that responses are preserved on request
+// (behaviour.md 8.8, D-27).
 func TestReadiness(t *testing.T) {
 	x := target(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(503)
@@ -117,7 +118,7 @@ func TestReadiness(t *testing.T) {
 	}
 }
 
-// TestStopEndsAProbe: after a stop no verdict of the probe arrives.
+// TestStopEndsAProbe checks that a stopped probe produces no further results.
 func TestStopEndsAProbe(t *testing.T) {
 	x := target(t, func(http.ResponseWriter, *http.Request) {})
 	p, ch := start(t, 0)
@@ -133,7 +134,7 @@ func TestStopEndsAProbe(t *testing.T) {
 		<-ch
 	}
 	p.Apply([]machine.Probe{other})
-	// the other probe goes on; the stopped one is silent but for a verdict that was under way
+	// The other probe continues. The stopped probe may deliver at most one result that was already in flight.
 	for went, late := 0, 0; went < 3; {
 		if r := next(t, ch).(machine.HealthReport); r.Instance == "other" {
 			went++
@@ -143,11 +144,11 @@ func TestStopEndsAProbe(t *testing.T) {
 	}
 }
 
-// TestInFlightIsBounded fills the bound: with 3 places never more than 3 probes run at once.
+// TestInFlightIsBounded checks that no more than 3 probes run at once when there are 3 slots.
 func TestInFlightIsBounded(t *testing.T) {
 	var now, most atomic.Int32
 	var once sync.Once
-	full := make(chan struct{}) // all places are taken
+	full := make(chan struct{}) // closed when all slots are in use
 	x := target(t, func(http.ResponseWriter, *http.Request) {
 		n := now.Add(1)
 		for m := most.Load(); n > m && !most.CompareAndSwap(m, n); m = most.Load() {
@@ -156,7 +157,7 @@ func TestInFlightIsBounded(t *testing.T) {
 			once.Do(func() { close(full) })
 		}
 		<-full
-		time.Sleep(5 * time.Millisecond) // for one too many to come
+		time.Sleep(5 * time.Millisecond) // gives an excess probe time to arrive
 		now.Add(-1)
 	})
 	p, ch := start(t, 3)
@@ -175,8 +176,8 @@ func TestInFlightIsBounded(t *testing.T) {
 	}
 }
 
-// TestSpread: the second probe comes between a tenth of an interval and a whole one after the first, at another moment
-// for each check; from then on, and for readiness checks always, the interval is kept (D-60, behaviour 8.2).
+// TestSpread checks that the second probe follows the first after a random delay between a tenth of the interval and
+// the full interval. Later probes, and all readiness probes, use the exact interval (D-60, behaviour 8.2).
 func TestSpread(t *testing.T) {
 	seen := map[time.Duration]bool{}
 	for range 100 {
@@ -196,8 +197,8 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// TestReadinessAnswers: what becomes of an answer, with and without preserveLastResponse (behaviour 8.8): Marathon's
-// cases of results and of its executor: ready at once, ready in the end, an error in between.
+// TestReadinessAnswers checks the report for each response, with and without preserveLastResponse (behaviour 8.8). It
+// covers Marathon's cases of a task that is ready immediately, ready eventually, or fails in between.
 func TestReadinessAnswers(t *testing.T) {
 	for name, c := range map[string]struct {
 		status   int
@@ -243,7 +244,7 @@ func TestReadinessAnswers(t *testing.T) {
 	})
 }
 
-// TestIPv6: an address with colons is asked like any other (behaviour 8.2, 6.7).
+// TestIPv6 checks that IPv6 addresses can be probed (behaviour 8.2, 6.7).
 func TestIPv6(t *testing.T) {
 	l, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
@@ -266,7 +267,7 @@ func TestIPv6(t *testing.T) {
 	}
 }
 
-// TestHTTPS: certificates and names of tasks are not verified (behaviour 8.2).
+// TestHTTPS checks that a task's certificate and host name are not verified (behaviour 8.2).
 func TestHTTPS(t *testing.T) {
 	s := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(s.Close)

@@ -8,44 +8,44 @@ import (
 	"stadion/offers"
 )
 
-// agent is a machine with tasks. The master may have lost sight of it, or wait for it, or both may not be so.
+// agent is a simulated host that runs tasks.
 type agent struct {
 	info       *core.AgentInfo
 	total      []offers.Resource
-	tasks      []*Task // all that hold resources, in order of their launch
+	tasks      []*Task // tasks that hold resources, in launch order
 	offer      *offered
-	quiet      core.Timestamp // filter of a decline
-	cut        bool           // nothing reaches it
-	lost       bool           // the master says unreachable
-	recovering bool           // a new master waits for it
-	gone       bool           // for good
+	quiet      core.Timestamp // expiry of the decline filter
+	cut        bool           // cut off from the network
+	lost       bool           // the master reports it as unreachable
+	recovering bool           // a new master waits for it to reregister
+	gone       bool           // permanently removed
 	abandoned  bool           // it never returns, and the master is never told so
 }
 
 func (a *agent) reachable() bool { return !a.cut && !a.recovering && !a.gone }
 
-// Task is a task as its agent knows it: the truth that the server's view is judged by.
+// Task is the actual state of a task on its agent. The server's view is checked against it.
 type Task struct {
 	ID       core.TaskID
 	Name     core.TaskName
 	Version  string // MARATHON_APP_VERSION of its environment
-	State    string // latest
+	State    string // latest state
 	Launch   core.Timestamp
 	End      core.Timestamp
 	agent    *agent
 	used     []offers.Resource
 	pending  []update // not yet acknowledged; the first is in flight
-	sent     []update // all there ever were
-	known    string   // latest state that the master heard of
-	hidden   bool     // it was out of sight once: the framework may have given it up
+	sent     []update // all updates so far
+	known    string   // latest state that the master received
+	hidden   bool     // was unreachable at some time, so it may have been expunged
 	foreign  bool     // the framework never launched it
 	phantom  bool     // its launch never reached the agent
 	checked  bool     // the agent runs a health check
 	sick     bool     // its health check fails
 	unready  core.Timestamp
 	dying    bool
-	overtime bool    // the server has found it past its time limit
-	group    []*Task // of a pod, this one too
+	overtime bool    // the server found that it exceeded its time limit
+	group    []*Task // all tasks of its pod, including this one
 }
 
 // update is one status of a task.
@@ -57,7 +57,7 @@ type update struct {
 	at      core.Timestamp
 }
 
-// Alive: the process runs.
+// Alive reports whether the task's process is running.
 func (t *Task) Alive() bool { return t.End == 0 }
 
 func (t *Task) hasFixedPort() bool {
@@ -68,7 +68,7 @@ func (t *Task) hasFixedPort() bool {
 	})
 }
 
-// flag is the health that the agent reports.
+// flag returns the health that the agent reports.
 func (t *Task) flag() core.Health {
 	switch {
 	case !t.checked || t.known != "TASK_RUNNING":
@@ -80,7 +80,7 @@ func (t *Task) flag() core.Health {
 }
 
 const (
-	repeatMs   = 10000 // an update is sent again after this long
+	repeatMs   = 10000 // retry interval for unacknowledged updates
 	agentTotal = 32
 )
 
@@ -102,7 +102,8 @@ func (m *master) agent(id string) *agent {
 	return nil
 }
 
-// free is what an agent's tasks leave. Resources of an ended task come back with the acknowledgement of its end.
+// free returns the agent's unused resources. A terminated task holds its resources until its terminal update is
+// acknowledged.
 func (a *agent) free() []offers.Resource {
 	left := a.total
 	for _, t := range a.tasks {
@@ -159,7 +160,7 @@ func (m *master) add(t *Task) {
 	m.w.moved = true
 }
 
-// live is the course of a task.
+// live schedules the lifecycle of a task.
 func (m *master) live(t *Task) {
 	w := m.w
 	t.unready = w.clock.now + core.Timestamp(w.rnd.Int64N(10000))
@@ -179,7 +180,8 @@ func (m *master) live(t *Task) {
 		if w.chance(w.opt.Failing, 8) {
 			w.clock.after(w.rnd.Int64N(60000), func() {
 				end := []string{"TASK_FAILED", "TASK_FINISHED", "TASK_FAILED"}[w.rnd.IntN(3)]
-				if t.checked && len(t.group) > 0 { // of a pod it would never be healthy again (behaviour 11.6)
+				// a pod with a finished checked task would never be healthy again (behaviour 11.6)
+				if t.checked && len(t.group) > 0 {
 					end = "TASK_FAILED"
 				}
 				m.update(t, end, "", core.HealthUnknown)
@@ -191,7 +193,7 @@ func (m *master) live(t *Task) {
 	})
 }
 
-// flap makes a task sick for a while.
+// flap makes a task unhealthy for a while.
 func (m *master) flap(t *Task) {
 	if !t.Alive() || !m.w.faults {
 		return
@@ -208,7 +210,7 @@ func (m *master) cure(t *Task) {
 	}
 }
 
-// checkup reports what the executor's own check says.
+// checkup reports the result of the executor's health check.
 func (m *master) checkup(t *Task) {
 	if !t.checked || t.State != "TASK_RUNNING" {
 		return
@@ -222,7 +224,7 @@ func (m *master) checkup(t *Task) {
 
 var ends = map[string]bool{"TASK_FAILED": true, "TASK_KILLED": true, "TASK_FINISHED": true, "TASK_DROPPED": true}
 
-// update moves a task on; the update is repeated until it is acknowledged.
+// update changes the state of a task and resends the status update until it is acknowledged.
 func (m *master) update(t *Task, state, reason string, h core.Health) {
 	if !t.Alive() && !t.phantom || t.agent.gone || t.dying && !ends[state] && state != "TASK_KILLING" {
 		return
@@ -232,7 +234,7 @@ func (m *master) update(t *Task, state, reason string, h core.Health) {
 	if ends[state] {
 		t.End = m.w.clock.now
 		if state != "TASK_FINISHED" {
-			for _, other := range t.group { // the executor of a pod ends with any of its tasks that fails
+			for _, other := range t.group { // a pod's executor exits when any of its tasks fails
 				if other.Alive() && !other.dying {
 					m.end(other)
 				}
@@ -248,7 +250,7 @@ func (m *master) update(t *Task, state, reason string, h core.Health) {
 	}
 }
 
-// transmit sends the update in flight, and again while it is not acknowledged.
+// transmit sends the oldest pending update and retries until it is acknowledged.
 func (m *master) transmit(t *Task) {
 	if len(t.pending) == 0 {
 		return
@@ -262,7 +264,7 @@ func (m *master) transmit(t *Task) {
 	})
 }
 
-// flush sends the update in flight if it can travel.
+// flush sends the oldest pending update if the agent is connected.
 func (m *master) flush(t *Task) {
 	if len(t.pending) == 0 || !t.agent.reachable() || t.agent.lost {
 		return
@@ -330,7 +332,7 @@ func (m *master) kill(c offers.Kill) {
 	}
 }
 
-// end is the agent ending a task, which takes a moment.
+// end makes the agent kill a task after a short delay.
 func (m *master) end(t *Task) {
 	w := m.w
 	t.dying = true
@@ -342,7 +344,7 @@ func (m *master) end(t *Task) {
 
 func (m *master) killing(t *Task) { m.update(t, "TASK_KILLING", "", core.HealthUnknown) }
 
-// loseAny takes an agent out of sight: for a moment that the master does not notice, for longer, or for good.
+// loseAny disconnects a random agent, either too briefly for the master to notice, for longer, or permanently.
 func (m *master) loseAny() {
 	a := m.agents[m.w.rnd.IntN(len(m.agents))]
 	if a.cut || a.gone || a.recovering {
@@ -370,7 +372,7 @@ func (m *master) loseAny() {
 	}
 }
 
-// markLost is the master giving up on an agent that is silent for too long.
+// markLost makes the master mark an agent that has been silent for too long as unreachable.
 func (m *master) markLost(a *agent) {
 	if !a.cut || a.lost || a.recovering || a.gone {
 		return
@@ -386,7 +388,7 @@ func (m *master) markLost(a *agent) {
 	}
 }
 
-// remove is the operator saying that an agent is gone for good; another machine takes its place.
+// remove simulates an operator who marks an agent as gone. A new agent replaces it.
 func (m *master) remove(a *agent) {
 	if a.gone || a.abandoned {
 		return
@@ -405,12 +407,12 @@ func (m *master) remove(a *agent) {
 	}
 	a.tasks = nil
 	for _, r := range a.total {
-		delete(m.w.checker.used, core.InstanceID(reservationID(r))) // what it held is lost with it
+		delete(m.w.checker.used, core.InstanceID(reservationID(r))) // its volumes are lost with it
 	}
 	m.addAgent()
 }
 
-// comeBack ends a cut.
+// comeBack reconnects an agent that was cut off.
 func (m *master) comeBack(a *agent) {
 	if a.cut && !a.gone && !a.abandoned {
 		a.cut = false
@@ -418,10 +420,10 @@ func (m *master) comeBack(a *agent) {
 	}
 }
 
-// reregister is an agent showing up at a master that lost it or never knew it.
+// reregister registers an agent with a master that lost it or has never seen it.
 func (m *master) reregister(a *agent) {
 	if a.cut || a.gone {
-		return // its own return will do
+		return // it reregisters when it reconnects
 	}
 	a.recovering = false
 	was := a.lost
@@ -449,8 +451,8 @@ func (m *master) reregister(a *agent) {
 	}
 }
 
-// odd makes updates that nobody expects: of a task of ours that no instance knows, of a form that nobody knows, of
-// the past (F20).
+// odd sends an unexpected update: one for a task without an instance, one with an unrecognized task ID, or a stale one
+// (F20).
 func (m *master) odd() {
 	w := m.w
 	var up []*agent
@@ -484,7 +486,7 @@ func (m *master) odd() {
 	default:
 		if len(a.tasks) > 0 {
 			t := a.tasks[w.rnd.IntN(len(a.tasks))]
-			if len(t.sent) > 1 { // an old one again
+			if len(t.sent) > 1 { // resend an old update
 				u := t.sent[w.rnd.IntN(len(t.sent)-1)]
 				m.tell(offers.StatusUpdate{TaskID: t.ID, AgentID: a.info.ID, State: u.state, Source: "EXECUTOR",
 					Reason: u.reason, Healthy: u.healthy,
@@ -494,8 +496,9 @@ func (m *master) odd() {
 	}
 }
 
-// heal brings back all agents that are not gone, and makes all tasks well. Where the server leaves a task alone because
-// its row cannot be read (F14), an app that needs the same port may not find room: the operator ends such tasks.
+// heal reconnects all agents that are not gone and makes all tasks healthy. Acting as the operator, it also kills tasks
+// that hold a fixed port and have an unreadable row (F14). The server leaves such tasks alone, so they could block an
+// app that needs the port.
 func (m *master) heal() {
 	for _, a := range slices.Clone(m.agents) {
 		for _, t := range a.tasks {

@@ -13,15 +13,15 @@ import (
 	"stadion/offers"
 )
 
-// checker knows the truth of the agents, of the store and of the clients, and what the server may make of it.
+// checker verifies the server's invariants against the actual state of the agents, the store and the clients.
 type checker struct {
 	w        *World
-	versions map[string]core.RunSpec // every version there ever was (E.1.3)
-	ended    map[string]bool         // deployments whose end became durable (E.1.14)
+	versions map[string]core.RunSpec // every version that was ever stored (E.1.3)
+	ended    map[string]bool         // deployments whose completion is durable (E.1.14)
 	vouched  map[core.InstanceID]core.TaskID
-	hidden   map[core.InstanceID]bool // was out of sight once
-	allowed  map[core.PathID]int      // launches at the last look (R5)
-	used     map[core.InstanceID]bool // a task of it has had its volume
+	hidden   map[core.InstanceID]bool // instances that were unreachable at some time
+	allowed  map[core.PathID]int      // launch limit at the last check (R5)
+	used     map[core.InstanceID]bool // instances whose volume a task has used
 	rotten   []string
 }
 
@@ -37,8 +37,8 @@ func newChecker(w *World) *checker {
 	return j
 }
 
-// loaded compares what a new term found with what was committed: all of it, and of a batch whose outcome is not known
-// all or nothing (R1, R2, I1, I13, D-21). Rows that rotted are missing and reported (F14).
+// loaded checks that a new term loaded everything that was committed, and either all or none of a batch with an unknown
+// outcome (R1, R2, I1, I13, D-21). Corrupt rows must be skipped and reported (F14).
 func (j *checker) loaded(l *server, st *state.State) {
 	w := j.w
 	for _, q := range l.store.Quarantined() {
@@ -68,7 +68,7 @@ func (j *checker) loaded(l *server, st *state.State) {
 	l.history = newHistory(l, st)
 }
 
-// peek compares what a new leader would load now with the state as of the last batch (I13).
+// peek checks that a new leader would load the state of the last batch (I13).
 func (j *checker) peek(shown *state.View) {
 	w := j.w
 	st, err := w.disk.Join(store.Options{}).Load(context.Background())
@@ -79,7 +79,7 @@ func (j *checker) peek(shown *state.View) {
 	if diff := w.durable.differs(st.Durable()); diff != "" {
 		w.fail("I13: a new leader would load something else than what was committed: %s", diff)
 	}
-	for id, c := range shown.Counted() { // what is derived from rows is the same, however it came about
+	for id, c := range shown.Counted() { // derived values must match too
 		d, locked := shown.DeploymentOf(id)
 		e, again := st.DeploymentOf(id)
 		if n := st.Counts(id); n.Staged != c.Staged || n.Running != c.Running || n.Provisioned != c.Provisioned ||
@@ -95,7 +95,7 @@ func (j *checker) peek(shown *state.View) {
 	}
 }
 
-// committed looks at a batch that has just become durable.
+// committed checks a batch that has just become durable.
 func (j *checker) committed(l *server, b *machine.Batch) {
 	w := j.w
 	j.happened(b)
@@ -107,7 +107,7 @@ func (j *checker) committed(l *server, b *machine.Batch) {
 	}
 }
 
-// happened notes what a durable batch did, whoever knows of it.
+// happened records the effects of a durable batch, even if no server learned that it was committed.
 func (j *checker) happened(b *machine.Batch) {
 	w := j.w
 	if w.jobs != nil {
@@ -138,7 +138,7 @@ func (j *checker) happened(b *machine.Batch) {
 	}
 }
 
-// version: a stored version never changes (E.1.3) and stays as long as something names it (E.1.4).
+// version checks that a stored version never changes (E.1.3) and is kept while it is referenced (E.1.4).
 func (j *checker) version(wr state.Write) {
 	if wr.Value != nil {
 		v := wr.Value.(core.RunSpec)
@@ -168,7 +168,7 @@ func (j *checker) version(wr state.Write) {
 	}
 }
 
-// refused looks at an answer that is an error.
+// refused checks that an error response has an expected kind.
 func (j *checker) refused(err error) {
 	var e *core.Error
 	if !errors.As(err, &e) {
@@ -182,9 +182,9 @@ func (j *checker) refused(err error) {
 	}
 }
 
-// launched: nothing is launched without a durable intent (R3, I2).
+// launched checks that the launch of a task was stored first (R3, I2).
 func (j *checker) launched(t *Task) {
-	// it may rot while the launch is on its way
+	// The row may become corrupt while the launch is in flight.
 	if why := j.intent(t.ID, t.agent.info.ID); why != "" && !j.rots(t.Name.Instance) {
 		j.w.fail("%s", why)
 	}
@@ -214,7 +214,7 @@ func taskOf(i *core.Instance, id core.TaskID) *core.Task {
 	return nil
 }
 
-// look is taken whenever a task or a durable row has changed.
+// look checks the running tasks. It is called whenever a task or a durable row has changed.
 func (j *checker) look() {
 	w := j.w
 	type slot struct {
@@ -245,16 +245,16 @@ func (j *checker) look() {
 	}
 }
 
-// rots: the row of the instance became unreadable.
+// rots reports whether the instance's row was corrupted.
 func (j *checker) rots(id core.InstanceID) bool {
 	return slices.Contains(j.rotten, string(state.TableInstance)+"/"+string(id))
 }
 
-// offerHeldMs bounds the time until an offer is answered, when nothing keeps the server from it: the matcher's own
-// limit and a slow commit before and after.
+// offerHeldMs is the maximum time that an unimpaired server may take to answer an offer. It allows for the matcher's
+// timeout and for a slow commit before and after.
 const offerHeldMs = 6000
 
-// held looks for offers that wait too long for their answer (I8).
+// held checks that no offer stays unanswered for too long (I8).
 func (j *checker) held(m *master) {
 	w, s := j.w, m.now
 	if s == nil || s.deaf || s.l.dead {
@@ -267,7 +267,7 @@ func (j *checker) held(m *master) {
 	}
 }
 
-// call tells what is wrong with a call of the framework, as the store stands now.
+// call checks a framework call against the stored state. It returns the violation, or "" if there is none.
 func (j *checker) call(c offers.Call) string {
 	switch c := c.(type) {
 	case offers.Accept:
@@ -286,7 +286,7 @@ func (j *checker) call(c offers.Call) string {
 	return ""
 }
 
-// killed: no task is killed without a stored reason, but those that no row names (R6, R4).
+// killed checks that a stored task is killed only with a stored reason (R6, R4).
 func (j *checker) killed(c offers.Kill) string {
 	name, err := core.ParseTaskID(c.TaskID)
 	if err != nil {
@@ -296,11 +296,12 @@ func (j *checker) killed(c offers.Kill) string {
 		return "F14: task " + string(c.TaskID) + " is killed because its row cannot be read"
 	}
 	i := j.w.durable.instance(name.Instance)
-	// the rest of a broken pod
+	// The remaining tasks of a failed pod need no stored reason.
 	if i == nil || taskOf(i, c.TaskID) == nil || i.KillReason != "" || i.Pod && i.Condition.Terminal() {
 		return ""
 	}
-	if slices.ContainsFunc(i.Tasks, func(t core.Task) bool { // it had ended and is back, or another one broke its pod
+	// the task reappeared after terminating, or another task of its pod failed
+	if slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
 		return t.Condition.Terminal() && (t.ID == c.TaskID || t.Condition != core.Finished)
 	}) {
 		return ""
@@ -308,7 +309,7 @@ func (j *checker) killed(c offers.Kill) string {
 	return "R6: task " + string(c.TaskID) + " is killed without a stored reason"
 }
 
-// acknowledged: an update is acknowledged once for each time it came, and after what it means is stored (I9).
+// acknowledged checks that an update is acknowledged once per delivery, and only after its effect is stored (I9).
 func (j *checker) acknowledged(c offers.Acknowledge) string {
 	t := j.w.task(c.TaskID)
 	if t == nil {

@@ -13,24 +13,24 @@ const (
 	maxApps   = 5 // per group
 	maxGroups = 2
 
-	firstFixedPort, lastFixedPort = 31500, 31599 // of the apps that ask for a certain port, each for its own
+	firstFixedPort, lastFixedPort = 31500, 31599 // each app with a fixed port has its own port in this range
 )
 
-// client is whoever calls the API, and what he was told.
+// client makes random API requests and records the responses.
 type client struct {
 	w       *World
 	request uint64
 	last    map[core.PathID]uint64 // latest request that touches a spec
-	// what the client read when that request was answered; absent while its outcome is open
+	// known holds what the client read after that request was answered. It has no entry while the outcome is unknown.
 	known   map[core.PathID]known
 	asked   map[core.InstanceID]bool
 	wiped   map[core.InstanceID]bool
 	removed map[core.PathID]bool
 	paused  []string
-	repeats []core.PathID // specs whose definition is to be sent once more, as a deploy script does in the end
+	repeats []core.PathID // specs whose definition is sent again at the end, as a deploy script would
 }
 
-// known is what a client read of a spec after his last change of it was answered (R1, R11).
+// known is the state of a spec that the client read after its last change was answered (R1, R11).
 type known struct {
 	there     bool
 	instances int
@@ -46,7 +46,8 @@ func newClient(w *World) *client {
 func groupID(n int) core.PathID  { return core.PathID(fmt.Sprintf("/g%d", n)) }
 func appID(g, n int) core.PathID { return core.PathID(fmt.Sprintf("/g%d/app%d", g, n)) }
 
-// leader is who answers at present, nil when nobody does. Sometimes it is one who lost the lead without knowing.
+// leader returns the server that receives the next request, or nil if there is none. It sometimes returns a stale
+// leader.
 func (c *client) leader() *server {
 	w := c.w
 	for _, l := range w.servers {
@@ -60,7 +61,7 @@ func (c *client) leader() *server {
 	return nil
 }
 
-// act is one random deed.
+// act makes one random request.
 func (c *client) act() {
 	l, r := c.leader(), c.w.rnd
 	if l == nil {
@@ -107,7 +108,7 @@ func (c *client) act() {
 	}
 }
 
-// app is a random definition.
+// app returns a random app definition.
 func (c *client) app(id core.PathID, instances int) *core.App {
 	r := c.w.rnd
 	pick := func(n int) bool { return r.IntN(n) == 0 }
@@ -125,7 +126,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		KillSelection:       []core.KillSelection{core.YoungestFirst, core.OldestFirst}[r.IntN(2)],
 		UpgradeStrategy:     capacities[r.IntN(len(capacities))],
 		UnreachableStrategy: strategies[r.IntN(len(strategies))]}
-	if c.w.opt.PoolLoss == poolAbandoned { // such an app would wait for its lost instances by its own choice
+	if c.w.opt.PoolLoss == poolAbandoned { // such an app would wait forever for its lost instances
 		a.UnreachableStrategy.Disabled = false
 	}
 	if c.w.opt.Engines {
@@ -142,7 +143,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 	}
 	if pick(8) {
 		a.Constraints = []core.Constraint{{Field: "hostname", Operator: "UNIQUE"}}
-		a.Instances = min(a.Instances, 2) // so that an upgrade finds room on what agents there are
+		a.Instances = min(a.Instances, 2) // leaves room for an upgrade on the available agents
 	}
 	if pick(12) {
 		a.RequirePorts = true
@@ -152,7 +153,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 	return a
 }
 
-// scarce: no more than two of it find room.
+// scarce reports whether the spec must be limited to two instances to fit on the agents.
 func scarce(s core.RunSpec) bool {
 	a, ok := s.(*core.App)
 	return ok && (a.RequirePorts || len(a.Constraints) > 0)
@@ -164,12 +165,12 @@ func (c *client) put(l *server, s core.RunSpec, force bool) {
 		map[core.PathID]known{id: readSpec(s, true)})
 }
 
-// podID is the one pod of a world.
+// podID is the ID of the only pod in a world.
 const podID core.PathID = "/pod"
 
 func (w *World) isPod(id core.PathID) bool { return id == podID }
 
-// pod is a deed with the one pod: it is created, changed, scaled, restarted, removed, and its instances are killed.
+// pod randomly creates, changes, scales, restarts or removes the pod, or kills its instances.
 func (c *client) pod(l *server, force bool) {
 	id, r := podID, c.w.rnd
 	_, exists := l.snap.Spec(id)
@@ -206,7 +207,8 @@ func (c *client) pod(l *server, force bool) {
 	}
 }
 
-// scale is a change of what is there: it is computed on the tree that the leader showed and again if that has changed.
+// scale changes the instance count of a spec. The change is computed from the leader's tree, and recomputed if the tree
+// has changed.
 func (c *client) scale(l *server, id core.PathID, n int, force bool) {
 	onto := func(t core.Tree) (core.Change, error) {
 		s, ok := t.Spec(id)
@@ -244,7 +246,7 @@ func (c *client) group(l *server, g int, force bool) {
 	c.change(l, ch, want)
 }
 
-// dropGroup removes a group with all in it.
+// dropGroup removes a group and its contents.
 func (c *client) dropGroup(l *server, g int) {
 	if _, ok := l.snap.Group(groupID(g)); !ok {
 		return
@@ -270,7 +272,7 @@ func (c *client) dropGroup(l *server, g int) {
 	c.submit(l, machine.UpdateTree{Base: l.snap.RootStamp(), Change: ch, Rebase: onto}, all, nil)
 }
 
-// resident puts an app with a persistent volume.
+// resident creates or updates an app with a persistent volume.
 func (c *client) resident(l *server, force bool) {
 	id := core.PathID("/db")
 	if c.w.opt.PoolLoss == poolAbandoned { // only an operator may decide that its data is lost
@@ -297,7 +299,7 @@ func (c *client) resident(l *server, force bool) {
 	c.put(l, a, force)
 }
 
-// change submits a change; want is what a client reads of each spec once it is answered.
+// change submits a change. want holds the expected state of each spec after the response.
 func (c *client) change(l *server, ch core.Change, want map[core.PathID]known) {
 	touched := slices.Concat(ch.Remove, ch.Restart)
 	for _, s := range ch.Put {
@@ -342,7 +344,7 @@ func (c *client) killAndScale(l *server, s core.RunSpec) {
 	c.change(l, ch, map[core.PathID]known{s.SpecID(): readSpec(fewer, true)})
 }
 
-// cancel ends some deployment, by going back or as it is.
+// cancel cancels a random deployment, with or without a rollback.
 func (c *client) cancel(l *server) {
 	for d := range l.snap.Deployments() {
 		if c.w.rnd.IntN(2) == 0 {
@@ -354,7 +356,7 @@ func (c *client) cancel(l *server) {
 		}
 		for _, s := range d.Specs {
 			all = append(all, s.ID)
-			c.removed[s.ID] = c.removed[s.ID] || s.From == 0 // going back is to remove what it made
+			c.removed[s.ID] = c.removed[s.ID] || s.From == 0 // a rollback removes the specs that the deployment created
 		}
 		c.submit(l, machine.CancelDeployment{ID: d.ID, Force: c.w.rnd.IntN(3) == 0}, all, nil)
 		return
@@ -370,15 +372,15 @@ func (c *client) control(l *server) {
 	}
 }
 
-// again puts a definition that was there before: often the present one.
+// again submits an earlier definition of a spec, or often the current one.
 func (c *client) again(l *server, id core.PathID, force bool) {
 	if all := l.snap.SpecVersions(id); len(all) > 0 {
 		c.put(l, all[max(0, len(all)-1-c.w.rnd.IntN(3))], force)
 	}
 }
 
-// tidy resumes what was paused and repeats every definition, until that is acknowledged: what stopped and overridden
-// deployments left half done has to end by that (D-58).
+// tidy resumes paused deployments and resubmits every definition until it is acknowledged. This must complete the work
+// that canceled and overridden deployments left unfinished (D-58).
 func (c *client) tidy() {
 	open := c.paused
 	c.paused = nil
@@ -414,8 +416,8 @@ func (c *client) tidy() {
 	}
 }
 
-// submit sends a command to a process. While the outcome of the latest request on a spec is open, nothing is known of
-// it (R2); with the answer the client reads what is there, which must be what he asked for (R11).
+// submit sends a command to a server. The state of a spec is unknown while its latest request is pending (R2). After
+// the response, the client must read what it requested (R11).
 func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, want map[core.PathID]known) {
 	w := c.w
 	c.request++
@@ -430,7 +432,7 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 			w.checker.refused(r.Err)
 			want = nil
 		}
-		if l != w.lead { // it was durable before the lead was lost; what is there now is another's
+		if l != w.lead { // the change was durable before the failover, but the new leader may have changed the state
 			return
 		}
 		for _, p := range touched {

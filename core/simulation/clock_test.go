@@ -6,7 +6,7 @@ import (
 	"stadion/core"
 )
 
-// event is something that will happen at a time; equal times keep their order of planning.
+// event is a scheduled action. Events with equal times run in the order in which they were scheduled.
 type event struct {
 	at  core.Timestamp
 	seq int
@@ -29,20 +29,20 @@ func (a *eventQueue) Pop() any {
 	return x
 }
 
-// clock is virtual time, as nobody in the world can read it: each server has a clock of its own.
+// clock is the true virtual time. Servers cannot read it, because each has its own skewed clock.
 type clock struct {
 	now  core.Timestamp
 	todo eventQueue
 	seq  int
 }
 
-// after plans something in so many milliseconds.
+// after schedules do to run in ms milliseconds.
 func (c *clock) after(ms int64, do func()) {
 	c.seq++
 	heap.Push(&c.todo, event{c.now + core.Timestamp(max(ms, 0)), c.seq, do})
 }
 
-// next lets the earliest planned thing happen; false when nothing is planned before end.
+// next runs the earliest event. It returns false if no event is due by end.
 func (c *clock) next(end core.Timestamp) bool {
 	if len(c.todo) == 0 || c.todo[0].at > end {
 		c.now = max(c.now, end)
@@ -54,10 +54,10 @@ func (c *clock) next(end core.Timestamp) bool {
 	return true
 }
 
-// orderedLink keeps what travels on one connection in order: nothing arrives before what was sent earlier.
+// orderedLink delivers the messages of one connection in the order in which they were sent.
 type orderedLink struct{ last core.Timestamp }
 
-// send plans an arrival after so many milliseconds, or later if something is still on its way.
+// send schedules a delivery in ms milliseconds, or later if an earlier message is still in flight.
 func (l *orderedLink) send(c *clock, ms int64, do func()) {
 	at := max(l.last, c.now+core.Timestamp(ms))
 	l.last = at

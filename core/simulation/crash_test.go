@@ -5,10 +5,10 @@ import (
 	"stadion/offers"
 )
 
-// boundaries are the places where a process may die (F1), with how seldom it does at each. The rarer a place is met,
-// the likelier is a crash: each of them happens in every run of the worlds.
+// boundaries lists the points at which a server may crash (F1). A value of n means a crash once in n times. Rarely
+// reached points have a higher probability, so that every test run covers all of them.
 var boundaries = map[string]int{
-	"inside the load":    0, // by the fault of a transaction, see trip
+	"inside the load":    0, // caused by a transaction fault, see trip
 	"after the load":     12,
 	"after an event":     3000,
 	"after an update":    500,
@@ -26,7 +26,7 @@ var boundaries = map[string]int{
 	"after all effects":  1000,
 }
 
-// boundaryOf names what was just taken in.
+// boundaryOf returns the crash point that follows an input.
 func boundaryOf(ev machine.Input) string {
 	switch e := ev.(type) {
 	case machine.Request:
@@ -39,7 +39,7 @@ func boundaryOf(ev machine.Input) string {
 	return "after an event"
 }
 
-// boundaryAfter names what was just sent.
+// boundaryAfter returns the crash point that follows a call.
 func boundaryAfter(c offers.Call) string {
 	switch c.(type) {
 	case offers.Accept:
@@ -54,7 +54,7 @@ func boundaryAfter(c offers.Call) string {
 	return "after another call"
 }
 
-// dies kills the process now and then.
+// dies randomly crashes the server at the given point, and reports whether it is dead.
 func (l *server) dies(where string) bool {
 	if l.dead || !l.w.chance(l.w.opt.Crashes, boundaries[where]) {
 		return l.dead
@@ -63,7 +63,7 @@ func (l *server) dies(where string) bool {
 	return true
 }
 
-// killed is kill -9.
+// killed simulates kill -9.
 func (l *server) killed(where string) {
 	w := l.w
 	if l.dead {

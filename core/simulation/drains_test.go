@@ -5,7 +5,7 @@ import (
 	"stadion/core/machine"
 )
 
-// drain begins or ends the drain of some agent (U-25).
+// drain starts or ends the drain of a random agent (U-25).
 func (c *client) drain() {
 	l, all := c.leader(), c.w.agents()
 	if l == nil {
@@ -18,7 +18,7 @@ func (c *client) drain() {
 	}
 }
 
-// endDrains lets all agents take instances again: some apps need every one of them.
+// endDrains ends all drains, because some apps need every agent.
 func (c *client) endDrains() {
 	if l := c.w.lead; !l.dead && l.m != nil {
 		for d := range l.snap.Drains() {
@@ -28,7 +28,7 @@ func (c *client) endDrains() {
 	c.w.clock.after(10000, c.endDrains)
 }
 
-// moving: a drain replaces instances of the spec, in this batch or the one before.
+// moving reports whether the spec has an instance on an agent that is drained in this batch or the previous one.
 func (l *server) moving(id core.PathID) bool {
 	now := l.m.State()
 	for i := range now.InstancesOf(id) {
@@ -39,15 +39,16 @@ func (l *server) moving(id core.PathID) bool {
 	return false
 }
 
-// drained: only residents are launched on a drained agent, none of them is moved, and where a spec allows more
-// instances than it wants, a healthy one goes only when as many as wanted are left.
+// drained checks that only resident instances are launched on a drained agent and that they are never moved. If a spec
+// allows extra capacity, a healthy instance may be killed only when the desired number remains.
 func (j *checker) drained(l *server, old, i *core.Instance) {
 	now := l.m.State()
 	if i.Agent == nil || now.Drain(i.Agent.ID) == nil {
 		return
 	}
 	launched := i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation)
-	if launched && i.Reservation == nil && l.history.prev.Drain(i.Agent.ID) != nil { // else the launch may have been first
+	// otherwise the launch may have preceded the drain
+	if launched && i.Reservation == nil && l.history.prev.Drain(i.Agent.ID) != nil {
 		j.w.fail("U-25: %s is launched on a drained agent", i.ID)
 	}
 	if old == nil || old.Goal == i.Goal || i.KillReason != "Draining" {

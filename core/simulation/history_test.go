@@ -12,15 +12,15 @@ import (
 	"stadion/offers"
 )
 
-// history is what one server was told, and what it told.
+// history records the inputs and the published events of one server.
 type history struct {
-	prev    *state.Snapshot                    // after the batch before
-	seen    map[core.InstanceID]core.Condition // also of those that are gone: one that was given up may come back
-	phase   map[string]string                  // of deployments, by the events so far
+	prev    *state.Snapshot                    // state after the previous batch
+	seen    map[core.InstanceID]core.Condition // includes expunged instances, which may return
+	phase   map[string]string                  // phase of each deployment according to its events
 	told    map[core.TaskID]bool
 	ready   map[core.TaskID]bool
 	plans   map[string]bool // kind and spec of the actions that the batch announces
-	unacked map[string]int  // updates heard and not yet acknowledged
+	unacked map[string]int  // updates received but not yet acknowledged
 }
 
 func newHistory(l *server, st *state.State) *history {
@@ -44,7 +44,7 @@ func (b *history) heard(u offers.StatusUpdate) { b.unacked[string(u.UUID)]++ }
 
 func (b *history) probed(p *probe, out machine.Outcome) { b.told[p.Task] = out == machine.ProbeHealthy }
 
-// decided looks at a batch when it is closed: at what changes, and at what is told of it.
+// decided checks the changes and the events of a batch when it is closed.
 func (j *checker) decided(l *server, b *machine.Batch) {
 	j.checkSafeModes(l)
 	k, now := l.history, l.m.State()
@@ -55,7 +55,7 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 		j.notice(l, n)
 	}
 	launches := map[core.PathID]bool{}
-	victims := map[core.PathID][]*core.Instance{} // of upgrades, in good health
+	victims := map[core.PathID][]*core.Instance{} // healthy instances that upgrades kill
 	var specs []core.PathID
 	for _, wr := range b.Writes {
 		switch wr.Table {
@@ -121,7 +121,7 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 					j.w.fail("I9: %s is acknowledged more often than it came", a.UUID)
 				}
 			}
-			if !l.streams[m].made(c) { // it may be of an earlier one only once the batch is durable
+			if !l.streams[m].made(c) { // an offer of an earlier stream is possible only after the batch is durable
 				j.w.fail("I8: %+v answers an offer that was never made on this stream", c)
 			}
 		}
@@ -130,7 +130,7 @@ func (j *checker) decided(l *server, b *machine.Batch) {
 	clear(k.plans)
 }
 
-// notice: conditions move along the one table (I10), and the events of a deployment have one order (E.1.14).
+// notice checks that conditions follow the transition table (I10) and that a deployment's events are in order (E.1.14).
 func (j *checker) notice(l *server, n core.Event) {
 	k := l.history
 	if body, ok := n.Body.(*core.InstanceChanged); ok {
@@ -139,7 +139,7 @@ func (j *checker) notice(l *server, n core.Event) {
 		switch {
 		case !known:
 			j.w.fail("I10: condition %q", body.Condition)
-		case j.w.isPod(body.RunSpecID): // the sum of its tasks, see moved
+		case j.w.isPod(body.RunSpecID): // a pod's condition is aggregated from its tasks, see moved
 		case !seen && c != core.Scheduled && !j.hidden[body.InstanceID], seen && !was.MayBecome(c):
 			j.w.fail("I10: instance %s goes from %s to %s", body.InstanceID, was, c)
 		}
@@ -167,8 +167,8 @@ func (j *checker) notice(l *server, n core.Event) {
 	}
 }
 
-// moved looks at one changed instance: its goal (E.1.5), its incarnation (E.1.6), why it is to end (R6), and that
-// whoever listens knows its condition (R10).
+// moved checks the goal (E.1.5), incarnation (E.1.6) and kill reason (R6) of a changed instance, and that its condition
+// was published in an event (R10).
 func (j *checker) moved(l *server, old, i *core.Instance) {
 	w := j.w
 	if i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
@@ -197,7 +197,7 @@ func (j *checker) moved(l *server, old, i *core.Instance) {
 	}
 }
 
-// cause tells whether a reason to end an instance is true.
+// cause reports whether an instance's kill reason is justified.
 func (j *checker) cause(l *server, old, i *core.Instance) bool {
 	now, before := l.m.State(), l.history.prev
 	works := func(kind core.ActionKind) bool {
@@ -244,7 +244,7 @@ func (j *checker) cause(l *server, old, i *core.Instance) bool {
 		return old.Reservation != nil && old.Reservation.New && l.now() >= old.Reservation.Deadline
 	case "Wiped", "KillingTasksViaApi":
 		return j.w.client.asked[i.ID]
-	case "Returned": // one that was given up came back in its place (D-61)
+	case "Returned": // an instance that had been replaced returned (D-61)
 		return !old.Launched()
 	case "Overdue":
 		return len(old.Tasks) > 0 && l.now() >= old.Tasks[0].StagedAt+60_000
@@ -252,7 +252,7 @@ func (j *checker) cause(l *server, old, i *core.Instance) bool {
 	return false
 }
 
-// well: runs, and is healthy by what the server was told.
+// well reports whether an instance is running and healthy according to the results that the server received.
 func (k *history) well(now *state.State, i *core.Instance) bool {
 	if i.Condition != core.Running {
 		return false
@@ -276,7 +276,7 @@ func (k *history) well(now *state.State, i *core.Instance) bool {
 	return i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
 }
 
-// target is the definition that the running Restart action of a spec works towards.
+// target returns the definition that the spec's running Restart action deploys, or nil if there is none.
 func target(v *state.View, id core.PathID) core.RunSpec {
 	d, ok := v.DeploymentOf(id)
 	if !ok {
@@ -291,19 +291,19 @@ func target(v *state.View, id core.PathID) core.RunSpec {
 	return nil
 }
 
-// runs reports whether the definition that an instance was launched with is the wanted one, by what it says, and no
-// restart was asked for since.
+// runs reports whether an instance was launched with the wanted configuration and no restart was requested since.
 func runs(v *state.View, i *core.Instance, wanted core.RunSpec) bool {
 	own, ok := v.SpecAt(i.Spec, i.Version)
 	return ok && own.SameConfig(wanted) && own.Stamps().RestartedAt >= wanted.Stamps().RestartedAt
 }
 
-// capacity: an upgrade leaves as many healthy instances as it must (R7, I5, E.1.9). A resident spec may dip by one.
+// capacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5, E.1.9). A resident spec may
+// drop one below it.
 //
-// New instances beyond the count go at once (12.2: "surplus"). When a forced request takes over an upgrade, readiness
-// is asked anew (8.8), so all new ones are unready for the one who chooses, and it may choose those that were ready
-// before: for a kill of nothing but surplus only health counts. What a client named among the surplus is its own will
-// (D-08).
+// New instances beyond the desired count are killed immediately (12.2: "surplus"). When a forced request takes over an
+// upgrade, readiness is checked again (8.8). All new instances then appear unready, so previously ready ones may be
+// chosen. Therefore only health counts when nothing but surplus is killed. Surplus instances that a client asked to
+// kill are exempt (D-08).
 func (j *checker) capacity(l *server, id core.PathID, victims []*core.Instance) {
 	now := l.m.State()
 	s := target(&now.View, id)
@@ -353,8 +353,8 @@ func (j *checker) capacity(l *server, id core.PathID, victims []*core.Instance) 
 	}
 }
 
-// crowd: launches do not go over what the strategy allows (R5, I5, E.1.8). Instances that were out of sight may come
-// back on top of that, and what an abandoned upgrade began stays until it is replaced.
+// crowd checks that launches do not exceed the capacity that the upgrade strategy allows (R5, I5, E.1.8). Unreachable
+// instances may return in addition, and instances of an abandoned upgrade stay until they are replaced.
 func (j *checker) crowd(l *server, id core.PathID) {
 	now := l.m.State()
 	n := 0
@@ -368,14 +368,14 @@ func (j *checker) crowd(l *server, id core.PathID) {
 	}
 }
 
-// allow is how many instances of a spec may be launched at present.
+// allow returns the number of instances of a spec that may currently be launched.
 func (j *checker) allow(l *server, id core.PathID) int {
 	now, bound := l.m.State(), 0
 	if s, ok := now.Spec(id); ok {
 		bound = s.InstanceCount()
 	}
 	if d, ok := now.DeploymentOf(id); ok {
-		for _, c := range d.Specs { // its step may be still to come
+		for _, c := range d.Specs { // the spec's step may not have started yet
 			if s, ok := now.SpecAt(id, c.From); ok && c.ID == id {
 				bound = max(bound, s.InstanceCount())
 			}
@@ -393,7 +393,7 @@ func (j *checker) allow(l *server, id core.PathID) int {
 			least = n
 		}
 		if least >= most && !s.Resident() {
-			most++ // nothing could move
+			most++ // otherwise the upgrade could not progress
 		}
 		bound = max(bound, n, most)
 	}
@@ -407,7 +407,7 @@ func (j *checker) allow(l *server, id core.PathID) int {
 	return j.allowed[id]
 }
 
-// trace notes what a batch does, for the reader of a failure and for I14.
+// trace records the effects of a batch, for debugging failures and for I14.
 func (j *checker) trace(l *server, b *machine.Batch) {
 	for _, wr := range b.Writes {
 		switch v := wr.Value.(type) {

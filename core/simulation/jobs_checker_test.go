@@ -13,25 +13,25 @@ import (
 
 const maxRuns, historyCount = 4, 3
 
-// jobChecker judges jobs by the events of durable batches and by the tasks that agents really run (jobs.md 11).
+// jobChecker verifies jobs against the events of durable batches and the tasks that agents actually run (jobs.md 11).
 type jobChecker struct {
 	*jobClient
 	jobs  map[core.JobKey]*judgedJob
 	runs  map[string]*judgedRun // by id
-	order int                   // of events
+	order int                   // sequence number of the latest event
 }
 
 type judgedJob struct {
 	*core.Job
 	decided             core.Timestamp
 	successes, failures int
-	started, succeeded  int // order
+	started, succeeded  int // event sequence numbers
 	live                []*judgedRun
 	tasks               []*Task
 }
 
 type judgedRun struct {
-	*core.JobEvent // of its start
+	*core.JobEvent // the event of the run's start
 	of             *judgedJob
 	order          int
 	born           core.Timestamp
@@ -43,7 +43,7 @@ func newJobChecker(w *World) *jobChecker {
 	return &jobChecker{jobClient: newJobClient(w), jobs: map[core.JobKey]*judgedJob{}, runs: map[string]*judgedRun{}}
 }
 
-// happened follows a durable batch.
+// happened processes the events of a durable batch.
 func (c *jobChecker) happened(b *machine.Batch) {
 	for _, n := range b.Events {
 		if e, ok := n.Body.(*core.JobEvent); ok {
@@ -115,7 +115,7 @@ func (c *jobChecker) changed(j *judgedJob, at core.Timestamp, to *core.Job) {
 			j.decided = at
 		}
 	}
-	if j.Key == "" && to.Key == parentJob { // Chronos runs the last instant of a new job at once
+	if j.Key == "" && to.Key == parentJob { // Chronos immediately runs the latest scheduled time of a new job
 		j.decided = c.next(to.Schedule, at-intervalMs) - 1
 	}
 	j.Job = to
@@ -158,7 +158,8 @@ func (c *jobChecker) skipped(j *judgedJob, at core.Timestamp, s *core.Skip) {
 
 func finished(t *Task) bool { return t.State == "TASK_FINISHED" }
 
-// ended: a run ends once, and as its tasks did. It fails without one only at its deadline or with a lost agent.
+// ended checks that a run finishes once, with the outcome of its tasks. It may fail without a failed task only at its
+// deadline or when an agent is lost.
 func (c *jobChecker) ended(j *judgedJob, at core.Timestamp, e *core.JobEvent) {
 	r := c.runs[e.RunID]
 	tasks := slices.Concat(r.tasks[""], r.tasks["b"])
@@ -193,7 +194,7 @@ func (j *checker) wasHidden(e *core.JobEvent) bool {
 	return j.hidden[id] || e.Message == "TASK_GONE_BY_OPERATOR"
 }
 
-// launched looks at a task of a run that reaches its agent.
+// launched checks a run's task when it reaches its agent.
 func (c *jobChecker) launched(t *Task, info *offers.TaskInfo) {
 	env := map[string]string{}
 	for _, v := range info.Command.Env {
@@ -220,7 +221,7 @@ func (c *jobChecker) launched(t *Task, info *offers.TaskInfo) {
 	r.tasks[place], r.of.tasks = append(r.tasks[place], t), append(r.of.tasks, t)
 }
 
-// decided notes what the server takes to be out of reach or too long at work.
+// decided records that the server considers an instance unreachable or past its time limit.
 func (c *jobChecker) decided(i *core.Instance) {
 	if i.Condition == core.Unreachable {
 		c.w.checker.hidden[i.ID] = true
@@ -230,7 +231,7 @@ func (c *jobChecker) decided(i *core.Instance) {
 	}
 }
 
-// rest judges when nothing has gone wrong for long.
+// rest checks the final state of all jobs after the quiet period.
 func (c *jobChecker) rest(st *state.State) {
 	for e := range st.Jobs("") {
 		j := c.jobs[e.Key]

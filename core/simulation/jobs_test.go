@@ -13,7 +13,7 @@ import (
 
 const minuteMs, intervalMs = 60_000, 20_000
 
-// clockChange is when a zone changed its offset, and by how many minutes.
+// clockChange describes when a time zone changed its offset, and by how many minutes.
 type clockChange struct {
 	zone, at string
 	minutes  core.Timestamp
@@ -28,7 +28,7 @@ var clockChanges = []clockChange{
 
 var crons = []string{"* * * * *", "*/2 * * * *", "* 0-2 * * *"}
 
-// jobClient makes, changes, starts, stops and deletes jobs around a change of the clocks.
+// jobClient creates, changes, starts, stops and deletes jobs around a daylight saving change.
 type jobClient struct {
 	w      *World
 	change clockChange
@@ -43,7 +43,8 @@ func newJobClient(w *World) *jobClient {
 	return c
 }
 
-// next is the instant after a time, found minute by minute on the wall clock and without package calendar.
+// next returns the first scheduled time after the given one. It scans the wall clock minute by minute, independently of
+// package calendar.
 func (c *jobClient) next(s *core.Schedule, after core.Timestamp) core.Timestamp {
 	if s.Interval != "" {
 		return (after/intervalMs + 1) * intervalMs
@@ -54,7 +55,8 @@ func (c *jobClient) next(s *core.Schedule, after core.Timestamp) core.Timestamp 
 		due := s.Cron == crons[0] || s.Cron == crons[1] && wall.Minute()%2 == 0 || s.Cron == crons[2] &&
 			wall.Hour() <= 2
 		if s.Cron == crons[2] && at >= c.at && at < c.at+max(shift, -shift) {
-			due = shift > 0 // all these gaps lie in its hours; a repeated hour has had its runs
+			// a skipped hour is always within the schedule, and a repeated hour has already had its runs
+			due = shift > 0
 		}
 		if due {
 			return at

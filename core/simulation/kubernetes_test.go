@@ -7,15 +7,15 @@ import (
 	"stadion/offers"
 )
 
-// silenceMs is how long the API server may be away until the adapter calls the connection lost (K-06).
+// silenceMs is how long the API server may be unavailable before the adapter reports a lost connection (K-06).
 const silenceMs = 75000
 
-// apiServer makes a master Kubernetes as its adapter tells of it: by states and not by events, so that nothing is
-// repeated or acknowledged, and what happened between two looks is never told.
+// apiServer makes a master behave like the Kubernetes adapter, which reports states instead of events. Updates are
+// neither repeated nor acknowledged, and intermediate states may be skipped.
 type apiServer struct {
 	*master
-	gaps    int  // reasons for which the watch shows nothing at present
-	stalled bool // it takes no writes
+	gaps    int  // number of faults that currently interrupt the watch
+	stalled bool // writes are blocked
 	writes  []func()
 }
 
@@ -27,7 +27,8 @@ func (k *apiServer) planFaults() {
 	w.sometime(true, 2, k.backUp)
 }
 
-// observe tells the last state of a task, if the watch shows it. A server that does not listen has to ask later.
+// observe reports the latest state of a task unless the watch is interrupted. A disconnected server must reconcile
+// later.
 func (k *apiServer) observe(t *Task) {
 	if k.gaps > 0 {
 		return
@@ -44,7 +45,7 @@ func (k *apiServer) observe(t *Task) {
 	}
 }
 
-// gap is a watch that shows nothing for a while and begins again with a list.
+// gap interrupts the watch for ms milliseconds, and then resumes it with a full list.
 func (k *apiServer) gap(ms int64) {
 	k.w.note("the watch is silent for %d ms", ms)
 	k.gaps++
@@ -56,7 +57,7 @@ func (k *apiServer) gap(ms int64) {
 	})
 }
 
-// write does something now, or when the API server is back: the adapter tries again and again.
+// write runs do immediately, or when the API server is available again. This models the adapter's retries.
 func (k *apiServer) write(do func()) {
 	if k.stalled {
 		k.writes = append(k.writes, do)
@@ -65,7 +66,7 @@ func (k *apiServer) write(do func()) {
 	}
 }
 
-// away is an API server that neither shows nor takes anything, while pods run on.
+// away makes the API server unavailable for a while. Pods keep running.
 func (k *apiServer) away() {
 	ms := k.w.rnd.Int64N(silenceMs + 30000)
 	k.gap(ms)
@@ -83,7 +84,7 @@ func (k *apiServer) away() {
 	})
 }
 
-// create makes the pod of a task, unless something is in the way (K-01, K-16, K-18).
+// create creates the pod of a task, unless a random fault prevents it (K-01, K-16, K-18).
 func (k *apiServer) create(t *Task) {
 	w := k.w
 	never := func(what string, ms int64, state, reason string) {
@@ -102,7 +103,7 @@ func (k *apiServer) create(t *Task) {
 	}
 }
 
-// deleteAny is somebody else deleting or evicting a pod (K-05).
+// deleteAny simulates the deletion or eviction of a pod by a third party (K-05).
 func (k *apiServer) deleteAny() {
 	if all := k.allTasks(); len(all) > 0 {
 		k.w.Seen["deletions by others"]++
@@ -110,8 +111,8 @@ func (k *apiServer) deleteAny() {
 	}
 }
 
-// backUp notes which pods there are, and restores that later: kubelets end what the backup does not know, and start
-// again what it brings back (K-06).
+// backUp records the running pods and restores them later. Kubelets then stop the pods that the backup lacks and
+// restart the pods that it contains (K-06).
 func (k *apiServer) backUp() {
 	w, then := k.w, slices.DeleteFunc(k.allTasks(), func(t *Task) bool { return t.State != "TASK_RUNNING" })
 	w.clock.after(w.rnd.Int64N(90000), func() {

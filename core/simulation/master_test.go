@@ -8,20 +8,19 @@ import (
 	"stadion/offers"
 )
 
-// stream is one subscription. What travels on it keeps its order: events, calls and, on a connection of their own,
-// acknowledgements.
+// stream is one subscription to a master. Events, calls and acknowledgements each travel in order on their own link.
 type stream struct {
 	m      *master
 	l      *server
-	broken bool // nothing passes any more
-	deaf   bool // events do not pass any more
+	broken bool // nothing is delivered
+	deaf   bool // events are not delivered
 	events orderedLink
 	calls  orderedLink
 	acks   orderedLink
 	offers map[string]*offered
 }
 
-// made tells whether all offers that a call refers to were made on the stream.
+// made reports whether all offers that a call refers to were made on this stream.
 func (s *stream) made(c offers.Call) bool {
 	var ids []string
 	switch c := c.(type) {
@@ -33,24 +32,24 @@ func (s *stream) made(c offers.Call) bool {
 	return !slices.ContainsFunc(ids, func(id string) bool { return s == nil || s.offers[id] == nil })
 }
 
-// offered is an offer that the framework got.
+// offered is an offer that was sent to the framework.
 type offered struct {
 	agent     *agent
 	at        core.Timestamp
 	resources []offers.Resource
-	state     string // empty while it is open
+	state     string // empty while the offer is outstanding
 }
 
-// master is a Mesos master, or the one that follows it.
+// master simulates a Mesos master and its successors after failovers.
 type master struct {
 	w      *World
 	engine core.Engine
-	api    *apiServer // nil: it is Mesos
+	api    *apiServer // nil for Mesos
 	agents []*agent
 	hosts  int
 	tasks  map[core.TaskID]*Task
 	ever   map[core.TaskID]bool
-	now    *stream // of the subscribed framework, nil without
+	now    *stream // current subscription, or nil
 	down   bool
 	roles  map[string]bool // subscribed roles: true when offers are wanted
 	serial int
@@ -68,7 +67,7 @@ func newMaster(w *World, e core.Engine, n int) *master {
 
 func (m *master) framework() string { return "fw" + string(m.engine) }
 
-// tell sends an event on the present stream; it arrives if the stream lasts so long.
+// tell sends an event on the current stream. The event is lost if the stream breaks first.
 func (m *master) tell(ev offers.Event) {
 	if m.now != nil {
 		m.say(m.now, ev)
@@ -86,7 +85,7 @@ func (m *master) say(s *stream, ev offers.Event) {
 	})
 }
 
-// subscribe gives a process the stream; who had it before is told to go, if that still reaches him.
+// subscribe opens a stream for a server. The previous subscriber receives an error, which may be lost.
 func (m *master) subscribe(l *server) bool {
 	if m.down {
 		return false
@@ -95,7 +94,7 @@ func (m *master) subscribe(l *server) bool {
 		if m.w.rnd.IntN(4) > 0 {
 			m.say(old, offers.FatalError{Message: "Framework failed over", ExitCode: 106})
 		} else {
-			old.deaf = true // it learns of it when it calls
+			old.deaf = true // the old subscriber finds out on its next call
 		}
 	}
 	s := &stream{m: m, l: l, offers: map[string]*offered{}}
@@ -120,7 +119,7 @@ func (m *master) allTasks() (all []*Task) {
 	return all
 }
 
-// unknownState is what is said of a task that the engine does not have.
+// unknownState returns the state that the engine reports for an unknown task.
 func (m *master) unknownState() string {
 	if m.api != nil {
 		return "TASK_KILLED"
@@ -128,7 +127,7 @@ func (m *master) unknownState() string {
 	return "TASK_GONE"
 }
 
-// lose breaks a connection; the process finds out after a while.
+// lose breaks a connection. The server notices after a delay.
 func (m *master) lose(s *stream) {
 	s.broken = true
 	if m.now == s {
@@ -139,7 +138,7 @@ func (m *master) lose(s *stream) {
 	})
 }
 
-// hangUp is the end of the process at the other end. What it sent may still arrive.
+// hangUp handles the exit of a subscribed server. Calls that it already sent may still arrive.
 func (m *master) hangUp(s *stream) {
 	s.deaf = true
 	over := func() {
@@ -155,7 +154,7 @@ func (m *master) hangUp(s *stream) {
 	m.w.clock.after(int64(max(s.calls.last, s.acks.last)-m.w.clock.now), over)
 }
 
-// breakStream is a broken connection (D-25).
+// breakStream breaks the current connection (D-25).
 func (m *master) breakStream() {
 	if m.now != nil {
 		m.w.note("the stream breaks")
@@ -163,7 +162,7 @@ func (m *master) breakStream() {
 	}
 }
 
-// failOver replaces the master; agents come back to the new one bit by bit (F15).
+// failOver replaces the master. The agents reregister gradually (F15).
 func (m *master) failOver() {
 	m.w.note("the master fails over")
 	if m.now != nil {
@@ -181,7 +180,7 @@ func (m *master) failOver() {
 	}
 }
 
-// allocate offers what is free, each agent to one of the roles that want offers, once a second.
+// allocate runs once a second and offers each agent's free resources to one of the roles that want offers.
 func (m *master) allocate() {
 	m.w.clock.after(1000, m.allocate)
 	m.w.checker.held(m)
@@ -221,7 +220,7 @@ func (m *master) allocate() {
 	}
 }
 
-// rescind takes an offer back, in a race with what the framework does with it (F19).
+// rescind withdraws an offer, which races with the framework's response to it (F19).
 func (m *master) rescind() {
 	for _, a := range m.agents {
 		if a.offer != nil {
@@ -236,7 +235,7 @@ func (m *master) rescind() {
 	})
 }
 
-// void ends the offer of an agent from the master's side.
+// void rescinds an agent's outstanding offer.
 func (m *master) void(a *agent) {
 	if a.offer == nil {
 		return
@@ -254,10 +253,10 @@ func (m *master) void(a *agent) {
 	a.offer = nil
 }
 
-// take answers a call. why tells what is wrong with it, if it is not accepted.
+// take handles a call. A non-empty why describes a violation, which fails the run if the master accepts the call.
 func (m *master) take(s *stream, c offers.Call, why string) {
 	if s.broken {
-		if m.w.rnd.IntN(2) == 0 { // it was still in the server's queue
+		if m.w.rnd.IntN(2) == 0 { // the call was still in the server's queue
 			s.l.drop(m, c)
 		}
 		return
@@ -309,7 +308,8 @@ func (m *master) want(roles []string, want bool) {
 	}
 }
 
-// answer closes an offer: each is answered once (I8). nil when it is void.
+// answer closes an offer and checks that it is answered only once (I8). It returns the offer's agent, or nil if the
+// offer is no longer valid.
 func (m *master) answer(s *stream, id, how string) *agent {
 	o := s.offers[id]
 	switch {
@@ -366,7 +366,7 @@ func (m *master) accept(s *stream, c offers.Accept) {
 	}
 }
 
-// dropped are the updates that tell of each launch of a call that it is not carried out.
+// dropped returns a TASK_DROPPED update for each launch in a call.
 func dropped(c offers.Accept, reason string, now core.Timestamp) (out []offers.StatusUpdate) {
 	for _, op := range c.Operations {
 		for _, ti := range launches(op) {
@@ -377,7 +377,7 @@ func dropped(c offers.Accept, reason string, now core.Timestamp) (out []offers.S
 	return out
 }
 
-// launches are the tasks of an operation, what a pod's executor takes counted to the first.
+// launches returns the tasks of an operation. The resources of a pod's executor are added to its first task.
 func launches(op offers.Operation) []offers.TaskInfo {
 	switch {
 	case op.Launch != nil:
@@ -411,8 +411,9 @@ func (m *master) carryOut(a *agent, op offers.Operation) {
 	}
 }
 
-// reconcile answers as Apache Mesos does: the latest state, GONE for what a known agent does not know, UNREACHABLE for
-// what an agent out of sight may have, nothing for agents that a new master still waits for.
+// reconcile responds as Apache Mesos does. It reports the latest state of a known task, GONE for an unknown task on a
+// known agent, and UNREACHABLE for a task on an unreachable agent. It reports nothing for agents that have yet to
+// reregister with a new master.
 func (m *master) reconcile(c offers.Reconcile) {
 	answer := func(id core.TaskID, agent, state string, h core.Health) {
 		m.tell(offers.StatusUpdate{TaskID: id, AgentID: agent, State: state, Source: "MASTER",

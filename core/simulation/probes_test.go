@@ -11,13 +11,13 @@ type probeKey struct {
 	readiness bool
 }
 
-// probe is a health or readiness check that the server runs, at the edge of one term.
+// probe is a health or readiness check that a server runs during one term.
 type probe struct {
 	machine.Probe
 	over bool
 }
 
-// probe starts or stops one.
+// probe starts or stops a probe.
 func (l *server) probe(p machine.Probe) {
 	key := probeKey{p.Instance, p.Check, p.Readiness}
 	if old := l.probes[key]; old != nil {
@@ -32,7 +32,7 @@ func (l *server) probe(p machine.Probe) {
 	l.after(p.FirstMs, func() { l.ask(now) })
 }
 
-// ask looks at the task and reports a moment later.
+// ask probes the task and reports the result after a short delay.
 func (l *server) ask(p *probe) {
 	if p.over {
 		return

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// rest judges the world when nothing more goes wrong and time enough has passed.
+// rest checks the final state of the world after the faults have stopped and the quiet period has passed.
 func (j *checker) rest() {
 	w := j.w
 	l := w.lead
@@ -102,7 +102,7 @@ func describeInstance(i *core.Instance) string {
 	return out
 }
 
-// destroyed: no volume that a task has used ends without a client's will (I6).
+// destroyed checks that a used volume is destroyed only at a client's request (I6).
 func (j *checker) destroyed(id core.InstanceID) {
 	switch {
 	case j.rots(id):
@@ -112,7 +112,7 @@ func (j *checker) destroyed(id core.InstanceID) {
 	}
 }
 
-// ledger: what is reserved on the agents is what instances hold (I6, E.1.13).
+// ledger checks that the reservations on the agents match those of the instances (I6, E.1.13).
 func (j *checker) ledger() {
 	w, st := j.w, j.w.lead.m.State()
 	held := map[string]string{}
@@ -131,7 +131,7 @@ func (j *checker) ledger() {
 			continue
 		}
 		if a := w.agent(i.Agent.ID); a.gone && i.Reservation.New && i.Goal == core.GoalDecommissioned {
-			continue // no task of it can tell; it is forgotten later
+			continue // no task can report that the agent is gone, so the instance is expunged later
 		}
 		if held[i.Reservation.ID] != i.Agent.ID {
 			w.fail("I6: %s has a reservation on %s, the agents say %q", i.ID, i.Agent.ID, held[i.Reservation.ID])

@@ -8,7 +8,7 @@ import (
 	"stadion/offers"
 )
 
-// amount is what a resource holds: a scalar in thousandths, or a number of ports.
+// amount returns the total quantity of the resources in thousandths. Each port counts as one unit.
 func amount(list []offers.Resource) (n int64) {
 	for _, r := range list {
 		n += int64(math.Round(r.Value * 1000))
@@ -19,7 +19,7 @@ func amount(list []offers.Resource) (n int64) {
 	return n
 }
 
-// take removes resources that must all be there (I7).
+// take subtracts need from left. It returns an error if any resource is missing (I7).
 func take(left, need []offers.Resource) ([]offers.Resource, error) {
 	for _, r := range need {
 		one := []offers.Resource{r}
@@ -32,7 +32,7 @@ func take(left, need []offers.Resource) ([]offers.Resource, error) {
 	return left, nil
 }
 
-// exchange replaces resources by the same in another form.
+// exchange replaces the resources from with the resources to.
 func exchange(left, from, to []offers.Resource) ([]offers.Resource, error) {
 	rest, err := take(left, from)
 	if err != nil {
@@ -41,7 +41,7 @@ func exchange(left, from, to []offers.Resource) ([]offers.Resource, error) {
 	return merge(append(slices.Clone(rest), to...)), nil
 }
 
-// merge adds up what is of one kind, as offers show it.
+// merge combines resources of the same kind, as offers do.
 func merge(list []offers.Resource) []offers.Resource {
 	var out []offers.Resource
 	for _, r := range list {
@@ -60,7 +60,7 @@ func kind(r offers.Resource) string {
 	return fmt.Sprintf("%s %v %v", r.Name, r.Reservations, r.Disk)
 }
 
-// unreserved is a list without the innermost reservation.
+// unreserved returns a copy of the resources without their innermost reservation.
 func unreserved(list []offers.Resource) []offers.Resource {
 	out := slices.Clone(list)
 	for i := range out {
@@ -74,7 +74,7 @@ func unreserved(list []offers.Resource) []offers.Resource {
 	return out
 }
 
-// plain is a list of disks without their volumes.
+// plain returns a copy of the disk resources without their volumes.
 func plain(list []offers.Resource) []offers.Resource {
 	out := slices.Clone(list)
 	for i := range out {
@@ -83,7 +83,7 @@ func plain(list []offers.Resource) []offers.Resource {
 	return out
 }
 
-// reservationID is the instance that a resource is reserved for, empty without.
+// reservationID returns the ID of the instance that a resource is reserved for, or "" if there is none.
 func reservationID(r offers.Resource) string {
 	for _, v := range r.Reservations {
 		for _, l := range v.Labels {

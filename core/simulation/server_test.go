@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	leaseMs   = 3000 // a leader that is not seen for so long is replaced
+	leaseMs   = 3000 // a leader that is silent for this long is replaced
 	hourMs    = 3600e3
-	maxRounds = 10000 // batches in a row without anything happening outside
+	maxRounds = 10000 // limit on consecutive batches without external input
 )
 
-// server is one term of one server process: from winning the lease to the end, which it may not notice.
+// server is one term of a server process. The server may not notice that its term has ended.
 type server struct {
 	w      *World
 	number int
@@ -27,30 +27,30 @@ type server struct {
 	dead   bool
 	leave  bool // hands over as soon as nothing is in flight
 
-	asleep core.Timestamp // stopped until then
-	cut    core.Timestamp // from the store until then
-	upset  core.Timestamp // when the store last did not take a batch
-	skew   core.Timestamp // of its clock
-	rate   float64        // of its clock
-	paused core.Timestamp // how much time its clock did not count
+	asleep core.Timestamp // the process is suspended until this time
+	cut    core.Timestamp // the store is unreachable until this time
+	upset  core.Timestamp // time of the last failed commit
+	skew   core.Timestamp // clock offset
+	rate   float64        // clock speed, where 1 is exact
+	paused core.Timestamp // time that the clock missed during pauses
 	born   core.Timestamp
 
 	batch    *machine.Batch // being filled
 	stepped  int
 	inFlight *machine.Batch // being committed
 	tries    int
-	next     *state.Snapshot // of inFlight
+	next     *state.Snapshot // state after inFlight
 	snap     *state.Snapshot // published
 	seq      uint64
 	wake     core.Timestamp
 
-	streams map[*master]*stream // of those it is connected to
+	streams map[*master]*stream // open connections
 	waiting map[uint64]func(machine.Reply)
 	probes  map[probeKey]*probe
 	history *history // what the checker knows of this term
 }
 
-// takeOver begins a term: the fence, the load, the connection.
+// takeOver starts a new server, which acquires the fence, loads the state and connects to the masters.
 func (w *World) takeOver() {
 	w.Lives++
 	l := &server{w: w, number: w.Lives, rate: 1, born: w.clock.now, batch: &machine.Batch{},
@@ -75,7 +75,7 @@ func (w *World) takeOver() {
 	l.load()
 }
 
-// elect lets another server take over after a while, unless one did.
+// elect starts a new leader after ms milliseconds, unless another one has taken over by then.
 func (w *World) elect(ms int64) {
 	gone := w.lead
 	w.clock.after(ms, func() {
@@ -85,12 +85,13 @@ func (w *World) elect(ms int64) {
 	})
 }
 
-// now is its own clock.
+// now returns the time on the server's own clock.
 func (l *server) now() core.Timestamp {
 	return l.born + l.skew + core.Timestamp(float64(l.w.clock.now-l.born)*l.rate) - l.paused
 }
 
-// after plans something that the process does; it waits while the process is stopped and dies with it.
+// after schedules an action of the server. The action is delayed while the process is suspended, and dropped if the
+// process dies.
 func (l *server) after(ms int64, do func()) { l.w.clock.after(ms, func() { l.run(do) }) }
 
 func (l *server) run(do func()) {
@@ -118,7 +119,7 @@ func (l *server) load() {
 		l.end("fenced while it loaded")
 		return
 	case retryable(err):
-		l.after(200, l.load) // D-56: a term does not begin on half a state
+		l.after(200, l.load) // D-56: a term never begins with a partial state
 		return
 	case err != nil:
 		w.fail("load: %v", err)
@@ -157,7 +158,7 @@ func retryable(err error) bool {
 	return errors.As(err, &r)
 }
 
-// end is the death of the process, wanted or not.
+// end terminates the server process.
 func (l *server) end(why string) {
 	if l.dead {
 		return
@@ -171,7 +172,7 @@ func (l *server) end(why string) {
 	}
 }
 
-// step brings in one event. While a batch is in flight the next one fills (design.md 1).
+// step applies one event. The next batch fills while the previous one is in flight (design.md 1).
 func (l *server) step(ev machine.Input) {
 	if l.dead || l.m == nil {
 		return
@@ -183,7 +184,7 @@ func (l *server) step(ev machine.Input) {
 	}
 }
 
-// pump is the loop: it closes batches while nothing is in flight and something is to be done.
+// pump simulates the loop. It closes batches as long as there is work and no batch is in flight.
 func (l *server) pump() {
 	for round := 0; !l.dead && l.inFlight == nil; round++ {
 		now := l.now()
@@ -207,7 +208,7 @@ func (l *server) pump() {
 	l.alarm()
 }
 
-// close settles the batch and sends it on its way.
+// close settles the batch and starts its commit.
 func (l *server) close(now core.Timestamp) {
 	l.m.Settle(now, l.batch)
 	l.checkRest(now)
@@ -225,8 +226,8 @@ func (l *server) close(now core.Timestamp) {
 	l.after(l.w.storeMs(), l.commit)
 }
 
-// checkRest fails when the machine says that nothing is left to do and does something when it is asked again. That work
-// would wait for the next event, which may be minutes away (I11).
+// checkRest fails if the machine reports no pending work but produces some when it is settled again. Such work would
+// wait for the next event, which may be minutes away (I11).
 func (l *server) checkRest(now core.Timestamp) {
 	if at, ok := l.m.NextTimer(); l.m.Pending() || ok && at <= now {
 		return
@@ -237,7 +238,7 @@ func (l *server) checkRest(now core.Timestamp) {
 	}
 }
 
-// storeMs is how long a request to the store takes.
+// storeMs returns a random latency for a request to the store.
 func (w *World) storeMs() int64 {
 	if w.chance(w.opt.Store, 40) {
 		return 1000 // F9
@@ -245,8 +246,7 @@ func (w *World) storeMs() int64 {
 	return 1 + w.rnd.Int64N(3)
 }
 
-// trip prepares the fault of one of the next transactions; after a fatal one, once in so many times, the process is
-// dead.
+// trip may arm a fault for one of the next transactions. One time in fatal, it arms a fault that crashes the process.
 func (w *World) trip(fatal int) {
 	w.fault, w.faultIn, w.fatal = store.NoFault, 0, false
 	switch {
@@ -259,7 +259,7 @@ func (w *World) trip(fatal int) {
 	}
 }
 
-// alarm plans the next tick.
+// alarm schedules the next tick.
 func (l *server) alarm() {
 	due, ok := l.m.NextTimer()
 	if !ok || l.inFlight != nil {
@@ -279,7 +279,7 @@ func (l *server) alarm() {
 	})
 }
 
-// commit tries to make the batch in flight durable; what it learns it learns later.
+// commit tries to store the batch in flight. The server learns the outcome after a delay.
 func (l *server) commit() {
 	w, b := l.w, l.inFlight
 	if l.dies("before the commit") {
@@ -335,7 +335,7 @@ func (l *server) committed() {
 	l.pump()
 }
 
-// release lets out what a durable batch decided; the process may die between any two effects (F1).
+// release performs the effects of a durable batch. The process may crash between any two of them (F1).
 func (l *server) release(b *machine.Batch) {
 	l.snap = l.next
 	for _, r := range b.Replies {
@@ -364,8 +364,8 @@ func (l *server) release(b *machine.Batch) {
 	l.dies("after all effects")
 }
 
-// strike makes the leader one that does not know that it is not any more (F3, F5), or ends its term by plan (F6) or
-// by a mistake (F7).
+// strike turns the leader into a stale leader (F3, F5), or ends its term by a handover (F6) or an operator's mistake
+// (F7).
 func (w *World) strike() {
 	l := w.lead
 	if l.dead || l.m == nil {
@@ -410,7 +410,7 @@ func (l *server) connect(m *master, ms int64) {
 	})
 }
 
-// hear takes an event of the master.
+// hear handles an event from a master.
 func (l *server) hear(s *stream, ev offers.Event) {
 	if l.streams[s.m] != s {
 		return
@@ -440,7 +440,7 @@ func callsTo(b *machine.Batch, e core.Engine) (out []offers.Call) {
 	return out
 }
 
-// send brings a call to a master, acknowledgements by a connection of their own.
+// send delivers a call to a master. Acknowledgements use a separate connection.
 func (l *server) send(m *master, c offers.Call) {
 	w, s := l.w, l.streams[m]
 	why := w.checker.call(c)
@@ -458,8 +458,8 @@ func (l *server) send(m *master, c offers.Call) {
 	way.send(&w.clock, 1+w.rnd.Int64N(4), func() { m.take(s, c, why) })
 }
 
-// drop is what offers/mesos does with a call that cannot go out on the present stream: the server hears of the tasks that
-// will not start, and of nothing else.
+// drop handles a call that cannot be sent on the current stream, as offers/mesos does. The server is notified only of
+// the tasks that will not start.
 func (l *server) drop(m *master, c offers.Call) {
 	if a, ok := c.(offers.Accept); ok {
 		for _, u := range dropped(a, "MASTER_DISCONNECTED", l.now()) {
@@ -468,7 +468,7 @@ func (l *server) drop(m *master, c offers.Call) {
 	}
 }
 
-// corruptRow makes a stored row unreadable (F14). It shows at the next load.
+// corruptRow makes a stored row unreadable (F14). The damage is noticed at the next load.
 func (w *World) corruptRow() {
 	tables := []state.Table{state.TableFailure, state.TableHealth, state.TableInstance}
 	if l := w.lead; l.dead || l.inFlight != nil || w.open != nil {

@@ -16,7 +16,8 @@ var (
 	trace = flag.Bool("tell", false, "show what every batch does up to the failure")
 )
 
-// worlds are the kinds of worlds that are tried; each names what it adds. Every one lasts ten minutes.
+// worlds lists the simulated scenarios, each named after the faults or features that it adds. Each covers about ten
+// minutes of virtual time.
 var worlds = map[string]Options{
 	"calm":    {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000},
 	"failing": {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Failing: true},
@@ -49,14 +50,15 @@ var worlds = map[string]Options{
 		Losses: true, Network: true, Updates: true, Clocks: true, Failing: true},
 }
 
-// A world makes much garbage and is small: collecting it less often makes a run a third shorter.
+// TestMain makes garbage collection less frequent. Worlds have small heaps but allocate heavily, so this shortens a run
+// by a third.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
 	os.Exit(m.Run())
 }
 
-// TestWorlds: over many seeds, whatever goes wrong and whenever, what the package's doc.go lists holds after each step,
-// and all comes to rest when nothing more goes wrong.
+// TestWorlds runs each world with many seeds. The invariants listed in doc.go must hold after every step, and the
+// system must converge once the faults stop.
 func TestWorlds(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(worlds)) {
 		opt := worlds[name]
@@ -111,7 +113,7 @@ func (w *World) add(o *World) {
 	}
 }
 
-// TestSameSeedSameTrace is I14.
+// TestSameSeedSameTrace checks that the simulation is deterministic (I14).
 func TestSameSeedSameTrace(t *testing.T) {
 	opt := worlds["all"]
 	opt.Trace = true

@@ -11,7 +11,7 @@ import (
 	"stadion/core/state"
 )
 
-// storeModel is what the store holds, as values that never went through the codec: what was committed, in tables.
+// storeModel holds the committed rows as values that never passed through the codec.
 type storeModel struct{ rows map[string]state.Write }
 
 func newStoreModel() *storeModel { return &storeModel{rows: map[string]state.Write{}} }
@@ -35,7 +35,7 @@ func (s *storeModel) instance(id core.InstanceID) *core.Instance {
 	return nil
 }
 
-// of lists the keys of a table in order.
+// of returns the sorted keys of a table.
 func (s *storeModel) of(t state.Table) (out []string) {
 	for k := range s.rows {
 		if strings.HasPrefix(k, string(t)+"/") {
@@ -46,8 +46,8 @@ func (s *storeModel) of(t state.Table) (out []string) {
 	return out
 }
 
-// differs compares with rows that came by another way; empty when they are the same. The root group exists without
-// a row.
+// differs describes the differences between the model and rows, or returns "" if there are none. The root group may
+// exist without a row.
 func (s *storeModel) differs(rows []state.Write) string {
 	if s.equals(rows) {
 		return ""
@@ -72,7 +72,7 @@ func (s *storeModel) differs(rows []state.Write) string {
 	return strings.Join(out, "; ")
 }
 
-// equals is differs without telling how.
+// equals reports whether the model matches rows, without describing the differences.
 func (s *storeModel) equals(rows []state.Write) bool {
 	n := 0
 	for _, wr := range rows {
@@ -88,7 +88,7 @@ func (s *storeModel) equals(rows []state.Write) bool {
 	return n == len(s.rows)
 }
 
-// sameValue compares two values in depth; empty and absent lists and maps are the same.
+// sameValue compares two values deeply. It treats nil and empty slices and maps as equal.
 func sameValue(a, b reflect.Value) bool {
 	if !a.IsValid() || !b.IsValid() || a.Type() != b.Type() {
 		return a.IsValid() == b.IsValid() && !a.IsValid()

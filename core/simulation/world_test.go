@@ -11,25 +11,25 @@ import (
 	"stadion/core/store"
 )
 
-// Options say how much happens in a world, and what goes wrong.
+// Options configure the size of a world and the faults that occur in it.
 type Options struct {
 	Agents  int
-	Actions int   // changes by clients while there are faults
-	Span    int64 // virtual milliseconds of faults
-	Quiet   int64 // virtual milliseconds to come to rest afterwards
+	Actions int   // client requests during the fault period
+	Span    int64 // duration of the fault period in virtual milliseconds
+	Quiet   int64 // virtual milliseconds that the system then has to converge
 
 	Crashes bool // the leader dies between any two effects (F1)
-	Zombies bool // leaders that do not know that they were replaced: stopped, cut off, handed over (F3, F5, F6, F7)
+	Zombies bool // leaders are replaced while suspended or cut off, or hand over (F3, F5, F6, F7)
 	Store   bool // commits are slow or end with an unknown outcome (F8, F9)
-	Losses  bool // agents go out of sight, come back, go for good (F16, F17)
+	Losses  bool // agents become unreachable, return, or are removed (F16, F17)
 	Network bool // streams break, masters fail over, kills and acknowledgements get lost (F15, D-25)
-	Updates bool // updates come again and late, of unknown tasks and of unknown form (F20)
+	Updates bool // updates are duplicated, late, or for unknown tasks and ID formats (F20)
 	Clocks  bool // clocks of different servers are up to an hour apart and lose time in a pause (F4)
 	Rot     bool // stored rows become unreadable (F14)
-	Failing bool // tasks fail and get sick
+	Failing bool // tasks fail and become unhealthy
 	Engines bool // there is a second engine with agents of its own
 	Jobs    bool // scheduled jobs and workflows run beside the apps, while a zone changes its offset
-	Trace   bool // note what every batch does, and keep all notes (I14)
+	Trace   bool // record every batch and keep the full trace (I14)
 
 	Kubernetes bool     // the second engine is Kubernetes, with the faults of kubernetes_test.go
 	Drains     bool     // clients drain agents (U-25)
@@ -39,15 +39,15 @@ type Options struct {
 // World is one run. It is deterministic: the same seed and options give the same trace (I14).
 type World struct {
 	Seed    uint64
-	Failure string // the first broken invariant, empty when all hold
+	Failure string // the first violated invariant, or empty
 	Lives   int
-	Deaths  map[string]int // by boundary
+	Deaths  map[string]int // crashes per crash point
 	Seen    map[string]int // effects of Kubernetes faults, drains and pool losses
 	Commits int
 	Steps   int
-	Runs    int // of jobs
-	Refused int // calls of stale leaders that the master refused
-	Fenced  int // commits of stale leaders that the store refused
+	Runs    int // job runs
+	Refused int // calls of stale leaders that the master rejected
+	Fenced  int // commits of stale leaders that the store rejected
 
 	opt        Options
 	rnd        *rand.Rand
@@ -55,30 +55,30 @@ type World struct {
 	start      core.Timestamp
 	faults     bool
 	blindUntil core.Timestamp // until then, the leader has no network path to the tasks
-	moved      bool           // a task or a durable row changed since the last look
+	moved      bool           // a task or a durable row changed since the last check
 
 	disk    *store.Memory
 	durable *storeModel
-	open    *machine.Batch // a batch whose outcome nobody knows, of the server that held the fence
-	fault   store.Fault    // of a transaction to come
-	faultIn int            // transactions before it
-	fatal   bool           // it is the last thing that the process meets
+	open    *machine.Batch // a leader's batch whose outcome is unknown
+	fault   store.Fault    // fault of an upcoming transaction
+	faultIn int            // transactions before the fault
+	fatal   bool           // the fault crashes the process
 
 	masters []*master // one for each engine
 	lead    *server   // holds the newest fence
 	servers []*server
 	client  *client
 	checker *checker
-	jobs    *jobChecker // nil without
+	jobs    *jobChecker // nil unless Options.Jobs is set
 
-	notes  []string // the last ones
+	notes  []string // the most recent trace lines
 	digest uint64
 }
 
-// keptNotes bounds the notes that a failure shows.
+// keptNotes is the maximum number of trace lines that a failure shows.
 const keptNotes = 60
 
-// agents are those of all engines.
+// agents returns the agents of all engines.
 func (w *World) agents() (all []*agent) {
 	for _, m := range w.masters {
 		all = append(all, m.agents...)
@@ -104,7 +104,7 @@ func (w *World) task(id core.TaskID) *Task {
 	return nil
 }
 
-// Run lets a world live: faults first, then quiet, then the judgement.
+// Run simulates a fault period and a quiet period, and then checks the final state.
 func Run(seed uint64, opt Options) *World {
 	w := &World{Seed: seed, opt: opt, rnd: rand.New(rand.NewPCG(seed, 42)), faults: true, disk: store.NewMemory(),
 		durable: newStoreModel(), Deaths: map[string]int{}, Seen: map[string]int{}}
@@ -164,7 +164,7 @@ func (w *World) fail(format string, args ...any) {
 	}
 }
 
-// note keeps a line of the trace.
+// note appends a line to the trace.
 func (w *World) note(format string, args ...any) {
 	line := fmt.Sprintf("%6d ", w.clock.now-w.start) + fmt.Sprintf(format, args...)
 	h := fnv.New64a()
@@ -176,10 +176,10 @@ func (w *World) note(format string, args ...any) {
 	w.notes = append(w.notes, line)
 }
 
-// chance is true once in n times while there are faults of a kind.
+// chance returns true once in n calls during the fault period, if kind is set.
 func (w *World) chance(kind bool, n int) bool { return kind && w.faults && w.rnd.IntN(n) == 0 }
 
-// sometime plans n faults at random times.
+// sometime schedules n calls of do at random times in the fault period, if kind is set.
 func (w *World) sometime(kind bool, n int, do func()) {
 	if !kind {
 		return
@@ -211,7 +211,7 @@ func (w *World) planFaults() {
 	w.sometime(o.Rot, 3, w.corruptRow)
 }
 
-// heal ends the lasting faults: agents come back and clients resume what they paused. No operator ends safe mode.
+// heal ends the persistent faults. Agents return and clients resume paused deployments, but no operator ends safe mode.
 func (w *World) heal() {
 	for _, m := range w.masters {
 		m.heal()

@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 )
 
-// U-24: large deployments push out more of the old ones, and a snapshot keeps what it had.
+// Large deployments evict more old entries from the history, and existing snapshots are unaffected (U-24).
 func TestEndedChangesAreBounded(t *testing.T) {
 	s := New()
 	var half []core.SpecChange
@@ -30,7 +30,7 @@ func TestEndedChangesAreBounded(t *testing.T) {
 	}
 }
 
-// U-24: however many instances of a spec end in one batch, it writes no more rows than are kept.
+// A batch writes no more history rows than are retained, however many instances of a spec terminate in it (U-24).
 func TestMassKillWritesFewRows(t *testing.T) {
 	s := New()
 	for range 1000 {

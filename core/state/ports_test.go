@@ -7,7 +7,8 @@ import (
 	"stadion/core"
 )
 
-// BenchmarkPutSpecPorts: replacing an app costs the same however many others have service ports (G3, G8).
+// BenchmarkPutSpecPorts shows that the cost of replacing an app is independent of the number of apps with service ports
+// (G3, G8).
 func BenchmarkPutSpecPorts(b *testing.B) {
 	for _, apps := range []int{10, 10_000} {
 		b.Run(fmt.Sprint(apps), func(b *testing.B) {

@@ -32,8 +32,8 @@ func drawInstance(t *rapid.T, n int) *core.Instance {
 	return i
 }
 
-// TestCountsFollow: whatever is put and removed, the counters that are kept equal a fresh count, the waiting set equals
-// the scheduled instances, and instances of one spec are never mixed with those of another whose name begins alike.
+// TestCountsFollow checks after random changes that the counters match a recount and that the waiting set holds exactly
+// the scheduled instances. Specs whose names share a prefix must be kept apart.
 func TestCountsFollow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
@@ -78,7 +78,7 @@ func TestCountsFollow(t *testing.T) {
 	})
 }
 
-// TestSnapshotsStand: a snapshot shows the state of its moment for ever.
+// TestSnapshotsStand checks that later changes never affect a snapshot.
 func TestSnapshotsStand(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
@@ -108,8 +108,8 @@ func TestSnapshotsStand(t *testing.T) {
 	})
 }
 
-// TestJournal: one write per changed row, the last value wins, rows that are derived are not written, and what was
-// written rebuilds the state (I13).
+// TestJournal checks that each changed row is written once with its last value, that derived rows are not written, and
+// that the writes rebuild the state (I13).
 func TestJournal(t *testing.T) {
 	s := New()
 	waiting := &core.Instance{ID: core.NewInstanceID("/a", "1"), Spec: "/a"}
@@ -165,8 +165,8 @@ func TestJournal(t *testing.T) {
 	}
 }
 
-// TestJournalOfShortLives: a deployment that begins and ends in one batch leaves nothing to write, whatever else is in
-// it; one that was written is deleted (E.1.14).
+// TestJournalOfShortLives checks that a deployment that starts and completes within one batch writes no row, while one
+// that was already stored is deleted (E.1.14).
 func TestJournalOfShortLives(t *testing.T) {
 	names := func(s *State) (out []string) {
 		if n, writes := s.Pending(), s.Flush(); n == len(writes) {
@@ -204,8 +204,8 @@ func TestJournalOfShortLives(t *testing.T) {
 	}
 }
 
-// TestMissingVersion: a current pointer without its version falls back to the newest stored one, else the spec stays
-// out of the tree and is reported (F14).
+// TestMissingVersion checks that a spec whose current version is missing falls back to its newest stored version. If
+// there is none, the spec is left out of the tree and reported (F14).
 func TestMissingVersion(t *testing.T) {
 	s := New()
 	for _, w := range []Write{{TableSpec, "/a", core.Timestamp(9)},
@@ -225,7 +225,7 @@ func TestMissingVersion(t *testing.T) {
 	}
 }
 
-// TestRootAt: the tree at an earlier version is the present one with later updates undone (behaviour.md 1.9, D-22).
+// TestRootAt checks that an earlier tree is reconstructed by undoing the later updates (behaviour.md 1.9, D-22).
 func TestRootAt(t *testing.T) {
 	s := New()
 	put := func(v core.Timestamp, id core.PathID, from core.Timestamp) {
@@ -255,7 +255,8 @@ func TestRootAt(t *testing.T) {
 	}
 }
 
-// TestFreeServicePort: what is watched answers like a search, whatever comes and goes (behaviour 1.6).
+// TestFreeServicePort checks that the index of free ports agrees with a linear search after random changes (behaviour
+// 1.6).
 func TestFreeServicePort(t *testing.T) {
 	const from, to = 100, 120
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -287,13 +288,13 @@ func TestFreeServicePort(t *testing.T) {
 	}
 }
 
-// TestSnapshotCopiesEveryMap: a map that Snapshot leaves out is empty for all readers.
+// TestSnapshotCopiesEveryMap checks that Snapshot omits no map. An omitted map would appear empty to all readers.
 func TestSnapshotCopiesEveryMap(t *testing.T) {
 	seen := 0
 	var walk func(path string, v reflect.Value)
 	walk = func(path string, v reflect.Value) {
 		if strings.HasSuffix(v.Type().PkgPath(), "/btree") {
-			if seen++; v.IsZero() { // a copy has an id, even an empty one
+			if seen++; v.IsZero() { // even an empty copy has an ID
 				t.Errorf("%s is not copied", path)
 			}
 		} else if v.Kind() == reflect.Struct {

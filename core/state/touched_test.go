@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// shown is all that readers see of a spec.
+// shown returns everything that readers can see of a spec.
 func shown(s *Snapshot, id core.PathID) string {
 	spec, _ := s.Spec(id)
 	failure, _ := s.Failure(id)
@@ -26,8 +26,8 @@ func shown(s *Snapshot, id core.PathID) string {
 	return text
 }
 
-// TestTouched: whenever what is seen of a spec changes its revision moves, and it never comes back; that of a spec
-// nobody touched stays (P15: encoded lists rest on it).
+// TestTouched checks that a spec gets a new, unique revision whenever its visible state changes, and that untouched
+// specs keep theirs. The cache of encoded lists depends on this (P15).
 func TestTouched(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
@@ -89,7 +89,7 @@ func TestTouched(t *testing.T) {
 	})
 }
 
-// TestTouchedByLoading: rows that were loaded have revisions too.
+// TestTouchedByLoading checks that loaded rows have revisions too.
 func TestTouchedByLoading(t *testing.T) {
 	first := New()
 	first.PutSpec(&core.App{ID: "/a", Version: 1})

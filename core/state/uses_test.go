@@ -10,8 +10,8 @@ import (
 	"stadion/core"
 )
 
-// TestUsesFollow (D-22): whatever is put, replaced and removed, the uses of versions that are kept equal a fresh count,
-// and a version that loses its last use makes its spec aged.
+// TestUsesFollow checks after random changes that the reference counts of versions match a recount, and that a spec is
+// queued for retention when a version loses its last reference (D-22).
 func TestUsesFollow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()

@@ -36,7 +36,7 @@ func archive(t *testing.T, raw []byte) *Archive {
 	return a
 }
 
-// change makes a state that shares some rows with fill's, lacks some and has others.
+// change modifies the state from fill so that some rows are unchanged, some are replaced and some are new.
 func change(st *state.State) {
 	st.PutSpec(app("/later", stamp+1))
 	st.PutSpec(app("/g/old.dotted", stamp+2))
@@ -46,7 +46,7 @@ func change(st *state.State) {
 	st.SetFrameworkID(core.Mesos, "f-2")
 }
 
-// A restored store is what was backed up, whatever came since, in one transaction or through the redo log.
+// A restore undoes all changes since the backup, whether it uses one transaction or the redo log.
 func TestBackupAndRestore(t *testing.T) { // behaviour 1.11
 	for _, ops := range []int{DefaultMaxTxnOps, 8} {
 		each(t, func(t *testing.T, open func(Options) *Store) {
@@ -106,7 +106,7 @@ func TestRestoreIntoNothing(t *testing.T) {
 	})
 }
 
-// A process that dies anywhere in a restore leaves the old state or the new one.
+// A crash at any point of a restore leaves either the old state or the new state.
 func TestRestoreIsWholeOrNothing(t *testing.T) { // F1, R2
 	o := Options{MaxTxnOps: 8}
 	for n := 1; ; n++ {
@@ -175,7 +175,7 @@ func TestRestoreNeedsTheFence(t *testing.T) { // R8
 	})
 }
 
-// A backup that falls into a large batch holds all of it.
+// A backup that is taken during a large batch contains the whole batch.
 func TestBackupInsideALargeBatch(t *testing.T) {
 	m := NewMemory()
 	o := Options{MaxTxnOps: 8}
@@ -203,7 +203,7 @@ func TestBackupInsideALargeBatch(t *testing.T) {
 	sameState(t, &again.View, &st.View)
 }
 
-// Whatever is not exactly a backup is refused before anything is touched.
+// A damaged backup is rejected before anything is changed.
 func TestDamagedBackups(t *testing.T) {
 	s := NewMemory().Open(Options{})
 	st := load(t, s)
@@ -214,7 +214,8 @@ func TestDamagedBackups(t *testing.T) {
 		bad := bytes.Clone(raw)
 		bad[n] ^= 0x40
 		if a, err := ReadBackup(bytes.NewReader(bad)); err == nil {
-			// Some bytes say the same either way: the time in the header, the distance to one of many zeros.
+			// Some bytes do not affect the contents, such as the header's timestamp or a back-reference into a run of
+			// zeros.
 			if !reflect.DeepEqual(a, archive(t, raw)) {
 				t.Errorf("byte %d of %d changed: accepted", n, len(raw))
 			}
@@ -258,7 +259,7 @@ func TestDamagedBackups(t *testing.T) {
 	}
 }
 
-// A backup of a later layout is refused (U2).
+// A backup with a newer schema is rejected (U2).
 func TestBackupOfANewerSchema(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -269,7 +270,7 @@ func TestBackupOfANewerSchema(t *testing.T) {
 	}
 }
 
-// Rows of a later version with fields this one does not know, and keys of others, come back as they were.
+// A backup preserves foreign keys, and the unknown fields of rows that a newer release wrote.
 func TestBackupKeepsWhatItDoesNotKnow(t *testing.T) { // U4, F14
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -279,7 +280,8 @@ func TestBackupKeepsWhatItDoesNotKnow(t *testing.T) { // U4, F14
 	m.Set("/marathon/v1/zero\x00key", []byte("left out"))
 	m.Set("/marathon/v1/runtime-config", []byte(`{}`))
 	var b bytes.Buffer
-	if _, n, left, err := s.Backup(context.Background(), &b); err != nil || left != 1 || n != 3 { // schema and two
+	// the schema and two rows
+	if _, n, left, err := s.Backup(context.Background(), &b); err != nil || left != 1 || n != 3 {
 		t.Fatalf("%d keys, %d left out: %v", n, left, err)
 	}
 	to := NewMemory()
@@ -319,7 +321,7 @@ func TestRuntimeConfigurationIsTakenOnce(t *testing.T) { // behaviour 1.11
 	})
 }
 
-// rewrite makes another archive out of one.
+// rewrite returns a copy of an archive with edit applied to each entry.
 func rewrite(t *testing.T, raw []byte, edit func(*tar.Header, []byte) (*tar.Header, []byte)) []byte {
 	t.Helper()
 	packed, err := gzip.NewReader(bytes.NewReader(raw))
@@ -359,7 +361,7 @@ func rewrite(t *testing.T, raw []byte, edit func(*tar.Header, []byte) (*tar.Head
 	return b.Bytes()
 }
 
-// A small log that begins with a deletion is not taken for a compressed one.
+// A small redo log that begins with a deletion is not mistaken for a compressed one.
 func TestLogThatBeginsWithADeletion(t *testing.T) { // F1
 	for _, kind := range []opKind{opPut, opDelete, opDeleteTree} {
 		ops := []op{{kind, "/p/v1/a", []byte{}}, {opPut, "/p/v1/b", []byte("b")}}
@@ -377,8 +379,8 @@ func TestLogThatBeginsWithADeletion(t *testing.T) { // F1
 	}
 }
 
-// TestRestoreKeepsVolumes: a backup that is older than an app with volumes is no reason to destroy them. Their
-// instances stay, kept for nobody; those that were to be freed still are, and what holds no data goes.
+// TestRestoreKeepsVolumes checks that restoring a backup older than a resident app does not destroy the app's volumes.
+// Their instances are kept as orphaned, pending releases stay pending, and instances without data are removed.
 func TestRestoreKeepsVolumes(t *testing.T) {
 	each(t, func(t *testing.T, open func(Options) *Store) {
 		s := open(Options{})
@@ -418,8 +420,8 @@ func TestRestoreKeepsVolumes(t *testing.T) {
 	})
 }
 
-// TestRestoreKeepsTheFramework: a backup from before the first registration does not take the id away, without which no
-// server starts beside instances.
+// TestRestoreKeepsTheFramework checks that restoring a backup from before the first registration keeps the framework
+// ID. A server does not start if it has instances but no framework ID.
 func TestRestoreKeepsTheFramework(t *testing.T) {
 	each(t, func(t *testing.T, open func(Options) *Store) {
 		s := open(Options{})

@@ -8,7 +8,7 @@ import (
 	"stadion/core/state"
 )
 
-// whole are values of types whose fields exclude each other.
+// whole holds sample values for the types whose fields are mutually exclusive.
 var whole = map[reflect.Type]any{
 	reflect.TypeFor[core.EnvValue](): core.EnvValue{Secret: "s"},
 	reflect.TypeFor[core.Limit]():    core.Limit{Unlimited: true},
@@ -60,8 +60,8 @@ func fillAll(v reflect.Value) {
 	}
 }
 
-// I13: no field of any stored kind gets lost, one added later included. D-31: the stamps of pods, which their API
-// object does not show, are among them.
+// TestNoFieldIsLost checks that every field of every stored type survives a round trip, including fields that are added
+// later (I13). This covers the version timestamps of pods, which the API does not show (D-31).
 func TestNoFieldIsLost(t *testing.T) {
 	app, pod, group, root := &core.App{}, &core.Pod{}, &core.Group{}, &core.RootVersion{}
 	d, f, i := &core.Deployment{}, &core.TaskFailure{}, &core.Instance{}

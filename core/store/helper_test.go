@@ -15,7 +15,8 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// each runs a test on the twin and on a real etcd. open begins a new term, which ends the one before.
+// each runs a test against the in-memory store and against a real etcd. Calling open begins a new term and ends the
+// previous one.
 func each(t *testing.T, f func(t *testing.T, open func(Options) *Store)) {
 	t.Run("memory", func(t *testing.T) { f(t, NewMemory().Open) })
 	t.Run("etcd", func(t *testing.T) {
@@ -24,7 +25,7 @@ func each(t *testing.T, f func(t *testing.T, open func(Options) *Store)) {
 	})
 }
 
-// lead makes a leader key, as an election does.
+// lead creates a leader key, as an election does.
 func lead(t testing.TB, c *clientv3.Client) Fence {
 	t.Helper()
 	const key = "/marathon/v1/leader/test"
@@ -55,7 +56,7 @@ func commit(t testing.TB, s *Store, seq uint64, st *state.State) {
 	}
 }
 
-// stamp is a fixed moment; tests add to it.
+// stamp is the fixed base time of the tests.
 const stamp = core.Timestamp(1763699216123)
 
 func app(id core.PathID, v core.Timestamp) *core.App {
@@ -131,13 +132,13 @@ func sameState(t *testing.T, got, want *state.View) {
 	}
 }
 
-// counting is a backend that records what each transaction asks for.
+// counting is a backend that records the number and size of transactions.
 type counting struct {
 	backend
 	mu            sync.Mutex
 	txns          int
-	ops, bytes    int // largest
-	value         int // largest
+	ops, bytes    int // maximum per transaction
+	value         int // size of the largest value
 	beforeEachTxn func(n int) error
 }
 

@@ -12,7 +12,7 @@ import (
 	"stadion/core/state"
 )
 
-// packed is an instance in which every field is set that the packed form holds.
+// packed returns an instance that sets every field of the binary encoding.
 func packed(spec core.PathID, n int) *core.Instance {
 	i := &core.Instance{}
 	fillAll(reflect.ValueOf(i).Elem())
@@ -37,8 +37,8 @@ func pack1(t *testing.T, i *core.Instance) (key string, raw []byte) {
 	return keys[0], raw
 }
 
-// I13: an instance comes out of the packed form as it went in; what that form cannot hold is not packed. A field that
-// is added to core.Instance and forgotten here fails this test.
+// TestPackedInstances checks that instances survive the binary encoding, and that it is not used for instances that it
+// cannot represent (I13). The test fails if a new field of core.Instance is missing from the encoding.
 func TestPackedInstances(t *testing.T) {
 	odd := func(edit func(i *core.Instance)) *core.Instance {
 		i := instance("/team/service", 3)
@@ -74,7 +74,8 @@ func TestPackedInstances(t *testing.T) {
 			i.Tasks[0].Status.Check = &core.CheckResult{ExitCode: new(3)}
 		}), false},
 	} {
-		for _, sh := range []*interned{nil, some, some} { // the second time the agent is known
+		// on the second use of the cache, the agent is already interned
+		for _, sh := range []*interned{nil, some, some} {
 			key, raw := pack1(t, c.i)
 			if (raw[0] == packInstance) != c.packed {
 				t.Errorf("%s: packed %v", name, raw[0] == packInstance)
@@ -90,8 +91,8 @@ func TestPackedInstances(t *testing.T) {
 	}
 }
 
-// F14: a damaged row is an error, never a panic and never half an instance; with a byte missing or more it is never
-// taken for whole.
+// A damaged row yields an error, never a panic or a partial instance. Truncated rows and rows with trailing bytes are
+// always rejected (F14).
 func TestDamagedPackedRows(t *testing.T) {
 	for _, i := range []*core.Instance{packed("/a", 1), instance("/a", 2)} {
 		key, raw := pack1(t, i)
@@ -121,7 +122,7 @@ func TestDamagedPackedRows(t *testing.T) {
 	}
 }
 
-// The places of words are stored: each of them is for ever.
+// The indexes of the words are stored in rows, so they must never change.
 func TestWordsStay(t *testing.T) {
 	for n, w := range map[int]string{0: "", 1: "*", 6: "Running", 18: "Decommissioned", 21: "TASK_RUNNING",
 		32: "TASK_UNKNOWN", 33: "IPv4", 35: "RECONCILIATION", 43: "MASTER_DISCONNECTED"} {
@@ -155,7 +156,7 @@ func BenchmarkPackInstance(b *testing.B) {
 	}
 }
 
-// TestTextsLikeUUIDs: roles, hosts and messages that are nearly a UUID or an address come back as they were.
+// TestTextsLikeUUIDs checks that strings that resemble a UUID or an IP address survive a round trip unchanged.
 func TestTextsLikeUUIDs(t *testing.T) {
 	const uuid = "0123abcd-0123-4567-89ab-0123456789ab"
 	texts := []string{"", "1.2.3.4", "01.2.3.4", "1.2.3.04", "1.2.3.4%x", "1::1.2.3.4", "0::ffff:1.2.3.4", "1.2.3"}

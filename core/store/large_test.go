@@ -12,7 +12,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// big is a group of n apps as one update: versions, pointers, a root version and a deployment that name them all.
+// big adds a group of n apps in one update, with their versions, current pointers, a root version and a deployment.
 func big(st *state.State, n int) {
 	root := &core.RootVersion{Version: stamp}
 	d := &core.Deployment{ID: "big", Version: stamp, StartedAt: stamp, Steps: []core.Step{{}}}
@@ -27,7 +27,7 @@ func big(st *state.State, n int) {
 	st.PutDeployment(d)
 }
 
-// I12, D-38, D-21: no transaction and no value passes its limit, whatever the size of the change.
+// No transaction and no value exceeds its size limit, however large the change (I12, D-38, D-21).
 func TestLargeBatchKeepsTheLimits(t *testing.T) {
 	each(t, func(t *testing.T, open func(Options) *Store) {
 		s := open(Options{})
@@ -49,7 +49,7 @@ func TestLargeBatchKeepsTheLimits(t *testing.T) {
 	})
 }
 
-// An etcd takes a batch of NestedOps operations as one transaction, and one more as several (I12).
+// A batch of NestedOps operations is one etcd transaction, and a larger batch is split into several (I12).
 func TestNestedTransaction(t *testing.T) {
 	const limit = 20
 	for _, c := range []struct{ rows, txns int }{{limit - 1, 1}, {limit, 1}, {NestedOps(limit) - 1, 1},
@@ -71,7 +71,7 @@ func TestNestedTransaction(t *testing.T) {
 	}
 }
 
-// D-38: a value beyond MaxValue stands in parts, which come and go with it.
+// A value larger than MaxValue is stored in parts, which are written and deleted together with it (D-38).
 func TestValueInParts(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -118,7 +118,7 @@ func TestValueInParts(t *testing.T) {
 	}
 }
 
-// F1, D-21: a leader that dies at any transaction of a large batch leaves all of it or nothing.
+// A crash at any transaction of a large batch leaves either the whole batch or none of it (F1, D-21).
 func TestCrashInsideLargeBatch(t *testing.T) {
 	all, none := 0, 0
 	for at := 1; ; at++ {
@@ -173,7 +173,7 @@ func TestCrashInsideLargeBatch(t *testing.T) {
 	}
 }
 
-// F1: a crash during the recovery of a crash.
+// A batch stays atomic if the recovery from a crash also crashes (F1).
 func TestCrashDuringRecovery(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{MaxTxnOps: 16})
@@ -209,7 +209,7 @@ func TestCrashDuringRecovery(t *testing.T) {
 	}
 }
 
-// An etcd with smaller limits than the defaults is noticed and served.
+// The store detects and adapts to an etcd whose limits are below the defaults.
 func TestSmallerServerLimits(t *testing.T) {
 	c := etcdtest.Start(t, func(cfg *embed.Config) { cfg.MaxTxnOps, cfg.MaxRequestBytes = 20, 400<<10 }).Client(t)
 	s := New(c, lead(t, c), Options{})

@@ -19,7 +19,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// F14: rows that cannot be read are left alone and reported; the rest goes on.
+// Unreadable rows are reported and left unchanged, and the other rows are loaded (F14).
 func TestCorruptRowsAreQuarantined(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -40,7 +40,7 @@ func TestCorruptRowsAreQuarantined(t *testing.T) {
 		"instances/noid":                  `{"v":1,"cond":"Running"}`,
 		"deployments/d":                   `[]`,
 		"deployments/e":                   string(partsHead(3)),
-		// What no leader could match against offers in time: an earlier release took it.
+		// An earlier release accepted these constraints, but they are too expensive to match against offers.
 		"apps/dear/2026-01-01T00:00:00.000Z": `{"id":"/dear","version":"2026-01-01T00:00:00.000Z","constraints":[` +
 			dear + `]}`,
 		"pods/dear/2026-01-01T00:00:00.000Z": `{"pod":{"id":"/dear","version":"2026-01-01T00:00:00.000Z","scheduling":{"placement":{"constraints":[` +
@@ -93,7 +93,7 @@ func TestCorruptRowsAreQuarantined(t *testing.T) {
 	}
 }
 
-// U4: fields of a later version are written back when the row is written again.
+// Fields that a newer release added are preserved when the row is rewritten (U4).
 func TestUnknownFieldsSurvive(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -101,7 +101,7 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	fill(st)
 	commit(t, s, 1, st)
 	raw := func(key string) string { return at(m, key) }
-	// an instance with such a field is not packed
+	// An instance with an unknown field is stored as JSON.
 	fields, err := encodeJSON(state.Write{Value: instance("/g/old.dotted", 1)})
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	sameState(t, &load(t, m.Open(Options{})).View, &st.View)
 }
 
-// behaviour 1.11, R14: what a later version wrote is not touched.
+// A store with an incompatible newer schema is rejected (behaviour 1.11, R14).
 func TestNewerSchemaIsRefused(t *testing.T) {
 	m := NewMemory()
 	m.Set("/marathon/v1/schema", []byte(`{"version":3}`))
@@ -148,8 +148,7 @@ func TestNewerSchemaIsRefused(t *testing.T) {
 	}
 }
 
-// R14, U1: a later layout that says that this one can read it is worked on and left as it is; an older one is brought
-// up.
+// A newer schema that declares this release a reader is used and left unchanged. An older schema is upgraded (R14, U1).
 func TestSchemaMovesOneVersion(t *testing.T) {
 	for _, c := range []struct{ found, left string }{
 		{`{"version":3,"readers":2}`, `{"version":3,"readers":2}`},
@@ -165,7 +164,7 @@ func TestSchemaMovesOneVersion(t *testing.T) {
 	}
 }
 
-// behaviour 1.10: a current version that is gone falls back to the newest stored one, and is reported.
+// A missing current version is reported and replaced by the newest stored version (behaviour 1.10).
 func TestMissingVersionFallsBack(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -202,7 +201,7 @@ func TestLoadTenThousandRows(t *testing.T) {
 	}
 }
 
-// performance P10: at most 400 bytes per running instance, key and etcd's own overhead aside.
+// A running instance takes at most 400 bytes, not counting etcd's overhead (performance P10).
 func TestInstanceRowIsSmall(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -217,7 +216,7 @@ func TestInstanceRowIsSmall(t *testing.T) {
 	}
 }
 
-// F10: a full etcd takes no writes, says so, and heals without a new term.
+// A full etcd rejects writes with ErrNoSpace, and the store recovers without a new term (F10).
 func TestNoSpace(t *testing.T) {
 	srv := etcdtest.Start(t, func(cfg *embed.Config) { cfg.QuotaBackendBytes = 4 << 20 })
 	c := srv.Client(t)
@@ -255,7 +254,7 @@ func TestNoSpace(t *testing.T) {
 	})
 }
 
-// F11, P14: compaction forgets history and nothing else.
+// Compaction discards only old revisions (F11, P14).
 func TestCompaction(t *testing.T) {
 	c := etcdtest.Start(t).Client(t)
 	s := New(c, lead(t, c), Options{})
@@ -279,7 +278,7 @@ func TestCompaction(t *testing.T) {
 	}
 }
 
-// asked notes at which revisions a backend is read and compacted.
+// asked records the revisions at which a backend is read and compacted.
 type asked struct {
 	backend
 	scans, compactions []int64
@@ -295,7 +294,7 @@ func (a *asked) compact(_ context.Context, rev int64) error {
 	return nil
 }
 
-// All pages of a load are of one revision: of the first (R1).
+// All pages of a load are read at the revision of the first page (R1).
 func TestLoadIsOfOneRevision(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -306,7 +305,7 @@ func TestLoadIsOfOneRevision(t *testing.T) {
 	commit(t, s, 1, st)
 	a := &asked{backend: m}
 	load(t, newStore(a, s.fence, Options{PageSize: 4}.withDefaults()))
-	pages := a.scans[1:] // the first looks for a redo log
+	pages := a.scans[1:] // the first scan looks for a redo log
 	if len(pages) < 3 || pages[0] != 0 {
 		t.Fatalf("read at %v", pages)
 	}
@@ -317,7 +316,7 @@ func TestLoadIsOfOneRevision(t *testing.T) {
 	}
 }
 
-// Watchers have one interval to catch up: what is compacted is what was old at the call before (F11).
+// Compaction uses the revision of the previous call, so that watchers have one interval to catch up (F11).
 func TestCompactionLeavesAnInterval(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -338,7 +337,7 @@ func TestCompactionLeavesAnInterval(t *testing.T) {
 	}
 }
 
-// P14, F11: much written makes a compaction due; it begins anew with each.
+// A compaction is due after CompactBytes were written, and each compaction resets the count (P14, F11).
 func TestGrown(t *testing.T) {
 	s := NewMemory().Open(Options{})
 	st := load(t, s)
@@ -358,13 +357,13 @@ func TestGrown(t *testing.T) {
 	}
 }
 
-// at is the stored value of a key.
+// at returns the stored value of a key.
 func at(m *Memory, key string) string {
 	v, _ := m.data.Get("/marathon/v1/" + key)
 	return string(v)
 }
 
-// F14: reports are bounded, but not those that keep tasks and volumes alive.
+// The number of reported unreadable rows is limited, except for the rows whose reports protect tasks and volumes (F14).
 func TestEveryUnreadInstanceIsReported(t *testing.T) {
 	m := NewMemory()
 	load(t, m.Open(Options{}))

@@ -13,11 +13,12 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// writeRelease makes the store of the present layout anew; do it once per layout, before its release, and never again.
+// writeRelease regenerates the test store of the current schema. Use it once per schema, before its release, and never
+// afterward.
 var writeRelease = flag.Bool("release", false, "write testdata/releases/schema-<version>.tar.gz")
 
-// TestReleasedStores: what each released layout stored is read, all of it, and written back with all its fields (U2,
-// R14).
+// TestReleasedStores checks that every row of each released schema can be read and written back with all its fields
+// (U2, R14).
 func TestReleasedStores(t *testing.T) {
 	if *writeRelease {
 		release(t)
@@ -63,7 +64,7 @@ func TestReleasedStores(t *testing.T) {
 	}
 }
 
-// checkReleasedRow: the row is known in all its fields, and comes out with each of them as it was.
+// checkReleasedRow checks that a row has no unknown fields and that re-encoding it preserves every field.
 func checkReleasedRow(t *testing.T, file, key string, raw []byte) {
 	t.Helper()
 	w, unknown, err := decodeRow(key, raw, nil)
@@ -76,7 +77,7 @@ func checkReleasedRow(t *testing.T, file, key string, raw []byte) {
 		t.Errorf("%s, %s: %v", file, key, err)
 		return
 	}
-	if i, ok := w.Value.(*core.Instance); ok { // its form may be another one now
+	if i, ok := w.Value.(*core.Instance); ok { // the encoding of instances may have changed
 		if back, _, err := decodeRow(key, again, nil); err != nil || !reflect.DeepEqual(back.Value, w.Value) {
 			t.Errorf("%s, %s: %+v becomes %+v (%v)", file, key, i, back.Value, err)
 		}
@@ -89,7 +90,7 @@ func checkReleasedRow(t *testing.T, file, key string, raw []byte) {
 		}
 	}
 	var was, is map[string]any
-	if json.Unmarshal(raw, &was) != nil { // no object: the framework id, a health flag
+	if json.Unmarshal(raw, &was) != nil { // not an object, such as the framework ID or a health flag
 		if string(again) != string(raw) {
 			t.Errorf("%s, %s: %s becomes %s", file, key, raw, again)
 		}

@@ -10,7 +10,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// fill makes one row or more of every durable kind.
+// fill creates at least one row of every durable kind.
 func fill(st *state.State) {
 	st.PutGroup(&core.Group{ID: "/", Version: stamp})
 	st.PutGroup(&core.Group{ID: "/g", Dependencies: []core.PathID{"/web"}, Version: stamp})
@@ -116,7 +116,7 @@ func TestSecondLeaderWins(t *testing.T) {
 	})
 }
 
-// F7: a writer that holds our very fence but is not us is noticed by the sequence.
+// The sequence number reveals another writer that uses the same fence (F7).
 func TestForeignSequenceEndsTheTerm(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})
@@ -182,7 +182,7 @@ func TestUnknownOutcomeIsResolved(t *testing.T) {
 	}
 }
 
-// F9 on a real etcd: the request passes, its answer is lost.
+// TestUnknownOutcomeOnTheWire checks a request that reaches a real etcd but whose response is lost (F9).
 func TestUnknownOutcomeOnTheWire(t *testing.T) {
 	srv := etcdtest.Start(t)
 	proxy := etcdtest.NewProxy(t, srv.Endpoint)

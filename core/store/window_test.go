@@ -9,7 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// read goes through sorted keys as through etcd, and counts the keys that etcd would have to look at.
+// read scans sorted keys as etcd would. It returns the keys read, the number of keys that etcd would examine, and the
+// number of requests.
 func (w *window) read(keys []string, limit int) (got []string, seen, asked int) {
 	for {
 		lo, hi := sort.SearchStrings(keys, w.from), sort.SearchStrings(keys, w.to)
@@ -29,7 +30,7 @@ func (w *window) read(keys []string, limit int) (got []string, seen, asked int) 
 	}
 }
 
-// No key of a range is left out or read twice, whatever the keys are.
+// Every key of a range is read exactly once, for any set of keys.
 func TestWindowReadsAll(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		letters := rapid.SampledFrom([]string{"ab", "0123456789abcdef/", "\x00\x01\xfe\xff"}).Draw(t, "letters")
@@ -47,12 +48,12 @@ func TestWindowReadsAll(t *testing.T) {
 	})
 }
 
-// A load costs about its rows, not their square (P23, P27).
+// The cost of a load is linear in the number of rows, not quadratic (P23, P27).
 func TestWindowIsNarrow(t *testing.T) {
 	const rows, limit = 200_000, 1000
 	for name, x := range map[string]struct {
 		key           func(n int) string
-		seen, queries int // at most, per row and per page
+		seen, queries int // maximum keys examined per row, and requests per page
 	}{
 		"one large app": {func(n int) string {
 			return fmt.Sprintf("/r/instances/big/%08x", uint32(n)*2654435761)
