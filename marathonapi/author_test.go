@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// U-24: address and kind of the client are kept with a version, and Marathon's answers do not show them.
+// U-24: the client's address and type are stored with a version, but do not appear in Marathon's responses.
 func TestAuthor(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	for n, c := range []struct {

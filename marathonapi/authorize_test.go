@@ -19,7 +19,7 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// The users of the tests, by the letter that stands for them in the table.
+// testUsers maps the letters used in routeRights to user names.
 var testUsers = map[byte]string{'n': "none", 'v': "viewer", 'w': "owner", 'o': "operator", 'a': "admin"}
 
 func testRules(t *testing.T) *auth.Rules {
@@ -44,8 +44,8 @@ func testRules(t *testing.T) *auth.Rules {
 	return rules
 }
 
-// twoTeams is a state in which /team and /other each have an app with a task and one that waits, a pod, a group of
-// their own, a deployment and an orphaned volume.
+// twoTeams returns a state in which /team and /other each have an app with one running and one waiting instance, a pod,
+// a subgroup, a deployment and an orphaned volume.
 func twoTeams() *state.State {
 	st := state.New()
 	root := &core.RootVersion{Version: start}
@@ -75,7 +75,7 @@ func twoTeams() *state.State {
 	return st
 }
 
-// guardedServer is a server whose requests are made by whom the header X-Actor names.
+// guardedServer returns a handler that serves each request as the user named in the X-Actor header.
 func guardedServer(t *testing.T, s *Server) http.Handler {
 	t.Helper()
 	rules := testRules(t)
@@ -105,9 +105,9 @@ func askAs(h http.Handler, user, method, path, body string) *httptest.ResponseRe
 	return w
 }
 
-// routeRights says who may use a route for what belongs to /team and for what belongs to /other; all others get a 403.
+// routeRights lists the users who may call each route on objects in /team and in /other. All other users get a 403.
 var routeRights = map[string][2]string{
-	// Tasks that may not be seen do not exist: TestSandboxRights.
+	// Tasks that the user may not view are reported as not found. See TestSandboxRights.
 	"GET /v2/tasks/{task}/logs":          {"vwoa", "vwoa"},
 	"GET /v2/tasks/{task}/files":         {"vwoa", "vwoa"},
 	"GET /v2/tasks/{task}/files/{path+}": {"vwoa", "vwoa"},
@@ -223,7 +223,7 @@ var routeRights = map[string][2]string{
 
 const newApp = `"cmd": "sleep 1", "cpus": 0.1, "mem": 32`
 
-// routeBodies are bodies for what belongs to a team.
+// routeBody returns a request body for a route that targets the given team's objects.
 func routeBody(route, team string) string {
 	pod := `{"id": "/` + team + `/pod", "containers": [{"name": "c", "resources": {"cpus": 0.1, "mem": 32}, "exec": {"command": {"shell": "x"}}}]}`
 	task := "other_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000000._app.1"
@@ -241,7 +241,7 @@ func routeBody(route, team string) string {
 		return `{"cmd": "sleep 2"}`
 	case "POST /v2/groups":
 		return `{"id": "/` + team + `/fresh", "apps": [{"id": "x", ` + newApp + `}]}`
-	case "PUT /v2/groups": // what it does not name below the root would be removed: name everything but one thing
+	case "PUT /v2/groups": // anything that the body omits from its group is removed
 		return `{"id": "/` + team + `/fresh", "apps": [{"id": "x", ` + newApp + `}]}`
 	case "POST /v2/groups/{id+}":
 		return `{"id": "fresh"}`
@@ -286,7 +286,7 @@ func routePath(r *Route, team string) string {
 		"{instance}", team+"_pod.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000009").Replace(r.Pattern)
 }
 
-// TestRouteRights: every route, asked by everybody for what is theirs and what is not (S5).
+// TestRouteRights calls every route as every user, on objects of both teams (S5).
 func TestRouteRights(t *testing.T) {
 	table := Routes()
 	seen := map[string]bool{}
@@ -308,7 +308,7 @@ func TestRouteRights(t *testing.T) {
 						Leadership: alwaysLeader{make(chan string, 1)},
 						Now:        func() time.Time { return (start + 13000).Time() }})
 				w := askAs(guardedServer(t, s), user, r.Method, routePath(r, team), routeBody(key, team))
-				// What may not be seen looks as if it did not exist (U-18).
+				// Objects that the user may not view are reported as not found (U-18).
 				hidden := w.Code == http.StatusNotFound && strings.HasPrefix(r.Pattern, "/v2/status")
 				if got := w.Code != http.StatusForbidden && !hidden; got != (strings.IndexByte(want[n], letter) >= 0) {
 					t.Errorf("%s %s by %s: %d %s", r.Method, routePath(r, team), user, w.Code,
@@ -327,7 +327,7 @@ func TestRouteRights(t *testing.T) {
 	}
 }
 
-// expected are the refusals that the state of the test explains.
+// expected reports whether an error status is explained by the test's state.
 func expected(route string, status int) bool {
 	if strings.HasPrefix(route, "GET /v2/tasks/{task}/") { // with an engine: TestSandboxRights
 		return true
@@ -342,7 +342,7 @@ func expected(route string, status int) bool {
 	return false
 }
 
-// TestListsAreFiltered: a list shows what its client may view, silently (S5, http-api 1.10).
+// TestListsAreFiltered checks that lists silently omit objects that the client may not view (S5, http-api 1.10).
 func TestListsAreFiltered(t *testing.T) {
 	s, _ := stillServer(twoTeams())
 	h := guardedServer(t, s)
@@ -369,7 +369,8 @@ func TestListsAreFiltered(t *testing.T) {
 	}
 }
 
-// TestRightsGoByWhatIsTouched: ids in bodies, rollbacks, scaling, tasks and force count, not the path (S5).
+// TestRightsGoByWhatIsTouched checks that authorization depends on the affected objects, not on the URL path. It covers
+// IDs in bodies, rollbacks, scaling, tasks and force (S5).
 func TestRightsGoByWhatIsTouched(t *testing.T) {
 	app := func(id string) string { return `{"id": "` + id + `", ` + newApp + `}` }
 	other, team := "other_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000000._app.1",
@@ -400,7 +401,7 @@ func TestRightsGoByWhatIsTouched(t *testing.T) {
 		{"viewer", "PUT", "/v2/apps/team/web?dryRun=true", `{"cmd": "sleep 3"}`, false},
 		{"operator", "PUT", "/v2/apps/team/fresh", `{` + newApp + `}`, false}, // may update, not create
 		{"operator", "PUT", "/v2/groups/team", `{"apps": []}`, false},         // may update, not delete
-		// force is a right of its own
+		// force requires a separate permission
 		{"owner", "PUT", "/v2/apps/team/web?force=true", `{"cmd": "sleep 3"}`, false},
 		{"mate", "PUT", "/v2/apps/team/web?force=true", `{"cmd": "sleep 3"}`, true},
 		{"owner", "DELETE", "/v2/groups/team?force=true", "", false},
@@ -419,7 +420,7 @@ func TestRightsGoByWhatIsTouched(t *testing.T) {
 	}
 }
 
-// DELETE of an app is forced unless the client says otherwise (http-api 4.6), but not for whoever may not force.
+// Deleting an app is forced by default (http-api 4.6), but only for users who have the force permission.
 func TestDefaultForceNeedsTheRight(t *testing.T) { // S5
 	for user, forced := range map[string]bool{"owner": false, "mate": true} {
 		s, l := stillServer(twoTeams())
@@ -430,7 +431,7 @@ func TestDefaultForceNeedsTheRight(t *testing.T) { // S5
 	}
 }
 
-// The tree may change between the check of a request and its turn: the rights are judged again on the newer one.
+// The tree may change between authorizing a request and applying it, so permissions are checked again on the new tree.
 func TestRightsAreJudgedOnTheNewerTree(t *testing.T) { // S5
 	s, l := stillServer(twoTeams())
 	askAs(guardedServer(t, s), "operator", "PUT", "/v2/apps/team/web", `{"cmd": "sleep 3"}`)
@@ -445,7 +446,8 @@ func TestRightsAreJudgedOnTheNewerTree(t *testing.T) { // S5
 	}
 }
 
-// TestEventsAreFiltered: each subscriber gets the events of what it may view, and learns of its own stream (S5).
+// TestEventsAreFiltered checks that a subscriber receives only events about objects it may view and about its own
+// stream (S5).
 func TestEventsAreFiltered(t *testing.T) {
 	s, _ := stillServer(twoTeams())
 	web := httptest.NewServer(guardedServer(t, s))
@@ -469,7 +471,7 @@ func TestEventsAreFiltered(t *testing.T) {
 		{Type: "app_terminated_event", At: start, Spec: "/other/web", Body: core.AppTerminated{AppID: "/other/web"}},
 		{Type: "status_update_event", At: start, Spec: "/team/web", Body: core.StatusUpdated{AppID: "/team/web"}},
 		{Type: "group_change_success", At: start, Body: core.GroupChanged{GroupID: "/other"}},
-		{Type: "group_change_failed", At: start, Body: core.GroupChanged{GroupID: "/"}}, // holds /team
+		{Type: "group_change_failed", At: start, Body: core.GroupChanged{GroupID: "/"}}, // contains /team
 		{Type: "deployment_info", At: start, Body: core.DeploymentStep{Plan: plan("/other/web")}},
 		{Type: "deployment_success", At: start, Body: core.DeploymentEnd{Plan: plan("/other/web", "/team/web")}},
 		{Type: "app_terminated_event", At: start, Spec: "/team/web", Body: core.AppTerminated{AppID: "/team/web"}},
@@ -496,20 +498,20 @@ func TestEventsAreFiltered(t *testing.T) {
 	}
 }
 
-// TestChangesAreRecorded: every change, refused or not, says what it is about (S8); values of secret keys do not show
-// (S7).
+// TestChangesAreRecorded checks that every change, even a rejected one, is audited with its target (S8). Values of
+// secret keys are masked (S7).
 func TestChangesAreRecorded(t *testing.T) {
 	rules := testRules(t)
 	for _, c := range []struct{ user, method, path, body, id, change, field string }{
 		{"admin", "PUT", "/v2/apps/team/web", `{"env": {"A": "b"}}`, "/team/web", "update", "env"},
 		{"admin", "POST", "/v2/apps", `{"id": "/team/new", ` + newApp + `}`, "/team/new", "create", "cmd"},
-		// refused at the door
+		// rejected by the route's permission check
 		{"viewer", "PATCH", "/v2/apps", `[{"id": "/other/web", "cmd": "sleep 3"}]`, "", "", ""},
-		// refused for what it touches
+		// rejected because of the affected app
 		{"owner", "PATCH", "/v2/apps", `[{"id": "/other/web", "cmd": "sleep 3"}]`, "/other/web", "update", "cmd"},
 		{"admin", "DELETE", "/v2/apps/team/web", "", "/team/web", "remove", ""},
 		{"admin", "POST", "/v2/apps/team/web/restart", "", "/team/web", "restart", ""},
-		{"admin", "DELETE", "/v2/deployments/dteam", "", "/team/web", "remove", ""}, // it made the app
+		{"admin", "DELETE", "/v2/deployments/dteam", "", "/team/web", "remove", ""}, // the deployment created the app
 		{"admin", "DELETE", "/v2/deployments/dteam?force=true", "", "", "", ""},
 		{"admin", "DELETE", "/v2/apps/team/web/tasks", "", "/team/web", "kill", ""},
 		{"admin", "DELETE", "/v2/pods/team/pod::instances/team_pod.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000009", "",
@@ -538,7 +540,8 @@ func TestChangesAreRecorded(t *testing.T) {
 	}
 }
 
-// TestLostAppsAreNamed: a record is bounded, and a large change that removes an app among others names it all the same.
+// TestLostAppsAreNamed checks that an audit record names a removed app even if the change exceeds the record's size
+// limit.
 func TestLostAppsAreNamed(t *testing.T) {
 	tree := twoTeams()
 	ch := core.Change{Remove: []core.PathID{"/team/web"}, RemoveGroups: []core.PathID{"/team/sub"}}
@@ -554,8 +557,8 @@ func TestLostAppsAreNamed(t *testing.T) {
 	}
 }
 
-// TestBrowsers: no answer, whatever its status, may be framed, sets a cookie or lets pages of other sites read it
-// unless that is configured; the page of /ui/ runs nothing from elsewhere (S10).
+// TestBrowsers checks that no response, whatever its status, can be framed, sets a cookie, or allows cross-origin reads
+// unless configured to. The /ui/ page runs no external scripts (S10).
 func TestBrowsers(t *testing.T) {
 	table := Routes()
 	for i := range table {

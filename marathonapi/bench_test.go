@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// sink is a ResponseWriter that only counts.
+// sink is a ResponseWriter that counts and discards bytes.
 type sink struct {
 	h http.Header
 	n int
@@ -19,8 +19,8 @@ func (s *sink) Header() http.Header         { return s.h }
 func (s *sink) WriteHeader(int)             {}
 func (s *sink) Write(b []byte) (int, error) { s.n += len(b); return len(b), nil }
 
-// BenchmarkList is P15: GET /v2/apps with 5,000 apps of 10 tasks over a real connection, against a plain handler that
-// writes the same bytes.
+// BenchmarkList measures GET /v2/apps with 5,000 apps of 10 tasks over a real connection, and compares it with a plain
+// handler that writes the same bytes (P15).
 func BenchmarkList(b *testing.B) {
 	s, _ := stillServer(filled(5000, 10))
 	for _, path := range []string{"/v2/apps", "/v2/apps?embed=apps.tasks", "/v2/tasks",
@@ -61,7 +61,7 @@ func BenchmarkList(b *testing.B) {
 	}
 }
 
-// BenchmarkUnchanged is P18: a conditional GET of a list that did not change.
+// BenchmarkUnchanged measures a conditional GET of an unchanged list (P18).
 func BenchmarkUnchanged(b *testing.B) {
 	s, _ := stillServer(filled(5000, 10))
 	req := httptest.NewRequest("GET", "/v2/apps?embed=apps.tasks", nil)
@@ -91,7 +91,7 @@ func discard(res *http.Response) (n int, err error) {
 	}
 }
 
-// BenchmarkListOfMoving is BenchmarkList where a task of one app changes between two requests, without a connection.
+// BenchmarkListOfMoving is like BenchmarkList, but one task changes between requests and no connection is used.
 func BenchmarkListOfMoving(b *testing.B) {
 	st := filled(5000, 10)
 	s, loop := stillServer(st)
@@ -116,7 +116,7 @@ func BenchmarkListOfMoving(b *testing.B) {
 	}
 }
 
-// BenchmarkPages is U-04: pages with 10,000 apps of 10 instances, while all is well and while none can be reached.
+// BenchmarkPages renders UI pages for 10,000 apps of 10 instances, first all healthy and then all unreachable (U-04).
 func BenchmarkPages(b *testing.B) {
 	for _, connected := range []bool{true, false} {
 		st := filled(10000, 10)

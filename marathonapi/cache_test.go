@@ -10,8 +10,8 @@ import (
 	"stadion/core/state"
 )
 
-// TestKeptListsAreFresh (P15, D-39): whatever changes, a server that keeps encoded apps and runs of lists answers as
-// one that has never answered before. Small bounds make the caches turn over all the time.
+// TestKeptListsAreFresh checks that after any change, a server with cached apps and list segments returns the same
+// response as a server with empty caches (P15, D-39). Small cache limits force constant eviction.
 func TestKeptListsAreFresh(t *testing.T) {
 	paths := []string{"/v2/apps", "/v2/apps?embed=apps.tasks&embed=apps.readiness",
 		"/v2/apps?label=env==prod&id=app-1", "/v2/tasks", "/v2/tasks?status=running",
@@ -70,7 +70,7 @@ func mutate(t *rapid.T, st *state.State, n int) {
 	}
 }
 
-// TestBigAppIsNotKept: an app with many instances is written piece by piece and right.
+// TestBigAppIsNotKept checks that an app with many instances is streamed correctly instead of being cached.
 func TestBigAppIsNotKept(t *testing.T) {
 	s, _ := stillServer(filled(3, maxAppInstances+1))
 	for _, path := range []string{"/v2/apps?embed=apps.tasks", "/v2/tasks"} {
@@ -84,7 +84,7 @@ func TestBigAppIsNotKept(t *testing.T) {
 	}
 }
 
-// kept is the number of bytes that the caches hold.
+// kept returns the number of bytes in the caches.
 func (c *caches) kept() int {
 	return keptBytes(c.appPrefix.twoGenerationCache) + keptBytes(c.taskSuffix.twoGenerationCache) +
 		keptBytes(c.app.twoGenerationCache) + keptBytes(c.list.twoGenerationCache)
@@ -100,7 +100,7 @@ func keptBytes[K comparable, V any](c *twoGenerationCache[K, V]) (total int) {
 	return total
 }
 
-// TestCachesForget: what is kept depends on what there is to show, not on how much there has been.
+// TestCachesForget checks that cache size depends on the current state, not on its history.
 func TestCachesForget(t *testing.T) {
 	const apps, rounds = 50, 40
 	st := filled(apps, 2)
@@ -130,7 +130,7 @@ func TestCachesForget(t *testing.T) {
 			t.Fatalf("round %d: %d bytes shown, %d at first", n, now, shown)
 		}
 	}
-	// definitions, tasks, apps and runs: each text is in several of them, in two generations, and in up to two rounds
+	// Each string can be in several of the four caches, in two generations, and from up to two rounds.
 	if got := s.caches.kept(); got > 12*shown {
 		t.Errorf("%d bytes are kept to show %d", got, shown)
 	} else {

@@ -11,7 +11,7 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// TestErrorsAtTheClient: a client has the error that the server had.
+// TestErrorsAtTheClient checks that the client reconstructs the error that the server returned.
 func TestErrorsAtTheClient(t *testing.T) {
 	var sent *core.Error
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

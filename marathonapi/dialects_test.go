@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestEventsOfJobs: /v1/events has them alone, and /v2/events has none that nobody asked for.
+// TestEventsOfJobs checks that /v1/events carries only job events and that /v2/events omits them unless requested.
 func TestEventsOfJobs(t *testing.T) {
 	const app, job = "event: api_post_event", "event: job_"
 	r, streams := newRig(t, Config{}, nil), map[string]*bufio.Scanner{}

@@ -13,7 +13,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the table of routes in http-api.md instead of comparing it")
 
-// TestRoutesAreListed: section 2 of http-api.md is printed from the table of routes.
+// TestRoutesAreListed checks that section 2 of http-api.md matches the route table.
 func TestRoutesAreListed(t *testing.T) {
 	const file, begin, end = "http-api.md", "<!-- routes -->\n", "<!-- end of routes -->"
 	text, err := os.ReadFile(file)
@@ -54,7 +54,7 @@ func listOfRoutes() string {
 	return b.String() + "\n"
 }
 
-// TestReasonsAreListed: the guide has a row for everything that explain says something waits for.
+// TestReasonsAreListed checks that the operating guide has a row for every wait reason that explain reports.
 func TestReasonsAreListed(t *testing.T) {
 	text, err := os.ReadFile("../cmd/stadion/packaging/OPERATING.md")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"stadion/offers"
 )
 
-// read is a GET whose answer is held against the document and taken apart.
+// read sends a GET request, validates the response against the OpenAPI document, and decodes it.
 func read[T any](t *testing.T, s *Server, path string) (out T) {
 	t.Helper()
 	w := get(s, "GET", path)
@@ -23,7 +23,7 @@ func read[T any](t *testing.T, s *Server, path string) (out T) {
 	return out
 }
 
-// podOf is a pod with two containers, of which the first has a health check and a port.
+// podOf returns a pod with two containers. The first has a health check and a port.
 func podOf(id core.PathID, instances int) *core.Pod {
 	port := 8080
 	return &core.Pod{ID: id, Version: start, Role: "*", Scaling: core.PodScaling{Kind: "fixed", Instances: instances},
@@ -36,7 +36,7 @@ func podOf(id core.PathID, instances int) *core.Pod {
 			{Name: "side", Resources: core.PodResources{CPUs: 0.5, Mem: 32, GPUs: 1}}}}
 }
 
-// podInstanceIn is an instance in a condition, whose web container said this of its health.
+// podInstanceIn returns a pod instance in the given condition whose web container has the given health.
 func podInstanceIn(p *core.Pod, n int, c core.Condition, health core.Health) *core.Instance {
 	id := core.NewInstanceID(p.ID, fmt.Sprintf("0ab6b7c1-9a3b-11ea-8d8e-%012d", n))
 	i := &core.Instance{ID: id, Spec: p.ID, Pod: true, Version: p.Version, Role: "*", Condition: c,
@@ -51,8 +51,8 @@ func podInstanceIn(p *core.Pod, n int, c core.Condition, health core.Health) *co
 	return i
 }
 
-// TestPodStatus (behaviour.md 11.5, http-api.md 7.7): the status of instances and pods in every condition, and what is
-// told of containers.
+// TestPodStatus checks the status of pods, instances and containers in every condition (behaviour.md 11.5, http-api.md
+// 7.7).
 func TestPodStatus(t *testing.T) {
 	for _, c := range []struct {
 		condition     core.Condition
@@ -113,7 +113,7 @@ func TestPodStatus(t *testing.T) {
 	}
 }
 
-// deploying is a state with an app whose deployment waits in a step for readiness.
+// deploying returns a server with a deployment whose step is waiting for an app to become ready.
 func deploying(current int) *Server {
 	st := filled(1, 2)
 	id := core.PathID("/group-0/app-0")
@@ -138,7 +138,7 @@ func deploying(current int) *Server {
 	return s
 }
 
-// TestReadinessResults (http-api.md 8.3): of apps on demand, of running actions always.
+// Readiness results are included for apps on request, and always for running actions (http-api.md 8.3).
 func TestReadinessResults(t *testing.T) {
 	s := deploying(1)
 	type results struct {
@@ -157,7 +157,7 @@ func TestReadinessResults(t *testing.T) {
 	}
 }
 
-// TestStallEmbed (D-02): embed=stall tells what a deployment waits for, since when, and the last failure.
+// TestStallEmbed checks that embed=stall reports why and since when a deployment waits, and its last failure (D-02).
 func TestStallEmbed(t *testing.T) {
 	s := deploying(1)
 	type stalled struct {
@@ -179,7 +179,7 @@ func TestStallEmbed(t *testing.T) {
 	}
 }
 
-// TestPlanIsListedBeforeItRuns (D-26): what is stored is listed, with step 0 and no actions until it runs.
+// A stored deployment that has not started is listed with step 0 and no actions (D-26).
 func TestPlanIsListedBeforeItRuns(t *testing.T) {
 	type plan struct {
 		ID             string
@@ -198,7 +198,7 @@ func TestPlanIsListedBeforeItRuns(t *testing.T) {
 	}
 }
 
-// TestLastUnusedOffers (http-api.md 9.1): the last offer of each agent that did not fit, with its resources, on demand.
+// On request, the queue includes each agent's last unused offer with its resources (http-api.md 9.1).
 func TestLastUnusedOffers(t *testing.T) {
 	s, _ := stillServer(waitingApp(state.New()))
 	item := read[struct{ Queue []queueItem }](t, s, "/v2/queue?embed=lastUnusedOffers").Queue[0]
@@ -235,7 +235,7 @@ func TestLastUnusedOffers(t *testing.T) {
 	}
 }
 
-// TestTreeVersions (http-api.md 6.3): the root and a group are read as they were at every version, newest first.
+// TestTreeVersions checks that every version of the root and of a group can be read, newest first (http-api.md 6.3).
 func TestTreeVersions(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.must(200, "PUT", "/v2/groups/g", `{"apps":[{"id":"a","cmd":"sleep 1","instances":0}]}`)
@@ -266,8 +266,8 @@ func TestTreeVersions(t *testing.T) {
 	r.must(422, "GET", "/v2/groups/versions/soon", "")
 }
 
-// TestVersionOfNothing (http-api.md 6.4): the version that an update answers is one to come back to, also when the
-// update changed nothing, as scripts that put the same file again and again keep it.
+// The version that an update returns is a valid rollback target even if the update changed nothing. Scripts that
+// repeatedly PUT the same file save that version (http-api.md 6.4).
 func TestVersionOfNothing(t *testing.T) {
 	const first, second = `{"apps":[{"id":"a","cmd":"sleep 1","instances":0}]}`,
 		`{"apps":[{"id":"a","cmd":"sleep 2","instances":0}]}`
@@ -295,8 +295,8 @@ func TestVersionOfNothing(t *testing.T) {
 	}
 }
 
-// TestAppAtVersionOfTree: an app goes back to the version that a PUT without effect answered, which is that of the last
-// change of any app; not to one from before it was made.
+// An app can roll back to the version returned by a no-op PUT, which is the version of the last change to any app. It
+// cannot roll back to a version from before its creation.
 func TestAppAtVersionOfTree(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	put := func(status int, id, cmd string) (rollback string) {
@@ -319,8 +319,8 @@ func TestAppAtVersionOfTree(t *testing.T) {
 	}
 }
 
-// TestGroupsShareOneVersion (behaviour.md 1.2): each change gives its version to every group of the tree, so that the
-// version which a group shows is the newest one to come back to, and nothing made since is lost by that.
+// Every change gives its version to all groups in the tree. A group therefore shows the newest version, and rolling
+// back to that version loses nothing (behaviour.md 1.2).
 func TestGroupsShareOneVersion(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.must(200, "PUT", "/v2/groups/g", `{"apps":[{"id":"a","cmd":"sleep 1","instances":0}],"groups":[{"id":"h"}]}`)
@@ -347,7 +347,7 @@ func TestGroupsShareOneVersion(t *testing.T) {
 	}
 }
 
-// TestManyStalls: the nearest miss is looked for of so many deployments only, what they wait for is told of all.
+// Every stalled deployment reports why it waits, but the closest match is computed for only a limited number of them.
 func TestManyStalls(t *testing.T) {
 	st := waitingApp(state.New())
 	for n := range fullStalls + 2 {

@@ -13,7 +13,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// run executes a sub-command of the cluster's store and returns its exit code and what it said.
+// run executes a subcommand against the cluster's store and returns its exit code and output.
 func (c *cluster) run(args ...string) (int, string) {
 	c.t.Helper()
 	s := launch(c.t, args[0], append([]string{args[0], "--etcd_endpoints", c.endpoint, "--etcd_lease_ttl", "2"},
@@ -34,7 +34,7 @@ func TestBackupAndRestoreCommands(t *testing.T) { // behaviour 1.11
 	running := lead.deploy("/kept", 2)
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
 
-	c.want(0, "backed up", "backup", file) // beside a running server
+	c.want(0, "backed up", "backup", file) // while a server is running
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the file: %v %v", info, err)
 	}
@@ -66,10 +66,10 @@ func TestBackupAndRestoreCommands(t *testing.T) { // behaviour 1.11
 	within(t, atMost, "its tasks are known again", func() bool { return slices.Equal(again.tasks("/kept"), running) })
 	again.signal(syscall.SIGTERM)
 	again.code(atMost)
-	c.want(0, "restored", "restore", "--etcd_prefix", "/elsewhere", file) // empty: no force is needed
+	c.want(0, "restored", "restore", "--etcd_prefix", "/elsewhere", file) // an empty prefix does not need force
 }
 
-// A server that was killed does not run, though it is a candidate until its lease ends: the restore waits for that.
+// A killed server remains an election candidate until its lease expires. The restore waits for that.
 func TestRestoreAfterKill(t *testing.T) { // behaviour 1.11
 	c := newCluster(t, 5, 1)
 	lead, _ := c.leader()
@@ -80,7 +80,7 @@ func TestRestoreAfterKill(t *testing.T) { // behaviour 1.11
 	c.want(0, "restored", "restore", "--force", file)
 }
 
-// DELETE /v2/leader leaves a backup and a restore to the next leader, which does them once.
+// DELETE /v2/leader can request a backup and a restore. The next leader performs them exactly once.
 func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-api 10.2
 	c := newCluster(t, 60, 2)
 	lead, others := c.leader()
@@ -109,7 +109,7 @@ func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-ap
 	if got := next.apps(); !slices.Equal(got, []string{"/kept"}) {
 		t.Errorf("apps after the restore: %v", got)
 	}
-	// What cannot be done is refused while the leader leads.
+	// An impossible request is rejected before the leader resigns.
 	cut := filepath.Join(t.TempDir(), "cut.tar.gz")
 	whole, err := os.ReadFile(file)
 	if err == nil {
@@ -128,7 +128,7 @@ func TestBackupAndRestoreByAbdication(t *testing.T) { // behaviour 1.11, http-ap
 			t.Errorf("%s: %d %s, want 422 and %q", query, status, text, want)
 		}
 	}
-	// A file that the next leader does not find costs no second leader.
+	// The next leader keeps leading even if it cannot find the file.
 	last := c.start(etcdtest.FreePort(t))
 	if status, _, text := next.call("DELETE", "/v2/leader?restore=file://"+file, ""); status != 200 {
 		t.Fatalf("%d %s", status, text)

@@ -31,17 +31,17 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// atMost is how long it takes for what comes by itself, on whatever machine.
+// atMost is the timeout for events that must eventually happen. It allows for slow machines.
 const atMost = 2 * time.Minute
 
-// cluster is an etcd, an emulated Mesos with simulated tasks, and servers as processes of their own.
+// cluster consists of etcd, an emulated Mesos with simulated tasks, and servers in separate processes.
 type cluster struct {
 	t        *testing.T
 	endpoint string
 	master   string
 	ttl      int // seconds
 	servers  []*process
-	flags    []string // of every server
+	flags    []string // passed to every server
 }
 
 func newCluster(t *testing.T, ttl, servers int, flags ...string) *cluster {
@@ -70,7 +70,8 @@ type process struct {
 	addr   string
 	cmd    *exec.Cmd
 	exited chan struct{}
-	output string // a file: unlike a pipe it has all that was written before an answer
+	// output is the path of the log file. Unlike a pipe, a file already holds everything logged before a response.
+	output string
 }
 
 func (s *process) log() string {
@@ -81,7 +82,7 @@ func (s *process) log() string {
 	return string(text)
 }
 
-// launch runs a sub-command until the test ends.
+// launch starts a subcommand that runs until the test finishes.
 func launch(t *testing.T, addr string, args ...string) *process {
 	t.Helper()
 	s := &process{t: t, addr: addr, cmd: exec.Command(os.Args[0], args...), exited: make(chan struct{})}
@@ -128,7 +129,7 @@ func (c *cluster) start(port int, flags ...string) *process {
 	return s
 }
 
-// port is where the server listens. Nobody waits for the lease of one that was killed there.
+// port returns the server's port. A server restarted on the same port need not wait for the old lease to expire.
 func (s *process) port() int {
 	s.t.Helper()
 	_, text, _ := net.SplitHostPort(s.addr)
@@ -139,7 +140,7 @@ func (s *process) port() int {
 	return n
 }
 
-// within waits for something to become true.
+// within waits until f returns true and fails the test after the limit.
 func within(t *testing.T, limit time.Duration, what string, f func() bool) {
 	t.Helper()
 	for end := time.Now().Add(limit); !f(); {
@@ -150,7 +151,7 @@ func within(t *testing.T, limit time.Duration, what string, f func() bool) {
 	}
 }
 
-// call sends a request without following redirects; status 0 stands for no answer.
+// call sends a request without following redirects. Status 0 means that there was no response.
 func (s *process) call(method, path, body string) (int, http.Header, string) {
 	return callURL(method, "http://"+s.addr+path, body)
 }
@@ -176,7 +177,7 @@ func callURL(method, url, body string) (int, http.Header, string) {
 	return res.StatusCode, res.Header, string(b)
 }
 
-// leads is who this server thinks leads.
+// leads returns the address of the leader according to this server.
 func (s *process) leads() string {
 	status, _, text := s.call("GET", "/v2/leader", "")
 	var l struct{ Leader string }
@@ -186,7 +187,7 @@ func (s *process) leads() string {
 	return l.Leader
 }
 
-// leader waits until the servers that live agree on one of them, and returns it and the others.
+// leader waits until the live servers agree on a leader, and returns the leader and the standbys.
 func (c *cluster) leader() (*process, []*process) {
 	c.t.Helper()
 	var lead *process
@@ -222,7 +223,7 @@ func (s *process) gone() bool {
 	}
 }
 
-// code waits for the end of the process.
+// code waits for the process to exit and returns its exit code.
 func (s *process) code(limit time.Duration) int {
 	s.t.Helper()
 	select {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A port that was free when it was chosen and is taken when the embedded etcd wants it costs a try, not the start.
+// The embedded etcd retries with other ports if a port is taken between being chosen and being bound.
 func TestDevEtcdTriesOtherPorts(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

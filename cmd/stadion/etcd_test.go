@@ -17,7 +17,7 @@ import (
 	"stadion/leader"
 )
 
-// secureEtcd is an etcd that speaks TLS, wants client certificates, and has users.
+// secureEtcd starts an etcd that requires TLS, client certificates and user authentication.
 func secureEtcd(t *testing.T, a *pkitest.Authority, cert string) string {
 	t.Helper()
 	s := etcdtest.Start(t, func(c *embed.Config) {
@@ -30,7 +30,7 @@ func secureEtcd(t *testing.T, a *pkitest.Authority, cert string) string {
 	return "https://" + s.Endpoint
 }
 
-// S3: TLS both ways and a user with a password, as production has them; what is wrong with them is said.
+// S3: the server connects with mutual TLS and a password, as in production, and reports misconfigurations.
 func TestSecureEtcd(t *testing.T) {
 	a, stranger := pkitest.New(t), pkitest.New(t)
 	member, mine := a.Issue("member", time.Hour, "127.0.0.1"), a.Issue("mine", time.Hour)
@@ -79,9 +79,10 @@ func TestSecureEtcd(t *testing.T) {
 	good.addr = strings.TrimPrefix(strings.TrimSpace(strings.Split(strings.Split(good.log(), "ready: ")[1], "\n")[0]),
 		"http://")
 	good.deploy("/app", 1)
-	const tried = "8000" // milliseconds: connections that fail are tried again for so long
+	const tried = "8000" // milliseconds for which failed connections are retried
 	name := args(a.File, mine, "", "", tried)
-	name[4] = secureEtcd(t, a, a.Issue("elsewhere", time.Hour, "127.0.0.9")) // a name that is not the endpoint's
+	// The certificate does not match the endpoint.
+	name[4] = secureEtcd(t, a, a.Issue("elsewhere", time.Hour, "127.0.0.9"))
 	refused := map[string]struct {
 		args []string
 		text string
@@ -107,7 +108,7 @@ func TestSecureEtcd(t *testing.T) {
 	}
 }
 
-// An etcd that asks for no user serves a server that has one, which says so.
+// A server configured with an etcd user can use an etcd without authentication, and logs a warning.
 func TestUserOfAnOpenEtcd(t *testing.T) { // S3
 	endpoint := "http://" + etcdtest.Start(t).Endpoint
 	for user, warned := range map[string]bool{"stadion": true, "": false} {
@@ -126,7 +127,7 @@ func TestUserOfAnOpenEtcd(t *testing.T) { // S3
 	}
 }
 
-// An etcd out of space: reads go on, writes are refused with 503, and all heals without a restart.
+// When etcd is out of space, reads continue and writes are rejected with 503. The server recovers without a restart.
 func TestEtcdOutOfSpace(t *testing.T) { // F10, R13
 	etcd := etcdtest.Start(t, func(c *embed.Config) { c.QuotaBackendBytes = 3 << 20 })
 	c := &cluster{t: t, endpoint: "http://" + etcd.Endpoint, master: mini(t), ttl: 60}
@@ -135,7 +136,7 @@ func TestEtcdOutOfSpace(t *testing.T) { // F10, R13
 	client, ctx := etcd.Client(t), etcdtest.Context(t)
 	for n := 0; ; n++ {
 		if _, err := client.Put(ctx, fmt.Sprintf("/foreign/%d", n), strings.Repeat("x", 100<<10)); err != nil {
-			break // the alarm is on
+			break // etcd has raised its alarm
 		}
 	}
 	status, _, text := s.call("PUT", "/v2/apps/app?force=true", testApp("/app", 4))
@@ -184,7 +185,7 @@ func TestEtcdOutOfSpace(t *testing.T) { // F10, R13
 	}
 }
 
-// Rows that cannot be read are reported and left alone, and everything else goes on, start after start.
+// Unreadable rows are reported and left untouched at every start. Everything else keeps working.
 func TestForeignRowsAreReported(t *testing.T) { // F14
 	c := newCluster(t, 60, 1)
 	lead, _ := c.leader()

@@ -14,9 +14,9 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// Three servers on one etcd: one leads, the others pass on; abdication and SIGTERM hand over in order.
+// Of three servers on one etcd, one leads and the others proxy requests. Abdication and SIGTERM hand over cleanly.
 func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6, P26
-	const lease = 60 // seconds; nobody waits for it
+	const lease = 60 // seconds; the test never waits for it to expire
 	c := newCluster(t, lease, 3)
 	lead, others := c.leader()
 	running := lead.deploy("/first", 2)
@@ -70,8 +70,8 @@ func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6, 
 	}
 }
 
-// gap writes all the time through a server while f runs and until writes succeed again. It returns the longest time
-// from the beginning of one successful write to the end of the next.
+// gap writes continuously through a server while f runs and until writes succeed again. It returns the longest time
+// from the start of one successful write to the end of the next.
 func gap(s *process, f func()) time.Duration {
 	var done atomic.Bool
 	result := make(chan time.Duration)
@@ -92,14 +92,14 @@ func gap(s *process, f func()) time.Duration {
 			time.Sleep(5 * time.Millisecond)
 		}
 	}()
-	time.Sleep(100 * time.Millisecond) // some writes before
+	time.Sleep(100 * time.Millisecond) // let some writes succeed first
 	f()
 	done.Store(true)
 	return <-result
 }
 
-// kill -9: another server answers a write long before the lease of the dead one has ended, also when a supervisor
-// starts the dead one again at once, and without the early take-over soon after it.
+// After kill -9, another server accepts writes long before the dead leader's lease expires, even if a supervisor
+// restarts the dead server immediately. With early takeover disabled, it does so soon after the lease expires.
 func TestKilledLeader(t *testing.T) { // P25, R1
 	const halfLease = 30 * time.Second
 	for name, row := range map[string]struct {
@@ -136,8 +136,8 @@ func TestKilledLeader(t *testing.T) { // P25, R1
 	}
 }
 
-// A leader that is stopped for longer than its lease finds itself replaced, writes nothing, and ends. What others
-// passed on to it is released as soon as the next one leads.
+// A leader that is paused for longer than its lease detects that it was replaced, writes nothing, and exits. Requests
+// proxied to it are released as soon as the next leader is elected.
 func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
 	c := newCluster(t, 4, 2, "--leader_proxy_read_timeout", fmt.Sprint(2*atMost.Milliseconds()))
 	zombie, others := c.leader()
@@ -170,10 +170,10 @@ func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
 		status, _, _ := zombie.call("POST", "/v2/apps", testApp("/stray", 1))
 		wrote <- status
 	}()
-	time.Sleep(50 * time.Millisecond) // the request lies in its socket when it wakes up
+	time.Sleep(50 * time.Millisecond) // the request is in its socket when it resumes
 	zombie.signal(syscall.SIGCONT)
 	began := time.Now()
-	// etcd or Mesos told it first
+	// The exit code depends on whether etcd or Mesos reports the loss first.
 	if code := zombie.code(atMost); code != server.ExitLeadershipLost && code != server.ExitMesosError {
 		t.Errorf("exit code %d, want %d or %d", code, server.ExitLeadershipLost, server.ExitMesosError)
 	}
@@ -186,14 +186,14 @@ func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
 	if got := next.tasks("/app"); len(got) != 5 {
 		t.Errorf("%d tasks, want 5", len(got))
 	}
-	// Whatever became of the write, nobody was told of a success that the new leader does not know.
+	// Whatever the outcome of the write, no client saw a success that the new leader does not know about.
 	if next.leads() != next.addr {
 		t.Error("the new leader was disturbed")
 	}
 }
 
-// Two servers of different clusters on one root: one of them leads, the other one only passes on. Two with one name:
-// the second refuses to start.
+// If servers of two clusters share one root, one leads and the other only proxies requests. If two servers have the
+// same name, the second does not start.
 func TestTwoClustersOneRoot(t *testing.T) { // F7
 	c := newCluster(t, 60, 1)
 	lead, _ := c.leader()

@@ -13,8 +13,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// TestCommandMistakes: what the command line says wrong outside of the flags of a server is exit code 112 too
-// (behaviour 9.6).
+// TestCommandMistakes checks that usage errors outside the server's flags also exit with code 112 (behaviour 9.6).
 func TestCommandMistakes(t *testing.T) {
 	for line, names := range map[string]string{
 		"--master a:1":   "unknown flag: --master",
@@ -30,8 +29,8 @@ func TestCommandMistakes(t *testing.T) {
 	}
 }
 
-// TestFlagMistakes: an unknown flag, a bad value, a flag given twice and a stray word are named, with exit code 112
-// (behaviour 9.6, Appendix A).
+// TestFlagMistakes checks that an unknown flag, an invalid value, a repeated flag or a stray argument is named in the
+// error and exits with code 112 (behaviour 9.6, Appendix A).
 func TestFlagMistakes(t *testing.T) {
 	for name, c := range map[string]struct {
 		args, env []string
@@ -69,7 +68,7 @@ func TestFlagMistakes(t *testing.T) {
 	}
 }
 
-// TestSharedEtcd: the whole etcd is compacted by default, and left alone on request.
+// TestSharedEtcd checks that etcd compaction is on by default and can be disabled.
 func TestSharedEtcd(t *testing.T) { // F11, D-22
 	for want, args := range map[bool][]string{true: nil, false: {"--disable_etcd_compaction"}} {
 		f := newFlagSet("server", serverRows())
@@ -82,7 +81,7 @@ func TestSharedEtcd(t *testing.T) { // F11, D-22
 	}
 }
 
-// TestBackupLocation: the server learns where to put its backup before a migration (behaviour.md 1.11).
+// TestBackupLocation checks the flag that sets where the server writes a backup before a migration (behaviour.md 1.11).
 func TestBackupLocation(t *testing.T) {
 	const uri = "file:///var/backups/stadion.tar.gz"
 	f := newFlagSet("server", serverRows())
@@ -94,7 +93,7 @@ func TestBackupLocation(t *testing.T) {
 	}
 }
 
-// TestPluginsThatCheckUsers: who relied on such a plugin must not get an open server. With users of its own it starts.
+// Operators who relied on an auth plugin must not end up with an open server. It starts only if it has its own users.
 func TestPluginsThatCheckUsers(t *testing.T) { // S6
 	conf := filepath.Join(t.TempDir(), "plugins.json")
 	for plugin, refused := range map[string]bool{"auth.Authenticator": true, "auth.Authorizer": true,
@@ -115,7 +114,7 @@ func TestPluginsThatCheckUsers(t *testing.T) { // S6
 	}
 }
 
-// TestDevHasItsOwn: flags that would be ignored are refused.
+// TestDevHasItsOwn checks that dev mode rejects flags that it would ignore.
 func TestDevHasItsOwn(t *testing.T) {
 	for _, name := range []string{"--master", "--etcd_endpoints"} {
 		root := rootCommand()
@@ -126,8 +125,8 @@ func TestDevHasItsOwn(t *testing.T) {
 	}
 }
 
-// TestFlagForms: --name value, --name=value, toggles in both forms, the environment, an empty value that turns a toggle
-// on, and MARATHON_APP_ variables that are none of ours (Appendix A).
+// TestFlagForms covers --name value, --name=value, both forms of toggles, environment variables, an empty value that
+// enables a toggle, and MARATHON_APP_ variables, which are not flags (Appendix A).
 func TestFlagForms(t *testing.T) {
 	f := newFlagSet("server", serverRows())
 	err := f.parse([]string{"--http_port=81", "--hostname", "h", "--disable_checkpoint", "--mesos_authentication"},
@@ -150,7 +149,7 @@ func TestFlagForms(t *testing.T) {
 	}
 }
 
-// TestSecretsStay: what /v2/info and /config echo holds no secret (S4, D-65).
+// TestSecretsStay checks that /v2/info and /config expose no secrets (S4, D-65).
 func TestSecretsStay(t *testing.T) {
 	f := newFlagSet("server", serverRows())
 	if err := f.parse([]string{"--http_credentials", "user:hunter2", "--mesos_authentication_secret", "hunter2",
@@ -163,8 +162,8 @@ func TestSecretsStay(t *testing.T) {
 	}
 }
 
-// TestMarathonsFlags: every flag of Marathon 1.11 is accepted on the command line and as MARATHON_<NAME>, and one that
-// does not do what it does there says what to do instead (http-api.md 12).
+// TestMarathonsFlags checks that every Marathon 1.11 flag is accepted on the command line and as MARATHON_<NAME>. A
+// flag that behaves differently produces a warning with the alternative (http-api.md 12).
 func TestMarathonsFlags(t *testing.T) {
 	list, err := os.ReadFile("testdata/marathon-1.11-flags.txt")
 	if err != nil {
@@ -187,7 +186,8 @@ func TestMarathonsFlags(t *testing.T) {
 				t.Errorf("--%s as %s: %v", name, form, err)
 			}
 			if form == "environment" && (name != strings.ToLower(name) || strings.HasPrefix(name, "app_")) {
-				// MARATHON_APP_ variables are of apps; two names are in mixed case, which variables cannot tell
+				// MARATHON_APP_ variables belong to apps. Two flag names use mixed case, which variables cannot
+				// express.
 				continue
 			}
 			if warned := len(f.warnings()) == 1; warned != (row.use != kept) {
@@ -200,7 +200,7 @@ func TestMarathonsFlags(t *testing.T) {
 	}
 }
 
-// TestFlagGroups: the rows of a group stand together, so that the help shows each group once.
+// TestFlagGroups checks that the flags of a group are adjacent, so that the help shows each group once.
 func TestFlagGroups(t *testing.T) {
 	seen, last := map[string]bool{}, ""
 	for _, row := range serverRows() {
@@ -214,7 +214,7 @@ func TestFlagGroups(t *testing.T) {
 	}
 }
 
-// TestPackagingFlags: the flags and variables in the compose file, the unit and the guide are ours.
+// TestPackagingFlags checks that the flags and variables in the compose file, the unit file and the guide exist.
 func TestPackagingFlags(t *testing.T) {
 	rows := newFlagSet("server", serverRows()).rows
 	maps.Copy(rows, newFlagSet("import", importRows()).rows)
@@ -228,7 +228,7 @@ func TestPackagingFlags(t *testing.T) {
 		for _, m := range regexp.MustCompile(`--([a-z_]+)(?:[= ]|\x60)|MARATHON_([A-Z_]+)=`).FindAllStringSubmatch(
 			string(text), -1) {
 			name := cmp.Or(m[1], strings.ToLower(m[2]))
-			if name == "name" || name == "marathon" { // of etcd, of marathon-lb
+			if name == "name" || name == "marathon" { // flags of etcd and marathon-lb
 				continue
 			}
 			found++

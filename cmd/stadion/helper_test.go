@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// written is a file with this text.
+// written writes text to a temporary file and returns its path.
 func written(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "file")

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// mayImport is who may import whom inside the module (design.md 3). "" stands for nothing of the module.
+// mayImport maps each package to the packages of this module that it may import (design.md 3). "" means none.
 var mayImport = map[string][]string{
 	"core":                   {"core/calendar"},
 	"core/calendar":          {},
@@ -99,7 +99,7 @@ var onlyIn = map[string][]string{
 		"core/store/etcdtest", "cmd/stadion/takeover"},
 }
 
-// pure packages know no clock, no randomness of their own, no network and no context (design.md 2.1).
+// pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
 var pure = []string{"core", "core/state", "core/machine", "core/observed", "core/explain", "offers", "offers/queue",
 	"deployments"}
 
@@ -111,7 +111,7 @@ type listed struct {
 	Imports    []string
 }
 
-// TestImports holds the layout: who imports whom, where each dependency is used, and what the pure packages may know.
+// TestImports enforces the import rules between packages, for external dependencies, and for pure packages.
 func TestImports(t *testing.T) {
 	out, err := exec.Command("go", "list", "-json=ImportPath,Imports", "stadion/...").Output()
 	if err != nil {

@@ -26,7 +26,7 @@ func TestParseSimulation(t *testing.T) {
 	}
 }
 
-// Thousands of agents have ports too, the same ones again where there are not enough.
+// Thousands of agents still get ports. Ranges are reused when there are not enough.
 func TestManyAgents(t *testing.T) {
 	const many = 5000
 	list, err := agentConfigs(minimesosOptions{agents: many}, t.TempDir())

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// as asks with a password and returns status and body.
+// as sends a GET request as the given user and returns the status and body.
 func (s *process) as(user, path string) (int, string) {
 	s.t.Helper()
 	req, err := http.NewRequest(http.MethodGet, "http://"+s.addr+path, nil)
@@ -31,8 +31,8 @@ func (s *process) as(user, path string) (int, string) {
 	return res.StatusCode, string(b)
 }
 
-// TestUsersAndRightsAreReadAgain: a revoked password or right ends with the file, for streams that are open too; a file
-// that cannot be used changes nothing and is told of.
+// Removing a password or permission from its file revokes it, even for open streams. An invalid file is logged and
+// changes nothing.
 func TestUsersAndRightsAreReadAgain(t *testing.T) { // S1, S5
 	line := func(user string) string {
 		h, err := bcrypt.GenerateFromPassword([]byte(user), bcrypt.MinCost)

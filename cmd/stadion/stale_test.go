@@ -10,7 +10,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// behindLink starts a leader with one app of one instance and its standby; both reach etcd through the link.
+// behindLink starts a leader with a single-instance app, and a standby. Both reach etcd through the returned proxy.
 func behindLink(t *testing.T, ttl int) (link *etcdtest.Proxy, lead, standby *process) {
 	t.Helper()
 	link = etcdtest.NewProxy(t, etcdtest.Start(t).Endpoint)
@@ -23,8 +23,8 @@ func behindLink(t *testing.T, ttl int) (link *etcdtest.Proxy, lead, standby *pro
 	return link, lead, standby
 }
 
-// While a leader cannot reach etcd its reads go on and say that they are old, directly and through a standby; when etcd
-// is there again they no longer do. Nothing is written meanwhile: an idle leader has to notice by itself.
+// While the leader cannot reach etcd, reads succeed and are marked as stale, both directly and through a standby. The
+// mark disappears when etcd returns. The test writes nothing, so the idle leader must detect the outage itself.
 func TestStaleReadsAreMarked(t *testing.T) { // R13
 	t.Parallel()
 	link, lead, standby := behindLink(t, 600)
@@ -48,8 +48,8 @@ func TestStaleReadsAreMarked(t *testing.T) { // R13
 	within(t, 60*time.Second, "reads are fresh again", func() bool { return !marked(lead) && !marked(standby) })
 }
 
-// When etcd is silent for longer than a lease lasts and Mesos knows no successor, reads go on, marked as old, directly
-// and through a standby, and changes are refused. When etcd is back the term is over, and the standby leads.
+// If etcd is unreachable for longer than the lease and Mesos knows of no successor, reads succeed and are marked as
+// stale, both directly and through a standby. Writes are rejected. When etcd returns, the standby takes over.
 func TestReadsOutlastTheLease(t *testing.T) { // R13, F8
 	t.Parallel()
 	link, lead, standby := behindLink(t, 5)
@@ -68,7 +68,7 @@ func TestReadsOutlastTheLease(t *testing.T) { // R13, F8
 		t.Fatal("the server ended while nobody else can lead")
 	}
 	link.Heal()
-	// etcd or Mesos told it first
+	// The exit code depends on whether etcd or Mesos reports the loss first.
 	if code := lead.code(time.Minute); code != server.ExitLeadershipLost && code != server.ExitMesosError {
 		t.Errorf("exit code %d, want %d or %d", code, server.ExitLeadershipLost, server.ExitMesosError)
 	}

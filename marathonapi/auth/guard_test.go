@@ -17,7 +17,7 @@ import (
 	"stadion/core"
 )
 
-// guarded is a guard in front of a handler, and what it writes down.
+// guarded returns a Guard that wraps next, and the Guard's log entries.
 func guarded(t *testing.T, next http.HandlerFunc) (*Guard, *observer.ObservedLogs) {
 	t.Helper()
 	core, seen := observer.New(zapcore.InfoLevel)
@@ -44,7 +44,8 @@ func ask(g *Guard, method, path, user, password string) *httptest.ResponseRecord
 	return w
 }
 
-// Who, from where, what, which deployment; refused or not; never a body, a query or a password (S8).
+// An audit entry records the user, address, operation, deployment and outcome, but never a body, query or password
+// (S8).
 func TestAudit(t *testing.T) { // S1, S8, http-api 1.1
 	leads := true
 	g, seen := guarded(t, func(w http.ResponseWriter, r *http.Request) {
@@ -62,7 +63,7 @@ func TestAudit(t *testing.T) { // S1, S8, http-api 1.1
 	}{
 		{"POST", "/v2/apps?x=geheim", "geheim", true, 201, 1},
 		{"GET", "/v2/apps", "geheim", true, 201, 0},
-		{"POST", "/v2/apps", "geheim", false, 201, 0}, // the leader will say it
+		{"POST", "/v2/apps", "geheim", false, 201, 0}, // the leader logs it
 		{"PUT", "/v2/apps/a", "wrong", true, 401, 1},
 		{"GET", "/ping", "wrong", true, 401, 0}, // http-api 1.1: every path
 	} {
@@ -92,7 +93,7 @@ func TestAudit(t *testing.T) { // S1, S8, http-api 1.1
 	}
 }
 
-// What the API writes down of a change goes through the guard's mask.
+// The guard masks secrets in the changes that the API records.
 func TestAuditMasksChanges(t *testing.T) { // S7
 	g, seen := guarded(t, func(_ http.ResponseWriter, r *http.Request) {
 		AuditRecordOf(r.Context()).Add(Entry{Diff: map[string]Change{"env": {To: json.RawMessage(
@@ -105,7 +106,7 @@ func TestAuditMasksChanges(t *testing.T) { // S7
 	}
 }
 
-// TestAuditNamesDryRuns: nobody takes the trial of a change for the change.
+// TestAuditNamesDryRuns checks that a dry run cannot be mistaken for a real change in the audit log.
 func TestAuditNamesDryRuns(t *testing.T) { // S8
 	g, seen := guarded(t, func(_ http.ResponseWriter, r *http.Request) {
 		if r.URL.RawQuery != "" {
@@ -119,7 +120,7 @@ func TestAuditNamesDryRuns(t *testing.T) { // S8
 	}
 }
 
-// A wrong password, an unknown user and nobody get one answer (S1); /ping is open if that is wanted.
+// A wrong password, an unknown user and missing credentials get the same response (S1). /ping can be left open.
 func TestRefusalsAreAlike(t *testing.T) { // S1
 	g, _ := guarded(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) })
 	first := ask(g, "GET", "/v2/apps", "v", "wrong")
@@ -139,8 +140,7 @@ func TestRefusalsAreAlike(t *testing.T) { // S1
 	}
 }
 
-// A browser on a page of another site changes nothing with the password it remembers; anybody else may say what they
-// like.
+// A page on another site cannot make changes with the browser's saved password. Other clients are not restricted.
 func TestForeignPages(t *testing.T) { // S10
 	reached := false
 	g, _ := guarded(t, func(http.ResponseWriter, *http.Request) { reached = true })
@@ -149,15 +149,15 @@ func TestForeignPages(t *testing.T) { // S10
 		method, site, origin, forwarded string
 		passes                          bool
 	}{
-		{"POST", "", "", "", true}, // no browser
+		{"POST", "", "", "", true}, // not a browser
 		{"POST", "same-origin", "http://here", "", true},
 		{"POST", "none", "", "", true},
 		{"POST", "cross-site", "http://evil", "", false},
 		{"POST", "cross-site", "http://evil", "evil", false},
 		{"POST", "same-site", "http://other.example.com", "", false},
 		{"POST", "cross-site", "http://friend", "", true},
-		{"GET", "cross-site", "http://evil", "", true}, // reading is up to CORS
-		// plain HTTP to a name: browsers send no Sec-Fetch-Site
+		{"GET", "cross-site", "http://evil", "", true}, // CORS governs reads
+		// Browsers do not send Sec-Fetch-Site to a hostname over plain HTTP.
 		{"POST", "", "http://example.com", "", true},
 		{"POST", "", "http://example.com:81", "", false},
 		{"POST", "", "http://evil", "", false},
@@ -182,7 +182,7 @@ func TestForeignPages(t *testing.T) { // S10
 	}
 }
 
-// A standby asks who is there and leaves what they may do to the leader: rules of its own raise and lower nothing.
+// A standby authenticates the user and leaves authorization to the leader. The standby's own rules have no effect.
 func TestStandbyJudgesNoRights(t *testing.T) { // S6
 	passed := 0
 	g, seen := guarded(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -200,7 +200,7 @@ func TestStandbyJudgesNoRights(t *testing.T) { // S6
 	}
 }
 
-// The entry says what differs, without secrets, and does not grow with the change.
+// An audit entry lists the differences without secrets, and its size is limited.
 func TestRecord(t *testing.T) { // S7, S8
 	r := &AuditRecord{mask: regexp.MustCompile(DefaultMask)}
 	r.Add(Entry{ID: "/a", Change: "update", Diff: map[string]Change{
@@ -238,7 +238,8 @@ func TestRecord(t *testing.T) { // S7, S8
 	none.Later(func() { t.Error("nobody asks") })
 }
 
-// The answer does not wait for its entry: telling what changed takes as long as all the rest of a small request (P11).
+// The response does not wait for the audit entry, because computing the diff would double the latency of a small
+// request (P11).
 func TestAnswerBeforeEntry(t *testing.T) {
 	answered, asked := make(chan struct{}), make(chan bool, 1)
 	g := &Guard{Users: func() *Users {
@@ -289,7 +290,7 @@ func TestDNSRebinding(t *testing.T) { // S10
 	}
 }
 
-// TestAnchoredMask is S7: a mask is about a key, not about the text around it.
+// TestAnchoredMask checks that a mask is matched against the key, not the surrounding text (S7).
 func TestAnchoredMask(t *testing.T) {
 	r := &AuditRecord{mask: regexp.MustCompile(`^DB_|_PIN$`)}
 	for _, v := range []string{`{"DB_URL":"4711"}`, `{"a":{"SIM_PIN": "4711"}}`, `[{"name":"DB_URL","value":"4711"}]`} {

@@ -68,7 +68,7 @@ func TestRules(t *testing.T) { // S5
 	}
 }
 
-// TestDocumentedExample: the example of rights.md is accepted and means what the text says.
+// TestDocumentedExample checks that the example in rights.md is valid and behaves as documented.
 func TestDocumentedExample(t *testing.T) { // S5
 	text, err := os.ReadFile("rights.md")
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// written is a file with this text.
+// written writes text to a temporary file and returns its path.
 func written(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "file")
@@ -38,7 +38,7 @@ func TestCredentials(t *testing.T) { // S1
 	}{
 		{"u:p", "", "u", "p", true},
 		{"u:p", "", "u", "q", false},
-		{"a:b:c", "", "a", "b:c", true}, // http-api 1.1: one text, wherever it is split
+		{"a:b:c", "", "a", "b:c", true}, // http-api 1.1: compared as one string
 		{"u:p", "", "", "", false},
 		{"", file, "alice", "wonder:land", true},
 		{"", file, "alice", "builder", false},
@@ -51,7 +51,7 @@ func TestCredentials(t *testing.T) { // S1
 		if err != nil {
 			t.Fatal(err)
 		}
-		for range 2 { // the second time from memory
+		for range 2 { // the second check is cached
 			if got := users.Check(c.user, c.password); got != c.in {
 				t.Errorf("%q with a file %v: %s:%s enters: %v", c.single, c.file != "", c.user, c.password, got)
 			}
@@ -59,7 +59,7 @@ func TestCredentials(t *testing.T) { // S1
 	}
 }
 
-// What is malformed refuses to start; Marathon would be open to all (http-api 18).
+// Malformed credentials fail startup, whereas Marathon would run without authentication (http-api 18).
 func TestMalformedCredentials(t *testing.T) { // S1
 	for name, c := range map[string][2]string{"no colon": {"user", ""}, "no user": {":p", ""},
 		"no password": {"u:", ""},
@@ -77,7 +77,7 @@ func TestMalformedCredentials(t *testing.T) { // S1
 	}
 }
 
-// TestRefusalsCostTheSame: hashes of different cost do not tell by the time of a refusal which names exist.
+// The duration of a rejection must not reveal which users exist, even if their hashes have different costs.
 func TestRefusalsCostTheSame(t *testing.T) { // S1
 	file := ""
 	for _, cost := range []int{4, 7, 5} {

@@ -22,7 +22,7 @@ func event(kind string, state core.RunState) core.Event {
 		Counters: core.JobCounters{Failures: 3}}}
 }
 
-// serveMail takes mails until the listener is closed.
+// serveMail accepts email until the listener is closed.
 func serveMail(l net.Listener, got chan<- string) {
 	for {
 		conn, err := l.Accept()

@@ -31,7 +31,7 @@ func newClient(t *testing.T, o Options, urls ...string) *Client {
 	return c
 }
 
-// refusing is the URL of a server that is not there.
+// refusing returns a URL that refuses connections.
 func refusing(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -42,7 +42,7 @@ func refusing(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-// TestNextServer: a request goes to the next server where no connection can be made, and nowhere else.
+// TestNextServer checks that a request is retried on the next server only if the connection cannot be established.
 func TestNextServer(t *testing.T) {
 	asked := 0
 	web := serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -58,7 +58,7 @@ func TestNextServer(t *testing.T) {
 	}
 }
 
-// TestPasswords go to the server, and into no error.
+// TestPasswords checks that passwords are sent to the server and never appear in errors.
 func TestPasswords(t *testing.T) {
 	const secret = "s3cret"
 	web := serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -80,7 +80,7 @@ func TestPasswords(t *testing.T) {
 	}
 }
 
-// TestEvents: a stream resumes after the last event at whoever leads then, and a user remains who they are there.
+// TestEvents checks that a stream resumes after the last event on the current leader, with the same credentials.
 func TestEvents(t *testing.T) {
 	var heard []string
 	leader := serve(t, func(w http.ResponseWriter, r *http.Request) {
@@ -125,7 +125,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// TestForeignAnswers: what does not come from the API has a kind and a message as well.
+// TestForeignAnswers checks that error responses that do not come from the API also get a kind and a message.
 func TestForeignAnswers(t *testing.T) {
 	for status, kind := range map[int]core.ErrorKind{
 		400: core.BadRequest, 406: core.BadRequest, 500: core.Internal, 502: core.Unavailable,

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// fakeServer answers the calls of the fixtures with the functions of this package and a tree in memory.
+// fakeServer serves fixture requests using this package's functions and an in-memory tree.
 type fakeServer struct {
 	conf *Config
 	tree *memTree
@@ -172,7 +172,7 @@ func mustJSON(v any) []byte {
 	return b
 }
 
-// appInfo is the answer to POST: the app with counters.
+// appInfo returns the response to a POST, which is the app with its task counts.
 func appInfo(a *core.App) []byte {
 	var m map[string]any
 	if err := json.Unmarshal(mustJSON(a), &m); err != nil {

@@ -10,7 +10,7 @@ import (
 	"stadion/marathonapi/internal/fixture"
 )
 
-// needServer are fixtures about reads, locks and limits, which the server's own tests run.
+// needServer lists the fixtures for reads, locks and limits. The server's tests run them.
 var needServer = map[string]string{
 	"app-313": "DELETE", "app-314": "GET", "app-315": "restart", "app-316": "tasks", "app-317": "tasks",
 	"app-318": "GET",
@@ -60,7 +60,7 @@ func fixtureConfig(m map[string]string) *Config {
 	return c
 }
 
-// errorAnswer is what the API makes of an error (http-api.md 1.14).
+// errorAnswer converts an error to the API's status and response body (http-api.md 1.14).
 func errorAnswer(err error) (int, []byte) {
 	var e *core.Error
 	if !errors.As(err, &e) {

@@ -38,7 +38,7 @@ func seed(f *testing.F, prefix string) {
 	}
 }
 
-// known fails unless an error is one that the API can tell a client.
+// known fails the test unless the API can return err to a client.
 func known(t *testing.T, err error) {
 	t.Helper()
 	var e *core.Error
@@ -47,15 +47,16 @@ func known(t *testing.T, err error) {
 	}
 }
 
-// oldNetworkName tells of names that only the old form lets pass, as in Marathon: ipAddress.networkName is any text.
+// oldNetworkName reports whether an app has a network name that is valid only in the legacy form. As in Marathon,
+// ipAddress.networkName can be any string.
 func oldNetworkName(a *core.App) bool {
 	return slices.ContainsFunc(a.Networks, func(n core.Network) bool {
 		return n.Name != nil && !networkNamePattern.MatchString(*n.Name)
 	})
 }
 
-// FuzzApp: no body makes decode, normalise, validate or encode panic or fail otherwise than with an answer; what is
-// accepted decodes from the store to the same value, and is accepted again as a replacement and as an update.
+// FuzzApp checks that decoding, normalizing, validating and encoding never panic and fail only with API errors. An
+// accepted app must survive a round trip through the store and be accepted again as a replacement and as an update.
 func FuzzApp(f *testing.F) {
 	seed(f, "app")
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -82,7 +83,7 @@ func FuzzApp(f *testing.F) {
 	})
 }
 
-// FuzzUpdate: no update of a stored app panics or changes the stored value.
+// FuzzUpdate checks that no update panics or mutates the stored app.
 func FuzzUpdate(f *testing.F) {
 	seed(f, "app")
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -101,7 +102,7 @@ func FuzzUpdate(f *testing.F) {
 	})
 }
 
-// FuzzPod: as FuzzApp, for pods.
+// FuzzPod is like FuzzApp, for pods.
 func FuzzPod(f *testing.F) {
 	seed(f, "pod")
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -120,7 +121,7 @@ func FuzzPod(f *testing.F) {
 	})
 }
 
-// FuzzGroup: no group body panics, and an accepted one can be applied and then changes nothing more.
+// FuzzGroup checks that no group body causes a panic and that applying an accepted body is idempotent.
 func FuzzGroup(f *testing.F) {
 	seed(f, "group")
 	f.Fuzz(func(t *testing.T, body []byte) {

@@ -42,8 +42,8 @@ func loadDefinitions(t testing.TB) map[string]definition {
 	return out
 }
 
-// TestGoldenDefinitions pins the canonical form of real definitions byte for byte, and that it is a fixed point: it
-// decodes to the same value, and posting it again is accepted and says the same.
+// TestGoldenDefinitions checks the canonical form of real definitions byte for byte. The form must decode to the same
+// value, and posting it again must produce the same form.
 func TestGoldenDefinitions(t *testing.T) {
 	for file, d := range loadDefinitions(t) {
 		t.Run(filepath.Base(file), func(t *testing.T) {
@@ -90,7 +90,7 @@ func createSpec(t testing.TB, c *Config, kind string, body []byte) core.RunSpec 
 	return spec
 }
 
-// checkDecodes decodes stored text and compares with what was stored.
+// checkDecodes checks that the stored JSON decodes to spec.
 func checkDecodes(t testing.TB, spec core.RunSpec, text []byte) {
 	t.Helper()
 	back := reflect.New(reflect.TypeOf(spec).Elem()).Interface()

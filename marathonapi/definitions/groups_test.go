@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 )
 
-// shop is a tree with two groups and four apps below /shop, and an app outside.
+// shop returns a tree with two groups and four apps under /shop, and one app outside it.
 func shop(t *testing.T, c *Config) *memTree {
 	tree := newTree()
 	put(t, c, tree, "/", `{"groups":[{"id":"shop","enforceRole":false,"apps":[{"id":"web","cmd":"run","instances":3},{"id":"api","cmd":"run"}],
@@ -32,7 +32,7 @@ func put(t *testing.T, c *Config, tree *memTree, id core.PathID, body string) co
 	return ch
 }
 
-// summary is a change in short: what is put, removed, and which groups.
+// summary describes a change by the specs that it puts and removes and the groups that it affects.
 func summary(ch core.Change) string {
 	var out []string
 	for _, s := range ch.Put {
@@ -51,7 +51,7 @@ func summary(ch core.Change) string {
 	return strings.Join(out, " ")
 }
 
-// TestGroupChanges pins which part of the tree a body touches (http-api.md 6.4).
+// TestGroupChanges checks which part of the tree a request body affects (http-api.md 6.4).
 func TestGroupChanges(t *testing.T) {
 	for _, c := range []struct{ id, body, want string }{
 		{"/shop", `{}`, ""},
@@ -77,7 +77,7 @@ func TestGroupChanges(t *testing.T) {
 	}
 }
 
-// TestScaleRoundsUp pins http-api.md 6.4: instances times scaleBy, rounded up.
+// TestScaleRoundsUp checks that instances times scaleBy is rounded up (http-api.md 6.4).
 func TestScaleRoundsUp(t *testing.T) {
 	c := &Config{}
 	tree := shop(t, c)
@@ -151,7 +151,7 @@ func TestGroupRefusals(t *testing.T) {
 	}
 }
 
-// TestEnforceResets pins http-api.md 6.6: leaving enforceRole out of a PUT resets it to the configured default.
+// TestEnforceResets checks that omitting enforceRole from a PUT resets it to the configured default (http-api.md 6.6).
 func TestEnforceResets(t *testing.T) {
 	c := &Config{NewGroupEnforceRole: true}
 	ch := put(t, c, shop(t, c), "/shop", `{}`)
@@ -170,7 +170,7 @@ func TestEnforceResets(t *testing.T) {
 	}
 }
 
-// TestNewGroupEnforces: apps that the same request puts below a new enforcing group take its role.
+// TestNewGroupEnforces checks that apps created together with a group that enforces its role get that role.
 func TestNewGroupEnforces(t *testing.T) {
 	c := &Config{}
 	tree := newTree()
@@ -199,7 +199,7 @@ func TestRemoveGroup(t *testing.T) {
 	}
 }
 
-// TestTreeRules pins http-api.md 6.7.
+// TestTreeRules checks the validation rules for the whole tree (http-api.md 6.7).
 func TestTreeRules(t *testing.T) {
 	const cycle = "Dependency graph has cyclic dependencies."
 	for _, x := range []struct{ id, body, path, text string }{
@@ -260,7 +260,7 @@ func TestMaxApps(t *testing.T) {
 	}
 }
 
-// What Marathon answers (http-api.md 4.12).
+// Marathon's error messages (http-api.md 4.12).
 const (
 	textFixedVolumes   = "Persistent volumes can not be changed!"
 	textFixedResources = "Services with persistent volumes configured may not change resource requirements. " +
@@ -272,7 +272,7 @@ const (
 		"In order to continue, retry your request with ?force=true"
 )
 
-// TestResidentChanges pins http-api.md 4.12: what may not change once volumes are reserved.
+// TestResidentChanges checks which fields are immutable once volumes are reserved (http-api.md 4.12).
 func TestResidentChanges(t *testing.T) {
 	const stored = `{"id":"/g/db","cmd":"run","role":"dev","portDefinitions":[{"port":9000}],"requirePorts":true,` +
 		persistentVolume + `}`
@@ -305,7 +305,7 @@ func TestResidentChanges(t *testing.T) {
 	}
 }
 
-// TestDeepNesting pins F30: no body makes trees of absurd depth, and none exhausts the stack.
+// TestDeepNesting checks that no body can create an excessively deep tree or exhaust the stack (F30).
 func TestDeepNesting(t *testing.T) {
 	for _, depth := range []int{300, 5000} {
 		body := strings.Repeat(`{"id":"g","groups":[`, depth) + strings.Repeat(`]}`, depth)
@@ -327,8 +327,8 @@ func TestSpecChangeMakesTopGroups(t *testing.T) {
 	}
 }
 
-// TestSamePortsAreNoChange: a service port of 0 stands for the assigned one, so repeating a body changes nothing and
-// keeps the versions of the apps (http-api.md 4.13, 6.4).
+// TestSamePortsAreNoChange checks that a service port of 0 keeps the assigned port, so repeating a request changes
+// neither the apps nor their versions (http-api.md 4.13, 6.4).
 func TestSamePortsAreNoChange(t *testing.T) {
 	c := &Config{}
 	tree := newTree()
@@ -346,7 +346,7 @@ func TestSamePortsAreNoChange(t *testing.T) {
 	}
 }
 
-// TestManyMistakes: an answer is bounded, and so is the time to find it.
+// TestManyMistakes checks that the response size and validation time are limited for a body with many errors.
 func TestManyMistakes(t *testing.T) {
 	body := `{"id":"/a","cmd":"run","ports":["x"` + strings.Repeat(`,"x"`, 200_000) + `]}`
 	_, err := (&Config{}).CreateApp([]byte(body), newTree())
@@ -355,7 +355,7 @@ func TestManyMistakes(t *testing.T) {
 	}
 }
 
-// TestLongChains: a chain as long as the tree is no problem, and closing it is found.
+// TestLongChains checks that a very long dependency chain is accepted and that a cycle in it is detected.
 func TestLongChains(t *testing.T) {
 	c, tree := &Config{}, newTree()
 	const n = 20_000

@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 )
 
-// hostileBodies are texts that no client sends by accident (F24).
+// hostileBodies returns deliberately malicious request bodies (F24).
 func hostileBodies() map[string]string {
 	const app = `{"id":"/a","cmd":"sleep 1"`
 	deep := func(n int, open, inner, shut string) string {
@@ -58,8 +58,8 @@ func hostileBodies() map[string]string {
 	}
 }
 
-// TestHostileBodies: each gets an answer that names a place or the parser's words, at once, and what is accepted can be
-// stored and read again (F24).
+// TestHostileBodies checks that each body is handled quickly and that an error gives a path or the parser's message. An
+// accepted body must survive a round trip through the store (F24).
 func TestHostileBodies(t *testing.T) {
 	c := all()
 	calls := map[string]func([]byte) (any, error){
@@ -100,7 +100,7 @@ func TestHostileBodies(t *testing.T) {
 	}
 }
 
-// What two parsers could read differently is read one way, and shown as it was read (F24).
+// Ambiguous JSON has a single interpretation, and responses show that interpretation (F24).
 func TestHostileBodiesAreReadOneWay(t *testing.T) {
 	c := all()
 	a, err := c.CreateApp([]byte(`{"id":"/a","cmd":"sleep 1","cmd":"sleep 2","labels":{"x":"1"},"labels":{"y":"2"}}`),
@@ -108,14 +108,14 @@ func TestHostileBodiesAreReadOneWay(t *testing.T) {
 	if err != nil || *a.Cmd != "sleep 2" || len(a.Labels) != 1 || a.Labels["y"] != "2" {
 		t.Errorf("repeated keys: %+v %v", a, err)
 	}
-	var e *core.Error // a command with other characters than were sent is another command
+	var e *core.Error // replacing invalid bytes would change the command
 	if a, err = c.CreateApp([]byte("{\"id\":\"/a\",\"cmd\":\"sleep \xff\"}"), newTree()); !errors.As(err, &e) ||
 		e.DetailText != "invalid UTF-8 at offset 24" {
 		t.Errorf("bad UTF-8: %+v %v", a, err)
 	}
 }
 
-// TestHalfCharacters: half of an escaped character would silently become another one.
+// TestHalfCharacters checks that unpaired surrogate escapes are rejected instead of being silently replaced.
 func TestHalfCharacters(t *testing.T) {
 	for text, good := range map[string]bool{
 		`\ud83d\ude00`: true, `\u00e4\n\\ud800`: true, `\\\\ud800`: true, `plain`: true,

@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/internal/fixture"
 )
 
-// TestTranslation pins http-api.md 4.9 and 4.10: what the forms of old and the short forms become.
+// TestTranslation checks how legacy and shorthand forms are normalized (http-api.md 4.9 and 4.10).
 func TestTranslation(t *testing.T) {
 	const dynamic = `{"containerPort":0,"labels":{},"name":"default","protocol":"tcp","servicePort":0}`
 	for _, c := range []struct {
@@ -103,7 +103,7 @@ func TestTranslation(t *testing.T) {
 	}
 }
 
-// TestDiscoveryKeepsTheStoredContainer: ports in the oldest form go into the container that is there.
+// TestDiscoveryKeepsTheStoredContainer checks that legacy discovery ports are merged into the existing container.
 func TestDiscoveryKeepsTheStoredContainer(t *testing.T) {
 	c := &Config{}
 	tree := with(t, c, `{"id":"/a","container":{"type":"MESOS","docker":{"image":"x"}},"networks":[{"mode":"container","name":"n"}]}`)

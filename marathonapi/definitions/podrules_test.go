@@ -8,14 +8,14 @@ import (
 	"stadion/core"
 )
 
-// pod completes a pod that only shows the fields of interest.
+// pod returns a minimal pod definition with the given extra container and pod fields.
 func pod(container, fields string) string {
 	return `{"id":"/p","containers":[{"name":"c1","resources":{"cpus":1,"mem":64}` + container + `}]` + fields + `}`
 }
 
 const podVolume = `,"volumes":[{"name":"v","persistent":{"size":10}}]`
 
-// TestPodRuleTexts pins what the fixtures leave open of http-api.md 7.6.
+// TestPodRuleTexts checks the rules of http-api.md 7.6 that the fixtures do not cover.
 func TestPodRuleTexts(t *testing.T) {
 	for _, c := range []struct{ body, path, text string }{
 		{pod(`,"endpoints":[{"name":"e"}],"healthCheck":{}`, ``), "/containers(0)/healthCheck",
@@ -78,7 +78,7 @@ func TestPodSchemaAnswers(t *testing.T) {
 	}
 }
 
-// TestResidentPodChanges pins the update rules of pods with persistent volumes (http-api.md 7.6).
+// TestResidentPodChanges checks the update rules for pods with persistent volumes (http-api.md 7.6).
 func TestResidentPodChanges(t *testing.T) {
 	resident := func(resources, hostPort, size string) string {
 		return `{"id":"/g/p","role":"dev","containers":[{"name":"c1","resources":` + resources +

@@ -11,8 +11,8 @@ import (
 	"stadion/core"
 )
 
-// prune draws a smaller variant of a JSON value: fields and elements go, elements repeat, some scalars take another
-// value of their type. Required fields survive often enough for many bodies to pass all rules.
+// prune returns a random variant of a JSON value. It drops fields, drops or repeats elements, and changes some scalars.
+// Required fields survive often enough for many bodies to be valid.
 func prune(t *rapid.T, v any) any {
 	switch x := v.(type) {
 	case map[string]any:
@@ -46,7 +46,7 @@ func prune(t *rapid.T, v any) any {
 	return v
 }
 
-// exclusive lists the kinds of check in an object of which only one may stand.
+// exclusive returns the mutually exclusive check types that are present in an object.
 func exclusive(m map[string]any) (out []string) {
 	for _, k := range []string{"exec", "http", "tcp"} {
 		if _, ok := m[k]; ok {
@@ -78,8 +78,8 @@ func loadEvery(t *testing.T, file string) any {
 	return v
 }
 
-// TestRandomApps: whatever combination of fields is accepted decodes to the same value, replaces itself, and an empty
-// update changes nothing; whatever is refused is refused with paths.
+// TestRandomApps checks that any accepted app decodes to the same value, is accepted as its own replacement, and is
+// unchanged by an empty update. Every rejection must include field paths.
 func TestRandomApps(t *testing.T) {
 	full := loadEvery(t, "testdata/every_app.json")
 	accepted := 0
@@ -89,7 +89,7 @@ func TestRandomApps(t *testing.T) {
 			{"fetch", "networks", "portDefinitions", "args"}, {}}).Draw(rt, "without") {
 			delete(m, k)
 		}
-		delete(m, "version") // refused as a whole when misspelt
+		delete(m, "version") // a malformed version rejects the whole body
 		c, tree := all(), newTree()
 		c.DefaultNetworkName = "one"
 		body := mustJSON(m)
@@ -129,7 +129,7 @@ func checkStored(t *rapid.T, c *Config, a *core.App) {
 	}
 }
 
-// TestRandomPods: as TestRandomApps.
+// TestRandomPods is like TestRandomApps, for pods.
 func TestRandomPods(t *testing.T) {
 	full := loadEvery(t, "testdata/every_pod.json")
 	accepted := 0
@@ -156,8 +156,8 @@ func TestRandomPods(t *testing.T) {
 	})
 }
 
-// untilSome checks a property until it has looked at something: of a hundred random bodies a few are accepted, and
-// now and then none.
+// untilSome repeats a property check until at least one body has been accepted. Only a few of every hundred random
+// bodies are valid, and occasionally none is.
 func untilSome(t *testing.T, accepted *int, property func(*rapid.T)) {
 	t.Helper()
 	const rounds = 50

@@ -8,13 +8,13 @@ import (
 	"stadion/core"
 )
 
-// all switches every feature on.
+// all returns a Config with every feature enabled.
 func all() *Config {
 	return &Config{MesosRole: "dev", Features: map[string]bool{FeatureSecrets: true, FeatureExternalVolumes: true,
 		FeatureGPUs: true}}
 }
 
-// app completes the inside of a definition that only shows the fields of interest.
+// app returns a minimal app definition with the given extra fields.
 func app(fields string) string { return `{"id":"/a","cmd":"run",` + fields + `}` }
 
 const (
@@ -22,7 +22,7 @@ const (
 	twoNetworks      = `"networks":[{"mode":"container","name":"1"},{"mode":"container","name":"2"}]`
 )
 
-// TestRuleTexts pins path and text of every rule of http-api.md 4.9 and 4.11 that the fixtures leave open.
+// TestRuleTexts checks the path and message of each rule in http-api.md 4.9 and 4.11 that the fixtures do not cover.
 func TestRuleTexts(t *testing.T) {
 	for _, c := range []struct{ body, path, text string }{
 		{app(`"ports":[1],"portDefinitions":[]`), "/", "cannot specify both ports and port definitions"},
@@ -150,7 +150,7 @@ func TestStagesStop(t *testing.T) {
 	}
 }
 
-// TestGroupedByPath: all texts of one path stand in one entry (http-api.md 1.14).
+// TestGroupedByPath checks that all messages for one path share one entry (http-api.md 1.14).
 func TestGroupedByPath(t *testing.T) {
 	_, err := (&Config{}).CreateApp([]byte(`{"id":"/a","gpus":1,"container":{"docker":{"image":"x"}}}`), newTree())
 	if _, d := details(err); len(d) != 1 || len(d[0].Errors) != 2 {
@@ -158,7 +158,7 @@ func TestGroupedByPath(t *testing.T) {
 	}
 }
 
-// TestDefinitionSize pins D-38: a definition that would not fit into one stored value is refused by size.
+// TestDefinitionSize checks that a definition too large for one stored value is rejected (D-38).
 func TestDefinitionSize(t *testing.T) {
 	c := &Config{MaxDefinitionBytes: 2000}
 	if _, err := c.CreateApp([]byte(app(`"labels":{"l":"`+strings.Repeat("x", 1000)+`"}`)), newTree()); err != nil {

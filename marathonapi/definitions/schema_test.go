@@ -31,7 +31,7 @@ func walk(v any, at *path, visit func(p *path, v any, replace func(any))) {
 	}
 }
 
-// wrong is a value of another type than v, and the key that http-api.md 1.13 wants for it.
+// wrong returns a value of a different type than v, and the error key that http-api.md 1.13 specifies for it.
 func wrong(v any) (any, string) {
 	switch v.(type) {
 	case string:
@@ -46,14 +46,14 @@ func wrong(v any) (any, string) {
 	return []any{}, errObject
 }
 
-// unions answer otherwise (http-api.md 1.13); their rules have tests of their own.
+// otherAnswer lists the union fields, which produce different errors (http-api.md 1.13) and are tested separately.
 var otherAnswer = map[string]bool{"/env/A": true, "/env/B": true, "/environment/A": true, "/environment/B": true,
 	"/containers(0)/environment/A": true, "/resourceLimits/cpus": true, "/resourceLimits/mem": true,
 	"/containers(0)/resourceLimits/cpus": true, "/containers(0)/resourceLimits/mem": true, "/scaling/kind": true,
 	"/container/volumes(2)/external/provider": true, "/container/volumes(3)/external/provider": true,
 	"/check/exec/command/shell": true, "/containers(0)/exec/command/shell": true}
 
-// every holds the two bodies that use every field there is, with the functions that read them.
+// every lists the two bodies that use every field, with the functions that parse them.
 var every = []struct {
 	file string
 	read func([]byte) error
@@ -90,7 +90,7 @@ func violatesSchema(err error, path, key string) bool {
 		refused(e.Hints).holds(path, key))
 }
 
-// refused are the details of an error.
+// refused holds the details of a validation error.
 type refused []core.Detail
 
 func (v refused) holds(path, text string) bool {
@@ -112,14 +112,14 @@ func TestEveryFieldPassesTheSchema(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The bodies combine what excludes each other, so rules complain, but the schema must not.
+		// The bodies combine mutually exclusive fields, so they violate rules, but they must satisfy the schema.
 		if msg, d := details(e.read(text)); msg != core.NotValidMessage {
 			t.Errorf("%s: %s %v", e.file, msg, d)
 		}
 	}
 }
 
-// wordFields are the texts of which only some words are allowed, and what a value of another type is to them.
+// wordFields maps each enum field to the error for a value of the wrong type.
 var wordFields = map[string]string{"ipProtocol": errEnum,
 	"killSelection": errEnum, "kind": errEnum,
 	"mode": errEnum, "network": errEnum, "operator": errEnum, "protocol": errEnum, "scheme": errEnum,
@@ -195,7 +195,7 @@ func TestEveryNumberAboveItsMaximum(t *testing.T) {
 	}
 }
 
-// TestEveryFieldNull: null equals absent, so it is a violation only where a field is required (http-api.md 1.13).
+// TestEveryFieldNull checks that null is treated as absent, so only required fields reject it (http-api.md 1.13).
 func TestEveryFieldNull(t *testing.T) {
 	for _, e := range every {
 		root := loadTree(t, e.file)
@@ -261,7 +261,7 @@ func TestEnumsIgnoreCase(t *testing.T) {
 	}
 }
 
-// TestSchemaAnswers pins unions, lengths, patterns and numbers one by one (http-api.md 1.13, 4.7, 4.8).
+// TestSchemaAnswers checks the errors for unions, lengths, patterns and numbers (http-api.md 1.13, 4.7, 4.8).
 func TestSchemaAnswers(t *testing.T) {
 	long := strings.Repeat("x", 1025)
 	for _, c := range []struct{ body, path, key string }{
@@ -327,7 +327,7 @@ func TestWholeDoublesAreIntegers(t *testing.T) {
 	}
 }
 
-// TestByteOrderMark: a mark before the text is no part of it, as for Marathon's reader.
+// TestByteOrderMark checks that a leading byte order mark is ignored, as in Marathon.
 func TestByteOrderMark(t *testing.T) {
 	if _, err := (&Config{}).CreateApp([]byte("\ufeff"+`{"id":"/a","cmd":"run"}`), newTree()); err != nil {
 		t.Error(err)

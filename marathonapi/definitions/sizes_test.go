@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// TestSizes fills each bound on how much a definition may have, and goes one beyond.
+// TestSizes tests each size limit of a definition at the limit and one above it.
 func TestSizes(t *testing.T) {
 	list := func(text string, n int) string {
 		out := make([]string, n)
@@ -73,7 +73,7 @@ func TestSizes(t *testing.T) {
 		}
 		most := c.most
 		if c.most == MaxPodVariables {
-			most -= 2 // those that stand there already
+			most -= 2 // two are already present
 		}
 		if err := read(c.body(most)); err != nil {
 			t.Errorf("%d %s: %.300v", c.most, c.what, err)
@@ -85,7 +85,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestInstancesAreBounded: a leader would be out of memory, and the next one as well.
+// Without a limit on instances, the leader and each of its successors would run out of memory.
 func TestInstancesAreBounded(t *testing.T) {
 	c := all()
 	tree := with(t, c, fmt.Sprintf(`{"id":"/g/a","cmd":"run","instances":%d}`, MaxInstances/2))
@@ -120,7 +120,7 @@ func TestInstancesAreBounded(t *testing.T) {
 	}
 }
 
-// TestPatternsAreBoundedTogether: the patterns of a definition, and of its volumes, share one bound each.
+// The patterns of a definition share one complexity limit, and the patterns of its volumes share another.
 func TestPatternsAreBoundedTogether(t *testing.T) {
 	const dear, text = `["path","LIKE",".{999}"]`, "20000 steps"
 	volume := `{"containerPath":"d%d","mode":"RW","persistent":{"type":"mount","size":1,"constraints":[` + dear + `]}}`
@@ -150,7 +150,7 @@ func TestPatternsAreBoundedTogether(t *testing.T) {
 	}
 }
 
-// TestProbesAreBounded: what every instance is asked, together.
+// TestProbesAreBounded checks the limit on the combined probe load of all instances.
 func TestProbesAreBounded(t *testing.T) {
 	const check = `{"protocol":"%s","port":%d,"intervalSeconds":%d}`
 	for _, x := range []struct {
@@ -173,7 +173,7 @@ func TestProbesAreBounded(t *testing.T) {
 	}
 }
 
-// TestDependenciesAreBounded: those of all apps of a body together, in each form of it.
+// TestDependenciesAreBounded checks the limit on the total number of dependencies in each type of request body.
 func TestDependenciesAreBounded(t *testing.T) {
 	list := func(apps int) string {
 		deps := strings.TrimSuffix(strings.Repeat(`"/x",`, MaxDependencies), ",")
@@ -205,7 +205,7 @@ func TestDependenciesAreBounded(t *testing.T) {
 	}
 }
 
-// TestPodBytes: what a pod says once is sent once for each container.
+// TestPodBytes checks that the size limit accounts for pod-level fields being sent once per container.
 func TestPodBytes(t *testing.T) {
 	var containers []string
 	for n := range 50 {

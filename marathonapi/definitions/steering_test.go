@@ -7,13 +7,13 @@ import (
 	"stadion/core"
 )
 
-// A label that steers and cannot be read would mean "off": a change meant for one canary would replace all instances.
+// An invalid control label is rejected. Treating it as "off" would make a canary deployment replace all instances.
 func TestSteeringLabels(t *testing.T) { // http-api.md 18
 	const number, strategy = "must be a whole number, 0 for off", "must be one of first, spread, binpack, random"
 	numbers := []string{"STADION_CANARY", "STADION_DEPLOYMENT_DEADLINE_SECONDS", "STADION_ROLLBACK_ON_FAILURES"}
 	cases := map[string]map[string]string{"STADION_PLACEMENT": {"spread": "", "first": "", "Spread": strategy,
 		"": strategy},
-		"STADION_CANARY_WEIGHT": {"5%": ""}, "team": {"one": ""}} // of others
+		"STADION_CANARY_WEIGHT": {"5%": ""}, "team": {"one": ""}} // not Stadion's labels
 	for _, name := range numbers {
 		cases[name] = map[string]string{"0": "", "1": "", "600": "", " 1": number, "one": number, "25%": number,
 			"2m": number, "-1": number, "1.5": number, "": number, "9223372036854775807": number}
@@ -34,7 +34,7 @@ func TestSteeringLabels(t *testing.T) { // http-api.md 18
 	}
 }
 
-// An app that was stored with such a label can be scaled: it is the request that is checked.
+// An app that is already stored with an invalid label can be scaled, because only the request is validated.
 func TestStoredSteeringLabel(t *testing.T) { // http-api.md 18
 	tree := with(t, all(), app(`"instances":2`))
 	old, _ := core.Lookup[*core.App](tree, "/a")
@@ -47,8 +47,8 @@ func TestStoredSteeringLabel(t *testing.T) { // http-api.md 18
 	}
 }
 
-// K-20: a definition that names an engine this server does not have is refused, and learns which there are. One that was
-// stored when the server had it can be scaled.
+// K-20: a definition that names an unconfigured engine is rejected with a list of the available engines. An app that
+// was stored while the engine was configured can still be scaled.
 func TestEngineLabel(t *testing.T) {
 	const want = "must be one of the engines of this server: mesos, kubernetes"
 	c := all()

@@ -10,7 +10,7 @@ import (
 	"stadion/deployments"
 )
 
-// memTree is a small tree in memory that applies changes the way the machine does: stamps, parents, history.
+// memTree is an in-memory tree that applies changes as the machine does, including versions, parents and history.
 type memTree struct {
 	stamp   core.Timestamp
 	maxApps int
@@ -62,13 +62,13 @@ func (t *memTree) RootAt(v core.Timestamp) (core.Tree, bool) {
 	return old, ok
 }
 
-// InstancesOf and DeploymentOf make the tree one that changes can be prepared on: nothing runs there.
+// InstancesOf and DeploymentOf are required to prepare changes. Nothing runs in a memTree.
 func (t *memTree) InstancesOf(core.PathID) iter.Seq[*core.Instance] {
 	return func(func(*core.Instance) bool) {}
 }
 func (t *memTree) DeploymentOf(core.PathID) (*core.Deployment, bool) { return nil, false }
 
-// validate holds a change against the rules of the whole tree.
+// validate checks a change against the rules for the whole tree.
 func validate(tree *memTree, ch core.Change) error {
 	_, err := deployments.Prepare(tree, ch, tree.stamp+1,
 		deployments.Flags{PortMin: 10000, PortMax: 20000, MaxApps: tree.maxApps})
@@ -103,7 +103,7 @@ func (t *memTree) parents(id core.PathID) {
 	}
 }
 
-// with is a tree that holds the apps of the given bodies.
+// with returns a tree that contains the given app definitions.
 func with(t testing.TB, c *Config, bodies ...string) *memTree {
 	t.Helper()
 	tree := newTree()

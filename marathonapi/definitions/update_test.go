@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/internal/fixture"
 )
 
-// TestPartialUpdates pins what an update keeps, replaces and drops (http-api.md 4.6).
+// TestPartialUpdates checks which fields an update keeps, replaces and drops (http-api.md 4.6).
 func TestPartialUpdates(t *testing.T) {
 	const host = `{"id":"/a","cmd":"run","env":{"A":"1"},"portDefinitions":[{"port":8080,"name":"web"}],"requirePorts":true,` +
 		`"executorResources":{"cpus":0.2},"resourceLimits":{"mem":256},"healthChecks":[{"protocol":"HTTP","portIndex":0}]}`

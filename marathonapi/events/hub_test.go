@@ -22,7 +22,7 @@ func terminations(n int) []core.Event {
 	return out
 }
 
-// rig is a hub with a small ring.
+// rig is a test hub with a small ring buffer.
 type rig struct {
 	*testing.T
 	*Hub
@@ -52,7 +52,7 @@ func (r *rig) open(term int64, lastID string, types ...string) (s *stream, lost 
 	return s, lost
 }
 
-// read takes what waits for a stream.
+// read returns the pending frames of a stream.
 func (r *rig) read(s *stream) string {
 	r.Helper()
 	frames, _, reason := r.take(s, nil)
@@ -62,7 +62,7 @@ func (r *rig) read(s *stream) string {
 	return string(frames)
 }
 
-// counted tells how often it was encoded.
+// counted counts how many times it is encoded.
 type counted struct{ times *int }
 
 func (c counted) MarshalJSON() ([]byte, error) {
@@ -70,7 +70,7 @@ func (c counted) MarshalJSON() ([]byte, error) {
 	return []byte(`{"appId":"/a"}`), nil
 }
 
-// An event is encoded once, however many streams get it, and not at all while there are none (P19).
+// An event is encoded once regardless of the number of streams, and not at all if there are none (P19).
 func TestEncodedOnce(t *testing.T) {
 	r, times := newRig(t, 64, 0), 0
 	event := core.Event{Type: "app_terminated_event", At: start, Body: counted{&times}}
@@ -94,7 +94,7 @@ func TestEncodedOnce(t *testing.T) {
 	}
 }
 
-// However many streams wait, few of them run at once, the longest waiting first, and each gets its turn (P19, G10).
+// Only a few waiting streams are woken at a time, longest waiting first, and none is starved (P19, G10).
 func TestStreamsTakeTurns(t *testing.T) {
 	const streams = 10 * wokenAtOnce
 	r := newRig(t, 64, 0)
@@ -122,8 +122,8 @@ func TestStreamsTakeTurns(t *testing.T) {
 	}
 }
 
-// A stream waits when it has sent what there was: it is woken if there is more by then, and does not wait if it is to
-// be cut (D-33).
+// A stream waits after sending its pending events. It is woken if more have arrived in the meantime, and it does not
+// wait if it is about to be disconnected (D-33).
 func TestWait(t *testing.T) {
 	const backlog = 5
 	r := newRig(t, 64, backlog)
@@ -144,8 +144,8 @@ func TestWait(t *testing.T) {
 	}
 }
 
-// Streams that see all are handed the same bytes, which are what a stream with a filter gets as a copy, wherever a
-// piece ends and whenever the frames were made (G10, D-33).
+// Unfiltered streams share the same bytes, and a filtered stream receives an identical copy, regardless of chunk
+// boundaries and of when the frames were encoded (G10, D-33).
 func TestSharedFrames(t *testing.T) {
 	const events = 300
 	r := newRig(t, 1024, 1000)
@@ -155,7 +155,7 @@ func TestSharedFrames(t *testing.T) {
 			r.publish(1, seq, core.Event{Type: "app_terminated_event", At: start, Body: body})
 		}
 	}
-	tell(1) // nobody listens: encoded later
+	tell(1) // no subscribers yet, so it is encoded later
 	var read [3][]byte
 	var all [3]*stream
 	for k := range all {
@@ -186,11 +186,11 @@ func TestSharedFrames(t *testing.T) {
 	}
 }
 
-// TestReplayBound: an event that has left the ring is known to be lost.
+// TestReplayBound checks that events evicted from the ring buffer are reported as lost.
 func TestReplayBound(t *testing.T) {
 	for _, c := range []struct {
 		id   string
-		lost string // the id right before what is left, which holds the event of the own attaching
+		lost string // the ID just before the retained events, which include this stream's attach event
 	}{{"1-0", "1-1.3"}, {"1-1.1", "1-1.3"}, {"1-1.2", "1-1.3"}, {"1-1.4", ""}, {"1-1.6", ""}} {
 		r := newRig(t, 4, 0)
 		r.publish(1, 1, terminations(6)...)

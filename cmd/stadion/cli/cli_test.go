@@ -31,7 +31,7 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// alone keeps a test from the contexts and servers of whoever runs it.
+// alone isolates a test from the contexts and servers configured by the user who runs it.
 func alone(t *testing.T) {
 	t.Setenv("STADION_CONFIG", filepath.Join(t.TempDir(), "new", "config.yaml"))
 	for _, name := range []string{"STADION_URL", "MARATHON_URL", "STADION_USER", "STADION_PASSWORD"} {
@@ -39,7 +39,7 @@ func alone(t *testing.T) {
 	}
 }
 
-// run returns all that a command line prints, and its exit code.
+// run executes a command line and returns its output and exit code.
 func run(t *testing.T, stdin string, args ...string) (string, int) {
 	var out strings.Builder
 	root := Root()
@@ -57,7 +57,7 @@ func run(t *testing.T, stdin string, args ...string) (string, int) {
 	return out.String(), 0
 }
 
-// U-30: the help of every command, within 80 columns.
+// U-30: the help of every command fits in 80 columns.
 func TestHelp(t *testing.T) {
 	var all strings.Builder
 	var walk func(c *cobra.Command)
@@ -77,7 +77,8 @@ func TestHelp(t *testing.T) {
 	golden(t, "help.txt", all.String())
 }
 
-// U-32, U-34: a wrong call or file is exit code 2 before any server is asked, and ends with the command that helps.
+// U-32, U-34: an invalid command line or file exits with code 2 before any request is sent, and the error suggests a
+// command.
 func TestMistakes(t *testing.T) {
 	alone(t)
 	t.Setenv("STADION_URL", "http://127.0.0.1:1")
@@ -107,7 +108,7 @@ func TestExamplesAreValid(t *testing.T) {
 	}
 }
 
-// Which server a command goes to, and that a stored password goes to no other one and is shown to nobody.
+// TestContexts checks which server a command uses. A stored password is never displayed or sent to another server.
 func TestContexts(t *testing.T) {
 	alone(t)
 	cfg, _ := readConfig()
@@ -142,7 +143,7 @@ func TestContexts(t *testing.T) {
 	}
 }
 
-// U-32: what others have written cannot steer the terminal, and only the last column is cut.
+// U-32: untrusted strings cannot control the terminal, and only the last column is truncated.
 func TestTable(t *testing.T) {
 	var text strings.Builder
 	rows := &table{head: "APP STATUS WHY"}
@@ -157,7 +158,7 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// exists fails for a command line whose command or flags do not.
+// exists fails the test if a command line uses an unknown command or flag.
 func exists(t *testing.T, line string) {
 	t.Helper()
 	c, rest, err := Root().Find(strings.Fields(line)[1:])
@@ -169,7 +170,7 @@ func exists(t *testing.T, line string) {
 	}
 }
 
-// U-16: each button of the pages is a command.
+// U-16: every button in the web UI has an equivalent command.
 func TestAdviceIsCommands(t *testing.T) {
 	for verb := range adviceCommands {
 		exists(t, commandOf(explain.Advice{Verb: verb, Target: "/web"}))
@@ -180,7 +181,7 @@ func TestAdviceIsCommands(t *testing.T) {
 	}
 }
 
-// U-33: the counterparts in the README exist, their words are counted right, and nowhere are there more.
+// U-33: the equivalents of dcos commands in the README exist, have correct word counts, and are never longer.
 func TestCounterparts(t *testing.T) {
 	text, _ := os.ReadFile("README.md")
 	rows := regexp.MustCompile("(?m)^\\| `(dcos .*?)` \\| (\\d+) \\| `(stadion .*?)` \\| (\\d+) \\|").

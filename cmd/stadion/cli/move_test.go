@@ -19,22 +19,22 @@ import (
 	"stadion/offers"
 )
 
-// cluster is a server whose apps change their engine some looks after they were told to.
+// cluster is a fake server whose apps switch engines a few polls after the request.
 type cluster struct {
 	mu    sync.Mutex
 	apps  map[core.PathID]*movable
-	order []core.PathID // in which moves began
-	most  int           // of them at once
+	order []core.PathID // the order in which moves began
+	most  int           // maximum number of concurrent moves
 }
 
 type movable struct {
 	after       []core.PathID
 	resident    bool
 	unsupported string
-	fails       bool // its instances end on the other engine
+	fails       bool // instances fail on the target engine
 
 	engine string
-	moving int // looks until it is there; 0: it is at rest
+	moving int // polls until the move completes; 0 if not moving
 	failed int
 }
 
@@ -141,7 +141,7 @@ func newCluster(apps map[core.PathID]*movable) *cluster {
 	return &cluster{apps: apps}
 }
 
-// K-21: a group moves in the order of its dependencies, no more at once than is allowed; a second run has nothing to do.
+// K-21: a group moves in dependency order and within the concurrency limit. A second run has nothing to do.
 func TestMoveInOrder(t *testing.T) {
 	c := newCluster(map[core.PathID]*movable{"/web": {after: []core.PathID{"/api"}}, "/api": {after: []core.PathID{"/db"}},
 		"/db": {}, "/a": {}, "/b": {}, "/c": {}})
@@ -155,8 +155,8 @@ func TestMoveInOrder(t *testing.T) {
 	}
 }
 
-// K-31: what cannot move stays and says why, a move that fails is taken back and holds those that depend on it, and
-// after so many failures no other begins. A dry run changes nothing.
+// K-31: an app that cannot move stays, and the reason is reported. A failed move is rolled back and blocks dependent
+// apps. No move starts once the failure limit is reached. A dry run changes nothing.
 func TestMoveThatFails(t *testing.T) {
 	c := newCluster(map[core.PathID]*movable{"/data": {resident: true}, "/odd": {unsupported: "no counterpart for user"},
 		"/bad": {fails: true}, "/web": {after: []core.PathID{"/bad"}}, "/fine": {after: []core.PathID{"/data"}}})
@@ -182,7 +182,7 @@ func TestMoveThatFails(t *testing.T) {
 	}
 }
 
-// A move that was interrupted goes on in the next run.
+// The next run resumes an interrupted move.
 func TestMoveGoesOn(t *testing.T) {
 	c := newCluster(map[core.PathID]*movable{"/web": {}})
 	c.apps["/web"].engine, c.apps["/web"].moving = "kubernetes", looks

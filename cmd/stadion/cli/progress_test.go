@@ -12,8 +12,8 @@ import (
 	"stadion/core/words"
 )
 
-// U-31, U-32: without a terminal a wait ends after 15 minutes and has a line a minute, but none for a sentence that has
-// only become older. A server that stays away ends it sooner.
+// U-31, U-32: without a terminal, a wait times out after 15 minutes and prints one line per minute. A message is not
+// repeated if only its age has changed. The wait ends sooner if the server stays unreachable.
 func TestPollInPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

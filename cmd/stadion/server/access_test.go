@@ -8,8 +8,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// Files and values that cannot be used end the start with exit code 112 and name their flag: a server that is open by
-// mistake is worse than none.
+// An invalid file or value fails startup with exit code 112 and an error that names the flag. Not starting is safer
+// than accidentally running an open server.
 func TestAccessMistakes(t *testing.T) { // S1, S5, S8
 	for flag, o := range map[string]Access{
 		"--http_credentials":      {Credentials: "nocolon"},

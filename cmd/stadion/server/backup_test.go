@@ -13,8 +13,8 @@ import (
 	"stadion/core/store"
 )
 
-// A backup that the last leader asked for and that cannot be written costs no second leader. What was to be restored
-// after it would replace the only copy of the state: it is left alone.
+// The new leader keeps leading if it cannot write the backup that its predecessor requested. It skips the restore that
+// was to follow, which would overwrite the only copy of the state.
 func TestBackupOnFullDisk(t *testing.T) { // behaviour 1.11
 	m, dir := store.NewMemory(), t.TempDir()
 	s := m.Open(store.Options{})

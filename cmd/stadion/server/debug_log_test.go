@@ -16,7 +16,7 @@ import (
 	"stadion/offers"
 )
 
-// TestDebugLog: what passes between the loop and the edges is written down at level debug, and only then.
+// TestDebugLog checks that the loop's inputs and outputs are logged at debug level only.
 func TestDebugLog(t *testing.T) {
 	some := []offers.Resource{{Name: "cpus", Value: 1}, {Name: "cpus", Value: 2}, {Name: "ports", Type: offers.Ranges}}
 	refuse := 120.0
@@ -88,8 +88,7 @@ type quietCaller struct{}
 
 func (quietCaller) Send([]offers.Call) {}
 
-// TestLogLevel: a level that is set for a while gives way to the one before, also when it is set twice (http-api.md
-// 3.5).
+// TestLogLevel checks that a temporary level reverts to the original level, even if it is set twice (http-api.md 3.5).
 func TestLogLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := logLevel{level: zap.NewAtomicLevel()}
@@ -101,7 +100,7 @@ func TestLogLevel(t *testing.T) {
 		}
 		var got []string
 		after := func(d time.Duration) {
-			time.Sleep(d) // of the bubble: it takes no time
+			time.Sleep(d) // uses synctest's fake clock
 			synctest.Wait()
 			got = append(got, s.Levels()["ROOT"])
 		}

@@ -15,8 +15,8 @@ import (
 	"stadion/leader"
 )
 
-// A read that comes in while this server leads, and is served when it has just ceased to, shows the state in which the
-// term ended. An empty list of tasks would take everything out of service.
+// A read that is admitted during a leadership term but served just after it returns the term's final state. An empty
+// task list would take every app out of service.
 func TestReadsOverTheEndOfATerm(t *testing.T) { // R11, F6
 	a, err := newAccess(Access{}, zap.NewNop())
 	if err != nil {
@@ -28,7 +28,8 @@ func TestReadsOverTheEndOfATerm(t *testing.T) { // R11, F6
 	front.startLeading(&term{loop: loop.New(loop.Config{Machine: machine.New(machine.Config{}, st)})})
 	for _, when := range []string{"leads", "has ceased to lead"} {
 		got := httptest.NewRecorder()
-		front.api.Handler().ServeHTTP(got, httptest.NewRequest(http.MethodGet, "/v2/info", nil)) // as if let in before
+		// as if admitted earlier
+		front.api.Handler().ServeHTTP(got, httptest.NewRequest(http.MethodGet, "/v2/info", nil))
 		if got.Code != http.StatusOK || !strings.Contains(got.Body.String(), `"frameworkId":"kept"`) {
 			t.Errorf("a server that %s answers %d %.200s", when, got.Code, got.Body)
 		}

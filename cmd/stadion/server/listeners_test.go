@@ -20,13 +20,13 @@ import (
 	"stadion/cmd/stadion/pkitest"
 )
 
-// local is an HTTP server on any port of this machine.
+// local returns options for an HTTP server on a free loopback port.
 func local() HTTP {
 	return HTTP{Plain: true, Address: "127.0.0.1", TLSAddress: "127.0.0.1", MaxHeaderBytes: 64 << 10,
 		BodyTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
 }
 
-// serving serves a handler as a server would, until the test ends.
+// serving serves a handler on the server's listeners until the test finishes.
 func serving(t *testing.T, o HTTP, h http.HandlerFunc) *Listeners {
 	t.Helper()
 	l, err := Listen(o)
@@ -38,7 +38,7 @@ func serving(t *testing.T, o HTTP, h http.HandlerFunc) *Listeners {
 	return l
 }
 
-// written is a file with this text.
+// written writes text to a temporary file and returns its path.
 func written(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "file")
@@ -48,7 +48,7 @@ func written(t *testing.T, text string) string {
 	return file
 }
 
-// get asks a server for / on a connection of its own and returns status and body; 0 stands for no answer.
+// get requests / on a new connection and returns the status and body. Status 0 means that there was no response.
 func get(address string, header http.Header) (int, string) {
 	req, err := http.NewRequest(http.MethodGet, "http://"+address+"/", nil)
 	if err != nil {
@@ -70,11 +70,11 @@ func get(address string, header http.Header) (int, string) {
 	return res.StatusCode, string(b)
 }
 
-// look reads files that have changed and reports whether all are in use.
+// look reloads changed files and reports whether all of them were accepted.
 func (l *Listeners) look() bool {
 	all := true
 	for _, f := range l.files {
-		f.look(zap.NewNop()) // a changed file is read at the second look
+		f.look(zap.NewNop()) // a changed file is read on the second check
 		all = f.look(zap.NewNop()) && all
 	}
 	return all
@@ -84,7 +84,7 @@ func (l *Listeners) addr(n int) string { return l.listeners[n].Addr().String() }
 
 func hello(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }
 
-// secureGet asks over TLS and returns the certificate's serial number.
+// secureGet sends a request over TLS and returns the serial number of the server's certificate.
 func secureGet(t *testing.T, a *pkitest.Authority, addr string, edit ...func(*tls.Config)) (serial string, err error) {
 	t.Helper()
 	roots := x509.NewCertPool()
@@ -126,7 +126,7 @@ func TestHTTPS(t *testing.T) { // S2, http-api 1.1
 	if status, text := get(w.addr(0), nil); status != 200 || text != "hello" {
 		t.Errorf("plain: %d %s", status, text)
 	}
-	// A changed certificate is used without a restart; a broken one leaves the last in use.
+	// A changed certificate is used without a restart. If it is invalid, the previous one stays in use.
 	a.Issue("localhost", time.Hour, "127.0.0.1")
 	if !w.look() {
 		t.Error("the new certificate is refused")
@@ -156,7 +156,7 @@ func TestHTTPS(t *testing.T) { // S2, http-api 1.1
 	}
 }
 
-// S2: with --ssl_client_ca_file only clients with a certificate of these authorities are heard, standbys among them.
+// S2: with --ssl_client_ca_file, all clients, including standbys, must present a certificate signed by one of the CAs.
 func TestClientCertificates(t *testing.T) {
 	servers, clients, strangers := pkitest.New(t), pkitest.New(t), pkitest.New(t)
 	o := local()
@@ -168,7 +168,7 @@ func TestClientCertificates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return func(c *tls.Config) { // shown even where the server has not named its authority
+		return func(c *tls.Config) { // sent even if the server does not list its CA
 			c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
 		}
 	}
@@ -185,7 +185,7 @@ func TestClientCertificates(t *testing.T) {
 			t.Errorf("%s is accepted", name)
 		}
 	}
-	// Authorities are read again: one that is no longer named opens nothing.
+	// The CA file is reloaded, so certificates from a removed CA are rejected.
 	named, err := os.ReadFile(strangers.File)
 	if err == nil {
 		err = os.WriteFile(clients.File, named, 0o600)
@@ -253,7 +253,7 @@ func TestListenRefusals(t *testing.T) { // S2, behaviour 9.6
 	}
 }
 
-// Slow headers, slow bodies and slow readers are cut; patient ones that make progress are served.
+// Clients that send headers or bodies too slowly, or read too slowly, are disconnected. Steady clients are served.
 func TestSlowClients(t *testing.T) { // F26
 	big := strings.Repeat("x", 1<<20)
 	o := local()
@@ -265,7 +265,7 @@ func TestSlowClients(t *testing.T) { // F26
 				http.Error(w, "slow", http.StatusRequestTimeout)
 				return
 			}
-			time.Sleep(300 * time.Millisecond) // longer than bodies have: the limit ends with the body
+			time.Sleep(300 * time.Millisecond) // exceeds the body timeout, which no longer applies
 			_, _ = fmt.Fprint(w, len(b), r.Context().Err())
 			return
 		}
@@ -305,7 +305,7 @@ func TestSlowClients(t *testing.T) { // F26
 		t.Errorf("slow body: %v %v", res, err)
 	}
 	if n, err := io.Copy(io.Discard, reader); err != nil ||
-		n >= 64<<20 { // it was cut long ago; what remains is what lay in buffers
+		n >= 64<<20 { // already disconnected; only buffered data remains
 		t.Logf("slow reader: %d bytes, %v", n, err)
 		if n >= 64<<20 {
 			t.Error("a slow reader got everything")

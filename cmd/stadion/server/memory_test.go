@@ -28,7 +28,7 @@ func TestIsIdle(t *testing.T) { // P22
 
 var ballast []byte
 
-// What a sample calls unused is what can be given back.
+// The memory that a sample reports as unused can be returned to the operating system.
 func TestUnusedMemory(t *testing.T) {
 	ballast = make([]byte, 256<<20)
 	for n := 0; n < len(ballast); n += 4096 {

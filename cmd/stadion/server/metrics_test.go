@@ -23,7 +23,7 @@ func prometheusText(t *testing.T, r *metrics.Registry) string {
 	return out.String()
 }
 
-// TestMeterOfEngines: what passes to and from another engine is counted under its name (K-22).
+// TestMeterOfEngines checks that traffic to and from another engine is counted under the engine's name (K-22).
 func TestMeterOfEngines(t *testing.T) {
 	r := metrics.New("m", otherEngines([]Engine{{Name: core.Mesos}, {Name: "kubernetes"}})...)
 	m := meter{to: r, engine: "kubernetes"}
@@ -38,7 +38,7 @@ func TestMeterOfEngines(t *testing.T) {
 	}
 }
 
-// TestMeter: what passes the edges is counted under Marathon's names (behaviour.md 10.2).
+// TestMeter checks that the loop's inputs and outputs are counted under Marathon's metric names (behaviour.md 10.2).
 func TestMeter(t *testing.T) {
 	r := metrics.New("m")
 	m := meter{to: r}
@@ -72,7 +72,7 @@ func TestMeter(t *testing.T) {
 	}
 }
 
-// TestMeterOfBatches: what the loop tells of batches becomes durations and counts, each under its name.
+// TestMeterOfBatches checks that the loop's batch statistics are exported as durations and counts.
 func TestMeterOfBatches(t *testing.T) {
 	r := metrics.New("m")
 	m := meter{to: r}
@@ -105,7 +105,7 @@ func TestMeterOfBatches(t *testing.T) {
 	}
 }
 
-// TestLongestSince: of the pauses that the runtime remembers only late ones count (P24).
+// TestLongestSince checks that only recent garbage collection pauses count (P24).
 func TestLongestSince(t *testing.T) {
 	at := func(s int64) time.Time { return time.Unix(s, 0) }
 	s := debug.GCStats{PauseEnd: []time.Time{at(30), at(20), at(10)}, Pause: []time.Duration{1, 3, 9}}

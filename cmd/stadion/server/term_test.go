@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// The whole etcd is compacted every minute and earlier after much was written, and not where it is shared.
+// etcd is compacted every minute, or sooner after heavy writes. A shared etcd is never compacted.
 func TestCompactionDue(t *testing.T) { // F11, P14, D-22
 	for _, c := range []struct {
 		on          bool
