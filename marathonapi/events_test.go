@@ -42,7 +42,7 @@ func listen(t *testing.T, web *httptest.Server, query string, header ...string) 
 	return &listener{t, res, bufio.NewReader(res.Body)}
 }
 
-// frame reads the lines up to the next empty one; nil at the end of the stream.
+// frame reads lines up to the next empty line. It returns nil at the end of the stream.
 func (c *listener) frame() []string {
 	var lines []string
 	for {
@@ -60,7 +60,7 @@ func (c *listener) frame() []string {
 	}
 }
 
-// until reads frames up to one of the kind and returns the kinds seen and the last id.
+// until reads frames up to the first event of the given type, and returns the types seen and the last ID.
 func (c *listener) until(kind string) (kinds []string, id string) {
 	c.t.Helper()
 	for {
@@ -79,7 +79,7 @@ func (c *listener) until(kind string) (kinds []string, id string) {
 	}
 }
 
-// TestEventStream: the course of a POST (http-api.md 11.5) in exact framing, with the filter.
+// TestEventStream checks the events that a POST causes, their exact framing, and the type filter (http-api.md 11.5).
 func TestEventStream(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	all, some := r.listen(""), r.listen("?event_type=api_post_event&event_type=deployment_info")
@@ -98,7 +98,7 @@ func TestEventStream(t *testing.T) {
 	}
 }
 
-// TestEventsNeedExactAccept (http-api.md 11.1).
+// The event stream requires an exact Accept header (http-api.md 11.1).
 func TestEventsNeedExactAccept(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	for _, a := range []string{"", "*/*", "text/event-stream, */*", "text/event-stream;q=1", "application/json"} {
@@ -109,8 +109,8 @@ func TestEventsNeedExactAccept(t *testing.T) {
 	}
 }
 
-// TestEventsAcceptTwice: Go's event source library adds its headers once more when a standby sends it to the leader,
-// where Go's own client has copied them already (http-api.md 11.1).
+// A duplicate Accept header is allowed. When a standby redirects to the leader, Go's event source library adds headers
+// that Go's HTTP client has already copied (http-api.md 11.1).
 func TestEventsAcceptTwice(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	web := streamServer(t, s)
@@ -121,7 +121,7 @@ func TestEventsAcceptTwice(t *testing.T) {
 	}
 }
 
-// streamServer serves s and ends its streams before it waits for them.
+// streamServer serves s. Its cleanup closes the streams first, because closing the HTTP server waits for them.
 func streamServer(t *testing.T, s *Server) *httptest.Server {
 	web := httptest.NewServer(s.Handler())
 	t.Cleanup(func() { s.Close(); web.Close() })
@@ -137,7 +137,7 @@ func notices(n int) []core.Event {
 	return out
 }
 
-// TestReplay (D-33): Last-Event-ID of this term brings what was missed; an ETag of a read does, too.
+// A Last-Event-ID from the current term, or the ETag of a read, replays the missed events (D-33).
 func TestReplay(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	web := streamServer(t, s)
@@ -145,7 +145,7 @@ func TestReplay(t *testing.T) {
 	s.Publish(19, notices(1))
 	for _, c := range []struct {
 		last string
-		want []string // ids before the own attaching
+		want []string // IDs before the stream's own attach event
 	}{
 		{"", nil},
 		{"3-17", []string{"3-18.1", "3-18.2", "3-19.1"}},
@@ -161,8 +161,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestReplayOfANewTerm (D-33): whoever has seen events of another term, or gives an id that never was, is told by an
-// event of Marathon to read anew, and gets all of this term.
+// A client with an unknown event ID, or one from another term, receives a Marathon event that prompts it to reload,
+// followed by all events of the current term (D-33).
 func TestReplayOfANewTerm(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	web := streamServer(t, s)
@@ -183,7 +183,7 @@ func TestReplayOfANewTerm(t *testing.T) {
 	}
 }
 
-// TestEventsThatMarathonLacks go only to streams that name them.
+// Event types that Marathon does not have are sent only to streams that request them by name.
 func TestEventsThatMarathonLacks(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	web := streamServer(t, s)
@@ -195,7 +195,7 @@ func TestEventsThatMarathonLacks(t *testing.T) {
 	named.until("new_event")
 }
 
-// TestReasonOfTheEnd: a stream that the server ends says why in a last comment (D-33), and frees its place.
+// When the server closes a stream, it gives the reason in a final comment (D-33) and frees the stream's slot.
 func TestReasonOfTheEnd(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	web := streamServer(t, s)
@@ -222,7 +222,7 @@ func TestReasonOfTheEnd(t *testing.T) {
 	}
 }
 
-// TestStreamBound: streams beyond the limit are refused, others go on.
+// TestStreamBound checks that streams over the limit are rejected and existing streams continue.
 func TestStreamBound(t *testing.T) {
 	l := &still{snap: filled(1, 0).Snapshot(1, 1, start)}
 	s := New(Config{MaxStreams: 2}, Deps{Loop: l, Leadership: alwaysLeader{}})
@@ -237,8 +237,8 @@ func TestStreamBound(t *testing.T) {
 	a.until("app_terminated_event")
 }
 
-// TestEventStreamGauge: http.event-streams.active is the number of streams there are now, not of those before the
-// latest change (D-66). A stream that is refused never counts, one that has gone counts no more once others hear of it.
+// http.event-streams.active is the current number of streams, not the number before the latest change (D-66). A
+// rejected stream is never counted. A closed stream is subtracted before other subscribers are notified.
 func TestEventStreamGauge(t *testing.T) {
 	l := &still{snap: filled(1, 0).Snapshot(1, 1, start)}
 	s := New(Config{MaxStreams: 2}, Deps{Loop: l, Leadership: alwaysLeader{}})
@@ -273,14 +273,14 @@ func TestEventStreamGauge(t *testing.T) {
 	counts(2, "when the place is taken again")
 }
 
-// TestStreamsAreNoRequestsAtWork: an open stream takes nothing of --http_max_concurrent_requests (http-api.md 1.2).
+// Open streams do not count toward --http_max_concurrent_requests (http-api.md 1.2).
 func TestStreamsAreNoRequestsAtWork(t *testing.T) {
 	r := newRig(t, Config{MaxConcurrent: 1}, nil)
 	r.listen("").until("event_stream_attached")
 	r.must(200, "GET", "/ping", "")
 }
 
-// TestPlainNumbersInEvents: SSE payloads have no forced fractions (http-api.md 1.12).
+// Whole numbers in SSE payloads are written without a fractional part (http-api.md 1.12).
 func TestPlainNumbersInEvents(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	l := r.listen("?event_type=api_post_event")
@@ -291,8 +291,7 @@ func TestPlainNumbersInEvents(t *testing.T) {
 	}
 }
 
-// TestWhoAndWhereInEvents: events name clients by their address without the port, and what they called without the
-// query; markup stays as it was written.
+// Events contain the client's address without the port and the request URI without the query. Markup is not escaped.
 func TestWhoAndWhereInEvents(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	l := r.listen("?event_type=api_post_event&event_type=event_stream_attached")

@@ -18,8 +18,8 @@ import (
 	"stadion/offers"
 )
 
-// TestDryRunEqualsRun: for a range of changes a dry run stores nothing and says what the run then does: the steps of
-// its deployment, which specs come, go and change, and in which fields.
+// TestDryRunEqualsRun checks that a dry run stores nothing and predicts the real change: its deployment steps, the
+// added, removed and changed specs, and the changed fields.
 func TestDryRunEqualsRun(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	plans := r.listen("?event_type=group_change_success&event_type=deployment_info")
@@ -65,7 +65,7 @@ func TestDryRunEqualsRun(t *testing.T) {
 	}
 }
 
-// someChange is one request of a client.
+// someChange returns a random request that changes the tree.
 func someChange(rnd *rand.Rand, n int) (method, path, body string) {
 	id := []string{"/a", "/b", "/g/c", "/g/d", "/g/h/e"}[rnd.IntN(5)]
 	app := fmt.Sprintf(`{"id":%q,"cmd":"sleep %d","instances":%d,"mem":%d,"labels":{"n":"%d"}}`, id, rnd.IntN(2),
@@ -91,7 +91,7 @@ func someChange(rnd *rand.Rand, n int) (method, path, body string) {
 	return "DELETE", "/v2/groups/g", ""
 }
 
-// steps are those of a plan, as its first event tells them.
+// steps returns the steps of a plan from its first event.
 func (c *listener) steps(id string) []core.WireStep {
 	c.t.Helper()
 	for {
@@ -117,7 +117,7 @@ func (c *listener) steps(id string) []core.WireStep {
 	}
 }
 
-// definitions are the JSON definitions of all specs, as they are stored.
+// definitions returns the stored JSON definitions of all specs.
 func (r *rig) definitions() map[core.PathID]map[string]json.RawMessage {
 	out := map[core.PathID]map[string]json.RawMessage{}
 	for spec := range r.loop.Snapshot().SpecsBelow(core.Root) {
@@ -166,7 +166,7 @@ func compareChange(t *testing.T, p preview, before, after map[core.PathID]map[st
 	}
 }
 
-// TestDryRunCounts: instances started and stopped all in all, and who would be in the way.
+// A dry run reports the total instances to start and stop, and any conflicting deployments.
 func TestDryRunCounts(t *testing.T) {
 	st := filled(1, 3)
 	st.PutDeployment(&core.Deployment{ID: "d", Steps: []core.Step{{Actions: []core.Action{{Spec: "/group-0/app-0"}}}}})
@@ -205,8 +205,8 @@ func TestDryRunCounts(t *testing.T) {
 	}
 }
 
-// TestDryRunOfGroups: where Marathon itself knows dryRun, the answer is Marathon's unless more is asked for
-// (http-api.md 18).
+// On routes where Marathon supports dryRun, the response is Marathon's unless the client requests more (http-api.md
+// 18).
 func TestDryRunOfGroups(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	const group = `{"apps":[{"id":"a","cmd":"sleep 1"}]}`
@@ -219,7 +219,7 @@ func TestDryRunOfGroups(t *testing.T) {
 	}
 }
 
-// TestSteer: a deployment can be held, let go and promoted; who is not there is a 404.
+// TestSteer checks that a deployment can be paused, resumed and promoted, and that an unknown one is a 404.
 func TestSteer(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	id := r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`).Header.Get(deploymentHeader)
@@ -242,7 +242,7 @@ func TestSteer(t *testing.T) {
 	r.must(404, "POST", "/v2/deployments/"+id+"/destroy", "")
 }
 
-// TestExplain: what waits is explained with the nearest miss; an app of that very name is still shown.
+// TestExplain checks that a waiting app is explained with the closest match. An app named "explain" can still be read.
 func TestExplain(t *testing.T) {
 	st := waitingApp(state.New())
 	s, _ := stillServer(st)
@@ -277,7 +277,7 @@ func TestExplain(t *testing.T) {
 	r.must(404, "GET", "/v2/pods/x::explain", "") // an app
 }
 
-// waitingApp adds an app whose only instance waits, with an offer that lacks memory.
+// waitingApp adds an app with one waiting instance, and an offer with too little memory.
 func waitingApp(st *state.State) *state.State {
 	app := testApp("/w", 1)
 	app.PortDefinitions, app.HealthChecks = nil, nil
@@ -302,8 +302,8 @@ func waitingApp(st *state.State) *state.State {
 	return st
 }
 
-// K-31: a dry run tells why an engine would not run a definition, by its translation or by its own words, and asks only
-// the engine that the definition is meant for.
+// K-31: a dry run reports why an engine cannot run a definition, whether translation fails or the engine rejects it.
+// Only the definition's target engine is queried.
 func TestDryRunAsksTheEngine(t *testing.T) {
 	const other = core.Engine("other")
 	r := newRig(t, Config{}, func(c *machine.Config) {

@@ -26,7 +26,7 @@ import (
 	"stadion/core/state"
 )
 
-// TestCompressedBodies (F25): a body is never decompressed, whatever its Content-Encoding says.
+// Request bodies are never decompressed, regardless of Content-Encoding (F25).
 func TestCompressedBodies(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	var bomb bytes.Buffer
@@ -44,7 +44,7 @@ func TestCompressedBodies(t *testing.T) {
 	r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`, "Content-Encoding", "identity")
 }
 
-// countingBody notes how much of it was read.
+// countingBody is a request body that counts the bytes read from it.
 type countingBody struct{ left, read int }
 
 func (b *countingBody) Read(p []byte) (int, error) {
@@ -57,7 +57,7 @@ func (b *countingBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestBodyLimit (F25): of a body without a length, not more than the limit is taken; with one, nothing.
+// An oversized body is read only up to the limit, or not at all if its length is declared (F25).
 func TestBodyLimit(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	for _, c := range []struct {
@@ -75,7 +75,7 @@ func TestBodyLimit(t *testing.T) {
 	}
 }
 
-// TestBodyThatBreaksOff (F26): what a client does not send is its own fault, and no failure of the server.
+// A truncated body is a client error, not a server error (F26).
 func TestBodyThatBreaksOff(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	for _, c := range []struct {
@@ -96,7 +96,7 @@ func TestBodyThatBreaksOff(t *testing.T) {
 	}
 }
 
-// TestManyHeaders (F25): a heap of headers is a 431 and never reaches a handler.
+// A request with too many headers gets a 431 and never reaches a handler (F25).
 func TestManyHeaders(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	c, err := net.Dial("tcp", r.web.Listener.Addr().String())
@@ -123,7 +123,7 @@ func TestManyHeaders(t *testing.T) {
 	}
 }
 
-// slowStore takes no batch until it is opened.
+// slowStore blocks commits until open is closed.
 type slowStore struct{ open chan struct{} }
 
 func (s slowStore) Commit(ctx context.Context, _ uint64, _ []state.Write) error {
@@ -135,8 +135,8 @@ func (s slowStore) Commit(ctx context.Context, _ uint64, _ []state.Write) error 
 	}
 }
 
-// TestFlood (F28): of 10,000 POSTs at once while the store stands still, those beyond what may wait are told to come
-// back, the others are answered when it moves again; none fails.
+// TestFlood sends 10,000 concurrent POSTs while the store is blocked. Requests over the queue limit are told to retry,
+// and the others complete when the store resumes. None fails (F28).
 func TestFlood(t *testing.T) {
 	mc := machine.DefaultConfig()
 	mc.MaxRunningDeployments = 100000
@@ -167,7 +167,7 @@ func TestFlood(t *testing.T) {
 			t.Fatalf("%d %s %v", w.Code, w.Body, w.Header())
 		}
 	}
-	note(<-answers) // while the store stands still only refusals come
+	note(<-answers) // only rejections arrive while the store is blocked
 	close(store.open)
 	done.Wait()
 	close(answers)
@@ -179,7 +179,7 @@ func TestFlood(t *testing.T) {
 	}
 }
 
-// TestGoneClientIsNoError: a client that goes away in the middle of an answer leaves no error in the log.
+// A client that disconnects during a response does not cause an error in the log.
 func TestGoneClientIsNoError(t *testing.T) {
 	seen, logs := observer.New(zapcore.DebugLevel)
 	l := &still{snap: filled(2000, 5).Snapshot(1, 1, start)}
@@ -213,7 +213,7 @@ func TestGoneClientIsNoError(t *testing.T) {
 	}
 }
 
-// TestStreamsStayPlain: an event stream is never compressed, whatever the client takes.
+// An event stream is never compressed, regardless of Accept-Encoding.
 func TestStreamsStayPlain(t *testing.T) {
 	s, _ := stillServer(filled(1, 0))
 	web := streamServer(t, s)
@@ -226,12 +226,12 @@ func TestStreamsStayPlain(t *testing.T) {
 	}
 }
 
-// TestOddIDs (F30): one parser judges ids wherever they come from; none is a fault of the server.
+// IDs in paths and bodies are validated by the same parser, and no ID causes a server error (F30).
 func TestOddIDs(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	deep := strings.Repeat("/a", 1000)
 	for _, c := range []struct {
-		id, path string // as JSON text, and as it stands in a path
+		id, path string // the ID in JSON and in a URL path
 		ok       bool
 	}{
 		{"/ok", "/ok", true}, {"//ok2", "//ok2", true}, {"/g/../x", "/g/%2e%2e/x", true},

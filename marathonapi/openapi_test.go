@@ -27,8 +27,8 @@ var apiSchemas = sync.OnceValues(func() (*jsonschema.Compiler, error) {
 
 var compiled sync.Map // JSON pointer → *jsonschema.Schema
 
-// conform holds a request of the test suite that was accepted, and its answer, against the document: path, method and
-// status must stand there, and both bodies must be as described.
+// conform validates an accepted request and its response against the OpenAPI document. The path, method and status must
+// be documented, and both bodies must match their schemas.
 func conform(t *testing.T, method, path, sent string, res reply) {
 	t.Helper()
 	path, _, _ = strings.Cut(path, "?")
@@ -57,7 +57,7 @@ func conform(t *testing.T, method, path, sent string, res reply) {
 			"/content/application~1json/schema", res.body)
 }
 
-// validate holds a JSON text against the schema at a place of the document.
+// validate checks text against the schema at a JSON pointer in the OpenAPI document.
 func validate(t *testing.T, what, pointer, text string) {
 	t.Helper()
 	at := "openapi.json" + pointer
@@ -87,7 +87,7 @@ func escapePointer(s string) string {
 	return strings.NewReplacer("~", "~0", "/", "~1", "{", "%7B", "}", "%7D").Replace(s)
 }
 
-// TestOpenAPI: the document is a schema that compiles, names every route of the table, and is served.
+// TestOpenAPI checks that the document compiles, lists every route, and is served.
 func TestOpenAPI(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	got := r.do("GET", "/v2/openapi.json", "")

@@ -12,8 +12,7 @@ import (
 	"stadion/core/machine"
 )
 
-// changeRoutes are the routes that can change something, with a path that exists in the state filled(1, 3) with the
-// deployment d.
+// changeRoutes returns the mutating routes, with paths that exist in the state filled(1, 3) plus the deployment d.
 func changeRoutes() map[string]Route {
 	task := string(running(testApp("/group-0/app-0", 0), 1).Tasks[0].ID)
 	fill := strings.NewReplacer("{id+}", "group-0/app-0", "{task}", task, "{id}", "d", "{instance}", "i", "{path+}",
@@ -33,7 +32,7 @@ func stateWithDeployment() (*Server, *still) {
 	return stillServer(st)
 }
 
-// TestNoChangeIgnoresDryRun: whatever the route, a trial changes nothing: it is answered as one or refused.
+// A dry run changes nothing on any route. The route either supports it or rejects the request.
 func TestNoChangeIgnoresDryRun(t *testing.T) { // http-api.md 18
 	for path, route := range changeRoutes() {
 		s, l := stateWithDeployment()
@@ -49,8 +48,7 @@ func TestNoChangeIgnoresDryRun(t *testing.T) { // http-api.md 18
 	}
 }
 
-// TestProtectiveParametersAreNotGuessed: a parameter that is there to prevent something, misspelt or with another value
-// than true and false, refuses the change instead of being dropped.
+// A safety parameter that is misspelled or is neither true nor false causes a rejection instead of being ignored.
 func TestProtectiveParametersAreNotGuessed(t *testing.T) {
 	refused := regexp.MustCompile(`Nothing was changed\.`)
 	for path, route := range changeRoutes() {
@@ -81,7 +79,7 @@ func TestProtectiveParametersAreNotGuessed(t *testing.T) {
 	}
 }
 
-// TestUnknownNameIsCorrected: the answer names the parameter that was meant.
+// The error for an unknown parameter suggests the intended name.
 func TestUnknownNameIsCorrected(t *testing.T) { // http-api.md 1.8
 	for query, want := range map[string]string{"/v2/apps/group-0/app-0/tasks?hostname=other": "write host.",
 		"/v2/groups?dry=true": "write dryRun."} {
@@ -93,7 +91,7 @@ func TestUnknownNameIsCorrected(t *testing.T) { // http-api.md 1.8
 	}
 }
 
-// TestParametersOfMarathonsClients: what clients send today goes on working (http-api.md 1.8).
+// Parameters that existing Marathon clients send are still accepted (http-api.md 1.8).
 func TestParametersOfMarathonsClients(t *testing.T) {
 	for _, q := range []string{"force=True", "force=False", "force=false", "force=", "force", "partialUpdate=false",
 		"dryRun=false", "_=1589000000",
@@ -110,7 +108,7 @@ func TestParametersOfMarathonsClients(t *testing.T) {
 	}
 }
 
-// TestDryRunOfKillsAndReverts: what a kill would stop, and what taking a deployment back would change.
+// A dry run reports which tasks a kill would stop and what a rollback would change.
 func TestDryRunOfKillsAndReverts(t *testing.T) {
 	task := string(running(testApp("/group-0/app-0", 0), 1).Tasks[0].ID)
 	for _, c := range []struct {
@@ -142,8 +140,7 @@ func TestDryRunOfKillsAndReverts(t *testing.T) {
 	}
 }
 
-// TestDryRunOfARevert: the answer is that of the change which takes the deployment back; stopping one changes nothing
-// else.
+// A dry run of a rollback describes the reverting change. Only stopping the deployment changes nothing else.
 func TestDryRunOfARevert(t *testing.T) {
 	r := newRig(t, Config{}, func(c *machine.Config) {})
 	id := r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`).Header.Get(deploymentHeader)

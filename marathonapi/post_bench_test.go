@@ -17,8 +17,7 @@ import (
 	"stadion/marathonapi/auth"
 )
 
-// BenchmarkPost is what one POST of an app costs the server between the connection and the store, everything but these
-// two: the part of P11 that is ours.
+// BenchmarkPost measures the server's share of P11: the cost of one app POST, excluding the network and the store.
 func BenchmarkPost(b *testing.B) {
 	for _, apps := range []int{10, 1000} {
 		b.Run(fmt.Sprintf("apps=%d", apps), func(b *testing.B) {

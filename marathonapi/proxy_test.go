@@ -18,7 +18,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-// lead is a Leadership that can be told who leads.
+// lead is a fake Leadership whose leader the test sets.
 type lead struct {
 	who     atomic.Value // string
 	leading atomic.Bool
@@ -42,7 +42,7 @@ func (l *lead) Abdicate(context.Context, string, string) error { return nil }
 
 const standbySelf = "standby.example:8080"
 
-// proxyPatience is how long a proxy waits for what comes, and impatient makes it wait shortly for what never comes.
+// proxyPatience is the proxy timeout in tests that expect a response. Tests that expect a timeout use impatient.
 const proxyPatience = time.Minute
 
 func impatient(c *ProxyConfig) { c.ReadTimeout = 300 * time.Millisecond }
@@ -135,7 +135,7 @@ func TestProxyPassesOn(t *testing.T) { // http-api 1.6, S6
 	}
 }
 
-func TestProxyStreamsBothWays(t *testing.T) { // D-55: chunked bodies arrive, piece by piece
+func TestProxyStreamsBothWays(t *testing.T) { // D-55: chunked bodies are streamed
 	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
 		_ = rc.EnableFullDuplex()
@@ -150,12 +150,12 @@ func TestProxyStreamsBothWays(t *testing.T) { // D-55: chunked bodies arrive, pi
 		}
 	})
 	base, _ := standby(t, leader, func(c *ProxyConfig) { c.ReadTimeout = 2 * time.Second })
-	// Uploading in pieces: the leader answers only after all of them, so that plain HTTP/1.1 clients can do it too.
+	// The leader responds only after the last chunk of the upload, so that plain HTTP/1.1 clients work too.
 	pr, pw := io.Pipe()
 	go func() {
 		for i := range 5 {
 			_, _ = fmt.Fprintf(pw, "%d\n", i)
-			time.Sleep(500 * time.Millisecond) // longer in all than the proxy waits for a silent leader
+			time.Sleep(500 * time.Millisecond) // the total exceeds the proxy's read timeout
 		}
 		_ = pw.Close()
 	}()
@@ -190,12 +190,12 @@ func TestProxyStreamsAnswers(t *testing.T) { // D-55
 }
 
 func TestProxyRefusals(t *testing.T) { // behaviour 9.3, D-55, F29
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // takes connections and never answers
+	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = silent.Close() })
-	rude, err := net.Listen("tcp", "127.0.0.1:0") // hangs up after the request
+	rude, err := net.Listen("tcp", "127.0.0.1:0") // closes the connection after the request
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +207,7 @@ func TestProxyRefusals(t *testing.T) { // behaviour 9.3, D-55, F29
 				return
 			}
 			if r, err := http.ReadRequest(bufio.NewReader(c)); err == nil {
-				_, _ = io.Copy(io.Discard, r.Body) // a connection that is closed with something unread is reset
+				_, _ = io.Copy(io.Discard, r.Body) // closing with unread data would reset the connection
 			}
 			_ = c.Close()
 		}
@@ -238,7 +238,7 @@ func TestProxyRefusals(t *testing.T) { // behaviour 9.3, D-55, F29
 	}
 }
 
-// TestUntrustedLeader: an authority that a standby does not know is named in its log, with the flag that helps.
+// If a standby does not trust the leader's CA, it logs the problem and the flag that fixes it.
 func TestUntrustedLeader(t *testing.T) {
 	leader := httptest.NewUnstartedServer(http.NotFoundHandler())
 	leader.Config.ErrorLog = log.New(io.Discard, "", 0)
@@ -259,11 +259,11 @@ func TestUntrustedLeader(t *testing.T) {
 	}
 }
 
-// A leader that hangs and is followed by another holds nothing back: what can be asked again is, the rest gets a clear
-// answer. One that lives finishes what it has.
+// When a hung leader is replaced, its pending requests are released. Retryable requests go to the new leader, and the
+// others get a clear error. A former leader that still responds completes its requests.
 func TestProxyReleasesWhatAHungLeaderHas(t *testing.T) { // behaviour 9.3, D-55
 	arrived := make(chan struct{})
-	hung, err := net.Listen("tcp", "127.0.0.1:0") // takes requests and never answers
+	hung, err := net.Listen("tcp", "127.0.0.1:0") // accepts requests and never responds
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -319,8 +319,8 @@ func TestProxyReleasesWhatAHungLeaderHas(t *testing.T) { // behaviour 9.3, D-55
 	}
 }
 
-// What a server passed on to a leader that ends comes back to it when it is the one elected next. It waits until it
-// leads, and is no loop.
+// A request forwarded to an outgoing leader comes back if the sender is elected next. The sender holds the request
+// until it leads instead of treating it as a proxy loop.
 func TestProxyBackFromTheLastLeader(t *testing.T) { // P26, D-55
 	base, l := standby(t, standbySelf)
 	polls := l.polls.Load()
@@ -329,7 +329,7 @@ func TestProxyBackFromTheLastLeader(t *testing.T) { // P26, D-55
 		res, text := ask(t, "GET", base+"/v2/apps", nil, headerVia, "1.1 "+standbySelf+", 1.1 last:8080")
 		got <- fmt.Sprint(res.StatusCode, " ", text)
 	}()
-	for l.polls.Load() < polls+3 { // it waits
+	for l.polls.Load() < polls+3 { // the request is being held
 		select {
 		case text := <-got:
 			t.Fatalf("answered %q before it leads", text)
@@ -347,7 +347,7 @@ func TestProxyLeaderGoneInTheMiddle(t *testing.T) { // F29
 		w.Header().Set("Content-Length", "100")
 		_, _ = io.WriteString(w, "half")
 		_ = http.NewResponseController(w).Flush()
-		<-r.Context().Done() // silent, until the proxy gives up
+		<-r.Context().Done() // stall until the proxy times out
 	})
 	base, _ := standby(t, leader, impatient)
 	res, err := http.Get(base + "/v2/apps")
@@ -397,7 +397,7 @@ func TestProxyServesItsOwn(t *testing.T) { // D-44
 	}
 }
 
-func TestProxyWaitsForALeader(t *testing.T) { // http-api 1.6: re-checks
+func TestProxyWaitsForALeader(t *testing.T) { // http-api 1.6: polls for a leader
 	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, "leader") })
 	base, l := standby(t, "")
 	time.AfterFunc(leaderPause, func() { l.who.Store(leader) })
@@ -406,7 +406,7 @@ func TestProxyWaitsForALeader(t *testing.T) { // http-api 1.6: re-checks
 	}
 }
 
-func TestProxyBoundsConnections(t *testing.T) { // D-55: bounded, with queueing
+func TestProxyBoundsConnections(t *testing.T) { // D-55: excess requests are queued
 	var now atomic.Int64
 	free := make(chan struct{})
 	leader := leaderAt(t, func(w http.ResponseWriter, _ *http.Request) {
@@ -440,10 +440,10 @@ func TestProxyBoundsConnections(t *testing.T) { // D-55: bounded, with queueing
 	}
 }
 
-func TestProxyQueueHasAnEnd(t *testing.T) { // D-55: a full pool is a 502 with a text
+func TestProxyQueueHasAnEnd(t *testing.T) { // D-55: a full pool returns 502 with a message
 	hold := make(chan struct{})
 	entered := make(chan struct{}, 1)
-	leader := leaderAt(t, func(w http.ResponseWriter, _ *http.Request) { // answers at once, then goes on slowly
+	leader := leaderAt(t, func(w http.ResponseWriter, _ *http.Request) { // responds at once, then sends slowly
 		_ = http.NewResponseController(w).Flush()
 		entered <- struct{}{}
 		for {

@@ -10,7 +10,7 @@ import (
 	"stadion/offers"
 )
 
-// queuedInstance is an instance in a condition that began to wait at some time.
+// queuedInstance returns an instance in the given condition that has been waiting since the given time.
 func queuedInstance(spec core.PathID, n int, c core.Condition, role string, since core.Timestamp) *core.Instance {
 	id := core.NewInstanceID(spec, fmt.Sprintf("0ab6b7c1-9a3b-11ea-8d8e-%012d", n))
 	return &core.Instance{ID: id, Spec: spec, Version: start, Role: role, Goal: core.GoalRunning, Condition: c,
@@ -19,8 +19,8 @@ func queuedInstance(spec core.PathID, n int, c core.Condition, role string, sinc
 
 type queueAnswer struct{ Queue []queueItem }
 
-// TestQueueRows (behaviour 4.5): one entry for each spec and role in which something waits or is on its way, with its
-// definition in full.
+// The queue has one entry, with the full definition, for each spec and role with waiting or launching instances
+// (behaviour 4.5).
 func TestQueueRows(t *testing.T) {
 	st := state.New()
 	app, pod, idle := testApp("/a", 9), podOf("/p", 1), testApp("/idle", 1)
@@ -67,8 +67,8 @@ func TestQueueRows(t *testing.T) {
 	}
 }
 
-// TestQueueDelay (behaviour 4.5): whole seconds that are left, never below 0; overdue without a delay, or when it is
-// over for more than a second. Times of offers are there where they are known.
+// The remaining delay is in whole seconds and never negative. An entry is overdue if it has no delay or the delay
+// expired more than a second ago. Offer times are included when known (behaviour 4.5).
 func TestQueueDelay(t *testing.T) {
 	at := core.At(func() *Server { s, _ := stillServer(state.New()); return s }().now())
 	for _, c := range []struct {
@@ -104,8 +104,8 @@ func TestQueueDelay(t *testing.T) {
 	}
 }
 
-// TestQueueFunnels (behaviour 4.5): ten rows each, in their order; that of the last offers begins with the agents that
-// are remembered, each under the first reason of its last offer.
+// Each rejection summary has ten rows in a fixed order. The summary of last offers starts from the known agents and
+// counts each under the first rejection reason of its last offer (behaviour 4.5).
 func TestQueueFunnels(t *testing.T) {
 	st := state.New()
 	st.PutSpec(testApp("/a", 1))
@@ -137,8 +137,8 @@ func TestQueueFunnels(t *testing.T) {
 	}
 }
 
-// K-22: the queue and /v2/info name the engines, and what one has no counterpart for, to those who ask with
-// embed=engine; nobody else gets a new key.
+// K-22: with embed=engine, the queue and /v2/info list the engines and any unsupported features. Without it, responses
+// have no new keys.
 func TestEnginesAreEmbedded(t *testing.T) {
 	const other = core.Engine("other")
 	st := state.New()

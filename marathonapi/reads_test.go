@@ -16,7 +16,7 @@ import (
 	"stadion/marathonapi/internal/fixture"
 )
 
-// still is a loop whose state does not move; it notes what it was asked for.
+// still is a fake loop with a fixed state. It records the submitted commands.
 type still struct {
 	snap  *state.Snapshot
 	asked []machine.Command
@@ -42,7 +42,7 @@ func (l *still) Submit(_ context.Context, c machine.Command) (any, error) {
 
 const start = core.Timestamp(1588842000000) // 2020-05-07T09:00:00Z
 
-// app with one bridge port, as tests want it.
+// testApp returns an app with one bridge port.
 func testApp(id core.PathID, instances int) *core.App {
 	cmd := "sleep 600"
 	return &core.App{ID: id, Cmd: &cmd, CPUs: 1, Mem: 128, Instances: instances, BackoffFactor: 1.15, BackoffSeconds: 1,
@@ -54,7 +54,7 @@ func testApp(id core.PathID, instances int) *core.App {
 			TimeoutSeconds: 20, MaxConsecutiveFailures: 3}}}
 }
 
-// running is a healthy instance on an agent.
+// running returns a healthy instance on an agent.
 func running(app *core.App, n int) *core.Instance {
 	id := core.NewInstanceID(app.ID, fmt.Sprintf("0ab6b7c1-9a3b-11ea-8d8e-%012d", n))
 	return &core.Instance{ID: id, Spec: app.ID, Version: app.Version, Role: "*", Condition: core.Running,
@@ -68,7 +68,7 @@ func running(app *core.App, n int) *core.Instance {
 			IPs:       []core.IPAddress{{Address: "192.168.1.10", Protocol: "IPv4"}}}}}
 }
 
-// filled is a state with apps of tasks each.
+// filled returns a state with the given number of apps and of tasks per app.
 func filled(apps, tasks int) *state.State {
 	st := state.New()
 	for a := range apps {
@@ -103,7 +103,7 @@ func get(s *Server, method, path string, header ...string) *httptest.ResponseRec
 	return w
 }
 
-// TestTaskText pins the task object byte by byte (http-api.md 5.1).
+// TestTaskText checks the JSON of a task byte for byte (http-api.md 5.1).
 func TestTaskText(t *testing.T) {
 	s, _ := stillServer(filled(1, 1))
 	const want = `{"tasks":[{"appId":"/group-0/app-0","healthCheckResults":[{"alive":true,"consecutiveFailures":0,"firstSuccess":"2020-05-07T09:00:00.000Z",` +
@@ -117,7 +117,7 @@ func TestTaskText(t *testing.T) {
 	}
 }
 
-// TestPlainTasks pins the text form that Stadion keeps (http-api.md 5.3, 18).
+// TestPlainTasks checks the plain-text task list, which Stadion still supports (http-api.md 5.3, 18).
 func TestPlainTasks(t *testing.T) {
 	st := filled(1, 2)
 	bare := testApp("/bare", 1)
@@ -144,7 +144,7 @@ func TestEmbeds(t *testing.T) {
 		want []string
 	}{
 		{"/v2/apps", list("apps"), []string{"tasksRunning", "deployments"}},
-		// not split
+		// values are not split at commas
 		{"/v2/apps?embed=apps.tasks,apps.readiness", list("apps"), []string{"tasksRunning", "deployments"}},
 		{"/v2/apps?embed=apps.tasks&embed=readiness&embed=unknown", list("apps"),
 			[]string{"tasksRunning", "deployments", "tasks", "readinessCheckResults"}},
@@ -195,7 +195,7 @@ func list(key string) func(map[string]any) any {
 	}
 }
 
-// TestStats: life times count from startedAt (behaviour.md 8.6).
+// TestStats checks that task lifetimes are measured from startedAt (behaviour.md 8.6).
 func TestStats(t *testing.T) {
 	s, _ := stillServer(filled(1, 3))
 	w := get(s, "GET", "/v2/apps/group-0/app-0?embed=apps.taskStats")
@@ -216,7 +216,7 @@ func TestStats(t *testing.T) {
 	}
 }
 
-// TestETag: a list that did not change is not sent again (D-59, P18).
+// TestETag checks that an unchanged list is not sent again (D-59, P18).
 func TestETag(t *testing.T) {
 	s, l := stillServer(filled(1, 1))
 	for _, path := range []string{"/v2/apps", "/v2/apps/group-0/app-0", "/v2/groups", "/v2/tasks", "/v2/deployments",
@@ -238,7 +238,7 @@ func TestETag(t *testing.T) {
 	}
 }
 
-// TestKillVariants looks at the commands behind the kill calls (http-api.md 5.2).
+// TestKillVariants checks the commands that the kill routes submit (http-api.md 5.2).
 func TestKillVariants(t *testing.T) {
 	task := running(testApp("/group-0/app-0", 0), 1)
 	for _, c := range []struct {
@@ -284,7 +284,7 @@ func TestKillVariants(t *testing.T) {
 	}
 }
 
-// send is get with a body.
+// send is like get, with a request body.
 func send(s *Server, method, path, body string, header ...string) *httptest.ResponseRecorder {
 	req := httptest.NewRequest(method, path, strings.NewReader(body))
 	req.Header.Set("Content-Type", "application/json")

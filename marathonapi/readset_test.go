@@ -9,7 +9,7 @@ import (
 	"stadion/core/state"
 )
 
-// submitted is the change of the tree that a request asks for; false if it is refused.
+// submitted returns the tree update that a request submits, or false if the request is rejected.
 func submitted(st *state.State, method, path, body string) (machine.UpdateTree, bool) {
 	s, l := stillServer(st)
 	askAs(s.Handler(), "", method, path, body)
@@ -20,8 +20,8 @@ func submitted(st *state.State, method, path, body string) (machine.UpdateTree, 
 	return cmd, ok
 }
 
-// A change that is overtaken by another has the effect that it would have had after that one. Its body is read again
-// only if the other one has changed something that it rests on.
+// A change that loses a race has the same effect as if it had been sent after the winner. Its body is parsed again only
+// if the winner changed something that it depends on.
 func TestOvertakenChanges(t *testing.T) {
 	const later = start + 1
 	put := func(id core.PathID) func(*state.State) {
@@ -47,7 +47,7 @@ func TestOvertakenChanges(t *testing.T) {
 	const containers = `"containers": [{"name": "c", "exec": {"command": {"shell": "run"}}, "resources": {"cpus": 1, "mem": 32}}]`
 	for _, c := range []struct {
 		method, path, body string
-		once               bool // another team's change does not make it be read again
+		once               bool // not parsed again after another team's change
 	}{
 		{"POST", "/v2/apps", `{"id": "/team/new", "cmd": "run"}`, true},
 		{"PUT", "/v2/apps/team/web", `{"cmd": "run"}`, true},
@@ -82,7 +82,7 @@ func TestOvertakenChanges(t *testing.T) {
 	}
 }
 
-// The same task, killed with scale=true twice at once, lowers the count by one.
+// Two concurrent kills of the same task with scale=true reduce the instance count by only one.
 func TestOvertakenKillAndScale(t *testing.T) {
 	const app = core.PathID("/group-0/app-0")
 	victim := running(testApp(app, 3), 0)
@@ -108,9 +108,9 @@ func TestOvertakenKillAndScale(t *testing.T) {
 	}
 }
 
-// Of two PUTs that find no app only the one that makes it answers 201.
+// If two PUTs race to create an app, only the one that creates it returns 201.
 func TestOvertakenCreation(t *testing.T) {
-	s, _ := stillServer(twoTeams()) // whose loop creates nothing
+	s, _ := stillServer(twoTeams()) // the fake loop creates nothing
 	if w := askAs(s.Handler(), "", "PUT", "/v2/apps/new", `{"cmd": "run"}`); w.Code != 200 {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}

@@ -12,14 +12,14 @@ import (
 	"stadion/core/state"
 )
 
-// TestRouting pins the rules of http-api.md 1.7, 1.9 and 18 on paths, methods and content types.
+// TestRouting checks the rules for paths, methods and content types (http-api.md 1.7, 1.9 and 18).
 func TestRouting(t *testing.T) {
 	s, _ := stillServer(filled(1, 1))
 	for _, c := range []struct {
 		method, path string
 		header       string // name=value
 		status       int
-		body         string // the answer contains it
+		body         string // expected substring of the response
 	}{
 		{"GET", "/v2/apps/", "", 200, `{"apps":[`},
 		{"GET", "/v2/apps//group-0/app-0", "", 200, `{"app":{"id":"/group-0/app-0"`},
@@ -42,10 +42,10 @@ func TestRouting(t *testing.T) {
 		{"GET", "/v2/schemas", "", 404, `{"message":"URI not found"}`},
 		{"GET", "/v2/apps", "Accept=text/csv", 406, `{"message":"Not Acceptable"}`},
 		{"GET", "/v2/apps", "Accept=text/html;q=0.9, */*;q=0.1", 200, `{"apps":[`},
-		{"GET", "/v2/apps", "Accept=", 200, `{"apps":[`}, // an empty line says nothing
+		{"GET", "/v2/apps", "Accept=", 200, `{"apps":[`}, // an empty header is ignored
 		{"GET", "/v2/apps?cmd=50%", "", 400, `{"message":"The query cannot be read: invalid URL escape \"%\""}`},
 		{"GET", "/v2/apps?embed=%zz", "", 400, `{"message":"The query cannot be read`},
-		{"GET", "/v2/apps?id=x;y", "", 200, `{"apps":[]}`}, // a semicolon is a character like others
+		{"GET", "/v2/apps?id=x;y", "", 200, `{"apps":[]}`}, // a semicolon is not a separator
 		{"GET", "/v2/apps?label=x;y", "", 422, `Can not parse label selector x;y.`},
 		{"OPTIONS", "/v2/leader", "", 200, ``},
 		{"GET", "/v2/groups/apps", "", 200, `[{"id":"/group-0/app-0"`},
@@ -79,13 +79,13 @@ func TestRouting(t *testing.T) {
 	}
 }
 
-// quiet has one logger, whose level nothing depends on.
+// quiet is a stub for the logging API with a single logger. Setting its level has no effect.
 type quiet struct{}
 
 func (quiet) Levels() map[string]string                    { return map[string]string{"ROOT": "info"} }
 func (quiet) SetLevel(string, string, time.Duration) error { return nil }
 
-// TestBodies: content types and sizes of request bodies (http-api.md 1.9, 1.14).
+// TestBodies checks the content types and sizes of request bodies (http-api.md 1.9, 1.14).
 func TestBodies(t *testing.T) {
 	r := newRig(t, Config{MaxBody: 1000}, nil)
 	r.Server.logging = quiet{}
@@ -94,7 +94,7 @@ func TestBodies(t *testing.T) {
 	r.must(201, "POST", "/v2/apps", app, "Content-Type", "application/json; charset=utf-8")
 	r.must(200, "PUT", "/v2/groups/g", `{"apps":[]}`, "Content-Type", "application/x-www-form-urlencoded")
 	r.must(413, "POST", "/v2/apps", `{"id":"/b","cmd":"`+strings.Repeat("x", 1000)+`"}`)
-	// Text that is no UTF-8 would be stored as something else.
+	// Invalid UTF-8 is rejected because it would be altered when stored.
 	for _, call := range [][2]string{{"POST", "/v2/apps"}, {"PUT", "/v2/apps/a"}, {"PUT", "/v2/groups/g"},
 		{"POST", "/v2/tasks/delete"}} {
 		if body := r.must(400, call[0], call[1], "{\"id\":\"/u\",\"cmd\":\"caf\xe9 1\"}").body; !strings.Contains(body,
@@ -102,7 +102,7 @@ func TestBodies(t *testing.T) {
 			t.Errorf("%s %s: %s", call[0], call[1], body)
 		}
 	}
-	for body, want := range map[string]string{ // small bodies say where and which field, like all others
+	for body, want := range map[string]string{ // errors give the offset or field here too
 		`{"logger":`:                  `400 {"message":"Invalid JSON","details":"unexpected end-of-input at offset`,
 		`{"logger":7,"level":"info"}`: `422 {"message":"Invalid JSON","details":[{"path":"/logger","errors":["error.expected.jsstring"]}]}`,
 		`{"logger":"ROOT","level":"info","durationSeconds":"1"}`: `422 {"message":"Invalid JSON","details":[{"path":"/durationSeconds","errors":["error.expected.jsnumber"]}]}`,
@@ -133,7 +133,7 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// TestMiddleware: CORS, compression and the bound on requests at once (http-api.md 1.2, 1.4, 1.5, 18).
+// TestMiddleware checks CORS, compression and the concurrent request limit (http-api.md 1.2, 1.4, 1.5, 18).
 func TestMiddleware(t *testing.T) {
 	l := &still{snap: state.New().Snapshot(1, 1, start)}
 	s := New(Config{AllowOrigins: []string{"http://a", "http://b"}}, Deps{Loop: l, Leadership: alwaysLeader{}})
@@ -166,7 +166,7 @@ func TestConcurrencyLimit(t *testing.T) {
 		defer close(done)
 		s.Handler().ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/v2/groups", body))
 	}()
-	if _, err := io.WriteString(client, "{"); err != nil { // taken by the handler: it is at work now
+	if _, err := io.WriteString(client, "{"); err != nil { // returns once the handler is running
 		t.Fatal(err)
 	}
 	w := get(s, "GET", "/v2/apps")
@@ -182,7 +182,7 @@ func TestConcurrencyLimit(t *testing.T) {
 	}
 }
 
-// TestSelectors (http-api.md 4.3).
+// TestSelectors checks label selectors (http-api.md 4.3).
 func TestSelectors(t *testing.T) {
 	labels := map[string]string{"env": "prod,eu", "tier": "web"}
 	for text, want := range map[string]bool{
@@ -206,7 +206,7 @@ func TestSelectors(t *testing.T) {
 	}
 }
 
-// TestFilters: list filters combine with "and" (http-api.md 4.2).
+// TestFilters checks that list filters are combined with AND (http-api.md 4.2).
 func TestFilters(t *testing.T) {
 	s, _ := stillServer(filled(3, 0))
 	for query, want := range map[string]int{"": 3, "?id=APP-1": 1, "?cmd=SLEEP": 3, "?cmd=sleep&id=app-2": 1,
@@ -217,11 +217,11 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// TestAbdication answers before it leaves (http-api.md 10.2).
+// TestAbdication checks that the leader responds before it resigns (http-api.md 10.2).
 func TestAbdication(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.must(422, "DELETE", "/v2/leader?backup=ftp://x", "")
-	r.must(422, "DELETE", "/v2/leader?restore=file://elsewhere/x", "") // the leader that is next could not read it
+	r.must(422, "DELETE", "/v2/leader?restore=file://elsewhere/x", "") // the next leader could not read it
 	if got := r.must(200, "DELETE", "/v2/leader?backup=file:///x",
 		""); got.body != `{"details":[],"message":"Leadership abdicated"}` {
 		t.Errorf("answer %s", got.body)
@@ -231,7 +231,7 @@ func TestAbdication(t *testing.T) {
 	}
 }
 
-// TestReadYourWrites (R11): every answer is visible at once, deployments included (http-api.md 4.5, 8.5).
+// Every acknowledged change, including its deployment, is immediately visible to reads (R11; http-api.md 4.5, 8.5).
 func TestReadYourWrites(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	got := r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`)

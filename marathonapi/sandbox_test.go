@@ -21,8 +21,8 @@ import (
 	"stadion/offers/inspect"
 )
 
-// playedEngine has agents, and tasks that are hostile: they write markup, fall silent and have too many files. Real
-// engines are asked in compat-tests.
+// playedEngine is a fake engine with agents and hostile tasks, which write markup, stall, and have too many files. Real
+// engines are covered in compat-tests.
 type playedEngine struct {
 	inspect.Engine
 	agents []inspect.Agent
@@ -52,7 +52,7 @@ func (e *playedEngine) Files(context.Context, inspect.Task, string) ([]core.File
 	return make([]core.File, maxFiles+1), e.away
 }
 
-// readOnlyLoop shows one state and refuses every change.
+// readOnlyLoop serves a fixed state and rejects every change.
 type readOnlyLoop struct{ snap *state.Snapshot }
 
 func (l readOnlyLoop) Snapshot() *state.Snapshot { return l.snap }
@@ -68,7 +68,8 @@ func serverWith(st *state.State, e *playedEngine) *Server {
 
 var otherTask = string(running(testApp("/other/web", 2), 0).Tasks[0].ID)
 
-// U-20, U-21: the rights are those on the app, and what may not be seen looks as if it did not exist.
+// U-20, U-21: sandbox access follows the permissions on the app. Tasks that the user may not view are reported as not
+// found.
 func TestSandboxRights(t *testing.T) {
 	h := guardedServer(t, serverWith(twoTeams(), &playedEngine{}))
 	for request, want := range map[string]int{
@@ -110,7 +111,7 @@ func answerOf[T any](t *testing.T, h http.Handler, user, method, path string) (a
 	return answer
 }
 
-// Logs that are followed have a bound of their own, keep no request out, and are told why they are cut.
+// Log streams have their own limit, do not block other requests, and report why they are closed.
 func TestTaskStreamsAreBounded(t *testing.T) {
 	s := serverWith(twoTeams(), &playedEngine{})
 	web := httptest.NewServer(s.Handler())
@@ -155,8 +156,8 @@ func TestOneUserCannotTakeAllTaskStreams(t *testing.T) {
 	}
 }
 
-// agentsWithApps are so many agents, node-0 and on, each with instances of as many apps of /other as given. The higher
-// its number, the more memory is free.
+// agentsWithApps returns a state and engine with agents named node-0, node-1 and so on. Each runs instances of the
+// given number of apps in /other. Agents with higher numbers have more free memory.
 func agentsWithApps(agents, apps int) (*state.State, *playedEngine) {
 	st, e := state.New(), &playedEngine{}
 	for n := range agents {
@@ -175,7 +176,7 @@ func agentsWithApps(agents, apps int) (*state.State, *playedEngine) {
 	return st, e
 }
 
-// U-25, U-56: what engine and state say of agents, in one list.
+// U-25, U-56: the agent list merges data from the engine and the state.
 func TestAgents(t *testing.T) {
 	st, e := agentsWithApps(6, 20)
 	st.PutDrain(&core.Drain{AgentID: "S3", Host: "node-3", Since: start})
@@ -248,7 +249,7 @@ func TestDrainWaitsForTasksToFinish(t *testing.T) {
 	}
 }
 
-// BenchmarkAgents is a page of 5,000 agents with 100,000 instances.
+// BenchmarkAgents measures one page of a list of 5,000 agents with 100,000 instances.
 func BenchmarkAgents(b *testing.B) {
 	h := serverWith(agentsWithApps(5000, 20)).Handler()
 	for b.Loop() {

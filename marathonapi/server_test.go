@@ -16,12 +16,12 @@ import (
 	"stadion/marathonapi/definitions"
 )
 
-// memoryStore takes every batch.
+// memoryStore accepts and discards every batch.
 type memoryStore struct{}
 
 func (memoryStore) Commit(context.Context, uint64, []state.Write) error { return nil }
 
-// alwaysLeader is the leadership of a process that leads.
+// alwaysLeader is a Leadership in which this process always leads.
 type alwaysLeader struct{ left chan string }
 
 func (alwaysLeader) Leader() (string, bool)   { return "127.0.0.1:8080", true }
@@ -41,7 +41,8 @@ type rig struct {
 	lead alwaysLeader
 }
 
-// late breaks the circle between the loop, which publishes to the server, and the server, which asks the loop.
+// late breaks the initialization cycle between the loop, which publishes to the server, and the server, which calls the
+// loop.
 type late struct{ s *Server }
 
 func (l *late) Publish(seq uint64, n []core.Event) { l.s.Publish(seq, n) }
@@ -74,7 +75,7 @@ func newRig(t *testing.T, cfg Config, change func(*machine.Config)) *rig {
 	return r
 }
 
-// reply is an answer read to its end.
+// reply is a response whose body has been read.
 type reply struct {
 	*http.Response
 	body string
@@ -110,7 +111,7 @@ func (r *rig) do(method, path, body string, header ...string) reply {
 	return got
 }
 
-// must is do with an expected status.
+// must calls do and checks the status.
 func (r *rig) must(status int, method, path, body string, header ...string) reply {
 	r.Helper()
 	got := r.do(method, path, body, header...)

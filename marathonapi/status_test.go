@@ -14,7 +14,7 @@ import (
 	"stadion/marathonapi/status"
 )
 
-// shows holds one value of an answer, by its path of gjson.
+// shows checks the value at a gjson path in the response.
 func (a reply) shows(t *testing.T, path, want string) reply {
 	t.Helper()
 	if got := gjson.Get(a.body, path).String(); got != want {
@@ -60,7 +60,7 @@ func TestSearch(t *testing.T) { // U-65, U-50
 	}
 }
 
-// TestChanges: each verb takes apps, pods and groups, as one deployment (U-35).
+// Each verb applies to apps, pods and groups in a single deployment (U-35).
 func TestChanges(t *testing.T) {
 	r := shopRig(t)
 	wanted := func(want string) {
@@ -119,7 +119,7 @@ func TestDiffOfGroups(t *testing.T) { // U-59
 		shows(t, "rows.1.fields.#.to", `["…`+long[:75]+`2","(hidden)"]`)
 }
 
-// TestPagesAreBounded: however many apps wait and however much they hold, a page has at most 150 kB (U-04).
+// A page is at most 150 kB, regardless of the number and size of waiting apps (U-04).
 func TestPagesAreBounded(t *testing.T) {
 	r := uiRig(t)
 	r.Server.now = func() time.Time { return time.Now().Add(time.Minute) }
@@ -162,7 +162,7 @@ func TestSamplesAreBounded(t *testing.T) { // U-58
 	}
 }
 
-// TestStatusShowsNothingOfOthers: no list, count or page names what its reader may not see (S5, U-18).
+// No list, count or page reveals objects that the user may not view (S5, U-18).
 func TestStatusShowsNothingOfOthers(t *testing.T) {
 	h := guardedServer(t, New(Config{}, Deps{Loop: &still{snap: twoTeams().Snapshot(17, 3, start)},
 		Leadership: alwaysLeader{}}))

@@ -33,7 +33,7 @@ func (a reply) says(t *testing.T, texts ...string) reply {
 
 var hiddenInput = regexp.MustCompile(`type="hidden" name="(ends|planned|stamp)" value="([^"]*)"`)
 
-// form is what a browser without the script would send, with the given names and values.
+// form returns the values that a browser without JavaScript would submit, plus the given name and value pairs.
 func (a reply) form(pairs ...string) url.Values {
 	form := url.Values{}
 	for _, m := range hiddenInput.FindAllStringSubmatch(a.body, -1) {
@@ -45,7 +45,7 @@ func (a reply) form(pairs ...string) url.Values {
 	return form
 }
 
-// TestWaysToTheUI: / and /ui end at the apps (http-api.md 3.1); what is not there is a 404.
+// TestWaysToTheUI checks that / and /ui lead to the app list (http-api.md 3.1) and that unknown pages return 404.
 func TestWaysToTheUI(t *testing.T) {
 	r := uiRig(t)
 	for _, path := range []string{"/", "/ui", "/ui/", "/ui/index.html"} {
@@ -63,8 +63,8 @@ func TestWaysToTheUI(t *testing.T) {
 	}
 }
 
-// TestEveryLink follows all links from the first page. Each is relative (U-07) and leads to a page under the policy
-// that shows no markup of a user, and no secret unless it shows JSON (U-01, U-02). None changes anything.
+// TestEveryLink follows all links from the start page. Each must be relative (U-07) and change nothing. Every page must
+// have the content security policy, escape user markup, and hide secrets except in JSON views (U-01, U-02).
 func TestEveryLink(t *testing.T) {
 	r := uiRig(t)
 	const markup = `\"'></textarea><evil href=\"/ui/`
@@ -101,7 +101,7 @@ func TestEveryLink(t *testing.T) {
 	}
 }
 
-// TestQuestionsWithoutTheScript: nothing is done that the question did not say (U-08, U-16, U-22).
+// Without JavaScript, an action does only what its confirmation dialog described (U-08, U-16, U-22).
 func TestQuestionsWithoutTheScript(t *testing.T) {
 	r := uiRig(t)
 	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"one","instances":3}`)
@@ -123,7 +123,7 @@ func TestQuestionsWithoutTheScript(t *testing.T) {
 	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"two"`)
 }
 
-// TestEditorWithoutTheScript: a new app never replaces one, and nobody's change is overwritten unseen (U-54, U-03).
+// Creating an app never replaces an existing one, and concurrent edits are not silently overwritten (U-54, U-03).
 func TestEditorWithoutTheScript(t *testing.T) {
 	r := uiRig(t)
 	form := url.Values{"json": {`{"instances":0}`}, "id": {"/web"}, "cmd": {"one"}, "mem": {"-1"}, "deploy": {""}}
@@ -140,7 +140,7 @@ func TestEditorWithoutTheScript(t *testing.T) {
 	r.must(200, "GET", "/v2/apps/web", "").says(t, `"cmd":"mine"`)
 }
 
-// TestStaleQuestions: what has come into a group, or was changed, since the question was asked is asked about first.
+// If a group gains or changes members after a confirmation dialog was shown, the user must confirm again.
 func TestStaleQuestions(t *testing.T) { // U-08
 	r := uiRig(t)
 	for n, ask := range []string{"scale&value=%2B2", "restart", "delete"} {
@@ -155,7 +155,7 @@ func TestStaleQuestions(t *testing.T) { // U-08
 	}
 }
 
-// TestALineThatIsPutBack has all that it had, also what the form does not show (U-54).
+// A removed form row that is restored keeps all its values, including those that the form does not show (U-54).
 func TestALineThatIsPutBack(t *testing.T) {
 	r := uiRig(t)
 	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","portDefinitions":[{"port":81,"labels":{"V":"kept"}}]}`)

@@ -14,7 +14,7 @@ import (
 	"stadion/deployments"
 )
 
-// orphaned is what holds volumes that no instance explains; volume is the id of the first.
+// orphaned returns an instance that holds orphaned volumes. The first volume has the given ID.
 func orphaned(spec core.PathID, volume string) *core.Instance {
 	return &core.Instance{ID: core.NewInstanceID(spec, "0ab6b7c1-9a3b-11ea-8d8e-000000000007"), Spec: spec, Role: "*",
 		Goal: core.GoalStopped, Condition: core.Killed,
@@ -24,8 +24,8 @@ func orphaned(spec core.PathID, volume string) *core.Instance {
 				{ID: spec.SafePath() + "#log#0ab6b7c1-9a3b-11ea-8d8e-000000000008", ContainerPath: "log", Size: 8}}}}
 }
 
-// TestVolumes: the list tells of each volume whose it is, where it is and until when it is kept; only an orphaned one
-// is freed, and a trial frees none.
+// The volume list shows each volume's owner, location and retention deadline. Only orphaned volumes can be released,
+// and a dry run releases none.
 func TestVolumes(t *testing.T) {
 	st := filled(1, 2)
 	st.PutInstance(orphaned("/old/db", "u-1"))
@@ -89,8 +89,8 @@ func TestVolumes(t *testing.T) {
 	}
 }
 
-// TestDryRunNamesDestroyedVolumes: a trial of a change tells which volumes the change would destroy, also those of
-// instances that rest since their app was scaled down. Orphaned ones outlive a removal.
+// A dry run lists the volumes that a change would destroy, including those of instances that were stopped by scaling
+// down. Orphaned volumes survive the removal of their app.
 func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 	const app, all, used = core.PathID("/group-0/app-0"), 4, 3
 	db := filled(1, 0)
@@ -107,7 +107,7 @@ func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 		}
 		db.PutInstance(i)
 	}
-	gone := orphaned(app, "u-9") // is on its way already
+	gone := orphaned(app, "u-9") // already being removed
 	gone.Goal = core.GoalDecommissioned
 	db.PutInstance(gone)
 	for _, c := range []struct {
@@ -118,7 +118,7 @@ func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 		{"DELETE", "/v2/groups/group-0?dryRun=true", "", used},
 		{"DELETE", "/v2/groups?dryRun=true", "", used},
 		{"PUT", "/v2/groups/group-0?dryRun=true&embed=changes", `{"apps":[]}`, used},
-		{"PUT", "/v2/groups/group-0?dryRun=true", `{"apps":[]}`, 0}, // Marathon's own answer
+		{"PUT", "/v2/groups/group-0?dryRun=true", `{"apps":[]}`, 0}, // Marathon's response format
 		{"DELETE", "/v2/apps/group-0/app-0/tasks?wipe=true&dryRun=true", "", all},
 		{"DELETE", "/v2/apps/group-0/app-0/tasks?dryRun=true", "", 0},
 		{"PUT", "/v2/apps/group-0/app-0?dryRun=true", `{"instances":0}`, 0},
@@ -149,7 +149,7 @@ func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 	}
 }
 
-// TestExplainMissing: of an app or pod that does not exist and whose volumes are kept, explain says so.
+// For a deleted app or pod whose volumes are retained, explain mentions the volumes.
 func TestExplainMissing(t *testing.T) {
 	st := filled(1, 1)
 	st.PutInstance(orphaned("/old/db", "u-1"))

@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// benchCluster is many agents in three zones.
+// benchCluster returns offers from n agents in three zones.
 func benchCluster(n int) []*Offer {
 	out := make([]*Offer, n)
 	for i := range out {
@@ -18,7 +18,7 @@ func benchCluster(n int) []*Offer {
 	return out
 }
 
-// benchNeed is a spec with its instances placed on the first agents, tallied by the caller.
+// benchNeed returns a Need whose instances are placed on the first agents, with precomputed constraint counts.
 func benchNeed(b *testing.B, text string, offers []*Offer, placed int) *Need {
 	n := need(app(b, text))
 	n.Compiled = Compile(config(), n.Spec)
@@ -29,7 +29,7 @@ func benchNeed(b *testing.B, text string, offers []*Offer, placed int) *Need {
 	return n
 }
 
-// The goals are 1,000,000 pairs of offer and shape per second without constraints and 200,000 with GROUP_BY and UNIQUE.
+// The target is 1,000,000 offer evaluations per second without constraints, and 200,000 with GROUP_BY and UNIQUE.
 func BenchmarkReject(b *testing.B) {
 	offers := benchCluster(1000)
 	cfg, rnd := config(), random()

@@ -114,7 +114,8 @@ func TestOperators(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.2a: a placed instance without the attribute is one more group, but cannot block GROUP_BY without value.
+// behaviour 5.5.2a: placed instances without the attribute form an extra group, but cannot block a GROUP_BY that has no
+// value.
 func TestGroupByMissingAttribute(t *testing.T) {
 	if fitsGroup(t, `["g","GROUP_BY","2"]`, 5, []string{"", "a"}, "b") {
 		t.Error("a third group was allowed")
@@ -139,7 +140,7 @@ func TestVersionFilter(t *testing.T) {
 	launched(t, try(o, n))
 }
 
-// behaviour 5.5.2a: the count is that of the spec of the placed instances.
+// behaviour 5.5.2a: GROUP_BY takes the instance count from the spec of the placed instances.
 func TestGroupByUsesInstancesOfFirst(t *testing.T) {
 	a := app(t, `{"constraints":[["g","GROUP_BY","2"]],"instances":10}`)
 	n := need(a)
@@ -154,8 +155,8 @@ func TestGroupByUsesInstancesOfFirst(t *testing.T) {
 	launched(t, try(o, n))
 }
 
-// behaviour 5.5.3 and D-11: another region than the master's is an unfulfilled constraint unless a constraint
-// speaks of fault domains.
+// behaviour 5.5.3 and D-11: an offer from outside the master's region is rejected as an unfulfilled constraint unless
+// the spec has a fault domain constraint.
 func TestRegionRule(t *testing.T) {
 	for _, c := range []struct {
 		region, home, constraints string
@@ -185,7 +186,7 @@ func TestRegionRule(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.1: text forms of attributes.
+// behaviour 5.5.1: scalar attributes are formatted as strings.
 func TestFormatScalar(t *testing.T) {
 	for v, want := range map[float64]string{1: "1", 0.8001: "0.8", 0.0625: "0.062", 12.5: "12.5", 0: "0", -0.0001: "0",
 		100: "100"} {
@@ -195,7 +196,7 @@ func TestFormatScalar(t *testing.T) {
 	}
 }
 
-// D-16: a panic while matching one spec stays with it and becomes a reason.
+// D-16: a panic during matching affects only that spec and is reported as a rejection reason.
 func TestPanicIsContainedD16(t *testing.T) {
 	a := app(t, `{"constraints":[["g","LIKE","x"]]}`)
 	n := need(a)
@@ -209,7 +210,7 @@ func TestPanicIsContainedD16(t *testing.T) {
 	}
 }
 
-// The tally kept by the caller gives the same answers as counting anew, and removal undoes addition.
+// Incremental counts give the same results as recounting, and a removal undoes an addition.
 func TestCountsKeptIncrementally(t *testing.T) {
 	a := app(t, `{"constraints":[["g","GROUP_BY"],["g","MAX_PER","3"],["g","GROUP_BY","3"],["g","CLUSTER"]],"instances":9}`)
 	c := Compile(config(), a)
@@ -242,7 +243,7 @@ func TestCountsKeptIncrementally(t *testing.T) {
 	}
 }
 
-// A tally goes on serving a spec that was only scaled, and never one with other constraints.
+// Counts remain valid for a spec that was only scaled, but are never used for a spec with different constraints.
 func TestCountsOfAnotherConfiguration(t *testing.T) {
 	a := app(t, `{"constraints":[["g","UNIQUE"]]}`)
 	a.VersionInfo = &core.VersionInfo{LastConfigChangeAt: a.Version, LastScalingAt: a.Version}

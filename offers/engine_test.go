@@ -10,7 +10,7 @@ import (
 
 const kubernetes = core.Engine("kubernetes")
 
-// twoEngines is a server with Mesos and an engine that cannot run apps with a user.
+// twoEngines returns a Config with Mesos and a second engine that cannot run apps that set a user.
 func twoEngines() *Config {
 	cfg := config()
 	cfg.Engines = []Engine{{Name: core.Mesos}, {Name: kubernetes, Unsupported: func(spec core.RunSpec) []string {
@@ -23,8 +23,8 @@ func twoEngines() *Config {
 	return cfg
 }
 
-// K-20: the label of a definition, the nearest group, a constraint on @engine and the default choose the engine; K-09:
-// one that cannot run the definition gets none.
+// K-20: the engine is chosen by the definition's label, the nearest group, a constraint on @engine, or the default.
+// K-09: an engine that cannot run the definition is not used.
 func TestEngines(t *testing.T) {
 	for _, c := range []struct {
 		id, rest string
@@ -71,7 +71,7 @@ func TestEngines(t *testing.T) {
 	}
 }
 
-// K-31: an instance with volumes stays where they are, whatever the label says by now.
+// K-31: an instance with volumes stays on their engine even if the label changes.
 func TestReservedStaysOnItsEngine(t *testing.T) {
 	cfg := twoEngines()
 	a := app(t, `{"labels":{"STADION_ENGINE":"kubernetes"},"container":{"type":"MESOS","volumes":[
@@ -86,7 +86,7 @@ func TestReservedStaysOnItsEngine(t *testing.T) {
 	}
 }
 
-// Specs are of one class only where the same engines run them.
+// Specs share a class only if they run on the same engines.
 func TestClassNamesEngines(t *testing.T) {
 	cfg := twoEngines()
 	class := func(id string) string { return Compile(cfg, app(t, `{"id":"`+id+`"}`)).Class() }

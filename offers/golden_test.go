@@ -15,9 +15,9 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files anew")
 
-// Each file testdata/build/*.json is an app or pod definition with the offer's answer below it:
-// definition in <name>.json, operations in <name>.golden. They show every container kind, network mode and
-// executor (behaviour 6.2-6.6, 8.5, 8.7, 11.2-11.4, D-35, D-36, D-37).
+// TestBuild matches each app or pod in testdata/build/<name>.json against an offer and compares the resulting
+// operations with <name>.golden. The files cover every container type, network mode and executor (behaviour 6.2-6.6,
+// 8.5, 8.7, 11.2-11.4, D-35, D-36, D-37).
 func TestBuild(t *testing.T) {
 	files, err := filepath.Glob("testdata/build/*.json")
 	if err != nil || len(files) == 0 {
@@ -95,7 +95,7 @@ func compareGolden(t *testing.T, file string, m Match) {
 	}
 }
 
-// finite replaces "unlimited", which JSON cannot write.
+// finite replaces infinite limits, which JSON cannot represent.
 func finite(limits map[string]float64) {
 	for k, v := range limits {
 		if math.IsInf(v, 1) {

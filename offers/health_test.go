@@ -7,8 +7,8 @@ import (
 	"stadion/core"
 )
 
-// behaviour 8.5, the table of what Mesos is told of a check, with Marathon's cases: every protocol in host, bridge and
-// user networks, by port and by index. Host mode prefers nothing: there the port inside is the port outside.
+// behaviour 8.5: health checks are translated for Mesos as in Marathon, for every protocol in host, bridge and user
+// networks, by port and by index. In host mode the container port and the host port are the same.
 func TestHealthCheckForMesos(t *testing.T) {
 	zero, one, given, path := 0, 1, 80, "/health"
 	host := &core.App{Networks: []core.Network{{Mode: core.NetworkHost}},
@@ -80,8 +80,8 @@ func TestHealthCheckForMesos(t *testing.T) {
 	}
 }
 
-// A limit is never below the request that the master compares it with, and never for what is not requested
-// (validateResourceLimits in Mesos's src/master/validation.cpp).
+// A limit is never lower than the request that the master compares it with, and is never set for a resource that is not
+// requested (validateResourceLimits in Mesos's src/master/validation.cpp).
 func TestLimitsAsTheMasterTakesThem(t *testing.T) {
 	for name, c := range map[string]struct {
 		text      string

@@ -19,7 +19,7 @@ func config() *Config {
 
 func random() *rand.Rand { return rand.New(rand.NewPCG(1, 2)) }
 
-// app reads a definition and fills in what every app has.
+// app parses a definition and fills in defaults.
 func app(t testing.TB, text string) *core.App {
 	t.Helper()
 	a := &core.App{ID: "/prod/shop", Role: "web", Instances: 1, Version: now - 5000, CPUs: 1, Mem: 128}
@@ -54,7 +54,7 @@ func ports(role string, ends ...uint64) Resource {
 	return r
 }
 
-// offer is an agent with the given resources; without any a roomy one.
+// offer returns an offer with the given resources, or with ample resources if none are given.
 func offer(resources ...Resource) *Offer {
 	if len(resources) == 0 {
 		resources = []Resource{ports("*", 31000, 31999), scalar("cpus", 4, "*"), scalar("mem", 4096, "*"),
@@ -80,7 +80,7 @@ func launched(t testing.TB, m Match) *TaskInfo {
 	return m.Operations[0].Launch
 }
 
-// placedAt makes instances of the spec on agents whose attribute g has the given values.
+// placedAt returns instances of spec placed on agents whose attribute g has the given values.
 func placedAt(spec core.RunSpec, values ...string) []Placed {
 	var out []Placed
 	for i, v := range values {

@@ -13,7 +13,7 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// serve runs a hub behind HTTP until the test ends.
+// serve serves a hub over HTTP until the test finishes.
 func serve(t *testing.T, h *Hub) *httptest.Server {
 	t.Helper()
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -32,8 +32,8 @@ func serve(t *testing.T, h *Hub) *httptest.Server {
 	return web
 }
 
-// TestStalledStreams (F27): 1,000 readers that take nothing are cut; who reads misses nothing, and what the stalled
-// ones hold is bounded.
+// TestStalledStreams checks that 1,000 stalled clients are disconnected and hold only limited memory, while an active
+// client misses no events (F27).
 func TestStalledStreams(t *testing.T) {
 	h := NewHub(Config{})
 	h.writeTimeout = 200 * time.Millisecond
@@ -61,13 +61,13 @@ func TestStalledStreams(t *testing.T) {
 		if _, err := fmt.Fprintf(c, "GET /v2/events HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Read(make([]byte, 1)); err != nil { // it has begun
+		if _, err := c.Read(make([]byte, 1)); err != nil { // the stream has started
 			t.Fatal(err)
 		}
 	}
 	const batches, each = 20, 100
 	cut := 0
-	for seq := uint64(1); seq <= batches || cut < stalled; seq++ { // who still has room in the pipes gets more
+	for seq := uint64(1); seq <= batches || cut < stalled; seq++ { // publish until all buffers are full
 		if err := h.Publish(1, seq, terminations(each)); err != nil {
 			t.Fatal(err)
 		}
@@ -90,7 +90,7 @@ func TestStalledStreams(t *testing.T) {
 	}
 }
 
-// TestKeepAlive (D-33): a silent stream gets an empty line now and then; Marathon's interval is 10 s.
+// An idle stream periodically receives an empty line. Marathon's interval is 10 s (D-33).
 func TestKeepAlive(t *testing.T) {
 	h := NewHub(Config{})
 	if h.keepAlive != 10*time.Second {

@@ -17,7 +17,7 @@ import (
 	"stadion/marathonapi/workflows"
 )
 
-// eachRoute calls every route of jobs in a world of its own, with a request about the job team.x that would succeed.
+// eachRoute calls try for every job route, each time with a fresh rig and a valid request for the job team.x.
 func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 	routes := slices.Concat(metronome.Routes(), chronos.Routes(chronos.Config{}), workflows.Routes())
 	for _, route := range marathonapi.Routes() {
@@ -28,7 +28,7 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 	for _, route := range routes {
 		p, r := route.Pattern, newRig(t)
 		if p == workflows.OutputPath {
-			continue // it asks for a token, not for a user
+			continue // authenticated by token, not by user
 		}
 		body, run, task := job("team.new", `,"description":"new"`, ""), "", ""
 		switch has := func(part string) bool { return strings.Contains(p, part) }; {
@@ -58,8 +58,7 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 	}
 }
 
-// TestRightsOnJobs: on every route strangers see nothing and viewers change nothing (S5); what owners change is
-// written down (S8).
+// On every route, unauthorized users see nothing and viewers change nothing (S5). Changes by owners are audited (S8).
 func TestRightsOnJobs(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "rules")
 	if err := os.WriteFile(file, []byte("stranger * /jobs/other\nviewer view /\nowner * /jobs/team\n"),
@@ -122,7 +121,7 @@ func TestDryRunsChangeNothing(t *testing.T) {
 	})
 }
 
-// TestTransport is what clients of Metronome rely on.
+// TestTransport checks the HTTP behavior that Metronome clients rely on.
 func TestTransport(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST /v1/jobs", job("a", "", ""), "Content-Type", "Text/JSON; charset=utf-8")

@@ -9,7 +9,8 @@ import (
 	"stadion/core/store"
 )
 
-// These measure the figures of jobs.md 12 that need days of a clock, on machine and codec with the store in memory.
+// withJobs returns a rig with n jobs. The benchmarks in this file measure the targets in jobs.md 12 that need days of
+// simulated time, using the real machine and codec with an in-memory store.
 
 func withJobs(b *testing.B, n int, fields, run string) *rig {
 	r := newRig(b)
@@ -19,7 +20,7 @@ func withJobs(b *testing.B, n int, fields, run string) *rig {
 	return r
 }
 
-// drain ends all tasks that wait, and those that follow at once.
+// drain launches and terminates all waiting tasks, including any that are queued as a result.
 func (r *rig) drain(how string) (n int) {
 	for tasks := r.offer(1000); len(tasks) > 0; tasks = r.offer(1000) {
 		r.tell(how, tasks...)
@@ -28,7 +29,7 @@ func (r *rig) drain(how string) (n int) {
 	return n
 }
 
-// BenchmarkDowntime is A6: a term begins after a day, with 10,000 jobs of each minute.
+// BenchmarkDowntime starts a leader after a day of downtime, with 10,000 jobs that run every minute (A6).
 func BenchmarkDowntime(b *testing.B) {
 	r := withJobs(b, 10_000, eachMinute(""), "")
 	for b.Loop() {
@@ -44,7 +45,7 @@ func heap() float64 {
 	return float64(m.HeapAlloc)
 }
 
-// BenchmarkMemory is A8: what a second machine with the same jobs takes.
+// BenchmarkMemory measures the memory used by a second machine with the same jobs (A8).
 func BenchmarkMemory(b *testing.B) {
 	r := withJobs(b, 10_000, eachMinute(""), "")
 	var each float64
@@ -57,8 +58,7 @@ func BenchmarkMemory(b *testing.B) {
 	b.ReportMetric(each, "B/job")
 }
 
-// BenchmarkFullHistory is A11: 1,000 jobs of each minute until the history has been at its bound for a while; from
-// then on nothing grows.
+// BenchmarkFullHistory runs 1,000 jobs every minute until the history is full, after which nothing should grow (A11).
 func BenchmarkFullHistory(b *testing.B) {
 	r := withJobs(b, 1000, eachMinute(""), "")
 	for range 210 {
@@ -77,7 +77,7 @@ func BenchmarkFullHistory(b *testing.B) {
 	b.ReportMetric(float64(size)/1e6, "MB")
 }
 
-// BenchmarkFailingJobs is A13: an hour in which 1,000 runs fail again and again.
+// BenchmarkFailingJobs simulates an hour in which 1,000 runs fail repeatedly (A13).
 func BenchmarkFailingJobs(b *testing.B) {
 	r, attempts := withJobs(b, 1000, "", onFailure), 0
 	for k := range 1000 {
@@ -92,7 +92,7 @@ func BenchmarkFailingJobs(b *testing.B) {
 	b.ReportMetric(float64(attempts)/1000/float64(b.N), "attempts/run")
 }
 
-// BenchmarkWorkflow is A14: 10,000 elements, each launched once, under 10 leaders.
+// BenchmarkWorkflow launches each of 10,000 elements exactly once across 10 leaders (A14).
 func BenchmarkWorkflow(b *testing.B) {
 	for b.Loop() {
 		r := newRig(b)

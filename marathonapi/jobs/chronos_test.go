@@ -12,7 +12,8 @@ import (
 
 const never = `,"schedule":"R0//P1D"`
 
-// chronos creates or replaces a job with further fields, each after a comma. Without any it runs once, now.
+// chronos creates or replaces a Chronos job. Each extra field must start with a comma. By default the job runs once,
+// immediately.
 func (r *rig) chronos(name, fields string) {
 	r.Helper()
 	path := "iso8601"
@@ -22,7 +23,8 @@ func (r *rig) chronos(name, fields string) {
 	r.must(204, "POST /scheduler/"+path, `{"name":"`+name+`","command":"work"`+fields+`}`)
 }
 
-// TestFiniteSchedule: one late run, then exactly the rest (J-59), however often a tool sends the job again.
+// A finite schedule that began in the past has one catch-up run followed by exactly the remaining runs (J-59), no
+// matter how often the job is resubmitted.
 func TestFiniteSchedule(t *testing.T) {
 	r := newRig(t)
 	const schedule = `,"schedule":"R3/2014-03-08T20:00:00Z/PT1H","scheduleTimeZone":"CET"`
@@ -61,7 +63,7 @@ func TestOnceNowCanBeRepeated(t *testing.T) {
 	}
 }
 
-// TestEpsilon is J-70.
+// TestEpsilon checks how a job's epsilon limits late starts (J-70).
 func TestEpsilon(t *testing.T) {
 	r := newRig(t)
 	r.chronos("patient", `,"schedule":"R/2024-01-06/P1D"`)
@@ -70,7 +72,8 @@ func TestEpsilon(t *testing.T) {
 	r.equal(env(r.launch(1)[0], "CHRONOS_JOB_NAME"), "patient")
 }
 
-// TestNotConcurrent holds over failovers (J-50); what is dropped is told (J-67), and only a user enables (J-57).
+// Runs do not overlap, even across failovers (J-50). Dropped runs are reported (J-67), and only a user can enable a job
+// (J-57).
 func TestNotConcurrent(t *testing.T) {
 	r := newRig(t)
 	r.chronos("a", `,"schedule":"R//PT1M","retries":0`)
@@ -88,7 +91,7 @@ func TestNotConcurrent(t *testing.T) {
 	r.equal(r.skipped(), "map[concurrency:3 disabled:1]")
 }
 
-// TestRetries: each run has its own (J-58), whatever ended the task (J-62).
+// Each run has its own retry count (J-58), regardless of why the task terminated (J-62).
 func TestRetries(t *testing.T) {
 	r := newRig(t, func(c *machine.JobConfig) { c.ChronosDisableAfter = 2 })
 	r.chronos("a", never+`,"softError":true`)
@@ -116,7 +119,7 @@ func TestRetries(t *testing.T) {
 	r.shows("/scheduler/job/child", "[successCount,errorCount]", "[2,0]")
 }
 
-// TestCommands is J-56.
+// TestCommands checks how a job's command and arguments are passed to its task (J-56).
 func TestCommands(t *testing.T) {
 	for fields, want := range map[string]string{
 		``:               `true "work a b/c d" []`,
@@ -203,7 +206,7 @@ func TestZonesAndStartsOfChronos(t *testing.T) {
 	}
 }
 
-// TestDeletedParents is J-55.
+// TestDeletedParents checks what happens to a dependent job when its parents are deleted (J-55).
 func TestDeletedParents(t *testing.T) {
 	r := newRig(t)
 	r.chronos("a", `,"schedule":"R/2024-01-01/P1D"`)
@@ -221,7 +224,7 @@ func TestDeletedParents(t *testing.T) {
 	r.equal(r.must(400, "DELETE /scheduler/job/a", "").Get("message"), "Job 'a' not found") // J-63
 }
 
-// TestCostOfAChange is J-68: it allocates about the same among many jobs.
+// A change allocates about the same amount regardless of the number of jobs (J-68).
 func TestCostOfAChange(t *testing.T) {
 	r, n := newRig(t), 0
 	create := func() {

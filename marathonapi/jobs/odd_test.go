@@ -8,7 +8,7 @@ import (
 
 var oddValues = []any{nil, "", "a.b\x00/", -1, 0, 2147483647, []any{}, []any{[]any{}}, map[string]any{}}
 
-// mutate puts each odd value in each place of a document, one at a time.
+// mutate substitutes each unusual value at each position of a document in turn and calls try.
 func mutate(x any, try func()) {
 	at := func(was any, set func(any)) {
 		for _, odd := range oddValues {
@@ -30,7 +30,8 @@ func mutate(x any, try func()) {
 	}
 }
 
-// TestOddDefinitions: each is refused as the client's mistake, or it can be run, shown, and loaded by the next leader.
+// An unusual definition must either be rejected as a client error, or be runnable, readable, and loadable by the next
+// leader.
 func TestOddDefinitions(t *testing.T) {
 	for path, body := range map[string]string{
 		"/v1/jobs": job("a", eachMinute(`,"timezone":"CET","startingDeadlineSeconds":60`)+`,"labels":{"l":"v"}`,

@@ -20,7 +20,7 @@ import (
 	"stadion/offers"
 )
 
-// rig is the real API, machine and store in one goroutine. The test is their clock and their cluster.
+// rig runs the real API, machine and store in one goroutine. The test controls the clock and simulates the cluster.
 type rig struct {
 	testing.TB
 	api   *marathonapi.Server
@@ -61,7 +61,7 @@ func (r *rig) check(err error) {
 	}
 }
 
-// failOver lets a new leader begin after some time without one.
+// failOver starts a new leader after the given downtime.
 func (r *rig) failOver(down time.Duration) {
 	r.now, r.store = r.now.Add(down), r.disk.Open(store.Options{})
 	st, err := r.store.Load(context.Background())
@@ -106,7 +106,7 @@ func (r *rig) Submit(_ context.Context, cmd machine.Command) (any, error) {
 
 func (r *rig) Snapshot() *state.Snapshot { return r.snap }
 
-// wait lets time pass, each timer at its time.
+// wait advances the clock and fires each timer at its due time.
 func (r *rig) wait(d time.Duration) {
 	end := r.now.Add(d)
 	for due, _ := r.m.NextTimer(); due <= end; due, _ = r.m.NextTimer() {
@@ -116,7 +116,7 @@ func (r *rig) wait(d time.Duration) {
 	r.now = end
 }
 
-// offer is what an agent with so many cpus gets to run.
+// offer sends an offer with the given number of CPUs and returns the launched tasks.
 func (r *rig) offer(cpus float64) []*offers.TaskInfo {
 	r.launched = nil
 	r.step(machine.EngineEvent{Event: offers.Received{Offers: []offers.Offer{{ID: "o", FrameworkID: "fw", Role: "*",
@@ -125,7 +125,7 @@ func (r *rig) offer(cpus float64) []*offers.TaskInfo {
 	return r.launched
 }
 
-// launch expects so many tasks to wait, and lets them run.
+// launch expects the given number of waiting tasks and starts them.
 func (r *rig) launch(want int) []*offers.TaskInfo {
 	r.Helper()
 	tasks := r.offer(1000)
@@ -136,7 +136,7 @@ func (r *rig) launch(want int) []*offers.TaskInfo {
 	return tasks
 }
 
-// tell reports a state of tasks, behind which a reason may stand.
+// tell sends a status update for each task. The argument what is a state, optionally followed by a space and a reason.
 func (r *rig) tell(what string, tasks ...*offers.TaskInfo) {
 	word, reason, _ := strings.Cut(what, " ")
 	for _, t := range tasks {
@@ -145,7 +145,7 @@ func (r *rig) tell(what string, tasks ...*offers.TaskInfo) {
 	}
 }
 
-// finish lets the one task that waits run for a second and end in a state.
+// finish runs the only waiting task for one second and terminates it with the given state.
 func (r *rig) finish(how string) *offers.TaskInfo {
 	r.Helper()
 	t := r.launch(1)[0]
@@ -164,7 +164,7 @@ func env(t *offers.TaskInfo, names ...string) string {
 	return strings.Join(values, " ")
 }
 
-// send makes a request, "METHOD path".
+// send sends a request of the form "METHOD path".
 func (r *rig) send(request, body string, header ...string) *httptest.ResponseRecorder {
 	method, path, _ := strings.Cut(request, " ")
 	req, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
@@ -186,7 +186,7 @@ func (r *rig) must(status int, request, body string, header ...string) gjson.Res
 	return gjson.Parse(w.Body.String())
 }
 
-// shows compares a part of an answer, as gjson selects it.
+// shows checks the part of a GET response that a gjson selector picks.
 func (r *rig) shows(path, selector, want string) {
 	r.Helper()
 	if all := r.must(200, "GET "+path, ""); all.Get(selector).String() != want {
@@ -208,7 +208,7 @@ func (r *rig) holds(got any, part string) {
 	}
 }
 
-// told are the events of a type so far.
+// told returns the events of the given type that were published so far.
 func (r *rig) told(kind string) (bodies []*core.JobEvent) {
 	for _, e := range r.events {
 		if e.Type == kind {
@@ -226,7 +226,7 @@ func (r *rig) skipped() map[string]int {
 	return n
 }
 
-// stored counts the keys of the store that hold a text.
+// stored counts the store keys that contain part.
 func (r *rig) stored(part string) (n int) {
 	for key := range r.disk.Keys() {
 		if strings.Contains(key, part) {
@@ -238,7 +238,7 @@ func (r *rig) stored(part string) (n int) {
 
 const small = `"cpus":1,"mem":32,"disk":0,"cmd":"work"`
 
-// job is a job of Metronome with further fields, of itself and of its run; each begins with a comma.
+// job returns a Metronome job with extra fields for the job and its run. Each extra field must start with a comma.
 func job(id, fields, run string) string {
 	return `{"id":"` + id + `","run":{` + small + run + `}` + fields + `}`
 }
@@ -252,7 +252,7 @@ func (r *rig) create(id, fields, run string) {
 	r.must(201, "POST /v1/jobs", job(id, fields, run))
 }
 
-// start starts a run by hand and returns its path.
+// start triggers a run manually and returns its path.
 func (r *rig) start(id string) string {
 	r.Helper()
 	return "/v1/jobs/" + id + "/runs/" + r.must(201, "POST /v1/jobs/"+id+"/runs", "").Get("id").String()

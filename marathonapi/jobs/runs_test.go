@@ -14,7 +14,7 @@ import (
 
 const onFailure = `,"restart":{"policy":"ON_FAILURE"}`
 
-// TestRunFromPostToHistory: with J-15, J-20, J-21 and JI-10.
+// TestRunFromPostToHistory follows a run through its lifecycle (J-15, J-20, J-21 and JI-10).
 func TestRunFromPostToHistory(t *testing.T) {
 	r := newRig(t)
 	r.create("a.b", "", `,"taskKillGracePeriodSeconds":0`)
@@ -46,7 +46,7 @@ func TestRunFromPostToHistory(t *testing.T) {
 	}
 }
 
-// TestLeaderDiesAroundTheLaunch: the next one launches again what never began, and nothing else.
+// The next leader relaunches only the tasks that never started.
 func TestLeaderDiesAroundTheLaunch(t *testing.T) {
 	for told, want := range map[string]string{"UNKNOWN RECONCILIATION": "WAITING", "GONE RECONCILIATION": "WAITING",
 		"DROPPED INVALID_OFFERS": "WAITING", "FINISHED RECONCILIATION": "SUCCEEDED", "FAILED RECONCILIATION": "FAILED",
@@ -68,7 +68,7 @@ func TestLeaderDiesAroundTheLaunch(t *testing.T) {
 	}
 }
 
-// TestAttempts: pauses double up to their bound (J-10), people are told, and the label ends it (J-11).
+// The retry backoff doubles up to its maximum (J-10), failures are reported, and a label limits the attempts (J-11).
 func TestAttempts(t *testing.T) {
 	r := newRig(t)
 	r.create("a", `,"labels":{"STADION_JOB_MAX_ATTEMPTS":"60"}`, onFailure+`,"maxLaunchDelay":5`)
@@ -98,11 +98,11 @@ func TestDeadlinesOfAttempts(t *testing.T) {
 	r.equal(len(r.killed), 0)
 	r.wait(time.Second)
 	r.equal(r.killed, []string{task.TaskID})
-	r.tell("FINISHED", task) // it ends in order at SIGTERM
+	r.tell("FINISHED", task) // the task exits cleanly on SIGTERM
 	r.shows("/v2/jobs/metronome/a", "[lastResult,lastMessage]", `["FAILED","it was killed at its time limit of 1m40s"]`)
 }
 
-// TestUnreachableIsNoEnd is J-09.
+// An unreachable task does not count as terminated (J-09).
 func TestUnreachableIsNoEnd(t *testing.T) {
 	r := newRig(t)
 	r.create("a", "", onFailure)
@@ -119,7 +119,7 @@ func TestUnreachableIsNoEnd(t *testing.T) {
 	r.equal(r.killed, []string{task.TaskID})
 }
 
-// TestStoppedTaskCounts is J-13.
+// A task that is being stopped still counts for the concurrency policy (J-13).
 func TestStoppedTaskCounts(t *testing.T) {
 	r := newRig(t)
 	r.create("a", eachMinute(`,"concurrencyPolicy":"FORBID"`), "")
@@ -137,7 +137,7 @@ func TestStoppedTaskCounts(t *testing.T) {
 	r.launch(1)
 }
 
-// TestDeletionEndsAll is J-14 and J-61.
+// Deleting a job terminates all of its runs (J-14 and J-61).
 func TestDeletionEndsAll(t *testing.T) {
 	r := newRig(t)
 	r.create("a", eachMinute(""), "")
@@ -156,7 +156,7 @@ func TestDeletionEndsAll(t *testing.T) {
 	r.equal(r.snap.JobTotals(), "{0 0 0 0}")
 }
 
-// TestHistoryIsBounded is J-19 and J-71.
+// TestHistoryIsBounded checks the per-job and total history limits (J-19 and J-71).
 func TestHistoryIsBounded(t *testing.T) {
 	r := newRig(t, func(c *machine.JobConfig) { c.HistoryCount, c.HistoryTotal = 20, 35 })
 	for _, id := range []string{"old", "new"} {
@@ -185,8 +185,8 @@ func TestJobsAndRunsAreBounded(t *testing.T) {
 	r.must(409, "POST /v1/jobs/a/runs", "")
 }
 
-// TestRunsTakeOneTurn: however many wait, an app gets every second place (D-40); among runs the oldest is first, but
-// for high priority; and one that fits nowhere holds nobody up (J-60).
+// An app gets every second launch regardless of how many runs are waiting (D-40). Runs launch oldest first, except for
+// high-priority runs. A run that fits nowhere does not block others (J-60).
 func TestRunsTakeOneTurn(t *testing.T) {
 	r := newRig(t)
 	r.chronos("huge", `,"cpus":99`)
@@ -225,7 +225,7 @@ func TestBackupHoldsJobs(t *testing.T) {
 	r.shows("/v2/jobs", "jobs.0.[successCount,recent.#,nextRunAt]", `[1,1,"2024-01-05T07:02:00.000Z"]`)
 }
 
-// TestUnreadableRows: whichever row of a job it is, its task is left alone and nothing runs twice (F14).
+// If any stored row of a job is unreadable, the job's task keeps running and nothing runs twice (F14).
 func TestUnreadableRows(t *testing.T) {
 	for _, table := range []string{"/jobs/", "/job-state/", "/runs/", "/instances/"} {
 		r := newRig(t)

@@ -8,7 +8,8 @@ import (
 	"stadion/core/machine"
 )
 
-// TestStartsAtItsInstant is J-01; a leader whose clock is behind repeats nothing, and waiting writes nothing.
+// A run starts at its scheduled time (J-01). A leader whose clock is behind repeats no run, and waiting causes no
+// writes.
 func TestStartsAtItsInstant(t *testing.T) {
 	r := newRig(t)
 	r.create("a", eachMinute(""), "")
@@ -24,7 +25,7 @@ func TestStartsAtItsInstant(t *testing.T) {
 	r.launch(1)
 }
 
-// TestCatchUp is J-02.
+// TestCatchUp checks how runs that were missed during downtime are handled (J-02).
 func TestCatchUp(t *testing.T) {
 	for _, c := range []struct {
 		label, fields, first, skipped string
@@ -51,7 +52,7 @@ func TestCatchUp(t *testing.T) {
 	}
 }
 
-// TestRunsThatFindNoRoom fail at their starting deadline, and do not pile up (J-24).
+// Runs that cannot be placed fail at their starting deadline and do not accumulate (J-24).
 func TestRunsThatFindNoRoom(t *testing.T) {
 	r := newRig(t, func(c *machine.JobConfig) { c.MaxRuns = 3 })
 	r.create("a", eachMinute(`,"startingDeadlineSeconds":260`), "")
@@ -101,7 +102,7 @@ func TestJobRecoversFromAClockThatWasAhead(t *testing.T) {
 	}
 }
 
-// TestScheduleThatIsOver is J-23.
+// TestScheduleThatIsOver checks a schedule that has no future runs (J-23).
 func TestScheduleThatIsOver(t *testing.T) {
 	r := newRig(t)
 	r.create("a", `,"schedules":[{"id":"once","cron":"1 7 5 1 * 2024"}]`, "")
@@ -111,8 +112,9 @@ func TestScheduleThatIsOver(t *testing.T) {
 	r.launch(1)
 }
 
-// TestDependencies: once a round, over failovers and clocks that go back (J-06, J-52), also after a failure of the
-// child (J-05) or of a parent (J-53), and never when it is deleted (J-07). A refused change leaves nothing (J-04).
+// A dependent job runs once per round of its parents, even across failovers and backward clock jumps (J-06, J-52) and
+// after a failure of the child (J-05) or a parent (J-53). It never runs after deletion (J-07). A rejected change has no
+// effect (J-04).
 func TestDependencies(t *testing.T) {
 	r := newRig(t)
 	const after = `,"dependencies":[{"id":"a"},{"id":"b"}]`

@@ -86,7 +86,7 @@ func TestTriggers(t *testing.T) {
 	}
 }
 
-// TestRetryOfARun: what has succeeded runs again only if a user asks for it (JI-9).
+// Retrying a run repeats successful steps only if the user requests it (JI-9).
 func TestRetryOfARun(t *testing.T) {
 	r := newRig(t)
 	r.create("j", "", "")
@@ -105,7 +105,7 @@ func TestRetryOfARun(t *testing.T) {
 	tasks = r.launch(2)
 	r.tell("FINISHED", tasks[0])
 	r.tell("FAILED", tasks[1])
-	r.finish("GONE") // uses no attempt
+	r.finish("GONE") // does not count as an attempt
 	r.finish("FAILED")
 	r.wait(30 * time.Second)
 	r.finish("FINISHED")
@@ -238,7 +238,7 @@ func TestInvalidWorkflows(t *testing.T) {
 	}
 }
 
-// TestDearConditions: they take many batches, are decided in the end, and hold up nothing while their steps wait.
+// Expensive conditions are spread over many batches and eventually evaluated, without blocking other work.
 func TestDearConditions(t *testing.T) {
 	r := newRig(t)
 	steps := []string{step("a", ""), step("b", `,"after":["a"]`)}
@@ -254,7 +254,7 @@ func TestDearConditions(t *testing.T) {
 	r.launch(50)
 }
 
-// TestCopiesOfJobsAreBounded: a run holds each job once, not too many bytes of them, and they count in the history.
+// A workflow run stores one copy of each job. The copies have a size limit and count toward the history.
 func TestCopiesOfJobsAreBounded(t *testing.T) {
 	r := newRig(t)
 	var steps []string
@@ -282,7 +282,7 @@ func TestAnOutputNeedsAllElements(t *testing.T) {
 	r.shows(run, "steps.#.state", `["SUCCEEDED","FAILED"]`)
 }
 
-// TestAForgottenTaskIsAnAttempt: it has ended since the backup that was restored, and must not run again.
+// A task that is unknown after a restore has terminated since the backup, so it must not run again.
 func TestAForgottenTaskIsAnAttempt(t *testing.T) {
 	r := newRig(t)
 	run := r.flow("", step("a", ""))

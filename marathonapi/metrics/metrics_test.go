@@ -23,8 +23,8 @@ func text(t *testing.T, r *Registry) string {
 	return b.String()
 }
 
-// TestPrometheus: the text is what Prometheus's own parser reads, and holds the series that operators chart
-// (behaviour.md 10.3), the misnamed one too (D-46).
+// TestPrometheus checks that Prometheus's parser accepts the output and that it contains the series that operators
+// chart (behaviour.md 10.3), including the misnamed one (D-46).
 func TestPrometheus(t *testing.T) {
 	r := New("marathon")
 	r.Count("mesos.offers.incoming.counter", 3)
@@ -43,7 +43,7 @@ func TestPrometheus(t *testing.T) {
 		"marathon_mesos_task_updates_task_gone_by_operator_counter": 1,
 		"marathon_instances_staged_gauge":                           7,
 		"marathon_http_responses_5xx_rate_meter_count":              1, "marathon_deployments_dismissed_counter": 0,
-		// the last is D-50: there, though the stock master never says so
+		// D-50: this series exists although an unmodified Mesos master never reports that reason.
 		"marathon_mesos_task_oom_memory_limit_unfulfillable_counter": 0} {
 		f := families[name]
 		if f == nil {
@@ -81,7 +81,7 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// TestJSON: a version and five maps; nothing is NaN (behaviour.md 10.1).
+// The JSON format has a version and five maps, and contains no NaN (behaviour.md 10.1).
 func TestJSON(t *testing.T) {
 	r := New("marathon")
 	b, err := json.Marshal(r.JSON())
@@ -110,7 +110,7 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-// TestStatsD: counters arrive as gauges in datagrams that fit a packet.
+// TestStatsD checks that counters are sent as gauges and that each datagram fits in one packet.
 func TestStatsD(t *testing.T) {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
 	if err != nil {
@@ -136,7 +136,7 @@ func TestStatsD(t *testing.T) {
 	}
 }
 
-// TestDataDogAPI: the series carry the key in a header; a refusal is an error without the key in it (S4).
+// TestDataDogAPI checks that the API key is sent in a header and does not appear in errors (S4).
 func TestDataDogAPI(t *testing.T) {
 	var body, key string
 	status := http.StatusAccepted

@@ -12,7 +12,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write testdata/*.txt anew from what the registry shows")
 
-// golden compares lines, in order of their text, with a file that is read in reviews.
+// golden sorts lines and compares them with a golden file.
 func golden(t *testing.T, name string, lines []string) {
 	t.Helper()
 	sort.Strings(lines)
@@ -38,14 +38,14 @@ func golden(t *testing.T, name string, lines []string) {
 	}
 }
 
-// TestSeries: the type of every family, and every series with its labels, byte for byte: what dashboards and alert
-// rules rest on. A line that goes breaks somebody's chart (behaviour 10.1, 10.2).
+// TestSeries checks the exact type of every metric family and the name and labels of every series. Dashboards and
+// alerts depend on them, so removing a line is a breaking change (behaviour 10.1, 10.2).
 func TestSeries(t *testing.T) {
 	r := New("marathon")
 	var lines []string
 	for _, line := range strings.Split(text(t, r), "\n") {
 		if !strings.Contains(line, "marathon_") {
-			continue // client_golang's own, of the process
+			continue // process metrics from client_golang
 		}
 		if rest, typed := strings.CutPrefix(line, "# TYPE "); typed {
 			lines = append(lines, "type "+rest)
@@ -56,7 +56,7 @@ func TestSeries(t *testing.T) {
 	golden(t, "series.txt", lines)
 }
 
-// TestReported: the names that StatsD and DataDog get.
+// TestReported checks the metric names sent to StatsD and DataDog.
 func TestReported(t *testing.T) {
 	r := New("marathon")
 	var lines []string

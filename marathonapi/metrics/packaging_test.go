@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestPackagingNames: the dashboard and the alerts name only series that are there (behaviour 10.3).
+// The packaged dashboard and alerts must refer only to series that exist (behaviour 10.3).
 func TestPackagingNames(t *testing.T) {
 	r := New("marathon")
 	there := map[string]bool{}
@@ -36,7 +36,7 @@ func TestPackagingNames(t *testing.T) {
 	}
 }
 
-// TestReset: distributions begin anew, counts do not (behaviour 10.1).
+// TestReset checks that a reset clears distributions but keeps counts (behaviour 10.1).
 func TestReset(t *testing.T) {
 	r := New("marathon")
 	r.Time("http.requests.duration.timer.seconds", 1e9)

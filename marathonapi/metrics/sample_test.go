@@ -8,7 +8,7 @@ import (
 
 func near(a, b float64) bool { return math.Abs(a-b) <= 1e-9*math.Max(1, math.Abs(b)) }
 
-// TestSpread: percentiles between two values are interpolated as Marathon's library does it (behaviour 10.1).
+// TestSpread checks that percentiles are interpolated as in Marathon's metrics library (behaviour 10.1).
 func TestSpread(t *testing.T) {
 	var s sample
 	if got := s.summary(); got != (summary{}) {
@@ -33,8 +33,7 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// TestReservoir: however many values come, so many are kept, and they are no worse a choice of the late ones than of
-// the early.
+// TestReservoir checks that the sample has a fixed size and favors neither early nor late values.
 func TestReservoir(t *testing.T) {
 	var s sample
 	for n := range 100 * reservoir {
@@ -48,8 +47,8 @@ func TestReservoir(t *testing.T) {
 	}
 }
 
-// TestRates: the first average is what happened in the first 5 s; from then on old rates fade with e^(-t/1min) and so
-// on.
+// The first moving average is the rate over the first 5 s. Older rates then decay exponentially, for example by
+// e^(-t/1min).
 func TestRates(t *testing.T) {
 	var r rates
 	r.count.Add(50)
@@ -68,7 +67,7 @@ func TestRates(t *testing.T) {
 	}
 }
 
-// TestNothingIsAllocated: what happens at every launch and every request costs no allocation.
+// Recording the metrics of a launch or a request must not allocate.
 func TestNothingIsAllocated(t *testing.T) {
 	r := New("marathon")
 	one := func() {
@@ -78,7 +77,7 @@ func TestNothingIsAllocated(t *testing.T) {
 		r.Observe("stadion.batch.rows.histogram", 7)
 		r.Mark("http.responses.2xx.rate.meter")
 	}
-	for range reservoir { // until the samples have their size
+	for range reservoir { // fill the reservoirs first
 		one()
 	}
 	if n := testing.AllocsPerRun(1000, one); n != 0 {

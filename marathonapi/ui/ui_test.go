@@ -11,7 +11,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestShares: one cell for each while there is room, never more than fit, and one bad thing has its cell (U-13).
+// A status bar has one cell per item if they fit and never exceeds its width. Even a single failing item gets a cell
+// (U-13).
 func TestShares(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		numbers := rapid.SliceOfN(rapid.IntRange(0, 100000), 1, 5).Draw(t, "numbers")
@@ -73,7 +74,7 @@ func sameJSON(t *testing.T, got definition, want string) {
 	}
 }
 
-// TestFields: a field changes what it shows, and keeps all that it does not (U-54).
+// A form field changes only the values that it displays and preserves all others (U-54).
 func TestFields(t *testing.T) {
 	byName := map[string]field{}
 	for _, s := range sections {

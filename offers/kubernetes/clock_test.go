@@ -69,7 +69,7 @@ func TestNodeTimeoutsIgnoreClockSkew(t *testing.T) {
 	})
 }
 
-// K-32: a new leader does not take a node that has long been silent for reachable.
+// K-32: a new leader does not treat a node as reachable if it has long been unresponsive.
 func TestSilenceIsRememberedAcrossLeaders(t *testing.T) {
 	withSkew(t, func(t *testing.T, s *script, clusterNow time.Time) {
 		if s.nodeSeen(nodeWithStatus(corev1.ConditionUnknown, clusterNow.Add(-time.Minute))); !s.nodes["n1"].lost {

@@ -16,7 +16,7 @@ import (
 	"stadion/offers"
 )
 
-// script is a cluster whose writes and events are noted.
+// script is a cluster that records its writes and events.
 type script struct {
 	cluster
 	t       *testing.T
@@ -49,7 +49,7 @@ func (s *script) claim(o *corev1.PersistentVolumeClaim) { s.claims = append(s.cl
 func (s *script) unwant(claim string)                   { s.deleted = append(s.deleted, "mark "+claim) }
 func (s *script) deleteClaim(name string)               { s.deleted = append(s.deleted, "claim "+name) }
 
-// take are the events since the last call.
+// take returns the events of type T since the last call.
 func take[T offers.Event](s *script) (out []T) {
 	for _, e := range s.events {
 		if e, ok := e.(T); ok {
@@ -60,7 +60,7 @@ func take[T offers.Event](s *script) (out []T) {
 	return out
 }
 
-// offered are the offers that follow from what has happened.
+// newOffers runs an offer round and returns the resulting offers.
 func (s *script) newOffers() (out []offers.Offer) {
 	s.offer(s.now)
 	for _, r := range take[offers.Received](s) {
@@ -69,7 +69,7 @@ func (s *script) newOffers() (out []offers.Offer) {
 	return out
 }
 
-// aNode has been ready for long and has room for so many cpus.
+// aNode returns a node that has long been ready and has the given allocatable CPUs.
 func aNode(name, cpus string, edit ...func(*corev1.Node)) *corev1.Node {
 	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"kubernetes.io/os": "linux"}}}
 	n.Status.Allocatable = corev1.ResourceList{"cpu": resource.MustParse(cpus), "memory": resource.MustParse("4Gi"),
@@ -82,7 +82,7 @@ func aNode(name, cpus string, edit ...func(*corev1.Node)) *corev1.Node {
 	return n
 }
 
-// aPod of somebody takes cpus of a node.
+// aPod returns a pod that is not managed by Stadion and requests CPUs on a node.
 func aPod(name, node, cpus string) *corev1.Pod {
 	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, UID: types.UID(name)},
 		Spec: corev1.PodSpec{NodeName: node,
@@ -100,7 +100,7 @@ func amountOf(o offers.Offer, name string) (sum float64) {
 	return sum
 }
 
-// An offer is what is free on a node of what pods of everybody leave, for one role at a time.
+// An offer contains the resources that all pods on a node leave free, and goes to one role at a time.
 func TestOffers(t *testing.T) {
 	s := newScript(t, "a", "b")
 	s.nodeSeen(aNode("n1", "4"))
@@ -146,7 +146,7 @@ func TestOffers(t *testing.T) {
 	}
 }
 
-// A node that was refused for its labels is offered again once they have changed.
+// A node that was declined because of its labels is offered again when they change.
 func TestChangedNodeIsOfferedAgain(t *testing.T) {
 	s := newScript(t, "web")
 	s.subscribed("")
@@ -156,7 +156,7 @@ func TestChangedNodeIsOfferedAgain(t *testing.T) {
 	if len(first) != 1 {
 		t.Fatalf("offers %+v", first)
 	}
-	s.nodeSeen(aNode("n1", "4", rack)) // while an offer with the old ones is out
+	s.nodeSeen(aNode("n1", "4", rack)) // while an offer with the old labels is outstanding
 	if gone, now := take[offers.Rescinded](s), s.newOffers(); len(gone) != 1 || len(now) != 1 {
 		t.Errorf("%d offers are taken back, %d made", len(gone), len(now))
 	} else {
@@ -172,7 +172,7 @@ func TestChangedNodeIsOfferedAgain(t *testing.T) {
 	}
 }
 
-// Which nodes are offered: K-30, maintenance and reservations for a role.
+// K-30: readiness, maintenance and role reservations determine which nodes are offered.
 func TestOfferableNodes(t *testing.T) {
 	taint := func(key, value string, effect corev1.TaintEffect) func(*corev1.Node) {
 		return func(n *corev1.Node) {
@@ -210,8 +210,8 @@ func TestOfferableNodes(t *testing.T) {
 	}
 }
 
-// K-30: a node whose kubelet was silent for a while has the pods of its DaemonSets already, a new one of the same name
-// has not.
+// K-30: a node whose kubelet was briefly unresponsive already has its DaemonSet pods. A new node with the same name
+// does not.
 func TestNodeComesBack(t *testing.T) {
 	s := newScript(t, "web")
 	s.subscribed("")
@@ -220,7 +220,7 @@ func TestNodeComesBack(t *testing.T) {
 			n.Status.Conditions[0].Status, n.Status.Conditions[0].LastTransitionTime = is, metav1.Now()
 		}
 	}
-	s.othersSeen(aPod("other", "n1", "1")) // keeps what is known of the node
+	s.othersSeen(aPod("other", "n1", "1")) // keeps the node's record alive
 	s.nodeSeen(aNode("n1", "4"))
 	first := s.newOffers()
 	s.nodeSeen(aNode("n1", "4", ready(corev1.ConditionUnknown)))
@@ -248,7 +248,7 @@ func (s *script) accepted(definitionText string) *corev1.Pod {
 	return s.made[len(s.made)-1]
 }
 
-// runs shows a pod as running on n1.
+// runs marks a pod as running on n1.
 func (s *script) runs(pod *corev1.Pod) {
 	pod.UID, pod.Spec.NodeName, pod.Status.Phase = "u1", "n1", corev1.PodRunning
 	pod.Status.ContainerStatuses = []corev1.ContainerStatus{{Name: appContainer,
@@ -265,7 +265,7 @@ func (s *script) states() (out []string) {
 
 const oneCPU = `{"cmd":"x","networks":[{"mode":"host"}],"cpus":1,"mem":64}`
 
-// A launch takes room before any watch shows it, and a pod is told of from its creation to its end.
+// A launch uses capacity before the watch shows the pod. Status updates cover the pod from creation to termination.
 func TestLaunchAndKill(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))
@@ -303,7 +303,7 @@ func TestLaunchAndKill(t *testing.T) {
 	}
 }
 
-// An offer that was taken back, or is of an earlier connection, launches nothing.
+// Accepting a rescinded offer, or one from an earlier connection, launches nothing.
 func TestOldOffers(t *testing.T) {
 	s := newScript(t, "web")
 	op := launch(t, s.cfg, definition(t, []byte(oneCPU)))
@@ -314,7 +314,7 @@ func TestOldOffers(t *testing.T) {
 	}
 }
 
-// K-04: of a node that does not answer, or has no object, nobody knows how its pods are; back, they run as before.
+// K-04: pods on an unresponsive or deleted node are unreachable. They are running again when the node returns.
 func TestLostNode(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))
@@ -328,7 +328,7 @@ func TestLostNode(t *testing.T) {
 	if got := s.states(); !slices.Equal(got, want) {
 		t.Errorf("states %v, want %v", got, want)
 	}
-	s.nodeGone("n1") // the clock of the app's unreachableStrategy starts now, however long the node was ready
+	s.nodeGone("n1") // the unreachableStrategy timer starts now, however long the node was ready
 	if got := take[offers.StatusUpdate](s); len(got) != 1 || got[0].State != "TASK_UNREACHABLE" ||
 		got[0].UnreachableSince < core.At(s.now) {
 		t.Errorf("without a node: %+v", got)
@@ -342,7 +342,7 @@ func TestLostNode(t *testing.T) {
 	}
 }
 
-// K-04: after the API server was away the cluster misses nodes for some seconds that were never gone.
+// K-04: after an API server outage, the cluster briefly reports healthy nodes as unresponsive.
 func TestSilentNodeIsNotLostAtOnce(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))
@@ -366,7 +366,7 @@ func TestSilentNodeIsNotLostAtOnce(t *testing.T) {
 	}
 }
 
-// K-03: a pod that waits for too long as far as is known may have started since, when the API server was away.
+// K-03: a pod that appears to have timed out is fetched again, because it may have started during an API server outage.
 func TestWaitingPodIsAskedFor(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))
@@ -400,7 +400,7 @@ func TestWaitingPodIsAskedFor(t *testing.T) {
 	}
 }
 
-// K-18: what the API server has against a pod is the task's last word.
+// K-18: the API server's reason for rejecting a pod becomes the task's final status message.
 func TestRefusedPod(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))
@@ -414,7 +414,7 @@ func TestRefusedPod(t *testing.T) {
 	}
 }
 
-// K-02: of the pods that have ended the last two of an app stay for a day.
+// K-02: the last two terminated pods of an app are kept for a day.
 func TestEndedPodsStay(t *testing.T) {
 	s := newScript(t, "web")
 	old := func(name, app string, age time.Duration) *corev1.Pod {
@@ -436,7 +436,7 @@ func TestEndedPodsStay(t *testing.T) {
 	}
 }
 
-// match answers the only offer with what the matcher makes of an instance.
+// match matches an instance against the only offer and responds with the result.
 func (s *script) match(spec core.RunSpec, i *core.Instance) (offers.Offer, offers.Match) {
 	s.t.Helper()
 	o := s.newOffers()
@@ -453,8 +453,8 @@ func (s *script) match(spec core.RunSpec, i *core.Instance) (offers.Offer, offer
 	return o[0], m
 }
 
-// K-12, K-27: a resident gets a claim, and offers show it on one node until it runs with it, and again when it has
-// ended.
+// K-12, K-27: a resident instance gets a claim. The claim is offered on one node until the instance runs, and again
+// after it terminates.
 func TestResident(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))
@@ -516,7 +516,7 @@ func TestResident(t *testing.T) {
 	}
 }
 
-// K-03: why a pod cannot start is told once, however often the pod changes meanwhile.
+// K-03: the reason why a pod cannot start is reported once, however often the pod changes.
 func TestTroubleIsToldOnce(t *testing.T) {
 	s := newScript(t, "web")
 	s.nodeSeen(aNode("n1", "4"))

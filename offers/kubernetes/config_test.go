@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 )
 
-// answering is a configuration for an API server that answers all requests with one object.
+// answering returns a Config for a fake API server that responds to every request with the same object.
 func answering(t *testing.T, object string, header http.Header, note func(*http.Request)) *Config {
 	t.Helper()
 	c := testConfig()
@@ -33,7 +33,7 @@ func answering(t *testing.T, object string, header http.Header, note func(*http.
 	return c
 }
 
-// What the API server warns of is in our log, in its format, and not on stderr.
+// API server warnings go to Stadion's log instead of stderr.
 func TestWarningsAreLogged(t *testing.T) {
 	c := answering(t, "{}", http.Header{"Warning": {`299 - "would violate PodSecurity"`}}, func(*http.Request) {})
 	logs, seen := observer.New(zapcore.DebugLevel)

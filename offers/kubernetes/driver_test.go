@@ -22,12 +22,12 @@ import (
 	"stadion/offers"
 )
 
-// realDriver is a driver on the real cluster, in a namespace of the test's own.
+// realDriver is a driver connected to the real cluster, in a namespace created for the test.
 type realDriver struct {
 	*Driver
 	t      *testing.T
 	events chan offers.Event
-	offer  *offers.Offer // that was not used yet
+	offer  *offers.Offer // the current unused offer
 }
 
 func newRealDriver(t *testing.T, edit func(*Config)) *realDriver {
@@ -50,7 +50,7 @@ func newRealDriver(t *testing.T, edit func(*Config)) *realDriver {
 	return d
 }
 
-// next waits for an event of a kind.
+// next waits for an event of type T that satisfies is.
 func next[T offers.Event](d *realDriver, what string, is func(T) bool) T {
 	d.t.Helper()
 	limit := time.After(2 * time.Minute)
@@ -99,7 +99,7 @@ func (d *realDriver) state(id core.TaskID, state string) {
 	next(d, state+" of "+string(id), func(u offers.StatusUpdate) bool { return u.TaskID == id && u.State == state })
 }
 
-// tripper stands between driver and API server.
+// tripper intercepts requests from the driver to the API server.
 type tripper func(*http.Request) (*http.Response, error)
 
 func (f tripper) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
@@ -108,7 +108,7 @@ func creates(r *http.Request) bool {
 	return r.Method == http.MethodPost && strings.HasSuffix(r.URL.Path, "/pods")
 }
 
-// K-01: a creation whose answer is lost, or that the API server has no time for, is repeated, and makes one pod.
+// K-01: a pod creation that is throttled or whose response is lost is retried, and creates exactly one pod.
 func TestRealCreationIsRepeated(t *testing.T) {
 	t.Parallel()
 	var tries atomic.Int32
@@ -142,7 +142,7 @@ func TestRealCreationIsRepeated(t *testing.T) {
 	}
 }
 
-// K-29: kills get through while all creations hang.
+// K-29: kills succeed even while all pod creations hang.
 func TestRealKillsDoNotWait(t *testing.T) {
 	t.Parallel()
 	var hanging atomic.Int32
@@ -172,8 +172,8 @@ func TestRealKillsDoNotWait(t *testing.T) {
 	}
 }
 
-// K-25: a server that takes over ends its predecessor; one with the state in another etcd does not start while the
-// first lives; nor does one that knows another cluster.
+// K-25: a server that takes over terminates its predecessor. A server that uses another etcd does not start while the
+// first is alive, and neither does one whose state belongs to another cluster.
 func TestRealRegistration(t *testing.T) {
 	t.Parallel()
 	first := newRealDriver(t, nil)
@@ -224,7 +224,7 @@ func TestRealRegistration(t *testing.T) {
 	}
 }
 
-// K-28: whoever deletes or empties the Lease, or its namespace, ends no connection.
+// K-28: the driver stays connected if the Lease is cleared or deleted, or its namespace is deleted.
 func TestRealLeaseIsMadeAgain(t *testing.T) {
 	t.Parallel()
 	ctx, api := realCluster(t)
@@ -277,7 +277,7 @@ func TestRealLeaseIsMadeAgain(t *testing.T) {
 	there()
 }
 
-// K-13: what others find an app by.
+// K-13: Services make an app discoverable.
 func TestServices(t *testing.T) {
 	d := New(*testConfig(), nil)
 	o := &objects{d: d}
@@ -315,7 +315,7 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// K-19: how many instances a drain leaves.
+// K-19: a disruption budget sets how many instances stay available during a drain.
 func TestBudgets(t *testing.T) {
 	o := &objects{d: New(*testConfig(), nil)}
 	for text, want := range map[string]int32{
@@ -333,7 +333,8 @@ func TestBudgets(t *testing.T) {
 	}
 }
 
-// K-15, K-24: what nobody here launched is told of, so that it can be judged, and the region of most nodes is home.
+// K-15, K-24: pods that this server did not launch are reported to the scheduler. The region with the most nodes is the
+// home region.
 func TestUnknownPodAndHome(t *testing.T) {
 	s := newScript(t, "web")
 	for n, region := range []string{"a", "b", "b"} {
@@ -354,7 +355,7 @@ func TestUnknownPodAndHome(t *testing.T) {
 	}
 }
 
-// K-25: with --recover_framework a server that knows another cluster begins anew on this one.
+// K-25: with --recover_framework, a server whose state belongs to another cluster starts fresh on this one.
 func TestRealRecovery(t *testing.T) {
 	t.Parallel()
 	first := newRealDriver(t, nil)

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 )
 
-// K-31: the API server's quota answers before anything moves, and no pod is made of it.
+// K-31: a dry run detects an exceeded quota before anything moves, and creates no pod.
 func TestDryRunMeetsQuota(t *testing.T) {
 	b := newTestbed(t)
 	c := testConfig()
@@ -23,7 +23,7 @@ func TestDryRunMeetsQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	ask, app := c.DryRunner(), definition(t, []byte(`{"cmd":"x","networks":[{"mode":"host"}]}`))
-	answers := func(want string) { // once the cluster's controllers have seen what is new
+	answers := func(want string) { // polls until the controllers have caught up
 		t.Helper()
 		var last error
 		if err := wait.PollUntilContextTimeout(b.ctx, 100*time.Millisecond, time.Minute, true,

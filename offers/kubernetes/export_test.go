@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 )
 
-// K-23: plain manifests of the definitions in testdata/export.json, and what has no counterpart in them.
+// K-23: the definitions in testdata/export.json are exported as plain manifests, and unsupported fields are reported.
 func TestExport(t *testing.T) {
 	text, err := os.ReadFile("testdata/export.json")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// BenchmarkMemory is what a running pod of ours costs the server beside its instance: the row of the driver and the
-// object in the list of pods. K2 of make bench measures the whole process.
+// BenchmarkMemory measures the memory per running pod, excluding its instance: the driver's record and the cached pod
+// object. K2 in "make bench" measures the whole process.
 func BenchmarkMemory(b *testing.B) {
 	const pods = 10000
 	heap := func() uint64 {
