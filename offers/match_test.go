@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 )
 
-// behaviour 5.3: every check reports its reason, all of them are collected, ports only when nothing else is wrong.
+// behaviour 5.3: the reasons from all failed checks are collected. Ports are checked only if everything else matches.
 func TestReasons(t *testing.T) {
 	gpu := func(o *Offer) { o.Resources = append(o.Resources, scalar("gpus", 2, "*")) }
 	for name, c := range map[string]struct {
@@ -53,7 +53,7 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// behaviour 5.3: which roles a spec accepts, and that our reservations are not for everybody.
+// behaviour 5.3: a spec uses only its accepted roles, and cannot use resources reserved for other instances.
 func TestAcceptedRoles(t *testing.T) {
 	labelled := func(key string) Resource {
 		r := scalar("cpus", 4, "web")
@@ -92,7 +92,7 @@ func TestAcceptedRoles(t *testing.T) {
 	}
 }
 
-// behaviour 5.3.1: a requirement is split over pieces in the order of the offer; pieces keep what they are.
+// behaviour 5.3.1: a requirement is split across resources in offer order, and each part keeps its properties.
 func TestScalarsAreSplit(t *testing.T) {
 	first, second := scalar("cpus", 0.3, "web"), scalar("cpus", 2, "*")
 	second.ProviderID = "p1"
@@ -136,7 +136,7 @@ func TestMaintenance(t *testing.T) {
 	}
 }
 
-// I7: what is subtracted is gone, never more than was there, and the arguments stay as they were.
+// I7: subtraction removes resources, never more than are available, and does not modify its arguments.
 func TestSubtract(t *testing.T) {
 	volume := scalar("disk", 100, "web")
 	volume.Disk = &DiskInfo{PersistenceID: "v"}
@@ -159,7 +159,8 @@ func TestSubtract(t *testing.T) {
 	}
 }
 
-// behaviour 4.5: ten rows, each offer under its first reason only; D-11: it always adds up.
+// behaviour 4.5: the summary has ten rows and counts each offer under its first reason only. D-11: the totals always
+// add up.
 func TestFunnel(t *testing.T) {
 	var f Funnel
 	f.Add([]Reason{InsufficientCpus, InsufficientMemory})
@@ -183,7 +184,7 @@ func TestFunnel(t *testing.T) {
 	}
 }
 
-// Placement strategies: spread avoids agents with the spec and then full ones, binpack prefers the fullest.
+// The spread strategy avoids agents that already run the spec, and then full agents. Binpack prefers the fullest agent.
 func TestScore(t *testing.T) {
 	a := app(t, `{}`)
 	n := need(a)
@@ -194,7 +195,7 @@ func TestScore(t *testing.T) {
 		score("first", empty) != score("", full) {
 		t.Error("capacity is rated wrongly")
 	}
-	if a, b := score("random", empty), score("random", full); a != b || a == 0 { // the generator alone decides
+	if a, b := score("random", empty), score("random", full); a != b || a == 0 { // depends only on the random generator
 		t.Errorf("random rates %v and %v", a, b)
 	}
 	n.Placed = []Placed{{Instance: "a.instance-1", Version: a.Version, Agent: empty.Agent}}
@@ -219,7 +220,7 @@ func live(values ...string) []*core.Instance {
 	return out
 }
 
-// behaviour 5.5.4 and D.3: 20 on h1, 10 on h2, kill 10: all from h1.
+// behaviour 5.5.4 and D.3: with 20 instances on h1 and 10 on h2, killing 10 takes them all from h1.
 func TestConstraintKills(t *testing.T) {
 	hosts := slices.Concat(slices.Repeat([]string{"h2"}, 10), slices.Repeat([]string{"h1"}, 20))
 	a := app(t, `{"constraints":[["hostname","GROUP_BY"]]}`)
@@ -245,8 +246,8 @@ func TestConstraintKills(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.4: every distribution counts, two equally large groups are no dead end, and with one field the result
-// is as even as it can be.
+// behaviour 5.5.4: kills consider every GROUP_BY constraint and make progress when two groups are the same size. With a
+// single field, the result is as even as possible.
 func TestConstraintKillsKeepAllEven(t *testing.T) {
 	two := app(t, `{"constraints":[["hostname","GROUP_BY"],["rack","GROUP_BY"]]}`)
 	all := live("h1", "h1", "h1", "h2")
@@ -285,7 +286,7 @@ func TestConstraintKillsKeepAllEven(t *testing.T) {
 	})
 }
 
-// D-15: what LIKE and UNLIKE can use as a pattern; the API refuses others (core.Patterns).
+// D-15: only some patterns are valid for LIKE and UNLIKE. The API rejects the others (core.Patterns).
 func TestValidPattern(t *testing.T) {
 	for p, want := range map[string]bool{"r[12]": true, "(?i)x": true, "a|b": true, "": true, "(?<!x)y": true,
 		"a)|(b": false, "[": false, `(a)\1`: true, `a\1`: false, `\y`: false, `\p{Alpha}+`: true} {

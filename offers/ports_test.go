@@ -43,8 +43,8 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: random ports never collide with required ones, use every offered port if need be, and the
-// resources of the task are exactly the ports it got.
+// behaviour 5.4: random ports never collide with required ones and can use every offered port. A task's resources
+// contain exactly its assigned ports.
 func TestRandomPortsUseWhatIsThere(t *testing.T) {
 	rnd := random()
 	for range 500 {
@@ -127,7 +127,8 @@ func TestPortEnvironmentD5(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: what users set wins and is never prefixed; ports and HOST carry the prefix; label keys are escaped.
+// behaviour 6.4: user variables take precedence and are never prefixed. Port variables and HOST get the prefix. Label
+// keys are escaped.
 func TestEnvironmentLayers(t *testing.T) {
 	cfg := config()
 	cfg.EnvPrefix = "X_"
@@ -157,7 +158,7 @@ func TestEnvironmentLayers(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: numbers as Java prints them.
+// behaviour 6.4: numbers are formatted as in Java.
 func TestJavaDouble(t *testing.T) {
 	for v, want := range map[float64]string{1: "1.0", 0.1: "0.1", 128: "128.0", 0: "0.0", 1e7: "1.0E7",
 		12345678: "1.2345678E7", 0.0005: "5.0E-4", 9999999: "9999999.0"} {
@@ -167,7 +168,7 @@ func TestJavaDouble(t *testing.T) {
 	}
 }
 
-// K-08: ports that an engine gives only by number are never chosen for requests without one.
+// K-08: ports that must be requested by number are never assigned as random ports.
 func TestPortsByNumber(t *testing.T) {
 	fixed := ports("*", 80, 81)
 	fixed.ByNumber = true

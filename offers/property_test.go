@@ -14,7 +14,7 @@ import (
 	"stadion/core"
 )
 
-// cluster is a random world of agents and a random app for it.
+// cluster is a random set of agents and a random app.
 type cluster struct {
 	offers []*Offer
 	left   [][]Resource
@@ -123,7 +123,7 @@ func drawApp(t *rapid.T) *core.App {
 	return a
 }
 
-// drawPorts is every row of behaviour 5.4.
+// drawPorts generates port definitions that cover every row of behaviour 5.4.
 func drawPorts(t *rapid.T, a *core.App) {
 	number := rapid.IntRange(300, 340)
 	distinct := func(taken []int, n int) int {
@@ -162,7 +162,7 @@ func drawPorts(t *rapid.T, a *core.App) {
 	}
 }
 
-// solver decides by enumeration, straight from behaviour.md 5.3 to 5.5, sharing no code with the matcher.
+// solver is a brute-force implementation of behaviour.md 5.3 to 5.5 that shares no code with the matcher.
 type solver struct {
 	app    *core.App
 	placed []Placed
@@ -187,13 +187,13 @@ func (s *solver) usable(r Resource) bool {
 	return role == "*" || role == "web"
 }
 
-// What is asked of one port: a number, any, or no host port at all.
+// A port request is a specific number, any host port, or no host port.
 const (
 	askAny  = 0
 	askNone = -1
 )
 
-// asks are the ports of the app; never: no offer can have them.
+// asks returns the app's port requests. The result never is true if no offer can satisfy them.
 func (s *solver) asks() (asks []int, never bool) {
 	if s.app.Container != nil {
 		for _, m := range s.app.Container.PortMappings {
@@ -340,7 +340,7 @@ func (s *solver) allows(k core.Constraint, a *core.AgentInfo) bool {
 	return groups[v] < per || groups[v] == per && rem-used > 0
 }
 
-// amounts adds up resources by what Mesos tells apart; ports count one each under their number.
+// amounts sums resources by the properties that Mesos distinguishes. Each port number is a separate entry.
 func amounts(list []Resource) map[string]int64 {
 	out := map[string]int64{}
 	for _, r := range list {
@@ -364,7 +364,7 @@ func amounts(list []Resource) map[string]int64 {
 	return out
 }
 
-// checkTask verifies that a launch takes what the app asked for, out of what was left, and nothing else (I7).
+// checkTask verifies that a launch uses exactly the requested resources, and only available ones (I7).
 func checkTask(t *rapid.T, s *solver, m Match, left []Resource) {
 	task := m.Operations[0].Launch
 	have, took := amounts(left), amounts(task.Resources)
@@ -420,21 +420,21 @@ func checkTask(t *rapid.T, s *solver, m Match, left []Resource) {
 	}
 }
 
-// On random clusters the matcher never breaks a constraint, never misses a place for an instance and never uses more of
-// an offer than it has (I7, D-16): with roles and reservations, every row of 5.4, gpus, kinds of disk, all operators on
-// all kinds of fields, regions and maintenance windows; whether the tally is kept by the caller or counted anew.
+// On random clusters, the matcher never violates a constraint, misses a valid placement, or overcommits an offer (I7,
+// D-16). The test covers roles, reservations, every row of 5.4, GPUs, disk types, all operators and field types,
+// regions and maintenance windows, with both incremental and recomputed counts.
 func TestMatcherAgainstSolver(t *testing.T) {
 	fits, tries := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		n, of := drawCluster(t).play(t, 25)
 		fits, tries = fits+n, tries+of
 	})
-	if tries > 1000 && fits < 10 { // it would prove nothing
+	if tries > 1000 && fits < 10 { // too few matches to be meaningful
 		t.Errorf("%d of %d fit", fits, tries)
 	}
 }
 
-// The same with room for everything, so that only constraints decide and groups fill up to their quotas.
+// This test uses ample resources, so that only constraints matter and groups fill up to their quotas.
 func TestConstraintsAgainstSolver(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := &cluster{app: &core.App{ID: "/a", Role: "web", Version: now,
@@ -456,7 +456,7 @@ func TestConstraintsAgainstSolver(t *testing.T) {
 	})
 }
 
-// play tries one instance after another on random offers, sometimes losing one, and compares every answer.
+// play places instances on random offers, occasionally removes one, and compares every result with the solver's.
 func (c *cluster) play(t *rapid.T, most int) (fits, tries int) {
 	compiled := Compile(config(), c.app)
 	counts := NewCounts(compiled, nil)
@@ -494,7 +494,7 @@ func (c *cluster) play(t *rapid.T, most int) (fits, tries int) {
 	return fits, tries
 }
 
-// Specs of one class get the same answer from every offer, and what tells specs apart tells classes apart.
+// Specs of the same class get the same result from every offer. Specs that match differently have different classes.
 func TestClass(t *testing.T) {
 	seen := map[string]*core.App{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -531,7 +531,7 @@ func TestClass(t *testing.T) {
 	}
 }
 
-// behaviour 11.4: what executor and containers get adds up to what was consumed, piece by piece.
+// behaviour 11.4: the resources assigned to the executor and containers add up to each consumed resource.
 func TestDealingAddsUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := drawOffer(t, 1)

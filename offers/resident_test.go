@@ -14,7 +14,8 @@ const residentApp = `{"cmd":"x","cpus":1,"mem":128,"disk":5,"portDefinitions":[{
 
 var volumeID = regexp.MustCompile(`^prod_shop#data#[0-9a-f]{8}-[0-9a-f]{4}-1[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
-// behaviour 5.6.2: without a reservation an instance reserves: RESERVE of everything, CREATE of the volumes, no launch.
+// behaviour 5.6.2: an instance without a reservation issues RESERVE for all its resources and CREATE for its volumes,
+// and does not launch yet.
 func TestReserve(t *testing.T) {
 	o := offer()
 	n := need(app(t, residentApp))
@@ -56,7 +57,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// reservedOffer is what the agent offers after the reservation of m was made.
+// reservedOffer returns the agent's offer after the reservation in m has been applied.
 func reservedOffer(m Match) *Offer {
 	held := slices.Clone(m.Operations[0].Reserve)
 	for _, v := range m.Operations[1].Create {
@@ -110,7 +111,7 @@ func TestLaunchOnReservation(t *testing.T) {
 	}
 }
 
-// behaviour 5.6: constraints ignore the instance itself; D-34: reserved ones of others count.
+// behaviour 5.6: constraints ignore the instance itself. D-34: other instances with reservations count.
 func TestReservedConstraints(t *testing.T) {
 	a := app(t, strings.Replace(residentApp, `"cmd"`, `"constraints":[["hostname","UNIQUE"]],"cmd"`, 1))
 	n := need(a)
@@ -145,8 +146,8 @@ func TestReserveNeeds(t *testing.T) {
 	}
 }
 
-// TestVolumeIDTooLong: Mesos drops a CREATE with too long an id without a word; reserving again and again would tell
-// nobody why (behaviour 5.6).
+// Mesos silently drops a CREATE whose volume ID is too long. The matcher must report that instead of reserving
+// repeatedly (behaviour 5.6).
 func TestVolumeIDTooLong(t *testing.T) {
 	fits := 255 - len("#data#") - 36
 	for _, n := range []int{fits, fits + 1} {
@@ -242,7 +243,7 @@ func TestReservePerProvider(t *testing.T) {
 	}
 }
 
-// behaviour 5.7 and E.1 13: what is freed, and how.
+// behaviour 5.7 and E.1 13: unneeded reservations and volumes are released.
 func TestReconcileReservations(t *testing.T) {
 	n := need(app(t, residentApp))
 	first := try(offer(), n)
@@ -340,8 +341,8 @@ func TestResidentPod(t *testing.T) {
 	}
 }
 
-// TestExecutorFloor: a master refuses a group whose executor has less than 0.01 cpus, for ever; the API takes that, so
-// the executor gets as much, and the offer must have it (behaviour 11.2, 11.4).
+// The master rejects a task group whose executor has less than 0.01 CPUs, but the API accepts such a pod. The executor
+// therefore gets that minimum, and the offer must cover it (behaviour 11.2, 11.4).
 func TestExecutorFloor(t *testing.T) {
 	for _, c := range []struct{ asked, given float64 }{{0, 0.01}, {0.005, 0.01}, {0.01, 0.01}, {0.1, 0.1}} {
 		p := &core.Pod{ID: "/p", Role: "web", ExecutorResources: core.ExecutorResources{CPUs: core.Num(c.asked),
@@ -370,7 +371,8 @@ func TestExecutorFloor(t *testing.T) {
 
 func ofFramework(cfg *Config) IsOwn { return func(fw, _ string) bool { return fw == cfg.FrameworkID } }
 
-// K-12: a disk that is made to measure fits volumes of every type, with their size, and is taken before all others.
+// K-12: a dynamically provisioned disk matches volumes of any type, takes their size, and is preferred over other
+// disks.
 func TestDisksMadeToMeasure(t *testing.T) {
 	claim := scalar("disk", 1e9, "*")
 	claim.Disk = &DiskInfo{Source: &DiskSource{Type: "CLAIM"}}

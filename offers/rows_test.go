@@ -10,8 +10,8 @@ import (
 	"stadion/core"
 )
 
-// behaviour 5.5.1: on an agent without the field every operator says no, but UNLIKE yes; D-15: not with a pattern that
-// cannot be used.
+// behaviour 5.5.1: only UNLIKE matches an agent that lacks the field. D-15: with an invalid pattern, UNLIKE does not
+// match either.
 func TestMissingField(t *testing.T) {
 	for _, field := range []string{"shelf", "@region", "@zone"} {
 		for rest, want := range map[string]bool{`"UNIQUE"`: false, `"CLUSTER"`: false, `"CLUSTER","x"`: false,
@@ -27,8 +27,8 @@ func TestMissingField(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.1: what each field means, on the offer and on the agents of placed instances; of several attributes of
-// one name the first counts.
+// behaviour 5.5.1: each field is resolved on the offer and on the agents of placed instances. If attributes share a
+// name, the first is used.
 func TestFields(t *testing.T) {
 	here := &core.AgentInfo{Host: "h1", ID: "S1", Region: "eu", Zone: "z1",
 		Attributes: []core.Attribute{{Name: "rack", Value: "r1"}, {Name: "rack", Value: "r2"}}}
@@ -63,8 +63,8 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.2: CLUSTER without a value goes where the first of the placed ones is, GROUP_BY may not overfill a
-// group that has its share of what is left over.
+// behaviour 5.5.2: CLUSTER without a value follows the first placed instance. GROUP_BY does not overfill a group once
+// the remainder has been distributed.
 func TestFirstOfSeveral(t *testing.T) {
 	for _, c := range []struct {
 		constraint, placed, value string
@@ -83,8 +83,8 @@ func TestFirstOfSeveral(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.6: GPUs are kept for those who ask for them, by the flag or the label of an app or a pod, unless the
-// offer holds the volume of a resident instance that waits for it.
+// behaviour 5.5.6: depending on the flag or the spec's label, GPU agents are kept for specs that request GPUs. An offer
+// that holds the volume of a waiting resident instance is exempt.
 func TestScarceGPUs(t *testing.T) {
 	gpus := func(o *Offer) *Offer { o.Resources = append(o.Resources, scalar("gpus", 1, "*")); return o }
 	label := func(v string) string { return `"labels":{"GPU_SCHEDULING_BEHAVIOR":"` + v + `"}` }
@@ -125,7 +125,7 @@ func TestScarceGPUs(t *testing.T) {
 	launched(t, try(gpus(reservedOffer(first)), n))
 }
 
-// behaviour 5.3: only what is required is looked at, and nothing that is not comes along (6.2).
+// behaviour 5.3: only required resources are checked, and the task gets no others (6.2).
 func TestNothingRequired(t *testing.T) {
 	o := offer(scalar("cpus", 1, "*"))
 	task := launched(t, try(o, need(app(t, `{"cpus":0.5,"mem":0,"disk":0,"portDefinitions":[]}`))))
@@ -148,7 +148,7 @@ func TestAcceptedRolesOfPods(t *testing.T) {
 	}
 }
 
-// behaviour 5.3: a persistent volume is nobody's scratch space, nor does it make an offer usable.
+// behaviour 5.3: a persistent volume is never used as scratch space and does not count toward matching an offer.
 func TestVolumesAreNoScratch(t *testing.T) {
 	volume := scalar("disk", 500, "*")
 	volume.Disk = &DiskInfo{PersistenceID: "v", ContainerPath: "data", Mode: "RW"}
@@ -161,7 +161,7 @@ func TestVolumesAreNoScratch(t *testing.T) {
 	}
 }
 
-// behaviour 5.3.2: the pieces of one volume come from one source; a volume is not put together from two disks.
+// behaviour 5.3.2: a volume comes from a single source and never spans two disks.
 func TestVolumeOfOneDisk(t *testing.T) {
 	disk := func(size float64, root string) Resource {
 		r := scalar("disk", size, "*")
@@ -180,7 +180,8 @@ func TestVolumeOfOneDisk(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: requirePorts means nothing outside of the host network; a port of a role that is not accepted is none.
+// behaviour 5.4: requirePorts applies only to host networking. Ports of roles that the spec does not accept are
+// ignored.
 func TestPortsByModeAndRole(t *testing.T) {
 	bridge := `{"requirePorts":true,"networks":[{"mode":"container/bridge"}],"container":{"type":"MESOS","portMappings":[{"containerPort":80,"hostPort":0,"servicePort":80}]}}`
 	if p := try(offer(), need(app(t, bridge))).HostPorts[core.AppContainer]; len(p) != 1 || p[0] < 31000 {
@@ -203,8 +204,8 @@ func TestPortsByModeAndRole(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: random ports of one task lie together, with a wrap-around at the end of what is offered, and begin
-// anywhere.
+// behaviour 5.4: a task's random ports are consecutive, start at a random position, and wrap around at the end of the
+// offer.
 func TestRandomPortsLieTogether(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	begins := map[int]bool{}
@@ -223,7 +224,7 @@ func TestRandomPortsLieTogether(t *testing.T) {
 	if len(begins) != 20 {
 		t.Errorf("begins at %d of 20 ports", len(begins))
 	}
-	follows := map[[2]int]bool{} // which range comes after which: they are shuffled
+	follows := map[[2]int]bool{} // records the order of the shuffled ranges
 	for range 300 {
 		o := offer(scalar("cpus", 1, "*"), scalar("mem", 128, "*"), ports("*", 1, 1, 5, 5, 9, 9))
 		m := TryMatch(config(), now, rnd, o, o.Resources,
@@ -236,7 +237,7 @@ func TestRandomPortsLieTogether(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: labels below 493 bytes of key and 512 of value become variables, longer ones do not.
+// behaviour 6.4: a label becomes a variable only if its key is under 493 bytes and its value is under 512 bytes.
 func TestLabelLengths(t *testing.T) {
 	for _, c := range []struct {
 		key, value int
@@ -253,7 +254,7 @@ func TestLabelLengths(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: a container port that nobody chose is one of 1025 to 65535 that is not used otherwise.
+// behaviour 6.4: a generated container port is an unused port from 1025 to 65535.
 func TestGeneratedPorts(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	seen := map[string]bool{}
@@ -279,7 +280,7 @@ func TestGeneratedPorts(t *testing.T) {
 	}
 }
 
-// behaviour 6.6, D-37: a port without host port is told of once for each network it is in.
+// behaviour 6.6, D-37: a port without a host port is announced once for each of its networks.
 func TestDiscoveryByNetwork(t *testing.T) {
 	a := app(t, `{"networks":[{"mode":"container","name":"n1"},{"mode":"container","name":"n2"},{"mode":"container","name":"n3"}],
 		"container":{"type":"MESOS","portMappings":[{"containerPort":80,"protocol":"udp,tcp","networkNames":["n1","n3"],"labels":{"l":"1"}},{"containerPort":81}]}}`)
@@ -302,8 +303,8 @@ func TestDiscoveryByNetwork(t *testing.T) {
 	}
 }
 
-// behaviour 6.1: the executor of a pod is named after the instance, from the second launch on also after the launch:
-// the executor of the last one may still be going away on the same agent, and a group that comes under its id ends with
+// behaviour 6.1: a pod's executor ID is based on the instance, and includes the launch number from the second launch
+// on. The previous executor may still be exiting on the same agent, and a group that reused its ID would terminate with
 // it.
 func TestExecutorOfEachLaunch(t *testing.T) {
 	const spec = `{"containers":[{"name":"c","resources":{"cpus":0.1,"mem":32,"disk":0,"gpus":0},"exec":{"command":{"shell":"x"}}}],"networks":[{"mode":"host"}]}`

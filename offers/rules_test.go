@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestRowsNameTests: every row of rules.md names a test or says why it has none, and every test that is named exists.
+// Every row of rules.md must name an existing test or explain why it has none.
 func TestRowsNameTests(t *testing.T) {
 	text, err := os.ReadFile("rules.md")
 	if err != nil {

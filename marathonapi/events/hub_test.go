@@ -200,8 +200,7 @@ func TestReplayBound(t *testing.T) {
 	}
 }
 
-// TestIDsGrowOverTerms: an id is never lower than the one before it, and what an earlier term said is not replayed with
-// ids of the present one (R10).
+// Event IDs never decrease, and events from an earlier term are not replayed with IDs of the current term (R10).
 func TestIDsGrowOverTerms(t *testing.T) {
 	r := newRig(t, 64, 0)
 	seen := func(s *stream) (ids []string) {
@@ -225,8 +224,8 @@ func TestIDsGrowOverTerms(t *testing.T) {
 	}
 }
 
-// TestSlowReader (D-33, F27): more than the backlog published during one write cuts the stream; events that are not
-// wanted do not count; a batch of any size published between writes does not either.
+// A stream is disconnected if more events than the backlog limit are published during one write. Filtered events do not
+// count, and neither does a batch of any size published between writes (D-33, F27).
 func TestSlowReader(t *testing.T) {
 	r := newRig(t, 64, 10)
 	cut := func(s *stream) bool {
@@ -253,7 +252,7 @@ func TestSlowReader(t *testing.T) {
 	}
 }
 
-// BenchmarkPublish is the share of P19 that the loop pays: encoding once, waking 1,000 streams.
+// BenchmarkPublish measures the loop's share of P19: encoding an event once and waking 1,000 streams.
 func BenchmarkPublish(b *testing.B) {
 	h := NewHub(Config{})
 	for range 1000 {

@@ -19,7 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// realCluster is the cluster of .ci/kubernetes with the namespace of the apps.
+// realCluster connects to the cluster started by .ci/kubernetes and prepares the namespace for apps.
 func realCluster(t *testing.T) (context.Context, kubernetes.Interface) {
 	t.Helper()
 	c, api := DefaultConfig(), realAPI(t)
@@ -35,11 +35,11 @@ func realCluster(t *testing.T) (context.Context, kubernetes.Interface) {
 		t.Fatal(err)
 	}
 	defer accounts.Stop()
-	<-accounts.ResultChan() // no pod is taken before there is one
+	<-accounts.ResultChan() // pods are rejected until a service account exists
 	return ctx, api
 }
 
-// The API server takes every golden pod.
+// The API server accepts every golden pod.
 func TestPodsAccepted(t *testing.T) {
 	ctx, api := realCluster(t)
 	files, err := filepath.Glob("testdata/pods/*.yaml")
@@ -63,7 +63,7 @@ func TestPodsAccepted(t *testing.T) {
 	}
 }
 
-// await follows a pod, from what pod shows, until it is as wanted.
+// await watches a pod, starting from the given version, until wanted returns true.
 func await(ctx context.Context, t *testing.T, api kubernetes.Interface, pod *corev1.Pod,
 	wanted func(watch.EventType, *corev1.Pod) bool) *corev1.Pod {
 	t.Helper()
@@ -87,7 +87,7 @@ func await(ctx context.Context, t *testing.T, api kubernetes.Interface, pod *cor
 	return nil
 }
 
-// translated is the pod of a definition, with the one image that the node has.
+// translated returns the pod for a definition, using the only image that the node has.
 func translated(t *testing.T, text string) *corev1.Pod {
 	t.Helper()
 	c := testConfig()
@@ -99,7 +99,7 @@ func translated(t *testing.T, text string) *corev1.Pod {
 	return pod
 }
 
-// run makes a pod and waits until it is as wanted; it ends with the test.
+// run creates a pod and waits until wanted returns true. The pod is deleted when the test finishes.
 func run(ctx context.Context, t *testing.T, api kubernetes.Interface, pod *corev1.Pod,
 	wanted func(*corev1.Pod) bool) *corev1.Pod {
 	t.Helper()
@@ -126,7 +126,7 @@ func isReady(p *corev1.Pod) bool {
 	return false
 }
 
-// said is what a container that has ended wrote into its termination message, nil while it runs.
+// said returns a container's termination message, or nil if the container has not terminated.
 func said(p *corev1.Pod, container int) *string {
 	if len(p.Status.ContainerStatuses) <= container || p.Status.ContainerStatuses[container].State.Terminated == nil {
 		return nil
@@ -134,7 +134,7 @@ func said(p *corev1.Pod, container int) *string {
 	return &p.Status.ContainerStatuses[container].State.Terminated.Message
 }
 
-// What the pods mean is what their containers find.
+// TestPodsRun checks that running containers see the settings from their definitions.
 func TestPodsRun(t *testing.T) {
 	ctx, api := realCluster(t)
 	for name, c := range map[string]struct {
@@ -166,7 +166,7 @@ func TestPodsRun(t *testing.T) {
 	}
 }
 
-// K-08: an instance is reached at its host port, whatever its network is.
+// K-08: an instance is reachable on its host port in every network mode.
 func TestHostPorts(t *testing.T) {
 	ctx, api := realCluster(t)
 	const serve = `"cmd":"echo hello > index.html; exec httpd -f -p ${LISTEN:-$PORT0}","env":{%s},"healthChecks":[
@@ -191,7 +191,7 @@ func TestHostPorts(t *testing.T) {
 	}
 }
 
-// K-11: a COMMAND check makes a task healthy, and ends it when it fails for long.
+// K-11: a COMMAND check marks a task healthy, and terminates the task after repeated failures.
 func TestCommandCheck(t *testing.T) {
 	ctx, api := realCluster(t)
 	pod := run(ctx, t, api, translated(t, `{"cmd":"touch '$ok'; sleep 5; rm '$ok'; sleep 1000","networks":[{"mode":"host"}],"healthChecks":[
@@ -203,7 +203,7 @@ func TestCommandCheck(t *testing.T) {
 	await(ctx, t, api, pod, func(_ watch.EventType, p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
 }
 
-// K-10: Stadion's own binary brings artifacts into the sandbox, where the task may change them.
+// K-10: the Stadion binary fetches artifacts into the sandbox, where the task can modify them.
 func TestFetchInPod(t *testing.T) {
 	ctx, api := realCluster(t)
 	binary := os.Getenv("STADION_BINARY")
@@ -228,7 +228,7 @@ func TestFetchInPod(t *testing.T) {
 
 	pod := translated(t, fmt.Sprintf(`{"cmd":"./tool > /dev/termination-log","networks":[{"mode":"host"}],"user":"1000",
 		"fetch":[{"uri":"http://%[1]s/tool","executable":true},{"uri":"http://%[1]s/text?price=$$"}]}`, l.Addr()))
-	fetch := &pod.Spec.InitContainers[0] // the node has no image of Stadion
+	fetch := &pod.Spec.InitContainers[0] // the node has no Stadion image
 	fetch.Command = []string{"/stadion"}
 	fetch.VolumeMounts = append(fetch.VolumeMounts, corev1.VolumeMount{Name: "binary", MountPath: "/stadion"})
 	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: "binary", VolumeSource: corev1.VolumeSource{

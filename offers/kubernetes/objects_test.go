@@ -14,8 +14,8 @@ import (
 	"stadion/core"
 )
 
-// K-19: the cluster ends the pods whose owner is gone, so none may go that a new pod has, however little of the app
-// and of the pod is known yet.
+// K-19: Kubernetes deletes pods whose owner is gone. The owner of a new pod must therefore be kept, even if the driver
+// has not yet seen the app or the pod.
 func TestOwnersOfNewPodsStay(t *testing.T) {
 	deleted := 0
 	c := answering(t, `{"metadata": {"name": "owner", "namespace": "marathon", "uid": "u1",
@@ -25,7 +25,7 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 				deleted++
 			}
 		})
-	// they were read before the launch
+	// The specs were read before the launch.
 	c.Specs = func() iter.Seq[core.RunSpec] { return func(func(core.RunSpec) bool) {} }
 	d := New(*c, nil)
 	to, err := c.connection()

@@ -19,7 +19,7 @@ import (
 
 var update = flag.Bool("update", false, "write the golden pods anew")
 
-// testConfig is a cluster on which everything can be translated that can be at all.
+// testConfig returns a Config that enables every supported translation.
 func testConfig() *Config {
 	c := DefaultConfig()
 	c.DefaultImage, c.HelperImage = "debian:12", "stadion:1"
@@ -27,7 +27,7 @@ func testConfig() *Config {
 	return &c
 }
 
-// definition reads an app, or a pod when it has containers, and fills in what every definition has.
+// definition parses an app, or a pod if it has containers, and fills in defaults.
 func definition(t testing.TB, text []byte) core.RunSpec {
 	t.Helper()
 	var spec core.RunSpec = &core.App{ID: "/prod/shop", Role: "web", Instances: 1, Version: 1_700_000_000_000, CPUs: 1,
@@ -51,8 +51,8 @@ func launch(t testing.TB, c *Config, spec core.RunSpec) *offers.Operation {
 	return op
 }
 
-// Each definition testdata/pods/K-nn-*.json has its pod below it, or the reasons why there is none. The name says which
-// rule it shows.
+// TestPods compares the translation of each testdata/pods/K-nn-*.json with its golden file, which holds the pod or the
+// reasons why it is unsupported. The file name gives the rule.
 func TestPods(t *testing.T) {
 	files, err := filepath.Glob("testdata/pods/*.json")
 	if err != nil || len(files) == 0 {
@@ -90,7 +90,7 @@ func TestPods(t *testing.T) {
 	}
 }
 
-// What the operator decides for all pods.
+// TestFlags checks the server flags that apply to all pods.
 func TestFlags(t *testing.T) {
 	const plain = `{"cmd":"x","networks":[{"mode":"host"}],"cpus":0.5,"mem":64,"disk":10}`
 	podOf := func(change func(*Config), definitionText string) *corev1.Pod {
@@ -122,7 +122,7 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// All tasks of one launch have one pod, and each launch has its own.
+// All tasks of a launch share one pod name, and each launch gets a different name.
 func TestPodName(t *testing.T) {
 	id := core.NewInstanceID("/prod/shop", "00000000-9d1b-11ec-8d5d-0242ac110002")
 	first := podName(id.Task("web", 1))

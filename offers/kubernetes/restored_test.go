@@ -13,8 +13,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// K-06: a watch that shows nothing any more is given up for a list of the present. A pod that has the name of another
-// one by then, as those of StatefulSets do, takes the room of one.
+// K-06: a stalled watch is replaced by a fresh list. A pod that has replaced another under the same name, as in a
+// StatefulSet, is counted only once.
 func TestListAgain(t *testing.T) {
 	d := New(*testConfig(), nil)
 	d.cluster = newScript(t).cluster
@@ -52,7 +52,7 @@ func TestListAgain(t *testing.T) {
 	}
 }
 
-// failedOnce is a cluster in which a pod has run and failed; the pod is as it ran.
+// failedOnce returns a cluster in which a pod has run and failed, and the pod as it was while running.
 func failedOnce(t *testing.T) (*script, *corev1.Pod) {
 	s := newScript(t, "*")
 	s.nodeSeen(aNode("n1", "4"))
@@ -66,7 +66,7 @@ func failedOnce(t *testing.T) (*script, *corev1.Pod) {
 	return s, ran
 }
 
-// K-06: a pod that a restored Kubernetes brings back is told of again, so that it is killed.
+// K-06: a pod that reappears after Kubernetes is restored is reported again, so that the scheduler kills it.
 func TestPodComesBack(t *testing.T) {
 	s, ran := failedOnce(t)
 	s.podSeen(pack(ran))
@@ -75,7 +75,7 @@ func TestPodComesBack(t *testing.T) {
 	}
 }
 
-// K-01: a server that was restored from a backup launches task ids again that have had a pod.
+// K-01: a server restored from a backup can relaunch a task ID that already had a pod.
 func TestNameIsTaken(t *testing.T) {
 	s, _ := failedOnce(t)
 	s.accepted(oneCPU)

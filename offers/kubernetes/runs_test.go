@@ -11,8 +11,8 @@ import (
 
 func (s *script) release(name string) { s.deleted = append(s.deleted, "release "+name) }
 
-// The end of a run is told until it is acknowledged, also to a leader that does not ask for it; a run without a pod
-// was not killed (K-02).
+// A run's terminal status is resent until it is acknowledged, even if the leader does not request it. A run without a
+// pod is not reported as killed (K-02).
 func TestEndsOfRuns(t *testing.T) {
 	const task core.TaskID = "a_20240105070000Ab3dE.instance-1._app.1"
 	s := newScript(t, "*")

@@ -20,20 +20,20 @@ import (
 	"stadion/offers"
 )
 
-// podLife is what happens to a pod on a real cluster and what has to be told of it.
+// podLife describes a pod's lifecycle on a real cluster and the status updates that it must produce.
 type podLife struct {
-	name    string // also of the recording in testdata/statuses
+	name    string // also names the recording in testdata/statuses
 	pod     func(*corev1.Pod)
-	then    func(*testbed, *corev1.Pod) error // done to the pod after the first of its tasks has the state when
+	then    func(*testbed, *corev1.Pod) error // applied once the first task reaches the state in when
 	when    string
-	told    string // of each task, the states and reasons in their order; + and - tell of health
+	told    string // each task's states and reasons in order; + and - give its health
 	message string // part of the last message
-	late    string // what is told if it goes on like this, and after how many seconds
-	ends    bool   // the driver deletes the pod of its own accord
-	slow    bool   // only recorded, as it takes a minute or harms other pods
+	late    string // seconds until the pod times out, and the resulting update
+	ends    bool   // the driver deletes the pod itself
+	slow    bool   // run only with -update; takes a minute or harms other pods
 }
 
-// podLives are the rows of the table under K-03, and what else real pods do.
+// podLives covers the rows of the table under K-03 and other behavior of real pods.
 var podLives = []podLife{
 	{name: "scheduler away", pod: func(p *corev1.Pod) { p.Spec.SchedulerName = "nobody" }, told: "STAGING"},
 	{name: "no room", pod: requests("cpu", "100"), told: "STAGING",
@@ -113,7 +113,7 @@ var podLives = []podLife{
 		other := *p.Spec.Containers[0].DeepCopy()
 		other.Name, other.Command = "other", []string{"sh", "-c", serve}
 		sidecar := other
-		sidecar.Name = "sidecar" // K-18: of admission, no task
+		sidecar.Name = "sidecar" // K-18: injected at admission, not a task
 		p.Spec.Containers = append(p.Spec.Containers, other, sidecar)
 	}), when: "FAILED", then: (*testbed).delete,
 		told: "STAGING STARTING RUNNING FAILED, STAGING STARTING RUNNING KILLING KILLED"},
@@ -139,14 +139,16 @@ func all(changes ...func(*corev1.Pod)) func(*corev1.Pod) {
 	}
 }
 
-// runs is a script that begins once it was told that the container runs: Kubernetes may leave out short states.
+// runs sets a script that starts only after the container is reported as running. Kubernetes may skip short-lived
+// states.
 func runs(text string) func(*corev1.Pod) {
 	return func(p *corev1.Pod) {
 		p.Spec.Containers[0].Command = []string{"sh", "-c", "until " + told + "; do sleep 0.1; done; " + text}
 	}
 }
 
-// told succeeds from the time when it was told that all tasks of the pod run until one was called healthy.
+// told is a command that succeeds from when all the pod's tasks are reported as running until one is reported as
+// healthy.
 const told = `wget -q -O /dev/null "$TESTBED" 2>/dev/null`
 
 func requests(name corev1.ResourceName, amount string) func(*corev1.Pod) {
@@ -177,10 +179,10 @@ func fetch(text string) func(*corev1.Pod) {
 	}
 }
 
-// choose sends a pod to the only node, as all pods of ours are (K-16).
+// choose pins a pod to the only node by affinity, as Stadion does for all its pods (K-16).
 func choose(p *corev1.Pod) { p.Spec.Affinity = onlyOn("node1") }
 
-// bound goes past the scheduler.
+// bound assigns a pod to the node directly, bypassing the Kubernetes scheduler.
 func bound(p *corev1.Pod) { p.Spec.NodeName, p.Spec.Affinity = "node1", nil }
 
 func check(command string, failures int32) *corev1.Probe {
@@ -189,7 +191,7 @@ func check(command string, failures int32) *corev1.Probe {
 			Exec: &corev1.ExecAction{Command: []string{"sh", "-c", command}}}}
 }
 
-// teller writes down what the driver tells of a pod.
+// teller records the driver's status updates for a pod.
 type teller struct {
 	driver  *script
 	last    *corev1.Pod
@@ -209,7 +211,7 @@ func newTeller(t *testing.T) *teller {
 
 func (w *teller) see(t *testing.T, kind watch.EventType, p *corev1.Pod) {
 	w.last = p.DeepCopy()
-	choose(p) // recordings leave it out
+	choose(p) // recordings omit the affinity
 	trimPod(p)
 	if kind == watch.Deleted {
 		w.driver.podGone(p)
@@ -249,18 +251,18 @@ func (w *teller) all() string {
 	return strings.Join(out, ", ")
 }
 
-// late is what is told if the pod stays as it is, after how many seconds.
+// late returns the seconds until the pod would time out in its current state, and the resulting update.
 func (w *teller) late() string {
 	for s := range 100 {
 		if u := overdue(w.last, time.Duration(s)*time.Second); len(u) > 0 {
 			w.message = u[0].Message
-			return fmt.Sprint(s/10*10, " ", inShort(u[0])) // it may have been bound some seconds after its creation
+			return fmt.Sprint(s/10*10, " ", inShort(u[0])) // rounded, as binding may take a few seconds
 		}
 	}
 	return ""
 }
 
-// lives tells whether all was told that is expected. A quick start may leave out TASK_STARTING.
+// lives reports whether all expected updates were seen. A fast start may skip TASK_STARTING.
 func (l *podLife) lives(w *teller) bool {
 	return strings.ReplaceAll(w.all(), " STARTING", "") == strings.ReplaceAll(l.told, " STARTING", "")
 }
@@ -290,7 +292,8 @@ type event struct {
 	Object *corev1.Pod     `json:"object"`
 }
 
-// K-03: what is told of pods as a real cluster showed them. -update records them anew, see TestRealPods.
+// K-03: pod events recorded from a real cluster produce the expected status updates. TestRealPods records them with
+// -update.
 func TestStatuses(t *testing.T) {
 	for _, l := range podLives {
 		t.Run(l.name, func(t *testing.T) {

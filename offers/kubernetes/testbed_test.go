@@ -26,15 +26,15 @@ import (
 	"stadion/core"
 )
 
-// testbed is the real cluster that .ci/kubernetes starts around the tests.
+// testbed is the real cluster that .ci/kubernetes starts for the tests.
 type testbed struct {
 	api kubernetes.Interface
 	ctx context.Context
-	url string   // answers pods, see told
-	run sync.Map // names of the pods that get a good answer
+	url string   // endpoint that pods poll; see told
+	run sync.Map // names of the pods that get a success response
 }
 
-// realAPI is a client of that cluster; without one the test is skipped.
+// realAPI returns a client for the real cluster, or skips the test if there is none.
 func realAPI(t *testing.T) kubernetes.Interface {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
@@ -55,7 +55,7 @@ func realAPI(t *testing.T) kubernetes.Interface {
 
 func newTestbed(t *testing.T) *testbed {
 	b := &testbed{api: realAPI(t), ctx: t.Context()}
-	l, err := net.Listen("tcp", "10.89.0.1:0") // the node, which pods reach
+	l, err := net.Listen("tcp", "10.89.0.1:0") // the node's address, reachable from pods
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,10 +72,10 @@ func newTestbed(t *testing.T) *testbed {
 	return b
 }
 
-// K-03: real pods live as the recordings say. With -update they are recorded, the slow ones, too.
+// K-03: real pods behave as in the recordings. With -update, all recordings are rewritten, including the slow ones.
 func TestRealPods(t *testing.T) {
 	b := newTestbed(t)
-	last := len(podLives) - 1 // takes the node away from all others
+	last := len(podLives) - 1 // deletes the node, so it runs alone
 	t.Run("together", func(t *testing.T) {
 		for _, l := range podLives[:last] {
 			if l.slow && !*update {
@@ -92,7 +92,7 @@ func TestRealPods(t *testing.T) {
 	}
 }
 
-// live makes a pod and follows it until all has been told that is expected.
+// live creates a pod and watches it until all expected updates have been reported.
 func (b *testbed) live(t *testing.T, l *podLife) {
 	ctx, cancel := context.WithTimeout(b.ctx, 2*time.Minute)
 	defer cancel()
@@ -152,7 +152,7 @@ func (b *testbed) live(t *testing.T, l *podLife) {
 	}
 }
 
-// over: nothing more is expected before the pod is gone.
+// over reports whether no more updates are expected before the pod is deleted.
 func (l *podLife) over(w *teller) bool {
 	switch {
 	case w.last == nil:
@@ -166,7 +166,7 @@ func (l *podLife) over(w *teller) bool {
 		!terminal(w.latest[w.order[0]].State)
 }
 
-// testPod runs until it is stopped.
+// testPod returns a pod that runs until it is stopped.
 func testPod(name string) *corev1.Pod {
 	task := func(container string) string {
 		return string(core.TaskID("shop.instance-" + strings.ReplaceAll(name, " ", "-") + "." + container + ".1"))
@@ -183,7 +183,7 @@ func testPod(name string) *corev1.Pod {
 	return p
 }
 
-// recorder writes down what a watch shows, without what no status depends on.
+// recorder records watch events, omitting fields that do not affect task status.
 type recorder struct {
 	bytes.Buffer
 	last []byte
@@ -229,7 +229,7 @@ func (b *testbed) delete(p *corev1.Pod) error {
 	return b.api.CoreV1().Pods(p.Namespace).Delete(b.ctx, p.Name, metav1.DeleteOptions{})
 }
 
-// preempt makes a pod that the scheduler prefers and that needs the room of this one.
+// preempt creates a higher-priority pod that needs the resources of p.
 func (b *testbed) preempt(p *corev1.Pod) error {
 	_, err := b.api.SchedulingV1().PriorityClasses().Create(b.ctx, &schedulingv1.PriorityClass{
 		ObjectMeta: metav1.ObjectMeta{Name: "preferred"}, Value: 1}, metav1.CreateOptions{})
@@ -240,13 +240,13 @@ func (b *testbed) preempt(p *corev1.Pod) error {
 	other.Spec.PriorityClassName, other.Spec.Containers[0].Resources = "preferred", p.Spec.Containers[0].Resources
 	for {
 		_, err := b.api.CoreV1().Pods(p.Namespace).Create(b.ctx, other, metav1.CreateOptions{})
-		if !apierrors.IsForbidden(err) { // until the API server knows the class everywhere
+		if !apierrors.IsForbidden(err) { // retry until the priority class has propagated
 			return err
 		}
 	}
 }
 
-// loseNode stops the kubelet and deletes its node. That is why it has to be the last of all tests.
+// loseNode stops the kubelet and deletes its node, so it must run after all other tests.
 func (b *testbed) loseNode(*corev1.Pod) error {
 	names, err := filepath.Glob("/proc/[0-9]*/comm")
 	if err != nil {

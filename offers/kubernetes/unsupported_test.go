@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// K-09, K-10: whatever has no counterpart is named with its field and with what to do, all of it at once.
+// K-09, K-10: all unsupported features are reported together, each with its field and a remedy.
 func TestUnsupported(t *testing.T) {
 	poor := func(c *Config) { c.DefaultImage, c.HelperImage, c.ImagePullSecrets, c.Users = "", "", nil, nil }
 	for name, c := range map[string]struct {

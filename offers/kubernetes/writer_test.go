@@ -9,7 +9,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 )
 
-// Whoever asks for a pod twice, or kills it meanwhile, gets just that: no pod is deleted that somebody only looks for.
+// Looking up a pod never deletes it, even if the lookup is repeated. A kill that arrives during a lookup is not lost.
 func TestLookDeletesNothing(t *testing.T) {
 	var w *writer
 	var requests []string
@@ -35,12 +35,12 @@ func TestLookDeletesNothing(t *testing.T) {
 	}
 	w.look("web")
 	run()
-	run() // queued by a second look while the first was under way
+	run() // queued by a second lookup during the first
 	if !slices.Equal(requests, []string{"GET"}) {
 		t.Fatalf("requests %q", requests)
 	}
 	w.look("web")
-	if err := w.doOne("look for the pod web"); err != nil { // somebody kills the pod during this
+	if err := w.doOne("look for the pod web"); err != nil { // the pod is killed during this call
 		t.Fatal(err)
 	}
 	if x := w.unwanted["web"]; x.uid != "u1" {

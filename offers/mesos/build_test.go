@@ -19,7 +19,7 @@ import (
 
 const builderPrincipal = "prin"
 
-// volumeApp has what only comes in two steps: a reservation with a volume, and then the launch on it.
+// volumeApp launches in two steps: first a reservation with a volume, then the task on that reservation.
 const volumeApp = `{"cmd":"x","disk":5,"portDefinitions":[{"port":0}],
 	"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"type":"root","size":100,"constraints":[]}}]}}`
 
@@ -27,12 +27,12 @@ const volumePod = `{"volumes":[{"name":"keep","persistent":{"type":"root","size"
 	"containers":[{"name":"c","resources":{"cpus":0.1,"mem":32},"exec":{"command":{"shell":"x"}},"endpoints":[{"name":"e","hostPort":0}],
 	"volumeMounts":[{"name":"keep","mountPath":"data"}]}]}`
 
-// oddApp has what the API takes and the master refuses as it stands.
+// oddApp has values that the API accepts but that the master would reject without adjustment.
 const oddApp = `{"cmd":"x","cpus":0.1237,"portDefinitions":[{"port":0}],"resourceLimits":{"cpus":0.1237},
 	"healthChecks":[{"protocol":"MESOS_HTTP","path":"health"}],"check":{"http":{"path":""}}}`
 
-// The master takes every task that is built: the definitions of the golden files of package offers, and residents, in
-// both forms of resources. What is wrong with one would come as TASK_ERROR from the rules of Mesos's
+// The master accepts every task that the builder produces, for the golden definitions of package offers and for
+// resident apps, in both resource formats. An invalid task would get TASK_ERROR under the rules in Mesos's
 // src/master/validation.cpp.
 func TestWhatIsBuiltIsValid(t *testing.T) {
 	files, err := filepath.Glob("../testdata/build/*.json")
@@ -71,7 +71,7 @@ func TestWhatIsBuiltIsValid(t *testing.T) {
 	}
 }
 
-// start brings one instance of a spec to TASK_RUNNING and ends it again, so that the next one finds everything free.
+// start runs one instance of a spec until TASK_RUNNING, then kills it to free the resources for the next spec.
 func (l *life) start(spec core.RunSpec) {
 	l.t.Helper()
 	cfg := &offers.Config{FrameworkID: l.id, Principal: builderPrincipal, DefaultExecutor: "//cmd",
@@ -100,8 +100,8 @@ func (l *life) start(spec core.RunSpec) {
 	l.all(m.TaskIDs, "TASK_KILLED")
 }
 
-// all waits until every task was in the state, in any order. Offers that come meanwhile go back, so that none is held
-// for ever and the next spec finds everything in one.
+// all waits until every task has reached the state, in any order. It declines offers in the meantime, so that the next
+// spec gets all resources in a single offer.
 func (l *life) all(tasks []core.TaskID, state string) {
 	l.t.Helper()
 	left, again := slices.Clone(tasks), 0.0

@@ -67,7 +67,7 @@ func TestParseMaster(t *testing.T) {
 	}
 }
 
-// A file may name the master, and may be changed while no stream stands.
+// The master's address can come from a file, which may change while the driver is disconnected.
 func TestMasterFile(t *testing.T) {
 	m := newFakeMaster(t)
 	path := filepath.Join(t.TempDir(), "master")
@@ -102,7 +102,7 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// fakeZooKeeper is one node with children, whose watch fires on each change.
+// fakeZooKeeper is a single node with children. Its watch fires on every change.
 type fakeZooKeeper struct {
 	mu     sync.Mutex
 	nodes  map[string]string
@@ -170,7 +170,8 @@ func announcement(base string) string {
 	return fmt.Sprintf(`{"id":"m","ip":16777343,"port":%s,"hostname":"x","address":{"hostname":"x","ip":%q,"port":%s}}`, port, host, port)
 }
 
-// F15 with ZooKeeper: the master with the smallest number leads; when another one does, the stream is changed at once.
+// F15 with ZooKeeper: the master with the lowest sequence number leads. The driver reconnects as soon as the leader
+// changes.
 func TestF15ZooKeeper(t *testing.T) {
 	first, second := newFakeMaster(t), newFakeMaster(t)
 	keeper := &fakeZooKeeper{nodes: map[string]string{"log_replicas": ""}, fail: errors.New("not connected yet")}
@@ -203,7 +204,7 @@ func TestF15ZooKeeper(t *testing.T) {
 	noGoroutinesLeft(t)
 }
 
-// No master leads: the detector waits, and ends with its context.
+// If there is no leading master, the detector waits until its context is canceled.
 func TestZooKeeperWithoutLeader(t *testing.T) {
 	keeper := &fakeZooKeeper{}
 	z := &zkDetector{master: master{path: "/mesos"}, log: zap.NewNop(),
@@ -239,7 +240,7 @@ func TestMasterURL(t *testing.T) {
 	}
 }
 
-// The real client, without a server: an error that shows no credentials, and nothing left behind.
+// If ZooKeeper is unreachable, the real client returns an error without credentials and leaks nothing.
 func TestZooKeeperUnreachable(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -13,7 +13,8 @@ import (
 	"stadion/offers"
 )
 
-// A whole life against a master that serves recorded events: subscribe, offers, launch, updates, acknowledge, end.
+// TestLifeWithRecordedMaster runs a full lifecycle against recorded events: subscribe, offers, launch, updates,
+// acknowledge and stop.
 func TestLifeWithRecordedMaster(t *testing.T) {
 	m, s, h := connected(t)
 	if info := s.call.Subscribe.FrameworkInfo; info.ID != nil || info.Name != "stadion" || len(info.Roles) != 1 ||
@@ -48,7 +49,7 @@ func TestLifeWithRecordedMaster(t *testing.T) {
 	noGoroutinesLeft(t)
 }
 
-// D-25: with failover the framework stays; no TEARDOWN is sent, but what waits is.
+// D-25: stopping with failover keeps the framework registered. Queued calls are sent, but TEARDOWN is not.
 func TestStopWithFailoverFlushes(t *testing.T) {
 	m, _, h := connected(t)
 	calls := []offers.Call{offers.Kill{TaskID: "a"}, ack("a"), offers.Revive{Roles: []string{"*"}}}
@@ -65,8 +66,8 @@ func TestStopWithFailoverFlushes(t *testing.T) {
 	noGoroutinesLeft(t)
 }
 
-// F5, F8: whoever may no longer lead keeps its stream as long as it lasts, and never subscribes again: that would take
-// the framework back from a successor.
+// F5, F8: a server that may have lost leadership keeps its current stream but never resubscribes, because that would
+// take the framework away from its successor.
 func TestHeldStreamIsTheLast(t *testing.T) {
 	m, s, h := connected(t)
 	if !h.StopReconnecting() {
@@ -150,7 +151,7 @@ func TestAcceptOfOldStreamIsDropped(t *testing.T) {
 	mixed.OfferIDs = append(mixed.OfferIDs, "o4")
 	h.Send([]offers.Call{mixed, offers.Decline{OfferIDs: []string{"o2"}}, launchCall("o3", "t2"),
 		launchCall("o3", "t3"), launchCall("o5", "t4")})
-	for _, task := range []core.TaskID{"t1", "t3", "t4"} { // t3: its offer is used; t4: rescinded
+	for _, task := range []core.TaskID{"t1", "t3", "t4"} { // t3's offer is already used; t4's was rescinded
 		if u := want[offers.StatusUpdate](h); u.TaskID != task || u.State != "TASK_DROPPED" {
 			t.Fatalf("update %+v", u)
 		}
@@ -164,13 +165,13 @@ func TestAcceptOfOldStreamIsDropped(t *testing.T) {
 	}
 }
 
-// What every answer to a call leads to.
+// TestAnswersToCalls checks how the driver handles each type of response to a call.
 func TestAnswersToCalls(t *testing.T) {
 	cases := []struct {
 		name   string
 		status int
 		text   string
-		reason error // nil: only the call is refused
+		reason error // nil if only the call is rejected
 	}{
 		{"stale stream", 400, "The stream ID 'a' included in this request didn't match the stream ID currently associated with framework ID f1", ErrStaleStream},
 		{"unknown framework", 400, "Framework cannot be found", ErrStaleStream},
@@ -212,7 +213,7 @@ func TestAnswersToCalls(t *testing.T) {
 	}
 }
 
-// A launch that the master refuses as a call is reported, and its offers are given back.
+// If the master rejects an ACCEPT call, the launch is reported as failed and its offers are declined.
 func TestRefusedAccept(t *testing.T) {
 	m, s, h := connected(t)
 	m.mu.Lock()
@@ -234,7 +235,7 @@ func TestRefusedAccept(t *testing.T) {
 	}
 }
 
-// The latest wish for roles is what a new SUBSCRIBE says, also while not subscribed (behaviour 5.8).
+// A new SUBSCRIBE uses the most recently requested roles, even if they were set while disconnected (behaviour 5.8).
 func TestSubscribeAgainWithLatestRoles(t *testing.T) {
 	m, s, h := connected(t)
 	h.Send([]offers.Call{offers.UpdateFramework{Roles: []string{"*", "dev", "prod"},
@@ -253,7 +254,7 @@ func TestSubscribeAgainWithLatestRoles(t *testing.T) {
 	}
 }
 
-// refuseUpdates makes the master refuse UPDATE_FRAMEWORK.
+// refuseUpdates makes the master reject UPDATE_FRAMEWORK.
 func (m *fakeMaster) refuseUpdates(status int, text string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -265,7 +266,7 @@ func (m *fakeMaster) refuseUpdates(status int, text string) {
 	}
 }
 
-// D-49: a refused role does not stop the framework. The texts are those of Mesos up to 1.9 and from 1.10 on.
+// D-49: a rejected role does not stop the framework. The test uses the messages of Mesos up to 1.9 and since 1.10.
 func TestRoleRefused(t *testing.T) {
 	for _, c := range []struct {
 		status int
@@ -312,13 +313,13 @@ func TestRoleRefused(t *testing.T) {
 	}
 }
 
-// Another user or checkpoint than at the first subscription makes every UPDATE_FRAMEWORK fail, while SUBSCRIBE
-// overlooks it (recordings 02 and 17): new roles then take a new stream, and nothing else does.
+// If the user or checkpoint setting differs from the first subscription, every UPDATE_FRAMEWORK fails but SUBSCRIBE
+// succeeds (recordings 02 and 17). The driver then resubscribes, but only to add roles.
 func TestRolesByNewSubscription(t *testing.T) {
 	m, _, h := connected(t)
 	m.refuseUpdates(400, "FrameworkInfo update is not valid: Updating 'FrameworkInfo.user' is unsupported; attempted to update from 'old' to 'root'")
 	h.Send([]offers.Call{offers.UpdateFramework{Roles: []string{"*"}}, offers.Kill{TaskID: "a"}})
-	m.nextCall(scheduler.Call_KILL) // nothing new: the stream stays
+	m.nextCall(scheduler.Call_KILL) // no new roles, so the stream is kept
 	h.Send([]offers.Call{offers.UpdateFramework{Roles: []string{"*", "dev"}, Suppressed: []string{"*"}}})
 	if e := want[offers.Disconnected](h); !strings.Contains(e.Reason, ErrNotUpdated.Error()) ||
 		!strings.Contains(e.Reason, "FrameworkInfo.user") {
@@ -335,7 +336,7 @@ func TestRolesByNewSubscription(t *testing.T) {
 	m.nextCall(scheduler.Call_KILL)
 }
 
-// F22: a master that answers with another framework id is not the one of the stored state.
+// F22: a master that returns a different framework ID does not match the stored state.
 func TestF22OtherFrameworkID(t *testing.T) {
 	m := newFakeMaster(t)
 	h := start(t, testConfig(m.URL), "f1")

@@ -21,19 +21,19 @@ import (
 	"stadion/offers"
 )
 
-// patience bounds every wait of a test for something that must come.
+// patience is the timeout for events that must eventually happen.
 const patience = 20 * time.Second
 
-// fakeMaster answers as the recordings do. Tests script what a SUBSCRIBE gets and see every call.
+// fakeMaster responds like the recorded master. Tests control the event stream and can inspect every call.
 type fakeMaster struct {
 	*httptest.Server
 	t     *testing.T
-	calls chan received // every call but SUBSCRIBE
+	calls chan received // every call except SUBSCRIBE
 	subs  chan *fakeStream
 
 	mu     sync.Mutex
-	refuse func(*scheduler.Call, *http.Request) (status int, text string) // nil: all is taken
-	before func(w http.ResponseWriter, r *http.Request) bool              // true: it has answered
+	refuse func(*scheduler.Call, *http.Request) (status int, text string) // nil accepts every call
+	before func(w http.ResponseWriter, r *http.Request) bool              // returns true if it has responded
 	stream *fakeStream
 	next   int
 }
@@ -51,7 +51,7 @@ type fakeStream struct {
 	call scheduler.Call
 	head http.Header
 	out  chan []byte
-	gone chan struct{} // the client has left, or the stream was ended
+	gone chan struct{} // closed when either side ends the stream
 	end  chan struct{}
 	once sync.Once
 }
@@ -145,7 +145,7 @@ func (m *fakeMaster) subscribe(w http.ResponseWriter, r *http.Request, call sche
 // finish ends the stream cleanly.
 func (s *fakeStream) finish() { s.once.Do(func() { close(s.end) }) }
 
-// write sends raw bytes; it reports whether the stream still stood.
+// write sends raw bytes and reports whether the stream was still open.
 func (s *fakeStream) write(b []byte) bool {
 	select {
 	case s.out <- b:
@@ -169,7 +169,7 @@ func frame(e *scheduler.Event) []byte {
 	return append(fmt.Appendf(nil, "%d\n", len(b)), b...)
 }
 
-// json reads an event in the form of the recordings.
+// jsonEvent parses an event in the format of the recordings.
 func jsonEvent(t testing.TB, text string) *scheduler.Event {
 	t.Helper()
 	text = strings.ReplaceAll(text, `, {"type": "QUOTA_V2"}`, "") // newer than mesos-go, whose JSON reader is strict
@@ -180,7 +180,7 @@ func jsonEvent(t testing.TB, text string) *scheduler.Event {
 	return &e
 }
 
-// recorded are the recorded events of testdata, of a type.
+// recorded returns the events of the given type from testdata.
 func recorded(t testing.TB, kind string) (list []*scheduler.Event) {
 	t.Helper()
 	b, err := os.ReadFile("testdata/events.jsonl")
@@ -292,7 +292,7 @@ func (m *fakeMaster) nextCall(kind scheduler.Call_Type) received {
 	}
 }
 
-// connected starts a driver and brings it to Subscribed.
+// connected starts a driver and waits until it has subscribed.
 func connected(t *testing.T) (*fakeMaster, *fakeStream, *harness) {
 	t.Helper()
 	m := newFakeMaster(t)
@@ -306,7 +306,7 @@ func connected(t *testing.T) (*fakeMaster, *fakeStream, *harness) {
 	return m, s, h
 }
 
-// noGoroutinesLeft waits until nothing of this package runs but the tests themselves.
+// noGoroutinesLeft waits until all of this package's goroutines, other than the tests, have exited.
 func noGoroutinesLeft(t *testing.T) {
 	t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {

@@ -20,8 +20,8 @@ import (
 	"stadion/offers"
 )
 
-// F15: a master that is gone comes back as another one: the driver subscribes there with the same id, under a new
-// stream id, and calls go to the new one. Calls of the old stream are not carried over.
+// F15: after a master failover, the driver subscribes to the new master with the same framework ID and sends calls with
+// the new stream ID. Calls from the old stream are not resent.
 func TestF15MasterFailover(t *testing.T) {
 	first, second := newFakeMaster(t), newFakeMaster(t)
 	cfg := testConfig(strings.TrimPrefix(first.URL, "http://") + "," + strings.TrimPrefix(second.URL, "http://"))
@@ -54,7 +54,7 @@ func TestF15MasterFailover(t *testing.T) {
 	noGoroutinesLeft(t)
 }
 
-// F15: the master that is asked is not the leader and redirects, also without scheme (//host:port).
+// F15: the driver follows a redirect to the leading master, even without a scheme (//host:port).
 func TestF15RedirectToLeader(t *testing.T) {
 	for _, form := range []string{"//%s/api/v1/scheduler", "//%s", "http://%s/api/v1/scheduler"} {
 		leader := newFakeMaster(t)
@@ -74,7 +74,7 @@ func TestF15RedirectToLeader(t *testing.T) {
 	}
 }
 
-// F18: frames in pieces of one byte are read as whole ones.
+// F18: frames that arrive one byte at a time are reassembled.
 func TestF18FramesInSingleBytes(t *testing.T) {
 	_, s, h := connected(t)
 	update := recorded(t, "UPDATE")[0]
@@ -88,8 +88,8 @@ func TestF18FramesInSingleBytes(t *testing.T) {
 	}
 }
 
-// F18: what is no RecordIO, a frame of length 2^31, a frame that is cut, a record that is no message, an early record:
-// each ends the stream, and the driver subscribes again.
+// F18: the driver closes the stream and resubscribes after invalid RecordIO, a frame of length 2^31, a truncated frame,
+// an undecodable record, or a record that arrives too early.
 func TestF18BrokenStreams(t *testing.T) {
 	update := frame(recorded(t, "UPDATE")[0])
 	cases := []struct {
@@ -123,7 +123,7 @@ func TestF18BrokenStreams(t *testing.T) {
 	}
 }
 
-// F18: a stream may not begin with anything but SUBSCRIBED or ERROR.
+// F18: a stream must begin with SUBSCRIBED or ERROR.
 func TestF18EventBeforeSubscribed(t *testing.T) {
 	m := newFakeMaster(t)
 	h := start(t, testConfig(m.URL), "f1")
@@ -132,7 +132,7 @@ func TestF18EventBeforeSubscribed(t *testing.T) {
 	want[offers.Subscribed](h)
 }
 
-// F18: the RecordIO reader allocates for what came, not for what was promised.
+// F18: the RecordIO reader allocates for the bytes received, not for the declared length.
 func TestF18FrameMemory(t *testing.T) {
 	promised := fmt.Sprintf("%d\n", maxFrame)
 	r := newRecordReader(io.MultiReader(strings.NewReader(promised+"abc")), maxFrame)
@@ -160,7 +160,7 @@ func TestF18FrameMemory(t *testing.T) {
 	}
 }
 
-// F18: a silent stream is left after the missed heartbeats; heartbeats keep it.
+// F18: the driver closes a stream after missed heartbeats, and keeps it while heartbeats arrive.
 func TestF18HeartbeatSilence(t *testing.T) {
 	m := newFakeMaster(t)
 	h := start(t, testConfig(m.URL), "")
@@ -169,7 +169,7 @@ func TestF18HeartbeatSilence(t *testing.T) {
 	want[offers.Subscribed](h)
 	beat := frame(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})
 	began := time.Now()
-	for time.Since(began) < 800*time.Millisecond { // more than silence allows
+	for time.Since(began) < 800*time.Millisecond { // longer than the heartbeat timeout
 		if !s.write(beat) {
 			t.Fatal("left in spite of heartbeats")
 		}
@@ -184,7 +184,7 @@ func TestF18HeartbeatSilence(t *testing.T) {
 	noGoroutinesLeft(t)
 }
 
-// F18: a sink that blocks is no silence of the master.
+// F18: time spent blocked on the sink does not count toward the heartbeat timeout.
 func TestF18SlowSinkIsNoSilence(t *testing.T) {
 	m := newFakeMaster(t)
 	hold, events := make(chan struct{}), make(chan offers.Event, 100)
@@ -198,12 +198,12 @@ func TestF18SlowSinkIsNoSilence(t *testing.T) {
 	t.Cleanup(d.Close)
 	s := m.nextStream()
 	s.send(subscribedEvent(t, "f1", 0.1), recorded(t, "UPDATE")[0])
-	go func() { // heartbeats go on, and fill the buffers of the connection at worst
+	go func() { // heartbeats continue, at worst filling the socket buffers
 		for s.write(frame(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})) {
 			time.Sleep(time.Millisecond)
 		}
 	}()
-	time.Sleep(800 * time.Millisecond) // more than silence allows
+	time.Sleep(800 * time.Millisecond) // longer than the heartbeat timeout
 	close(hold)
 	for _, wanted := range []string{"offers.Subscribed", "offers.StatusUpdate"} {
 		if e := <-events; fmt.Sprintf("%T", e) != wanted {
@@ -217,7 +217,7 @@ func TestF18SlowSinkIsNoSilence(t *testing.T) {
 	}
 }
 
-// F18: masters that redirect to each other are left after a few hops, and asked again later.
+// F18: the driver abandons a redirect loop after a few hops and retries later.
 func TestF18RedirectLoop(t *testing.T) {
 	hops := make(chan struct{}, 10000)
 	var other string
@@ -254,7 +254,7 @@ func TestF18BadRedirects(t *testing.T) {
 	}
 }
 
-// F18, F22, behaviour 9.4: what ERROR events lead to.
+// F18, F22, behaviour 9.4: the driver's reaction to an ERROR event depends on its message.
 func TestF22ErrorEvents(t *testing.T) {
 	cases := []struct {
 		message string
@@ -296,7 +296,7 @@ func TestF22ErrorEvents(t *testing.T) {
 	}
 }
 
-// A master older than 1.5 is refused; a version that cannot be read is not.
+// A master older than 1.5 is rejected. A master with an unparsable version is accepted.
 func TestMinimumVersion(t *testing.T) {
 	for version, old := range map[string]bool{"1.4.2": true, "0.28.1": true, "1.5.0": false, "1.12.0": false,
 		"2.0": false, "": false, "x": false} {
@@ -306,8 +306,8 @@ func TestMinimumVersion(t *testing.T) {
 	}
 }
 
-// F20: repeated, strange and unknown updates pass through unchanged and in order: what to do with them is decided by
-// the machine. Events of unknown types are skipped.
+// F20: duplicate, unexpected and unknown updates are passed to the machine unchanged and in order. Events of unknown
+// types are skipped.
 func TestF20RepeatedAndUnknown(t *testing.T) {
 	m, s, h := connected(t)
 	updates := recorded(t, "UPDATE")
@@ -326,7 +326,7 @@ func TestF20RepeatedAndUnknown(t *testing.T) {
 	if u := want[offers.StatusUpdate](h); string(u.TaskID) != updates[1].Update.Status.TaskID.Value {
 		t.Fatalf("update %+v", u)
 	}
-	// Updates of the master have no uuid and are not acknowledged.
+	// Updates generated by the master have no UUID and are not acknowledged.
 	h.Send([]offers.Call{offers.Acknowledge{TaskID: "x", AgentID: "y"}})
 	h.Stop(true)
 	for range len(m.calls) {
@@ -336,7 +336,7 @@ func TestF20RepeatedAndUnknown(t *testing.T) {
 	}
 }
 
-// F21: with many acknowledgements waiting the stream is read no further, until they went out.
+// F21: the driver stops reading the stream while too many acknowledgements are queued.
 func TestF21StreamWaitsForAcknowledgements(t *testing.T) {
 	m, s, h := connected(t)
 	release := make(chan struct{})
@@ -361,7 +361,7 @@ func TestF21StreamWaitsForAcknowledgements(t *testing.T) {
 	h.mu.Lock()
 	session := h.session
 	h.mu.Unlock()
-	time.Sleep(50 * time.Millisecond) // for what must not come; the reader may have been waiting for bytes already
+	time.Sleep(50 * time.Millisecond) // allow for unexpected events; one read may already be pending
 	before := len(h.events)
 	if before > 1 {
 		t.Fatalf("%d updates came while acknowledgements wait", before)
@@ -382,7 +382,7 @@ func TestF21StreamWaitsForAcknowledgements(t *testing.T) {
 	}
 }
 
-// A full queue breaks the stream instead of losing calls in silence; every launch in it is reported.
+// A full queue closes the stream instead of silently dropping calls. Every queued launch is reported.
 func TestFullQueueBreaksStream(t *testing.T) {
 	m, s, h := connected(t)
 	s.send(offerEvent(t, "o1"))
@@ -405,7 +405,7 @@ func TestFullQueueBreaksStream(t *testing.T) {
 	m.nextStream()
 }
 
-// The connection of the acknowledgements may break at any time: they are sent again on another one.
+// If the acknowledgement connection breaks, the acknowledgements are resent on a new connection.
 func TestAckConnectionBreaks(t *testing.T) {
 	m, _, h := connected(t)
 	seen := map[string]bool{}
@@ -443,7 +443,7 @@ func TestAckConnectionBreaks(t *testing.T) {
 	}
 }
 
-// S4: the credentials go out with every request, and show nowhere.
+// S4: credentials are sent with every request and are never exposed.
 func TestS4Credentials(t *testing.T) {
 	m := newFakeMaster(t)
 	cfg := testConfig(m.URL)
@@ -482,7 +482,7 @@ func TestS4Credentials(t *testing.T) {
 	}
 }
 
-// S4: wrong credentials are named, and tried again: they may be mended at the master.
+// S4: rejected credentials are reported and retried, because an operator may fix them on the master.
 func TestS4Unauthorized(t *testing.T) {
 	m := newFakeMaster(t)
 	refused := 0
@@ -499,7 +499,7 @@ func TestS4Unauthorized(t *testing.T) {
 	want[offers.Subscribed](h)
 }
 
-// F22: with Config.Recover a framework that the master has removed registers anew, without an id, instead of ending.
+// F22: with Config.Recover, a framework that the master has removed registers again without an ID instead of exiting.
 func TestF22RecoverFramework(t *testing.T) {
 	m := newFakeMaster(t)
 	cfg := testConfig(m.URL)

@@ -50,7 +50,7 @@ type life struct {
 	t      *testing.T
 	events chan offers.Event
 	id     string
-	master string // at which it subscribed first
+	master string // the master of the first subscription
 }
 
 func newLife(t *testing.T, addr, id string, change func(*mesos.Config)) *life {
@@ -72,7 +72,7 @@ func newLife(t *testing.T, addr, id string, change func(*mesos.Config)) *life {
 	return l
 }
 
-// seek skips events until one of type T suits.
+// seek skips events until one of type T satisfies suits.
 func seek[T offers.Event](l *life, suits func(T) bool) T {
 	l.t.Helper()
 	end := time.After(patience)
@@ -98,7 +98,7 @@ func (l *life) offer() offers.Offer {
 	return seek(l, func(r offers.Received) bool { return len(r.Offers) > 0 }).Offers[0]
 }
 
-// update waits for a state of a task and acknowledges on the way what wants to be.
+// update waits until a task reaches a state, acknowledging updates as required.
 func (l *life) update(task, state string) offers.StatusUpdate {
 	l.t.Helper()
 	return seek(l, func(u offers.StatusUpdate) bool {
@@ -120,7 +120,8 @@ func (l *life) launch(o offers.Offer, tasks ...string) {
 	l.Send([]offers.Call{accept})
 }
 
-// Subscribe, offers, launch, updates, acknowledge, reconcile, kill, teardown: the whole life of a task.
+// TestLifeOnMinimesos runs a task's full lifecycle: subscribe, offers, launch, updates, acknowledge, reconcile, kill
+// and teardown.
 func TestLifeOnMinimesos(t *testing.T) {
 	c := cluster(t, nil)
 	c.RecordCalls()
@@ -151,7 +152,7 @@ func TestLifeOnMinimesos(t *testing.T) {
 	if s := c.CallStats().Updates; s.Made < 3 || s.Unacknowledged != 0 || s.Unknown != 0 {
 		t.Fatalf("updates %+v", s)
 	}
-	// F22: the id is of no use any more, and the exit code says so.
+	// F22: the framework ID is no longer valid, and the exit code reflects that.
 	gone := make(chan offers.Event, 100)
 	d := mesos.New(mesos.Config{Master: c.Addr(),
 		Framework: mesos.FrameworkInfo{Name: "stadion", User: "root", Capabilities: []string{"MULTI_ROLE"}}},
@@ -168,7 +169,7 @@ func TestLifeOnMinimesos(t *testing.T) {
 	}
 }
 
-// Reservations and volumes in the form of a framework without RESERVATION_REFINEMENT, and with it.
+// Reservations and volumes work with and without RESERVATION_REFINEMENT.
 func TestReservationsOnMinimesos(t *testing.T) {
 	for _, capabilities := range [][]string{{"MULTI_ROLE"}, {"MULTI_ROLE", "RESERVATION_REFINEMENT"}} {
 		t.Run(fmt.Sprint(capabilities), func(t *testing.T) {
@@ -216,7 +217,7 @@ func TestReservationsOnMinimesos(t *testing.T) {
 	}
 }
 
-// F15, F18: cut streams and a new master; the task lives on and is found again.
+// F15, F18: a task survives broken streams and a master restart, and reconciliation finds it again.
 func TestFaultsOnMinimesos(t *testing.T) {
 	c := cluster(t, nil)
 	l := newLife(t, c.Addr(), "", nil)
@@ -246,8 +247,8 @@ func TestFaultsOnMinimesos(t *testing.T) {
 	again()
 }
 
-// F15: two masters behind one list. The one that does not lead is asked and redirects; the leader dies, nobody leads
-// for a while, the other one takes over, and back; the task lives on.
+// F15: the driver is given two masters and is redirected by the standby. The leader then dies, the standby takes over
+// after a gap, and leadership moves back. The task survives.
 func TestF15TwoMasters(t *testing.T) {
 	c := cluster(t, func(cfg *minimesos.Config) { cfg.Masters = 2 })
 	m := c.Masters()
@@ -277,7 +278,7 @@ func TestF15TwoMasters(t *testing.T) {
 	}
 }
 
-// A framework that comes back with another user gets its new roles all the same (recordings 02 and 17).
+// A framework that resubscribes with a different user can still add roles (recordings 02 and 17).
 func TestRolesAfterAnotherUserOnMinimesos(t *testing.T) {
 	c := cluster(t, nil)
 	first := newLife(t, c.Addr(), "", nil)
@@ -289,7 +290,7 @@ func TestRolesAfterAnotherUserOnMinimesos(t *testing.T) {
 	seek(l, func(e offers.Received) bool { return len(e.Offers) > 0 && e.Offers[0].Role == "night" })
 }
 
-// F20: updates that come twice pass twice; both acknowledgements are fine.
+// F20: a duplicate update is delivered twice, and both acknowledgements are accepted.
 func TestF20DuplicateUpdatesOnMinimesos(t *testing.T) {
 	c := cluster(t, nil)
 	l := newLife(t, c.Addr(), "", nil)
@@ -303,7 +304,7 @@ func TestF20DuplicateUpdatesOnMinimesos(t *testing.T) {
 	l.update("t1", "TASK_RUNNING")
 }
 
-// S4: with the right secret the framework is let in; with a wrong one it waits without an end.
+// S4: the framework subscribes with the correct secret, and retries indefinitely with a wrong one.
 func TestS4CredentialsOnMinimesos(t *testing.T) {
 	c := cluster(t, func(cfg *minimesos.Config) { cfg.Credentials = map[string]string{"p": "secret"} })
 	l := newLife(t, c.Addr(), "", func(cfg *mesos.Config) { cfg.Framework.Principal, cfg.Secret = "p", "secret" })
@@ -311,7 +312,7 @@ func TestS4CredentialsOnMinimesos(t *testing.T) {
 	l.update("t1", "TASK_RUNNING")
 }
 
-// A thousand tasks at once: every update arrives and every acknowledgement is taken.
+// With a thousand concurrent tasks, every update arrives and every acknowledgement is accepted.
 func TestManyTasksOnMinimesos(t *testing.T) {
 	c := cluster(t, nil)
 	c.RecordCalls()

@@ -49,7 +49,7 @@ func TestReadAnswer(t *testing.T) {
 	}
 }
 
-// A connection that the master closed while it was idle is no reason to leave the stream.
+// The stream stays open if the master closes an idle call connection.
 func TestIdleConnectionIsTested(t *testing.T) {
 	requests := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -93,7 +93,7 @@ func TestIdleConnectionIsTested(t *testing.T) {
 	}
 }
 
-// Windows larger than the buffers of a connection: nobody waits for the other for ever.
+// Pipelined calls that exceed the socket buffers do not cause a deadlock.
 func TestLargeCalls(t *testing.T) {
 	m, s, h := connected(t)
 	var ids []string
@@ -117,7 +117,7 @@ func TestLargeCalls(t *testing.T) {
 	}
 }
 
-// A call refused in the middle of a window leaves the ones around it as they are.
+// A rejected call in the middle of a pipeline window does not affect the other calls.
 func TestRefusalInsideWindow(t *testing.T) {
 	m, _, h := connected(t)
 	refused := 0
@@ -149,12 +149,12 @@ func TestRefusalInsideWindow(t *testing.T) {
 	}
 }
 
-// S4: TLS for stream, calls and acknowledgements; a certificate of an unknown authority is refused.
+// S4: the stream, calls and acknowledgements use TLS. A certificate from an unknown CA is rejected.
 func TestS4TLS(t *testing.T) {
 	m := &fakeMaster{t: t, calls: make(chan received, 100), subs: make(chan *fakeStream, 10)}
 	m.Server = httptest.NewUnstartedServer(m)
 	m.Config.ErrorLog = nil
-	m.EnableHTTP2 = true // and yet the driver speaks 1.1
+	m.EnableHTTP2 = true // the driver must still use HTTP/1.1
 	m.StartTLS()
 	t.Cleanup(func() {
 		m.CloseClientConnections()

@@ -201,7 +201,8 @@ func TestTaskGroup(t *testing.T) {
 	}
 }
 
-// CSI volumes, which mesos-go does not know, are where Mesos looks for them, and all else stays as it is.
+// CSI volumes, which mesos-go does not support, are encoded in the fields that Mesos expects. Other fields are
+// unchanged.
 func TestCSIVolumesOnTheWire(t *testing.T) {
 	csi := &offers.CSIVolume{
 		Plugin: "nfs.csi", VolumeID: "vol-1", AccessType: "mount", AccessMode: "MULTI_NODE_MULTI_WRITER",
@@ -254,7 +255,7 @@ func TestCSIVolumesOnTheWire(t *testing.T) {
 	}
 }
 
-// What the matcher can never mean is an error and not a strange message.
+// A task with values that the matcher never produces causes an error instead of a malformed message.
 func TestUnencodable(t *testing.T) {
 	bad := []*offers.TaskInfo{
 		{Container: &offers.ContainerInfo{DockerInfo: &offers.DockerInfo{Network: "NOPE"}}},
@@ -342,7 +343,7 @@ func readOperations(t *testing.T, ops []offers.Operation) []mesos.Offer_Operatio
 	return c.Accept.Operations
 }
 
-// behaviour 9.4: what the framework tells of itself, with MULTI_ROLE and without.
+// behaviour 9.4: FrameworkInfo is encoded correctly with and without MULTI_ROLE.
 func TestFrameworkInfo(t *testing.T) {
 	cfg := testConfig("h:1")
 	cfg.Framework.Hostname, cfg.Framework.WebUIURL, cfg.Framework.Checkpoint = "h", "http://h:8080", true
@@ -361,7 +362,7 @@ func TestFrameworkInfo(t *testing.T) {
 	}
 }
 
-// D-49: which roles a refusal is about.
+// D-49: the rejected roles are extracted from the master's error message.
 func TestRefusedRoles(t *testing.T) {
 	const outside = "Supplied FrameworkInfo is not valid: Roles { x, b } are not present in the master's --roles"
 	cases := []struct {

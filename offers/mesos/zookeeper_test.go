@@ -1,8 +1,8 @@
 //go:build !race
 
-// The real client has a race of its own: a connection that is answered before it looks for watches to set again reads
-// its last zxid while its reader writes it (go-zookeeper v1.0.4, sendSetWatches). Nothing comes of it, but the detector
-// may see it. What is ours in the search for a master runs under the detector in detect_test.go.
+// This file is excluded from race builds because go-zookeeper v1.0.4 has a harmless data race: sendSetWatches can read
+// the last zxid while the reader goroutine writes it. detect_test.go covers our own master detection code under the
+// race detector.
 
 package mesos
 
@@ -20,8 +20,8 @@ import (
 	"stadion/offers"
 )
 
-// keeperServer speaks enough of ZooKeeper's protocol for the real client: sessions, credentials, one node with
-// children, and watches on them.
+// keeperServer implements enough of the ZooKeeper protocol for the real client: sessions, credentials, one node with
+// children, and child watches.
 type keeperServer struct {
 	net.Listener
 	t     *testing.T
@@ -68,7 +68,7 @@ func jute(s string) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(s))), s...)
 }
 
-// packet puts the length before the parts.
+// packet concatenates the parts and adds a length prefix.
 func packet(parts ...[]byte) []byte {
 	var body []byte
 	for _, p := range parts {
@@ -142,7 +142,7 @@ func (k *keeperServer) answer(conn net.Conn, xid uint32, op int32, body []byte) 
 	return packet(replyHead(xid, 0))
 }
 
-// set changes the children and tells who watches them.
+// set replaces the children and notifies watchers.
 func (k *keeperServer) set(nodes map[string]string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -151,13 +151,13 @@ func (k *keeperServer) set(nodes map[string]string) {
 		event := binary.BigEndian.AppendUint32(nil, 4) // children changed
 		event = binary.BigEndian.AppendUint32(event, 3)
 		if _, err := conn.Write(packet(replyHead(0xFFFFFFFF, 0), event, jute("/mesos"))); err != nil {
-			k.t.Log(err) // it has left
+			k.t.Log(err) // the client has disconnected
 		}
 		delete(k.watch, conn)
 	}
 }
 
-// F15 through the real ZooKeeper client: the leader is found, credentials are shown, a new leader is noticed.
+// F15 with the real ZooKeeper client: the driver authenticates, finds the leader, and detects a leader change.
 func TestF15RealZooKeeperClient(t *testing.T) {
 	keeper := newKeeperServer(t)
 	first, second := newFakeMaster(t), newFakeMaster(t)
@@ -180,8 +180,8 @@ func TestF15RealZooKeeperClient(t *testing.T) {
 	}
 }
 
-// F15: a ZooKeeper that takes a connection and never answers does not hold the search for a master for longer than
-// the limit, whatever the client would grant it.
+// F15: master detection times out if ZooKeeper accepts the connection but never responds, regardless of the client's
+// own timeout.
 func TestF15SilentZooKeeper(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

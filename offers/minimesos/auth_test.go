@@ -70,8 +70,7 @@ func TestAuthentication(t *testing.T) {
 	}
 }
 
-// A page of another site that a browser on this machine shows gives no orders, neither by a form nor by fetch; what is
-// no browser says nothing of sites and is heard.
+// Cross-site requests from a browser, by form or by fetch, are rejected. Other clients send no origin and are accepted.
 func TestForeignPages(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web")

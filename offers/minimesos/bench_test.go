@@ -12,8 +12,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// benchCluster has simulated agents only; the numbers are those of minimesos
-// and of the plain test client together.
+// benchCluster returns a cluster of simulated agents. The benchmark results include both minimesos and the test client.
 func benchCluster(b *testing.B, agents int) *Cluster {
 	rs, err := ParseResources("cpus:64;mem:262144;disk:1000000;ports:[31000-32000]", "*")
 	if err != nil {
@@ -31,7 +30,7 @@ func benchCluster(b *testing.B, agents int) *Cluster {
 	return c
 }
 
-// BenchmarkAllocation is one round with everything free and one framework.
+// BenchmarkAllocation5000Agents measures one allocation round with one framework and all resources free.
 func BenchmarkAllocation5000Agents(b *testing.B) {
 	c := benchCluster(b, 5000)
 	c.mu.Lock()
@@ -49,8 +48,8 @@ func BenchmarkAllocation5000Agents(b *testing.B) {
 func BenchmarkLaunches1000Agents(b *testing.B) { benchmarkLaunches(b, 1000) }
 func BenchmarkLaunches5000Agents(b *testing.B) { benchmarkLaunches(b, 5000) }
 
-// benchmarkLaunches goes over real HTTP: ACCEPT of 20 tasks, two statuses and two
-// acknowledgements each, pipelined as the adapter does.
+// benchmarkLaunches launches tasks over real HTTP, 20 per ACCEPT. Each task has two statuses and two acknowledgements,
+// which are pipelined as in the Mesos driver.
 func benchmarkLaunches(b *testing.B, agents int) {
 	c := benchCluster(b, agents)
 	t := &testing.T{}
@@ -92,7 +91,7 @@ func benchmarkLaunches(b *testing.B, agents int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
 }
 
-// pipelineAcks sends what there is to acknowledge in one write and reads the answers.
+// pipelineAcks sends all pending acknowledgements in one write and reads the responses.
 func pipelineAcks(b *testing.B, f *testFramework, acks <-chan *mesos.TaskStatus) {
 	conn, err := net.Dial("tcp", f.c.Addr())
 	if err != nil {

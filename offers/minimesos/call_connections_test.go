@@ -15,7 +15,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// rawConn is a connection of a framework that writes requests byte by byte.
+// rawConn is a framework connection on which the test writes raw HTTP requests.
 type rawConn struct {
 	f    *testFramework
 	conn net.Conn
@@ -35,7 +35,7 @@ func (f *testFramework) dial() *rawConn {
 	return &rawConn{f, conn, bufio.NewReader(conn)}
 }
 
-// request is one call as bytes.
+// request encodes a call as a raw HTTP request.
 func (c *rawConn) request(call *scheduler.Call, headers string) string {
 	call.FrameworkID = &mesos.FrameworkID{Value: c.f.id}
 	kind, body := c.f.encode(call)
@@ -50,7 +50,7 @@ func (c *rawConn) write(text string) {
 	}
 }
 
-// expect reads one answer.
+// expect reads one response and checks its status and body.
 func (c *rawConn) expect(status int, text string) *http.Response {
 	c.f.t.Helper()
 	resp, err := http.ReadResponse(c.r, nil)
@@ -67,8 +67,8 @@ func (c *rawConn) expect(status int, text string) *http.Response {
 	return resp
 }
 
-// Calls on a connection that net/http has lost are answered as by it, in order, and
-// what is no plain call finds its way back.
+// Calls on a hijacked connection get the same responses as from net/http, in order. Any other request is handed back to
+// net/http.
 func TestCallConnection(t *testing.T) {
 	f := newFramework(t, testCluster(t, 1, nil), "web").subscribe()
 	c := f.dial()
@@ -77,7 +77,7 @@ func TestCallConnection(t *testing.T) {
 	c.expect(202, "")
 	wrong := c.request(&scheduler.Call{Type: scheduler.Call_KILL}, "")
 	stale := strings.ReplaceAll(suppress, f.stream, "stale")
-	c.write(suppress + wrong + stale + suppress[:40]) // the rest comes only after the answers
+	c.write(suppress + wrong + stale + suppress[:40]) // the rest is sent after the responses
 	c.expect(202, "")
 	if resp := c.expect(400, "Failed to validate scheduler::Call: Expecting 'kill' to be present"); resp.Header.Get(
 		"Content-Type") != "text/plain; charset=utf-8" {
@@ -103,7 +103,7 @@ func TestCallConnection(t *testing.T) {
 	}
 }
 
-// Requests that only net/http can serve are not lost, wherever they are noticed.
+// Requests that only net/http can serve are handed back to it at any stage of parsing.
 func TestCallConnectionGoesBack(t *testing.T) {
 	for name, second := range map[string]func(*rawConn) (string, int, string){
 		"subscribe": func(c *rawConn) (string, int, string) {
@@ -147,7 +147,7 @@ func TestCallConnectionGoesBack(t *testing.T) {
 	}
 }
 
-// The end of a master ends the connections it has taken, too.
+// Stopping a master also closes its hijacked connections.
 func TestCallConnectionEndsWithMaster(t *testing.T) {
 	f := newFramework(t, testCluster(t, 0, nil), "web").subscribe()
 	c := f.dial()
@@ -165,8 +165,7 @@ func TestCallConnectionEndsWithMaster(t *testing.T) {
 	d.expect(202, "")
 }
 
-// FuzzFastHeader: no head makes the reader panic, and none is taken for a call that
-// net/http would not take for one.
+// FuzzFastHeader checks that the header parser never panics and accepts only calls that net/http would accept.
 func FuzzFastHeader(f *testing.F) {
 	f.Add([]byte("POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n\r\nabc"))
 	f.Add([]byte("POST /api/v1/scheduler HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\nabcd"))

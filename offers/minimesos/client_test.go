@@ -23,8 +23,8 @@ const patience = time.Minute
 // client keeps enough connections for all goroutines of a test.
 var client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}}
 
-// again lets the client repeat a call on a new connection when the one it has kept
-// turns out to lead to a master that was restarted. The header is not sent.
+// again lets the client retry a call on a new connection if the idle connection led to a master that has restarted. The
+// header that it sets is not sent.
 func again(req *http.Request) *http.Request {
 	req.Header["Idempotency-Key"] = nil
 	return req
@@ -220,7 +220,7 @@ func (f *testFramework) next(kind scheduler.Event_Type) *scheduler.Event {
 	}
 }
 
-// seek waits for an event that fits and drops all others.
+// seek discards events until one satisfies fits.
 func (f *testFramework) seek(what string, fits func(*scheduler.Event) bool) *scheduler.Event {
 	f.t.Helper()
 	deadline := time.After(patience)
@@ -351,7 +351,7 @@ func (f *testFramework) runTask(id string, o mesos.Offer) *mesos.TaskStatus {
 	return f.update(id, mesos.TASK_RUNNING)
 }
 
-// restBeside waits until a task runs and what it left of its offer is offered again. Either may come first.
+// restBeside waits until a task is running and the remainder of its offer is offered again, in either order.
 func (f *testFramework) restBeside(task string) (rest []mesos.Offer) {
 	f.t.Helper()
 	runs := false
@@ -383,7 +383,7 @@ func decodeJSON(t *testing.T, text string) map[string]any {
 	return v
 }
 
-// seekFile polls what a process does, of which no event tells.
+// seekFile polls for a side effect of a process that produces no event.
 func (f *testFramework) seekFile(there func() bool) {
 	f.t.Helper()
 	for deadline := time.Now().Add(patience); !there(); time.Sleep(5 * time.Millisecond) {
@@ -393,8 +393,8 @@ func (f *testFramework) seekFile(there func() bool) {
 	}
 }
 
-// FinishTask ends a task of a simulated agent in the given terminal state, as if
-// its process had ended by itself. It reports whether there was such a task.
+// FinishTask moves a simulated task to the given terminal state, as if its process had exited. It reports whether the
+// task exists.
 func (c *Cluster) FinishTask(framework, task string, state mesos.TaskState, message string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -411,15 +411,14 @@ func (c *Cluster) FinishTask(framework, task string, state mesos.TaskState, mess
 	return false
 }
 
-// TaskView is what an agent knows of one of its tasks.
+// TaskView is an agent's view of one of its tasks.
 type TaskView struct {
 	ID, Framework, AgentID, Hostname string
 	State                            mesos.TaskState
 	PID                              int // 0 for simulated tasks
 }
 
-// Tasks lists the tasks the agents have, terminal ones until their last update
-// was acknowledged.
+// Tasks lists the agents' tasks. Terminated tasks are included until their last update is acknowledged.
 func (c *Cluster) Tasks() []TaskView {
 	c.mu.Lock()
 	defer c.mu.Unlock()

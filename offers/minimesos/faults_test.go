@@ -17,7 +17,7 @@ func (f *testFramework) decline(offers []mesos.Offer) {
 	f.must(call)
 }
 
-// A master that ignores filters offers again what was refused, suppressed or not; CallStats counts the answers.
+// A master that ignores filters offers declined resources again, even when suppressed. CallStats counts the responses.
 func TestIgnoredFiltersAndOfferStats(t *testing.T) { // F19
 	c := testCluster(t, 2, func(cfg *Config) { cfg.AllocationInterval = 10 * time.Millisecond })
 	c.RecordCalls()
@@ -42,7 +42,7 @@ func TestIgnoredFiltersAndOfferStats(t *testing.T) { // F19
 		t.Errorf("an ACCEPT that came too late: %+v", got)
 	}
 	c.RescindNew(2, 1)
-	f.accept(second[1:], launchOp()) // the other one, or none; only now, so that something is left to offer
+	f.accept(second[1:], launchOp()) // the other offer, if any; accepted only now so that resources remain
 	f.seek("RESCIND of a fresh offer", isEvent(scheduler.Event_RESCIND))
 	f.accept([]mesos.Offer{{ID: mesos.OfferID{Value: "never-made"}}})
 	if got := c.CallStats().Offers; got.Unknown != 1 || got.Made != got.Open+got.Answered+got.Rescinded {
@@ -50,13 +50,14 @@ func TestIgnoredFiltersAndOfferStats(t *testing.T) { // F19
 	}
 }
 
-// Every update again in another order; tasks that nobody launched; health results of every task.
+// The master can replay updates out of order, report tasks that were never launched, and send health results for every
+// task.
 func TestReplayedAndUnknownUpdates(t *testing.T) { // F20, F21
 	c := testCluster(t, 1, nil)
 	c.RecordCalls()
 	f := newFramework(t, c, "web").subscribe()
 	o := f.offers()[0]
-	f.must(&scheduler.Call{Type: scheduler.Call_SUPPRESS}) // the foreign task needs resources that are in no offer
+	f.must(&scheduler.Call{Type: scheduler.Call_SUPPRESS}) // the unknown task needs unoffered resources
 	f.runTask("t1", o)
 	if n := c.ReplayUpdates(10, 7); n != 20 {
 		t.Errorf("%d updates are replayed, want starting and running ten times", n)

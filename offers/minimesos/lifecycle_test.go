@@ -21,8 +21,8 @@ func (f *testFramework) reconcile(task string, agent *mesos.AgentID) {
 		Tasks: []scheduler.Call_Reconcile_Task{{TaskID: mesos.TaskID{Value: task}, AgentID: agent}}}})
 }
 
-// Recording 24: RESCIND at once, TASK_UNREACHABLE after the ping timeout, FAILURE,
-// reconciliation with and without agent id, TASK_RUNNING when the agent is back.
+// Recording 24: losing an agent causes an immediate RESCIND, then TASK_UNREACHABLE and FAILURE after the ping timeout.
+// Reconciliation works with and without an agent ID. TASK_RUNNING follows when the agent returns.
 func TestAgentLostAndBack(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.AgentPingTimeout = 100 * time.Millisecond })
 	f := newFramework(t, c, "web").subscribe()
@@ -93,8 +93,8 @@ func TestAgentGone(t *testing.T) {
 	}
 }
 
-// Recording 29: the stream is cut, the framework keeps its id, tasks come back with
-// the agents, offers of the time before are not valid.
+// Recording 29: a master restart closes the stream and invalidates earlier offers. The framework keeps its ID, and
+// tasks reappear as their agents reregister.
 func TestMasterRestart(t *testing.T) {
 	c := testCluster(t, 2, nil)
 	f := newFramework(t, c, "web").subscribe()
@@ -129,8 +129,8 @@ func TestMasterRestart(t *testing.T) {
 	}
 }
 
-// Table of "KILL of an unknown task and reconciliation": silence about agents that
-// are not back yet.
+// The master does not respond about agents that have not reregistered yet. See the table in "KILL of an unknown task
+// and reconciliation".
 func TestReconcileBeforeAgentsAreBack(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.AgentReregisterBackoff = time.Hour })
 	f := newFramework(t, c, "web").subscribe()
@@ -149,8 +149,8 @@ func TestReconcileBeforeAgentsAreBack(t *testing.T) {
 	}
 }
 
-// Recording 30: failover_timeout 0 removes at once, else after the timeout; calls of
-// a framework that is away are 403.
+// Recording 30: a disconnected framework is removed after its failover_timeout, or immediately if that is 0. Its calls
+// get a 403.
 func TestFrameworkDisconnect(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()
@@ -186,7 +186,7 @@ func TestFrameworkDisconnect(t *testing.T) {
 	}
 }
 
-// Statuses that ended while the framework was away follow its return at once.
+// Tasks that terminated while the framework was disconnected are reported as soon as it resubscribes.
 func TestUpdatesAfterReturn(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.UpdateRetry = time.Hour })
 	f := newFramework(t, c, "web").subscribe()
@@ -219,14 +219,14 @@ func TestFaultsOnRequest(t *testing.T) {
 	if !c.FinishTask(f.id, "t1", mesos.TASK_FINISHED, "") {
 		t.Fatal("no such task")
 	}
-	f.update("t1", mesos.TASK_FINISHED) // by re-sending
+	f.update("t1", mesos.TASK_FINISHED) // delivered by a retry
 	c.CutStreams(true)
 	if err := <-f.ended; !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("torn stream ended with %v", err)
 	}
 }
 
-// An offer that is held too long is rescinded and made anew (--offer_timeout).
+// An offer that is held for too long is rescinded and offered again (--offer_timeout).
 func TestOfferTimeout(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.OfferTimeout = 20 * time.Millisecond })
 	f := newFramework(t, c, "web").subscribe()
@@ -275,7 +275,7 @@ func TestAgentUnregisters(t *testing.T) {
 	}
 }
 
-// Recording 03: a framework of the old kind sees roles instead of allocations and reservations.
+// Recording 03: a legacy framework sees roles instead of allocations and reservations.
 func TestOldFramework(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) {
 		extra, err := ParseResources("cpus(web):1;mem(web):256", "*")

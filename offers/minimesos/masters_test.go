@@ -24,8 +24,8 @@ func ask(t *testing.T, addr, method, path string) (status int, location string) 
 	return resp.StatusCode, resp.Header.Get("Location")
 }
 
-// Two masters: the other one redirects, says that nobody leads while nobody does, and
-// takes over with all agents under a new id (Mesos's guide to high availability).
+// A standby master redirects to the leader, reports when there is none, and takes over all agents under a new master ID
+// (see Mesos's high availability guide).
 func TestTwoMasters(t *testing.T) {
 	c := testCluster(t, 2, func(cfg *Config) { cfg.Masters = 2 })
 	first, second := c.Masters()[0], c.Masters()[1]
@@ -54,7 +54,7 @@ func TestTwoMasters(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("after the failover", first, "/api/v1/scheduler", 307, "//"+second+"/api/v1/scheduler")
-	f.subscribe() // by way of the redirect
+	f.subscribe() // follows the redirect
 	f.offers()
 	f.reconcile("t1", nil)
 	if st := f.update("t1", mesos.TASK_RUNNING); st.GetReason() != mesos.REASON_RECONCILIATION {
@@ -66,7 +66,7 @@ func TestTwoMasters(t *testing.T) {
 	check("after the second failover", second, "/redirect", 307, "//"+first)
 }
 
-// A master that has not read its registry answers 503, also to the agents.
+// A master that has not recovered its registry returns 503, even to agents.
 func TestSlowRecovery(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()
@@ -86,7 +86,7 @@ func TestSlowRecovery(t *testing.T) {
 	f.offers()
 }
 
-// Agents come back to a new master over a settable time (F15).
+// Agents reregister with a new master over a configurable period (F15).
 func TestAgentsReturnOneByOne(t *testing.T) {
 	c := testCluster(t, 2, func(cfg *Config) { cfg.AgentReregisterSpread = 2 * time.Hour })
 	f := newFramework(t, c, "web").subscribe()
@@ -98,7 +98,7 @@ func TestAgentsReturnOneByOne(t *testing.T) {
 	if back := f.offers(); len(back) != 1 {
 		t.Errorf("%d agents are back, want the first", len(back))
 	}
-	f.reconcile("x", &second.AgentID) // silence
+	f.reconcile("x", &second.AgentID) // no response
 	f.reconcile("y", &mesos.AgentID{Value: "nosuch"})
 	f.update("y", mesos.TASK_UNKNOWN)
 }

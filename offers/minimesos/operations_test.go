@@ -42,7 +42,7 @@ func TestReserveAndVolumes(t *testing.T) {
 	disk := reserve("web", "", scalar("disk", 64))
 	vol := volume("v1", disk)
 	task := testTask("t1", &o, 1)
-	elsewhere := volume("v1", disk) // the mount is the task's own business
+	elsewhere := volume("v1", disk) // the task chooses the mount path
 	elsewhere.Disk.Volume.ContainerPath = "elsewhere"
 	task.Resources = append(task.Resources, elsewhere)
 	create := mesos.Offer_Operation{Type: mesos.Offer_Operation_CREATE,
@@ -74,7 +74,7 @@ func TestReserveAndVolumes(t *testing.T) {
 	}
 }
 
-// Recording 20: feedback with ids, errors with the recorded texts.
+// Recording 20: operations with IDs get feedback, and errors have the recorded messages.
 func TestOperationFeedback(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.UpdateRetry = 30 * time.Millisecond })
 	f := newFramework(t, c, "web")
@@ -134,7 +134,7 @@ func TestOperationFeedback(t *testing.T) {
 	}
 }
 
-// groupOf is a LAUNCH_GROUP with an executor that has room of its own.
+// groupOf returns a LAUNCH_GROUP operation whose executor has its own resources.
 func groupOf(f *testFramework, id string, tasks ...mesos.TaskInfo) mesos.Offer_Operation {
 	return mesos.Offer_Operation{Type: mesos.Offer_Operation_LAUNCH_GROUP,
 		LaunchGroup: &mesos.Offer_Operation_LaunchGroup{
@@ -144,7 +144,7 @@ func groupOf(f *testFramework, id string, tasks ...mesos.TaskInfo) mesos.Offer_O
 			TaskGroup: mesos.TaskGroupInfo{Tasks: tasks}}}
 }
 
-// Recording 21: a group is killed with one of its tasks; FAILURE with status 0 follows.
+// Recording 21: killing one task kills its group. A FAILURE event with status 0 follows.
 func TestTaskGroup(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()

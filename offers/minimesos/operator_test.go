@@ -300,9 +300,8 @@ func TestFiles(t *testing.T) {
 	}
 }
 
-// Recording 33: clients find the sandbox of a task that has ended by the executors that the agent has completed, as
-// `dcos task log
-// --completed` does; there are so many of them only.
+// Recording 33: clients such as `dcos task log --completed` find a terminated task's sandbox through the agent's list
+// of completed executors. The list has a size limit.
 func TestCompletedExecutors(t *testing.T) {
 	c := processCluster(t)
 	f := newFramework(t, c, "web").subscribe()

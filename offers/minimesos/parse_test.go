@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestResourcesThatAreNotNamed: a Mesos agent adds what its machine has of them.
+// As in Mesos, an agent fills in unspecified resources from its host.
 func TestResourcesThatAreNotNamed(t *testing.T) {
 	for given, want := range map[string]string{
 		"":                                "cpus disk mem ports",

@@ -31,7 +31,7 @@ func shellTask(id string, o *mesos.Offer, command string) mesos.TaskInfo {
 	return task
 }
 
-// processClusterIn starts on a directory that may have served a cluster before.
+// processClusterIn starts a cluster in a work directory that an earlier cluster may have used.
 func processClusterIn(t *testing.T, dir string) *Cluster {
 	t.Helper()
 	return testCluster(t, 1, func(cfg *Config) {
@@ -39,7 +39,7 @@ func processClusterIn(t *testing.T, dir string) *Cluster {
 	})
 }
 
-// Real processes end to end: output, exit codes, kill, the lingering executor.
+// TestProcesses runs real processes and checks output, exit codes, kills and the lingering executor.
 func TestProcesses(t *testing.T) {
 	c := processCluster(t)
 	f := newFramework(t, c, "web").subscribe()
@@ -109,8 +109,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A cluster that is started again on its WorkDir has the agents, the tasks that
-// still run, the reservations and the updates nobody has acknowledged.
+// A cluster restarted in the same WorkDir recovers its agents, running tasks, reservations and unacknowledged updates.
 func TestClusterRestartOnWorkDir(t *testing.T) {
 	dir := t.TempDir()
 	c := processClusterIn(t, dir)
@@ -164,8 +163,8 @@ func TestClusterRestartOnWorkDir(t *testing.T) {
 	f.update("long", mesos.TASK_KILLED)
 }
 
-// An agent that is killed between TASK_STARTING and TASK_RUNNING, which takes long where an image is started, tells the
-// latter when it is back.
+// An agent that is killed between TASK_STARTING and TASK_RUNNING sends TASK_RUNNING after it restarts. That window is
+// long when an image is being started.
 func TestRunningIsToldAfterRestart(t *testing.T) {
 	dir := t.TempDir()
 	c := processClusterIn(t, dir)
@@ -208,8 +207,8 @@ func TestRunningIsToldAfterRestart(t *testing.T) {
 	allRun()
 }
 
-// A cluster of simulated agents that was killed is known again to its frameworks: the next one on its WorkDir has the
-// same agents with their reservations. The tasks are lost.
+// After a simulated cluster is killed, a new cluster in the same WorkDir has the same agents and reservations. The
+// tasks are lost.
 func TestSimulatedClusterRestartOnWorkDir(t *testing.T) {
 	killed, next := t.TempDir(), t.TempDir()
 	f := newFramework(t, testCluster(t, 2, func(cfg *Config) { cfg.WorkDir = killed }), "web").subscribe()
@@ -246,8 +245,8 @@ func TestSimulatedClusterRestartOnWorkDir(t *testing.T) {
 	f.update("lost", mesos.TASK_GONE)
 }
 
-// The process died after an agent was marked gone and before its tasks were killed: its successor has a new id and
-// ends what is left (Mesos tells an agent that is gone to shut down).
+// If the process dies after marking an agent as gone but before killing its tasks, the next agent gets a new ID and
+// kills them. Mesos likewise shuts down an agent that is marked as gone.
 func TestGoneAgentLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	c := processClusterIn(t, dir)
@@ -291,7 +290,7 @@ func TestGoneAgentLeavesNothing(t *testing.T) {
 	}
 }
 
-// Recording 25: a checkpointing framework hears nothing of a restarted agent.
+// Recording 25: an agent restart is invisible to a checkpointing framework.
 func TestAgentRestart(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) {
 		cfg.Simulated, cfg.Helper = nil, []string{os.Args[0], shimCommand}
@@ -309,8 +308,7 @@ func TestAgentRestart(t *testing.T) {
 	f.update("long", mesos.TASK_KILLED)
 }
 
-// Recording 13: the command executor keeps to the kill policy of the task, whatever
-// the one of the KILL call says.
+// Recording 13: the command executor uses the task's kill policy and ignores the one in the KILL call.
 func TestKillPolicyOfTheCallIsIgnored(t *testing.T) {
 	c := processCluster(t)
 	f := newFramework(t, c, "web").subscribe()
@@ -333,7 +331,7 @@ func TestKillPolicyOfTheCallIsIgnored(t *testing.T) {
 	}
 }
 
-// 33-operator-endpoints: the v1 API of an agent has the files of its sandboxes.
+// 33-operator-endpoints: an agent's v1 API serves sandbox files.
 func TestAgentOperatorAPI(t *testing.T) {
 	c := processCluster(t)
 	f := newFramework(t, c, "web").subscribe()
@@ -387,8 +385,8 @@ func TestAgentOperatorAPI(t *testing.T) {
 	}
 }
 
-// A default executor whose last task has ended goes away within a second. A group that comes meanwhile under its id is
-// handed to it and ends with it; one under another id runs.
+// A default executor exits within a second of its last task. A group launched with the same executor ID during that
+// time terminates with the executor. A group with a different ID runs.
 func TestGroupForAnEndingExecutor(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.Simulated, cfg.ExecutorExitDelay = nil, time.Hour })
 	f := newFramework(t, c, "web").subscribe()
@@ -409,7 +407,7 @@ func TestGroupForAnEndingExecutor(t *testing.T) {
 	f.update("c", mesos.TASK_RUNNING)
 }
 
-// The tasks of an agent that the next cluster does not have can be ended by it.
+// A restarted cluster can terminate the tasks of an agent that it no longer has.
 func TestRemovedAgentLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	c := processClusterIn(t, dir)
@@ -428,8 +426,8 @@ func TestRemovedAgentLeavesNothing(t *testing.T) {
 	}
 }
 
-// KillTasks gives a task its grace period until the context ends. The next cluster tells at once that it was killed,
-// and does not call it gone when it is asked before that.
+// KillTasks honors a task's grace period until the context expires. The next cluster immediately reports the task as
+// killed, and does not report it as gone if queried before that.
 func TestKillTasks(t *testing.T) {
 	dir := t.TempDir()
 	c := processClusterIn(t, dir)

@@ -62,8 +62,8 @@ func TestLifeOfATask(t *testing.T) {
 	}
 }
 
-// Recording 11: one update per task under way, re-sent unchanged until the right
-// acknowledgement; resources come back only after the terminal one.
+// Recording 11: each task has one update in flight, which is resent unchanged until it is acknowledged. Resources are
+// released only after the terminal update.
 func TestUpdatesAreResentUntilAcknowledged(t *testing.T) {
 	c := testCluster(t, 1, func(cfg *Config) { cfg.UpdateRetry = 30 * time.Millisecond })
 	f := newFramework(t, c, "web").subscribe()
@@ -160,7 +160,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// What is wrong with the content of FrameworkInfo is an ERROR event (recording 01).
+// An invalid FrameworkInfo produces an ERROR event (recording 01).
 func TestRefusedFrameworks(t *testing.T) {
 	c := testCluster(t, 0, nil)
 	web := "web"
@@ -201,7 +201,7 @@ func TestRefusedFrameworks(t *testing.T) {
 	}
 }
 
-// Recording 02: a second SUBSCRIBE wins; after TEARDOWN the id is refused.
+// Recording 02: a second SUBSCRIBE replaces the first. After TEARDOWN, the framework ID is rejected.
 func TestFailoverByID(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	a := newFramework(t, c, "web").subscribe()
@@ -232,7 +232,7 @@ func TestFailoverByID(t *testing.T) {
 	}
 }
 
-// Recording 04: filters hold an agent back, REVIVE lifts them at once.
+// Recording 04: a filter withholds an agent's offers, and REVIVE clears filters immediately.
 func TestDeclineReviveSuppress(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()
@@ -279,7 +279,7 @@ func (c *Cluster) waitRounds(t *testing.T, n uint64) {
 	}
 }
 
-// Recording 05 and 06: bad offers and bad tasks come as statuses of the master.
+// Recordings 05 and 06: the master reports invalid offers and tasks as status updates.
 func TestBadOffersAndTasks(t *testing.T) {
 	c := testCluster(t, 2, nil)
 	f := newFramework(t, c, "web").subscribe()

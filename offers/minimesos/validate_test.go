@@ -9,8 +9,8 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 )
 
-// What the master refuses beyond the recordings: rules of Mesos's src/common/resources.cpp, src/common/validation.cpp
-// and src/master/validation.cpp that a framework may break without noticing it against a lenient master.
+// TestInvalidTasks covers validation rules that the recordings do not, from Mesos's src/common/resources.cpp,
+// src/common/validation.cpp and src/master/validation.cpp. A lenient master would hide violations of these rules.
 func TestInvalidTasks(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()
@@ -151,7 +151,7 @@ func TestInvalidTasks(t *testing.T) {
 	}
 }
 
-// One resource in a wrong form spoils its whole operation; an executor that runs already must be named as it is.
+// One malformed resource invalidates its whole operation. A reference to a running executor must match it exactly.
 func TestInvalidOperations(t *testing.T) {
 	c := testCluster(t, 1, nil)
 	f := newFramework(t, c, "web").subscribe()

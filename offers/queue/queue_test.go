@@ -64,7 +64,7 @@ func TestRejectionCountsOncePerClass(t *testing.T) {
 	}
 }
 
-// TestRejectionWithoutReasons is D-11.
+// A rejection without reasons counts as an unfulfilled constraint (D-11).
 func TestRejectionWithoutReasons(t *testing.T) {
 	if no := rejectionOf(nil); !slices.Equal(no.raw, []uint8{uint8(offers.UnfulfilledConstraint)}) {
 		t.Error(no)

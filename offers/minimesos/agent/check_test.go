@@ -46,8 +46,8 @@ func portOf(t *testing.T, address string) uint32 {
 	return uint32(n)
 }
 
-// 22-health-checks: too many failures in a row give KILLING and KILLED with
-// healthy false; consecutive_failures 0 does so at the first.
+// 22-health-checks: too many consecutive failures produce KILLING and KILLED with healthy=false. With
+// consecutive_failures 0, the first failure does.
 func TestHealthKills(t *testing.T) {
 	cases := map[string]struct {
 		check *mesos.HealthCheck
@@ -81,8 +81,8 @@ func TestHealthKills(t *testing.T) {
 	})
 }
 
-// 22-health-checks: failures in the grace period are neither told nor counted;
-// a success is told when it changes something; KILL carries no health.
+// 22-health-checks: failures during the grace period are neither reported nor counted. A success is reported only if it
+// changes the health. Updates caused by KILL have no health field.
 func TestHealthGraceAndChanges(t *testing.T) {
 	var answer atomic.Int32
 	answer.Store(500)
@@ -119,7 +119,7 @@ func TestHealthGraceAndChanges(t *testing.T) {
 	answer.Store(399)
 	b.await("healthy", func() bool { return strings.Contains(lines(b.ofLocked("h")), "healthy=true") })
 	awaitCount(asked.Load() + 3)
-	answer.Store(404) // the grace period has ended with the success
+	answer.Store(404) // the first success ended the grace period
 	b.await("unhealthy", func() bool { return strings.Contains(lines(b.ofLocked("h")), "healthy=false") })
 	answer.Store(200)
 	b.await("healthy again", func() bool { return strings.HasSuffix(lines(b.ofLocked("h")), "healthy=true") })
@@ -127,7 +127,7 @@ func TestHealthGraceAndChanges(t *testing.T) {
 	b.await("end", func() bool { return strings.Contains(lines(b.ofLocked("h")), "KILLED") })
 	var got []string
 	for _, l := range strings.Split(b.describe("h"), "\n") {
-		if l != sick || got[len(got)-1] != sick { // the number of failures is a matter of time
+		if l != sick || got[len(got)-1] != sick { // the number of failures depends on timing
 			got = append(got, l)
 		}
 	}
@@ -145,15 +145,14 @@ func lines(all []mesos.TaskStatus) string {
 	return strings.Join(out, "\n")
 }
 
-// HTTPS with a certificate nobody knows and redirects count as healthy; TCP is
-// a connection.
+// An HTTPS check passes despite an untrusted certificate or a redirect. A TCP check only needs to connect.
 func TestHealthProtocols(t *testing.T) {
 	secure := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/" {
 			http.Redirect(w, r, "/there", http.StatusFound)
 		}
 	}))
-	secure.Config.ErrorLog = log.New(io.Discard, "", 0) // a TCP check is no handshake
+	secure.Config.ErrorLog = log.New(io.Discard, "", 0) // a TCP check causes a handshake error
 	secure.StartTLS()
 	defer secure.Close()
 	port := portOf(t, secure.Listener.Addr().String())
@@ -172,8 +171,8 @@ func TestHealthProtocols(t *testing.T) {
 	}
 }
 
-// 22-health-checks (chk, chkhttp, chktcp): the empty form in STARTING, first
-// RUNNING, KILLING and KILLED, only changes in between, and a check never kills.
+// 22-health-checks (chk, chkhttp, chktcp): the check status is empty in STARTING, the first RUNNING, KILLING and
+// KILLED. In between, only changes are reported. A check never kills a task.
 func TestChecks(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()

@@ -12,7 +12,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// How commands end, as recorded from Mesos (12-terminal-states).
+// Terminal statuses match those recorded from Mesos (12-terminal-states).
 func TestTerminalStatuses(t *testing.T) {
 	argv := func(value string, args ...string) *mesos.CommandInfo {
 		return &mesos.CommandInfo{Shell: ptr(false), Value: &value, Arguments: args}
@@ -47,8 +47,7 @@ func TestTerminalStatuses(t *testing.T) {
 	})
 }
 
-// Every status names executor and container; ids, address and pid are those of
-// 10-launch-ok.
+// Every status names the executor and container. The IDs, address and PID follow 10-launch-ok.
 func TestStatusDetails(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -106,7 +105,7 @@ func TestEnvironment(t *testing.T) {
 			t.Errorf("no line %q in%s", want, out)
 		}
 	}
-	// Mesos has none of them
+	// Mesos does not set these variables.
 	for _, foreign := range []string{"MESOS_TASK_ID", "MESOS_CONTAINER_ID", "MESOS_AGENT_ID", "MESOS_CONTAINER_IP"} {
 		if strings.Contains(out, "\n"+foreign+"=") {
 			t.Errorf("%s in%s", foreign, out)
@@ -117,7 +116,7 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// 13-kill and 13b: grace periods, own exit on SIGTERM, a second KILL.
+// 13-kill and 13b: TestKill covers grace periods, a task that exits on SIGTERM, and a repeated KILL.
 func TestKill(t *testing.T) {
 	const stubborn = "trap '' TERM; echo up; while true; do sleep .05; done"
 	bothModes(t, func(t *testing.T, cfg Config) {
@@ -188,9 +187,8 @@ func TestGracePeriods(t *testing.T) {
 	}
 }
 
-// Nothing of a task survives its end: neither children that ignore SIGTERM nor
-// background jobs of a command that has finished; with the shim not even those
-// in a session of their own.
+// No process outlives its task, including children that ignore SIGTERM and background jobs of a finished command. With
+// the shim, this also holds for processes in their own session.
 func TestNothingSurvives(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -223,7 +221,7 @@ func TestNothingSurvives(t *testing.T) {
 	})
 }
 
-// 12-terminal-states: what the agent refuses, and how it says so.
+// 12-terminal-states: the agent rejects invalid tasks with the recorded statuses.
 func TestRefusals(t *testing.T) {
 	docker := mesos.ContainerInfo_DOCKER.Enum()
 	mesosKind := mesos.ContainerInfo_MESOS.Enum()
@@ -266,7 +264,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// 06-invalid-tasks, b6: the command executor dies of a command without value.
+// 06-invalid-tasks, b6: the command executor crashes on a command without a value.
 func TestCommandWithoutValue(t *testing.T) {
 	b := newBench(t, Config{})
 	task := shellTask("novalue", "")
@@ -275,7 +273,7 @@ func TestCommandWithoutValue(t *testing.T) {
 	b.awaitEnd("novalue", starting, "FAILED agent EXECUTOR_TERMINATED 'Executor terminated'")
 }
 
-// 13-kill: a KILL that comes before the executor has the task leaves no other trace.
+// 13-kill: a KILL that arrives before the task reaches its executor produces no other status.
 func TestKillBeforeDelivery(t *testing.T) {
 	b := newBench(t, Config{ExecutorStartDelay: time.Hour})
 	b.agent.Launch(killingFramework(), shellTask("early", "sleep 1000"))
@@ -283,8 +281,7 @@ func TestKillBeforeDelivery(t *testing.T) {
 	b.awaitEnd("early", "KILLED agent TASK_KILLED_DURING_LAUNCH 'Killed before delivery to the executor'")
 }
 
-// A framework that is gone leaves no task to the next agent, even if the restart
-// comes at once.
+// Tasks of a framework that was shut down are not recovered, even if the agent restarts immediately.
 func TestShutdownThenRestart(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(framework(), shellTask("a", "sleep 1000"))
@@ -298,7 +295,7 @@ func TestShutdownThenRestart(t *testing.T) {
 	}
 }
 
-// An id that is in use drops the second task, not the first.
+// If a task ID is already in use, the second task is dropped and the first keeps running.
 func TestDuplicateID(t *testing.T) {
 	b := newBench(t, Config{})
 	b.agent.Launch(framework(), shellTask("a", "sleep 1000"))
@@ -321,7 +318,7 @@ func TestMaxCompletionTime(t *testing.T) {
 	b.awaitEnd("m", starting, running, "FAILED executor MAX_COMPLETION_TIME_REACHED 'Command terminated with signal Terminated'")
 }
 
-// Another user owns the sandbox and runs the command.
+// With user switching, the task's user owns the sandbox and runs the command.
 func TestSwitchUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user")

@@ -18,8 +18,8 @@ func customTask(id, executor, command string) mesos.TaskInfo {
 	return t
 }
 
-// 23-message-shutdown-custom-executor: FAILURE with the raw status, then every task
-// of the executor fails.
+// 23-message-shutdown-custom-executor: a FAILURE event with the raw exit status is sent, and then all the executor's
+// tasks fail.
 func TestCustomExecutorDies(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -45,7 +45,7 @@ func TestCustomExecutorDies(t *testing.T) {
 	})
 }
 
-// No executor can register here: each is killed when its time is over.
+// Custom executors cannot register with this agent, so each is killed when its registration timeout expires.
 func TestCustomExecutorNeverRegisters(t *testing.T) {
 	b := newBench(t, Config{ExecutorRegistrationTimeout: 300 * time.Millisecond})
 	b.agent.Launch(framework(), customTask("c", "cx", "trap '' TERM; sleep 1000"))
@@ -53,7 +53,7 @@ func TestCustomExecutorNeverRegisters(t *testing.T) {
 	b.awaitEnd("c", "FAILED agent EXECUTOR_REGISTRATION_TIMEOUT 'Executor did not register within 300ms'")
 }
 
-// A KILL comes before the delivery of any task to an executor that has not registered.
+// A task whose executor has not registered is always killed before delivery.
 func TestKillOfTaskOfCustomExecutor(t *testing.T) {
 	b := newBench(t, Config{})
 	b.agent.Launch(killingFramework(), customTask("c1", "cx", "echo up; sleep 1000"))

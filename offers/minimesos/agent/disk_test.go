@@ -16,7 +16,7 @@ func disk(mib float64) []mesos.Resource {
 		AllocationInfo: &mesos.Resource_AllocationInfo{Role: ptr("web")}}}
 }
 
-// 35-disk-limit: the status of a command task that uses too much.
+// 35-disk-limit: a command task that exceeds its disk limit gets the recorded status.
 func TestDiskQuota(t *testing.T) {
 	b := newBench(t, Config{DiskWatchInterval: 20 * time.Millisecond})
 	task := shellTask("du", "dd if=/dev/zero of=big bs=1M count=3 2>/dev/null; sleep 1000")
@@ -33,7 +33,7 @@ func TestDiskQuota(t *testing.T) {
 	}
 }
 
-// 35-disk-limit: executor and tasks of a group share one limit and end together.
+// 35-disk-limit: the executor and tasks of a group share one limit and terminate together.
 func TestDiskQuotaOfGroup(t *testing.T) {
 	b := newBench(t, Config{DiskWatchInterval: 20 * time.Millisecond})
 	greedy, other := shellTask("du", "dd if=/dev/zero of=big bs=1M count=6 2>/dev/null; sleep 1000"),
@@ -50,7 +50,7 @@ func TestDiskQuotaOfGroup(t *testing.T) {
 	}
 }
 
-// Volumes are links in the sandbox: what is behind them is not its size.
+// Volumes are symlinks in the sandbox, and their contents do not count toward its size.
 func TestDiskUsage(t *testing.T) {
 	dir, volume := t.TempDir(), t.TempDir()
 	for path, size := range map[string]int{filepath.Join(volume, "v"): 1 << 20, filepath.Join(dir, "f"): 64 << 10} {
@@ -66,7 +66,7 @@ func TestDiskUsage(t *testing.T) {
 	}
 }
 
-// awaitMatch waits for a last status that matches.
+// awaitMatch waits until a task's latest status matches the pattern.
 func (b *bench) awaitMatch(id, pattern string) {
 	b.t.Helper()
 	want := regexp.MustCompile("^" + pattern + "$")

@@ -9,7 +9,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// parameters are flags in the form key=value.
+// parameters converts key=value flags to Docker parameters.
 func parameters(flags ...string) []mesos.Parameter {
 	var out []mesos.Parameter
 	for _, flag := range flags {
@@ -30,7 +30,7 @@ func TestBadParameters(t *testing.T) {
 	}
 }
 
-// A container with these parameters needs disks and networks that not every machine has.
+// No container is started, because these parameters need disks and networks that not every machine has.
 func TestThrottleAndIPv6Parameters(t *testing.T) {
 	s := new(Agent).newContainerSpec(testImage)
 	if err := s.apply(parameters("device-read-bps=/dev/a:1k", "device-write-bps=/dev/b:2k", "device-read-iops=/dev/c:3",
@@ -44,7 +44,7 @@ func TestThrottleAndIPv6Parameters(t *testing.T) {
 	}
 }
 
-// A file of variables may be fetched, and other variables win over it.
+// An env file can be fetched, and variables that are set directly override it.
 func TestDockerEnvFile(t *testing.T) {
 	withDocker(t)
 	b, file := newBench(t, Config{}), filepath.Join(t.TempDir(), "variables")

@@ -16,7 +16,7 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// A part of a log: the parts of a long line have the same time.
+// logPart is a fragment of a container log. All fragments of a long line have the same timestamp.
 type logPart struct {
 	at   time.Time
 	text string
@@ -24,7 +24,7 @@ type logPart struct {
 
 func (p logPart) line() []byte { return []byte(p.at.Format(time.RFC3339Nano) + " " + p.text) }
 
-// logOf has short lines and long ones in three parts.
+// logOf returns a log with short lines and with long lines that are split into three parts.
 func logOf(lines int) (parts []logPart) {
 	for i := range lines {
 		at := time.Unix(1000, int64(i))
@@ -36,7 +36,7 @@ func logOf(lines int) (parts []logPart) {
 	return parts
 }
 
-// copyFrom copies as an agent does that asks Docker for all parts since the last one that it had.
+// copyFrom copies a log as the agent does, requesting all parts since the last one that it wrote.
 func copyFrom(t *testing.T, f *logFile, parts []logPart) {
 	t.Helper()
 	f.begin()
@@ -51,8 +51,8 @@ func copyFrom(t *testing.T, f *logFile, parts []logPart) {
 	}
 }
 
-// An agent that is killed at any moment leaves a file with which the next one goes on: nothing is lost or doubled, and
-// the two files never have more than twice the limit.
+// If an agent is killed at any point, the next agent resumes the log file without losing or duplicating output. The two
+// files together never exceed twice the limit.
 func TestLogFileGoesOn(t *testing.T) {
 	const limit = 40
 	parts := logOf(30)
@@ -62,7 +62,7 @@ func TestLogFileGoesOn(t *testing.T) {
 			save := func(p logPosition) { begin = p }
 			first := &logFile{path: path, limit: limit, save: save}
 			copyFrom(t, first, parts[:cut/2])
-			copyFrom(t, first, parts[:cut]) // the daemon was away
+			copyFrom(t, first, parts[:cut]) // the daemon was unavailable
 			first.close()
 			st, err := os.Stat(path)
 			switch {
@@ -92,7 +92,7 @@ func TestLogFileGoesOn(t *testing.T) {
 	}
 }
 
-// checkLog wants the end of the log in the two files, at least as much as one of them holds.
+// checkLog checks that the two files hold the tail of the log, and at least one full file's worth of it.
 func checkLog(t *testing.T, path string, parts []logPart, limit int, what string) {
 	t.Helper()
 	all := ""
@@ -110,7 +110,7 @@ func checkLog(t *testing.T, path string, parts []logPart, limit int, what string
 	}
 }
 
-// The log of a terminal has no headers, so its parts are known by their length.
+// A terminal's log has no frame headers, so partial lines are recognized by their length.
 func TestLogOfTerminal(t *testing.T) {
 	const at = "2026-01-02T03:04:05.000000006Z "
 	long := strings.Repeat("x", maxLogPart)
@@ -126,7 +126,7 @@ func TestLogOfTerminal(t *testing.T) {
 	}
 }
 
-// An agent goes on with a file whose first lines Docker's log has dropped.
+// An agent can resume a log file after Docker has dropped the first lines from its own log.
 func TestLogFileGoesOnInShortenedLog(t *testing.T) {
 	const limit = 1000
 	path, stored, parts := filepath.Join(t.TempDir(), "stdout"), logPosition{}, logOf(300)
@@ -144,7 +144,7 @@ func TestLogFileGoesOnInShortenedLog(t *testing.T) {
 	}
 }
 
-// At the end of a container its log is read once more only if the follower has missed something.
+// When a container exits, its log is read again only if the follower missed some output.
 func TestLogIsReadOnce(t *testing.T) {
 	one, two := string(logPart{time.Unix(1, 0), "one\n"}.line()), string(logPart{time.Unix(2, 0), "two\n"}.line())
 	for followed, want := range map[string]int32{one + two: 0, one: 1} {

@@ -61,7 +61,7 @@ func startRegistry(t *testing.T) string {
 	}
 }
 
-// Images are pulled when they are missing or the task wants it, with the credentials that it brings.
+// An image is pulled with the task's credentials if it is missing or the task forces a pull.
 func TestDockerPull(t *testing.T) {
 	docker := withDocker(t)
 	server := startRegistry(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/docker/client"
 )
 
-// A daemon that learns of the lack of memory after the exit tells of it in an event alone. A real one does so too
-// seldom for a test.
+// If the daemon detects an out-of-memory kill after the exit, it reports it only as an event. This is too rare to test
+// with a real daemon.
 func TestLateOutOfMemory(t *testing.T) {
 	const oom = `{"Type": "container", "Action": "oom"}`
 	for name, c := range map[string]struct {

@@ -21,13 +21,13 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// testImage has nothing but busybox.
+// testImage contains only busybox.
 const testImage = "minimesos-test:1"
 
-// makeImage makes testImage once, of the busybox of this machine.
+// makeImage builds testImage once from the host's busybox binary.
 var makeImage = sync.OnceValue(func() error { return importImage(testImage) })
 
-// importImage makes an image with the given changes, which are lines of a Dockerfile.
+// importImage builds an image and applies the given Dockerfile instructions.
 func importImage(name string, changes ...string) error {
 	busybox, err := os.ReadFile("/bin/busybox")
 	if err != nil {
@@ -57,8 +57,7 @@ func importImage(name string, changes ...string) error {
 	return err
 }
 
-// withDocker is a client of the Docker daemon that the tests may use: .ci/docker starts one. Without it they are
-// skipped.
+// withDocker returns a client for the Docker daemon started by .ci/docker, or skips the test if there is none.
 func withDocker(t *testing.T) *client.Client {
 	t.Helper()
 	docker, err := newDocker()
@@ -78,7 +77,7 @@ func withDocker(t *testing.T) *client.Client {
 	return docker
 }
 
-// containersOf lists the containers that an agent has made.
+// containersOf lists the containers that an agent has created.
 func containersOf(t *testing.T, docker *client.Client, workDir string) []container.Summary {
 	t.Helper()
 	list, err := docker.ContainerList(context.Background(), container.ListOptions{All: true,
@@ -96,7 +95,7 @@ func dockerTask(id, command string) mesos.TaskInfo {
 	return task
 }
 
-// imageTask runs an image by the Mesos containerizer.
+// imageTask returns a task that runs an image with the Mesos containerizer.
 func imageTask(id, command string) mesos.TaskInfo {
 	task := shellTask(id, command)
 	task.Container = &mesos.ContainerInfo{Type: mesos.ContainerInfo_MESOS.Enum(), Mesos: &mesos.ContainerInfo_MesosInfo{
@@ -111,7 +110,8 @@ func scalar(name string, v float64) mesos.Resource {
 const noDocker = " (this agent has no Docker: Cannot connect to the Docker daemon at unix:///nonexistent. " +
 	"Is the docker daemon running?)'"
 
-// Without a daemon the end is that of a Mesos that has no Docker containerizer, and says why.
+// Without a daemon, the task fails as on a Mesos agent without the Docker containerizer, and the status gives the
+// reason.
 func TestWithoutDocker(t *testing.T) {
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent")
 	b := newBench(t, Config{})
@@ -127,7 +127,7 @@ func TestWithoutDocker(t *testing.T) {
 	}
 }
 
-// Containers run to their end, their output is in the sandbox, and nothing is left of them.
+// Containers run to completion, their output is in the sandbox, and they are removed afterward.
 func TestDockerEnds(t *testing.T) {
 	docker := withDocker(t)
 	bothModes(t, func(t *testing.T, cfg Config) {
@@ -158,7 +158,7 @@ func TestDockerEnds(t *testing.T) {
 	})
 }
 
-// When a container cannot start, the task says why in the words of Docker.
+// If a container cannot start, the task status contains Docker's error message.
 func TestDockerRefusals(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, Config{})
@@ -209,8 +209,8 @@ func TestDockerRefusals(t *testing.T) {
 	}
 }
 
-// A container that needs more memory than it may have is killed, and the status says so. One of Docker may survive the
-// process that the kernel has killed, one of Mesos does not.
+// A container that exceeds its memory limit is killed, and the status gives that reason. A Docker container may survive
+// the kernel killing one of its processes, but a Mesos container does not.
 func TestDockerMemoryLimit(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, Config{})
@@ -227,7 +227,7 @@ func TestDockerMemoryLimit(t *testing.T) {
 	}
 }
 
-// Health checks go to the container: commands run inside, connections go to its own address, which the status has.
+// Command checks run inside the container. Network checks connect to the container's address, which is in the status.
 func TestDockerChecks(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, Config{})
@@ -257,8 +257,8 @@ func TestDockerChecks(t *testing.T) {
 		"KILLED executor 'Container exited with status 137' healthy=false")
 }
 
-// Containers outlive their agent. The next one finds them with their address, goes on with their output where the last
-// one stopped, and reports those that ended meanwhile.
+// Containers outlive their agent. The next agent recovers them with their addresses, resumes copying their output, and
+// reports those that exited in the meantime.
 func TestDockerRecover(t *testing.T) {
 	docker := withDocker(t)
 	b := newBench(t, withShim(t))
@@ -303,7 +303,7 @@ func TestDockerRecover(t *testing.T) {
 	}
 }
 
-// The containers of an agent that was killed and kept no checkpoints are removed by the next one.
+// If an agent without checkpoints is killed, the next agent removes its containers.
 func TestDockerOrphans(t *testing.T) {
 	docker := withDocker(t)
 	dir := t.TempDir()
@@ -356,8 +356,7 @@ func killDaemon(t *testing.T) {
 	killProcess(t, number)
 }
 
-// An agent that returns before the daemon does knows its containers all the same: their address and how to read their
-// output.
+// An agent that restarts before the daemon still recovers its containers' addresses and can read their output.
 func TestDockerAgentReturnsFirst(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, withShim(t))
@@ -386,7 +385,7 @@ func TestDockerAgentReturnsFirst(t *testing.T) {
 	next.awaitEnd("tty", killing, "KILLED executor 'Container exited with status 137'")
 }
 
-// A container goes on when the daemon is killed and started again, and a kill in between reaches it.
+// A container survives a daemon restart, and a kill requested during the outage still reaches it.
 func TestDockerDaemonRestarts(t *testing.T) {
 	docker := withDocker(t)
 	b := newBench(t, Config{})
@@ -404,7 +403,7 @@ func TestDockerDaemonRestarts(t *testing.T) {
 	b.awaitEnd("goes on", starting, running, killing, "KILLED executor 'Container exited with status 137'")
 }
 
-// The output files of a container are bounded: a full one is kept, older output is dropped.
+// A container's output files are rotated. One full file is kept and older output is dropped.
 func TestDockerLogs(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, Config{})
@@ -435,7 +434,7 @@ func TestDockerLogs(t *testing.T) {
 	}
 }
 
-// What a container puts in the place of its output files reaches no file of the host and holds nothing up.
+// A container that replaces its output files can neither overwrite host files nor block the agent.
 func TestDockerReplacedOutput(t *testing.T) {
 	withDocker(t)
 	b, victim := newBench(t, Config{}), filepath.Join(t.TempDir(), "victim")
@@ -450,8 +449,7 @@ func TestDockerReplacedOutput(t *testing.T) {
 	}
 }
 
-// The output of a container reaches the sandbox as it was written, whatever log Docker is told to keep, and Docker's
-// own log has a bound.
+// A container's output reaches the sandbox unchanged with any Docker log driver, and Docker's own log has a size limit.
 func TestDockerOutput(t *testing.T) {
 	docker := withDocker(t)
 	b := newBench(t, Config{})
@@ -482,7 +480,7 @@ func TestDockerSignalsChildren(t *testing.T) {
 	b.awaitEnd("m", starting, running, killing, "KILLED executor 'Command exited with status 5'")
 }
 
-// A check comes from within the network of the container, so it finds a server that listens on the loopback address.
+// A check runs in the container's network namespace, so it can reach a server on the loopback address.
 func TestDockerChecksLoopback(t *testing.T) {
 	withDocker(t)
 	if os.Getenv("DOCKER_TESTS_DIR") == "" {
@@ -504,7 +502,7 @@ func TestDockerChecksLoopback(t *testing.T) {
 	})
 }
 
-// A colon in a path is no separator.
+// A colon in a path is not treated as a separator.
 func TestDockerColonInPath(t *testing.T) {
 	withDocker(t)
 	b := newBench(t, Config{WorkDir: filepath.Join(t.TempDir(), "a:b")})

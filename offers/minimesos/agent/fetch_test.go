@@ -15,7 +15,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// hangingServer answers no request until the test ends.
+// hangingServer starts a server that does not respond until the test finishes.
 func hangingServer(t *testing.T) string {
 	t.Helper()
 	end := make(chan struct{})
@@ -29,7 +29,7 @@ func hangingServer(t *testing.T) string {
 	return srv.URL + "/file"
 }
 
-// All archive forms, local and over HTTP, with their flags.
+// TestFetch covers all archive formats and fetch options, for local files and over HTTP.
 func TestFetch(t *testing.T) {
 	src := t.TempDir()
 	if err := os.MkdirAll(filepath.Join(src, "d"), 0o755); err != nil {
@@ -125,8 +125,7 @@ func writeZip(t *testing.T, path, name, text string) {
 	}
 }
 
-// What cannot be fetched ends the task before TASK_STARTING, and its stderr
-// says why (12, badfetch).
+// A failed fetch terminates the task before TASK_STARTING, and the task's stderr gives the reason (12, badfetch).
 func TestFetchFailures(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()
@@ -231,7 +230,7 @@ func TestKilledBeforeDelivery(t *testing.T) {
 	b.awaitEnd("early", "KILLED agent TASK_KILLED_DURING_LAUNCH 'Killed before delivery to the executor'")
 }
 
-// K-10: the fetcher as a program leaves files that every user can read, also where the archive says otherwise.
+// K-10: the standalone fetcher makes files readable by all users, regardless of the modes in the archive.
 func TestFetchMain(t *testing.T) {
 	src, box := t.TempDir(), t.TempDir()
 	if err := os.MkdirAll(filepath.Join(src, "d"), 0o700); err != nil {

@@ -36,7 +36,7 @@ func (b *bench) awaitDone(want ...string) {
 	}
 }
 
-// 21-task-groups: a group with a shared volume in which all finish.
+// 21-task-groups: all tasks of a group with a shared volume finish.
 func TestGroupFinishes(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -73,7 +73,7 @@ func TestGroupFinishes(t *testing.T) {
 	})
 }
 
-// 21-task-groups: one fails, the others are killed.
+// 21-task-groups: when one task fails, the others are killed.
 func TestGroupDiesTogether(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -90,7 +90,7 @@ func TestGroupDiesTogether(t *testing.T) {
 	})
 }
 
-// 21-task-groups: a clean end leaves the others alone, KILL of one ends all.
+// 21-task-groups: a task that finishes does not affect the others, but killing one task kills them all.
 func TestGroupKill(t *testing.T) {
 	b := newBench(t, Config{})
 	b.agent.LaunchGroup(killingFramework(), defaultExecutor("ex-3"), []mesos.TaskInfo{
@@ -119,8 +119,8 @@ func TestGroupFetchFailure(t *testing.T) {
 	b.awaitDone("ex-5:0")
 }
 
-// A task of a group whose command has no value and no image runs, for a moment, says why it ends and takes the group
-// with it; the command executor dies of the same (TestCommandWithoutValue).
+// A group task with neither a command value nor an image runs briefly, prints the reason, and terminates the group. The
+// command executor crashes on the same input (TestCommandWithoutValue).
 func TestGroupWithoutValue(t *testing.T) {
 	for shell, why := range map[bool]string{true: "Shell command is not specified\n",
 		false: "Executable path is not specified\n"} {
@@ -137,7 +137,7 @@ func TestGroupWithoutValue(t *testing.T) {
 	}
 }
 
-// A task of a group finds its sandbox, its address and its role, and nothing of the executor's.
+// A group task's environment has its own sandbox, address and role, and none of the executor's variables.
 func TestEnvironmentOfGroup(t *testing.T) {
 	b := newBench(t, Config{})
 	b.agent.LaunchGroup(framework(), defaultExecutor("ex"),
@@ -150,8 +150,7 @@ func TestEnvironmentOfGroup(t *testing.T) {
 	}
 }
 
-// 21b: a second group in an executor that runs is not killed with the first,
-// and the executor ends once.
+// 21b: a second group in a running executor is not killed with the first, and the executor terminates only once.
 func TestTwoGroupsInOneExecutor(t *testing.T) {
 	b := newBench(t, Config{})
 	b.agent.LaunchGroup(killingFramework(), defaultExecutor("ex"), []mesos.TaskInfo{shellTask("a", "sleep 1000")})
@@ -171,8 +170,8 @@ func TestTwoGroupsInOneExecutor(t *testing.T) {
 	b.awaitDone("ex:0")
 }
 
-// 21-task-groups (ex-15): a failing health check ends the group; healthy false
-// is in the last statuses of all its tasks.
+// 21-task-groups (ex-15): a failing health check terminates the group. The final statuses of all its tasks have
+// healthy=false.
 func TestGroupHealth(t *testing.T) {
 	b := newBench(t, Config{})
 	sick := shellTask("g15.a", "sleep 1000")
@@ -236,7 +235,7 @@ func TestPersistentVolumes(t *testing.T) {
 	}
 }
 
-// Volumes of the host and within the sandbox, and those that are impossible.
+// TestVolumes covers host volumes, sandbox volumes and invalid volumes.
 func TestVolumes(t *testing.T) {
 	host := t.TempDir()
 	if err := os.WriteFile(filepath.Join(host, "f"), []byte("of the host\n"), 0o644); err != nil {
@@ -247,7 +246,7 @@ func TestVolumes(t *testing.T) {
 	}
 	cases := map[string]struct {
 		volume mesos.Volume
-		want   string // empty: works
+		want   string // empty on success
 	}{
 		"relative": {vol("in/side", host), ""},
 		"same":     {vol(host, host), ""},
@@ -276,7 +275,7 @@ func TestVolumes(t *testing.T) {
 	}
 }
 
-// A group is killed before its delivery as a whole, and its executor ends.
+// A kill before delivery terminates the whole group and its executor.
 func TestGroupKilledWhileFetching(t *testing.T) {
 	b := newBench(t, Config{})
 	slow := shellTask("slow", "true")
@@ -291,8 +290,8 @@ func TestGroupKilledWhileFetching(t *testing.T) {
 	b.awaitDone("ex:0")
 }
 
-// An executor whose sandbox cannot be made drops all tasks and is reported as
-// ended all the same, for its resources are held until then.
+// If an executor's sandbox cannot be created, its tasks are dropped. The executor is still reported as terminated,
+// which releases its resources.
 func TestGroupDropped(t *testing.T) {
 	b := newBench(t, Config{})
 	ex := defaultExecutor("ex")

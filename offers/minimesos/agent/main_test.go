@@ -30,14 +30,14 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == agentCommand {
 		os.Exit(doomedAgent(os.Args[2], os.Args[3:]))
 	}
-	// Under nohup this process ignores SIGHUP, and so would the tasks that are its children; what is caught is not
-	// passed on.
+	// Under nohup, this process ignores SIGHUP and child tasks would inherit that. A handled signal is reset in
+	// children.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	os.Exit(m.Run())
 }
 
-// doomedAgent is an agent process that launches two tasks, tells their
-// statuses on stdout and waits to be killed. With images it launches those in containers, and has no helper.
+// doomedAgent runs an agent that launches two tasks, prints their statuses and waits to be killed. If images are given,
+// it launches them in containers and does not use the shim.
 func doomedAgent(workDir string, images []string) int {
 	emit := func(_ string, st mesos.TaskStatus) { fmt.Println(st.TaskID.Value, line(st)) }
 	cfg := Config{AgentID: "agent-S0", WorkDir: workDir, Helper: []string{os.Args[0], shimCommand}}
@@ -59,7 +59,7 @@ func doomedAgent(workDir string, images []string) int {
 	select {}
 }
 
-// bench is an agent under test with all it has emitted.
+// bench is an agent under test and the events that it has emitted.
 type bench struct {
 	t     *testing.T
 	agent *Agent
@@ -94,7 +94,7 @@ func newBench(t *testing.T, cfg Config) *bench {
 	return b
 }
 
-// withShim is a configuration in which tasks outlive the agent.
+// withShim returns a Config in which tasks outlive the agent.
 func withShim(t *testing.T) Config {
 	t.Helper()
 	exe, err := os.Executable()
@@ -139,7 +139,7 @@ func (b *bench) await(what string, cond func() bool) {
 	}
 }
 
-// line is a status in one line, without what differs from run to run.
+// line formats a status as one line, omitting values that vary between runs.
 func line(st mesos.TaskStatus) string {
 	parts := []string{strings.TrimPrefix(st.GetState().String(), "TASK_"),
 		strings.ToLower(strings.TrimPrefix(st.GetSource().String(), "SOURCE_"))}
@@ -167,7 +167,7 @@ func line(st mesos.TaskStatus) string {
 	return strings.Join(parts, " ")
 }
 
-// of returns the statuses of one task; empty: of all.
+// of returns the statuses of one task, or of all tasks if id is empty.
 func (b *bench) of(id string) []mesos.TaskStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -204,7 +204,7 @@ func isTerminal(s mesos.TaskState) bool {
 	return true
 }
 
-// awaitState waits until the last status of the task is of that state.
+// awaitState waits until the task's latest status has the given state.
 func (b *bench) awaitState(id string, want mesos.TaskState) mesos.TaskStatus {
 	b.t.Helper()
 	var last mesos.TaskStatus
@@ -266,7 +266,7 @@ func framework(caps ...mesos.FrameworkInfo_Capability_Type) mesos.FrameworkInfo 
 	return fw
 }
 
-// killingFramework knows TASK_KILLING.
+// killingFramework returns a framework with the TASK_KILLING_STATE capability.
 func killingFramework() mesos.FrameworkInfo {
 	return framework(mesos.FrameworkInfo_Capability_TASK_KILLING_STATE)
 }
@@ -314,7 +314,7 @@ func processesOf(dir string) []int {
 	return out
 }
 
-// run runs a tool of the system.
+// run runs an external command.
 func run(t *testing.T, dir, name string, args ...string) {
 	t.Helper()
 	cmd := exec.Command(name, args...)

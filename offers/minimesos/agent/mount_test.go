@@ -9,8 +9,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// absolutePathRefused is what comes of the volume /somewhere-else; agents that are
-// not root refuse every absolute path.
+// absolutePathRefused is the expected error for the volume /somewhere-else. Agents that do not run as root reject every
+// absolute path.
 var absolutePathRefused = func() string {
 	if canMount() {
 		return "volume /somewhere-else: mount point '/somewhere-else' is an absolute path. It must exist if the container shares the host filesystem"
@@ -18,8 +18,7 @@ var absolutePathRefused = func() string {
 	return "volume /somewhere-else: an absolute container path needs a file system of its own, which only an agent that runs as root can give to tasks"
 }()
 
-// Volumes with absolute container paths are mounted for the task and its checks
-// alone, whoever else looks at the same place.
+// A volume with an absolute container path is mounted only for the task and its checks. Other processes do not see it.
 func TestAbsoluteContainerPath(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -67,7 +66,7 @@ func TestAbsoluteContainerPath(t *testing.T) {
 	})
 }
 
-// What stops a user on the way to a sandbox: the first directory that neither it nor its groups nor others may enter.
+// TestStoppedAt checks the search for the first directory on the path to a sandbox that a user may not enter.
 func TestStoppedAt(t *testing.T) {
 	top := t.TempDir()
 	open := filepath.Join(top, "open")
@@ -88,13 +87,13 @@ func TestStoppedAt(t *testing.T) {
 		who  account
 		want string
 	}{
-		{0o700, account{}, ""}, // stays who it is
+		{0o700, account{}, ""}, // the user is not switched
 		{0o755, account{change: true, uid: stranger, gid: stranger}, ""},
 		{0o711, account{change: true, uid: stranger, gid: stranger}, ""},
 		{0o700, account{change: true, uid: stranger, gid: stranger}, private},
 		{0o710, account{change: true, uid: stranger, gid: group}, ""},
 		{0o710, account{change: true, uid: stranger, gid: stranger, groups: []uint32{group}}, ""},
-		// as the kernel: the group's bits count alone
+		// As in the kernel, only the group bits apply to a group member.
 		{0o701, account{change: true, uid: stranger, gid: group}, private},
 		{0o700, account{change: true, uid: me, gid: stranger}, ""},
 	} {

@@ -15,8 +15,7 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 )
 
-// restart ends the agent as a restart does and starts the next one on the same
-// directory.
+// restart stops the agent without killing its tasks and starts a new agent in the same directory.
 func (b *bench) restart(between func()) (*bench, []RunningTask) {
 	b.t.Helper()
 	if err := b.agent.Close(false); err != nil {
@@ -34,7 +33,7 @@ func (b *bench) restart(between func()) (*bench, []RunningTask) {
 	return next, slices.DeleteFunc(found, func(t RunningTask) bool { return t.Ended })
 }
 
-// endsOnFile is a command that ends with the status in a file once it is there.
+// endsOnFile returns a command that waits for a file and exits with the code that the file contains.
 func endsOnFile(path string) string {
 	return "echo up; while ! [ -s '" + path + "' ]; do sleep .02; done; exit $(cat '" + path + "')"
 }
@@ -49,7 +48,7 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// awaitExitRecord waits until the shim of a task has written how it ended.
+// awaitExitRecord waits until a task's shim has recorded its exit status.
 func awaitExitRecord(t *testing.T, b *bench, containerID string) {
 	t.Helper()
 	path := filepath.Join(b.agent.checkpointRoot(), containerID, exitFile)
@@ -61,8 +60,8 @@ func awaitExitRecord(t *testing.T, b *bench, containerID string) {
 	t.Fatal("no exit record")
 }
 
-// 25-agent-restart: what runs goes on and can be killed; what ended meanwhile
-// is reported afterwards; nothing is told twice.
+// 25-agent-restart: running tasks survive and can be killed. Tasks that exited during the restart are reported
+// afterward. No status is sent twice.
 func TestRecover(t *testing.T) {
 	dir := t.TempDir()
 	b := newBench(t, withShim(t))
@@ -132,8 +131,8 @@ func awaitEmpty(t *testing.T, dir string) {
 	}
 }
 
-// 25-agent-restart (kill -9): the tasks of an agent process that is killed go
-// on; the next one finds the one and reports the end of the other.
+// 25-agent-restart (kill -9): tasks survive when the agent process is killed. The next agent recovers one task and
+// reports that the other has exited.
 func TestAgentCrash(t *testing.T) {
 	cfg := withShim(t)
 	cfg.WorkDir = t.TempDir()
@@ -168,8 +167,8 @@ func TestAgentCrash(t *testing.T) {
 	}
 }
 
-// A kill whose grace period is over while the agent is away is finished by the
-// next one, without a second TASK_KILLING.
+// If a kill's grace period expires while the agent is down, the next agent completes the kill without a second
+// TASK_KILLING.
 func TestRecoverKilling(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(killingFramework(), shellTask("k", "trap '' TERM; echo up; while true; do sleep .05; done"))
@@ -194,8 +193,7 @@ func TestRecoverKilling(t *testing.T) {
 	next.awaitEnd("k", killed9)
 }
 
-// A group stays a group: when one of it failed while the agent was away, the
-// others are killed and the executor ends.
+// If one task of a group failed while the agent was down, the others are killed and the executor terminates.
 func TestRecoverGroup(t *testing.T) {
 	flag := filepath.Join(t.TempDir(), "flag")
 	b := newBench(t, withShim(t))
@@ -219,8 +217,7 @@ func TestRecoverGroup(t *testing.T) {
 	}
 }
 
-// A task that the earlier agent had accepted but not started is reported, and
-// a shim that comes late does not start it any more.
+// A task that the previous agent accepted but did not start is reported, and a late shim does not start it.
 func TestRecoverNotStarted(t *testing.T) {
 	b := newBench(t, withShim(t))
 	task := shellTask("slow", "touch ran")
@@ -246,7 +243,7 @@ func TestRecoverNotStarted(t *testing.T) {
 	}
 }
 
-// Tasks of an earlier agent id are killed in silence.
+// Tasks that belong to a previous agent ID are killed without status updates.
 func TestRecoverOtherAgentID(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(killingFramework(), shellTask("old", "sleep 1000"))
@@ -263,8 +260,7 @@ func TestRecoverOtherAgentID(t *testing.T) {
 	}
 }
 
-// 12-terminal-states (exkill): the executor, here the shim, is killed. Its task
-// ends with it.
+// 12-terminal-states (exkill): killing the executor, which is the shim here, terminates its task.
 func TestExecutorKilled(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(killingFramework(), shellTask("exkill", "echo $$; sleep 1000"))
@@ -281,7 +277,7 @@ func TestExecutorKilled(t *testing.T) {
 	}
 }
 
-// A pid that belongs to another process by now is not touched.
+// A PID that has been reused by another process is not signaled.
 func TestPidReuse(t *testing.T) {
 	id, err := startProcess(processSpec{Path: "/bin/sleep", Args: []string{"sleep", "1000"}, Dir: "/",
 		Env: []string{"PATH=/bin"}})
@@ -312,7 +308,7 @@ func TestPidReuse(t *testing.T) {
 	}
 }
 
-// Close(true) leaves neither processes nor goroutines, and tells nothing.
+// Close(true) leaves no processes or goroutines and sends no status updates.
 func TestCloseKills(t *testing.T) {
 	bothModes(t, func(t *testing.T, cfg Config) {
 		b := newBench(t, cfg)
@@ -349,7 +345,7 @@ func TestCloseKills(t *testing.T) {
 	})
 }
 
-// ShutdownFramework ends the tasks of one framework only, in silence.
+// ShutdownFramework terminates only that framework's tasks and sends no status updates.
 func TestShutdownFramework(t *testing.T) {
 	b := newBench(t, Config{})
 	other := framework()
@@ -378,7 +374,7 @@ func TestShutdownFramework(t *testing.T) {
 	}
 }
 
-// A checkpoint that cannot be read costs its task, and no other.
+// An unreadable checkpoint affects only its own task.
 func TestRecoverUnreadable(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(framework(), shellTask("good", "sleep 1000"))
@@ -398,7 +394,7 @@ func TestRecoverUnreadable(t *testing.T) {
 	}
 }
 
-// The sandboxes of tasks that have ended are found again after a restart.
+// The sandboxes of terminated tasks are found again after a restart.
 func TestRecoverSandboxes(t *testing.T) {
 	b := newBench(t, withShim(t))
 	b.agent.Launch(framework(), shellTask("c", "echo out"))
@@ -453,7 +449,8 @@ func TestOldSandboxes(t *testing.T) {
 	}
 }
 
-// A task that has ended while no agent ran is known until its end is told, or the master would call it gone before.
+// A task that exited while the agent was down stays known until its exit is reported. Otherwise the master would report
+// it as gone first.
 func TestRecoverKnowsEnded(t *testing.T) {
 	b, flag := newBench(t, withShim(t)), filepath.Join(t.TempDir(), "flag")
 	b.agent.Launch(killingFramework(), shellTask("ends", endsOnFile(flag)))
