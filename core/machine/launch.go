@@ -17,7 +17,6 @@ func (m *Machine) receive(c *connection, list []offers.Offer) {
 
 // settleOffers matches the held offers, and accepts or declines them. The offers of an unconfirmed master are declined.
 func (m *Machine) settleOffers() {
-	m.queue.DeclineLate()
 	undecided := false
 	for _, c := range m.connections {
 		c.match.Compat = m.st.CompatVersion()
@@ -29,6 +28,7 @@ func (m *Machine) settleOffers() {
 		return
 	}
 	m.queue.Match()
+	m.queue.DeclineLate()
 	if at := m.queue.PublishStats(); at != 0 {
 		m.timers.ensure(timerPublishStats, "", at)
 	}

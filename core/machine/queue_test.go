@@ -170,8 +170,7 @@ func TestWhoCounts(t *testing.T) {
 	}
 }
 
-// TestOfferOrder checks that offers are used in order of arrival, dropped when rescinded, and declined with the short
-// filter when held too long (D-13).
+// TestOfferOrder checks that offers are used in order of arrival, and that a rescinded offer is dropped (D-13).
 func TestOfferOrder(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","instances":1}`)
@@ -188,12 +187,26 @@ func TestOfferOrder(t *testing.T) {
 	if len(calls[offers.Accept](b))+len(calls[offers.Decline](b)) > 0 { // I8
 		t.Errorf("a rescinded offer is answered: %+v", b.Calls)
 	}
-	late := r.offerOf("d")
-	b = &Batch{}
-	r.m.Step(r.now, EngineEvent{Event: offers.Received{Offers: []offers.Offer{late}}}, b)
-	r.m.Settle(r.now+3000, b)
-	if d := calls[offers.Decline](b); len(d) != 1 || d[0].RefuseSeconds != nil {
-		t.Errorf("%+v", b.Calls)
+}
+
+// TestLateOfferIsMatched checks that an offer is used even if it arrived during a commit that outlasted the timeout,
+// and even if the next batches have no room for it.
+func TestLateOfferIsMatched(t *testing.T) {
+	for name, maxRows := range map[string]int{"slow commit": 1000, "slow commit and full batch": 1} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, func(c *Config) { c.MaxRows = maxRows })
+			r.put(`{"id":"/web","instances":1}`)
+			b := &Batch{}
+			r.m.Step(r.now, EngineEvent{Event: offers.Received{Offers: []offers.Offer{r.offerOf("a")}}}, b)
+			r.m.st.PutGroup(&core.Group{ID: "/filler"})
+			for more := true; more; more = r.m.Pending() {
+				r.now += 4000
+				r.m.Settle(r.now, b)
+			}
+			if len(calls[offers.Accept](b)) != 1 || len(calls[offers.Decline](b)) != 0 {
+				t.Errorf("calls = %+v, want the offer to be accepted", b.Calls)
+			}
+		})
 	}
 }
 

@@ -16,6 +16,7 @@ type heldOffer struct {
 	config             *offers.Config
 	offer              *offers.Offer
 	number             uint64   // sequence number in order of arrival
+	matched            bool     // Match has tried the waiting specs on it at least once
 	reservationsServed bool     // matchReservations has processed the offer
 	cleanupOnly        bool     // the offer is used only to release reservations
 	reserved           []string // IDs of this framework's reservations in the offer
@@ -109,12 +110,18 @@ func (q *Queue) SetDrained(agentID string, drained bool) {
 
 // DeclineLate declines the offers that have exceeded the offer timeout because batches were full. It uses the default
 // filter, which is short, so that the resources are offered again soon.
+// It keeps an offer until Match has tried it once, because otherwise nothing would be launched while every commit
+// outlasts the timeout.
 func (q *Queue) DeclineLate() {
 	var late []*heldOffer
-	limit := core.Timestamp(q.cfg.OfferTimeoutMs)
-	for ; len(q.held) > 0 && q.planner.Now() >= q.held[0].offer.ReceivedAt+limit; q.held = q.held[1:] {
-		late = append(late, q.held[0])
-	}
+	receivedBy := q.planner.Now() - core.Timestamp(q.cfg.OfferTimeoutMs)
+	q.held = slices.DeleteFunc(q.held, func(s *heldOffer) bool {
+		isLate := s.matched && s.offer.ReceivedAt <= receivedBy
+		if isLate {
+			late = append(late, s)
+		}
+		return isLate
+	})
 	q.decline(late, nil)
 }
 

@@ -29,6 +29,7 @@ func (q *Queue) Match() {
 		served := (over || len(s.ops) > 0) && looked < offersPerBatch && q.budget.HasRoom()
 		if served {
 			looked++
+			s.matched = true
 			q.matchReservations(s)
 			q.offerToAll(s, over)
 		}
