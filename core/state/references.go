@@ -110,7 +110,7 @@ func (s *State) ForgetOldestRoot() bool {
 	case s.RootCount() > 1:
 		s.DropRoot(oldest.Version)
 	case ok && len(oldest.Specs)+len(oldest.Groups) > 0:
-		s.SetRoot(&core.RootVersion{Version: oldest.Version})
+		s.SetRoot(&core.RootVersion{Version: oldest.Version, Amends: oldest.Amends})
 	default:
 		return false
 	}

@@ -307,3 +307,14 @@ func TestSnapshotCopiesEveryMap(t *testing.T) {
 		t.Error("no maps found")
 	}
 }
+
+func TestForgetOldestRootKeepsTheShownVersion(t *testing.T) {
+	s := New()
+	s.SetRoot(&core.RootVersion{Version: 1})
+	s.SetRoot(&core.RootVersion{Version: 2, Amends: 1, Specs: []core.SpecChange{{ID: "/a", To: 2}}})
+	for s.ForgetOldestRoot() {
+		if got := s.ShownVersion(2); got != 1 {
+			t.Fatalf("ShownVersion(2) = %d, want 1", got)
+		}
+	}
+}
