@@ -163,9 +163,14 @@ func (m *Machine) busy(e *state.JobEntry) string {
 	return ""
 }
 
-// followParents starts a dependent job whose parents have all succeeded since it last started.
+// followParents starts a dependent job whose parents have all succeeded since it last started. If the state budget is
+// exhausted, it tries again later.
 func (m *Machine) followParents(key core.JobKey) {
-	if e := m.job(key); len(e.Parents) > 0 && !e.Paused && m.busy(e) == "" && len(m.st.MissingParents(e)) == 0 {
+	switch e := m.job(key); {
+	case len(e.Parents) == 0 || e.Paused || len(m.st.MissingParents(e)) > 0:
+	case !m.hasBudgetFor(e, acceptedPercent):
+		m.timers.ensure(timerJob, string(key), m.now+expandRetryMs)
+	case m.busy(e) == "":
 		m.startRun(key, core.Run{Reason: core.ByParents})
 	}
 }

@@ -158,6 +158,24 @@ func TestScheduledRunsCountAgainstTheUsersShare(t *testing.T) {
 	r.equal(bobsJob.State.Fired, 60)
 }
 
+func TestDependentJobStartsWhenTheBudgetHasRoomAgain(t *testing.T) {
+	r, _, _ := withBudget(t)
+	r.must(201, "POST /v2/apps", largeApp("/large", 0, 0))
+	r.must(204, "POST /v1/scheduler/iso8601", `{"name":"parent","command":"true","schedule":"R1//PT1H"}`)
+	r.must(204, "POST /v1/scheduler/dependency", `{"name":"child","command":"true","parents":["parent"]}`)
+	r.wait(time.Second)
+	r.step(machine.CapacityReport{Budget: r.snap.Usage(core.WholeTree) / 2})
+	r.finish("FINISHED")
+	r.wait(time.Minute)
+	r.launch(0)
+
+	r.must(200, "DELETE /v2/apps/large", "")
+	r.wait(time.Minute)
+	r.finish("FINISHED")
+	r.wait(time.Minute)
+	r.launch(0)
+}
+
 func TestWritesAreThrottledBeforeEtcdIsFull(t *testing.T) {
 	r, alice, bob := withBudget(t)
 	r.actor = alice
