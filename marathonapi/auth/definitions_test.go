@@ -66,6 +66,11 @@ func TestPrivilegedFeaturesNeedThePermission(t *testing.T) {
 		`"fetch":[{"uri":"file:///etc/shadow"}]`, `"fetch":[{"uri":"/etc/shadow"}]`,
 		`"containers":[],"volumes":[{"host":"/"}]`, `"containers":[],"linuxInfo":{"ipcInfo":{"mode":"SHARE_PARENT"}}`,
 		`"containers":[{"linuxInfo":{"seccomp":{"unconfined":true}}}]`, `"containers":[{"artifacts":[{"uri":"/a"}]}]`,
+		`"fetch":[{"uri":"http://h/a","destPath":"d/../../a"}]`, `"container":{"docker":{"image":"--privileged"}}`,
+		`"containers":[{"artifacts":[{"uri":"http://h/a","destPath":"../a"}]}]`,
+		volume(`"containerPath":"../a","secret":"s"`), volume(`"containerPath":"/../a","hostPath":"d"`),
+		`"containers":[{"volumeMounts":[{"mountPath":"../a"}]}]`,
+		parameter("log-opt syslog-address=unix:///var/run/docker.sock"),
 		`"containers":[],"labels":{"STADION_PRIORITY_CLASS":"high"}`}
 	for _, p := range []string{"privileged true", "privileged 1", "privileged ", "cap-add SYS_ADMIN", "pid host",
 		"ipc host", "ipc container:db", "uts host", "userns host", "network container:db", "volume /:/host",
@@ -75,6 +80,8 @@ func TestPrivilegedFeaturesNeedThePermission(t *testing.T) {
 		privileged = append(privileged, parameter(p))
 	}
 	ordinary := []string{`"cmd":"x"`, volume(`"hostPath":"d/part"`), `"labels":{"prometheus.io/scrape":"true"}`,
+		`"fetch":[{"uri":"http://h/a","destPath":"d/a..b"}]`, volume(`"containerPath":"/etc/a","hostPath":"d"`),
+		parameter("log-opt syslog-address=unix:///dev/log"), parameter("log-opt gelf-address=udp://h:12201"),
 		`"fetch":[{"uri":"https://example.com/a"},{"uri":"file:///etc/docker.tar.gz"}]`,
 		`"containers":[{"linuxInfo":{"ipcInfo":{"mode":"SHARE_PARENT"}}}],"volumes":[{"host":"d"}]`}
 	for _, p := range []string{"privileged false", "cap-drop ALL", "ipc private", "hostname web", "volume /cache",

@@ -71,6 +71,9 @@ func (r *requirements) addApp(a *core.App) {
 		if v.HostPath != nil && !filepath.IsLocal(*v.HostPath) {
 			r.needPrivileged("/container/volumes(%d)/hostPath", i)
 		}
+		if climbsOut(v.ContainerPath) {
+			r.needPrivileged("/container/volumes(%d)/containerPath", i)
+		}
 		if v.External != nil {
 			r.addExternalVolume(v.External, fmt.Sprintf("/container/volumes(%d)/external", i))
 		}
@@ -80,6 +83,9 @@ func (r *requirements) addApp(a *core.App) {
 	}
 	if c.Docker.Privileged {
 		r.needPrivileged("/container/docker/privileged")
+	}
+	if strings.HasPrefix(c.Docker.Image, "-") { // docker run would parse it as an option
+		r.needPrivileged("/container/docker/image")
 	}
 	for i, p := range c.Docker.Parameters {
 		at := fmt.Sprintf("/container/docker/parameters(%d)", i)
@@ -104,8 +110,17 @@ func (r *requirements) addPod(p *core.Pod) {
 		at := fmt.Sprintf("/containers(%d)", i)
 		r.addArtifacts(p.Containers[i].Artifacts, at+"/artifacts")
 		r.addLinuxInfo(p.Containers[i].LinuxInfo, at+"/linuxInfo", false)
+		for k, mount := range p.Containers[i].VolumeMounts {
+			if climbsOut(mount.MountPath) {
+				r.needPrivileged("%s/volumeMounts(%d)/mountPath", at, k)
+			}
+		}
 	}
 }
+
+// climbsOut reports whether ".." leads a path out of the directory to which an agent appends it, such as the sandbox or
+// the root of an image.
+func climbsOut(path string) bool { return !filepath.IsLocal("./" + path) }
 
 // addLinuxInfo checks kernel settings. parentIsHost is false for the containers of a pod, whose parent is the pod.
 func (r *requirements) addLinuxInfo(l *core.LinuxInfo, at string, parentIsHost bool) {
@@ -143,13 +158,17 @@ func (r *requirements) addSecrets(secrets map[string]core.Secret) {
 // registryLogin matches the files with which Mesos agents conventionally log in to Docker registries.
 var registryLogin = regexp.MustCompile(`^[^?#]*/(docker\.tar\.gz|\.dockercfg|\.docker/config\.json)$`)
 
-// addArtifacts checks for URIs that make the Mesos fetcher copy a file from the agent.
+// addArtifacts checks for URIs that make the Mesos fetcher copy a file from the agent, and for destinations outside
+// the sandbox.
 func (r *requirements) addArtifacts(artifacts []core.Artifact, at string) {
 	for i, a := range artifacts {
 		scheme, _, hasScheme := strings.Cut(strings.TrimSpace(a.URI), "://")
 		local := !hasScheme || strings.EqualFold(scheme, "file") || strings.Contains(scheme, "/")
 		if local && !registryLogin.MatchString(a.URI) {
 			r.needPrivileged("%s(%d)/uri", at, i)
+		}
+		if a.DestPath != nil && climbsOut(*a.DestPath) {
+			r.needPrivileged("%s(%d)/destPath", at, i)
 		}
 	}
 }
@@ -188,7 +207,7 @@ func isPrivilegedAnnotation(key string) bool {
 var unprivilegedParameters = strings.Fields(`add-host blkio-weight cap-drop cpu-period cpu-quota cpu-shares cpus
 	cpuset-cpus cpuset-mems device-read-bps device-read-iops device-write-bps device-write-iops dns dns-opt dns-option
 	dns-search domainname entrypoint env expose group-add health-cmd health-interval health-retries
-	health-start-interval health-start-period health-timeout hostname init interactive ip ip6 log-driver log-opt
+	health-start-interval health-start-period health-timeout hostname init interactive ip ip6 log-driver
 	mac-address memory memory-reservation memory-swap memory-swappiness net-alias network-alias no-healthcheck
 	pids-limit platform publish publish-all read-only restart rm shm-size stop-signal stop-timeout storage-opt sysctl
 	tmpfs tty ulimit user volume volume-driver workdir`)
@@ -212,6 +231,10 @@ func isUnprivilegedParameter(p core.Parameter) bool {
 		return err == nil && n >= 0
 	case "mount":
 		return strings.HasPrefix(p.Value, "type=tmpfs,") && strings.Count(strings.ToLower(p.Value), "type=") == 1
+	case "log-opt": // the Docker daemon writes the container's output to this socket as root
+		_, address, _ := strings.Cut(strings.ToLower(p.Value), "-address=")
+		scheme, socket, _ := strings.Cut(address, ":")
+		return scheme != "unix" && scheme != "unixgram" || socket == "///dev/log"
 	case "label":
 		return !isPrivilegedAnnotation(p.Value)
 	}
