@@ -34,6 +34,8 @@ var (
 	// A password may contain an unescaped @ or /, so the match extends to the last @ of the word.
 	urlPassword = regexp.MustCompile(`(://[^\s/:@"']*:)[^\s"']+@`)
 	urlPort     = regexp.MustCompile(`^://[^:]*:\d+[/,?]`)
+	// The data source names of Go's MySQL driver have no scheme: user:password@tcp(host)/db.
+	dsnPassword = regexp.MustCompile(`(:)[^\s"']+(@(?:tcp[46]?|unix)\()`)
 	// A long user name without a password is an access token.
 	urlToken = regexp.MustCompile(`(://)[^\s/:@"']{20,}@`)
 
@@ -59,6 +61,7 @@ func StringWith(names *regexp.Regexp, s string) string {
 		return urlPassword.ReplaceAllString(match, "${1}"+Placeholder+"@")
 	})
 	s = urlToken.ReplaceAllString(s, "${1}"+Placeholder+"@")
+	s = dsnPassword.ReplaceAllString(s, "${1}"+Placeholder+"${2}")
 	for _, form := range unconditional {
 		s = form.ReplaceAllString(s, "${1}"+Placeholder)
 	}

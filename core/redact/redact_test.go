@@ -14,6 +14,7 @@ func TestCredentialsAreReplaced(t *testing.T) {
 		"Server=h;Pwd=HIDE;", "app --password=HIDE", "app --password HIDE -v", "app -v --api-key 'HIDE HIDE'",
 		`DB_PASSWORD="HIDE HIDE" app`, "java -Ddb.password=HIDE", "JAVA_OPTS=-Ddb.password=HIDE",
 		"curl -s -u admin:HIDE http://h", "curl -H 'Authorization: Bearer HIDE' h", "curl -H 'X-Vault-Token: HIDE' h",
+		"app -dsn u:HIDE@tcp(h:3306)/db", "DSN='u:HIDE:HIDE@HIDE@unix(/run/db)/db'",
 		"mysqladmin ping -uroot -pHIDE", "redis-cli -a HIDE ping", "sshpass -p HIDE ssh h", `{"password": "HIDE"}`,
 	} {
 		if got := String(input); strings.Contains(got, "HIDE") || !strings.Contains(got, Placeholder) {
