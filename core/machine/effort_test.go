@@ -74,6 +74,34 @@ func TestDearDefinitionsTakeTurns(t *testing.T) {
 	}
 }
 
+// TestUnfinishedOfferIsDeclinedWhenLate checks that an offer whose matching does not fit into a batch is declined with
+// the short filter after the timeout (D-13).
+func TestUnfinishedOfferIsDeclinedWhenLate(t *testing.T) {
+	r, b := newRig(t), &Batch{}
+	var ch core.Change
+	for i := range 30 {
+		a := testApp(t, fmt.Sprintf(`{"id":"/a%02d","instances":1}`, i))
+		a.Constraints = []core.Constraint{{Field: "rack", Operator: "LIKE",
+			Value: strings.Repeat("(?:.?){999}", 5) + fmt.Sprint("z", i)}}
+		ch.Put = append(ch.Put, a)
+	}
+	r.m.Step(r.now, Request{ID: 1, Command: UpdateTree{Change: ch}}, b)
+	for again := true; again; again = r.m.Pending() {
+		r.m.Settle(r.now, b)
+	}
+	o := r.offerOf("a")
+	o.Agent.Attributes = []core.Attribute{{Name: "rack", Value: "other"}}
+	r.m.Step(r.now, EngineEvent{Event: offers.Received{Offers: []offers.Offer{o}}}, b)
+	r.m.Settle(r.now, b)
+	if d := calls[offers.Decline](b); len(d) != 0 {
+		t.Fatalf("declined before the timeout: %+v", d)
+	}
+	r.m.Settle(r.now+3000, b)
+	if d := calls[offers.Decline](b); len(d) != 1 || d[0].RefuseSeconds != nil {
+		t.Errorf("declines = %+v, want one with the short filter", d)
+	}
+}
+
 // TestLongTextsTakeTurns checks that a few long fields count as much effort as many short ones.
 func TestLongTextsTakeTurns(t *testing.T) {
 	r, b := newRig(t), &Batch{}
