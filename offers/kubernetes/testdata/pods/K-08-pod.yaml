@@ -2,12 +2,12 @@ metadata:
   annotations:
     cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
     stadion.io/app: /prod/shop
-    task.stadion.io/web: prod_shop.instance-00000000-0000-0000-0000-000000000000.web.2
-    task.stadion.io/writer: prod_shop.instance-00000000-0000-0000-0000-000000000000.writer.2
+    task.stadion.io/web: prod_shop.instance-00000000-0000-0000-0000-000000000000.web.1
+    task.stadion.io/writer: prod_shop.instance-00000000-0000-0000-0000-000000000000.writer.1
   labels:
     stadion.io/app: zhtgo72dmvo7elgf
     stadion.io/framework: fw
-  name: prod-shop-g3eissogdrzt6ot6
+  name: prod-shop-nqdovh2loeovzjqw
   namespace: marathon
 spec:
   affinity:
@@ -74,7 +74,7 @@ spec:
     - name: MESOS_SLAVE_ID
       value: sample
     - name: MESOS_TASK_ID
-      value: prod_shop.instance-00000000-0000-0000-0000-000000000000.web.2
+      value: prod_shop.instance-00000000-0000-0000-0000-000000000000.web.1
     - name: TOKEN
       valueFrom:
         secretKeyRef:
@@ -198,7 +198,7 @@ spec:
     - name: MESOS_SLAVE_ID
       value: sample
     - name: MESOS_TASK_ID
-      value: prod_shop.instance-00000000-0000-0000-0000-000000000000.writer.2
+      value: prod_shop.instance-00000000-0000-0000-0000-000000000000.writer.1
     image: docker.io/library/debian:12
     imagePullPolicy: IfNotPresent
     lifecycle:
