@@ -87,3 +87,18 @@ func (s *flagSet) lowerKeywords() error {
 	}
 	return nil
 }
+
+// acceptedRolesDefault returns the resources that an app without acceptedResourceRoles may use. Like Marathon 1.9, it
+// derives them from the older --default_accepted_resource_roles unless the newer flag is given.
+func acceptedRolesDefault(f *flagSet) string {
+	const flag = "accepted_resource_roles_default_behavior"
+	switch roles := strings.TrimSpace(f.text("default_accepted_resource_roles")); {
+	case f.given(flag) || roles == "":
+		return f.text(flag)
+	case roles == "*":
+		return "unreserved"
+	case roles == f.text("mesos_role"):
+		return "reserved"
+	}
+	return "any"
+}

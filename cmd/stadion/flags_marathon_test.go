@@ -59,3 +59,16 @@ func TestMarathonLoggingLevels(t *testing.T) {
 		}
 	}
 }
+
+func TestOldFlagForAcceptedRolesApplies(t *testing.T) {
+	for args, want := range map[string]string{
+		"*": "unreserved", "prod": "reserved", "prod,*": "any",
+		"* --accepted_resource_roles_default_behavior any": "any",
+	} {
+		f := newFlagSet("server", serverRows())
+		err := f.parse(strings.Fields("--mesos_role prod --default_accepted_resource_roles "+args), nil)
+		if got := acceptedRolesDefault(f); err != nil || got != want {
+			t.Errorf("--default_accepted_resource_roles %s selects %q, want %q; error: %v", args, got, want, err)
+		}
+	}
+}

@@ -374,7 +374,7 @@ func machineConfig(f *flagSet, enabled map[string]bool) (machine.Config, error) 
 		DefaultExecutor:      f.text("executor"),
 		EnvPrefix:            f.text("env_vars_prefix"),
 		BridgeName:           f.text("mesos_bridge_name"),
-		AcceptedRolesDefault: f.text("accepted_resource_roles_default_behavior"),
+		AcceptedRolesDefault: acceptedRolesDefault(f),
 		GPUBehavior:          f.text("gpu_scheduling_behavior"),
 		MaintenanceMode:      f.on("maintenance_mode"),
 		DrainingSeconds:      f.int("draining_seconds"),
