@@ -110,7 +110,7 @@ func runRestore(ctx context.Context, f *flagSet) error {
 	return nil
 }
 
-// leaseGrace is how long the lease of a killed server may outlast its TTL, for example because etcd has elected a new
+// leaseGrace is how long the lease of a killed server may outlive its TTL, for example because etcd has elected a new
 // leader.
 const leaseGrace = 10 * time.Second
 

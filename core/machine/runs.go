@@ -248,7 +248,8 @@ func (m *Machine) launchEnded(i *core.Instance) {
 // abandonUnreportedRuns stops the oldest runs of an asynchronous job that still wait for a report, so that a command
 // that never reports does not use up the job's limit on live runs.
 func (m *Machine) abandonUnreportedRuns(key core.JobKey) {
-	waiting := slices.DeleteFunc(m.job(key).Active(), func(r *core.Run) bool { return !r.Awaiting || r.Reported != nil })
+	waiting := slices.DeleteFunc(m.job(key).Active(),
+		func(r *core.Run) bool { return !r.Awaiting || r.Reported != nil })
 	slices.SortStableFunc(waiting, func(a, b *core.Run) int { return cmp.Compare(a.Created, b.Created) })
 	for _, r := range waiting[:max(0, len(waiting)-max(1, m.cfg.Jobs.MaxRuns/2))] {
 		m.endRun(*r, core.StateStopped, "its task never reported a result")

@@ -126,7 +126,8 @@ func TestSecretsAndVolumesBelongToGroups(t *testing.T) {
 	}
 	for fields, want := range cases {
 		for _, user := range []string{"alice", "admin"} {
-			if got := kindOf(teamRules(t).Of(user).CheckSpec(nil, parseSpec(t, fields), persistentVolumes)); got != want {
+			got := kindOf(teamRules(t).Of(user).CheckSpec(nil, parseSpec(t, fields), persistentVolumes))
+			if got != want {
 				t.Errorf("%s as %s: %s, want %s", fields, user, got, want)
 			}
 		}

@@ -199,7 +199,8 @@ var privilegedAnnotations = []string{
 }
 
 func isPrivilegedAnnotation(key string) bool {
-	return slices.ContainsFunc(privilegedAnnotations, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+	return slices.ContainsFunc(privilegedAnnotations,
+		func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 }
 
 // unprivilegedParameters are the options of docker run that are harmless with any value. Docker keeps adding options,

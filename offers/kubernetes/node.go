@@ -32,7 +32,7 @@ type node struct {
 	silent      bool      // the Ready condition is Unknown, because the kubelet does not report
 	silentSince time.Time // when the node became silent or its object was deleted
 	lost        bool      // the state of its pods is unknown
-	known       bool      // the Node object exists; pods may be seen before it and may outlast it
+	known       bool      // the Node object exists; pods may be seen before it and may outlive it
 
 	// readyStatus is the last seen status of the Ready condition. It is empty until the node has reported one.
 	readyStatus corev1.ConditionStatus
