@@ -89,14 +89,15 @@ func versionCommand() *cobra.Command {
 
 // sub returns a subcommand with the given flags. If use has a second word, it names the positional argument.
 func sub(use, about string, rows []flagRow, run func(context.Context, *flagSet) error) *cobra.Command {
-	name, wants, _ := strings.Cut(use, " ")
+	_, wants, _ := strings.Cut(use, " ")
 	return &cobra.Command{Use: use, Short: about, DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, args []string) error {
+			name := strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ")
 			f := newFlagSet(name, rows)
 			f.wants = wants
 			switch err := f.parse(args, os.Environ()); {
 			case errors.Is(err, pflag.ErrHelp):
-				usage(use, about, rows)
+				usage(strings.TrimSpace(name+" "+wants), about, rows)
 				return nil
 			case err != nil:
 				return err

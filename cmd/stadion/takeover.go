@@ -67,7 +67,12 @@ func takeoverCommand() *cobra.Command {
 	c := &cobra.Command{Use: "takeover", Short: "Rehearse or revert a takeover from Marathon",
 		Long: `To take over from Marathon, run "stadion takeover rehearse", then the server
 command that it prints.`,
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return exitWith(exitFlag, "unknown command %q; valid commands are rehearse and revert", args[0])
+			}
+			return c.Help()
+		}}
 	c.AddCommand(
 		sub("rehearse", "Check a takeover without changing anything", rehearseRows(), runRehearse),
 		sub("revert", "Hand the cluster back to Marathon", revertRows(), runRevert))
