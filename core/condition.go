@@ -171,3 +171,27 @@ func AggregateCondition(tasks []Task) Condition {
 	}
 	return Unknown
 }
+
+// AggregateHealth returns the health that the engine has reported for an instance with the given tasks. Finished tasks
+// are ignored.
+func AggregateHealth(tasks []Task) Health {
+	h := HealthUnknown
+	for _, t := range tasks {
+		if t.Condition != Running {
+			if t.Condition != Finished {
+				return HealthUnknown
+			}
+			continue
+		}
+		if t.Status == nil {
+			continue
+		}
+		switch t.Status.Healthy {
+		case Unhealthy:
+			return Unhealthy
+		case Healthy:
+			h = Healthy
+		}
+	}
+	return h
+}

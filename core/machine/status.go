@@ -214,7 +214,7 @@ func (m *Machine) retainStatus(s, old *core.TaskStatus, u offers.StatusUpdate, c
 // instance before the status update u of task k.
 func (m *Machine) instanceUpdate(old, c *core.Instance, k int, u offers.StatusUpdate) {
 	c.Condition = core.AggregateCondition(c.Tasks)
-	c.Healthy = aggregateHealth(c.Tasks)
+	c.Healthy = core.AggregateHealth(c.Tasks)
 	c.ActiveSince = activeSince(c.Tasks)
 	if c.Condition != old.Condition || c.Healthy != old.Healthy {
 		c.Since = m.now
@@ -330,28 +330,6 @@ func (m *Machine) abandonReservation(i *core.Instance) {
 	c := i.Clone()
 	c.Reservation, c.Agent, c.Since, c.QueuedAt = nil, nil, m.now, m.now
 	m.put(c)
-}
-
-func aggregateHealth(tasks []core.Task) core.Health {
-	h := core.HealthUnknown
-	for _, t := range tasks {
-		if t.Condition != core.Running {
-			if t.Condition != core.Finished {
-				return core.HealthUnknown
-			}
-			continue
-		}
-		if t.Status == nil {
-			continue
-		}
-		switch t.Status.Healthy {
-		case core.Unhealthy:
-			return core.Unhealthy
-		case core.Healthy:
-			h = core.Healthy
-		}
-	}
-	return h
 }
 
 func activeSince(tasks []core.Task) (at core.Timestamp) {

@@ -152,7 +152,7 @@ func TestInstanceCondition(t *testing.T) {
 			task(core.Finished, core.HealthUnknown)}, core.Healthy},
 		{"none reported", []core.Task{task(core.Running, core.HealthUnknown)}, core.HealthUnknown},
 	} {
-		if got := aggregateHealth(c.tasks); got != c.want {
+		if got := core.AggregateHealth(c.tasks); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -46,6 +47,8 @@ type Source struct {
 	Failures map[core.PathID]*core.TaskFailure
 	// Mesos is nil if the master could not be queried.
 	Mesos *MesosView
+	// MesosErr is the reason why Mesos is nil.
+	MesosErr error
 	// Principal is Options.Principal.
 	Principal string
 	// ReadAt is when the tasks were read.
@@ -93,12 +96,12 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 		}
 	}
 	master := newMesosMaster(cmp.Or(f.options.MesosURL, info.MesosURL), f.options.CAFile, info.FrameworkID)
-	before := master.runningTasks(ctx)
+	before, _ := master.runningTasks(ctx) // view reports a failure that persists
 	if err := f.fetchCurrent(ctx, src); err != nil {
 		return nil, err
 	}
 	src.ReadAt = core.At(time.Now())
-	src.Mesos = master.view(ctx, before)
+	src.Mesos, src.MesosErr = master.view(ctx, before)
 	return src, f.fetchVersionsInUse(ctx, src)
 }
 
@@ -122,6 +125,10 @@ func (f *Fetcher) fetchCurrent(ctx context.Context, src *Source) (err error) {
 		if part.required && *part.into == nil {
 			return fmt.Errorf("GET %s: status 404; check that the URL is that of a Marathon", part.path)
 		}
+	}
+	if src.PodStatuses == nil && slices.ContainsFunc(src.specRefs(), func(r specRef) bool { return r.pod }) {
+		return errors.New("GET /v2/pods/::status: status 404, although Marathon has pods; their tasks cannot be " +
+			"imported, so check that no proxy blocks this path")
 	}
 	return nil
 }

@@ -13,8 +13,18 @@ import (
 	"stadion/core"
 )
 
-// serve starts a Marathon with fixed responses, and returns what a Fetcher reads from it.
+// serve is fetchFrom for responses that must be readable.
 func serve(t *testing.T, responses map[string]json.RawMessage) *Source {
+	t.Helper()
+	src, err := fetchFrom(t, responses)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return src
+}
+
+// fetchFrom starts a Marathon with fixed responses, and returns what a Fetcher reads from it.
+func fetchFrom(t *testing.T, responses map[string]json.RawMessage) (*Source, error) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body, ok := responses[r.URL.Path]; ok {
@@ -28,11 +38,7 @@ func serve(t *testing.T, responses map[string]json.RawMessage) *Source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	src, err := fetcher.Fetch(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return src
+	return fetcher.Fetch(t.Context())
 }
 
 // recording is a file in compat-tests/recorded/takeover.
@@ -126,7 +132,7 @@ func TestEarlierVersionsOfTheRootGroupAreImported(t *testing.T) {
 	deleted := `{"id":"/old/app","cmd":"sleep 1","version":"` + earlier + `"}`
 	st, report := mustBuild(t, serve(t, map[string]json.RawMessage{
 		"/v2/info": small.Info, "/v2/deployments": small.Deployments, "/v2/groups": small.Groups,
-		"/v2/tasks": small.Tasks, "/v2/pods": small.Pods,
+		"/v2/tasks": small.Tasks, "/v2/pods": small.Pods, "/v2/pods/::status": small.PodStatuses,
 		"/v2/pods/pod::versions":            []byte(`["` + earlier + `"]`),
 		"/v2/pods/pod::versions/" + earlier: small.Versions["/pod"][timestamp(earlier)],
 		"/v2/groups/versions":               []byte(`["` + current + `","` + withDeletedPod + `","` + earlier + `"]`),
@@ -151,5 +157,14 @@ func TestEarlierVersionsOfTheRootGroupAreImported(t *testing.T) {
 	if _, ok := st.RootAt(timestamp(withDeletedPod)); ok ||
 		!strings.Contains(strings.Join(report.Warnings, ""), "1 earlier") {
 		t.Errorf("an incomplete version is stored: %v; warnings %q", ok, report.Warnings)
+	}
+}
+
+func TestFetchFailsIfPodsHaveNoStatus(t *testing.T) {
+	small := newSource()
+	_, err := fetchFrom(t, map[string]json.RawMessage{"/v2/info": small.Info, "/v2/deployments": small.Deployments,
+		"/v2/groups": small.Groups, "/v2/tasks": small.Tasks, "/v2/pods": small.Pods})
+	if err == nil || !strings.Contains(err.Error(), "/v2/pods/::status") {
+		t.Errorf("got the error %v, want one that names the missing path", err)
 	}
 }

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/url"
 
@@ -29,23 +30,20 @@ func newMesosMaster(address, caFile, framework string) mesosMaster {
 	return mesosMaster{client: c, framework: framework}
 }
 
-// view returns nil if the master cannot be queried. before is an earlier result of runningTasks.
-func (m mesosMaster) view(ctx context.Context, before map[core.TaskID]bool) *MesosView {
-	running := m.runningTasks(ctx)
-	if running == nil {
-		return nil
+// view returns the master's view of the framework. before is an earlier result of runningTasks, or nil.
+func (m mesosMaster) view(ctx context.Context, before map[core.TaskID]bool) (*MesosView, error) {
+	running, err := m.runningTasks(ctx)
+	if err != nil {
+		return nil, err
 	}
 	if before != nil {
 		maps.DeleteFunc(running, func(id core.TaskID, _ bool) bool { return !before[id] })
 	}
-	return &MesosView{Principal: m.principal(ctx), Agents: m.get(ctx, "/master/slaves"), Running: running}
+	return &MesosView{Principal: m.principal(ctx), Agents: m.get(ctx, "/master/slaves"), Running: running}, nil
 }
 
 // get returns nil if the request fails.
 func (m mesosMaster) get(ctx context.Context, path string) []byte {
-	if m.client == nil {
-		return nil
-	}
 	body, err := get(ctx, m.client, path)
 	if err != nil {
 		return nil
@@ -69,8 +67,11 @@ func (m mesosMaster) principal(ctx context.Context) string {
 	return ""
 }
 
-// runningTasks returns the framework's staging, starting and running tasks, or nil if the request fails.
-func (m mesosMaster) runningTasks(ctx context.Context) map[core.TaskID]bool {
+// runningTasks returns the framework's staging, starting and running tasks.
+func (m mesosMaster) runningTasks(ctx context.Context) (map[core.TaskID]bool, error) {
+	if m.client == nil {
+		return nil, errors.New("its URL is missing or invalid")
+	}
 	var list struct {
 		Tasks []struct {
 			ID        core.TaskID `json:"id"`
@@ -79,9 +80,9 @@ func (m mesosMaster) runningTasks(ctx context.Context) map[core.TaskID]bool {
 		} `json:"tasks"`
 	}
 	const all = "1000000" // the master's default limit is 100
-	if json.Unmarshal(m.get(ctx, "/master/tasks?limit="+all+"&framework_id="+url.QueryEscape(m.framework)), &list) !=
-		nil {
-		return nil
+	path := "/master/tasks?limit=" + all + "&framework_id=" + url.QueryEscape(m.framework)
+	if err := m.client.Get(ctx, path, &list); err != nil {
+		return nil, err
 	}
 	running := map[core.TaskID]bool{}
 	for _, t := range list.Tasks {
@@ -90,5 +91,5 @@ func (m mesosMaster) runningTasks(ctx context.Context) map[core.TaskID]bool {
 			running[t.ID] = true
 		}
 	}
-	return running
+	return running, nil
 }

@@ -223,6 +223,7 @@ func (b *builder) addSpec(kind Kind, text []byte) {
 		b.warn("%s %s is imported unchanged, although a new %[1]s like it would be rejected: %[3]s", kind, raw.ID,
 			describe(def.Violations))
 	}
+	b.warnAboutPatterns(kind, def.Spec)
 	if len(raw.StoreURLs) > 0 {
 		b.warn("app %s uses storeUrls, which Stadion does not support; add these URLs to fetch before a task is "+
 			"relaunched: %s", raw.ID, strings.Join(raw.StoreURLs, " "))
@@ -230,6 +231,20 @@ func (b *builder) addSpec(kind Kind, text []byte) {
 	b.st.PutSpec(def.Spec)
 	b.newest = max(b.newest, def.Spec.SpecVersion())
 	b.addItem(Item{Kind: kind, ID: string(def.Spec.SpecID()), Outcome: Kept})
+}
+
+// warnAboutPatterns warns about each LIKE or UNLIKE pattern of a spec that Stadion cannot compile.
+func (b *builder) warnAboutPatterns(kind Kind, spec core.RunSpec) {
+	constraints := slices.Clone(spec.PlacementConstraints())
+	for _, v := range core.PersistentVolumes(spec) {
+		constraints = append(constraints, v.Constraints...)
+	}
+	for _, c := range constraints {
+		if c.HasPattern() && errors.Is(new(core.Patterns).Add(c.Value), core.ErrPattern) {
+			b.warn("%s %s has the pattern %s, which Stadion does not support; its tasks keep running, but no new "+
+				"task can be placed until you change the constraint", kind, spec.SpecID(), c.Value)
+		}
+	}
 }
 
 // finishTree completes the definitions, and stores their history and the versions of the root group.

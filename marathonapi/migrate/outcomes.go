@@ -38,8 +38,11 @@ func (b *builder) setGoals(spec core.RunSpec) {
 // stopSurplus selects the n instances that the scheduler would stop, so that the report can name them.
 func (b *builder) stopSurplus(spec core.RunSpec, launched []*core.Instance, n int) {
 	isHealthy := func(i *core.Instance) bool {
+		if spec.IsPod() {
+			return i.Healthy != core.Unhealthy
+		}
 		alive, _ := b.st.LastAlive(i.ID)
-		return alive || spec.IsPod() || !spec.HasHealthChecks()
+		return alive || !spec.HasHealthChecks()
 	}
 	for _, i := range deployments.KillOrder(launched, spec.Kill(), isHealthy)[:n] {
 		i = i.Clone()
@@ -158,8 +161,8 @@ func (b *builder) reportOrphaned(volumes []volumeJSON, spec core.PathID, host st
 // reportUnlistedTasks reports the tasks that Mesos runs for Marathon's framework and Marathon does not list.
 func (b *builder) reportUnlistedTasks() {
 	if b.src.Mesos == nil {
-		b.warn("the Mesos master could not be queried, so it is not certain that Marathon has listed all of its " +
-			"tasks; check --mesos_url")
+		b.warn("the Mesos master could not be queried, so it is not certain that Marathon has listed all of its "+
+			"tasks; check --mesos_url or --takeover_mesos_url: %v", b.src.MesosErr)
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.src.Mesos.Running)) {

@@ -35,11 +35,26 @@ type podInstanceJSON struct {
 }
 
 type containerJSON struct {
-	Name      string         `json:"name"`
-	Status    string         `json:"status"`
-	Since     core.Timestamp `json:"statusSince"`
-	Task      core.TaskID    `json:"containerId"` // empty unless the task is active
-	Endpoints []endpointJSON `json:"endpoints"`
+	Name       string                                 `json:"name"`
+	Status     string                                 `json:"status"`
+	Since      core.Timestamp                         `json:"statusSince"`
+	Task       core.TaskID                            `json:"containerId"` // empty unless the task is active
+	Endpoints  []endpointJSON                         `json:"endpoints"`
+	Conditions []struct{ Name, Value, Reason string } `json:"conditions"`
+}
+
+// health returns the result of the container's health check that Mesos last reported to Marathon.
+func (c *containerJSON) health() core.Health {
+	for _, condition := range c.Conditions {
+		if condition.Name != "healthy" || condition.Reason != "health-reported-by-mesos" {
+			continue
+		}
+		if condition.Value == "true" {
+			return core.Healthy
+		}
+		return core.Unhealthy
+	}
+	return core.HealthUnknown
 }
 
 type endpointJSON struct {
@@ -127,13 +142,14 @@ func (b *builder) addPodInstance(id core.PathID, t *podInstanceJSON) error {
 		}
 		task := b.newTask(c.Task, c.Name, c.Status, c.Since)
 		task.StagedAt, task.IPs, task.HostPorts = c.Since, t.addresses(), c.hostPorts(ran.(*core.Pod))
+		task.Status.Healthy = c.health()
 		if !task.Condition.Launching() {
 			task.StartedAt = c.Since
 		}
 		tasks = append(tasks, task)
 	}
 	i := b.newInstance(t.ID, spec, t.version(), t.Role, tasks)
-	i.Since, i.Incarnation = max(i.Since, t.Since), incarnation
+	i.Since, i.Incarnation, i.Healthy = max(i.Since, t.Since), incarnation, core.AggregateHealth(tasks)
 	i.Agent, i.Reservation = b.agent(t.Agent, t.Host, t.Region, t.Zone), b.reservation(string(t.ID), t.Volumes)
 	if len(tasks) == 0 {
 		i.Condition = core.Scheduled

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -18,5 +19,23 @@ func TestEventCallbacksCauseAWarning(t *testing.T) {
 	_, report := mustBuild(t, src)
 	if !slices.ContainsFunc(report.Warnings, func(w string) bool { return strings.Contains(w, "http://subscriber/") }) {
 		t.Errorf("no warning names the subscriber: %q", report.Warnings)
+	}
+}
+
+func TestUnsupportedPatternCausesAWarning(t *testing.T) {
+	for pattern, want := range map[string]bool{`a\\h`: true, `(?!b)a.*`: false} {
+		_, report := mustBuild(t, newSource(`"cmd":`, `"constraints":[["hostname","LIKE","`+pattern+`"]],"cmd":`))
+		if got := strings.Contains(strings.Join(report.Warnings, "\n"), "no new task"); got != want {
+			t.Errorf("%s: got the warnings %q", pattern, report.Warnings)
+		}
+	}
+}
+
+func TestWarningSaysWhyMesosCouldNotBeQueried(t *testing.T) {
+	small := newSource()
+	_, report := mustBuild(t, serve(t, map[string]json.RawMessage{"/v2/info": small.Info,
+		"/v2/deployments": small.Deployments, "/v2/groups": small.Groups, "/v2/tasks": small.Tasks}))
+	if !strings.Contains(strings.Join(report.Warnings, "\n"), "404") {
+		t.Errorf("no warning has the master's status code: %q", report.Warnings)
 	}
 }
