@@ -10,6 +10,8 @@ import (
 	"reflect"
 	"slices"
 
+	"stadion/core"
+	"stadion/core/state"
 	"stadion/marathonapi"
 )
 
@@ -23,6 +25,7 @@ func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg mara
 	if err := r.marathon.Get(ctx, "/v2/apps", &apps); err != nil {
 		return fmt.Errorf("list Marathon's apps: %w", err)
 	}
+	restoreHealth(r.reading.state)
 	stadion := marathonapi.NewOffline(cfg, r.reading.state)
 	src := r.reading.source
 	fmt.Fprintln(out, "Marathon's responses compared with Stadion's:")
@@ -58,6 +61,21 @@ func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg mara
 	}
 	fmt.Fprintln(out)
 	return nil
+}
+
+// restoreHealth turns the imported health of running app instances into health check results, as a server does when it
+// becomes the leader. Without them, the comparison would show every healthy task as unchecked.
+func restoreHealth(st *state.State) {
+	for _, spec := range slices.Collect(st.SpecsBelow(core.Root)) {
+		for _, i := range slices.Collect(st.InstancesOf(spec.SpecID())) {
+			ran, _ := st.SpecOf(i)
+			app, isApp := ran.(*core.App)
+			if alive, known := st.LastAlive(i.ID); isApp && known && i.Condition == core.Running {
+				results := slices.Repeat([]state.HealthResult{{Reported: true, Alive: alive}}, len(app.HealthChecks))
+				st.PutHealth(i.ID, &state.HealthResults{Results: results, Seeded: true})
+			}
+		}
+	}
 }
 
 // compareJSON returns one line for each field that differs, with the number of occurrences and an example.
