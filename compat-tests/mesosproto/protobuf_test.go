@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -26,6 +27,8 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler/calls"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler/events"
+
+	"stadion/compat-tests/harness"
 )
 
 // protoStream is a stream of protobuf records.
@@ -253,10 +256,12 @@ func runExample(t *testing.T, m *master, media encoding.Codec) {
 // TestMesosGoCommand runs the unmodified msh tool of mesos-go, which runs a command on a cluster. The tool subscribes,
 // launches a task or a single-task group, acknowledges updates and exits with the command's status.
 func TestMesosGoCommand(t *testing.T) {
+	harness.RequireProgram(t, "gcc") // msh uses cgo
 	m := newMaster(t)
 	path := filepath.Join(t.TempDir(), "msh")
-	if out, err := exec.Command("go", "build", "-o", path,
-		"github.com/mesos/mesos-go/api/v1/cmd/msh").CombinedOutput(); err != nil {
+	build := exec.Command("go", "build", "-o", path, "github.com/mesos/mesos-go/api/v1/cmd/msh")
+	build.Env = append(os.Environ(), "CGO_ENABLED=1")
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build msh: %v\n%s", err, out)
 	}
 	for _, c := range []struct {

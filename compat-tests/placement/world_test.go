@@ -67,9 +67,12 @@ func (c *cluster) running(id string, n int) []task {
 	harness.Await(c, placeLimit, fmt.Sprintf("%s has %d running tasks", id, n), func() (bool, string) {
 		var a appAnswer
 		c.api.Get("/v2/apps"+id+"?embed=app.tasks", &a)
-		out = slices.DeleteFunc(a.App.Tasks, func(t task) bool { return t.State != "TASK_RUNNING" })
+		// As in Marathon, a task that the master has forgotten stays in the list until it is relaunched.
+		live := slices.DeleteFunc(slices.Clone(a.App.Tasks),
+			func(t task) bool { return t.State == "TASK_UNKNOWN" || t.State == "TASK_GONE" })
+		out = slices.DeleteFunc(slices.Clone(live), func(t task) bool { return t.State != "TASK_RUNNING" })
 		slices.SortFunc(out, func(a, b task) int { return strings.Compare(a.ID, b.ID) })
-		return len(out) == n && len(a.App.Tasks) == n, fmt.Sprintf("%+v", a.App)
+		return len(out) == n && len(live) == n, fmt.Sprintf("%+v", a.App)
 	})
 	return out
 }
