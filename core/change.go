@@ -32,6 +32,8 @@ type Change struct {
 	// IsRestricted is set if the author is not an operator. The changes of such users may use only some of the allowed
 	// number of running deployments.
 	IsRestricted bool
+	// Owner becomes the owner of the changed specs. If it is zero, they keep their owners. The scheduler sets it.
+	Owner Owner
 	// MayView reports whether the author may learn that an app exists. If it is nil, errors may name any app.
 	MayView func(PathID) bool
 

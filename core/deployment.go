@@ -63,6 +63,11 @@ type Deployment struct {
 	Rollout       *Rollout      `json:"rollout,omitempty"` // rollout state, or nil if there is none
 	// Move is set for a move to another engine and for the rollback of a move.
 	Move *Move `json:"move,omitempty"`
+	// ChargedTo names the share of the running deployments that the deployment uses. If it is empty, By.User does.
+	ChargedTo string `json:"chargedTo,omitempty"`
+	// Autoscaled lists the specs that were autoscaled after they had finished their part of the deployment. A new leader
+	// must not repeat their actions, which would restore the earlier instance counts.
+	Autoscaled []PathID `json:"autoscaled,omitempty"`
 }
 
 // Rollout holds a deployment's state for the rollout extensions: pausing, canary promotion and automatic rollback. The

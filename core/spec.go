@@ -14,6 +14,7 @@ type VersionInfo struct {
 	// when an earlier definition is submitted again.
 	SameConfigAs []Timestamp `json:"-"`
 	By           Author      `json:"-"`
+	Owner        Owner       `json:"-"`
 	// Number is the configuration number shown to users, such as the 3 in "v3". It starts at 1 and increases with each
 	// configuration change, but not with scaling. It is 0 in a definition that was read from the API.
 	Number int `json:"-"`

@@ -227,6 +227,7 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 // configuration, it also gets the next version number and the requested number of canaries.
 func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.RunSpec {
 	info.By, info.RestoredFrom = p.change.By, 0
+	info.Owner = p.ownerAfter(s)
 	if info.LastConfigChangeAt == p.version {
 		info.Number, info.Canaries = p.nextNumber(s.SpecID()), p.change.Canaries
 		if p.change.Restores || p.change.Rollback {
@@ -235,6 +236,15 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 	}
 	p.setScalingInfo(s, &info)
 	return s.WithVersion(p.version, info)
+}
+
+// ownerAfter returns the owner that a spec has after the change. A deleted spec that is restored keeps its last owner.
+func (p *preparer) ownerAfter(s core.RunSpec) core.Owner {
+	current, exists := p.current.Spec(s.SpecID())
+	if !exists {
+		current = s
+	}
+	return cmp.Or(p.change.Owner, current.SpecVersionInfo().Owner)
 }
 
 // nextNumber returns the number of a spec's next configuration. A spec that is deleted and created again continues its

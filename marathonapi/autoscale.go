@@ -55,7 +55,7 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 	a := &types.Autoscaler{ID: id, Min: policy.Min, Max: policy.Max, Targets: policy.Targets, Version: app.SpecVersion(),
 		DryRun: core.IsAutoscaleDryRun(app), Instances: app.InstanceCount(),
 		Outdated: deployments.CountOutdated(app, r.snap.InstancesOf(id))}
-	if d, isLocked := r.snap.DeploymentOf(id); isLocked {
+	if d, isHeld := r.snap.HolderOf(id); isHeld {
 		a.Deployment = d.ID
 	}
 	if s.autoscaler != nil {

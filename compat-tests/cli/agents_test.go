@@ -35,7 +35,7 @@ func TestSafeModeAfterLosingMachines(t *testing.T) {
 	ports := harness.NewPorts(t)
 	etcd := harness.StartEtcd(t, ports)
 	faultsPort := strconv.Itoa(ports.Next(t))
-	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "2", "--faults_port", faultsPort)
+	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "3", "--faults_port", faultsPort)
 	faults, port := harness.NewAPI(t, "http://127.0.0.1:"+faultsPort), strconv.Itoa(ports.Next(t))
 	startServer := func(timeoutMs string) *harness.Process {
 		return harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--hostname",
@@ -46,12 +46,14 @@ func TestSafeModeAfterLosingMachines(t *testing.T) {
 	api := harness.NewAPI(t, server.Ready())
 	s := newShell(t, "http://127.0.0.1:"+port)
 	s.write("shop.json", app("/shop", `,"constraints":[["hostname","IS","127.0.0.1"]]`))
-	s.write("workers.json", app("/workers", `,"instances":24,"portDefinitions":[]`))
+	s.write("workers.json", app("/workers", `,"instances":24,"portDefinitions":[],"constraints":[["hostname","GROUP_BY"]]`))
 	s.run("stadion agent drain 127.0.0.1 -y && stadion deploy workers.json"+wait, 0)
 	s.run("stadion agent drain 127.0.0.1 --end && stadion deploy shop.json"+wait, 0)
 
-	faults.Must("POST", "/lose_agent?host=127.0.0.2", nil, 200)
-	faults.Must("POST", "/expire_agent?host=127.0.0.2", nil, 200)
+	for _, host := range []string{"127.0.0.2", "127.0.0.3"} {
+		faults.Must("POST", "/lose_agent?host="+host, nil, 200)
+		faults.Must("POST", "/expire_agent?host="+host, nil, 200)
+	}
 	s.until("stadion cluster", `Safe mode is active on mesos: more than half of its instances`)
 	s.run("stadion why /workers", 0, `Safe mode is active on mesos`)
 	api.Must("DELETE", "/v2/safemode?engine=nomad", nil, 400)

@@ -161,7 +161,7 @@ type situation struct {
 	canRunOn           func(core.Engine) bool // reports whether the first waiting instance may use an engine
 	disconnectedEngine string                 // name of a required engine that is disconnected
 
-	deployment    *core.Deployment     // the deployment that locks the spec, or nil
+	deployment    *core.Deployment     // the deployment that holds the spec, or nil
 	inCurrentStep bool                 // the current step has an unfinished action for the spec
 	next          deployments.Decision // the next decision for that action
 
@@ -267,10 +267,10 @@ func (s *situation) findDisconnectedEngine() {
 	}
 }
 
-// findDeployment records the deployment that locks the spec, and the work that its current step still has to do for the
+// findDeployment records the deployment that holds the spec, and the work that its current step still has to do for the
 // spec.
 func (s *situation) findDeployment() {
-	d, ok := s.view.DeploymentOf(s.Spec)
+	d, ok := s.view.HolderOf(s.Spec)
 	if !ok {
 		return
 	}

@@ -230,7 +230,7 @@ func StatusOf(v *state.View, spec core.RunSpec, now core.Timestamp) (core.Status
 			failing = failing || s == core.StatusFailing
 		}
 	}
-	d, deploying := v.DeploymentOf(id)
+	d, deploying := v.HolderOf(id)
 	switch {
 	case failing:
 		return core.StatusFailing, tally

@@ -124,7 +124,7 @@ func mightBeWaiting(v *state.View, spec core.RunSpec) bool {
 		counts.Running != desired || v.OutdatedCount(id) > 0 || isDaemonWithoutAgents(spec, desired) {
 		return true
 	}
-	_, deploying := v.DeploymentOf(id)
+	_, deploying := v.HolderOf(id)
 	return deploying
 }
 

@@ -117,21 +117,21 @@ func (m *Machine) checkStoreSpace(scope core.Scope, written int) error {
 
 func formatMiB(n int) string { return fmt.Sprintf("%.2f MiB", float64(n)/(1<<20)) }
 
-// admitDemand returns an error if the request that is being handled needs more storage than is available.
-func (m *Machine) admitDemand(d storageDemand) error {
-	if err := m.checkBudget(m.scope, d); err != nil {
+// admitDemand returns an error if a request needs more storage than is available to a scope.
+func (m *Machine) admitDemand(scope core.Scope, d storageDemand) error {
+	if err := m.checkBudget(scope, d); err != nil {
 		return err
 	}
-	return m.checkStoreSpace(m.scope, d.written)
+	return m.checkStoreSpace(scope, d.written)
 }
 
 // admitRows calls admitDemand for a request that adds rows of the given total size.
 func (m *Machine) admitRows(bytes int) error {
-	return m.admitDemand(storageDemand{growth: bytes, written: bytes, percent: requestPercent})
+	return m.admitDemand(m.scope, storageDemand{growth: bytes, written: bytes, percent: requestPercent})
 }
 
 // admitTreeChange calls admitDemand for a change of the tree. Deletions and automatic rollbacks are always admitted.
-func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment) error {
+func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment, scope core.Scope) error {
 	onlyRemoves := len(ch.Put)+len(ch.PutGroups)+len(ch.Restart) == 0 && ch.Move == nil
 	if onlyRemoves || len(u.Specs)+len(u.Groups) == 0 || ch.By.Client == core.ClientServer {
 		return nil
@@ -144,15 +144,18 @@ func (m *Machine) admitTreeChange(ch core.Change, u *deployments.Update, plan *c
 		scalesDown = scalesDown && exists && spec.InstanceCount() < old.InstanceCount()
 		d.written += state.RowSize(spec)
 		d.growth += state.InstancesSize(spec) - state.InstancesSize(old)
+		if core.IsEnabledDaemon(spec) && !core.IsEnabledDaemon(old) { // It may start an instance on every agent.
+			d.growth += state.InstancesSize(spec) * m.st.AgentsInUse(m.cfg.Offers.EngineOf(spec))
+		}
 	}
 	for n := range u.Groups {
 		d.written += state.RowSize(&u.Groups[n])
 	}
 	d.growth += d.written
-	if scalesDown || ch.Rollback || len(ch.Replaces) > 0 || (ch.Force || ch.Restores) && m.scope == core.WholeTree {
+	if scalesDown || ch.Rollback || len(ch.Replaces) > 0 || (ch.Force || ch.Restores) && scope == core.WholeTree {
 		d.percent = recoveryPercent
 	}
-	return m.admitDemand(d)
+	return m.admitDemand(scope, d)
 }
 
 // admitJobChange calls admitDemand for a change of job definitions. Deletions are always admitted.
@@ -171,7 +174,7 @@ func (m *Machine) admitJobChange(ch JobChange) error {
 	if d.growth = max(d.written-replaced, 0); d.growth == 0 {
 		d.percent = recoveryPercent
 	}
-	return m.admitDemand(d)
+	return m.admitDemand(m.scope, d)
 }
 
 // chargeJobToUser charges the job's automatically started runs to the requesting user's share of the budget.

@@ -221,7 +221,8 @@ func TestBoundInstancesStopWithTheirTarget(t *testing.T) {
 func TestSafeModeKeepsBoundInstances(t *testing.T) {
 	r := newRig(t)
 	r.runPool(`{"id":"/server","instances":30,"unreachableStrategy":{"inactiveAfterSeconds":5,"expungeAfterSeconds":5}}`, 3)
-	r.makeUnreachable(r.ids("/server"))
+	r.put(`{"id":"/bystander"}`)
+	r.makeUnreachable(append(r.launchAndRun("/bystander", "third"), r.ids("/server")...))
 	r.wait(time.Minute)
 	r.wantSafeModes("mesos mass-loss")
 	r.wantBoundKills("/worker", 0)

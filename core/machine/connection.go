@@ -35,7 +35,8 @@ func (m *Machine) connection(e core.Engine) *connection {
 	c := &connection{engine: e, matchConfig: m.cfg.Offers}
 	c.kills.init()
 	c.master.init()
-	c.losses.lost, c.checks.failingSince = make(map[core.TaskID]loss), make(map[probeKey]core.Timestamp)
+	c.losses.reset()
+	c.checks.checks = make(map[probeKey]trackedCheck)
 	m.connections = append(m.connections, c)
 	return c
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/fair"
 	"stadion/deployments"
 	"stadion/offers"
 	"stadion/offers/queue"
@@ -61,38 +62,51 @@ func (m *Machine) restoreDaemons() {
 	}
 }
 
-// checkDaemonLimit returns an error if an update adds a daemon and the number of daemons would then exceed maxDaemons.
-func (m *Machine) checkDaemonLimit(u *deployments.Update) error {
-	n := 0
+// checkDaemonLimit returns an error if an update adds a daemon and the number of daemons would then exceed maxDaemons,
+// or the share of the given owner.
+func (m *Machine) checkDaemonLimit(u *deployments.Update, owner core.Owner) error {
+	added := 0
 	for _, spec := range u.Specs {
 		if old, _ := m.st.Spec(spec.SpecID()); core.IsDaemon(spec) && !core.IsDaemon(old) {
-			n++
+			added++
 		}
 	}
-	if n == 0 {
+	if added == 0 {
 		return nil
 	}
+	all := added
+	own := added
 	for _, id := range m.queue.Daemons() {
 		old, _ := m.st.Spec(id)
 		if next, _ := u.Target.Spec(id); core.IsDaemon(old) && core.IsDaemon(next) {
-			n++
+			all++
+			if next.SpecVersionInfo().Owner.Scope == owner.Scope {
+				own++
+			}
 		}
 	}
-	if n <= maxDaemons {
-		return nil
+	switch {
+	case all > maxDaemons:
+		return core.NewValidationError("/labels/"+core.LabelDaemon,
+			fmt.Sprintf("the cluster would have %d daemons, more than the limit of %d; delete or combine daemons", all, maxDaemons))
+	case owner.Scope != core.WholeTree && !fair.CanAcquire(maxDaemons, all-1, func() int { return own - 1 }):
+		return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("you would have %d daemons, and the rest of "+
+			"the limit of %d is reserved for other users; delete or combine daemons", own, maxDaemons))
 	}
-	return core.NewValidationError("/labels/"+core.LabelDaemon,
-		fmt.Sprintf("the cluster would have %d daemons, more than the limit of %d; delete or combine daemons", n, maxDaemons))
+	return nil
 }
 
-// updateDaemonTarget tells the launch queue which version of a daemon to launch on new agents. It does nothing if the
-// spec is not a daemon.
+// updateDaemonTarget tells the launch queue which version of a daemon to launch on new agents, and charges the daemon's
+// instances to the state budget. It does nothing if the spec is not a daemon.
 func (m *Machine) updateDaemonTarget(id core.PathID) {
 	if !m.queue.IsDaemon(id) {
 		return
 	}
 	spec, exists := m.st.Spec(id)
-	if d, isLocked := m.st.DeploymentOf(id); exists && isLocked {
+	if exists {
+		m.st.AccountDaemon(spec)
+	}
+	if d, isHeld := m.st.HolderOf(id); exists && isHeld {
 		change, _ := d.ChangeOf(id)
 		previous, _ := m.st.SpecAt(id, change.From)
 		_, isCurrent := d.CurrentActionOn(id)

@@ -79,7 +79,7 @@ func (m *Machine) reachedCreateLimit() bool {
 	return true
 }
 
-// settleSpecs reconciles every dirty spec. If a deployment locks the spec, the deployment's current action is run.
+// settleSpecs reconciles every dirty spec. If a deployment holds the spec, the deployment's current action is run.
 // Otherwise, the spec gets a scale check.
 func (m *Machine) settleSpecs() {
 	for round := 0; m.specs.dirty.Len() > 0; round++ {
@@ -119,7 +119,14 @@ func (m *Machine) isRateLimited(id core.PathID) bool {
 }
 
 func (m *Machine) settleSpec(id core.PathID) {
-	d, locked := m.st.DeploymentOf(id)
+	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
+	if d, isLocked := m.st.DeploymentOf(id); isLocked && m.st.HasFinished(d, id) {
+		if a, isCurrent := d.CurrentActionOn(id); isCurrent {
+			m.completeAction(d, a)
+			m.advanceDeployment(d.ID)
+		}
+	}
+	d, locked := m.st.HolderOf(id)
 	m.settleOutdated(id, locked)
 	m.updateDaemonTarget(id)
 	if !locked {
@@ -160,6 +167,17 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	if a.Kind == core.ActionStop {
 		m.finishSpecRemoval(a.Spec)
 	}
+	m.completeAction(d, a)
+	if !hasLaterAction(d, a.Spec) {
+		m.st.FinishSpec(d, a)
+	}
+	if m.st.HasFinished(d, a.Spec) {
+		m.markDirty(a.Spec) // for the scale check, which also resumes drains
+	}
+}
+
+// completeAction records that an action of the current step is complete.
+func (m *Machine) completeAction(d *core.Deployment, a core.Action) {
 	if m.deploys.completedActions[d.ID] == nil {
 		m.deploys.completedActions[d.ID] = make(map[core.PathID]bool)
 	}
@@ -222,7 +240,7 @@ func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecV
 }
 
 // scaleCheck starts or stops instances until a spec has its desired instance count. It is used for specs that are not
-// locked by a deployment.
+// held by a deployment.
 func (m *Machine) scaleCheck(id core.PathID) {
 	spec, ok := m.st.Spec(id)
 	if !ok {
@@ -302,7 +320,10 @@ func (m *Machine) advanceDeployment(id string) {
 	}
 	m.publishDeployment("deployment_step_success", d, stepEventBody(d))
 	for _, a := range d.CurrentActions() {
-		m.stopReadinessProbes(a.Spec)
+		// A spec that finished earlier may now have probes of a drain or of the autoscaler's deployment.
+		if holder, isHeld := m.st.HolderOf(a.Spec); (!isHeld || holder.ID == id) && !m.specs.leavingDrained[a.Spec] {
+			m.stopReadinessProbes(a.Spec)
+		}
 	}
 	if !isLastStep {
 		m.beginStep(d, d.CurrentStep+1)

@@ -65,7 +65,7 @@ func (m *Machine) handleDrainChange(agentID string) {
 
 // moveOffDrainedAgents replaces the instances of a spec that run on drained agents, and reports whether there are any
 // such instances. It works like a rolling upgrade that treats those instances as outdated. The replacement is not a
-// deployment, so it does not lock the spec. It waits while a deployment of the spec is running.
+// deployment, so it does not lock the spec. It waits while a deployment holds the spec.
 func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	id := spec.SpecID()
 	since, isDraining := m.drainedSince(id)

@@ -41,8 +41,9 @@ type ProbeOutcome int8
 // The values of ProbeOutcome.
 const (
 	ProbeHealthy ProbeOutcome = iota
-	ProbeFailed
+	ProbeFailed               // the task or its agent responded, for example with status 500 or by refusing the connection
 	ProbeIgnored
+	ProbeUnanswered // a failure without any response, which may be a fault of the leader's network
 )
 
 // ReadinessReport is the result of one readiness probe.

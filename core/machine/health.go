@@ -56,10 +56,10 @@ func (m *Machine) startHealthProbes(i *core.Instance) {
 			p.InitialDelayMs = m.rnd.Int64N(p.IntervalMs)
 		}
 		m.activeProbes[key] = true
-		if _, checked := m.st.LastAlive(i.ID); checked && hc.MaxConsecutiveFailures > 0 {
-			// Assume that the check passed under the previous leader. Only checks that have passed are tracked, so a
-			// leader that cannot reach any task would otherwise never detect the outage.
-			m.connectionOf(i).checks.markPassing(key)
+		if _, checked := m.st.LastAlive(i.ID); checked {
+			// Assume that the check got responses under the previous leader. Only such checks are tracked, so a leader
+			// that cannot reach any task would otherwise never detect the outage.
+			m.markResponding(i, key)
 		}
 		m.b.Probes = append(m.b.Probes, p)
 	}
@@ -195,10 +195,7 @@ func (m *Machine) handleHealthReport(r HealthReport) {
 	if !ok || r.Check >= len(app.HealthChecks) {
 		return
 	}
-	if r.Outcome != ProbeIgnored {
-		m.trackCheck(m.connectionOf(i), probeKey{instance: i.ID, check: r.Check}, app.HealthChecks[r.Check],
-			r.Outcome == ProbeHealthy)
-	}
+	m.trackCheck(i, probeKey{instance: i.ID, check: r.Check}, r.Outcome)
 	m.recordHealthResult(i, app, r.Check, r.Outcome, r.Cause)
 }
 
@@ -259,7 +256,7 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 		m.st.SetLastAlive(i.ID, alive)
 	}
 	if n := hc.MaxConsecutiveFailures; !healthy && hc.IsRunByServer() && n > 0 && r.ConsecutiveFailures >= n &&
-		!m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc) {
+		!m.isFirstCheckInterval(hc) && m.canKillUnhealthy(i, probeKey{instance: i.ID, check: check}, hc, outcome) {
 		m.killUnhealthy(i, cmp.Or(prev.LastFailureCause, cause))
 	}
 }

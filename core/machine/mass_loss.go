@@ -19,6 +19,7 @@ const massLossWindowMs = 60000
 // Running.
 type lossTracker struct {
 	lost     map[core.TaskID]loss // by the task that lossKey returns
+	agents   map[string]agentLoss // the agents of those instances, by ID
 	baseline int                  // during a mass loss, the number of instances that were running before it
 	accepted bool                 // set if an operator or the timeout has ended a mass loss since the last registration
 }
@@ -28,6 +29,31 @@ type loss struct {
 	instance core.InstanceID
 	at       core.Timestamp
 	running  int // number of instances that were running on the engine just before this loss
+}
+
+// agentLoss describes the first recent loss of an instance on one agent.
+type agentLoss struct {
+	at    core.Timestamp
+	inUse int // number of the engine's agents that ran instances just before this loss
+}
+
+func (t *lossTracker) reset() {
+	t.lost = make(map[core.TaskID]loss)
+	t.agents = make(map[string]agentLoss)
+}
+
+// hasLostMostAgents reports whether instances were lost on more than half of the agents within massLossWindowMs. The
+// number of instances alone is not enough, because one team can run most instances on one agent and then bring it down.
+func (t *lossTracker) hasLostMostAgents(now core.Timestamp) bool {
+	first := agentLoss{at: now}
+	for id, l := range t.agents {
+		if now >= l.at+massLossWindowMs {
+			delete(t.agents, id)
+		} else if l.at < first.at || l.at == first.at && l.inUse > first.inUse {
+			first = l
+		}
+	}
+	return 2*len(t.agents) > first.inUse
 }
 
 // lossKey returns the task ID under which lossTracker records an instance. This is the ID of the instance's first task
@@ -50,8 +76,8 @@ func (m *Machine) countsAsLoss(i *core.Instance) bool {
 }
 
 // recordLoss records the loss of a running instance. An instance is lost if it becomes unreachable or if the master
-// unexpectedly does not know its task. The engine enters safe mode if more than half of its instances were lost within
-// massLossWindowMs.
+// unexpectedly does not know its task. The engine enters safe mode if more than half of its instances, on more than
+// half of its agents, were lost within massLossWindowMs.
 func (m *Machine) recordLoss(c *connection, i *core.Instance) {
 	tracker := &c.losses
 	if _, known := tracker.lost[lossKey(i)]; known || !m.countsAsLoss(i) {
@@ -62,7 +88,11 @@ func (m *Machine) recordLoss(c *connection, i *core.Instance) {
 		running++
 	}
 	tracker.lost[lossKey(i)] = loss{i.ID, m.now, running}
-	if m.inMassLoss(c) || len(tracker.lost) < m.cfg.MassLossMin || 2*len(tracker.lost) <= running {
+	if l, known := tracker.agents[i.Agent.ID]; !known || m.now >= l.at+massLossWindowMs {
+		tracker.agents[i.Agent.ID] = agentLoss{at: m.now, inUse: m.st.AgentsInUse(c.engine, i.Agent.ID)}
+	}
+	if m.inMassLoss(c) || len(tracker.lost) < m.cfg.MassLossMin || 2*len(tracker.lost) <= running ||
+		!tracker.hasLostMostAgents(m.now) {
 		return
 	}
 	tracker.baseline = 0
@@ -95,9 +125,12 @@ func (m *Machine) forgetLoss(c *connection, task core.TaskID) {
 		return
 	}
 	delete(tracker.lost, task)
+	if len(tracker.lost) == 0 {
+		clear(tracker.agents)
+	}
 	if m.inMassLoss(c) && 2*len(tracker.lost) <= tracker.baseline {
 		m.st.RemoveMassLoss(c.engine)
-		clear(tracker.lost)
+		tracker.reset()
 		m.publishSafeModes()
 	}
 }
@@ -105,7 +138,7 @@ func (m *Machine) forgetLoss(c *connection, task core.TaskID) {
 // acceptLosses ends a mass loss although the instances have not returned. They are then replaced as usual.
 func (m *Machine) acceptLosses(c *connection) {
 	m.st.RemoveMassLoss(c.engine)
-	clear(c.losses.lost)
+	c.losses.reset()
 	c.losses.accepted = true
 }
 
@@ -121,6 +154,7 @@ func (m *Machine) restoreLossTrackers(loaded []*core.Instance) {
 		}
 		if i.Since+massLossWindowMs > end {
 			c.losses.lost[lossKey(i)] = loss{instance: i.ID, at: i.Since}
+			c.losses.agents[i.Agent.ID] = agentLoss{at: max(i.Since, c.losses.agents[i.Agent.ID].at)}
 		}
 	}
 	for _, c := range m.connections {
@@ -129,6 +163,10 @@ func (m *Machine) restoreLossTrackers(loaded []*core.Instance) {
 		for task, l := range tracker.lost {
 			l.running = m.st.RunningOn(c.engine) + len(tracker.lost)
 			tracker.lost[task] = l
+		}
+		inUse := m.st.AgentsInUse(c.engine, slices.Collect(maps.Keys(tracker.agents))...)
+		for id, l := range tracker.agents {
+			tracker.agents[id] = agentLoss{at: l.at, inUse: inUse}
 		}
 		switch l := m.st.MassLoss(c.engine); {
 		case l == nil:

@@ -194,3 +194,23 @@ func TestDrainResumesAfterSafeMode(t *testing.T) {
 	r.report(tasks, "TASK_RUNNING")
 	r.wantLaunches(1)
 }
+
+// One team can run most instances on one agent and bring that agent down.
+func TestMassLossNeedsMostAgents(t *testing.T) {
+	for _, failsOver := range []bool{false, true} {
+		r := newRig(t)
+		const patient = `"unreachableStrategy":{"inactiveAfterSeconds":9000,"expungeAfterSeconds":9000}`
+		crowd := r.deployRunning(`{"id":"/crowd","instances":30,` + patient + `}`)
+		r.put(`{"id":"/second"}`)
+		second := r.launchAndRun("/second", "c")
+		r.put(`{"id":"/third"}`)
+		r.launchAndRun("/third", "d")
+		r.makeUnreachable(crowd)
+		if failsOver {
+			r.crash()
+		}
+		r.wantSafeModes("")
+		r.makeUnreachable(second)
+		r.wantSafeModes("mesos mass-loss")
+	}
+}

@@ -82,7 +82,7 @@ func (m *Machine) prepareChange(ch core.Change) (p preparedChange, err error) {
 	if p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan); err != nil {
 		return p, err
 	}
-	p.conflicts = deployments.Conflicts(p.Steps, m.st.DeploymentOf)
+	p.conflicts = m.conflictsOf(ch, p.Steps)
 	p.remainingMoves = make(map[string]*core.Deployment)
 	engines := make(map[core.PathID]string)
 	for _, id := range p.conflicts {
@@ -106,7 +106,7 @@ func (m *Machine) prepareChange(ch core.Change) (p preparedChange, err error) {
 	if p.Update, err = deployments.Prepare(&m.st.View, ch, m.nextVersion(), m.cfg.Plan); err != nil {
 		return p, err
 	}
-	p.conflicts = append(p.conflicts, deployments.Conflicts(p.Steps, m.st.DeploymentOf)...)
+	p.conflicts = append(p.conflicts, m.conflictsOf(ch, p.Steps)...)
 	slices.Sort(p.conflicts)
 	p.conflicts = slices.Compact(p.conflicts)
 	return p, nil

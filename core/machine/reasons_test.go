@@ -64,11 +64,11 @@ var inDeployments = []situationCase{
 		r.change(core.Change{Put: []core.RunSpec{testApp(r.t, `{"id":"/db"}`),
 			testApp(r.t, `{"id":"/web","dependencies":["/db"]}`)}})
 	}, "deployment", "step 2 of 3 first: [/db]; /db is waiting for offers: no offers have been received"},
-	{"another one of its step", func(r *rig) {
+	{"finished before another app of its step", func(r *rig) {
 		r.change(core.Change{Put: []core.RunSpec{testApp(r.t, `{"id":"/db","mem":100000}`),
 			testApp(r.t, `{"id":"/web"}`)}})
 		r.launchAndRun("/web", "a")
-	}, "deployment", "/db is waiting for resources"},
+	}, "", "nothing is pending"},
 	{"a task that does not end, scaled down", func(r *rig) {
 		id := r.deployRunning(`{"id":"/web"}`)[0]
 		r.put(`{"id":"/web","instances":0}`)

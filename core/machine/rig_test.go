@@ -75,7 +75,7 @@ func (r *rig) checkNoPendingWork() {
 	st := &r.m.st.View
 	for spec := range st.SpecsBelow(core.Root) {
 		id := spec.SpecID()
-		d, locked := st.DeploymentOf(id)
+		d, locked := st.HolderOf(id)
 		if !locked || st.Counts(id).Instances >= largeSpecInstances || d.Paused() {
 			continue // the scale check covers specs without a deployment
 		}

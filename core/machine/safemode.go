@@ -15,7 +15,7 @@ import (
 //	cause                             suspended                           ends
 //	wrong cluster (this file)         all launches and kills              by an operator, or at the right cluster
 //	mass loss (mass_loss.go)          replacing unreachable instances     on recovery, or after SafeModeTimeoutMs
-//	failing checks (check_outage.go)  killing unhealthy tasks             on recovery, or after SafeModeTimeoutMs
+//	silent checks (check_outage.go)   killing tasks that do not respond   on recovery, or after SafeModeTimeoutMs
 //
 // The last two causes also pause upgrades, and all three pause drains.
 
@@ -128,7 +128,7 @@ func (m *Machine) safeModesOf(c *connection) (modes []state.SafeMode) {
 	if since := c.checks.outageSince; since != 0 {
 		modes = append(modes, state.SafeMode{Engine: c.engine, Cause: state.CauseHealthChecks, Since: since,
 			Until:  m.safeModeDeadline(since),
-			Reason: "more than half of the health checks are failing, so the leader may be unable to reach the tasks"})
+			Reason: "health checks get no response from more than half of the agents, so the leader may be unable to reach the tasks"})
 	}
 	return modes
 }

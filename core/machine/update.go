@@ -12,6 +12,10 @@ import (
 
 const cancelledReason = "The upgrade has been cancelled" //nolint:misspell // Marathon's message
 
+// usersOnlyFraction reserves 1/8 of the running deployments for users. Specs without an owner can belong to any number of
+// teams, so the shares alone would let automatic work on them reach the limit.
+const usersOnlyFraction = 8
+
 // updateTree handles an UpdateTree command.
 func (m *Machine) updateTree(id uint64, c UpdateTree) {
 	ch := c.Change
@@ -38,6 +42,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	if groupID == "" {
 		groupID = core.Root
 	}
+	ch.Owner = m.newOwner(ch)
 	prepared, err := m.prepareChange(ch)
 	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
@@ -49,11 +54,16 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	if ch.Rollback || ch.Restores {
 		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
 	}
-	if err = m.admitDeployment(ch, d, prepared.conflicts); err == nil {
-		err = m.admitTreeChange(ch, u, d)
+	payer := m.payerOf(ch, reverts)
+	if payer.account != ch.By.User {
+		d.ChargedTo = payer.account
+	}
+	err = m.admitDeployment(ch, d, payer, prepared.conflicts)
+	if err == nil {
+		err = m.admitTreeChange(ch, u, d, payer.scope)
 	}
 	if err == nil && !ch.Rollback {
-		err = m.checkDaemonLimit(u)
+		err = m.checkDaemonLimit(u, ch.Owner)
 	}
 	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
@@ -69,6 +79,8 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		}
 	}
 	m.storeTree(u, ch.NoPlan)
+	m.watchUsage(payer.scope)
+	m.recordAutoscaledSpecs(d)
 	res := UpdateResult{Version: u.Version}
 	if !ch.NoPlan {
 		m.startDeployment(d)
@@ -89,23 +101,23 @@ func (m *Machine) publishFailedChange(group core.PathID, reason string) {
 // admitDeployment returns an error if a change exceeds the limit on running deployments, or if it conflicts with a
 // running deployment and is not forced. Rollbacks and an operator's forced changes are exempt from the limit, because
 // they are needed to clear stuck deployments once the limit is reached.
-func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, conflicts []string) error {
-	force := ch.Force || ch.Rollback
+func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, conflicts []string) error {
+	var replaced []string
+	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(id string) bool {
+		other, _ := m.st.Deployment(id)
+		isReplaced := ch.Force || ch.Rollback || slices.Contains(ch.Replaces, id) || other.YieldsTo(ch.By)
+		if isReplaced {
+			replaced = append(replaced, id)
+		}
+		return isReplaced
+	})
 	isRepair := ch.Rollback || len(ch.Replaces) > 0 || (ch.Force || ch.Restores) && !ch.IsRestricted
 	if !isRepair && !ch.NoPlan {
-		var replaced []string
-		if force {
-			replaced = conflicts
-		}
-		if err := m.checkDeploymentLimit(ch, replaced); err != nil {
+		if err := m.checkDeploymentLimit(p, replaced); err != nil {
 			return err
 		}
 	}
-	conflicts = slices.DeleteFunc(slices.Clone(conflicts), func(id string) bool {
-		other, _ := m.st.Deployment(id)
-		return slices.Contains(ch.Replaces, id) || other.YieldsTo(ch.By)
-	})
-	if len(conflicts) > 0 && !force {
+	if len(conflicts) > 0 {
 		err := &core.Error{Kind: core.Locked, Message: core.LockedMessage, Deployments: conflicts}
 		m.publishDeployment("deployment_failed", d,
 			core.DeploymentEnd{ID: d.ID, Plan: core.PlanOf(d), Reason: err.Message})
@@ -116,7 +128,7 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, conflicts 
 
 // checkDeploymentLimit returns an error if another deployment would exceed the limit. The deployments that the change
 // replaces are not counted.
-func (m *Machine) checkDeploymentLimit(ch core.Change, replaced []string) error {
+func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 	limit, running := m.cfg.MaxRunningDeployments, m.st.DeploymentCount()-len(replaced)
 	if running >= limit {
 		return &core.Error{Kind: core.LimitReached,
@@ -128,18 +140,45 @@ func (m *Machine) checkDeploymentLimit(ch core.Change, replaced []string) error 
 	}
 	countOwn := func() (own int) {
 		for d := range m.st.Deployments() {
-			if d.By.User == ch.By.User && !slices.Contains(replaced, d.ID) {
+			if accountOf(d) == p.account && !slices.Contains(replaced, d.ID) {
 				own++
 			}
 		}
 		return own
 	}
-	if ch.IsRestricted && !fair.CanAcquire(limit, running, countOwn) {
+	if p.isLimited && !fair.CanAcquire(limit, running, countOwn) || p.isOwnerless && running >= limit-limit/usersOnlyFraction {
 		return core.Errorf(core.LimitReached, "You have %d running deployments, and the remaining %d of %d are "+
 			"reserved for other users. Wait for your deployments to complete, or cancel some of them.",
 			countOwn(), limit-running, limit)
 	}
 	return nil
+}
+
+// recordAutoscaledSpecs stores, in the deployments that still lock the specs of a new deployment, that those specs have
+// finished their part. Only the autoscaler can start a deployment of a locked spec.
+func (m *Machine) recordAutoscaledSpecs(d *core.Deployment) {
+	if !d.By.IsAutoscaler() {
+		return
+	}
+	for _, c := range d.Specs {
+		other, isLocked := m.st.DeploymentOf(c.ID)
+		if isLocked && m.st.HasFinished(other, c.ID) && !slices.Contains(other.Autoscaled, c.ID) {
+			updated := *other
+			updated.Autoscaled = append(slices.Clone(other.Autoscaled), c.ID)
+			m.st.PutDeployment(&updated)
+		}
+	}
+}
+
+// conflictsOf returns the sorted IDs of the running deployments that the steps of a change conflict with. The autoscaler
+// may scale a spec that has finished its part of a deployment. For all other authors, that spec is still locked.
+func (m *Machine) conflictsOf(ch core.Change, steps []core.Step) []string {
+	conflicts := deployments.Conflicts(steps, m.st.HolderOf)
+	if !ch.By.IsAutoscaler() {
+		conflicts = append(conflicts, deployments.Conflicts(steps, m.st.DeploymentOf)...)
+		slices.Sort(conflicts)
+	}
+	return slices.Compact(conflicts)
 }
 
 // storeTree writes the new versions of specs, groups and the root. If amend is set, clients keep seeing the current

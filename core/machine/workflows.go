@@ -81,7 +81,7 @@ func (c RetryRun) apply(m *Machine) (any, error) {
 			MaxManualRuns)
 	}
 	d := storageDemand{growth: state.LiveRunSize, written: state.RowSize(&r), percent: requestPercent}
-	if err := m.admitDemand(d); err != nil {
+	if err := m.admitDemand(m.scope, d); err != nil {
 		return nil, err
 	}
 	m.chargeJobToUser(c.Job)

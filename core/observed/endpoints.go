@@ -78,7 +78,7 @@ func wasHealthy(st *state.View, spec core.RunSpec, i *core.Instance) bool {
 // readinessCheckedSince returns the start time of the deployment or drain that is running the readiness checks of a
 // spec. It returns 0 if there is no such deployment or drain.
 func readinessCheckedSince(st *state.View, id core.PathID) core.Timestamp {
-	if d, ok := st.DeploymentOf(id); ok {
+	if d, ok := st.HolderOf(id); ok {
 		if _, isCurrent := d.CurrentActionOn(id); isCurrent {
 			return d.StartedAt
 		}

@@ -29,7 +29,7 @@ func (p *Prober) runProbe(ctx context.Context, probe *machine.Probe) machine.Inp
 	if probe.Readiness {
 		return p.probeReadiness(ctx, probe)
 	}
-	report := machine.HealthReport{Instance: probe.Instance, Task: probe.Task, Check: probe.Check, Outcome: machine.ProbeFailed}
+	report := machine.HealthReport{Instance: probe.Instance, Task: probe.Task, Check: probe.Check, Outcome: machine.ProbeUnanswered}
 	switch {
 	case probe.Host == "":
 		report.Cause = noAddressMessage
@@ -49,10 +49,24 @@ func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, 
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
 	} else if err != nil {
-		return machine.ProbeFailed, "ConnectException: " + err.Error()
+		return outcomeOfError(err), "ConnectException: " + err.Error()
 	}
 	_ = c.Close()
 	return machine.ProbeHealthy, ""
+}
+
+// outcomeOfError classifies an error that occurred before an HTTP response arrived. Apart from a timeout and a failure
+// to find the host, every error was caused by data from the other side, such as a reset or an invalid TLS handshake.
+func outcomeOfError(err error) machine.ProbeOutcome {
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
+		return machine.ProbeFailed
+	}
+	operation, isOperation := errors.AsType[*net.OpError](err)
+	netErr, isNetErr := errors.AsType[net.Error](err)
+	if isOperation && operation.Op == "dial" || isNetErr && netErr.Timeout() {
+		return machine.ProbeUnanswered
+	}
+	return machine.ProbeFailed
 }
 
 func (p *Prober) get(ctx context.Context, probe *machine.Probe) (*http.Response, string, error) {
@@ -74,7 +88,7 @@ func (p *Prober) get(ctx context.Context, probe *machine.Probe) (*http.Response,
 func (p *Prober) probeHTTP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
 	res, _, err := p.get(ctx, probe)
 	if err != nil {
-		return machine.ProbeFailed, err.Error()
+		return outcomeOfError(err), err.Error()
 	}
 	defer res.Body.Close()
 	if _, err := io.Copy(io.Discard, io.LimitReader(res.Body, maxBodyBytes)); err != nil {

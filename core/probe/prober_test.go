@@ -62,6 +62,13 @@ func TestHealthVerdicts(t *testing.T) {
 	refused := machine.Probe{Protocol: "TCP", Host: "127.0.0.1", Port: 1, TimeoutMs: patience}
 	slow := target(t, trickle)
 	slow.TimeoutMs = 300
+	silent := target(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	silent.TimeoutMs = 100
+	refusedHTTP := refused
+	refusedHTTP.Protocol = "HTTP"
+	notTLS := target(t, status(200))
+	notTLS.Protocol = "HTTPS"
+	closed := target(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	tcp := target(t, status(200))
 	tcp.Protocol = "TCP"
 	for name, c := range map[string]struct {
@@ -69,16 +76,20 @@ func TestHealthVerdicts(t *testing.T) {
 		want  machine.ProbeOutcome
 		cause string
 	}{
-		"200":     {target(t, status(200)), machine.ProbeHealthy, ""},
-		"302":     {target(t, status(302)), machine.ProbeHealthy, ""},
-		"404":     {target(t, status(404)), machine.ProbeFailed, "404 Not Found"},
-		"500":     {target(t, status(500)), machine.ProbeFailed, "500 Internal Server Error"},
-		"trickle": {slow, machine.ProbeFailed, "deadline exceeded"},
-		"tcp":     {tcp, machine.ProbeHealthy, ""},
-		"refused": {refused, machine.ProbeFailed, "ConnectException"},
-		"no host": {machine.Probe{Protocol: "HTTP", Port: 1, TimeoutMs: patience}, machine.ProbeFailed,
+		"200":       {target(t, status(200)), machine.ProbeHealthy, ""},
+		"302":       {target(t, status(302)), machine.ProbeHealthy, ""},
+		"404":       {target(t, status(404)), machine.ProbeFailed, "404 Not Found"},
+		"500":       {target(t, status(500)), machine.ProbeFailed, "500 Internal Server Error"},
+		"trickle":   {slow, machine.ProbeFailed, "deadline exceeded"},
+		"silent":    {silent, machine.ProbeUnanswered, "deadline exceeded"},
+		"no server": {refusedHTTP, machine.ProbeFailed, "refused"},
+		"not TLS":   {notTLS, machine.ProbeFailed, "HTTPS"},
+		"closed":    {closed, machine.ProbeFailed, "EOF"},
+		"tcp":       {tcp, machine.ProbeHealthy, ""},
+		"refused":   {refused, machine.ProbeFailed, "ConnectException"},
+		"no host": {machine.Probe{Protocol: "HTTP", Port: 1, TimeoutMs: patience}, machine.ProbeUnanswered,
 			"effective IP address"},
-		"no port": {machine.Probe{Protocol: "HTTP", Host: "127.0.0.1", TimeoutMs: patience}, machine.ProbeFailed,
+		"no port": {machine.Probe{Protocol: "HTTP", Host: "127.0.0.1", TimeoutMs: patience}, machine.ProbeUnanswered,
 			"effectivePort"},
 	} {
 		t.Run(name, func(t *testing.T) {

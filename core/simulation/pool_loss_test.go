@@ -19,14 +19,16 @@ const (
 
 const (
 	safeModeTimeoutMs = 90_000
-	fleetSize         = 12 // instances of the app that covers the agents of an engine
+	fleetSize         = 6 // instances of each of the two apps that cover the agents of an engine
 	seenSafeMode      = "batches in safe mode: "
 )
 
-// planPoolLoss deploys a fleet on each engine, and plans the loss of its agents and one outage of the leader's network.
+// planPoolLoss deploys two fleets on each engine, and plans the loss of its agents and one outage of the leader's network.
 func (w *World) planPoolLoss() {
 	for n, m := range w.masters {
-		w.clock.after(0, func() { w.client.deployFleet(core.PathID(fmt.Sprint("/fleet", n)), m.engine) })
+		for _, name := range []string{"/fleet", "/spare"} {
+			w.clock.after(0, func() { w.client.deployFleet(core.PathID(fmt.Sprint(name, n)), m.engine) })
+		}
 		w.clock.after(w.opt.Span/4+w.rnd.Int64N(w.opt.Span/2), m.losePool)
 	}
 	w.clock.after(w.rnd.Int64N(w.opt.Span/2), func() {

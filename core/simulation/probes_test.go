@@ -54,6 +54,8 @@ func (l *server) runProbe(p *probe) {
 			out := machine.ProbeFailed
 			if up && !t.unhealthy {
 				out = machine.ProbeHealthy
+			} else if !up {
+				out = machine.ProbeUnanswered
 			}
 			l.history.recordProbe(p, out)
 			l.step(machine.HealthReport{Instance: p.Instance, Task: p.Task, Check: p.Check, Outcome: out,

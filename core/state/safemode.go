@@ -15,9 +15,9 @@ type SafeModeCause string
 const (
 	// CauseWrongCluster means that the engine knows none of the agents that run our tasks.
 	CauseWrongCluster SafeModeCause = "wrong-cluster"
-	// CauseMassLoss means that more than half of the engine's instances became unreachable within a minute.
+	// CauseMassLoss means that more than half of the engine's instances and agents became unreachable within a minute.
 	CauseMassLoss SafeModeCause = "mass-loss"
-	// CauseHealthChecks means that more than half of the server's health checks on the engine are failing.
+	// CauseHealthChecks means that the server's health checks get no response from most of the engine's agents.
 	CauseHealthChecks SafeModeCause = "health-checks"
 )
 
@@ -44,7 +44,7 @@ func (s SafeMode) Describe(now core.Timestamp) string {
 			"Safe mode ends when most of the instances return"
 	case CauseHealthChecks:
 		message += "Unhealthy tasks are not killed, and upgrades and drains are paused. " +
-			"Safe mode ends when most of the checks pass again"
+			"Safe mode ends when most of the agents respond again"
 	}
 	return message + fmt.Sprintf(", in %v at the latest, or with DELETE /v2/safemode", remaining)
 }
@@ -75,17 +75,25 @@ func (v *View) InSafeMode(e core.Engine) bool {
 }
 
 // PausesUpgrade reports whether a safe mode pauses the rolling upgrades of a spec. Upgrades are paused if the spec has
-// a task on the affected engine. CauseWrongCluster never pauses them, because it already blocks all launches and kills.
+// a task on the affected engine. For CauseHealthChecks, the task must also have a check that the server runs.
+// CauseWrongCluster never pauses upgrades, because it already blocks all launches and kills.
 func (v *View) PausesUpgrade(s SafeMode, spec core.PathID) bool {
 	if s.Cause == CauseWrongCluster {
 		return false
 	}
 	for i := range v.InstancesOf(spec) {
-		if i.IsLaunched() && i.Agent != nil && i.Agent.Engine == s.Engine {
+		if i.IsLaunched() && i.Agent != nil && i.Agent.Engine == s.Engine &&
+			(s.Cause != CauseHealthChecks || v.isCheckedByServer(i)) {
 			return true
 		}
 	}
 	return false
+}
+
+func (v *View) isCheckedByServer(i *core.Instance) bool {
+	spec, _ := v.SpecAt(i.Spec, i.Version)
+	app, isApp := spec.(*core.App)
+	return isApp && slices.ContainsFunc(app.HealthChecks, func(hc core.HealthCheck) bool { return hc.IsRunByServer() })
 }
 
 // MassLoss returns the mass loss that keeps an engine in safe mode, or nil.
@@ -110,12 +118,49 @@ func (s *State) RemoveMassLoss(e core.Engine) {
 	}
 }
 
-// RunningOn returns the number of running instances of apps and pods on an engine.
-func (s *State) RunningOn(e core.Engine) int { return s.runningOn[e] }
+// runningInstances counts the running instances of apps and pods on one engine.
+type runningInstances struct {
+	total   int
+	byAgent map[string]int // has no entries with the value 0
+}
 
-// countRunning adds delta to the count that RunningOn returns, if the instance is part of that count.
+// RunningOn returns the number of running instances of apps and pods on an engine.
+func (s *State) RunningOn(e core.Engine) int {
+	if running := s.runningOn[e]; running != nil {
+		return running.total
+	}
+	return 0
+}
+
+// AgentsInUse returns the number of an engine's agents that run instances of apps and pods. It also counts the agents
+// with the given distinct IDs, even if nothing runs there.
+func (s *State) AgentsInUse(e core.Engine, including ...string) int {
+	running := s.runningOn[e]
+	if running == nil {
+		return len(including)
+	}
+	n := len(running.byAgent)
+	for _, agent := range including {
+		if running.byAgent[agent] == 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// countRunning adds delta to the counts of running instances, if the instance is part of those counts.
 func (s *State) countRunning(i *core.Instance, delta int) {
-	if i.Condition == core.Running && i.Agent != nil && !i.Spec.IsRun() {
-		s.runningOn[i.Agent.Engine] += delta
+	if i.Condition != core.Running || i.Agent == nil || i.Spec.IsRun() {
+		return
+	}
+	running := s.runningOn[i.Agent.Engine]
+	if running == nil {
+		running = &runningInstances{byAgent: make(map[string]int)}
+		s.runningOn[i.Agent.Engine] = running
+	}
+	running.total += delta
+	running.byAgent[i.Agent.ID] += delta
+	if running.byAgent[i.Agent.ID] == 0 {
+		delete(running.byAgent, i.Agent.ID)
 	}
 }

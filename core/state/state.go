@@ -20,7 +20,8 @@ type View struct {
 	instances        btree.Map[core.InstanceID, *core.Instance]
 	waiting          btree.Map[core.InstanceID, struct{}]
 	deployments      btree.Map[string, *core.Deployment]
-	locks            btree.Map[core.PathID, string]
+	locks            btree.Map[core.PathID, string] // deployment IDs; see HolderOf
+	finished         btree.Map[core.PathID, string] // deployment IDs; see FinishSpec
 	failures         btree.Map[core.PathID, *core.TaskFailure]
 	drains           btree.Map[string, *core.Drain] // by agent ID
 	counts           btree.Map[core.PathID, Counts]
@@ -84,7 +85,7 @@ type State struct {
 	garbage       btree.Set[core.PathID]   // see NextGarbage
 	revision      uint64                   // most recently assigned revision
 
-	runningOn map[core.Engine]int // see RunningOn
+	runningOn map[core.Engine]*runningInstances // see RunningOn and AgentsInUse
 
 	unsavedNumbers map[string]bool // keys of versions whose number exists only in memory; see numberVersions
 
@@ -100,7 +101,7 @@ type State struct {
 func New() *State {
 	s := &State{journalIndex: make(map[rowKey]int), created: make(map[rowKey]bool), changed: make(map[core.PathID]struct{}),
 		refs: make(map[versionRef]int), historyRefs: make(map[versionRef]int),
-		waitingElements: make(map[core.PathID]int), runningOn: make(map[core.Engine]int)}
+		waitingElements: make(map[core.PathID]int), runningOn: make(map[core.Engine]*runningInstances)}
 	s.charges = make(map[rowKey]charge)
 	s.StartWritePeriod()
 	s.groups.Set(core.Root, &core.Group{ID: core.Root})
@@ -130,6 +131,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.unknownTasks, v.adoption = *s.unknownTasks.Copy(), s.adoption
 	v.secretStatuses, v.secretVersions = *s.secretStatuses.Copy(), *s.secretVersions.Copy()
 	v.compat = s.compat
+	v.finished = *s.finished.Copy()
 	v.tokens, v.logins = *s.tokens.Copy(), *s.logins.Copy()
 	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs
 	return n
@@ -317,15 +319,6 @@ func (v *View) Deployments() iter.Seq[*core.Deployment] { return valuesWithPrefi
 
 // DeploymentCount returns the number of running deployments.
 func (v *View) DeploymentCount() int { return v.deployments.Len() }
-
-// DeploymentOf returns the deployment that has locked a spec. There is at most one.
-func (v *View) DeploymentOf(spec core.PathID) (*core.Deployment, bool) {
-	id, ok := v.locks.Get(spec)
-	if !ok {
-		return nil, false
-	}
-	return v.deployments.Get(id)
-}
 
 // Failure returns the last task failure of a spec.
 func (v *View) Failure(spec core.PathID) (*core.TaskFailure, bool) { return v.failures.Get(spec) }

@@ -261,11 +261,7 @@ func (s *State) setDeployment(d *core.Deployment) (isNew bool) {
 	if had {
 		s.addRefs(refsOfDeployment(old), -1)
 	}
-	for _, a := range d.AffectedSpecs() {
-		if was, held := s.locks.Set(a.Spec, d.ID); !held || was != d.ID {
-			s.markChanged(a.Spec)
-		}
-	}
+	s.lockSpecs(d)
 	return !had
 }
 
@@ -277,12 +273,7 @@ func (s *State) RemoveDeployment(id string) {
 	}
 	s.countRemovedPorts(d, -1)
 	s.addRefs(refsOfDeployment(d), -1)
-	for _, a := range d.AffectedSpecs() {
-		if owner, _ := s.locks.Get(a.Spec); owner == id {
-			s.locks.Delete(a.Spec)
-			s.markChanged(a.Spec)
-		}
-	}
+	s.unlockSpecs(d)
 	s.stalls.Delete(id)
 	s.record(TableDeployment, id, nil)
 }

@@ -39,6 +39,7 @@ type configRow struct {
 	RestartedAt  core.Timestamp   `json:"restartedAt,omitzero"`
 	SameConfigAs []core.Timestamp `json:"sameConfigAs,omitempty"`
 	By           core.Author      `json:"by,omitzero"`
+	Owner        core.Owner       `json:"owner,omitzero"`
 
 	Number       int `json:"versionNumber,omitempty"`
 	RestoredFrom int `json:"restoredFrom,omitempty"`
@@ -52,13 +53,14 @@ type configRow struct {
 
 func configOf(s core.RunSpec) configRow {
 	v := s.SpecVersionInfo()
-	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Number, v.RestoredFrom, v.Canaries, v.Engine,
+	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Owner, v.Number, v.RestoredFrom, v.Canaries, v.Engine,
 		v.ReleasedInstances, v.ManuallyScaledAt}
 }
 
 // mergeInto returns v with the fields of c filled in.
 func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 	v.RestartedAt, v.SameConfigAs, v.By = c.RestartedAt, c.SameConfigAs, c.By
+	v.Owner = c.Owner
 	v.Number, v.RestoredFrom, v.Canaries, v.Engine = c.Number, c.RestoredFrom, c.Canaries, c.Engine
 	v.ReleasedInstances, v.ManuallyScaledAt = c.ReleasedInstances, c.ManuallyScaledAt
 	return v

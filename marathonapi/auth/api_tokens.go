@@ -17,7 +17,7 @@ const (
 	DefaultTokenDays = 90
 
 	maxTokenPermissionBytes = 4 << 10 // maximum total size of one token's permissions
-	controllerPrefix        = "stadion:"
+	controllerPrefix        = core.ControllerPrefix
 )
 
 var (

@@ -79,6 +79,9 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 	}
 	for d := range r.View.Deployments() {
 		for _, action := range d.CurrentActions() {
+			if r.View.HasFinished(d, action.Spec) {
+				continue
+			}
 			// Use the newest stored version, because a spec that the deployment is removing has no current definition.
 			if versions := r.View.SpecVersions(action.Spec); len(versions) > 0 && r.CanView(action.Spec) {
 				add(versions[len(versions)-1], r.stuckCondition(d, action.Spec))
@@ -95,7 +98,7 @@ func newCondition(name core.AlertName, forSeconds int, summary string, args ...a
 
 func (r *Reader) degradedCondition(spec core.RunSpec) *types.AlertCondition {
 	row, threshold := r.specRow(spec), degradedShare
-	if _, isDeploying := r.View.DeploymentOf(row.ID); isDeploying {
+	if _, isDeploying := r.View.HolderOf(row.ID); isDeploying {
 		threshold = float64(spec.UpgradePolicy().MinimumHealthCapacity)
 		if threshold == 1 && core.IsDaemon(spec) {
 			threshold = min(daemonUpgradeShare, float64(row.Wanted-1)/float64(max(1, row.Wanted)))

@@ -1,0 +1,54 @@
+package machine
+
+import (
+	"cmp"
+
+	"stadion/core"
+)
+
+// payer identifies the shares of the server's limits that a change of the tree uses.
+type payer struct {
+	account string     // name of the share of the running deployments; see core.Deployment.ChargedTo
+	scope   core.Scope // share of the state budget
+	// isLimited is set if the change may use only a share of the running deployments.
+	isLimited bool
+	// isOwnerless is set for automatic work on a spec that has no owner.
+	isOwnerless bool
+}
+
+// payerOf decides who is charged for a change. A user pays for their own requests. Automatic work is charged to the
+// owner of the spec, whichever controller requests it, and an automatic rollback takes the place of the deployment that
+// it reverts. If a spec has no owner, its team gets a share of the running deployments.
+func (m *Machine) payerOf(ch core.Change, reverts rollback) payer {
+	if !ch.By.IsAutomatic() {
+		return payer{account: ch.By.User, scope: m.scope, isLimited: ch.IsRestricted}
+	}
+	if d, isRollback := m.st.Deployment(reverts.deploymentID); isRollback {
+		return payer{account: accountOf(d), isLimited: true}
+	}
+	var id core.PathID // A controller changes one spec at a time.
+	if len(ch.Put) > 0 {
+		id = ch.Put[0].SpecID()
+	} else if len(ch.Restart) > 0 {
+		id = ch.Restart[0]
+	}
+	spec, exists := m.st.Spec(id)
+	if !exists {
+		return payer{account: ch.By.User, isLimited: true, isOwnerless: true}
+	}
+	if owner := spec.SpecVersionInfo().Owner; owner != (core.Owner{}) {
+		return payer{account: owner.User, scope: owner.Scope, isLimited: true}
+	}
+	return payer{account: core.ControllerPrefix + string(core.TeamOf(spec).Scope), isLimited: true, isOwnerless: true}
+}
+
+// newOwner returns the owner of the specs that a change modifies, or the zero value if they keep their owners.
+func (m *Machine) newOwner(ch core.Change) core.Owner {
+	if ch.By.IsAutomatic() || !ch.IsRestricted && m.scope == core.WholeTree {
+		return core.Owner{}
+	}
+	return core.Owner{User: ch.By.User, Scope: m.scope}
+}
+
+// accountOf returns the name of the share that a running deployment uses.
+func accountOf(d *core.Deployment) string { return cmp.Or(d.ChargedTo, d.By.User) }

@@ -1,0 +1,81 @@
+package state
+
+import "stadion/core"
+
+// A deployment locks all of its specs until it ends, as in Marathon. It holds a spec only until that spec has finished
+// its part. A spec that is locked but not held is maintained like any other spec, and the autoscaler may start a second
+// deployment, which then holds it.
+
+// DeploymentOf returns the deployment that locks a spec, so that a user's change of the spec conflicts with it. The spec
+// may have finished its part of that deployment.
+func (v *View) DeploymentOf(spec core.PathID) (*core.Deployment, bool) {
+	if id, hasFinished := v.finished.Get(spec); hasFinished {
+		return v.deployments.Get(id)
+	}
+	return v.HolderOf(spec)
+}
+
+// HolderOf returns the deployment that still has work to do on a spec, in its current step or in a later one.
+func (v *View) HolderOf(spec core.PathID) (*core.Deployment, bool) {
+	id, isHeld := v.locks.Get(spec)
+	if !isHeld {
+		return nil, false
+	}
+	return v.deployments.Get(id)
+}
+
+// HasFinished reports whether a spec has finished its part of a running deployment.
+func (v *View) HasFinished(d *core.Deployment, spec core.PathID) bool {
+	id, _ := v.finished.Get(spec)
+	return id == d.ID
+}
+
+// FinishSpec records that the last action of a deployment on a spec is complete, so that the deployment no longer holds
+// the spec. The record is volatile. A move and a removal hold their specs to the end, because their results become final
+// only then.
+func (s *State) FinishSpec(d *core.Deployment, last core.Action) {
+	if d.Move != nil || last.Kind == core.ActionStop || len(d.Specs) == 1 || s.HasFinished(d, last.Spec) {
+		return
+	}
+	if holder, _ := s.locks.Get(last.Spec); holder == d.ID {
+		s.locks.Delete(last.Spec)
+	}
+	s.finished.Set(last.Spec, d.ID)
+	s.markChanged(last.Spec)
+}
+
+// lockSpecs locks the specs of a deployment that was stored or loaded.
+func (s *State) lockSpecs(d *core.Deployment) {
+	for _, id := range d.Autoscaled {
+		s.FinishSpec(d, core.Action{Kind: core.ActionScale, Spec: id})
+	}
+	// Later steps come first, so that a spec with remaining work is already held when its earlier actions are visited.
+	for n := len(d.Steps); n >= 1; n-- {
+		for _, a := range d.Steps[n-1].Actions {
+			if holder, _ := s.locks.Get(a.Spec); holder == d.ID {
+				continue
+			}
+			if n < d.CurrentStep {
+				s.FinishSpec(d, a)
+			}
+			if !s.HasFinished(d, a.Spec) {
+				s.locks.Set(a.Spec, d.ID)
+				s.markChanged(a.Spec)
+			}
+		}
+	}
+}
+
+// unlockSpecs releases the locks that a removed deployment still has.
+func (s *State) unlockSpecs(d *core.Deployment) {
+	for _, a := range d.AffectedSpecs() {
+		if holder, _ := s.locks.Get(a.Spec); holder == d.ID {
+			s.locks.Delete(a.Spec)
+			s.markChanged(a.Spec)
+		}
+		if s.HasFinished(d, a.Spec) {
+			s.finished.Delete(a.Spec)
+			s.markChanged(a.Spec)
+		}
+	}
+}
