@@ -12,7 +12,6 @@ import (
 
 const (
 	roleRetryMs         = 300000 // interval at which a rejected role is retried
-	roleRetrySpacingMs  = 2000   // roles that were rejected together are retried one by one, this far apart
 	roleIdleMs          = 600000 // time after which an unused role is removed from the framework
 	roleSweepIntervalMs = 60000  // interval between checks for unused roles
 	reviveBurst         = 5      // number of revives allowed in quick succession after an idle period
@@ -72,19 +71,14 @@ func (m *Machine) addRole(role string) {
 	}
 }
 
-// suspendRejectedRoles suspends roles that the master has rejected, and schedules a retry. The master's error lists all
-// roles of the rejected call, including the roles that the principal is allowed to use. If the error lists several
-// roles, each role is therefore retried separately after a short delay to find out whether it is allowed.
+// suspendRejectedRoles suspends roles that the master has rejected, and schedules a retry.
 func (m *Machine) suspendRejectedRoles(c *connection, roles []string, reason string) {
-	for n, r := range roles {
-		s, delay := c.role(r), core.Timestamp(roleRetryMs)
-		if len(roles) > 1 {
-			if s.rejected {
-				continue // keep its existing retry time
-			}
-			delay = core.Timestamp(n+1) * roleRetrySpacingMs
-		}
-		s.rejected, s.retryAfter, s.revived, s.repeatReviveAt = true, m.now+delay, false, 0
+	for _, r := range roles {
+		s := c.role(r)
+		s.rejected = true
+		s.retryAfter = m.now + roleRetryMs
+		s.revived = false
+		s.repeatReviveAt = 0
 		m.st.SetRoleRejection(c.engine, r, cmp.Or(reason, "the master rejected the role"))
 		m.timers.setIfEarlier(timerRevive, "", s.retryAfter)
 	}

@@ -257,33 +257,3 @@ func TestInverseOffersAndMessages(t *testing.T) {
 		t.Errorf("events = %+v, want a FrameworkMessage with bytes [1 -1]", b.Events)
 	}
 }
-
-// When the master rejects a call with two new roles, it does not say which one is at fault. Each role is soon retried
-// alone, so that the permitted role is not blocked by the other (D-49).
-func TestRolesRejectedTogether(t *testing.T) {
-	r := newRig(t)
-	r.put(`{"id":"/a","role":"dev"}`)
-	r.put(`{"id":"/b","role":"ops"}`)
-	r.do(EngineEvent{Event: offers.RoleRejected{Roles: []string{"dev", "ops"},
-		Message: "Not authorized to register with roles { *, dev, ops }"}})
-	tried := func(d time.Duration) (roles [][]string) {
-		for _, u := range calls[offers.UpdateFramework](r.wait(d)) {
-			roles = append(roles, u.Roles)
-		}
-		return roles
-	}
-	if got := tried(roleRetrySpacingMs * time.Millisecond); len(got) != 1 || !slices.Equal(got[0], []string{"*", "dev"}) {
-		t.Fatalf("tried first: %v", got)
-	}
-	r.do(EngineEvent{Event: offers.RoleRejected{Roles: []string{"dev"},
-		Message: "Not authorized to register with roles { *, dev }"}})
-	if got := tried(roleRetrySpacingMs * time.Millisecond); len(got) == 0 ||
-		!slices.Equal(got[len(got)-1], []string{"*", "ops"}) {
-		t.Fatalf("tried then: %v", got)
-	}
-	// This rejection refers to an earlier call.
-	r.do(EngineEvent{Event: offers.RoleRejected{Roles: []string{"dev", "ops"}, Message: "late"}})
-	if got := tried(time.Minute); len(got) != 1 || !slices.Equal(got[0], []string{"*", "ops"}) {
-		t.Fatalf("tried at last, dev being known: %v", got)
-	}
-}

@@ -1,10 +1,12 @@
 package mesos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -33,14 +35,16 @@ type Driver struct {
 
 	monitors map[string]*agentMonitor // keyed by agent ID; used only by Usage
 
-	mu              sync.Mutex
-	subscription    subscription
-	acceptedRoles   []string // roles that the master last accepted
-	session         *session // nil while not subscribed
-	started         bool
-	noReconnect     bool           // do not subscribe again after the current stream
-	droppedLaunches []offers.Event // statuses of tasks whose launch was dropped or rejected
-	wake            chan struct{}  // signals that droppedLaunches is not empty
+	mu           sync.Mutex
+	subscription subscription // the framework ID and the roles that the scheduler wants
+	roles        roleNegotiation
+	session      *session // nil while not subscribed
+	started      bool
+	noReconnect  bool           // do not subscribe again after the current stream
+	queuedEvents []offers.Event // statuses of dropped or rejected launches, and rejections of roles
+	wake         chan struct{}  // signals that queuedEvents is not empty
+
+	subscribesToChangeRoles bool // the last stream was ended because the master does not accept UPDATE_FRAMEWORK
 }
 
 // New returns a driver that delivers events to sink. The sink may block, which applies backpressure to the event
@@ -54,7 +58,8 @@ func New(cfg Config, sink func(offers.Event)) *Driver {
 }
 
 // Start subscribes in the background with the stored framework ID. If the ID is empty, the master assigns one. The
-// driver runs until Stop or Close is called, or until it emits offers.FatalError.
+// roles must be the server's own, because the driver cannot subscribe unless the master permits them. Other roles are
+// added with offers.UpdateFramework. The driver runs until Stop or Close is called, or until it emits offers.FatalError.
 func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -63,9 +68,10 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 	}
 	d.started = true
 	d.subscription = subscription{id: frameworkID, roles: slices.Clone(roles), suppressed: slices.Clone(suppressed)}
+	d.roles = roleNegotiation{own: d.subscription.roles, accepted: d.subscription.roles}
 	var running sync.WaitGroup
 	running.Go(d.run)
-	running.Go(d.reportDropped)
+	running.Go(d.deliverQueuedEvents)
 	go func() {
 		running.Wait()
 		d.client.close()
@@ -141,15 +147,15 @@ func (d *Driver) rememberRoles(c offers.Call) {
 func (d *Driver) dropCalls(calls []offers.Call, reason string) {
 	for _, c := range calls {
 		if a, ok := c.(offers.Accept); ok {
-			d.queueDroppedLaunches(failedLaunchStatuses(&a, core.TaskDropped, "MASTER_DISCONNECTED", "Launch was not sent: "+reason,
+			d.queueEvents(failedLaunchStatuses(&a, core.TaskDropped, "MASTER_DISCONNECTED", "Launch was not sent: "+reason,
 				d.now()))
 		}
 	}
 }
 
-// queueDroppedLaunches queues events for the reportDropped goroutine, which delivers them to the sink. Calling the sink directly
+// queueEvents queues events for the deliverQueuedEvents goroutine, which delivers them to the sink. Calling the sink directly
 // could deadlock, because the sink may be waiting for the caller's goroutine.
-func (d *Driver) queueDroppedLaunches(events []offers.Event) {
+func (d *Driver) queueEvents(events []offers.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -157,7 +163,7 @@ func (d *Driver) queueDroppedLaunches(events []offers.Event) {
 		return // the driver is closed
 	}
 	d.mu.Lock()
-	d.droppedLaunches = append(d.droppedLaunches, events...)
+	d.queuedEvents = append(d.queuedEvents, events...)
 	d.mu.Unlock()
 	select {
 	case d.wake <- struct{}{}:
@@ -165,8 +171,8 @@ func (d *Driver) queueDroppedLaunches(events []offers.Event) {
 	}
 }
 
-// reportDropped delivers the statuses of dropped or rejected launches to the sink until the driver stops.
-func (d *Driver) reportDropped() {
+// deliverQueuedEvents delivers the queued events to the sink until the driver stops.
+func (d *Driver) deliverQueuedEvents() {
 	for {
 		select {
 		case <-d.ctx.Done():
@@ -174,8 +180,8 @@ func (d *Driver) reportDropped() {
 		case <-d.wake:
 		}
 		d.mu.Lock()
-		events := d.droppedLaunches
-		d.droppedLaunches = nil
+		events := d.queuedEvents
+		d.queuedEvents = nil
 		d.mu.Unlock()
 		for _, e := range events {
 			d.emit(e)
@@ -265,8 +271,8 @@ func (d *Driver) run() {
 		if d.ctx.Err() != nil {
 			return
 		}
-		if time.Since(start) >= d.cfg.BackoffMax {
-			backoff = d.cfg.BackoffMin // the stream lasted a long time, so reset the backoff
+		if time.Since(start) >= d.cfg.BackoffMax || errors.Is(err, ErrUpdateRejected) || errors.Is(err, errRolesRejected) {
+			backoff = d.cfg.BackoffMin // the master is available
 		}
 		delay := jitter(backoff)
 		d.cfg.Log.Warn("not subscribed to Mesos; retrying", zap.Error(err), zap.Duration("delay", delay))
@@ -326,9 +332,7 @@ func shouldTryNextMaster(err error) bool {
 func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 	ctx, cancel := context.WithCancelCause(d.ctx)
 	defer cancel(nil)
-	d.mu.Lock()
-	sub := d.subscription
-	d.mu.Unlock()
+	sub := d.nextSubscription()
 	body, err := d.cfg.encodeSubscribe(sub)
 	if err != nil {
 		return &fatalError{offers.FatalError{Message: fmt.Sprintf("encode SUBSCRIBE: %v", err),
@@ -337,8 +341,8 @@ func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 	resp, target, err := d.client.subscribe(ctx, base, body)
 	if err != nil {
 		var respErr *responseError
-		if errors.As(err, &respErr) && isRoleRejection(respErr.body) {
-			d.handleRejectedRoles(sub.roles, respErr.body)
+		if errors.As(err, &respErr) && (respErr.kind == nil || respErr.status == http.StatusForbidden) {
+			return cmp.Or(d.handleRejectedSubscribe(sub.roles, respErr.body), err)
 		}
 		return err
 	}
@@ -348,18 +352,4 @@ func (d *Driver) runStream(base string, changed <-chan struct{}) error {
 	err = s.read(resp.Body, changed)
 	s.end(err)
 	return err
-}
-
-// handleRejectedRoles emits RoleRejected for the roles that the master has rejected and removes them from the
-// subscription. If the master has rejected all roles, the subscription is left unchanged, and the next SUBSCRIBE
-// requests the same roles again.
-func (d *Driver) handleRejectedRoles(wanted []string, message string) {
-	d.mu.Lock()
-	rejected := inferRejectedRoles(wanted, d.acceptedRoles, message)
-	if remaining := without(d.subscription.roles, rejected); len(remaining) > 0 {
-		d.subscription.roles = remaining
-		d.subscription.suppressed = without(d.subscription.suppressed, rejected)
-	}
-	d.mu.Unlock()
-	d.emit(offers.RoleRejected{Roles: rejected, Message: message})
 }

@@ -288,24 +288,29 @@ func TestRoleRejected(t *testing.T) {
 			m.nextCall(scheduler.Call_KILL) // on the same stream
 		})
 	}
+}
+
+// D-49: if a new master rejects roles that the previous master accepted, the driver subscribes with the server's role.
+// This does not depend on the wording of the error.
+func TestRolesRejectedAtSubscribe(t *testing.T) {
 	for _, text := range []string{
-		"'FrameworkInfo.roles' contains invalid role: Role component 'a b' is invalid because it contains backspace or whitespace",
-		"Not authorized to use roles '{ *, a b }'",
-		"Not authorized to register framework f1 with roles { *, a b }",
-		"Roles { a b } are not present in the master's --roles",
+		"Not authorized to register framework f1 with roles { *, dev }",
+		"Roles { dev } are not present in the master's --roles",
+		"denied by policy 7",
 	} {
-		t.Run("at SUBSCRIBE: "+text, func(t *testing.T) {
-			m := newFakeMaster(t)
-			h := start(t, testConfig(m.URL), "f1", "*", "a b")
-			s := m.nextStream()
+		t.Run(text, func(t *testing.T) {
+			m, s, h := connected(t)
+			h.Send([]offers.Call{offers.UpdateFramework{Roles: []string{"dev", "*"}}, offers.Kill{TaskID: "a"}})
+			m.nextCall(scheduler.Call_UPDATE_FRAMEWORK)
+			m.nextCall(scheduler.Call_KILL)
+			s.finish()
+			want[offers.Disconnected](h)
+			s = m.nextStream()
 			s.send(errorEvent(t, text))
 			s.finish()
-			if e := want[offers.RoleRejected](h); fmt.Sprint(e.Roles) != "[a b]" {
-				t.Fatalf("unexpected rejection %+v", e)
-			}
 			s = m.nextStream()
 			if fmt.Sprint(s.call.Subscribe.FrameworkInfo.Roles) != "[*]" {
-				t.Fatalf("subscribes with %v", s.call.Subscribe.FrameworkInfo.Roles)
+				t.Fatalf("subscribes with %v, want only the server's role", s.call.Subscribe.FrameworkInfo.Roles)
 			}
 			s.send(subscribedEvent(t, "f1", 15))
 			want[offers.Subscribed](h)

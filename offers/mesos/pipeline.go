@@ -78,6 +78,18 @@ func (p *pipeline) exchange(ctx context.Context, w *window) (done int, err error
 	return done, err
 }
 
+// exchangeOne sends a single call. It returns the master's rejection, or nil if the call was accepted. The errors are
+// those of exchange.
+func (p *pipeline) exchangeOne(ctx context.Context, body []byte) (rejection *responseError, err error) {
+	_, err = p.exchange(ctx, &window{
+		n:          1,
+		size:       func(int) int { return len(body) },
+		body:       func(b []byte, _ int) []byte { return append(b, body...) },
+		onResponse: func(_ int, respErr *responseError) { rejection = respErr },
+	})
+	return rejection, err
+}
+
 // readResponses reads the responses to a window. streamErr is the first response that shows that the stream is no
 // longer valid. readResponses continues after such a response, because the caller needs to know which calls were
 // accepted.
@@ -144,7 +156,7 @@ func (p *pipeline) close() {
 var errMalformedResponse = errors.New("malformed HTTP response from the master")
 
 // readResponse reads one HTTP response. The closing result is true if the connection cannot be used for more requests.
-// It is also true if Content-Length is missing or exceeds maxErrorBody, because the body is then left unread.
+// It is also true if Content-Length is missing or exceeds maxErrorBody, because the body is then not read to its end.
 func readResponse(r *bufio.Reader) (status int, msg string, closing bool, err error) {
 	line, err := readLine(r)
 	if err != nil {
@@ -179,14 +191,14 @@ func readResponse(r *bufio.Reader) (status int, msg string, closing bool, err er
 	if length == 0 {
 		return status, "", closing, nil
 	}
-	if length < 0 || length > maxErrorBody {
+	if length < 0 {
 		return status, "", true, nil
 	}
-	body := make([]byte, length)
+	body := make([]byte, min(length, maxErrorBody))
 	if _, err = io.ReadFull(r, body); err != nil {
 		return 0, "", true, err
 	}
-	return status, string(bytes.TrimSpace(body)), closing, nil
+	return status, string(bytes.TrimSpace(body)), closing || length > maxErrorBody, nil
 }
 
 func readLine(r *bufio.Reader) ([]byte, error) {

@@ -31,7 +31,7 @@ func TestReadResponse(t *testing.T) {
 		{"HTTP/1.1 400 Bad Request\r\nContent-Length: 4\r\nConnection: close\r\n\r\nwhy?", 400, "why?", true, false},
 		{"HTTP/1.0 202 Accepted\r\nContent-Length: 0\r\n\r\n", 202, "", true, false},
 		{"HTTP/1.1 503 X\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 503, "", true, false},
-		{"HTTP/1.1 500 X\r\nContent-Length: 100000\r\n\r\n", 500, "", true, false},
+		{"HTTP/1.1 500 X\r\nContent-Length: 100000\r\n\r\n" + strings.Repeat("x", 5000), 500, strings.Repeat("x", maxErrorBody), true, false},
 		{"HTTP/1.1 400 X\r\nContent-Length: 4\r\n\r\nwh", 0, "", true, true},
 		{"HTTP/1.1 400 X\r\nContent-Length: -4\r\n\r\n", 0, "", true, true},
 		{"HTTP/1.1 40x X\r\n\r\n", 0, "", true, true},

@@ -71,8 +71,8 @@ func (s *session) sendOrdered() {
 	}
 }
 
-// nextCalls waits for the next window of calls, and returns nil when the stream has ended. TEARDOWN always starts a new
-// window.
+// nextCalls waits for the next window of calls, and returns nil when the stream has ended. TEARDOWN and
+// UPDATE_FRAMEWORK each have a window of their own.
 func (s *session) nextCalls() []offers.Call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,11 +82,8 @@ func (s *session) nextCalls() []offers.Call {
 	if s.hasEnded() {
 		return nil
 	}
-	n := 0
-	for n < len(s.ordered) && n < callWindow {
-		if _, isTeardown := s.ordered[n].(teardown); isTeardown && n > 0 {
-			break
-		}
+	n := 1
+	for n < len(s.ordered) && n < callWindow && !isSentAlone(s.ordered[0]) && !isSentAlone(s.ordered[n]) {
 		n++
 	}
 	calls := slices.Clone(s.ordered[:n])
@@ -94,6 +91,15 @@ func (s *session) nextCalls() []offers.Call {
 	s.ordered = s.ordered[n:]
 	s.inFlight++
 	return calls
+}
+
+// isSentAlone reports whether the calls after a call depend on its response.
+func isSentAlone(c offers.Call) bool {
+	switch c.(type) {
+	case teardown, offers.UpdateFramework:
+		return true
+	}
+	return false
 }
 
 // requeue returns calls to the front of the ordered queue.
@@ -117,8 +123,11 @@ func (s *session) hasEnded() bool { return s.closed || s.ctx.Err() != nil }
 // sendCalls sends calls in one window. Once the window has reached windowBytes, the remaining calls are requeued for
 // the next window. An error means that the stream is no longer usable.
 func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
-	if t, ok := calls[0].(teardown); ok {
-		return s.sendTeardown(t)
+	switch c := calls[0].(type) {
+	case teardown:
+		return s.sendTeardown(c)
+	case offers.UpdateFramework:
+		return s.updateRoles(p, c)
 	}
 	batch, bodies, size := calls[:0], make([][]byte, 0, len(calls)), 0
 	for ; len(calls) > 0 && size < windowBytes; calls = calls[1:] {
@@ -148,7 +157,7 @@ func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 }
 
 // encodeCall encodes a call. It returns a nil body for an ACCEPT or DECLINE call that must not be sent because its
-// offers are no longer open.
+// offers are no longer open, and for a REVIVE or SUPPRESS call that names only roles that the framework does not have.
 func (s *session) encodeCall(c offers.Call) ([]byte, error) {
 	switch c := c.(type) {
 	case offers.Accept:
@@ -161,8 +170,18 @@ func (s *session) encodeCall(c offers.Call) ([]byte, error) {
 		if !s.consumeOffers(c.OfferIDs, false) {
 			return nil, nil
 		}
-	case offers.UpdateFramework:
-		return s.d.cfg.encodeUpdate(subscription{id: s.subscription.id, roles: c.Roles, suppressed: c.Suppressed})
+	case offers.Revive:
+		roles, send := s.subscribedRoles(c.Roles)
+		if !send {
+			return nil, nil
+		}
+		return s.encoder.encode(offers.Revive{Roles: roles})
+	case offers.Suppress:
+		roles, send := s.subscribedRoles(c.Roles)
+		if !send {
+			return nil, nil
+		}
+		return s.encoder.encode(offers.Suppress{Roles: roles})
 	}
 	return s.encoder.encode(c)
 }
@@ -171,11 +190,6 @@ func (s *session) encodeCall(c offers.Call) ([]byte, error) {
 func (s *session) handleResponse(c offers.Call, respErr *responseError) {
 	switch {
 	case respErr == nil:
-		if update, ok := c.(offers.UpdateFramework); ok {
-			s.d.mu.Lock()
-			s.d.acceptedRoles = update.Roles
-			s.d.mu.Unlock()
-		}
 	case respErr.kind == nil:
 		s.handleRejection(c, respErr)
 	case respErr.status < 500: // the call was definitely not executed
@@ -223,37 +237,17 @@ func (s *session) declineUnused(ids []string) {
 func (s *session) handleRejection(c offers.Call, err error) {
 	d := s.d
 	d.cfg.Log.Warn("Mesos rejected a call", zap.String("call", fmt.Sprintf("%T", c)), zap.Error(err))
-	switch c := c.(type) {
-	case offers.Accept:
-		d.queueDroppedLaunches(failedLaunchStatuses(&c, core.TaskError, "TASK_INVALID", "Launch was rejected: "+err.Error(), d.now()))
-		s.mu.Lock()
-		for _, id := range c.OfferIDs { // the offers were not consumed
-			s.openOffers[id] = struct{}{}
-		}
-		s.mu.Unlock()
-		s.declineUnused(c.OfferIDs)
-	case offers.UpdateFramework:
-		var respErr *responseError
-		switch {
-		case !errors.As(err, &respErr):
-		case isRoleRejection(respErr.body):
-			d.handleRejectedRoles(c.Roles, respErr.body)
-		case !s.matchesSubscription(&c):
-			s.abort(fmt.Errorf("%w: %w", ErrUpdateRejected, respErr))
-		}
+	accept, ok := c.(offers.Accept)
+	if !ok {
+		return
 	}
-}
-
-// matchesSubscription reports whether an UPDATE_FRAMEWORK call has the same roles as this stream's SUBSCRIBE call. If
-// so, the update changes nothing, and its rejection is harmless.
-//
-// A master may reject the update for reasons that are unrelated to roles. Masters before 1.9 always reject
-// UPDATE_FRAMEWORK. Newer masters reject it if the framework's user or checkpoint setting has changed since
-// registration, although SUBSCRIBE ignores such a change. See recordings 02 and 17 in compat-tests/mesosproto/FACTS.md.
-func (s *session) matchesSubscription(c *offers.UpdateFramework) bool {
-	wanted := subscription{roles: c.Roles, suppressed: c.Suppressed}
-	return slices.Equal(s.subscription.roles, wanted.roles) && slices.Equal(s.subscription.suppressedRoles(),
-		wanted.suppressedRoles())
+	d.queueEvents(failedLaunchStatuses(&accept, core.TaskError, "TASK_INVALID", "Launch was rejected: "+err.Error(), d.now()))
+	s.mu.Lock()
+	for _, id := range accept.OfferIDs { // the offers were not consumed
+		s.openOffers[id] = struct{}{}
+	}
+	s.mu.Unlock()
+	s.declineUnused(accept.OfferIDs)
 }
 
 // sendAcks sends acknowledgments in windows until the stream ends.
@@ -337,17 +331,9 @@ func (s *session) sendTeardown(t teardown) error {
 	defer p.close()
 	body, err := encodeTeardown(s.subscription.id)
 	if err == nil {
-		var rejection error
-		_, err = p.exchange(s.d.ctx, &window{
-			n: 1, size: func(int) int { return len(body) },
-			body: func(b []byte, _ int) []byte { return append(b, body...) },
-			onResponse: func(_ int, respErr *responseError) {
-				if respErr != nil {
-					rejection = respErr
-				}
-			},
-		})
-		if err == nil {
+		var rejection *responseError
+		rejection, err = p.exchangeOne(s.d.ctx, body)
+		if err == nil && rejection != nil {
 			err = rejection
 		}
 	}

@@ -31,6 +31,7 @@ type session struct {
 	target           *url.URL
 	streamID         string
 	subscription     subscription
+	roles            []string // the framework's current roles; used only by the sender of the ordered queue
 	encoder          encoder
 	watchdog         *time.Timer
 	heartbeatTimeout time.Duration
@@ -50,7 +51,7 @@ type session struct {
 func newSession(ctx context.Context, cancel context.CancelCauseFunc, d *Driver, target *url.URL, streamID string,
 	sub subscription) *session {
 	s := &session{
-		d: d, ctx: ctx, cancel: cancel, target: target, streamID: streamID, subscription: sub,
+		d: d, ctx: ctx, cancel: cancel, target: target, streamID: streamID, subscription: sub, roles: sub.roles,
 		heartbeatTimeout: time.Duration(d.cfg.HeartbeatFailures) * defaultHeartbeat,
 		openOffers:       map[string]struct{}{},
 	}
@@ -194,7 +195,7 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	d := s.d
 	d.mu.Lock()
 	d.subscription.id = id
-	d.acceptedRoles = s.subscription.roles
+	d.roles.accept(s.subscription.roles, d.subscription.roles)
 	d.session = s
 	d.mu.Unlock()
 	d.cfg.Log.Info("subscribed to Mesos", zap.String("master", base), zap.String("framework", id))
@@ -207,9 +208,6 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 func (s *session) handleError(message string) error {
 	lower := strings.ToLower(message)
 	switch {
-	case isRoleRejection(message):
-		s.d.handleRejectedRoles(s.subscription.roles, message)
-		return fmt.Errorf("the master rejected the roles: %s", message)
 	case isFrameworkRemoved(lower) && s.d.cfg.Recover:
 		s.d.forgetFrameworkID()
 		return fmt.Errorf("%s. Framework %s and its tasks are gone; registering as a new framework", message,
@@ -228,9 +226,14 @@ func (s *session) handleError(message string) error {
 		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: fmt.Sprintf(
 			"%s Framework %s was registered with a different --mesos_authentication_principal, or without one. "+
 				"Restart with the original setting", message, s.subscription.id)}}
-	default:
-		return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: message}}
+	case !s.subscribed:
+		if err := s.d.handleRejectedSubscribe(s.subscription.roles, message); err != nil {
+			return err
+		}
+	case isRoleRejection(message):
+		return fmt.Errorf("%w: %s", errRolesRejected, message)
 	}
+	return &fatalError{offers.FatalError{ExitCode: exitSchedulerError, Message: message}}
 }
 
 func isFrameworkRemoved(message string) bool {

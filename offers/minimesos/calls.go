@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
@@ -100,15 +101,15 @@ func (m *master) decline(fw *framework, call *scheduler.Call_Decline) {
 // revive unsuppresses the given roles, clears their filters and sends offers immediately. An empty list means all
 // roles.
 func (m *master) revive(fw *framework, roles []string) {
+	if !fw.hasRoles(roles) {
+		return
+	}
 	if len(roles) == 0 {
 		clear(fw.suppressed)
 		clear(fw.filters)
 		clear(fw.inverseFilters)
 	}
 	for _, role := range roles {
-		if !fw.hasRole(role) {
-			continue
-		}
 		delete(fw.suppressed, role)
 		fw.removeFilters(role)
 	}
@@ -119,14 +120,20 @@ func (fw *framework) removeFilters(role string) {
 	maps.DeleteFunc(fw.filters, func(key filterKey, _ []filter) bool { return key.role == role })
 }
 
+// hasRoles reports whether the framework has all of the roles. If it does not, Mesos drops a whole REVIVE or SUPPRESS.
+func (fw *framework) hasRoles(roles []string) bool {
+	return !slices.ContainsFunc(roles, func(role string) bool { return !fw.hasRole(role) })
+}
+
 func (m *master) suppress(fw *framework, roles []string) {
+	if !fw.hasRoles(roles) {
+		return
+	}
 	if len(roles) == 0 {
 		roles = fw.roles
 	}
 	for _, role := range roles {
-		if fw.hasRole(role) {
-			fw.suppressed[role] = true
-		}
+		fw.suppressed[role] = true
 	}
 }
 
@@ -162,6 +169,9 @@ func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFrame
 	if msg := validateRoleLists(info, call.SuppressedRoles); msg != "" {
 		return badRequest("'UpdateFramework' call is not valid: %s", msg)
 	}
+	if msg := m.authorizeRoles(info); msg != "" {
+		return httpResult{http.StatusForbidden, msg}
+	}
 	info = cloneFramework(info)
 	if info.Principal == nil {
 		info.Principal = fw.info.Principal
@@ -190,6 +200,17 @@ func (m *master) updateFramework(fw *framework, call *scheduler.Call_UpdateFrame
 	m.notifyFramework(fw, operator.Event_FRAMEWORK_UPDATED)
 	m.allocate(fw)
 	return httpResult{status: http.StatusOK}
+}
+
+// authorizeRoles returns an error message if the framework requests a forbidden role. As in Mesos, the message lists
+// all requested roles.
+func (m *master) authorizeRoles(info *mesos.FrameworkInfo) string {
+	isForbidden := func(role string) bool { return slices.Contains(m.c.cfg.ForbiddenRoles, role) }
+	if !slices.ContainsFunc(info.Roles, isForbidden) {
+		return ""
+	}
+	return fmt.Sprintf("Not authorized to register framework %s with roles { %s }", info.ID.GetValue(),
+		strings.Join(slices.Sorted(slices.Values(info.Roles)), ", "))
 }
 
 // validateUnchanged returns an error message if the user, the checkpoint flag or the principal has changed.

@@ -46,6 +46,8 @@ type Config struct {
 	HTTPCommandExecutor bool
 	// Credentials maps principals to secrets. Nil means no authentication.
 	Credentials map[string]string
+	// ForbiddenRoles lists the roles that no framework may subscribe with, as a register_frameworks ACL does.
+	ForbiddenRoles []string
 	// Domain is the fault domain of the master.
 	Domain *mesos.DomainInfo
 	// Log receives the cluster's log messages. If it is nil, they are discarded.

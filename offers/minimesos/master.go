@@ -239,6 +239,9 @@ func (m *master) subscribe(s *stream, call *scheduler.Call, principal string) *f
 	info := call.Subscribe.FrameworkInfo
 	suppressed := call.Subscribe.SuppressedRoles
 	msg := validateFramework(info, suppressed)
+	if msg == "" {
+		msg = m.authorizeRoles(info)
+	}
 	info = cloneFramework(info)
 	if principal != "" && info.Principal == nil {
 		info.Principal = &principal

@@ -93,9 +93,11 @@ type Driver interface {
 // drivers holds the driver for each engine during one term.
 type drivers map[core.Engine]Driver
 
+// start connects to all engines with only the server's role. The state machine adds the roles of the definitions later,
+// so that a forbidden role cannot prevent the subscription.
 func (d drivers) start(st *state.Snapshot, role string) {
 	for name, driver := range d {
-		driver.Start(st.Connection(name).FrameworkID, subscriptionRoles(st, role), nil)
+		driver.Start(st.Connection(name).FrameworkID, []string{role}, nil)
 	}
 }
 

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -321,17 +319,4 @@ func (t *term) resign() {
 	if err := t.lease.Resign(ctx); err != nil {
 		t.log.Warn("cannot resign; the next leader must wait for the lease to expire", zap.Error(err))
 	}
-}
-
-// subscriptionRoles returns the sorted roles to subscribe with. They are the server's own role and the roles of all
-// stored specs and instances.
-func subscriptionRoles(st *state.Snapshot, serverRole string) []string {
-	seen := map[string]bool{serverRole: true}
-	for s := range st.SpecsBelow(core.Root) {
-		seen[s.SpecRole()] = true
-	}
-	for i := range st.Instances() {
-		seen[i.Role] = true
-	}
-	return slices.Sorted(maps.Keys(seen))
 }
