@@ -87,7 +87,7 @@ func runDev(ctx context.Context, f *flags.Values) error {
 		log.Warn("cannot kill the tasks of removed agents; they may still be running", zap.Error(err))
 	}
 	log.Info("emulated Mesos is listening", zap.String("url", "http://"+cluster.Addr()))
-	for name, value := range map[string]string{"etcd_endpoints": endpoint, "master": cluster.Addr()} {
+	for name, value := range map[string]string{"etcd_endpoints": endpoint, "master": "http://" + cluster.Addr()} {
 		if err := f.Set(name, value); err != nil {
 			return err
 		}

@@ -394,12 +394,16 @@ func mesosConfig(f *flags.Values, host string, enabled map[string]bool) (mesos.C
 	if enabled["gpu_resources"] {
 		capabilities = append(capabilities, "GPU_RESOURCES")
 	}
-	return mesos.Config{Master: f.String("master"), Secret: secret, Recover: f.Bool("recover_framework"),
+	cfg := mesos.Config{Master: f.String("master"), Secret: secret, Recover: f.Bool("recover_framework"),
 		HeartbeatFailures: f.Int("mesos_heartbeat_failure_threshold"),
 		Framework: mesos.FrameworkInfo{Name: f.String("framework_name"), User: mesosUser(f), Hostname: host,
 			WebUIURL:  f.String("webui_url"),
 			Principal: f.String("mesos_authentication_principal"), FailoverTimeout: float64(f.Int("failover_timeout")),
-			Checkpoint: f.Bool("checkpoint"), Capabilities: capabilities}}, nil
+			Checkpoint: f.Bool("checkpoint"), Capabilities: capabilities}}
+	if err := cfg.ConfigureTLS(os.Getenv); err != nil {
+		return cfg, exitWith(exitFlag, "configure TLS for Mesos: %w", err)
+	}
+	return cfg, nil
 }
 
 func machineConfig(f *flags.Values, enabled map[string]bool) (machine.Config, error) {

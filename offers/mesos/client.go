@@ -23,30 +23,31 @@ const (
 
 // client makes HTTP requests to Mesos. It uses net/http for streams and raw connections for calls (see pipeline).
 type client struct {
-	authorization  string
-	tls            *tls.Config
-	dialer         *net.Dialer
-	streamClient   *http.Client
-	operatorClient *http.Client // for the operator APIs of masters and agents
-	timeout        time.Duration
+	authorization   string
+	tls             *tls.Config
+	allowsDowngrade bool
+	dialer          *net.Dialer
+	streamClient    *http.Client
+	operatorClient  *http.Client // for the operator APIs of masters and agents
+	timeout         time.Duration
 }
 
 func newClient(c *Config) *client {
 	out := &client{tls: c.TLS, dialer: &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second},
-		timeout: c.CallTimeout}
+		allowsDowngrade: c.AllowsDowngrade, timeout: c.CallTimeout}
 	if c.Secret != "" {
 		out.authorization = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Framework.Principal+":"+c.Secret))
 	}
 	noFollow := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	out.streamClient = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
-		DialContext: out.dialer.DialContext, TLSClientConfig: c.TLS.Clone(), DisableCompression: true,
-		TLSHandshakeTimeout: dialTimeout, ResponseHeaderTimeout: c.CallTimeout,
-		DisableKeepAlives: true, // closing a stream also closes its connection
+		DialContext: out.dialer.DialContext, DialTLSContext: out.dialTLS, DisableCompression: true,
+		ResponseHeaderTimeout: c.CallTimeout,
+		DisableKeepAlives:     true, // closing a stream also closes its connection
 		// Disable HTTP/2. Mesos uses HTTP/1.1, and the driver relies on each stream having its own connection.
 		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 	}}
 	out.operatorClient = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
-		DialContext: out.dialer.DialContext, TLSClientConfig: c.TLS.Clone(), TLSHandshakeTimeout: dialTimeout,
+		DialContext: out.dialer.DialContext, DialTLSContext: out.dialTLS,
 		ResponseHeaderTimeout: c.CallTimeout, IdleConnTimeout: idleCheckThreshold,
 		MaxIdleConnsPerHost: idleOperatorConnections}}
 	return out
@@ -83,6 +84,9 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, err)
 		}
 		resp, err := c.streamClient.Do(req)
+		if target.Scheme == "http" && isProtocolMismatch(err) {
+			err = fmt.Errorf("%w. If the master requires TLS, set LIBPROCESS_SSL_ENABLED=true", err)
+		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, err)
 		}
@@ -155,5 +159,5 @@ func (c *client) dial(ctx context.Context, target *url.URL) (net.Conn, error) {
 	if target.Scheme != "https" {
 		return c.dialer.DialContext(ctx, "tcp", address)
 	}
-	return (&tls.Dialer{NetDialer: c.dialer, Config: c.tls.Clone()}).DialContext(ctx, "tcp", address)
+	return c.dialTLS(ctx, "tcp", address)
 }

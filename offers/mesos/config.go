@@ -89,8 +89,12 @@ type Config struct {
 	Master    string
 	Framework FrameworkInfo
 	Secret    string // HTTP basic password of Framework.Principal; empty disables authentication
-	TLS       *tls.Config
 	Log       *zap.Logger
+
+	// TLS is used for masters and agents. If it is set, an address without a scheme and a zk:// address use HTTPS.
+	TLS *tls.Config
+	// AllowsDowngrade permits plain HTTP to a master or an agent that does not support TLS.
+	AllowsDowngrade bool
 
 	// Recover makes the driver register as a new framework if the master has removed the framework with the stored ID.
 	Recover bool

@@ -16,9 +16,9 @@ import (
 // listen starts the HTTP API of an agent that runs real processes. It listens on the agent's IP address, or on
 // 127.0.0.1 if this machine does not have that address. The chosen port is advertised in offers.
 func (n *node) listen() error {
-	l, err := net.Listen("tcp", net.JoinHostPort(n.cfg.IP, "0"))
+	l, err := n.c.listen(net.JoinHostPort(n.cfg.IP, "0"))
 	if err != nil {
-		if l, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		if l, err = n.c.listen("127.0.0.1:0"); err != nil {
 			return fmt.Errorf("minimesos: listen for agent %s: %w", n.cfg.Hostname, err)
 		}
 	}

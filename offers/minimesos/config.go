@@ -1,6 +1,8 @@
 package minimesos
 
 import (
+	"crypto/tls"
+	"net"
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -46,12 +48,29 @@ type Config struct {
 	HTTPCommandExecutor bool
 	// Credentials maps principals to secrets. Nil means no authentication.
 	Credentials map[string]string
+	// TLS, if set, makes the masters and agents accept only TLS connections. See DefaultTLS.
+	TLS *tls.Config
 	// ForbiddenRoles lists the roles that no framework may subscribe with, as a register_frameworks ACL does.
 	ForbiddenRoles []string
 	// Domain is the fault domain of the master.
 	Domain *mesos.DomainInfo
 	// Log receives the cluster's log messages. If it is nil, they are discarded.
 	Log func(format string, args ...any)
+}
+
+// DefaultTLS returns the TLS settings that Mesos has by default: TLS 1.2 with RSA key exchange. The certificate must
+// have an RSA key.
+func DefaultTLS(certificate tls.Certificate) *tls.Config {
+	return &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12,
+		CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_CBC_SHA}}
+}
+
+// listen opens the port of a master or an agent.
+func (c *Cluster) listen(address string) (net.Listener, error) {
+	if c.cfg.TLS != nil {
+		return tls.Listen("tcp", address, c.cfg.TLS)
+	}
+	return net.Listen("tcp", address)
 }
 
 // AgentConfig describes one agent of the cluster.

@@ -56,7 +56,7 @@ func (c *Cluster) listenMasters() error {
 }
 
 func (s *masterServer) listen() error {
-	l, err := net.Listen("tcp", s.addr)
+	l, err := s.c.listen(s.addr)
 	if err != nil {
 		return fmt.Errorf("minimesos: listen on %s: %w", s.addr, err)
 	}

@@ -135,7 +135,7 @@ func (n *node) runningExecutors(timestamp float64) ([]*executorEntry, map[taskKe
 // there may be more agents than file descriptors. As in mesos-local, each agent has its own process name, such as
 // slave(2), and the request path starts with that name.
 func (c *Cluster) listenForSimulatedAgents() error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := c.listen("127.0.0.1:0")
 	if err != nil {
 		return fmt.Errorf("minimesos: listen for the simulated agents: %w", err)
 	}
