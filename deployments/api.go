@@ -48,6 +48,7 @@ const (
 	ForHealth    WaitReason = "health"
 	ForReadiness WaitReason = "readiness"
 	ForKill      WaitReason = "kill"
+	ForAgent     WaitReason = "agent" // the upgrade of a daemon has lost too many instances
 	ForPromotion WaitReason = "promotion"
 	ForResume    WaitReason = "resume" // the deployment is paused; Next never returns this value
 )
@@ -60,6 +61,8 @@ type SpecView struct {
 	// passed. Both return true if the spec has no such checks. They are called only for instances whose condition is
 	// Running. If a function is nil, all running instances pass.
 	Healthy, Ready func(*core.Instance) bool
+	// SpecOf returns the definition of an instance. If it is nil, all instances are assumed to resemble the target.
+	SpecOf func(*core.Instance) (core.RunSpec, bool)
 	// KillRequested reports whether a kill-and-scale request named an instance. It is nil if no request named any
 	// instance.
 	KillRequested func(core.InstanceID) bool
@@ -90,9 +93,11 @@ type SpecView struct {
 type Decision struct {
 	Start int               // number of instances of Target to schedule
 	Stop  []core.InstanceID // instances to stop, in order
-	// Replace is set only for daemons. It lists the instances in Stop that get a replacement. Each of the new instances
-	// that Start counts must be scheduled on the agent of one of these instances.
-	Replace   []*core.Instance
+	// Replace is set only for daemons. Each of the new instances that Start counts must be scheduled on the agent of one
+	// of these instances.
+	Replace []*core.Instance
+	// Lost is set if Waiting is ForAgent. It lists the lost instances that halt the upgrade.
+	Lost      []*core.Instance
 	Done      bool
 	Waiting   WaitReason     // what the action waits for if there is nothing to start or stop
 	Missing   int            // number of instances that Waiting applies to

@@ -20,10 +20,6 @@ const (
 	maxReplacedAtOnce = 1000
 )
 
-// KilledForUpgrade is the kill reason of an instance that a rolling upgrade replaces. A waiting instance of a daemon
-// also has this kill reason if the upgrade has stopped the previous instance on the same agent.
-const KilledForUpgrade = "Upgrading"
-
 // DaemonView is the part of a SpecView that only daemons need.
 type DaemonView struct {
 	// DiscoverySince is the time at which the scheduler began to request offers for the target version, in order to
@@ -39,14 +35,24 @@ type DaemonView struct {
 // CheckDaemon returns the instances of a daemon to stop outside of a deployment. It never requests new instances,
 // because the launch queue creates the instance for an agent when that agent sends an offer.
 func CheckDaemon(v *SpecView) []core.InstanceID {
-	_, surplus := onePerAgent(v)
+	agents, surplus := groupByAgent(v)
+	for _, a := range agents {
+		if a.instance != nil && v.isHealthy(a.instance) {
+			surplus = appendInstanceIDs(surplus, a.ordinary)
+		}
+	}
 	return surplus
 }
 
-// onePerAgent selects the instance to keep on each agent. All other instances whose goal is Running are returned as
-// surplus. An app can have surplus instances from the time before it became a daemon. If the daemon is turned off (its
-// instance count is 0), all of its instances are surplus.
-func onePerAgent(v *SpecView) (kept []*core.Instance, surplus []core.InstanceID) {
+// daemonAgent holds the instances of a daemon on one agent whose goal is Running.
+type daemonAgent struct {
+	instance *core.Instance   // the only instance that needs the agent for itself, or nil
+	ordinary []*core.Instance // instances from before the app became a daemon; see SharesAgentWithDaemon
+}
+
+// groupByAgent groups the instances whose goal is Running. It returns those that belong to no group as surplus. If the
+// daemon is turned off (its instance count is 0), all of its instances are surplus.
+func groupByAgent(v *SpecView) (agents []daemonAgent, surplus []core.InstanceID) {
 	indexByAgent := make(map[string]int, len(v.Instances))
 	for _, i := range v.Instances {
 		if i.Goal != core.GoalRunning {
@@ -56,18 +62,32 @@ func onePerAgent(v *SpecView) (kept []*core.Instance, surplus []core.InstanceID)
 			surplus = append(surplus, i.ID)
 			continue
 		}
-		n, isTaken := indexByAgent[i.Agent.ID]
-		if !isTaken {
-			indexByAgent[i.Agent.ID] = len(kept)
-			kept = append(kept, i)
-			continue
+		n, isKnown := indexByAgent[i.Agent.ID]
+		if !isKnown {
+			n = len(agents)
+			indexByAgent[i.Agent.ID] = n
+			agents = append(agents, daemonAgent{})
 		}
-		if v.daemonRank(i) > v.daemonRank(kept[n]) {
-			i, kept[n] = kept[n], i
+		switch a := &agents[n]; {
+		case SharesAgentWithDaemon(v.specOf(i)):
+			a.ordinary = append(a.ordinary, i)
+		case a.instance == nil:
+			a.instance = i
+		case v.daemonRank(i) > v.daemonRank(a.instance):
+			surplus = append(surplus, a.instance.ID)
+			a.instance = i
+		default:
+			surplus = append(surplus, i.ID)
 		}
-		surplus = append(surplus, i.ID)
 	}
-	return kept, surplus
+	return agents, surplus
+}
+
+func appendInstanceIDs(ids []core.InstanceID, instances []*core.Instance) []core.InstanceID {
+	for _, i := range instances {
+		ids = append(ids, i.ID)
+	}
+	return ids
 }
 
 // daemonRank orders the instances on one agent. The instance with the highest rank is kept.
@@ -87,106 +107,172 @@ func (v *SpecView) daemonRank(i *core.Instance) int {
 //
 //   - The action waits for one round of offers. During that round, the launch queue creates an instance for each agent
 //     that sends an offer.
-//   - The action does not wait for full or unreachable agents.
 //   - A restart replaces each old instance with a new instance on the same agent, on at most MaxUnavailable agents at
-//     once. If the old instance has been stopped and the new instance does not fit, the agent keeps counting against
-//     that limit. Otherwise, a version that fits nowhere would remove the daemon from all agents.
-//   - The target version may exclude some agents that run old instances. These instances are stopped last, and only if
-//     a new instance is available. A move to another engine therefore starts all new instances before it stops any old
-//     instance.
+//     once. An agent keeps counting against that limit if the new instance does not fit or is lost. Otherwise, a version
+//     that fits nowhere or that takes down its agent would reach every agent.
+//   - Other lost instances also count against the limit, but they always leave room for one agent. The target version
+//     did not cause their loss, and may be the rollback or the fix.
+//   - Once no old instance is left, the action does not wait for full or lost agents.
+//   - Old instances that are not in the way of a new instance are stopped last, and only if a new instance is available.
+//     This applies on agents that the target excludes, and to instances from before the app became a daemon.
+//   - An upgrade with canaries never finishes before it is promoted, because new agents would then get its version.
 func nextDaemon(a core.Action, v *SpecView) Decision {
-	r := daemonRollout{view: v}
-	kept, surplus := onePerAgent(v)
+	r := daemonRollout{view: v, action: a}
+	r.isDiscovering = v.Target.InstanceCount() > 0 && !r.hasOfferRoundPassed(v.Daemon.DiscoverySince)
 	r.minReady.init(v)
-	for _, i := range kept {
-		r.count(a, i)
+	agents, surplus := groupByAgent(v)
+	for _, agent := range agents {
+		r.count(agent)
 	}
 	for _, i := range v.Instances {
 		if isStopping(i) {
 			r.progress.stopping++
 		}
 	}
-	isDiscovering := v.Target.InstanceCount() > 0 && !r.hasOfferRoundPassed(v.Daemon.DiscoverySince)
-	isSettled := !isDiscovering && r.progress == (progress{}) && r.watch.pending == 0
-	available := r.minReady.stableCount(r.ready)
+	r.available = r.minReady.stableCount(r.ready)
+	remaining := len(r.old) + len(r.crowded) + len(r.stopLast)
+	isGated := a.Kind == core.ActionRestart && v.Canaries > 0
+	isHalted := len(r.lost) > 0 && (isGated || remaining > 0 && len(r.lost) >= r.allowance())
+	isSettled := !r.isDiscovering && !isGated && r.progress == (progress{}) && r.watch.pending == 0
 
-	d := Decision{Replace: r.pickInstancesToReplace(available)}
-	for _, i := range d.Replace {
-		d.Stop = append(d.Stop, i.ID)
+	d := Decision{Stop: slices.Concat(surplus, r.obsolete)}
+	r.replace(&d)
+	if isSettled && !isHalted && len(r.old)+len(r.crowded) == 0 && r.available > 0 {
+		d.Stop = appendInstanceIDs(d.Stop, r.stopLast)
 	}
-	d.Start, d.Stop = len(d.Replace), slices.Concat(d.Stop, surplus, r.obsolete)
-	if isSettled && len(r.old) == 0 && available > 0 && v.Canaries == 0 {
-		d.Stop = append(d.Stop, r.excluded...)
-	}
-	remaining := len(r.old) + len(r.excluded)
-	if len(d.Stop) == 0 && isSettled && remaining == 0 {
-		return Decision{Done: true}
+	if isSettled && remaining == 0 {
+		d.Stop = append(d.Stop, r.lostOutdated...)
+		if d.Start == 0 {
+			d.Stop = appendInstanceIDs(d.Stop, r.lostWaiting)
+		}
+		if len(d.Stop) == 0 {
+			return Decision{Done: true}
+		}
 	}
 	r.recheckNoLaterThan(r.minReady.recheckAt)
 	r.recheckNoLaterThan(r.watch.recheckAt)
 	d.RecheckAt = r.recheckAt
-	r.progress.unstable = max(r.ready-available, r.watch.pending)
+	r.progress.unstable = max(r.ready-r.available, r.watch.pending)
 	switch {
-	case len(d.Stop) > 0:
+	case len(d.Stop)+d.Start > 0:
+	case isHalted:
+		d.Waiting = ForAgent
+		d.Missing = len(r.lost)
+		d.Lost = r.lost
 	case r.progress != (progress{}):
 		r.progress.setWaitReason(&d)
-	case v.Canaries > 0 && !isDiscovering && r.blocked == 0:
-		d.Waiting, d.Missing = ForPromotion, remaining
+	case isGated && !r.isDiscovering && r.blocked == 0:
+		d.Waiting = ForPromotion
+		d.Missing = remaining
 	default:
-		d.Waiting, d.Missing = ForOffers, max(1, r.blocked)
+		d.Waiting = ForOffers
+		d.Missing = max(1, r.blocked)
 	}
 	return d
 }
 
-// daemonRollout classifies the instances of a daemon during an action. It includes one instance per agent.
+// daemonRollout classifies the instances of a daemon during an action.
 type daemonRollout struct {
-	view      *SpecView
-	old       []*core.Instance  // outdated instances that must be replaced on their agents
-	excluded  []core.InstanceID // launched, outdated instances on agents that the target excludes
-	obsolete  []core.InstanceID // outdated instances that are stopped without a replacement
-	updated   int               // number of target instances that the action tracks, including blocked ones
-	canaries  int               // number of updated instances created for the target configuration
-	ready     int               // number of updated instances that are healthy and ready
-	blocked   int               // number of updated instances that do not fit on a previously used agent
-	progress  progress
-	minReady  minReady
-	watch     watchCounts
-	recheckAt core.Timestamp
+	view          *SpecView
+	action        core.Action
+	isDiscovering bool // the first round of offers has not passed yet
+
+	old          []*core.Instance  // outdated instances that must be replaced on their agents
+	crowded      []daemonAgent     // agents on which the new instance does not fit beside the ordinary instances
+	canaryHosts  []*core.Instance  // one ordinary instance of each agent on which a canary could start beside it
+	stopLast     []*core.Instance  // outdated instances that are not in the way of a new instance
+	obsolete     []core.InstanceID // outdated instances that are stopped without a replacement
+	lost         []*core.Instance  // instances that were lost after this upgrade had created them
+	lostOutdated []core.InstanceID // outdated instances that are unreachable
+	lostWaiting  []*core.Instance  // outdated instances that wait for a lost agent
+	lostOthers   int               // number of lost instances that this upgrade is not responsible for
+	updated      int               // number of target instances that the action tracks, including blocked and lost ones
+	canaries     int               // number of instances created for the target configuration
+	ready        int               // number of updated instances that are healthy and ready
+	available    int               // number of ready instances that are also stable; see minReady
+	blocked      int               // number of updated instances that do not fit on a previously used agent
+	progress     progress
+	minReady     minReady
+	watch        watchCounts
+	recheckAt    core.Timestamp
 }
 
-// count adds the instance of one agent.
-func (r *daemonRollout) count(a core.Action, i *core.Instance) {
+// count adds the instances of one agent.
+func (r *daemonRollout) count(agent daemonAgent) {
 	v := r.view
+	i := agent.instance
+	isUpdated := i != nil && r.action.CountsTowardTarget(v.Target, i)
+	if isUpdated && len(agent.ordinary) > 0 && v.Canaries == 0 && r.isAgentFull(i) {
+		r.crowded = append(r.crowded, agent)
+		return
+	}
+	for _, old := range agent.ordinary {
+		if old.Condition.IsUnreachable() || !old.IsLaunched() && v.Canaries == 0 {
+			r.obsolete = append(r.obsolete, old.ID)
+		} else {
+			r.stopLast = append(r.stopLast, old)
+		}
+	}
 	switch {
-	case a.CountsTowardTarget(v.Target, i):
+	case i == nil:
+		if old := agent.ordinary[0]; old.Condition == core.Running && r.allowsAgent(old.Agent) {
+			r.canaryHosts = append(r.canaryHosts, old)
+		}
+	case isUpdated:
 		r.countUpdated(i)
-	case a.Kind != core.ActionRestart:
+	case r.action.Kind != core.ActionRestart:
 	case i.Condition.IsUnreachable():
-		r.obsolete = append(r.obsolete, i.ID)
-	case v.Daemon.AllowsAgent == nil || v.Daemon.AllowsAgent(i.Agent):
+		r.lostOthers++
+		r.lostOutdated = append(r.lostOutdated, i.ID)
+	case r.allowsAgent(i.Agent) && IsLost(i):
+		r.lostOthers++
+		r.lostWaiting = append(r.lostWaiting, i)
+	case r.allowsAgent(i.Agent):
 		r.old = append(r.old, i)
 	case i.IsLaunched():
-		r.excluded = append(r.excluded, i.ID)
+		r.stopLast = append(r.stopLast, i)
 	default:
 		r.obsolete = append(r.obsolete, i.ID)
 	}
+}
+
+func (r *daemonRollout) allowsAgent(agent *core.AgentInfo) bool {
+	return r.view.Daemon.AllowsAgent == nil || r.view.Daemon.AllowsAgent(agent)
 }
 
 // countUpdated adds an instance that has the target's configuration.
 func (r *daemonRollout) countUpdated(i *core.Instance) {
 	v := r.view
 	isFull := r.isAgentFull(i)
-	if i.Condition.IsUnreachable() || isFull && i.KillReason != KilledForUpgrade && len(i.Tasks) == 0 {
+	if isFull && !HasUsedAgent(i) {
 		return
+	}
+	if IsLost(i) && !isFull {
+		if !i.Condition.IsUnreachable() && !isMarkedAsLost(i) {
+			r.progress.waiting++ // Its agent may still send an offer.
+		}
+		if !IsLostByUpgrade(v.Target, i) {
+			r.lostOthers++
+			return
+		}
 	}
 	r.updated++
 	if i.Version >= v.Target.SpecVersionInfo().LastConfigChangeAt {
 		r.canaries++
 	}
-	if isFull {
+	switch {
+	case isFull:
 		r.blocked++
-		return
+	case !IsLost(i):
+		r.countProgress(i)
+	case r.action.Kind == core.ActionRestart:
+		r.lost = append(r.lost, i)
 	}
+}
+
+// countProgress adds an updated instance whose agent is neither full nor lost.
+func (r *daemonRollout) countProgress(i *core.Instance) {
+	v := r.view
 	isReady := r.progress.add(v, i)
 	r.minReady.add(i, isReady)
 	if isReady {
@@ -223,28 +309,56 @@ func (r *daemonRollout) recheckNoLaterThan(at core.Timestamp) {
 	}
 }
 
-// pickInstancesToReplace returns the old instances to replace now, given the number of available new instances. Unhealthy
-// instances are replaced first. Old instances that are still waiting for an offer serve no traffic, so they are all
-// replaced immediately unless the upgrade has canaries.
-func (r *daemonRollout) pickInstancesToReplace(available int) (picked []*core.Instance) {
+// allowance returns the number of agents on which the target version may be unavailable at once. It is at least 1.
+func (r *daemonRollout) allowance() int {
+	agents := r.updated + len(r.old) + len(r.crowded) + r.lostOthers
+	return max(1, MaxUnavailable(r.view.Target, agents)-r.lostOthers)
+}
+
+// replace adds the replacements that the allowance permits now to a decision.
+func (r *daemonRollout) replace(d *Decision) {
 	v := r.view
-	allowed := MaxUnavailable(v.Target, r.updated+len(r.old)) - (r.updated - available)
+	allowed := r.allowance() - (r.updated - r.available)
 	if v.Canaries > 0 {
 		allowed = min(allowed, v.Canaries-r.canaries)
 	}
-	var launched []*core.Instance
+	// A waiting instance serves no traffic, so it is replaced at once unless the target version must not spread.
+	maySpread := v.Canaries == 0 && len(r.lost) < r.allowance()
+	var candidates []*core.Instance
 	for _, i := range r.old {
-		if i.IsLaunched() {
-			launched = append(launched, i)
-		} else if v.Canaries == 0 {
-			picked = append(picked, i)
+		switch {
+		case !i.IsLaunched() && maySpread:
+			d.Replace = append(d.Replace, i)
+			allowed--
+		case !i.IsLaunched() && i.KillReason != KilledForUpgrade:
+		case r.isDiscovering && !core.IsDaemon(v.specOf(i)): // Try the new daemon on vacant agents first.
+		default:
+			candidates = append(candidates, i)
 		}
 	}
-	if allowed > 0 {
-		slices.SortStableFunc(launched, func(a, b *core.Instance) int { return cmp.Compare(v.daemonRank(a), v.daemonRank(b)) })
-		picked = append(picked, launched[:min(allowed, len(launched))]...)
+	if maySpread {
+		d.Replace = append(d.Replace, r.lostWaiting...)
 	}
-	return picked[:min(len(picked), maxReplacedAtOnce)]
+	// Unhealthy instances are replaced first, followed by those of an earlier upgrade that did not finish.
+	slices.SortStableFunc(candidates, func(a, b *core.Instance) int {
+		return cmp.Or(cmp.Compare(v.daemonRank(a), v.daemonRank(b)), cmp.Compare(b.Version, a.Version))
+	})
+	candidates = candidates[:min(max(0, allowed), len(candidates))]
+	allowed -= len(candidates)
+	d.Replace = append(d.Replace, candidates...)
+	d.Replace = d.Replace[:min(len(d.Replace), maxReplacedAtOnce)]
+	d.Stop = appendInstanceIDs(d.Stop, d.Replace)
+
+	allowed = max(0, min(allowed, maxReplacedAtOnce-len(d.Replace)))
+	if v.Canaries > 0 {
+		d.Replace = append(d.Replace, r.canaryHosts[:min(allowed, len(r.canaryHosts))]...)
+	} else if r.available > 0 || v.Target.UpgradePolicy().MinimumHealthCapacity == 0 {
+		for _, agent := range r.crowded[:min(allowed, len(r.crowded))] {
+			d.Replace = append(d.Replace, agent.ordinary[0])
+			d.Stop = appendInstanceIDs(append(d.Stop, agent.instance.ID), agent.ordinary)
+		}
+	}
+	d.Start = len(d.Replace)
 }
 
 // MaxUnavailable returns the number of agents on which a daemon may be upgraded at once. The result is at least 1. A

@@ -141,6 +141,7 @@ func countRollout(v *SpecView) *rolloutCounts {
 	}
 	r.progress.unstable = max(r.ready-r.available, r.watch.pending)
 	r.progress.stopping = r.stopping
+	r.keepFormerDaemon(v)
 	return r
 }
 

@@ -176,6 +176,36 @@ func (s *situation) diagnoseFullAgents() core.Diagnosis {
 	return d
 }
 
+// describeLostAgents returns a clause that names the agents whose loss has halted an upgrade.
+func (s *situation) describeLostAgents() string {
+	var hosts []string
+	for _, i := range s.next.Lost {
+		hosts = append(hosts, i.Agent.Host)
+	}
+	slices.Sort(hosts)
+	return fmt.Sprintf("the upgrade has halted because it lost the new version on %s (%s)", format.Count(len(hosts), "agent"),
+		format.List(hosts, maxNamedAgents))
+}
+
+// upgradeLostAgents reports an upgrade whose allowance is used up by lost instances.
+func (s *situation) upgradeLostAgents() string {
+	if len(s.next.Lost) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s; deploy a fix, or roll back with DELETE /v2/deployments/%s; if the new version is not the cause, "+
+		"continue without the agent using %s", s.describeLostAgents(), s.deployment.ID, s.next.Lost[0].WipeRequest())
+}
+
+// diagnoseLostAgents returns the diagnosis for an upgrade whose allowance is used up by lost instances.
+func (s *situation) diagnoseLostAgents() core.Diagnosis {
+	i := s.next.Lost[0]
+	return core.Diagnosis{Sentence: format.Sentence(s.describeLostAgents()),
+		Outlook: "The other agents keep the old version until the lost instances are available again or are wiped.",
+		Advice: append(s.rollbackAdvice(),
+			core.Advice{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host},
+			core.Advice{Label: "Continue without " + i.Agent.Host, Verb: core.AdviceWipe, Target: string(i.ID)})}
+}
+
 // hasFullAgent reports whether an instance belongs to a daemon and does not fit on its agent.
 func hasFullAgent(v *state.View, i *core.Instance) bool {
 	_, isFull := v.DaemonMisfit(i.ID)

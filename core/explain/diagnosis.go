@@ -37,6 +37,8 @@ func (s *situation) diagnose() {
 	switch {
 	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target":
 		a = s.diagnoseWait()
+	case s.WaitingFor == "agent" && len(s.next.Lost) > 0:
+		a = s.diagnoseLostAgents()
 	case firstByStatus[core.StatusFailing] != nil:
 		a, reason = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing]), "delay"
 	case firstByStatus[core.StatusUnreachable] != nil:

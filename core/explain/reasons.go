@@ -30,6 +30,7 @@ func waitReasons() []waitReason {
 		{"connection", (*situation).disconnected},
 		{"safe-mode", (*situation).inSafeMode},
 		{WaitingFor(deployments.ForResume), (*situation).paused},
+		{WaitingFor(deployments.ForAgent), (*situation).upgradeLostAgents},
 		{"role", (*situation).roleRejected},
 		{"principal", (*situation).noPrincipal},
 		{"definition", (*situation).forbiddenSecret},

@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/fair"
+	"stadion/core/observed"
 	"stadion/deployments"
 	"stadion/offers"
 	"stadion/offers/queue"
@@ -106,19 +107,79 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 	if exists {
 		m.st.AccountDaemon(spec)
 	}
-	if d, isHeld := m.st.HolderOf(id); exists && isHeld {
-		change, _ := d.ChangeOf(id)
-		previous, _ := m.st.SpecAt(id, change.From)
-		_, isCurrent := d.CurrentActionOn(id)
-		awaitsPromotion := isCurrent && core.IsEnabledDaemon(previous) && deployments.CanariesOf(d, spec) > 0
-		if awaitsPromotion || isCurrent && d.Paused() || hasLaterAction(d, id) {
-			spec = previous
-		}
+	if d, isHeld := m.st.HolderOf(id); exists && isHeld && m.isDaemonVersionWithheld(d, spec) {
+		spec = m.previousDaemonVersion(d, spec)
 	}
 	if !core.IsEnabledDaemon(spec) {
 		spec = nil
 	}
 	m.queue.SetDaemonTarget(id, spec)
+}
+
+// isDaemonVersionWithheld reports whether a deployment must not bring its version of a daemon to new agents now.
+func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec) bool {
+	id := spec.SpecID()
+	a, isCurrent := d.CurrentActionOn(id)
+	if isCurrent && d.Paused() || hasLaterAction(d, id) || observed.DaemonAwaitsPromotion(&m.st.View, d, spec) {
+		return true
+	}
+	if a.Kind != core.ActionRestart || d.IsRecovery() || m.deploys.completedActions[d.ID][id] {
+		return false
+	}
+	for i := range m.st.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && deployments.IsLostByUpgrade(spec, i) {
+			return m.hasOldInstances(spec)
+		}
+	}
+	return false
+}
+
+// previousDaemonVersion returns the version that a daemon ran before a deployment, or nil if there is none. It prefers
+// the oldest version that still has an instance, because the version that the deployment replaces may itself be a
+// canary or a failed upgrade.
+func (m *Machine) previousDaemonVersion(d *core.Deployment, spec core.RunSpec) core.RunSpec {
+	id := spec.SpecID()
+	change, _ := d.ChangeOf(id)
+	version := change.From
+	for i := range m.st.InstancesOf(id) {
+		if isOldInstance(spec, i) {
+			version = min(version, i.Version)
+		}
+	}
+	previous, _ := m.st.SpecAt(id, version)
+	return previous
+}
+
+// isOldInstance reports whether an upgrade to spec still has to replace an instance that is not lost.
+func isOldInstance(spec core.RunSpec, i *core.Instance) bool {
+	return i.Goal == core.GoalRunning && !spec.SpecVersionInfo().IsUpToDate(i.Version) && !deployments.IsLost(i)
+}
+
+func (m *Machine) hasOldInstances(spec core.RunSpec) bool {
+	for i := range m.st.InstancesOf(spec.SpecID()) {
+		if isOldInstance(spec, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// isKeptForUpgrade reports whether a lost instance of a daemon must not be deleted automatically. The instance is the
+// only record that its agent uses the allowance of an upgrade, so it is kept while the upgrade can still affect other
+// agents. The loss of a drained agent is expected and does not count.
+func (m *Machine) isKeptForUpgrade(i *core.Instance) bool {
+	if !m.queue.IsDaemon(i.Spec) || i.Goal != core.GoalRunning || !deployments.HasUsedAgent(i) || m.st.Drain(i.Agent.ID) != nil {
+		return false
+	}
+	spec, exists := m.st.Spec(i.Spec)
+	d, isHeld := m.st.HolderOf(i.Spec)
+	if !exists || !isHeld {
+		return false
+	}
+	if observed.DaemonAwaitsPromotion(&m.st.View, d, spec) { // Canaries may wait for days while other agents come and go.
+		return i.Version >= spec.SpecVersionInfo().LastConfigChangeAt
+	}
+	return m.hasOldInstances(spec)
 }
 
 // hasLaterAction reports whether a step after the current one acts on a spec.
@@ -163,9 +224,7 @@ func (m *Machine) checkDaemon(spec core.RunSpec) {
 func (m *Machine) replaceDaemonInstances(target core.RunSpec, old []*core.Instance) {
 	for _, i := range old {
 		replacement := planner{m}.NewDaemonInstance(target, i.Agent)
-		if i.IsLaunched() || i.KillReason == deployments.KilledForUpgrade {
-			replacement.KillReason = deployments.KilledForUpgrade
-		}
+		replacement.KillReason = deployments.ReplacementReason(i)
 		planner{m}.AddWaiting(replacement)
 	}
 }
@@ -221,7 +280,19 @@ func (m planner) AddWaiting(i *core.Instance) {
 	m.publishInstanceChanged(i)
 }
 
+func (m planner) SharesAgent(i *core.Instance) bool {
+	spec, isKnown := m.specFor(i)
+	return isKnown && deployments.SharesAgentWithDaemon(spec)
+}
+
 func (m planner) DropWaiting(i *core.Instance) {
+	if m.isKeptForUpgrade(i) {
+		if marked := deployments.MarkAsLost(i); marked != i {
+			m.putInstance(marked)
+			m.budget.RequestNextBatch()
+		}
+		return
+	}
 	m.stopInstance(i, "AgentExcluded", false)
 	m.budget.RequestNextBatch()
 }

@@ -101,6 +101,10 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 		i = c
 	}
 	if elapsed >= ms(int64(strategy.ExpungeAfterSeconds)*1000) && i.Reservation == nil {
+		if m.isKeptForUpgrade(i) {
+			m.timers.set(timerUnreachable, string(i.ID), m.now+actionRecheckMs)
+			return
+		}
 		m.rememberExpunged(i)
 		m.expunge(i)
 		return

@@ -28,6 +28,9 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 	v.Now = now
 	if spec != nil {
 		v.Canaries = deployments.CanariesOf(d, spec)
+		if core.IsDaemon(spec) && !DaemonAwaitsPromotion(st, d, spec) {
+			v.Canaries = 0
+		}
 	}
 	if d != nil {
 		v.Move = deployments.MoveOf(d, st, a)
@@ -44,6 +47,7 @@ func SpecView(st *state.View, id core.PathID, target core.RunSpec, killRequested
 	specOf := cachedSpecOf(st)
 	v := &deployments.SpecView{Target: target,
 		Instances: slices.AppendSeq(make([]*core.Instance, 0, st.Counts(id).Instances), st.InstancesOf(id)),
+		SpecOf:    specOf,
 		Healthy:   func(i *core.Instance) bool { return isHealthy(st, specOf, i) },
 		Ready:     func(i *core.Instance) bool { return isReady(st, specOf, i) }}
 	if target == nil {

@@ -42,7 +42,7 @@ func (j *checker) checkDaemonLaunch(t *Task) {
 	}
 	j.w.Seen[seenDaemonTask]++
 	for _, other := range t.agent.tasks {
-		if other != t && other.Alive() && !other.foreign && other.Name.Spec == t.Name.Spec {
+		if other != t && other.Alive() && !other.foreign && other.Name.Spec == t.Name.Spec && j.isDaemonTask(other) {
 			j.w.fail("G-60: agent %s runs both %s and %s", t.agent.info.ID, other.ID, t.ID)
 		}
 	}

@@ -229,6 +229,8 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 	switch i.KillReason {
 	case "Upgrading":
 		return works(core.ActionRestart)
+	case "AgentLost": // This reason only marks a waiting instance of a daemon.
+		return i.IsScheduled() && works(core.ActionRestart)
 	case core.KilledWithTarget:
 		return j.isBoundKillJustified(l, i)
 	case "Draining":

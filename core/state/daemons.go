@@ -5,19 +5,27 @@ import "stadion/core"
 // DesiredInstances returns the number of instances that a definition should have now. Normally, this is the
 // definition's instance count. A daemon that is turned on has one instance for each known agent that it may use, even
 // if the agent is full. For such a daemon, the result is the number of those agents.
-func (v *View) DesiredInstances(spec core.RunSpec) (n int) {
+func (v *View) DesiredInstances(spec core.RunSpec) int {
 	if count := spec.InstanceCount(); count != 1 || !core.IsDaemon(spec) {
 		return count
 	}
-	if c := v.Counts(spec.SpecID()); c.Terminating == 0 && c.Instances == c.Running+c.Staged+c.Waiting {
+	id := spec.SpecID()
+	_, isLocked := v.DeploymentOf(id)
+	if c := v.Counts(id); !isLocked && v.OutdatedCount(id) == 0 && c.Terminating == 0 && c.Instances == c.Running+c.Staged+c.Waiting {
 		return c.Instances
 	}
-	for i := range v.InstancesOf(spec.SpecID()) {
-		if i.Goal == core.GoalRunning {
-			n++
+	return v.AgentCount(id)
+}
+
+// AgentCount returns the number of agents on which a spec has an instance whose goal is Running.
+func (v *View) AgentCount(id core.PathID) int {
+	agents := make(map[string]bool)
+	for i := range v.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && i.Agent != nil {
+			agents[i.Agent.ID] = true
 		}
 	}
-	return n
+	return len(agents)
 }
 
 // DaemonMisfit records that a waiting instance of a daemon did not fit the last offer of its agent. It is kept only in

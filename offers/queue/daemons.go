@@ -17,7 +17,11 @@ type DaemonPlanner interface {
 	NewDaemonInstance(spec core.RunSpec, agent *core.AgentInfo) *core.Instance
 	// AddWaiting stores a new waiting instance and passes it to UpdateInstance.
 	AddWaiting(i *core.Instance)
-	// DropWaiting deletes a waiting instance and passes it to RemoveInstance.
+	// SharesAgent reports whether a daemon may start on an agent while the instance runs there. This is possible only
+	// for an instance from before the app became a daemon.
+	SharesAgent(i *core.Instance) bool
+	// DropWaiting deletes a waiting instance whose agent is gone or excluded, and passes it to RemoveInstance. It keeps
+	// the instance if an upgrade still counts it.
 	DropWaiting(i *core.Instance)
 	// RequestUnknownTasks asks the engine of an instance's agent to report all of its tasks, including tasks that the
 	// scheduler does not know. It returns the time by which the engine is expected to have reported them.
@@ -35,7 +39,7 @@ type daemon struct {
 	roles  []string     // roles of the waiting instances
 	needs  map[core.Timestamp]*offers.Need
 
-	byAgent   map[string][]core.InstanceID
+	byAgent   map[string][]core.InstanceID // omits launched instances that share their agent; see SharesAgent
 	launching map[core.InstanceID]bool
 	// waiting holds the waiting instances, each with the last time at which its agent was known to exist.
 	waiting btree.Map[core.InstanceID, core.Timestamp]
@@ -158,7 +162,9 @@ func (q *Queue) updateDaemonInstance(d *daemon, i *core.Instance) {
 	if i.Agent == nil {
 		return // The instance was created before the app became a daemon, and is about to be removed.
 	}
-	if ids := d.byAgent[i.Agent.ID]; !slices.Contains(ids, i.ID) {
+	if i.IsLaunched() && q.planner.SharesAgent(i) {
+		d.forgetAgentOf(i)
+	} else if ids := d.byAgent[i.Agent.ID]; !slices.Contains(ids, i.ID) {
 		d.byAgent[i.Agent.ID] = append(ids, i.ID)
 	}
 	q.setLaunching(d, i.ID, i.Condition.IsLaunching())
@@ -179,13 +185,18 @@ func (q *Queue) removeDaemonInstance(d *daemon, i *core.Instance) {
 	if i.Agent == nil {
 		return
 	}
+	d.forgetAgentOf(i)
+	q.setLaunching(d, i.ID, false)
+	q.stopWaiting(d, i.ID)
+	q.reviveDaemon(d)
+}
+
+// forgetAgentOf removes an instance from d.byAgent.
+func (d *daemon) forgetAgentOf(i *core.Instance) {
 	d.byAgent[i.Agent.ID] = slices.DeleteFunc(d.byAgent[i.Agent.ID], func(id core.InstanceID) bool { return id == i.ID })
 	if len(d.byAgent[i.Agent.ID]) == 0 {
 		delete(d.byAgent, i.Agent.ID)
 	}
-	q.setLaunching(d, i.ID, false)
-	q.stopWaiting(d, i.ID)
-	q.reviveDaemon(d)
 }
 
 // setLaunching records whether the launch of an instance is in progress. If a launch finishes and Config.DaemonLaunches

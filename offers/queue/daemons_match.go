@@ -72,12 +72,14 @@ func (q *Queue) launchDaemon(d *daemon, need *offers.Need, held *heldOffer, isNe
 	res := q.tryDaemon(d, need, held, held.offer)
 	if slices.ContainsFunc(res.Reasons, func(r offers.Reason) bool { return slices.Contains(exclusionReasons, r) }) {
 		if !isNew {
+			q.st.DropDaemonMisfit(inst.ID)
 			q.planner.DropWaiting(inst)
 		}
 		return isNew
 	}
 	if isNew {
 		q.planner.AddWaiting(inst)
+		q.planner.Reconsider(d.id) // Another agent can raise the allowance of an upgrade.
 		if q.planner.Now() < d.checkUntil {
 			d.delayedUntil[inst.ID] = q.planner.RequestUnknownTasks(inst)
 		}
@@ -94,6 +96,7 @@ func (q *Queue) launchDaemon(d *daemon, need *offers.Need, held *heldOffer, isNe
 	held.ops = append(held.ops, res.Operations...)
 	q.tokens = max(0, q.tokens-1)
 	q.planner.Place(inst, held.offer, res)
+	q.planner.Reconsider(d.id) // The instance may have counted as lost.
 	return true
 }
 
