@@ -21,8 +21,8 @@ type Change struct {
 	GroupID PathID
 	By      Author // author of the resulting versions and deployment
 	NoPlan  bool   // store the groups without a deployment, as for a PATCH of enforceRole
-	// Restores is set if a user is rolling back to the stored versions in Put. Those versions are deployed without
-	// canaries, and the deployment is never rolled back automatically.
+	// Restores is set if a user is rolling back to the stored versions in Put. Those versions need no promotion if
+	// they were released before, and the deployment is never rolled back automatically.
 	Restores bool
 	// Replaces lists the running deployments that the change cancels without needing Force. The new deployment takes
 	// over their unfinished work on the specs in Unchanged.

@@ -68,19 +68,26 @@ type Deployment struct {
 	// Autoscaled lists the specs that were autoscaled after they had finished their part of the deployment. A new leader
 	// must not repeat their actions, which would restore the earlier instance counts.
 	Autoscaled []PathID `json:"autoscaled,omitempty"`
+	// IsCanceled is set if the deployment only keeps the canaries of a canceled deployment waiting. See YieldsTo.
+	IsCanceled bool `json:"canceled,omitempty"`
+	// Format is the DeploymentFormat of the server that created the record.
+	Format int `json:"format,omitempty"`
 }
 
-// Rollout holds a deployment's state for the rollout extensions: pausing, canary promotion and automatic rollback. The
-// extensions are configured with labels.
+// DeploymentFormat is the format of new deployment records. In format 0, the record held the state of the canaries.
+const DeploymentFormat = 1
+
+// Rollout holds a deployment's state for the rollout extensions: pausing and automatic rollback.
 type Rollout struct {
-	Paused       bool `json:"paused,omitempty"`
-	PromotedStep int  `json:"promoted,omitempty"` // number of the last step whose canaries have been promoted
-	Failures     int  `json:"failures,omitempty"` // number of new instances that have failed in this deployment
-	IsRollback   bool `json:"revert,omitempty"`   // set for a rollback, which is never rolled back automatically
-	Restores     bool `json:"restores,omitempty"` // see Change.Restores
-	// Weight is the percentage of the traffic that the canaries receive. If it is nil, each spec's LabelCanaryWeight
-	// applies.
-	Weight *int `json:"weight,omitempty"`
+	Paused     bool `json:"paused,omitempty"`
+	Failures   int  `json:"failures,omitempty"` // number of new instances that have failed in this deployment
+	IsRollback bool `json:"revert,omitempty"`   // set for a rollback, which is never rolled back automatically
+	Restores   bool `json:"restores,omitempty"` // see Change.Restores
+
+	// PromotedStep and Weight occur only in format 0. They are the number of the last step whose canaries were promoted,
+	// and the canary weight that overrode the labels.
+	PromotedStep int  `json:"promoted,omitempty"`
+	Weight       *int `json:"weight,omitempty"`
 
 	PausedBy Author    `json:"pausedBy,omitzero"`
 	PausedAt Timestamp `json:"pausedAt,omitzero"`

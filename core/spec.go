@@ -22,6 +22,8 @@ type VersionInfo struct {
 	RestoredFrom int `json:"-"`
 	// Canaries is the number of canaries that was requested for this configuration, or 0 to use the spec's label.
 	Canaries int `json:"-"`
+	// Canary is set if the version needs or needed a promotion. See UnpromotedCanary.
+	Canary *Canary `json:"-"`
 	// Engine is the name of the spec's stored engine, or empty if there is none. A stored engine takes precedence over
 	// the engine that labels and flags select. It is not part of the definition, so every later version keeps it until
 	// a Change sets a different engine.

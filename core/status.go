@@ -8,6 +8,7 @@ const (
 	StatusFailing   Status = "Failing"
 	StatusUnhealthy Status = "Unhealthy"
 	StatusWaiting   Status = "Waiting"
+	StatusCanary    Status = "Canary" // the canaries are ready to promote
 	StatusDeploying Status = "Deploying"
 	StatusRunning   Status = "Running"
 	StatusSuspended Status = "Suspended"
@@ -24,11 +25,12 @@ const (
 )
 
 // Statuses lists the statuses of apps and pods from worst to best.
-var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusDeploying, StatusRunning, StatusSuspended}
+var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusCanary, StatusDeploying, StatusRunning,
+	StatusSuspended}
 
 // NeedsAttention reports whether the status is unlikely to improve without a user's intervention.
 func (s Status) NeedsAttention() bool {
-	return s == StatusFailing || s == StatusUnhealthy || s == StatusWaiting || s == StatusPaused
+	return s == StatusFailing || s == StatusUnhealthy || s == StatusWaiting || s == StatusCanary || s == StatusPaused
 }
 
 // IsServing reports whether an instance with this status is healthy, or is running and has no health checks.

@@ -12,7 +12,7 @@ import (
 const (
 	// LabelKillDelay is the number of seconds between the instance_stopping_event for an instance and its SIGTERM.
 	LabelKillDelay = "STADION_KILL_DELAY_SECONDS"
-	// LabelCanaryWeight is the percentage of the traffic that canaries receive until they are promoted.
+	// LabelCanaryWeight is the percentage of the traffic that new canaries receive. See Canary.Weight.
 	LabelCanaryWeight = "STADION_CANARY_WEIGHT"
 	// LabelRateLimit is the number of requests per second that the gateway accepts from one client address.
 	LabelRateLimit = "STADION_RATE_LIMIT"

@@ -75,8 +75,8 @@ type SpecView struct {
 	// ConstraintKills selects up to n instances whose removal keeps GROUP_BY constraints balanced. Its first argument
 	// is sorted in kill order. The function may be nil, and is called only when instances have to be stopped.
 	ConstraintKills func(live []*core.Instance, n int) []core.InstanceID
-	// Canaries is the number of new instances after which an upgrade waits to be promoted, or 0 for no canaries.
-	Canaries int
+	// Canary is set if the target has not been promoted.
+	Canary *CanaryView
 	// Now is the current time. An upgrade uses it to distinguish stable instances from those that have only just
 	// started (see minReady). If it is zero, all running instances count as stable.
 	Now core.Timestamp
@@ -93,6 +93,8 @@ type SpecView struct {
 type Decision struct {
 	Start int               // number of instances of Target to schedule
 	Stop  []core.InstanceID // instances to stop, in order
+	// StartStable is the number of instances of the stable version to schedule. It is 0 unless canaries are waiting.
+	StartStable int
 	// Replace is set only for daemons. Each of the new instances that Start counts must be scheduled on the agent of one
 	// of these instances.
 	Replace []*core.Instance

@@ -20,8 +20,8 @@ func (p *preparer) setScalingInfo(s core.RunSpec, info *core.VersionInfo) {
 	}
 }
 
-// KeepCountsInRevert adjusts the change that reverts a deployment, so that autoscaled apps keep their current instance
-// count. An app returns to its earlier count only if its current count is still the count that the deployment set.
+// KeepCountsInRevert adjusts the change that reverts a deployment, so that it does not undo the scaling of later
+// changes. A spec returns to its earlier count only if its current count is still the count that the deployment set.
 func KeepCountsInRevert(d *core.Deployment, current core.Tree, ch *core.Change) {
 	changes := make(map[core.PathID]core.SpecChange, len(d.Specs))
 	for _, c := range d.Specs {
@@ -31,12 +31,17 @@ func KeepCountsInRevert(d *core.Deployment, current core.Tree, ch *core.Change) 
 		id := restored.SpecID()
 		ch.SetReleasedCount(restored, restored.SpecVersionInfo().ReleasedInstances)
 		app, exists := current.Spec(id)
-		if !exists || !core.IsAutoscaled(app) {
+		if !exists {
 			continue
 		}
 		count := app.InstanceCount()
 		from, hasFrom := current.SpecAt(id, changes[id].From)
-		if to, hasTo := current.SpecAt(id, changes[id].To); hasFrom && hasTo && to.InstanceCount() == count {
+		to, hasTo := current.SpecAt(id, changes[id].To)
+		isScaled := hasTo && to.InstanceCount() != count
+		if !isScaled && !core.IsAutoscaled(app) && core.UnpromotedCanary(from) == nil {
+			continue
+		}
+		if hasFrom && hasTo && !isScaled {
 			count = from.InstanceCount()
 		}
 		ch.Put[n] = restored.WithInstances(count)

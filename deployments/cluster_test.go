@@ -8,6 +8,9 @@ import (
 	"stadion/core"
 )
 
+// stableVersion is the version of the old instances in these tests.
+const stableVersion core.Timestamp = 1
+
 // cluster simulates the machine and the agents for one spec. It applies the decisions of Next, and starts, fails and
 // terminates instances.
 type cluster struct {
@@ -70,9 +73,14 @@ func (c *cluster) addMany(n int, version core.Timestamp, cond core.Condition) {
 }
 
 func (c *cluster) view() *SpecView {
-	v := &SpecView{Target: c.target, Instances: slices.Clone(c.insts), Canaries: c.hold,
+	v := &SpecView{Target: c.target, Instances: slices.Clone(c.insts),
 		Healthy: func(i *core.Instance) bool { return i.Condition == core.Running && !c.unhealthy[i.ID] },
 		Ready:   func(i *core.Instance) bool { return !c.unready[i.ID] }}
+	if c.hold > 0 {
+		v.Canary = &CanaryView{Canary: core.Canary{Count: c.hold}, StableSpec: c.target,
+			IsReleased: func(i *core.Instance) bool { return i.Version == stableVersion },
+			IsDrained:  func(*core.Instance) bool { return false }}
+	}
 	if c.timed {
 		v.Now = c.now
 	}
@@ -93,7 +101,10 @@ func (c *cluster) apply(kind core.ActionKind, d Decision) {
 	}
 	c.insts = slices.DeleteFunc(c.insts, isExpungeable)
 	for range d.Start {
-		c.start()
+		c.start(c.target.SpecVersion())
+	}
+	for range d.StartStable {
+		c.start(stableVersion)
 	}
 }
 
@@ -102,14 +113,14 @@ func isExpungeable(i *core.Instance) bool {
 	return i.Goal == core.GoalDecommissioned && (i.Condition == core.Scheduled || i.Condition.IsTerminal())
 }
 
-func (c *cluster) start() {
+func (c *cluster) start(version core.Timestamp) {
 	for _, i := range c.insts {
 		if i.Goal == core.GoalStopped && (i.Condition == core.Scheduled || i.Condition.IsTerminal()) {
-			i.Goal, i.Condition, i.Version = core.GoalRunning, core.Scheduled, c.target.SpecVersion()
+			i.Goal, i.Condition, i.Version = core.GoalRunning, core.Scheduled, version
 			return
 		}
 	}
-	c.add(c.target.SpecVersion(), core.Scheduled)
+	c.add(version, core.Scheduled)
 }
 
 func (c *cluster) byID(id core.InstanceID) *core.Instance {

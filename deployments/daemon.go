@@ -131,7 +131,7 @@ func nextDaemon(a core.Action, v *SpecView) Decision {
 	}
 	r.available = r.minReady.stableCount(r.ready)
 	remaining := len(r.old) + len(r.crowded) + len(r.stopLast)
-	isGated := a.Kind == core.ActionRestart && v.Canaries > 0
+	isGated := v.Canary != nil
 	isHalted := len(r.lost) > 0 && (isGated || remaining > 0 && len(r.lost) >= r.allowance())
 	isSettled := !r.isDiscovering && !isGated && r.progress == (progress{}) && r.watch.pending == 0
 
@@ -202,12 +202,12 @@ func (r *daemonRollout) count(agent daemonAgent) {
 	v := r.view
 	i := agent.instance
 	isUpdated := i != nil && r.action.CountsTowardTarget(v.Target, i)
-	if isUpdated && len(agent.ordinary) > 0 && v.Canaries == 0 && r.isAgentFull(i) {
+	if isUpdated && len(agent.ordinary) > 0 && v.Canary == nil && r.isAgentFull(i) {
 		r.crowded = append(r.crowded, agent)
 		return
 	}
 	for _, old := range agent.ordinary {
-		if old.Condition.IsUnreachable() || !old.IsLaunched() && v.Canaries == 0 {
+		if old.Condition.IsUnreachable() || !old.IsLaunched() && v.Canary == nil {
 			r.obsolete = append(r.obsolete, old.ID)
 		} else {
 			r.stopLast = append(r.stopLast, old)
@@ -319,11 +319,11 @@ func (r *daemonRollout) allowance() int {
 func (r *daemonRollout) replace(d *Decision) {
 	v := r.view
 	allowed := r.allowance() - (r.updated - r.available)
-	if v.Canaries > 0 {
-		allowed = min(allowed, v.Canaries-r.canaries)
+	if v.Canary != nil {
+		allowed = min(allowed, v.Canary.Count-r.canaries)
 	}
 	// A waiting instance serves no traffic, so it is replaced at once unless the target version must not spread.
-	maySpread := v.Canaries == 0 && len(r.lost) < r.allowance()
+	maySpread := v.Canary == nil && len(r.lost) < r.allowance()
 	var candidates []*core.Instance
 	for _, i := range r.old {
 		switch {
@@ -339,18 +339,34 @@ func (r *daemonRollout) replace(d *Decision) {
 	if maySpread {
 		d.Replace = append(d.Replace, r.lostWaiting...)
 	}
-	// Unhealthy instances are replaced first, followed by those of an earlier upgrade that did not finish.
+	// The canaries of an earlier candidate are replaced first. Unhealthy instances come next, followed by those of an
+	// earlier upgrade that did not finish.
+	isEarlierCanary := func(i *core.Instance) bool { return v.Canary != nil && !v.Canary.IsReleased(i) }
+	rank := func(i *core.Instance) int {
+		if isEarlierCanary(i) {
+			return -1
+		}
+		return v.daemonRank(i)
+	}
 	slices.SortStableFunc(candidates, func(a, b *core.Instance) int {
-		return cmp.Or(cmp.Compare(v.daemonRank(a), v.daemonRank(b)), cmp.Compare(b.Version, a.Version))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Version, a.Version))
 	})
 	candidates = candidates[:min(max(0, allowed), len(candidates))]
 	allowed -= len(candidates)
 	d.Replace = append(d.Replace, candidates...)
 	d.Replace = d.Replace[:min(len(d.Replace), maxReplacedAtOnce)]
 	d.Stop = appendInstanceIDs(d.Stop, d.Replace)
+	if v.Canary != nil && r.canaries >= v.Canary.Count {
+		// The launch queue puts the stable version on the agents of the earlier canaries that are left.
+		for _, i := range r.old {
+			if isEarlierCanary(i) {
+				d.Stop = append(d.Stop, i.ID)
+			}
+		}
+	}
 
 	allowed = max(0, min(allowed, maxReplacedAtOnce-len(d.Replace)))
-	if v.Canaries > 0 {
+	if v.Canary != nil {
 		d.Replace = append(d.Replace, r.canaryHosts[:min(allowed, len(r.canaryHosts))]...)
 	} else if r.available > 0 || v.Target.UpgradePolicy().MinimumHealthCapacity == 0 {
 		for _, agent := range r.crowded[:min(allowed, len(r.crowded))] {

@@ -41,7 +41,4 @@ func (r *rolloutCounts) keepFormerDaemon(v *SpecView) {
 	}
 	r.minHealthy = r.oldHealthy + r.available - r.oldUnhealthy
 	r.maxCap = r.desired + r.old + r.stopping
-	if v.Canaries > 0 {
-		r.oldToKeep = r.old
-	}
 }

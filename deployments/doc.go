@@ -38,6 +38,8 @@ rules:
   - Deployments and the scale check choose the instances to stop in the same order. See KillOrder.
   - If a spec has no health or readiness checks, new instances count as replacements only after the first of them has
     run for a while. See minReady.
+  - A version that needs a promotion has no rolling upgrade. Next maintains its canaries and its stable version instead.
+    See canaryFor and nextCanary.
   - A scale action waits only for the instances of its own version, whereas a rolling upgrade waits for all instances.
     See nextScale and nextRestart.
 

@@ -16,6 +16,9 @@ func Next(a core.Action, v *SpecView) Decision {
 	if (a.Kind == core.ActionScale || a.Kind == core.ActionRestart) && core.IsDaemon(v.Target) {
 		return nextDaemon(a, v)
 	}
+	if v.Canary != nil {
+		return nextCanary(v)
+	}
 	switch a.Kind {
 	case core.ActionStop:
 		return nextStop(v)

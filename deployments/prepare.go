@@ -234,6 +234,7 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 			info.RestoredFrom = s.SpecVersionInfo().Number
 		}
 	}
+	info.Canary = p.canaryFor(s, info)
 	p.setScalingInfo(s, &info)
 	return s.WithVersion(p.version, info)
 }
@@ -270,7 +271,7 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 	case p.change.Rollback:
 		restartedAt = s.SpecVersionInfo().RestartedAt
 	}
-	configChanged := !withoutServerLabels(old).SameConfig(withoutServerLabels(s))
+	configChanged := !HasSameConfig(old, s)
 	if configChanged || old.InstanceCount() != s.InstanceCount() {
 		info.LastScalingAt = p.version
 	}

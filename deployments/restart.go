@@ -31,11 +31,6 @@ import (
 //   - Once the desired number of new instances are healthy and ready, all remaining old instances may be stopped at
 //     once.
 //   - A new instance counts toward the kill budget only once it is stable. See minReady.
-//   - If Canaries is set, at most that many new instances are started until the caller sets it to 0. Old instances are
-//     stopped only if maxCap leaves no room for the canaries.
-//   - Some instances may already run the target configuration from an earlier deployment. They do not count as
-//     canaries. Otherwise, they would use up the canary limit of a rollback, which then could not replace the failed
-//     canary.
 //   - A move to another engine uses MoveLimits. If the spec has no health checks, no old instance is stopped until a
 //     new instance has run for the watch period (see watchCounts). The move is done only when all new instances have
 //     run for that period.
@@ -44,7 +39,6 @@ func nextRestart(v *SpecView) Decision {
 	d := Decision{Stop: r.inactive, RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
 	kill := r.killBudget()
 	d.Start = r.startBudget()
-	atCanaryLimit := r.canaries > 0 && r.updated >= r.canaries
 	if r.isDone() && len(d.Stop) == 0 {
 		return Decision{Done: true}
 	}
@@ -52,7 +46,7 @@ func nextRestart(v *SpecView) Decision {
 	if surplus > 0 && killRequested != nil {
 		kill = 0 // the kill request may name a healthy new instance, so do not kill old instances yet
 	}
-	if kill == 0 && d.Start == 0 && surplus == 0 && !atCanaryLimit && r.isStuck() { // no progress is possible
+	if kill == 0 && d.Start == 0 && surplus == 0 && r.isStuck() { // no progress is possible
 		if r.oldUnhealthy > 0 || v.Target.IsResident() {
 			// Kill an unhealthy instance if there is one. A resident spec cannot start an extra instance, so if all of
 			// its instances are healthy, one of them is killed and the spec drops below the minimum.
@@ -67,27 +61,21 @@ func nextRestart(v *SpecView) Decision {
 	if d.Start > 0 || len(d.Stop) > 0 {
 		return d
 	}
-	if atCanaryLimit && r.available == r.updated && r.stopping == 0 {
-		d.Waiting, d.Missing = ForPromotion, r.desired-r.updated
-		return d
-	}
 	r.progress.setWaitReason(&d)
 	return d
 }
 
 // rolloutCounts holds the instance counts of a rolling upgrade.
 type rolloutCounts struct {
-	desired, minHealthy, maxCap, canaries int
+	desired, minHealthy, maxCap int
 
 	isDraining func(*core.Instance) bool
 
 	versionInfo       core.VersionInfo // of the target; determines which instances are old
 	old               int              // old instances that have yet to be stopped
-	oldToKeep         int              // old instances that keep running until the canaries are promoted
 	oldHealthy        int
 	oldUnhealthy      int
 	updated           int // new instances with goal Running
-	preexisting       int // new instances that predate the target configuration but match it
 	ready             int // new instances that are healthy and ready
 	available         int // ready instances that are also stable; see minReady
 	minReady          minReady
@@ -131,10 +119,6 @@ func countRollout(v *SpecView) *rolloutCounts {
 	for _, i := range v.Instances {
 		r.count(v, i)
 	}
-	if v.Canaries > 0 && (r.preexisting == 0 || v.Canaries+r.preexisting < n) {
-		r.canaries = min(v.Canaries+r.preexisting, n)
-		r.oldToKeep = OldInstancesKept(v.Target, max(r.canaries, r.updated))
-	}
 	r.available = r.minReady.stableCount(r.ready)
 	if r.watch.passed == 0 && r.watch.pending > 0 {
 		r.available = 0
@@ -169,9 +153,6 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 			return
 		}
 		r.updated++
-		if i.Version < r.versionInfo.LastConfigChangeAt {
-			r.preexisting++
-		}
 		ready := r.progress.add(v, i)
 		if ready {
 			r.ready++
@@ -204,16 +185,12 @@ func (r *rolloutCounts) killBudget() int {
 	if r.available >= r.desired {
 		kill = r.old
 	}
-	return max(0, min(kill, r.old-r.oldToKeep))
+	return max(0, min(kill, r.old))
 }
 
 // startBudget returns the number of new instances to start now.
 func (r *rolloutCounts) startBudget() int {
-	want := r.desired
-	if r.canaries > 0 {
-		want = r.canaries
-	}
-	return max(0, min(want-r.updated, r.maxCap-r.old-r.stopping-r.updated))
+	return max(0, min(r.desired-r.updated, r.maxCap-r.old-r.stopping-r.updated))
 }
 
 func (r *rolloutCounts) isDone() bool {

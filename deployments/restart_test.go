@@ -419,16 +419,16 @@ func TestUpgradeWaiting(t *testing.T) {
 	}
 }
 
-// If a canary limit is set after more new instances have started, only the old instances that are still needed are
-// kept.
-func TestLateCanaryLimit(t *testing.T) {
-	for _, c := range []struct{ old, fresh, stop int }{{1, 3, 1}, {2, 2, 1}, {1, 2, 0}} {
+// If the number of canaries is lowered, the surplus canaries give way to instances of the stable version.
+func TestSurplusCanariesAreReplacedByStableVersion(t *testing.T) {
+	for _, c := range []struct{ old, fresh, stop, startStable int }{{1, 3, 2, 1}, {2, 2, 1, 0}, {1, 2, 1, 1}} {
 		k := newCluster(upgrade(3, 0, 0))
 		k.hold = 1
 		k.addMany(c.old, 1, core.Running)
 		k.addMany(c.fresh, 2, core.Running)
-		if d := Next(core.Action{Kind: core.ActionRestart}, k.view()); len(d.Stop) != c.stop || d.Start != 0 || d.Done {
-			t.Errorf("case %+v: decision = %+v, want the stop count of the case, no starts and not Done", c, d)
+		d := Next(core.Action{Kind: core.ActionRestart}, k.view())
+		if len(d.Stop) != c.stop || d.StartStable != c.startStable || d.Start != 0 || d.Done {
+			t.Errorf("case %+v: decision = %+v, want the counts of the case, no new canaries and not Done", c, d)
 		}
 	}
 }
@@ -556,7 +556,7 @@ func TestUptimeCountsWithoutChecks(t *testing.T) {
 		stops(t, at(k, 3000), 1)
 	})
 	t.Run("a canary is to be judged only once it has proven itself", func(t *testing.T) {
-		k := fresh(3, 1)
+		k := fresh(4, 1)
 		k.hold = 1
 		if d := at(k, 2500); d.Waiting != ForHealth || d.RecheckAt != 3000 {
 			t.Errorf("decision = %+v, want it to wait for health with Again 3000", d)

@@ -15,7 +15,13 @@ const RestartOnChange = "restart"
 
 // serverLabels lists the labels that configure only the server and have no effect on tasks. Changing one of these
 // labels creates a new version, but does not restart any instance.
-var serverLabels = []string{core.LabelAlert, core.LabelAutoscale, core.LabelAutoscaleDryRun, LabelSecretsChanged}
+var serverLabels = []string{core.LabelAlert, core.LabelAutoscale, core.LabelAutoscaleDryRun, core.LabelCanaryWeight,
+	LabelSecretsChanged}
+
+// HasSameConfig reports whether a change between two definitions requires no restart.
+func HasSameConfig(a, b core.RunSpec) bool {
+	return withoutServerLabels(a).SameConfig(withoutServerLabels(b))
+}
 
 // withoutServerLabels returns a definition without its serverLabels.
 func withoutServerLabels(spec core.RunSpec) core.RunSpec {

@@ -97,7 +97,7 @@ func (w *world) decide() Decision {
 		w.t.Fatalf("Next() is not deterministic: got %+v, then %+v", d, again)
 	}
 	before := w.healthyCount()
-	acts := d.Start > 0 || len(d.Stop) > 0
+	acts := d.Start > 0 || d.StartStable > 0 || len(d.Stop) > 0
 	switch {
 	case d.Done && (acts || d.Waiting != ForNothing):
 		w.t.Fatalf("done and not done: %+v", d)
@@ -112,13 +112,43 @@ func (w *world) decide() Decision {
 		seen[id] = true
 	}
 	stuck := w.isQuiescent()
+	canariesBefore := w.canaryCount()
 	w.apply(w.kind, d)
-	if w.kind == core.ActionRestart {
+	switch {
+	case w.hold > 0:
+		w.checkCanaries(d, before, canariesBefore)
+	case w.kind == core.ActionRestart:
 		w.checkUpgrade(d, before, stuck)
-	} else {
+	default:
 		w.checkScale(d)
 	}
 	return d
+}
+
+func (w *world) canaryCount() int {
+	return countInstances(w.view(), func(i *core.Instance) bool { return isLive(i) && !w.isOld(i) })
+}
+
+// checkCanaries checks a decision for a version that has not been promoted.
+func (w *world) checkCanaries(d Decision, healthyBefore, canariesBefore int) {
+	want := fittingCanaries(w.target, w.hold)
+	if d.Done || w.canaryCount() > want {
+		w.t.Fatalf("decision %+v leaves %d canaries, want at most %d and not Done", d, w.canaryCount(), want)
+	}
+	stable := countInstances(w.view(), func(i *core.Instance) bool { return isLive(i) && i.Version == stableVersion })
+	if wantStable := OldInstancesKept(w.target, want); stable < wantStable {
+		w.t.Fatalf("decision %+v leaves %d stable instances, want at least %d", d, stable, wantStable)
+	}
+	minHealthy, maxCap := UpgradeLimits(w.target)
+	if after := w.healthyCount(); canariesBefore <= want && after < healthyBefore && after < minHealthy {
+		w.t.Fatalf("kills %v leave %d healthy of %d, minimum %d", d.Stop, after, healthyBefore, minHealthy)
+	}
+	if slices.ContainsFunc(w.insts, func(i *core.Instance) bool { return isLive(i) && w.isOld(i) && i.Version != stableVersion }) {
+		maxCap++ // for the replacement of an earlier canary
+	}
+	if all := w.occupyingCount(); d.Start > 0 && all > maxCap {
+		w.t.Fatalf("starting %d canaries results in %d instances, want at most %d", d.Start, all, maxCap)
+	}
 }
 
 // isQuiescent reports whether no kill is in flight and every new instance is healthy and ready.
@@ -173,10 +203,11 @@ func (w *world) checkWaiting(d Decision) {
 		},
 		ForReadiness: func(i *core.Instance) bool { return isLive(i) && w.unready[i.ID] },
 		ForKill:      isStopping,
-		ForPromotion: func(*core.Instance) bool { return w.hold > 0 },
 	}[d.Waiting]
-	allAreCanaries := d.Waiting == ForPromotion && w.hold >= w.spec().Instances
-	if is == nil || d.Missing <= 0 && !allAreCanaries || !slices.ContainsFunc(w.insts, is) {
+	if d.Waiting == ForPromotion && w.hold > 0 {
+		return
+	}
+	if is == nil || d.Missing <= 0 || !slices.ContainsFunc(w.insts, is) {
 		w.t.Fatalf("waiting for %q of %d instances, but no such instance exists", d.Waiting, d.Missing)
 	}
 }
@@ -198,6 +229,9 @@ func (w *world) event() {
 		return
 	case "hold":
 		w.hold = rapid.IntRange(0, 3).Draw(w.t, "hold")
+		if w.hold > 0 {
+			w.kind = core.ActionRestart
+		}
 		return
 	}
 	if len(w.insts) == 0 {
@@ -241,6 +275,9 @@ func (w *world) override() {
 	next.Version++
 	next.Instances = rapid.IntRange(0, 8).Draw(w.t, "n")
 	w.kind = core.ActionScale
+	if w.hold > 0 {
+		w.kind = core.ActionRestart
+	}
 	if rapid.Bool().Draw(w.t, "config") && next.Instances > 0 {
 		w.kind, stamps.LastConfigChangeAt = core.ActionRestart, next.Version
 	}

@@ -16,6 +16,12 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 	stops, layers := make(map[int][]core.Action), make(map[int][]core.Action)
 	var starts []core.Action
 	add := func(kind core.ActionKind, s core.RunSpec) error {
+		if core.UnpromotedCanary(s) != nil {
+			if p.joinsRelease(kind, s) {
+				return nil
+			}
+			kind = core.ActionRestart
+		}
 		if kind != core.ActionRestart && s.InstanceCount() > 0 && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0 {
 			kind = core.ActionRestart // finish an upgrade that was abandoned
 		}

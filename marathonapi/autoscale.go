@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/observed"
 	"stadion/deployments"
 	"stadion/marathonapi/types"
 )
@@ -53,9 +54,11 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 		return nil
 	}
 	a := &types.Autoscaler{ID: id, Min: policy.Min, Max: policy.Max, Targets: policy.Targets, Version: app.SpecVersion(),
-		DryRun: core.IsAutoscaleDryRun(app), Instances: app.InstanceCount(),
-		Outdated: deployments.CountOutdated(app, r.snap.InstancesOf(id))}
-	if d, isHeld := r.snap.HolderOf(id); isHeld {
+		DryRun: core.IsAutoscaleDryRun(app), Instances: app.InstanceCount()}
+	if core.UnpromotedCanary(app) == nil {
+		a.Outdated = deployments.CountOutdated(app, r.snap.InstancesOf(id))
+	}
+	if d, isHeld := r.snap.HolderOf(id); isHeld && !observed.HasWaitingCanaries(&r.snap.View, id) {
 		a.Deployment = d.ID
 	}
 	if s.autoscaler != nil {

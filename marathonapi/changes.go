@@ -14,6 +14,7 @@ import (
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/core/machine"
+	"stadion/core/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/specdiff"
@@ -294,7 +295,11 @@ func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (co
 	case c.Value != "":
 		return status.FindVersion(view, id, c.Value)
 	case current == nil:
-		return versions[len(versions)-1], nil
+		last := versions[len(versions)-1]
+		if stable, ok := observed.StableVersion(view, last); ok {
+			return stable, nil
+		}
+		return nil, notFound(string(id) + " was deleted before its last version was promoted. Specify a version from its history.")
 	}
 	if healthy, ok := explain.LastGoodVersion(view, current); ok {
 		return healthy, nil

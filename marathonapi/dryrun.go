@@ -105,7 +105,8 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 			}
 		}
 		out.Changes = append(out.Changes, change)
-		if d, locked := r.snap.DeploymentOf(change.ID); locked && !slices.Contains(ch.Replaces, d.ID) && !d.YieldsTo(ch.By) {
+		d, locked := r.snap.DeploymentOf(change.ID)
+		if locked && change.Action != "" && !slices.Contains(ch.Replaces, d.ID) && !d.YieldsTo(ch.By) {
 			locks[d.ID] = true
 		}
 	}

@@ -263,6 +263,12 @@ func TestActions(t *testing.T) {
 	v.click("Stop in production")
 	v.expectText("Stopped")
 	v.put("/a/web", `"labels":{}`)
+	v.visitPath("apps/a/web")
+	v.click("Set weight…")
+	v.fill("Percent of the traffic", "20")
+	v.click("Set weight in production")
+	v.expectText("The canary weight is 20%.")
+	v.click("Promote…", "Promote in production")
 	v.awaitRunning("/a/web", 3)
 
 	v.visitPath("apps/a/web")

@@ -102,11 +102,11 @@ var situations = map[string]func(*follower){
 		f.deploy(wait, app("/stopped", ""))
 		f.run("stadion set /stopped mem=17 --canary 1"+wait, 0)
 		id := f.run("stadion deployment list /stopped -o name", 0)
-		f.run("stadion deployment stop /stopped", 0)
+		f.run("stadion deployment stop /stopped", 0, `keep waiting`)
 		f.follow("stadion deployment wait "+id, "Show details")
 		f.follow("stadion deployment pause "+id, "Show later changes")
-		f.follow("stadion why /stopped", "Restart")
-		f.awaitRunning("/stopped", "v3")
+		f.follow("stadion why /stopped", "Promote")
+		f.awaitRunning("/stopped", "v2")
 	},
 	"conflict": func(f *follower) {
 		f.deploy(noWait, app("/locked/a", nowhere), app("/locked/b", nowhere))

@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/deployments"
 )
 
 // diagnose sets the spec's status. If the spec is waiting or needs attention, it also sets the diagnosis.
@@ -52,6 +53,7 @@ func (s *situation) diagnose() {
 	default:
 		a = s.diagnoseWait()
 	}
+	a.Sentence += s.describeCanaryWeight()
 	a.Reason = string(reason)
 	a.Headline = s.headline(tally.Serving, oldServing)
 	a.HasProblem = s.Status.NeedsAttention() || failedCheck != nil
@@ -87,6 +89,8 @@ func (s *situation) headline(serving, oldServing int) string {
 		return "It is being deleted."
 	case s.spec.InstanceCount() == 0:
 		return "It is being suspended."
+	case s.Status == core.StatusCanary:
+		return "The new version is waiting for a promotion."
 	case s.Daemon != nil:
 		return s.describeCoverage()
 	case oldServing >= s.Instances && s.Status == core.StatusFailing:
@@ -201,9 +205,28 @@ func (s *situation) diagnoseDeployment() core.Diagnosis {
 		}
 		return a
 	}
-	return core.Diagnosis{Sentence: fmt.Sprintf("%s %s ready to promote.", format.Count(s.updated, "canary instance"),
-		format.IsAre(s.updated)),
-		Advice: append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: d.ID}}, s.rollbackAdvice()...)}
+	return s.diagnosePromotion()
+}
+
+// diagnosePromotion returns the diagnosis for canaries that are ready to promote.
+func (s *situation) diagnosePromotion() core.Diagnosis {
+	a := core.Diagnosis{
+		Sentence: fmt.Sprintf("%s %s ready to promote.", format.Count(s.updated, "canary instance"), format.IsAre(s.updated)),
+		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: s.deployment.ID}}, s.rollbackAdvice()...),
+	}
+	if deployments.PlannedCanaries(s.spec) == 0 {
+		a.Sentence = "The new version needs a promotion, but the instance count and maximumOverCapacity leave no room for a canary."
+	}
+	return a
+}
+
+// describeCanaryWeight returns a sentence about the traffic of the spec's canaries, or "" if they have no weight.
+func (s *situation) describeCanaryWeight() string {
+	c := core.UnpromotedCanary(s.spec)
+	if c == nil || c.Weight == nil {
+		return ""
+	}
+	return fmt.Sprintf(" The canary weight is %d%%.", *c.Weight)
 }
 
 // rollbackAdvice returns advice to roll back to the last good version, or nil if there is none. If the deployment

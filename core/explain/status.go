@@ -7,6 +7,7 @@ import (
 	"stadion/core"
 	"stadion/core/observed"
 	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/offers"
 )
 
@@ -236,6 +237,11 @@ func StatusOf(v *state.View, spec core.RunSpec, now core.Timestamp) (core.Status
 		return core.StatusFailing, tally
 	case tally.Bad > 0:
 		return core.StatusUnhealthy, tally
+	case deploying && tally.Waiting == 0 && core.UnpromotedCanary(spec) != nil && isReadyToPromote(v, d, id, now):
+		if tally.Starting > 0 { // instances of the stable version
+			return core.StatusDeploying, tally
+		}
+		return core.StatusCanary, tally
 	case tally.Waiting > 0, deploying && isStuck(v, d), v.OutdatedCount(id) > 0:
 		return core.StatusWaiting, tally
 	case deploying, tally.Serving < desired:
@@ -261,6 +267,12 @@ func isSettled(v *state.View, spec core.RunSpec) bool {
 	return !delayed
 }
 
+// isReadyToPromote reports whether a deployment waits only for a user to promote the canaries of a spec.
+func isReadyToPromote(v *state.View, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
+	a, isCurrent := d.CurrentActionOn(id)
+	return isCurrent && !d.Paused() && deployments.Next(a, observed.ActionView(v, now, a, d)).Waiting == deployments.ForPromotion
+}
+
 func isStuck(v *state.View, d *core.Deployment) bool {
 	_, stalled := v.Stall(d.ID)
 	return stalled || d.Paused()
@@ -268,8 +280,12 @@ func isStuck(v *state.View, d *core.Deployment) bool {
 
 // LastGoodVersion returns the newest earlier configuration of a spec that is known to have worked. A configuration
 // worked if its deployment finished and its launches did not keep failing. A deployment that has been dropped from the
-// history is assumed to have finished. The boolean is false if there is no such configuration.
+// history is assumed to have finished. While canaries wait, the result is the stable version. The boolean is false if
+// there is no such configuration.
 func LastGoodVersion(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
+	if stable, ok := observed.StableVersion(v, spec); ok && !stable.SameConfig(spec) {
+		return stable, true
+	}
 	id := spec.SpecID()
 	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // Both maps are keyed by LastConfigChangeAt.
 	record := func(c core.SpecChange, result core.DeploymentResult) {
@@ -295,6 +311,9 @@ func LastGoodVersion(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 	for _, old := range slices.Backward(v.SpecVersions(id)) {
 		configTime := old.SpecVersionInfo().LastConfigChangeAt
 		finished, remembered := done[configTime]
+		if core.UnpromotedCanary(old) != nil {
+			continue
+		}
 		if (finished || !remembered) && !failing[configTime] && old.IsPod() == spec.IsPod() && !old.SameConfig(spec) {
 			return old, true
 		}

@@ -7,7 +7,7 @@ import (
 	"stadion/core/state"
 )
 
-// controlDeployment pauses, resumes or promotes a deployment, and stores that state in the deployment's record.
+// controlDeployment pauses, resumes or promotes a deployment. A promotion also resumes it.
 func (m *Machine) controlDeployment(id uint64, cmd ControlDeployment) {
 	d, ok := m.st.Deployment(cmd.ID)
 	if !ok {
@@ -29,7 +29,8 @@ func (m *Machine) controlDeployment(id uint64, cmd ControlDeployment) {
 	case "resume":
 		rollout.Paused = false
 	case "promote":
-		rollout.Paused, rollout.PromotedStep = false, d.CurrentStep
+		rollout.Paused = false
+		m.promote(d, cmd.By)
 	default:
 		m.reply(id, nil, &core.Error{Kind: core.Invalid,
 			Message: fmt.Sprintf("unknown deployment action %q; valid actions are pause, resume and promote", cmd.Action)})
@@ -42,7 +43,6 @@ func (m *Machine) controlDeployment(id uint64, cmd ControlDeployment) {
 	}
 	updated.Rollout = &rollout
 	m.st.PutDeployment(&updated)
-	m.publishWeightChanges(d, &updated)
 	if d.Paused() != rollout.Paused {
 		m.st.DropStall(d.ID) // the recorded stall is outdated, because the deployment now waits for a different reason
 		m.restartMoveTimeout(d)

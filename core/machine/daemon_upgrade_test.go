@@ -172,6 +172,17 @@ func TestDaemonCanaryDoesNotSpread(t *testing.T) {
 	c.checkCount("v1", 2)
 }
 
+func TestNewerDaemonCandidateReplacesEarlierCanaries(t *testing.T) {
+	c := withRunningDaemon(t, 4, "")
+	c.deploy(daemonApp(`,"cmd":"v2","labels":{"STADION_CANARY":"2"}`))
+	c.run(20)
+	c.checkCount("v2", 2)
+	c.deploy(daemonApp(withCanary + `,"cmd":"v3"`))
+	c.run(30)
+	c.checkCount("v1", 3)
+	c.checkCount("v3", 1)
+}
+
 // G-64: canaries wait for their promotion even if no old instance is left.
 func TestDaemonCanaryOutlivesOldInstances(t *testing.T) {
 	c := withRunningDaemon(t, 2, expungeAtOnce)

@@ -107,7 +107,9 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 	if exists {
 		m.st.AccountDaemon(spec)
 	}
-	if d, isHeld := m.st.HolderOf(id); exists && isHeld && m.isDaemonVersionWithheld(d, spec) {
+	if core.UnpromotedCanary(spec) != nil && core.IsEnabledDaemon(spec) {
+		spec, _ = observed.StableVersion(&m.st.View, spec)
+	} else if d, isHeld := m.st.HolderOf(id); exists && isHeld && m.isDaemonVersionWithheld(d, spec) {
 		spec = m.previousDaemonVersion(d, spec)
 	}
 	if !core.IsEnabledDaemon(spec) {
@@ -120,7 +122,7 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec) bool {
 	id := spec.SpecID()
 	a, isCurrent := d.CurrentActionOn(id)
-	if isCurrent && d.Paused() || hasLaterAction(d, id) || observed.DaemonAwaitsPromotion(&m.st.View, d, spec) {
+	if isCurrent && d.Paused() || hasLaterAction(d, id) {
 		return true
 	}
 	if a.Kind != core.ActionRestart || d.IsRecovery() || m.deploys.completedActions[d.ID][id] {
@@ -136,7 +138,7 @@ func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec)
 
 // previousDaemonVersion returns the version that a daemon ran before a deployment, or nil if there is none. It prefers
 // the oldest version that still has an instance, because the version that the deployment replaces may itself be a
-// canary or a failed upgrade.
+// failed upgrade.
 func (m *Machine) previousDaemonVersion(d *core.Deployment, spec core.RunSpec) core.RunSpec {
 	id := spec.SpecID()
 	change, _ := d.ChangeOf(id)
@@ -172,11 +174,11 @@ func (m *Machine) isKeptForUpgrade(i *core.Instance) bool {
 		return false
 	}
 	spec, exists := m.st.Spec(i.Spec)
-	d, isHeld := m.st.HolderOf(i.Spec)
+	_, isHeld := m.st.HolderOf(i.Spec)
 	if !exists || !isHeld {
 		return false
 	}
-	if observed.DaemonAwaitsPromotion(&m.st.View, d, spec) { // Canaries may wait for days while other agents come and go.
+	if core.UnpromotedCanary(spec) != nil { // Canaries may wait for days while other agents come and go.
 		return i.Version >= spec.SpecVersionInfo().LastConfigChangeAt
 	}
 	return m.hasOldInstances(spec)

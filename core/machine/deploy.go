@@ -138,6 +138,8 @@ func (m *Machine) settleSpec(id core.PathID) {
 	if a, ok := d.CurrentActionOn(id); ok {
 		m.runAction(d, a)
 		m.advanceDeployment(d.ID)
+	} else if spec, _ := m.st.Spec(id); core.UnpromotedCanary(spec) != nil {
+		m.holdCanaries(spec, d)
 	}
 }
 
@@ -205,6 +207,9 @@ func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, dec depl
 	} else if hasStoppedAll && dec.Start > 0 && v.Target != nil {
 		m.scheduleInstances(v.Target, dec.Start)
 	}
+	if hasStoppedAll && dec.StartStable > 0 && v.Canary.StableSpec != nil {
+		m.scheduleInstances(v.Canary.StableSpec, dec.StartStable)
+	}
 }
 
 // stopInstances stops the given instances and reports whether it stopped all of them. It stops at most maxStopsPerBatch
@@ -247,6 +252,10 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		m.stopOrphans(id)
 		return
 	}
+	if core.UnpromotedCanary(spec) != nil && !core.IsDaemon(spec) {
+		m.holdCanaries(spec, nil)
+		return
+	}
 	if core.IsDaemon(spec) {
 		m.checkDaemon(spec)
 		return
@@ -282,7 +291,6 @@ func (m *Machine) beginStep(d *core.Deployment, n int) {
 	delete(m.deploys.completedActions, d.ID)
 	m.publishDeployment("deployment_info", &updated, stepEventBody(&updated))
 	m.publishCheckEvents(&updated)
-	m.publishWeightChanges(d, &updated)
 	for _, a := range updated.CurrentActions() {
 		if a.Kind == core.ActionRestart {
 			m.resetBackoff(a.Spec) // a restart is not delayed by earlier failures

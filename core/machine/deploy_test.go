@@ -447,7 +447,7 @@ func TestExistingInstancesAreNotCanaries(t *testing.T) {
 	}{
 		{[]string{"bad", "good"}, 4, ""},
 		{[]string{"bad", "bad"}, 1, "promotion"},
-		{[]string{"bad", "worse", "bad"}, 2, "promotion"},
+		{[]string{"bad", "worse", "bad"}, 1, "promotion"},
 	} {
 		r := newRig(t)
 		app := func(cmd string) string {

@@ -177,7 +177,8 @@ func (m *Machine) beginTerm(e Begin) {
 		m.addRole(s.SpecRole())
 		m.recheckOutdated(s.SpecID())
 	}
-	for d := range m.st.Deployments() {
+	for _, d := range slices.Collect(m.st.Deployments()) {
+		m.convertCanaries(d)
 		m.markActionsDirty(d)
 		m.armDeadline(d)
 	}

@@ -11,13 +11,15 @@ import (
 
 // startReadinessProbes starts the readiness checks of the running instances that count toward an action's target. Older
 // instances are not probed, because nothing depends on their results and Marathon's API does not show such results.
+// While canaries wait, the replacements of stable instances are probed too.
 func (m *Machine) startReadinessProbes(a core.Action, v *deployments.SpecView) {
 	app, ok := v.Target.(*core.App)
-	if !ok || len(app.ReadinessChecks) == 0 {
+	if !ok || len(app.ReadinessChecks) == 0 && v.Canary == nil {
 		return
 	}
 	for _, i := range v.Instances {
-		if !a.CountsTowardTarget(v.Target, i) || i.Condition != core.Running || i.Goal != core.GoalRunning || v.Ready(i) {
+		isAwaited := a.CountsTowardTarget(v.Target, i) || v.Canary != nil
+		if !isAwaited || i.Condition != core.Running || i.Goal != core.GoalRunning || v.Ready(i) {
 			continue
 		}
 		instanceApp, ok := m.appFor(i)

@@ -54,22 +54,22 @@ func TestVersionNumbersCountConfigurations(t *testing.T) {
 func TestRequestedCanariesAreAdditional(t *testing.T) {
 	for _, c := range []struct{ instances, canaries, want int }{{4, 1, 1}, {1, 1, 1}, {2, 5, 2}} {
 		r := newRig(t)
-		old := r.deployRunning(fmt.Sprintf(`{"id":"/web","instances":%d}`, c.instances))
+		r.deployRunning(fmt.Sprintf(`{"id":"/web","instances":%d}`, c.instances))
 		r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "new")}, Canaries: c.canaries})
-		check := func(when string, want int) {
+		check := func(when string, wantOld, want int) {
 			t.Helper()
 			r.launchAndRun("/web", "b")
 			r.wait(time.Minute)
 			kept := deployments.CountOutdated(r.currentApp("/web"), r.m.st.InstancesOf("/web"))
-			canaries, waiting := len(r.otherInstances("/web", old)), r.explain("/web").WaitingFor
-			if kept != c.instances || canaries != want || waiting != "promotion" {
+			canaries, waiting := len(r.ids("/web"))-kept, r.explain("/web").WaitingFor
+			if kept != wantOld || canaries != want || waiting != "promotion" {
 				t.Errorf("%+v %s: %d old instances, %d canaries, waiting for %q; want %d, %d, promotion", c, when, kept,
-					canaries, waiting, c.instances, want)
+					canaries, waiting, wantOld, want)
 			}
 		}
-		check("at first", c.want)
+		check("at first", c.instances, c.want)
 		r.change(core.Change{Put: []core.RunSpec{r.currentApp("/web").WithInstances(9)}, Force: true})
-		check("after scaling", c.canaries)
+		check("after scaling", 9, c.canaries)
 	}
 }
 
@@ -91,9 +91,8 @@ func TestRestoredVersionIgnoresRolloutLabels(t *testing.T) {
 	r.change(core.Change{Remove: []core.PathID{"/web"}})
 	bad, _ := r.force(`{"id":"/web","cmd":"bad","instances":3}`)
 	r.change(core.Change{Put: []core.RunSpec{good}, Restores: true, Replaces: []string{bad.Deployment}})
-	d, _ := r.m.st.DeploymentOf("/web")
-	if n := deployments.CanariesOf(d, r.currentApp("/web")); n != 0 {
-		t.Errorf("CanariesOf(rollback) = %d, want 0", n)
+	if c := core.UnpromotedCanary(r.currentApp("/web")); c != nil {
+		t.Errorf("canary of the rollback = %+v, want none", c)
 	}
 	if r.wait(time.Minute); *r.currentApp("/web").Cmd != "good" {
 		t.Errorf("cmd after the deadline = %q, want good", *r.currentApp("/web").Cmd)

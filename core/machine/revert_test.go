@@ -23,7 +23,7 @@ func TestRevertOfHalfARollout(t *testing.T) {
 		"canary, scaled": {canary, func(r *rig) string {
 			res, _ := r.force(app("new", 5, canary))
 			return res.Deployment
-		}, "old 4"},
+		}, "old 5"},
 		"canary, changed again": {canary, func(r *rig) string {
 			res, _ := r.force(app("newer", 4, canary))
 			return res.Deployment

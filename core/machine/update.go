@@ -50,7 +50,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 	u := prepared.Update
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
-		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move}
+		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move, Format: core.DeploymentFormat}
 	if ch.Rollback || ch.Restores {
 		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
 	}
@@ -58,7 +58,10 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	if payer.account != ch.By.User {
 		d.ChargedTo = payer.account
 	}
-	err = m.admitDeployment(ch, d, payer, prepared.conflicts)
+	joined := m.joinedDeployment(u)
+	if joined == "" {
+		err = m.admitDeployment(ch, d, payer, prepared.conflicts)
+	}
 	if err == nil {
 		err = m.admitTreeChange(ch, u, d, payer.scope)
 	}
@@ -68,6 +71,11 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
+	}
+	var canceled []*core.Deployment
+	for _, id := range prepared.conflicts {
+		other, _ := m.st.Deployment(id)
+		canceled = append(canceled, other)
 	}
 	m.abandonDeployment(reverts.deploymentID, deploymentOutcome{core.ResultRolledBack, ch.By, d.ID, reverts.reason})
 	m.supersedeDeployments(ch, prepared, d.ID)
@@ -81,10 +89,19 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	m.storeTree(u, ch.NoPlan)
 	m.watchUsage(payer.scope)
 	m.recordAutoscaledSpecs(d)
-	res := UpdateResult{Version: u.Version}
-	if !ch.NoPlan {
+	res := UpdateResult{Version: u.Version, Deployment: joined}
+	if !ch.NoPlan && joined == "" {
 		m.startDeployment(d)
-		res.Deployment, res.Created = d.ID, created
+		res.Deployment = d.ID
+		res.Created = created
+	}
+	m.stopRequestedInstances(ch.KillRequested)
+	for _, other := range canceled {
+		m.continueCanaries(other)
+	}
+	for _, c := range u.Changes {
+		before, _ := m.st.SpecAt(c.ID, c.From)
+		m.publishWeightChange(c.ID, before)
 	}
 	m.publish("group_change_success", "", core.GroupChanged{GroupID: groupID, Version: u.Version})
 	m.publishOrigin(origin, u, created)
@@ -278,7 +295,8 @@ func (m *Machine) abandonDeployment(id string, outcome deploymentOutcome) {
 
 // cancelDeployment rolls a deployment back. With Force, it only deletes the deployment, and the scale check kills no
 // surplus instances for the next ScaleIntervalMs. A move is rolled back even with Force. Otherwise, the specs would
-// keep their new stored engine, and no deployment would check that they work on that engine.
+// keep their new stored engine, and no deployment would check that they work on that engine. Waiting
+// canaries continue in a new deployment.
 func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 	d, ok := m.st.Deployment(c.ID)
 	if !ok {
@@ -287,6 +305,7 @@ func (m *Machine) cancelDeployment(id uint64, c CancelDeployment) {
 	}
 	if c.Force && !d.IsMove() {
 		m.abandonDeployment(c.ID, deploymentOutcome{result: core.ResultStopped, by: c.By})
+		m.continueCanaries(d)
 		for _, a := range d.AffectedSpecs() {
 			if _, exists := m.st.Spec(a.Spec); exists {
 				m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))

@@ -15,10 +15,7 @@ import (
 func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deployment) *deployments.SpecView {
 	var spec core.RunSpec
 	if a.Kind != core.ActionStop {
-		var ok bool
-		if spec, ok = st.SpecAt(a.Spec, a.Version); !ok {
-			spec, _ = st.Spec(a.Spec)
-		}
+		spec = ActionTarget(st, a.Spec, a.Version)
 	}
 	var killRequested []core.InstanceID
 	if d != nil {
@@ -26,12 +23,7 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 	}
 	v := SpecView(st, a.Spec, spec, killRequested)
 	v.Now = now
-	if spec != nil {
-		v.Canaries = deployments.CanariesOf(d, spec)
-		if core.IsDaemon(spec) && !DaemonAwaitsPromotion(st, d, spec) {
-			v.Canaries = 0
-		}
-	}
+	addCanaryView(st, v, d)
 	if d != nil {
 		v.Move = deployments.MoveOf(d, st, a)
 		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.
@@ -39,6 +31,18 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 		}
 	}
 	return v
+}
+
+// ActionTarget returns the definition that a running deployment brings a spec to, given the version in its plan. That
+// is the current definition if the release has canaries, because the spec can be scaled and restarted while they wait.
+// The result is nil if the spec has neither definition.
+func ActionTarget(st *state.View, id core.PathID, planned core.Timestamp) core.RunSpec {
+	current, exists := st.Spec(id)
+	spec, isStored := st.SpecAt(id, planned)
+	if !isStored || exists && spec.SpecVersionInfo().Canary != nil {
+		return current
+	}
+	return spec
 }
 
 // SpecView returns the view that deployments.Next needs to bring a spec to the target definition. The target is nil if

@@ -29,13 +29,16 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 	return ch, err
 }
 
-// rollbackVersion returns the version to which a spec's change is rolled back. This is normally c.From. An earlier
-// version is used if c.From was never fully rolled out and one of the following is true:
-//   - c.From is a canary that was never promoted.
-//   - c.From has a label for automatic rollback.
+// rollbackVersion returns the version to which a spec's change is rolled back. This is normally c.From. If c.From was
+// never promoted, it is the stable version of c.From. An earlier version is also used if c.From was never fully rolled
+// out and one of the following is true:
+//   - c.From has a label for canaries or for automatic rollback.
 //   - c.From has the same configuration as c.To.
 func rollbackVersion(st *state.View, c core.SpecChange) core.Timestamp {
 	from, known := st.SpecAt(c.ID, c.From)
+	if canary := core.UnpromotedCanary(from); canary != nil {
+		return canary.Stable
+	}
 	to, exists := st.SpecAt(c.ID, c.To)
 	if !known || !exists {
 		return c.From
@@ -44,22 +47,30 @@ func rollbackVersion(st *state.View, c core.SpecChange) core.Timestamp {
 	if !repeated && deployments.RolloutOf(from) == (deployments.RolloutSettings{}) {
 		return c.From
 	}
-	oldest := c.From // The oldest running instance identifies the last configuration that was not fully replaced.
-	for i := range st.InstancesOf(c.ID) {
-		if i.Condition == core.Running && i.Goal == core.GoalRunning {
-			oldest = min(oldest, i.Version)
-		}
-	}
+	oldest := OldestRunningVersion(st, c.ID, c.From) // identifies the last configuration that was not fully replaced
 	if from.SpecVersionInfo().IsUpToDate(oldest) {
 		return c.From
 	}
 	target := c.From
 	for _, s := range st.SpecVersions(c.ID) { // Find the newest version with that configuration.
-		if v := s.SpecVersion(); v < c.From && s.SpecVersionInfo().IsUpToDate(oldest) && v >= oldest {
+		if v := s.SpecVersion(); v < c.From && s.SpecVersionInfo().IsUpToDate(oldest) && v >= oldest &&
+			core.UnpromotedCanary(s) == nil {
 			target = v
 		}
 	}
 	return target
+}
+
+// OldestRunningVersion returns the oldest version that a running instance of a spec has. It returns limit if no running
+// instance is older than that.
+func OldestRunningVersion(st *state.View, id core.PathID, limit core.Timestamp) core.Timestamp {
+	oldest := limit
+	for i := range st.InstancesOf(id) {
+		if i.Condition == core.Running && i.Goal == core.GoalRunning {
+			oldest = min(oldest, i.Version)
+		}
+	}
+	return oldest
 }
 
 // stableAfter is how long a launch must run before its configuration counts as working.

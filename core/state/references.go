@@ -79,15 +79,35 @@ func refsOfDeployment(d *core.Deployment) iter.Seq[versionRef] {
 	}
 }
 
-// IsReferenced reports whether an instance, a deployment or a stored root refers to a version of a spec.
+// IsReferenced reports whether an instance, a deployment or a stored root refers to a version of a spec, or
+// whether canaries depend on the version.
 func (s *State) IsReferenced(spec core.PathID, v core.Timestamp) bool {
-	return s.refs[versionRef{spec, v}] > 0
+	return s.refs[versionRef{spec, v}] > 0 || s.isStableVersion(spec, v)
 }
 
-// IsNeeded reports whether an instance or a running deployment refers to a version of a spec.
+// IsNeeded reports whether an instance or a running deployment refers to a version of a spec, or whether canaries
+// depend on the version.
 func (s *State) IsNeeded(spec core.PathID, v core.Timestamp) bool {
 	r := versionRef{spec, v}
-	return s.refs[r] > s.historyRefs[r]
+	return s.refs[r] > s.historyRefs[r] || s.isStableVersion(spec, v)
+}
+
+// isStableVersion reports whether v is the stable version of an unpromoted version that is current, or that a running
+// deployment replaces. The scheduler launches a stable version and a rollback restores it, even if it has no instances.
+func (s *State) isStableVersion(id core.PathID, v core.Timestamp) bool {
+	isStableFor := func(spec core.RunSpec, _ bool) bool {
+		c := core.UnpromotedCanary(spec)
+		return c != nil && c.Stable == v
+	}
+	if isStableFor(s.Spec(id)) {
+		return true
+	}
+	d, isHeld := s.DeploymentOf(id)
+	if !isHeld {
+		return false
+	}
+	change, _ := d.ChangeOf(id)
+	return isStableFor(s.SpecAt(id, change.From))
 }
 
 // ForgetVersion drops a version of a spec together with the versions of the tree that cannot be restored without it.

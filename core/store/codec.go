@@ -45,6 +45,8 @@ type configRow struct {
 	RestoredFrom int `json:"restoredFrom,omitempty"`
 	Canaries     int `json:"canaries,omitempty"`
 
+	Canary *core.Canary `json:"canary,omitempty"`
+
 	Engine string `json:"storedEngine,omitempty"`
 
 	ReleasedInstances int            `json:"releasedInstances,omitempty"`
@@ -53,7 +55,7 @@ type configRow struct {
 
 func configOf(s core.RunSpec) configRow {
 	v := s.SpecVersionInfo()
-	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Owner, v.Number, v.RestoredFrom, v.Canaries, v.Engine,
+	return configRow{v.RestartedAt, v.SameConfigAs, v.By, v.Owner, v.Number, v.RestoredFrom, v.Canaries, v.Canary, v.Engine,
 		v.ReleasedInstances, v.ManuallyScaledAt}
 }
 
@@ -62,6 +64,7 @@ func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 	v.RestartedAt, v.SameConfigAs, v.By = c.RestartedAt, c.SameConfigAs, c.By
 	v.Owner = c.Owner
 	v.Number, v.RestoredFrom, v.Canaries, v.Engine = c.Number, c.RestoredFrom, c.Canaries, c.Engine
+	v.Canary = c.Canary
 	v.ReleasedInstances, v.ManuallyScaledAt = c.ReleasedInstances, c.ManuallyScaledAt
 	return v
 }

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/core/format"
+	"stadion/core/observed"
 	"stadion/deployments"
 	"stadion/marathonapi/types"
 )
@@ -147,6 +148,8 @@ func (r *Reader) setStatus(d *deployment) {
 	switch {
 	case d.running.Paused():
 		d.Status = core.StatusPaused
+	case worst == core.StatusCanary:
+		d.Status = worst
 	case worst.NeedsAttention():
 		d.Status = core.StatusWaiting
 	default:
@@ -163,7 +166,7 @@ func (r *Reader) setProgress(d *deployment) {
 		return
 	}
 	for _, c := range d.changes {
-		s := r.countStep(c)
+		s := r.countStep(d, c)
 		d.Ready, d.Wanted = d.Ready+min(s.New.Serving, s.Wanted), d.Wanted+s.Wanted
 	}
 	if spec, ok := r.lastKnownSpec(d.WaitsOn); ok {
@@ -172,9 +175,15 @@ func (r *Reader) setProgress(d *deployment) {
 }
 
 // countStep returns the DeploymentStep for a change, with the counts of its new and old instances.
-func (r *Reader) countStep(c core.SpecChange) types.DeploymentStep {
+func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentStep {
 	s := types.DeploymentStep{Spec: c.ID}
 	to, exists := r.View.SpecAt(c.ID, c.To)
+	if exists && d.running != nil {
+		to = observed.ActionTarget(r.View, c.ID, c.To)
+		if canary := core.UnpromotedCanary(to); canary != nil {
+			s.Canary = &types.CanaryStatus{Desired: deployments.PlannedCanaries(to), Weight: canary.Weight}
+		}
+	}
 	if exists {
 		s.Wanted = r.View.DesiredInstances(to)
 	}
@@ -267,7 +276,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 	middle := slices.IndexFunc(changes, func(c core.SpecChange) bool { return c.ID == d.WaitsOn })
 	first := max(0, min(middle-MaxSteps/2, len(changes)-MaxSteps))
 	for _, c := range changes[first:min(len(changes), first+MaxSteps)] {
-		s := r.countStep(c)
+		s := r.countStep(d, c)
 		s.Text, s.State = r.describeChange(c), string(d.Status)
 		if d.running != nil {
 			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]
@@ -279,7 +288,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 			if d.running != nil && d.running.Move != nil {
 				minimum, maximum = deployments.MoveLimits(to)
 			}
-			if s.Old.Total() > 0 {
+			if s.Old.Total() > 0 && s.Canary == nil {
 				s.Bounds = fmt.Sprintf("Keeps at least %d available and at most %d running.", minimum, maximum)
 			}
 		}
@@ -298,6 +307,11 @@ func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 			Text: "paused the deployment"})
 	}
 	for _, s := range d.Steps {
+		for _, e := range r.canaryEvents(s.Spec) {
+			if during(e.At) {
+				events = append(events, e)
+			}
+		}
 		for _, e := range r.View.EndedInstances(s.Spec) {
 			if during(e.EndedAt) {
 				events = append(events, terminationEvent(e))

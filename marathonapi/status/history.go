@@ -28,7 +28,7 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 	if len(versions) == 0 || !r.CanView(id) {
 		return nil, notFound("There is no app, pod or group " + string(id) + ".")
 	}
-	events := r.failureEvents(id)
+	events := append(r.failureEvents(id), r.canaryEvents(id)...)
 	for n, spec := range slices.Backward(versions) {
 		e := types.HistoryEvent{ChangeInfo: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By), Text: "deployed it",
 			Version: format.Version(spec), Stamp: spec.SpecVersion()}
@@ -47,6 +47,27 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 	}
 	h.Events, h.Page = paginate(r, sortNewestFirst(events))
 	return h, nil
+}
+
+// canaryEvents returns the promotions of an app or pod, and the last request that set the canary weight of each version.
+func (r *Reader) canaryEvents(id core.PathID) (events []types.HistoryEvent) {
+	var previous core.Canary // Consecutive versions inherit the same events.
+	for _, spec := range r.View.SpecVersions(id) {
+		c := spec.SpecVersionInfo().Canary
+		if c == nil {
+			continue
+		}
+		if c.WeightSetAt != 0 && c.WeightSetAt != previous.WeightSetAt {
+			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(c.WeightSetAt, c.WeightSetBy),
+				Text: fmt.Sprintf("set the canary weight to %d%%", *c.Weight)})
+		}
+		if c.PromotedAt != 0 && c.PromotedAt != previous.PromotedAt {
+			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(c.PromotedAt, c.PromotedBy),
+				Text: "promoted " + format.Version(spec)})
+		}
+		previous = *c
+	}
+	return events
 }
 
 func sortNewestFirst(events []types.HistoryEvent) []types.HistoryEvent {

@@ -59,6 +59,8 @@ type planTotals struct {
 	// canaries is the number of new instances that run until the promotion, and oldDuringCanary is the number of old
 	// instances that keep running during that time.
 	canaries, oldDuringCanary int
+	needsPromotion            bool     // some instances are replaced only after a promotion
+	keptCanaries              []string // specs whose canaries keep waiting, although the change does not replace them
 	fields                    []types.Field
 }
 
@@ -84,6 +86,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 			}
 		}
 		r.addEffect(&t, e, from)
+		p.KeepsCanaries = p.KeepsCanaries || keepsCanaries(from, e.To)
 	}
 	if len(effects) > 1 {
 		p.Title = fmt.Sprintf("%s in %s", format.Count(len(effects), "app"), title)
@@ -107,6 +110,14 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		}
 	}
 	return p
+}
+
+// keepsCanaries reports whether a definition needs a promotion only because the canaries of its predecessor are waiting.
+func keepsCanaries(from, to core.RunSpec) bool {
+	if core.UnpromotedCanary(from) == nil || core.UnpromotedCanary(to) == nil {
+		return false
+	}
+	return to.SpecLabels()[deployments.LabelCanary] == "" || deployments.HasSameConfig(from, to)
 }
 
 func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
@@ -146,6 +157,13 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 			waiting++
 		}
 	}
+	if c := core.UnpromotedCanary(e.To); c != nil && !e.Rolling {
+		t.keptCanaries = append(t.keptCanaries, string(e.ID))
+		if c.RestartedAt == e.To.SpecVersion() {
+			t.replaced += kept
+			kept = 0
+		}
+	}
 	replaced := 0
 	if e.Rolling {
 		minimum, _ := deployments.UpgradeLimits(e.To)
@@ -161,7 +179,8 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 		}
 		replaced, t.minServing = min(e.Start, len(e.Stopped)), t.minServing+min(minimum, serving+kept)
 		t.hasUncheckedReplacements = t.hasUncheckedReplacements || !e.To.HasHealthChecks()
-		if n > 0 && replaced > 0 && !isMove && len(e.To.SpecVersionInfo().SameConfigAs) == 0 {
+		if core.UnpromotedCanary(e.To) != nil {
+			t.needsPromotion = true
 			t.canaries += n
 			t.oldDuringCanary += min(len(e.Stopped), besideCanaries)
 		}
@@ -200,7 +219,7 @@ func (t *planTotals) sentences() (all []string) {
 	add(len(t.deleted), "Deletes %s.", format.List(t.deleted, maxListed))
 	add(len(t.daemons), "Runs %s on every eligible agent.", format.List(t.daemons, maxListed))
 	replaces := "Replaces"
-	if t.canaries > 0 {
+	if t.needsPromotion {
 		replaces = "After the promotion, replaces"
 	}
 	add(t.canaries, "Starts %s beside %s.", format.Count(t.canaries, "canary instance"),
@@ -211,6 +230,7 @@ func (t *planTotals) sentences() (all []string) {
 	add(t.started, "Starts %s.", format.Count(t.started, "instance"))
 	add(t.waiting, "%s %s still waiting to start.", format.Count(t.waiting, "earlier instance"), format.IsAre(t.waiting))
 	add(len(fields), "Changes %s.", fieldNames(fields))
+	add(len(t.keptCanaries), "The canaries of %s keep waiting for a promotion.", format.List(t.keptCanaries, maxListed))
 	add(t.destroyed, "Permanently destroys %s, including all data.", format.Count(t.destroyed, "persistent volume"))
 	add(len(t.unsupported), "Cannot run: %s.", format.List(t.unsupported, maxListed))
 	return all

@@ -18,8 +18,9 @@ const (
 
 // statusFilters maps the values of the "is:" filter to statuses. It includes the terms of Marathon's UI.
 var statusFilters = map[string]core.Status{"failing": core.StatusFailing, "delayed": core.StatusFailing,
-	"unhealthy": core.StatusUnhealthy, "waiting": core.StatusWaiting, "deploying": core.StatusDeploying,
-	"running": core.StatusRunning, "healthy": core.StatusRunning, "suspended": core.StatusSuspended}
+	"unhealthy": core.StatusUnhealthy, "waiting": core.StatusWaiting, "canary": core.StatusCanary,
+	"deploying": core.StatusDeploying,
+	"running":   core.StatusRunning, "healthy": core.StatusRunning, "suspended": core.StatusSuspended}
 
 // searchQuery is a parsed search query. A spec must match all words and all filters. If statuses is not empty, the spec
 // must also have one of those statuses.

@@ -2,6 +2,7 @@ package types
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	"stadion/core"
@@ -200,6 +201,26 @@ type DeploymentStep struct {
 	Old    core.Tally  `json:"old"`
 	Bounds string      `json:"bounds,omitempty"` // such as "Keeps at least 10 available and at most 13 running."
 	Fields []Field     `json:"fields,omitempty"`
+	// Canary is set until the new version is promoted.
+	Canary *CanaryStatus `json:"canary,omitempty"`
+}
+
+// CanaryStatus describes the canaries of a version that has not been promoted.
+type CanaryStatus struct {
+	Desired int  `json:"desired"`          // number of canary instances
+	Weight  *int `json:"weight,omitempty"` // their percentage of the traffic; nil if they have no weight
+}
+
+// String describes the canaries in a few words, such as "2 canary instances, weight 10%".
+func (c *CanaryStatus) String() string {
+	text := fmt.Sprintf("%d canary instances", c.Desired)
+	if c.Desired == 1 {
+		text = "1 canary instance"
+	}
+	if c.Weight == nil {
+		return text + ", no weight"
+	}
+	return fmt.Sprintf("%s, weight %d%%", text, *c.Weight)
 }
 
 // DeploymentList is the response of GET /v2/status/deployments. Stuck deployments come first, followed by the other
@@ -297,7 +318,10 @@ type Change struct {
 // Plan describes the effects that a change would have. It is the "plan" field in the response to any dry run with
 // embed=plan.
 type Plan struct {
-	Title    string   `json:"title"`    // such as "/shop/web 2.41.0 → 2.42.0" or "3 apps in /shop"
+	Title string `json:"title"` // such as "/shop/web 2.41.0 → 2.42.0" or "3 apps in /shop"
+	// KeepsCanaries is set if canaries were waiting before the change, and the change requests none of its own.
+	KeepsCanaries bool `json:"keepsCanaries,omitempty"`
+
 	Summary  string   `json:"summary"`  // such as "Replaces 10 instances. Changes image, mem."
 	Effects  []string `json:"will"`     // all effects, one sentence each
 	Stops    int      `json:"stops"`    // number of instances that would be stopped

@@ -45,6 +45,9 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diag
 			panel.Buttons = append(panel.Buttons, b)
 		}
 	}
+	if promote := a.FindAdvice(core.AdvicePromote); promote != nil && p.May("update", id) {
+		panel.Buttons = append(panel.Buttons, button{Label: "Set weight…", URL: p.DialogURL("weight", promote.Target)})
+	}
 	return panel
 }
 

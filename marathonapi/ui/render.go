@@ -115,7 +115,7 @@ var templateFuncs = template.FuncMap{
 // statusClasses maps statuses to the CSS classes that set their color and shape.
 var statusClasses = map[string]string{
 	"Failing": "bad", "Unhealthy": "bad", "Unreachable": "bad", "Failed": "bad", "Rolled back": "bad",
-	"Waiting": "wait", "Paused": "wait", "Drained": "wait",
+	"Waiting": "wait", "Canary": "wait", "Paused": "wait", "Drained": "wait",
 	"critical": "bad", "warning": "wait",
 	"Deploying": "move", "Starting": "move", "Stopping": "move", "Now": "move", "Draining": "move",
 	"Running": "ok", "Healthy": "ok", "Done": "ok", "Ready": "ok", "Succeeded": "ok",

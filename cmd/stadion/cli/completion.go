@@ -63,7 +63,7 @@ func completeContexts(*invocation, string) ([]string, error) {
 	return cfg.names(), nil
 }
 
-var completeFilters = completeFrom("is:failing", "is:unhealthy", "is:waiting", "is:deploying", "is:running",
+var completeFilters = completeFrom("is:failing", "is:unhealthy", "is:waiting", "is:canary", "is:deploying", "is:running",
 	"is:suspended", "is:pod")
 
 var completeApps = withConnection(func(c *invocation, begun string) (all []string, _ error) {

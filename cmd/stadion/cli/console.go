@@ -86,9 +86,8 @@ func (s *stream) redraw(lines ...string) {
 
 // statusColors maps statuses to ANSI color codes. The colors match those of the web UI.
 var statusColors = map[core.Status]int{core.StatusFailing: 31, core.StatusUnhealthy: 31, core.StatusUnreachable: 31,
-	core.StatusWaiting: 33, core.StatusPaused: 33, core.StatusDeploying: 34, core.StatusStarting: 34,
-	core.StatusRunning: 32,
-	core.StatusHealthy: 32, "Failed": 31, "Succeeded": 32}
+	core.StatusWaiting: 33, core.StatusPaused: 33, core.StatusCanary: 33, core.StatusDeploying: 34,
+	core.StatusStarting: 34, core.StatusRunning: 32, core.StatusHealthy: 32, "Failed": 31, "Succeeded": 32}
 
 // table holds rows of cells. The header field lists the column names, separated by spaces. A table without a header is
 // printed indented.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -118,6 +119,9 @@ func stepTable(d *types.DeploymentStatus) *table {
 	t := &table{header: "APP STEP NEW OLD DETAILS"}
 	for _, s := range d.Steps {
 		t.addRow(s.Spec, s.State, formatRatio(s.New.Serving, s.Wanted), s.Old.Serving, s.Text)
+		if s.Canary != nil {
+			t.addRow("", "", "", "", "  "+s.Canary.String())
+		}
 		for _, f := range s.Fields {
 			t.addRow("", "", "", "", "  "+f.Name+" "+formatFieldChange(f))
 		}
@@ -176,6 +180,23 @@ func controlDeployment(action, pastTense, prompt string) func(*invocation, []str
 	}
 }
 
+func (c *invocation) setCanaryWeight(args []string) error {
+	percent, isValid := core.ParsePercent(strings.TrimSuffix(args[1], "%"))
+	if !isValid {
+		return exitErrorf(exitUsage, "The weight must be a whole percentage from 0 to 100, not %q.", args[1])
+	}
+	d, err := c.findRunningDeployment(args[0])
+	if err != nil {
+		return err
+	}
+	err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/weight", map[string]int{"percent": percent}, nil)
+	if err != nil {
+		return err
+	}
+	c.log.printLine("%s: the canary weight of %s is %d%%.", c.clusterName(), d.Title, percent)
+	return nil
+}
+
 func (c *invocation) rollBackDeployment(args []string) error {
 	d, err := c.findRunningDeployment(args[0])
 	if err != nil {
@@ -190,11 +211,18 @@ func (c *invocation) rollBackDeployment(args []string) error {
 
 func (c *invocation) stopDeployment(args []string) error {
 	d, err := c.findRunningDeployment(args[0])
-	if err == nil {
-		err = c.api.Do(c.ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		c.log.printLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
+	err = c.api.Do(c.ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil)
+	if err != nil {
+		return err
 	}
-	return err
+	c.log.printLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
+	for _, s := range d.Steps {
+		if s.Canary != nil {
+			c.log.printLine("The canaries of %s keep waiting in a new deployment. Promote them or roll back.", s.Spec)
+		}
+	}
+	return nil
 }

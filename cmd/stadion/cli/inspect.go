@@ -174,7 +174,7 @@ func (c *invocation) why(args []string) error {
 		return c.printResponse(d, string(d.ID))
 	}
 	if c.printTitle(d); d.Kind == types.KindGroup {
-		rows, err := c.appsInGroup(d.ID, "is:failing is:unhealthy is:waiting is:deploying")
+		rows, err := c.appsInGroup(d.ID, "is:failing is:unhealthy is:waiting is:canary is:deploying")
 		c.out.printSection(c.appTable(rows))
 		return err
 	}

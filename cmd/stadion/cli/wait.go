@@ -42,6 +42,7 @@ type changeWatcher struct {
 
 	planWarnings []types.Warning
 
+	keepsCanaries   bool            // see types.Plan
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
 	canariesReadyAt time.Time       // when the canaries became ready; reset by a failure
 
@@ -64,6 +65,7 @@ func (c *invocation) newWatcher(ch change, p *preview) *changeWatcher {
 		specs:    map[core.PathID]*watchedSpec{},
 		reported: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
 	w.planWarnings = p.Plan.Warnings
+	w.keepsCanaries = p.Plan.KeepsCanaries
 	// Also watch the apps that the change leaves unchanged. If a CI job is rerun with the same broken definition, it
 	// must fail again.
 	for _, id := range ch.ids {
@@ -174,7 +176,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		}
 		if w.running = err == nil && d.Ended == 0; w.running {
 			current, ids = progressOf(d), w.watchSteps(d)
-			if (w.canaries > 0 || w.isBrief) && d.Answer.FindAdvice(core.AdvicePromote) != nil {
+			if (w.canaries > 0 || w.isBrief || w.keepsCanaries) && d.Status == core.StatusCanary {
 				w.canaryDiagnosis = d.Answer
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/observed"
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/auth"
@@ -76,7 +77,8 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 		// An earlier leader may have requested the app's last restart, in which case notBefore has no entry for it.
 		// Apply the minimum interval to such a restart too.
 		last := spec.SpecVersionInfo().RestartedAt
-		_, isDeploying := snap.DeploymentOf(id)
+		_, isLocked := snap.DeploymentOf(id)
+		isDeploying := isLocked && !observed.HasWaitingCanaries(&snap.View, id)
 		if isDeploying || now < r.notBefore[id] || last < r.startedAt && now.Sub(last) < minRestartInterval {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/observed"
 	"stadion/core/state"
 	"stadion/marathonapi/compat"
 )
@@ -115,6 +116,10 @@ func planRevert(known baseline, v *state.View, version core.CompatVersion, role 
 		}
 	}
 	for spec := range v.SpecsBelow(core.Root) {
+		// Marathon has no canaries, so it would put an unpromoted version on every instance.
+		if stable, ok := observed.StableVersion(v, spec); ok {
+			spec = stable.WithInstances(spec.InstanceCount())
+		}
 		if known.Specs[spec.SpecID()] != current.Specs[spec.SpecID()] {
 			p.changedSpecs = append(p.changedSpecs, spec)
 			for _, field := range compat.Unsupported(spec, version, role) {

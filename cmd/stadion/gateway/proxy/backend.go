@@ -265,6 +265,9 @@ func (b *backend) chooseGroup(p *pool, isCandidate func(*member) bool) int {
 		slices.Reverse(order[:])
 	}
 	for _, g := range order {
+		if g == canaryGroup && p.Canary != nil && p.Canary.Percent == 0 {
+			continue // The version was excluded from all traffic, so it is not a fallback either.
+		}
 		if slices.ContainsFunc(p.groups[g].members, isCandidate) {
 			return g
 		}

@@ -118,8 +118,10 @@ func TestCanaryWeight(t *testing.T) {
 	expectTally(t, f.tally(10, "web"), "new:10")
 	use(100, old)
 	expectTally(t, f.tally(10, "web"), "old:10")
-	use(0, targetAt("dead", unusedAddress().String()), canary)
+	use(5, targetAt("dead", unusedAddress().String()), canary)
 	expectTally(t, f.tally(10, "web"), "new:10")
+	use(0, canary)
+	expect(t, "status with only a canary of weight 0", f.dial().send("GET / HTTP/1.1\r\nHost: web\r\n\r\n").readReply().StatusCode, 503)
 }
 
 // T-40: a refused connection is retried for any method, on at most three targets.

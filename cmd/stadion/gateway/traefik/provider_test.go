@@ -95,7 +95,8 @@ func TestSelectServers(t *testing.T) {
 		{0, []routing.Target{old, old, canary}, []int{1, 1}},
 		{100, []routing.Target{old, old, canary}, []int{1}},
 		{100, []routing.Target{old, old}, []int{1, 1}},
-		{0, []routing.Target{draining, canary}, []int{1}},
+		{5, []routing.Target{draining, canary}, []int{1}},
+		{0, []routing.Target{draining, canary}, nil},
 	} {
 		var got []int
 		backend := &routing.Backend{Canary: &routing.Canary{Percent: test.percent}, Targets: test.targets}

@@ -44,6 +44,9 @@ func selectServers(b *routing.Backend, failed addrSet) []server {
 	if b.Canary != nil && oldTotal > 0 && newTotal > 0 {
 		oldFactor, newFactor = (100-b.Canary.Percent)*newTotal, b.Canary.Percent*oldTotal
 	}
+	if b.Canary != nil && b.Canary.Percent == 0 {
+		newFactor = 0 // even if the old version has no targets
+	}
 	var servers []server
 	divisor := 0
 	for _, t := range targets {

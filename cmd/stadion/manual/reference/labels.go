@@ -18,7 +18,8 @@ var labelGroups = []labelGroup{
 					"or roll it back."},
 			{"STADION_CANARY_WEIGHT", "`0` to `100`",
 				"The gateway sends this percentage of the traffic to the canaries until they are promoted. With `0`, " +
-					"they receive none. Without the label, they receive as much as any other instance."},
+					"they receive none. Without the label, they receive as much as any other instance. " +
+					"Changing the label replaces no instance."},
 			{"STADION_KILL_DELAY_SECONDS", "Seconds, at most `300`",
 				"The time between removing an instance from the gateways and sending it SIGTERM. It overrides " +
 					"`--kill_delay` and `--kubernetes_stop_delay`."},

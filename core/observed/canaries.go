@@ -1,0 +1,71 @@
+package observed
+
+import (
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+)
+
+// CanaryWeights returns the percentage of the traffic for the canaries of each spec that a deployment holds. Specs
+// without waiting canaries or without a weight are omitted.
+func CanaryWeights(st *state.View, d *core.Deployment) (weights map[core.PathID]int) {
+	for _, step := range d.Steps {
+		for _, a := range step.Actions {
+			if a.Kind != core.ActionRestart {
+				continue
+			}
+			spec, _ := st.Spec(a.Spec)
+			c := core.UnpromotedCanary(spec)
+			if c == nil || c.Weight == nil {
+				continue
+			}
+			if weights == nil {
+				weights = make(map[core.PathID]int)
+			}
+			weights[a.Spec] = *c.Weight
+		}
+	}
+	return weights
+}
+
+// StableVersion returns the released version that runs beside the canaries of spec. It returns spec itself if that is
+// released, and false if the stable version is no longer stored.
+func StableVersion(st *state.View, spec core.RunSpec) (core.RunSpec, bool) {
+	if c := core.UnpromotedCanary(spec); c != nil {
+		return st.SpecAt(spec.SpecID(), c.Stable)
+	}
+	return spec, true
+}
+
+// HasWaitingCanaries reports whether a spec has an unpromoted version and a deployment that is not paused. Such a spec can
+// be scaled and restarted without a conflict.
+func HasWaitingCanaries(st *state.View, id core.PathID) bool {
+	d, isHeld := st.HolderOf(id)
+	spec, _ := st.Spec(id)
+	return isHeld && !d.Paused() && core.UnpromotedCanary(spec) != nil
+}
+
+// addCanaryView sets v.Canary if the target of v has not been promoted. The deployment d may be nil.
+func addCanaryView(st *state.View, v *deployments.SpecView, d *core.Deployment) {
+	c := core.UnpromotedCanary(v.Target)
+	if c == nil {
+		return
+	}
+	specOf := cachedSpecOf(st)
+	v.Canary = &deployments.CanaryView{
+		Canary: *c,
+		IsReleased: func(i *core.Instance) bool {
+			spec, _ := specOf(i)
+			return core.UnpromotedCanary(spec) == nil
+		},
+		IsDrained: func(i *core.Instance) bool { return st.DrainOf(i) != nil && !st.InSafeMode(i.Agent.Engine) },
+	}
+	v.Canary.StableSpec, _ = StableVersion(st, v.Target)
+
+	// Readiness results exist only for the instances that the deployment has launched.
+	isReady := v.Ready
+	info := v.Target.SpecVersionInfo()
+	v.Ready = func(i *core.Instance) bool {
+		return d == nil || !info.IsUpToDate(i.Version) && i.Tasks[0].StagedAt < d.StartedAt || isReady(i)
+	}
+}

@@ -1,0 +1,154 @@
+package deployments
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"stadion/core"
+)
+
+// canaryFor returns the canary state of a new version s whose other metadata is info, or nil if the version needs no
+// promotion. Every new version passes through this function. A version that follows an unpromoted version is therefore
+// unpromoted too, unless it returns to a configuration that was released before.
+func (p *preparer) canaryFor(s core.RunSpec, info core.VersionInfo) *core.Canary {
+	old, exists := p.current.Spec(s.SpecID())
+	if !exists {
+		return nil
+	}
+	waiting := core.UnpromotedCanary(old)
+	isNewConfig := info.LastConfigChangeAt == p.version
+	isNewDefinition := !HasSameConfig(old, s)
+	isRestart := p.restart[s.SpecID()]
+	isRecovery := p.change.Rollback || p.change.Restores
+	switch {
+	case isNewConfig && isRecovery && p.wasReleased(s):
+		return nil
+	case isNewDefinition && p.returnsToRunningRelease(s, info, waiting):
+		return nil
+	case waiting == nil && (isNewDefinition || isRestart):
+		return p.newCanary(old, s)
+	case waiting == nil:
+		return nil
+	}
+
+	c := *waiting
+	if isNewDefinition {
+		c.Count = cmp.Or(p.change.Canaries, labeledCanaries(s), c.Count)
+	}
+	if isRestart {
+		c.RestartedAt = p.version
+	}
+	// A new candidate has not earned a weight that its predecessor was raised to.
+	weight := labeledWeight(s)
+	isLabelChanged := old.SpecLabels()[core.LabelCanaryWeight] != s.SpecLabels()[core.LabelCanaryWeight]
+	if weight != nil && (isLabelChanged || c.Weight == nil || isNewDefinition && *weight < *c.Weight) {
+		c.Weight = weight
+		c.WeightSetBy = core.Author{}
+		c.WeightSetAt = 0
+	}
+	return &c
+}
+
+// newCanary returns the canary state with which a release from the version old to s begins. It returns nil if no
+// canaries are requested, or if the spec is suspended before or after the change.
+func (p *preparer) newCanary(old, s core.RunSpec) *core.Canary {
+	c := &core.Canary{Count: cmp.Or(p.change.Canaries, labeledCanaries(s)), Stable: old.SpecVersion(), Weight: labeledWeight(s)}
+	if !p.wasReleased(s) { // the change brings back a candidate that was never promoted
+		c.Count = cmp.Or(c.Count, core.UnpromotedCanary(s).Count)
+	}
+	if c.Count == 0 || old.InstanceCount() == 0 || s.InstanceCount() == 0 {
+		return nil
+	}
+	return c
+}
+
+// wasReleased reports whether s is not a copy of an unpromoted version, or whether a released version has the same
+// configuration.
+func (p *preparer) wasReleased(s core.RunSpec) bool {
+	if core.UnpromotedCanary(s) == nil {
+		return true
+	}
+	return slices.ContainsFunc(p.current.SpecVersions(s.SpecID()), func(version core.RunSpec) bool {
+		return core.UnpromotedCanary(version) == nil && HasSameConfig(version, s)
+	})
+}
+
+// returnsToRunningRelease reports whether s has the configuration of the stable version, or of another released version
+// that still has instances. The waiting argument may be nil.
+func (p *preparer) returnsToRunningRelease(s core.RunSpec, info core.VersionInfo, waiting *core.Canary) bool {
+	versions := slices.Clone(info.SameConfigAs)
+	if waiting != nil {
+		versions = append(versions, waiting.Stable)
+	}
+	return slices.ContainsFunc(versions, func(v core.Timestamp) bool {
+		version, ok := p.current.SpecAt(s.SpecID(), v)
+		return ok && core.UnpromotedCanary(version) == nil && HasSameConfig(version, s)
+	})
+}
+
+func labeledCanaries(spec core.RunSpec) int {
+	n, _ := ParseRolloutLabel(spec.SpecLabels()[LabelCanary])
+	return n
+}
+
+func labeledWeight(spec core.RunSpec) *int {
+	percent, isSet := core.ParsePercent(spec.SpecLabels()[core.LabelCanaryWeight])
+	if !isSet {
+		return nil
+	}
+	return &percent
+}
+
+// joinsRelease reports whether a new version of a spec with waiting canaries needs no action of its own, because the
+// deployment that holds the spec carries it out. That deployment scales and restarts both versions as required, unless it
+// is paused. The kind argument is the action that the version would otherwise need, or "" if it needs none.
+func (p *preparer) joinsRelease(kind core.ActionKind, s core.RunSpec) bool {
+	d, isHeld := p.current.DeploymentOf(s.SpecID())
+	if !isHeld || p.change.Rollback || slices.Contains(p.change.Replaces, d.ID) {
+		return false
+	}
+	old, _ := p.current.Spec(s.SpecID())
+	isSameCandidate := core.UnpromotedCanary(old) != nil && HasSameConfig(old, s)
+	return isSameCandidate && (kind == "" || !d.Paused())
+}
+
+// checkCanaries rejects the changes that cannot be combined with canaries.
+func (p *preparer) checkCanaries(changed []core.RunSpec) error {
+	for _, s := range changed {
+		c := core.UnpromotedCanary(s)
+		if c == nil || p.change.Rollback {
+			continue
+		}
+		id := s.SpecID()
+		old, _ := p.current.Spec(id)
+		switch {
+		case p.change.Move != nil:
+			return core.Errorf(core.Conflict, "%s cannot move while its canaries are waiting; promote them or roll back first", id)
+		case core.IsDaemon(old) && !core.IsDaemon(s):
+			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be removed from %s in a "+
+				"release with canaries; remove it in a release without canaries", id))
+		case p.change.Canaries > 0 && !core.IsDaemon(s) && s.InstanceCount() > 0 &&
+			OldInstancesKept(s, min(c.Count, s.InstanceCount())) == 0:
+			return core.NewValidationError("/canary", fmt.Sprintf("the canaries would replace all instances of %s; use fewer "+
+				"canaries, or raise its instance count or maximumOverCapacity", id))
+		}
+	}
+	return nil
+}
+
+// RemainingCanaries returns the part of a canceled deployment that must continue: its actions on the specs whose
+// canaries are waiting and that no other deployment holds. It returns nil if there are none. The caller must set the ID
+// of the result.
+func RemainingCanaries(d *core.Deployment, current Cluster) *core.Deployment {
+	rest := remainder(d, func(id core.PathID) bool {
+		spec, _ := current.Spec(id)
+		_, isHeld := current.DeploymentOf(id)
+		return core.UnpromotedCanary(spec) != nil && !isHeld
+	})
+	if rest != nil {
+		rest.KillRequested = nil
+		rest.IsCanceled = true
+	}
+	return rest
+}
