@@ -20,6 +20,7 @@ const (
 	AlertAutoscalerBlocked AlertName = "AutoscalerBlocked"
 	AlertJobFailed         AlertName = "JobFailed"
 	AlertJobMissed         AlertName = "JobMissed"
+	AlertVolumeOrphaned    AlertName = "VolumeOrphaned"
 	AlertClusterOutage     AlertName = "ClusterOutage"
 )
 

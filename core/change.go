@@ -13,6 +13,9 @@ type Change struct {
 	Unchanged     []PathID     // specs that the request repeats unchanged; their instances are still reconciled
 	KillRequested []InstanceID // instances to kill first when scaling down
 	Force         bool         // cancel conflicting deployments instead of failing
+	// DestroyRequest is SpecDeleted if a user asked to delete the specs in Remove. Otherwise, their persistent volumes
+	// are kept as orphaned volumes.
+	DestroyRequest DestroyRequest
 	// Rollback is set if the change reverts a deployment. Such a change implies Force and is not subject to the limit
 	// on running deployments.
 	Rollback        bool

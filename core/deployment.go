@@ -72,6 +72,8 @@ type Deployment struct {
 	IsCanceled bool `json:"canceled,omitempty"`
 	// Format is the DeploymentFormat of the server that created the record.
 	Format int `json:"format,omitempty"`
+	// DestroyRequest decides what happens to the volumes of the removed specs. See Change.DestroyRequest.
+	DestroyRequest DestroyRequest `json:"destroy,omitempty"`
 }
 
 // DeploymentFormat is the format of new deployment records. In format 0, the record held the state of the canaries.

@@ -94,10 +94,12 @@ func (t *Task) Addresses() []IPAddress {
 
 // Volume is a persistent volume of a reservation.
 type Volume struct {
-	ID              string // Mesos persistence ID
-	ContainerPath   string
-	Size            float64 // MiB; 0 means the size in the definition
-	DeleteRequested bool    // set if an operator has requested the deletion of this orphaned volume
+	ID            string // Mesos persistence ID
+	ContainerPath string
+	Size          float64 // MiB; 0 means the size in the definition
+	// DeleteRequested records that a request has asked for the destruction of the volume (see DestroyRequest). A volume
+	// that holds data is never destroyed without it.
+	DeleteRequested bool
 }
 
 // Owner returns the spec ID and the UUID that are encoded in a volume ID of the form "<safe path>#<name>#<UUID>". For a
@@ -285,7 +287,7 @@ func (i *Instance) IsRetained() bool { return i.IsOrphaned() && i.Reservation.Is
 
 // HoldsData reports whether a task may have written to the instance's volumes.
 func (i *Instance) HoldsData() bool {
-	return i.Reservation != nil && len(i.Reservation.Volumes) > 0 && (i.Incarnation > 0 || !i.Reservation.IsUnused)
+	return i.Reservation != nil && len(i.Reservation.Volumes) > 0 && (!i.Reservation.IsUnused || i.IsLaunched())
 }
 
 // IsDurable reports whether the instance must be stored. An instance that has never had an agent is not stored, because

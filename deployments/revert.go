@@ -49,14 +49,6 @@ func Revert(d *core.Deployment, current core.Tree) (core.Change, error) {
 	return ch, nil
 }
 
-// KeepsVolumes reports whether the volumes of an instance survive the removal of its spec. Orphaned volumes always
-// survive. In a rollback, lastVersion is the version being removed. A rollback must not delete older data, so an
-// instance keeps its volumes if any of them was created before lastVersion.
-func KeepsVolumes(i *core.Instance, lastVersion core.Timestamp, isRollback bool) bool {
-	older := func(v core.Volume) bool { return v.CreatedAt() < lastVersion }
-	return i.IsOrphaned() || isRollback && i.HoldsData() && slices.ContainsFunc(i.Reservation.Volumes, older)
-}
-
 // revertGroups undoes the changes to groups. It handles the innermost groups first, so that it can tell whether a
 // parent will be empty.
 func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[core.PathID]bool, ch *core.Change) {

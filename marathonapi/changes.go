@@ -217,7 +217,7 @@ func (c *changeBuilder) restart(tree core.Tree) (core.Change, error) {
 
 func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 	ids, err := c.parseIDs(auth.Delete)
-	ch := core.Change{GroupID: core.Root}
+	ch := core.Change{GroupID: core.Root, DestroyRequest: core.SpecDeleted}
 	for _, id := range ids {
 		part := core.Change{Remove: []core.PathID{id}}
 		if id == core.Root {

@@ -54,6 +54,8 @@ type specPreview struct {
 	// Destroyed lists the persistent volumes that would be destroyed with their data. It includes the volumes of
 	// instances that are already stopped.
 	Destroyed []volumeInfo `json:"destroyedVolumes,omitempty"`
+	// Orphaned lists the persistent volumes that would be kept although their app or pod is removed.
+	Orphaned []volumeInfo `json:"orphanedVolumes,omitempty"`
 	// Unsupported explains why no engine can run the definition. Either the definition uses a feature that the engine
 	// lacks, or the engine rejected it in a dry run.
 	Unsupported string `json:"unsupported,omitempty"`
@@ -97,11 +99,8 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 			change.Unsupported = s.unsupportedReason(r.Request().Context(), spec)
 		}
 		if change.Change == "remove" {
-			last, _ := r.snap.Spec(change.ID)
 			for i := range r.snap.InstancesOf(change.ID) {
-				if !deployments.KeepsVolumes(i, last.SpecVersion(), ch.Rollback) {
-					change.Destroyed = append(change.Destroyed, s.destroyedVolumes(r.snap, i)...)
-				}
+				s.previewVolumes(r.snap, i, ch.DestroyRequest, &change)
 			}
 		}
 		out.Changes = append(out.Changes, change)
@@ -146,16 +145,19 @@ func (s *Server) unsupportedReason(ctx context.Context, spec core.RunSpec) (reas
 	return reason
 }
 
-// destroyedVolumes returns the volumes that would be destroyed with an instance. It omits volumes that are already
-// being freed.
-func (s *Server) destroyedVolumes(snap *state.Snapshot, i *core.Instance) (list []volumeInfo) {
+// previewVolumes adds the volumes of an instance that would be removed to the destroyed or orphaned volumes of a
+// preview. It omits volumes whose state would not change.
+func (s *Server) previewVolumes(snap *state.Snapshot, i *core.Instance, request core.DestroyRequest, c *specPreview) {
 	s.eachVolume(snap, i, func(v volumeInfo) bool {
-		if v.State != volumeFreeing {
-			list = append(list, v)
+		switch {
+		case v.State == volumeFreeing:
+		case request.Destroys(i):
+			c.Destroyed = append(c.Destroyed, v)
+		case v.State == volumeUsed:
+			c.Orphaned = append(c.Orphaned, v)
 		}
 		return true
 	})
-	return list
 }
 
 // dryRunKill responds with a preview of the instances that a request would kill. Each instance whose goal is
@@ -179,7 +181,7 @@ func (s *Server) dryRunKill(r *request, instances []*core.Instance, wipe bool) e
 			c.Start++
 		}
 		if wipe {
-			c.Destroyed = append(c.Destroyed, s.destroyedVolumes(r.snap, i)...)
+			s.previewVolumes(r.snap, i, core.InstanceWiped, c)
 		}
 	}
 	for n := range out.Changes {
@@ -197,7 +199,8 @@ func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error 
 		for _, c := range out.Changes {
 			to, _ := target.Spec(c.ID)
 			effects = append(effects, status.Effect{ID: c.ID, To: to, Rolling: c.Restart, Start: c.Start,
-				Stopped: c.Stopped, BoundStops: c.BoundStop, Destroyed: len(c.Destroyed), Unsupported: c.Unsupported})
+				Stopped: c.Stopped, BoundStops: c.BoundStop, Destroyed: len(c.Destroyed), Orphaned: len(c.Orphaned),
+				Unsupported: c.Unsupported})
 		}
 		var locks []string
 		for _, l := range out.Locks {

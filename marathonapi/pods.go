@@ -118,7 +118,7 @@ func (s *Server) deletePod(r *request) error {
 			if spec, ok := tree.Spec(id); !ok || !spec.IsPod() {
 				return core.Change{}, doesNotExist("Pod", id)
 			}
-			return core.Change{Remove: []core.PathID{id}, GroupID: id.Parent()}, nil
+			return core.Change{Remove: []core.PathID{id}, GroupID: id.Parent(), DestroyRequest: core.SpecDeleted}, nil
 		})
 	if err != nil {
 		return err

@@ -78,7 +78,7 @@ type Config struct {
 	GatewayPage http.Handler
 	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
 	AlertReceivers AlertReceivers
-	// OrphanRetention is how long orphaned volumes are kept. GET /v2/volumes uses it to report when they expire.
+	// OrphanRetention is how long orphaned volumes are kept, or 0 for no limit. GET /v2/volumes reports when they expire.
 	OrphanRetention time.Duration
 	HostPort        string      // host:port of this server
 	Engine          core.Engine // engine whose framework ID and address /v2/info reports

@@ -36,7 +36,8 @@ type volumeInfo struct {
 	State         string          `json:"state"`
 	// Since is the time at which the volume was orphaned. If it is not orphaned, Since is its creation time.
 	Since core.Timestamp `json:"since,omitzero"`
-	// FreedAt is the time at which an orphaned volume will be deleted, unless its app reuses the volume before then.
+	// FreedAt is the earliest time at which an orphaned volume is deleted, unless its app reuses the volume before then.
+	// It is zero unless a retention is configured.
 	FreedAt core.Timestamp `json:"freedAt,omitzero"`
 }
 
@@ -64,7 +65,10 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 		case i.IsRetained():
 			info.State = volumeRetained
 		case i.IsOrphaned():
-			info.State, info.FreedAt = volumeOrphaned, i.Reservation.OrphanedAt.Add(s.cfg.OrphanRetention)
+			info.State = volumeOrphaned
+			if s.cfg.OrphanRetention > 0 {
+				info.FreedAt = max(i.Reservation.OrphanedAt, snap.Gauges().WatchedSince).Add(s.cfg.OrphanRetention)
+			}
 		}
 		if !yield(info) {
 			return false

@@ -350,7 +350,7 @@ func (s *Server) deleteApp(r *request) error {
 	id, _ := r.id()
 	res, err := s.update(r, r.forceOr(true, id), nil, func(tree core.Tree) (core.Change, error) {
 		_, err := findApp(tree, id)
-		return core.Change{Remove: []core.PathID{id}, GroupID: id.Parent()}, err
+		return core.Change{Remove: []core.PathID{id}, GroupID: id.Parent(), DestroyRequest: core.SpecDeleted}, err
 	})
 	if err != nil {
 		return err

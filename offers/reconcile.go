@@ -7,12 +7,6 @@ import (
 	"stadion/core"
 )
 
-// Owner describes the instance that a reservation belongs to.
-type Owner struct {
-	Instance   *core.Instance // nil if the instance is unknown
-	SpecExists bool
-}
-
 // Cleanup holds the operations that release the unwanted reservations in an offer. If there are any such operations,
 // the rest of the offer must not be used for launches.
 type Cleanup struct {
@@ -28,26 +22,29 @@ type Released struct {
 }
 
 // ReconcileReservations finds this framework's unwanted reservations in an offer and builds the operations that release
-// them. The owner function looks up a reservation by the value of its marathon_task_id label.
+// them. The owner function looks up a reservation by the value of its marathon_task_id label. It returns nil if the
+// reservation belongs to no instance.
 //
-// The first of these rules that applies to a reservation decides:
+// No other function creates DESTROY operations. The first of these rules that applies to a reservation decides:
 //
-//   - The reservation is released if its instance is unknown.
-//   - It is kept if the instance is launched or orphaned.
-//   - It is released if the spec has been deleted or the instance is decommissioned.
-//   - It is released if the instance has abandoned it after TASK_GONE_BY_OPERATOR.
+//   - The reservation is kept if its instance is launched.
+//   - It is released if the destruction of its instance's volumes is due (see core.DestroyRequest).
+//   - It is kept if it has volumes.
+//   - It is released if its instance is unknown or has abandoned it after TASK_GONE_BY_OPERATOR.
 //   - Otherwise, it is kept.
-func ReconcileReservations(isOwn OwnershipFunc, offer *Offer, owner func(reservationID string) Owner) Cleanup {
+func ReconcileReservations(isOwn OwnershipFunc, offer *Offer, owner func(reservationID string) *core.Instance) Cleanup {
 	var c Cleanup
 	for _, id := range ReservationIDs(isOwn, offer) {
-		o := owner(id)
-		release, owned := shouldRelease(o)
-		if !release {
-			continue
-		}
-		volumes := c.release(isOwn, offer, id)
-		if owned {
-			c.Released = append(c.Released, Released{o.Instance, hasAllVolumes(o.Instance.Reservation, volumes)})
+		i := owner(id)
+		offered, _ := ReconstructReservation(isOwn, offer, id)
+		isEmpty := len(offered.Volumes) == 0
+		switch {
+		case i != nil && i.IsLaunched():
+		case i != nil && i.IsDestructionDue() && (isEmpty || i.Reservation.HasVolumeOf(offered.Volumes)):
+			volumes := c.release(isOwn, offer, id)
+			c.Released = append(c.Released, Released{i, hasAllVolumes(i.Reservation, volumes)})
+		case isEmpty && (i == nil || i.Reservation == nil):
+			c.release(isOwn, offer, id)
 		}
 	}
 	return c
@@ -150,21 +147,6 @@ func hasAllVolumes(r *core.Reservation, volumes []Resource) bool {
 	return r != nil && !slices.ContainsFunc(r.Volumes, func(v core.Volume) bool {
 		return !slices.ContainsFunc(volumes, func(d Resource) bool { return d.Disk.PersistenceID == v.ID })
 	})
-}
-
-// shouldRelease reports whether a reservation should be released. The second result is true if the instance that owns
-// the reservation is removed as well.
-func shouldRelease(o Owner) (release, owned bool) {
-	switch i := o.Instance; {
-	case i == nil:
-		return true, false
-	case i.IsLaunched(), i.IsOrphaned():
-		return false, false
-	case !o.SpecExists, i.Goal == core.GoalDecommissioned:
-		return true, true
-	default:
-		return i.Reservation == nil, false
-	}
 }
 
 // release adds the operations that destroy the volumes of a reservation and unreserve its resources, grouped by

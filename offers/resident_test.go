@@ -256,27 +256,38 @@ func TestReconcileReservations(t *testing.T) {
 	}
 	abandoned := holder(core.GoalRunning, core.Scheduled)
 	abandoned.Reservation = nil
+	withData := func(isDeleteRequested bool) *core.Instance {
+		i := holder(core.GoalDecommissioned, core.Killed)
+		used := *i.Reservation
+		used.IsUnused = false
+		used.Volumes = []core.Volume{{ID: used.Volumes[0].ID, DeleteRequested: isDeleteRequested}}
+		i.Reservation = &used
+		return i
+	}
+	otherVolume := withData(true)
+	otherVolume.Reservation.Volumes[0].ID = "db#data#other"
 	for name, c := range map[string]struct {
-		owner         Owner
-		frees, forget bool
+		owner *core.Instance
+		frees bool
 	}{
-		"unknown":                  {Owner{}, true, false},
-		"spec gone":                {Owner{holder(core.GoalStopped, core.Killed), false}, true, true},
-		"spec gone, still running": {Owner{holder(core.GoalRunning, core.Running), false}, false, false},
-		"decommissioned, ended":    {Owner{holder(core.GoalDecommissioned, core.Killed), true}, true, true},
-		"decommissioned, killing":  {Owner{holder(core.GoalDecommissioned, core.Killing), true}, false, false},
-		"stopped":                  {Owner{holder(core.GoalStopped, core.Killed), true}, false, false},
-		"scheduled":                {Owner{holder(core.GoalRunning, core.Scheduled), true}, false, false},
-		"given up":                 {Owner{abandoned, true}, true, false},
+		"unknown":                          {nil, false},
+		"decommissioned, unused":           {holder(core.GoalDecommissioned, core.Killed), true},
+		"decommissioned on request":        {withData(true), true},
+		"decommissioned without a request": {withData(false), false},
+		"request for another volume":       {otherVolume, false},
+		"decommissioned, killing":          {holder(core.GoalDecommissioned, core.Killing), false},
+		"stopped":                          {holder(core.GoalStopped, core.Killed), false},
+		"scheduled":                        {holder(core.GoalRunning, core.Scheduled), false},
+		"abandoned":                        {abandoned, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := ReconcileReservations(ofFramework(config()), o, func(asked string) Owner {
+			got := ReconcileReservations(ofFramework(config()), o, func(asked string) *core.Instance {
 				if asked != id {
 					t.Errorf("the owner lookup received the unexpected ID %q", asked)
 				}
 				return c.owner
 			})
-			if (len(got.Operations) > 0) != c.frees || (len(got.Released) > 0) != c.forget {
+			if (len(got.Operations) > 0) != c.frees || (len(got.Released) > 0) != c.frees {
 				t.Fatalf("result = %+v, want operations and released reservations only where the case has them", got)
 			}
 			if !c.frees {
@@ -299,8 +310,8 @@ func TestReconcileReservations(t *testing.T) {
 	}
 	foreign := config()
 	foreign.FrameworkID = "fw2"
-	if got := ReconcileReservations(ofFramework(foreign), o, func(string) Owner {
-		return Owner{}
+	if got := ReconcileReservations(ofFramework(foreign), o, func(string) *core.Instance {
+		return withData(true)
 	}); got.Operations != nil {
 		t.Errorf("freed the reservation of another framework: %+v", got)
 	}

@@ -50,8 +50,7 @@ type Config struct {
 	// UnreadableSpecs are the apps and pods whose stored definitions could not be decoded. Although they are missing
 	// from the tree, their instances and volumes are not treated as orphaned.
 	UnreadableSpecs map[core.PathID]bool
-	// OrphanRetentionMs is how long orphaned volumes are kept. If it is 0, they are destroyed immediately, as in
-	// Marathon.
+	// OrphanRetentionMs is how long orphaned volumes are kept. If it is 0, they are kept until a user destroys them.
 	OrphanRetentionMs int64
 	// MassLossMin is the minimum number of instances that an engine must lose within a minute to enter safe mode. The
 	// engine must also have lost more than half of its instances. Such an event is called a mass loss. If MassLossMin
@@ -78,7 +77,7 @@ func DefaultConfig() Config {
 		DeclineMs: 120000, OfferTimeoutMs: 3000, MinReviveMs: 1000, SuppressOffers: true, KillRetryMs: 30000,
 		LaunchConfirmMs: 300000, LaunchTimeoutMs: 300000, ReconcileIntervalMs: 600000, UnknownGraceMs: 15000,
 		ScaleInitialMs: 15000, ScaleIntervalMs: 300000, StallTimeoutMs: 300000,
-		OrphanRetentionMs: 7 * 24 * 3600 * 1000, MassLossMin: 20, SafeModeTimeoutMs: 300000,
+		MassLossMin: 20, SafeModeTimeoutMs: 300000,
 		Jobs: JobConfig{MaxJobs: 200_000, MaxRuns: 100, HistoryCount: 1000, HistoryTotal: 200_000,
 			UnreachableMs: 900_000, ChronosRetryMs: 60_000},
 	}

@@ -347,9 +347,9 @@ func (m *Machine) advanceDeployment(id string) {
 	}
 }
 
-// releaseRemovedVolumes releases the volumes of the specs that a deployment has removed. The volumes are kept until the
-// deployment finishes, because a rollback would need them. The result is false if the batch became full before all
-// volumes were released.
+// releaseRemovedVolumes destroys or orphans the volumes of the specs that a deployment has removed. That happens only
+// when the deployment finishes, because a rollback would need the volumes. The result is false if the batch became full
+// before all volumes were handled.
 func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 	for _, a := range d.AffectedSpecs() {
 		if a.Kind != core.ActionStop {
@@ -362,11 +362,7 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 			if !m.budget.HasCapacity() {
 				return false
 			}
-			if c, _ := d.ChangeOf(a.Spec); deployments.KeepsVolumes(i, c.From, isRollback(d)) {
-				m.orphanInstance(i)
-			} else {
-				m.setGoal(i, core.GoalDecommissioned, "DeletingApp")
-			}
+			m.retire(i, d.DestroyRequest, "DeletingApp")
 		}
 	}
 	return true

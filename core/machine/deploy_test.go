@@ -491,8 +491,8 @@ func TestAutomaticRollback(t *testing.T) {
 		r.deployRunning(`{"id":"/web","labels":{"STADION_DEPLOYMENT_DEADLINE_SECONDS":"600"}}`)
 		r.put(labels(`"STADION_DEPLOYMENT_DEADLINE_SECONDS":"600"`))
 		r.wait(300 * time.Second)
-		r.crash() // the deadline counts from the start of the deployment
-		if r.wait(299 * time.Second); command(r) != "new" {
+		r.crash() // the new leader restarts the deadline
+		if r.wait(599 * time.Second); command(r) != "new" {
 			t.Fatal("too early")
 		}
 		b := r.wait(2 * time.Second)

@@ -28,7 +28,7 @@ func TestGauges(t *testing.T) {
 			t.Errorf("gauges after one task terminated = %+v, want 1 kill and 2 attempts", got)
 		}
 		r.status(ids[1], "TASK_KILLED")
-		if got := r.m.st.Snapshot(1, 1, r.now).Gauges(); got != (state.Gauges{Ready: 1}) {
+		if got := r.m.st.Snapshot(1, 1, r.now).Gauges(); got != (state.Gauges{Ready: 1, WatchedSince: rigStart}) {
 			t.Errorf("gauges after all tasks terminated = %+v, want only Ready: 1", got)
 		}
 	})

@@ -134,10 +134,10 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.indexOrphan(i.ID, nil)
 	m.reservations.pendingUnreserve.Delete(unreserveKey(i))
 	m.timers.cancel(timerUnreserve, unreserveKey(i))
-	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable,
-		timerReservation} {
+	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))
 	}
+	m.cancelCountdown(timerReservation, string(i.ID))
 	for _, t := range i.Tasks {
 		m.st.DropReadiness(t.ID)
 	}

@@ -97,8 +97,37 @@ func (m *Machine) stopInstance(i *core.Instance, reason string, permanent bool) 
 	m.setGoal(i, goal, reason)
 }
 
-// setGoal changes the goal of an instance, and expunges a decommissioned instance that has no task or reservation.
+// setGoal changes the goal of an instance. It never destroys data, so an instance that holds data is orphaned instead
+// of being decommissioned.
 func (m *Machine) setGoal(i *core.Instance, goal core.Goal, reason string) {
+	if goal == core.GoalDecommissioned {
+		m.retire(i, core.NoDestroyRequest, reason)
+		return
+	}
+	m.storeGoal(i, goal, reason)
+}
+
+// retire permanently stops an instance. If the request permits the destruction of its volumes, retire records that with
+// the volumes and decommissions the instance. Otherwise, the volumes are kept as orphaned volumes.
+func (m *Machine) retire(i *core.Instance, request core.DestroyRequest, reason string) {
+	switch {
+	case i.Goal == core.GoalDecommissioned:
+	case request.Destroys(i):
+		if i.HoldsData() {
+			i = i.WithDeleteRequested(func(core.Volume) bool { return true })
+		}
+		m.storeGoal(i, core.GoalDecommissioned, reason)
+	case !i.IsOrphaned():
+		orphan := m.asOrphan(i)
+		m.putInstance(orphan)
+		m.publishInstanceChanged(orphan)
+		m.logOrphan(orphan)
+	}
+}
+
+// storeGoal stores the goal of an instance, and expunges a decommissioned instance that has no task or reservation.
+// Only setGoal and retire may call it.
+func (m *Machine) storeGoal(i *core.Instance, goal core.Goal, reason string) {
 	if i.Goal == goal || !i.Goal.CanTransitionTo(goal) {
 		return
 	}
@@ -142,6 +171,6 @@ func (m *Machine) stopOrphans(id core.PathID) {
 			m.markDirty(id)
 			return
 		}
-		m.orphanInstance(i)
+		m.retire(i, core.NoDestroyRequest, "Orphaned")
 	}
 }

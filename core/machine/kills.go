@@ -231,7 +231,7 @@ func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
 			m.killToRestart(i, "KillingTasksViaApi")
 			continue
 		}
-		m.setGoal(i, core.GoalDecommissioned, "Wiped")
+		m.retire(i, core.InstanceWiped, "Wiped")
 		if current, ok := m.st.Instance(instanceID); ok {
 			if current.Reservation == nil && current.Condition.IsUnreachable() || m.isOnDisabledEngine(current) {
 				m.expunge(current) // A task that is unreachable or on a disabled engine would never confirm the kill.

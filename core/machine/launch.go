@@ -45,7 +45,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 		placed.Reservation, placed.Condition = res.Reservation, core.Scheduled
 		m.putInstance(placed)
 		m.publishInstanceChanged(placed)
-		m.timers.set(timerReservation, string(placed.ID), res.Reservation.Deadline)
+		m.armReservation(placed)
 		return
 	}
 	if i.Spec.IsRun() {

@@ -34,6 +34,7 @@ type Machine struct {
 	// that part.
 	specs         specWork             // deploy.go
 	deploys       deploymentProgress   // deploy.go
+	countdowns    countdownSet         // countdowns.go
 	launches      launchTracker        // unreachable.go
 	reservations  reservationIndex     // reservations.go
 	orphaned      orphanTracker        // volumes.go
@@ -66,6 +67,7 @@ func New(cfg Config, st *state.State) *Machine {
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs, DaemonLaunches: cfg.DaemonLaunches},
 		st, m.budget, m.rnd, planner{m})
 	m.bindings = newBindingIndex()
+	m.countdowns.byTimer = make(map[timer]*countdown)
 	m.initCompatVersion()
 	m.limiter.init()
 	st.WatchServicePorts(max(1, cfg.Plan.PortMin))
@@ -84,7 +86,8 @@ func (m *Machine) HasPendingWork() bool { return m.budget.Unfinished() }
 // Step applies one input and appends its immediate effects to b. Settle derives the remaining effects from the new
 // state.
 func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
-	m.now, m.b = now, b
+	m.advanceClock(now)
+	m.b = b
 	m.rotateWritePeriod()
 	switch e := ev.(type) {
 	case Begin:
@@ -112,9 +115,12 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 // Settle fires the due timers, reconciles the dirty specs, jobs and runs, sends kills and matches offers. Finally, it
 // appends the changed rows to b.Writes.
 func (m *Machine) Settle(now core.Timestamp, b *Batch) {
-	m.now, m.b, m.specs.scheduledInSettle = now, b, 0
+	m.advanceClock(now)
+	m.b = b
+	m.specs.scheduledInSettle = 0
 	m.budget.Reset()
 	m.rotateWritePeriod()
+	m.settleCountdowns()
 	m.runTimers()
 	m.settleSpecs()
 	m.resumeJobCommands()
@@ -127,6 +133,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 		m.updateRoles(c)
 		m.settleReconciliation(c)
 	}
+	m.settleCountdowns() // this batch may have confirmed a master or ended safe mode
 	m.settleWipes()
 	m.settleHistory()
 	m.reclaimHistory()
@@ -138,7 +145,8 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 func (m *Machine) updateGauges() {
 	size := m.queue.Size()
 	g := state.Gauges{Overdue: m.launches.overdue, Ready: size.Ready, HeldOffers: size.Held, Tokens: size.Tokens,
-		OrphanedVolumes: m.orphaned.totalVolumes, Stranded: len(m.stranded.ids), StrandedOn: m.stranded.engine}
+		OrphanedVolumes: m.orphaned.totalVolumes, Stranded: len(m.stranded.ids), StrandedOn: m.stranded.engine,
+		WatchedSince: m.countdowns.restartedAt}
 	for _, c := range m.connections {
 		g.Kills += c.kills.inFlight.Len() + c.kills.retrying.Len()
 		g.KillAttempts += c.kills.attempts
@@ -163,6 +171,7 @@ func (m *Machine) measure(kind MeasurementKind, since core.Timestamp) {
 func (m *Machine) beginTerm(e Begin) {
 	m.seed.Seed(e.Seed, e.Seed^0x9e3779b97f4a7c15)
 	m.termStartedAt = m.now
+	m.countdowns.restartedAt = m.now
 	m.warnOfUnusedInitialVersion()
 	m.restoreDaemons()
 	loaded := slices.Collect(m.st.Instances())
@@ -195,9 +204,7 @@ func (m *Machine) beginTerm(e Begin) {
 // clampFutureTimes replaces an instance's timestamps that lie in the future with the current time. The previous
 // leader's clock may have been ahead, which would make timers fire late.
 func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
-	latest := m.now + core.Timestamp(m.cfg.Offers.ReservationTimeoutMs)
-	ahead := i.ActiveSince > m.now || i.Reservation != nil &&
-		(i.Reservation.Deadline > latest || i.Reservation.OrphanedAt > m.now)
+	ahead := i.ActiveSince > m.now || i.Reservation != nil && i.Reservation.OrphanedAt > m.now
 	for _, t := range i.Tasks {
 		ahead = ahead || t.StagedAt > m.now || t.StartedAt > m.now ||
 			t.Status != nil && t.Status.UnreachableSince > m.now
@@ -209,7 +216,7 @@ func (m *Machine) clampFutureTimes(i *core.Instance) *core.Instance {
 	clamped.ActiveSince = min(clamped.ActiveSince, m.now)
 	if clamped.Reservation != nil {
 		r := *clamped.Reservation
-		r.Deadline, r.OrphanedAt = min(r.Deadline, latest), min(r.OrphanedAt, m.now)
+		r.OrphanedAt = min(r.OrphanedAt, m.now)
 		clamped.Reservation = &r
 	}
 	for k := range clamped.Tasks {
@@ -234,7 +241,7 @@ func (m *Machine) resumeInstance(i *core.Instance) {
 		m.connectionOf(i).kills.add(i) // the previous leader did not see this kill complete
 	}
 	if i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
-		m.timers.set(timerReservation, string(i.ID), i.Reservation.Deadline)
+		m.armReservation(i)
 	}
 	if _, ok := m.st.Spec(i.Spec); !ok {
 		m.markDirty(i.Spec)

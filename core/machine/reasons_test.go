@@ -499,7 +499,7 @@ func TestExplainRemovedUnreachableApp(t *testing.T) {
 		"TASK_FAILED": "will be released when they are offered"} {
 		r := newRig(t)
 		r.status(r.resident(db), last)
-		r.change(core.Change{Remove: []core.PathID{"/db"}})
+		r.change(deletion("/db"))
 		e := explain.Stall(&r.m.st.View, r.cfg.Offers, state.Stall{Spec: "/db"}, r.now, nil, true)
 		if !strings.HasSuffix(e.Text, want) {
 			t.Errorf("%s: explanation = %s, which has the wrong ending", last, e.Text)

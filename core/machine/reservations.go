@@ -24,6 +24,8 @@ const (
 	// unofferedTimeoutMs is how long to wait for an offer from the agent of a released or unused reservation. After
 	// that time, the reservation's instance is expunged.
 	unofferedTimeoutMs = 600000
+	// unofferedOrphanTimeoutMs is the corresponding time for orphaned volumes that are waiting for their destruction.
+	unofferedOrphanTimeoutMs = 7 * 24 * 3600 * 1000
 )
 
 // pendingRelease tracks the release of a reservation whose instance is decommissioned and has terminated.
@@ -87,18 +89,13 @@ func (m *Machine) hasPendingRelease(role string) (found bool) {
 // offer is not used for launches. Orphaned volumes are not released, because discoverOrphans has already created rows
 // for them.
 func (m *Machine) releaseReservations(o *offers.Offer) []offers.Operation {
-	cleanup := offers.ReconcileReservations(m.isOwnReservation, o, func(id string) offers.Owner {
+	cleanup := offers.ReconcileReservations(m.isOwnReservation, o, func(id string) *core.Instance {
 		i, ok := m.ownerOfOffered(o, id)
 		// Keep a reservation whose owner is unreadable, or that may still have volumes.
 		if m.isOwnerUnreadable(id) || !ok && !m.isEmptyReservation(o, id) {
-			return offers.Owner{Instance: &core.Instance{Condition: core.Running}}
+			return &core.Instance{Condition: core.Running}
 		}
-		if !ok {
-			return offers.Owner{}
-		}
-		_, exists := m.st.Spec(i.Spec)
-		_, removing := m.st.DeploymentOf(i.Spec) // the removal may still be rolled back
-		return offers.Owner{Instance: i, SpecExists: exists || removing}
+		return i
 	})
 	for _, r := range cleanup.Released {
 		m.recordRelease(r)
@@ -118,11 +115,7 @@ func (m *Machine) isSpecUnreadable(id core.PathID) bool {
 
 // recordRelease records that all or part of an instance's reservation is being released.
 func (m *Machine) recordRelease(r offers.Released) {
-	m.setGoal(r.Instance, core.GoalDecommissioned, "Orphaned")
-	i, ok := m.st.Instance(r.Instance.ID)
-	if !ok {
-		return
-	}
+	i := r.Instance
 	release, ok := m.reservations.pendingUnreserve.Get(unreserveKey(i))
 	if !ok || i.Agent == nil {
 		m.expunge(i)
@@ -179,10 +172,10 @@ func (m *Machine) onUnreserveTimer(key string) {
 	deadline := max(release.since, release.releasedAt) + unofferedTimeoutMs
 	// A released or unused reservation can be forgotten, because it holds no data as far as the scheduler knows.
 	canForget := release.releasedAt != 0 || i.Reservation.IsUnused
-	// An orphaned reservation can be forgotten after the retention period, because it is rediscovered if its agent
-	// returns.
+	// An orphaned reservation can be forgotten too, because it is rediscovered if its agent returns.
 	if i.Reservation.OrphanedAt != 0 && !canForget {
-		canForget, deadline = true, max(deadline, release.since.Add(ms(m.cfg.OrphanRetentionMs)))
+		canForget = true
+		deadline = release.since + unofferedOrphanTimeoutMs
 	}
 	if canForget && m.now >= deadline && m.connectionOf(i).connected {
 		m.expunge(i)
@@ -194,18 +187,17 @@ func (m *Machine) onUnreserveTimer(key string) {
 	}
 }
 
-// onReservationTimer decommissions an instance whose new reservation was not used before its deadline. The resources
-// are released when they are offered again, and the next reconciliation of the spec creates a replacement.
+// armReservation starts the countdown within which a task must use an instance's new reservation.
+func (m *Machine) armReservation(i *core.Instance) {
+	m.cancelCountdown(timerReservation, string(i.ID)) // the instance may have abandoned an earlier reservation
+	m.startCountdown(timerReservation, string(i.ID), m.cfg.Offers.ReservationTimeoutMs, m.connectionOf(i).engine)
+}
+
+// onReservationTimer decommissions an instance whose new reservation was not used in time. The resources are released
+// when they are offered again, and the next reconciliation of the spec creates a replacement.
 func (m *Machine) onReservationTimer(id core.InstanceID) {
 	i, ok := m.st.Instance(id)
-	if !ok || i.Reservation == nil || !i.Reservation.IsUnused || m.now < i.Reservation.Deadline {
-		return
-	}
-	if m.connectionOf(i).master.unconfirmed {
-		m.timers.set(timerReservation, string(i.ID), m.now+confirmTimeoutMs)
-		return
-	}
-	if !i.IsLaunched() {
+	if ok && i.Reservation != nil && i.Reservation.IsUnused && !i.IsLaunched() {
 		m.setGoal(i, core.GoalDecommissioned, "ReservationTimeout")
 	}
 }
@@ -215,11 +207,11 @@ func (m *Machine) onReservationTimer(id core.InstanceID) {
 // reservation is orphaned and its original instance now runs elsewhere.
 func (m *Machine) instanceOfReservation(id string, volumes []core.Volume) (*core.Instance, bool) {
 	own, known := m.st.Instance(core.InstanceID(id))
-	if known && (len(volumes) == 0 || ownsAnyVolume(own, volumes)) {
+	if known && (len(volumes) == 0 || own.Reservation.HasVolumeOf(volumes)) {
 		return own, true
 	}
 	for _, other := range m.reservations.instancesByID[id] {
-		if i, ok := m.st.Instance(other); ok && (len(volumes) == 0 || ownsAnyVolume(i, volumes)) {
+		if i, ok := m.st.Instance(other); ok && (len(volumes) == 0 || i.Reservation.HasVolumeOf(volumes)) {
 			return i, true
 		}
 	}

@@ -64,7 +64,7 @@ func (r *rig) resident(text string) core.InstanceID {
 func TestRollbackDuringKillKeepsVolumes(t *testing.T) {
 	for name, end := range map[string]func(*rig) string{
 		"deleted": func(r *rig) string {
-			res, _ := r.change(core.Change{Remove: []core.PathID{"/db"}})
+			res, _ := r.change(deletion("/db"))
 			return res.Deployment
 		},
 		"suspended": func(r *rig) string {
@@ -109,7 +109,7 @@ func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 				r.put(none)
 				r.status(id, "TASK_KILLED")
 			}
-			res, _ := r.change(core.Change{Remove: []core.PathID{"/db"},
+			res, _ := r.change(core.Change{Remove: []core.PathID{"/db"}, DestroyRequest: core.SpecDeleted,
 				Put: []core.RunSpec{testApp(t, `{"id":"/web"}`)}})
 			if !scaledAway {
 				r.status(id, "TASK_KILLED")
@@ -137,7 +137,7 @@ func TestRollbackAfterTerminationKeepsVolumes(t *testing.T) {
 func TestDeletionDestroysVolumes(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	r.status(id, "TASK_KILLED")
 	r.expectRelease(id, r.dbOffer("a", id))
 }
@@ -253,6 +253,10 @@ func TestReservationTimeout(t *testing.T) {
 		}
 		if crash {
 			r.crash()
+			r.wait(19 * time.Second)
+			if r.get(id).Goal != core.GoalRunning {
+				t.Fatal("the new leader did not restart the timeout")
+			}
 		}
 		r.wait(2 * time.Second)
 		if r.get(id).Goal != core.GoalDecommissioned || len(r.ids("/db")) != 2 {
@@ -330,7 +334,7 @@ func TestRemovedResident(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
 	offer := r.dbOffer("a", id)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	b := r.status(id, "TASK_KILLED")
 	if !hasEvent(b, "deployment_success") {
 		t.Errorf("events = %v, want deployment_success", eventTypes(b))
@@ -457,7 +461,7 @@ func TestReleaseIsRetried(t *testing.T) {
 		"wiped": func(r *rig, id core.InstanceID) {
 			r.mustRequest(KillInstances{IDs: []core.InstanceID{id}, Wipe: true})
 		},
-		"deleted": func(r *rig, _ core.InstanceID) { r.change(core.Change{Remove: []core.PathID{"/db"}}) },
+		"deleted": func(r *rig, _ core.InstanceID) { r.change(deletion("/db")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -503,7 +507,7 @@ func TestReleaseIsRetried(t *testing.T) {
 func TestUnofferedReservationCountsAsReleased(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	r.status(id, "TASK_KILLED")
 	r.crash()
 	r.sendOffers(r.dbOffer("a"))
@@ -520,7 +524,7 @@ func TestUnofferedReservationCountsAsReleased(t *testing.T) {
 	}
 	r = newRig(t) // after the release, the agent makes no offer because all of its resources are in use
 	id = r.resident(db)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	r.status(id, "TASK_KILLED")
 	r.sendOffers(r.dbOffer("a", id))
 	if r.wait(9 * time.Minute); r.isExpunged(id) {
@@ -536,7 +540,7 @@ func TestUnofferedReservationCountsAsReleased(t *testing.T) {
 func TestReleaseInParts(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	r.status(id, "TASK_KILLED")
 	part := r.dbOffer("a", id)
 	part.Resources = part.Resources[:len(part.Resources)-1]
@@ -591,7 +595,7 @@ func TestAgentGoneLater(t *testing.T) {
 
 	r = newRig(t)
 	id = r.resident(db)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	r.status(id, "TASK_KILLED")
 	if b := r.wait(11 * time.Minute); asked(b) == 0 {
 		t.Fatal("the task was not reconciled within 11 minutes")
@@ -647,7 +651,7 @@ func TestResidentOfARemovedFramework(t *testing.T) {
 	}
 	r.status(id, "TASK_RUNNING")
 	offer := r.dbOffer("a", id)
-	r.change(core.Change{Remove: []core.PathID{"/db"}})
+	r.change(deletion("/db"))
 	r.status(id, "TASK_KILLED")
 	if d, u := countReleased(r.sendOffers(offer)); d == 0 || u == 0 {
 		t.Errorf("with the app %d volumes are destroyed, %d reservations are freed", d, u)
@@ -659,7 +663,7 @@ func TestResidentOfARemovedFramework(t *testing.T) {
 func TestStepCompletesOnceAcrossBatches(t *testing.T) {
 	r := newRig(t)
 	one, other := r.resident(db), r.resident(strings.Replace(db, "/db", "/db2", 1))
-	r.change(core.Change{Remove: []core.PathID{"/db", "/db2"}})
+	r.change(deletion("/db", "/db2"))
 	r.m.budget.MaxRows = 1
 	b := r.status(one, "TASK_KILLED")
 	b.add(r.status(other, "TASK_KILLED"))

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"slices"
 	"strconv"
 
 	"stadion/core"
@@ -10,7 +11,7 @@ import (
 // isRollback reports whether a deployment reverts another deployment.
 func isRollback(d *core.Deployment) bool { return d.Rollout != nil && d.Rollout.IsRollback }
 
-// armDeadline sets a timer for the earliest rollout deadline among the deployment's specs. Three kinds of deployments
+// armDeadline starts a countdown for the shortest rollout deadline of the deployment's specs. Three kinds of deployments
 // have no deadline. A recovery is never rolled back automatically. A move has its own timeout, because its WatchMs may
 // exceed the deadline. A deployment of the autoscaler is exempt because a rollback would stop instances that are needed
 // to handle the load.
@@ -18,13 +19,43 @@ func (m *Machine) armDeadline(d *core.Deployment) {
 	if d.IsRecovery() || d.IsMove() || d.By.IsAutoscaler() {
 		return
 	}
+	var seconds []int
 	for _, a := range d.AffectedSpecs() {
-		if s, ok := m.st.SpecAt(a.Spec, a.Version); ok {
-			if n := deployments.RolloutOf(s).Deadline; n > 0 {
-				m.timers.setIfEarlier(timerDeadline, d.ID, d.StartedAt.Add(ms(int64(n)*1000)))
-			}
+		s, ok := m.st.SpecAt(a.Spec, a.Version)
+		if !ok {
+			continue
+		}
+		if n := deployments.RolloutOf(s).Deadline; n > 0 {
+			seconds = append(seconds, n)
 		}
 	}
+	if len(seconds) == 0 {
+		return
+	}
+	var engines []core.Engine
+	for _, a := range d.AffectedSpecs() {
+		engines = m.appendEnginesOf(engines, a.Spec)
+	}
+	m.startCountdown(timerDeadline, d.ID, 1000*int64(slices.Min(seconds)), engines...)
+}
+
+// appendEnginesOf appends the engines that run the tasks of a spec or are selected for its new instances. It skips
+// duplicates, and engines that the server is not configured for.
+func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.Engine {
+	add := func(e core.Engine) {
+		if !slices.Contains(engines, e) && m.cfg.Offers.HasEngine(e) {
+			engines = append(engines, e)
+		}
+	}
+	if spec, ok := m.st.Spec(id); ok {
+		add(m.cfg.Offers.EngineOf(spec))
+	}
+	for i := range m.st.InstancesOf(id) {
+		if i.Agent != nil && i.IsLaunched() {
+			add(i.Agent.Engine)
+		}
+	}
+	return engines
 }
 
 // onDeadlineTimer rolls back a deployment that has exceeded its deadline.

@@ -112,7 +112,7 @@ func (w *world) command(line string) {
 			Origin: &RequestOrigin{ClientIP: "c", URI: "/v2/apps", Event: "api_post_event", App: app.ID}})
 	case "delete":
 		w.submit(UpdateTree{Base: w.m.st.TreeVersion(),
-			Change: core.Change{Remove: []core.PathID{core.PathID(rest)}, Force: true}})
+			Change: core.Change{Remove: []core.PathID{core.PathID(rest)}, Force: true, DestroyRequest: core.SpecDeleted}})
 	case "restart":
 		w.submit(UpdateTree{Base: w.m.st.TreeVersion(), Change: core.Change{Restart: []core.PathID{core.PathID(rest)}}})
 	case "cancel":

@@ -77,5 +77,5 @@ func (m *Machine) forgetDeployment(d *core.Deployment) {
 	for _, a := range d.AffectedSpecs() {
 		delete(m.deploys.stalls, stallKey{d.ID, a.Spec})
 	}
-	m.timers.cancel(timerDeadline, d.ID)
+	m.cancelCountdown(timerDeadline, d.ID)
 }

@@ -132,6 +132,7 @@ func (m *Machine) runTimers() {
 		if !ok {
 			return
 		}
+		delete(m.countdowns.byTimer, timer{kind: t.kind, key: t.key})
 		m.onTimer(t)
 	}
 }

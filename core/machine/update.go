@@ -50,7 +50,8 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	}
 	u := prepared.Update
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
-		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move, Format: core.DeploymentFormat}
+		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move, Format: core.DeploymentFormat,
+		DestroyRequest: ch.DestroyRequest}
 	if ch.Rollback || ch.Restores {
 		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
 	}

@@ -49,7 +49,7 @@ func TestSwitchVolumes(t *testing.T) {
 	source := cmd.Copies[0].Source
 	original, copied := r.get(source).Reservation.Volumes[0].ID, r.get(cmd.Copies[0].Target).Reservation.Volumes[0].ID
 	r.mustRequest(cmd)
-	r.change(core.Change{Remove: []core.PathID{"/copy"}})
+	r.change(deletion("/copy"))
 	r.wait(2 * week)
 	r.crash()
 	r.wait(2 * week)

@@ -8,11 +8,11 @@ import (
 	"stadion/offers"
 )
 
-// This file handles orphaned volumes. A volume is orphaned if an agent offers it as reserved for this framework, but it
-// belongs to no instance. Such volumes appear after a backup is restored, after an agent that was considered gone
-// returns, or after an incomplete import. To avoid losing data, the machine creates a stopped instance for the volumes
+// This file handles orphaned volumes, which hold data but belong to no instance. They appear when an app is removed
+// without a request to destroy its data, as in a rollback. They also appear after a backup is restored, after an agent
+// that was considered gone returns, or after an incomplete import. The machine keeps a stopped instance for the volumes
 // and marks it as orphaned. Creating or scaling up the app restarts that instance like any other stopped instance. The
-// volumes are destroyed only on request or after Config.OrphanRetentionMs.
+// volumes are destroyed only on request, or after Config.OrphanRetentionMs if that is set.
 //
 // A reservation without volumes holds no data and can be released. However, a reservation may also look empty because
 // an executor is using its volumes. It is therefore released only after it has looked empty for
@@ -35,21 +35,20 @@ type orphanTracker struct {
 	searchUntil  core.Timestamp          // offers are requested until this time in order to discover volumes
 }
 
-// retainsOrphanedVolumes reports whether orphaned volumes are retained. Marathon destroys them.
-func (m *Machine) retainsOrphanedVolumes() bool { return m.cfg.OrphanRetentionMs > 0 }
-
 // discoverOrphans creates orphaned instances for the volumes in an offer that belong to no instance.
 func (m *Machine) discoverOrphans(o *offers.Offer) {
-	if !m.retainsOrphanedVolumes() {
-		return
-	}
 	for _, id := range offers.ReservationIDs(m.isOwnReservation, o) {
 		r, role := offers.ReconstructReservation(m.isOwnReservation, o, id)
 		if len(r.Volumes) == 0 || m.isOwnerUnreadable(id) {
 			continue
 		}
 		i, known := m.instanceOfReservation(id, r.Volumes)
-		if !known || !ownsAnyVolume(i, r.Volumes) {
+		if known && i.IsExpunged() && !i.IsDestructionDue() {
+			// An older release decommissioned the instance without recording who asked for that.
+			m.expunge(i)
+			known = false
+		}
+		if !known || !i.Reservation.HasVolumeOf(r.Volumes) {
 			if !m.fixReservationID(r) {
 				m.createOrphan(o, r, role)
 			}
@@ -65,20 +64,13 @@ func (m *Machine) discoverOrphans(o *offers.Offer) {
 	}
 }
 
-// ownsAnyVolume reports whether any of the volumes belongs to the instance.
-func ownsAnyVolume(i *core.Instance, volumes []core.Volume) bool {
-	return i.Reservation != nil && slices.ContainsFunc(i.Reservation.Volumes, func(own core.Volume) bool {
-		return slices.ContainsFunc(volumes, func(v core.Volume) bool { return v.ID == own.ID })
-	})
-}
-
 // fixReservationID corrects the reservation ID of the instance that owns the volumes of r, and reports whether there is
 // such an instance. The stored ID can be wrong, because an import has to guess the ID of a reservation that Marathon
 // created before 1.4.
 func (m *Machine) fixReservationID(r *core.Reservation) bool {
 	spec, _ := r.Volumes[0].Owner()
 	for i := range m.st.InstancesOf(spec) {
-		if ownsAnyVolume(i, r.Volumes) {
+		if i.Reservation.HasVolumeOf(r.Volumes) {
 			c, own := i.Clone(), *i.Reservation
 			own.ID = r.ID
 			c.Reservation = &own
@@ -111,10 +103,7 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 		i.Pod, i.Version = spec.IsPod(), spec.SpecVersion()
 	}
 	m.putInstance(i)
-	for _, v := range r.Volumes {
-		m.log(true, i.Spec, "agent %s has orphaned volume %s, which will be kept for %v; see GET /v2/volumes",
-			o.Agent.Host, v.ID, ms(m.cfg.OrphanRetentionMs))
-	}
+	m.logOrphan(i)
 	if !exists || !offers.FitsOrphan(spec, i) {
 		return
 	}
@@ -149,16 +138,11 @@ func canRestartOrphan(spec core.RunSpec, i *core.Instance) bool {
 	return !slices.ContainsFunc(i.Reservation.Volumes, isMarkedForDeletion) && offers.FitsOrphan(spec, i)
 }
 
-// orphanInstance stops an instance that no longer belongs to an app or pod. Its volumes are kept as orphaned volumes if
-// they may hold data.
-func (m *Machine) orphanInstance(i *core.Instance) {
-	if !m.retainsOrphanedVolumes() || !i.HoldsData() {
-		m.setGoal(i, core.GoalDecommissioned, "Orphaned")
-		return
+// logOrphan logs that the volumes of an instance have been orphaned.
+func (m *Machine) logOrphan(i *core.Instance) {
+	for _, v := range i.Reservation.Volumes {
+		m.log(true, i.Spec, "keeping orphaned volume %s on agent %s; see GET /v2/volumes", v.ID, i.Agent.Host)
 	}
-	c := m.asOrphan(i)
-	m.putInstance(c)
-	m.publishInstanceChanged(c)
 }
 
 // asOrphan returns a copy of i with the goal Stopped and the reservation marked as orphaned.
@@ -179,7 +163,7 @@ func (m *Machine) inheritReservations(spec core.RunSpec) {
 	for _, i := range slices.Collect(m.st.InstancesOf(spec.SpecID())) {
 		if i.Reservation != nil && i.Goal != core.GoalDecommissioned && !i.IsOrphaned() &&
 			!offers.FitsOrphan(spec, m.asOrphan(i)) {
-			m.orphanInstance(i)
+			m.retire(i, core.NoDestroyRequest, "Orphaned")
 		}
 	}
 }
@@ -190,17 +174,9 @@ func (m *Machine) onOrphanTimer(id core.InstanceID) {
 	if !ok || !i.IsOrphaned() {
 		return
 	}
-	if due := m.orphanExpiry(i); m.now < due {
-		m.timers.set(timerOrphan, string(id), due)
-		return
-	}
 	m.log(true, i.Spec, "deleting the orphaned volumes of %s because their retention period of %v has expired", id,
 		ms(m.cfg.OrphanRetentionMs))
-	m.setGoal(i, core.GoalDecommissioned, "OrphanExpired")
-}
-
-func (m *Machine) orphanExpiry(i *core.Instance) core.Timestamp {
-	return i.Reservation.OrphanedAt.Add(ms(m.cfg.OrphanRetentionMs))
+	m.retire(i, core.RetentionExpired, "OrphanExpired")
 }
 
 // indexOrphan updates the retention timer and the count of orphaned volumes after an instance has changed. i is nil if
@@ -211,26 +187,24 @@ func (m *Machine) indexOrphan(id core.InstanceID, i *core.Instance) {
 		if oldCount > 0 {
 			m.orphaned.totalVolumes -= oldCount
 			delete(m.orphaned.volumeCounts, id)
-			m.timers.cancel(timerOrphan, string(id))
+			m.cancelCountdown(timerOrphan, string(id))
 		}
 		return
 	}
 	newCount := len(i.Reservation.Volumes)
 	m.orphaned.volumeCounts[id] = newCount
 	m.orphaned.totalVolumes += newCount - oldCount
-	m.timers.set(timerOrphan, string(id), m.orphanExpiry(i))
+	if m.cfg.OrphanRetentionMs > 0 {
+		m.startCountdown(timerOrphan, string(id), m.cfg.OrphanRetentionMs, m.connectionOf(i).engine)
+	}
 }
 
 // deleteVolume marks an orphaned volume for deletion. The volumes of a reservation are destroyed together once all of
 // them are marked, because no instance could be launched on a partial reservation.
 func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 	i, ok := m.st.Instance(cmd.Instance)
-	index := -1
-	if ok && i.Reservation != nil {
-		index = slices.IndexFunc(i.Reservation.Volumes, func(v core.Volume) bool { return v.ID == cmd.Volume })
-	}
 	switch {
-	case index < 0:
+	case !ok || !i.Reservation.HasVolumeOf([]core.Volume{{ID: cmd.Volume}}):
 		m.reply(id, nil, &core.Error{Kind: core.NotFound, Message: "Volume '" + cmd.Volume + "' does not exist"})
 		return
 	case i.Goal == core.GoalDecommissioned: // already being released
@@ -240,15 +214,9 @@ func (m *Machine) deleteVolume(id uint64, cmd DeleteVolume) {
 		m.reply(id, nil, VolumeInUse(i, cmd.Volume))
 		return
 	}
-	updated := i.Clone()
-	r := *i.Reservation
-	r.Volumes = slices.Clone(r.Volumes)
-	r.Volumes[index].DeleteRequested = true
-	updated.Reservation = &r
+	updated := i.WithDeleteRequested(func(v core.Volume) bool { return v.DeleteRequested || v.ID == cmd.Volume })
 	m.putInstance(updated)
-	if !slices.ContainsFunc(r.Volumes, func(v core.Volume) bool { return !v.DeleteRequested }) {
-		m.setGoal(updated, core.GoalDecommissioned, "VolumeDeleted")
-	}
+	m.retire(updated, core.VolumeDeleted, "VolumeDeleted")
 	updated, _ = m.st.Instance(updated.ID)
 	m.reply(id, updated, nil)
 }
@@ -267,7 +235,7 @@ func (m *Machine) startVolumeSearch() {
 	maps.DeleteFunc(m.reservations.emptySince, func(_ string, since core.Timestamp) bool {
 		return m.now >= since+emptyReservationTTLMs
 	})
-	if !m.retainsOrphanedVolumes() || !slices.ContainsFunc(m.connections, func(c *connection) bool {
+	if !slices.ContainsFunc(m.connections, func(c *connection) bool {
 		return c.matchConfig.Principal != ""
 	}) {
 		return
@@ -285,9 +253,6 @@ func (m *Machine) isSearchingVolumes(role string) bool {
 // isEmptyReservation reports whether an unowned reservation has been offered without volumes for long enough to be
 // released.
 func (m *Machine) isEmptyReservation(o *offers.Offer, reservation string) bool {
-	if !m.retainsOrphanedVolumes() {
-		return true
-	}
 	key := o.Agent.ID + "/" + reservation
 	since, seen := m.reservations.emptySince[key]
 	if !seen {

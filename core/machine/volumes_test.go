@@ -12,7 +12,6 @@ import (
 	"stadion/offers"
 )
 
-// week is the default of --orphaned_volume_retention.
 const week = 7 * 24 * time.Hour
 
 // loseState simulates a new leader that has no record of the current apps and instances, as after losing etcd or restoring
@@ -84,33 +83,6 @@ func TestOrphanedVolume(t *testing.T) {
 				t.Errorf("instance = %+v, want goal Stopped", r.get(id))
 			}
 		})
-	}
-}
-
-// TestOrphanExpires checks that an orphaned volume is released after --orphaned_volume_retention, even across
-// failovers. A retention of 0 matches Marathon.
-func TestOrphanExpires(t *testing.T) {
-	r := newRig(t)
-	id := r.resident(db)
-	offer := r.dbOffer("a", id)
-	r.loseState()
-	r.sendOffers(offer)
-	r.wait(week / 2)
-	r.crash()
-	if r.wait(week/2 - time.Minute); !r.get(id).IsOrphaned() {
-		t.Fatal("too early")
-	}
-	if r.wait(2 * time.Minute); r.get(id).Goal != core.GoalDecommissioned || !r.offersWanted("db") {
-		t.Fatalf("the timeout restarted after the leader change: %+v", r.get(id))
-	}
-	r.expectRelease(id, offer)
-
-	r = newRig(t, func(c *Config) { c.OrphanRetentionMs = 0 })
-	id = r.resident(db)
-	offer = r.dbOffer("a", id)
-	r.loseState()
-	if d, u := countReleased(r.sendOffers(offer)); d != 1 || u != 3 {
-		t.Errorf("retention 0: %d destroyed, %d unreserved", d, u)
 	}
 }
 
@@ -297,9 +269,8 @@ func TestRecreatedAppWaitsForVolumes(t *testing.T) {
 	}
 }
 
-// TestRollbackKeepsOlderVolumes checks that rolling back the creation of an app destroys only the volumes that were
-// created for it.
-func TestRollbackKeepsOlderVolumes(t *testing.T) {
+// TestRollbackKeepsVolumes checks that rolling back the creation of an app orphans its volumes, however old they are.
+func TestRollbackKeepsVolumes(t *testing.T) {
 	labeled := func(label string) string { return strings.Replace(db, `{`, `{"labels":{"`+label+`":"1"},`, 1) }
 	for how, c := range map[string]struct {
 		app  string
@@ -326,7 +297,7 @@ func TestRollbackKeepsOlderVolumes(t *testing.T) {
 			},
 			"of an app that is being removed": func(r *rig) {
 				r.resident(db)
-				r.change(core.Change{Remove: []core.PathID{"/db"}})
+				r.change(deletion("/db"))
 			},
 		} {
 			t.Run(how+", "+origin, func(t *testing.T) {
@@ -348,7 +319,7 @@ func TestRollbackKeepsOlderVolumes(t *testing.T) {
 					t.Fatal("the deployment of /db was not rolled back")
 				}
 				kept := r.get(id).IsOrphaned()
-				if d, _ := countReleased(r.sendOffers(offer)); kept != (origin != "new") || kept == (d > 0) {
+				if d, _ := countReleased(r.sendOffers(offer)); !kept || d > 0 {
 					t.Errorf("kept %v, %d destroyed", kept, d)
 				}
 			})
@@ -378,7 +349,7 @@ func TestRecreatedAppReusesOnlyFittingVolumes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			id := r.resident(db)
-			r.change(core.Change{Remove: []core.PathID{"/db"}})
+			r.change(deletion("/db"))
 			r.force(c.app)
 			r.status(id, "TASK_KILLED")
 			waiting := slices.Collect(r.m.st.WaitingOf("/db"))
@@ -415,7 +386,7 @@ func TestRemovedResidentKeepsItsPorts(t *testing.T) {
 			offer.Resources = append(offer.Resources, port)
 			r.sendOffers(offer)
 			r.status(id, "TASK_RUNNING")
-			removal, _ := r.change(core.Change{Remove: []core.PathID{"/db"}})
+			removal, _ := r.change(deletion("/db"))
 			if failover {
 				r.crash()
 			}

@@ -99,7 +99,7 @@ func (c *client) sendRandomRequest() {
 	case n < 15:
 		c.change(l, core.Change{Restart: []core.PathID{id}, Force: force, GroupID: id.Parent()}, nil)
 	case n == 15:
-		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, GroupID: id.Parent()}, nil)
+		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, DestroyRequest: core.SpecDeleted, GroupID: id.Parent()}, nil)
 	case n == 16:
 		c.killAndScale(l, now)
 	case n < 20:
@@ -207,7 +207,7 @@ func (c *client) pod(l *server, force bool) {
 	case n == 3:
 		c.change(l, core.Change{Restart: []core.PathID{id}, Force: force, GroupID: core.Root}, nil)
 	case n == 4 && r.IntN(2) == 0:
-		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, GroupID: core.Root}, nil)
+		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, DestroyRequest: core.SpecDeleted, GroupID: core.Root}, nil)
 	default:
 		c.kill(l, id)
 	}
@@ -264,7 +264,7 @@ func (c *client) deleteGroup(l *server, g int) {
 		if _, ok := t.Group(groupID(g)); !ok {
 			return core.Change{}, &core.Error{Kind: core.NotFound, Message: "gone"}
 		}
-		ch := core.Change{RemoveGroups: []core.PathID{groupID(g)}, Force: true, GroupID: core.Root}
+		ch := core.Change{RemoveGroups: []core.PathID{groupID(g)}, Force: true, GroupID: core.Root, DestroyRequest: core.SpecDeleted}
 		for s := range t.SpecsBelow(groupID(g)) {
 			ch.Remove = append(ch.Remove, s.SpecID())
 		}
@@ -303,7 +303,8 @@ func (c *client) resident(l *server, force bool) {
 			Persistent: &core.PersistentVolume{Type: "root", Size: 100}}}}
 	if c.w.rnd.IntN(5) == 0 {
 		if _, ok := l.snap.Spec(id); ok {
-			c.change(l, core.Change{Remove: []core.PathID{id}, Force: force}, map[core.PathID]expectedSpec{id: {}})
+			c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, DestroyRequest: core.SpecDeleted},
+				map[core.PathID]expectedSpec{id: {}})
 			return
 		}
 	}

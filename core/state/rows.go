@@ -203,6 +203,7 @@ type Gauges struct {
 	Tokens              int            // remaining launch tokens; 0 if launches are unlimited
 	TokensAt            core.Timestamp // next refill if the tokens are exhausted; otherwise 0
 	OrphanedVolumes     int            // number of orphaned volumes
+	WatchedSince        core.Timestamp // when the leader last restarted all deadlines and retention periods
 	Stranded            int            // instances on an engine that the server is not configured for
 	StrandedOn          core.Engine    // that engine; meaningful only if Stranded is not 0
 }

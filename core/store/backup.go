@@ -135,7 +135,8 @@ func addToChecksum(sum hash.Hash, key string, value []byte) {
 // ErrBackupTooLarge is returned for a backup whose contents exceed the reader's limit.
 var ErrBackupTooLarge = errors.New("the backup is too large")
 
-// ReadBackup reads a backup into memory and verifies it. It does not restore anything.
+// ReadBackup reads a backup into memory and verifies it. It does not restore anything. The result contains no request to
+// destroy a volume (see state.WithoutDestructions).
 func ReadBackup(r io.Reader) (*Archive, error) { return ReadBackupWithin(r, maxBackupBytes) }
 
 // ReadBackupWithin is like ReadBackup, but returns ErrBackupTooLarge as soon as the decompressed keys and values exceed
@@ -198,7 +199,10 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 	if !complete {
 		return nil, errors.New("the backup is incomplete: the checksum entry is missing")
 	}
-	return a, a.finishRedo()
+	if err := a.finishRedo(); err != nil {
+		return a, err
+	}
+	return a, a.removeDestructions()
 }
 
 // finishRedo checks the schema version and resolves any redo log that was in progress when the backup was taken. A

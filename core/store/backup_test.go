@@ -399,7 +399,10 @@ func TestRestoreKeepsVolumes(t *testing.T) {
 		st.SetFrameworkID(core.Mesos, "f-2")
 		runs := put(1, func(*core.Instance) {})
 		wiped := put(2, func(i *core.Instance) { i.Goal = core.GoalDecommissioned })
-		unused := put(3, func(i *core.Instance) { i.Reservation.IsUnused, i.Incarnation = true, 0 })
+		unused := put(3, func(i *core.Instance) {
+			i.Reservation.IsUnused = true
+			i.Condition = core.Scheduled
+		})
 		commit(t, s, 2, st)
 
 		s = open(Options{})
@@ -418,6 +421,66 @@ func TestRestoreKeepsVolumes(t *testing.T) {
 			t.Error("a reservation without data is kept")
 		}
 	})
+}
+
+// I6: a restore does not revive a request to destroy volumes, or the knowledge that a volume is empty.
+func TestRestoreRevivesNoDestruction(t *testing.T) {
+	memory := NewMemory()
+	s := memory.Open(Options{})
+	st := load(t, s)
+	put := func(n int, change func(*core.Instance)) core.InstanceID {
+		i := instance("/db", n)
+		i.Reservation = &core.Reservation{ID: string(i.ID), Volumes: []core.Volume{{ID: "db#data#1"}, {ID: "db#log#1"}}}
+		change(i)
+		st.PutInstance(i)
+		return i.ID
+	}
+	wipe := func(i *core.Instance) {
+		*i = *i.WithDeleteRequested(func(core.Volume) bool { return true })
+		i.Goal = core.GoalDecommissioned
+	}
+	reusedSince := put(1, wipe)
+	stillWiped := put(2, wipe)
+	filledSince := put(3, func(i *core.Instance) {
+		i.Reservation.IsUnused = true
+		i.Condition = core.Scheduled
+	})
+	partlyMarked := put(4, func(i *core.Instance) { i.Reservation.Volumes[1].DeleteRequested = true })
+	st.PutDeployment(&core.Deployment{ID: "removal", DestroyRequest: core.SpecDeleted})
+	commit(t, s, 1, st)
+	s = memory.Open(Options{})
+	st = load(t, s)
+	if d, ok := st.Deployment("removal"); !ok || d.DestroyRequest != core.SpecDeleted {
+		t.Errorf("deployment after a failover = %+v, want its request to destroy volumes", d)
+	}
+	marked, ok := st.Instance(partlyMarked)
+	if !ok || marked.Reservation.Volumes[0].DeleteRequested || !marked.Reservation.Volumes[1].DeleteRequested {
+		t.Errorf("instance after a failover = %+v, want only its second volume marked", marked)
+	}
+	raw := backup(t, s)
+	put(1, func(*core.Instance) {})
+	put(3, func(*core.Instance) {})
+	commit(t, s, 2, st)
+
+	s = memory.Open(Options{})
+	if _, err := s.Restore(etcdtest.Context(t), archive(t, raw)); err != nil {
+		t.Fatal(err)
+	}
+	restored := load(t, s)
+	for _, id := range []core.InstanceID{reusedSince, filledSince} {
+		if i, ok := restored.Instance(id); !ok || !i.IsOrphaned() || !i.HoldsData() {
+			t.Errorf("instance %s = %+v, want it orphaned", id, i)
+		}
+	}
+	if i, ok := restored.Instance(stillWiped); !ok || !i.IsDestructionDue() {
+		t.Errorf("instance = %+v, want its current request to remain in force", i)
+	}
+	if i, ok := restored.Instance(partlyMarked); !ok || i.Reservation.Volumes[1].DeleteRequested {
+		t.Errorf("instance = %+v, want no marked volume", i)
+	}
+	if d, ok := restored.Deployment("removal"); !ok || d.DestroyRequest != core.NoDestroyRequest {
+		t.Errorf("deployment = %+v, want it without a request to destroy volumes", d)
+	}
 }
 
 // TestRestoreKeepsTheFramework checks that restoring a backup from before the first registration keeps the framework

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 
@@ -61,4 +62,28 @@ func markOrphaned(i *core.Instance, framework string, now core.Timestamp) *core.
 		r.OrphanedAt, c.Goal, c.KillReason = now, core.GoalStopped, "Orphaned"
 	}
 	return c
+}
+
+// removeDestructions applies state.WithoutDestructions to the instances and deployments of the archive.
+func (a *Archive) removeDestructions() error {
+	for key, raw := range a.pairs {
+		if !strings.HasPrefix(key, dirInstances) && !strings.HasPrefix(key, string(state.TableDeployment)+"/") {
+			continue
+		}
+		w, unknown, err := decodeRow(key, raw, nil)
+		if err != nil {
+			continue // A leader skips the row too, so it cannot cause a destruction.
+		}
+		harmless, isKept := state.WithoutDestructions(w)
+		switch {
+		case !isKept:
+			delete(a.pairs, key)
+		case harmless.Value != w.Value:
+			a.pairs[key], err = encodeRow(harmless, unknown)
+			if err != nil {
+				return fmt.Errorf("encode %s: %w", key, err)
+			}
+		}
+	}
+	return nil
 }

@@ -114,7 +114,9 @@ func (c *Config) ClearRoot(tree core.Tree) core.Change {
 	return ch
 }
 
+// removeBelow adds the deletion of a group's contents, including their persistent volumes, to a change.
 func removeBelow(ch *core.Change, id core.PathID, tree core.Tree) {
+	ch.DestroyRequest = core.SpecDeleted
 	for s := range tree.SpecsBelow(id) {
 		ch.Remove = append(ch.Remove, s.SpecID())
 	}

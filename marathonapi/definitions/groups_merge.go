@@ -147,6 +147,7 @@ func (m *groupMerge) replaceApps(d *groupDraft) error {
 	for s := range m.tree.SpecsBelow(d.id) {
 		if _, keep := last[s.SpecID()]; !keep && !s.IsPod() && s.SpecID().Parent() == d.id {
 			m.change.Remove = append(m.change.Remove, s.SpecID())
+			m.change.DestroyRequest = core.SpecDeleted // as in Marathon, omitting an app from its group deletes it
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -87,6 +88,30 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 				add(versions[len(versions)-1], r.stuckCondition(d, action.Spec))
 			}
 		}
+	}
+	return append(conditions, r.orphanConditions()...)
+}
+
+// orphanConditions returns one condition for each app or pod that has orphaned volumes. The app or pod may have been
+// removed, so its newest stored version provides the receivers.
+func (r *Reader) orphanConditions() (conditions []types.AlertCondition) {
+	if r.View.Gauges().OrphanedVolumes == 0 {
+		return nil
+	}
+	counts := map[core.PathID]int{}
+	for i := range r.View.Instances() {
+		if i.IsOrphaned() && !i.IsRetained() && r.CanView(i.Spec) {
+			counts[i.Spec] += len(i.Reservation.Volumes)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		c := newCondition(core.AlertVolumeOrphaned, 0, "%s %s orphaned. Deploy or scale up the app to reuse the data, "+
+			"or destroy the data with \"stadion volume delete\".", format.Count(counts[id], "persistent volume"), format.IsAre(counts[id]))
+		c.Path = id
+		if versions := r.View.SpecVersions(id); len(versions) > 0 {
+			c.Receivers = core.ReceiversInLabels(versions[len(versions)-1].SpecLabels())
+		}
+		conditions = append(conditions, *c)
 	}
 	return conditions
 }

@@ -27,6 +27,7 @@ type Effect struct {
 	Stopped     []core.InstanceID
 	BoundStops  int // number of instances of other apps that are bound to the stopped instances
 	Destroyed   int // number of persistent volumes that are destroyed
+	Orphaned    int // number of persistent volumes that are kept although the spec is removed
 	Unsupported string
 }
 
@@ -53,7 +54,7 @@ type planTotals struct {
 	stoppedServing                   int  // serving instances that stop without a replacement
 	minServing                       int  // minimum number of serving instances during the upgrade
 	hasUncheckedReplacements         bool // some replacements have no health check
-	destroyed, boundStops            int
+	destroyed, orphaned, boundStops  int
 	// instances that were already waiting to start and that the change keeps
 	waiting int
 	// canaries is the number of new instances that run until the promotion, and oldDuringCanary is the number of old
@@ -194,6 +195,7 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	t.stoppedServing += max(0, serving-replaced)
 	t.kept += kept
 	t.destroyed += e.Destroyed
+	t.orphaned += e.Orphaned
 	t.boundStops += e.BoundStops
 }
 
@@ -232,6 +234,7 @@ func (t *planTotals) sentences() (all []string) {
 	add(len(fields), "Changes %s.", fieldNames(fields))
 	add(len(t.keptCanaries), "The canaries of %s keep waiting for a promotion.", format.List(t.keptCanaries, maxListed))
 	add(t.destroyed, "Permanently destroys %s, including all data.", format.Count(t.destroyed, "persistent volume"))
+	add(t.orphaned, "Keeps the data of %s as orphaned.", format.Count(t.orphaned, "persistent volume"))
 	add(len(t.unsupported), "Cannot run: %s.", format.List(t.unsupported, maxListed))
 	return all
 }

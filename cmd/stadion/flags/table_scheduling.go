@@ -56,9 +56,9 @@ var launchFlags = Group{Name: "Launching", Flags: []Flag{
 	Milliseconds("task_launch_timeout", 300000, "Milliseconds a task may take to start before it is killed"),
 	Milliseconds("task_reservation_timeout", 20000,
 		"Milliseconds to wait for a new reservation to be offered before it is abandoned"),
-	Milliseconds("orphaned_volume_retention", 604800000,
-		"Milliseconds to keep persistent volumes that belong to no instance, or 0 to destroy them immediately, as "+
-			"Marathon does. GET /v2/volumes lists them"),
+	Milliseconds("orphaned_volume_retention", 0,
+		"Milliseconds after which persistent volumes that belong to no instance are destroyed, or 0 to keep them until "+
+			"a user destroys them. Each new leader restarts the period"),
 	Milliseconds("safe_mode_timeout", 300000,
 		"Milliseconds that safe mode may last after most instances or health checks fail at once, or 0 to disable "+
 			"safe mode"),
