@@ -123,14 +123,15 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 	if disk := record.Volume.Disk; disk == nil || claim.Name != claimName(disk.PersistenceID) {
 		return
 	}
-	if since, marked := claim.Annotations[annotationMarkedForDeletion]; marked {
+	if mark, isMarked := claim.Annotations[annotationMarkedForDeletion]; isMarked {
+		watchedSince := c.markedClaims[claim.Name]
 		c.onClaimDelete(claim)
-		at, err := time.Parse(time.RFC3339, since)
-		if err == nil {
-			c.markedClaims[claim.Name] = at
+		if _, err := time.Parse(time.RFC3339, mark); err == nil {
+			c.markedClaims[claim.Name] = watchedSince
 		}
 		return
 	}
+	delete(c.markedClaims, claim.Name) // an administrator may have removed the mark to rescue the data
 	r := c.reservations[record.Reservation]
 	if r == nil {
 		r = &reservation{claimRecord: record, claims: make(map[string]*corev1.PersistentVolumeClaim)}
@@ -309,10 +310,13 @@ func amountsOfResources(list []offers.Resource) (a amounts) {
 	return a
 }
 
-// sweepClaims deletes the marked claims whose retention period has expired on the API server's clock.
+// sweepClaims deletes the claims that this leader has seen marked for the whole retention period. It ignores the time in
+// the mark, which may come from a wrong clock or from a restored backup of the cluster.
 func (c *cluster) sweepClaims(now time.Time) {
 	for name, since := range c.markedClaims {
-		if c.clock.Age(since, now) >= c.cfg.VolumeRetention {
+		if since.IsZero() {
+			c.markedClaims[name] = now
+		} else if now.Sub(since) >= c.cfg.VolumeRetention {
 			c.writer.deleteClaim(name)
 		}
 	}

@@ -80,18 +80,21 @@ func TestSilenceIsRememberedAcrossLeaders(t *testing.T) {
 	})
 }
 
-// K-27, K-32: a claim is kept for the whole retention period, and an administrator's copy of it is never deleted.
+// K-27, K-32: a claim is kept until the leader has watched the whole retention period, and an
+// administrator's copy of it is never deleted.
 func TestClaimRetentionIgnoresClockSkew(t *testing.T) {
 	withSkew(t, func(t *testing.T, s *fakeCluster, clusterNow time.Time) {
 		id := core.NewInstanceID("/db", "1")
 		s.applyVolumeOperations("n1", []offers.Operation{{Create: []offers.Resource{{Name: "disk", Value: 10,
 			Disk: &offers.DiskInfo{PersistenceID: "db#data#" + string(id)}}}}})
 		claim := s.claims[0]
-		claim.Annotations[annotationMarkedForDeletion] = clusterNow.Format(time.RFC3339)
+		claim.Annotations[annotationMarkedForDeletion] = clusterNow.Add(-2 * s.cfg.VolumeRetention).Format(time.RFC3339)
 		copied := claim.DeepCopy()
 		copied.Name = "rescued"
 		s.onClaimUpdate(claim)
 		s.onClaimUpdate(copied)
+		s.sweepClaims(s.now)
+		s.onClaimUpdate(claim) // an unrelated update does not restart the period
 		if s.sweepClaims(s.now.Add(s.cfg.VolumeRetention - time.Minute)); len(s.deleted) > 0 {
 			t.Fatalf("deleted too early: %q", s.deleted)
 		}

@@ -58,7 +58,8 @@ type cluster struct {
 
 	reservations map[string]*reservation // by reservation ID
 	claimUsers   map[string]int          // number of active pods per claim name
-	// markedClaims holds the time at which each claim was marked for deletion, on the API server's clock.
+	// markedClaims holds the claims that are marked for deletion. The value is the monotonic time of the first sweep
+	// that saw the mark, or zero before that sweep.
 	markedClaims      map[string]time.Time
 	persistentVolumes map[string]*corev1.PersistentVolume // by name
 

@@ -73,7 +73,8 @@ var kubernetesFlags = Group{Name: "Kubernetes", Flags: []Flag{
 	String("kubernetes_storage_class", "",
 		"Storage class for persistent volumes (default: the cluster's default class)"),
 	Milliseconds("kubernetes_volume_retention", 604800000,
-		"Milliseconds to keep a persistent volume after it is destroyed, or 0 to delete it immediately"),
+		"Milliseconds to keep a persistent volume after it is destroyed, or 0 to delete it immediately. Each new "+
+			"leader restarts the period"),
 	Milliseconds("kubernetes_stop_delay", 3000,
 		"Milliseconds between removing an instance from its Service and sending SIGTERM, so that proxies can stop "+
 			"routing to it. Also applies to Mesos tasks"),
