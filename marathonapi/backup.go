@@ -112,12 +112,12 @@ func (s *Server) restoreBackup(r *request) error {
 		return err
 	}
 	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, core.NewTimestamp(s.now()))...)
-	if conflict := s.frameworkConflict(current, backup.State); conflict != "" {
-		if !r.boolParam("force") {
-			return core.Errorf(core.Conflict, "%s Nothing was changed. Use force to restore it anyway.", conflict)
-		}
-		result.Warnings = append(result.Warnings, conflict)
+	clusterWarnings, err := s.checkCluster(r, backup)
+	if err != nil {
+		return err
 	}
+	result.Warnings = append(result.Warnings, s.volumeWarnings(current, backup.State)...)
+	result.Warnings = append(result.Warnings, clusterWarnings...)
 	if !r.dryRun {
 		recordRestore(auth.AuditRecordFrom(ctx), result, withTokens)
 		warnings, err := backup.Restore(ctx, withTokens)
@@ -127,6 +127,19 @@ func (s *Server) restoreBackup(r *request) error {
 		result.Restored, result.Warnings = true, append(result.Warnings, warnings...)
 	}
 	return r.respond(http.StatusOK, result)
+}
+
+// checkCluster returns a Conflict error if a backup is from another cluster. If the request is forced, it returns a
+// warning instead.
+func (s *Server) checkCluster(r *request, backup *VerifiedBackup) (warnings []string, err error) {
+	conflict := s.frameworkConflict(&s.loop.Snapshot().View, backup.State)
+	switch {
+	case conflict == "":
+		return nil, nil
+	case r.boolParam("force"):
+		return []string{conflict}, nil
+	}
+	return nil, core.Errorf(core.Conflict, "%s Nothing was changed. Use force to restore it anyway.", conflict)
 }
 
 // recordRestore adds a restore and the definitions that it changes to an audit record.

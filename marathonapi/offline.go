@@ -48,4 +48,4 @@ func (fixedState) Submit(context.Context, machine.Command) (any, error) { return
 func (f fixedState) Leader() (string, bool)                             { return f.address, true }
 func (fixedState) Changed() <-chan struct{}                             { return nil }
 func (fixedState) Leading() bool                                        { return true }
-func (fixedState) Abdicate(context.Context, string, string) error       { return errOffline }
+func (fixedState) Abdicate(context.Context, Abdication) error           { return errOffline }

@@ -20,16 +20,18 @@ const (
 	actionRemove = "remove"
 )
 
+const maxSpecsInWarning = 5 // number of apps and pods that a warning names
+
 // planRestore describes the effects of replacing the current state with a backup.
 func planRestore(current *state.View, backup *VerifiedBackup) (types.RestoreResult, error) {
 	changes, err := compareDefinitions(definitionsIn(current), definitionsIn(backup.State))
 	running, restored := launchedTasks(current), launchedTasks(backup.State)
 	result := types.RestoreResult{Created: backup.Created, Changes: changes, Warnings: []string{},
 		KilledTasks: countMissing(running, restored), MissingTasks: countMissing(restored, running)}
-	for i := range current.Instances() {
-		_, isRestored := backup.State.Instance(i.ID)
-		if !isRestored && i.HoldsData() && i.Goal != core.GoalDecommissioned {
-			result.OrphanedVolumes += len(i.Reservation.Volumes)
+	restoredVolumes := volumeOwners(backup.State)
+	for id := range volumeOwners(current) {
+		if restoredVolumes[id] == nil {
+			result.OrphanedVolumes++
 		}
 	}
 	if n := backup.UnreadableRows; n > 0 {
@@ -38,13 +40,67 @@ func planRestore(current *state.View, backup *VerifiedBackup) (types.RestoreResu
 	}
 	if n := backup.State.DeploymentCount(); n > 0 {
 		result.Warnings = append(result.Warnings, fmt.Sprintf(
-			"The backup contains %s, which will continue.", format.Count(n, "unfinished deployment")))
+			"The backup contains %s, which will continue. Deadlines start again from the beginning.",
+			format.Count(n, "unfinished deployment")))
 	}
 	if from, to := current.CompatVersion(), backup.State.CompatVersion(); from != to {
 		result.Warnings = append(result.Warnings,
 			fmt.Sprintf("The compatibility version changes from %s to %s.", from, to))
 	}
 	return result, err
+}
+
+// volumeOwners returns the instance of each volume that holds data and is not being destroyed, by persistence ID.
+func volumeOwners(v *state.View) map[string]*core.Instance {
+	owners := map[string]*core.Instance{}
+	for i := range v.Instances() {
+		if i.HoldsData() && i.Goal != core.GoalDecommissioned {
+			for _, volume := range i.Reservation.Volumes {
+				owners[volume.ID] = i
+			}
+		}
+	}
+	return owners
+}
+
+// volumeWarnings describes the risks of a restore for persistent volumes.
+func (s *Server) volumeWarnings(current, backup *state.View) (warnings []string) {
+	isInUse := func(v *state.View, i *core.Instance) bool {
+		if i == nil || i.IsOrphaned() {
+			return false
+		}
+		_, isDefined := v.Spec(i.Spec)
+		return isDefined
+	}
+	before := volumeOwners(current)
+	after := volumeOwners(backup)
+	var orphaned, missing []string
+	for id, i := range before {
+		if isInUse(current, i) && !isInUse(backup, after[id]) {
+			orphaned = append(orphaned, string(i.Spec))
+		}
+	}
+	for id, i := range after {
+		if isInUse(backup, i) && before[id] == nil {
+			missing = append(missing, string(i.Spec))
+		}
+	}
+	listSpecs := func(ids []string) string {
+		return format.List(slices.Compact(slices.Sorted(slices.Values(ids))), maxSpecsInWarning)
+	}
+	if len(orphaned) > 0 {
+		outlook := "until a user destroys it"
+		if s.cfg.OrphanRetention > 0 {
+			outlook = "for " + format.Duration(s.cfg.OrphanRetention) + " (--orphaned_volume_retention)"
+		}
+		warnings = append(warnings, fmt.Sprintf("The restore orphans %s that %s in use by %s. The data is kept %s.",
+			format.Count(len(orphaned), "persistent volume"), format.IsAre(len(orphaned)), listSpecs(orphaned), outlook))
+	}
+	if len(missing) > 0 {
+		warnings = append(warnings, fmt.Sprintf("The backup lists %s of %s that may have been destroyed since. An instance "+
+			"whose volume is gone waits until it is wiped.", format.Count(len(missing), "persistent volume"), listSpecs(missing)))
+	}
+	return warnings
 }
 
 // tokenWarnings describes the effects of a restore on the API tokens and sessions that have not expired.

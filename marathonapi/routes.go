@@ -496,9 +496,10 @@ var otherRoutes = []Route{
 		Response: objectWith("leader", object{"type": "string"}), Needs: needAny, handle: (*Server).getLeader,
 	},
 	{
-		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore"}, Produces: jsonOnly,
-		Section: "10.2", Summary: "make the leader resign", Difference: "backup and restore accept only file: URIs",
-		Needs: needLeader, handle: (*Server).abdicate,
+		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore", "force"}, Produces: jsonOnly,
+		Section: "10.2", Summary: "make the leader resign",
+		Difference: "backup and restore accept only file: URIs, and restoring another cluster's backup needs force",
+		Needs:      needLeader, handle: (*Server).abdicate,
 	},
 	{
 		Method: "GET", Pattern: "/v2/openapi.json", Produces: jsonOnly, Section: "18",

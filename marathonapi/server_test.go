@@ -27,8 +27,8 @@ type alwaysLeader struct{ left chan string }
 func (alwaysLeader) Leader() (string, bool)   { return "127.0.0.1:8080", true }
 func (alwaysLeader) Leading() bool            { return true }
 func (alwaysLeader) Changed() <-chan struct{} { return nil }
-func (a alwaysLeader) Abdicate(_ context.Context, backup, _ string) error {
-	a.left <- backup
+func (a alwaysLeader) Abdicate(_ context.Context, request Abdication) error {
+	a.left <- request.Backup
 	return nil
 }
 

@@ -202,7 +202,11 @@ func (s *Server) abdicate(r *request) error {
 			return err
 		}
 	}
-	if err := s.leader.Abdicate(r.Request().Context(), backup, restore); err != nil {
+	abdication := Abdication{Backup: backup, Restore: restore, CheckRestore: func(b *VerifiedBackup) error {
+		_, err := s.checkCluster(r, b)
+		return err
+	}}
+	if err := s.leader.Abdicate(r.Request().Context(), abdication); err != nil {
 		return err
 	}
 	return r.respond(http.StatusOK, map[string]any{"message": "Leadership abdicated", "details": []string{}})

@@ -175,3 +175,51 @@ func TestExplainWhatIsBeingRemoved(t *testing.T) {
 		t.Errorf("response = %d %s, want 404 with \"is being removed\"", w.Code, w.Body)
 	}
 }
+
+// I6: the rollback of a group to a version without an app keeps the app's volumes, and its preview says so.
+func TestGroupRollbackOrphansVolumes(t *testing.T) {
+	st := state.New()
+	st.PutGroup(&core.Group{ID: "/group-0"})
+	st.SetRoot(&core.RootVersion{Version: start})
+	spec, _ := populatedState(1, 0).Spec("/group-0/app-0")
+	app := *spec.(*core.App)
+	app.Version = start + 1
+	st.PutSpec(&app)
+	st.SetRoot(&core.RootVersion{Version: app.Version, Specs: []core.SpecChange{{ID: app.ID, To: app.Version}}})
+	used := orphaned(app.ID, "u-1")
+	used.Reservation.OrphanedAt = 0
+	st.PutInstance(used)
+	s, _ := staticServer(st)
+	body := send(s, "PUT", "/v2/groups?dryRun=true&embed=plan", `{"version":"`+start.String()+`"}`).Body.String()
+	if strings.Contains(body, "destroyedVolumes") || !strings.Contains(body, "orphanedVolumes") ||
+		!strings.Contains(body, "Keeps the data of 2 persistent volumes as orphaned.") {
+		t.Errorf("preview = %s, want 2 orphaned volumes and none destroyed", body)
+	}
+}
+
+// The preview of a restore names the apps whose volumes it takes away or expects in vain.
+func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
+	inUse := populatedState(1, 0)
+	used := orphaned("/group-0/app-0", "u-1")
+	used.Reservation.OrphanedAt = 0
+	inUse.PutInstance(used)
+	withOrphan := state.New()
+	withOrphan.PutInstance(orphaned("/group-0/app-0", "u-1"))
+	s, _ := staticServer(inUse)
+	const orphans = "The restore orphans 2 persistent volumes that are in use by /group-0/app-0."
+	for name, c := range map[string]struct {
+		current, backup *state.State
+		want            string
+	}{
+		"unchanged":              {inUse, inUse, ""},
+		"created since":          {inUse, state.New(), orphans},
+		"reused since":           {inUse, withOrphan, orphans},
+		"destroyed since":        {state.New(), inUse, "The backup lists 2 persistent volumes of /group-0/app-0"},
+		"orphaned by a rollback": {withOrphan, inUse, ""},
+	} {
+		got := strings.Join(s.volumeWarnings(&c.current.View, &c.backup.View), " ")
+		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: warnings = %q, want %q", name, got, c.want)
+		}
+	}
+}

@@ -173,6 +173,10 @@ func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
 		lead.wantCommand("restore --yes --force "+file, 2, c.want)
 	}
 	lead.wantCommand("restore --yes "+foreign, 1, "from another cluster", "--force")
+	status, _, text := lead.call("DELETE", "/v2/leader?restore=file://"+foreign, "")
+	if status != 409 || !strings.Contains(text, "from another cluster") {
+		t.Errorf("DELETE /v2/leader with a foreign backup = %d %s, want 409", status, text)
+	}
 	if got := lead.tasks("/kept"); !slices.Equal(got, running) || strings.Contains(lead.log(), "restoring") {
 		t.Fatalf("tasks after the rejected restores = %v, want %v and no restore in the log", got, running)
 	}

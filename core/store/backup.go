@@ -49,6 +49,7 @@ type Manifest struct {
 // Archive is a backup that has been read into memory and verified.
 type Archive struct {
 	Manifest
+	Checksum string // SHA-256 of the keys and values in the file, in hexadecimal
 	// WithTokens makes Restore include the API tokens and sessions. They are omitted by default, because an old backup
 	// would reactivate tokens that have been revoked.
 	WithTokens bool
@@ -180,7 +181,8 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 				return nil, fmt.Errorf("unsupported backup format %d; expected format %d", a.Format, backupFormat)
 			}
 		case h.Name == backupChecksum:
-			if want := fmt.Sprintf("%s %d\n", hex.EncodeToString(sum.Sum(nil)), len(a.pairs)); string(data) != want {
+			a.Checksum = hex.EncodeToString(sum.Sum(nil))
+			if want := fmt.Sprintf("%s %d\n", a.Checksum, len(a.pairs)); string(data) != want {
 				return nil, errors.New("the backup is damaged: checksum mismatch")
 			}
 			complete = true
@@ -362,11 +364,13 @@ func (s *Store) NeedsMigration(ctx context.Context) (bool, error) {
 	return err == nil && stored.Version < currentSchema().Version, nil
 }
 
-// RuntimeConfig is the backup or restore that an abdicating leader requests from its successor. Each field is a URI, or
-// empty if that operation is not requested.
+// RuntimeConfig is the backup or restore that an abdicating leader requests from its successor. Backup and Restore are
+// URIs, or empty if that operation is not requested.
 type RuntimeConfig struct {
 	Backup  string `json:"backup,omitempty"`
 	Restore string `json:"restore,omitempty"`
+	// RestoreChecksum is the Archive.Checksum that the backup at Restore must have, or empty to accept any backup.
+	RestoreChecksum string `json:"restoreChecksum,omitempty"`
 }
 
 // PutRuntimeConfig stores a request for the next leader.

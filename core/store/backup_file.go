@@ -1,7 +1,9 @@
 package store
 
 import (
+	"archive/tar"
 	"bufio"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +57,36 @@ func CheckBackupFile(file string) error {
 		return fmt.Errorf("backup to %s: %w", file, err)
 	}
 	return nil
+}
+
+// CheckReplacesOnlyBackup returns an error unless the file is missing or is a backup. It rejects symbolic links, because
+// writing a backup would replace the link itself.
+func CheckReplacesOnlyBackup(file string) error {
+	info, err := os.Lstat(file)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return nil
+	case err != nil:
+		return fmt.Errorf("backup to %s: %w", file, err)
+	case !info.Mode().IsRegular() || !hasBackupManifest(file):
+		return fmt.Errorf("backup to %s: the file exists and is not a Stadion backup; choose another name", file)
+	}
+	return nil
+}
+
+// hasBackupManifest reports whether a file is readable and begins like a backup.
+func hasBackupManifest(file string) bool {
+	in, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	defer in.Close()
+	unzipped, err := gzip.NewReader(in)
+	if err != nil {
+		return false
+	}
+	first, err := tar.NewReader(unzipped).Next()
+	return err == nil && first.Name == backupManifest
 }
 
 // ReadBackupFile reads and verifies a backup file. An empty backup is an error, because restoring it would delete

@@ -17,10 +17,12 @@ import (
 // soleLeader is the election of a server without standbys.
 type soleLeader struct{}
 
-func (soleLeader) Leader() (string, bool)                         { return "127.0.0.1:8080", true }
-func (soleLeader) Changed() <-chan struct{}                       { return nil }
-func (soleLeader) Leading() bool                                  { return true }
-func (soleLeader) Abdicate(context.Context, string, string) error { return errors.ErrUnsupported }
+func (soleLeader) Leader() (string, bool)   { return "127.0.0.1:8080", true }
+func (soleLeader) Changed() <-chan struct{} { return nil }
+func (soleLeader) Leading() bool            { return true }
+func (soleLeader) Abdicate(context.Context, marathonapi.Abdication) error {
+	return errors.ErrUnsupported
+}
 
 // submitForm posts alternating names and values to a page of the web UI, and returns the status and the page.
 func (r *rig) submitForm(path string, pairs ...string) (int, string) {

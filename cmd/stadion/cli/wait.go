@@ -443,7 +443,7 @@ func schemeFromHealthChecks(definition []byte) string {
 // rollBack undoes a failed change. The command fails even if the rollback succeeds.
 func (w *changeWatcher) rollBack(cause *Error) error {
 	cause.Code = exitFailed
-	if w.created { // canceling the deployment would delete the new apps and their volumes
+	if w.created { // canceling the deployment would remove the new apps
 		w.log.printLine("Nothing was rolled back, because there is no earlier version.")
 		return cause
 	}

@@ -9,7 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core"
 	"stadion/core/store"
+	"stadion/marathonapi"
 )
 
 // pathFromFileURI returns the absolute path in a file:// URI.
@@ -21,31 +23,67 @@ func pathFromFileURI(uri string) (string, error) {
 	return u.Path, nil
 }
 
-// checkBackupRequest returns an error if this server cannot write the backup file or read the restore file. If both
-// URIs are equal, the restore file does not have to exist yet, because the backup will create it.
-func checkBackupRequest(backup, restore string) error {
-	if backup != "" {
-		file, err := pathFromFileURI(backup)
+// approveAbdication checks the backup and the restore that DELETE /v2/leader asks for, and returns the request for the
+// next leader. The backup to restore gets the same checks as an uploaded one.
+func (t *term) approveAbdication(ctx context.Context, a marathonapi.Abdication) (store.RuntimeConfig, error) {
+	request := store.RuntimeConfig{Backup: a.Backup, Restore: a.Restore}
+	archive, err := checkBackupRequest(request)
+	if err != nil {
+		return request, core.NewValidationError("/", err.Error())
+	}
+	if archive == nil {
+		return request, nil
+	}
+	backup, err := t.loadBackup(ctx, archive)
+	if err != nil {
+		return request, core.NewValidationError("/", fmt.Sprintf("restore from %s: %v", a.Restore, err))
+	}
+	request.RestoreChecksum = archive.Checksum
+	return request, a.CheckRestore(backup)
+}
+
+// checkBackupRequest returns an error if this server must not write the backup file or cannot read the restore file.
+// It returns the contents of the restore file. The result is nil if no restore is requested, or if both URIs are equal
+// and the backup has yet to create the file.
+func checkBackupRequest(request store.RuntimeConfig) (*store.Archive, error) {
+	if request.Backup != "" {
+		file, err := pathFromFileURI(request.Backup)
 		if err != nil {
-			return fmt.Errorf("backup: %w", err)
+			return nil, fmt.Errorf("backup: %w", err)
 		}
 		if err := store.CheckBackupFile(file); err != nil {
-			return err
+			return nil, err
+		}
+		if err := store.CheckReplacesOnlyBackup(file); err != nil {
+			return nil, err
 		}
 	}
-	if restore == "" || restore == backup {
-		return nil
+	if request.Restore == "" || request.Restore == request.Backup {
+		return nil, nil
 	}
-	file, err := pathFromFileURI(restore)
+	return readRestoreFile(request)
+}
+
+// readRestoreFile reads the backup that a request wants to restore. The file on this server must have the contents that
+// the previous leader checked.
+func readRestoreFile(request store.RuntimeConfig) (*store.Archive, error) {
+	file, err := pathFromFileURI(request.Restore)
 	if err != nil {
-		return fmt.Errorf("restore: %w", err)
+		return nil, fmt.Errorf("restore: %w", err)
 	}
 	// Reject pipes, because they may block forever and can be read only once.
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("restore from %s: expected a regular file, not a directory, pipe or device", file)
+		return nil, fmt.Errorf("restore from %s: expected a regular file, not a directory, pipe or device", file)
 	}
-	_, err = store.ReadBackupFile(file)
-	return err
+	archive, err := store.ReadBackupFile(file)
+	if err != nil {
+		return nil, err
+	}
+	if request.RestoreChecksum != "" && request.RestoreChecksum != archive.Checksum {
+		return nil, fmt.Errorf("restore from %s: the file differs from the backup that the previous leader checked; "+
+			"copy the same backup to every server", file)
+	}
+	return archive, nil
 }
 
 // runRequestedBackupAndRestore performs the backup and then the restore that were requested when the previous leader
@@ -79,7 +117,7 @@ func (t *term) runRequestedBackupAndRestore(ctx context.Context) error {
 // backupAndRestore performs a requested backup and restore, and reports whether a backup was written. It skips the
 // restore if the backup fails, because the restore would then overwrite a state of which no copy exists.
 func (t *term) backupAndRestore(ctx context.Context, request store.RuntimeConfig) (backedUp bool, err error) {
-	if err := checkBackupRequest(request.Backup, request.Restore); err != nil {
+	if _, err := checkBackupRequest(request); err != nil {
 		return false, err
 	}
 	if request.Backup != "" {
@@ -88,17 +126,13 @@ func (t *term) backupAndRestore(ctx context.Context, request store.RuntimeConfig
 		}
 	}
 	if request.Restore != "" {
-		err = t.restore(ctx, request.Restore)
+		err = t.restore(ctx, request)
 	}
 	return request.Backup != "", err
 }
 
-func (t *term) restore(ctx context.Context, uri string) error {
-	file, err := pathFromFileURI(uri)
-	if err != nil {
-		return fmt.Errorf("restore: %w", err)
-	}
-	archive, err := store.ReadBackupFile(file)
+func (t *term) restore(ctx context.Context, request store.RuntimeConfig) error {
+	archive, err := readRestoreFile(request)
 	if err != nil {
 		return err
 	}
@@ -106,7 +140,7 @@ func (t *term) restore(ctx context.Context, uri string) error {
 	if err != nil {
 		return err
 	}
-	t.log.Info("restored a backup on request", zap.String("file", file), zap.Int("keys", archive.Len()),
+	t.log.Info("restored a backup on request", zap.String("file", request.Restore), zap.Int("keys", archive.Len()),
 		zap.Time("created", archive.Created), zap.Int("volumesKept", kept))
 	return nil
 }

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"os"
 	"os/signal"
 	"path/filepath"
 	"strings"
@@ -41,6 +43,40 @@ func TestBackupOnFullDisk(t *testing.T) { // behaviour 1.11
 	}
 	if m.Keys()["v1/later"] == 0 {
 		t.Error("the state was replaced though its backup had failed")
+	}
+}
+
+// A requested backup replaces only a backup, and a requested restore reads only the backup that was checked.
+func TestRequestedBackupTouchesNoOtherFile(t *testing.T) { // behaviour 1.11
+	dir := t.TempDir()
+	s := store.NewMemory().Open(store.Options{})
+	if _, err := s.Load(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	old := filepath.Join(dir, "old.tar.gz")
+	_, _, err := s.BackupFile(t.Context(), old)
+	err = errors.Join(err,
+		os.WriteFile(dir+"/credentials", []byte("admin:secret"), 0o600),
+		os.WriteFile(dir+"/empty-audit-log", nil, 0o600),
+		os.Symlink(dir+"/credentials", dir+"/link"),
+		os.Symlink(dir+"/missing", dir+"/dangling-link"),
+		os.Symlink(old, dir+"/link-to-backup"),
+		os.Symlink(dir, dir+"/linked-directory"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	lead := &term{store: s, log: zap.NewNop()}
+	for name, isAllowed := range map[string]bool{"old.tar.gz": true, "new.tar.gz": true, "credentials": false,
+		"empty-audit-log": false, "link": false, "dangling-link": false, "link-to-backup": false,
+		"linked-directory/credentials": false} {
+		isWritten, err := lead.backupAndRestore(t.Context(), store.RuntimeConfig{Backup: "file://" + dir + "/" + name})
+		if isWritten != isAllowed || (err == nil) != isAllowed {
+			t.Errorf("backup to %s = %v, %v; want it written = %v", name, isWritten, err, isAllowed)
+		}
+	}
+	_, err = lead.backupAndRestore(t.Context(), store.RuntimeConfig{Restore: "file://" + old, RestoreChecksum: "other"})
+	if err == nil || !strings.Contains(err.Error(), "differs from the backup") {
+		t.Errorf("restore of a replaced file = %v, want an error", err)
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"stadion/core/loop"
 	"stadion/core/machine"
 	"stadion/core/state"
-	"stadion/core/store"
 	"stadion/leader"
+	"stadion/marathonapi"
 	"stadion/marathonapi/metrics"
 )
 
@@ -138,18 +138,19 @@ func (c *currentTerm) Leading() bool { return c.term.Load() != nil }
 
 // Abdicate schedules this server's resignation after a short delay. If a backup or restore is requested, the request is
 // stored for the next leader to perform. Abdicate returns an error if the request would fail on this server.
-func (c *currentTerm) Abdicate(ctx context.Context, backup, restore string) error {
+func (c *currentTerm) Abdicate(ctx context.Context, a marathonapi.Abdication) error {
 	t := c.term.Load()
 	if t == nil {
 		return &core.Error{Kind: core.NotFound, Message: "There is no leader", Direct: true}
 	}
-	if backup != "" || restore != "" {
-		if err := checkBackupRequest(backup, restore); err != nil {
-			return core.NewValidationError("/", err.Error())
+	if a.Backup != "" || a.Restore != "" {
+		request, err := t.approveAbdication(ctx, a)
+		if err != nil {
+			return err
 		}
 		ctx, cancel := context.WithTimeout(ctx, abdicationTimeout)
 		defer cancel()
-		if err := t.store.PutRuntimeConfig(ctx, store.RuntimeConfig{Backup: backup, Restore: restore}); err != nil {
+		if err := t.store.PutRuntimeConfig(ctx, request); err != nil {
 			return fmt.Errorf("save the backup or restore request for the next leader: %w", err)
 		}
 	}

@@ -49,13 +49,13 @@ type rig struct {
 	decisions []types.AutoscaleDecided
 }
 
-func (r *rig) Now() core.Timestamp                               { return core.Timestamp(r.now.Load()) }
-func (*rig) After(d time.Duration) <-chan time.Time              { return time.After(d) }
-func (*rig) Commit(context.Context, uint64, []state.Write) error { return nil }
-func (*rig) Leader() (string, bool)                              { return "localhost:8080", true }
-func (*rig) Leading() bool                                       { return true }
-func (*rig) Changed() <-chan struct{}                            { return nil }
-func (*rig) Abdicate(context.Context, string, string) error      { return nil }
+func (r *rig) Now() core.Timestamp                                  { return core.Timestamp(r.now.Load()) }
+func (*rig) After(d time.Duration) <-chan time.Time                 { return time.After(d) }
+func (*rig) Commit(context.Context, uint64, []state.Write) error    { return nil }
+func (*rig) Leader() (string, bool)                                 { return "localhost:8080", true }
+func (*rig) Leading() bool                                          { return true }
+func (*rig) Changed() <-chan struct{}                               { return nil }
+func (*rig) Abdicate(context.Context, marathonapi.Abdication) error { return nil }
 
 // newRig creates testApp with the given policy and count, at a load that matches the count.
 func newRig(t *testing.T, policy string, instances int) *rig {
