@@ -16,7 +16,7 @@ Package offers/queue matches waiting instances with offers, and the machine stor
 
 Instance rows are the authoritative record of reservations (reservations.go). If an agent offers volumes that belong to
 no instance, the machine creates a row for them. Such orphaned volumes are destroyed only at an operator's request or
-after a retention period (volumes.go).
+after an optional retention period (volumes.go).
 
 A job (jobs.go) starts runs according to its schedule (jobs_clock.go). A run has an instance while it is waiting for an
 offer or has a task, and it is reconciled like a spec (runs.go). The run of a workflow creates further runs for its

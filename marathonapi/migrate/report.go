@@ -77,7 +77,7 @@ const (
 	Killed Outcome = "killed"
 	// Unmanaged means that a task keeps running but has no instance in Stadion, which reports it as an unknown task.
 	Unmanaged Outcome = "unmanaged"
-	// Orphaned means that a volume has no instance, and is kept for the retention period of orphaned volumes.
+	// Orphaned means that a volume has no instance, and is kept as an orphaned volume.
 	Orphaned Outcome = "orphaned"
 )
 

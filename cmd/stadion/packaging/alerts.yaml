@@ -97,7 +97,7 @@ groups:
         expr: marathon_stadion_volumes_orphaned_gauge > 0
         for: 1h
         annotations:
-          summary: "{{ $value }} persistent volumes are orphaned and will be destroyed after --orphaned_volume_retention. See GET /v2/volumes."
+          summary: "{{ $value }} persistent volumes are orphaned. Reuse or destroy them. See GET /v2/volumes."
           runbook: /docs/troubleshooting#stadionvolumesorphaned
       - alert: StadionLaunchesOverdue
         expr: marathon_instances_launch_overdue_gauge > 0
