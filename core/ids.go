@@ -113,6 +113,11 @@ func (i InstanceID) TaskID(container string, incarnation int) TaskID {
 	return TaskID(string(i) + "." + container + "." + strconv.Itoa(incarnation))
 }
 
+// IncarnationAt returns a number that is higher than the incarnation of every task launched before the given time. It
+// is for an instance whose latest launches are unknown, because a Mesos agent aborts if it gets the ID of a task that
+// has just terminated. The number counts milliseconds, so it grows faster than an instance can be relaunched.
+func IncarnationAt(now Timestamp) int { return int(now) }
+
 // NextTaskNumber returns the incarnation number for the task IDs of the instance's next launch. It returns 0 if those
 // IDs contain no incarnation.
 func (i *Instance) NextTaskNumber(v CompatVersion) int {

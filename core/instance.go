@@ -171,7 +171,7 @@ type Instance struct {
 	ActiveSince Timestamp // earliest StartedAt of its tasks
 	QueuedAt    Timestamp // when it last started waiting for an offer
 	Healthy     Health    // as reported by Mesos
-	Incarnation int       // number of the last launch; 0 before the first
+	Incarnation int       // no launch had a higher number; 0 before the first launch
 	Agent       *AgentInfo
 	Tasks       []Task
 	Reservation *Reservation

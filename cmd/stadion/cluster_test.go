@@ -55,7 +55,7 @@ func newCluster(t *testing.T, ttl, servers int, flags ...string) *cluster {
 
 func mini(t *testing.T) string {
 	t.Helper()
-	m, err := startMinimesos(minimesosOptions{agents: 2, dir: t.TempDir(),
+	m, err := startMinimesos(minimesosOptions{agents: 2, dir: t.TempDir(), abortsOnReusedTaskID: true,
 		resources: "cpus:100;mem:100000;disk:100000;ports:[31000-31999]", simulated: true, log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)

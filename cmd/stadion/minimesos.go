@@ -71,6 +71,7 @@ type minimesosOptions struct {
 	masters               int  // 0 means one master
 	httpExecutor          bool // --http_command_executor of the agents
 	simulation            string
+	abortsOnReusedTaskID  bool // see minimesos.Config
 	// For these durations, 0 selects the default. reregisterSpread is the period over which agents reregister after a
 	// master failover.
 	allocationInterval, pingTimeout, reregisterSpread time.Duration
@@ -97,7 +98,7 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 	}
 	sugar := o.log.Named("minimesos").Sugar()
 	cfg := minimesos.Config{Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(o.port)), Agents: agents, WorkDir: dir,
-		SecretsDir:         o.secretsDir,
+		SecretsDir: o.secretsDir, AbortsOnReusedTaskID: o.abortsOnReusedTaskID,
 		AllocationInterval: o.allocationInterval, AgentPingTimeout: o.pingTimeout,
 		AgentReregisterSpread: o.reregisterSpread, OfferTimeout: o.offerTimeout,
 		Masters: o.masters, HTTPCommandExecutor: o.httpExecutor, Helper: []string{self, shimCommand}, Log: sugar.Debugf}

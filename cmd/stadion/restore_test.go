@@ -110,6 +110,37 @@ func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
 	}
 }
 
+// A restore keeps a task that was relaunched since the backup, and it never launches a task ID again.
+func TestRestoreContinuesTasks(t *testing.T) { // behaviour 1.11
+	lead, _ := newCluster(t, 60, 1).leader()
+	file := filepath.Join(t.TempDir(), "backup.tar.gz")
+	used := lead.deploy("/web", 1)
+	lead.wantCommand("backup "+file, 0)
+	awaitNewTask := func() {
+		t.Helper()
+		var running []string
+		eventually(t, atMost, "another task runs", func() bool {
+			running = lead.tasks("/web")
+			return len(running) == 1 && running[0] != used[len(used)-1] && running[0] != used[0]
+		})
+		if slices.Contains(used, running[0]) {
+			t.Fatalf("launched %s again after %v", running[0], used)
+		}
+		used = append(used, running[0])
+	}
+	for range 2 {
+		lead.mustCall("DELETE", "/v2/apps/web/tasks", "")
+		awaitNewTask()
+		lead.wantCommand("restore --yes "+file, 0, "Restored the backup")
+		if got := lead.tasks("/web"); !slices.Equal(got, used[len(used)-1:]) {
+			t.Fatalf("tasks after the restore = %v, want the last of %v", got, used)
+		}
+	}
+	if !strings.HasSuffix(used[1], "._app.2") || strings.HasSuffix(used[2], "._app.3") {
+		t.Errorf("task IDs = %v, want Marathon's numbering before the restore and a higher number after it", used)
+	}
+}
+
 // backupWith returns a backup with a valid checksum that contains one key.
 func backupWith(t *testing.T, key string, value []byte) []byte {
 	t.Helper()

@@ -135,7 +135,7 @@ func (m *Machine) adoptLaunch(i *core.Instance, l *runningLaunch) bool {
 		adopted.Tasks = append(adopted.Tasks, core.Task{ID: t.ID, Container: container, Condition: core.Staging, StagedAt: m.now,
 			HostPorts: ports[container]})
 	}
-	adopted.Condition, adopted.Since, adopted.Incarnation = core.Staging, m.now, max(l.idParts.Incarnation, 1)
+	adopted.Condition, adopted.Since, adopted.Incarnation = core.Staging, m.now, max(l.idParts.Incarnation, i.Incarnation, 1)
 	adopted.Healthy, adopted.ActiveSince, adopted.KillReason = core.HealthUnknown, 0, ""
 	m.stopProbes(i)
 	m.st.PutHealth(i.ID, nil)

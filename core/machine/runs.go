@@ -138,7 +138,7 @@ func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
 	a := m.st.AppOfRun(i)
 	a.UnreachableStrategy = m.runSpec(i).UnreachableStrategy
 	if r, ok := m.st.LiveRun(i.Spec); ok && r.Element != nil && a.Env != nil {
-		task := i.ID.TaskID(core.AppContainer, r.Launches+1)
+		task := i.ID.TaskID(core.AppContainer, i.Incarnation+1)
 		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL,
 			task,
 			m.job(r.Job).At(r.Version).Workflow.Token(task))}

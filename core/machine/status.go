@@ -52,6 +52,7 @@ func (m *Machine) handleStatusUpdate(c *connection, u offers.StatusUpdate) {
 		if isAlive(cond) && !m.adoptFromStatus(c, i, name, u) && !m.leaveRunning(c, u) {
 			m.call(c, offers.Kill{TaskID: u.TaskID, AgentID: u.AgentID})
 		}
+		m.continueAfterTask(name)
 		return
 	}
 	m.updateTask(c, i, k, u, cond)

@@ -40,14 +40,20 @@ func (m *Machine) leaveRunning(c *connection, u offers.StatusUpdate) bool {
 	return true
 }
 
+// continueAfterTask ensures that the next launch of an instance has a higher number than a task that the engine has
+// reported. The stored number is too low after an etcd snapshot has been restored, for example.
+func (m *Machine) continueAfterTask(name core.TaskIDParts) {
+	if i, ok := m.st.Instance(name.Instance); ok && i.Incarnation < name.Incarnation {
+		i = i.Clone()
+		i.Incarnation = name.Incarnation
+		m.putInstance(i)
+	}
+}
+
 // recordUnknownTask stores and logs a task that keeps running without an instance.
 func (m *Machine) recordUnknownTask(id core.TaskID, agentID, host string) {
 	name, _ := core.ParseTaskID(id)
-	if i, ok := m.st.Instance(name.Instance); ok && i.Incarnation < name.Incarnation {
-		i = i.Clone()
-		i.Incarnation = name.Incarnation // the next launch must not reuse the task's ID
-		m.putInstance(i)
-	}
+	m.continueAfterTask(name)
 	old, recorded := m.st.UnknownTask(id)
 	if !recorded && m.st.UnknownTaskCount() >= maxUnknownTasks {
 		// There is no room for a record. Extend the adoption period, so that the task is not killed when the next

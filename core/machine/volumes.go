@@ -96,7 +96,7 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 	i := &core.Instance{ID: m.orphanID(r), Role: role, Goal: core.GoalStopped, Condition: core.Killed, Since: m.now,
 		Agent:       o.Agent,
 		Reservation: r, KillReason: "Orphaned",
-		Incarnation: int(m.now / minuteMs)} // higher than any earlier incarnation, so task IDs are not reused
+		Incarnation: core.IncarnationAt(m.now)}
 	i.Spec = i.ID.Spec()
 	spec, exists := m.st.Spec(i.Spec)
 	if exists {

@@ -76,8 +76,8 @@ func (v *View) RequirementsOfRun(i *core.Instance) *core.App {
 	return &core.App{ID: i.Spec}
 }
 
-// AppOfRun returns the complete definition that a run's instance is launched with. The caller may modify the Env of the
-// result. Env is nil if the run no longer exists.
+// AppOfRun returns the complete definition for the next launch of a run's instance. The caller may modify the Env of
+// the result. Env is nil if the run no longer exists.
 func (v *View) AppOfRun(i *core.Instance) *core.App {
 	a := v.RequirementsOfRun(i)
 	r, ok := v.LiveRun(i.Spec)
@@ -97,7 +97,7 @@ func (v *View) AppOfRun(i *core.Instance) *core.App {
 	set("STADION_SCHEDULED_AT", scheduledAt.String())
 	set("STADION_ATTEMPT", strconv.Itoa(r.Attempts+1))
 	if r.Job.Dialect() == core.Chronos {
-		set("mesos_task_id", string(i.ID.TaskID(core.AppContainer, r.Launches+1)))
+		set("mesos_task_id", string(i.ID.TaskID(core.AppContainer, i.Incarnation+1)))
 		set("CHRONOS_JOB_RUN_TIME", strconv.FormatInt(int64(scheduledAt), 10))
 		set("CHRONOS_JOB_RUN_ATTEMPT", strconv.Itoa(r.Attempts))
 	}

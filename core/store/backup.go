@@ -283,7 +283,8 @@ var errFound = errors.New("found")
 // atomic even if the process crashes. Call Load afterwards.
 //
 // If a current instance has volumes and is missing from the archive, Restore keeps those volumes (see keepVolumes). It
-// returns the number of volumes that it has kept.
+// returns the number of volumes that it has kept. It also adopts unchanged tasks and skips task numbers (see
+// state.ContinueAfterRestore).
 func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -301,7 +302,12 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}
-	pairs, volumes := keepVolumes(a.pairsToRestore(), current, core.NewTimestamp(time.Now()))
+	now := core.NewTimestamp(time.Now())
+	pairs, volumes := keepVolumes(a.pairsToRestore(), current, now)
+	pairs, err = continueAfterRestore(ctx, pairs, current, now)
+	if err != nil {
+		return 0, fmt.Errorf("restore: %w", err)
+	}
 	batch := &encodedBatch{}
 	for key := range current {
 		if _, stays := pairs[key]; !stays && key != keySeq && key != keyRedo && !strings.HasPrefix(key, dirRedo) {

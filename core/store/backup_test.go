@@ -36,6 +36,24 @@ func archive(t *testing.T, raw []byte) *Archive {
 	return a
 }
 
+// sameRestoredState checks that a restore has raised the incarnation of every instance and changed nothing else.
+func sameRestoredState(t *testing.T, got *state.State, want *state.View) {
+	t.Helper()
+	for old := range want.Instances() {
+		i, ok := got.Instance(old.ID)
+		if !ok {
+			continue
+		}
+		if i.Incarnation <= old.Incarnation {
+			t.Errorf("incarnation of %s = %d, want more than %d", i.ID, i.Incarnation, old.Incarnation)
+		}
+		i = i.Clone()
+		i.Incarnation = old.Incarnation
+		got.PutInstance(i)
+	}
+	sameState(t, &got.View, want)
+}
+
 // change modifies the state from fill so that some rows are unchanged, some are replaced and some are new.
 func change(st *state.State) {
 	st.PutSpec(app("/later", stamp+1))
@@ -75,7 +93,7 @@ func TestBackupAndRestore(t *testing.T) { // behaviour 1.11
 			fill(want)
 			want.Flush()
 			again := load(t, s)
-			sameState(t, &again.View, &want.View)
+			sameRestoredState(t, again, &want.View)
 			if s.Seq() <= 7 {
 				t.Errorf("batches count backwards: %d after 7", s.Seq())
 			}
@@ -102,7 +120,7 @@ func TestRestoreIntoEmptyStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		again := load(t, s)
-		sameState(t, &again.View, &st.View)
+		sameRestoredState(t, again, &st.View)
 	})
 }
 
@@ -144,7 +162,7 @@ func TestRestoreIsAtomic(t *testing.T) { // F1, R2
 				t.Fatalf("restored without an effect: %s", got)
 			}
 		} else {
-			sameState(t, &again.View, &then.View)
+			sameRestoredState(t, again, &then.View)
 		}
 		if t.Failed() {
 			t.Fatalf("the failure followed a crash before transaction %d", n)
@@ -200,7 +218,7 @@ func TestBackupInsideALargeBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	again := load(t, s)
-	sameState(t, &again.View, &st.View)
+	sameRestoredState(t, again, &st.View)
 }
 
 // A damaged backup is rejected before anything is changed.

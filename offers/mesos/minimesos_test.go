@@ -336,3 +336,27 @@ func TestManyTasksOnMinimesos(t *testing.T) {
 		t.Fatalf("call statistics = %+v, want 2 acknowledged updates per task and nothing dropped", s)
 	}
 }
+
+// Mesos 1.11.0 loses the agent, and with it the agent's other tasks, if a task ID is reused too soon.
+func TestReusedTaskIDAbortsAgent(t *testing.T) {
+	c := cluster(t, func(cfg *minimesos.Config) {
+		cfg.AbortsOnReusedTaskID = true
+		cfg.ExecutorExitDelay = time.Hour
+		cfg.AgentPingTimeout = time.Millisecond
+	})
+	l := newTestFramework(t, c.Addr(), "", nil)
+	l.launch(l.offer(), "reused", "bystander")
+	seek(l, func(e offers.Event) bool {
+		switch e := e.(type) {
+		case offers.ResourceOffers:
+			l.launch(e.Offers[0], "reused") // The master rejects the ID for as long as the first task exists.
+		case offers.StatusUpdate:
+			l.Send([]offers.Call{offers.Acknowledge{TaskID: e.TaskID, AgentID: e.AgentID, UUID: e.UUID}})
+			if e.TaskID == "reused" && e.State == core.TaskRunning {
+				l.Send([]offers.Call{offers.Kill{TaskID: e.TaskID}})
+			}
+			return e.TaskID == "bystander" && e.State == core.TaskUnreachable
+		}
+		return false
+	})
+}

@@ -48,6 +48,9 @@ type Config struct {
 	HTTPCommandExecutor bool
 	// Credentials maps principals to secrets. Nil means no authentication.
 	Credentials map[string]string
+	// AbortsOnReusedTaskID makes an agent go down if it gets the ID of a command task whose executor is still exiting, as
+	// in Mesos 1.11.0 and older (MESOS-9657). Otherwise, the agent drops the task, as later builds of Mesos do.
+	AbortsOnReusedTaskID bool
 	// TLS, if set, makes the masters and agents accept only TLS connections. See DefaultTLS.
 	TLS *tls.Config
 	// ForbiddenRoles lists the roles that no framework may subscribe with, as a register_frameworks ACL does.

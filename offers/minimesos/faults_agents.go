@@ -12,16 +12,21 @@ func (c *Cluster) DisconnectAgent(hostname string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	n := c.nodeByHost(hostname)
-	if n == nil || n.disconnected {
-		return n != nil
+	if n != nil {
+		n.disconnect()
+	}
+	return n != nil
+}
+
+// disconnect cuts the agent off from the master. The caller must hold the cluster's lock.
+func (n *node) disconnect() {
+	if n.disconnected {
+		return
 	}
 	n.disconnected = true
-	if c.master != nil {
-		if a := c.master.agents[n.id]; a != nil {
-			c.master.onAgentDisconnect(a)
-		}
+	if m := n.c.master; m != nil && m.agents[n.id] != nil {
+		m.onAgentDisconnect(m.agents[n.id])
 	}
-	return true
 }
 
 // ReconnectAgent reconnects a disconnected agent. It reports whether the agent exists.

@@ -141,6 +141,9 @@ func (n *node) launch(fw *mesos.FrameworkInfo, task *mesos.TaskInfo, uses resour
 	n.addTask(fw, key, &nodeTask{info: task, executor: task.Executor, resources: uses, role: role,
 		state: mesos.TASK_STAGING})
 	if n.exitingCommandExecutors[key] && task.Executor == nil {
+		if n.c.cfg.AbortsOnReusedTaskID {
+			n.c.timers.after(0, n.disconnect) // The master is still processing the launch.
+		}
 		n.rejectLaunch(key, "Cannot reuse an already existing executor for a command task")
 		return
 	}
@@ -215,7 +218,7 @@ func (n *node) emit(fid string, st *mesos.TaskStatus) {
 func (n *node) markExecutorExiting(key taskKey, ex *mesos.ExecutorInfo) {
 	exiting := n.exitingCommandExecutors
 	switch {
-	case n.c.cfg.Simulated != nil:
+	case n.c.cfg.Simulated != nil && !n.c.cfg.AbortsOnReusedTaskID:
 		return
 	case ex != nil && (ex.Type != mesos.ExecutorInfo_DEFAULT || n.hasLiveTasks(key.framework, ex.ExecutorID.Value)):
 		return

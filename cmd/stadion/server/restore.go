@@ -103,6 +103,8 @@ func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*maratho
 	if engine, n := instancesWithoutFrameworkID(st); n > 0 {
 		return nil, fmt.Errorf("the backup has %d instances on %s but no framework ID", n, engine)
 	}
+	// The plan of the restore must not count the tasks that will be adopted.
+	st.ContinueAfterRestore(&t.loop.Snapshot().View, core.NewTimestamp(time.Now()))
 	return &marathonapi.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &st.View,
 		UnreadableRows: len(inMemory.Quarantined())}, nil
 }

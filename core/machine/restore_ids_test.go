@@ -1,0 +1,137 @@
+package machine
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// loadRows returns the state that a leader would load from the rows.
+func (r *rig) loadRows(rows []state.Write) *state.State {
+	st := state.New()
+	for _, w := range rows {
+		if err := st.Load(w); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	st.FinishLoad()
+	return st
+}
+
+// continueFrom restores a backup over the given state and connects the new term to the master.
+func (r *rig) continueFrom(backup []state.Write, current *state.State) {
+	st := r.loadRows(backup)
+	st.ContinueAfterRestore(&current.View, r.now)
+	r.m = New(r.cfg, st)
+	r.crash()
+	r.m.confirmMaster(r.m.connections[0])
+}
+
+// relaunchTasks fails the tasks of an instance and returns the IDs of the tasks that replace them.
+func (r *rig) relaunchTasks(id core.InstanceID) (ids []core.TaskID) {
+	for _, t := range r.get(id).Tasks {
+		r.reportTask(t.ID, "TASK_FAILED")
+	}
+	r.wait(time.Minute)
+	for _, running := range r.launchAndRun(id.Spec(), "a") {
+		for _, t := range r.get(running).Tasks {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
+}
+
+// Behaviour 1.11: no task ID is repeated, even if the same backup is restored again and nothing else is known.
+func TestRestoreSkipsTaskNumbers(t *testing.T) {
+	r := newRig(t)
+	id := r.deployRunning(`{"id":"/web"}`)[0]
+	backup := r.m.st.DurableRows()
+	used := r.relaunchTasks(id)
+	if want := id.TaskID(core.AppContainer, 2); !slices.Equal(used, []core.TaskID{want}) {
+		t.Fatalf("an ordinary relaunch has the IDs %v, want %s", used, want)
+	}
+	for _, clockChange := range []core.Timestamp{0, 0, -60 * minuteMs} {
+		current := state.New()
+		if clockChange != 0 {
+			r.now += clockChange
+			r.force(`{"id":"/web","cmd":"changed"}`)
+			current = r.m.st
+		}
+		r.continueFrom(backup, current)
+		for range 2 {
+			launched := r.relaunchTasks(id)
+			if len(launched) != 1 || slices.Contains(used, launched[0]) {
+				t.Fatalf("launched %v after %v, want one new ID", launched, used)
+			}
+			used = append(used, launched...)
+		}
+	}
+}
+
+// Behaviour 1.11: after an etcd snapshot was restored, the numbers continue after those that the engine reports.
+func TestTaskNumbersContinueAfterReportedTask(t *testing.T) {
+	for _, reported := range []string{"TASK_RUNNING", "TASK_KILLED"} {
+		r := newRig(t)
+		id := r.deployRunning(`{"id":"/web"}`)[0]
+		r.reportTask(id.TaskID(core.AppContainer, 7), reported)
+		r.reportTask(id.TaskID(core.AppContainer, 4), reported)
+		r.reload()
+		r.subscribe()
+		if got, want := r.relaunchTasks(id), id.TaskID(core.AppContainer, 8); !slices.Equal(got, []core.TaskID{want}) {
+			t.Errorf("after %s: launched %v, want %s", reported, got, want)
+		}
+	}
+}
+
+// Behaviour 1.11: a restore keeps the tasks that run the restored configuration, up to the restored instance count.
+func TestRestoreAdoptsUnchangedTasks(t *testing.T) {
+	const web = `{"id":"/web","instances":2}`
+	scale := func(r *rig, count string) {
+		r.force(`{"id":"/web","instances":` + count + `}`)
+		for _, id := range r.ids("/web") {
+			if r.get(id).Goal != core.GoalRunning {
+				r.status(id, "TASK_KILLED")
+			}
+		}
+		r.launchAndRun("/web", "a")
+	}
+	for name, c := range map[string]struct {
+		change   func(*rig)
+		wantKept int
+	}{
+		"relaunched": {func(r *rig) { r.relaunchTasks(r.ids("/web")[0]) }, 2},
+		"replaced":   {func(r *rig) { scale(r, "0"); scale(r, "3") }, 2},
+		"changed": {func(r *rig) {
+			scale(r, "0")
+			r.force(`{"id":"/web","instances":2,"cmd":"changed"}`)
+			r.launchAndRun("/web", "a")
+		}, 0},
+		"other framework": {func(r *rig) {
+			r.relaunchTasks(r.ids("/web")[0])
+			r.m.st.SetFrameworkID(core.Mesos, "other")
+		}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			r.deployRunning(web)
+			backup := r.m.st.DurableRows()
+			c.change(r)
+			current := r.m.st
+			r.continueFrom(backup, current)
+			kept := 0
+			for i := range current.Instances() {
+				b := r.reportTask(i.Tasks[0].ID, "TASK_RUNNING")
+				b.add(r.wait(time.Minute))
+				if !slices.Contains(kills(b), i.Tasks[0].ID) && r.m.hasTask(i.ID, i.Tasks[0].ID) && r.get(i.ID).Goal == core.GoalRunning {
+					kept++
+				}
+			}
+			if kept != c.wantKept || len(r.ids("/web")) != 2 {
+				t.Errorf("kept %d tasks and has the instances %v, want %d tasks and 2 instances", kept, r.ids("/web"), c.wantKept)
+			}
+		})
+	}
+}
