@@ -126,6 +126,12 @@ func (v Volume) CreatedAt() Timestamp {
 // Resources is a quantity of each kind of resource. Memory and disk are in MiB.
 type Resources struct{ CPUs, Mem, Disk, GPUs float64 }
 
+// QuotaLimit is the limit of a role's quota for one resource. Memory and disk are in MiB.
+type QuotaLimit struct {
+	Resource        string  // cpus, mem, disk or gpus
+	Limit, Consumed float64 // Consumed includes reservations and the tasks of other frameworks
+}
+
 // Field returns a pointer to the field for a Mesos resource name (cpus, mem, disk or gpus), or nil for any other name.
 func (a *Resources) Field(name string) *float64 {
 	return map[string]*float64{"cpus": &a.CPUs, "mem": &a.Mem, "disk": &a.Disk, "gpus": &a.GPUs}[name]

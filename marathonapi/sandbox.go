@@ -13,6 +13,7 @@ import (
 	"stadion/core/fair"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/offers"
 	"stadion/offers/inspect"
 )
 
@@ -49,6 +50,7 @@ type sandbox struct {
 	inspect.Task
 	instance core.InstanceID
 	spec     core.PathID
+	version  core.Timestamp // of the app or pod; zero for a run
 	agent    core.AgentInfo
 	engine   inspect.Engine
 }
@@ -92,6 +94,9 @@ func (r *request) findSandbox() (sandbox, error) {
 		name, _ := core.ParseTaskID(task)
 		if container == name.Container || container == "" && (id == string(task) || id == string(box.instance)) {
 			box.ID, box.AgentID = task, box.agent.ID
+			if spec, ok := r.snap.SpecAt(box.spec, box.version); ok {
+				box.SharedVolumes = offers.SharedVolumes(spec, name.Container)
+			}
 			return box, nil
 		}
 		names = append(names, name.Container)
@@ -126,13 +131,13 @@ func findLaunch(snap *state.Snapshot, id string) (box sandbox, tasks []core.Task
 			}
 		}
 		if isInstanceID && len(tasks) > 0 || slices.Contains(tasks, core.TaskID(id)) {
-			return sandbox{instance: i.ID, spec: i.Spec, agent: *i.Agent}, tasks
+			return sandbox{instance: i.ID, spec: i.Spec, version: i.Version, agent: *i.Agent}, tasks
 		}
 	}
 	for _, terminated := range snap.EndedInstances(instance.Spec()) {
 		if terminated.ID == instance && (isInstanceID || slices.Contains(terminated.Tasks, core.TaskID(id))) {
 			agent := core.AgentInfo{Engine: terminated.Engine, ID: terminated.AgentID, Host: terminated.Host}
-			return sandbox{instance: terminated.ID, spec: terminated.Spec, agent: agent}, terminated.Tasks
+			return sandbox{instance: terminated.ID, spec: terminated.Spec, version: terminated.Version, agent: agent}, terminated.Tasks
 		}
 	}
 	return box, nil

@@ -193,9 +193,13 @@ type RoleRejected struct {
 	Message string
 }
 
+// Quotas reports the quota limits of all roles that have any, by role. It replaces the previous report.
+type Quotas map[string][]core.QuotaLimit
+
 // PoliciesChanged reports that Config.PolicyOf may return different results from now on.
 type PoliciesChanged struct{}
 
+func (Quotas) event()          {}
 func (PoliciesChanged) event() {}
 func (Subscribed) event()      {}
 func (Disconnected) event()    {}

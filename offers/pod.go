@@ -1,6 +1,7 @@
 package offers
 
 import (
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -185,11 +186,35 @@ func (l *podLaunch) volumes(ctr *core.PodContainer) []VolumeInfo {
 		case v.Persistent != nil:
 			info.SandboxParent = v.Name
 		default:
-			info.SandboxParent = "volumes/" + v.Name
+			info.SandboxParent = ephemeralVolumesDir + v.Name
 		}
 		out = append(out, info)
 	}
 	return out
+}
+
+// ephemeralVolumesDir is the directory in the executor's sandbox that holds the ephemeral volumes of a pod.
+const ephemeralVolumesDir = "volumes/"
+
+// SharedVolumes returns the directory in the executor's sandbox for each ephemeral volume that a container of a pod
+// mounts in its own sandbox. The keys are the mount paths with a leading slash. The result is nil for an app.
+func SharedVolumes(spec core.RunSpec, container string) map[string]string {
+	pod, isPod := spec.(*core.Pod)
+	if !isPod {
+		return nil
+	}
+	dirs := map[string]string{}
+	for n := range pod.Containers {
+		if pod.Containers[n].Name != container {
+			continue
+		}
+		for _, v := range (&podLaunch{pod: pod}).volumes(&pod.Containers[n]) {
+			if path.Dir(v.SandboxParent)+"/" == ephemeralVolumesDir && !path.IsAbs(v.ContainerPath) {
+				dirs[path.Join("/", v.ContainerPath)] = v.SandboxParent
+			}
+		}
+	}
+	return dirs
 }
 
 // env returns the environment of a container. As in Marathon, generated variables override the user's variables. For

@@ -138,18 +138,25 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return s.diagnoseTarget()
 	case reason == "role":
 		return withReasonText(s.newAdvice("Edit role", core.AdviceEdit, "role"))
-	case reason == "definition", reason == "secret":
+	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
 	case reason == "resources" && s.Daemon != nil:
 		return s.diagnoseFullAgents()
 	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
 	case reason == "resources":
-		return s.diagnosePlacement()
+		return s.withDrainNote(s.diagnosePlacement())
 	case reason == "offers" && s.Status == core.StatusDeploying && s.Daemon == nil:
 		return core.Diagnosis{Sentence: "Looking for agents to run " + format.Count(s.Waiting, "instance") + "."}
 	case reason == "offers":
-		return withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent})
+		return s.withDrainNote(withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent}))
+	case reason == "agent" && s.agentAbsent && wasDrained(s.firstWaiting):
+		return core.Diagnosis{
+			Sentence: fmt.Sprintf("Its volumes are on agent %s, which was drained %s ago.", s.ReservedOn,
+				s.elapsedSince(s.firstWaiting.QueuedAt)),
+			Outlook: "It will start automatically when that agent is back in service.",
+			Advice:  []core.Advice{{Label: "Show " + s.ReservedOn, Verb: core.AdviceShowAgent, Target: s.ReservedOn}},
+		}
 	case reason == "agent" && s.agentAbsent:
 		return core.Diagnosis{
 			Sentence: fmt.Sprintf("Its volumes are on agent %s, which has sent no offers for %s.", s.ReservedOn,

@@ -53,6 +53,8 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "was stopped" + after
 	case e.Reason == reasonOutOfMemory:
 		return "was killed for using too much memory" + after + container
+	case isSuspectedOutOfMemory(e):
+		return "was killed with exit code 137" + after + ", probably for using too much memory"
 	case code != nil:
 		return "exited with code " + code[1] + after + container
 	case signal != nil:
@@ -62,6 +64,12 @@ func DescribeTermination(e *core.EndedInstance) string {
 			cmp.Or(cleanEngineMessage(e.Message), e.KillReason, e.Condition.String())
 	}
 	return "terminated" + after + container + ": " + cmp.Or(cleanEngineMessage(e.Message), e.Condition.String())
+}
+
+// isSuspectedOutOfMemory reports whether a task of Mesos's Docker containerizer has failed by SIGKILL. That
+// containerizer does not report that a task has exceeded its memory limit, which is the usual cause.
+func isSuspectedOutOfMemory(e *core.EndedInstance) bool {
+	return e.Engine == core.Mesos && e.Condition == core.Failed && e.Message == "Container exited with status 137"
 }
 
 // containerSuffix returns a suffix that names the failed container of a pod. It returns "" unless the pod has several
@@ -98,8 +106,12 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 			cleanEngineMessage(pulledImagePattern.ReplaceAllString(failure.Message, "")))
 		a.Task, a.Advice = "", append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdvice()...)
 	}
-	if app, ok := spec.(*core.App); ok && failure.Reason == reasonOutOfMemory {
-		text = s.describeTask(i) + " was killed for exceeding its memory limit of " + format.Size(float64(app.Mem))
+	if app, ok := spec.(*core.App); ok && (failure.Reason == reasonOutOfMemory || isSuspectedOutOfMemory(failure)) {
+		cause := " was killed for"
+		if failure.Reason != reasonOutOfMemory {
+			cause = " was killed with exit code 137, probably for"
+		}
+		text = s.describeTask(i) + cause + " exceeding its memory limit of " + format.Size(float64(app.Mem))
 		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdvice()...)
 	}
 	a.Sentence = format.Sentence(text)

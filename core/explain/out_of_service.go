@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"stadion/core"
 	"stadion/core/format"
 	"stadion/offers"
 )
@@ -13,6 +14,21 @@ const (
 	changeEndDrain       = "stop draining the agent"
 	changeEndMaintenance = "take the agent out of maintenance"
 )
+
+// wasDrained reports whether the last launch of an instance was stopped by a drain in the engine, such as DRAIN_AGENT.
+// Such an agent sends no offers, so the status of the task is the only sign of the drain.
+func wasDrained(i *core.Instance) bool {
+	return i != nil && i.Agent != nil &&
+		slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.Status != nil && t.Status.Reason == "AGENT_DRAINING" })
+}
+
+// withDrainNote adds to a diagnosis that a drain is the reason why the first waiting instance needs another agent.
+func (s *situation) withDrainNote(d core.Diagnosis) core.Diagnosis {
+	if wasDrained(s.firstWaiting) {
+		d.Sentence += fmt.Sprintf(" It ran on agent %s until that agent was drained.", s.firstWaiting.Agent.Host)
+	}
+	return d
+}
 
 // ignoringOutages returns a copy of cfg with which drains and maintenance windows reject no offer.
 func ignoringOutages(cfg *offers.Config) *offers.Config {

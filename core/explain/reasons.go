@@ -11,6 +11,7 @@ import (
 	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/offers"
 )
 
 // WaitingFor names the reason why a spec is waiting. It appears in GET /v2/apps/{id}/explain, in the stall reports of
@@ -44,6 +45,7 @@ func waitReasons() []waitReason {
 		{"reservation", (*situation).notReserved},
 		{"reservation", (*situation).volumesGone},
 		{"definition", (*situation).invalidDefinition},
+		{"quota", (*situation).quotaExhausted},
 		{"offers", (*situation).noOffers},
 		{"resources", (*situation).noMatchingAgent},
 		{"reconciliation", (*situation).unknownToMaster},
@@ -169,6 +171,24 @@ func (s *situation) paused() string {
 	return fmt.Sprintf("deployment %s is paused; resume it with POST /v2/deployments/%[1]s/resume", s.deployment.ID)
 }
 
+// quotaExhausted reports that the rest of the role's quota is too small for one more instance. An instance with a
+// reservation is not affected, because its resources already count as consumed.
+func (s *situation) quotaExhausted() string {
+	if s.firstWaiting == nil || s.firstWaiting.Reservation != nil || s.launchSpec == nil || !s.canRunOn(core.Mesos) {
+		return ""
+	}
+	const precision = 0.0005 // Mesos rounds amounts to three decimal places.
+	requested := core.RequestedResources(s.launchSpec)
+	for _, q := range s.view.Connection(core.Mesos).Quotas[s.Role] {
+		if needed := *requested.Field(q.Resource); needed > 0 && q.Consumed+needed > q.Limit+precision {
+			return fmt.Sprintf("the Mesos quota of role %s limits %s to %s, of which %s is in use, and an instance needs %s; "+
+				"raise the quota or use fewer resources in this role, because more agents would not help", s.Role, q.Resource,
+				offers.FormatScalar(q.Limit), offers.FormatScalar(q.Consumed), offers.FormatScalar(needed))
+		}
+	}
+	return ""
+}
+
 func (s *situation) roleRejected() string {
 	if s.firstWaiting == nil && s.Daemon == nil || s.RoleRejection == "" {
 		return ""
@@ -224,6 +244,9 @@ func (s *situation) avoidingAgent() string {
 func (s *situation) volumeAgentAbsent() string {
 	if s.firstWaiting == nil || !s.agentAbsent {
 		return ""
+	}
+	if wasDrained(s.firstWaiting) {
+		return fmt.Sprintf("agent %s holds its volumes but was drained; put the agent back into service", s.ReservedOn)
 	}
 	return fmt.Sprintf("agent %s holds its volumes but is sending no offers; restore the agent, "+
 		"or abandon the volumes with %s", s.ReservedOn, s.firstWaiting.WipeRequest())

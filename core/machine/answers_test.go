@@ -75,6 +75,14 @@ func TestDiagnoses(t *testing.T) {
 			r.put(`{"id":"/web","mem":512}`)
 			r.failOnce(reason("CONTAINER_LIMITATION_MEMORY"))
 		}, "The task was killed for exceeding its memory limit of 512 MiB. [Set memory to 1 GiB]"},
+		{"memory of a Docker container", func(r *rig) {
+			r.put(`{"id":"/web","mem":64,"container":{"type":"DOCKER","docker":{"image":"shop/web:9"}}}`)
+			r.failOnce(message("Container exited with status 137"))
+		}, "was killed with exit code 137, probably for exceeding its memory limit of 64 MiB. [Set memory to 128 MiB]"},
+		{"drained agent", func(r *rig) {
+			r.status(r.deployRunning(`{"id":"/web","constraints":[["hostname","IS","a"]]}`)[0], "TASK_KILLED", reason("AGENT_DRAINING"))
+			r.offer("b")
+		}, "It ran on agent a until that agent was drained."},
 		{"image", func(r *rig) {
 			r.put(`{"id":"/web","container":{"type":"DOCKER","docker":{"image":"shop/web:9"}}}`)
 			r.offer("a")

@@ -79,6 +79,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 	case offers.RoleRejected:
 		m.suspendRejectedRoles(c, e.Roles, e.Message)
 		m.log(true, "", "the master rejected roles %v: %s", e.Roles, e.Message)
+	case offers.Quotas:
+		m.st.SetQuotas(c.engine, e)
 	case offers.PoliciesChanged:
 		m.queue.RebuildAllNeeds()
 	case offers.Failure, offers.FatalError:

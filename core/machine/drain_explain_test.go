@@ -63,3 +63,17 @@ func TestDiagnosisNamesAgentsOutOfService(t *testing.T) {
 		})
 	}
 }
+
+// An agent that was drained in Mesos sends no offers, but its volumes are intact and must not be wiped.
+func TestExplainVolumesOnAgentDrainedInMesos(t *testing.T) {
+	r := newRig(t)
+	r.status(r.resident(db), "TASK_KILLED", reason("AGENT_DRAINING"))
+	r.crash()
+	r.m.confirmMaster(r.m.connections[0])
+	r.wait(20 * time.Second)
+	e := r.explain("/db")
+	if !strings.Contains(e.Diagnosis.Sentence, "agent a, which was drained") || strings.Contains(e.Text, "wipe") ||
+		len(e.Diagnosis.Advice) != 1 || e.Diagnosis.Advice[0].Label != "Show a" {
+		t.Errorf("text = %q, diagnosis = %+v, want the drain and no advice to wipe", e.Text, e.Diagnosis)
+	}
+}

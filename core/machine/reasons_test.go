@@ -40,6 +40,15 @@ var inConnection = []situationCase{
 		r.put(`{"id":"/web","role":"dev"}`)
 		r.do(EngineEvent{Event: offers.RoleRejected{Roles: []string{"dev"}, Message: "not yours"}})
 	}, "role", "rejects role dev: not yours"},
+	{"exhausted quota", func(r *rig) {
+		r.put(`{"id":"/web","role":"team","cpus":1}`)
+		r.do(EngineEvent{Event: offers.Quotas{"team": {{Resource: "cpus", Limit: 2.5, Consumed: 2}}}})
+	}, "quota", "quota of role team limits cpus to 2.5, of which 2"},
+	{"sufficient quota", func(r *rig) {
+		r.put(`{"id":"/web","role":"team","cpus":0.1}`)
+		r.do(EngineEvent{Event: offers.Quotas{"team": {{Resource: "cpus", Limit: 0.3, Consumed: 0.2}, {Resource: "gpus", Consumed: 1}},
+			"other": {{Resource: "cpus"}}}})
+	}, "offers", "no offers have been received"},
 }
 
 var inDeployments = []situationCase{

@@ -191,7 +191,8 @@ type Connection struct {
 	Connected     bool
 	MasterURL     string
 	HomeRegion    string
-	rejectedRoles map[string]string // error message by rejected role; replaced, never modified
+	Quotas        map[string][]core.QuotaLimit // by role; replaced, never modified
+	rejectedRoles map[string]string            // error message by rejected role; replaced, never modified
 }
 
 // Gauges holds the machine's values for gauge metrics.

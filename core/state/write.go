@@ -290,6 +290,11 @@ func (s *State) SetConnection(e core.Engine, connected bool, masterURL, homeRegi
 	c.Connected, c.MasterURL, c.HomeRegion = connected, masterURL, homeRegion
 }
 
+// SetQuotas records the quota limits of an engine by role. The value is volatile.
+func (s *State) SetQuotas(e core.Engine, quotas map[string][]core.QuotaLimit) {
+	s.mutableConnection(e).Quotas = quotas
+}
+
 // SetRoleRejection records why an engine rejected a role. An empty reason deletes the entry. The value is volatile.
 func (s *State) SetRoleRejection(e core.Engine, role, reason string) {
 	if _, rejected := s.Connection(e).rejectedRoles[role]; reason == "" && !rejected {

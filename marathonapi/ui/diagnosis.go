@@ -38,7 +38,7 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diag
 		return panel
 	}
 	if panel.Cause = cause; a.Task != "" {
-		panel.Lines = p.readLog(client.TaskRef{ID: string(a.Task)}, "", diagnosisLogLines, "")
+		panel.Lines = p.readExcerpt(client.TaskRef{ID: string(a.Task)}, diagnosisLogLines)
 	}
 	for _, advice := range a.Advice {
 		if b, mutates := p.adviceButton(advice); !mutates || p.May("update", id) {

@@ -56,7 +56,7 @@ func (p *page) serveInstanceTab(i *instancePage) error {
 		i.Dir = dir
 	case "shell":
 	default:
-		i.Tab, i.Lines = "", p.readLog(i.Ref, "", 2*diagnosisLogLines, "")
+		i.Tab, i.Lines = "", p.readExcerpt(i.Ref, 2*diagnosisLogLines)
 		if i.Status != core.StatusEnded {
 			i.UsagePanel = p.loadUsage(i.Spec, i.ID)
 		}

@@ -41,7 +41,7 @@ func (p *page) serveJobs(rest string) error {
 		ended := slices.IndexFunc(j.Runs, func(r types.Run) bool { return r.EndedAt != 0 })
 		if ended >= 0 && j.LastResult == core.StateFailed && p.offset() == 0 {
 			if j.Run = j.Runs[ended]; len(j.Run.Tasks) > 0 {
-				j.Lines = p.readLog(client.TaskRef{ID: lastTaskID(j.Run.Tasks)}, "", diagnosisLogLines, "")
+				j.Lines = p.readExcerpt(client.TaskRef{ID: lastTaskID(j.Run.Tasks)}, diagnosisLogLines)
 			}
 		}
 		return p.render("job", j.Name, j)

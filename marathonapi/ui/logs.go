@@ -62,6 +62,19 @@ func (p *page) readLog(task client.TaskRef, stream string, lines int, search str
 	return e
 }
 
+// readExcerpt reads the last lines of both streams for a diagnosis. It omits the informational lines of Mesos.
+func (p *page) readExcerpt(task client.TaskRef, lines int) *logExcerpt {
+	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
+	defer cancel()
+	text, err := p.api.LogExcerpt(ctx, task, lines)
+	e := newLogExcerpt(text, 2*lines, "")
+	e.Task = task.ID
+	if err != nil {
+		e.Problem = format.Sentence("cannot read the log: " + err.Error())
+	}
+	return e
+}
+
 func newLogExcerpt(text string, limit int, search string) *logExcerpt {
 	e, budget := &logExcerpt{}, limit*bytesPerLine+maxLineLength
 	for _, l := range slices.Backward(slices.Collect(strings.Lines(strings.ToValidUTF8(text, "�")))) {

@@ -61,6 +61,9 @@ type Service struct {
 type Task struct {
 	ID      core.TaskID
 	AgentID string
+	// SharedVolumes maps the sandbox paths of a pod's ephemeral volumes to their directories in the sandbox of the
+	// pod's executor. Only Mesos needs it.
+	SharedVolumes map[string]string
 }
 
 // Agent is an engine's view of an agent.

@@ -24,8 +24,20 @@ const (
 
 // sandbox is the directory of a task on its agent.
 type sandbox struct {
-	agent endpoint
-	dir   string
+	agent         endpoint
+	dir           string
+	sharedVolumes map[string]string // see inspect.Task
+}
+
+// agentPath returns the path under which the agent serves a file of the sandbox. A pod's shared volumes are mounted or
+// linked into the sandbox, and the agent follows neither, so their files are read from the executor's sandbox.
+func (s sandbox) agentPath(file string) string {
+	for dir := file; path.Dir(dir) != dir; dir = path.Dir(dir) {
+		if volume, isShared := s.sharedVolumes[dir]; isShared {
+			return path.Join(s.dir, "../..", volume, file[len(dir):])
+		}
+	}
+	return path.Join(s.dir, file)
 }
 
 // findSandbox locates the sandbox of a task. It uses the virtual path of the executor's latest run, which stays valid
@@ -39,6 +51,7 @@ func (d *Driver) findSandbox(ctx context.Context, t inspect.Task) (s sandbox, er
 	if s.agent, err = m.agentEndpoint(ctx, t.AgentID); err != nil {
 		return s, err
 	}
+	s.sharedVolumes = t.SharedVolumes
 	executors, isGroup := offers.ExecutorIDs(t.ID)
 	for _, id := range executors {
 		if s.dir = path.Join("/frameworks", framework, "executors", id, "runs/latest"); isGroup {
@@ -60,7 +73,7 @@ func (d *Driver) findSandbox(ctx context.Context, t inspect.Task) (s sandbox, er
 func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([]byte, int64, error) {
 	var resp agent.Response
 	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: &agent.Call_ReadFile{
-		Path: path.Join(s.dir, file), Offset: uint64(offset), Length: new(uint64(length))}}, &resp)
+		Path: s.agentPath(file), Offset: uint64(offset), Length: new(uint64(length))}}, &resp)
 	return resp.ReadFile.GetData(), int64(resp.ReadFile.GetSize_()), err
 }
 
@@ -186,7 +199,7 @@ func (d *Driver) Files(ctx context.Context, t inspect.Task, dir string) ([]core.
 	}
 	var resp agent.Response
 	err = s.agent.call(ctx, &agent.Call{Type: agent.Call_LIST_FILES,
-		ListFiles: &agent.Call_ListFiles{Path: path.Join(s.dir, dir)}}, &resp)
+		ListFiles: &agent.Call_ListFiles{Path: s.agentPath(dir)}}, &resp)
 	var out []core.File
 	for _, f := range resp.ListFiles.GetFileInfos() {
 		out = append(out, core.File{Name: path.Base(f.Path), Dir: f.GetMode()&syscall.S_IFMT == syscall.S_IFDIR,

@@ -39,15 +39,11 @@ func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, logExcerptTimeout)
 	defer cancel()
-	log, err := c.api.Logs(ctx, client.TaskRef{ID: string(task)}, client.LogOptions{Tail: logExcerptLines})
-	if err != nil {
-		return nil
+	// Ignore errors, because a partial excerpt is still useful.
+	excerpt, _ := c.api.LogExcerpt(ctx, client.TaskRef{ID: string(task)}, logExcerptLines)
+	for line := range strings.Lines(excerpt) {
+		lines = append(lines, "  | "+format.Truncate(redact.String(strings.TrimRight(line, "\r\n")), logExcerptWidth))
 	}
-	defer log.Close()
-	_ = forEachLine(log, func(line []byte) error { // Ignore errors, because a partial excerpt is still useful.
-		lines = append(lines, "  | "+format.Truncate(redact.String(string(line)), logExcerptWidth))
-		return nil
-	})
 	return lines
 }
 

@@ -21,6 +21,9 @@ import (
 // definition could exhaust the leader's memory.
 const maxLaunchSecretBytes = 2 << 20
 
+// maxVariableBytes is Linux's limit for one environment variable, including its name, the equals sign and a null byte.
+const maxVariableBytes = 128 << 10
+
 // Secrets holds the settings for reading secrets. Machine.Offers.Secrets decides which secrets a definition may use.
 type Secrets struct {
 	Dir     string         // directory of the file provider; empty disables it
@@ -174,16 +177,20 @@ func (c secretCaller) addValues(op *offers.Operation) *offers.StatusUpdate {
 }
 
 // checkSecretValues returns an error message if the values of a launch's secrets are too large in total, or if a
-// variable would contain a null byte. Otherwise, it returns "".
+// variable would be too large or contain a null byte. Otherwise, it returns "".
 func checkSecretValues(spec core.RunSpec, values offers.SecretValues) (problem string) {
 	size := 0
 	for _, container := range offers.SecretsByContainer(spec) {
 		for _, m := range container.Mounts {
 			size += len(values[m.Secret])
 		}
-		for _, name := range container.Variables {
+		for variable, name := range container.Variables {
 			if size += len(values[name]); size > maxLaunchSecretBytes {
 				break
+			}
+			if len(variable)+len(values[name])+len("=\x00") > maxVariableBytes {
+				return fmt.Sprintf("The secret %s is too large for the variable %s, which Linux limits to %d KiB; use a secret volume",
+					name, variable, maxVariableBytes>>10)
 			}
 			// Reject null bytes here. A container runtime would also reject them, but its error message might reveal
 			// the secret.

@@ -111,12 +111,17 @@ func TestRotation(t *testing.T) {
 
 // G-13: every variable and volume is a copy of its value in the launch, so each of them counts against the limit.
 func TestSizeOfSecretsInLaunchIsLimited(t *testing.T) {
-	value := bytes.Repeat([]byte("x"), 256<<10)
+	var value []byte
 	caller := secretCaller{policy: filePolicy, value: func(offers.SecretSource) ([]byte, bool) { return value, true }}
 	for _, c := range []struct {
-		variables, volumes int
-		isAllowed          bool
-	}{{4, 4, true}, {9, 0, false}, {0, 9, false}, {5, 4, false}} {
+		size, variables, volumes int
+		isAllowed                bool
+	}{
+		{64 << 10, 16, 16, true}, {64 << 10, 33, 0, false}, {64 << 10, 0, 33, false}, {64 << 10, 17, 16, false},
+		// Linux limits each variable, together with its name V0, the equals sign and a null byte.
+		{128<<10 - 4, 1, 0, true}, {128<<10 - 3, 1, 0, false}, {256 << 10, 0, 1, true},
+	} {
+		value = bytes.Repeat([]byte("x"), c.size)
 		app := appWithSecret("large")
 		app.Env, app.Container = make(map[string]core.EnvValue), &core.Container{}
 		for n := range c.variables {
@@ -124,8 +129,7 @@ func TestSizeOfSecretsInLaunchIsLimited(t *testing.T) {
 		}
 		app.Container.Volumes = slices.Repeat([]core.AppVolume{{Secret: new("pw")}}, c.volumes)
 		if got := caller.addValues(&offers.Operation{Spec: app}); (got == nil) != c.isAllowed {
-			t.Errorf("addValues() with %d variables and %d volumes = %+v, want allowed = %t", c.variables, c.volumes, got,
-				c.isAllowed)
+			t.Errorf("addValues() with %+v = %+v", c, got)
 		}
 	}
 }

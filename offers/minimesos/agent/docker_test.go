@@ -209,8 +209,8 @@ func TestDockerStartErrors(t *testing.T) {
 	}
 }
 
-// A container that exceeds its memory limit is killed, and the status gives that reason. A Docker container may survive
-// the kernel killing one of its processes, but a Mesos container does not.
+// A container that exceeds its memory limit is killed, and the status of a Mesos container gives that reason. A Docker
+// container may survive the kernel killing one of its processes, but a Mesos container does not.
 func TestDockerMemoryLimit(t *testing.T) {
 	withDocker(t)
 	b := newRig(t, Config{})
@@ -218,7 +218,11 @@ func TestDockerMemoryLimit(t *testing.T) {
 	survivor.Resources = []mesos.Resource{scalar("mem", 32)}
 	b.agent.Launch(killingFramework(), survivor)
 	defer b.awaitTerminal("survivor", starting, running, "FAILED executor 'Container exited with status 3'")
-	for _, task := range []mesos.TaskInfo{dockerTask("d", "tail /dev/zero"), imageTask("m", "tail /dev/zero"),
+	killed := dockerTask("d", "tail /dev/zero")
+	killed.Resources = []mesos.Resource{scalar("mem", 32)}
+	b.agent.Launch(killingFramework(), killed)
+	b.awaitTerminal("d", starting, running, "FAILED executor 'Container exited with status 137'")
+	for _, task := range []mesos.TaskInfo{imageTask("m", "tail /dev/zero"),
 		imageTask("child", "tail /dev/zero; sleep 1000")} {
 		task.Resources = []mesos.Resource{scalar("mem", 32)}
 		b.agent.Launch(killingFramework(), task)

@@ -361,7 +361,7 @@ func (t *task) reportExit(rec exitRecord) {
 	case rec.NotStarted != "" && t.activeKill == nil:
 		t.reportTerminal(launchFailed(rec.NotStarted))
 		return
-	case rec.OutOfMemory && t.activeKill == nil:
+	case rec.OutOfMemory && t.activeKill == nil && !wantsDocker(t.info.Container): // The Docker executor reports only the exit code.
 		t.reportTerminal(t.memoryLimitStatus(p))
 		return
 	case t.activeKill != nil && t.activeKill.Cause == causeCompletion:

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/offers"
+)
+
+// quotaInterval is the interval at which the quotas are read while instances are waiting.
+const quotaInterval = 5 * time.Second
+
+// quotaReader is implemented by a Driver whose engine limits the resources of roles.
+type quotaReader interface {
+	Quotas(context.Context) (offers.Quotas, error)
+}
+
+// watchQuotas reports the quotas of Mesos to the state machine until ctx is canceled. Mesos cuts an offer down to the
+// rest of a quota, so the offers alone cannot distinguish an exhausted quota from full agents.
+func (t *term) watchQuotas(ctx context.Context) {
+	reader, hasQuotas := t.drivers[core.Mesos].(quotaReader)
+	if !hasQuotas {
+		return
+	}
+	ticker := time.NewTicker(quotaInterval)
+	defer ticker.Stop()
+	var reported offers.Quotas
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		var quotas offers.Quotas
+		if t.loop.Snapshot().WaitingCount() > 0 {
+			var err error
+			quotas, err = reader.Quotas(ctx)
+			if err != nil {
+				t.log.Debug("cannot read the quotas of Mesos", zap.Error(err))
+			}
+		}
+		if !maps.EqualFunc(quotas, reported, slices.Equal) {
+			t.loop.Post(machine.EngineEvent{Engine: core.Mesos, Event: quotas})
+			reported = quotas
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package client
+
+import (
+	"context"
+	"io"
+	"regexp"
+	"strings"
+)
+
+const (
+	maxExcerptBytes = 16 << 20
+	// maxExcerptReads limits the attempts to get past Mesos's lines, which it writes before and after a task's output.
+	maxExcerptReads = 3
+)
+
+// mesosLinePattern matches the informational lines that Mesos writes to a task's log. It does not match warnings and
+// errors, which may explain a failure.
+var mesosLinePattern = regexp.MustCompile(`^(?:I(?:\d{4}){1,2} [\d:.]+ +\d+ ` +
+	`(?:exec|executor|default_executor|process|fetcher|checker_process|health_checker)\.cpp:\d+\] |Marked '/' as rslave)`)
+
+// LogExcerpt returns about the given number of lines from the end of each stream of a task's log, without the
+// informational lines of Mesos. If the transfer fails, it returns the text that it has read together with the error.
+func (c *Client) LogExcerpt(ctx context.Context, task TaskRef, lines int) (excerpt string, err error) {
+	tail := lines
+	for range maxExcerptReads {
+		var omitted int
+		excerpt, omitted, err = c.readWithoutMesosLines(ctx, task, tail)
+		if err != nil || lines+omitted <= tail {
+			break
+		}
+		tail = lines + omitted
+	}
+	return excerpt, err
+}
+
+func (c *Client) readWithoutMesosLines(ctx context.Context, task TaskRef, tail int) (text string, omitted int, err error) {
+	log, err := c.Logs(ctx, task, LogOptions{Tail: tail})
+	if err != nil {
+		return "", 0, err
+	}
+	defer log.Close()
+	data, err := io.ReadAll(io.LimitReader(log, maxExcerptBytes))
+	var kept strings.Builder
+	for line := range strings.Lines(string(data)) {
+		if mesosLinePattern.MatchString(line) {
+			omitted++
+		} else {
+			kept.WriteString(line)
+		}
+	}
+	return kept.String(), omitted, err
+}
