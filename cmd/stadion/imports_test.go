@@ -98,7 +98,7 @@ var mayImport = map[string][]string{
 		"cmd/stadion/controllers/capacity",
 		"core/probe", "leader", "marathonapi", "marathonapi/auth", "marathonapi/metrics", "offers", "offers/inspect"},
 
-	"cmd/stadion/controllers/usage": {"core", "core/format", "core/state", "marathonapi/types", "offers/inspect"},
+	"cmd/stadion/controllers/usage": {"core", "core/format", "core/observed", "core/state", "marathonapi/types", "offers/inspect"},
 	"cmd/stadion/controllers/alerts": {"core", "core/format", "core/machine", "core/state", "marathonapi/notify",
 		"marathonapi/types"},
 	"cmd/stadion/controllers/autoscale": {"core", "core/format", "marathonapi/client", "marathonapi/types"},

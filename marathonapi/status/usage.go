@@ -16,6 +16,8 @@ type UsageSource interface {
 	// Latest returns the latest usage sample of a running instance and the time of that sample. If there is no sample,
 	// reason explains why.
 	Latest(*core.Instance) (used types.Amount, at core.Timestamp, reason string)
+	// IsStarting reports whether the usage of a running instance may include time from before it first became ready.
+	IsStarting(*core.Instance) bool
 	// InstanceHistory and SpecHistory return the one-minute averages of the last hour, oldest first.
 	InstanceHistory(core.InstanceID) []types.UsageSample
 	SpecHistory(core.PathID) []types.UsageSample
@@ -40,6 +42,9 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 		addUsage(&out.All, usage)
 		if isReady {
 			addUsage(&out.Ready, usage)
+		}
+		if (isReady || status == core.StatusUnhealthy) && r.Usage != nil && !r.Usage.IsStarting(i) {
+			addUsage(&out.Started, usage)
 		}
 		if onlyInstance == "" || onlyInstance == i.ID {
 			listed = append(listed, types.InstanceUsage{ID: i.ID, Host: i.Agent.Host, Ready: isReady, Usage: usage})

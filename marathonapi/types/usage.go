@@ -42,9 +42,12 @@ type InstanceUsage struct {
 
 // SpecUsage is the response of GET /v2/usage/{id}. It describes an app or a pod.
 type SpecUsage struct {
-	ID      core.PathID   `json:"id"`
-	All     Usage         `json:"all"`               // total of all running instances, regardless of the page
-	Ready   Usage         `json:"ready"`             // total of the ready instances, regardless of the page
+	ID    core.PathID `json:"id"`
+	All   Usage       `json:"all"`   // total of all running instances, regardless of the page
+	Ready Usage       `json:"ready"` // total of the ready instances, regardless of the page
+	// Started is the total of the instances whose usage reflects their load: those that have been ready, even if they
+	// now fail a health check, and whose sample was taken entirely after they first became ready.
+	Started Usage         `json:"started"`
 	History []UsageSample `json:"history,omitempty"` // history of All.Used; see InstanceUsage.History
 	Page
 	Instances []InstanceUsage `json:"instances"` // one page of the running instances, ordered by ID

@@ -8,9 +8,10 @@ import (
 
 // Usage is a measurement of one instance. For a pod, it is the total of its containers.
 type Usage struct {
-	CPUs        float64   // cores, averaged over the engine's sampling window
-	MemoryBytes float64   // resident memory on Mesos, and the working set on Kubernetes
-	At          time.Time // end of the sampling window
+	CPUs        float64       // cores, averaged over the engine's sampling window
+	MemoryBytes float64       // resident memory on Mesos, and the working set on Kubernetes
+	At          time.Time     // end of the sampling window
+	Window      time.Duration // length of the sampling window
 }
 
 // UsageReport is the result of one request to an agent or to a metrics API.

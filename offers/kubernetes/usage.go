@@ -69,7 +69,7 @@ func usageOfInstances(pods []metrics.PodMetrics, instances []*core.Instance, now
 		if pod == nil || len(pod.Containers) == 0 {
 			continue
 		}
-		total := inspect.Usage{At: pod.Timestamp.Time}
+		total := inspect.Usage{At: pod.Timestamp.Time, Window: pod.Window.Duration}
 		if total.At.After(now) {
 			total.At = now
 		}

@@ -116,8 +116,9 @@ func (m *agentMonitor) measure(ctx context.Context, master endpoint, framework s
 		// An agent without cgroups sums the CPU time of the live processes, so the sum decreases when a process exits.
 		// Skip the measurement in that case.
 		if before, ok := previous[executor]; ok && after.timestamp > before.timestamp && after.cpuSeconds >= before.cpuSeconds {
-			usage[i.ID] = inspect.Usage{At: now, MemoryBytes: after.rssBytes,
-				CPUs: (after.cpuSeconds - before.cpuSeconds) / (after.timestamp - before.timestamp)}
+			seconds := after.timestamp - before.timestamp
+			usage[i.ID] = inspect.Usage{At: now, Window: time.Duration(seconds * float64(time.Second)),
+				MemoryBytes: after.rssBytes, CPUs: (after.cpuSeconds - before.cpuSeconds) / seconds}
 		}
 	}
 	return usage, nil

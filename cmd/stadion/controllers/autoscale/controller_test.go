@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
@@ -43,6 +44,32 @@ func TestRecommendation(t *testing.T) {
 			r.wantCountAfter(interval, c.wantFirst)
 			if got := r.controller.Status(testApp).Recommended; got != c.wantRecommended {
 				t.Errorf("Status().Recommended = %d, want %d", got, c.wantRecommended)
+			}
+		})
+	}
+}
+
+// G-51, G-53: starting instances add no demand, and unhealthy instances can raise the count but cannot lower it.
+func TestStartingAndUnhealthyInstances(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		ready, started types.Usage
+		want           int
+	}{
+		{"the samples include the start", usageOf(10, 10, 400), usageOf(0, 0, 0), 10},
+		{"some samples include the start", usageOf(10, 10, 200), usageOf(5, 5, 1), 10},
+		{"overloaded and unhealthy", usageOf(0, 0, 0), usageOf(10, 10, 75), 15},
+		{"idle and unhealthy", usageOf(0, 0, 0), usageOf(10, 10, 1), 10},
+		{"the healthy instances are busy", usageOf(6, 6, 50), usageOf(10, 10, 30), 10},
+		{"idle with one unhealthy instance", usageOf(9, 9, 10), usageOf(10, 10, 10), 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			target := core.AutoscaleTarget{Metric: core.MetricCPU, Value: 50}
+			app := types.Autoscaler{Instances: 10, Min: 1, Max: 100}
+			m := measureResource(target, app.Instances, types.SpecUsage{Ready: c.ready, Started: c.started}, false)
+			got := newHistory(app, 0).evaluate(app, []measurement{m}, core.Timestamp(0).Add(time.Hour))
+			if got.count != c.want {
+				t.Errorf("evaluate() = %+v, want %d instances", got, c.want)
 			}
 		})
 	}
@@ -169,7 +196,8 @@ func TestWaitsAfterStoppedUpgrade(t *testing.T) {
 	app := apps[0]
 	app.Outdated = 1
 	h := newHistory(app, r.Now())
-	got := h.evaluate(app, []measurement{measureResource(app.Targets[0], 4, usageOf(4, 4, 100), false)}, r.Now())
+	usage := types.SpecUsage{Ready: usageOf(4, 4, 100), Started: usageOf(4, 4, 100)}
+	got := h.evaluate(app, []measurement{measureResource(app.Targets[0], 4, usage, false)}, r.Now())
 	if b := h.activeBlock(r.Now()); got.count != 4 || b == nil || b.Cause != types.BlockedByDeployment {
 		t.Errorf("evaluate() = %+v with the block %+v, want 4 instances and a block by a deployment", got, b)
 	}

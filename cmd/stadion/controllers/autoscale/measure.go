@@ -31,7 +31,7 @@ func (c *Controller) measure(ctx context.Context, app types.Autoscaler, isWarmin
 	if slices.ContainsFunc(app.Targets, func(t core.AutoscaleTarget) bool { return !isQuery(t) }) {
 		var err error
 		if usage, err = c.cfg.API.Usage(ctx, app.ID, client.UsageQuery{Limit: 1}); err != nil {
-			usage.Ready.Reason = "Cannot read the usage: " + err.Error()
+			usage.All.Reason = "Cannot read the usage: " + err.Error()
 		}
 	}
 	ctx, cancel := context.WithDeadline(ctx, queryDeadline)
@@ -41,7 +41,7 @@ func (c *Controller) measure(ctx context.Context, app types.Autoscaler, isWarmin
 			total, err := c.cfg.Queries().evaluate(ctx, name, app.ID)
 			all = append(all, measureQuery(target, app.Instances, total, err))
 		} else {
-			all = append(all, measureResource(target, app.Instances, usage.Ready, isWarmingUp))
+			all = append(all, measureResource(target, app.Instances, usage, isWarmingUp))
 		}
 	}
 	return all
@@ -58,43 +58,63 @@ func measureQuery(target core.AutoscaleTarget, instances int, total float64, err
 	return m
 }
 
-// measureResource converts the CPU or memory usage of the ready instances to a measurement. An instance without a
-// sample is normally assumed to have the average load.
+// measureResource converts the CPU or memory usage of the started instances to a measurement. Instances that are still
+// starting add nothing to the demand. Instances that fail a health check after their start do, because an overload may
+// be the cause. A started instance without a sample is normally assumed to have the average load.
 //
 // The exception is an overloaded app that is warming up. An instance without a sample is then probably new, and the
 // other samples were taken before it took over part of the load. Such an instance adds nothing to the demand, because
 // the autoscaler would otherwise correct the same overload twice.
-func measureResource(target core.AutoscaleTarget, instances int, ready types.Usage, isWarmingUp bool) measurement {
+func measureResource(target core.AutoscaleTarget, instances int, usage types.SpecUsage, isWarmingUp bool) measurement {
 	m := measurement{AutoscaleMeasurement: types.AutoscaleMeasurement{AutoscaleTarget: target}}
-	if 2*ready.Measured < instances {
-		m.Problem = fmt.Sprintf("The %s usage is known for only %d of %s.", describeResource(target), ready.Measured,
+	started := usage.Started
+	switch {
+	case 2*started.Measured < instances:
+		m.Problem = fmt.Sprintf("The %s usage is known for only %d of %s.", describeResource(target), started.Measured,
 			format.Count(instances, "instance"))
-		if ready.Reason != "" {
-			m.Problem += " " + format.Sentence(ready.Reason)
+		if usage.All.Reason != "" {
+			m.Problem += " " + format.Sentence(usage.All.Reason)
+		} else {
+			m.Problem += " The usage of an instance counts only after it has become ready."
 		}
+	case 2*usage.Ready.Measured < instances: // Unhealthy instances may be idle only because they receive no traffic.
+		m.Problem = fmt.Sprintf("The %s usage is known for only %d healthy of %s.", describeResource(target),
+			usage.Ready.Measured, format.Count(instances, "instance"))
 	}
-	if ready.Used == nil {
+	if started.Used == nil {
 		return m
 	}
-	used, requested := ready.Used.CPUs, ready.Requested.CPUs
-	if target.Metric == core.MetricMem {
-		used, requested = ready.Used.Mem, ready.Requested.Mem
-	}
-	if requested == 0 {
+	percent, isRequested := percentUsed(target, started)
+	if !isRequested {
 		m.Problem = fmt.Sprintf("The instances request no %s, so their usage is not a percentage.", describeResource(target))
 		return m
 	}
-	m.Measured = new(100 * used / requested)
-	ratio, loaded := *m.Measured/target.Value, ready.Running
+	m.Measured = &percent
+	ratio := percent / target.Value
+	loaded := started.Running
 	if isWarmingUp && ratio > 1 {
-		loaded = ready.Measured
+		loaded = started.Measured
 	}
 	m.demand = ratio * float64(loaded)
-	// The ready instances are busy, so do not scale down merely because other instances are not ready.
-	if ratio >= 1-tolerance {
+	// If the working instances are busy, do not scale down merely because other instances are starting or unhealthy.
+	readyPercent, _ := percentUsed(target, usage.Ready)
+	if max(percent, readyPercent)/target.Value >= 1-tolerance {
 		m.demand = max(m.demand, float64(instances))
 	}
 	return m
+}
+
+// percentUsed returns the usage of a target's resource as a percentage of the requested amount. It returns false if the
+// usage is unknown or nothing is requested.
+func percentUsed(target core.AutoscaleTarget, u types.Usage) (float64, bool) {
+	switch {
+	case u.Used == nil:
+	case target.Metric == core.MetricMem && u.Requested.Mem > 0:
+		return 100 * u.Used.Mem / u.Requested.Mem, true
+	case target.Metric != core.MetricMem && u.Requested.CPUs > 0:
+		return 100 * u.Used.CPUs / u.Requested.CPUs, true
+	}
+	return 0, false
 }
 
 func describeResource(target core.AutoscaleTarget) string {

@@ -75,7 +75,8 @@ func newRig(t *testing.T, policy string, instances int) *rig {
 	mux.Handle("/", api.Handler())
 	mux.HandleFunc("/v2/usage/", func(w http.ResponseWriter, req *http.Request) {
 		app, _ := r.loop.Snapshot().Spec(core.PathID(strings.TrimPrefix(req.URL.Path, "/v2/usage")))
-		_ = json.NewEncoder(w).Encode(types.SpecUsage{Ready: r.usage(app.InstanceCount())})
+		usage := r.usage(app.InstanceCount())
+		_ = json.NewEncoder(w).Encode(types.SpecUsage{Ready: usage, Started: usage})
 	})
 	const user = auth.Controller(core.AutoscaleUser)
 	guard := &auth.Guard{Authenticator: func() auth.Authenticator { return user }, Audit: zap.NewNop(), IsLeader: r.Leading,

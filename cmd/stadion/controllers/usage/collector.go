@@ -54,7 +54,8 @@ type Config struct {
 
 // Collector measures the running instances of apps and pods. It is safe for concurrent use.
 type Collector struct {
-	cfg Config
+	cfg       Config
+	createdAt core.Timestamp // health results from before this time are unknown
 
 	mu        sync.RWMutex
 	instances map[core.InstanceID]*record
@@ -70,13 +71,15 @@ type record struct {
 	// because an instance with persistent volumes keeps its ID when it is relaunched.
 	latest      types.Amount
 	measuredAt  core.Timestamp
+	windowStart core.Timestamp // time at which the sampling window of latest began
 	incarnation int
+	start       launchStart
 	history     *history // nil until the first sample
 }
 
 // New returns a Collector without samples. Call Run to start collecting.
 func New(cfg Config) *Collector {
-	return &Collector{cfg: cfg, instances: map[core.InstanceID]*record{}, specs: map[core.PathID]*history{}}
+	return &Collector{cfg: cfg, createdAt: cfg.Now(), instances: map[core.InstanceID]*record{}, specs: map[core.PathID]*history{}}
 }
 
 // Run collects usage until ctx is done. Each engine has its own goroutine, so a slow engine does not delay the others.
@@ -118,7 +121,7 @@ func isMeasurable(i *core.Instance) bool {
 }
 
 // instancesByUrgency returns the running instances on an engine, starting with those that have waited longest for a
-// query. It creates a record for each new instance.
+// query. It creates a record for each new instance, and notes which instances have become ready.
 func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
 	type entry struct {
 		instance     *core.Instance
@@ -139,7 +142,11 @@ func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
 			}
 		}
 		c.mu.Lock()
-		entries = append(entries, entry{i, c.recordOf(i.ID, now).queriedAt.Add(-headStart)})
+		r := c.recordOf(i.ID, now)
+		if r.start.readyAt == 0 || r.start.incarnation != i.Incarnation {
+			r.start = launchStart{i.Incarnation, c.firstReadyAt(view, i, now)}
+		}
+		entries = append(entries, entry{i, r.queriedAt.Add(-headStart)})
 		c.mu.Unlock()
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.waitingSince, b.waitingSince) })
@@ -182,6 +189,7 @@ func (c *Collector) storeReport(report inspect.UsageReport) {
 			continue
 		}
 		r.latest, r.measuredAt, r.incarnation = roundedAmount(u.CPUs, u.MemoryBytes/(1<<20)), core.NewTimestamp(u.At), i.Incarnation
+		r.windowStart = r.measuredAt.Add(-u.Window)
 		if r.isCurrent(i, now) {
 			if r.history == nil {
 				r.history = &history{}

@@ -19,6 +19,8 @@ import (
 	"stadion/offers/inspect"
 )
 
+const sampleWindow = 15 * time.Second
+
 // rig is a Collector with a simulated clock and an engine that reports the same result for every instance.
 type rig struct {
 	*Collector
@@ -49,7 +51,8 @@ func (r *rig) Usage(_ context.Context, instances []*core.Instance, report func(i
 	r.queried = nil
 	for _, i := range out.Instances {
 		if r.queried = append(r.queried, i.ID); r.used != nil {
-			out.Usage[i.ID] = inspect.Usage{CPUs: r.used.CPUs, MemoryBytes: r.used.Mem * (1 << 20), At: r.now.Time()}
+			out.Usage[i.ID] = inspect.Usage{CPUs: r.used.CPUs, MemoryBytes: r.used.Mem * (1 << 20), At: r.now.Time(),
+				Window: sampleWindow}
 		}
 	}
 	report(out)
