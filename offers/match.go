@@ -27,7 +27,7 @@ type Config struct {
 	HomeRegion           string
 	MaxInstancesPerOffer int
 	ReservationTimeoutMs int64
-	Placement            string          // --placement_strategy, one of Strategies; empty means PlaceFirst
+	Placement            string          // --placement_strategy, one of Strategies or PlaceDefault
 	ShortWorkAgents      ShortWorkAgents // --short_work_agents
 
 	Engines       []Engine                    // configured engines; if empty, any engine matches

@@ -10,6 +10,7 @@ import (
 // These are the placement strategies, which are an extension to Marathon. A strategy chooses among the offers that
 // satisfy all constraints.
 const (
+	PlaceDefault = ""        // the oldest offer of the agents with the fewest instances of the spec
 	PlaceFirst   = "first"   // the oldest offer, as Marathon does
 	PlaceSpread  = "spread"  // the agent with the fewest instances of the spec; in a tie, the emptiest agent
 	PlaceBinpack = "binpack" // the fullest agent
@@ -19,11 +20,11 @@ const (
 // LabelPlacement is the label that selects a spec's placement strategy. An unknown value selects the server's default.
 const LabelPlacement = "STADION_PLACEMENT"
 
-// Strategies lists the valid values of LabelPlacement and of --placement_strategy. The first value is the default.
+// Strategies lists the valid values of LabelPlacement and of --placement_strategy.
 var Strategies = []string{PlaceFirst, PlaceSpread, PlaceBinpack, PlaceRandom}
 
-// scoreFuncs maps each strategy to its scoring function. Higher scores are better. PlaceFirst has no entry, because it
-// rates all offers equally.
+// scoreFuncs maps each strategy to its scoring function. Higher scores are better. The strategies for which IsScored
+// is false have no entry.
 var scoreFuncs = map[string]func(rnd *rand.Rand, offer *Offer, left []Resource, need *Need) float64{
 	PlaceSpread: func(_ *rand.Rand, o *Offer, left []Resource, need *Need) float64 {
 		return instancesThatFit(left, need) - colocationPenalty*float64(instancesOnAgent(o.Agent, need))
@@ -34,37 +35,50 @@ var scoreFuncs = map[string]func(rnd *rand.Rand, offer *Offer, left []Resource, 
 	PlaceRandom: func(rnd *rand.Rand, _ *Offer, _ []Resource, _ *Need) float64 { return -rnd.ExpFloat64() },
 }
 
-// placeFirstUnused is an internal strategy that replaces PlaceFirst if a spec has a GROUP_BY constraint without a
-// number. It gives every offer the same score. Its only purpose is to make the queue compare all held offers, so that
-// the queue can prefer an agent whose GROUP_BY value no instance uses yet.
-const placeFirstUnused = "first-unused"
+// These internal strategies replace PlaceFirst and PlaceDefault if a spec has a GROUP_BY constraint without a number.
+// They make the queue compare all held offers, so that it can prefer an agent whose GROUP_BY value no instance uses yet.
+const (
+	placeFirstUnused   = "first-unused"   // all offers have the same score
+	PlaceDefaultUnused = "default-unused" // the launch queue computes the scores
+)
 
-// Strategy returns the placement strategy of a spec. It is never PlaceFirst for a spec that has a GROUP_BY constraint
-// without a number.
+// IsScored reports whether a strategy needs a score for every held offer. The other strategies use the offers in their
+// order of arrival, which is much cheaper.
+func IsScored(strategy string) bool { return strategy != PlaceDefault && strategy != PlaceFirst }
+
+// Strategy returns the placement strategy of a spec. It is always a scored strategy for a spec that has a GROUP_BY
+// constraint without a number, and never PlaceDefault for a job run.
 func Strategy(cfg *Config, spec core.RunSpec) string {
 	if prefersAgentsWithRuns(cfg, spec) {
 		return PlaceWithRuns
 	}
 	s := configuredStrategy(cfg, spec)
-	if s == PlaceFirst && slices.ContainsFunc(spec.PlacementConstraints(), func(l core.Constraint) bool {
+	if s == PlaceDefault && spec.SpecID().IsRun() {
+		s = PlaceFirst
+	}
+	prefersUnused := func(l core.Constraint) bool {
 		c := constraint{value: l.Value, op: operatorNamed(l.Operator)}
 		prepareNumber(&c, nil)
 		return c.prefersUnused()
-	}) {
+	}
+	switch {
+	case IsScored(s) || !slices.ContainsFunc(spec.PlacementConstraints(), prefersUnused):
+		return s
+	case s == PlaceFirst:
 		return placeFirstUnused
 	}
-	return s
+	return PlaceDefaultUnused
 }
 
 // configuredStrategy returns the strategy that the spec's label names, or else the server's default.
 func configuredStrategy(cfg *Config, spec core.RunSpec) string {
-	if s, ok := spec.SpecLabels()[LabelPlacement]; ok && (s == PlaceFirst || scoreFuncs[s] != nil) {
+	if s := spec.SpecLabels()[LabelPlacement]; slices.Contains(Strategies, s) {
 		return s
 	}
-	if scoreFuncs[cfg.Placement] != nil {
+	if slices.Contains(Strategies, cfg.Placement) {
 		return cfg.Placement
 	}
-	return PlaceFirst
+	return PlaceDefault
 }
 
 // AccumulatesScores reports whether a strategy's new score for an offer must be added to the previous score.

@@ -64,5 +64,5 @@ const PlaceWithRuns = "with-runs"
 // prefersAgentsWithRuns reports whether a spec uses PlaceWithRuns.
 func prefersAgentsWithRuns(cfg *Config, spec core.RunSpec) bool {
 	return cfg.ShortWorkAgents.IsEnabled() && spec.SpecID().IsRun() && spec.SpecLabels()[LabelPlacement] != PlaceFirst &&
-		configuredStrategy(cfg, spec) == PlaceFirst
+		!IsScored(configuredStrategy(cfg, spec))
 }

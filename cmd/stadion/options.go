@@ -412,9 +412,13 @@ func machineConfig(f *flags.Values, enabled map[string]bool) (machine.Config, er
 		"accepted_resource_roles_default_behavior": {"any", "unreserved", "reserved"},
 		"gpu_scheduling_behavior":                  {"restricted", "unrestricted"},
 		"new_group_enforce_role":                   {"off", "top"},
-		"placement_strategy":                       offers.Strategies,
 	} {
 		if err := requireOneOf(f, name, allowed...); err != nil {
+			return c, err
+		}
+	}
+	if f.String("placement_strategy") != offers.PlaceDefault {
+		if err := requireOneOf(f, "placement_strategy", offers.Strategies...); err != nil {
 			return c, err
 		}
 	}

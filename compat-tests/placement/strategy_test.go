@@ -13,7 +13,7 @@ func strategy(name string) object {
 }
 
 // TestPlacementStrategies tests an extension that chooses among the agents that fit. The app's label takes precedence
-// over the server's flag. If neither is set, the first matching agent is used, as in Marathon.
+// over the server's flag. If neither is set, the instances are spread too.
 func TestPlacementStrategies(t *testing.T) {
 	t.Parallel()
 	const agents = 4
@@ -25,11 +25,7 @@ func TestPlacementStrategies(t *testing.T) {
 			// ensures that all agents have registered
 			c.create(sleeper("/everywhere", agents, constraint("hostname", "UNIQUE")))
 			c.awaitRunning("/everywhere", agents)
-			spread := strategy("spread")
-			if flags != nil {
-				spread = nil
-			}
-			c.create(sleeper("/spread", agents, spread))
+			c.create(sleeper("/spread", agents, nil))
 			c.awaitDeployed("/spread")
 			if got := byRack(c.awaitRunning("/spread", agents)); !evenlySpread(agents, 1)(got) {
 				t.Errorf("spread: tasks by agent: %v", got)
@@ -38,6 +34,11 @@ func TestPlacementStrategies(t *testing.T) {
 			c.awaitDeployed("/spread")
 			if got := byRack(c.awaitRunning("/spread", 2*agents)); !evenlySpread(agents, 2)(got) {
 				t.Errorf("spread, scaled up: tasks by agent: %v", got)
+			}
+			c.api.Must("POST", "/v2/apps/spread/restart", nil, 200)
+			c.awaitDeployed("/spread")
+			if got := byRack(c.awaitRunning("/spread", 2*agents)); !evenlySpread(agents, 2)(got) {
+				t.Errorf("spread, restarted: tasks by agent: %v", got)
 			}
 			full := sleeper("/full", 1, constraint("hostname", "IS", "127.0.0.3"))
 			full["mem"] = 256

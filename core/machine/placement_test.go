@@ -39,9 +39,14 @@ func TestPlacementStrategies(t *testing.T) {
 		name, flag, app string
 		want            map[string]int
 	}{
-		{"as Marathon: the oldest offer", "", `{"id":"/web","cpus":1,"instances":3}`, map[string]int{"a": 3}},
+		{"default: the oldest offers of the agents without the spec", "", `{"id":"/web","cpus":1,"instances":3}`,
+			map[string]int{"a": 1, "b": 1, "c": 1}},
+		{"default: a remainder", "", `{"id":"/web","cpus":0.1,"instances":10}`, map[string]int{"a": 3, "b": 3, "c": 2, "d": 2}},
+		{"default: full agents", "", `{"id":"/web","cpus":1,"instances":13}`, map[string]int{"a": 3, "b": 7, "c": 2, "d": 1}},
+		{"default: CLUSTER", "", `{"id":"/web","cpus":1,"instances":3,"constraints":[["hostname","CLUSTER"]]}`, map[string]int{"a": 3}},
+		{"as Marathon: the oldest offer", "first", `{"id":"/web","cpus":1,"instances":3}`, map[string]int{"a": 3}},
 		{"an unknown strategy is the default", "",
-			`{"id":"/web","cpus":1,"instances":3,"labels":{"STADION_PLACEMENT":"best"}}`, map[string]int{"a": 3}},
+			`{"id":"/web","cpus":1,"instances":3,"labels":{"STADION_PLACEMENT":"best"}}`, map[string]int{"a": 1, "b": 1, "c": 1}},
 		{"spread: agents without the spec first", "",
 			`{"id":"/web","cpus":1,"instances":4,"labels":{"STADION_PLACEMENT":"spread"}}`,
 			map[string]int{"a": 1, "b": 1, "c": 1, "d": 1}},

@@ -79,7 +79,7 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 			pending.nextInstance, pending.nextNeed = inst, need
 		}
 	}
-	scored := pending.strategy != offers.PlaceFirst
+	scored := offers.IsScored(pending.strategy)
 	if name == "" {
 		q.leaveClass(pending)
 		q.unclassed.Set(pending.spec, pending)
@@ -170,11 +170,12 @@ func nextEntry(specs *btree.Map[core.PathID, *pendingSpec], afterID core.PathID)
 
 // turn is the position of a class or an unclassed spec in the round robin that distributes the resources of an offer.
 type turn struct {
-	round    int // number of completed rounds
-	spec     core.PathID
-	class    *schedulingClass
-	single   *pendingSpec // set instead of class for an unclassed spec
-	rejected int          // number of consecutive class members that launched nothing
+	round      int // number of completed rounds
+	spec       core.PathID
+	class      *schedulingClass
+	single     *pendingSpec // set instead of class for an unclassed spec
+	rejected   int          // number of consecutive class members that launched nothing
+	hasSkipped bool         // a spec has passed over the offer in favor of other agents; see prefersOtherAgent
 }
 
 // turnHeap is a heap of the candidates for an offer. The candidate that has waited longest for its turn comes first.
@@ -227,34 +228,52 @@ func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 		if class.role != role {
 			return false
 		}
-		if entry := (turn{spec: q.lastServed, class: class}); (includeScored || !class.scored) && entry.advance() {
-			t = append(t, entry)
+		if includeScored || !class.scored {
+			t = q.appendTurn(t, turn{class: class})
 		}
 		return true
 	})
-	q.unclassed.Scan(func(id core.PathID, pending *pendingSpec) bool {
-		if slices.Contains(pending.roles, role) && (includeScored || pending.strategy == offers.PlaceFirst) {
-			entry := turn{spec: id, single: pending}
-			if id <= q.lastServed {
-				entry.round = 1
-			}
-			t = append(t, entry)
+	q.unclassed.Scan(func(_ core.PathID, pending *pendingSpec) bool {
+		if slices.Contains(pending.roles, role) && (includeScored || !offers.IsScored(pending.strategy)) {
+			t = q.appendTurn(t, turn{single: pending})
 		}
 		return true
 	})
-	heap.Init(&t)
 	q.turns = t
 	return t
 }
 
+// appendTurn appends the next turn of the class or spec of a turn. It appends nothing for an empty class.
+func (q *Queue) appendTurn(turns turnHeap, of turn) turnHeap {
+	if of.class != nil {
+		if next := (turn{spec: q.lastServed, class: of.class}); next.advance() {
+			return append(turns, next)
+		}
+		return turns
+	}
+	next := turn{spec: of.single.spec, single: of.single}
+	if next.spec <= q.lastServed {
+		next.round = 1
+	}
+	return append(turns, next)
+}
+
 // offerToAll matches one offer against the waiting specs in turn, until no spec can use the remaining resources.
 func (q *Queue) offerToAll(held *heldOffer, includeScored bool) {
+	held.skippedBy = held.skippedBy[:0]
 	if held.cleanupOnly || q.ready == 0 {
 		return
 	}
 	q.Classify()
-	for candidates := q.roundRobin(held.offer.Role, includeScored); len(candidates) > 0 && q.canAddOperation(held); q.Classify() {
+	q.offerInTurns(held, q.roundRobin(held.offer.Role, includeScored))
+}
+
+// offerInTurns matches one offer against the candidates in turn. It adds the candidates that could still use the offer
+// but prefer other agents to held.skippedBy.
+func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
+	for heap.Init(&candidates); len(candidates) > 0 && q.canAddOperation(held); q.Classify() {
 		t := &candidates[0]
+		skips := q.pass.skips
 		keep := false
 		if t.class != nil {
 			keep = q.offerToClass(t, held)
@@ -262,11 +281,15 @@ func (q *Queue) offerToAll(held *heldOffer, includeScored bool) {
 			q.lastServed = t.spec
 			t.round++
 		}
+		t.hasSkipped = t.hasSkipped || q.pass.skips > skips
 		if keep {
 			heap.Fix(&candidates, 0)
-		} else {
-			candidates.popFirst()
+			continue
 		}
+		if t.hasSkipped && held.rejectionFor(t.class) == nil {
+			held.skippedBy = append(held.skippedBy, *t)
+		}
+		candidates.popFirst()
 	}
 }
 

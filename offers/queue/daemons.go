@@ -99,7 +99,7 @@ func (q *Queue) RemoveDaemon(id core.PathID) {
 	}
 	for i := range q.st.WaitingOf(id) {
 		q.st.DropDaemonMisfit(i.ID)
-		q.UpdateInstance(nil, i)
+		q.updateWaiting(nil, i)
 	}
 }
 

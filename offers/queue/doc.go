@@ -8,8 +8,9 @@ no I/O.
 	Hold(offer) ──────► held ─────────────────────────► Match ─► Planner.Place, Planner.AddCall
 
 Match (match.go) distributes an offer in three steps. Instances whose reservations are in the offer come first. Specs
-with a placement strategy then choose among all held offers (placement.go). Finally, all specs share the remaining
-resources in a round robin (classes.go).
+with a scored strategy then choose among all held offers (placement.go). Finally, all specs share the remaining
+resources in a round robin (classes.go). By default, a spec skips an offer if its instances fit on agents that have fewer
+of them (spread.go).
 
 Daemons are matched before these three steps. Each instance of a daemon belongs to one agent and is created when that
 agent first sends an offer (daemons.go, daemons_match.go).

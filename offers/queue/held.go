@@ -17,6 +17,7 @@ type heldOffer struct {
 	offer            *offers.Offer
 	number           uint64   // sequence number in order of arrival
 	matched          bool     // Match has tried the waiting specs on it at least once
+	isTried          bool     // every waiting spec has been tried; valid only in this batch
 	reservationsDone bool     // matchReservations has processed the offer
 	cleanupOnly      bool     // the offer is used only to release reservations
 	hasAllDaemons    bool     // no daemon needs more offers from the agent; valid only in this batch
@@ -24,6 +25,7 @@ type heldOffer struct {
 	free             []offers.Resource
 	rejections       map[*schedulingClass]*rejection // rejections by classes with a placement strategy
 	ops              []offers.Operation
+	skippedBy        []turn // the candidates that may still need the offer if no better agent has room
 }
 
 // remainder returns the offer without the resources that its operations have taken so far.

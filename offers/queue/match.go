@@ -10,9 +10,10 @@ const (
 	offersPerBatch = 4000  // maximum number of offers examined in one batch
 )
 
-// Match matches the held offers against the waiting specs until the batch is full. Specs with a placement strategy
-// choose first (placeScored). Match then processes the offers from oldest to newest. It lets all specs use the
-// remaining resources of an offer, and then accepts or declines that offer.
+// Match matches the held offers against the waiting specs until the batch is full. Specs with a scored placement
+// strategy choose first (placeScored). Match then lets all specs use the remaining resources of each offer, from the
+// oldest offer to the newest. It returns to the offers that specs have skipped in favor of other agents (spread.go), and
+// finally accepts or declines the offers.
 func (q *Queue) Match() {
 	if q.haveSecretsChanged {
 		q.applySecretChanges()
@@ -26,22 +27,51 @@ func (q *Queue) Match() {
 			scoringDone = q.placeScored(scored, hasUnscored)
 		}
 	}
-	var unused []*heldOffer
-	examined, kept := 0, q.held[:0]
-	for _, held := range q.held {
-		tried := (scoringDone || len(held.ops) > 0) && examined < offersPerBatch && q.budget.HasCapacity()
-		if tried {
-			examined++
-			held.matched = true
-			q.matchReservations(held)
-			q.offerToAll(held, scoringDone)
+	q.tryHeldOffers(scoringDone)
+	q.answerHeldOffers()
+}
+
+// tryHeldOffers matches as many held offers as the batch allows.
+func (q *Queue) tryHeldOffers(scoringDone bool) {
+	list := q.unskippedFirst()
+	isComplete := true
+	examined := 0
+	q.beginPass(false)
+	for n, held := range list {
+		held.isTried = false
+		if !scoringDone && len(held.ops) == 0 || examined == offersPerBatch || !q.budget.HasCapacity() {
+			isComplete = false
+			continue
 		}
+		if len(held.skippedBy) == 0 {
+			examined++
+		}
+		held.matched = true
+		q.pass.remaining = list[n:]
+		q.matchReservations(held)
+		q.offerToAll(held, scoringDone)
+		held.isTried = q.budget.HasCapacity()
+	}
+	if isComplete {
+		q.retrySkippedOffers(list)
+	} else if examined == offersPerBatch {
+		q.budget.RequestNextBatch()
+	}
+	q.pass.remaining = nil
+	clear(list)
+}
+
+// answerHeldOffers accepts the offers that have operations, and declines those that no waiting spec can use.
+func (q *Queue) answerHeldOffers() {
+	var unused []*heldOffer
+	kept := q.held[:0]
+	for _, held := range q.held {
 		switch {
 		case len(held.ops) > 0:
 			q.recordLastOffer(held.offer, held.free)
 			q.planner.AddCall(held.engine, offers.Accept{OfferIDs: []string{held.offer.ID}, AgentID: held.offer.Agent.ID,
 				Operations: held.ops})
-		case tried && q.budget.HasCapacity(): // every waiting spec has been tried
+		case held.isTried && len(held.skippedBy) == 0:
 			unused = append(unused, held)
 		default:
 			held.hasAllDaemons = false
@@ -50,9 +80,6 @@ func (q *Queue) Match() {
 	}
 	clear(q.held[len(kept):])
 	q.held = kept
-	if examined == offersPerBatch && len(kept) > 0 {
-		q.budget.RequestNextBatch()
-	}
 	if q.daemons.Len() > 0 {
 		unused = q.declineIdle(unused)
 	}
@@ -157,7 +184,8 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 	if known := held.rejectionFor(class); known != nil {
 		return known, false
 	}
-	if q.shouldAvoidAgent(inst, need, held.offer.Agent) || q.awaitsUnusedValue(p, inst, need, held.offer.Agent) {
+	if q.shouldAvoidAgent(inst, need, held.offer.Agent) || q.awaitsUnusedValue(p, inst, need, held.offer.Agent) ||
+		q.prefersOtherAgent(p, inst, need, held) {
 		return nil, false
 	}
 	need.Instance = inst

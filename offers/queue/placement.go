@@ -14,7 +14,7 @@ const (
 	holdDivisor    = 2      // offers are held for scoring for at most OfferTimeoutMs/holdDivisor
 )
 
-// placement assigns the best held offers to the specs that have a placement strategy (offers.Strategy). The specs take
+// placement assigns the best held offers to the specs that have a scored strategy (offers.IsScored). The specs take
 // turns, and placement continues in the next batch if the current one fills up. Offers that did not fit a spec are not
 // scored again for it (see pendingSpec.scoredUpTo).
 //
@@ -34,7 +34,7 @@ type placement struct {
 func (q *Queue) specsWithStrategy() (scored []*pendingSpec, hasUnscored bool) {
 	q.Classify()
 	add := func(p *pendingSpec) {
-		if p.strategy == offers.PlaceFirst {
+		if !offers.IsScored(p.strategy) {
 			hasUnscored = true
 		} else {
 			scored = append(scored, p)
@@ -196,6 +196,9 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 		}
 		return offers.Score(pending.strategy, q.rnd, held.offer, held.free, needs[held.offer.Role])
 	}}
+	if pending.strategy == offers.PlaceDefaultUnused {
+		ranked.score = q.spreadScore(pending)
+	}
 	ranked.usedValues = func(held *heldOffer) int { return needs[held.offer.Role].CountUsedValues(held.offer.Agent) }
 	for _, need := range needs {
 		ranked.retryRejected = ranked.retryRejected || need.Compiled.DependsOnPlacement()

@@ -78,6 +78,7 @@ type Queue struct {
 	held            []*heldOffer                         // offers to match, oldest first
 	lastOfferNumber uint64                               // number of the last held offer
 	lastScored      core.PathID                          // last spec served by a placement strategy
+	pass            offerPass
 	tokens          int
 	dirty           bool           // some statistics have not been published
 	publishAt       core.Timestamp // earliest time of the next publication
@@ -90,13 +91,15 @@ type Queue struct {
 	penalties  map[penaltyKey]*agentPenalty
 	lastOffers btree.Map[string, *offers.Offer] // by role and agent; see recordLastOffer
 	agents     map[string]knownAgent            // by agent ID; see rememberAgent
+	// agentCounts has an entry for some of the waiting specs and of the large specs; see countsOf.
+	agentCounts map[core.PathID]*agentCounts
 }
 
 // New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics and penalties to st.
 func New(cfg Config, st *state.State, budget *state.Budget, rnd *rand.Rand, p Planner) *Queue {
 	return &Queue{cfg: cfg, st: st, budget: budget, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
 		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent),
-		templates: make(map[templateKey]*runTemplate)}
+		templates: make(map[templateKey]*runTemplate), agentCounts: make(map[core.PathID]*agentCounts)}
 }
 
 // Size holds the numbers of specs, classes and offers in a queue.
@@ -134,6 +137,7 @@ type pendingSpec struct {
 	needs         map[core.Timestamp]*offers.Need   // by spec version; Instance is set per attempt
 	counts        map[core.Timestamp]*offers.Counts // placed instances per version, for specs with constraints
 	agentSearch   agentSearch                       // see awaitsUnusedValue
+	limit         agentLimit                        // see prefersOtherAgent
 	stats         state.QueueStats                  // rejected offers since the spec entered the queue
 	dirty         bool
 	publishedAt   core.Timestamp
@@ -150,8 +154,15 @@ func newPendingSpec(spec core.PathID, strategy string) *pendingSpec {
 }
 
 // UpdateInstance updates the queue after an instance has changed. The first argument is the previous value of the
-// instance, or nil if that is unknown.
+// instance, or nil if the instance is new.
 func (q *Queue) UpdateInstance(old, inst *core.Instance) {
+	q.updateAgentCounts(old, inst)
+	q.updateWaiting(old, inst)
+}
+
+// updateWaiting updates the waiting specs after an instance has changed. The argument old is nil if the previous value
+// of the instance is unknown.
+func (q *Queue) updateWaiting(old, inst *core.Instance) {
 	q.countRun(inst, inst.IsLaunched())
 	if d, ok := q.daemons.Get(inst.Spec); ok {
 		q.updateDaemonInstance(d, inst)
@@ -196,6 +207,7 @@ func (q *Queue) UpdateInstance(old, inst *core.Instance) {
 func (q *Queue) remove(pending *pendingSpec) {
 	q.waiting.Delete(pending.spec)
 	pending.removed = true
+	q.releaseAgentCounts(pending.spec)
 	q.releaseTemplate(pending)
 	q.markDelayed(pending)
 	if pending.spec.IsRun() { // the statistics of a run can no longer be queried
@@ -230,11 +242,12 @@ func (q *Queue) Recount(i *core.Instance) {
 
 // RemoveInstance updates the queue after an instance has been removed from the state.
 func (q *Queue) RemoveInstance(i *core.Instance) {
+	q.updateAgentCounts(i, nil)
 	if d, ok := q.daemons.Get(i.Spec); ok {
 		q.removeDaemonInstance(d, i)
 		return
 	}
-	q.UpdateInstance(nil, i)
+	q.updateWaiting(nil, i)
 	q.countRun(i, false)
 	if pending, ok := q.waiting.Get(i.Spec); ok {
 		pending.scoredUpTo = 0

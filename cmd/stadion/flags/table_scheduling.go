@@ -28,9 +28,9 @@ var appFlags = Group{Name: "Apps", Flags: []Flag{
 }}
 
 var launchFlags = Group{Name: "Launching", Flags: []Flag{
-	String("placement_strategy", "first",
-		"Strategy for choosing among suitable agents: first, spread, binpack or random. An app's STADION_PLACEMENT "+
-			"label takes precedence"),
+	String("placement_strategy", "",
+		"Strategy for choosing among suitable agents: first, spread, binpack or random. By default, the first agent with "+
+			"the fewest instances of the app is chosen. An app's STADION_PLACEMENT label takes precedence"),
 	String("short_work_agents", "",
 		"Attribute of the agents that are dedicated to jobs and workflows, as NAME:VALUE. Runs are placed only on these "+
 			"agents, and these agents accept only runs and daemons"),
