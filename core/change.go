@@ -30,6 +30,8 @@ type Change struct {
 	// Replaces lists the running deployments that the change cancels without needing Force. The new deployment takes
 	// over their unfinished work on the specs in Unchanged.
 	Replaces []string
+	// Separately is set if specs that do not depend on each other get deployments of their own.
+	Separately bool
 	// Canaries is the number of canaries for each configuration that the change creates, or 0 to use the specs' labels.
 	Canaries int
 	// IsRestricted is set if the author is not an operator. The changes of such users may use only some of the allowed

@@ -65,6 +65,9 @@ type Deployment struct {
 	Move *Move `json:"move,omitempty"`
 	// ChargedTo names the share of the running deployments that the deployment uses. If it is empty, By.User does.
 	ChargedTo string `json:"chargedTo,omitempty"`
+	// Slot is the ID of another deployment together with which this one counts once against the limit on running
+	// deployments. The deployments of one request share a slot, and a rollback keeps the slot that it takes over.
+	Slot string `json:"slot,omitempty"`
 	// Autoscaled lists the specs that were autoscaled after they had finished their part of the deployment. A new leader
 	// must not repeat their actions, which would restore the earlier instance counts.
 	Autoscaled []PathID `json:"autoscaled,omitempty"`

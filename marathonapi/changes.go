@@ -41,6 +41,9 @@ func (s *Server) applyChange(r *request) error {
 	if c.IfVersion != 0 && c.Verb != "scale" {
 		return core.NewValidationError("/ifVersion", "is supported only for the verb scale")
 	}
+	if c.Separately && c.Verb != "deploy" {
+		return core.NewValidationError("/separately", "is supported only for the verb deploy")
+	}
 	if c.Verb == "kill" || c.Verb == "kill-scale" || c.Verb == "wipe" {
 		return c.kill()
 	}
@@ -58,7 +61,23 @@ func (s *Server) applyChange(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.respondDeployment(http.StatusOK, res)
+	if !c.Separately {
+		return r.respondDeployment(http.StatusOK, res)
+	}
+	r.Response().Header().Set(deploymentHeader, res.Deployment)
+	return r.respond(http.StatusOK, describeParts(res))
+}
+
+func describeParts(res machine.UpdateResult) types.SeparateDeployments {
+	out := types.SeparateDeployments{Version: res.Version, DeploymentID: res.Deployment, Deployments: []types.SeparateDeployment{}}
+	for _, d := range res.Parts {
+		part := types.SeparateDeployment{ID: d.ID, Specs: []core.PathID{}}
+		for _, c := range d.Specs {
+			part.Specs = append(part.Specs, c.ID)
+		}
+		out.Deployments = append(out.Deployments, part)
+	}
+	return out
 }
 
 // changeBuilder builds the core.Change for one request to /v2/changes. Its methods take the tree as an argument, so
@@ -332,7 +351,9 @@ func (c *changeBuilder) deploy(tree core.Tree) (core.Change, error) {
 		}
 		specs[n], seen[spec.SpecID()] = spec, true
 	}
-	return c.r.definitions.SpecChange(tree, specs...), nil
+	ch := c.r.definitions.SpecChange(tree, specs...)
+	ch.Separately = c.Separately
+	return ch, nil
 }
 
 // parseDefinition parses a complete app or pod definition. If the definition omits the instance count, an existing spec

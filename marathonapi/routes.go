@@ -51,6 +51,7 @@ func Routes() []Route {
 var (
 	deployedSchema = oneOf(ref("DeploymentResult"), ref("DryRun"))
 	killedSchema   = oneOf(taskListSchema, ref("DeploymentResult"), ref("DryRun"))
+	changedSchema  = oneOf(taskListSchema, ref("DeploymentResult"), ref("SeparateDeployments"), ref("DryRun"))
 	taskListSchema = objectWith("tasks", arrayOf(ref("Task")))
 	controlSchema  = oneOf(ref("Deployment"), ref("DeploymentID"))
 	stringSchema   = object{"type": "string"}

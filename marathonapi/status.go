@@ -80,7 +80,7 @@ var statusRoutes = []Route{
 		Consumes: typeJSON, Produces: jsonOnly, Section: "18",
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
 		Body:     schemaOf(reflect.TypeFor[types.Change](), false),
-		Response: killedSchema, Needs: needChangeBelow,
+		Response: changedSchema, Needs: needChangeBelow,
 		handle: (*Server).applyChange,
 	},
 }

@@ -107,7 +107,7 @@ func TestFiles(t *testing.T) {
 	s.write("web.json", app("/shop/web", `,"env":{"A":"1"}`))
 	s.run("stadion diff .", 1, `/shop/pod is only in the files`)
 	s.run("stadion deploy . --dry-run && stadion list", 0, `Creates`, `no apps yet`)
-	s.run("stadion deploy ."+wait+" && stadion deployment list --ended | wc -l", 0, `^ *2$`)
+	s.run("stadion deploy ."+wait+" && stadion deployment list --ended | wc -l", 0, `^ *3$`)
 	s.run("stadion scale /shop +4"+wait+" && stadion scale /shop -2"+wait, 0, `6 instances of /shop running`)
 	s.run("stadion diff . && stadion show /shop --definition | stadion diff -", 0)
 	s.write("web.json", app("/shop/web", ""))

@@ -39,12 +39,35 @@ func TestRollbackKeepsFirstRelease(t *testing.T) {
 	s.run("stadion diff web.json db.json cache.json", 0)
 }
 
+// An app that cannot start neither locks nor rolls back the other apps of its directory.
+func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	s.write("a.json", app("/a", ""))
+	s.write("b.json", app("/b", ""))
+	s.write("c.json", app("/c", ""))
+	s.run("stadion deploy ."+wait, 0, `3 separate deployments`, `3 instances of /a, /b, /c running`)
+
+	s.write("a.json", app("/a", `,"env":{"V":"2"}`))
+	s.write("b.json", app("/b", nowhere))
+	s.write("c.json", app("/c", `,"instances":-1`))
+	s.run("stadion deploy .", 2, `Nothing was changed`)
+	s.run("stadion diff a.json", 1)
+
+	s.write("c.json", app("/c", ""))
+	s.run("stadion deploy . --rollback --steady 0s --timeout 5s", 1, `Deployed /a\.`, `/b: Timed out`, `was rolled back`)
+	s.run("stadion diff a.json c.json && ! stadion diff b.json", 0)
+
+	s.write("a.json", app("/a", `,"env":{"V":"3"}`))
+	s.run("stadion deploy . --wait --steady 0s --timeout 5s", 3, `Deployed /a\.`, `Follow it: stadion deployment wait \w{8}$`)
+	s.run("stadion scale /a 2"+wait, 0)
+}
+
 // U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting
 // for.
 func TestExitCodes(t *testing.T) {
 	s, url := startServerAndShell(t, "--simulated")
 	s.write("a.json", app("/shop/a", nowhere))
-	s.write("b.json", app("/shop/b", nowhere))
+	s.write("b.json", app("/shop/b", nowhere+`,"dependencies":["/shop/a"]`))
 	s.run("stadion deploy . --wait --timeout 1s", 3,
 		`The operation continues. Follow it: stadion deployment wait \w{8}$`)
 	s.run("stadion scale /shop/a 3x", 5, `ben is deploying /shop \(0 of 2 ready\). Nothing was changed.`,

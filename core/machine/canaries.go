@@ -114,6 +114,8 @@ func (m *Machine) continueCanaries(canceled *core.Deployment) {
 		return
 	}
 	rest.ID = m.newUUID()
+	rest.Slot = slotOf(canceled)
+	rest.Autoscaled = nil
 	rest.StartedAt = m.now
 	m.beginStep(rest, rest.CurrentStep)
 	m.armDeadline(rest)

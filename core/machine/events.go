@@ -107,6 +107,8 @@ type UpdateResult struct {
 	Version    core.Timestamp
 	Deployment string // empty if no deployment was created (NoPlan or a forced cancel)
 	Created    bool   // set if the request's spec or group did not exist before
+	// Parts holds all deployments of a change with Separately, of which Deployment is the first. It is nil for other changes.
+	Parts []*core.Deployment
 }
 
 // KillInstances kills the tasks of instances, ignoring unknown IDs. If Wipe is set, the instances are decommissioned

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"slices"
 
 	"stadion/core"
 )
@@ -52,3 +53,36 @@ func (m *Machine) newOwner(ch core.Change) core.Owner {
 
 // accountOf returns the name of the share that a running deployment uses.
 func accountOf(d *core.Deployment) string { return cmp.Or(d.ChargedTo, d.By.User) }
+
+// slotOf returns the name under which a deployment counts against the limit on running deployments.
+func slotOf(d *core.Deployment) string { return cmp.Or(d.Slot, d.ID) }
+
+// inheritedSlot returns the slot of the deployment that a change rolls back, or "" if there is none. Rollbacks are exempt
+// from the limit, so the rollbacks of the parts of one request could otherwise take all slots.
+func (m *Machine) inheritedSlot(ch core.Change, reverts rollback) string {
+	id := reverts.deploymentID
+	if len(ch.Replaces) > 0 {
+		id = ch.Replaces[0]
+	}
+	if d, exists := m.st.Deployment(id); exists {
+		return slotOf(d)
+	}
+	return ""
+}
+
+// countSlots returns the number of slots of all running deployments, and the number of slots that are charged to an
+// account. It ignores the deployments with the given IDs.
+func (m *Machine) countSlots(account string, ignored []string) (all, own int) {
+	allSlots := make(map[string]bool)
+	ownSlots := make(map[string]bool)
+	for d := range m.st.Deployments() {
+		if slices.Contains(ignored, d.ID) {
+			continue
+		}
+		allSlots[slotOf(d)] = true
+		if accountOf(d) == account {
+			ownSlots[slotOf(d)] = true
+		}
+	}
+	return len(allSlots), len(ownSlots)
+}

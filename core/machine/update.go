@@ -59,6 +59,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	if payer.account != ch.By.User {
 		d.ChargedTo = payer.account
 	}
+	d.Slot = m.inheritedSlot(ch, reverts)
 	joined := m.joinedDeployment(u)
 	if joined == "" {
 		err = m.admitDeployment(ch, d, payer, prepared.conflicts)
@@ -92,7 +93,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	m.recordAutoscaledSpecs(d)
 	res := UpdateResult{Version: u.Version, Deployment: joined}
 	if !ch.NoPlan && joined == "" {
-		m.startDeployment(d)
+		res.Parts = m.startDeployments(ch, d)
 		res.Deployment = d.ID
 		res.Created = created
 	}
@@ -145,9 +146,13 @@ func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, c
 }
 
 // checkDeploymentLimit returns an error if another deployment would exceed the limit. The deployments that the change
-// replaces are not counted.
+// replaces are not counted, and deployments that share a slot count once.
 func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
-	limit, running := m.cfg.MaxRunningDeployments, m.st.DeploymentCount()-len(replaced)
+	limit := m.cfg.MaxRunningDeployments
+	if m.st.DeploymentCount() < fair.UnreservedSlots(limit) {
+		return nil
+	}
+	running, own := m.countSlots(p.account, replaced)
 	if running >= limit {
 		return &core.Error{Kind: core.LimitReached,
 			Message: fmt.Sprintf("Max number (%d) of running deployments is achieved. "+
@@ -156,18 +161,11 @@ func (m *Machine) checkDeploymentLimit(p payer, replaced []string) error {
 				"by using --max_running_deployments parameter "+
 				"but be advised that this can have negative effects on the performance.", limit)}
 	}
-	countOwn := func() (own int) {
-		for d := range m.st.Deployments() {
-			if accountOf(d) == p.account && !slices.Contains(replaced, d.ID) {
-				own++
-			}
-		}
-		return own
-	}
+	countOwn := func() int { return own }
 	if p.isLimited && !fair.CanAcquire(limit, running, countOwn) || p.isOwnerless && running >= limit-limit/usersOnlyFraction {
 		return core.Errorf(core.LimitReached, "You have %d running deployments, and the remaining %d of %d are "+
 			"reserved for other users. Wait for your deployments to complete, or cancel some of them.",
-			countOwn(), limit-running, limit)
+			own, limit-running, limit)
 	}
 	return nil
 }
@@ -262,6 +260,24 @@ func (m *Machine) publishOrigin(o *RequestOrigin, u *deployments.Update, created
 	default:
 		m.publish(o.Event, o.App, core.PodChange{ClientIP: o.ClientIP, URI: o.URI})
 	}
+}
+
+// startDeployments starts the deployment of a change. If the change has Separately, it divides the deployment and
+// returns the parts, of which the first keeps the deployment's ID.
+func (m *Machine) startDeployments(ch core.Change, d *core.Deployment) []*core.Deployment {
+	if !ch.Separately {
+		m.startDeployment(d)
+		return nil
+	}
+	parts := deployments.Separate(d, &m.st.View)
+	for n, part := range parts {
+		if n > 0 {
+			part.ID = m.newUUID()
+			part.Slot = slotOf(d)
+		}
+		m.startDeployment(part)
+	}
+	return parts
 }
 
 // startDeployment stores a deployment and starts its first step. A deployment without steps succeeds immediately.

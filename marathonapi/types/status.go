@@ -313,6 +313,22 @@ type Change struct {
 	// Definitions holds the apps and pods for the verb deploy. A definition with a containers field is a pod. Omitted
 	// fields are reset to their defaults, except that an existing app or pod keeps its instance count.
 	Definitions []json.RawMessage `json:"definitions,omitempty"`
+	// Separately is an option of the verb deploy. If it is set, definitions that do not depend on each other get separate
+	// deployments, and the response is a SeparateDeployments. The server still accepts either all definitions or none.
+	Separately bool `json:"separately,omitempty"`
+}
+
+// SeparateDeployments is the response to a Change with Separately.
+type SeparateDeployments struct {
+	Version      core.Timestamp       `json:"version"`
+	DeploymentID string               `json:"deploymentId"` // the first of the deployments
+	Deployments  []SeparateDeployment `json:"deployments"`
+}
+
+// SeparateDeployment is one of the deployments that a Change with Separately has started.
+type SeparateDeployment struct {
+	ID    string        `json:"id"`
+	Specs []core.PathID `json:"affected"` // sorted IDs of the changed apps and pods
 }
 
 // Plan describes the effects that a change would have. It is the "plan" field in the response to any dry run with

@@ -152,6 +152,7 @@ func (c *invocation) applyChange(ch change) error {
 	}
 	c.isApplied = true
 	w.recordResponse(res)
+	w.recordParts(res, p)
 	c.log.timestamps = c.shouldWait() && !c.log.ansi
 	if !prompted {
 		printConflicts(c.log, p)
@@ -161,7 +162,7 @@ func (c *invocation) applyChange(ch change) error {
 	}
 	if c.output != "" {
 		response := json.RawMessage(cmp.Or(string(res.Body), "{}"))
-		if err := c.printResponse(response, strings.Fields(w.deployment)...); err != nil {
+		if err := c.printResponse(response, w.deploymentIDs()...); err != nil {
 			return err
 		}
 	}

@@ -50,9 +50,10 @@ instances request. --sort cpus and --sort mem list the largest users first.`},
 var changeCommands = []command{
 	{use: "deploy FILE…|DIR|-", short: "Create or update apps, pods or a group from files", run: (*invocation).deploy,
 		flags: deployFlags + " strict", needs: manualConnect,
-		long: `The files contain either apps and pods or a single group, in JSON or YAML. They
-are applied as one deployment. Omitted fields are reset, except the number of
-instances. A failing or waiting deployment of the same apps is replaced.
+		long: `The files contain either apps and pods or a single group, in JSON or YAML. The
+server accepts all of them or none. Apps that do not depend on each other are
+deployed and rolled back separately. Omitted fields are reset, except the number
+of instances. A failing or waiting deployment of the same apps is replaced.
 
 Without --wait, the command waits up to 8 seconds for the new instances, watches
 them for 5 more, and fails if one of them exits, fits no agent, or is unhealthy

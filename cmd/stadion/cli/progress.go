@@ -39,6 +39,12 @@ func (c *invocation) waitTimeout() time.Duration {
 	return c.timeout
 }
 
+// timeoutError returns the error for a wait that timed out with the progress p.
+func timeoutError(timeout time.Duration, p *progress, resumeCommand string) *Error {
+	return exitErrorf(exitTimeout, "Timed out after %s: %s", format.Duration(timeout), p).
+		withHint("The operation continues. %s", strings.TrimSpace(p.fix+"   Follow it: "+resumeCommand))
+}
+
 // poll calls check repeatedly and prints the progress that it returns. It stops when check returns nil progress or an
 // error, or when the timeout expires. It tolerates a server outage of up to maxOutage, for example during a leader
 // change. After a timeout or Ctrl-C, it suggests resumeCommand to the user.
@@ -63,8 +69,7 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			lastResponse = time.Now()
 		}
 		if timeout > 0 && time.Since(start) >= timeout {
-			return exitErrorf(exitTimeout, "Timed out after %s: %s", format.Duration(timeout), p).
-				withHint("The operation continues. %s", strings.TrimSpace(p.fix+"   Follow it: "+resumeCommand))
+			return timeoutError(timeout, p, resumeCommand)
 		}
 		if message := elapsedPattern.ReplaceAllString(p.String(), ""); c.log.ansi {
 			lines := []string{"  " + cmp.Or(p.withBars, p.text) + "   " + format.Duration(time.Since(start)), "  " + p.reason}

@@ -16,10 +16,11 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// buildDeployChange returns a single change that deploys all of the documents.
+// buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
+// documents that do not depend on each other. Marathon starts one, because it could not validate several requests together.
 func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
 	ch.verb, ch.documents = "Deploy", docs
-	body := types.Change{Verb: "deploy"}
+	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
 	for _, d := range docs {
 		id := d.id(core.Root)
 		if id == "" {

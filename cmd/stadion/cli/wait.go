@@ -46,6 +46,8 @@ type changeWatcher struct {
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
 	canariesReadyAt time.Time       // when the canaries became ready; reset by a failure
 
+	parts []*watchedPart // set if the change consists of several independent parts
+
 	running  bool // the deployment was running at the last poll
 	specs    map[core.PathID]*watchedSpec
 	reported map[core.TaskID]bool // failures that were already printed
@@ -87,6 +89,9 @@ func (w *changeWatcher) recordResponse(res *client.Response) {
 }
 
 func (w *changeWatcher) deploymentLabel() string {
+	if n := len(w.deploymentIDs()); n > 1 {
+		return fmt.Sprintf("%d separate deployments.", n)
+	}
 	if w.deployment == "" {
 		return ""
 	}
@@ -95,6 +100,9 @@ func (w *changeWatcher) deploymentLabel() string {
 
 // resumeCommand returns the command with which the user can continue watching.
 func (w *changeWatcher) resumeCommand() string {
+	if len(w.deploymentIDs()) > 1 {
+		return "stadion deployment list"
+	}
 	if w.deployment == "" {
 		return "stadion show " + string(w.ids()[0])
 	}
@@ -154,6 +162,9 @@ func (w *changeWatcher) watchBriefly() error {
 }
 
 func (w *changeWatcher) await() error {
+	if w.parts != nil {
+		return w.awaitParts()
+	}
 	err := w.poll(w.waitTimeout(), w.resumeCommand(), w.checkProgress)
 	if err == nil {
 		return w.printSuccess()
@@ -166,6 +177,9 @@ func (w *changeWatcher) await() error {
 
 // checkProgress returns the progress of the change, or nil if the change is complete.
 func (w *changeWatcher) checkProgress() (current *progress, err error) {
+	if w.parts != nil {
+		return w.checkParts()
+	}
 	ids := w.ids()
 	w.canaryDiagnosis = nil
 	if w.deployment != "" {
@@ -371,6 +385,9 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 // printSuccess prints the success message, which states what was checked and for how long. If the change affected a
 // single app or pod, it also prints the instance addresses and, in stadion dev, the app's URL.
 func (w *changeWatcher) printSuccess() error {
+	if slices.ContainsFunc(w.parts, func(part *watchedPart) bool { return part.canaryDiagnosis != nil }) {
+		return w.printSuccessOfParts()
+	}
 	if a := w.canaryDiagnosis; a != nil {
 		w.log.printLine("%s: %s", w.title, a.Sentence)
 		for _, advice := range a.Advice {
@@ -442,31 +459,51 @@ func schemeFromHealthChecks(definition []byte) string {
 
 // rollBack undoes a failed change. The command fails even if the rollback succeeds.
 func (w *changeWatcher) rollBack(cause *Error) error {
+	return w.awaitRollback(w.startRollback(cause), cause)
+}
+
+// startRollback starts to undo a failed change, and returns the watcher of the rollback. It returns nil if nothing is
+// rolled back. If the request fails, it adds that failure to cause.
+func (w *changeWatcher) startRollback(cause *Error) *changeWatcher {
 	cause.Code = exitFailed
 	if w.created { // canceling the deployment would remove the new apps
 		w.log.printLine("Nothing was rolled back, because there is no earlier version.")
-		return cause
+		return nil
 	}
 	res, err := w.send(request{method: http.MethodDelete, path: "/v2/deployments/" + w.deployment}, "")
 	if isNotFound(err) {
 		res, err = w.deployPrevious()
 	}
-	if err == nil && res == nil {
+	if err != nil {
+		addRollbackFailure(cause, err)
+		return nil
+	}
+	if res == nil {
 		w.log.printLine("Nothing was rolled back, because there is no earlier version or the change was superseded.")
+		return nil
+	}
+	rollback := w.newWatcher(change{ids: w.ids()}, &preview{})
+	rollback.recordResponse(res)
+	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
+	return rollback
+}
+
+// awaitRollback waits for a rollback, which may be nil, and returns cause with the outcome as its hint.
+func (w *changeWatcher) awaitRollback(rollback *changeWatcher, cause *Error) error {
+	if rollback == nil {
 		return cause
 	}
-	if err == nil {
-		rollback := w.newWatcher(change{ids: w.ids()}, &preview{})
-		rollback.recordResponse(res)
-		w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
-		w.steady, w.canaries = 0, 0
-		err = w.poll(max(w.waitTimeout(), nonInteractiveTimeout), "", rollback.checkProgress)
-	}
-	if err != nil {
-		return cause.withHint("The rollback also failed: %v\nCheck the deployments: stadion deployment list",
-			toError(err).Err)
+	rollback.steady = 0
+	rollback.canaries = 0
+	if err := w.poll(max(w.waitTimeout(), nonInteractiveTimeout), "", rollback.checkProgress); err != nil {
+		addRollbackFailure(cause, err)
+		return cause
 	}
 	return cause.withHint("The change was rolled back. Details: stadion history %s", w.ids()[0])
+}
+
+func addRollbackFailure(cause *Error, err error) {
+	cause.Hint = fmt.Sprintf("The rollback also failed: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
 }
 
 // deployPrevious redeploys the definitions from before the change. It is used when the deployment has finished or been

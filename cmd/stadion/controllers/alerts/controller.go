@@ -67,8 +67,9 @@ type Controller struct {
 
 	deliveries map[core.Receiver]*core.AlertDelivery
 	failedAt   map[core.Receiver]core.Timestamp // time of the last delivery attempt for each failing receiver
-	outageAt   core.Timestamp                   // time of the last round in which the cluster had an outage
-	replicas   map[string]*replica              // by the URL of the Alertmanager
+	teams      teamLimiter
+	outageAt   core.Timestamp      // time of the last round in which the cluster had an outage
+	replicas   map[string]*replica // by the URL of the Alertmanager
 }
 
 // New returns a Controller that continues from the stored alerts and delivery state.

@@ -41,6 +41,7 @@ type mailbox struct {
 // deliver sends the messages that are due. Each destination server has its own goroutine, so that an unavailable server
 // does not delay the others.
 func (c *Controller) deliver(ctx context.Context, cfg *Config, now core.Timestamp) {
+	c.teams.expire(now, c.scale(rateWindow))
 	boxes := c.collectMailboxes(cfg)
 	byDestination := map[string][]*mailbox{}
 	for _, box := range boxes {
@@ -102,8 +103,12 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 	for _, d := range c.deliveries {
 		add(*d)
 	}
+	firing := make([]*core.Alert, 0, len(c.firing))
 	for _, key := range slices.Sorted(maps.Keys(c.firing)) {
-		a := c.firing[key]
+		firing = append(firing, c.firing[key])
+	}
+	interleaveTeams(c.Store.Snapshot(), firing) // so that one team cannot take all of maxReceivers or fill a message
+	for _, a := range firing {
 		for _, receiver := range a.Receivers {
 			if boxes[receiver] == nil && (len(boxes) < maxReceivers || receiver == cfg.flags.Ops) {
 				add(core.AlertDelivery{Receiver: receiver})
@@ -118,7 +123,8 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 	})
 }
 
-// notifyReceiver sends the messages that are due for one receiver, until one fails or the rate limit is reached.
+// notifyReceiver sends the messages that are due for one receiver, until one fails. A message that exceeds the rate
+// limit of the receiver or of its team stays due.
 func (c *Controller) notifyReceiver(ctx context.Context, cfg *Config, box *mailbox, now core.Timestamp) {
 	due, d := c.dueMessages(box, now), &box.state
 	if len(due) == 0 || !c.hasElapsed(box.failedAt, now, retryInterval) {
@@ -126,24 +132,57 @@ func (c *Controller) notifyReceiver(ctx context.Context, cfg *Config, box *mailb
 	}
 	box.failedAt = 0
 	for n, m := range due {
-		isLimited := m.name != core.AlertClusterOutage && c.countRecentMessages(d, now) >= rateLimit
+		var p permit
+		isLimited := false
+		if m.name != core.AlertClusterOutage {
+			p = c.teams.acquire(teamsOf(c.Store.Snapshot(), m), now)
+			if !p.isGranted {
+				c.logTeamLimit(p)
+				continue
+			}
+			isLimited = c.countRecentMessages(d, now) >= rateLimit && !c.isNewTeam(d, m, now)
+		}
 		if isLimited && !c.hasElapsed(d.SummarizedAt, now, rateWindow) {
-			return
+			c.teams.release(p)
+			continue
 		}
 		if isLimited {
 			m = summarize(due[n:], now)
 		}
 		if err := c.send(ctx, cfg, d.Receiver, m, now); err != nil {
+			c.teams.release(p)
 			c.recordFailure(ctx, box, due[n:], err, now)
 			return
 		}
 		c.Count(metricSent, 1)
 		if isLimited {
 			d.SummarizedAt = now
-			return
+			continue
 		}
 		d.SentAt = append(slices.Clone(d.SentAt[max(0, len(d.SentAt)+1-rateLimit):]), now)
 		box.markNotified(m, now)
+	}
+}
+
+// isNewTeam reports whether a message has a new alert of a team that the receiver's recent messages did not concern. Other
+// teams have then used up the receiver's rate limit, which must not delay that alert.
+func (c *Controller) isNewTeam(d *core.AlertDelivery, m *message, now core.Timestamp) bool {
+	snap := c.Store.Snapshot()
+	isRecent := map[core.Team]bool{}
+	for _, group := range d.Groups {
+		if now.Sub(group.SentAt) < c.scale(rateWindow) {
+			for n := range group.Firing {
+				isRecent[teamOf(snap, &group.Firing[n])] = true
+			}
+		}
+	}
+	return len(isRecent) > 0 && slices.ContainsFunc(m.firing[:m.changed], func(a *core.Alert) bool { return !isRecent[teamOf(snap, a)] })
+}
+
+func (c *Controller) logTeamLimit(p permit) {
+	if p.isFirst {
+		c.Log.Warn("a team has reached its limit of alert messages; delaying its further messages",
+			zap.String("team", cmp.Or(string(p.team.Scope), string(core.Root))), zap.Int("limit", teamRateLimit))
 	}
 }
 

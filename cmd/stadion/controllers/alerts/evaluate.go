@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/fair"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
@@ -73,15 +74,22 @@ func (c *Controller) updateAlert(a *core.Alert, now core.Timestamp) {
 	}
 }
 
-// startAlerts marks alerts as firing until maxAlerts is reached. The remaining alerts start in a later round, after
-// other alerts have resolved.
+// startAlerts marks alerts as firing until maxAlerts or their team's share of it is reached. The remaining alerts start in
+// a later round, after other alerts have resolved.
 func (c *Controller) startAlerts(starting []*core.Alert, now core.Timestamp) {
 	overflow := 0
+	snap := c.Store.Snapshot()
+	counts := map[core.Team]int{}
+	for _, a := range c.firing {
+		counts[teamOf(snap, a)]++
+	}
 	for _, a := range starting {
-		if len(c.firing) >= maxAlerts && a.Name != core.AlertClusterOutage {
+		team := teamOf(snap, a)
+		if a.Name != core.AlertClusterOutage && !fair.CanAcquire(maxAlerts, len(c.firing), func() int { return counts[team] }) {
 			overflow++
 			continue
 		}
+		counts[team]++
 		a.StartedAt = now
 		c.firing[a.Key()], c.updatedAt[a.Key()] = a, now
 	}

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -103,10 +104,18 @@ func TestSummaryIsLimitedAndRewrittenOncePerMinute(t *testing.T) {
 
 func TestNumberOfAlertsIsLimited(t *testing.T) {
 	r := newRig(t, Flags{})
-	r.set(append(manyRestarting(maxAlerts+5), condition(core.AlertClusterOutage, core.Root))...)
+	all := manyRestarting(maxAlerts) // One team gets three quarters of the limit, and the other teams get the rest.
+	for n := range maxAlerts/4 + 5 {
+		all = append(all, restarting(core.PathID(fmt.Sprintf("/team%d/web", n))))
+	}
+	r.set(append(all, condition(core.AlertClusterOutage, core.Root))...)
 	r.wait(2 * evaluationInterval)
-	if got := r.Snapshot().AlertCount(); got != maxAlerts+1 || r.counts[metricDropped] != 5 {
-		t.Errorf("%d alerts and %d dropped, want %d including ClusterOutage and 5", got, r.counts[metricDropped], maxAlerts+1)
+	if got := r.Snapshot().AlertCount(); got != maxAlerts+1 || r.counts[metricDropped] != maxAlerts/4+5 {
+		t.Errorf("%d alerts and %d dropped, want %d including ClusterOutage and %d", got, r.counts[metricDropped], maxAlerts+1,
+			maxAlerts/4+5)
+	}
+	if r.c.firing["AppRestarting:/team0/web"] == nil {
+		t.Error("one team has crowded out the alert of another team")
 	}
 }
 

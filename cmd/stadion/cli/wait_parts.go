@@ -1,0 +1,186 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/types"
+)
+
+// watchedPart is one of the separate deployments of a change, or the set of apps and pods that the change left as they
+// were. Each part succeeds, fails and is rolled back on its own.
+type watchedPart struct {
+	changeWatcher
+	progress *progress      // from the last poll
+	isDone   bool           // the part has succeeded or failed
+	failure  *Error         // nil unless the part has failed or timed out
+	rollback *changeWatcher // nil unless a rollback has been started
+}
+
+// recordParts divides the watch if the response to the change lists separate deployments.
+func (w *changeWatcher) recordParts(res *client.Response, p *preview) {
+	var response types.SeparateDeployments
+	if json.Unmarshal(res.Body, &response) != nil || w.unchanged || len(response.Deployments) == 0 {
+		return
+	}
+	isCreated := make(map[core.PathID]bool)
+	for _, s := range p.Changes {
+		isCreated[s.ID] = s.Change == "create"
+	}
+	unchanged := maps.Clone(w.specs)
+	var parts []*watchedPart
+	add := func(deployment string, ids []core.PathID) {
+		part := &watchedPart{changeWatcher: *w}
+		part.title = format.List(toStrings(ids), 3)
+		part.deployment = deployment
+		part.created = !slices.ContainsFunc(ids, func(id core.PathID) bool { return !isCreated[id] })
+		part.specs = make(map[core.PathID]*watchedSpec)
+		for _, id := range ids {
+			w.specs[id] = cmp.Or(w.specs[id], &watchedSpec{})
+			part.specs[id] = w.specs[id]
+			delete(unchanged, id)
+		}
+		parts = append(parts, part)
+	}
+	for _, d := range response.Deployments {
+		add(d.ID, d.Specs)
+	}
+	if len(unchanged) > 0 {
+		add("", slices.Sorted(maps.Keys(unchanged)))
+	}
+	if len(parts) > 1 {
+		w.parts = parts
+	}
+}
+
+// deploymentIDs returns the IDs of all deployments that the change has started.
+func (w *changeWatcher) deploymentIDs() (ids []string) {
+	if w.parts == nil {
+		return strings.Fields(w.deployment)
+	}
+	for _, part := range w.parts {
+		ids = append(ids, part.deploymentIDs()...)
+	}
+	return ids
+}
+
+// checkParts returns the progress of the first unfinished part that has a problem, or else of the first unfinished part.
+// It returns nil once every part has succeeded or failed. During a brief watch, the first failure is an error.
+func (w *changeWatcher) checkParts() (*progress, error) {
+	var shown *watchedPart
+	unfinished := 0
+	for _, part := range w.parts {
+		if part.isDone {
+			continue
+		}
+		part.isBrief = w.isBrief
+		current, err := part.checkProgress()
+		if err != nil && (w.isBrief || toError(err).Code != exitFailed) {
+			return nil, err
+		}
+		part.progress = current
+		part.isDone = current == nil
+		if err != nil {
+			part.fail(toError(err))
+		}
+		if part.isDone {
+			continue
+		}
+		unfinished++
+		if shown == nil || urgencyOf(current) > urgencyOf(shown.progress) {
+			shown = part
+		}
+	}
+	if shown == nil {
+		return nil, nil
+	}
+	combined := *shown.progress
+	if !combined.isSettling {
+		prefix := shown.title + ": "
+		if unfinished > 1 {
+			prefix = fmt.Sprintf("%s (and %d more): ", shown.title, unfinished-1)
+		}
+		combined.text = prefix + strings.TrimPrefix(combined.text, shown.title+": ")
+		combined.withBars = prefix + cmp.Or(combined.withBars, shown.progress.text)
+	}
+	return &combined, nil
+}
+
+func urgencyOf(p *progress) int {
+	switch {
+	case p.isSettling:
+		return 0
+	case p.reason == "":
+		return 1
+	}
+	return 2
+}
+
+// fail records the failure of a part. With --rollback, it starts the rollback without waiting for the other parts.
+func (part *watchedPart) fail(cause *Error) {
+	part.failure = cause
+	if part.autoRollback && part.deployment != "" {
+		part.log.printLine("The deployment of %s has failed.", part.title)
+		part.rollback = part.startRollback(cause)
+	}
+}
+
+// awaitParts waits until every part has succeeded, failed or timed out, and then waits for the rollbacks. The error
+// describes all parts that did not succeed. Its exit code is exitTimeout only if none of them has failed.
+func (w *changeWatcher) awaitParts() error {
+	err := w.poll(w.waitTimeout(), w.resumeCommand(), w.checkParts)
+	if err != nil && toError(err).Code != exitTimeout {
+		return err
+	}
+	for _, part := range w.parts {
+		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
+			part.fail(timeoutError(w.waitTimeout(), cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand()))
+		}
+	}
+	var failures []string
+	code := exitTimeout
+	for _, part := range w.parts {
+		if part.failure == nil {
+			continue
+		}
+		text := part.awaitRollback(part.rollback, part.failure).Error()
+		if !strings.Contains(part.failure.Err.Error(), part.title) {
+			text = part.title + ": " + text
+		}
+		failures = append(failures, text)
+		if part.failure.Code != exitTimeout {
+			code = exitFailed
+		}
+	}
+	if len(failures) == 0 {
+		return w.printSuccess()
+	}
+	return cmp.Or(w.printSuccessOfParts(), error(&Error{Code: code, Err: errors.New(strings.Join(failures, "\n"))}))
+}
+
+// printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
+func (w *changeWatcher) printSuccessOfParts() error {
+	var deployed []core.PathID
+	for _, part := range w.parts {
+		if part.failure != nil || part.deployment == "" {
+			continue
+		}
+		if part.canaryDiagnosis == nil {
+			deployed = append(deployed, part.ids()...)
+		} else if err := part.printSuccess(); err != nil {
+			return err
+		}
+	}
+	if len(deployed) > 0 {
+		w.log.printLine("Deployed %s.", format.List(toStrings(deployed), 3))
+	}
+	return nil
+}
