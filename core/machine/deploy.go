@@ -123,6 +123,7 @@ func (m *Machine) settleSpec(id core.PathID) {
 	if d, isLocked := m.st.DeploymentOf(id); isLocked && m.st.HasFinished(d, id) {
 		if a, isCurrent := d.CurrentActionOn(id); isCurrent {
 			m.completeAction(d, a)
+			m.probeFinishedSpec(id)
 			m.advanceDeployment(d.ID)
 		}
 	}
@@ -330,7 +331,7 @@ func (m *Machine) advanceDeployment(id string) {
 	for _, a := range d.CurrentActions() {
 		// A spec that finished earlier may now have probes of a drain or of the autoscaler's deployment.
 		if holder, isHeld := m.st.HolderOf(a.Spec); (!isHeld || holder.ID == id) && !m.specs.leavingDrained[a.Spec] {
-			m.stopReadinessProbes(a.Spec)
+			m.stopReadinessProbes(a.Spec, id)
 		}
 	}
 	if !isLastStep {

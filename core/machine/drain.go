@@ -116,6 +116,6 @@ func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool
 func (m *Machine) finishDrainMove(id core.PathID) {
 	if m.specs.leavingDrained[id] {
 		delete(m.specs.leavingDrained, id)
-		m.stopReadinessProbes(id)
+		m.stopReadinessProbes(id, "")
 	}
 }

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"stadion/core"
@@ -77,4 +78,27 @@ func TestFinishedAppLeavesDrainedAgent(t *testing.T) {
 	r, _ := withStuckRelease(t, `{"id":"/huge","cpus":99}`)
 	r.drain("a")
 	r.wantLaunches(1)
+}
+
+// Load balancers require a readiness result for every new task while a deployment's step has an action on the app.
+func TestFinishedAppKeepsReadinessResults(t *testing.T) {
+	r := newRig(t)
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/huge","cpus":99}`), testApp(t, `{"id":"/api",
+		"portDefinitions":[{"name":"http","protocol":"tcp"}],"readinessChecks":[{"name":"gate","portName":"http"}]}`)}})
+	answerProbes := func(want int) {
+		t.Helper()
+		for _, id := range r.launchAndRun("/api", "a") {
+			r.do(ReadinessReport{Instance: id, Task: r.get(id).Tasks[0].ID, Name: "gate", Ready: true})
+		}
+		if got := len(slices.Collect(r.m.st.ReadinessOf("/api"))); got != want {
+			t.Fatalf("%d readiness results, want %d", got, want)
+		}
+	}
+	answerProbes(1)
+	if err := r.autoscaleTo("/api", 3); err != nil {
+		t.Fatal(err)
+	}
+	answerProbes(3)
+	r.crash()
+	answerProbes(2) // the instances of the current version
 }

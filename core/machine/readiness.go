@@ -42,6 +42,15 @@ func (m *Machine) startReadinessProbes(a core.Action, v *deployments.SpecView) {
 	}
 }
 
+// probeFinishedSpec keeps running the readiness checks of a spec that has finished its action while the step continues.
+// Until the step ends, load balancers send no traffic to a task of the current version that has no result.
+func (m *Machine) probeFinishedSpec(id core.PathID) {
+	if spec, exists := m.st.Spec(id); exists && spec.HasReadinessChecks() {
+		a := core.Action{Kind: core.ActionScale, Spec: id, Version: spec.SpecVersion()}
+		m.startReadinessProbes(a, m.specView(a, nil))
+	}
+}
+
 // readinessTarget returns the host and port number for a named port. The port number is 0 if there is no such port.
 func readinessTarget(app *core.App, i *core.Instance, name string) (string, int) {
 	if n := app.PortIndex(name); n >= 0 {
@@ -67,8 +76,14 @@ func (m *Machine) handleReadinessReport(r ReadinessReport) {
 }
 
 // stopReadinessProbes stops the readiness checks of a spec when no action needs them anymore. It also discards their
-// results, which belong to the action's deployment.
-func (m *Machine) stopReadinessProbes(id core.PathID) {
+// results, which belong to the action's deployment. The argument ended is the ID of the deployment whose step has ended, or
+// empty for a drain.
+func (m *Machine) stopReadinessProbes(id core.PathID, ended string) {
+	if d, isLocked := m.st.DeploymentOf(id); isLocked && d.ID != ended && m.st.HasFinished(d, id) {
+		if _, isCurrent := d.CurrentActionOn(id); isCurrent {
+			return // see probeFinishedSpec
+		}
+	}
 	if !slices.ContainsFunc(m.st.SpecVersions(id), core.RunSpec.HasReadinessChecks) {
 		return // avoids visiting thousands of instances unnecessarily
 	}

@@ -280,6 +280,9 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 		s.Text, s.State = r.describeChange(c), string(d.Status)
 		if d.running != nil {
 			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]
+			if r.View.HasFinished(d.running, c.ID) {
+				s.State = "Done"
+			}
 		}
 		from, hasFrom := r.View.SpecAt(c.ID, c.From)
 		if to, hasTo := r.View.SpecAt(c.ID, c.To); hasFrom && hasTo {

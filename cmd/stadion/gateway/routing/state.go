@@ -153,12 +153,16 @@ func (s *AppState) sortTasks() {
 
 // isDeploying reports whether a deployment may be starting tasks of the app. A deployment whose current step affects
 // only other apps is ignored, because the API no longer reports this app's readiness results during that step.
+//
+// An app lists only the deployment that locks it, so the autoscaler's deployment may be missing from that list.
 func isDeploying(app *types.App, deployments []types.Deployment) bool {
-	return slices.ContainsFunc(app.Deployments, func(ref types.DeploymentRef) bool {
-		n := slices.IndexFunc(deployments, func(d types.Deployment) bool { return d.ID == ref.ID })
-		isForApp := func(a types.CurrentAction) bool { return a.App == app.ID }
-		return n < 0 || slices.ContainsFunc(deployments[n].CurrentActions, isForApp)
-	})
+	isUnknown := func(ref types.DeploymentRef) bool {
+		return !slices.ContainsFunc(deployments, func(d types.Deployment) bool { return d.ID == ref.ID })
+	}
+	actsOnApp := func(d types.Deployment) bool {
+		return slices.ContainsFunc(d.CurrentActions, func(a types.CurrentAction) bool { return a.App == app.ID })
+	}
+	return len(app.Deployments) > 0 && (slices.ContainsFunc(app.Deployments, isUnknown) || slices.ContainsFunc(deployments, actsOnApp))
 }
 
 func findCanary(id core.PathID, deployments []types.Deployment) *Canary {
