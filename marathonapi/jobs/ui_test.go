@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/marathonapi"
 	"stadion/marathonapi/auth"
 )
 
