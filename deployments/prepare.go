@@ -270,6 +270,11 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 		restartedAt = p.version
 	case p.change.Rollback:
 		restartedAt = s.SpecVersionInfo().RestartedAt
+	case core.UnpromotedCanary(old) != nil && !HasSameConfig(old, s):
+		// The stable instances keep their version through a restart, so they must stay if the change returns to it.
+		if stable, ok := p.current.SpecAt(old.SpecID(), core.UnpromotedCanary(old).Stable); ok && HasSameConfig(stable, s) {
+			restartedAt = stable.SpecVersionInfo().RestartedAt
+		}
 	}
 	configChanged := !HasSameConfig(old, s)
 	if configChanged || old.InstanceCount() != s.InstanceCount() {

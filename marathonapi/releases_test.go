@@ -76,3 +76,17 @@ func TestCanaryParameter(t *testing.T) {
 	r.must(200, "GET", "/v2/queue", "").expectField(t, "queue.#.count", "[1]")
 	r.must(200, "GET", "/v2/apps/web", "").expectField(t, "app.labels", "{}")
 }
+
+// Scaling and restarts, which the autoscaler and the rotation of secrets request without force, do not conflict with
+// waiting canaries.
+func TestWaitingCanariesDoNotLockScalingOrRestarts(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"old","instances":3,"labels":{"STADION_AUTOSCALE":"1-9 cpu=50%"}}`)
+	r.must(200, "PUT", "/v2/apps/web?canary=1", `{"cmd":"new"}`)
+	r.must(200, "GET", "/v2/autoscalers", "").expectField(t, "autoscalers.#.deployment", "[]")
+	r.must(200, "PUT", "/v2/apps/web?dryRun=true&embed=plan", `{"instances":5}`).expectField(t, "lockedBy", "[]")
+	r.must(200, "PUT", "/v2/apps/web", `{"instances":5}`)
+	r.must(200, "POST", "/v2/apps/web/restart", "")
+	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#", "1")
+	r.must(http.StatusConflict, "PUT", "/v2/apps/web", `{"cmd":"newer"}`)
+}

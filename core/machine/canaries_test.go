@@ -220,7 +220,11 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 }
 
 func TestDeployingStableDefinitionEndsCanaries(t *testing.T) {
-	r, old := newCanaryRig(t)
+	r, _ := newCanaryRig(t)
+	r.change(core.Change{Restart: []core.PathID{"/web"}})
+	r.converge("c", "/web")
+	info := r.currentApp("/web").SpecVersionInfo()
+	old := slices.DeleteFunc(r.ids("/web"), func(id core.InstanceID) bool { return info.IsUpToDate(r.get(id).Version) })
 	r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "old")}, Force: true})
 	r.converge("c", "/web")
 	if got := r.ids("/web"); !slices.Equal(got, old) || r.m.st.DeploymentCount() != 0 {
