@@ -107,6 +107,13 @@ func TestRotation(t *testing.T) {
 	st.SetSecretStatus("file:db", state.SecretStatus{IsAvailable: true})
 	want("10 minutes after the restart", minute(14), 1)
 	want("no further change", minute(60), 0)
+
+	change(minute(61))
+	st.PutDeployment(&core.Deployment{ID: "d", Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionRestart, Spec: "/web"}}}}})
+	want("running deployment", minute(62), 0)
+	candidate, _ := st.Spec("/web")
+	st.PutSpec(core.WithCanary(candidate, &core.Canary{Count: 1}))
+	want("waiting canaries", minute(63), 1)
 }
 
 // G-13: every variable and volume is a copy of its value in the launch, so each of them counts against the limit.
