@@ -25,7 +25,7 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run("stadion diff web.json", 0)
 }
 
-// Canceling the deployment of a first release would delete the app and its volumes, so --rollback leaves it running.
+// Canceling the deployment of a first release would remove the app, so --rollback leaves it running.
 func TestRollbackKeepsFirstRelease(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
 	s.write("web.json", app("/web", nowhere))
@@ -60,6 +60,26 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.write("a.json", app("/a", `,"env":{"V":"3"}`))
 	s.run("stadion deploy . --wait --steady 0s --timeout 5s", 3, `Deployed /a\.`, `Follow it: stadion deployment wait \w{8}$`)
 	s.run("stadion scale /a 2"+wait, 0)
+}
+
+// I6: --rollback never destroys the volumes of a new database. Stadion keeps them, and Marathon is not asked to roll back.
+func TestRollbackKeepsData(t *testing.T) {
+	t.Parallel()
+	server := harness.Dev(t).URL
+	s := newShell(t, server)
+	const resident = `,"role":"stateful",` +
+		`"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`
+	s.write("web.json", app("/web", ""))
+	s.run("stadion deploy web.json --wait --steady 0s", 0)
+	s.write("web.json", `{"id":"/web","cmd":"exit 1","cpus":0.01,"mem":16,"backoffSeconds":0,"dependencies":["/stateful/db"],`+
+		`"healthChecks":[{"protocol":"COMMAND","command":{"value":"false"}}]}`)
+	s.write("db.json", app("/stateful/db", resident))
+	s.run("stadion deploy web.json db.json --rollback", 1, `The change was rolled back`, `1 persistent volume is kept as orphaned`)
+	s.run("stadion volume list", 0, `/db .* orphaned`, `stadion volume delete VOLUME`)
+
+	s = newShell(t, startMarathonOnlyProxy(t, server))
+	s.write("db.json", app("/stateful/other", resident+nowhere))
+	s.run("stadion deploy db.json --rollback --timeout 1s", 1, `Marathon would destroy its persistent volumes`)
 }
 
 // U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting

@@ -141,7 +141,7 @@ func canRestartOrphan(spec core.RunSpec, i *core.Instance) bool {
 // logOrphan logs that the volumes of an instance have been orphaned.
 func (m *Machine) logOrphan(i *core.Instance) {
 	for _, v := range i.Reservation.Volumes {
-		m.log(true, i.Spec, "keeping orphaned volume %s on agent %s; see GET /v2/volumes", v.ID, i.Agent.Host)
+		m.log(true, i.Spec, "keeping orphaned volume %s; see GET /v2/volumes", v.ID)
 	}
 }
 

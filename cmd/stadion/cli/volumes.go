@@ -2,11 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -37,6 +40,7 @@ it is not empty, --force is required, and its contents are replaced.`},
 const (
 	volumeUsed     = "used"
 	volumeRetained = "retained"
+	volumeOrphaned = "orphaned"
 )
 
 // volume is an entry of GET /v2/volumes.
@@ -75,7 +79,54 @@ func (c *invocation) listVolumes(args []string) error {
 	for _, v := range volumes {
 		t.addRow(v.ID, v.Spec, v.Name, format.Size(v.Size), v.Engine, v.Host, v.State)
 	}
-	return c.printList(map[string]any{"volumes": volumes}, t, "No persistent volumes found.")
+	err = c.printList(map[string]any{"volumes": volumes}, t, "No persistent volumes found.")
+	if c.output == "" && slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeOrphaned }) {
+		c.suggest("To reuse an orphaned volume, deploy or scale up its app. To destroy it: stadion volume delete VOLUME")
+	}
+	return err
+}
+
+// reportOrphans reports the orphaned volumes of the watched apps and pods, which a rollback may have left behind.
+func (w *changeWatcher) reportOrphans() {
+	if w.isMarathon() {
+		return
+	}
+	// Ignore an error, because the command is already reporting a more important failure.
+	orphans, _ := w.fetchVolumes(func(v volume) bool { return v.State == volumeOrphaned && w.specs[v.Spec] != nil })
+	if len(orphans) > 0 {
+		w.suggest("%s kept as orphaned. List the volumes: stadion volume list", countWithVerb(len(orphans), "persistent volume"))
+	}
+}
+
+// checkRollbackKeepsData returns an error if canceling the watched deployment could destroy data. Unlike Stadion,
+// Marathon destroys the volumes of the apps and pods that a rollback removes.
+func (w *changeWatcher) checkRollbackKeepsData() error {
+	if !w.isMarathon() {
+		return nil
+	}
+	for _, id := range w.ids() {
+		detail, err := w.backend.getDetail(id, "")
+		if err != nil {
+			return err
+		}
+		if !hasPersistentVolume(detail.Definition) {
+			continue
+		}
+		previous, _, err := w.previousDefinition(id)
+		if err != nil {
+			return err
+		}
+		if previous == nil {
+			return fmt.Errorf("%s has no earlier version, and Marathon would destroy its persistent volumes", id)
+		}
+	}
+	return nil
+}
+
+// hasPersistentVolume reports whether the JSON definition of an app or pod has a persistent volume.
+func hasPersistentVolume(definition []byte) bool {
+	return gjson.GetBytes(definition, "container.volumes.#.persistent|0").Exists() ||
+		gjson.GetBytes(definition, "volumes.#.persistent|0").Exists()
 }
 
 func (c *invocation) deleteVolume(args []string) error {

@@ -117,7 +117,11 @@ func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.s
 func (w *changeWatcher) follow() error {
 	switch {
 	case w.shouldWait():
-		return w.await()
+		err := w.await()
+		if err != nil && w.autoRollback {
+			w.reportOrphans()
+		}
+		return err
 	case w.watchesBriefly():
 		return w.watchBriefly()
 	case w.deployment != "":
@@ -170,6 +174,10 @@ func (w *changeWatcher) await() error {
 		return w.printSuccess()
 	}
 	if e := toError(err); w.autoRollback && w.deployment != "" && (e.Code == exitFailed || e.Code == exitTimeout) {
+		if refusal := w.checkRollbackKeepsData(); refusal != nil {
+			e.Code = exitFailed
+			return e.withHint("Nothing was rolled back: %v", refusal)
+		}
 		return w.rollBack(e)
 	}
 	return err
