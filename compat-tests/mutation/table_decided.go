@@ -57,7 +57,7 @@ var decided = []mutation{
 	{"lose touched specs when a batch is full", "I11 R9", "core/machine/deploy.go",
 		"\t\t\tif !m.budget.HasCapacity() || m.reachedCreateLimit() {\n\t\t\t\treturn\n\t\t\t}\n\t\t\tm.specs.dirty.Delete(id)", "\t\t\tm.specs.dirty.Delete(id)\n\t\t\tif !m.budget.HasCapacity() || m.reachedCreateLimit() {\n\t\t\t\treturn\n\t\t\t}", []string{machine, simulation}},
 	{"let changes overtake a running deployment", "behaviour 2.4", "core/machine/update.go",
-		"if len(conflicts) > 0 && !force {", "if len(conflicts) > 100 && !force {", []string{machine}},
+		"if len(conflicts) > 0 {", "if len(conflicts) > 100 {", []string{machine}},
 	{"let a clock that goes back stamp versions", "F4 E.1.3", "core/machine/update.go",
 		"return max(m.now, m.st.TreeVersion()+1)", "return m.now", []string{machine, simulation}},
 	{"believe stamps of the future", "F4", "core/machine/machine.go",
