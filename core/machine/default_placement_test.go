@@ -97,6 +97,18 @@ func TestDefaultPlacementOfLargeLaunch(t *testing.T) {
 	}
 }
 
+// A bulk launch does not send an ACCEPT call for every agent of a large cluster.
+func TestDefaultPlacementOfBulkLaunch(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web","cpus":0.01,"mem":1,"instances":5000}`)
+	r.sendOffers(r.offersOfAgents(2500)...)
+	counts := slices.Collect(maps.Values(r.byHost("/web")))
+	if r.m.st.HasWaiting("/web") || len(counts) > 1100 || slices.Max(counts) > 10 {
+		t.Errorf("the launch used %d agents with up to %d instances, want all instances on at most 1100 agents with up to 10",
+			len(counts), slices.Max(counts))
+	}
+}
+
 // On random clusters, spreading places as many instances as fit, and never prefers an agent that has two more instances
 // than an agent with room.
 func TestDefaultPlacementNeverWaits(t *testing.T) {

@@ -18,6 +18,10 @@ import (
 // limit is reused until their number has changed by a quarter.
 const maxExactOffers = 64
 
+// bulkAgents limits the number of agents over which a launch of at least that many instances is spread. Every offer
+// that is used costs an ACCEPT call and another offer, and the loss of one of so many agents already has little effect.
+const bulkAgents = 500
+
 // offerPass is one iteration over the held offers.
 type offerPass struct {
 	number    uint64
@@ -128,15 +132,19 @@ func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need)
 }
 
 // evenLimit returns the highest number of instances per agent that the spec of a waiting instance can reach on the
-// agents of all offers in the list. The result always allows one more launch. Agents with fewer instances than floor
-// are ignored.
+// agents of all offers in the list. The result always allows one more launch, and is higher for a bulk launch (see
+// bulkAgents). Agents with fewer instances than floor are ignored.
 func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer, floor int) int {
 	placed := q.countsOf(i.Spec)
 	total := q.st.Counts(i.Spec)
 	// The instances of a very large spec are created over several batches.
 	waiting := total.Waiting + max(0, need.Spec.InstanceCount()-total.Instances)
-	if floor == 0 && waiting <= len(list)-len(placed.byAgent) {
-		return 1
+	minimum := 1
+	if waiting >= bulkAgents {
+		minimum = max(1, need.Spec.InstanceCount()/bulkAgents)
+	}
+	if floor == 0 && waiting <= minimum*(len(list)-len(placed.byAgent)) {
+		return minimum
 	}
 	counts := q.pass.counts[:0]
 	for _, held := range list {
@@ -156,7 +164,7 @@ func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer
 		sum += count
 		level = min(level, (waiting+sum)/(n+1))
 	}
-	return max(level, counts[0]+1)
+	return max(level, counts[0]+1, minimum)
 }
 
 // spreadScore returns the scoring function of offers.PlaceDefaultUnused. All agents below the limit have the best
