@@ -87,6 +87,10 @@ type SpecView struct {
 	ObservedSince core.Timestamp
 	// Daemon is used only if the target is a daemon.
 	Daemon DaemonView
+
+	// minHealthy raises the number of instances that a rolling upgrade keeps healthy. It is set in a view that covers only
+	// one version of a spec, because the minimum health capacity applies to all versions together.
+	minHealthy int
 }
 
 // Decision is the work that an action requires at the moment.

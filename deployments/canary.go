@@ -52,7 +52,7 @@ func OldInstancesKept(spec core.RunSpec, canaries int) int {
 //
 // Stable instances make room for canaries only as far as the upgrade strategy's minimum health capacity allows. The
 // same applies to obsolete instances, unless they would get more traffic than the weight allows. The gateway cannot
-// tell those instances from stable ones.
+// tell the canaries of an earlier candidate from stable ones.
 //
 // The spec waits for promotion as soon as its canaries are available. The state of the stable instances does not
 // matter, because the candidate may be the fix for them.
@@ -67,22 +67,28 @@ func nextCanary(v *SpecView) Decision {
 
 	oldNeeded := max(0, minHealthy-r.available) // healthy instances that the canaries cannot stand in for yet
 	stableCount := max(wantStable, min(countInstances(stable, isLive), oldNeeded))
-	// A resident spec cannot start extra instances, so it restarts one version at a time.
-	mayRestart := areAvailable || !v.Target.IsResident()
-	stableDecision := maintainStable(stable, stableCount, mayRestart)
 
 	isServing := func(i *core.Instance) bool { return isLive(i) && v.isHealthy(i) }
 	stableServing := countInstances(stable, isServing)
-	obsoleteCount := 0
-	if weight := v.Canary.Weight; weight == nil || *weight > 0 && stableServing == 0 {
-		obsoleteCount = max(0, min(oldNeeded-stableServing, countInstances(obsolete, isServing)))
+	weight := v.Canary.Weight
+	mayServe := func(i *core.Instance) bool {
+		return weight == nil || *weight > 0 && stableServing == 0 || v.Target.SpecVersionInfo().IsUpToDate(i.Version)
 	}
-	obsoleteStops := ScaleCheck(obsoleteCount, obsolete).Stop
-	for _, i := range obsolete.Instances {
-		if i.Goal == core.GoalRunning && !isLive(i) {
+	var obsoleteStops []core.InstanceID
+	obsolete.Instances = slices.DeleteFunc(obsolete.Instances, func(i *core.Instance) bool {
+		mustStop := i.Goal == core.GoalRunning && (!isLive(i) || !mayServe(i))
+		if mustStop {
 			obsoleteStops = append(obsoleteStops, i.ID)
 		}
-	}
+		return mustStop
+	})
+	obsoleteCount := max(0, min(oldNeeded-stableServing, countInstances(obsolete, isServing)))
+	obsoleteStops = append(obsoleteStops, ScaleCheck(obsoleteCount, obsolete).Stop...)
+
+	// A resident spec cannot start extra instances, so it restarts one version at a time.
+	mayRestart := areAvailable || !v.Target.IsResident()
+	stable.minHealthy = oldNeeded - obsoleteCount
+	stableDecision := maintainStable(stable, stableCount, mayRestart)
 
 	isTerminating := func(i *core.Instance) bool { return isStopping(i) && !v.isReleased(i) }
 	r.progress.stopping = countInstances(v, isTerminating)

@@ -112,6 +112,7 @@ func countRollout(v *SpecView) *rolloutCounts {
 	if r.isDraining = v.IsDraining; r.isDraining != nil && v.Target.UpgradePolicy().MaximumOverCapacity > 0 {
 		r.minHealthy = n // a drain keeps full capacity if the spec allows extra instances
 	}
+	r.minHealthy = max(r.minHealthy, min(v.minHealthy, n))
 	if v.Move != nil {
 		r.minHealthy, r.maxCap = MoveLimits(v.Target)
 	}

@@ -319,3 +319,41 @@ func TestCanariesOfFormatZeroKeepWaiting(t *testing.T) {
 		t.Errorf("weight = %d, want 7", got)
 	}
 }
+
+// R7: a restart replaces both the canaries and the stable instances. The minimum health capacity applies to their sum.
+func TestRestartOfBothVersionsKeepsTheMinimum(t *testing.T) {
+	const fields = `"id":"/web","instances":3,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0}`
+	r := newRig(t)
+	r.deployRunning(`{"cmd":"old",` + fields + `}`)
+	r.wait(time.Second)
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"cmd":"new",`+fields+`}`)}, Canaries: 1})
+	r.converge("b", "/web")
+	r.wantCommands("before the restart", "/web", "map[new:1 old:2]")
+
+	r.change(core.Change{Restart: []core.PathID{"/web"}})
+	r.wantCommands("at the start of the restart", "/web", "map[old:2]")
+	r.converge("c", "/web")
+	r.wantCommands("after the restart", "/web", "map[new:1 old:2]")
+	if got := r.byHost("/web"); got["c"] != 3 {
+		t.Errorf("instances by agent after the restart = %v, want 3 on c", got)
+	}
+}
+
+// R7: the gateway recognizes a canary on a drained agent, so its weight is no reason to stop it before it is replaced.
+func TestDrainOfWeightedCanaryKeepsTheMinimum(t *testing.T) {
+	const fields = `"id":"/web","instances":3,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0.2}`
+	r := newRig(t)
+	r.deployRunning(`{"cmd":"old",` + fields + `}`)
+	r.wait(time.Second)
+	candidate := testApp(t, `{"cmd":"new","labels":{"STADION_CANARY_WEIGHT":"10"},`+fields+`}`)
+	r.change(core.Change{Put: []core.RunSpec{candidate}, Canaries: 1})
+	r.converge("b", "/web")
+
+	r.drain("b")
+	r.wantCommands("at the start of the drain", "/web", "map[new:1 old:2]")
+	r.converge("c", "/web")
+	r.wantCommands("after the drain", "/web", "map[new:1 old:2]")
+	if got := r.byHost("/web"); got["b"] != 0 {
+		t.Errorf("instances by agent after the drain = %v, want none on b", got)
+	}
+}
