@@ -125,9 +125,9 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 		switch {
 		case p.change.Move != nil:
 			return core.Errorf(core.Conflict, "%s cannot move while its canaries are waiting; promote them or roll back first", id)
-		case core.IsDaemon(old) && !core.IsDaemon(s):
-			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be removed from %s in a "+
-				"release with canaries; remove it in a release without canaries", id))
+		case core.IsDaemon(old) != core.IsDaemon(s):
+			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be added to or removed from %s "+
+				"in a release with canaries; change it in a release without canaries", id))
 		case p.change.Canaries > 0 && !core.IsDaemon(s) && s.InstanceCount() > 0 &&
 			OldInstancesKept(s, min(c.Count, s.InstanceCount())) == 0:
 			return core.NewValidationError("/canary", fmt.Sprintf("the canaries would replace all instances of %s; use fewer "+

@@ -179,7 +179,6 @@ type daemonRollout struct {
 
 	old          []*core.Instance  // outdated instances that must be replaced on their agents
 	crowded      []daemonAgent     // agents on which the new instance does not fit beside the ordinary instances
-	canaryHosts  []*core.Instance  // one ordinary instance of each agent on which a canary could start beside it
 	stopLast     []*core.Instance  // outdated instances that are not in the way of a new instance
 	obsolete     []core.InstanceID // outdated instances that are stopped without a replacement
 	lost         []*core.Instance  // instances that were lost after this upgrade had created them
@@ -187,7 +186,7 @@ type daemonRollout struct {
 	lostWaiting  []*core.Instance  // outdated instances that wait for a lost agent
 	lostOthers   int               // number of lost instances that this upgrade is not responsible for
 	updated      int               // number of target instances that the action tracks, including blocked and lost ones
-	canaries     int               // number of instances created for the target configuration
+	canaries     []*core.Instance  // instances created for the target configuration
 	ready        int               // number of updated instances that are healthy and ready
 	available    int               // number of ready instances that are also stable; see minReady
 	blocked      int               // number of updated instances that do not fit on a previously used agent
@@ -215,9 +214,6 @@ func (r *daemonRollout) count(agent daemonAgent) {
 	}
 	switch {
 	case i == nil:
-		if old := agent.ordinary[0]; old.Condition == core.Running && r.allowsAgent(old.Agent) {
-			r.canaryHosts = append(r.canaryHosts, old)
-		}
 	case isUpdated:
 		r.countUpdated(i)
 	case r.action.Kind != core.ActionRestart:
@@ -258,7 +254,7 @@ func (r *daemonRollout) countUpdated(i *core.Instance) {
 	}
 	r.updated++
 	if i.Version >= v.Target.SpecVersionInfo().LastConfigChangeAt {
-		r.canaries++
+		r.canaries = append(r.canaries, i)
 	}
 	switch {
 	case isFull:
@@ -320,7 +316,7 @@ func (r *daemonRollout) replace(d *Decision) {
 	v := r.view
 	allowed := r.allowance() - (r.updated - r.available)
 	if v.Canary != nil {
-		allowed = min(allowed, v.Canary.Count-r.canaries)
+		allowed = min(allowed, v.Canary.Count-len(r.canaries))
 	}
 	// A waiting instance serves no traffic, so it is replaced at once unless the target version must not spread.
 	maySpread := v.Canary == nil && len(r.lost) < r.allowance()
@@ -356,8 +352,11 @@ func (r *daemonRollout) replace(d *Decision) {
 	d.Replace = append(d.Replace, candidates...)
 	d.Replace = d.Replace[:min(len(d.Replace), maxReplacedAtOnce)]
 	d.Stop = appendInstanceIDs(d.Stop, d.Replace)
-	if v.Canary != nil && r.canaries >= v.Canary.Count {
-		// The launch queue puts the stable version on the agents of the earlier canaries that are left.
+	if v.Canary != nil && len(r.canaries) >= v.Canary.Count {
+		// There are too many canaries if a lost canary has returned after it was replaced.
+		slices.SortStableFunc(r.canaries, func(a, b *core.Instance) int { return cmp.Compare(v.daemonRank(a), v.daemonRank(b)) })
+		d.Stop = appendInstanceIDs(d.Stop, r.canaries[:len(r.canaries)-v.Canary.Count])
+		// The launch queue puts the stable version on the agents of these canaries and of the earlier ones that are left.
 		for _, i := range r.old {
 			if isEarlierCanary(i) {
 				d.Stop = append(d.Stop, i.ID)
@@ -366,9 +365,7 @@ func (r *daemonRollout) replace(d *Decision) {
 	}
 
 	allowed = max(0, min(allowed, maxReplacedAtOnce-len(d.Replace)))
-	if v.Canary != nil {
-		d.Replace = append(d.Replace, r.canaryHosts[:min(allowed, len(r.canaryHosts))]...)
-	} else if r.available > 0 || v.Target.UpgradePolicy().MinimumHealthCapacity == 0 {
+	if r.available > 0 || v.Target.UpgradePolicy().MinimumHealthCapacity == 0 {
 		for _, agent := range r.crowded[:min(allowed, len(r.crowded))] {
 			d.Replace = append(d.Replace, agent.ordinary[0])
 			d.Stop = appendInstanceIDs(append(d.Stop, agent.instance.ID), agent.ordinary)

@@ -30,10 +30,10 @@ func TestExplainDaemonWithInactiveInstance(t *testing.T) {
 // G-61: an agent without room has no canary.
 func TestDaemonCanaryCountOmitsFullAgents(t *testing.T) {
 	c := newDaemonCluster(t, 2)
-	c.deploy(`{"id":"/shipper","cmd":"plain","instances":2,"mem":128,"backoffSeconds":0,"constraints":[["hostname","UNIQUE"]]}`)
-	c.run(3)
+	c.deploy(daemonApp(""))
+	c.run(10)
 	c.join(64)
-	c.deploy(daemonApp(`,"labels":{"STADION_CANARY":"1"}`))
+	c.deploy(daemonApp(`,"cmd":"v2","labels":{"STADION_CANARY":"1"}`))
 	c.run(20)
 	if got, want := c.explainDaemon().Diagnosis.Sentence, "1 canary instance is ready to promote."; got != want {
 		t.Errorf("Diagnosis.Sentence = %q, want %q", got, want)

@@ -253,23 +253,30 @@ func TestDaemonLabelReplacesInPlace(t *testing.T) {
 	}
 }
 
-// G-60, G-64
-func TestDaemonLabelWithCanary(t *testing.T) {
+// I16: a daemon's instances belong to agents, so the scheduler could not replace a lost ordinary instance beside the
+// canaries of a daemon.
+func TestDaemonLabelWithCanaryIsRejected(t *testing.T) {
 	c := withOrdinaryApp(t, 3, `,"instances":2`)
-	c.deploy(daemonApp(withCanary))
-	c.run(20)
-	c.checkCount("plain", 2)
-	c.checkCount("v1", 1)
-	for _, id := range c.ids(shipper) {
-		c.report(id, "TASK_FAILED")
+	_, _, err := c.request(UpdateTree{Change: core.Change{Put: []core.RunSpec{testApp(t, daemonApp(withCanary))}}})
+	if err == nil || !strings.Contains(err.Error(), "in a release without canaries") {
+		t.Errorf("adding the daemon label with canaries returned %v, want a validation error", err)
 	}
-	c.run(20)
-	c.checkCount("plain", 2)
-	c.checkCount("v1", 1)
-	c.command(ControlDeployment{ID: c.deploymentID(), Action: "promote"})
-	c.run(20)
-	c.checkRunning("v1", "a1", "a2", "a3")
-	c.checkCount("plain", 0)
+}
+
+// I16: a daemon has more canaries than requested if a lost canary returns after it was replaced.
+func TestSurplusDaemonCanaryIsReplaced(t *testing.T) {
+	c := withRunningDaemon(t, 5, "")
+	c.deploy(daemonApp(`,"cmd":"v2","labels":{"STADION_CANARY":"2"}`))
+	c.run(30)
+	c.checkCount("v2", 2)
+
+	fewer := *core.UnpromotedCanary(c.currentApp(shipper))
+	fewer.Count = 1
+	c.m.st.PutSpec(core.WithCanary(c.currentApp(shipper), &fewer))
+	c.m.markDirty(shipper)
+	c.run(30)
+	c.checkCount("v2", 1)
+	c.checkCount("v1", 4)
 }
 
 // G-60: removing the label stops no instance until the new instances are available.
