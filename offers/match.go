@@ -370,8 +370,9 @@ func (t *attempt) launch(f *resourceFilter, volumes []Resource) Match {
 // requires it. Marathon 1.7 and older never relaunch an instance, and would confuse a second task of the same instance
 // with the first task.
 func (t *attempt) replaceLaunchedInstance() {
-	if t.cfg.Compat.RelaunchesInstances() || t.inst.Reservation != nil || len(t.inst.Tasks) == 0 ||
-		t.inst.Spec.IsRun() {
+	// A restored instance has an incarnation even without tasks, because it may have been launched after the backup.
+	isNew := len(t.inst.Tasks) == 0 && t.inst.Incarnation == 0
+	if t.cfg.Compat.RelaunchesInstances() || t.inst.Reservation != nil || isNew || t.inst.Spec.IsRun() {
 		return
 	}
 	replacement := *t.inst

@@ -585,3 +585,19 @@ func TestReturningLostTaskIsKilled(t *testing.T) {
 		}
 	}
 }
+
+// I4: the task IDs of Marathon 1.7 and older have no number, so a restore cannot skip the used ones. An instance that was
+// waiting in the backup may have been launched since, and must get a new ID.
+func TestRestoredWaitingInstanceGetsNewLegacyID(t *testing.T) {
+	r := newRig(t)
+	r.mustRequest(SetCompatVersion{Version: core.Compat1_4, Force: true})
+	r.put(`{"id":"/web","cmd":"run","instances":1}`)
+	waiting := r.ids("/web")[0]
+	restored := r.get(waiting).Clone()
+	restored.Incarnation = core.IncarnationAt(r.now)
+	r.m.putInstance(restored)
+	r.offer("a1")
+	if ids := r.ids("/web"); len(ids) != 1 || ids[0] == waiting || !r.get(ids[0]).IsLaunched() {
+		t.Errorf("instances after the launch = %v, want one launched instance with another ID than %s", ids, waiting)
+	}
+}
