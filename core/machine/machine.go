@@ -137,6 +137,9 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.settleWipes()
 	m.settleHistory()
 	m.reclaimHistory()
+	if m.specs.dirty.Len() > 0 { // a launch has changed a spec after it was reconciled
+		m.budget.RequestNextBatch()
+	}
 	m.updateGauges()
 	b.Writes = append(b.Writes, m.st.Flush()...)
 }
