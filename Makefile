@@ -164,10 +164,12 @@ bench-micro:
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
 # Runs the simulation with more seeds than CI has time for. Set FIRST, for example to 100000, to start at another seed.
-SEEDS ?= 20000
-FIRST ?= 1
+# SEEDS is the number of seeds of the swarm, and WORLD_SEEDS that of each of the other worlds.
+SEEDS       ?= 100000
+WORLD_SEEDS ?= 10000
+FIRST       ?= 1
 soak:
-	$(GO) test ./core/simulation -run TestWorlds -first $(FIRST) -seeds $(SEEDS) -timeout 24h -v
+	$(GO) test ./core/simulation -first $(FIRST) -swarm $(SEEDS) -seeds $(WORLD_SEEDS) -timeout 24h -v
 
 # Runs long fault tests with real processes: every crash point in every workload, and a cluster with random faults
 # for the duration RAGE.

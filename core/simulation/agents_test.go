@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/offers"
@@ -14,7 +15,8 @@ type agent struct {
 	total         []offers.Resource
 	tasks         []*Task // tasks that hold resources, in launch order
 	offer         *sentOffer
-	filteredUntil core.Timestamp // expiry of the decline filter
+	upgradedTo    map[core.PathID]core.ConfigRef // the release for which an upgrade last stopped each daemon here
+	filteredUntil core.Timestamp                 // expiry of the decline filter
 	// idleUntil holds the expiry of the hour-long filters that daemons cause, by role. Unlike the short filter above, they
 	// must not hide the agent from other roles.
 	idleUntil   map[string]core.Timestamp
@@ -22,6 +24,8 @@ type agent struct {
 	lost        bool // the master reports it as unreachable
 	recovering  bool // a new master waits for it to reregister
 	gone        bool // permanently removed
+	wasDrained  bool // a person has drained it at some time
+	isForgiven  bool // a person has killed one of its instances while it was cut off
 	abandoned   bool // it never returns, and the master is never told so
 }
 
@@ -33,6 +37,8 @@ type Task struct {
 	Name           core.TaskIDParts
 	Version        string // MARATHON_APP_VERSION of its environment
 	State          string // latest state
+	command        string
+	spec           core.RunSpec // definition that it was launched with; nil for runs and foreign tasks
 	Launch         core.Timestamp
 	End            core.Timestamp
 	agent          *agent
@@ -45,6 +51,7 @@ type Task struct {
 	undelivered    bool     // its launch never reached the agent
 	checked        bool     // the agent runs a health check
 	unhealthy      bool     // its health check fails
+	isSick         bool     // it stays unhealthy until the fault period ends
 	unready        core.Timestamp
 	dying          bool
 	timedOut       bool    // the server found that it exceeded its time limit
@@ -91,7 +98,7 @@ func (m *master) addAgent() {
 	id := fmt.Sprintf("%sS%d", m.engine, m.hosts)
 	m.hosts++
 	m.agents = append(m.agents, &agent{info: &core.AgentInfo{Engine: m.engine, ID: id, Host: "host-" + id,
-		Attributes: m.attributesOfNewAgent()},
+		Attributes: m.attributesOfNewAgent()}, upgradedTo: map[core.PathID]core.ConfigRef{},
 		total: []offers.Resource{
 			{Name: "cpus", Value: agentTotal}, {Name: "mem", Value: 16384}, {Name: "disk", Value: 10000},
 			{Name: "ports", Type: offers.Ranges, Ranges: []offers.Range{{Begin: 31000, End: 31999}}}}})
@@ -140,9 +147,16 @@ func (m *master) launch(a *agent, ti *offers.TaskInfo) *Task {
 			t.Version = e.Value
 		}
 	}
+	if ti.Command.Value != nil {
+		t.command = *ti.Command.Value
+	}
+	if i := w.durable.instance(name.Instance); i != nil {
+		t.spec = w.durable.spec(i.Spec, i.Version)
+	}
 	w.checker.checkLaunch(t)
 	w.checker.checkSeparation(t)
 	m.add(t)
+	w.checker.checkCanaryLaunch(t)
 	if a.partitioned {
 		t.undelivered, t.wasUnreachable, t.End = true, true, w.clock.now
 		return t
@@ -172,13 +186,19 @@ func (m *master) scheduleLifecycle(t *Task) {
 	w.clock.after(w.rnd.Int64N(400), func() { m.update(t, "TASK_STARTING", "", core.HealthUnknown) })
 	w.clock.after(400+w.rnd.Int64N(2000), func() {
 		switch {
-		case w.chance(w.opt.Failing, 12):
+		case w.chance(w.opt.Failing, 12), w.faults && strings.HasPrefix(t.command, crashCommand):
 			m.update(t, "TASK_FAILED", "COMMAND_EXECUTOR_FAILED", core.HealthUnknown)
 			return
 		case w.chance(w.opt.Failing, 60):
 			return // hangs: the launch becomes overdue
 		}
+		isFatal := w.faults && strings.HasPrefix(t.command, fatalCommand)
+		t.isSick = isFatal || w.faults && strings.HasPrefix(t.command, sickCommand)
+		t.unhealthy = t.unhealthy || t.isSick
 		m.update(t, "TASK_RUNNING", "", core.HealthUnknown)
+		if isFatal {
+			w.clock.after(w.rnd.Int64N(3000), func() { m.takeDownAgent(t) })
+		}
 		if t.checked {
 			w.clock.after(w.rnd.Int64N(3000), func() { m.reportHealth(t) })
 		}
@@ -209,7 +229,7 @@ func (m *master) flap(t *Task) {
 }
 
 func (m *master) makeHealthy(t *Task) {
-	if t.unhealthy {
+	if t.unhealthy && (!t.isSick || !m.w.faults) {
 		t.unhealthy = false
 		m.reportHealth(t)
 	}
@@ -411,9 +431,6 @@ func (m *master) remove(a *agent) {
 		}
 	}
 	a.tasks = nil
-	for _, r := range a.total {
-		delete(m.w.checker.used, core.InstanceID(reservationID(r))) // its volumes are lost with it
-	}
 	m.addAgent()
 }
 

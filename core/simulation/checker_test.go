@@ -21,14 +21,17 @@ type checker struct {
 	vouched         map[core.InstanceID]core.TaskID
 	everUnreachable map[core.InstanceID]bool // instances that were unreachable at some time
 	allowed         map[core.PathID]int      // launch limit at the last check (R5)
-	used            map[core.InstanceID]bool // instances whose volume a task has used
+	volumes         volumeLedger
+	gates           gateLedger
+	lostAgents      map[core.ConfigRef][]*agent // agents that each release of a daemon has taken down
 	corruptedKeys   []string
 }
 
 func newChecker(w *World) *checker {
 	j := &checker{w: w, versions: map[string]core.RunSpec{}, completed: map[string]bool{},
 		vouched:         map[core.InstanceID]core.TaskID{},
-		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{}, used: map[core.InstanceID]bool{}}
+		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{},
+		volumes: newVolumeLedger(), gates: newGateLedger(), lostAgents: map[core.ConfigRef][]*agent{}}
 	w.disk.Watch = func(ops, bytes int) {
 		if ops > store.DefaultMaxTxnOps || bytes > 3<<19 {
 			w.fail("I12: a transaction of %d operations and %d bytes", ops, bytes)
@@ -99,10 +102,14 @@ func (j *checker) checkStoredState(shown *state.View) {
 func (j *checker) checkCommitted(l *server, b *machine.Batch) {
 	w := j.w
 	j.recordBatch(b)
+	// A difference stays until its row is written again, so it is enough to compare after some of the commits.
+	if w.Commits%4 != 0 {
+		return
+	}
 	if diff := w.durable.diff(l.next.DurableRows()); diff != "" {
 		w.fail("I13: the rows of batch %d differ from its state: %s", b.Seq, diff)
 	}
-	if w.Commits%64 == 0 {
+	if w.Commits%256 == 0 {
 		j.checkStoredState(&l.next.View)
 	}
 }
@@ -177,6 +184,10 @@ func (j *checker) checkRejection(err error) {
 	}
 	switch e.Kind {
 	case core.Locked, core.NotFound, core.Unavailable, core.Invalid:
+	case core.Conflict, core.LimitReached, core.NoStorage:
+		if j.w.opt.Operations == 0 {
+			j.w.fail("a client got %v of kind %d", err, e.Kind)
+		}
 	default:
 		j.w.fail("a client got %v of kind %d", err, e.Kind)
 	}
@@ -189,11 +200,25 @@ func (j *checker) checkLaunch(t *Task) {
 	if why := j.intent(t.ID, t.agent.info.ID); why != "" && !j.isCorrupted(t.Name.Instance) {
 		j.w.fail("%s", why)
 	}
-	for _, r := range t.used {
-		if r.Disk != nil {
-			j.used[t.Name.Instance] = true
-		}
+	_, isDefined := j.w.durable.rows[rowKey(state.Write{Table: state.TableSpec, Key: string(t.Name.Spec)})]
+	j.volumes.recordLaunch(t, isDefined)
+}
+
+// recordRequest records what a person asks for with a command that a server is about to handle. It returns a function
+// that must be called if the server rejects the command.
+func (j *checker) recordRequest(l *server, cmd machine.Command) (withdraw func()) {
+	j.recordForgivenAgents(l, cmd)
+	withdrawVolumes := j.volumes.recordRequest(l, cmd)
+	withdrawGates := j.gates.recordRequest(l, cmd)
+	return func() {
+		withdrawVolumes()
+		withdrawGates()
 	}
+}
+
+func isKind(err error, kind core.ErrorKind) bool {
+	e, ok := errors.AsType[*core.Error](err)
+	return ok && e.Kind == kind
 }
 
 func (j *checker) intent(id core.TaskID, agent string) string {

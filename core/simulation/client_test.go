@@ -24,8 +24,7 @@ type client struct {
 	// known holds what the client read after that request was answered. It has no entry while the outcome is unknown.
 	known         map[core.PathID]expectedSpec
 	killRequested map[core.InstanceID]bool
-	wiped         map[core.InstanceID]bool
-	removed       map[core.PathID]bool
+	commands      int // number of commands that newCommand has returned
 	paused        []string
 	repeats       []core.PathID // specs whose definition is sent again at the end, as a deploy script would
 }
@@ -39,8 +38,7 @@ type expectedSpec struct {
 
 func newClient(w *World) *client {
 	return &client{w: w, last: map[core.PathID]uint64{}, known: map[core.PathID]expectedSpec{},
-		killRequested: map[core.InstanceID]bool{},
-		wiped:         map[core.InstanceID]bool{}, removed: map[core.PathID]bool{}}
+		killRequested: map[core.InstanceID]bool{}}
 }
 
 func groupID(n int) core.PathID  { return core.PathID(fmt.Sprintf("/g%d", n)) }
@@ -99,16 +97,13 @@ func (c *client) sendRandomRequest() {
 	case n < 15:
 		c.change(l, core.Change{Restart: []core.PathID{id}, Force: force, GroupID: id.Parent()}, nil)
 	case n == 15:
-		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, DestroyRequest: core.SpecDeleted, GroupID: id.Parent()}, nil)
+		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, GroupID: id.Parent()}, nil)
 	case n == 16:
 		c.killAndScale(l, now)
 	case n < 20:
 		c.kill(l, id)
 	default:
-		same := *now.(*core.App)
-		cmd := fmt.Sprintf("run %d", r.IntN(1000))
-		same.Cmd = &cmd
-		c.put(l, &same, force)
+		c.put(l, withCommand(now, c.newCommand(soundCommand)), force)
 	}
 }
 
@@ -122,8 +117,8 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		{MaximumOverCapacity: 0, MinimumHealthCapacity: 0}}
 	strategies := []core.UnreachableStrategy{{}, {InactiveAfterSeconds: 10, ExpungeAfterSeconds: 40},
 		{InactiveAfterSeconds: 30, ExpungeAfterSeconds: 30}, {Disabled: true}}
-	cmd, name, path, index := fmt.Sprintf("run %d", r.IntN(1000)), "http", "/", 0
-	a := &core.App{ID: id, Cmd: &cmd, BackoffFactor: 1.15, BackoffSeconds: 1, MaxLaunchDelaySeconds: 60, CPUs: 0.5,
+	name := "http"
+	a := &core.App{ID: id, Cmd: c.newCommand(soundCommand), BackoffFactor: 1.15, BackoffSeconds: 1, MaxLaunchDelaySeconds: 60, CPUs: 0.5,
 		Mem: 128, Instances: instances, Labels: map[string]string{},
 		Networks:        []core.Network{{Mode: core.NetworkHost}},
 		PortDefinitions: []core.PortDefinition{{Protocol: "tcp", Name: &name}}, Role: "*",
@@ -137,9 +132,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		a.Labels[offers.LabelEngine] = c.w.masters[r.IntN(len(c.w.masters))].engine.String()
 	}
 	if pick(3) {
-		protocol := []string{"HTTP", "MESOS_HTTP"}[r.IntN(2)]
-		a.HealthChecks = []core.HealthCheck{{Protocol: protocol, Path: &path, PortIndex: &index, IntervalSeconds: 5,
-			TimeoutSeconds: 2, GracePeriodSeconds: 5, MaxConsecutiveFailures: r.IntN(4)}}
+		a.HealthChecks = c.healthChecks()
 	}
 	if pick(6) {
 		a.ReadinessChecks = []core.ReadinessCheck{{Name: "ready", Protocol: "HTTP", Path: "/", PortName: name,
@@ -155,8 +148,25 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		a.Instances = min(a.Instances, 2)
 	}
 	c.bindRandomly(a)
+	c.setRollbackLabels(a.Labels)
+	c.addControllerLabels(a)
 	c.asRandomDaemon(a)
 	return a
+}
+
+// healthChecks returns random health checks, which either the server or the agent runs.
+func (c *client) healthChecks() []core.HealthCheck {
+	r := c.w.rnd
+	check := core.HealthCheck{Protocol: []string{"HTTP", "MESOS_HTTP"}[r.IntN(2)], Path: new("/"), PortIndex: new(0),
+		IntervalSeconds: 5, TimeoutSeconds: 2, GracePeriodSeconds: 5, MaxConsecutiveFailures: r.IntN(4)}
+	checks := []core.HealthCheck{check}
+	if c.w.opt.Outbreaks && check.IsRunByServer() && r.IntN(2) == 0 {
+		for n := range 4 {
+			check.Path = new(fmt.Sprint("/", n))
+			checks = append(checks, check)
+		}
+	}
+	return checks
 }
 
 // isLimitedToTwo reports whether the spec must be limited to two instances to fit on the agents.
@@ -192,9 +202,8 @@ func (c *client) pod(l *server, force bool) {
 		}
 		for _, name := range []string{"one", "two"} {
 			k := core.PodContainer{Name: name, Resources: core.PodResources{CPUs: 0.2, Mem: 64},
-				Exec:      &core.PodExec{Command: core.ShellOrArgv{Shell: new(string)}},
+				Exec:      &core.PodExec{Command: core.ShellOrArgv{Shell: c.newCommand(soundCommand)}},
 				Endpoints: []core.Endpoint{{Name: name}}}
-			*k.Exec.Command.Shell = fmt.Sprintf("run %d", r.IntN(1000))
 			if r.IntN(3) == 0 {
 				k.HealthCheck = &core.PodHealthCheck{Exec: &core.CheckExec{Command: k.Exec.Command},
 					IntervalSeconds: 5, TimeoutSeconds: 2, GracePeriodSeconds: 5}
@@ -207,7 +216,7 @@ func (c *client) pod(l *server, force bool) {
 	case n == 3:
 		c.change(l, core.Change{Restart: []core.PathID{id}, Force: force, GroupID: core.Root}, nil)
 	case n == 4 && r.IntN(2) == 0:
-		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, DestroyRequest: core.SpecDeleted, GroupID: core.Root}, nil)
+		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, GroupID: core.Root}, nil)
 	default:
 		c.kill(l, id)
 	}
@@ -264,7 +273,7 @@ func (c *client) deleteGroup(l *server, g int) {
 		if _, ok := t.Group(groupID(g)); !ok {
 			return core.Change{}, &core.Error{Kind: core.NotFound, Message: "gone"}
 		}
-		ch := core.Change{RemoveGroups: []core.PathID{groupID(g)}, Force: true, GroupID: core.Root, DestroyRequest: core.SpecDeleted}
+		ch := core.Change{RemoveGroups: []core.PathID{groupID(g)}, Force: true, GroupID: core.Root}
 		for s := range t.SpecsBelow(groupID(g)) {
 			ch.Remove = append(ch.Remove, s.SpecID())
 		}
@@ -274,7 +283,7 @@ func (c *client) deleteGroup(l *server, g int) {
 	if err != nil {
 		return
 	}
-	var all []core.PathID
+	all := []core.PathID{databaseID(g)}
 	for n := range maxApps {
 		all = append(all, appID(g, n))
 	}
@@ -291,9 +300,23 @@ func (c *client) resident(l *server, force bool) {
 		c.kill(l, id)
 		return
 	}
+	if _, exists := l.snap.Spec(id); exists && c.w.rnd.IntN(5) == 0 {
+		c.change(l, core.Change{Remove: []core.PathID{id}, Force: force}, nil)
+		return
+	}
+	c.put(l, c.database(id), force)
+}
+
+// database returns a random definition of an app with a persistent volume.
+func (c *client) database(id core.PathID) *core.App {
 	a := c.app("/g9/app9", 1+c.w.rnd.IntN(3))
 	delete(a.Labels, core.LabelDaemon)
-	a.ID, a.Role, a.RequirePorts, a.Constraints, a.PortDefinitions[0].Port = id, "db", false, nil, 0
+	delete(a.Labels, core.LabelAutoscale)
+	a.ID = id
+	a.Role = "db"
+	a.RequirePorts = false
+	a.Constraints = nil
+	a.PortDefinitions[0].Port = 0
 	a.UpgradeStrategy = core.UpgradeStrategy{MaximumOverCapacity: 0, MinimumHealthCapacity: 0.5}
 	a.UnreachableStrategy = core.UnreachableStrategy{Disabled: true}
 	c.bindRandomly(a)
@@ -301,14 +324,7 @@ func (c *client) resident(l *server, force bool) {
 	a.Container = &core.Container{Type: "MESOS",
 		Volumes: []core.AppVolume{{ContainerPath: "data", Mode: "RW",
 			Persistent: &core.PersistentVolume{Type: "root", Size: 100}}}}
-	if c.w.rnd.IntN(5) == 0 {
-		if _, ok := l.snap.Spec(id); ok {
-			c.change(l, core.Change{Remove: []core.PathID{id}, Force: force, DestroyRequest: core.SpecDeleted},
-				map[core.PathID]expectedSpec{id: {}})
-			return
-		}
-	}
-	c.put(l, a, force)
+	return a
 }
 
 // change submits a change. want holds the expected state of each spec after the response.
@@ -322,7 +338,6 @@ func (c *client) change(l *server, ch core.Change, want map[core.PathID]expected
 			want = map[core.PathID]expectedSpec{}
 		}
 		want[id] = expectedSpec{}
-		c.removed[id] = true
 	}
 	onto := func(core.Tree) (core.Change, error) { return ch, nil }
 	c.submit(l, machine.UpdateTree{Base: l.snap.TreeVersion(), Change: ch, Rebase: onto,
@@ -337,10 +352,14 @@ func (c *client) kill(l *server, id core.PathID) {
 		if c.w.rnd.IntN(2) == 0 {
 			ids = append(ids, i.ID)
 			c.killRequested[i.ID] = true
-			c.wiped[i.ID] = c.wiped[i.ID] || wipe
 		}
 	}
 	c.submit(l, machine.KillInstances{IDs: ids, Wipe: wipe}, nil, nil)
+}
+
+func (c *client) wipe(l *server, i *core.Instance) {
+	c.killRequested[i.ID] = true
+	c.submit(l, machine.KillInstances{IDs: []core.InstanceID{i.ID}, Wipe: true}, nil, nil)
 }
 
 func (c *client) killAndScale(l *server, s core.RunSpec) {
@@ -385,7 +404,6 @@ func (c *client) cancel(l *server) {
 		}
 		for _, s := range d.Specs {
 			all = append(all, s.ID)
-			c.removed[s.ID] = c.removed[s.ID] || s.From == 0 // a rollback removes the specs that the deployment created
 		}
 		c.submit(l, machine.CancelDeployment{ID: d.ID, Force: c.w.rnd.IntN(3) == 0}, all, nil)
 		return
@@ -405,6 +423,16 @@ func (c *client) pauseDeployment(l *server) {
 func (c *client) resubmit(l *server, id core.PathID, force bool) {
 	if all := l.snap.SpecVersions(id); len(all) > 0 {
 		c.put(l, all[max(0, len(all)-1-c.w.rnd.IntN(3))], force)
+	}
+}
+
+// cleanUp does what a person must do before the cluster can converge.
+func (c *client) cleanUp() {
+	c.repeats = nil
+	if c.w.opt.Bindings {
+		c.restoreTargets()
+	} else {
+		c.resumeAndResubmit()
 	}
 }
 
@@ -462,11 +490,17 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 		c.last[p] = id
 		delete(c.known, p)
 	}
+	var withdraw func()
 	l.waiting[id] = func(r machine.Reply) {
 		w.tracef("answer %d %v", id, r.Err)
 		if r.Err != nil {
 			w.checker.checkRejection(r.Err)
 			want = nil
+			withdraw()
+		}
+		w.checker.checkShares(l, cmd, touched, r)
+		if isKind(r.Err, core.LimitReached) { // the request must be repeated
+			return
 		}
 		if l != w.leader { // the change was durable before the failover, but the new leader may have changed the state
 			return
@@ -483,7 +517,11 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 		}
 	}
 	w.tracef("request %d to server %d: %T %s", id, l.number, cmd, describe(cmd))
-	l.run(func() { l.step(machine.Request{ID: id, Command: cmd}) })
+	authorized := c.authorize(cmd, touched)
+	l.run(func() {
+		withdraw = w.checker.recordRequest(l, cmd)
+		l.step(machine.Request{ID: id, Command: authorized})
+	})
 }
 
 func readSpec(s core.RunSpec, ok bool) expectedSpec {
@@ -499,14 +537,15 @@ func readSpec(s core.RunSpec, ok bool) expectedSpec {
 func describe(cmd machine.Command) string {
 	switch c := cmd.(type) {
 	case machine.UpdateTree:
-		out := fmt.Sprintf("force %v", c.Change.Force)
+		out := fmt.Sprintf("%s force %v canaries %d restores %v unchanged %v engines %v", c.Change.By.User, c.Change.Force,
+			c.Change.Canaries, c.Change.Restores, c.Change.Unchanged, c.Change.Engines)
 		for _, s := range c.Change.Put {
-			out += fmt.Sprintf(" put %s %d×%s", s.SpecID(), s.InstanceCount(), readSpec(s, true).cmd)
+			out += fmt.Sprintf(" put %s %d×%s %v %v", s.SpecID(), s.InstanceCount(), commandOf(s), s.UpgradePolicy(), s.SpecLabels())
 		}
 		return out + fmt.Sprintf(" remove %v restart %v sentenced %d", c.Change.Remove, c.Change.Restart,
 			len(c.Change.KillRequested))
 	case machine.KillInstances:
-		return fmt.Sprintf("%d wipe %v", len(c.IDs), c.Wipe)
+		return fmt.Sprintf("%v wipe %v", c.IDs, c.Wipe)
 	case machine.CancelDeployment:
 		return fmt.Sprintf("%s force %v", c.ID, c.Force)
 	case machine.ControlDeployment:

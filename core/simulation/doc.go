@@ -6,6 +6,9 @@ and the clocks are simulated.
 	seed ─► clock: a queue of (time, event)
 	         ├─ client   creates, scales, restarts and deletes apps, changes groups and a pod, kills tasks, and
 	         │           cancels and pauses deployments, with or without force
+	         ├─ operator releases sound and faulty versions with canaries, deadlines and databases, disturbs and
+	         │           promotes them, rolls them back, restores backups, and changes the compatibility version.
+	         │           The autoscaler and secret rotation act at the same time.
 	         ├─ server   one term of one server: Step, Settle, commit, then one effect at a time. At any point it
 	         │           may crash, be suspended, be partitioned, or be replaced without noticing.
 	         ├─ store    the in-memory store with its fence, sequence number and redo log. It injects slow
@@ -15,17 +18,27 @@ and the clocks are simulated.
 	                     agents that disappear, return or die.
 
 A simulated cluster (a world) first runs with faults and then without. It must converge to the state that was confirmed
-to the clients.
+to the clients. Canaries first wait without faults, and are promoted afterwards.
+
+# The swarm
+
+In TestSwarm, each seed enables a random subset of the features and faults that Options lists. The features include
+both engines and teams with shares. A feature that keeps undoing the state that a bug needs is therefore absent from
+many seeds. To add a feature, give it an option, list the option in swarmOptions, and let client.operate use it.
+
+TestWorlds runs the scenarios that need a special cluster: jobs, dedicated agents, the loss of most agents and
+unreadable rows. It also runs one world with all faults at once.
+
+The HTTP API and the controllers are not part of the simulation. The clients send the commands that the API would send,
+and the autoscaler chooses random counts. Backups and restores use the real code of the store.
 
 # Faults
-
-Each kind of world injects different faults. The test lists the kinds.
 
 	F1        A server crashes at any boundary: during a load, on an event, before, during or after a commit, or
 	          between any two effects that the commit releases. Messages already sent may still arrive.
 	          crash_test.go lists the boundaries, and the test counts them.
 	F3        A server is suspended and resumes after another server has become the leader.
-	F4        Clocks are an hour apart, drift, or do not advance during a pause.
+	F4        Clocks are an hour apart, drift, jump forward, or do not advance during a pause.
 	F5        A server is partitioned from the store.
 	F6        The leader hands over as planned.
 	F7        A second server takes the fence.
@@ -42,11 +55,24 @@ Each kind of world injects different faults. The test lists the kinds.
 	          conflicts over capacity and names, rejected requests, and pods deleted by other clients. The driver
 	          has its own tests.
 	U-25      Agents are drained.
+	I15–I18   A new version crashes, never becomes healthy, or takes down its agent. All tasks of one app fail their
+	          health checks. The provider of a secret is unavailable. An old backup is restored.
 
 # Checks
 
-Each entry gives the rules, the property, and the code that checks it.
+Each entry gives the rules, the property, and the code that checks it. The checks of I15 to I18 compare the requests of
+people with the tasks and volumes on the agents, and they measure true time instead of the time of a server.
 
+	I15, I6          A volume with data is destroyed only at a person's request for it, or after one leader has
+	                 listed it as an orphan for the configured retention. (checker.checkDestroy)
+	I15, I18         A deadline causes a rollback only after one leader has watched it pass outside safe mode.
+	                 (checker.checkAutomaticRollback)
+	I16              An unpromoted release never has more instances than canaries, and the old version regains its
+	                 count. (checker.checkCanaryLaunch, checkWaitingCanaries)
+	I17              A daemon release takes down no more agents than it may upgrade at once. An app that becomes a
+	                 daemon keeps its instances until the daemon is healthy. (checker.checkLostAgent, checkDaemonLabel)
+	I18              Tasks that respond never start safe mode, and neither does a single app. Automatic changes stay
+	                 within the shares of the app's owner. (checker.checkOutageCause, checkShares)
 	R1, R2, I1, I13  A new term loads exactly the committed state. An open batch is stored completely or not at all.
 	                 (checker.checkLoaded)
 	I13              After every commit, the stored rows equal the rows in memory and the state that a new leader
@@ -54,8 +80,7 @@ Each entry gives the rules, the property, and the code that checks it.
 	R3, I2           Every launch is stored before it is sent, and every live task has a row.
 	                 (checker.checkLaunch, checkRunningTasks)
 	R4, I6           After convergence, no task or reservation is orphaned. (checker.checkFinalState, checkReservations)
-	I6               A volume with data is destroyed only at a client's request or together with its agent.
-	                 (checker.checkDestroy, checkInstanceChange)
+	I6               An instance drops its reservation only if the agent is gone. (checker.checkInstanceChange)
 	R5, R7, I5       Launches stay within capacity, and upgrades leave enough healthy instances.
 	                 (checker.checkMaxCapacity, checkMinCapacity)
 	R6               Every kill has a stored reason, and every reason has a cause. (checker.checkKill, isKillJustified)

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"encoding/json"
 	"math"
+	"math/bits"
 	"slices"
 
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/offers"
 )
 
@@ -17,21 +19,30 @@ type history struct {
 	prev    *state.Snapshot                    // state after the previous batch
 	seen    map[core.InstanceID]core.Condition // includes expunged instances, which may return
 	phase   map[string]string                  // phase of each deployment according to its events
-	healthy map[core.TaskID]bool
+	passing map[core.TaskID]uint8              // one bit for each health check whose last probe has passed
 	ready   map[core.TaskID]bool
-	plans   map[string]bool // kind and spec of the actions that the batch announces
-	unacked map[string]int  // updates received but not yet acknowledged
+	plans   map[string]bool          // kind and spec of the actions that the batch announces
+	unacked map[string]int           // updates received but not yet acknowledged
+	loaded  map[core.InstanceID]bool // instances that the term has loaded
+
+	// The following times are true times.
+	prevAt       core.Timestamp                 // when the previous batch was closed
+	watchedMs    map[string]int64               // how long each deployment has run in this term outside safe mode
+	orphanSince  map[string]core.Timestamp      // since when this term has listed each volume as an orphan
+	unansweredAt map[core.PathID]core.Timestamp // when a health probe of each spec last got no response
 }
 
 func newHistory(l *server, st *state.State) *history {
 	b := &history{prev: st.Snapshot(0, 0, 0), seen: map[core.InstanceID]core.Condition{}, phase: map[string]string{},
-		healthy: map[core.TaskID]bool{},
-		ready:   map[core.TaskID]bool{}, plans: map[string]bool{}, unacked: map[string]int{}}
+		passing: map[core.TaskID]uint8{}, prevAt: l.w.clock.now, watchedMs: map[string]int64{},
+		unansweredAt: map[core.PathID]core.Timestamp{}, loaded: map[core.InstanceID]bool{},
+		ready: map[core.TaskID]bool{}, plans: map[string]bool{}, unacked: map[string]int{}}
 	for i := range st.Instances() {
 		b.seen[i.ID] = i.Condition
+		b.loaded[i.ID] = true
 		if alive, ok := st.LastAlive(i.ID); ok && alive && len(i.Tasks) > 0 &&
 			l.w.checker.vouched[i.ID] == i.Tasks[0].ID {
-			b.healthy[i.Tasks[0].ID] = true // D-45
+			b.passing[i.Tasks[0].ID] = math.MaxUint8 // D-45
 		}
 	}
 	for d := range st.Deployments() {
@@ -43,13 +54,25 @@ func newHistory(l *server, st *state.State) *history {
 func (b *history) recordUpdate(u offers.StatusUpdate) { b.unacked[string(u.UUID)]++ }
 
 func (b *history) recordProbe(p *probe, out machine.ProbeOutcome) {
-	b.healthy[p.Task] = out == machine.ProbeHealthy
+	b.passing[p.Task] &^= 1 << p.Check
+	if out == machine.ProbeHealthy {
+		b.passing[p.Task] |= 1 << p.Check
+	}
+}
+
+// passesProbes reports whether the last probe of each health check of an app's instance has passed.
+func (b *history) passesProbes(now *state.State, i *core.Instance) bool {
+	spec, _ := now.SpecOf(i)
+	app, isApp := spec.(*core.App)
+	return isApp && bits.TrailingZeros8(^b.passing[i.Tasks[0].ID]) >= len(app.HealthChecks)
 }
 
 // checkBatch checks the changes and the events of a batch when it is closed.
 func (j *checker) checkBatch(l *server, b *machine.Batch) {
 	j.checkSafeModes(l)
 	j.checkBindings(l)
+	j.watchDeployments(l)
+	j.watchOrphans(l)
 	k, now := l.history, l.m.State()
 	if j.w.opt.Trace {
 		j.trace(l, b)
@@ -85,6 +108,12 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 					specs = append(specs, i.Spec)
 				}
 				victims[i.Spec] = append(victims[i.Spec], i)
+				j.recordDaemonUpgrade(l, i)
+				j.checkDaemonLabel(l, i)
+			}
+		case state.TableEndedDeployment:
+			if ended, ok := wr.Value.(*core.EndedDeployment); ok {
+				j.checkAutomaticRollback(l, ended)
 			}
 		case state.TableDeployment:
 			if p := k.phase[wr.Key]; (wr.Value == nil) != (p == "end") {
@@ -133,6 +162,7 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 		}
 	}
 	k.prev = l.next
+	k.prevAt = j.w.clock.now
 	clear(k.plans)
 }
 
@@ -146,6 +176,7 @@ func (j *checker) checkEvent(l *server, n core.Event) {
 		case !known:
 			j.w.fail("I10: condition %q", body.Condition)
 		case j.w.isPod(body.RunSpecID): // a pod's condition is aggregated from its tasks, see moved
+		case !seen && c == core.Provisioned && j.w.opt.Compat: // up to Marathon 1.7, a relaunch gets a new instance ID
 		case !seen && c != core.Scheduled && !j.everUnreachable[body.InstanceID], seen && !was.CanTransitionTo(c):
 			j.w.fail("I10: instance %s has an invalid transition from %s to %s", body.InstanceID, was, c)
 		}
@@ -179,6 +210,9 @@ func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
 	w := j.w
 	if i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
 		j.everUnreachable[i.ID] = true
+	}
+	if old == nil && i.IsOrphaned() { // The record of a discovered volume never had a task to report.
+		l.history.seen[i.ID] = i.Condition
 	}
 	if told, ok := l.history.seen[i.ID]; !ok || told != i.Condition {
 		w.fail("R10: instance %s is %s, but the events report %s", i.ID, i.Condition, told)
@@ -236,7 +270,7 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 	case "Draining":
 		return l.isDraining(i.Spec)
 	case "DeploymentScaling":
-		return works(core.ActionScale)
+		return works(core.ActionScale) || j.w.client.killRequested[i.ID]
 	case "DeletingApp":
 		return works(core.ActionStop)
 	case "Orphaned":
@@ -252,11 +286,19 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 		}
 		return ok && n >= s.InstanceCount()
 	case "FailedHealthChecks":
-		return len(old.Tasks) > 0 && !l.history.healthy[old.Tasks[0].ID]
+		return len(old.Tasks) > 0 && !l.history.passesProbes(now, old)
 	case "ReservationTimeout":
-		return old.Reservation != nil && old.Reservation.IsUnused && l.now() >= old.Reservation.Deadline
+		if old.Reservation == nil || !old.Reservation.IsUnused {
+			return false
+		}
+		// A new term restarts the timeout, because the stored deadline may come from a clock that was ahead.
+		timeoutMs := machine.DefaultConfig().Offers.ReservationTimeoutMs
+		return l.now() >= old.Reservation.Deadline ||
+			l.history.loaded[old.ID] && hasElapsed(int64(j.w.clock.now-l.startedAt), int64(timeoutMs))
 	case "Wiped", "KillingTasksViaApi":
 		return j.w.client.killRequested[i.ID]
+	case "VolumeDeleted", "OrphanExpired": // checkDestroy checks the cause
+		return old.IsOrphaned()
 	case "Returned": // an instance that had been replaced returned (D-61)
 		return !old.IsLaunched()
 	case "Overdue":
@@ -284,24 +326,29 @@ func (b *history) isHealthy(now *state.State, i *core.Instance) bool {
 		return true
 	}
 	if s.(*core.App).HealthChecks[0].IsRunByServer() {
-		return b.healthy[i.Tasks[0].ID]
+		return b.passesProbes(now, i)
 	}
 	return i.Tasks[0].Status != nil && i.Tasks[0].Status.Healthy == core.Healthy
 }
 
-// restartTarget returns the definition that the spec's running Restart action deploys, or nil if there is none.
+// restartTarget returns the definition to which a spec is being upgraded, or nil if there is none. A spec with waiting
+// canaries counts as being upgraded even before its step has begun.
 func restartTarget(v *state.View, id core.PathID) core.RunSpec {
-	d, ok := v.DeploymentOf(id)
-	if !ok {
-		return nil
-	}
-	for _, a := range d.CurrentActions() {
-		if a.Spec == id && a.Kind == core.ActionRestart {
-			s, _ := v.SpecAt(id, a.Version)
-			return s
-		}
+	spec, _ := v.Spec(id)
+	if isRestarting(v, id) || core.UnpromotedCanary(spec) != nil {
+		return spec
 	}
 	return nil
+}
+
+// isRestarting reports whether the current step of a deployment has a Restart action on a spec.
+func isRestarting(v *state.View, id core.PathID) bool {
+	d, isLocked := v.DeploymentOf(id)
+	if !isLocked {
+		return false
+	}
+	a, _ := d.CurrentActionOn(id)
+	return a.Kind == core.ActionRestart
 }
 
 // isMoving reports whether a spec is part of a move, or is returning to its previous engine because a forced change has
@@ -322,7 +369,7 @@ func runsConfig(v *state.View, i *core.Instance, wanted core.RunSpec) bool {
 	if info := wanted.SpecVersionInfo(); ok && own.SpecVersionInfo().Engine != info.Engine && !info.IsUpToDate(i.Version) {
 		return false
 	}
-	return ok && own.SameConfig(wanted) && own.SpecVersionInfo().RestartedAt >= wanted.SpecVersionInfo().RestartedAt
+	return ok && deployments.HasSameConfig(own, wanted) && own.SpecVersionInfo().RestartedAt >= wanted.SpecVersionInfo().RestartedAt
 }
 
 // checkMinCapacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5, E.1.9). A resident spec may
@@ -343,6 +390,16 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		return
 	}
 	fresh := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
+	if c := core.UnpromotedCanary(s); c != nil && c.Weight != nil {
+		// The canaries of an earlier candidate must stop at once, because they would get more traffic than the weight.
+		victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
+			own, _ := now.SpecOf(i)
+			return !fresh(i) && core.UnpromotedCanary(own) != nil
+		})
+		if len(victims) == 0 {
+			return
+		}
+	}
 	healthy, good, left := 0, 0, 0
 	for i := range now.InstancesOf(id) {
 		if i.Goal != core.GoalRunning {
@@ -359,12 +416,19 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		}
 	}
 	d, _ := now.DeploymentOf(id)
+	wanted := s.InstanceCount()
+	if core.UnpromotedCanary(s) != nil {
+		wanted = deployments.PlannedCanaries(s)
+	}
 	for _, i := range victims {
-		if fresh(i) && left < s.InstanceCount() && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
+		if fresh(i) && left < wanted && now.Drain(i.Agent.ID) == nil && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
 			j.w.fail("D-58: an upgrade of %s stops %s, which already runs the target version", id, describeInstance(i))
 		}
 	}
-	if left >= s.InstanceCount() && !slices.ContainsFunc(victims, func(i *core.Instance) bool { return !fresh(i) }) {
+	if left >= wanted && !slices.ContainsFunc(victims, func(i *core.Instance) bool { return !fresh(i) }) {
+		if core.UnpromotedCanary(s) != nil { // surplus canaries must stop even if the stable version is unhealthy
+			return
+		}
 		if d != nil && !slices.ContainsFunc(victims, func(i *core.Instance) bool {
 			return !slices.Contains(d.KillRequested, i.ID)
 		}) {
@@ -375,7 +439,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	least := int(math.Ceil(float64(s.InstanceCount()) * float64(s.UpgradePolicy().MinimumHealthCapacity)))
 	if s.IsResident() {
 		least--
-	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) { // K-39
+	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) && core.UnpromotedCanary(s) == nil { // K-39
 		least = s.InstanceCount()
 	}
 	if good < least {
@@ -428,7 +492,7 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 		if least >= most && !s.IsResident() {
 			most++ // otherwise the upgrade could not progress
 		}
-		bound = max(bound, n, most)
+		bound = max(bound, n, most+extraBesideCanaries(l, s))
 	}
 	there := 0
 	for i := range now.InstancesOf(id) {
@@ -438,6 +502,26 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 	}
 	j.allowed[id] = max(bound, min(there, j.allowed[id]))
 	return j.allowed[id]
+}
+
+// extraBesideCanaries returns the number of instances by which a spec with waiting canaries may exceed its capacity. The
+// canaries may have used all of the extra capacity. During a restart or drain, the stable version therefore has the
+// whole capacity to itself. The canaries of an earlier candidate do not count while they are being replaced.
+func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
+	c := core.UnpromotedCanary(spec)
+	if c == nil {
+		return 0
+	}
+	if c.RestartedAt != 0 || l.isDraining(spec.SpecID()) {
+		extra = max(1, deployments.PlannedCanaries(spec))
+	}
+	now := l.m.State()
+	for i := range now.InstancesOf(spec.SpecID()) {
+		if own, _ := now.SpecOf(i); core.UnpromotedCanary(own) != nil && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+			extra++
+		}
+	}
+	return extra
 }
 
 // trace records the effects of a batch, for debugging failures and for I14.

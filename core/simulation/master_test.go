@@ -367,7 +367,7 @@ func (m *master) accept(s *stream, c offers.Accept) {
 			return
 		}
 		for _, r := range op.Destroy {
-			m.w.checker.checkDestroy(core.InstanceID(reservationID(r)))
+			m.w.checker.checkDestroy(r)
 		}
 		m.applyOperation(a, op)
 	}

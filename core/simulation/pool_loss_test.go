@@ -85,6 +85,7 @@ func (m *master) losePool() {
 // checkSafeModes counts the causes of safe mode, and fails if one that has a timeout outlasts it.
 func (j *checker) checkSafeModes(l *server) {
 	for _, mode := range l.m.State().SafeModes() {
+		j.checkOutageCause(l, mode)
 		if j.w.opt.PoolLoss != noPoolLoss {
 			j.w.Seen[seenSafeMode+string(mode.Cause)]++
 		}

@@ -56,6 +56,7 @@ func (l *server) runProbe(p *probe) {
 				out = machine.ProbeHealthy
 			} else if !up {
 				out = machine.ProbeUnanswered
+				l.history.unansweredAt[p.Instance.Spec()] = w.clock.now
 			}
 			l.history.recordProbe(p, out)
 			l.step(machine.HealthReport{Instance: p.Instance, Task: p.Task, Check: p.Check, Outcome: out,

@@ -105,27 +105,18 @@ func describeInstance(i *core.Instance) string {
 	return out
 }
 
-// checkDestroy checks that a used volume is destroyed only at a client's request (I6).
-func (j *checker) checkDestroy(id core.InstanceID) {
-	switch {
-	case j.isCorrupted(id):
-		j.w.fail("F14: the volume of %s is destroyed because its row cannot be read", id)
-	case j.used[id] && !j.w.client.wiped[id] && !j.w.client.removed[id.Spec()]:
-		j.w.fail("I6: the volume of %s was destroyed without a request", id)
-	}
-}
-
 // checkReservations checks that the reservations on the agents match those of the instances (I6, E.1.13).
 func (j *checker) checkReservations() {
 	w, st := j.w, j.w.leader.m.State()
-	held := map[string]string{}
-	for _, a := range w.agents() {
-		if a.gone {
-			continue
-		}
-		for _, r := range a.total {
-			if id := reservationID(r); id != "" {
-				held[id] = a.info.ID
+	held := map[string]bool{} // by agent ID and reservation ID; after a restore, two agents may have the same reservation ID
+	for _, m := range w.masters {
+		// Without the store, a reservation can be found only after an app has used its role again.
+		_, isSubscribed := m.roles["db"]
+		for _, a := range m.agents {
+			for _, r := range a.total {
+				if id := reservationID(r); id != "" && !a.gone {
+					held[a.info.ID+" "+id] = !j.isCorrupted(core.InstanceID(id)) && (isSubscribed || w.Seen[seenLostStore] == 0)
+				}
 			}
 		}
 	}
@@ -136,15 +127,15 @@ func (j *checker) checkReservations() {
 		if a := w.agent(i.Agent.ID); a.gone && i.Reservation.IsUnused && i.Goal == core.GoalDecommissioned {
 			continue // no task can report that the agent is gone, so the instance is expunged later
 		}
-		if held[i.Reservation.ID] != i.Agent.ID {
-			w.fail("I6: %s has a reservation on %s, but the agents report %q", i.ID, i.Agent.ID, held[i.Reservation.ID])
+		key := i.Agent.ID + " " + i.Reservation.ID
+		if _, exists := held[key]; !exists {
+			w.fail("I6: %s has a reservation on %s, but the agent does not", describeInstance(i), i.Agent.ID)
 		}
-		delete(held, i.Reservation.ID)
+		delete(held, key)
 	}
-	for _, id := range slices.Sorted(maps.Keys(held)) {
-		if j.isCorrupted(core.InstanceID(id)) {
-			continue
+	for _, key := range slices.Sorted(maps.Keys(held)) {
+		if mustHaveInstance := held[key]; mustHaveInstance {
+			w.fail("I6: the reservation %s belongs to no instance", key)
 		}
-		w.fail("I6: the reservation of %s on %s is orphaned", id, held[id])
 	}
 }

@@ -85,6 +85,9 @@ func (w *World) elect(ms int64) {
 	})
 }
 
+// isServing reports whether the server has loaded the state and is still running.
+func (l *server) isServing() bool { return !l.dead && l.m != nil }
+
 // now returns the time on the server's own clock.
 func (l *server) now() core.Timestamp {
 	return l.startedAt + l.skew + core.Timestamp(float64(l.w.clock.now-l.startedAt)*l.rate) - l.paused
@@ -138,6 +141,13 @@ func (l *server) load() {
 	cfg.Jobs.UnreachableMs, cfg.Jobs.ChronosRetryMs = 40_000, 5000
 	cfg.MassLossMin, cfg.SafeModeTimeoutMs = 5, safeModeTimeoutMs
 	cfg.KillDelayMs = int64(w.Seed%2) * 2000 // half of the seeds delay kills
+	cfg.MaxRunningDeployments = w.deploymentLimit()
+	if w.opt.Retention {
+		cfg.OrphanRetentionMs = retentionMs
+	}
+	if w.opt.Secrets {
+		cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile}, AllowsProcessArguments: true}
+	}
 	for _, q := range l.store.Quarantined() {
 		if q.Instance != "" {
 			if cfg.UnreadableInstances == nil {
@@ -151,6 +161,9 @@ func (l *server) load() {
 	l.snap = st.Snapshot(l.seq, int64(l.number), l.now())
 	l.step(machine.Begin{Seed: w.Seed + uint64(l.number)<<32})
 	l.step(machine.StoppingSubscribers{ArePresent: true})
+	if w.opt.Teams {
+		l.step(machine.CapacityReport{Budget: 100 << 20, UserBudget: teamBudget})
+	}
 	for _, m := range w.masters {
 		l.connect(m, 10)
 	}
@@ -302,7 +315,10 @@ func (l *server) commit() {
 		}
 		w.unresolved = nil
 		w.durable.put(b.Writes)
-		w.changed = w.changed || len(b.Writes) > 0
+		if len(b.Writes) > 0 {
+			w.changed = true
+			w.lastWriteAt = w.clock.now
+		}
 		w.Commits++
 		w.checker.checkCommitted(l, b)
 		l.after(w.rnd.Int64N(3), l.committed)
@@ -363,6 +379,9 @@ func (l *server) release(b *machine.Batch) {
 	}
 	for _, p := range b.Probes {
 		l.probe(p)
+	}
+	for _, source := range b.Secrets {
+		l.fetchSecret(source)
 	}
 	l.maybeCrash("after all effects")
 }

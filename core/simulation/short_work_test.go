@@ -49,7 +49,7 @@ func (j *checker) checkSeparation(t *Task) {
 		j.w.Seen[seenDedicatedRun]++
 	case isRun:
 		j.w.fail("G-70: the run %s is launched on %s, which is not dedicated", t.ID, t.agent.info.ID)
-	case isDedicated && j.isDaemonTask(t):
+	case isDedicated && core.IsDaemon(t.spec):
 		j.w.Seen[seenDedicatedDaemon]++
 	case isDedicated:
 		j.w.fail("G-70: %s is launched on the dedicated agent %s", t.ID, t.agent.info.ID)

@@ -35,6 +35,16 @@ func (s *storeModel) instance(id core.InstanceID) *core.Instance {
 	return nil
 }
 
+// spec returns a stored version of a spec, or nil if there is none.
+func (s *storeModel) spec(id core.PathID, version core.Timestamp) core.RunSpec {
+	for _, wr := range s.rows {
+		if spec, ok := wr.Value.(core.RunSpec); ok && spec.SpecID() == id && spec.SpecVersion() == version {
+			return spec
+		}
+	}
+	return nil
+}
+
 // keysOf returns the sorted keys of a table.
 func (s *storeModel) keysOf(t state.Table) (out []string) {
 	for k := range s.rows {
@@ -76,14 +86,24 @@ func (s *storeModel) diff(rows []state.Write) string {
 func (s *storeModel) equals(rows []state.Write) bool {
 	n := 0
 	for _, wr := range rows {
-		have, ok := s.rows[rowKey(wr)]
+		key := rowKey(wr)
+		have, ok := s.rows[key]
 		if !ok && wr.Table == state.TableGroup && wr.Key == string(core.Root) {
 			continue
 		}
-		if !ok || !sameValue(reflect.ValueOf(have.Value), reflect.ValueOf(wr.Value)) {
+		if !ok {
 			return false
 		}
 		n++
+		a := reflect.ValueOf(have.Value)
+		b := reflect.ValueOf(wr.Value)
+		if a.Kind() == reflect.Pointer && have.Value == wr.Value {
+			continue
+		}
+		if !sameValue(a, b) {
+			return false
+		}
+		s.rows[key] = wr // Rows are immutable, so comparing the pointers is enough from now on.
 	}
 	return n == len(s.rows)
 }

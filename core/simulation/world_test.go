@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"fmt"
-	"hash/fnv"
 	"math/rand/v2"
 	"strings"
 
@@ -13,10 +12,11 @@ import (
 
 // Options configure the size of a world and the faults that occur in it.
 type Options struct {
-	Agents  int
-	Actions int   // client requests during the fault period
-	Span    int64 // duration of the fault period in virtual milliseconds
-	Quiet   int64 // virtual milliseconds that the system then has to converge
+	Agents     int
+	Actions    int   // client requests during the fault period
+	Operations int   // operations of the operator during the fault period
+	Span       int64 // duration of the fault period in virtual milliseconds
+	Quiet      int64 // virtual milliseconds that the system then has to converge
 
 	Crashes bool // the leader dies between any two effects (F1)
 	Zombies bool // leaders are replaced while suspended or cut off, or hand over (F3, F5, F6, F7)
@@ -38,6 +38,20 @@ type Options struct {
 	ShortWork  bool     // some agents are dedicated to runs (G-70)
 	Daemons    bool     // some apps are daemons (G-60 to G-64)
 	PoolLoss   poolLoss // most agents of each engine are lost permanently
+
+	// The remaining features are used by the operator of operator_test.go.
+	Canaries    bool // releases start with canaries, which are weighted and promoted
+	Deadlines   bool // deployments have deadlines
+	Rollbacks   bool // deployments are rolled back after failures and on request
+	BadReleases bool // new versions crash, fail their health checks or take down their agents
+	Databases   bool // releases add apps with volumes, and orphaned volumes are deleted
+	Retention   bool // orphaned volumes expire
+	Restores    bool // backups are written and restored
+	Autoscaling bool // the autoscaler changes instance counts
+	Secrets     bool // apps use a secret and restart when it changes
+	Compat      bool // the compatibility version changes
+	Teams       bool // each group belongs to a team with a share of the state budget and of the deployments
+	Outbreaks   bool // apps have many health checks, and all tasks of an app fail them at once
 }
 
 // World is one run. It is deterministic: the same seed and options give the same trace (I14).
@@ -59,7 +73,9 @@ type World struct {
 	start         core.Timestamp
 	faults        bool
 	isolatedUntil core.Timestamp // until then, the leader has no network path to the tasks
-	changed       bool           // a task or a durable row changed since the last check
+	lastWriteAt   core.Timestamp
+	secretVersion int64
+	changed       bool // a task or a durable row changed since the last check
 
 	disk       *store.Memory
 	durable    *storeModel
@@ -76,7 +92,6 @@ type World struct {
 	jobs    *jobChecker // nil unless Options.Jobs is set
 
 	traceLines []string // the most recent trace lines
-	digest     uint64
 }
 
 // keptNotes is the maximum number of trace lines that a failure shows.
@@ -133,14 +148,42 @@ func Run(seed uint64, opt Options) *World {
 	for k := range opt.Actions {
 		w.clock.after(int64(k)*opt.Span/int64(opt.Actions)+w.rnd.Int64N(500), w.client.sendRandomRequest)
 	}
+	for k := range opt.Operations {
+		w.clock.after(int64(k)*opt.Span/int64(opt.Operations)+w.rnd.Int64N(5000), w.client.operate)
+	}
 	w.planFaults()
 	w.runUntil(w.start + core.Timestamp(opt.Span))
 	w.faults = false
 	w.tracef("quiet")
 	w.heal()
-	w.runUntil(w.clock.now + core.Timestamp(opt.Quiet))
-	w.checker.checkFinalState()
+	if opt.Canaries {
+		w.converge(w.checker.checkWaitingCanaries)
+		w.client.promoteAll()
+		w.client.cleanUp()
+	}
+	w.converge(w.checker.checkFinalState)
 	return w
+}
+
+// idleMs is the time without writes after which a world counts as idle. It includes a reconciliation and a scale check.
+const idleMs = 95_000
+
+// converge runs a quiet period, after which check must pass. The period ends early if the world is idle and check passes
+// already.
+func (w *World) converge(check func()) {
+	end := w.clock.now + core.Timestamp(w.opt.Quiet)
+	w.lastWriteAt = w.clock.now
+	for w.Failure == "" && w.clock.now < end {
+		w.runUntil(min(end, w.clock.now+10_000))
+		if w.Failure != "" || w.clock.now < min(end, w.lastWriteAt+idleMs) {
+			continue
+		}
+		check()
+		if w.Failure == "" || w.clock.now == end {
+			return
+		}
+		w.Failure = ""
+	}
 }
 
 func (w *World) nextFault() store.Fault {
@@ -171,9 +214,6 @@ func (w *World) fail(format string, args ...any) {
 // tracef appends a line to the trace.
 func (w *World) tracef(format string, args ...any) {
 	line := fmt.Sprintf("%6d ", w.clock.now-w.start) + fmt.Sprintf(format, args...)
-	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%d %s", w.digest, line)
-	w.digest = h.Sum64()
 	if len(w.traceLines) == keptNotes && !w.opt.Trace {
 		w.traceLines = append(w.traceLines[:0], w.traceLines[1:]...)
 	}
@@ -213,6 +253,11 @@ func (w *World) planFaults() {
 	}
 	w.scheduleRandomly(o.Drains, 8, w.client.drain)
 	w.scheduleRandomly(o.Rot, 3, w.corruptRow)
+	w.scheduleRandomly(o.Clocks && o.Operations > 0, 1, w.jumpClock)
+	w.scheduleRandomly(o.Restores, 2, w.backUp)
+	w.scheduleRandomly(o.Outbreaks, 4, w.startOutbreak)
+	w.scheduleRandomly(o.Autoscaling, 15, w.client.autoscale)
+	w.scheduleRandomly(o.Secrets, 3, w.client.rotateSecret)
 }
 
 // heal ends the persistent faults. Agents return and clients resume paused deployments, but no operator ends safe mode.
@@ -220,10 +265,12 @@ func (w *World) heal() {
 	for _, m := range w.masters {
 		m.heal()
 	}
-	if w.opt.Bindings {
-		w.client.restoreTargets()
-	} else {
-		w.client.resumeAndResubmit()
+	w.client.cleanUp()
+	if w.opt.Daemons {
+		w.client.wipeLostDaemons()
+	}
+	if w.opt.Restores {
+		w.client.wipeMissingVolumes()
 	}
 	if w.opt.Drains {
 		w.client.endDrains()

@@ -303,6 +303,9 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 		return 0, fmt.Errorf("restore: %w", err)
 	}
 	now := core.NewTimestamp(time.Now())
+	if s.opts.Now != nil {
+		now = core.NewTimestamp(s.opts.Now())
+	}
 	pairs, volumes := keepVolumes(a.pairsToRestore(), current, now)
 	pairs, err = continueAfterRestore(ctx, pairs, current, now)
 	if err != nil {

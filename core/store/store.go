@@ -28,6 +28,8 @@ type Options struct {
 	MaxTxnBytes int           // bytes per transaction; must not exceed etcd's --max-request-bytes
 	Timeout     time.Duration // timeout of one request to etcd
 	PageSize    int           // rows per range read while loading
+	// Now returns the time of a restore. If it is nil, time.Now is used.
+	Now func() time.Time
 }
 
 // Defaults and limits.

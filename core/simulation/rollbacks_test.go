@@ -1,0 +1,100 @@
+package simulation
+
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+)
+
+const (
+	seenDeadline        = "rollbacks after a deadline"
+	seenFailureRollback = "rollbacks after failures"
+)
+
+// hasElapsed reports whether a true duration covers a timeout, allowing for a fast clock and for a slow commit.
+func hasElapsed(trueMs, timeoutMs int64) bool { return trueMs >= timeoutMs*9/10-2000 }
+
+// engineOf returns the engine on which a spec is meant to run.
+func engineOf(spec core.RunSpec) core.Engine {
+	if stored := spec.SpecVersionInfo().Engine; stored != "" {
+		return core.ParseEngine(stored)
+	}
+	return core.ParseEngine(spec.SpecLabels()[core.LabelEngine])
+}
+
+// targetsOf returns the definitions that a deployment rolls out.
+func targetsOf(v *state.View, d *core.Deployment) (targets []core.RunSpec) {
+	for _, a := range d.AffectedSpecs() {
+		if spec, ok := v.SpecAt(a.Spec, a.Version); ok {
+			targets = append(targets, spec)
+		}
+	}
+	return targets
+}
+
+// watchDeployments adds the true time since the previous batch to each deployment that safe mode has not held up.
+func (j *checker) watchDeployments(l *server) {
+	h := l.history
+	for d := range h.prev.Deployments() {
+		isHeldUp := len(h.prev.SafeModes()) > 0 && !slices.ContainsFunc(targetsOf(&h.prev.View, d), func(s core.RunSpec) bool {
+			return !isInSafeMode(&h.prev.View, engineOf(s))
+		})
+		if !isHeldUp {
+			h.watchedMs[d.ID] += int64(j.w.clock.now - h.prevAt)
+		}
+	}
+}
+
+// checkAutomaticRollback checks that a deadline rolls a deployment back only after this leader has watched the whole
+// deadline pass outside safe mode (I15, I18).
+func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment) {
+	w := j.w
+	if ended.Result != core.ResultRolledBack || ended.EndedBy.Client != core.ClientServer {
+		return
+	}
+	w.client.noticeRollback(ended)
+	d, isKnown := l.history.prev.Deployment(ended.ID)
+	if !isKnown || d.IsMove() {
+		return
+	}
+	if !strings.Contains(ended.Reason, "deadline") {
+		w.Seen[seenFailureRollback]++
+		return
+	}
+	w.Seen[seenDeadline]++
+	watchedMs := l.history.watchedMs[d.ID]
+	if !slices.ContainsFunc(targetsOf(&l.history.prev.View, d), func(s core.RunSpec) bool {
+		seconds := deployments.RolloutOf(s).Deadline
+		return seconds > 0 && hasElapsed(watchedMs, int64(seconds)*1000)
+	}) {
+		w.fail("I15 deadline: deployment %s is rolled back, but the leader has watched it for only %d ms", d.ID, watchedMs)
+	}
+}
+
+// noticeRollback makes the client forget what it has read about the specs of a deployment that the server rolled back.
+// After the fault period, the client also cleans up again, because the rollback may have removed the target of a bound
+// app or replaced other deployments.
+func (c *client) noticeRollback(ended *core.EndedDeployment) {
+	for _, s := range ended.Specs {
+		delete(c.last, s.ID)
+		delete(c.known, s.ID)
+	}
+	if !c.w.faults {
+		c.w.clock.after(5000, c.cleanUp)
+	}
+}
+
+// jumpClock moves the leader's clock forward. The scheduler's clock never goes back within a term.
+func (w *World) jumpClock() {
+	l := w.leader
+	if !l.isServing() {
+		return
+	}
+	ms := 120_000 + w.rnd.Int64N(hourMs)
+	w.tracef("the clock of server %d jumps by %d ms", l.number, ms)
+	l.skew += core.Timestamp(ms)
+	l.after(0, l.runLoop)
+}
