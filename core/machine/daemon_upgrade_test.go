@@ -291,3 +291,12 @@ func TestRemovingDaemonLabelKeepsOldInstances(t *testing.T) {
 	c.checkCount("plain", 2)
 	c.checkDeployments(0)
 }
+
+// G-64: an unknown task of a daemon occupies its agent, even if its ID has the form of Marathon 1.4.
+func TestStrayTaskWithLegacyID(t *testing.T) {
+	c := withRunningDaemon(t, 1, "")
+	c.reportTask("shipper.9750d65a-833b-11ee-97c0-6743af6f3647", "TASK_RUNNING")
+	if strays := c.m.queue.StrayTasks(); len(strays) != 1 {
+		t.Errorf("stray tasks = %v, want the reported task", strays)
+	}
+}

@@ -236,8 +236,12 @@ func (m *Machine) replaceDaemonInstances(target core.RunSpec, old []*core.Instan
 // task's instance was expunged.
 func (m *Machine) trackStrayTask(c *connection, u offers.StatusUpdate) {
 	id, ok := u.TaskID.Instance()
-	if !ok {
-		return
+	if !ok { // The ID may have the form of an old compatibility version.
+		name, err := core.ParseTaskID(u.TaskID)
+		if err != nil {
+			return
+		}
+		id = name.Instance
 	}
 	cond := conditionOf(u)
 	isStray := isAlive(cond) || cond == core.Killing
