@@ -108,7 +108,7 @@ func describeInstance(i *core.Instance) string {
 // checkReservations checks that the reservations on the agents match those of the instances (I6, E.1.13).
 func (j *checker) checkReservations() {
 	w, st := j.w, j.w.leader.m.State()
-	held := map[string]bool{} // by agent ID and reservation ID; after a restore, two agents may have the same reservation ID
+	held := map[string]bool{} // by agent ID and reservation ID; true while the reservation lacks an instance that it must have
 	for _, m := range w.masters {
 		// Without the store, a reservation can be found only after an app has used its role again.
 		_, isSubscribed := m.roles["db"]
@@ -131,10 +131,10 @@ func (j *checker) checkReservations() {
 		if _, exists := held[key]; !exists {
 			w.fail("I6: %s has a reservation on %s, but the agent does not", describeInstance(i), i.Agent.ID)
 		}
-		delete(held, key)
+		held[key] = false
 	}
 	for _, key := range slices.Sorted(maps.Keys(held)) {
-		if mustHaveInstance := held[key]; mustHaveInstance {
+		if held[key] {
 			w.fail("I6: the reservation %s belongs to no instance", key)
 		}
 	}
