@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/marathonapi/types"
+	"stadion/offers"
 )
 
 const scaledApp = "/shop/web"
@@ -172,6 +173,7 @@ func TestCanceledDeploymentsOfAutoscaledApp(t *testing.T) {
 func TestAutomaticRollbackOfAutoscaledApp(t *testing.T) {
 	const deadline = `,"STADION_DEPLOYMENT_DEADLINE_SECONDS":"1"`
 	r := newAutoscaleRig(t)
+	r.loop.Post(machine.EngineEvent{Event: offers.Subscribed{FrameworkID: "fw"}}) // deadlines run only while connected
 	r.must(200, "PUT", "/v2/apps/shop/web", release("v1", 2, deadline))
 	r.dropDeployments()
 	r.autoscale(12)

@@ -73,7 +73,7 @@ func TestCanaryParameter(t *testing.T) {
 	r.must(200, "PUT", "/v2/apps/web?canary=1&dryRun=true&embed=plan", `{"cmd":"new"}`).
 		expectField(t, "plan.will.0", "Starts 1 canary instance beside 3 old instances.")
 	r.must(200, "PUT", "/v2/apps/web?force=true&canary=1", `{"cmd":"new"}`)
-	r.must(200, "GET", "/v2/queue", "").expectField(t, "queue.#.count", "[1]")
+	r.must(200, "GET", "/v2/queue", "").expectField(t, "queue.#.count", "[4]") // 3 stable instances and the canary
 	r.must(200, "GET", "/v2/apps/web", "").expectField(t, "app.labels", "{}")
 }
 
@@ -82,7 +82,7 @@ func TestCanaryParameter(t *testing.T) {
 func TestWaitingCanariesDoNotLockScalingOrRestarts(t *testing.T) {
 	r := uiRig(t)
 	r.deployApps(`{"id":"/web","cmd":"old","instances":3,"labels":{"STADION_AUTOSCALE":"1-9 cpu=50%"}}`)
-	r.must(200, "PUT", "/v2/apps/web?canary=1", `{"cmd":"new"}`)
+	r.must(200, "PUT", "/v2/apps/web?force=true&canary=1", `{"cmd":"new"}`)
 	r.must(200, "GET", "/v2/autoscalers", "").expectField(t, "autoscalers.#.deployment", "[]")
 	r.must(200, "PUT", "/v2/apps/web?dryRun=true&embed=plan", `{"instances":5}`).expectField(t, "lockedBy", "[]")
 	r.must(200, "PUT", "/v2/apps/web", `{"instances":5}`)
