@@ -7,7 +7,7 @@ package core
 // canaries. The stable version runs on all other instances. A Canary is immutable once shared.
 type Canary struct {
 	Count  int       `json:"count"`  // requested number of canaries; at least 1
-	Stable Timestamp `json:"stable"` // last released version of the spec
+	Stable Timestamp `json:"stable"` // released version that runs beside the canaries
 	// RestartedAt is the time of the last restart that was requested while the canaries waited, or 0. Instances of the
 	// stable version that were launched earlier must be replaced.
 	RestartedAt Timestamp `json:"restartedAt,omitzero"`

@@ -77,6 +77,9 @@ type SpecView struct {
 	ConstraintKills func(live []*core.Instance, n int) []core.InstanceID
 	// Canary is set if the target has not been promoted.
 	Canary *CanaryView
+	// WithdrawnWeight returns the canary weight that applied to an instance of an unpromoted version that is no longer
+	// the target. It returns nil for all other instances, and if there was no weight. The function may be nil.
+	WithdrawnWeight func(*core.Instance) *int
 	// Now is the current time. An upgrade uses it to distinguish stable instances from those that have only just
 	// started (see minReady). If it is zero, all running instances count as stable.
 	Now core.Timestamp

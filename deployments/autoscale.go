@@ -38,7 +38,8 @@ func KeepCountsInRevert(d *core.Deployment, current core.Tree, ch *core.Change) 
 		from, hasFrom := current.SpecAt(id, changes[id].From)
 		to, hasTo := current.SpecAt(id, changes[id].To)
 		isScaled := hasTo && to.InstanceCount() != count
-		if !isScaled && !core.IsAutoscaled(app) && core.UnpromotedCanary(from) == nil {
+		restoresStable := core.UnpromotedCanary(from) != nil || core.UnpromotedCanary(to) != nil
+		if !isScaled && !core.IsAutoscaled(app) && !restoresStable {
 			continue
 		}
 		if hasFrom && hasTo && !isScaled {

@@ -117,6 +117,32 @@ func nextCanary(v *SpecView) Decision {
 	return d
 }
 
+// withdrawnCanaries returns the canaries of a release that was rolled back, if they must stop before their replacements
+// are ready. The gateway now treats them like any other instance, so that is the case if they would get more traffic
+// than their weight allowed. As before the rollback, canaries with a positive weight serve if no other instance can.
+func withdrawnCanaries(v *SpecView) (withdrawn []core.InstanceID) {
+	if v.WithdrawnWeight == nil {
+		return nil
+	}
+	weight := 0
+	others := 0
+	for _, i := range v.Instances {
+		if i.Goal != core.GoalRunning {
+			continue
+		}
+		if w := v.WithdrawnWeight(i); w != nil {
+			weight = *w
+			withdrawn = append(withdrawn, i.ID)
+		} else if v.isHealthy(i) {
+			others++
+		}
+	}
+	if weight > 0 && (others == 0 || 100*len(withdrawn) <= weight*(len(withdrawn)+others)) {
+		return nil
+	}
+	return withdrawn
+}
+
 // splitByRelease returns views of the stable instances, the canaries and the obsolete instances. See nextCanary.
 func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 	emptyView := func(target core.RunSpec) *SpecView {

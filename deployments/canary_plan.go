@@ -53,14 +53,34 @@ func (p *preparer) canaryFor(s core.RunSpec, info core.VersionInfo) *core.Canary
 // newCanary returns the canary state with which a release from the version old to s begins. It returns nil if no
 // canaries are requested, or if the spec is suspended before or after the change.
 func (p *preparer) newCanary(old, s core.RunSpec) *core.Canary {
-	c := &core.Canary{Count: cmp.Or(p.change.Canaries, labeledCanaries(s)), Stable: old.SpecVersion(), Weight: labeledWeight(s)}
+	c := &core.Canary{Count: cmp.Or(p.change.Canaries, labeledCanaries(s)), Weight: labeledWeight(s)}
 	if !p.wasReleased(s) { // the change brings back a candidate that was never promoted
 		c.Count = cmp.Or(c.Count, core.UnpromotedCanary(s).Count)
 	}
 	if c.Count == 0 || old.InstanceCount() == 0 || s.InstanceCount() == 0 {
 		return nil
 	}
+	c.Stable = p.stableVersion(old)
 	return c
+}
+
+// stableVersion returns the version to maintain beside the canaries of a release that follows the version old. That is
+// old itself, unless its own upgrade has not replaced all instances. It may then be the fault that the release fixes, so
+// the result is the oldest released version that is still running.
+func (p *preparer) stableVersion(old core.RunSpec) core.Timestamp {
+	stable := old.SpecVersion()
+	info := old.SpecVersionInfo()
+	for i := range p.current.InstancesOf(old.SpecID()) {
+		if i.Goal != core.GoalRunning || i.Condition != core.Running || i.Version >= stable || info.IsUpToDate(i.Version) {
+			continue
+		}
+		version, ok := p.current.SpecAt(i.Spec, i.Version)
+		if ok && core.UnpromotedCanary(version) == nil && core.IsDaemon(version) == core.IsDaemon(old) &&
+			version.IsPod() == old.IsPod() {
+			stable = i.Version
+		}
+	}
+	return stable
 }
 
 // wasReleased reports whether s is not a copy of an unpromoted version, or whether a released version has the same

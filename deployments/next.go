@@ -25,6 +25,9 @@ func Next(a core.Action, v *SpecView) Decision {
 	case core.ActionScale:
 		return nextScale(v)
 	case core.ActionRestart:
+		if stop := withdrawnCanaries(v); len(stop) > 0 {
+			return Decision{Stop: stop}
+		}
 		return nextRestart(v)
 	}
 	return Decision{Done: true} // a Start action only announces the new spec

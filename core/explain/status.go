@@ -280,12 +280,9 @@ func isStuck(v *state.View, d *core.Deployment) bool {
 
 // LastGoodVersion returns the newest earlier configuration of a spec that is known to have worked. A configuration
 // worked if its deployment finished and its launches did not keep failing. A deployment that has been dropped from the
-// history is assumed to have finished. While canaries wait, the result is the stable version. The boolean is false if
+// history is assumed to have finished. A version that was never promoted did not work. The boolean is false if
 // there is no such configuration.
 func LastGoodVersion(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
-	if stable, ok := observed.StableVersion(v, spec); ok && !stable.SameConfig(spec) {
-		return stable, true
-	}
 	id := spec.SpecID()
 	done, failing := map[core.Timestamp]bool{}, map[core.Timestamp]bool{} // Both maps are keyed by LastConfigChangeAt.
 	record := func(c core.SpecChange, result core.DeploymentResult) {

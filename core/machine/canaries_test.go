@@ -232,6 +232,34 @@ func TestDeployingStableDefinitionEndsCanaries(t *testing.T) {
 	}
 }
 
+// After a rollback, the gateway would give the canaries an equal share, so they cannot wait for missing stable instances.
+func TestRollbackStopsWeightedCanariesAtOnce(t *testing.T) {
+	for weight, want := range map[int]string{0: "map[old:3]", 5: "map[old:3]", 50: "map[new:1 old:3]"} {
+		r, _ := newCanaryRig(t)
+		id := r.deploymentOf("/web").ID
+		r.scale("/web", 6, core.Author{})
+		r.mustRequest(SetCanaryWeight{ID: id, Percent: weight})
+		r.mustRequest(CancelDeployment{ID: id})
+		r.wantCommands(fmt.Sprint("with weight ", weight), "/web", want)
+	}
+}
+
+func TestUnfinishedReleaseIsNotTheStableVersion(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"old","instances":2}`)
+	r.put(`{"id":"/web","cmd":"broken","instances":2}`)
+	res, _ := r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "fix")}, Canaries: 1, Force: true})
+	r.scale("/web", 3, core.Author{})
+	r.converge("b", "/web")
+	r.wantCommands("before the rollback", "/web", "map[fix:1 old:3]")
+	if good, _ := explain.LastGoodVersion(&r.m.st.View, r.currentApp("/web")); *good.(*core.App).Cmd != "old" {
+		t.Errorf("the last good version has the command %q, want old", *good.(*core.App).Cmd)
+	}
+	r.mustRequest(CancelDeployment{ID: res.Deployment})
+	r.converge("b", "/web")
+	r.wantCommands("after the rollback", "/web", "map[old:3]")
+}
+
 func TestRollbackOfDeletionRestoresStableVersion(t *testing.T) {
 	r, _ := newCanaryRig(t)
 	res, _ := r.change(core.Change{Remove: []core.PathID{"/web"}, Force: true})

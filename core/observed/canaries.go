@@ -69,3 +69,25 @@ func addCanaryView(st *state.View, v *deployments.SpecView, d *core.Deployment) 
 		return d == nil || !info.IsUpToDate(i.Version) && i.Tasks[0].StagedAt < d.StartedAt || isReady(i)
 	}
 }
+
+// addWithdrawnWeight sets v.WithdrawnWeight if the last release before the target of v had a weight and was not promoted.
+func addWithdrawnWeight(st *state.View, v *deployments.SpecView) {
+	info := v.Target.SpecVersionInfo()
+	var last *core.Canary
+	for _, version := range st.SpecVersions(v.Target.SpecID()) {
+		if c := core.UnpromotedCanary(version); c != nil && !info.IsUpToDate(version.SpecVersion()) {
+			last = c
+		}
+	}
+	if last == nil || last.Weight == nil {
+		return
+	}
+	specOf := cachedSpecOf(st)
+	v.WithdrawnWeight = func(i *core.Instance) *int {
+		spec, _ := specOf(i)
+		if core.UnpromotedCanary(spec) == nil || info.IsUpToDate(i.Version) {
+			return nil
+		}
+		return last.Weight
+	}
+}

@@ -24,6 +24,9 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 	v := SpecView(st, a.Spec, spec, killRequested)
 	v.Now = now
 	addCanaryView(st, v, d)
+	if a.Kind == core.ActionRestart && spec != nil {
+		addWithdrawnWeight(st, v)
+	}
 	if d != nil {
 		v.Move = deployments.MoveOf(d, st, a)
 		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.

@@ -1,6 +1,7 @@
 package observed
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -29,17 +30,17 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 	return ch, err
 }
 
-// rollbackVersion returns the version to which a spec's change is rolled back. This is normally c.From. If c.From was
-// never promoted, it is the stable version of c.From. An earlier version is also used if c.From was never fully rolled
+// rollbackVersion returns the version to which a spec's change is rolled back. This is normally c.From. If c.From or
+// c.To was never promoted, it is their stable version. An earlier version is also used if c.From was never fully rolled
 // out and one of the following is true:
 //   - c.From has a label for canaries or for automatic rollback.
 //   - c.From has the same configuration as c.To.
 func rollbackVersion(st *state.View, c core.SpecChange) core.Timestamp {
 	from, known := st.SpecAt(c.ID, c.From)
-	if canary := core.UnpromotedCanary(from); canary != nil {
+	to, exists := st.SpecAt(c.ID, c.To)
+	if canary := cmp.Or(core.UnpromotedCanary(from), core.UnpromotedCanary(to)); canary != nil {
 		return canary.Stable
 	}
-	to, exists := st.SpecAt(c.ID, c.To)
 	if !known || !exists {
 		return c.From
 	}

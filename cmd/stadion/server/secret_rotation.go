@@ -82,7 +82,13 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 		if isDeploying || now < r.notBefore[id] || last < r.startedAt && now.Sub(last) < minRestartInterval {
 			continue
 		}
-		name := r.changedSecret(snap, spec)
+		name := r.changedSecret(snap, spec, spec.SpecVersionInfo().LastConfigChangeAt)
+		if c := core.UnpromotedCanary(spec); c != nil && name == "" {
+			// The stable version may use other secrets, and a new candidate does not restart it.
+			if stable, ok := observed.StableVersion(&snap.View, spec); ok {
+				name = r.changedSecret(snap, stable, max(stable.SpecVersionInfo().LastConfigChangeAt, c.RestartedAt))
+			}
+		}
 		if name == "" || ctx.Err() != nil {
 			continue
 		}
@@ -103,11 +109,10 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 // changedSecret returns the name of a secret that changed after a task of the app was launched, or "" if there is none.
 // It also returns "" while any of the app's secrets is unavailable, because new tasks could not start.
 //
-// A secret that changed before the app's last configuration change is ignored. A restart counts as such a change, so a
-// restart that was rolled back or canceled is not repeated.
-func (r *rotation) changedSecret(snap *state.Snapshot, app core.RunSpec) (changed string) {
-	info := app.SpecVersionInfo()
-	changedAt := info.LastConfigChangeAt
+// A secret that changed before the time since is ignored. That is the time of the last configuration change or restart, so
+// a restart that was rolled back or canceled is not repeated.
+func (r *rotation) changedSecret(snap *state.Snapshot, app core.RunSpec, since core.Timestamp) (changed string) {
+	changedAt := since
 	for name, source := range r.policy.ReadSources(offers.SecretsOf(app)) {
 		if status, _ := snap.SecretStatus(source.String()); !status.IsAvailable {
 			return ""

@@ -114,6 +114,11 @@ func TestRotation(t *testing.T) {
 	candidate, _ := st.Spec("/web")
 	st.PutSpec(core.WithCanary(candidate, &core.Canary{Count: 1}))
 	want("waiting canaries", minute(63), 1)
+	st.PutSpec((&core.App{ID: "/web", Labels: candidate.SpecLabels()}).WithVersion(minute(64),
+		core.VersionInfo{LastConfigChangeAt: minute(64), Canary: &core.Canary{Count: 1, Stable: minute(63)}}))
+	want("candidate without the secret", minute(80), 0)
+	change(minute(81))
+	want("change of the stable version's secret", minute(82), 1)
 }
 
 // G-13: every variable and volume is a copy of its value in the launch, so each of them counts against the limit.
