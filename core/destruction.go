@@ -22,10 +22,9 @@ func (r DestroyRequest) Destroys(i *Instance) bool {
 		return true
 	}
 	switch r {
-	case SpecDeleted:
-		return !i.IsOrphaned() // orphaned volumes may be older than the deleted spec
-	case InstanceWiped:
-		return true
+	case SpecDeleted, InstanceWiped:
+		// Orphaned volumes need a request of their own. They may be older than the app, or hold its only data.
+		return !i.IsOrphaned()
 	case VolumeDeleted:
 		// The volumes of a reservation are destroyed together, because no instance could run on a part of them.
 		return i.IsOrphaned() && i.Reservation.isDeleteRequested()

@@ -151,8 +151,8 @@ func (a Resources) Covers(b Resources) bool {
 type Reservation struct {
 	ID        string // value of the label marathon_task_id
 	Volumes   []Volume
-	IsUnused  bool // set until a task has used the reservation; Deadline applies only while it is set
-	Deadline  Timestamp
+	IsUnused  bool      // set until a task has used the reservation
+	Deadline  Timestamp // earliest expected expiry of an unused reservation; the leader's own countdown decides
 	Principal string
 	Framework string // value of the label marathon_framework_id; empty for the current framework
 	// OrphanedAt is the time at which the reservation was found to belong to no instance. It is zero if the reservation

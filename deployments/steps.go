@@ -59,13 +59,20 @@ func (p *preparer) planSteps(deps *layerResolver) ([]core.Step, error) {
 	// the spec's lock from the reverted deployment. A change that replaces a deployment needs such actions for the same
 	// reason. A scale action to the current count is harmless, because it only starts missing instances and stops
 	// surplus instances.
+	//
+	// Separately deployed files also take over the work that a conflicting deployment has left for their unchanged specs.
+	// The fix for a failing spec can then replace a deployment in which other specs wait for it.
+	var conflicts []string
+	if p.change.Separately {
+		conflicts = Conflicts(appendLayers(nil, layers, false), p.current.DeploymentOf)
+	}
 	for id, s := range p.unchanged {
 		if _, changed := p.target.specs[id]; changed {
 			continue
 		}
 		kind := core.ActionKind("")
 		d, held := p.current.DeploymentOf(id)
-		if p.change.Rollback || held && slices.Contains(p.change.Replaces, d.ID) {
+		if p.change.Rollback || held && (slices.Contains(p.change.Replaces, d.ID) || slices.Contains(conflicts, d.ID)) {
 			kind = core.ActionScale
 		} else if held {
 			continue // repeating a definition that is being deployed is not a conflict

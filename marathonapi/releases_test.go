@@ -90,3 +90,16 @@ func TestWaitingCanariesDoNotLockScalingOrRestarts(t *testing.T) {
 	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#", "1")
 	r.must(http.StatusConflict, "PUT", "/v2/apps/web", `{"cmd":"newer"}`)
 }
+
+func TestFixTakesOverUnchangedDependents(t *testing.T) {
+	r := uiRig(t)
+	deploy := func(cmd string) string {
+		return `{"verb":"deploy","separately":true,"definitions":[{"id":"/a","cmd":"` + cmd + `"},` +
+			`{"id":"/b","cmd":"b","dependencies":["/a"]}]}`
+	}
+	r.must(200, "POST", "/v2/changes", deploy("broken"))
+	r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan&embed=changes", deploy("fixed")).
+		expectField(t, "changes.#.id", `["/a","/b"]`)
+	r.must(200, "POST", "/v2/changes?force=true", deploy("fixed"))
+	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#.affectedApps", `[["/a","/b"]]`)
+}

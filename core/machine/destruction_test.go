@@ -133,6 +133,7 @@ func TestOrphanIsKeptUntilDeleted(t *testing.T) {
 		t.Errorf("alert = %+v, want it for /db and its receiver", alert)
 	}
 	r.wait(week + time.Hour)
+	r.mustRequest(KillInstances{IDs: []core.InstanceID{id}, Wipe: true})
 	r.wantDestroyed(offer, false)
 	r.mustRequest(DeleteVolume{id, r.get(id).Reservation.Volumes[0].ID})
 	r.wantDestroyed(offer, true)

@@ -38,6 +38,11 @@ func TestRevertOfHalfARollout(t *testing.T) {
 			res, _ := r.put(app("new", 4, ""))
 			return res.Deployment
 		}, "old 4"},
+		"changed again on the command line": {"", func(r *rig) string {
+			res, _ := r.change(core.Change{Put: []core.RunSpec{r.withCmd("/web", "newer")}, Force: true,
+				By: core.Author{Client: core.ClientCommand}})
+			return res.Deployment
+		}, "old 4"},
 		"changed again": {"", func(r *rig) string {
 			res, _ := r.force(app("newer", 4, ""))
 			return res.Deployment

@@ -22,7 +22,7 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 	adjusted.Specs = slices.Clone(d.Specs)
 	for n := range adjusted.Specs {
 		if c := &adjusted.Specs[n]; c.From != 0 {
-			c.From = rollbackVersion(st, *c)
+			c.From = rollbackVersion(st, *c, d.By.Client)
 		}
 	}
 	ch, err := deployments.Revert(&adjusted, st)
@@ -35,7 +35,8 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 // out and one of the following is true:
 //   - c.From has a label for canaries or for automatic rollback.
 //   - c.From has the same configuration as c.To.
-func rollbackVersion(st *state.View, c core.SpecChange) core.Timestamp {
+//   - The client that made the change is the command line, which replaces failing deployments without being forced.
+func rollbackVersion(st *state.View, c core.SpecChange, client core.Client) core.Timestamp {
 	from, known := st.SpecAt(c.ID, c.From)
 	to, exists := st.SpecAt(c.ID, c.To)
 	if canary := cmp.Or(core.UnpromotedCanary(from), core.UnpromotedCanary(to)); canary != nil {
@@ -45,7 +46,7 @@ func rollbackVersion(st *state.View, c core.SpecChange) core.Timestamp {
 		return c.From
 	}
 	repeated := core.ConfigRefOf(from) == core.ConfigRefOf(to)
-	if !repeated && deployments.RolloutOf(from) == (deployments.RolloutSettings{}) {
+	if !repeated && client != core.ClientCommand && deployments.RolloutOf(from) == (deployments.RolloutSettings{}) {
 		return c.From
 	}
 	oldest := OldestRunningVersion(st, c.ID, c.From) // identifies the last configuration that was not fully replaced

@@ -390,7 +390,11 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		return
 	}
 	fresh := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
-	if c := core.UnpromotedCanary(s); c != nil && c.Weight != nil {
+	hasWeight := func(version core.RunSpec) bool {
+		c := core.UnpromotedCanary(version)
+		return c != nil && c.Weight != nil
+	}
+	if slices.ContainsFunc(now.SpecVersions(id), hasWeight) {
 		// The canaries of an earlier candidate must stop at once, because they would get more traffic than the weight.
 		victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
 			own, _ := now.SpecOf(i)
