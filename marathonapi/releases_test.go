@@ -95,7 +95,7 @@ func TestFixTakesOverUnchangedDependents(t *testing.T) {
 	r := uiRig(t)
 	deploy := func(cmd string) string {
 		return `{"verb":"deploy","separately":true,"definitions":[{"id":"/a","cmd":"` + cmd + `"},` +
-			`{"id":"/b","cmd":"b","dependencies":["/a"]}]}`
+			`{"id":"/b","cmd":"run","dependencies":["/a"]}]}`
 	}
 	r.must(200, "POST", "/v2/changes", deploy("broken"))
 	r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan&embed=changes", deploy("fixed")).

@@ -191,7 +191,7 @@ var deploymentCommands = []command{
 		run:   controlDeployment("promote", "promoted", "Promote"),
 		flags: waitFlags + " force yes", needs: onlyStadion, complete: completeDeployments,
 		long: "If a canary is not ready, the command fails unless you use --force."},
-	{use: "weight DEPLOYMENT N", short: "Send N percent of the gateway's traffic to the canaries",
+	{use: "weight DEPLOYMENT N", short: "Send N percent of the traffic to the canaries",
 		run: (*invocation).setCanaryWeight, needs: onlyStadion, complete: completeDeployments},
 	{use: "rollback DEPLOYMENT", short: "Cancel a deployment and undo its changes", run: (*invocation).rollBackDeployment,
 		flags:    changeFlags,
