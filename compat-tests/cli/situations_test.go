@@ -108,6 +108,13 @@ var situations = map[string]func(*follower){
 		f.follow("stadion why /stopped", "Promote")
 		f.awaitRunning("/stopped", "v2")
 	},
+	"deployment that was stopped before an app's step": func(f *follower) {
+		f.deploy(wait, app("/halted/web", ""))
+		f.deploy(noWait, app("/halted/db", nowhere), app("/halted/web", `,"dependencies":["/halted/db"]`))
+		f.run("stadion deployment stop /halted/web", 0)
+		f.follow("stadion why /halted/web", "Restart")
+		f.awaitRunning("/halted/web", "v3")
+	},
 	"conflict": func(f *follower) {
 		f.deploy(noWait, app("/locked/a", nowhere), app("/locked/b", nowhere))
 		f.follow("stadion logs /locked/a", "Find out why")
