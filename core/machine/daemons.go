@@ -149,6 +149,9 @@ func (m *Machine) previousDaemonVersion(d *core.Deployment, spec core.RunSpec) c
 		}
 	}
 	previous, _ := m.st.SpecAt(id, version)
+	if core.UnpromotedCanary(previous) != nil {
+		previous, _ = observed.StableVersion(&m.st.View, previous)
+	}
 	return previous
 }
 
