@@ -52,18 +52,15 @@ func (m *Machine) rematch(id core.PathID) {
 	m.queue.RequestOffers(id)
 }
 
-// withCurrentEngine returns the definition to launch an instance with. If the instance has a desired version, the result
-// has the spec's current stored engine. That engine can differ from the engine of the instance's version, because storing
+// withCurrentEngine returns the definition to launch an instance with. If the instance is up to date, the result has
+// the spec's current stored engine. That engine can differ from the engine of the instance's version, because storing
 // an engine does not always replace the instances.
 func (m *Machine) withCurrentEngine(spec core.RunSpec, i *core.Instance) core.RunSpec {
 	current, ok := m.st.Spec(i.Spec)
 	if !ok || i.Spec.IsRun() {
 		return spec
 	}
-	info := current.SpecVersionInfo()
-	canary := core.UnpromotedCanary(current)
-	isDesired := info.IsUpToDate(i.Version) || canary != nil && canary.Stable == i.Version
-	if isDesired && info.Engine != spec.SpecVersionInfo().Engine {
+	if info := current.SpecVersionInfo(); info.Engine != spec.SpecVersionInfo().Engine && info.IsUpToDate(i.Version) {
 		return core.WithEngine(spec, info.Engine)
 	}
 	return spec

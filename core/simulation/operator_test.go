@@ -336,4 +336,10 @@ func (c *client) promoteAll() {
 	for d := range l.snap.Deployments() {
 		c.submit(l, machine.ControlDeployment{ID: d.ID, Action: "promote"}, nil, nil)
 	}
+	// A rollback keeps the count to which the canaries' app was scaled, and the restored version may not fit that often.
+	for spec := range l.snap.SpecsBelow(core.Root) {
+		if isLimitedToTwo(spec) && spec.InstanceCount() > 2 {
+			c.scale(l, spec.SpecID(), 2, true)
+		}
+	}
 }
