@@ -225,7 +225,7 @@ func (r *daemonRollout) count(agent daemonAgent) {
 		r.lostWaiting = append(r.lostWaiting, i)
 	case r.allowsAgent(i.Agent):
 		r.old = append(r.old, i)
-	case i.IsLaunched():
+	case i.IsLaunched(), v.Canary != nil && v.Canary.IsReleased(i): // The stable version still needs this agent.
 		r.stopLast = append(r.stopLast, i)
 	default:
 		r.obsolete = append(r.obsolete, i.ID)

@@ -172,6 +172,15 @@ func TestDaemonCanaryDoesNotSpread(t *testing.T) {
 	c.checkCount("v1", 2)
 }
 
+func TestStableDaemonStaysOnAgentsThatCandidateExcludes(t *testing.T) {
+	c := withRunningDaemon(t, 3, "")
+	c.deploy(daemonApp(withCanary + `,"cmd":"v2","constraints":[["hostname","LIKE","a1"]]`))
+	c.run(20)
+	c.report(c.instanceOn("a2").ID, "TASK_FAILED")
+	c.run(20)
+	c.checkRunning("v1", "a2", "a3")
+}
+
 func TestNewerDaemonCandidateReplacesEarlierCanaries(t *testing.T) {
 	c := withRunningDaemon(t, 4, "")
 	c.deploy(daemonApp(`,"cmd":"v2","labels":{"STADION_CANARY":"2"}`))

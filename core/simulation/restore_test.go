@@ -122,6 +122,10 @@ func (c *client) wipeMissingVolumes() {
 		if !a.gone && slices.ContainsFunc(a.total, func(r offers.Resource) bool { return reservationID(r) == i.Reservation.ID }) {
 			continue
 		}
-		c.wipe(l, i)
+		if i.IsOrphaned() {
+			c.deleteVolumes(l, i)
+		} else {
+			c.wipe(l, i)
+		}
 	}
 }
