@@ -142,7 +142,7 @@ func TestOnlyPromotionReleasesCanary(t *testing.T) {
 				r.wait(time.Hour)
 			}
 		}},
-		"drain of the old instances": {instances: 3, weight: 5, replacesOld: true, apply: func(r *rig, old []core.InstanceID) {
+		"drain of the old instances": {instances: 3, weight: 5, replacesOld: true, apply: func(r *rig, _ []core.InstanceID) {
 			r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a", Host: "a"}})
 			r.wantCommands("before the replacements run", "/web", "map[new:1 old:3]")
 		}},
