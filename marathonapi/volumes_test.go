@@ -90,7 +90,7 @@ func TestVolumes(t *testing.T) {
 }
 
 // A dry run lists the volumes that a change would destroy, including those of instances that were stopped by scaling
-// down. Orphaned volumes survive the removal of their app.
+// down. Orphaned volumes survive the removal of their app and a wipe of its instances.
 func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 	const app, all, used = core.PathID("/group-0/app-0"), 4, 3
 	db := populatedState(1, 0)
@@ -119,7 +119,7 @@ func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
 		{"DELETE", "/v2/groups?dryRun=true", "", used},
 		{"PUT", "/v2/groups/group-0?dryRun=true&embed=changes", `{"apps":[]}`, used},
 		{"PUT", "/v2/groups/group-0?dryRun=true", `{"apps":[]}`, 0}, // Marathon's response format
-		{"DELETE", "/v2/apps/group-0/app-0/tasks?wipe=true&dryRun=true", "", all},
+		{"DELETE", "/v2/apps/group-0/app-0/tasks?wipe=true&dryRun=true", "", used},
 		{"DELETE", "/v2/apps/group-0/app-0/tasks?dryRun=true", "", 0},
 		{"PUT", "/v2/apps/group-0/app-0?dryRun=true", `{"instances":0}`, 0},
 		{"POST", "/v2/apps/group-0/app-0/restart?dryRun=true", "", 0},
