@@ -116,10 +116,11 @@ var situations = map[string]func(*follower){
 		f.awaitRunning("/halted/web", "v3")
 	},
 	"conflict": func(f *follower) {
-		f.deploy(noWait, app("/locked/a", nowhere), app("/locked/b", nowhere))
+		const dependent = nowhere + `,"dependencies":["/locked/a"]` // puts both apps into one deployment
+		f.deploy(noWait, app("/locked/a", nowhere), app("/locked/b", dependent))
 		f.follow("stadion logs /locked/a", "Find out why")
 		f.follow("stadion why /locked/a", "Edit placement")
-		f.deploy(noWait+" --force", app("/locked/a", nowhere), app("/locked/b", nowhere+`,"instances":2`))
+		f.deploy(noWait+" --force", app("/locked/a", nowhere), app("/locked/b", dependent+`,"instances":2`))
 		f.follow("stadion scale /locked/a 0", "Override it")
 	},
 	"task that ignores SIGTERM": func(f *follower) {
