@@ -27,9 +27,11 @@ type rig struct {
 	t   *testing.T
 	c   *Controller
 	cfg *Config
-	m   *machine.Machine
 	now core.Timestamp
 	url string
+
+	machineMu sync.Mutex
+	m         *machine.Machine
 
 	current     types.AlertConditions
 	autoscalers []types.Autoscaler
@@ -122,12 +124,19 @@ func (r *rig) App(context.Context, core.PathID, ...string) (app types.App, err e
 	return app, nil
 }
 
-func (r *rig) Snapshot() *state.Snapshot { return r.m.State().Snapshot(1, 1, r.now) }
+// Snapshot is safe for concurrent use, like the real store's, because receivers are notified in parallel.
+func (r *rig) Snapshot() *state.Snapshot {
+	r.machineMu.Lock()
+	defer r.machineMu.Unlock()
+	return r.m.State().Snapshot(1, 1, r.now)
+}
 
 func (r *rig) Submit(_ context.Context, command machine.Command) (any, error) {
 	if r.current.Stale {
 		r.t.Error("Submit() was called while etcd is unavailable, want no call")
 	}
+	r.machineMu.Lock()
+	defer r.machineMu.Unlock()
 	var b machine.Batch
 	r.m.Step(r.now, machine.Request{ID: 1, Command: command}, &b)
 	r.writes += len(r.m.State().Flush())
