@@ -34,7 +34,8 @@ func runMinimesos(ctx context.Context, f *flags.Values) error {
 	c, err := startMinimesos(minimesosOptions{port: f.Int("port"), agents: f.Int("agents"), dir: dir,
 		resources: f.String("resources"), hostname: f.String("agent_hostname"),
 		attributes: f.String("attributes"), simulated: f.Bool("simulated"), log: log, credentials: f.String("credentials"),
-		domain: f.String("domain"), secretsDir: f.String("secrets_dir"),
+		authenticatesReads: f.Bool("authenticate_http_readonly"),
+		domain:             f.String("domain"), secretsDir: f.String("secrets_dir"),
 		masters: f.Int("masters"), httpExecutor: f.Bool("http_command_executor"), simulation: f.String("simulation"),
 		allocationInterval: f.Duration("allocation_interval"),
 		pingTimeout:        f.Duration("agent_ping_timeout"),
@@ -71,6 +72,7 @@ type minimesosOptions struct {
 	masters               int  // 0 means one master
 	httpExecutor          bool // --http_command_executor of the agents
 	simulation            string
+	authenticatesReads    bool // see minimesos.Config
 	abortsOnReusedTaskID  bool // see minimesos.Config
 	// For these durations, 0 selects the default. reregisterSpread is the period over which agents reregister after a
 	// master failover.
@@ -98,7 +100,7 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 	}
 	sugar := o.log.Named("minimesos").Sugar()
 	cfg := minimesos.Config{Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(o.port)), Agents: agents, WorkDir: dir,
-		SecretsDir: o.secretsDir, AbortsOnReusedTaskID: o.abortsOnReusedTaskID,
+		SecretsDir: o.secretsDir, AbortsOnReusedTaskID: o.abortsOnReusedTaskID, AuthenticatesReads: o.authenticatesReads,
 		AllocationInterval: o.allocationInterval, AgentPingTimeout: o.pingTimeout,
 		AgentReregisterSpread: o.reregisterSpread, OfferTimeout: o.offerTimeout,
 		Masters: o.masters, HTTPCommandExecutor: o.httpExecutor, Helper: []string{self, shimCommand}, Log: sugar.Debugf}

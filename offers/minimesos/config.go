@@ -48,6 +48,9 @@ type Config struct {
 	HTTPCommandExecutor bool
 	// Credentials maps principals to secrets. Nil means no authentication.
 	Credentials map[string]string
+	// AuthenticatesReads makes the master's read-only endpoints require Credentials too, as the Mesos flag
+	// --authenticate_http_readonly does.
+	AuthenticatesReads bool
 	// AbortsOnReusedTaskID makes an agent go down if it gets the ID of a command task whose executor is still exiting, as
 	// in Mesos 1.11.0 and older (MESOS-9657). Otherwise, the agent drops the task, as later builds of Mesos do.
 	AbortsOnReusedTaskID bool

@@ -47,6 +47,11 @@ func writeJSON(w http.ResponseWriter, r *http.Request, v any) {
 // jsonEndpoint returns a handler that calls the given function under the cluster's lock and writes the result as JSON.
 func (c *Cluster) jsonEndpoint(build func(m *master, r *http.Request) any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		_, isAuthenticated := c.authenticate(r)
+		if c.cfg.AuthenticatesReads && !isAuthenticated && !strings.HasSuffix(r.URL.Path, "/version") {
+			writeUnauthorized(w, "mesos-master-readonly")
+			return
+		}
 		c.mu.Lock()
 		m := c.master
 		if m == nil {

@@ -40,6 +40,7 @@ var minimesosFlags = Group{Name: "Emulator", Flags: []Flag{
 	Milliseconds("agent_return_spread", 0, "Milliseconds over which agents reregister after a master failover"),
 	String("credentials", "",
 		"File with one \"principal secret\" pair per line. If it is set, frameworks must authenticate"),
+	Bool("authenticate_http_readonly", false, "Require --credentials for the master's read-only endpoints too"),
 	String("secrets_dir", "",
 		"Directory in which agents look up a pullConfig that the framework passes by name instead of by value"),
 	String("domain", "",
