@@ -84,11 +84,8 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, err)
 		}
 		resp, err := c.streamClient.Do(req)
-		if target.Scheme == "http" && isProtocolMismatch(err) {
-			err = fmt.Errorf("%w. If the master requires TLS, set LIBPROCESS_SSL_ENABLED=true", err)
-		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, err)
+			return nil, nil, fmt.Errorf("subscribe at %s: %w", target.Host, withTLSHint(target, err))
 		}
 		if resp.StatusCode == http.StatusOK {
 			if resp.Header.Get(streamIDHeader) == "" || !strings.HasPrefix(resp.Header.Get("Content-Type"), contentTypeProtobuf) {
@@ -114,6 +111,14 @@ func (c *client) subscribe(ctx context.Context, base string, body []byte) (*http
 			return nil, nil, fmt.Errorf("subscribe at %s: %w", previous.Host, err)
 		}
 	}
+}
+
+// withTLSHint adds the remedy to the error of a plain HTTP request that may have reached a master with TLS.
+func withTLSHint(target *url.URL, err error) error {
+	if target.Scheme == "http" && isProtocolMismatch(err) {
+		return fmt.Errorf("%w. If the master requires TLS, set LIBPROCESS_SSL_ENABLED=true", err)
+	}
+	return err
 }
 
 // readErrorBody returns up to maxErrorBody bytes of a response body. It reads and closes the body, so that the connection

@@ -34,7 +34,8 @@ var (
 	// SUBSCRIBE.
 	ErrUpdateRejected = errors.New("the master requires a new subscription to change roles")
 
-	errClosed = errors.New("the driver was closed")
+	errClosed          = errors.New("the driver was closed")
+	errOwnRoleRejected = errors.New("the master rejected the server's role")
 )
 
 // responseError is a response from the master with a status other than 200 or 202.

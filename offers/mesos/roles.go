@@ -97,8 +97,8 @@ func (d *Driver) nextSubscription() subscription {
 func (d *Driver) handleRejectedSubscribe(roles []string, message string) error {
 	if d.roles.hasOnlyOwn(roles) {
 		if isRoleRejection(message) {
-			return fmt.Errorf("the master rejected the server's role: %s. Change --mesos_role, or permit the role in the "+
-				"master's --acls and --roles", message)
+			return fmt.Errorf("%w: %s. Change --mesos_role, or permit the role in the master's --acls and --roles",
+				errOwnRoleRejected, message)
 		}
 		return nil
 	}

@@ -2,8 +2,8 @@ package mesos
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
-	"net/url"
 	"strconv"
 	"strings"
 )
@@ -34,31 +34,13 @@ func parseVersion(version string) (major, minor int, ok bool) {
 // CheckMaster returns the version of the configured master without subscribing. It returns an error if no master
 // responds or if the master is older than OldestVersion.
 func CheckMaster(ctx context.Context, cfg Config) (version string, err error) {
-	cfg.setDefaults()
-	ctx, cancel := context.WithTimeout(ctx, cfg.CallTimeout)
-	defer cancel()
-	det, err := newDetector(&cfg)
+	body, err := ReadMaster(ctx, cfg, "/version")
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("request the version of the Mesos master: %w", err)
 	}
-	defer det.close()
-	client := newClient(&cfg)
-	defer client.operatorClient.CloseIdleConnections()
-	for {
-		base, _, err := det.leader(ctx)
-		if err != nil {
-			return "", fmt.Errorf("find the Mesos master: %w", err)
-		}
-		master, err := url.Parse(base)
-		if err != nil {
-			return "", err
-		}
-		var response struct{ Version string }
-		if err = (endpoint{client: client, url: *master}).get(ctx, "/version", nil, &response); err == nil {
-			return response.Version, checkVersion(response.Version)
-		}
-		if !det.markFailed(base) {
-			return "", fmt.Errorf("request the version of the Mesos master: %w", err)
-		}
+	var response struct{ Version string }
+	if err := json.Unmarshal(body, &response); err != nil {
+		return "", fmt.Errorf("decode the version of the Mesos master: %w", err)
 	}
+	return response.Version, checkVersion(response.Version)
 }
