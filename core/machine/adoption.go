@@ -68,6 +68,9 @@ func (m *Machine) hasTask(id core.InstanceID, task core.TaskID) bool {
 // adoptReplacement adopts a launch whose instance is unknown or stopped, and reports whether it succeeded. The adopted
 // instance replaces another instance of the same spec that should be running but is not. This case arises because
 // Marathon 1.7 and older replace a failed task with a new instance.
+//
+// A running deployment also launches instances that replace none, so its spec needs no such vacancy. The deployment
+// stops any surplus.
 func (m *Machine) adoptReplacement(l *runningLaunch, alive map[core.InstanceID]bool) bool {
 	spec, ok := m.st.Spec(l.idParts.Spec)
 	if !ok {
@@ -85,8 +88,12 @@ func (m *Machine) adoptReplacement(l *runningLaunch, alive map[core.InstanceID]b
 		return false
 	}
 	replaced := m.findReplaceableInstance(spec.SpecID(), alive)
-	if replaced == nil || !m.adoptLaunch(i, l) {
+	_, isDeploying := m.st.DeploymentOf(spec.SpecID())
+	if replaced == nil && !isDeploying || !m.adoptLaunch(i, l) {
 		return false
+	}
+	if replaced == nil {
+		return true
 	}
 	if replaced.Reservation != nil {
 		m.stopInstance(replaced, "Replaced", false)

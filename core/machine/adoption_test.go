@@ -228,3 +228,29 @@ func TestOldCompatVersionLaunchesOldTaskIDs(t *testing.T) {
 		t.Errorf("after raising the version: %v", got)
 	}
 }
+
+func TestTaskThatADeploymentLaunchedAfterImportIsAdopted(t *testing.T) {
+	r := newRig(t)
+	ids := r.deployRunning(`{"id":"/web","instances":2,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0}}`)
+	r.put(`{"id":"/web","cmd":"new","instances":2,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0}}`)
+	// The upgrade is waiting for one instance, but Marathon has meanwhile launched two.
+	launched := core.TaskID("web." + strangerUUID)
+	second := core.TaskID("web." + strangerUUID[:len(strangerUUID)-1] + "2")
+	r.takeOver(r.runningTask(r.get(ids[0]).Tasks[0].ID, "a"), r.runningTask(r.get(ids[1]).Tasks[0].ID, "a"),
+		r.runningTask(launched, "b", 31900), r.runningTask(second, "b", 31901))
+	if unknown := r.unknownTasks(); len(unknown) > 0 {
+		t.Fatalf("the tasks %v were not adopted", unknown)
+	}
+	b := &Batch{}
+	var old []core.TaskID
+	for _, id := range ids {
+		old = append(old, r.get(id).Tasks[0].ID)
+	}
+	for _, task := range append(slices.Clone(old), launched, second) {
+		b.add(r.reportTask(task, "TASK_RUNNING"))
+	}
+	b.add(r.wait(time.Second))
+	if got := slices.Compact(slices.Sorted(slices.Values(kills(b)))); !slices.Equal(got, old) {
+		t.Errorf("killed %v, want the old tasks %v", got, old)
+	}
+}
