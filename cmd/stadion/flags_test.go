@@ -136,7 +136,7 @@ func TestSecretsAreNotExposed(t *testing.T) {
 // TestPackagingFlags checks that the flags and variables in the compose file, the sample configuration and the guide exist.
 func TestPackagingFlags(t *testing.T) {
 	known := map[string]bool{}
-	for _, command := range []flags.Command{flags.Server, flags.Import, flags.Revert} {
+	for _, command := range []flags.Command{flags.Server, flags.Import, flags.Rehearse, flags.Revert} {
 		for _, flag := range command.Flags() {
 			known[flag.Name] = true
 		}
@@ -150,7 +150,8 @@ func TestPackagingFlags(t *testing.T) {
 		for _, m := range regexp.MustCompile(`--([a-z_]+)(?:[= ]|\x60)|MARATHON_([A-Z_]+)=`).FindAllStringSubmatch(
 			string(text), -1) {
 			name := cmp.Or(m[1], strings.ToLower(m[2]))
-			if name == "name" || name == "marathon" { // flags of etcd and marathon-lb
+			if name == "name" || name == "marathon" || strings.HasPrefix(name, "authenticate_http_") {
+				// These are flags of etcd, marathon-lb and Mesos.
 				continue
 			}
 			found++

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -8,6 +9,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/takeover"
 	"stadion/marathonapi/migrate"
+	"stadion/offers/mesos"
 )
 
 // runImport implements stadion import FILE. It reads a running Marathon and writes its state as a backup for stadion
@@ -19,8 +21,12 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	if err := checkOutputFile(f); err != nil {
 		return err
 	}
+	master, err := masterAccess(f, f.String("mesos_url"))
+	if err != nil {
+		return err
+	}
 	fetcher, err := migrate.NewFetcher(migrate.Options{From: f.String("from"), CAFile: f.String("from_ca_file"),
-		MesosURL: f.String("mesos_url"), Principal: f.String("mesos_authentication_principal")})
+		Mesos: master, Principal: master.Framework.Principal})
 	if err != nil {
 		return exitWith(exitFlag, "invalid --from or --from_ca_file: %w", err)
 	}
@@ -36,6 +42,13 @@ func runImport(ctx context.Context, f *flags.Values) error {
 		return exitWith(exitFlag, "cannot import this Marathon without loss; fix these problems, or accept them with "+
 			"--force:\n%w", err)
 	}
+	// The operator stops Marathon next, so this is the last chance to learn that the server cannot replace it.
+	if src.Mesos != nil {
+		master.Master = cmp.Or(master.Master, report.Info.MesosURL)
+		if err := mesos.CheckFramework(ctx, master, report.Info.FrameworkID); err != nil {
+			report.Warnings = append(report.Warnings, "a server with these settings could not subscribe to Mesos: "+err.Error())
+		}
+	}
 	s, err := takeover.NewImport(ctx, f.String("from"), src, st, report.Info)
 	if err != nil {
 		return fmt.Errorf("write the state: %w", err)
@@ -47,17 +60,16 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	return nil
 }
 
-// printImportReport writes warnings and losses to standard error, and a summary to standard output.
+// printImportReport writes warnings, losses and running deployments to standard error, and a summary to standard output.
 func printImportReport(file string, report *migrate.Report) {
 	for _, w := range report.Warnings {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}
-	for _, id := range report.Deployments {
-		fmt.Fprintf(os.Stderr, "not taken over: deployment %s; deploy its changes again\n", id)
-	}
 	for _, item := range report.Items {
 		if item.Outcome != migrate.Kept {
 			fmt.Fprintln(os.Stderr, "not taken over:", item)
+		} else if item.Kind == migrate.KindDeployment {
+			fmt.Fprintln(os.Stderr, item)
 		}
 	}
 	fmt.Printf("%s: framework %s with %d groups, %d apps, %d pods, %d tasks, %d volumes; compatibility version %s\n",

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -42,7 +43,6 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	c := &serverCommand{etcdEndpoints: rehearsal.String("etcd_endpoints")}
 	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.String("from")))
 	c.add("takeover_ca_file", rehearsal.String("from_ca_file"))
-	c.add("takeover_mesos_url", takeover.WithoutCredentials(rehearsal.String("mesos_url")))
 	for _, name := range inheritedFlags {
 		value := formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
 		switch name {
@@ -59,6 +59,8 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	if p := r.Identity.Principal; p != nil {
 		c.add("mesos_authentication_principal", *p)
 	}
+	c.add("mesos_authentication", strconv.FormatBool(rehearsal.Bool("mesos_authentication")))
+	c.add("mesos_authentication_secret_file", rehearsal.String("mesos_authentication_secret_file"))
 	c.addNotes(r, rehearsal)
 	return c, nil
 }
@@ -95,13 +97,11 @@ func (c *serverCommand) add(name, value string) {
 }
 
 func (c *serverCommand) withoutMasterCredentials(master string) string {
-	scheme, _, hasScheme := strings.Cut(master, "://")
-	at := strings.LastIndexByte(master, '@')
-	if !hasScheme || at < 0 {
-		return master
+	stripped := takeover.WithoutMasterCredentials(master)
+	if stripped != master {
+		c.notes = append(c.notes, "Marathon's --master contains credentials. Add them to --master.")
 	}
-	c.notes = append(c.notes, "Marathon's --master contains credentials. Add them to --master.")
-	return scheme + "://" + master[at+1:]
+	return stripped
 }
 
 // addNotes adds a note for each setting that the operator must supply because /v2/info does not report it.
@@ -120,8 +120,10 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 		"--ssl_key_file.")
 	note(r.Identity.Principal == nil, "Mesos did not report Marathon's principal. If Marathon has one, add "+
 		"--mesos_authentication_principal.")
-	note(true, "Marathon does not report --mesos_authentication, its secret file, "+
-		"--accepted_resource_roles_default_behavior or --gpu_scheduling_behavior. Add them if Marathon uses them.")
+	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
+	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
+	note(true, "Marathon does not report --accepted_resource_roles_default_behavior or --gpu_scheduling_behavior. "+
+		"Add them if Marathon uses them.")
 }
 
 // args returns the arguments that come from Marathon's configuration.

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/takeover"
+	"stadion/core/format"
 	"stadion/core/store"
 	"stadion/leader"
 	"stadion/offers/mesos"
@@ -22,7 +22,7 @@ import (
 func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 	o := takeover.Options{
 		Source: takeover.Source{URL: f.String("takeover_from"), CAFile: f.String("takeover_ca_file"),
-			MesosURL: f.String("takeover_mesos_url"), ZooKeeper: f.String("zk")},
+			ZooKeeper: f.String("zk")},
 		Identity: takeover.Identity{FrameworkName: new(f.String("framework_name")), Role: new(f.String("mesos_role")),
 			Principal: new(f.String("mesos_authentication_principal"))},
 		Force:             f.Bool("takeover_force"),
@@ -38,14 +38,27 @@ func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 	if err := o.Validate(); err != nil {
 		return o, exitWith(exitFlag, "--takeover_from: %w", err)
 	}
-	cfg, err := mesosConfig(f, host, nil)
-	o.CheckMesos = func(ctx context.Context) error {
-		if _, err := mesos.CheckMaster(ctx, cfg); err != nil {
-			return fmt.Errorf("check --master: %w", err)
-		}
-		return nil
-	}
+	var err error
+	o.Mesos, err = mesosConfig(f, host, nil)
 	return o, err
+}
+
+// masterAccess returns the settings with which a rehearsal or an import reads the Mesos master at an address. It reads
+// the same flags and variables as a server does.
+func masterAccess(f *flags.Values, address string) (mesos.Config, error) {
+	cfg := mesos.Config{Master: address}
+	cfg.Framework.Principal = f.String("mesos_authentication_principal")
+	fileSecret, err := readSecretFile(f, "mesos_authentication_secret_file")
+	if err != nil {
+		return cfg, err
+	}
+	if f.Bool("mesos_authentication") {
+		cfg.Secret = cmp.Or(fileSecret, f.String("mesos_authentication_secret"))
+	}
+	if err := cfg.ConfigureTLS(os.Getenv); err != nil {
+		return cfg, exitWith(exitFlag, "configure TLS for Mesos: %w", err)
+	}
+	return cfg, nil
 }
 
 func takeoverCommand() *cobra.Command {
@@ -67,8 +80,12 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 	if f.String("from") == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
+	master, err := masterAccess(f, f.String("master"))
+	if err != nil {
+		return err
+	}
 	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.String("from"), CAFile: f.String("from_ca_file"),
-		MesosURL: f.String("mesos_url"), ZooKeeper: f.String("zk")}, f.String("mesos_authentication_principal"))
+		ZooKeeper: f.String("zk")}, master)
 	if err != nil {
 		return server.TakeoverError(err)
 	}
@@ -85,13 +102,14 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 	fmt.Printf("Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
-	r.PrintItems(os.Stdout)
+	r.IsVerbose = f.Bool("verbose")
+	r.PrintSummary(os.Stdout)
 	if err := r.PrintComparison(ctx, os.Stdout, o.API); err != nil {
 		return server.TakeoverError(err)
 	}
 	command.print(os.Stdout)
-	if err := errors.Join(r.Problems, o.Takeover.CheckMesos(ctx)); err != nil {
-		return exitWith(exitFlag, "the takeover would stop because of these problems:\n%w", err)
+	if n := r.PrintProblems(os.Stdout); n > 0 {
+		return exitWith(exitFlag, "the takeover would stop because of %s", format.Count(n, "problem"))
 	}
 	fmt.Println("The rehearsal found no problems and changed nothing.")
 	return nil

@@ -52,7 +52,7 @@ func TestMarathon(t *testing.T) {
 
 	s.run("stadion set /shop/web mem=9999999 --wait --timeout 1s", 3, `step 1 of`)
 	s.until("stadion why web", `InsufficientMemory`)
-	s.run("stadion why web", 1, "`why` requires Stadion, but the server is Marathon 1.11")
+	s.run("stadion why web", 1, "`why` requires Stadion, but the server is Marathon 1.11", "stadion takeover --help")
 	s.run("stadion scale /shop/web 2", 5, `--force`)
 	s.run("stadion retry /shop/web && stadion deployment rollback $(stadion deployment list -o name)"+wait, 0)
 	s.run("stadion set /shop/web cmd=false --rollback --steady 1m", 1, `3 times`,

@@ -34,6 +34,9 @@ type cluster struct {
 	password string      // for Marathon's API and ZooKeeper nodes; empty for none
 	tls      *tls.Config // if set, Marathon serves only HTTPS, as with --disable_http
 
+	mesosFlags      []string // additional flags of the master
+	credentialFlags []string // flags with which every scheduler authenticates to the master
+
 	workDir, master string
 	ports           *harness.Ports
 	etcd            *harness.Etcd
@@ -48,7 +51,7 @@ type cluster struct {
 func (c *cluster) start() *cluster {
 	c.workDir, c.ports = c.TempDir(), harness.NewPorts(c)
 	harness.KillLeftovers(c, c.workDir)
-	_, c.master = harness.Minimesos(c, c.workDir, "--allocation_interval", "100")
+	_, c.master = harness.Minimesos(c, c.workDir, append(c.mesosFlags, "--allocation_interval", "100")...)
 	c.etcd = harness.StartEtcd(c, c.ports)
 	if c.zooKeeper == "" {
 		return c
@@ -116,6 +119,7 @@ func (c *cluster) fence() string {
 
 // serverArgs returns the arguments of a server with Marathon's identity. Later flags override earlier ones.
 func (c *cluster) serverArgs(port int, flags ...string) []string {
+	flags = slices.Concat(c.credentialFlags, flags)
 	return append([]string{"server", "--master", c.master, "--etcd_endpoints", c.etcd.Endpoint,
 		"--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--http_port", fmt.Sprint(port), "--mesos_role", "prod",
 		"--mesos_authentication_principal", principal, "--min_revive_offers_interval", "100"}, flags...)
@@ -169,12 +173,7 @@ func (c *cluster) expectNoRestart(api *harness.API, before map[string][]int, tas
 		return n >= tasks, fmt.Sprint("status ", res.Status, ", ", n, " of ", tasks)
 	})
 	awaitIdle(c.T, api)
-	now := c.processes(tasks)
-	for id, pids := range before {
-		if !slices.Equal(now[id], pids) {
-			c.Errorf("task %s had the processes %v and now has %v", id, pids, now[id])
-		}
-	}
+	c.expectTasksSurvive(before, tasks)
 }
 
 // awaitLeader waits until a request to api is served by the server at address.

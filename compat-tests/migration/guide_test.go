@@ -109,10 +109,12 @@ func testGuideTakeOver(c *cluster) {
 	g := c.openGuide("Take over", "http://"+standby.address)
 
 	rehearsal := g.run("stadion takeover rehearse")
-	c.expectPhrases(rehearsal, "/shop/web", "/shop/jobs/pod", "resident#data#", "GET /v2/pods", "found no problems")
+	c.expectPhrases(rehearsal, "5 apps, 2 pods, 7 tasks, 1 volume", "GET /v2/pods", "found no problems")
+	details := c.expectExit(0, []string{"takeover", "rehearse", "--from", g.marathonURL, "--verbose"},
+		"/shop/web", "/shop/jobs/pod", "resident#data#")
 	for id := range before {
-		if !regexp.MustCompile(`(?m)^task +` + regexp.QuoteMeta(id) + ` .* kept$`).MatchString(rehearsal) {
-			c.Errorf("the rehearsal does not list %s as kept:\n%s", id, rehearsal)
+		if !regexp.MustCompile(`(?m)^task +` + regexp.QuoteMeta(id) + ` .* kept$`).MatchString(details) {
+			c.Errorf("the rehearsal does not list %s as kept:\n%s", id, details)
 		}
 	}
 	stored, err := c.etcd.Client.Get(c.Context(), "/marathon/", clientv3.WithPrefix())

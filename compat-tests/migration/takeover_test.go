@@ -78,7 +78,7 @@ func testKilledAtEachStep(c *cluster) {
 	awaitIdle(c.T, m.API)
 	before := c.processes(2)
 	for n, step := range []string{"read Marathon", "stored the record", "stored the state", "found no changes",
-		"placed the fence", "saw Marathon exit", "finished"} {
+		"placed the fence", "saw Marathon exit", "subscribed", "finished"} {
 		c.killAfter(step, args)
 		if isFenced := c.fence() == address; isFenced != (n >= 4) {
 			c.Fatalf("after the step %q the fence is %q", step, c.fence())

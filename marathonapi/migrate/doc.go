@@ -13,6 +13,7 @@ state continues where Marathon stopped: it uses the same framework ID and keeps 
     validation rule is therefore imported, with a warning.
   - Versions keep Marathon's timestamps, so a task is outdated in Stadion only if it was outdated in Marathon.
   - Tasks keep their IDs, and every resident instance keeps its own volumes, whether it runs or not.
+  - Running deployments keep their IDs and steps, and the scheduler continues them.
   - The report lists every app, pod, running task and volume. If anything cannot be taken over, its item in the report
     says so.
 

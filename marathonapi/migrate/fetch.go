@@ -16,6 +16,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/compat"
+	"stadion/offers/mesos"
 )
 
 const (
@@ -28,9 +29,11 @@ const (
 
 // Options configures a Fetcher.
 type Options struct {
-	From      string // URL of Marathon, http(s)://[user:password@]host:port
-	CAFile    string // PEM file with additional CAs, for both Marathon and Mesos
-	MesosURL  string // URL of the Mesos master; the default is the URL in Marathon's /v2/info
+	From   string // URL of Marathon, http(s)://[user:password@]host:port
+	CAFile string // PEM file with additional CAs for Marathon's certificate
+	// Mesos holds the address, the credentials and the TLS settings with which the master is read. The default address
+	// is the URL in Marathon's /v2/info.
+	Mesos     mesos.Config
 	Principal string // principal that Marathon registered with; the default is the one that the master reports
 }
 
@@ -95,7 +98,8 @@ func (f *Fetcher) Fetch(ctx context.Context) (*Source, error) {
 			return nil, err
 		}
 	}
-	master := newMesosMaster(cmp.Or(f.options.MesosURL, info.MesosURL), f.options.CAFile, info.FrameworkID)
+	master := mesosMaster{config: f.options.Mesos, framework: info.FrameworkID}
+	master.config.Master = cmp.Or(master.config.Master, info.MesosURL)
 	// The error can be ignored, because master.view fails too if the problem persists.
 	before, _ := master.runningTasks(ctx)
 	if err := f.fetchCurrent(ctx, src); err != nil {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/offers/mesos"
 )
 
 // serve is fetchFrom for responses that must be readable.
@@ -34,7 +35,7 @@ func fetchFrom(t *testing.T, responses map[string]json.RawMessage) (*Source, err
 		}
 	}))
 	defer server.Close()
-	fetcher, err := NewFetcher(Options{From: server.URL, MesosURL: server.URL})
+	fetcher, err := NewFetcher(Options{From: server.URL, Mesos: mesos.Config{Master: server.URL}})
 	if err != nil {
 		t.Fatal(err)
 	}

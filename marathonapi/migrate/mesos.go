@@ -2,13 +2,11 @@ package migrate
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"maps"
 	"net/url"
 
 	"stadion/core"
-	"stadion/marathonapi/client"
+	"stadion/offers/mesos"
 )
 
 // MesosView holds the Mesos master's information about Marathon's framework.
@@ -22,14 +20,8 @@ type MesosView struct {
 
 // mesosMaster queries the master about one framework.
 type mesosMaster struct {
-	client    *client.Client // nil if the address is missing or invalid
+	config    mesos.Config
 	framework string
-}
-
-func newMesosMaster(address, caFile, framework string) mesosMaster {
-	// On error, c is nil, and the report warns that the master could not be queried.
-	c, _ := client.New([]string{address}, client.Options{CAFile: caFile})
-	return mesosMaster{client: c, framework: framework}
 }
 
 // view returns the master's view of the framework. If runningBefore is not nil, it must be an earlier result of
@@ -42,16 +34,20 @@ func (m mesosMaster) view(ctx context.Context, runningBefore map[core.TaskID]boo
 	if runningBefore != nil {
 		maps.DeleteFunc(running, func(id core.TaskID, _ bool) bool { return !runningBefore[id] })
 	}
-	return &MesosView{Principal: m.principal(ctx), Agents: m.get(ctx, "/master/slaves"), Running: running}, nil
+	agents, err := mesos.ReadMaster(ctx, m.config, "/master/slaves")
+	if err != nil {
+		return nil, err
+	}
+	return &MesosView{Principal: m.principal(ctx), Agents: agents, Running: running}, nil
 }
 
-// get returns the body of a response, or nil if the request fails.
-func (m mesosMaster) get(ctx context.Context, path string) []byte {
-	body, err := get(ctx, m.client, path)
+// get requests a path and decodes the response.
+func (m mesosMaster) get(ctx context.Context, path string, into any) error {
+	body, err := mesos.ReadMaster(ctx, m.config, path)
 	if err != nil {
-		return nil
+		return err
 	}
-	return body
+	return decode("GET "+path, body, into)
 }
 
 // principal returns the principal that the framework registered with, or "" if it is not known.
@@ -59,7 +55,7 @@ func (m mesosMaster) principal(ctx context.Context) string {
 	var list struct {
 		Frameworks []struct{ ID, Principal string }
 	}
-	if json.Unmarshal(m.get(ctx, "/master/frameworks?framework_id="+url.QueryEscape(m.framework)), &list) != nil {
+	if m.get(ctx, "/master/frameworks?framework_id="+url.QueryEscape(m.framework), &list) != nil {
 		return ""
 	}
 	for _, f := range list.Frameworks {
@@ -72,9 +68,6 @@ func (m mesosMaster) principal(ctx context.Context) string {
 
 // runningTasks returns the framework's staging, starting and running tasks.
 func (m mesosMaster) runningTasks(ctx context.Context) (map[core.TaskID]bool, error) {
-	if m.client == nil {
-		return nil, errors.New("its URL is missing or invalid")
-	}
 	var list struct {
 		Tasks []struct {
 			ID        core.TaskID    `json:"id"`
@@ -84,7 +77,7 @@ func (m mesosMaster) runningTasks(ctx context.Context) (map[core.TaskID]bool, er
 	}
 	const all = "1000000" // overrides the master's default limit of 100 tasks
 	path := "/master/tasks?limit=" + all + "&framework_id=" + url.QueryEscape(m.framework)
-	if err := m.client.Get(ctx, path, &list); err != nil {
+	if err := m.get(ctx, path, &list); err != nil {
 		return nil, err
 	}
 	running := map[core.TaskID]bool{}

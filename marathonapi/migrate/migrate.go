@@ -21,8 +21,8 @@ func Build(src *Source) (*state.State, *Report, error) {
 	b := &builder{src: src, st: state.New(), report: &Report{}, agents: map[string]*core.AgentInfo{},
 		reportedTasks: map[core.TaskID]bool{}, groups: map[core.PathID]*core.Group{}}
 	for _, step := range []func() error{
-		b.readInfo, b.readDeployments, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
-		b.readPodStatuses,
+		b.readInfo, b.readGroups, b.readPods, b.finishTree, b.readAgents, b.readTasks,
+		b.readPodStatuses, b.readDeployments,
 	} {
 		if err := step(); err != nil {
 			return nil, nil, err
@@ -33,6 +33,7 @@ func Build(src *Source) (*state.State, *Report, error) {
 		b.reportInstances(spec)
 	}
 	b.reportUnlistedTasks()
+	b.acceptDeletions()
 	b.report.Warnings = append(b.report.Warnings, compat.Warnings(src.Info, src.EventSubscriptions, &b.st.View)...)
 	return b.st, b.report, nil
 }
@@ -107,17 +108,6 @@ func (b *builder) compatVersion(version string) core.CompatVersion {
 	}
 	b.warn("%v; the compatibility version is set to %s", err, v)
 	return v
-}
-
-func (b *builder) readDeployments() error {
-	var list []struct{ ID string }
-	if err := decode("/v2/deployments", b.src.Deployments, &list); err != nil {
-		return err
-	}
-	for _, d := range list {
-		b.report.Deployments = append(b.report.Deployments, d.ID)
-	}
-	return nil
 }
 
 // groupJSON is a group in Marathon's responses.

@@ -180,14 +180,14 @@ func TestBuildRejectsUnusableSource(t *testing.T) {
 
 func TestReportNamesEveryLoss(t *testing.T) { // UP3
 	deploying, hidden := newSource(), newSource()
-	deploying.Deployments = []byte(`[{"id":"d-1"}]`)
+	deploying.Deployments = []byte(`[{"id":"d-1","steps":[[{"action":"ScaleApplication","app":"/team/web"}]]}]`)
 	hidden.Mesos.Running["hidden."+core.TaskID(uuid(1))] = true
 	for name, c := range map[string]struct {
 		src  *Source
 		want []string
 	}{
-		"running deployment": {deploying, []string{"deployment d-1 is still running"}},
-		"hidden task":        {hidden, []string{"task hidden." + uuid(1) + ": unmanaged"}},
+		"unreadable deployment": {deploying, []string{"deployment d-1: dropped"}},
+		"hidden task":           {hidden, []string{"task hidden." + uuid(1) + ": unmanaged"}},
 		"unreadable app": {newSource(`"mem":32,"role"`, `"mem":"x","role"`), []string{"app /team/web: dropped: /mem",
 			string(webTask(1)) + ": unmanaged", string(webTask(2)), string(webTask(3))}},
 		"Docker without a network": {newSource(`"cmd":`,

@@ -30,9 +30,13 @@ func (b *builder) setGoals(spec core.RunSpec) {
 	if core.IsDaemon(spec) { // The scheduler keeps one instance on each agent.
 		missing = 0
 	}
-	b.stopSurplus(spec, launched, max(0, -missing))
+	// During a deployment, the number of instances differs from the target, and the deployment decides which ones stop.
+	_, isDeploying := b.st.HolderOf(spec.SpecID())
+	if !isDeploying {
+		b.stopSurplus(spec, launched, max(0, -missing))
+	}
 	b.chooseInstancesToRelaunch(spec, stopped, max(0, missing))
-	if spec.IsResident() && missing > len(stopped) {
+	if spec.IsResident() && !isDeploying && missing > len(stopped) {
 		b.warn("%s has persistent volumes, but Marathon shows only %d of its %d instances; any other volumes "+
 			"appear in GET /v2/volumes when their agents offer them",
 			spec.SpecID(), len(launched)+len(stopped), spec.InstanceCount())
@@ -169,8 +173,9 @@ func (b *builder) reportOrphaned(volumes []volumeJSON, spec core.PathID, host st
 // Marathon's task list.
 func (b *builder) reportUnlistedTasks() {
 	if b.src.Mesos == nil {
+		b.report.MesosErr = b.src.MesosErr
 		b.warn("the Mesos master could not be queried, so it is not certain that Marathon has listed all of its "+
-			"tasks; check --mesos_url or --takeover_mesos_url: %v", b.src.MesosErr)
+			"tasks: %v", b.src.MesosErr)
 		return
 	}
 	for _, id := range slices.Sorted(maps.Keys(b.src.Mesos.Running)) {

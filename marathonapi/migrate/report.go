@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"stadion/core"
+	"stadion/offers/mesos"
 )
 
 // Info is the part of Marathon's /v2/info that a takeover depends on.
@@ -57,11 +58,12 @@ type Kind string
 
 // The kinds of items.
 const (
-	KindGroup  Kind = "group"
-	KindApp    Kind = "app"
-	KindPod    Kind = "pod"
-	KindTask   Kind = "task"
-	KindVolume Kind = "volume"
+	KindGroup      Kind = "group"
+	KindApp        Kind = "app"
+	KindPod        Kind = "pod"
+	KindTask       Kind = "task"
+	KindVolume     Kind = "volume"
+	KindDeployment Kind = "deployment"
 )
 
 // Outcome is the effect of a takeover on an item. Its value is shown to the operator.
@@ -69,9 +71,10 @@ type Outcome string
 
 // The outcomes of a takeover.
 const (
-	// Kept means that a definition is imported, a task keeps running, or a volume stays with its instance.
+	// Kept means that a definition is imported, a task keeps running, a volume stays with its instance, or a
+	// deployment continues.
 	Kept Outcome = "kept"
-	// Dropped means that a definition cannot be imported.
+	// Dropped means that a definition or a deployment cannot be imported.
 	Dropped Outcome = "dropped"
 	// Killed means that Stadion will kill a task that is running now.
 	Killed Outcome = "killed"
@@ -81,10 +84,11 @@ const (
 	Orphaned Outcome = "orphaned"
 )
 
-// Item is one group, app, pod, running task or persistent volume of the Marathon cluster that is being taken over.
+// Item is one group, app, pod, running task, persistent volume or running deployment of the Marathon cluster that is
+// being taken over.
 type Item struct {
 	Kind    Kind        `json:"kind"`
-	ID      string      `json:"id"`             // path, task ID or persistence ID
+	ID      string      `json:"id"`             // path, task ID, persistence ID or deployment ID
 	Spec    core.PathID `json:"spec,omitempty"` // the app or pod of a task or volume
 	Host    string      `json:"host,omitempty"` // the agent of a task or volume
 	Outcome Outcome     `json:"outcome"`
@@ -104,11 +108,11 @@ func (i Item) String() string {
 type Report struct {
 	Info          Info
 	CompatVersion core.CompatVersion // compatibility version of the new state
-	// Items lists every group except the root, and every app, pod, running task and persistent volume.
+	// Items lists every group except the root, and every app, pod, running task, persistent volume and running deployment.
 	Items []Item
-	// Deployments holds the IDs of Marathon's running deployments, which are not taken over.
-	Deployments []string
-	Warnings    []string
+	// MesosErr is the reason why the Mesos master could not be read, or nil.
+	MesosErr error
+	Warnings []string
 }
 
 // CountKept returns the number of items of a kind that are kept.
@@ -121,12 +125,12 @@ func (r *Report) CountKept(kind Kind) (n int) {
 	return n
 }
 
-// Err returns nil if the takeover loses nothing. Otherwise the error has one line for each running deployment and for
-// each item that is not kept. Callers must stop on this error unless the operator has given --force.
+// Err returns nil if the takeover loses nothing. Otherwise the error has one line for each item that is not kept, and
+// one if the master rejected the credentials. Callers must stop on this error unless the operator has given --force.
 func (r *Report) Err() error {
 	var problems []error
-	for _, id := range r.Deployments {
-		problems = append(problems, fmt.Errorf("deployment %s is still running; wait for it to finish", id))
+	if errors.Is(r.MesosErr, mesos.ErrUnauthorized) {
+		problems = append(problems, fmt.Errorf("the attributes of the agents cannot be read: %w", r.MesosErr))
 	}
 	for _, item := range r.Items {
 		if item.Outcome != Kept {

@@ -80,7 +80,7 @@ func (c *invocation) isMarathon() bool {
 // requiresStadionError returns the error for an operation that a Marathon server does not support.
 func (c *invocation) requiresStadionError(operation string) *Error {
 	return exitErrorf(exitFailed, "`%s` requires Stadion, but the server is Marathon %s.", operation, c.cluster.Version).
-		withHint("Migrate without restarting tasks: stadion import --help")
+		withHint("Migrate without restarting tasks: stadion takeover --help")
 }
 
 // commandName returns the command's path without the program name, such as "task kill".
@@ -106,7 +106,7 @@ func (c *invocation) commandLine() string {
 // suggestedCommandPattern matches the start of each suggested command in a hint. The first two alternatives match
 // commands that need no server flags, so that addServerFlags can leave those commands unchanged.
 var suggestedCommandPattern = regexp.MustCompile(
-	`: stadion (?:dev|login URL|import|init|context)\b|: stadion (?:[a-z][a-z-]* )*--help|: stadion `)
+	`: stadion (?:dev|login URL|init|context)\b|: stadion (?:[a-z][a-z-]* )*--help|: stadion `)
 
 // addServerFlags inserts this invocation's server flags into the commands suggested in text. Otherwise, a user working
 // on staging could copy a suggested command and run it against production.

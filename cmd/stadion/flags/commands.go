@@ -47,7 +47,7 @@ var Backup = Command{Name: "backup", Operand: "FILE", Summary: "Back up the stat
 
 // Import describes stadion import.
 var Import = Command{Name: "import", Operand: "FILE", Summary: "Save a running Marathon's state as a backup file",
-	Groups: []Group{importFlags}}
+	Groups: []Group{importFlags, masterCredentialFlags}}
 
 // Restore describes the form of stadion restore that connects to etcd.
 var Restore = Command{Name: "restore", Operand: "FILE", Summary: "Replace the state in etcd with a backup",
@@ -60,7 +60,7 @@ var Restore = Command{Name: "restore", Operand: "FILE", Summary: "Replace the st
 
 // Rehearse describes stadion takeover rehearse.
 var Rehearse = Command{Name: "takeover rehearse", Summary: "Check a takeover without changing anything",
-	Groups: []Group{rehearseFlags}}
+	Groups: []Group{rehearseFlags, masterCredentialFlags}}
 
 // Revert describes stadion takeover revert.
 var Revert = Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",

@@ -5,10 +5,8 @@ var takeoverFlags = Group{Name: "Takeover", Flags: []Flag{
 		"URL of a running Marathon to take over, as http(s)://[user:password@]host:port. Ignored after the "+
 			"takeover").Secret(),
 	String("takeover_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
-	String("takeover_mesos_url", "",
-		"URL of the Mesos master to read tasks and agents from (default: the URL that Marathon reports)").Secret(),
 	Bool("takeover_force", false,
-		"Take over even if a deployment is running or a task, definition or change would be lost"),
+		"Take over even if a task, definition or change would be lost"),
 	Bool("takeover_identity_check", true,
 		"Refuse to start if the role, principal or framework name differs from that of the Marathon that was "+
 			"replaced"),
@@ -22,10 +20,16 @@ var rehearseFlags = Group{Name: "Rehearsal", Flags: []Flag{
 	String("zk", "",
 		"Marathon's ZooKeeper URL, needed if it contains credentials (default: the URL that Marathon reports)"),
 	String("master", "", "Mesos masters for the server (default: Marathon's --master)"),
-	String("mesos_url", "",
-		"URL of the Mesos master to read tasks and agents from (default: the URL that Marathon reports)").Secret(),
-	String("mesos_authentication_principal", "", "Marathon's principal (default: the principal that Mesos reports)"),
 	String("etcd_endpoints", "", "etcd URLs to include in the printed server command"),
+	Bool("verbose", false, "List every app, pod, task and volume, and every difference in the responses"),
+}}
+
+// masterCredentialFlags are the server's flags for authenticating to Mesos, for the commands that read Marathon.
+var masterCredentialFlags = Group{Name: "Mesos credentials", Flags: []Flag{
+	Bool("mesos_authentication", false, "Authenticate to Mesos with the principal and secret"),
+	String("mesos_authentication_principal", "", "Marathon's principal (default: the principal that Mesos reports)"),
+	String("mesos_authentication_secret", "", "Secret for Mesos authentication").Secret(),
+	String("mesos_authentication_secret_file", "", "File that contains the secret for Mesos authentication"),
 }}
 
 var revertFlags = Group{Name: "Revert", Flags: []Flag{
@@ -41,9 +45,7 @@ var importFlags = Group{Name: "Import", Flags: []Flag{
 	String("from", "", "URL of the Marathon to import, http(s)://[user:password@]host:port").Secret(),
 	String("from_ca_file", "", "PEM file with additional CAs to trust when Marathon uses HTTPS"),
 	String("mesos_url", "", "URL of the Mesos master (default: the URL that Marathon reports)").Secret(),
-	String("mesos_authentication_principal", "",
-		"Principal that Marathon registered with (default: the principal that Mesos reports)"),
 	Bool("force", false,
-		"Overwrite an existing file, and import even if a deployment is running or data would be lost"),
+		"Overwrite an existing file, and import even if data would be lost"),
 	unusedLoggingLevel,
 }}

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi"
 )
@@ -19,7 +20,8 @@ import (
 const maxShownValue = 80
 
 // PrintComparison prints the fields in which Marathon's responses differ from Stadion's. Stadion's responses are
-// computed for a server with the given configuration, immediately after the takeover.
+// computed for a server with the given configuration, immediately after the takeover. Unless r.IsVerbose, it only
+// counts the fields.
 func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg marathonapi.Config) error {
 	var apps json.RawMessage
 	if err := r.marathon.Get(ctx, "/v2/apps", &apps); err != nil {
@@ -54,7 +56,10 @@ func (r *Rehearsal) PrintComparison(ctx context.Context, out io.Writer, cfg mara
 			fmt.Fprintf(out, "  GET %s: identical\n", route.path)
 			continue
 		}
-		fmt.Fprintf(out, "  GET %s: differs\n", route.path)
+		fmt.Fprintf(out, "  GET %s: differs in %s\n", route.path, format.Count(len(lines), "field"))
+		if !r.IsVerbose {
+			continue
+		}
 		for _, line := range lines {
 			fmt.Fprintf(out, "    %s\n", line)
 		}

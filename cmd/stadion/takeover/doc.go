@@ -6,13 +6,14 @@ fence is a node in Marathon's leader election in ZooKeeper that prevents any Mar
 
 # Takeover
 
-The elected server calls Run before it loads the state and subscribes to Mesos:
+The elected server calls Run before it starts its scheduler and accepts changes:
 
- 1. Read Marathon and check that nothing would be lost.
+ 1. Check that Mesos accepts the server's credentials. Read Marathon and check that nothing would be lost.
  2. Store the state together with a record in phase pending.
  3. Place the fence in Marathon's leader election (package latch), unless Marathon's definitions have changed.
  4. Wait until Marathon's leader has exited.
- 5. If Marathon stored a change before it exited, remove the fence and start again. Otherwise enter phase active.
+ 5. If Marathon stored a change before it exited, remove the fence and start again.
+ 6. Subscribe to Mesos once. If that fails, remove the fence and exit. Otherwise enter phase active.
 
 The process may be killed at any point. A pending record without a fence means that Marathon is still in charge, so the
 next attempt reads Marathon again. A pending record with a fence means that the stored state is complete, so the next

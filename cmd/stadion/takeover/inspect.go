@@ -12,6 +12,7 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/migrate"
+	"stadion/offers/mesos"
 )
 
 // minFailoverTimeout is the lowest value of Marathon's --failover_timeout that leaves enough time to recover from a
@@ -104,6 +105,22 @@ func (e *election) checkLeaderReachable(ctx context.Context, s Source, version c
 	return nil
 }
 
+// checkMesos returns an error if the master is unreachable or too old, or if it would not let this configuration act
+// as Marathon's framework. It does not disturb Marathon.
+func checkMesos(ctx context.Context, cfg mesos.Config, frameworkID string) error {
+	_, err := mesos.CheckMaster(ctx, cfg)
+	if err == nil {
+		err = mesos.CheckFramework(ctx, cfg, frameworkID)
+	}
+	if errors.Is(err, mesos.ErrUnauthorized) {
+		return rejectf("Stadion could not subscribe to Mesos: %w", err)
+	}
+	if err != nil {
+		return fmt.Errorf("check --master: %w", err)
+	}
+	return nil
+}
+
 // exitsWhenFenced reports whether a Marathon leader of this version exits when the fence is placed. Versions before 1.6
 // do not notice the fence and keep scheduling.
 func exitsWhenFenced(version core.CompatVersion) bool { return version.AtLeast(core.Compat1_6) }
@@ -122,11 +139,11 @@ type marathonSnapshot struct {
 	identity Identity
 }
 
-// readSnapshot builds a state from Marathon's responses. The principal argument is used if the Mesos master does not
-// report the framework's principal.
-func (s Source) readSnapshot(ctx context.Context, principal string) (*marathonSnapshot, error) {
-	fetcher, err := migrate.NewFetcher(migrate.Options{From: s.URL, CAFile: s.CAFile, MesosURL: s.MesosURL,
-		Principal: principal})
+// readSnapshot builds a state from the responses of Marathon and of the given Mesos master. The configured principal is
+// used for reservations.
+func (s Source) readSnapshot(ctx context.Context, master mesos.Config) (*marathonSnapshot, error) {
+	fetcher, err := migrate.NewFetcher(migrate.Options{From: s.URL, CAFile: s.CAFile, Mesos: master,
+		Principal: master.Framework.Principal})
 	if err != nil {
 		return nil, RejectedError{err}
 	}
@@ -149,5 +166,9 @@ func (r *marathonSnapshot) risks(info marathonInfo) error {
 		shortTimeout = fmt.Errorf("--failover_timeout is %g seconds in Marathon, so Mesos kills all tasks if the "+
 			"takeover is interrupted for longer; restart Marathon with at least %g", *t, minFailoverTimeout.Seconds())
 	}
-	return errors.Join(r.report.Err(), shortTimeout)
+	var unreadMaster error
+	if err := r.report.MesosErr; err != nil && !errors.Is(err, mesos.ErrUnauthorized) { // report.Err has the other case.
+		unreadMaster = fmt.Errorf("the tasks and the attributes of the agents cannot be read from Mesos: %w", err)
+	}
+	return errors.Join(unreadMaster, r.report.Err(), shortTimeout)
 }

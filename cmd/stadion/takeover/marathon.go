@@ -21,11 +21,10 @@ import (
 type Source struct {
 	URL       string // http(s)://[user:password@]host:port of any Marathon server or of a load balancer
 	CAFile    string // PEM file with additional CAs
-	MesosURL  string // overrides the master's URL in Marathon's /v2/info
 	ZooKeeper string // overrides the zk:// URL in Marathon's /v2/info, where credentials are masked
 }
 
-// marathonInfo is the part of /v2/info that describes Marathon's leader election.
+// marathonInfo is the part of /v2/info that describes Marathon's leader election and its connection to Mesos.
 type marathonInfo struct {
 	Version     string
 	Elected     bool
@@ -33,6 +32,9 @@ type marathonInfo struct {
 	FrameworkID string
 	Config      struct {
 		HA              *bool
+		Master          string   // may contain masked credentials
+		MesosURL        string   `json:"mesos_leader_ui_url"`
+		Principal       string   `json:"mesos_authentication_principal"`
 		FailoverTimeout *float64 `json:"failover_timeout"` // seconds
 	} `json:"marathon_config"`
 	ZooKeeper struct {

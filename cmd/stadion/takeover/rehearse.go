@@ -1,16 +1,21 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/migrate"
+	"stadion/offers/mesos"
 )
 
 // Rehearsal is the result of reading and checking a Marathon without changing anything.
@@ -25,14 +30,17 @@ type Rehearsal struct {
 	ZooKeeper latch.URL
 	// Problems joins the errors for all problems that would stop the takeover. It is nil if there are none.
 	Problems error
+	// IsVerbose makes the print methods list every object and every difference. The caller sets it.
+	IsVerbose bool
 
 	snapshot *marathonSnapshot
 	marathon *client.Client
 }
 
-// Rehearse reads Marathon, Mesos and ZooKeeper, and runs the checks of a takeover that do not depend on the server's
-// flags. It returns an error only if Marathon cannot be read.
-func Rehearse(ctx context.Context, s Source, principal string) (*Rehearsal, error) {
+// Rehearse reads Marathon, Mesos and ZooKeeper, and runs those checks of a takeover that do not depend on the server's
+// address and users. The master argument holds the credentials and TLS settings that the server will use. Its address
+// and its principal default to those that Marathon reports. Rehearse returns an error only if Marathon cannot be read.
+func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, error) {
 	marathon, err := s.newClient(s.URL)
 	if err != nil {
 		return nil, err
@@ -41,15 +49,29 @@ func Rehearse(ctx context.Context, s Source, principal string) (*Rehearsal, erro
 	if err != nil {
 		return nil, err
 	}
-	snapshot, err := s.readSnapshot(ctx, principal)
+	master.Master = cmp.Or(master.Master, WithoutMasterCredentials(info.Config.Master), info.Config.MesosURL)
+	master.Framework.Principal = cmp.Or(master.Framework.Principal, info.Config.Principal)
+	snapshot, err := s.readSnapshot(ctx, master)
 	if err != nil {
 		return nil, err
 	}
 	r := &Rehearsal{Info: snapshot.report.Info, Identity: snapshot.identity, ForwardsHTTPS: info.forwardingScheme() == "https",
-		Problems: errors.Join(rehearseFence(ctx, s, info), snapshot.risks(info)), snapshot: snapshot, marathon: marathon}
+		snapshot: snapshot, marathon: marathon}
+	r.Problems = errors.Join(checkMesos(ctx, master, info.FrameworkID), rehearseFence(ctx, s, info), snapshot.risks(info))
 	r.ZooKeeper, _ = latch.ParseURL(info.ZooKeeper.URL) // rehearseFence reports an invalid URL
 	r.RequiresPassword, err = s.requiresPassword(ctx)
 	return r, err
+}
+
+// WithoutMasterCredentials returns a master's address without the user and password. Marathon masks them, and the
+// ZooKeeper nodes of Mesos can be read without them.
+func WithoutMasterCredentials(master string) string {
+	scheme, _, hasScheme := strings.Cut(master, "://")
+	at := strings.LastIndexByte(master, '@')
+	if !hasScheme || at < 0 {
+		return master
+	}
+	return scheme + "://" + master[at+1:]
 }
 
 // rehearseFence returns an error if Marathon could not be fenced off.
@@ -67,9 +89,63 @@ func rehearseFence(ctx context.Context, s Source, info marathonInfo) error {
 	return e.checkLeaderReachable(ctx, s, version)
 }
 
-// PrintItems prints a table with the takeover's outcome for every group, app, pod, task and volume, followed by the
-// warnings.
-func (r *Rehearsal) PrintItems(out io.Writer) {
+// maxSummaryLines is the number of entries of each list that a rehearsal prints unless all details are requested.
+const maxSummaryLines = 10
+
+// shorten returns the first lines of a list and a line that counts the others. It returns all lines if r.IsVerbose.
+func (r *Rehearsal) shorten(lines []string) []string {
+	if r.IsVerbose || len(lines) <= maxSummaryLines+1 {
+		return lines
+	}
+	rest := fmt.Sprintf("… and %d more; add --verbose to list them", len(lines)-maxSummaryLines)
+	return append(slices.Clone(lines[:maxSummaryLines]), rest)
+}
+
+// PrintSummary prints how many objects of each kind are taken over, the running deployments and the warnings. If
+// r.IsVerbose, it also prints the outcome for every object.
+func (r *Rehearsal) PrintSummary(out io.Writer) {
+	report := r.snapshot.report
+	var counts []string
+	for _, kind := range []migrate.Kind{migrate.KindGroup, migrate.KindApp, migrate.KindPod, migrate.KindTask,
+		migrate.KindVolume, migrate.KindDeployment} {
+		counts = append(counts, format.Count(report.CountKept(kind), string(kind)))
+	}
+	fmt.Fprintf(out, "The takeover keeps %s.\n", strings.Join(counts, ", "))
+	if r.IsVerbose {
+		fmt.Fprintln(out)
+		r.printItems(out)
+	} else {
+		fmt.Fprintln(out, "Add --verbose to list them.")
+	}
+	fmt.Fprintln(out)
+	var deployments []string
+	for _, item := range report.Items {
+		if item.Kind == migrate.KindDeployment && item.Outcome == migrate.Kept {
+			deployments = append(deployments, item.ID+": "+item.Reason)
+		}
+	}
+	r.printSection(out, "Running deployments", deployments)
+	r.printSection(out, "Warnings", report.Warnings)
+}
+
+// PrintProblems prints the problems that would stop the takeover, and returns their number.
+func (r *Rehearsal) PrintProblems(out io.Writer) int {
+	if r.Problems == nil {
+		return 0
+	}
+	lines := strings.Split(r.Problems.Error(), "\n")
+	r.printSection(out, "Problems", lines)
+	return len(lines)
+}
+
+func (r *Rehearsal) printSection(out io.Writer, heading string, lines []string) {
+	if len(lines) > 0 {
+		fmt.Fprintf(out, "%s (%d):\n  %s\n\n", heading, len(lines), strings.Join(r.shorten(lines), "\n  "))
+	}
+}
+
+// printItems prints a table with the takeover's outcome for every object.
+func (r *Rehearsal) printItems(out io.Writer) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "KIND\tID\tHOST\tOUTCOME")
 	for _, item := range r.snapshot.report.Items {
@@ -80,6 +156,4 @@ func (r *Rehearsal) PrintItems(out io.Writer) {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", item.Kind, item.ID, item.Host, outcome)
 	}
 	_ = table.Flush()
-	fmt.Fprintln(out)
-	printList(out, "Warnings", r.snapshot.report.Warnings)
 }

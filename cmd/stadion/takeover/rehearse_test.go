@@ -3,6 +3,8 @@ package takeover
 import (
 	"compress/gzip"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -10,6 +12,8 @@ import (
 	"testing"
 
 	"stadion/marathonapi"
+	"stadion/marathonapi/migrate"
+	"stadion/offers/mesos"
 )
 
 // serveRecording starts a Marathon that gives the responses of a recording, and returns its URL.
@@ -42,15 +46,42 @@ func serveRecording(t *testing.T, name string) string {
 func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
 	url := serveRecording(t, "1.11-processes")
 	// The invalid ZooKeeper URL spares the test the connection timeout.
-	r, err := Rehearse(t.Context(), Source{URL: url, MesosURL: url, ZooKeeper: "none"}, "")
+	r, err := Rehearse(t.Context(), Source{URL: url, ZooKeeper: "none"}, mesos.Config{Master: url})
 	if err != nil {
 		t.Fatal(err)
 	}
+	r.IsVerbose = true
 	var out strings.Builder
 	if err := r.PrintComparison(t.Context(), &out, marathonapi.Config{}); err != nil {
 		t.Fatal(err)
 	}
 	if got := out.String(); !strings.Contains(got, "GET /v2/apps: identical") || strings.Contains(got, "DEGRADED") {
 		t.Errorf("the comparison reports a loss of health:\n%s", got)
+	}
+}
+
+func TestRehearsalOfALargeClusterIsShort(t *testing.T) {
+	report := &migrate.Report{}
+	r := &Rehearsal{snapshot: &marathonSnapshot{report: report}}
+	for n := range 1000 {
+		id := fmt.Sprint("/app-", n)
+		report.Items = append(report.Items, migrate.Item{Kind: migrate.KindApp, ID: id, Outcome: migrate.Kept})
+		report.Warnings = append(report.Warnings, "warning about "+id)
+		r.Problems = errors.Join(r.Problems, errors.New("problem with "+id))
+	}
+	output := func() string {
+		var out strings.Builder
+		r.PrintSummary(&out)
+		r.PrintProblems(&out)
+		return out.String()
+	}
+	got := output()
+	if strings.Count(got, "\n") > 40 || !strings.Contains(got, " apps") || !strings.Contains(got, "problem with /app-0") ||
+		!strings.Contains(got, "990 more; add --verbose") {
+		t.Errorf("the summary is\n%s", got)
+	}
+	r.IsVerbose = true
+	if n := strings.Count(output(), "/app-999"); n != 3 {
+		t.Errorf("the verbose output names the last app %d times, want once each as an item, a warning and a problem", n)
 	}
 }

@@ -14,29 +14,32 @@ import (
 	"stadion/core"
 	"stadion/core/store"
 	"stadion/marathonapi/client"
+	"stadion/offers/mesos"
 )
 
 const (
-	retryTimeout      = 5 * time.Minute // total time for retries; a running attempt is not interrupted
-	retryInterval     = time.Second
-	deploymentTimeout = time.Minute     // how long to wait for Marathon's deployments to finish
-	exitTimeout       = 2 * time.Minute // how long to wait for Marathon's leader to exit
-	pollInterval      = 100 * time.Millisecond
+	retryTimeout     = 5 * time.Minute // total time for retries; a running attempt is not interrupted
+	retryInterval    = time.Second
+	subscribeTimeout = 30 * time.Second // how long to wait for Mesos to confirm the first subscription
+	exitTimeout      = 2 * time.Minute  // how long to wait for Marathon's leader to exit
+	pollInterval     = 100 * time.Millisecond
 )
 
 // The steps of a takeover, in order. Tests kill the process after each of them.
 const (
-	stepRead      = "takeover read Marathon"
-	stepRecorded  = "takeover stored the record"
-	stepStored    = "takeover stored the state"
-	stepConfirmed = "takeover found no changes"
-	stepFenced    = "takeover placed the fence"
-	stepExited    = "takeover saw Marathon exit"
-	stepActive    = "takeover finished"
+	stepRead       = "takeover read Marathon"
+	stepRecorded   = "takeover stored the record"
+	stepStored     = "takeover stored the state"
+	stepConfirmed  = "takeover found no changes"
+	stepFenced     = "takeover placed the fence"
+	stepExited     = "takeover saw Marathon exit"
+	stepSubscribed = "takeover subscribed"
+	stepActive     = "takeover finished"
 )
 
 // Steps lists the values that Server.AfterStep is called with.
-var Steps = []string{stepRead, stepRecorded, stepStored, stepConfirmed, stepFenced, stepExited, stepActive}
+var Steps = []string{stepRead, stepRecorded, stepStored, stepConfirmed, stepFenced, stepExited,
+	stepSubscribed, stepActive}
 
 // Options holds a server's takeover settings.
 type Options struct {
@@ -46,8 +49,8 @@ type Options struct {
 	Identity          Identity // this server's framework name, role and principal
 	SkipIdentityCheck bool
 	SkipFenceUpdates  bool // do not connect to ZooKeeper after the takeover
-	// CheckMesos returns an error if this server's Mesos master is unreachable or too old.
-	CheckMesos func(context.Context) error
+	// Mesos is the configuration of this server's Mesos driver. It is needed only if URL is set.
+	Mesos mesos.Config
 }
 
 // Server describes the elected server.
@@ -60,7 +63,7 @@ type Server struct {
 }
 
 // Run checks the server's options against the stored takeover record. If a takeover is requested and has not finished,
-// Run then starts or continues it. When Run returns nil, the server may load the state and subscribe to Mesos.
+// Run then starts or continues it. When Run returns nil, the server may load the state and start scheduling.
 func Run(ctx context.Context, server Server, o Options) error {
 	t := &takeover{server: server, options: o}
 	deadline, lastLogged := time.Now().Add(retryTimeout), ""
@@ -124,9 +127,6 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 		return err
 	}
 	defer l.Close()
-	if err := t.awaitDeployments(ctx, marathon); err != nil {
-		return err
-	}
 	e, err := inspectElection(l, u, info)
 	if err != nil {
 		return err
@@ -143,35 +143,13 @@ func (t *takeover) attempt(ctx context.Context, pending *record) error {
 	return t.finish(ctx, l, r)
 }
 
-// awaitDeployments waits up to deploymentTimeout for Marathon's deployments to finish. A timeout is not an error here,
-// because the later checks report any remaining deployments.
-func (t *takeover) awaitDeployments(ctx context.Context, marathon *client.Client) error {
-	deadline := time.Now().Add(deploymentTimeout)
-	for logged := false; !t.options.Force && time.Now().Before(deadline); logged = true {
-		var running []struct{ ID string }
-		if err := marathon.Get(ctx, "/v2/deployments", &running); err != nil {
-			return fmt.Errorf("list Marathon's deployments: %w", err)
-		}
-		if len(running) == 0 {
-			break
-		}
-		if !logged {
-			t.server.Log.Info("waiting for Marathon's deployments to finish", zap.Int("deployments", len(running)))
-		}
-		if err := sleep(ctx, retryInterval); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // storeState reads Marathon's state, checks it and stores it. It returns errChanged if Marathon's definitions changed
 // in the meantime.
 func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info marathonInfo, e *election,
 	pending *record) (*record, error) {
 	version, _ := core.ParseCompatVersion(info.Version) // checked by inspectElection
 	if err := errors.Join(e.checkForwarding(t.server.Scheme, t.server.Address),
-		e.checkLeaderReachable(ctx, t.options.Source, version), t.options.CheckMesos(ctx)); err != nil {
+		e.checkLeaderReachable(ctx, t.options.Source, version), checkMesos(ctx, t.options.Mesos, info.FrameworkID)); err != nil {
 		return nil, err
 	}
 	rootVersion, err := getRootVersion(ctx, marathon)
@@ -185,7 +163,7 @@ func (t *takeover) storeState(ctx context.Context, marathon *client.Client, info
 		}
 		return err
 	}
-	snapshot, err := t.options.readSnapshot(ctx, *t.options.Identity.Principal)
+	snapshot, err := t.options.readSnapshot(ctx, t.options.Mesos)
 	if err != nil {
 		return nil, err
 	}
@@ -267,11 +245,19 @@ func (t *takeover) write(ctx context.Context, r *record, snapshot *marathonSnaps
 	return nil
 }
 
-// finish waits for Marathon's leader to exit and activates the takeover. If the stored state has become out of date or
-// the leader cannot be stopped, finish removes the fence, which puts Marathon back in charge.
+// finish waits for Marathon's leader to exit, subscribes to Mesos and activates the takeover. If the stored state has
+// become out of date, the leader cannot be stopped or the subscription fails, finish removes the fence, which puts
+// Marathon back in charge. The record then stays pending, so the next attempt of any server reads Marathon again.
 func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error {
 	err := t.awaitExit(ctx, l, r)
+	if err == nil {
+		t.server.AfterStep(stepExited)
+		err = t.subscribe(ctx, r)
+	}
 	if errors.Is(err, errChanged) || IsRejected(err) {
+		if err := t.confirmPending(ctx, r); err != nil {
+			return err
+		}
 		if err := l.RemoveFence(); err != nil {
 			return err
 		}
@@ -280,13 +266,51 @@ func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error 
 	if err != nil {
 		return err
 	}
-	t.server.AfterStep(stepExited)
+	t.server.AfterStep(stepSubscribed)
 	if err := r.setPhase(ctx, t.server.Store, phaseActive); err != nil {
 		return err
 	}
 	t.server.Log.Info("took over from Marathon", zap.Stringer("version", r.Version))
 	t.server.AfterStep(stepActive)
 	return nil
+}
+
+// confirmPending returns an error unless this server is still the leader and the takeover is still pending. A server
+// that was paused must neither disconnect its successor from Mesos nor remove the fence that the successor relies on.
+func (t *takeover) confirmPending(ctx context.Context, r *record) error {
+	return r.setPhase(ctx, t.server.Store, phasePending)
+}
+
+// subscribe proves that this server can replace Marathon, by subscribing as its framework once. The state has not been
+// loaded yet, so the server accepts no change that would be lost if Marathon had to resume.
+func (t *takeover) subscribe(ctx context.Context, r *record) error {
+	frameworkID, err := t.storedFrameworkID(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.confirmPending(ctx, r); err != nil {
+		return err
+	}
+	// The framework is disconnected again until the state has been loaded, and Mesos must keep its tasks until then.
+	cfg := t.options.Mesos
+	cfg.Framework.FailoverTimeout = max(cfg.Framework.FailoverTimeout, minFailoverTimeout.Seconds())
+	subscribing, cancel := context.WithTimeout(ctx, subscribeTimeout)
+	defer cancel()
+	err = mesos.TrySubscription(subscribing, cfg, frameworkID, *t.options.Identity.Role)
+	if err != nil && ctx.Err() == nil {
+		return rejectf("Marathon has not been taken over, because this server cannot subscribe to Mesos: %w", err)
+	}
+	return err
+}
+
+// storedFrameworkID returns the ID of Marathon's framework from the stored state. Marathon cannot be asked for the ID
+// once it is fenced off.
+func (t *takeover) storedFrameworkID(ctx context.Context) (string, error) {
+	st, err := t.server.Store.Load(ctx)
+	if err != nil {
+		return "", err
+	}
+	return st.Connection(core.Mesos).FrameworkID, nil
 }
 
 // awaitExit waits for Marathon's leader to leave the election. It returns errChanged if Marathon has stored a change
