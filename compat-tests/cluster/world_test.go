@@ -59,7 +59,7 @@ func newWorld(t *testing.T, seed uint64, lease string) *world {
 		pause: 200 * time.Millisecond}
 	harness.KillLeftovers(t, w.dir)
 	mesos := harness.NewPorts(t)
-	w.mesosArgs = []string{"minimesos", "--port", strconv.Itoa(mesos.Next(t)), "--work_dir", w.dir, "--resources",
+	w.mesosArgs = []string{"--port", strconv.Itoa(mesos.Next(t)), "--work_dir", w.dir, "--resources",
 		mesos.Resources(), "--agents", strconv.Itoa(agents)}
 	master, err := w.startMesos()
 	if err != nil {
@@ -89,7 +89,7 @@ func newWorld(t *testing.T, seed uint64, lease string) *world {
 // startMesos starts a master and begins recording its history once its agents have registered. Before that, the master
 // knows only some of the tasks.
 func (w *world) startMesos() (master string, err error) {
-	w.mesos = harness.Start(w.t, w.mesosArgs...)
+	w.mesos = harness.StartMesos(w.t, w.mesosArgs...)
 	url, err := w.mesos.AwaitReady(patience)
 	if err != nil {
 		return "", err

@@ -25,7 +25,7 @@ func TestGroupIsAtomic(t *testing.T) {
 	ports := harness.NewPorts(t)
 	etcd := harness.StartEtcd(t, ports)
 	master := "127.0.0.1:" + strconv.Itoa(ports.Next(t))
-	harness.Start(t, "minimesos", "--port", master[len("127.0.0.1:"):], "--work_dir", t.TempDir(), "--simulated",
+	harness.StartMesos(t, "--port", master[len("127.0.0.1:"):], "--work_dir", t.TempDir(), "--simulated",
 		"--resources", ports.Resources()).Ready()
 	port := ports.Next(t)
 	start := func() *harness.Process {

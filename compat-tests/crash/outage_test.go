@@ -40,7 +40,7 @@ func newComponents(t *testing.T) *components {
 func (p *components) startMesos() {
 	p.t.Helper()
 	_, port, _ := strings.Cut(p.master, ":")
-	p.mesos = harness.Start(p.t, "minimesos", "--port", port, "--work_dir", p.dir, "--resources", p.ports.Resources())
+	p.mesos = harness.StartMesos(p.t, "--port", port, "--work_dir", p.dir, "--resources", p.ports.Resources())
 	p.mesos.Ready()
 }
 

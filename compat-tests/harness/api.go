@@ -55,12 +55,16 @@ func (a *API) Try(method, path string, body any) (Response, error) {
 	return Response(*res), nil
 }
 
-// Do is like Try, but fails the test if there is no response.
+// Do is like Try, but fails the test if there is no response. It skips the test if the request injects a fault that
+// only the Mesos emulator supports.
 func (a *API) Do(method, path string, body any) Response {
 	a.t.Helper()
 	res, err := a.Try(method, path, body)
 	if err != nil {
 		a.t.Fatalf("%s %s: %v", method, path, err)
+	}
+	if res.Header.Get(emulatorOnlyHeader) != "" {
+		a.t.Skipf("needs the Mesos emulator: %s", path)
 	}
 	return res
 }

@@ -3,7 +3,7 @@
 // which it uses marathonapi/client.
 //
 //	Dev        stadion dev: etcd, an emulated Mesos and the server in one process
-//	Minimesos  stadion minimesos: a cluster that outlives servers
+//	Minimesos  stadion minimesos: a cluster that outlives servers, or an installed Mesos if STADION_MESOS is set
 //	Server     stadion server: can be killed and restarted while its tasks keep running
 //	Etcd       etcd inside the test process, with its real client
 //

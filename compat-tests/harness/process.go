@@ -30,6 +30,9 @@ type Process struct {
 	exited chan struct{} // closed when the process has exited
 	code   int           // exit code; valid after ended is closed
 	stderr *os.File      // unlike a pipe, a file already holds all output that preceded a response
+
+	// afterKill stops whatever Kill must stop together with the process. It is set before the process is shared.
+	afterKill []func()
 }
 
 // Start starts the binary with args. The process is killed if it is still running when the test finishes.
@@ -169,6 +172,9 @@ func (p *Process) Stderr() string {
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill()
 	<-p.exited
+	for _, stop := range p.afterKill {
+		stop()
+	}
 }
 
 // Stop shuts the process down with SIGTERM and returns its exit code.

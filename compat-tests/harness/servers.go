@@ -29,11 +29,17 @@ type Server struct {
 // Dev starts stadion dev with one agent and waits until it is ready. When the test finishes, the server and any
 // leftover tasks are killed. The given flags override the defaults. The embedded gateway is off, because parallel
 // tests would compete for its ports.
+//
+// If STADION_MESOS is set, Dev starts etcd, that Mesos and stadion server instead.
 func Dev(t testing.TB, flags ...string) *Server {
 	t.Helper()
 	dir := t.TempDir()
 	KillLeftovers(t, dir)
 	ports := NewPorts(t)
+	if isMesosInstalled() {
+		p := devOnInstalledMesos(t, dir, ports, flags)
+		return &Server{Process: p, API: NewAPI(t, p.Ready()), Dir: dir}
+	}
 	args := []string{"dev", "--data_dir", filepath.Join(dir, "data"), "--http_address", "127.0.0.1", "--http_port",
 		strconv.Itoa(ports.Next(t)),
 		"--resources", ports.Resources(), "--gateway_http=", "--gateway_dns="}
@@ -41,14 +47,14 @@ func Dev(t testing.TB, flags ...string) *Server {
 	return &Server{Process: p, API: NewAPI(t, p.Ready()), Dir: dir}
 }
 
-// Minimesos starts an emulated Mesos that keeps its sandboxes under dir. It returns the process and its address in the
+// Minimesos calls StartMesos with free ports and the work directory dir. It returns the process and its address in the
 // format of --master.
 func Minimesos(t testing.TB, dir string, flags ...string) (*Process, string) {
 	t.Helper()
 	ports := NewPorts(t)
-	args := []string{"minimesos", "--port", strconv.Itoa(ports.Next(t)), "--work_dir", dir, "--resources",
+	args := []string{"--port", strconv.Itoa(ports.Next(t)), "--work_dir", dir, "--resources",
 		ports.Resources()}
-	p := Start(t, append(args, flags...)...)
+	p := StartMesos(t, append(args, flags...)...)
 	return p, strings.TrimPrefix(p.Ready(), "http://")
 }
 

@@ -26,7 +26,7 @@ func (p TaskProcess) String() string {
 }
 
 // Processes lists the live processes of the tasks whose sandboxes are under dir. It identifies them by their
-// environment or working directory. The list includes the agent's task shims, which have no task ID.
+// environment or working directory. The list includes the agent's task shims and executors, which have no task ID.
 func Processes(dir string) ([]TaskProcess, error) {
 	dir, err := filepath.EvalSymlinks(dir)
 	if os.IsNotExist(err) {
@@ -74,6 +74,9 @@ func taskProcess(pid int, dir string) (TaskProcess, bool) {
 	if len(args) > 1 && args[1] == "task-shim" {
 		p.TaskID = ""
 		inside = inside || strings.HasPrefix(args[len(args)-1], dir+"/")
+	}
+	if strings.HasPrefix(filepath.Base(args[0]), "mesos-") { // a real executor has the environment of its task
+		p.TaskID = ""
 	}
 	return p, inside
 }

@@ -45,7 +45,7 @@ func newSite(t *testing.T, agents int, flags ...string) *site {
 // start starts the master and the agents. Agents that existed before recover their tasks.
 func (s *site) start(agents int) {
 	s.Helper()
-	s.mesos = harness.Start(s, "minimesos", "--port", strconv.Itoa(s.port), "--work_dir", s.dir, "--resources",
+	s.mesos = harness.StartMesos(s, "--port", strconv.Itoa(s.port), "--work_dir", s.dir, "--resources",
 		s.ports.Resources(),
 		"--agents", strconv.Itoa(agents), "--faults_port", strconv.Itoa(s.faultsPort))
 	s.master = harness.NewAPI(s, s.mesos.Ready())

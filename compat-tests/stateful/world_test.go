@@ -44,7 +44,7 @@ func newWorld(t *testing.T) *world {
 	etcd := harness.StartEtcd(t, ports)
 	port := strconv.Itoa(ports.Next(t))
 	w.master = "127.0.0.1:" + port
-	w.mesosArgs = []string{"minimesos", "--port", port, "--work_dir", w.dir, "--resources", ports.Resources()}
+	w.mesosArgs = []string{"--port", port, "--work_dir", w.dir, "--resources", ports.Resources()}
 	w.serverArgs = []string{"server", "--master", w.master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
 		"127.0.0.1", "--http_port",
 		strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1", "--etcd_lease_ttl", leaseTTL, "--mesos_role", "dev",
@@ -56,7 +56,7 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) startMesos() {
 	w.Helper()
-	w.mesos = harness.Start(w, w.mesosArgs...)
+	w.mesos = harness.StartMesos(w, w.mesosArgs...)
 	w.mesos.Ready()
 }
 

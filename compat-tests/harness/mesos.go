@@ -1,0 +1,325 @@
+package harness
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// MesosVariable is the environment variable that names the directory with the programs of an installed Apache Mesos:
+// mesos-master, mesos-agent, the executors and their helpers. If it is set, the tests use that Mesos instead of the
+// emulator.
+const MesosVariable = "STADION_MESOS"
+
+const (
+	// An agent is marked unreachable after this many unanswered pings.
+	agentPings = 5
+	// faultPingTimeout replaces the default of 75 s in tests that inject faults. Unlike the emulator, a real master cannot
+	// be told to skip the wait.
+	faultPingTimeout = 15 * time.Second
+	// agentPortFile is the file in the work directory that stores the agents' port. An agent rejects its checkpoint
+	// if its port has changed.
+	agentPortFile = "agent_port"
+)
+
+func isMesosInstalled() bool { return os.Getenv(MesosVariable) != "" }
+
+// StartMesos starts a Mesos cluster with the flags of stadion minimesos, of which --port and --work_dir are required.
+// The cluster is the emulator, or a real master with real agents if STADION_MESOS is set. In both cases Ready returns
+// the master's URL, and Kill stops the master and the agents but leaves the tasks running, so that another call with
+// the same flags recovers them.
+//
+// With a real Mesos, StartMesos skips the test if a flag has no equivalent, and the test fails if the master or an
+// agent aborts.
+func StartMesos(t testing.TB, flags ...string) *Process {
+	t.Helper()
+	if !isMesosInstalled() {
+		return Start(t, append([]string{"minimesos"}, flags...)...)
+	}
+	options, err := parseMesosOptions(flags)
+	if err != nil {
+		t.Skipf("needs the Mesos emulator: %v", err)
+	}
+	m := &installedMesos{t: t, mesosOptions: options, running: map[string]*Process{}}
+	m.start()
+	return m.master
+}
+
+// mesosOptions holds the flags of stadion minimesos that have an equivalent in a real Mesos.
+type mesosOptions struct {
+	port               int
+	agents             int
+	faultsPort         int
+	dir                string
+	resources          string
+	attributes         string
+	allocationInterval time.Duration
+	pingTimeout        time.Duration // total time after which an agent is marked unreachable; 0 for the default
+}
+
+// parseMesosOptions returns an error for any flag that only the emulator supports.
+func parseMesosOptions(args []string) (mesosOptions, error) {
+	o := mesosOptions{allocationInterval: time.Second}
+	set := flag.NewFlagSet("", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	set.IntVar(&o.port, "port", 0, "")
+	set.IntVar(&o.agents, "agents", 1, "")
+	set.IntVar(&o.faultsPort, "faults_port", 0, "")
+	set.StringVar(&o.dir, "work_dir", "", "")
+	set.StringVar(&o.resources, "resources", "", "")
+	set.StringVar(&o.attributes, "attributes", "", "")
+	set.Func("allocation_interval", "", durationSetter(&o.allocationInterval))
+	set.Func("agent_ping_timeout", "", durationSetter(&o.pingTimeout))
+	err := set.Parse(args)
+	if o.pingTimeout == 0 && o.faultsPort != 0 {
+		o.pingTimeout = faultPingTimeout
+	}
+	return o, err
+}
+
+// durationSetter returns a function that parses a number of milliseconds or a Go duration into target.
+func durationSetter(target *time.Duration) func(string) error {
+	return func(value string) error {
+		if strings.Trim(value, "0123456789") == "" {
+			value += "ms"
+		}
+		var err error
+		*target, err = time.ParseDuration(value)
+		return err
+	}
+}
+
+// installedMesos is a real master with its agents. As in the emulator, agent n (from 0) has the address 127.0.0.n+1.
+type installedMesos struct {
+	mesosOptions
+	t         testing.TB
+	master    *Process
+	agentPort string
+
+	mu      sync.Mutex
+	running map[string]*Process // agents by host
+}
+
+// start starts the master and the agents, and waits until all agents have registered.
+func (m *installedMesos) start() {
+	t := m.t
+	t.Helper()
+	must(t, os.MkdirAll(m.dir, 0o755))
+	m.agentPort = m.reserveAgentPort()
+	args := []string{"--ip=127.0.0.1", "--hostname=127.0.0.1", "--port=" + strconv.Itoa(m.port),
+		"--work_dir=" + filepath.Join(m.dir, "master"),
+		fmt.Sprintf("--allocation_interval=%dms", m.allocationInterval.Milliseconds())}
+	if m.pingTimeout != 0 {
+		args = append(args, fmt.Sprintf("--max_agent_ping_timeouts=%d", agentPings),
+			fmt.Sprintf("--agent_ping_timeout=%dms", m.pingTimeout.Milliseconds()/agentPings))
+	}
+	m.master = m.startProgram("mesos-master", args)
+	m.master.afterKill = append(m.master.afterKill, m.killAgents)
+	m.awaitAgents(0)
+	for n := range m.agents {
+		m.startAgent(n)
+	}
+	m.awaitAgents(m.agents)
+	if m.faultsPort != 0 {
+		m.serveFaults()
+	}
+	m.master.ready <- m.url()
+}
+
+func (m *installedMesos) url() string { return "http://127.0.0.1:" + strconv.Itoa(m.port) }
+
+// reserveAgentPort returns the port that the agents used before in this work directory, or else a new port.
+func (m *installedMesos) reserveAgentPort() string {
+	file := filepath.Join(m.dir, agentPortFile)
+	stored, err := os.ReadFile(file)
+	if err == nil {
+		return string(stored)
+	}
+	port := strconv.Itoa(NewPorts(m.t).Next(m.t))
+	must(m.t, os.WriteFile(file, []byte(port), 0o600))
+	// This is the first start, so the cleanup runs after all masters and agents of the directory have been killed.
+	KillLeftovers(m.t, m.dir)
+	return port
+}
+
+// startAgent starts agent n. The POSIX launcher and isolators need no root and leave no cgroups or mounts behind.
+func (m *installedMesos) startAgent(n int) {
+	host := fmt.Sprintf("127.0.0.%d", n+1)
+	dir := filepath.Join(m.dir, "agent"+strconv.Itoa(n))
+	args := []string{"--master=127.0.0.1:" + strconv.Itoa(m.port), "--ip=" + host, "--hostname=" + host,
+		"--port=" + m.agentPort, "--work_dir=" + dir, "--runtime_dir=" + filepath.Join(dir, "run"),
+		"--fetcher_cache_dir=" + filepath.Join(dir, "fetch"), "--launcher_dir=" + os.Getenv(MesosVariable),
+		"--launcher=posix", "--isolation=posix/cpu,posix/mem,filesystem/posix,volume/sandbox_path",
+		"--no-systemd_enable_support", "--registration_backoff_factor=100ms", "--executor_reregistration_timeout=10secs",
+		"--resources=" + m.resources}
+	if m.attributes != "" {
+		args = append(args, "--attributes="+strings.ReplaceAll(m.attributes, "%d", strconv.Itoa(n)))
+	}
+	agent := m.startProgram("mesos-agent", args)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.running[host] = agent
+}
+
+// startProgram starts a program of Mesos. The test fails if the program has aborted when the test finishes.
+func (m *installedMesos) startProgram(name string, args []string) *Process {
+	cmd := exec.Command(filepath.Join(os.Getenv(MesosVariable), name), args...)
+	p := start(m.t, cmd, nil, append([]string{name}, args...))
+	m.t.Cleanup(func() {
+		p.Kill()
+		if hasAborted(p.code, p.Stderr()) {
+			m.t.Errorf("%s (pid %d) aborted with exit code %d", name, p.Pid(), p.code)
+		}
+	})
+	return p
+}
+
+// hasAborted reports whether a master or an agent failed, as opposed to being stopped by the test or shut down by the
+// master. The log reveals a process that was killed while it was printing its stack trace.
+func hasAborted(code int, log string) bool {
+	stopped := []int{0, 128 + int(syscall.SIGKILL), 128 + int(syscall.SIGTERM)}
+	return !slices.Contains(stopped, code) || strings.Contains(log, "*** Check failure stack trace") ||
+		strings.Contains(log, "*** Aborted at")
+}
+
+func (m *installedMesos) killAgents() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, agent := range m.running {
+		agent.Kill()
+	}
+}
+
+// registeredHosts returns the hosts of the agents that the master lists.
+func (m *installedMesos) registeredHosts() ([]string, error) {
+	client := http.Client{Timeout: requestTimeout}
+	res, err := client.Get(m.url() + "/slaves")
+	if err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	var state struct{ Slaves []struct{ Hostname string } }
+	err = json.NewDecoder(res.Body).Decode(&state)
+	if err != nil {
+		return nil, fmt.Errorf("GET /slaves: status %d: %w", res.StatusCode, err)
+	}
+	var hosts []string
+	for _, agent := range state.Slaves {
+		hosts = append(hosts, agent.Hostname)
+	}
+	return hosts, nil
+}
+
+func (m *installedMesos) awaitAgents(n int) {
+	m.t.Helper()
+	Await(m.t, ReadyTimeout, fmt.Sprintf("the Mesos master lists %d agents", n), func() (bool, string) {
+		if m.master.HasExited() {
+			m.t.Fatal("mesos-master exited")
+		}
+		hosts, err := m.registeredHosts()
+		return err == nil && len(hosts) >= n, fmt.Sprint(hosts, err)
+	})
+}
+
+// emulatorOnlyHeader marks the response to a fault that a real Mesos cannot reproduce. API.Do skips the test.
+const emulatorOnlyHeader = "Needs-Emulator"
+
+// serveFaults serves the part of the emulator's fault injection API that signals can reproduce, until the master is
+// killed.
+func (m *installedMesos) serveFaults() {
+	faults := map[string]func(host string) error{
+		"/lose_agent":   func(host string) error { return m.signalAgent(host, syscall.SIGSTOP) },
+		"/stop_agent":   func(host string) error { return m.signalAgent(host, syscall.SIGKILL) },
+		"/expire_agent": func(host string) error { return m.awaitRegistration(host, false) },
+		"/return_agent": func(host string) error {
+			return errors.Join(m.signalAgent(host, syscall.SIGCONT), m.awaitRegistration(host, true))
+		},
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(m.faultsPort))
+	must(m.t, err)
+	handler := func(w http.ResponseWriter, r *http.Request) {
+		fault := faults[r.URL.Path]
+		if fault == nil {
+			w.Header().Set(emulatorOnlyHeader, "true")
+			w.WriteHeader(http.StatusNotImplemented)
+			return
+		}
+		err := fault(r.URL.Query().Get("host"))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+		}
+	}
+	server := &http.Server{Handler: http.HandlerFunc(handler), ReadHeaderTimeout: requestTimeout}
+	go func() { _ = server.Serve(listener) }()
+	m.master.afterKill = append(m.master.afterKill, func() {
+		_ = server.Close()
+		_ = listener.Close() // Serve may not have started yet
+	})
+}
+
+func (m *installedMesos) signalAgent(host string, signal syscall.Signal) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	agent := m.running[host]
+	if agent == nil {
+		return fmt.Errorf("no agent has the host %q", host)
+	}
+	return agent.cmd.Process.Signal(signal)
+}
+
+// awaitRegistration waits until the master lists the agent on host, or until it no longer does if want is false.
+func (m *installedMesos) awaitRegistration(host string, want bool) error {
+	deadline := time.Now().Add(requestTimeout)
+	for time.Now().Before(deadline) {
+		hosts, err := m.registeredHosts()
+		if err != nil {
+			return err
+		}
+		if slices.Contains(hosts, host) == want {
+			return nil
+		}
+		time.Sleep(pollInterval)
+	}
+	return fmt.Errorf("the registration of agent %s did not change within %s", host, requestTimeout)
+}
+
+// devOnInstalledMesos starts the parts of stadion dev separately: etcd, a real Mesos, and a server with the defaults
+// of stadion dev. It returns the server.
+func devOnInstalledMesos(t testing.TB, dir string, ports *Ports, flags []string) *Process {
+	t.Helper()
+	var mesosFlags, serverFlags []string
+	target := &serverFlags
+	for _, arg := range flags {
+		name, _, _ := strings.Cut(arg, "=")
+		switch {
+		case strings.HasPrefix(name, "--gateway_") || name == "--kubeconfig":
+			t.Skipf("needs the Mesos emulator: %s configures stadion dev itself", name)
+		case slices.Contains([]string{"--agents", "--resources", "--attributes", "--agent_hostname", "--simulated"}, name):
+			target = &mesosFlags
+		case strings.HasPrefix(name, "--"):
+			target = &serverFlags
+		}
+		*target = append(*target, arg)
+	}
+	data := filepath.Join(dir, "data")
+	_, master := Minimesos(t, filepath.Join(data, "mesos"), append([]string{"--resources", ports.Resources()}, mesosFlags...)...)
+	args := []string{"server", "--master", master, "--etcd_endpoints", StartEtcd(t, ports).Endpoint,
+		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1",
+		"--etcd_lease_ttl", "60", "--task_exec", "--mesos_authentication_principal", "stadion",
+		"--secrets_in_process_arguments", "--secrets_refresh", "2000", "--audit_log_file", filepath.Join(data, "audit.log")}
+	return Start(t, append(args, serverFlags...)...)
+}
