@@ -13,10 +13,12 @@ const (
 	maxExcerptReads = 3
 )
 
-// mesosLinePattern matches the informational lines that Mesos writes to a task's log. It does not match warnings and
-// errors, which may explain a failure.
-var mesosLinePattern = regexp.MustCompile(`^(?:I(?:\d{4}){1,2} [\d:.]+ +\d+ ` +
-	`(?:exec|executor|default_executor|process|fetcher|checker_process|health_checker)\.cpp:\d+\] |Marked '/' as rslave)`)
+// mesosLinePattern matches the informational lines that Mesos writes to a task's log, and its notices about deprecated
+// TLS variables. It does not match other warnings or errors, which may explain a failure.
+var mesosLinePattern = regexp.MustCompile(`^(?:I\d+ [\d:.]+ +\d+ ` +
+	`(?:exec|executor|default_executor|v0_v1executor|process|openssl|fetcher|checker_process|health_checker)\.cpp:\d+\] ` +
+	`|W\d+ [\d:.]+ +\d+ openssl\.cpp:\d+\] Usage of \w+ is deprecated` +
+	`|Marked '/' as rslave)`)
 
 // LogExcerpt returns about the given number of lines from the end of each stream of a task's log, without the
 // informational lines of Mesos. If the transfer fails, it returns the text that it has read together with the error.
