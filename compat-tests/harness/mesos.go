@@ -54,6 +54,10 @@ func StartMesos(t testing.TB, flags ...string) *Process {
 	if err != nil {
 		t.Skipf("needs the Mesos emulator: %v", err)
 	}
+	_, err = os.Stat(options.agentDir(options.agents))
+	if err == nil {
+		t.Skip("needs the Mesos emulator: a restarted master waits at least 10 minutes for a missing agent")
+	}
 	m := &installedMesos{t: t, mesosOptions: options, running: map[string]*Process{}}
 	m.start()
 	return m.master
@@ -70,6 +74,8 @@ type mesosOptions struct {
 	allocationInterval time.Duration
 	pingTimeout        time.Duration // total time after which an agent is marked unreachable; 0 for the default
 }
+
+func (o mesosOptions) agentDir(n int) string { return filepath.Join(o.dir, "agent"+strconv.Itoa(n)) }
 
 // parseMesosOptions returns an error for any flag that only the emulator supports.
 func parseMesosOptions(args []string) (mesosOptions, error) {
@@ -159,12 +165,12 @@ func (m *installedMesos) reserveAgentPort() string {
 // startAgent starts agent n. The POSIX launcher and isolators need no root and leave no cgroups or mounts behind.
 func (m *installedMesos) startAgent(n int) {
 	host := fmt.Sprintf("127.0.0.%d", n+1)
-	dir := filepath.Join(m.dir, "agent"+strconv.Itoa(n))
+	dir := m.agentDir(n)
 	args := []string{"--master=127.0.0.1:" + strconv.Itoa(m.port), "--ip=" + host, "--hostname=" + host,
 		"--port=" + m.agentPort, "--work_dir=" + dir, "--runtime_dir=" + filepath.Join(dir, "run"),
 		"--fetcher_cache_dir=" + filepath.Join(dir, "fetch"), "--launcher_dir=" + os.Getenv(MesosVariable),
 		"--launcher=posix", "--isolation=posix/cpu,posix/mem,filesystem/posix,volume/sandbox_path",
-		"--no-systemd_enable_support", "--registration_backoff_factor=100ms", "--executor_reregistration_timeout=10secs",
+		"--no-systemd_enable_support", "--registration_backoff_factor=100ms", "--executor_reregistration_timeout=5secs",
 		"--resources=" + m.resources}
 	if m.attributes != "" {
 		args = append(args, "--attributes="+strings.ReplaceAll(m.attributes, "%d", strconv.Itoa(n)))
