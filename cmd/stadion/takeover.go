@@ -43,8 +43,8 @@ func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 	return o, err
 }
 
-// masterAccess returns the settings with which a rehearsal or an import reads the Mesos master at an address. It reads
-// the same flags and variables as a server does.
+// masterAccess returns the settings with which a rehearsal, a revert or an import reads the Mesos master at an address.
+// It reads the same flags and variables as a server does.
 func masterAccess(f *flags.Values, address string) (mesos.Config, error) {
 	cfg := mesos.Config{Master: address}
 	cfg.Framework.Principal = f.String("mesos_authentication_principal")
@@ -117,6 +117,10 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 
 // runRevert implements stadion takeover revert.
 func runRevert(ctx context.Context, f *flags.Values) error {
+	master, err := masterAccess(f, f.String("master"))
+	if err != nil {
+		return err
+	}
 	o, client, err := dialStore(ctx, f)
 	if err != nil {
 		return err
@@ -132,5 +136,5 @@ func runRevert(ctx context.Context, f *flags.Values) error {
 	return server.TakeoverError(takeover.Revert(ctx, takeover.RevertOptions{
 		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.String("zk")},
 		Store:  store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix}), Campaign: campaign,
-		DryRun: f.Bool("dry_run"), Force: f.Bool("force"), Out: os.Stdout}))
+		Mesos: master, DryRun: f.Bool("dry_run"), Force: f.Bool("force"), Out: os.Stdout}))
 }

@@ -45,6 +45,7 @@ type cluster struct {
 	zkPath          string
 	conn            *zk.Conn
 	stopMarathons   []func()
+	reconciler      *reconciler // if set before Marathon starts, it delays Marathon's reconciliation
 }
 
 // start starts Mesos and etcd, and creates Marathon's nodes in ZooKeeper.

@@ -107,13 +107,24 @@ func (m *marathon) run(ctx context.Context) error {
 		}
 		_ = m.conn.Delete(own, -1)
 	}()
+	var fenceChanged <-chan zk.Event
+	hasLostWatch := false
 	for {
 		leader, changed, err := m.watchLeader()
 		if err != nil {
 			return err
 		}
 		m.leader.Store(leader)
-		if leader == m.address && scheduler == nil {
+		// A standby of Marathon 1.4 renews its watch only after a deletion, so a change of the data uses the watch up.
+		if m.cluster.ignoresFence() && scheduler == nil {
+			select {
+			case event := <-fenceChanged:
+				hasLostWatch = hasLostWatch || event.Type == zk.EventNodeDataChanged
+			default:
+			}
+			_, _, fenceChanged, _ = m.conn.GetW(m.cluster.fencePath()) // nil if there is no fence
+		}
+		if leader == m.address && scheduler == nil && !hasLostWatch {
 			if scheduler, err = m.startScheduler(); err != nil {
 				return err
 			}
@@ -152,7 +163,8 @@ func (m *marathon) startScheduler() (*harness.Process, error) {
 	c := m.cluster
 	m.terms.Add(1)
 	p := harness.Start(c, c.serverArgs(m.schedulerPort, "--etcd_prefix", "/marathons-state",
-		"--mesos_leader_ui_url", "http://"+c.master, "--reconciliation_initial_delay", "100")...)
+		"--mesos_leader_ui_url", "http://"+c.master, "--reconciliation_initial_delay", "100",
+		"--master", c.masterForMarathon())...)
 	address, err := p.AwaitReady(limit)
 	if err != nil {
 		return nil, err
@@ -170,7 +182,7 @@ func (m *marathon) serve(w http.ResponseWriter, r *http.Request) {
 	target, leader := m.scheduler.Load(), m.leader.Load().(string)
 	switch {
 	case target == nil && leader == m.address:
-		http.Error(w, "Could not determine the current leader", http.StatusBadGateway)
+		http.Error(w, "<html>\n<body>Could not determine the current leader</body></html>", http.StatusBadGateway)
 		return
 	case target == nil:
 		target = &url.URL{Scheme: m.cluster.scheme(), Host: leader}
@@ -229,6 +241,9 @@ func (m *marathon) completeResponse(res *http.Response) error {
 			credentials = "xxxxxxxx:xxxxxxxx@"
 		}
 		info["version"], info["leader"], info["http_config"] = c.version, m.leader.Load(), ports
+		config := info["marathon_config"].(object)
+		config["master"] = c.master
+		config["reconciliation_initial_delay"] = 15000
 		info["zookeeper_config"] = object{"zk": "zk://" + credentials + c.zkLink.Addr() + c.zkPath}
 		body, err := json.Marshal(info)
 		res.Body = io.NopCloser(bytes.NewReader(body))

@@ -37,6 +37,10 @@ func TestTakeover(t *testing.T) {
 		{"concurrent_changes", newVersion, "", testConcurrentChanges},
 		{"unfinished_1.4", oldVersion, "", testUnfinishedTakeover},
 		{"revert_with_losses", newVersion, "", testRevertWithLosses},
+		{"revert_without_outage", newVersion, "", testRevertWithoutOutage},
+		{"revert_of_resident_task", newVersion, "", testRevertOfResidentTask},
+		{"revert_of_resident_task_1.4", oldVersion, "", testRevertOfResidentTask},
+		{"revert_after_failover_1.4", oldVersion, "", testRevertAfterFailover},
 		{"passwords_and_https_1.4", oldVersion, "secret", testPasswordsAndHTTPS},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -125,14 +125,23 @@ func TestEvents(t *testing.T) {
 	}
 }
 
+func TestErrorsOmitHTMLPages(t *testing.T) {
+	for _, page := range []string{"<html>\n<head>", "\n<!DOCTYPE html><title>Error</title>"} {
+		err := (&Response{Status: 503, Body: []byte(page)}).Err()
+		if err.Error() != "503 Service Unavailable" {
+			t.Errorf("the error for %q is %q, want only the status", page, err)
+		}
+	}
+}
+
 // TestNonAPIErrorResponses checks that error responses that do not come from the API also get a kind and a message.
 func TestNonAPIErrorResponses(t *testing.T) {
 	for status, kind := range map[int]core.ErrorKind{
 		400: core.BadRequest, 406: core.BadRequest, 500: core.Internal, 502: core.Unavailable,
 	} {
-		err := (&Response{Status: status, Body: []byte("<html>\n")}).Err()
+		err := (&Response{Status: status, Body: []byte("no route\n")}).Err()
 		var e *core.Error
-		if !errors.As(err, &e) || e.Kind != kind || !strings.HasSuffix(e.Message, ": <html>") {
+		if !errors.As(err, &e) || e.Kind != kind || !strings.HasSuffix(e.Message, ": no route") {
 			t.Errorf("status %d: error = %v, want the matching kind and a message that ends with the body",
 				status, err)
 		}

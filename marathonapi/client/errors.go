@@ -27,7 +27,7 @@ var kindByStatus = map[int]core.ErrorKind{
 	http.StatusGatewayTimeout:        core.Unavailable,
 }
 
-const maxQuotedBytes = 200 // maximum number of bytes quoted from a non-API response, such as a proxy's error page
+const maxQuotedBytes = 200 // maximum number of bytes quoted from a non-API response, such as a proxy's error text
 
 // Err returns nil for a 2xx response. Otherwise it returns a *core.Error with the server's message.
 func (r *Response) Err() error {
@@ -44,6 +44,9 @@ func (r *Response) Err() error {
 	e := &core.Error{Kind: r.kind()}
 	if json.Unmarshal(r.Body, &body) != nil || body.Message == "" {
 		excerpt := strings.TrimSpace(string(r.Body[:min(len(r.Body), maxQuotedBytes)]))
+		if strings.HasPrefix(excerpt, "<") { // The start of an HTML page contains only markup.
+			excerpt = ""
+		}
 		e.Message = strings.TrimSuffix(fmt.Sprintf("%d %s: %s", r.Status, http.StatusText(r.Status), excerpt), ": ")
 		return e
 	}

@@ -1,6 +1,7 @@
 package minimesos
 
 import (
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -56,6 +57,8 @@ func (n *node) handleCall(call *api.Call) (*api.Response, httpResult) {
 	case api.Call_GET_VERSION:
 		return &api.Response{Type: api.Response_GET_VERSION,
 			GetVersion: &api.Response_GetVersion{VersionInfo: mesos.VersionInfo{Version: mesosVersion}}}, httpResult{}
+	case api.Call_GET_EXECUTORS:
+		return &api.Response{Type: api.Response_GET_EXECUTORS, GetExecutors: n.listExecutors()}, httpResult{}
 	case api.Call_LIST_FILES:
 		if call.ListFiles == nil {
 			return nil, badRequest("Failed to validate agent::Call: Expecting 'list_files' to be present")
@@ -73,6 +76,26 @@ func (n *node) handleCall(call *api.Call) (*api.Response, httpResult) {
 		return nil, httpResult{status: http.StatusOK}
 	}
 	return nil, httpResult{http.StatusNotImplemented, "The call " + call.Type.String() + " is not supported"}
+}
+
+// listExecutors returns the IDs of the executors that have a task or are still exiting.
+func (n *node) listExecutors() *api.Response_GetExecutors {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	keys := maps.Clone(n.exitingCommandExecutors)
+	maps.Copy(keys, n.exitingDefaultExecutors)
+	for key, t := range n.tasks {
+		if t.executor != nil {
+			key.task = t.executor.ExecutorID.Value
+		}
+		keys[key] = true
+	}
+	list := &api.Response_GetExecutors{}
+	for key := range keys {
+		info := mesos.ExecutorInfo{ExecutorID: mesos.ExecutorID{Value: key.task}, FrameworkID: &mesos.FrameworkID{Value: key.framework}}
+		list.Executors = append(list.Executors, api.Response_GetExecutors_Executor{ExecutorInfo: info})
+	}
+	return list
 }
 
 func (n *node) listFiles(virtual string) (*api.Response, httpResult) {

@@ -64,7 +64,7 @@ var Rehearse = Command{Name: "takeover rehearse", Summary: "Check a takeover wit
 
 // Revert describes stadion takeover revert.
 var Revert = Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",
-	Groups: []Group{revertFlags, etcdClientFlags("etcd_lease_ttl")}}
+	Groups: []Group{revertFlags, masterCredentialFlags, etcdClientFlags("etcd_lease_ttl")}}
 
 // ExportKubernetes describes stadion export kubernetes. It includes the server's flags that control how apps are
 // translated to pods.

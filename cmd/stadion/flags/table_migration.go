@@ -37,7 +37,8 @@ var revertFlags = Group{Name: "Revert", Flags: []Flag{
 		"URL of Marathon, http(s)://[user:password@]host:port (default: the takeover's URL without "+
 			"credentials)").Secret(),
 	String("to_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
-	Bool("dry_run", false, "Only list what Marathon would kill or destroy"),
+	String("master", "", "Address of the Mesos masters (default: Marathon's --master)").Secret(),
+	Bool("dry_run", false, "Only list what would be interrupted, killed or destroyed"),
 	Bool("force", false, "Continue even if Marathon would destroy persistent volumes or start duplicates of tasks"),
 }}
 

@@ -33,5 +33,13 @@ record through the remaining phases:
 
 Servers exit when they see the phase stopping, reverting or reverted (WatchRecord, CheckRecord). Revert wins Stadion's
 leader election before it removes the fence, so Stadion and Marathon never schedule at the same time.
+
+Marathon kills every task that it does not know at its first reconciliation, so the order of the steps decides whether
+apps are interrupted:
+
+ 1. In phase stopping, stop the tasks that cannot run twice, and wait for their executors to exit.
+ 2. Remove the fence and reapply the changed definitions.
+ 3. Name the terminated tasks that Marathon believes to be running, so that it starts their replacements at once.
+ 4. Wait until Marathon has finished its deployments and has killed Stadion's remaining tasks.
 */
 package takeover

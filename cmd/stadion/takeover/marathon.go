@@ -3,6 +3,7 @@ package takeover
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -36,6 +37,8 @@ type marathonInfo struct {
 		MesosURL        string   `json:"mesos_leader_ui_url"`
 		Principal       string   `json:"mesos_authentication_principal"`
 		FailoverTimeout *float64 `json:"failover_timeout"` // seconds
+		// ReconciliationDelay is the time in milliseconds from the election to the first reconciliation.
+		ReconciliationDelay int64 `json:"reconciliation_initial_delay"`
 	} `json:"marathon_config"`
 	ZooKeeper struct {
 		URL string `json:"zk"`
@@ -117,6 +120,22 @@ func getInfo(ctx context.Context, marathon *client.Client) (info marathonInfo, e
 		return info, fmt.Errorf("read Marathon's /v2/info: %w", err)
 	}
 	return info, nil
+}
+
+var userInfo = regexp.MustCompile(`//[^/]*@`)
+
+// masterOf returns the address of the Mesos masters in a response of /v2/info, without credentials. It returns
+// leaderURL if the response has no address that works on another machine.
+func masterOf(response []byte, leaderURL string) string {
+	var info struct {
+		Config struct{ Master string } `json:"marathon_config"`
+	}
+	_ = json.Unmarshal(response, &info) // An invalid response leaves Master empty.
+	master := info.Config.Master
+	if master == "" || strings.HasPrefix(master, "file://") {
+		master = leaderURL
+	}
+	return userInfo.ReplaceAllString(master, "//")
 }
 
 // getRootVersion returns the version of Marathon's root group, which changes with every change of a definition.

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"stadion/core"
 	"stadion/core/observed"
@@ -39,7 +40,9 @@ func baselineOf(v *state.View) baseline {
 	}
 	for i := range v.Instances() {
 		for _, task := range i.Tasks {
-			b.Tasks[task.ID] = true
+			if !task.Condition.IsTerminal() {
+				b.Tasks[task.ID] = true
+			}
 		}
 		if i.Reservation != nil && !i.IsOrphaned() {
 			for _, volume := range i.Reservation.Volumes {
@@ -59,6 +62,17 @@ type revertPlan struct {
 	missingVolumes   []string // volumes in the baseline that no longer exist
 	stoppedJobs      []string
 	droppedFields    []string // fields of changed definitions that this Marathon version does not support
+	interrupted      []string // apps and pods whose tasks are in stoppedFirst
+	atRisk           []string // apps and pods that are interrupted if Marathon reconciles before safeDelay has passed
+	killedRuns       []string // tasks of job runs
+	droppedCanaries  []string
+	unfinished       []string // apps and pods with a running deployment
+	formerDaemons    []string
+
+	stadionTasks    map[core.TaskID]bool // the IDs of killedTasks
+	stoppedFirst    []core.TaskID        // tasks that are stopped before Marathon becomes the leader
+	terminatedTasks map[core.TaskID]bool // tasks in the baseline that no longer run when Marathon becomes the leader
+	safeDelay       time.Duration        // the recommended --reconciliation_initial_delay; 0 if atRisk is empty
 
 	deleted       []deletion // apps and pods first, then groups
 	createdGroups []core.Group
@@ -89,6 +103,8 @@ func planRevert(known baseline, v *state.View, version core.CompatVersion, role 
 			}
 		}
 	}
+	p.addInterruptions(v)
+	p.terminatedTasks = findTerminatedTasks(known, v)
 	for _, id := range slices.Sorted(maps.Keys(known.Volumes)) {
 		if _, exists := current.Volumes[id]; !exists && current.Specs[known.Volumes[id]].Version != 0 {
 			p.missingVolumes = append(p.missingVolumes, id)
@@ -116,11 +132,22 @@ func planRevert(known baseline, v *state.View, version core.CompatVersion, role 
 		}
 	}
 	for spec := range v.SpecsBelow(core.Root) {
+		isChanged := known.Specs[spec.SpecID()] != current.Specs[spec.SpecID()]
+		if core.UnpromotedCanary(spec) != nil {
+			p.droppedCanaries = append(p.droppedCanaries, kindOf(spec.IsPod())+" "+string(spec.SpecID()))
+		} else if _, isDeploying := v.HolderOf(spec.SpecID()); isDeploying {
+			p.unfinished = append(p.unfinished, kindOf(spec.IsPod())+" "+string(spec.SpecID()))
+		}
 		// Marathon has no canaries, so it would put an unpromoted version on every instance.
 		if stable, ok := observed.StableVersion(v, spec); ok {
 			spec = stable.WithInstances(spec.InstanceCount())
 		}
-		if known.Specs[spec.SpecID()] != current.Specs[spec.SpecID()] {
+		if core.IsEnabledDaemon(spec) {
+			spec = daemonAsApp(v, spec.(*core.App))
+			isChanged = true
+			p.formerDaemons = append(p.formerDaemons, fmt.Sprintf("app %s: instances %d", spec.SpecID(), spec.InstanceCount()))
+		}
+		if isChanged {
 			p.changedSpecs = append(p.changedSpecs, spec)
 			for _, field := range compat.Unsupported(spec, version, role) {
 				p.droppedFields = append(p.droppedFields, fmt.Sprintf("%s: %s", spec.SpecID(), field))
@@ -128,6 +155,22 @@ func planRevert(known baseline, v *state.View, version core.CompatVersion, role 
 		}
 	}
 	return p
+}
+
+// findTerminatedTasks returns the tasks that were in the baseline and have terminated since, or nil if there are none.
+func findTerminatedTasks(known baseline, v *state.View) map[core.TaskID]bool {
+	terminated := maps.Clone(known.Tasks)
+	for i := range v.Instances() {
+		for _, task := range i.Tasks {
+			if !task.Condition.IsTerminal() {
+				delete(terminated, task.ID)
+			}
+		}
+	}
+	if len(terminated) == 0 {
+		return nil
+	}
+	return terminated
 }
 
 func enforcesRole(g core.Group) bool { return g.EnforceRole != nil && *g.EnforceRole }
@@ -156,6 +199,10 @@ func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.
 				fmt.Sprintf("%s (Marathon %s cannot parse this ID)", line, version))
 		default:
 			p.killedTasks = append(p.killedTasks, line)
+			if p.stadionTasks == nil {
+				p.stadionTasks = map[core.TaskID]bool{}
+			}
+			p.stadionTasks[task.ID] = true
 		}
 	}
 	if !isOnMesos || i.Reservation == nil || i.Goal == core.GoalDecommissioned {
@@ -215,6 +262,24 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Definitions that will be reapplied", changed)
 	printList(out, "Fields that this version of Marathon does not support", p.droppedFields)
 	printList(out, "Definitions that will be deleted again", deleted)
+	printList(out, "Canaries that will be replaced by the stable version (promote them first to keep them)", p.droppedCanaries)
+	printList(out, "Unfinished deployments that can cause an outage (let them finish or roll them back first)", p.unfinished)
+	printList(out, "Daemons that will become ordinary apps with one instance per current agent", p.formerDaemons)
+	printList(out, "Job runs that will be killed (suspend their jobs and let the runs finish to avoid this)", p.killedRuns)
+	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted)
+	if len(p.interrupted) > 0 {
+		fmt.Fprint(out, "These instances stop before Marathon becomes the leader, and Marathon then starts them again.\n"+
+			"This cannot be avoided, so choose a time at which they may be down.\n\n")
+	}
+	printList(out, "Apps and pods that will be interrupted unless Marathon delays its first reconciliation", p.atRisk)
+	if len(p.atRisk) > 0 {
+		fmt.Fprintf(out, "Marathon kills these instances at its first reconciliation, by default 15 seconds after it\n"+
+			"becomes the leader, even if their replacements are not ready. To avoid an outage, restart every\n"+
+			"Marathon standby with --reconciliation_initial_delay %d before the revert, or with a\n"+
+			"higher value if these apps need longer to start. The agents need room for both sets of instances.\n"+
+			"A load balancer that reads Marathon's API routes only to the replacements.\n\n",
+			p.safeDelay.Milliseconds())
+	}
 	if reflect.ValueOf(*p).IsZero() {
 		fmt.Fprint(out, "Nothing has changed since the takeover, so no task will restart.\n\n")
 	}

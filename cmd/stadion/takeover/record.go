@@ -34,6 +34,9 @@ type record struct {
 	URL      string             `json:"marathonUrl"`
 	Identity Identity           `json:"identity"`
 	Fence    *fenceRecord       `json:"fence,omitempty"` // nil after "stadion import" and after a revert
+	// IsReapplied is true once a revert has sent all definitions. Repeating the revert must not overwrite the changes
+	// that have been made in Marathon since then.
+	IsReapplied bool `json:"reapplied,omitempty"`
 
 	stored []byte // the value in etcd; nil if the record has not been stored
 }
@@ -53,11 +56,13 @@ type Identity struct {
 	FrameworkName *string `json:"frameworkName,omitempty"`
 	Role          *string `json:"role,omitempty"`
 	Principal     *string `json:"principal,omitempty"` // empty if the framework has no principal
+	// Master is Marathon's --master without credentials. It is only the default for a revert and is never compared.
+	Master string `json:"master,omitempty"`
 }
 
 // identityOf returns the identity of the Marathon that src was read from.
 func identityOf(src *migrate.Source, info migrate.Info) Identity {
-	id := Identity{Role: new(cmp.Or(info.Role, "*"))}
+	id := Identity{Role: new(cmp.Or(info.Role, "*")), Master: masterOf(info.Raw, info.MesosURL)}
 	if info.FrameworkName != "" {
 		id.FrameworkName = &info.FrameworkName
 	}

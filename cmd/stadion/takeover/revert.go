@@ -12,19 +12,27 @@ import (
 
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/store"
 	"stadion/marathonapi/client"
+	"stadion/offers/mesos"
 )
 
 const (
 	stopTimeout     = 2 * time.Minute // how long to wait for all Stadion servers to stop
 	electionTimeout = 5 * time.Minute // how long to wait for a Marathon to become the leader
+	// stopTasksTimeout is how long to wait for the tasks that cannot run twice to terminate.
+	stopTasksTimeout = 10 * time.Minute
+	// failoverTimeout is how long Mesos keeps all tasks running after the revert has disconnected. It is Marathon's default.
+	failoverTimeout = 7 * 24 * time.Hour
 )
 
 // RevertOptions are the settings of Revert.
 type RevertOptions struct {
 	Source              // Source describes how to reach Marathon. Its URL defaults to the URL that the takeover used.
 	Store  *store.Store // Store writes without checking a leader key, because the caller has not won the election yet.
+	// Mesos describes how to reach the master. Its address, framework name and principal default to Marathon's.
+	Mesos mesos.Config
 	// Campaign blocks until the caller has won Stadion's leader election. It returns a function that resigns.
 	Campaign func(context.Context) (resign func(), err error)
 	DryRun   bool // only print the plan
@@ -45,7 +53,13 @@ func Revert(ctx context.Context, o RevertOptions) error {
 		return nil
 	}
 	o.URL = cmp.Or(o.URL, r.URL)
-	rv := &reverter{RevertOptions: o, record: r}
+	o.Mesos.Master = cmp.Or(o.Mesos.Master, r.Identity.Master)
+	o.Mesos.Framework.Name = *cmp.Or(r.Identity.FrameworkName, new("marathon"))
+	o.Mesos.Framework.Principal = cmp.Or(o.Mesos.Framework.Principal, *cmp.Or(r.Identity.Principal, new("")))
+	o.Mesos.Framework.FailoverTimeout = failoverTimeout.Seconds()
+	o.Mesos.Framework.Checkpoint = true
+	o.Mesos.Framework.Capabilities = []string{"PARTITION_AWARE", "REGION_AWARE", "MULTI_ROLE"}
+	rv := &reverter{RevertOptions: o, record: r, isCancellation: r.Phase == phasePending}
 	if err := rv.updatePlan(ctx); err != nil {
 		return err
 	}
@@ -58,7 +72,7 @@ func Revert(ctx context.Context, o RevertOptions) error {
 		}
 		defer rv.latch.Close()
 	}
-	if err := errors.Join(rv.checkPlan(), rv.checkMarathon(ctx)); err != nil {
+	if err := errors.Join(rv.checkPlan(), rv.checkMarathon(ctx), rv.checkMesos(ctx)); err != nil {
 		return rv.cancel(ctx, err)
 	}
 	if o.DryRun {
@@ -75,6 +89,8 @@ type reverter struct {
 	frameworkID string
 	marathon    *client.Client
 	latch       *latch.Latch // nil if there is no fence to remove
+	// isCancellation is true if Stadion has never scheduled, so Marathon has nothing to catch up on.
+	isCancellation bool
 }
 
 // updatePlan computes the plan from the stored state, and prints it if it differs from the previous plan.
@@ -99,7 +115,7 @@ func (rv *reverter) updatePlan(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("decode the takeover baseline: %w", err)
 	}
-	plan := planRevert(known, &st.View, rv.record.Version, *cmp.Or(rv.record.Identity.Role, new("*")))
+	plan := planRevert(known, &st.View, rv.record.Version, rv.role())
 	if !reflect.DeepEqual(plan, rv.plan) {
 		if rv.plan != nil {
 			fmt.Fprint(rv.Out, "The cluster changed while the servers were stopping. This is the new plan.\n\n")
@@ -109,6 +125,9 @@ func (rv *reverter) updatePlan(ctx context.Context) error {
 	rv.plan, rv.frameworkID = plan, st.Connection(core.Mesos).FrameworkID
 	return nil
 }
+
+// role returns Marathon's --mesos_role.
+func (rv *reverter) role() string { return *cmp.Or(rv.record.Identity.Role, new("*")) }
 
 // isStadionInCharge reports whether Stadion is in charge of the cluster, or can still be put back in charge.
 func (rv *reverter) isStadionInCharge() bool {
@@ -150,6 +169,40 @@ func (rv *reverter) checkMarathon(ctx context.Context) error {
 	return rv.latch.CheckWritable()
 }
 
+// checkMesos returns an error if the revert has to watch tasks on Mesos and cannot read the master.
+func (rv *reverter) checkMesos(ctx context.Context) error {
+	if len(rv.plan.stadionTasks) == 0 {
+		return nil
+	}
+	if rv.Mesos.Master == "" {
+		return rejectf("the address of the Mesos master is not known; set --master")
+	}
+	_, err := mesos.ActiveTasks(ctx, rv.Mesos, rv.frameworkID)
+	if errors.Is(err, mesos.ErrUnauthorized) {
+		return RejectedError{err}
+	}
+	if err != nil {
+		return rejectf("%w; check --master", err)
+	}
+	return nil
+}
+
+// stopTasks stops the tasks that cannot run twice. It subscribes as Marathon's framework, so it does nothing once
+// Marathon may be the leader. The phase changes only afterwards, so the tasks have been stopped in that case.
+func (rv *reverter) stopTasks(ctx context.Context) error {
+	if len(rv.plan.stoppedFirst) == 0 || !rv.isStadionInCharge() {
+		return nil
+	}
+	fmt.Fprintf(rv.Out, "Stopping %s that cannot run twice.\n", format.Count(len(rv.plan.stoppedFirst), "task"))
+	ctx, cancel := context.WithTimeout(ctx, stopTasksTimeout)
+	defer cancel()
+	err := mesos.StopTasks(ctx, rv.Mesos, rv.frameworkID, rv.role(), rv.plan.stoppedFirst)
+	if err != nil {
+		return fmt.Errorf("stop the tasks that cannot run twice: %w", err)
+	}
+	return nil
+}
+
 // cancel aborts the revert and returns an error that includes cause. If the revert is in phaseStopping, cancel restores
 // phaseActive so that the servers can schedule again.
 func (rv *reverter) cancel(ctx context.Context, cause error) error {
@@ -178,8 +231,12 @@ func (rv *reverter) run(ctx context.Context) error {
 		return rv.cancel(ctx, fmt.Errorf("wait for the Stadion servers to stop: %w", err))
 	}
 	defer resign()
-	if err = rv.updatePlan(ctx); err == nil {
-		err = rv.checkPlan()
+	err = rv.updatePlan(ctx)
+	if err == nil {
+		err = errors.Join(rv.checkPlan(), rv.checkMesos(ctx))
+	}
+	if err == nil {
+		err = rv.stopTasks(ctx)
 	}
 	if err != nil {
 		return rv.cancel(ctx, err)
@@ -193,11 +250,13 @@ func (rv *reverter) run(ctx context.Context) error {
 	if err := rv.record.setPhase(ctx, rv.Store, phaseReverted); err != nil {
 		return err
 	}
+	printList(rv.Out, "Tasks that are still running because of --force and have to be stopped by hand", rv.plan.unmanagedTasks)
 	fmt.Fprintln(rv.Out, "Marathon is in charge again. Disable the Stadion servers.")
 	return nil
 }
 
-// handOver removes the fence, waits for Marathon to become the leader, and reapplies the changed definitions.
+// handOver removes the fence, waits for Marathon to become the leader, reapplies the changed definitions, and waits
+// until Marathon has replaced Stadion's tasks.
 func (rv *reverter) handOver(ctx context.Context) error {
 	if rv.latch != nil {
 		if err := rv.latch.RemoveFence(); err != nil {
@@ -212,30 +271,56 @@ func (rv *reverter) handOver(ctx context.Context) error {
 		fmt.Fprintln(rv.Out, "Removed the fence.")
 	}
 	fmt.Fprintln(rv.Out, "Waiting for Marathon to become the leader. Start it if it is not running.")
-	if err := rv.awaitMarathon(ctx); err != nil {
+	info, err := rv.awaitMarathon(ctx)
+	if err != nil {
 		return err
 	}
-	return reapply(ctx, rv.marathon, rv.plan, rv.record.Version)
+	if rv.isCancellation {
+		return nil
+	}
+	delay := time.Duration(info.Config.ReconciliationDelay) * time.Millisecond
+	if len(rv.plan.stadionTasks) > 0 {
+		fmt.Fprintf(rv.Out, "Marathon is the leader. It kills Stadion's remaining tasks %s after its election.\n", delay)
+	}
+	if delay < rv.plan.safeDelay {
+		fmt.Fprintf(rv.Out, "Warning: this is less than the recommended %s, so apps that start slowly will be interrupted.\n",
+			rv.plan.safeDelay)
+	}
+	if !rv.record.IsReapplied {
+		err = reapply(ctx, rv.marathon, rv.plan, rv.record.Version)
+		if err != nil {
+			// One rejected definition must not delay the replacement of the other apps' tasks.
+			_, replaceErr := rv.advance(ctx, map[core.TaskID]bool{})
+			return errors.Join(err, replaceErr)
+		}
+		rv.record.IsReapplied = true
+		err = rv.record.setPhase(ctx, rv.Store, phaseReverting)
+		if err != nil {
+			return err
+		}
+	}
+	return rv.awaitFinish(ctx, delay)
 }
 
-// awaitMarathon waits until the Marathon that was taken over responds as the leader.
-func (rv *reverter) awaitMarathon(ctx context.Context) error {
+// awaitMarathon waits until the Marathon that was taken over responds as the leader, and returns its /v2/info.
+func (rv *reverter) awaitMarathon(ctx context.Context) (marathonInfo, error) {
 	deadline := time.Now().Add(electionTimeout)
 	for {
 		info, err := getInfo(ctx, rv.marathon)
 		switch {
 		case IsRejected(err):
-			return err
+			return info, err
 		case err == nil && info.Elected && rv.frameworkID != "" && info.FrameworkID != rv.frameworkID:
-			return rejectf("the Marathon at %s is framework %q, not %s; check --to", WithoutCredentials(rv.URL),
+			return info, rejectf("the Marathon at %s is framework %q, not %s; check --to", WithoutCredentials(rv.URL),
 				info.FrameworkID, rv.frameworkID)
 		case err == nil && info.Elected:
-			return nil
+			return info, nil
 		case time.Now().After(deadline):
-			return errors.Join(fmt.Errorf("no Marathon became the leader within %s", electionTimeout), err)
+			return info, errors.Join(
+				fmt.Errorf("no Marathon became the leader within %s; restart every Marathon", electionTimeout), err)
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
-			return err
+			return info, err
 		}
 	}
 }

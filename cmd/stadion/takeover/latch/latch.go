@@ -12,9 +12,8 @@ import (
 )
 
 const (
-	fenceName   = "stadion-latch-0"
-	refreshName = "stadion-latch-refresh" // temporary node that setFence creates and deletes
-	latchDir    = "/leader-curator"
+	fenceName = "stadion-latch-0"
+	latchDir  = "/leader-curator"
 	// rootGroupNode is where Marathon 1.4 to 1.11 store the root group. Every change of a definition rewrites it.
 	rootGroupNode = "/state/group/2/root"
 
@@ -173,7 +172,8 @@ func (l *Latch) Fence() (string, error) {
 	return string(address), l.wrap("read the fence", err)
 }
 
-// CheckWritable returns an error if the session lacks permission to create and delete the fence. It changes nothing.
+// CheckWritable returns an error if the session lacks permission to create, change and delete the fence. It changes
+// nothing.
 func (l *Latch) CheckWritable() error {
 	entries, _, err := l.conn.GetACL(l.dir)
 	if err != nil {
@@ -181,7 +181,7 @@ func (l *Latch) CheckWritable() error {
 	}
 	user, password, _ := strings.Cut(l.url.credentials, ":")
 	own := zk.DigestACL(zk.PermAll, user, password)[0]
-	const needed = zk.PermCreate | zk.PermDelete
+	const needed = zk.PermCreate | zk.PermDelete | zk.PermWrite
 	for _, e := range entries {
 		// Only ZooKeeper can evaluate ACL entries whose scheme is not "digest", such as "ip". Assume that those entries
 		// grant access to this session.
@@ -218,7 +218,11 @@ func (l *Latch) RemoveFence() error {
 // the read. A former leader therefore cannot overwrite the address of its successor.
 func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (<-chan zk.Event, error) {
 	for {
-		current, stat, changed, err := l.conn.GetW(l.FencePath())
+		dirData, dirStat, err := l.conn.Get(l.dir)
+		if err != nil {
+			return nil, l.wrap("read the fence", err)
+		}
+		current, _, changed, err := l.conn.GetW(l.FencePath())
 		isMissing := errors.Is(err, zk.ErrNoNode)
 		if err != nil && !isMissing {
 			return nil, l.wrap("read the fence", err)
@@ -229,22 +233,19 @@ func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (<-c
 		if err := confirmLeadership(); err != nil {
 			return nil, err
 		}
-		if isMissing {
-			_, err = l.conn.Create(l.FencePath(), []byte(address), 0, l.acl)
-		} else {
-			err = l.setFence(address, stat.Version)
+		// A new node always has version 0, so the version of the parent node detects concurrent updates instead.
+		operations := []any{&zk.SetDataRequest{Path: l.dir, Data: dirData, Version: dirStat.Version}}
+		// The fence is replaced instead of changed. The first standby of Marathon 1.4 watches the fence only once, so it
+		// would miss the fence's removal after a change of its data. Later versions look up the leader only when the
+		// list of children changes.
+		if !isMissing {
+			operations = append(operations, &zk.DeleteRequest{Path: l.FencePath(), Version: -1})
 		}
-		if err != nil && !errors.Is(err, zk.ErrBadVersion) && !errors.Is(err, zk.ErrNodeExists) {
+		operations = append(operations, &zk.CreateRequest{Path: l.FencePath(), Data: []byte(address), Acl: l.acl})
+		_, err = l.conn.Multi(operations...)
+		isConflict := errors.Is(err, zk.ErrBadVersion) || errors.Is(err, zk.ErrNodeExists) || errors.Is(err, zk.ErrNoNode)
+		if err != nil && !isConflict {
 			return nil, l.wrap("update the fence", err)
 		}
 	}
-}
-
-// setFence changes the address in the fence. Marathon 1.6 and later look up the leader only when the list of children
-// of the election node changes. To trigger that lookup, the same transaction creates and deletes a temporary child.
-func (l *Latch) setFence(address string, version int32) error {
-	refresh := l.dir + "/" + refreshName
-	_, err := l.conn.Multi(&zk.SetDataRequest{Path: l.FencePath(), Data: []byte(address), Version: version},
-		&zk.CreateRequest{Path: refresh, Acl: l.acl}, &zk.DeleteRequest{Path: refresh, Version: -1})
-	return err
 }

@@ -1,0 +1,120 @@
+package takeover
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// startMargin is added to the start time of an app. It covers reapplying the definitions and waiting for offers.
+const startMargin = time.Minute
+
+// mustRunOnce reports whether two tasks for the same instance of spec must never run at the same time. Marathon does not
+// know the tasks that Stadion has launched, so it would start the replacement beside such a task. In addition, Marathon
+// 1.4 never kills a relaunched resident task.
+func mustRunOnce(spec core.RunSpec) bool {
+	if spec.IsResident() || spec.SpecLabels()["MARATHON_SINGLE_INSTANCE_APP"] == "true" {
+		return true
+	}
+	app, isApp := spec.(*core.App)
+	return isApp && slices.ContainsFunc(app.ExternalVolumes(), func(v core.AppVolume) bool { return !v.External.IsShared() })
+}
+
+// addInterruptions decides how each task that Marathon does not know will be stopped, and lists the consequences for
+// its app, pod or job.
+func (p *revertPlan) addInterruptions(v *state.View) {
+	isKilled := func(t core.Task) bool { return p.stadionTasks[t.ID] }
+	replaced := map[core.PathID][]*core.Instance{}
+	for i := range v.Instances() {
+		if !slices.ContainsFunc(i.Tasks, isKilled) {
+			continue
+		}
+		if i.Spec.IsRun() {
+			p.killedRuns = append(p.killedRuns, fmt.Sprintf("%s on %s", i.Tasks[0].ID, i.Agent.Host))
+			continue
+		}
+		replaced[i.Spec] = append(replaced[i.Spec], i)
+		launched, isKnown := v.SpecOf(i)
+		if i.Reservation != nil || isKnown && mustRunOnce(launched) {
+			for _, task := range i.Tasks {
+				p.stoppedFirst = append(p.stoppedFirst, task.ID)
+			}
+		}
+	}
+	slices.Sort(p.stoppedFirst)
+	slices.Sort(p.killedRuns)
+	for _, id := range slices.Sorted(maps.Keys(replaced)) {
+		spec, exists := v.Spec(id)
+		if !exists || spec.InstanceCount() == 0 {
+			continue
+		}
+		line := fmt.Sprintf("%s %s: %d of %d instances", kindOf(spec.IsPod()), id, len(replaced[id]), countLaunched(v, id))
+		if mustRunOnce(spec) {
+			p.interrupted = append(p.interrupted, line)
+			continue
+		}
+		if slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > 0 }) {
+			line += " (the replacements need other agents, because the host ports are fixed)"
+		}
+		p.atRisk = append(p.atRisk, line)
+		p.safeDelay = max(p.safeDelay, estimateStartTime(spec, replaced[id])+startMargin)
+	}
+}
+
+func countLaunched(v *state.View, id core.PathID) int {
+	n := 0
+	for i := range v.InstancesOf(id) {
+		if i.IsLaunched() {
+			n++
+		}
+	}
+	return n
+}
+
+// estimateStartTime returns the longest time that one of the instances needed to run, plus the longest grace period of
+// the health checks. The result is a whole number of seconds.
+func estimateStartTime(spec core.RunSpec, instances []*core.Instance) time.Duration {
+	var stagingMs core.Timestamp
+	for _, i := range instances {
+		for _, task := range i.Tasks {
+			stagingMs = max(stagingMs, task.StartedAt-task.StagedAt)
+		}
+	}
+	graceSeconds := 0
+	switch s := spec.(type) {
+	case *core.App:
+		for _, check := range s.HealthChecks {
+			graceSeconds = max(graceSeconds, check.GracePeriodSeconds)
+		}
+	case *core.Pod:
+		for _, container := range s.Containers {
+			if container.HealthCheck != nil {
+				graceSeconds = max(graceSeconds, container.HealthCheck.GracePeriodSeconds)
+			}
+		}
+	}
+	return time.Duration(int(stagingMs/1000)+graceSeconds) * time.Second
+}
+
+// daemonAsApp returns the closest equivalent of an enabled daemon that Marathon can run: a fixed number of instances on
+// different agents. Marathon would otherwise run a single instance.
+func daemonAsApp(v *state.View, daemon *core.App) *core.App {
+	app := *daemon
+	app.Labels = maps.Clone(daemon.Labels)
+	delete(app.Labels, core.LabelDaemon)
+	agents := map[string]bool{}
+	for i := range v.InstancesOf(app.ID) {
+		if i.IsLaunched() && i.Goal == core.GoalRunning {
+			agents[i.Agent.Host] = true
+		}
+	}
+	app.Instances = len(agents)
+	if !slices.ContainsFunc(app.Constraints, func(c core.Constraint) bool { return c.Operator == "UNIQUE" }) {
+		app.Constraints = append(slices.Clone(app.Constraints), core.Constraint{Field: "hostname", Operator: "UNIQUE"})
+	}
+	return &app
+}
