@@ -63,7 +63,7 @@ bin/release: FORCE
 
 release: build bin/release $(PLATFORMS:%=bin/platforms/%/stadion) ## Write archives, packages, images and manifests for PLATFORMS to dist/
 	rm -rf dist && mkdir dist
-	bin/stadion version --sbom >'dist/stadion_$(VERSION).cdx.json'
+	bin/stadion --sbom >'dist/stadion_$(VERSION).cdx.json'
 	$(PACKAGE) $(foreach p,$(PLATFORMS),$p=bin/platforms/$p/stadion)
 
 image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/platforms/%/stadion)) ## Push the image to IMAGE and write manifests that name it to dist/

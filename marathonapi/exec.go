@@ -42,7 +42,7 @@ func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {
 	case !s.cfg.Exec:
 		return core.Errorf(core.Forbidden, "Running commands in tasks is disabled. Start the servers with --task_exec.")
 	case !auth.IsWebSocket(r.Request()):
-		return badRequest("This endpoint requires a WebSocket. Use stadion exec, and make sure that proxies forward " +
+		return badRequest("This endpoint requires a WebSocket. Use stadion task exec, and make sure that proxies forward " +
 			"the Upgrade header.")
 	case condition != core.Running && condition != core.Killing:
 		return core.Errorf(core.Conflict, "Task %s is not running. Check its log for the reason.", box.ID)

@@ -124,7 +124,7 @@ func tokenWarnings(current, backup *state.View, withTokens bool, now core.Timest
 		warnings = append(warnings, fmt.Sprintf("The restore deletes %s, including sessions.", format.Count(deleted, "token")))
 	}
 	if skipped > 0 {
-		warnings = append(warnings, fmt.Sprintf("The restore skips %s in the backup. Use --with_tokens to restore tokens.",
+		warnings = append(warnings, fmt.Sprintf("The restore skips %s in the backup. Use --with-tokens to restore tokens.",
 			format.Count(skipped, "token")))
 	}
 	if reactivated > 0 {

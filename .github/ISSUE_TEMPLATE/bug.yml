@@ -19,7 +19,7 @@ body:
   - type: input
     id: version
     attributes:
-      label: stadion version
+      label: stadion --version
       description: What that command prints, and the version of Mesos
     validations:
       required: true

@@ -17,6 +17,6 @@ body:
   - type: input
     id: version
     attributes:
-      label: stadion version, and the version of Marathon
+      label: stadion --version, and the version of Marathon
     validations:
       required: true

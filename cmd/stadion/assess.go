@@ -21,11 +21,11 @@ import (
 )
 
 // runAssess implements stadion assess.
-func runAssess(ctx context.Context, f *flags.Values) error {
+func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) error {
 	if err := requireOneOf(f, "output", "table", "json", "html"); err != nil {
 		return err
 	}
-	estate, err := cli.ReadEstate(ctx, f.Operands(), f.String("ca_file"))
+	estate, err := cli.ReadEstate(ctx, f.Operands(), connection)
 	if err != nil {
 		return err
 	}

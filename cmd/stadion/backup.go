@@ -24,7 +24,7 @@ import (
 // Environment variables never select this variant. Otherwise, a leftover variable could send a command to etcd although
 // the user meant it for the server of the current context.
 func directEtcdCommand(args []string) *cobra.Command {
-	isEtcdFlag := func(arg string) bool { return strings.HasPrefix(arg, "--etcd_") }
+	isEtcdFlag := func(arg string) bool { return strings.HasPrefix(arg, "--etcd_") || strings.HasPrefix(arg, "--etcd-") }
 	if !slices.ContainsFunc(args, isEtcdFlag) {
 		return nil
 	}
@@ -121,7 +121,7 @@ func runRestore(ctx context.Context, f *flags.Values) error {
 	fmt.Printf("restored %d keys below %s from %s, created %s as of revision %d\n", archive.Len(), o.Prefix, f.Operand(),
 		archive.Created.Format(time.RFC3339), archive.Revision)
 	if !archive.WithTokens {
-		fmt.Println("API tokens and sessions were not restored; --with_tokens restores them")
+		fmt.Println("API tokens and sessions were not restored; --with-tokens restores them")
 	}
 	if kept > 0 {
 		fmt.Printf("kept %d volumes of instances that are not in the backup; see "+

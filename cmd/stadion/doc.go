@@ -9,7 +9,6 @@ Command stadion contains all of Stadion in one static binary. Its main subcomman
 	stadion takeover   rehearse or revert a takeover from Marathon
 	stadion move       move apps to another engine, Mesos or Kubernetes
 	stadion export     export apps as Kubernetes manifests
-	stadion version    print the version
 
 Package server implements the lifecycle of a server, and package cli implements the commands that call a server's API.
 

@@ -24,20 +24,19 @@ const (
 )
 
 func exportCommand() *cobra.Command {
-	c := &cobra.Command{Use: "export", Short: "Export apps as Kubernetes manifests",
-		RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
-	c.AddCommand(newCommand(flags.ExportKubernetes, runExportKubernetes))
+	c := &cobra.Command{Use: "export", Short: "Export apps as Kubernetes manifests"}
+	c.AddCommand(newClientCommand(flags.ExportKubernetes, runExportKubernetes))
 	return c
 }
 
 // runExportKubernetes prints the Kubernetes manifests of an app, pod or group. If an app or pod cannot be translated,
 // it prints the other manifests and then returns an error.
-func runExportKubernetes(ctx context.Context, f *flags.Values) error {
+func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Connection) error {
 	id, err := core.ParsePath(cmp.Or(f.Operand(), "/"), core.Root)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
-	api, err := cli.Connect(f.String("server"), "")
+	api, err := connection.Connect()
 	if err != nil {
 		return err
 	}

@@ -20,8 +20,7 @@ import (
 func TestCommandUsageErrors(t *testing.T) {
 	for line, names := range map[string]string{
 		"--master a:1":                "unknown flag: --master",
-		"version --long":              "unknown flag: --long",
-		"version 2":                   `unexpected argument "2"`,
+		"--version --long":            "unknown flag: --long",
 		"backup --etcd_endpoints a:1": "FILE",
 	} {
 		root := commandFor(strings.Fields(line))

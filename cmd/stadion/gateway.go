@@ -23,19 +23,26 @@ import (
 const exitProblems = 1 // exitProblems is the exit code of "stadion gateway check" when it has found problems.
 
 func gatewayCommand() *cobra.Command {
-	c := newCommand(flags.Gateway, runGateway)
+	c := newClientCommand(flags.Gateway, runGateway)
 	c.Args = cobra.ArbitraryArgs
-	c.AddCommand(newCommand(flags.GatewayCheck, runGatewayCheck))
+	c.AddCommand(newClientCommand(flags.GatewayCheck, runGatewayCheck))
 	return c
 }
 
 // runGateway implements stadion gateway.
-func runGateway(ctx context.Context, f *flags.Values) error {
+func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection) error {
 	log, err := newLogger(f.String("logging_level"))
 	if err != nil {
 		return err
 	}
-	config, err := gateway.ParseConfig(f)
+	// A gateway is a service, so it must not depend on the current context of the user who starts it.
+	api := gateway.API{CAFile: connection.CAFile()}
+	if connection.SelectsServer() {
+		if api, err = resolveGatewayAPI(f, connection); err != nil {
+			return err
+		}
+	}
+	config, err := gateway.ParseConfig(f, api)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
@@ -58,8 +65,24 @@ func runGateway(ctx context.Context, f *flags.Values) error {
 	return nil
 }
 
+// resolveGatewayAPI returns the servers and credentials that the connection selects. If marathon-lb's flag --marathon is
+// set, it returns only the CA file.
+func resolveGatewayAPI(f *flags.Values, connection cli.Connection) (gateway.API, error) {
+	if f.IsSet("marathon") {
+		if connection.SelectsServer() {
+			return gateway.API{}, exitWith(exitFlag, "--marathon cannot be used together with --server or --context")
+		}
+		return gateway.API{CAFile: connection.CAFile()}, nil
+	}
+	urls, o, err := connection.Resolve()
+	return gateway.API{URLs: urls, User: o.User, Password: o.Password, Token: o.Token, CAFile: o.CAFile}, err
+}
+
 // runGatewayCheck implements stadion gateway check.
-func runGatewayCheck(ctx context.Context, f *flags.Values) error {
+func runGatewayCheck(ctx context.Context, f *flags.Values, connection cli.Connection) error {
+	if err := requireOneOf(f, "output", "table", "json"); err != nil {
+		return err
+	}
 	options, err := gateway.ParseRoutingOptions(f)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
@@ -68,12 +91,12 @@ func runGatewayCheck(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
 	}
-	apps, skipped, err := readAppsToCheck(ctx, f)
+	apps, skipped, err := readAppsToCheck(ctx, f, connection)
 	if err != nil {
 		return err
 	}
 	report := gateway.Check(apps, options, provider)
-	if f.Bool("json") {
+	if f.String("output") == "json" {
 		err = report.WriteJSON(os.Stdout)
 	} else {
 		err = report.WriteText(os.Stdout)
@@ -88,14 +111,19 @@ func runGatewayCheck(ctx context.Context, f *flags.Values) error {
 
 // readAppsToCheck reads the definitions in the files given as arguments. Without arguments, it reads the cluster's
 // apps. Definitions that cannot be decoded are reported on stderr and counted in the skipped result.
-func readAppsToCheck(ctx context.Context, f *flags.Values) (apps []*routing.AppState, skipped int, err error) {
+func readAppsToCheck(ctx context.Context, f *flags.Values,
+	connection cli.Connection) (apps []*routing.AppState, skipped int, err error) {
 	if len(f.Operands()) == 0 {
-		api, err := gateway.NewClient(f)
+		selected, err := resolveGatewayAPI(f, connection)
+		if err != nil {
+			return nil, 0, err
+		}
+		api, err := gateway.NewClient(f, selected)
 		if err != nil {
 			return nil, 0, exitWith(exitFlag, "%w", err)
 		}
 		if apps, err = watch.List(ctx, api); err != nil {
-			return nil, 0, exitWith(exitStoreUnreachable, "%w; check --marathon", err)
+			return nil, 0, exitWith(exitStoreUnreachable, "%w; check --server or --marathon", err)
 		}
 		return apps, 0, nil
 	}

@@ -63,28 +63,15 @@ func rootCommand() *cobra.Command {
 		newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos)),
 		newCommand(flags.Import, runImport),
 		takeoverCommand(),
-		newCommand(flags.Assess, runAssess),
+		newClientCommand(flags.Assess, runAssess),
 		exportCommand(),
 		gatewayCommand(),
-		versionCommand(),
 	)
-	version.AddFlag(root)
+	version.AddFlags(root)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return exitWith(exitFlag, "invalid command line: %w", err)
 	})
 	return root
-}
-
-// versionCommand returns the command "stadion version", which rejects arguments with the same exit code as the server.
-func versionCommand() *cobra.Command {
-	command := version.Command()
-	command.Args = func(_ *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return exitWith(exitFlag, "invalid command line: unexpected argument %q", args[0])
-		}
-		return nil
-	}
-	return command
 }
 
 // newCommand returns a subcommand that parses the flags described by spec and then calls the run function.
@@ -93,15 +80,40 @@ func newCommand(spec flags.Command, run runFunc) *cobra.Command {
 	return &cobra.Command{Use: strings.TrimSpace(name + " " + spec.Operand), Short: spec.Summary,
 		DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, args []string) error {
-			values, err := spec.Parse(args, os.Environ())
-			if all := errors.Is(err, flags.ErrHelpAll); all || errors.Is(err, flags.ErrHelp) {
-				width, _, _ := term.GetSize(int(os.Stdout.Fd())) // The width is 0 if the output is not a terminal.
-				_, err := fmt.Fprint(c.OutOrStdout(), spec.Help(width, all))
-				return err
-			}
-			if err != nil {
-				return exitWith(exitFlag, "%w", err)
-			}
-			return run(c.Context(), values)
+			return parseAndRun(c, spec, args, "", run)
 		}}
+}
+
+// newClientCommand is like newCommand, but for a command that talks to a server. The command also gets the same
+// connection flags as the commands of package cli.
+func newClientCommand(spec flags.Command, run func(context.Context, *flags.Values, cli.Connection) error) *cobra.Command {
+	c := newCommand(spec, nil)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		connection, args, err := cli.CutConnection(args)
+		if err != nil {
+			return err
+		}
+		return parseAndRun(c, spec, args, cli.ConnectionHelp(), func(ctx context.Context, f *flags.Values) error {
+			return run(ctx, f, connection)
+		})
+	}
+	return c
+}
+
+// parseAndRun parses the arguments and calls the run function. If the arguments request the help, it prints the help of
+// spec followed by moreHelp.
+func parseAndRun(c *cobra.Command, spec flags.Command, args []string, moreHelp string, run runFunc) error {
+	if c.HasSubCommands() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		return cli.UnknownCommand(c, args[0])
+	}
+	values, err := spec.Parse(args, os.Environ())
+	if all := errors.Is(err, flags.ErrHelpAll); all || errors.Is(err, flags.ErrHelp) {
+		width, _, _ := term.GetSize(int(os.Stdout.Fd())) // The width is 0 if the output is not a terminal.
+		_, err := fmt.Fprint(c.OutOrStdout(), spec.Help(width, all), moreHelp)
+		return err
+	}
+	if err != nil {
+		return exitWith(exitFlag, "%w", err)
+	}
+	return run(c.Context(), values)
 }

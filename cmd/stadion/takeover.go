@@ -64,13 +64,7 @@ func masterAccess(f *flags.Values, address string) (mesos.Config, error) {
 func takeoverCommand() *cobra.Command {
 	c := &cobra.Command{Use: "takeover", Short: "Rehearse or revert a takeover from Marathon",
 		Long: `To take over from Marathon, run "stadion takeover rehearse", then the server
-command that it prints.`,
-		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return exitWith(exitFlag, "unknown command %q; valid commands are rehearse and revert", args[0])
-			}
-			return c.Help()
-		}}
+command that it prints.`}
 	c.AddCommand(newCommand(flags.Rehearse, runRehearse), newCommand(flags.Revert, runRevert))
 	return c
 }

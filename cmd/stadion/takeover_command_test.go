@@ -8,7 +8,6 @@ import (
 
 func TestTakeoverUsageErrors(t *testing.T) {
 	for args, want := range map[string]string{
-		"takeover rollback":       `unknown command "rollback"`,
 		"takeover revert --bogus": "stadion takeover revert --help",
 	} {
 		root := rootCommand()

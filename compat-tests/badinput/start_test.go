@@ -86,7 +86,7 @@ const base = "server --master 127.0.0.1:1 --etcd_endpoints http://127.0.0.1:1 --
 // TestHelp checks that requesting the help or the version exits with 0.
 func TestHelp(t *testing.T) {
 	t.Parallel()
-	for _, line := range []string{"version", "server --help", "dev --help", "minimesos --help", "--help"} {
+	for _, line := range []string{"--version", "server --help", "dev --help", "minimesos --help", "--help"} {
 		if code := harness.Start(t, strings.Fields(line)...).AwaitExit(refuseLimit); code != 0 {
 			t.Errorf("stadion %s: exit code %d", line, code)
 		}

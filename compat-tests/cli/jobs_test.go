@@ -29,27 +29,27 @@ run: {cpus: 0.01, mem: 9999999, disk: 0, cmd: "true"}
 func TestJobs(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("jobs.yaml", threeDialects)
-	s.run("stadion job deploy jobs.yaml && stadion job deploy jobs.yaml", 0, `workflow/flow is created`, `after is replaced`)
+	s.run("stadion deploy jobs.yaml && stadion deploy jobs.yaml", 0, `workflow/flow is created`, `after is replaced`)
 	s.run("stadion job run report", 2, `metronome/report or chronos/report`)
-	s.run("stadion job run metronome/report --wait && stadion job logs metronome/report", 0, `Succeeded`, `^reported`)
+	s.run("stadion job run metronome/report --wait && stadion logs metronome/report", 0, `Succeeded`, `^reported`)
 	s.run("stadion job run chronos/report --wait", 1, `Failed`, `\| no disk`)
 	run := s.run(`stadion job run flow 'regions=["us","mars"]' --wait`, 1, `\| in mars`)
 	s.run("stadion job retry flow "+run+" --wait", 1, `\| in mars`)
-	s.run("stadion job show flow "+run, 0, `^each +Failed`)
+	s.run("stadion show flow "+run, 0, `^each +Failed`)
 
 	for _, line := range []string{`flow '0 2 1 1 *'`, `flow '0 3 29 2 *' --zone Europe/Berlin`, `huge '0 2 29 2 *'`, `huge none`,
 		`metronome/report '0 4 29 2 *'`, `chronos/report R/2098-01-01T00:00:00Z/P2D`} {
 		s.run("stadion job schedule "+line, 0)
 	}
-	s.run("stadion job pause flow && stadion job show flow --definition | stadion job deploy - && stadion job list", 0,
+	s.run("stadion job pause flow && stadion show flow --definition | stadion deploy - && stadion job list", 0,
 		`flow +Failed +✗ +paused +0 3 29 2 \* Europe/Berlin`, `report +Succeeded +■+ +in .* 0 4 29`, `P2D`, `huge +- +-$`)
 
 	run = s.run("stadion job run huge --wait --timeout 1s", 3)
-	s.run("stadion job queue && stadion job why huge", 0, `^metronome/huge +`+run, `^Run `+run)
-	s.run("stadion job delete huge -y", 5, `--force`)
-	s.run("stadion job kill huge && stadion job history huge", 0, "^"+run+` +Stopped`)
-	s.run("stadion job delete huge", 2, `--yes`)
-	s.run("for j in huge after flow; do stadion job delete $j -y; done; stadion job list -o name | wc -l", 0, `^ *2$`)
+	s.run("stadion job queue && stadion why huge", 0, `^metronome/huge +`+run, `^Run `+run)
+	s.run("stadion delete huge -y", 5, `--force`)
+	s.run("stadion job kill huge && stadion history huge", 0, "^"+run+` +Stopped`)
+	s.run("stadion delete huge", 2, `--yes`)
+	s.run("for j in huge after flow; do stadion delete $j -y; done; stadion job list -o name | wc -l", 0, `^ *2$`)
 }
 
 // oldScheduler starts a fake Metronome or Chronos with fixed responses and returns its URL.
@@ -95,9 +95,9 @@ func TestImportJobs(t *testing.T) {
 		`also has workflows`)
 	s.run(chronos, 1, `chronos/bad: .*soon`, `2 jobs imported`)
 	s.run(metronome+" > enabled && stadion job list | grep -c paused", 0, `^5$`)
-	s.run(metronome+" --force && stadion job history on | wc -l", 0, `3 jobs imported`, `^ *2$`)
-	s.run("stadion job show on && stadion job show on -o yaml", 0, `^20240229020000aB3dE +Succeeded .* 9 s`, `successCount: 41`)
+	s.run(metronome+" --force && stadion history on | wc -l", 0, `3 jobs imported`, `^ *2$`)
+	s.run("stadion show on && stadion show on -o yaml", 0, `^20240229020000aB3dE +Succeeded .* 9 s`, `successCount: 41`)
 	s.run("xargs stadion job resume < enabled && "+metronome+" --force && stadion job list", 0, `2 skipped`,
 		`/on +Succeeded +■ +in `, `/off .*paused`, `/child +- +- `)
-	s.run("stadion job show Fetch -o yaml", 0, `successCount: 7`, `totalRuns: 0`)
+	s.run("stadion show Fetch -o yaml", 0, `successCount: 7`, `totalRuns: 0`)
 }

@@ -43,21 +43,22 @@ func TestMarathon(t *testing.T) {
 	s.run("stadion deploy web.json"+wait+" && stadion deploy pod.yaml"+wait+" && stadion list shop", 0,
 		`^/shop/pod +- +2 of 2`, `^/shop/web +- +2 of 2 +v1`)
 	s.run("stadion set /shop/web labels.STADION_VERSION=v2"+wait+" && stadion show web", 0, `TASK_RUNNING +v2`, `v1 → v2`)
-	s.run("stadion diff web@v1 web", 1, `v1 → v2`)
+	s.run("stadion show web@v1 --diff web", 1, `v1 → v2`)
 	s.run("stadion rollback /shop/web", 2, `stadion history /shop/web`)
 	s.run("stadion rollback /shop/web v1"+wait+" && stadion restart /shop/web"+wait+" && stadion list web", 0, `2 of 2 +v1`)
 	s.until("stadion task list web -o name | wc -l", `^ *2$`)
 	s.run("stadion task kill --scale $(stadion task list web -o name | head -1)"+wait, 0, `1 instance of`)
-	s.run("stadion task kill /shop/pod && stadion cluster && stadion open web", 0, `Marathon 1.11`, `#/apps/%2Fshop%2Fweb`)
+	s.run("stadion task kill /shop/pod && stadion cluster && stadion show web --web", 0, `Marathon 1.11`, `#/apps/%2Fshop%2Fweb`)
 
 	s.run("stadion set /shop/web mem=9999999 --wait --timeout 1s", 3, `step 1 of`)
 	s.until("stadion why web", `InsufficientMemory`)
 	s.run("stadion why web", 1, "`why` requires Stadion, but the server is Marathon 1.11", "stadion takeover --help")
 	s.run("stadion scale /shop/web 2", 5, `--force`)
-	s.run("stadion retry /shop/web && stadion deployment rollback $(stadion deployment list -o name)"+wait, 0)
+	s.run("stadion task retry /shop/web && stadion rollback $(stadion deployment list -o name)"+wait, 0)
 	s.run("stadion set /shop/web cmd=false --rollback --steady 1m", 1, `3 times`,
 		`The change was rolled back`)
-	for _, line := range []string{"logs web", "exec /shop/web", "agent list", "list is:failing", "move /shop --to x", "top"} {
+	for _, line := range []string{"logs web", "task exec /shop/web", "agent list", "list is:failing", "move /shop --to x",
+		"list --watch"} {
 		s.run("stadion "+line, 1, `requires Stadion`)
 	}
 	s.run("stadion delete /shop/pod -y --wait && stadion delete /shop -y --wait && stadion list", 0, `no apps yet`)

@@ -11,7 +11,7 @@ func TestPlansOfEmptyGroups(t *testing.T) {
 
 	s.write("team.yaml", "id: /team\nenforceRole: true")
 	s.run("stadion validate team.yaml --strict", 0, `the group /team is valid`)
-	s.run("stadion deploy team.yaml"+wait+" && stadion api /v2/groups/team", 0, `Creates the group /team\.`,
+	s.run("stadion deploy team.yaml"+wait+" && stadion cluster api /v2/groups/team", 0, `Creates the group /team\.`,
 		`"enforceRole": true`)
 	s.write("web.json", app("/team/web", ""))
 	s.run("stadion deploy web.json"+wait+" && stadion deploy team.yaml --dry-run", 0, `No changes`, `!Deletes`)

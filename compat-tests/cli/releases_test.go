@@ -27,5 +27,5 @@ func TestAutomaticRollbackKeepsLaterScaling(t *testing.T) {
 	s.run("stadion scale /web 2"+wait, 0)
 	s.write("crash", "")
 	release.expectExit(1, `The change was rolled back`)
-	s.run("stadion diff web.json && stadion list", 0, ` of 2 +v3 `)
+	s.run("stadion deploy web.json --diff && stadion list", 0, ` of 2 +v3 `)
 }

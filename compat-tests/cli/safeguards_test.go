@@ -13,7 +13,7 @@ func TestPromoteRequiresReadyCanaries(t *testing.T) {
 	s.run("stadion deploy good.json"+wait+" && stadion deploy bad.json --canary 1"+noWait, 0)
 	s.run("stadion deployment promote web", 2, `Did you mean /shop/web\?`, `stadion deployment promote /shop/web$`)
 	s.run("stadion deployment promote /shop/web", 1, `not ready`, `promote /shop/web --force$`, `!is promoted`)
-	s.until("stadion logs /shop/web --stream stdout", `(?s)The stdout log of \w+ is empty.*stadion exec`)
+	s.until("stadion logs /shop/web --stream stdout", `(?s)The stdout log of \w+ is empty.*stadion task exec`)
 	s.run("stadion deployment promote /shop/web --force", 0, `is promoted`)
 }
 
@@ -57,11 +57,11 @@ func TestWaitDoesNotJudgeLaterVersion(t *testing.T) {
 
 func TestErrorsNameTheRemedy(t *testing.T) {
 	s, url := startServerAndShell(t, "--simulated")
-	s.write("bad.json", `{"id": "nightly_report", "cmd": "date"}`)
-	s.run("stadion job deploy bad.json", 2, `^error: bad.json: job nightly_report: `, `lowercase letters`,
-		`^  the field "run" is required`, `unknown fields are not allowed: 'cmd'`, `!metronome/`, `!a-z`)
-	s.run("stadion init --job report | stadion job deploy - && stadion job run report", 0,
-		`stadion job show metronome/report \w+ `)
+	s.write("bad.json", `{"id": "nightly_report", "cmd": "date", "run": {"mem": 32}}`)
+	s.run("stadion deploy bad.json", 2, `^error: bad.json: job nightly_report: `, `lowercase letters`,
+		`^  .*the field "cpus" is required`, `unknown fields are not allowed: 'cmd'`, `!metronome/`, `!a-z`)
+	s.run("stadion init --job report | stadion deploy - && stadion job run report", 0,
+		`stadion show metronome/report \w+ `)
 	s.run("stadion job schedule report never", 2, `/docs/jobs#change-the-schedule$`)
 	s.run("stadion backup b.tgz && head -c 100 b.tgz > cut.tgz && stadion restore cut.tgz --yes", 2, `/docs/backup$`)
 	s.run("echo s3cret | stadion login -u ben "+url, 0)

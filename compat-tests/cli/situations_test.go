@@ -68,7 +68,7 @@ var situations = map[string]func(*follower){
 		f.follow("stadion why /crash", "Retry now")
 		f.follow("stadion deploy bad.json", "Roll back to v1")
 		f.awaitRunning("/crash", "v3")
-		f.run("stadion diff apps.json && stadion deploy bad.json"+noWait, 0)
+		f.run("stadion deploy apps.json --diff && stadion deploy bad.json"+noWait, 0)
 		f.follow("stadion why /crash", "Edit")
 		f.awaitRunning("/crash", "v5")
 	},
@@ -127,7 +127,7 @@ var situations = map[string]func(*follower){
 		f.deploy(wait, `{"id":"/stubborn","cmd":"trap '' TERM; echo up; sleep 1000","cpus":0.01,"mem":16,
 			"taskKillGracePeriodSeconds":20}`)
 		f.until("stadion logs /stubborn", `^up`)
-		f.run("stadion suspend /stubborn", 0)
+		f.run("stadion scale /stubborn 0", 0)
 		f.follow("stadion why /stubborn", "Kill now")
 	},
 	"deleted app": func(f *follower) {
@@ -148,8 +148,8 @@ var situations = map[string]func(*follower){
 		f.follow("stadion login "+strings.TrimPrefix(f.url, "http://"), "Add the scheme")
 		f.follow("stadion list --context none", "List all contexts")
 		f.follow("echo '{' | stadion deploy -", "Print an example")
-		f.terminal(f.suggestion("stadion exec single true", "Use the full ID")).press("exit 0\n").expectExit(0)
-		f.follow("stadion edit /typos/single", "Change fields", "FIELD=VALUE", "mem=17"+wait)
+		f.terminal(f.suggestion("stadion task exec single true", "Use the full ID")).press("exit 0\n").expectExit(0)
+		f.follow("stadion set /typos/single --edit", "Change fields", "FIELD=VALUE", "mem=17"+wait)
 		f.write("pod.yaml", strings.Replace(pod, "/shop/", "/typos/", 1))
 		f.run("stadion deploy pod.yaml"+wait, 0)
 		f.follow("stadion set /typos/pod mem=1", "Edit its containers")
@@ -158,7 +158,7 @@ var situations = map[string]func(*follower){
 	},
 	"rejected edit": func(f *follower) {
 		f.deploy(wait, app("/edited", ""))
-		screen := f.terminal(`EDITOR='sed -i /mem/s/16/-1/' stadion edit /edited`).expectExit(2).screen()
+		screen := f.terminal(`EDITOR='sed -i /mem/s/16/-1/' stadion set /edited --edit`).expectExit(2).screen()
 		f.write("screen", screen)
 		f.run(`sed -i /mem/s/-1/16/ "$TMPDIR"/edited-*.json`, 0)
 		f.follow("cat screen", "Compare")
@@ -167,14 +167,14 @@ var situations = map[string]func(*follower){
 	"jobs": func(f *follower) {
 		f.write("jobs.yaml", threeDialects)
 		f.follow("stadion job list", "Create one", "FILE", "jobs.yaml")
-		f.follow("stadion job show none", "List all jobs")
-		f.follow("stadion job show flow none", "List its runs")
+		f.follow("stadion job run none", "List all jobs")
+		f.follow("stadion show flow none", "List its runs")
 		f.follow("stadion job schedule after '0 2 1 1 *'", "Show its definition")
-		f.follow("stadion job logs metronome/report", "Run it now")
+		f.follow("stadion logs metronome/report", "Run it now")
 		f.follow("stadion job run chronos/report --wait", "Show the logs")
 		f.follow("stadion job schedule chronos/report none", "Pause the job instead")
 		f.run("stadion job run huge", 0)
-		f.follow("stadion job logs huge", "Find out why")
+		f.follow("stadion logs huge", "Find out why")
 		old := oldScheduler(f.T, map[string]string{"/scheduler/jobs": `[{"name":"imported","command":"true",
 			"schedule":"R/2099-01-01T00:00:00Z/P1D"}]`})
 		f.follow("stadion job import --from http://127.0.0.1:1", "try again", "URL", old)
@@ -187,7 +187,6 @@ var situations = map[string]func(*follower){
 		f.env = append(f.env, "MARATHON_HTTP_PORT="+port, "MARATHON_SIMULATED=true",
 			"MARATHON_RESOURCES=cpus:4;mem:1024;disk:1024;ports:[1-99]")
 		dev := f.terminal("exec " + f.suggestion("stadion list", "Start a local server"))
-		f.follow("stadion group list", "Create one")
 		f.follow("stadion context list", "Create one", "URL", f.url)
 		f.deploy(noWait, strings.Replace(app("/large", ""), `"mem":16`, `"mem":1200`, 1))
 		f.follow("stadion why /large", "Show instances on")
@@ -231,7 +230,7 @@ var situations = map[string]func(*follower){
 			"--etcd_lease_ttl", "60").Ready())
 		f.deploy(wait, app("/lost", `,"unreachableStrategy":{"inactiveAfterSeconds":600,"expungeAfterSeconds":600}`))
 		f.write("job.yaml", "id: busy\nrun: {cpus: 0.01, mem: 32, disk: 0, cmd: sleep 1000}")
-		f.run("stadion job deploy job.yaml && stadion job run busy", 0)
+		f.run("stadion deploy job.yaml && stadion job run busy", 0)
 		draining := f.start("stadion agent drain 127.0.0.1 -y --wait")
 		f.until("stadion agent list", `Draining`)
 		f.run("stadion agent drain 127.0.0.1 --end", 0)

@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	commandName  = regexp.MustCompile(`^stadion (?:--server \S+ )?((?:(?:task|deployment|agent|group|job|context) )?[a-z-]+)`)
+	commandName  = regexp.MustCompile(`^stadion (?:--server \S+ )?((?:(?:task|deployment|agent|job|context) )?[a-z-]+)`)
 	adviceVerb   = regexp.MustCompile(`(?m)^\t(Advice\w+) +AdviceVerb = `)
 	confirmation = regexp.MustCompile(`(?:\[y/N\]|Type (\S+):) $`)
 )
@@ -23,8 +23,10 @@ var (
 // kind, because the server chooses it and the web UI shows it too.
 func kindOf(command string, isAdvice bool) string {
 	kind := commandName.FindStringSubmatch(command)[1]
-	if isAdvice && strings.Contains(command, "--wipe") {
-		kind += " --wipe"
+	for _, flag := range []string{" --wipe", " --edit"} {
+		if isAdvice && strings.Contains(command, flag) {
+			kind += flag
+		}
 	}
 	if isAdvice {
 		return "advice: " + kind

@@ -91,11 +91,11 @@ func TestTenTasks(t *testing.T) {
 	s.run("echo s3cret | stadion login -u ben "+url+" && stadion login "+staging.URL, 0, `is now staging`)
 	s.write("web.json", app("/shop/web", `,"env":{"DB_PASSWORD":"other"}`))
 	s.run("stadion deploy web.json", 0, `^staging: `)
-	s.run("stadion diff /shop@staging /shop@production", 1, `/shop/checkout is only in /shop@production`,
+	s.run("stadion show /shop@staging --diff /shop@production", 1, `/shop/checkout is only in /shop@production`,
 		`instances +1 → 3`, `DB_PASSWORD +\(hidden\)`, `!port`)
-	s.run("stadion diff /shop@staging /shop", 0)
-	s.run("stadion diff /shop@stagin /shop", 2, `no context stagin`)
-	s.run("stadion diff checkout@2.8.0@production checkout@production", 1, `2.8.0 → 2.7.4`)
+	s.run("stadion show /shop@staging --diff /shop", 0)
+	s.run("stadion show /shop@stagin --diff /shop", 2, `no context stagin`)
+	s.run("stadion show checkout@2.8.0@production --diff checkout@production", 1, `2.8.0 → 2.7.4`)
 	s.run("stadion delete /shop --context production", 2, `stadion --context production delete /shop --yes$`)
 	s.run("stadion --context production delete /shop --yes --wait", 0, `production: .*Deletes`)
 }
@@ -105,13 +105,13 @@ func TestFiles(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
 	s.write("pod.yaml", pod)
 	s.write("web.json", app("/shop/web", `,"env":{"A":"1"}`))
-	s.run("stadion diff .", 1, `/shop/pod is only in the files`)
+	s.run("stadion deploy . --diff", 1, `/shop/pod is only in the files`)
 	s.run("stadion deploy . --dry-run && stadion list", 0, `Creates`, `no apps yet`)
 	s.run("stadion deploy ."+wait+" && stadion deployment list --ended | wc -l", 0, `^ *3$`)
 	s.run("stadion scale /shop +4"+wait+" && stadion scale /shop -2"+wait, 0, `6 instances of /shop running`)
-	s.run("stadion diff . && stadion show /shop --definition | stadion diff -", 0)
+	s.run("stadion deploy . --diff && stadion show /shop --definition | stadion deploy - --diff", 0)
 	s.write("web.json", app("/shop/web", ""))
-	s.run("stadion diff web.json", 1, `env.A +1 → \(not set\)`, `!instances`)
+	s.run("stadion deploy web.json --diff", 1, `env.A +1 → \(not set\)`, `!instances`)
 	s.run("stadion deploy ."+wait+" && stadion show web --definition", 0, `"instances": 3`, `!"A"`)
 	s.write("web.json", app("/shop/web", `,"instances":2`))
 	s.run("stadion deploy web.json"+wait, 0, `Scales /shop/web from 3 to 2`)
@@ -128,7 +128,7 @@ func TestFiles(t *testing.T) {
 	s.terminal("stadion deploy group").await("Type /g:").press("y\n").expectExit(1, `Nothing was changed`)
 	s.run("stadion deploy group --yes"+wait, 0, `Deletes /g/in/b`, `4 instances of /g running`)
 	s.run("stadion deploy group web.json", 2, `cannot be deployed together`)
-	s.run("stadion group create /empty && stadion group list", 0, `^/empty +0`, `^/g/in +1`)
+	s.run(`echo '{"id":"/empty","apps":[]}' | stadion deploy - && stadion list --groups`, 0, `^/empty +0`, `^/g/in +1`)
 
 	// Create more apps than fit on one page. Deploy them in parts, because on a busy machine a single commit would
 	// exceed the etcd timeout.
@@ -153,20 +153,20 @@ func TestTasks(t *testing.T) {
 	s.until("stadion logs pod -c two", `^second`)
 	s.until("stadion logs pod 2>&1", `container one\. Use --container to select two\.\nfirst`)
 	s.until("stadion task show "+task, `\| I am `+task)
-	s.run("echo in | stadion exec /shop/web sh -c 'tee note; exit 7'", 7, `\Ain\n\z`)
-	s.run("stadion exec web true", 2, `stadion exec /shop/web`)
+	s.run("echo in | stadion task exec /shop/web sh -c 'tee note; exit 7'", 7, `\Ain\n\z`)
+	s.run("stadion task exec web true", 2, `stadion task exec /shop/web`)
 	s.run("stadion task files "+task+" && stadion task download "+task+" note", 0, `^note +3 `, `^in$`)
-	s.terminal("stadion exec /shop/web").press("stty size\n").await("40 110").press("exit 3\n").expectExit(3)
+	s.terminal("stadion task exec /shop/web").press("stty size\n").await("40 110").press("exit 3\n").expectExit(3)
 
 	logs := s.terminal("exec stadion logs web -f").await("I am " + task)
-	events := s.terminal("exec stadion events").await("event_stream_attached")
+	events := s.terminal("exec stadion history --follow").await("event_stream_attached")
 	s.run("stadion task kill "+task+wait, 0)
 	logs.await("I am " + strings.TrimSuffix(task, "1") + "2").press(ctrlC).expectExit(130)
 	events.await("TASK_KILLED").press(ctrlC).expectExit(130, `status_update_event /shop/web \w{5} TASK_KILLED`)
 	s.run("stadion show web", 0, `Ended`, `deployed it`)
 	s.run("stadion task kill /shop/web --host elsewhere", 2, `No matching tasks`)
-	s.run("stadion task kill /shop/web --scale"+wait+" && stadion top", 0, `1 Running +1 Suspended`)
-	s.run("stadion open web && stadion cluster && stadion api /v2/plugins", 0, "^"+url+"/ui/apps/shop/web$",
+	s.run("stadion task kill /shop/web --scale"+wait+" && stadion list --watch", 0, `1 Running +1 Suspended`)
+	s.run("stadion show web --web && stadion cluster && stadion cluster api /v2/plugins", 0, "^"+url+"/ui/apps/shop/web$",
 		`user +ben`, `"plugins": \[\]`)
 	s.run("stadion __complete why /shop/w; stadion __complete agent drain ''", 0, `^/shop/web$`, `^127.0.0.1$`, `!pod`)
 }

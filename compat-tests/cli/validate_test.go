@@ -22,7 +22,7 @@ func TestWarningsAboutMistakes(t *testing.T) {
 	s.run("stadion validate web.yaml db.json && stadion list", 0, typo, dependency, `no apps yet`)
 	s.run("stadion deploy web.yaml db.json", 0, typo, dependency)
 	s.run("stadion validate web.yaml --strict", 2, dependency, `Found 2 warnings`)
-	s.run(`stadion api '/v2/groups/shop?embed=group.apps&embed=group.apps.tasks&embed=group.apps.counts&`+
+	s.run(`stadion cluster api '/v2/groups/shop?embed=group.apps&embed=group.apps.tasks&embed=group.apps.counts&`+
 		`embed=group.apps.taskStats&embed=group.apps.deployments' | stadion validate - --strict`, 2, `Found 1 warning`)
 
 	for fields, reason := range map[string]string{
@@ -48,21 +48,20 @@ func TestJobFiles(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.run("stadion init --job reports.daily > job.json && stadion validate job.json --strict", 0,
 		`the job reports.daily is valid`)
-	s.run("stadion deploy job.json", 2, `stadion job deploy job.json`)
-	s.run("stadion init | stadion job deploy -", 2, `did you mean "run.cmd"`)
+	s.run(`echo '{"id":"a","cmd":"date","run":{}}' | stadion deploy -`, 2, `did you mean "run.cmd"`)
 	s.write("jobs.yaml", threeDialects)
 	s.run("stadion validate jobs.yaml --strict", 0, `workflow flow is valid`, `Chronos job after is valid`)
 	s.write("child.yaml", "id: child\nrun: {cmd: date, cpus: 0.01, mem: 32}\ndependencies: [{id: reports.daily}]\n")
 	s.run("stadion validate child.yaml --strict", 2,
 		`child.yaml:3: child depends on the job reports.daily, which does not`)
-	s.run("stadion job deploy job.json child.yaml && stadion job show child --definition", 0, `"disk": 0`)
-	s.run("stadion api '/v1/jobs/child?embed=history,activeRuns' | stadion job deploy - --strict", 0,
+	s.run("stadion deploy job.json child.yaml && stadion show child --definition", 0, `"disk": 0`)
+	s.run("stadion cluster api '/v1/jobs/child?embed=history,activeRuns' | stadion deploy - --strict", 0,
 		`child is replaced`)
 	s.run("stadion list report", 0, `matches 1 job: stadion job list report`)
-	s.run("stadion show reports.daily", 2, `stadion job show reports.daily`)
-	s.run("stadion logs reports.daily", 2, `stadion job logs reports.daily`)
+	s.run("stadion show /reports/daily", 2, `stadion show reports.daily`)
+	s.run("stadion logs reports.daily", 1, `reports.daily has not run yet`)
 	s.run("stadion job schedule reports.daily '0 */5 * * * *'", 0, `^warning: .*the sixth field is the year`)
-	s.run("stadion job show reports.daily --definition | stadion job deploy - --strict", 2, `the sixth field is the year`)
+	s.run("stadion show reports.daily --definition | stadion deploy - --strict", 2, `the sixth field is the year`)
 	s.run("stadion job schedule reports.daily '0 2 * * *'", 0, `!warning`)
 }
 

@@ -19,10 +19,10 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run("stadion deploy web.json --wait --steady 1s", 0)
 	s.run(`stadion set /web cmd='sleep 1; exit 9' --rollback --steady 1m`, 1, `exited with code 9`,
 		`The change was rolled back`)
-	s.run("stadion diff web.json", 0)
+	s.run("stadion deploy web.json --diff", 0)
 	s.run(`stadion set /web mem=9999999 --rollback --timeout 1s`, 1, `Timed out after 1 s`,
 		`The change was rolled back`)
-	s.run("stadion diff web.json", 0)
+	s.run("stadion deploy web.json --diff", 0)
 }
 
 // Canceling the deployment of a first release would remove the app, so --rollback leaves it running.
@@ -30,13 +30,13 @@ func TestRollbackKeepsFirstRelease(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
 	s.write("web.json", app("/web", nowhere))
 	s.run("stadion deploy web.json --rollback --timeout 1s", 1, `Nothing was rolled back`)
-	s.run("stadion diff web.json", 0)
+	s.run("stadion deploy web.json --diff", 0)
 
 	// The same applies to several new apps, and to a command that also names an unchanged app.
 	s.write("db.json", app("/db", nowhere))
 	s.write("cache.json", app("/cache", nowhere))
 	s.run("stadion deploy web.json db.json cache.json --rollback --timeout 1s", 1, `Nothing was rolled back`)
-	s.run("stadion diff web.json db.json cache.json", 0)
+	s.run("stadion deploy web.json db.json cache.json --diff", 0)
 }
 
 // An app that cannot start neither locks nor rolls back the other apps of its directory.
@@ -51,11 +51,11 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.write("b.json", app("/b", nowhere))
 	s.write("c.json", app("/c", `,"instances":-1`))
 	s.run("stadion deploy .", 2, `Nothing was changed`)
-	s.run("stadion diff a.json", 1)
+	s.run("stadion deploy a.json --diff", 1)
 
 	s.write("c.json", app("/c", ""))
 	s.run("stadion deploy . --rollback --steady 0s --timeout 5s", 1, `Deployed /a\.`, `/b: Timed out`, `was rolled back`)
-	s.run("stadion diff a.json c.json && ! stadion diff b.json", 0)
+	s.run("stadion deploy a.json c.json --diff && ! stadion deploy b.json --diff", 0)
 
 	s.write("a.json", app("/a", `,"env":{"V":"3"}`))
 	s.run("stadion deploy . --wait --steady 0s --timeout 5s", 3, `Deployed /a\.`, `Follow it: stadion deployment wait \w{8}$`)
@@ -94,8 +94,8 @@ func TestExitCodes(t *testing.T) {
 		`Override it: stadion scale /shop/a 3x --force$`)
 	s.run("stadion deployment pause /shop/a && stadion deployment show /shop/a", 0, `Paused by ben`)
 	s.run("stadion deployment resume /shop/a && stadion deployment list a", 0, `/shop `, `!Paused`)
-	for _, end := range [][2]string{{"scale /shop/a 3x --force", "replaced"}, {"deployment rollback /shop/a", "rolled back"},
-		{"deployment stop /shop/a", "stopped"}} {
+	for _, end := range [][2]string{{"scale /shop/a 3x --force", "replaced"},
+		{"rollback $(stadion deployment list -o name)", "rolled back"}, {"deployment stop /shop/a", "stopped"}} {
 		waiting := s.start("stadion deployment wait /shop/a").await(" 0 of ")
 		s.run("stadion "+end[0], 0)
 		waiting.expectExit(1, "did not complete: ben "+end[1])
@@ -128,16 +128,16 @@ func TestTerminal(t *testing.T) {
 			t.Errorf("too wide: %s", line)
 		}
 	}
-	s.terminal("NO_COLOR=1 stadion list; TERM=dumb stadion top").expectExit(0, "!\x1b")
-	s.terminal("exec stadion top").await("\x1b[J").press(ctrlC).expectExit(130, `1 Waiting`)
+	s.terminal("NO_COLOR=1 stadion list; TERM=dumb stadion list --watch").expectExit(0, "!\x1b")
+	s.terminal("exec stadion list --watch").await("\x1b[J").press(ctrlC).expectExit(130, `1 Waiting`)
 
-	s.terminal("stadion suspend /web").await("Suspend in production? [y/N]").press("\n").expectExit(1, `Stops 1 instance`)
+	s.terminal("stadion scale /web 0").await("Suspend in production? [y/N]").press("\n").expectExit(1, `Stops 1 instance`)
 	s.terminal("exec stadion restart /web").await("[y/N]").press(ctrlC).expectExit(130)
 	s.terminal("stadion delete /web").await("Type /web:").press("y\n").expectExit(1, `Nothing was changed`)
 	s.run("stadion history web -o name | wc -l", 0, `^ *1$`)
 	s.terminal("sed s/16/17/ web.json | stadion deploy -"+wait).await("[y/N]").press("y\n").expectExit(0, `16 MiB → 17 MiB`)
-	s.terminal(`EDITOR='sed -i /mem/s/17/18/' stadion edit /web -y`+wait).expectExit(0, `Changes mem`)
-	s.terminal(`EDITOR='sed -i /mem/s/18/-1/' stadion edit /web`).expectExit(2, `Your edits were saved`)
+	s.terminal(`EDITOR='sed -i /mem/s/17/18/' stadion set /web --edit -y`+wait).expectExit(0, `Changes mem`)
+	s.terminal(`EDITOR='sed -i /mem/s/18/-1/' stadion set /web --edit`).expectExit(2, `Your edits were saved`)
 	s.terminal("stadion delete /web --wait").await("Type /web:").press("/web\n").expectExit(0)
 
 	s.env = append(s.env, "STADION_URL=")

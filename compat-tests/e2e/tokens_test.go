@@ -159,7 +159,7 @@ func TestRestoreDeletesTokens(t *testing.T) {
 		withTokens bool
 		status     int
 		warning    string
-	}{{false, 401, "Use --with_tokens to restore"}, {true, 200, "reactivates 1 token"}, {false, 401, "deletes 2 tokens"}} {
+	}{{false, 401, "Use --with-tokens to restore"}, {true, 200, "reactivates 1 token"}, {false, 401, "deletes 2 tokens"}} {
 		later := createToken(t, ana, "view /")
 		result, err := ana.Client().Restore(t.Context(), backup, client.RestoreOptions{WithTokens: c.withTokens})
 		if err != nil || !strings.Contains(fmt.Sprint(result.Warnings), c.warning) {

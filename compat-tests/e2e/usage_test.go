@@ -32,7 +32,7 @@ func uses(measured int, cpus, mem float64) func(types.SpecUsage) bool {
 	}
 }
 
-// G-46 to G-48: totals of apps and pods, partly unknown usage, the order of stadion top, and an agent that fails.
+// G-46 to G-48: totals of apps and pods, partly unknown usage, the order of stadion list --watch, and an agent that fails.
 func TestUsageOfSimulatedAgents(t *testing.T) {
 	t.Parallel()
 	ports := harness.NewPorts(t)
@@ -48,7 +48,8 @@ func TestUsageOfSimulatedAgents(t *testing.T) {
 	s.Must("POST", "/v2/pods", fmt.Sprintf(`{"id": "/shop/pod", "containers": [`+container+","+container+"]}", "a", "b"))
 	tasks := s.RunningTasks(t, "/shop/web", 2)
 	s.AwaitUnknownUsage(t, "/shop/web", "No measurement")
-	checkOutput(t, "stadion top", s.Command(t, "top", "web"), `(?s)unknown for 2 of 2 instances\. No measurement.*\? of 1 +\? of 256 MiB`)
+	checkOutput(t, "stadion list --watch", s.Command(t, "list", "--watch", "web"),
+		`(?s)unknown for 2 of 2 instances\. No measurement.*\? of 1 +\? of 256 MiB`)
 
 	faults.Must("POST", "/set_usage?cpus=0.25&mem=100&prefix="+tasks[0].ID, nil)
 	u := s.AwaitUsage(t, "/shop/web", "covers one instance", uses(1, 0.25, 100))
@@ -61,8 +62,10 @@ func TestUsageOfSimulatedAgents(t *testing.T) {
 	if u.All.Reason != "" || u.Ready.Measured != 2 || len(u.Instances) != 2 || len(u.Instances[1].History) == 0 {
 		t.Errorf("usage = %+v, want no reason and two ready instances with a history", u)
 	}
-	checkOutput(t, "stadion top --sort cpus", s.Command(t, "top", "--sort", "cpus"), `(?s)pod.*0\.8 of 0\.3.*web.*0\.65 of 1 `)
-	checkOutput(t, "stadion top --sort mem", s.Command(t, "top", "--sort", "mem"), `(?s)web.*110 MiB of 256 MiB.*pod`)
+	checkOutput(t, "stadion list --watch --sort cpus",
+		s.Command(t, "list", "--watch", "--sort", "cpus"), `(?s)pod.*0\.8 of 0\.3.*web.*0\.65 of 1 `)
+	checkOutput(t, "stadion list --watch --sort mem",
+		s.Command(t, "list", "--watch", "--sort", "mem"), `(?s)web.*110 MiB of 256 MiB.*pod`)
 	checkOutput(t, "the row of the group", string(s.Must("GET", "/v2/status/apps?embed=usage", nil).Body),
 		`"id":"/shop",.*?"usage":\{"running":3,"measured":3,"used":\{"cpus":1.45,"mem":130\}`)
 	for _, path := range []string{"/v2/status/apps", "/v2/status/instances", "/v2/apps?embed=usage&embed=apps.tasks"} {

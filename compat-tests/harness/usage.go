@@ -71,7 +71,7 @@ func CheckUsage(t *testing.T, s *Server, container any, window time.Duration) {
 		read          func() string
 	}{
 		{"the API", `"used":\{"cpus":([\d.]+),"mem":([\d.]+)`, func() string { return getPage("/v2/usage/busy") }},
-		{"stadion top", cells, func() string { return s.Command(t, "top", "busy") }},
+		{"stadion list --watch", cells, func() string { return s.Command(t, "list", "--watch", "busy") }},
 		{"stadion show", cells, func() string { return s.Command(t, "show", "/busy") }},
 		{"the app page", charts, func() string { return getPage("/ui/apps/busy") }},
 		{"the instance page", charts, func() string { return getPage("/ui/instances/" + task.ID) }},

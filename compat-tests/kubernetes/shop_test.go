@@ -145,7 +145,7 @@ func (s *shop) writeDefinitions() {
 // deploy deploys the files of the shop.
 func (s *shop) deploy() {
 	for _, command := range [][]string{{"deploy", "shop.json", "--wait", "--steady", "1s"},
-		{"deploy", "cache.json", "--wait", "--steady", "1s"}, {"job", "deploy", "report.json"}} {
+		{"deploy", "cache.json", "--wait", "--steady", "1s"}, {"deploy", "report.json"}} {
 		s.Logf("$ stadion %s\n%s", strings.Join(command, " "),
 			run(s.T, s.dir, harness.Binary(s), append(command, "--server", shopServers)...))
 	}
@@ -289,7 +289,7 @@ func (s *shop) moveDatabase() {
 	workDirs, _ := filepath.Glob(s.dir + "/mesos/agents/*")
 	onAgent := []string{"--agent-shell", "env", "--work-dir", strings.Join(workDirs, ",")}
 	s.expect("stadion volume move /shop/db --to kubernetes --dry-run", true, "Found data", onAgent...)
-	s.expect("stadion suspend /shop/db --wait --yes", true, "")
+	s.expect("stadion scale /shop/db 0 --wait --yes", true, "")
 	s.expect("stadion volume move /shop/db --to kubernetes --yes", true, "Copied and verified", onAgent...)
 	s.expect("stadion scale /shop/db 1 --wait", true, "")
 	s.awaitResponse("/engine", "db@kubernetes")

@@ -112,7 +112,7 @@ func TestMovePersistentVolumes(t *testing.T) {
 	}
 	workDir, _, _ := strings.Cut(originals[0], "/volumes/roles/")
 	onAgent := []string{"--agent-shell", "env", "--work-dir", workDir}
-	const move, suspend = "stadion volume move /shop/db --to kubernetes --yes", "stadion suspend /shop/db --wait --yes"
+	const move, suspend = "stadion volume move /shop/db --to kubernetes --yes", "stadion scale /shop/db 0 --wait --yes"
 
 	const pointer = "stadion volume move /shop/db"
 	if out, _ := exec.Command(harness.Binary(t), "move", "/shop/db", "--to", "kubernetes", "--server", s.URL).
@@ -120,8 +120,8 @@ func TestMovePersistentVolumes(t *testing.T) {
 		t.Errorf("stadion move printed %q, want it to suggest %q", out, pointer)
 	}
 	p.run("stadion volume move /shop/db --to kubernetes --dry-run", onAgent...)
-	if out, err := p.try(move, onAgent); err == nil || !strings.Contains(out, "stadion suspend") {
-		t.Fatalf("moving a running app returned %v, want a failure that suggests stadion suspend", err)
+	if out, err := p.try(move, onAgent); err == nil || !strings.Contains(out, "scale /shop/db 0") {
+		t.Fatalf("moving a running app returned %v, want a failure that suggests scaling it to 0", err)
 	}
 	p.run(suspend)
 	brokenLink := filepath.Join(t.TempDir(), "broken-link")
@@ -194,7 +194,7 @@ func TestMovePodVolumes(t *testing.T) {
 	workDirs, _ := filepath.Glob(s.Dir + "/data/mesos/agents/*")
 	onAgent := []string{"--agent-shell", "env", "--work-dir", strings.Join(workDirs, ",")}
 	p.run("stadion volume move /shop/db --to kubernetes --dry-run", onAgent...)
-	p.run("stadion suspend /shop/db --wait --yes", "--force")
+	p.run("stadion scale /shop/db 0 --wait --yes", "--force")
 	p.run("stadion volume move /shop/db --to kubernetes --yes", onAgent...)
 	p.start("/shop/db", 1)
 	awaitLog("found a a b b.")
@@ -222,7 +222,7 @@ func TestMoveHostDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	kubectl(t, "-n", settings.Namespace, "apply", "-f", scratch+"/claim.yaml")
-	if _, err := p.try("stadion suspend /shop/files --wait --yes", []string{"--force"}); err != nil {
+	if _, err := p.try("stadion scale /shop/files 0 --wait --yes", []string{"--force"}); err != nil {
 		t.Fatalf("suspending the app failed: %v", err)
 	}
 	for _, attempt := range []struct {

@@ -32,13 +32,13 @@ func TestCommandsLinkToTheManual(t *testing.T) {
 	sh := startShell(t, t.TempDir(), server.URL)
 	link := "^Manual: " + server.URL + "/docs/"
 	runConsole(t, sh, `$ export STADION_USER=ana STADION_PASSWORD=secret
-$ echo '{"id": "/team/big", "cmd": "sleep 1000", "cpus": 500}' | stadion api POST /v2/apps -
+$ echo '{"id": "/team/big", "cmd": "sleep 1000", "cpus": 500}' | stadion cluster api POST /v2/apps -
 $ stadion why /team/big`, link+"troubleshooting#resources$")
-	runConsole(t, sh, `$ echo '{"id": "/team/crash", "cmd": "exit 1", "cpus": 0.1}' | stadion api POST /v2/apps -
+	runConsole(t, sh, `$ echo '{"id": "/team/crash", "cmd": "exit 1", "cpus": 0.1}' | stadion cluster api POST /v2/apps -
 $ stadion why /team/crash`, link+"troubleshooting#delay$")
 	// A deployment that includes another app always blocks the change. One that only waits for this app is replaced.
 	runConsole(t, sh, `$ echo '{"id": "/team/pair", "apps": [{"id": "a", "cmd": "sleep 1000", "cpus": 500},' \
-  '{"id": "b", "cmd": "sleep 1000", "cpus": 500}]}' | stadion api POST /v2/groups -
+  '{"id": "b", "cmd": "sleep 1000", "cpus": 500}]}' | stadion cluster api POST /v2/groups -
 $ stadion scale /team/pair/a 2 # exits with 5`, link+"troubleshooting#deployment$")
 	runConsole(t, sh, "$ stadion init /other | stadion deploy - # exits with 4", link+"reference-permissions$")
 	runConsole(t, sh, "$ curl -su ana:secret 127.0.0.1:8080/ui/apps/team/big",

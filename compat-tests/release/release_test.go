@@ -61,7 +61,7 @@ func TestModulesArePinned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(harness.Binary(t), "version", "--sbom").Output()
+	out, err := exec.Command(harness.Binary(t), "--sbom").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +164,6 @@ func TestVersionIsReportedEverywhere(t *testing.T) {
 	var info struct{ Buildref string }
 	server.Get("/v2/info", &info)
 	for place, got := range map[string]string{
-		"stadion version": output("version"),
 		"stadion cluster": output("cluster", "--server", server.URL),
 		"GET /v2/info":    info.Buildref,
 		"GET /ui/cluster": html.UnescapeString(string(server.Must(http.MethodGet, "/ui/cluster", nil, http.StatusOK).Body)),

@@ -14,9 +14,9 @@ const electionTimeout = time.Minute
 
 // abdicate makes the leader step down and waits until a leader has been elected. A leader exits when it steps down, and
 // it may have been the only server. abdicate therefore also stops waiting if no server accepts connections.
-func (c *invocation) abdicate([]string) error {
+func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	former := c.cluster.Leader
-	if err := c.confirm("Make leader "+former+" step down", ""); err != nil {
+	if err := o.confirm(c, "Make leader "+former+" step down", ""); err != nil {
 		return err
 	}
 	if err := c.api.Do(c.ctx, http.MethodDelete, "/v2/leader", nil, nil); err != nil {

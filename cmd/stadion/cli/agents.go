@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -80,30 +82,42 @@ func (c *invocation) showAgent(args []string) error {
 	return nil
 }
 
-func (c *invocation) drain(args []string) error {
+type drainOptions struct {
+	confirmation
+	waitOptions
+	endDrain, dryRun bool
+}
+
+func (o *drainOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.endDrain, "end", false, "Stop draining and allow new instances on the agent")
+	o.addWaitFlags(f, "Wait until the instances have moved")
+	f.BoolVar(&o.dryRun, "dry-run", false, "Show which instances would move without draining the agent")
+}
+
+func (c *invocation) drain(o *drainOptions, args []string) error {
 	setDrain := c.api.Drain
-	if c.endDrain {
+	if o.endDrain {
 		setDrain = c.api.EndDrain
 	}
 	plan, err := setDrain(c.ctx, args[0], true)
 	if err != nil {
 		return withAgentHint(err)
 	}
-	if c.dryRun {
+	if o.dryRun {
 		c.out.printLine("%s: %s", c.clusterName(), plan.Sentence)
 		return nil
 	}
-	c.log.timestamps = c.wait && !c.log.ansi
+	c.log.timestamps = o.wait && !c.log.ansi
 	c.log.printLine("%s: %s", c.clusterName(), plan.Sentence)
-	if !c.endDrain && plan.Agent.Instances > 0 {
-		if err := c.confirm("Drain", ""); err != nil {
+	if !o.endDrain && plan.Agent.Instances > 0 {
+		if err := o.confirm(c, "Drain", ""); err != nil {
 			return err
 		}
 	}
-	if _, err := setDrain(c.ctx, plan.Agent.ID, false); err != nil || c.endDrain || !c.wait {
+	if _, err := setDrain(c.ctx, plan.Agent.ID, false); err != nil || o.endDrain || !o.wait {
 		return err
 	}
-	return c.poll(c.waitTimeout(), c.commandLine(), func() (*progress, error) { return c.drainProgress(plan.Agent.ID) })
+	return c.poll(c.waitTimeout(o.timeout), c.commandLine(), func() (*progress, error) { return c.drainProgress(plan.Agent.ID) })
 }
 
 func (c *invocation) drainProgress(id string) (*progress, error) {

@@ -7,12 +7,11 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var alertCommand = command{use: "alert", short: "List the firing alerts", needs: onlyStadion, subcommands: []command{
-	{use: "list [ID]", short: "List the firing alerts, critical ones first", run: (*invocation).listAlerts, flags: "output",
-		complete: completeApps, long: "ID is the full ID of an app, pod or group, or a path of jobs such as /jobs/shop."},
-}}
+var alertsCommand = command{use: "alerts [ID]", short: "List the firing alerts, critical ones first",
+	run: (*invocation).listAlerts, hasOutput: true, needs: onlyStadion, complete: completeApps,
+	long: "ID is the full ID of an app, pod or group, or a path of jobs such as /jobs/shop."}
 
-// listAlerts implements stadion alert list.
+// listAlerts implements stadion cluster alerts.
 func (c *invocation) listAlerts(args []string) error {
 	id, err := parseID(cmp.Or(optionalArg(args, 0), "/"))
 	if err != nil {

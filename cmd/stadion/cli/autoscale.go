@@ -15,7 +15,7 @@ var autoscaleCommand = command{use: "autoscale", short: "Inspect the autoscaling
   stadion set /shop/web 'labels.STADION_AUTOSCALE=2-20 cpu=70%'`,
 	subcommands: []command{
 		{use: "status [ID]", short: "Show the actual and recommended instance counts", run: (*invocation).showAutoscalers,
-			flags: "output", complete: completeApps},
+			hasOutput: true, complete: completeApps},
 	}}
 
 // showAutoscalers lists the autoscaled apps at or below an ID.

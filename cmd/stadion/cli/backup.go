@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -18,10 +20,9 @@ import (
 
 var backupCommand = command{
 	use: "backup FILE", short: "Save the cluster's whole state to a file",
-	run: (*invocation).backup, flags: "force", needs: onlyStadion,
+	bind: withOptions((*invocation).backup), needs: onlyStadion,
 	long: `The backup includes secrets in environment variables, so it requires all
-permissions, and only you can read the file. --force overwrites an existing
-file. Use - as FILE to write to stdout.
+permissions, and only you can read the file. Use - as FILE to write to stdout.
 
 If no server is running, read the state directly from etcd:
   stadion backup --etcd_endpoints URL --help`,
@@ -29,13 +30,12 @@ If no server is running, read the state directly from etcd:
 
 var restoreCommand = command{
 	use: "restore FILE", short: "Replace the cluster's whole state with a backup",
-	run: (*invocation).restore, flags: "dry-run yes force with_tokens output", needs: onlyStadion,
+	bind: withOptions((*invocation).restore), hasOutput: true, needs: onlyStadion,
 	long: `A restore replaces all apps, pods, groups and jobs, and requires all
 permissions. Tasks that started after the backup are killed, and their
-persistent volumes are kept. --force accepts a backup of another cluster. Use -
-as FILE to read from stdin.
+persistent volumes are kept. Use - as FILE to read from stdin.
 
-A restore deletes all API tokens and sessions. --with_tokens restores those in
+A restore deletes all API tokens and sessions. --with-tokens restores those in
 the backup instead, including tokens that have been revoked since.
 
 If no server is running, write the state directly to etcd:
@@ -48,10 +48,16 @@ const maxBackupFile = 1 << 30
 // gzipMagic holds the first two bytes of every backup file.
 var gzipMagic = []byte{0x1f, 0x8b}
 
+type backupOptions struct{ force bool }
+
+func (o *backupOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.force, "force", false, "Overwrite an existing file")
+}
+
 // backup downloads a backup to a file or to stdout.
-func (c *invocation) backup(args []string) error {
+func (c *invocation) backup(o *backupOptions, args []string) error {
 	file := args[0]
-	if err := c.checkBackupTarget(file); err != nil {
+	if err := c.checkBackupTarget(o, file); err != nil {
 		return err
 	}
 	backup, err := c.api.Backup(c.ctx)
@@ -71,7 +77,7 @@ func (c *invocation) backup(args []string) error {
 }
 
 // checkBackupTarget returns an error if a backup must not be written to file.
-func (c *invocation) checkBackupTarget(file string) error {
+func (c *invocation) checkBackupTarget(o *backupOptions, file string) error {
 	if file == "-" {
 		if c.out.columns > 0 {
 			return exitErrorf(exitUsage, "A backup is binary. Redirect the output, or name a file.")
@@ -83,7 +89,7 @@ func (c *invocation) checkBackupTarget(file string) error {
 		return nil
 	case !info.Mode().IsRegular():
 		return exitErrorf(exitUsage, "%s is not a regular file.", file)
-	case !c.force:
+	case !o.force:
 		return exitErrorf(exitUsage, "%s already exists.", file).withHint("Overwrite it: %s --force", c.commandLine())
 	}
 	return nil
@@ -103,13 +109,24 @@ func replaceFile(file string, data []byte) error {
 	return os.Rename(temporary.Name(), file)
 }
 
+type restoreOptions struct {
+	confirmation
+	dryRun, force, withTokens bool
+}
+
+func (o *restoreOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.dryRun, "dry-run", false, "Show what the restore would change without applying it")
+	f.BoolVar(&o.force, "force", false, "Accept a backup of another cluster")
+	f.BoolVar(&o.withTokens, "with-tokens", false, "Restore API tokens and sessions instead of deleting them")
+}
+
 // restore previews the restore of a backup, prompts for confirmation, and uploads the backup again to apply it.
-func (c *invocation) restore(args []string) error {
+func (c *invocation) restore(o *restoreOptions, args []string) error {
 	backup, err := readInterruptibly(c.ctx, func() ([]byte, error) { return readBackup(args[0], c.in) })
 	if err != nil {
 		return err
 	}
-	request := client.RestoreOptions{Force: c.force, WithTokens: c.withTokens, DryRun: true}
+	request := client.RestoreOptions{Force: o.force, WithTokens: o.withTokens, DryRun: true}
 	result, err := c.api.Restore(c.ctx, backup, request)
 	switch {
 	case isKind(err, core.Conflict):
@@ -119,15 +136,15 @@ func (c *invocation) restore(args []string) error {
 			"--etcd_endpoints.")
 	case err != nil:
 		return explainBackupDenial(err)
-	case c.dryRun && c.output != "":
+	case o.dryRun && c.output != "":
 		return c.printRestoreResult(result)
-	case c.dryRun:
+	case o.dryRun:
 		c.printRestorePlan(c.out, result)
 		c.out.printLine("This was a dry run. Nothing was changed.")
 		return nil
 	}
 	c.printRestorePlan(c.log, result)
-	if err := c.confirm("Replace the whole state", c.clusterName()); err != nil {
+	if err := o.confirm(c, "Replace the whole state", c.clusterName()); err != nil {
 		return err
 	}
 	planned := len(result.Warnings)

@@ -21,9 +21,16 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// invocation holds the state of one command invocation.
+// commonFlags holds the flags that mean the same for every command.
+type commonFlags struct {
+	servers Connection
+	output  string // "json", "yaml", "name", or "" for text
+}
+
+// invocation holds the connection and the output of one command invocation. A command's own flags are passed to it as an
+// argument (see withOptions).
 type invocation struct {
-	options
+	commonFlags
 	ctx      context.Context
 	command  *cobra.Command
 	in       io.Reader
@@ -38,8 +45,8 @@ type invocation struct {
 	warnings  int           // number of warnings printed about definitions
 }
 
-func newInvocation(command *cobra.Command, o options) *invocation {
-	return &invocation{options: o, ctx: command.Context(), command: command, in: command.InOrStdin(),
+func newInvocation(command *cobra.Command, flags commonFlags) *invocation {
+	return &invocation{commonFlags: flags, ctx: command.Context(), command: command, in: command.InOrStdin(),
 		out: newStream(command.OutOrStdout()), log: newStream(command.ErrOrStderr())}
 }
 
@@ -96,7 +103,7 @@ func (c *invocation) commandLine() string {
 		line += " " + format.ShellQuote(arg)
 	}
 	c.command.Flags().Visit(func(f *pflag.Flag) {
-		if f.Name != "server" && f.Name != "context" && f.Name != "ca-file" {
+		if !IsConnectionFlag(f.Name) {
 			line += " --" + strings.TrimSuffix(f.Name+"="+format.ShellQuote(f.Value.String()), "=true")
 		}
 	})
@@ -106,7 +113,7 @@ func (c *invocation) commandLine() string {
 // suggestedCommandPattern matches the start of each suggested command in a hint. The first two alternatives match
 // commands that need no server flags, so that addServerFlags can leave those commands unchanged.
 var suggestedCommandPattern = regexp.MustCompile(
-	`: stadion (?:dev|login URL|init|context)\b|: stadion (?:[a-z][a-z-]* )*--help|: stadion `)
+	`: stadion (?:dev|login URL|init|context (?:list|use|delete))\b|: stadion (?:[a-z][a-z-]* )*--help|: stadion `)
 
 // addServerFlags inserts this invocation's server flags into the commands suggested in text. Otherwise, a user working
 // on staging could copy a suggested command and run it against production.
@@ -276,7 +283,7 @@ func (c *invocation) notFoundError(d *types.StatusDetail) error {
 	}
 	if name := strings.Join(d.ID.Segments(), "."); c.hasJobNamed(name) {
 		return exitErrorf(exitUsage, "There is no app, pod or group %s, but there is a job %s.", d.ID, name).
-			withHint("%s %s", c.jobCommandHint(), name)
+			withHint("Show the job: stadion show %s", name)
 	}
 	return exitErrorf(exitUsage, "%s", joinWords("There is no app, pod or group "+string(d.ID)+".", didYouMean(d.Similar))).
 		withHint("List all apps: stadion list")

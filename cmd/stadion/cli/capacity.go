@@ -7,11 +7,11 @@ import (
 )
 
 var capacityCommand = command{use: "capacity", short: "Show how many agents to add or remove", needs: onlyStadion,
-	run: (*invocation).showCapacity, flags: "output",
+	run: (*invocation).showCapacity, hasOutput: true,
 	long: `Shows the recommendation for each rule in the server's --capacity_file.
 Another system starts and terminates the machines.`}
 
-// showCapacity implements "stadion capacity".
+// showCapacity implements "stadion cluster capacity".
 func (c *invocation) showCapacity([]string) error {
 	report, err := c.api.Capacity(c.ctx)
 	if err != nil {
@@ -40,5 +40,5 @@ func (c *invocation) showCapacity([]string) error {
 	return c.printList(report, t, "Capacity signals are off. Start the server with --capacity_file to enable them.")
 }
 
-// maxListedHosts is the maximum number of agents that one row of "stadion capacity" names.
+// maxListedHosts is the maximum number of agents that one row of "stadion cluster capacity" names.
 const maxListedHosts = 5

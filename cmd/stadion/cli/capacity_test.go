@@ -19,11 +19,11 @@ func TestShowCapacity(t *testing.T) {
 	}))
 	defer server.Close()
 	t.Setenv("STADION_URL", server.URL)
-	got, code := run(t, "", "capacity")
+	got, code := run(t, "", "cluster", "capacity")
 	for _, want := range []string{`The webhook is down\.`, `2\Wwaiting instances would not fit`, `small +7 +0 +4 +up 3 +More`,
 		`large +2 +1 +0 +down 1 +1 agent is idle: node-7\.`} {
 		if code != 0 || !regexp.MustCompile(want).MatchString(got) {
-			t.Errorf("stadion capacity = %q with exit code %d, want a match for %s", got, code, want)
+			t.Errorf("stadion cluster capacity = %q with exit code %d, want a match for %s", got, code, want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
@@ -14,6 +15,44 @@ import (
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
+
+// changeOptions holds the flags of the commands that start a deployment.
+type changeOptions struct {
+	confirmation
+	waitOptions
+	dryRun, force bool
+
+	// replacesInstances is set by the commands that watch their new instances for a few seconds by default.
+	replacesInstances bool
+	// Only releaseOptions has flags for these fields.
+	canaries     int
+	autoRollback bool
+}
+
+func (o *changeOptions) addFlags(f *pflag.FlagSet) {
+	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
+	o.addSteadyFlag(f)
+	f.BoolVar(&o.dryRun, "dry-run", false, "Show what would happen without changing anything")
+	f.BoolVar(&o.force, "force", false, "Override a running deployment of the same apps")
+}
+
+// releaseOptions holds the flags of the commands that release a new version.
+type releaseOptions struct{ changeOptions }
+
+func (o *releaseOptions) addFlags(f *pflag.FlagSet) {
+	o.replacesInstances = true
+	o.changeOptions.addFlags(f)
+	f.IntVar(&o.canaries, "canary", 0, "Start `N` new instances first, and continue only after a promotion")
+	f.BoolVar(&o.autoRollback, "rollback", false, "Wait, and roll back on failure or timeout")
+}
+
+func (o *releaseOptions) validate(f *pflag.FlagSet) error {
+	if f.Changed("canary") && o.canaries < 1 {
+		return exitErrorf(exitUsage, "--canary must be at least 1.")
+	}
+	o.wait = o.wait || o.autoRollback // --rollback implies --wait.
+	return o.waitOptions.validate(f)
+}
 
 // change describes a modification that a command is about to request.
 type change struct {
@@ -23,6 +62,7 @@ type change struct {
 	irreversible bool          // the user must type the name to confirm
 	cancels      string        // the ID of the deployment that the change cancels, if any
 	documents    []document    // the definitions to deploy, if they come from files
+	isStrict     bool          // warnings about the documents are errors
 }
 
 // preview is the response to a dry run.
@@ -47,13 +87,13 @@ func (c *invocation) send(r request, query string) (*client.Response, error) {
 
 // fetchPreview requests a dry run of a change. If the server is Marathon, it sends no request and returns a preview
 // with only a title, because Marathon would ignore the dryRun parameter and apply the change.
-func (c *invocation) fetchPreview(ch change) (*preview, error) {
+func (c *invocation) fetchPreview(ch change, withWarnings bool) (*preview, error) {
 	title := format.List(toStrings(ch.ids), 3)
 	if c.isMarathon() {
 		return &preview{Plan: types.Plan{Title: ch.verb + " " + title}}, nil
 	}
 	query := "dryRun=true&embed=plan&embed=changes"
-	if ch.documents != nil || c.watchesBriefly() {
+	if withWarnings {
 		query += "&embed=warnings"
 	}
 	res, err := c.send(ch.request, query)
@@ -107,34 +147,34 @@ func printConflicts(out *stream, p *preview) {
 }
 
 // applyChange previews a change, prompts for confirmation if necessary, sends the request and follows the deployment.
-func (c *invocation) applyChange(ch change) error {
-	if c.dryRun && c.isMarathon() {
+func (c *invocation) applyChange(o *changeOptions, ch change) error {
+	if o.dryRun && c.isMarathon() {
 		return unsupportedError("--dry-run")
 	}
-	if c.canaries > 0 && c.isMarathon() {
+	if o.canaries > 0 && c.isMarathon() {
 		return unsupportedError("--canary")
-	} else if c.canaries > 0 {
-		ch.query += fmt.Sprint("&canary=", c.canaries)
+	} else if o.canaries > 0 {
+		ch.query += fmt.Sprint("&canary=", o.canaries)
 	}
-	p, err := c.previewUnlessBlocked(ch)
+	p, err := c.previewUnlessBlocked(o, ch)
 	if err != nil {
 		return err
 	}
 	c.printWarnings(ch.documents, p.Plan.Warnings)
-	if err := c.enforceStrict(); err != nil {
+	if err := c.enforceStrict(ch.isStrict); err != nil {
 		return err
 	}
-	if c.dryRun && c.output != "" {
+	if o.dryRun && c.output != "" {
 		return c.printResponse(p.raw, toStrings(ch.ids)...)
-	} else if c.dryRun {
+	} else if o.dryRun {
 		c.printPlan(c.out, p)
 		return nil
 	}
-	prompted, err := c.confirmPlan(ch, p)
+	prompted, err := c.confirmPlan(o, ch, p)
 	// Another user may have changed the apps while the prompt was waiting. Fetch the plan again, and stop if it differs
 	// from the plan that the user confirmed.
 	if confirmedDigest := p.Plan.Digest; err == nil && prompted {
-		if p, err = c.previewUnlessBlocked(ch); err == nil && p.Plan.Digest != confirmedDigest {
+		if p, err = c.previewUnlessBlocked(o, ch); err == nil && p.Plan.Digest != confirmedDigest {
 			err = exitErrorf(exitFailed, "The plan changed before you confirmed it. Your change was not applied.").
 				withHint("Try again: %s", c.commandLine())
 		}
@@ -142,8 +182,8 @@ func (c *invocation) applyChange(ch change) error {
 	if err != nil {
 		return err
 	}
-	w := c.newWatcher(ch, p)
-	force := ch.cancels == "" && (c.force || p.Plan.NeedsForce())
+	w := c.newWatcher(o, ch, p)
+	force := ch.cancels == "" && (o.force || p.Plan.NeedsForce())
 	res, err := c.send(ch.request, fmt.Sprint("force=", force))
 	if err != nil && toError(err).Code == exitNoServer {
 		return toError(err).withHint("The change may still have been applied. Check: stadion deployment list")
@@ -153,7 +193,7 @@ func (c *invocation) applyChange(ch change) error {
 	c.isApplied = true
 	w.recordResponse(res)
 	w.recordParts(res, p)
-	c.log.timestamps = c.shouldWait() && !c.log.ansi
+	c.log.timestamps = o.wait && !c.log.ansi
 	if !prompted {
 		printConflicts(c.log, p)
 		c.log.printLine("%s", joinWords(c.planHeadline(p), w.deploymentLabel()))
@@ -171,13 +211,13 @@ func (c *invocation) applyChange(ch change) error {
 
 // previewUnlessBlocked returns the preview of a change. If the change conflicts with a deployment that only --force can
 // replace, it returns an error unless the user has set that flag.
-func (c *invocation) previewUnlessBlocked(ch change) (*preview, error) {
-	p, err := c.fetchPreview(ch)
+func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview, error) {
+	p, err := c.fetchPreview(ch, ch.documents != nil || c.watchesBriefly(o))
 	if err != nil {
 		return nil, err
 	}
 	for _, conflict := range p.Plan.Conflicts {
-		if !conflict.Replaceable && !conflict.RolledBack && !c.force {
+		if !conflict.Replaceable && !conflict.RolledBack && !o.force {
 			return nil, c.blockedError(conflict).withManual(core.Locked)
 		}
 	}
@@ -222,7 +262,7 @@ func (p *preview) deletesSpecs() bool {
 // confirmPlan prompts for confirmation if a change stops instances, deletes apps or destroys data. It reports whether
 // it prompted. A Marathon server returns no plan, so confirmPlan assumes that every change sent to Marathon stops
 // instances.
-func (c *invocation) confirmPlan(ch change, p *preview) (prompted bool, err error) {
+func (c *invocation) confirmPlan(o *changeOptions, ch change, p *preview) (prompted bool, err error) {
 	nameToType := ""
 	if ch.irreversible || p.Plan.Destroys > 0 || ch.documents != nil && p.deletesSpecs() {
 		nameToType = c.clusterName()
@@ -230,17 +270,17 @@ func (c *invocation) confirmPlan(ch change, p *preview) (prompted bool, err erro
 			nameToType = string(ch.ids[0])
 		}
 	}
-	if c.yes || nameToType == "" && (!c.isInteractive() || p.Plan.Stops == 0 && !c.isMarathon()) {
+	if o.yes || nameToType == "" && (!c.isInteractive() || p.Plan.Stops == 0 && !c.isMarathon()) {
 		return false, nil
 	}
 	c.printPlan(c.log, p)
-	return true, c.confirm(ch.verb, nameToType)
+	return true, o.confirm(c, ch.verb, nameToType)
 }
 
 // confirm prompts the user for confirmation if there is a terminal. For an irreversible change, nameToType is the name
 // that the user must type. Without a terminal, an irreversible change requires --yes.
-func (c *invocation) confirm(verb, nameToType string) error {
-	if c.yes || nameToType == "" && !c.isInteractive() {
+func (o *confirmation) confirm(c *invocation, verb, nameToType string) error {
+	if o.yes || nameToType == "" && !c.isInteractive() {
 		return nil
 	}
 	if !c.isInteractive() {

@@ -86,7 +86,7 @@ func TestUsageErrors(t *testing.T) {
 	var all strings.Builder
 	for _, c := range [][2]string{{"lst"}, {"task kil"}, {"scale /web"}, {"why a b"}, {"delete "}, {"list --wide"},
 		{"list -o xml"}, {"list --context="}, {"list --context none"}, {"list --server nowhere"},
-		{"restart /a --timeout 1m"}, {"deploy none.json"}, {"deploy testdata"}, {"completion csh"}, {"init Web"},
+		{"restart /a --timeout 1m"}, {"deploy none.json"}, {"deploy testdata"}, {"--completion csh"}, {"init Web"},
 		{"deploy -", ""}, {"deploy -", "{\"id\": \"a\"}\n{\n\"id\": \"b\",\n}"}, {"deploy -", `{"id":`},
 		{"deploy -", "id: a\n---\nid: b\nid: c"}, {"deploy -", "[1]"},
 		{"validate -", "id: a\ncmd: run\n---\nid: b\ncmd: run\nmem: -1"},
@@ -121,24 +121,24 @@ func TestContexts(t *testing.T) {
 	if info, _ := os.Stat(cfg.file); info.Mode().Perm() != 0o600 {
 		t.Errorf("others can read the file: %v", info.Mode())
 	}
-	goes := func(flags serverFlags, want endpoint) {
+	goes := func(flags Connection, want endpoint) {
 		t.Helper()
 		if got, err := flags.resolve(); got != want || err != nil {
 			t.Errorf("%+v: %+v, %v; want %+v", flags, got, err, want)
 		}
 	}
-	goes(serverFlags{}, a)
+	goes(Connection{}, a)
 	run(t, "", "context", "use", "b")
-	goes(serverFlags{}, b)
+	goes(Connection{}, b)
 	run(t, "", "context", "delete", "b")
-	goes(serverFlags{}, endpoint{Server: defaultServer})
+	goes(Connection{}, endpoint{Server: defaultServer})
 	t.Setenv("MARATHON_URL", "http://m")
-	goes(serverFlags{}, endpoint{Server: "http://m"})
+	goes(Connection{}, endpoint{Server: "http://m"})
 	t.Setenv("STADION_URL", "http://u:p@s,http://t/")
-	goes(serverFlags{}, endpoint{Server: "http://s,http://t", User: "u", Password: "p"})
-	goes(serverFlags{context: "a"}, a)
-	goes(serverFlags{urls: "http://a/"}, a)
-	goes(serverFlags{urls: "http://a,http://x"}, endpoint{Server: "http://a,http://x"})
+	goes(Connection{}, endpoint{Server: "http://s,http://t", User: "u", Password: "p"})
+	goes(Connection{context: "a"}, a)
+	goes(Connection{urls: "http://a/"}, a)
+	goes(Connection{urls: "http://a,http://x"}, endpoint{Server: "http://a,http://x"})
 	if text, _ := run(t, "", "context", "list", "-o", "json"); !strings.Contains(text, "ann") || strings.Contains(text, "s3cret") {
 		t.Errorf("context list = %v, want user ann without the password", text)
 	}
@@ -205,6 +205,20 @@ func TestNamesFromOtherToolsSuggestList(t *testing.T) {
 	for _, name := range []string{"status", "ps", "apps"} {
 		if text, code := run(t, "", name); code != exitUsage || !strings.Contains(text, "Did you mean list?") {
 			t.Errorf("stadion %s = exit code %d with %q, want %d and a suggestion of list", name, code, text, exitUsage)
+		}
+	}
+}
+
+func TestRemovedCommandsNameTheirReplacements(t *testing.T) {
+	for name, replacement := range removedCommands {
+		text, code := run(t, "", append(strings.Fields(name), "/web", "--wait")...)
+		if code != exitUsage || strings.Count(text, "\n") != 1 || !strings.Contains(text, "stadion "+replacement) {
+			t.Errorf("stadion %s = exit code %d with %q, want one line that names the replacement", name, code, text)
+		}
+		for line := range strings.SplitSeq("stadion "+replacement, ", or ") {
+			if name != "version" { // Package version adds --version.
+				checkCommandExists(t, line)
+			}
 		}
 	}
 }

@@ -1,67 +1,74 @@
 package cli
 
+// The sections of the help that are meant for operators.
+const (
+	clusterSection = "Manage the cluster"
+	serverSection  = "Run and maintain a server"
+)
+
 // helpSections lists the commands in the order in which the help shows them.
 var helpSections = []struct {
 	name     string
 	commands []command
 }{
-	{"Inspect apps", inspectCommands},
-	{"Change apps", changeCommands},
-	{"Manage the cluster", clusterCommands},
+	{"Inspect apps and jobs", inspectCommands},
+	{"Change apps and jobs", changeCommands},
 	{"Get started", setupCommands},
+	{clusterSection, clusterCommands},
 }
 
 var inspectCommands = []command{
-	{use: "list [WORD…]", short: "List apps and pods", run: (*invocation).listApps,
-		flags: "sort limit output", complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get"},
+	{use: "list [WORD…]", short: "List apps and pods, once or live", bind: withOptions((*invocation).list),
+		hasOutput: true, complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get"},
 		long: `Each WORD filters the list. A plain word matches any part of an ID, and
 team:shop matches a label. You can also filter by status (is:failing), kind
-(is:pod), image (image:web), agent (host:node-07) or user (by:ben).`},
-	{use: "show ID", short: "Show the details of an app, pod or group", run: (*invocation).show, flags: "definition output",
-		complete: completeApps,
+(is:pod), image (image:web), agent (host:node-07) or user (by:ben).
+
+With --watch, CPUS and MEMORY show the measured usage and the amount that the
+running instances request. --sort cpus and --sort mem list the largest users
+first.`},
+	{use: "show ID [RUN]", short: "Show an app, pod, group, job or run", bind: withOptions((*invocation).show),
+		hasOutput: true, needs: manualConnect, complete: completeAppsAndJobs,
 		long: `Use ID@VERSION to show an earlier version, as in /shop/web@v3. Read-only
-commands also accept the last segment of an ID if it is unique, such as web.`},
-	{use: "why ID", short: "Explain an app's problem and how to fix it", run: (*invocation).why, flags: "output",
-		complete: completeApps},
-	{use: "logs ID", short: "Print the logs of an app, pod or task", run: (*invocation).logs,
-		flags: "follow ended tail stream container", needs: onlyStadion, complete: completeApps,
+commands also accept the last segment of an ID if it is unique, such as web.
+
+With --diff, the exit code is 0 if there are no differences, and 1 otherwise:
+
+  stadion show /shop/web@2.41.0 --diff /shop/web        Compare versions
+  stadion show /shop@staging --diff /shop@production    Compare contexts`},
+	{use: "why ID", short: "Explain a problem and how to fix it", run: (*invocation).why, hasOutput: true,
+		complete: completeAppsAndJobs},
+	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, task or job", bind: withOptions((*invocation).logs),
+		needs: onlyStadion, complete: completeAppsAndJobs,
 		long: `For an app, this prints the logs of up to 10 instances, least healthy first.
 With -f, it waits for the first instance and also follows those that start
-later. Use --ended to read the logs of a task that has terminated.`},
-	{use: "history [ID]", short: "Show the history of changes and who made them", run: (*invocation).history,
-		flags: "limit output", complete: completeApps},
-	{use: "diff A [B…]", short: "Compare versions, apps, groups or files", run: (*invocation).diff,
-		flags: "output", needs: manualConnect,
-		long: `  stadion diff web.json ./more                   Preview a deployment of files
-  stadion diff /shop/web@2.41.0 /shop/web        Compare versions (ID@VERSION)
-  stadion diff /shop@staging /shop@production    Compare clusters (ID@CONTEXT)
+later. Use --ended to read the logs of a task that has terminated.
 
-The exit code is 0 if there are no differences and 1 if there are any.`},
-	{use: "events [ID]", short: "Stream events as they happen", run: (*invocation).events, flags: "type output",
-		complete: completeApps},
-	{use: "top [WORD…]", short: "Show the status and resource usage of apps, live", run: (*invocation).top, flags: "sort",
-		needs:    onlyStadion,
-		complete: completeFilters,
-		long: `CPUS and MEMORY show the measured usage and the amount that the running
-instances request. --sort cpus and --sort mem list the largest users first.`},
-	{use: "open [ID]", short: "Open the web UI in a browser", run: (*invocation).open, complete: completeApps},
+For a job, this prints the logs of RUN. The default is the latest run.`},
+	{use: "history [ID]", short: "Show past changes or runs, or follow events", bind: withOptions((*invocation).history),
+		hasOutput: true, complete: completeAppsAndJobs},
 }
 
 var changeCommands = []command{
-	{use: "deploy FILE…|DIR|-", short: "Create or update apps, pods or a group from files", run: (*invocation).deploy,
-		flags: deployFlags + " strict", needs: manualConnect,
-		long: `The files contain either apps and pods or a single group, in JSON or YAML. The
-server accepts all of them or none. Apps that do not depend on each other are
-deployed and rolled back separately. Omitted fields are reset, except the number
-of instances. A failing or waiting deployment of the same apps is replaced.
+	{use: "deploy FILE…|DIR|-", short: "Create or update apps and jobs from files", bind: withOptions((*invocation).deploy),
+		hasOutput: true, needs: manualConnect,
+		long: `The files contain apps, pods and jobs, or a single group, in JSON or YAML. The
+server accepts all apps and pods or none. Apps that do not depend on each other
+are deployed and rolled back separately. Omitted fields are reset, except the
+number of instances. A failing or waiting deployment of the apps is replaced.
 
 Without --wait, the command waits up to 8 seconds for the new instances, watches
 them for 5 more, and fails if one of them exits, fits no agent, or is unhealthy
-after its grace period. Use --wait=false to return immediately. With --canary,
-it returns when the canaries are ready to promote.
+after its grace period. Use --wait=false to return immediately. With canaries,
+it returns when they are ready to promote.
 
 A group file deletes the apps that it omits. That requires a confirmation, or
 --yes if there is no terminal.
+
+Jobs are saved after the apps, one at a time and parents first. A definition
+with a "steps" field is a workflow, one with a "run" field is a Metronome job,
+and one with a "name" instead of an "id" is a Chronos job. A Metronome job keeps
+its schedule unless the file has a "schedules" field.
 
 Exit codes
   0    Success
@@ -72,16 +79,8 @@ Exit codes
   5    Another deployment conflicts with this one
   6    No server is reachable
   130  Interrupted with Ctrl-C (the deployment continues)`},
-	{use: "rollback ID [VERSION]", short: "Roll back to an earlier version",
-		run: (*invocation).rollback, flags: changeFlags, complete: completeApps,
-		long: `VERSION is a number (v3), a name or a timestamp. The default is the last healthy
-version. A rollback replaces a running deployment of the app and keeps the
-current number of instances. It can also restore a deleted app.`},
-	{use: "scale ID N", short: "Change the number of instances", run: (*invocation).scale, flags: changeFlags,
-		complete: completeApps,
-		long:     "N is a count (30), a difference (+5 or -2) or a factor (3x)."},
-	{use: "set ID FIELD=VALUE…", short: "Change or remove fields of an app or pod", run: (*invocation).set,
-		flags: deployFlags, complete: completeApps,
+	{use: "set ID [FIELD=VALUE…]", short: "Change fields of an app or pod, or edit it", bind: withOptions((*invocation).set),
+		hasOutput: true, complete: completeApps,
 		long: `A dash after a name removes the field, or resets it to its default:
 
   stadion set /shop/web mem=1024 image=shop/web:2 env.COLOR=blue
@@ -90,134 +89,126 @@ current number of instances. It can also restore a deleted app.`},
 An index selects an element of a list. The next unused index adds an element:
 
   stadion set /shop/web 'healthChecks[0].path=/healthz' 'constraints[1]-'`},
-	{use: "edit ID", short: "Edit a definition in $EDITOR and deploy it", run: (*invocation).edit, flags: deployFlags,
-		complete: completeApps},
-	{use: "restart ID…", short: "Replace all instances with a rolling restart", run: (*invocation).restart, flags: changeFlags,
-		complete: completeApps},
-	{use: "retry ID", short: "Reset the backoff delay and launch again now", run: (*invocation).retry, complete: completeApps},
-	{use: "suspend ID…", short: "Stop all instances and keep the definition", run: (*invocation).suspend,
-		flags: changeFlags, complete: completeApps},
-	{use: "delete ID…", short: "Stop all instances and delete the definition", run: (*invocation).delete, flags: changeFlags,
-		complete: completeApps},
-	{use: "move ID --to ENGINE", short: "Move apps and jobs between Mesos and Kubernetes", run: (*invocation).move,
-		flags: "to dry-run anyway yes parallel max-failures watch timeout", needs: onlyStadion, complete: completeApps,
+	{use: "scale ID… N", short: "Change the number of instances (0 suspends)", bind: withOptions((*invocation).scale),
+		hasOutput: true, complete: completeApps,
+		long: "N is a count (30), a difference (+5 or -2) or a factor (3x)."},
+	{use: "restart ID…", short: "Replace all instances with a rolling restart", bind: withOptions((*invocation).restart),
+		hasOutput: true, complete: completeApps},
+	{use: "rollback ID [VERSION]", short: "Return to an earlier version, or undo a deployment",
+		bind: withOptions((*invocation).rollback), hasOutput: true, complete: completeApps,
+		long: `For an app or pod, VERSION is a number (v3), a name or a timestamp. The default
+is the last healthy version. A rollback replaces a running deployment of the app
+and keeps the current number of instances. It can also restore a deleted app.
+
+If ID is a running deployment, or a group that has one, the command cancels the
+deployment and undoes all of its changes. It deletes the apps that the
+deployment has created.`},
+	{use: "delete ID…", short: "Delete apps, pods, groups or jobs", bind: withOptions((*invocation).delete),
+		hasOutput: true, complete: completeAppsAndJobs},
+	{use: "move ID --to ENGINE", short: "Move apps and jobs between Mesos and Kubernetes",
+		bind: withOptions((*invocation).move), needs: onlyStadion, complete: completeAppsAndJobs,
 		long: `ID is an app, pod or group, the name of a job, or a path such as /jobs/reports.
 A group includes the jobs that are named after it, such as shop.report in /shop.
 
 New instances start on the target engine before the old ones stop. Dependencies
 move first and jobs move last. The server rolls an app back if a new instance
-fails, or if it makes no progress for --timeout (10m for a move). Apps with
-persistent volumes are not moved. Running the command again resumes a move.
+fails, or if it makes no progress for --timeout. Apps with persistent volumes
+are not moved. Running the command again resumes a move.
 
 The server stores the engine beside the definition, so deploying your unchanged
 files moves nothing back. New apps in a moved group start on its engine.`},
-	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a task", run: (*invocation).exec, flags: "container",
-		needs:    onlyStadion,
-		complete: completeApps,
-		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
-is part of COMMAND. The exit code is that of COMMAND.`},
 }
 
 var clusterCommands = []command{
-	{use: "task", short: "Inspect and kill tasks, and read their files", subcommands: taskCommands,
+	{use: "task", short: "Inspect and kill tasks, and run commands in them", subcommands: taskCommands,
 		long: `TASK is a task ID, an instance ID, or the five-character short ID that
 "stadion show" prints.`},
 	{use: "deployment", short: "Inspect and control deployments", subcommands: deploymentCommands,
 		long: `DEPLOYMENT is a prefix of a deployment ID, or the full ID of an app that the
-deployment affects, such as /shop/web.`},
+deployment affects, such as /shop/web. To undo a deployment, give its ID to
+"stadion rollback".`},
+	jobCommand,
 	{use: "agent", short: "Inspect and drain agents", needs: onlyStadion, subcommands: []command{
-		{use: "list [WORD…]", short: "List agents and their resource usage", run: (*invocation).listAgents, flags: "output"},
-		{use: "show NODE", short: "Show an agent and the instances that run on it", run: (*invocation).showAgent, flags: "output",
-			complete: completeAgents},
-		{use: "drain NODE", short: "Move instances off an agent (--end stops draining)", run: (*invocation).drain,
-			flags: "end wait timeout dry-run yes", complete: completeAgents},
+		{use: "list [WORD…]", short: "List agents and their resource usage", run: (*invocation).listAgents, hasOutput: true},
+		{use: "show NODE", short: "Show an agent and the instances that run on it", run: (*invocation).showAgent,
+			hasOutput: true, complete: completeAgents},
+		{use: "drain NODE", short: "Move instances off an agent (--end stops draining)",
+			bind: withOptions((*invocation).drain), complete: completeAgents},
 	}},
-	capacityCommand,
-	{use: "group", short: "List and create groups",
-		long: "Most app commands, such as show, scale and delete, also accept a group ID.", subcommands: []command{
-			{use: "list", short: "List all groups", run: (*invocation).listGroups, flags: "output"},
-			{use: "create ID", short: "Create an empty group", run: (*invocation).createGroup, complete: completeApps},
-		}},
 	volumeCommand,
 	autoscaleCommand,
-	jobCommand,
-	alertCommand,
-	{use: "cluster", short: "Show the cluster's leader, engines and problems", run: (*invocation).showCluster, flags: "output",
+	{use: "cluster", short: "Show the cluster's leader, engines and problems", run: (*invocation).showCluster, hasOutput: true,
 		subcommands: []command{
-			{use: "abdicate", short: "Make the leader step down and trigger an election", run: (*invocation).abdicate,
-				flags: "yes"},
+			alertsCommand,
+			capacityCommand,
+			{use: "abdicate", short: "Make the leader step down and trigger an election",
+				bind: withOptions((*invocation).abdicate)},
 			compatCommand,
+			{use: "api [METHOD] PATH [FILE]", short: "Send a request to the HTTP API", run: (*invocation).callAPI},
 		}},
 	tokenCommand,
 	backupCommand,
 	restoreCommand,
-	{use: "api [METHOD] PATH [FILE]", short: "Send an API request using the current context", run: (*invocation).callAPI},
 }
 
 var taskCommands = []command{
-	{use: "list [ID]", short: "List all tasks, or those of an app, pod or group", run: (*invocation).listTasks,
-		flags: "host ended output", complete: completeApps},
-	{use: "show TASK", short: "Show a task's recent logs, history and environment", run: (*invocation).showTask, flags: "output",
-		complete: completeTasks},
-	{use: "kill TASK…", short: "Kill tasks", run: (*invocation).killTasks,
-		flags: "scale wipe host " + changeFlags, complete: completeTasks,
+	{use: "list [ID]", short: "List all tasks, or those of an app, pod or group", bind: withOptions((*invocation).listTasks),
+		hasOutput: true, complete: completeApps},
+	{use: "show TASK", short: "Show a task's recent logs, history and environment", run: (*invocation).showTask,
+		hasOutput: true, complete: completeTasks},
+	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a task", bind: withOptions((*invocation).exec),
+		needs: onlyStadion, complete: completeApps,
+		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
+is part of COMMAND. The exit code is that of COMMAND.`},
+	{use: "kill TASK…", short: "Kill tasks", bind: withOptions((*invocation).killTasks), hasOutput: true,
+		complete: completeTasks,
 		long: `Killed tasks are replaced unless you use --scale. To kill all tasks of an app,
 give its full ID, such as /shop/web.`},
+	{use: "retry ID", short: "Skip an app's backoff delay and launch tasks now", run: (*invocation).retry,
+		complete: completeApps},
+	{use: "files TASK [DIR]", short: "List the files in a task's sandbox", bind: withOptions((*invocation).listFiles),
+		hasOutput: true, needs: onlyStadion, complete: completeTasks},
+	{use: "download TASK FILE", short: "Write a file from a task's sandbox to stdout",
+		bind: withOptions((*invocation).download), needs: onlyStadion, complete: completeTasks},
 	{use: "unknown", short: "List the tasks that a takeover left running", run: (*invocation).listUnknownTasks,
-		flags: "output", needs: onlyStadion},
-	{use: "kill-unknown TASK…", short: "Kill tasks that a takeover left running", run: (*invocation).killUnknownTasks,
-		flags: "yes", needs: onlyStadion},
-	{use: "files TASK [DIR]", short: "List the files in a task's sandbox", run: (*invocation).listFiles,
-		flags: "container ended output",
-		needs: onlyStadion, complete: completeTasks},
-	{use: "download TASK FILE", short: "Write a file from a task's sandbox to stdout", run: (*invocation).download,
-		flags: "container ended", needs: onlyStadion, complete: completeTasks},
+		hasOutput: true, needs: onlyStadion},
+	{use: "kill-unknown TASK…", short: "Kill tasks that a takeover left running",
+		bind: withOptions((*invocation).killUnknownTasks), needs: onlyStadion},
 }
 
 var deploymentCommands = []command{
-	{use: "list [ID]", short: "List active deployments, stuck ones first", run: (*invocation).listDeployments,
-		flags: "ended limit output", complete: completeApps},
+	{use: "list [ID]", short: "List active deployments, stuck ones first", bind: withOptions((*invocation).listDeployments),
+		hasOutput: true, complete: completeApps},
 	{use: "show DEPLOYMENT", short: "Show a deployment's steps and what it is waiting for", run: (*invocation).showDeployment,
-		flags:    "output",
+		hasOutput: true, complete: completeDeployments},
+	{use: "wait DEPLOYMENT", short: "Wait for a deployment to finish", bind: withOptions((*invocation).waitForDeployment),
 		complete: completeDeployments},
-	{use: "wait DEPLOYMENT", short: "Wait for a deployment to finish", run: (*invocation).waitForDeployment,
-		flags:    "steady timeout",
-		complete: completeDeployments},
-	{use: "pause DEPLOYMENT", short: "Pause a deployment", run: controlDeployment("pause", "paused", ""),
+	{use: "pause DEPLOYMENT", short: "Pause a deployment", run: (*invocation).pauseDeployment,
 		needs: onlyStadion, complete: completeDeployments},
-	{use: "resume DEPLOYMENT", short: "Resume a paused deployment", run: controlDeployment("resume", "resumed", ""),
-		flags: waitFlags, needs: onlyStadion, complete: completeDeployments},
+	{use: "resume DEPLOYMENT", short: "Resume a paused deployment", bind: withOptions((*invocation).resumeDeployment),
+		needs: onlyStadion, complete: completeDeployments},
 	{use: "promote DEPLOYMENT", short: "Promote the canaries and continue the deployment",
-		run:   controlDeployment("promote", "promoted", "Promote"),
-		flags: waitFlags + " force yes", needs: onlyStadion, complete: completeDeployments,
-		long: "If a canary is not ready, the command fails unless you use --force."},
+		bind: withOptions((*invocation).promoteDeployment), needs: onlyStadion, complete: completeDeployments},
 	{use: "weight DEPLOYMENT N", short: "Send N percent of the traffic to the canaries",
 		run: (*invocation).setCanaryWeight, needs: onlyStadion, complete: completeDeployments},
-	{use: "rollback DEPLOYMENT", short: "Cancel a deployment and undo its changes", run: (*invocation).rollBackDeployment,
-		flags:    changeFlags,
-		complete: completeDeployments},
 	{use: "stop DEPLOYMENT", short: "Cancel a deployment without rolling it back", run: (*invocation).stopDeployment,
 		complete: completeDeployments},
 }
 
 var setupCommands = []command{
-	{use: "init [ID]", short: "Print an example definition of an app or job", run: (*invocation).printExample,
-		flags: "job image port example", needs: noServer,
+	{use: "init [ID]", short: "Print an example definition of an app or job", bind: withOptions((*invocation).printExample),
+		needs: noServer,
 		long: `Without --image, the example serves a web page with the agent's python3.
 To deploy it, run: stadion init | stadion deploy -`},
 	validateCommand,
-	schemaCommand,
-	{use: "login [URL]", short: "Save a server's URL and your credentials as a context", run: (*invocation).login,
-		flags: "user callback-port", needs: manualConnect,
+	{use: "login [URL]", short: "Save a server's URL and your credentials as a context",
+		bind: withOptions((*invocation).login), needs: manualConnect,
 		long: `The new context becomes the current context. It is named after the cluster
 unless you set a name with --context.
 
 If the server has single sign-on, you log in with a browser, and the session
 lasts 12 hours. To log in with a password instead, use --user.`},
-	{use: "logout", short: "End your session and remove the saved credentials", run: (*invocation).logout,
-		needs: manualConnect},
-	whoAmICommand,
-	{use: "context", short: "Manage saved servers and credentials",
+	{use: "context", short: "Show, switch or log out of saved servers",
 		long: `Commands use the first of these that is set: --server, --context, STADION_URL,
 MARATHON_URL and the current context. The default is http://127.0.0.1:8080.
 If you give a URL, the credentials come from STADION_USER and STADION_PASSWORD,
@@ -227,18 +218,14 @@ STADION_TOKEN_FILE replaces all credentials except those of --context or a URL.
 Contexts and their passwords are stored in ~/.config/stadion/config.yaml, or in
 the file that STADION_CONFIG names. Only you can read the file.`,
 		subcommands: []command{
-			{use: "list", short: "List saved contexts", run: (*invocation).listContexts, flags: "output", needs: noServer},
+			{use: "list", short: "List saved contexts", run: (*invocation).listContexts, hasOutput: true, needs: noServer},
+			{use: "show", short: "Show the current user and their permissions", run: (*invocation).whoAmI, hasOutput: true,
+				needs: manualConnect},
 			{use: "use NAME", short: "Set the current context", run: (*invocation).useContext, needs: noServer,
 				complete: completeContexts},
+			{use: "logout", short: "End your session and remove the saved credentials", run: (*invocation).logout,
+				needs: manualConnect},
 			{use: "delete NAME", short: "Delete a context and its saved password", run: (*invocation).deleteContext,
-				needs:    noServer,
-				complete: completeContexts},
+				needs: noServer, complete: completeContexts},
 		}},
-	{use: "completion SHELL", short: "Print a completion script for bash, zsh or fish", run: (*invocation).printCompletion,
-		needs: noServer, complete: completeFrom("bash", "zsh", "fish"),
-		long: `To complete commands and IDs, run the line for your shell:
-
-  source <(stadion completion bash)
-  source <(stadion completion zsh)
-  stadion completion fish | source`},
 }

@@ -19,9 +19,9 @@ const completionTimeout = 3 * time.Second
 // start with the typed text, because the caller filters them.
 type completer func(c *invocation, begun string) ([]string, error)
 
-func completionFunc(o *options, complete completer) cobra.CompletionFunc {
+func completionFunc(flags *commonFlags, complete completer) cobra.CompletionFunc {
 	return func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		c := newInvocation(command, *o)
+		c := newInvocation(command, *flags)
 		var cancel context.CancelFunc
 		c.ctx, cancel = context.WithTimeout(c.ctx, completionTimeout)
 		defer cancel()
@@ -81,6 +81,16 @@ var completeApps = withConnection(func(c *invocation, begun string) (all []strin
 	return all, nil
 })
 
+// completeAppsAndJobs completes the IDs of apps, pods and groups, and the names of jobs.
+func completeAppsAndJobs(c *invocation, begun string) ([]string, error) {
+	apps, err := completeApps(c, begun)
+	if err != nil || c.isMarathon() || begun == "" {
+		return apps, err
+	}
+	jobs, err := completeJobs(c, begun)
+	return append(apps, jobs...), err
+}
+
 var completeTasks = withConnection(func(c *invocation, _ string) (all []string, _ error) {
 	list, err := c.backend.listInstances("", "", 10*types.MaxLimit)
 	if err != nil {
@@ -113,14 +123,15 @@ var completeAgents = withConnection(func(c *invocation, begun string) (all []str
 	return all, err
 })
 
-func (c *invocation) printCompletion(args []string) error {
-	switch root := c.command.Root(); args[0] {
+// printCompletion writes the completion script for a shell.
+func printCompletion(root *cobra.Command, shell string) error {
+	switch out := root.OutOrStdout(); shell {
 	case "bash":
-		return root.GenBashCompletionV2(c.out, true)
+		return root.GenBashCompletionV2(out, true)
 	case "zsh":
-		return root.GenZshCompletion(c.out)
+		return root.GenZshCompletion(out)
 	case "fish":
-		return root.GenFishCompletion(c.out, true)
+		return root.GenFishCompletion(out, true)
 	}
-	return exitErrorf(exitUsage, "Unsupported shell %q. Use bash, zsh or fish.", args[0])
+	return exitErrorf(exitUsage, "Unsupported shell %q. Use bash, zsh or fish.", shell).withHint("See: stadion --help")
 }

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 	"sigs.k8s.io/yaml"
 
@@ -36,10 +36,13 @@ type endpoint struct {
 	CAFile   string `json:"caFile,omitempty"`
 }
 
+func (e endpoint) clientOptions() client.Options {
+	return client.Options{User: e.User, Password: e.Password, CAFile: e.CAFile, UserAgent: userAgent,
+		Token: client.StaticToken(e.Token), CompatVersion: types.NewestCompatVersion}
+}
+
 func (e endpoint) newClient() (*client.Client, error) {
-	c, err := client.New(strings.Split(e.Server, ","),
-		client.Options{User: e.User, Password: e.Password, CAFile: e.CAFile, UserAgent: userAgent,
-			Token: client.StaticToken(e.Token), CompatVersion: types.NewestCompatVersion})
+	c, err := client.New(strings.Split(e.Server, ","), e.clientOptions())
 	if err != nil {
 		return nil, exitErrorf(exitUsage, "%w", err)
 	}
@@ -66,30 +69,6 @@ func parseEndpoint(urls string) (e endpoint, err error) {
 	return e, nil
 }
 
-// serverFlags holds the flags that select the server.
-type serverFlags struct{ urls, context, caFile string }
-
-func (s *serverFlags) register(c *cobra.Command) {
-	c.Flags().StringVar(&s.urls, "server", "", "Server `URL`, or a comma-separated list of URLs")
-	c.Flags().StringVar(&s.context, "context", "", "`NAME` of the context to use")
-	c.Flags().StringVar(&s.caFile, "ca-file", "", "PEM `FILE` with additional CAs to trust")
-	_ = c.RegisterFlagCompletionFunc("context", completionFunc(&options{}, completeContexts)) // cannot fail: the flag exists
-}
-
-// commandArgs formats the server flags for a suggested command. The result contains no passwords and, unless it is empty,
-// ends with a space.
-func (s serverFlags) commandArgs() (args string) {
-	if e, err := parseEndpoint(s.urls); err == nil {
-		args = "--server " + format.ShellQuote(e.Server) + " "
-	} else if s.context != "" {
-		args = "--context " + format.ShellQuote(s.context) + " "
-	}
-	if s.caFile != "" {
-		args += "--ca-file " + format.ShellQuote(s.caFile) + " "
-	}
-	return args
-}
-
 func serverFromEnv() string { return cmp.Or(os.Getenv("STADION_URL"), os.Getenv("MARATHON_URL")) }
 
 // resolve returns the endpoint to connect to. In order of precedence, it uses --server, --context, the environment, the
@@ -97,7 +76,7 @@ func serverFromEnv() string { return cmp.Or(os.Getenv("STADION_URL"), os.Getenv(
 //
 // A saved password or token is sent only to the server that it was saved for. A token in the environment takes
 // precedence over other credentials, unless the user has set --context or put credentials in the URL.
-func (s serverFlags) resolve() (e endpoint, err error) {
+func (s Connection) resolve() (e endpoint, err error) {
 	cfg, err := readConfig()
 	if err != nil {
 		return e, err
@@ -126,16 +105,6 @@ func (s serverFlags) resolve() (e endpoint, err error) {
 		e = endpoint{Server: e.Server, CAFile: e.CAFile, Token: token}
 	}
 	return e, err
-}
-
-// Connect returns a client for the servers at the comma-separated urls. If urls is empty, it uses the server from the
-// environment or the current context, and otherwise localhost.
-func Connect(urls, caFile string) (*client.Client, error) {
-	e, err := serverFlags{urls: urls, caFile: caFile}.resolve()
-	if err != nil {
-		return nil, err
-	}
-	return e.newClient()
 }
 
 // config is the configuration file, which stores the contexts.
@@ -205,28 +174,38 @@ func (cfg *config) nameForServer(server string) string {
 	return ""
 }
 
-func (c *invocation) login(args []string) (err error) {
+type loginOptions struct {
+	user         string
+	callbackPort int
+}
+
+func (o *loginOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVarP(&o.user, "user", "u", "", "User `NAME`. The password is read from a prompt or from stdin")
+	f.IntVar(&o.callbackPort, "callback-port", 0, "Receive the identity provider's redirect on this `PORT` (default: any)")
+}
+
+func (c *invocation) login(o *loginOptions, args []string) (err error) {
 	flags := c.servers
 	if flags.urls = cmp.Or(optionalArg(args, 0), flags.urls); flags.urls != "" {
 		// If a URL is given, --context names the context to create instead of selecting an existing context.
 		flags.context = ""
 	}
 	if c.endpoint, err = flags.resolve(); err != nil {
-		return c.suggestScheme(err, flags.urls)
+		return c.suggestScheme(o, err, flags.urls)
 	}
 	if c.endpoint.CAFile != "" {
 		if c.endpoint.CAFile, err = filepath.Abs(c.endpoint.CAFile); err != nil {
 			return err
 		}
 	}
-	if !c.hasGivenCredentials(flags.urls) && c.hasSSO() {
-		return c.loginWithSSO()
+	if !o.hasGivenCredentials(flags.urls) && c.hasSSO() {
+		return c.loginWithSSO(o.callbackPort)
 	}
-	if c.user == "" {
+	if o.user == "" {
 		err = c.detectBackend()
 	}
-	if c.user != "" || isKind(err, core.Unauthorized) && c.isInteractive() {
-		if err = c.promptCredentials(); err == nil {
+	if o.user != "" || isKind(err, core.Unauthorized) && c.isInteractive() {
+		if err = c.promptCredentials(o); err == nil {
 			err = c.detectBackend()
 		}
 	}
@@ -241,12 +220,12 @@ func (c *invocation) login(args []string) (err error) {
 
 // suggestScheme adds a hint with the corrected login command to err if the URLs have no scheme. It suggests HTTPS if
 // the user has given credentials or a CA, so that the suggested command does not send a password in plain text.
-func (c *invocation) suggestScheme(err error, urls string) error {
+func (c *invocation) suggestScheme(o *loginOptions, err error, urls string) error {
 	if urls == "" || strings.Contains(urls, "://") {
 		return err
 	}
 	scheme := "http://"
-	if c.user != "" || c.servers.caFile != "" || strings.Contains(urls, "@") {
+	if o.user != "" || c.servers.caFile != "" || strings.Contains(urls, "@") {
 		scheme = "https://"
 	}
 	e, parseErr := parseEndpoint(scheme + strings.ReplaceAll(urls, ",", ","+scheme))
@@ -254,15 +233,15 @@ func (c *invocation) suggestScheme(err error, urls string) error {
 		return err
 	}
 	args := format.ShellQuote(e.Server)
-	if user := cmp.Or(c.user, e.User); user != "" {
+	if user := cmp.Or(o.user, e.User); user != "" {
 		args += " --user " + format.ShellQuote(user)
 	}
 	return toError(err).withHint("Add the scheme: stadion login %s", args)
 }
 
-func (c *invocation) promptCredentials() (err error) {
+func (c *invocation) promptCredentials(o *loginOptions) (err error) {
 	c.endpoint.Token = ""
-	if c.endpoint.User = c.user; c.user == "" {
+	if c.endpoint.User = o.user; o.user == "" {
 		if c.endpoint.User, err = c.prompt("User:"); err != nil {
 			return err
 		}

@@ -3,8 +3,11 @@ package cli
 import (
 	"cmp"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/spf13/pflag"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -28,7 +31,17 @@ func (c *invocation) deploymentTable(rows ...types.DeploymentStatus) *table {
 	return t
 }
 
-func (c *invocation) listDeployments(args []string) error {
+type listDeploymentsOptions struct {
+	ended   bool
+	maxRows int
+}
+
+func (o *listDeploymentsOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.ended, "ended", false, "List finished deployments instead of active ones")
+	f.IntVar(&o.maxRows, "limit", 0, "List at most `N` deployments")
+}
+
+func (c *invocation) listDeployments(o *listDeploymentsOptions, args []string) error {
 	scope, err := c.resolve(cmp.Or(optionalArg(args, 0), "/"))
 	if err != nil {
 		return err
@@ -38,15 +51,18 @@ func (c *invocation) listDeployments(args []string) error {
 		return err
 	}
 	list.Rows = slices.DeleteFunc(list.Rows, func(d types.DeploymentStatus) bool {
-		return (d.Ended != 0) != c.ended || !d.Title.IsWithin(scope.ID) && d.ID != scope.Deployment
+		return (d.Ended != 0) != o.ended || !d.Title.IsWithin(scope.ID) && d.ID != scope.Deployment
 	})
-	list.Total, list.Rows = len(list.Rows), firstN(list.Rows, c.maxRows)
+	list.Total, list.Rows = len(list.Rows), firstN(list.Rows, o.maxRows)
 	emptyMessage := "No deployments are running. List finished deployments: stadion deployment list --ended"
-	if c.ended {
+	if o.ended {
 		emptyMessage = "There are no finished deployments in the history."
 	}
 	return c.printList(list, c.deploymentTable(list.Rows...), emptyMessage)
 }
+
+// deploymentRefPattern matches a deployment ID, or a prefix that is too long to be a mistyped name such as "db".
+var deploymentRefPattern = regexp.MustCompile(`^[0-9a-f]{5}[0-9a-f-]*$`)
 
 // addLeadingSlash returns name as an absolute ID if it is the full ID of an existing app, pod or group. Otherwise, it
 // returns name unchanged.
@@ -129,12 +145,25 @@ func stepTable(d *types.DeploymentStatus) *table {
 	return t
 }
 
-func (c *invocation) waitForDeployment(args []string) error {
+type waitForDeploymentOptions struct{ waitOptions }
+
+func (o *waitForDeploymentOptions) addFlags(f *pflag.FlagSet) {
+	o.addTimeoutFlag(f)
+	o.addSteadyFlag(f)
+}
+
+func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []string) error {
+	return c.awaitDeployment(o.waitOptions, args[0])
+}
+
+// awaitDeployment waits until a deployment has finished and its instances are steady.
+func (c *invocation) awaitDeployment(wait waitOptions, ref string) error {
+	o := &changeOptions{waitOptions: wait}
 	c.log.timestamps = !c.log.ansi
-	name := c.addLeadingSlash(args[0])
+	name := c.addLeadingSlash(ref)
 	if name[0] == '/' { // The app's deployment may have just finished. In that case, wait for the app itself.
 		if target, err := c.resolveExisting(name); err == nil && target.Deployment == "" {
-			return c.newWatcher(change{ids: []core.PathID{target.ID}}, &preview{}).await()
+			return c.newWatcher(o, change{ids: []core.PathID{target.ID}}, &preview{}).await()
 		}
 	}
 	d, err := c.findDeployment(name)
@@ -149,35 +178,72 @@ func (c *invocation) waitForDeployment(args []string) error {
 			return err
 		}
 	}
-	w := c.newWatcher(change{}, &preview{})
+	w := c.newWatcher(o, change{}, &preview{})
 	w.title, w.deployment = string(d.Title), d.ID
 	w.watchSteps(d)
 	return w.await()
 }
 
-// controlDeployment returns the implementation of the pause, resume or promote command. If prompt is not empty, the
-// command asks for confirmation first. Callers must set prompt for any action that stops instances.
-func controlDeployment(action, pastTense, prompt string) func(*invocation, []string) error {
-	return func(c *invocation, args []string) error {
-		d, err := c.findRunningDeployment(args[0])
-		if err == nil && action == "promote" && !c.force {
-			err = c.checkCanariesReady(d)
-		}
-		if err == nil && prompt != "" {
-			c.log.printTable(stepTable(d))
-			err = c.confirm(prompt, "")
-		}
-		if err == nil {
-			err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/"+action, nil, nil)
-		}
-		if err != nil {
-			return err
-		}
-		if c.log.printLine("%s: deployment %s of %s is %s.", c.clusterName(), shortID(d.ID), d.Title, pastTense); c.wait {
-			return c.waitForDeployment([]string{d.ID})
-		}
-		return nil
+// controlDeployment sends an action, such as "pause", to a running deployment. It then waits for the deployment if the
+// options request that.
+func (c *invocation) controlDeployment(o waitOptions, d *types.DeploymentStatus, action string) error {
+	if err := c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/"+action, nil, nil); err != nil {
+		return err
 	}
+	c.log.printLine("%s: deployment %s of %s is %sd.", c.clusterName(), shortID(d.ID), d.Title, action)
+	if o.wait {
+		return c.awaitDeployment(o, d.ID)
+	}
+	return nil
+}
+
+func (c *invocation) pauseDeployment(args []string) error {
+	d, err := c.findRunningDeployment(args[0])
+	if err != nil {
+		return err
+	}
+	return c.controlDeployment(waitOptions{}, d, "pause")
+}
+
+type resumeOptions struct{ waitOptions }
+
+func (o *resumeOptions) addFlags(f *pflag.FlagSet) {
+	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
+	o.addSteadyFlag(f)
+}
+
+func (c *invocation) resumeDeployment(o *resumeOptions, args []string) error {
+	d, err := c.findRunningDeployment(args[0])
+	if err != nil {
+		return err
+	}
+	return c.controlDeployment(o.waitOptions, d, "resume")
+}
+
+type promoteOptions struct {
+	confirmation
+	resumeOptions
+	force bool
+}
+
+func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
+	o.resumeOptions.addFlags(f)
+	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
+}
+
+func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
+	d, err := c.findRunningDeployment(args[0])
+	if err == nil && !o.force {
+		err = c.checkCanariesReady(d)
+	}
+	if err != nil {
+		return err
+	}
+	c.log.printTable(stepTable(d))
+	if err := o.confirm(c, "Promote", ""); err != nil {
+		return err
+	}
+	return c.controlDeployment(o.waitOptions, d, "promote")
 }
 
 func (c *invocation) setCanaryWeight(args []string) error {
@@ -197,8 +263,8 @@ func (c *invocation) setCanaryWeight(args []string) error {
 	return nil
 }
 
-func (c *invocation) rollBackDeployment(args []string) error {
-	d, err := c.findRunningDeployment(args[0])
+func (c *invocation) rollBackDeployment(o *changeOptions, id string) error {
+	d, err := c.findRunningDeployment(id)
 	if err != nil {
 		return err
 	}
@@ -206,7 +272,7 @@ func (c *invocation) rollBackDeployment(args []string) error {
 	for _, s := range d.Steps {
 		ch.ids = append(ch.ids, s.Spec)
 	}
-	return c.applyChange(ch)
+	return c.applyChange(o, ch)
 }
 
 func (c *invocation) stopDeployment(args []string) error {

@@ -2,8 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -42,27 +40,16 @@ func fieldTable(fields []types.Field) *table {
 	return t
 }
 
-// isFileArg reports whether an argument is a file path rather than an ID. A directory path must start with a dot,
-// because /data could be either a directory or an ID.
-func isFileArg(arg string) bool {
-	info, err := os.Stat(arg)
-	return arg == "-" || strings.HasPrefix(arg, ".") || slices.Contains(definitionExtensions, filepath.Ext(arg)) ||
-		err == nil && !info.IsDir()
-}
-
-// diff implements stadion diff. Exit code 1 is reserved for differences, so errors use 2 or higher.
-func (c *invocation) diff(args []string) error {
-	compare, labels := c.diffIDs, args
-	if len(args) != 2 || slices.ContainsFunc(args, isFileArg) {
-		compare, labels = c.diffFiles, []string{"the cluster", "the files"}
-	}
-	d, err := compare(args)
+// reportDiff prints the result of a comparison, whose two sides have the given labels. Exit code 1 is reserved for
+// differences, so errors use 2 or higher.
+func (c *invocation) reportDiff(d *types.Diff, err error, labels ...string) error {
 	if err != nil {
 		e := c.userError(err)
 		e.Code = max(e.Code, exitUsage)
 		return e
 	}
-	d.Rows, d.Total = append([]types.Difference{}, d.Rows...), len(d.Rows)
+	d.Rows = append([]types.Difference{}, d.Rows...)
+	d.Total = len(d.Rows)
 	if err := c.printDiff(d, labels); err != nil || d.Total == 0 {
 		return err
 	}
@@ -106,13 +93,17 @@ func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
 		return nil, err
 	}
 	if c.isMarathon() {
-		return nil, unsupportedError("diff FILE")
+		return nil, unsupportedError("--diff")
+	}
+	if _, jobs := splitJobs(docs); len(jobs) > 0 {
+		return nil, exitErrorf(exitUsage, "%s defines the %s, and --diff cannot compare jobs.", jobs[0].file, jobs[0].title()).
+			withHint("Check the job: stadion deploy %s --dry-run", format.ShellQuote(jobs[0].argument()))
 	}
 	ch, err := c.buildDeployChange(docs)
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.fetchPreview(ch)
+	p, err := c.fetchPreview(ch, false)
 	if err != nil {
 		return nil, err
 	}
@@ -137,13 +128,13 @@ func (c *invocation) diffFiles(files []string) (*types.Diff, error) {
 	return d, nil
 }
 
-func (c *invocation) diffIDs(args []string) (*types.Diff, error) {
+func (c *invocation) diffIDs(refA, refB string) (*types.Diff, error) {
 	left, right := *c, *c
-	rootA, a, err := left.resolveDiffArg(args[0])
+	rootA, a, err := left.resolveDiffArg(refA)
 	if err != nil {
 		return nil, err
 	}
-	rootB, b, err := right.resolveDiffArg(args[1])
+	rootB, b, err := right.resolveDiffArg(refB)
 	if err != nil {
 		return nil, err
 	}
@@ -155,7 +146,7 @@ func (c *invocation) diffIDs(args []string) (*types.Diff, error) {
 	return d, nil
 }
 
-// resolveDiffArg resolves one argument of diff, which has the form ID, ID@VERSION, ID@CONTEXT or ID@VERSION@CONTEXT. It
+// resolveDiffArg resolves one side of a comparison, which has the form ID, ID@VERSION, ID@CONTEXT or ID@VERSION@CONTEXT. It
 // connects to the server that the argument selects, and returns the resolved ID and the apps and pods at or below that
 // ID.
 func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, error) {
@@ -164,7 +155,7 @@ func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, er
 		return "", nil, err
 	}
 	if at := strings.LastIndex(ref, "@"); at >= 0 && slices.Contains(cfg.names(), ref[at+1:]) {
-		ref, c.servers = ref[:at], serverFlags{context: ref[at+1:]}
+		ref, c.servers = ref[:at], Connection{context: ref[at+1:]}
 	}
 	if err := c.connect(); err != nil {
 		return "", nil, err

@@ -2,7 +2,10 @@
 Package cli implements the commands that talk to a running Stadion or Marathon server. They use only the HTTP API.
 The user guide is ../docs/command-line.md, and rules U-30 to U-36 specify the behavior.
 
-	commands.go, flags.go    tables of commands and flags, shared by help and completion
+	commands.go              the table of commands, shared by help and completion
+	removed.go               the replacements of removed commands
+	flags.go                 how a command gets its own flags, which are declared next to its code
+	connection.go            the flags that select a server
 	backend.go, marathon.go  server queries; Stadion responds with the types of marathonapi/types, and
 	                         Marathon's responses are converted to those types as far as possible
 	change.go                the steps of every change: preview, conflict check, confirmation, request

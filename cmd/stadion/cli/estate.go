@@ -30,19 +30,19 @@ type Estate struct {
 }
 
 // ReadEstate reads apps, pods and jobs from files, directories and the URLs of servers. If no sources are given, it
-// reads from the server that the environment or the current context selects.
+// reads from the server that the connection selects.
 //
 // An invalid file or definition is not an error. It is returned as a Definition whose Invalid field describes the
 // problem. ReadEstate returns an error only if a source is missing or unreachable.
-func ReadEstate(ctx context.Context, sources []string, caFile string) (*Estate, error) {
+func ReadEstate(ctx context.Context, sources []string, connection Connection) (*Estate, error) {
 	e := &Estate{}
 	if len(sources) == 0 {
-		return e, e.readServer(ctx, "", caFile)
+		return e, e.readServer(ctx, connection)
 	}
 	for _, source := range sources {
 		var err error
 		if strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://") {
-			err = e.readServer(ctx, source, caFile)
+			err = e.readServer(ctx, Connection{urls: source, caFile: connection.caFile})
 		} else {
 			err = e.readFiles(source)
 		}
@@ -87,8 +87,8 @@ var estateRequests = [][]string{
 	{"/v1/workflows"},
 }
 
-func (e *Estate) readServer(ctx context.Context, urls, caFile string) error {
-	target, err := serverFlags{urls: urls, caFile: caFile}.resolve()
+func (e *Estate) readServer(ctx context.Context, connection Connection) error {
+	target, err := connection.resolve()
 	if err != nil {
 		return err
 	}

@@ -62,14 +62,14 @@ func TestReadEstateFromFiles(t *testing.T) {
 		}
 		want = append(want, strings.FieldsFunc(files[name][1], func(r rune) bool { return r == '|' })...)
 	}
-	e, err := ReadEstate(t.Context(), []string{filepath.Dir(dir)}, "")
+	e, err := ReadEstate(t.Context(), []string{filepath.Dir(dir)}, Connection{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got := describeEstate(e); !slices.Equal(got, want) {
 		t.Errorf("ReadEstate() =\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if _, err := ReadEstate(t.Context(), []string{filepath.Join(dir, "missing.json")}, ""); err == nil {
+	if _, err := ReadEstate(t.Context(), []string{filepath.Join(dir, "missing.json")}, Connection{}); err == nil {
 		t.Error("ReadEstate() of a missing file succeeded, want an error")
 	}
 }
@@ -95,7 +95,7 @@ func TestReadEstateFromServer(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	e, err := ReadEstate(t.Context(), []string{strings.Replace(server.URL, "//", "//me:hunter2@", 1)}, "")
+	e, err := ReadEstate(t.Context(), []string{strings.Replace(server.URL, "//", "//me:hunter2@", 1)}, Connection{})
 	if err != nil {
 		t.Fatal(err)
 	}

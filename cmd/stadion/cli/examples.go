@@ -4,6 +4,8 @@ import (
 	"embed"
 	"io/fs"
 	"strings"
+
+	"github.com/spf13/pflag"
 )
 
 // exampleFiles holds the definitions that "init --example" prints. They also appear in the manual's examples.md, and
@@ -21,15 +23,29 @@ func exampleNames() (names []string) {
 	return names
 }
 
+type initOptions struct {
+	job         bool
+	image       string
+	port        int
+	exampleName string
+}
+
+func (o *initOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.job, "job", false, "Print a scheduled job instead of an app")
+	f.StringVar(&o.image, "image", "", "Container `IMAGE` to run instead of a command")
+	f.IntVar(&o.port, "port", 80, "`PORT` that the container listens on")
+	f.StringVar(&o.exampleName, "example", "", "Print the example `NAME`: "+strings.Join(exampleNames(), ", "))
+}
+
 // printNamedExample implements "init --example".
-func (c *invocation) printNamedExample(args []string) error {
+func (c *invocation) printNamedExample(o *initOptions, args []string) error {
 	if len(args) > 0 || c.command.Flags().NFlag() > 1 {
 		return exitErrorf(exitUsage, "--example cannot be combined with an ID or with other flags. "+
 			"Save the example to a file and edit it.")
 	}
-	definition, err := exampleFiles.ReadFile("examples/" + c.exampleName + ".json")
+	definition, err := exampleFiles.ReadFile("examples/" + o.exampleName + ".json")
 	if err != nil {
-		return exitErrorf(exitUsage, "There is no example %q. The examples are %s.", c.exampleName,
+		return exitErrorf(exitUsage, "There is no example %q. The examples are %s.", o.exampleName,
 			strings.Join(exampleNames(), ", "))
 	}
 	_, err = c.out.Write(definition)

@@ -37,7 +37,7 @@ func TestManualShowsAndDeploysEveryExample(t *testing.T) {
 func TestInvalidUseOfExample(t *testing.T) {
 	for args, want := range map[string]string{
 		"--example wbe":             "The examples are canary, docker,",
-		"--example=":                "There is no example",
+		"--example=":                "must not be empty",
 		"--example ../examples/web": "There is no example",
 		"--example web /other":      "cannot be combined",
 		"--example web --port 81":   "cannot be combined",

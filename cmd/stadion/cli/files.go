@@ -293,20 +293,20 @@ const (
   "networks": [{"mode": "container/bridge"}]`
 )
 
-func (c *invocation) printExample(args []string) error {
+func (c *invocation) printExample(o *initOptions, args []string) error {
 	if c.command.Flags().Changed("example") {
-		return c.printNamedExample(args)
+		return c.printNamedExample(o, args)
 	}
-	if c.job {
-		return c.printExampleJob(optionalArg(args, 0))
+	if o.job {
+		return c.printExampleJob(o, optionalArg(args, 0))
 	}
 	id, err := parseID(cmp.Or(optionalArg(args, 0), "/hello"))
 	if err != nil {
 		return err
 	}
 	workload := exampleCommand
-	if c.image != "" {
-		workload = fmt.Sprintf(exampleImage, c.image, c.port)
+	if o.image != "" {
+		workload = fmt.Sprintf(exampleImage, o.image, o.port)
 	}
 	_, err = fmt.Fprintf(c.out, exampleApp, id, workload)
 	return err

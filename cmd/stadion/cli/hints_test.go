@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"stadion/core"
 )
 
 // serveByPath starts a fake server that responds to each path with the given JSON, and to other paths with 404.
@@ -75,17 +77,50 @@ func TestHintsForApps(t *testing.T) {
 	expectOutput(t, "", "set web constraints=", exitUsage, "append a dash, as in constraints-.")
 	expectOutput(t, "", "set web constraints=rack", exitUsage, "must be a list in JSON syntax")
 	expectOutput(t, "", "set web env=A", exitUsage, "must be an object in JSON syntax")
-	expectOutput(t, "", "edit web --force", exitUsage, "stadion set /web FIELD=VALUE --force\n")
+	expectOutput(t, "", "set web --edit --force", exitUsage, "stadion set /web FIELD=VALUE --force\n")
 	expectOutput(t, "cmd: run\nid: Web_App", "deploy -", exitUsage, `stdin:2: the ID "Web_App" is not valid.`)
 	expectOutput(t, "cmd: run", "deploy -", exitUsage, "stdin: the definition has no ID.")
 }
 
-func TestAppCommandsSuggestTheirJobCounterparts(t *testing.T) {
-	serveByPath(t, map[string]string{"/v2/status/apps/report": `{"id": "/report", "kind": "none"}`,
-		"/v2/jobs": `{"jobs": [{"name": "report"}]}`})
-	for _, name := range []string{"logs", "why", "history", "show"} {
-		expectOutput(t, "", name+" report", exitUsage, "stadion job "+name+" report")
+// serveJobs starts a fake server with the app /web and the Metronome jobs report and web.
+func serveJobs(t *testing.T) {
+	const job = `{"name": %q, "dialect": "metronome", "text": "It is idle."}`
+	serveByPath(t, map[string]string{
+		"/v2/status/apps/web":       webStatus,
+		"/v2/jobs":                  `{"jobs": [` + fmt.Sprintf(job, "report") + `]}`,
+		"/v2/jobs/metronome/report": fmt.Sprintf(job, "report"),
+		"/v2/jobs/metronome/web":    fmt.Sprintf(job, "web"),
+		"/v1/jobs/report/explain":   `{"text": "It has no schedule."}`,
+		"/v1/jobs/report":           `{}`,
+	})
+}
+
+func TestAppCommandsWorkForJobs(t *testing.T) {
+	serveJobs(t)
+	for _, ref := range []string{"report", "metronome/report", string(core.Metronome.Key("report").Path())} {
+		expectOutput(t, "", "show "+ref, 0, "It is idle.")
+		expectOutput(t, "", "why "+ref, 0, "It has no schedule.")
+		expectOutput(t, "", "logs "+ref, exitFailed, "has not run yet")
+		expectOutput(t, "", "history "+ref, 0, "has not run yet")
+		expectOutput(t, "", "delete --dry-run "+ref, 0, "report would be deleted")
+		expectOutput(t, "", "delete "+ref, exitUsage, "requires --yes")
+		expectOutput(t, "", "delete --yes "+ref, 0, "report is deleted")
 	}
+}
+
+func TestNameOfAppAndJobIsAmbiguous(t *testing.T) {
+	serveJobs(t)
+	for _, name := range []string{"logs", "why", "history", "show", "delete --yes"} {
+		expectOutput(t, "", name+" web", exitUsage, "The name web is ambiguous. Use /web or metronome/web.")
+	}
+	expectOutput(t, "", "show metronome/web", 0, "It is idle.")
+	expectOutput(t, "", "show /web --definition", 0, `"id": "/web"`)
+}
+
+func TestInvalidJobStopsDeployBeforeAnyChange(t *testing.T) {
+	startFakeServer(t, `{}`, func(_ http.ResponseWriter, r *http.Request) { t.Errorf("unexpected request for %s", r.URL) })
+	const files = `{"id": "/web", "cmd": "run"} {"id": "report", "run": {"cmd": "run", "cpus": -1, "mem": 32}}`
+	expectOutput(t, files, "deploy -", exitUsage, "Nothing was changed")
 }
 
 func TestSetAllowsValuesThatCauseWarnings(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/specdiff"
@@ -31,9 +33,43 @@ func (c *invocation) appTable(rows []types.Row) *table {
 	return t
 }
 
-func (c *invocation) listApps(args []string) error {
+type listOptions struct {
+	sort          string
+	maxRows       int
+	watch, groups bool
+}
+
+func (o *listOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.sort, "sort", "", "Sort by `COLUMN`: name, status, instances, cpus, mem or changed")
+	f.IntVar(&o.maxRows, "limit", 0, "List at most `N` apps")
+	f.BoolVarP(&o.watch, "watch", "w", false, "Show the resource usage, and refresh the list every second")
+	f.BoolVar(&o.groups, "groups", false, "List all groups instead of apps")
+}
+
+// list implements "stadion list".
+func (c *invocation) list(o *listOptions, args []string) error {
+	switch {
+	case o.groups && len(args) > 0:
+		return exitErrorf(exitUsage, "--groups cannot be used with search words.")
+	case o.groups:
+		if err := c.rejectFlags("with --groups", "sort", "limit", "watch"); err != nil {
+			return err
+		}
+		return c.listGroups()
+	case o.watch && c.isMarathon():
+		return unsupportedError("--watch")
+	case o.watch:
+		if err := c.rejectFlags("with --watch", "limit", "output"); err != nil {
+			return err
+		}
+		return c.top(o, args)
+	}
+	return c.listApps(o, args)
+}
+
+func (c *invocation) listApps(o *listOptions, args []string) error {
 	search := strings.Join(args, " ")
-	list, err := c.backend.listApps(search, c.sort, c.maxRows)
+	list, err := c.backend.listApps(search, o.sort, o.maxRows)
 	if err != nil {
 		return err
 	}
@@ -82,7 +118,7 @@ func (c *invocation) appsInGroup(group core.PathID, search string) ([]types.Row,
 	return slices.DeleteFunc(list.Rows, func(r types.Row) bool { return !r.ID.IsBelow(group) }), nil
 }
 
-func (c *invocation) listGroups([]string) error {
+func (c *invocation) listGroups() error {
 	var response json.RawMessage
 	var root group
 	if err := c.api.Get(c.ctx, "/v2/groups", &response); err != nil {
@@ -100,7 +136,7 @@ func (c *invocation) listGroups([]string) error {
 		}
 	}
 	walk(&root)
-	return c.printList(response, t, "There are no groups yet. Create one: stadion group create /shop")
+	return c.printList(response, t, "There are no groups yet. Deploying an app such as /shop/web creates its group.")
 }
 
 func (c *invocation) printTitle(d *types.StatusDetail) {
@@ -108,17 +144,60 @@ func (c *invocation) printTitle(d *types.StatusDetail) {
 	c.out.printLine("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
 }
 
-// show implements "stadion show". It prints the same sections as the app's page in the web UI, in the same order.
-func (c *invocation) show(args []string) error {
-	d, err := c.resolve(args[0])
+type showOptions struct {
+	definition, web bool
+	diff            string
+}
+
+func (o *showOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.definition, "definition", false, "Print only the definition, in deployable form")
+	f.StringVar(&o.diff, "diff", "", "Print only the differences from the app, pod or group `OTHER`")
+	f.BoolVar(&o.web, "web", false, "Open the page of the web UI in a browser")
+}
+
+// show implements "stadion show".
+func (c *invocation) show(o *showOptions, args []string) error {
+	if o.diff != "" { // Each side of a comparison may select its own server.
+		if len(args) > 1 {
+			return exitErrorf(exitUsage, "--diff cannot compare runs.")
+		}
+		if err := c.rejectFlags("with --diff", "definition", "web"); err != nil {
+			return err
+		}
+		d, err := c.diffIDs(args[0], o.diff)
+		return c.reportDiff(d, err, args[0], o.diff)
+	}
+	if err := c.connect(); err != nil {
+		return err
+	}
+	key, err := c.resolveJobWithRun(args)
 	switch {
 	case err != nil:
 		return err
-	case c.definition && d.Definition != nil:
+	case o.web:
+		if err := c.rejectFlags("with --web", "definition", "output"); err != nil {
+			return err
+		}
+		return c.openPage(key, args)
+	case key != "" && len(args) > 1:
+		return c.showRun(key, args[1])
+	case key != "":
+		return c.showJob(o, key)
+	}
+	return c.showApp(o, args[0])
+}
+
+// showApp prints the same sections as the page of an app, pod or group in the web UI, in the same order.
+func (c *invocation) showApp(o *showOptions, ref string) error {
+	d, err := c.resolve(ref)
+	switch {
+	case err != nil:
+		return err
+	case o.definition && d.Definition != nil:
 		return c.printResponse(d.Definition, string(d.ID))
 	case d.Kind == types.KindNone:
 		return c.notFoundError(d)
-	case c.definition:
+	case o.definition:
 		specs, err := Find(c.ctx, c.api, d.ID)
 		if err != nil {
 			return err
@@ -164,6 +243,13 @@ func factTable(facts []types.Fact) *table {
 }
 
 func (c *invocation) why(args []string) error {
+	key, err := c.resolveJob(args[0])
+	if err != nil {
+		return err
+	}
+	if key != "" {
+		return c.whyJob(key)
+	}
 	d, err := c.resolveExisting(args[0])
 	switch {
 	case err != nil:
@@ -244,14 +330,14 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 
 // adviceCommands maps each kind of advice to the command that corresponds to its button in the web UI.
 var adviceCommands = map[core.AdviceVerb]string{
-	core.AdviceRollback: "rollback TARGET VALUE", core.AdviceEdit: "edit TARGET", core.AdviceSet: "set TARGET VALUE",
-	core.AdviceRetry: "retry TARGET", core.AdviceRestart: "restart TARGET", core.AdviceShow: "why TARGET",
+	core.AdviceRollback: "rollback TARGET VALUE", core.AdviceEdit: "set TARGET --edit", core.AdviceSet: "set TARGET VALUE",
+	core.AdviceRetry: "task retry TARGET", core.AdviceRestart: "restart TARGET", core.AdviceShow: "why TARGET",
 	core.AdviceShowHistory: "history TARGET", core.AdviceShowLog: "logs TARGET",
 	core.AdviceShowAgent:   "agent show TARGET",
 	core.AdviceShowCluster: "cluster", core.AdvicePromote: "deployment promote TARGET",
 	core.AdviceResume: "deployment resume TARGET", core.AdviceKill: "task kill TARGET",
 	core.AdviceWipe:   "task kill TARGET --wipe",
-	core.AdviceRevert: "deployment rollback TARGET",
+	core.AdviceRevert: "rollback TARGET",
 }
 
 // commandForAdvice returns the command line for a piece of advice. It returns "" for an unknown verb, which a newer server may
@@ -291,12 +377,41 @@ func (c *invocation) historyTable(events []types.HistoryEvent) *table {
 	return t
 }
 
-func (c *invocation) history(args []string) error {
-	d, err := c.resolve(cmp.Or(optionalArg(args, 0), "/"))
+type historyOptions struct {
+	maxRows    int
+	follow     bool
+	eventTypes []string
+}
+
+func (o *historyOptions) addFlags(f *pflag.FlagSet) {
+	f.IntVar(&o.maxRows, "limit", 0, "Show at most `N` changes or runs")
+	f.BoolVarP(&o.follow, "follow", "f", false, "Print events as they happen instead of past changes")
+	f.StringSliceVar(&o.eventTypes, "type", nil, "Follow only these event `TYPES`, such as deployment_success")
+}
+
+// history implements "stadion history".
+func (c *invocation) history(o *historyOptions, args []string) error {
+	ref := cmp.Or(optionalArg(args, 0), "/")
+	unused := c.rejectFlags("without --follow", "type")
+	if o.follow {
+		unused = c.rejectFlags("with --follow", "limit")
+	}
+	key, err := c.resolveJob(ref)
+	switch err := cmp.Or(unused, err); {
+	case err != nil:
+		return err
+	case key != "" && o.follow:
+		return c.rejectFlags("with a job", "follow")
+	case key != "":
+		return c.jobHistory(key, o.maxRows)
+	case o.follow:
+		return c.followEvents(ref, o.eventTypes)
+	}
+	d, err := c.resolve(ref)
 	if err != nil {
 		return err
 	}
-	h, err := c.backend.getHistory(d.ID, c.maxRows)
+	h, err := c.backend.getHistory(d.ID, o.maxRows)
 	if err != nil {
 		return err
 	}
@@ -361,20 +476,37 @@ func storageFacts(s *types.Storage) (facts []types.Fact) {
 	return facts
 }
 
-// open opens a page of the web UI in a browser. It always prints the URL too, because the machine may have no browser.
-func (c *invocation) open(args []string) error {
-	d, err := c.resolve(cmp.Or(optionalArg(args, 0), "/"))
+// openPage opens the page of a job or run, or else of the app, pod or group in the arguments, in a browser. It always
+// prints the URL too, because the machine may have no browser.
+func (c *invocation) openPage(job core.JobKey, args []string) error {
+	path, err := c.pagePath(job, args)
 	if err != nil {
 		return err
 	}
 	server, _, _ := strings.Cut(c.endpoint.Server, ",")
-	page := server + urlPath("/ui/apps", d.ID)
-	if c.isMarathon() {
-		page = server + map[bool]string{true: "/ui/#/group/", false: "/ui/#/apps/"}[d.Kind == types.KindGroup] +
-			url.PathEscape(string(d.ID))
-	}
-	if c.out.printLine("%s", page); c.out.columns > 0 {
-		_ = browserCommand(page).Start()
+	c.out.printLine("%s", server+path)
+	if c.out.columns > 0 {
+		_ = browserCommand(server + path).Start()
 	}
 	return nil
+}
+
+func (c *invocation) pagePath(job core.JobKey, args []string) (string, error) {
+	if job != "" {
+		path := urlPath("/ui/jobs/", core.PathID(job))
+		if len(args) > 1 {
+			path += "/" + url.PathEscape(args[1])
+		}
+		return path, nil
+	}
+	d, err := c.resolve(args[0])
+	switch {
+	case err != nil:
+		return "", err
+	case !c.isMarathon():
+		return urlPath("/ui/apps", d.ID), nil
+	case d.Kind == types.KindGroup:
+		return "/ui/#/group/" + url.PathEscape(string(d.ID)), nil
+	}
+	return "/ui/#/apps/" + url.PathEscape(string(d.ID)), nil
 }

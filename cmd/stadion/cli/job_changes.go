@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
+
+	"github.com/spf13/pflag"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -51,67 +54,101 @@ func (c *invocation) fetchJobIfExists(key core.JobKey) (job *types.JobDetail, er
 }
 
 // putJob creates or replaces a job through the API of its dialect.
-func (c *invocation) putJob(d definition, exists bool) error {
+func (c *invocation) putJob(d definition, exists, dryRun bool) error {
 	job := jobfile.Definition(d)
 	job.Complete()
 	// Omit the parents in a dry run. They may be defined in the same files, and since a dry run does not create them,
 	// the server would reject the job.
-	if c.dryRun {
+	if dryRun {
+		d = maps.Clone(d)
 		delete(d, "parents")
 		delete(d, "dependencies")
 	}
 	r := request{body: d}
 	r.method, r.path = job.SaveRequest(exists)
-	_, err := c.send(r, fmt.Sprint("dryRun=", c.dryRun))
+	_, err := c.send(r, fmt.Sprint("dryRun=", dryRun))
 	return err
 }
 
-func (c *invocation) deployJobs(args []string) error {
-	documents, err := c.readDocuments(args)
-	if err != nil {
-		return err
-	}
-	var defs []definition
-	sources := map[core.JobKey]document{}
-	for _, d := range documents {
-		if !d.schemaKind.IsJob() && (d.schemaKind != schema.App || d.definition["instances"] != nil) {
-			return exitErrorf(exitUsage, "%s defines the %s, not a job.", d.file, d.title()).
-				withHint("Deploy it: stadion deploy %s", format.ShellQuote(d.argument()))
+// splitJobs separates the definitions of jobs from those of apps, pods and groups.
+func splitJobs(docs []document) (apps, jobs []document) {
+	for _, d := range docs {
+		isUnscheduledChronosJob := d.definition["name"] != nil && d.definition["command"] != nil && d.definition["id"] == nil
+		if d.schemaKind.IsJob() || isUnscheduledChronosJob {
+			d.schemaKind = jobfile.Definition(d.definition).Kind()
+			jobs = append(jobs, d)
+		} else {
+			apps = append(apps, d)
 		}
-		d.schemaKind = jobfile.Definition(d.definition).Kind()
-		c.warnAboutMistakes(d)
-		if _, isRepeated := sources[d.jobKey()]; isRepeated || d.jobKey().Name() == "" {
+	}
+	return apps, jobs
+}
+
+func checkJobNames(jobs []document) error {
+	seen := make(map[core.JobKey]bool)
+	for _, d := range jobs {
+		if seen[d.jobKey()] || d.jobKey().Name() == "" {
 			return exitErrorf(exitUsage, `%s: each job needs a unique "id" together with "run" or "steps", `+
 				`or a unique "name" for a Chronos job.`, d.file)
 		}
-		defs, sources[d.jobKey()] = append(defs, d.definition), d
+		seen[d.jobKey()] = true
 	}
-	if err := c.enforceStrict(); err != nil {
-		return err
+	return nil
+}
+
+// checkJobs returns an error if a job is invalid, so that the mistake is reported before anything is changed. The server
+// can still reject a job, for example because its parent does not exist.
+func (c *invocation) checkJobs(o *deployOptions, jobs []document) error {
+	if c.isMarathon() {
+		return unsupportedError("deploy JOB")
 	}
-	for n, d := range sortParentsFirst(defs) {
+	for _, d := range jobs {
+		if err := d.validate(); err != nil {
+			return exitErrorf(exitUsage, "%s: %s: %w", d.file, d.title(), toError(err).Err).
+				withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
+		}
+	}
+	return c.enforceStrict(o.strict)
+}
+
+// saveJobs creates or replaces jobs one at a time, parents first. It returns the keys of the jobs.
+func (c *invocation) saveJobs(jobs []document, dryRun bool) (keys []string, err error) {
+	var defs []definition
+	sources := make(map[core.JobKey]document)
+	for _, d := range jobs {
+		defs = append(defs, d.definition)
+		sources[d.jobKey()] = d
+	}
+	for _, d := range sortParentsFirst(defs) {
 		old, err := c.fetchJobIfExists(d.jobKey())
 		if err == nil {
-			err = c.putJob(d, old != nil)
+			err = c.putJob(d, old != nil, dryRun)
 		}
 		if err != nil {
 			source := sources[d.jobKey()]
 			e := toError(source.explain(err))
 			e.Err = fmt.Errorf("%s: %s: %w", source.file, source.title(), e.Err)
-			if e.Code == exitUsage && n > 0 && !c.dryRun {
-				// Earlier jobs have already been saved, and exitUsage would imply that nothing was changed.
+			if e.Code == exitUsage && c.isApplied { // exitUsage would imply that nothing was changed.
 				e.Code = exitFailed
 			}
-			return e
+			return nil, e
 		}
-		c.log.printLine("%s: %s %s %s.", c.clusterName(), d.jobKey(), map[bool]string{false: "is", true: "would be"}[c.dryRun],
+		c.isApplied = !dryRun
+		keys = append(keys, string(d.jobKey()))
+		c.log.printLine("%s: %s %s %s.", c.clusterName(), d.jobKey(), map[bool]string{false: "is", true: "would be"}[dryRun],
 			map[bool]string{false: "created", true: "replaced"}[old != nil])
 	}
-	return nil
+	return keys, nil
+}
+
+type scheduleOptions struct{ zone string }
+
+func (o *scheduleOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.zone, "zone", "", "Time `ZONE` of the schedule, such as Europe/Berlin")
 }
 
 // scheduleJob replaces the cron expression or interval of a job's schedule, and keeps the schedule's other settings.
-func (c *invocation) scheduleJob(args []string) error {
+func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	key, job, err := c.findJob(args[0], 1)
 	if err != nil {
 		return err
@@ -120,7 +157,7 @@ func (c *invocation) scheduleJob(args []string) error {
 	if err != nil {
 		return err
 	}
-	newSchedule, zone := args[1], cmp.Or(c.zone, job.TimeZone)
+	newSchedule, zone := args[1], cmp.Or(o.zone, job.TimeZone)
 	setCron := func(schedule map[string]any) map[string]any {
 		schedule["cron"], schedule["timezone"], schedule["enabled"] = newSchedule, cmp.Or(zone, "UTC"), !job.Paused
 		return schedule
@@ -128,7 +165,7 @@ func (c *invocation) scheduleJob(args []string) error {
 	switch dialect := key.Dialect(); {
 	case len(job.Parents) > 0:
 		return exitErrorf(exitUsage, "%s is triggered by its parent jobs and cannot have a schedule.", key).
-			withHint("Show its definition: stadion job show %s --definition", key)
+			withHint("Show its definition: stadion show %s --definition", key)
 	case dialect == core.Chronos && newSchedule == "none":
 		return exitErrorf(exitUsage, "The schedule of a Chronos job cannot be removed.").
 			withHint("Pause the job instead: stadion job pause %s", key)
@@ -146,7 +183,7 @@ func (c *invocation) scheduleJob(args []string) error {
 	if warning := schema.CronWarning(newSchedule); warning != "" && key.Dialect() != core.Chronos {
 		c.log.printLine("warning: %s", warning)
 	}
-	if err = c.putJob(d, true); err == nil {
+	if err = c.putJob(d, true, false); err == nil {
 		_, job, err = c.findJob(string(key), 1)
 	}
 	if err == nil {
@@ -190,29 +227,37 @@ func pauseOrResumeJobs(action string) func(*invocation, []string) error {
 	}
 }
 
-func (c *invocation) deleteJob(args []string) error {
-	key, job, err := c.findJob(args[0], 1)
-	if err != nil {
-		return err
-	}
-	if job.Active > 0 && !c.force {
+// checkJobIsIdle returns an error if a job has active runs, unless force is set.
+func (c *invocation) checkJobIsIdle(key core.JobKey, force bool) error {
+	_, job, err := c.findJob(string(key), 1)
+	if err == nil && job.Active > 0 && !force {
 		return exitErrorf(exitConflict, "%s has %s. Nothing was changed.", key, format.Count(job.Active, "active run")).
 			withHint("Stop the runs and delete the job: %s --force", c.commandLine())
-	}
-	if err := c.confirm("Delete", key.Name()); err != nil {
-		return err
-	}
-	r := request{method: http.MethodDelete, path: jobfile.Path(key)}
-	if key.Dialect() != core.Chronos {
-		r.query = fmt.Sprint("stopCurrentJobRuns=", c.force)
-	}
-	if _, err = c.send(r, ""); err == nil {
-		c.log.printLine("%s: %s is deleted.", c.clusterName(), key)
 	}
 	return err
 }
 
-func (c *invocation) killRuns(args []string) error {
+// deleteJob deletes a job together with its history.
+func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
+	if o.dryRun {
+		c.out.printLine("%s: %s would be deleted.", c.clusterName(), key)
+		return nil
+	}
+	if err := o.confirm(c, "Delete", key.Name()); err != nil {
+		return err
+	}
+	r := request{method: http.MethodDelete, path: jobfile.Path(key)}
+	if key.Dialect() != core.Chronos {
+		r.query = fmt.Sprint("stopCurrentJobRuns=", o.force)
+	}
+	if _, err := c.send(r, ""); err != nil {
+		return err
+	}
+	c.log.printLine("%s: %s is deleted.", c.clusterName(), key)
+	return nil
+}
+
+func (c *invocation) killRuns(o *confirmation, args []string) error {
 	key, job, err := c.findJob(args[0], 0)
 	if err != nil {
 		return err
@@ -224,9 +269,9 @@ func (c *invocation) killRuns(args []string) error {
 		}
 	}
 	if len(runs) == 0 {
-		return exitErrorf(exitUsage, "%s has no matching active run.", key).withHint("List its runs: stadion job history %s", key)
+		return exitErrorf(exitUsage, "%s has no matching active run.", key).withHint("List its runs: stadion history %s", key)
 	}
-	if err := c.confirm(fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), key), ""); err != nil {
+	if err := o.confirm(c, fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), key), ""); err != nil {
 		return err
 	}
 	for _, run := range runs {
@@ -246,13 +291,19 @@ func (c *invocation) killRuns(args []string) error {
 	return nil
 }
 
-func (c *invocation) runJob(args []string) error {
+type runOptions struct{ waitOptions }
+
+func (o *runOptions) addFlags(f *pflag.FlagSet) {
+	o.addWaitFlags(f, "Wait for the run and exit with its result")
+}
+
+func (c *invocation) runJob(o *runOptions, args []string) error {
 	key, _, err := c.findJob(args[0], 1)
 	if err != nil {
 		return err
 	}
 	if len(args) == 1 {
-		return c.startRun(key, jobPath(key)+"/runs", nil)
+		return c.startRun(o, key, jobPath(key)+"/runs", nil)
 	}
 	parameters := definition{}
 	for _, assignment := range args[1:] {
@@ -264,10 +315,10 @@ func (c *invocation) runJob(args []string) error {
 			parameters[name] = json.RawMessage(value)
 		}
 	}
-	return c.startRun(key, jobfile.Path(key)+"/runs", definition{"parameters": parameters})
+	return c.startRun(o, key, jobfile.Path(key)+"/runs", definition{"parameters": parameters})
 }
 
-func (c *invocation) retryRun(args []string) error {
+func (c *invocation) retryRun(o *runOptions, args []string) error {
 	key, _, err := c.findJob(args[0], 1)
 	if err != nil {
 		return err
@@ -275,13 +326,13 @@ func (c *invocation) retryRun(args []string) error {
 	if key.Dialect() != core.Workflows {
 		return exitErrorf(exitUsage, "%s is not a workflow.", key).withHint("Start a new run: stadion job run %s", key)
 	}
-	return c.startRun(key, jobfile.Path(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
+	return c.startRun(o, key, jobfile.Path(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
 		definition{"from": args[2:]})
 }
 
 // startRun sends a request that starts a run, and prints the run's ID. With --wait, it then waits for the run to
 // finish.
-func (c *invocation) startRun(key core.JobKey, path string, body any) error {
+func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body any) error {
 	var run types.Run
 	if err := c.api.Do(c.ctx, http.MethodPost, path, body, &run); err != nil {
 		return err
@@ -290,12 +341,12 @@ func (c *invocation) startRun(key core.JobKey, path string, body any) error {
 	if err := c.printResponse(run, run.ID); err != nil {
 		return err
 	}
-	if !c.wait {
-		c.suggest("Check the run: stadion job show %s %s   Show its logs: stadion job logs %[1]s %[2]s",
+	if !o.wait {
+		c.suggest("Check the run: stadion show %s %s   Show its logs: stadion logs %[1]s %[2]s",
 			format.ShellQuote(string(key)), run.ID)
 		return nil
 	}
-	return c.poll(c.waitTimeout(), fmt.Sprintf("stadion job show %s %s", key, run.ID), func() (*progress, error) {
+	return c.poll(c.waitTimeout(o.timeout), fmt.Sprintf("stadion show %s %s", key, run.ID), func() (*progress, error) {
 		return c.runProgress(key, run.ID)
 	})
 }
@@ -322,5 +373,5 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
 		lines = append(lines, c.logExcerpt(a.TaskID)...)
 	}
-	return nil, exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Show the logs: stadion job logs %s %s", key, id)
+	return nil, exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Show the logs: stadion logs %s %s", key, id)
 }

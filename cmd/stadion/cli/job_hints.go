@@ -25,14 +25,14 @@ const exampleJob = `{
 `
 
 // printExampleJob implements init --job. It converts an ID such as /reports/daily to the form reports.daily.
-func (c *invocation) printExampleJob(name string) error {
+func (c *invocation) printExampleJob(o *initOptions, name string) error {
 	id, err := parseID(cmp.Or(name, "hello"))
 	if err != nil || len(id.Segments()) == 0 {
 		return exitErrorf(exitUsage, "%q is not a valid job name. Use lowercase letters, digits, hyphens and dots.", name)
 	}
 	task := `"cmd": "echo Hello from $STADION_JOB_ID"`
-	if c.image != "" {
-		task = fmt.Sprintf(`"docker": {"image": %q}`, c.image)
+	if o.image != "" {
+		task = fmt.Sprintf(`"docker": {"image": %q}`, o.image)
 	}
 	_, err = fmt.Fprintf(c.out, exampleJob, strings.Join(id.Segments(), "."), task)
 	return err
@@ -58,20 +58,6 @@ func (c *invocation) suggestJobs(words []string) {
 		command += " " + format.ShellQuote(word)
 	}
 	c.suggest("The search matches %s: %s", format.Count(list.Total, "job"), command)
-}
-
-// jobCommandHint returns a hint that suggests the "stadion job" equivalent of the current command, such as "stadion job
-// logs" for "stadion logs". The caller appends the job's name.
-func (c *invocation) jobCommandHint() string {
-	switch c.commandName() {
-	case "logs":
-		return "Show the job's logs: stadion job logs"
-	case "why":
-		return "Explain the job's status: stadion job why"
-	case "history":
-		return "List the job's runs: stadion job history"
-	}
-	return "Show the job: stadion job show"
 }
 
 // hasJobNamed reports whether a job with exactly this name exists.

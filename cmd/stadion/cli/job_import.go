@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
@@ -16,11 +17,22 @@ import (
 // jobListPaths holds the paths at which Metronome, Chronos 3 and Chronos 2 list their jobs.
 var jobListPaths = []string{"/v1/jobs?embed=schedules", "/v1/scheduler/jobs", "/scheduler/jobs"}
 
+type importOptions struct {
+	from          string
+	dryRun, force bool
+}
+
+func (o *importOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.from, "from", "", "`URL` of Metronome or Chronos, with user:password@ if needed")
+	f.BoolVar(&o.dryRun, "dry-run", false, "Check the jobs without importing them")
+	f.BoolVar(&o.force, "force", false, "Import a job again if it is paused and has never run in Stadion")
+}
+
 // importJobs copies the jobs of a running Metronome or Chronos. The copies are paused, so that no job runs on both
 // schedulers. If the server rejects a job, the import continues with the other jobs, although jobs that depend on the
 // rejected job are rejected too.
-func (c *invocation) importJobs([]string) error {
-	source, defs, err := c.fetchSourceJobs()
+func (c *invocation) importJobs(o *importOptions, _ []string) error {
+	source, defs, err := c.fetchSourceJobs(o)
 	if err != nil {
 		return err
 	}
@@ -28,9 +40,9 @@ func (c *invocation) importJobs([]string) error {
 	for _, d := range sortParentsFirst(defs) {
 		key, enabled := d.jobKey(), d.disable()
 		old, err := c.fetchJobIfExists(key)
-		skip := old != nil && (!c.force || isJobInUse(old))
+		skip := old != nil && (!o.force || isJobInUse(old))
 		if err == nil && !skip {
-			err = c.importJob(source, d, old != nil)
+			err = c.importJob(o, source, d, old != nil)
 		}
 		switch {
 		case err != nil && toError(err).Code >= exitNoServer:
@@ -50,12 +62,12 @@ func (c *invocation) importJobs([]string) error {
 		}
 	}
 	c.log.printLine("%s: %s %s in a paused state, %d skipped.", c.clusterName(), format.Count(imported, "job"),
-		map[bool]string{false: "imported", true: "would be imported"}[c.dryRun], skipped)
+		map[bool]string{false: "imported", true: "would be imported"}[o.dryRun], skipped)
 	if rejected > 0 {
 		return exitErrorf(exitFailed, "%s could not be imported.", format.Count(rejected, "job")).
 			withHint("Fix the jobs in the old scheduler and try again: stadion job import --from URL")
 	}
-	if imported > 0 && !c.dryRun {
+	if imported > 0 && !o.dryRun {
 		c.suggest("Stop the old scheduler, then resume the listed jobs: stadion job resume JOB…")
 	}
 	return nil
@@ -69,8 +81,8 @@ func isJobInUse(j *types.JobDetail) bool {
 
 // fetchSourceJobs lists the jobs of the scheduler at --from. It sends only the credentials in that URL, never those of
 // the current context.
-func (c *invocation) fetchSourceJobs() (source *client.Client, defs []definition, err error) {
-	from, err := parseEndpoint(c.from)
+func (c *invocation) fetchSourceJobs(o *importOptions) (source *client.Client, defs []definition, err error) {
+	from, err := parseEndpoint(o.from)
 	if err != nil {
 		return nil, nil, exitErrorf(exitUsage, "--from must be the URL of a Metronome or Chronos server.")
 	}
@@ -112,7 +124,7 @@ func (d definition) disable() (enabled bool) {
 	return enabled
 }
 
-func (c *invocation) importJob(source *client.Client, d definition, exists bool) error {
+func (c *invocation) importJob(o *importOptions, source *client.Client, d definition, exists bool) error {
 	key := d.jobKey()
 	history := chronosHistory(d.toJSON())
 	// Fetch the history for one job at a time, because all histories together can take gigabytes.
@@ -123,7 +135,7 @@ func (c *invocation) importJob(source *client.Client, d definition, exists bool)
 		}
 		history = metronomeHistory(job.Get("history"))
 	}
-	if err := c.putJob(d, exists); err != nil || c.dryRun {
+	if err := c.putJob(d, exists, o.dryRun); err != nil || o.dryRun {
 		return err
 	}
 	// Metronome's format can disable only schedules, and a job with parents has none. Pause such a job with a separate

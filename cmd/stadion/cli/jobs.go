@@ -14,50 +14,35 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var jobCommand = command{use: "job", short: "Manage scheduled jobs and workflows", needs: onlyStadion,
-	long: `JOB is the name of a job. If jobs of different types share a name, write
-metronome/NAME, chronos/NAME or workflow/NAME.`,
-	subcommands: []command{
-		{use: "list [WORD…]", short: "List jobs, failed ones first", run: (*invocation).listJobs, flags: "output"},
-		{use: "show JOB [RUN]", short: "Show a job's schedule and recent runs, or one run", run: (*invocation).showJob,
-			flags: "definition output", complete: completeJobs},
-		{use: "why JOB", short: "Explain why a job is or is not running", run: (*invocation).whyJob, flags: "output",
-			complete: completeJobs},
-		{use: "history JOB", short: "List the runs of a job", run: (*invocation).jobHistory, flags: "limit output",
-			complete: completeJobs},
-		{use: "logs JOB [RUN]", short: "Print the logs of a run (default: the latest run)", run: (*invocation).jobLogs,
-			flags: "follow tail stream", complete: completeJobs},
-		{use: "queue [WORD…]", short: "List the runs that are waiting to start", run: (*invocation).jobQueue, flags: "output"},
-		{use: "deploy FILE…|DIR|-", short: "Create or replace jobs and workflows from files", run: (*invocation).deployJobs,
-			flags: "dry-run strict", long: `A definition with a "steps" field is a workflow, and a definition with a "run"
-field is a Metronome job. A definition with a "name" instead is a Chronos job.
-Jobs are sent one at a time, parents first. A Metronome job keeps its schedule
-unless the file has a "schedules" field. A missing "disk" is set to 0.
+var jobCommand = command{use: "job", short: "List, run and schedule jobs and workflows", needs: onlyStadion,
+	long: `The commands deploy, show, why, logs, history and delete work for jobs too. To
+try an example, run: stadion init --job | stadion deploy -
 
-To try an example, run: stadion init --job | stadion job deploy -`},
-		{use: "run JOB [NAME=VALUE…]", short: "Start a run now", run: (*invocation).runJob,
-			flags: "wait timeout output", complete: completeJobs,
+JOB is the name of a job. If an app or a job of another type has the same name,
+write metronome/NAME, chronos/NAME or workflow/NAME.`,
+	subcommands: []command{
+		{use: "list [WORD…]", short: "List jobs, failed ones first", run: (*invocation).listJobs, hasOutput: true},
+		{use: "queue [WORD…]", short: "List the runs that are waiting to start", run: (*invocation).jobQueue, hasOutput: true},
+		{use: "run JOB [NAME=VALUE…]", short: "Start a run now", bind: withOptions((*invocation).runJob),
+			hasOutput: true, complete: completeJobs,
 			long: "Each NAME=VALUE argument sets a parameter of a workflow."},
 		{use: "retry JOB RUN [STEP…]", short: "Retry the failed steps of a workflow run",
-			run: (*invocation).retryRun, flags: "wait timeout output", complete: completeJobs,
+			bind:      withOptions((*invocation).retryRun),
+			hasOutput: true, complete: completeJobs,
 			long: "If you name steps, the workflow runs again from those steps."},
-		{use: "kill JOB [RUN]", short: "Kill one run, or all active runs of a job", run: (*invocation).killRuns, flags: "yes",
-			complete: completeJobs},
-		{use: "schedule JOB WHEN", short: "Set or remove a job's schedule", run: (*invocation).scheduleJob,
-			flags: "zone", complete: completeJobs,
+		{use: "kill JOB [RUN]", short: "Kill one run, or all active runs of a job",
+			bind: withOptions((*invocation).killRuns), complete: completeJobs},
+		{use: "schedule JOB WHEN", short: "Set or remove a job's schedule",
+			bind: withOptions((*invocation).scheduleJob), complete: completeJobs,
 			long: `WHEN is a cron expression such as "0 2 * * *", or an ISO 8601 repeating interval
 such as R/START/P1D for a Chronos job. Use "none" to remove the schedule.`},
 		{use: "pause JOB…", short: "Stop starting runs automatically", run: pauseOrResumeJobs("pause"), complete: completeJobs},
 		{use: "resume JOB…", short: "Resume starting runs automatically", run: pauseOrResumeJobs("resume"),
 			complete: completeJobs},
-		{use: "delete JOB", short: "Delete a job and its history", run: (*invocation).deleteJob,
-			flags: "force yes", complete: completeJobs,
-			long: "If the job has active runs, use --force to stop them."},
-		{use: "import --from URL", short: "Import jobs from a running Metronome or Chronos", run: (*invocation).importJobs,
-			flags: "from dry-run force", long: `This copies definitions, schedules and counters, and from Metronome also the
+		{use: "import --from URL", short: "Import jobs from a running Metronome or Chronos",
+			bind: withOptions((*invocation).importJobs), long: `This copies definitions, schedules and counters, and from Metronome also the
 most recent runs. It does not change the source, and all imported jobs are
-paused. Existing jobs are skipped, but --force imports a job again if it is
-paused and has never run in Stadion. The command prints the jobs that are
+paused. Existing jobs are skipped. The command prints the jobs that are
 enabled in the source, so that you can resume them later:
 
   stadion job import --from http://metronome:9000 > enabled
@@ -89,37 +74,114 @@ func (c *invocation) fetchJobs(search string) (*types.JobList, error) {
 		func(l *types.JobList) *[]types.JobSummary { return &l.Jobs })
 }
 
-// findJob looks up a job by name or by DIALECT/NAME. The result includes at most maxRuns runs, or all runs if maxRuns
-// is 0.
-func (c *invocation) findJob(name string, maxRuns int) (core.JobKey, *types.JobDetail, error) {
-	keys := []core.JobKey{core.JobKey(name)}
-	if !strings.Contains(name, "/") {
-		keys = []core.JobKey{core.Metronome.Key(name), core.Chronos.Key(name), core.Workflows.Key(name)}
+// lookUpJobs returns the jobs that a reference matches. The reference is a name, DIALECT/NAME, or a path below /jobs. Each
+// job includes at most maxRuns runs, or all runs if maxRuns is 0. A job that the user may not view is treated as missing.
+func (c *invocation) lookUpJobs(ref string, maxRuns int) (found []*types.JobDetail, err error) {
+	keys, err := c.candidateJobKeys(ref)
+	if err != nil {
+		return nil, err
 	}
-	var found *types.JobDetail
 	for _, key := range keys {
 		d, err := getAllPages(stadionBackend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
 			func(d *types.JobDetail) *[]types.Run { return &d.Runs })
-		switch {
-		case isKind(err, core.NotFound, core.Forbidden): // A job that the user may not view is treated as missing.
-		case err != nil:
-			return "", nil, err
-		case found != nil:
-			return "", nil, exitErrorf(exitUsage, "The job name is ambiguous. Use %s or %s.", jobKeyOf(found.JobSummary), key).
-				withHint("List both jobs: stadion job list %s", format.ShellQuote(name))
-		default:
-			found = d
+		if err == nil {
+			found = append(found, d)
+		} else if !isKind(err, core.NotFound, core.Forbidden) {
+			return nil, err
 		}
 	}
-	if found == nil {
-		return "", nil, exitErrorf(exitUsage, "There is no job %s.", name).withHint("List all jobs: stadion job list")
+	return found, nil
+}
+
+func (c *invocation) candidateJobKeys(ref string) (keys []core.JobKey, err error) {
+	if path := core.PathID(ref); strings.HasPrefix(ref, "/") && path.IsBelow(core.JobsRoot) {
+		list, err := c.fetchJobs("")
+		if err != nil {
+			return nil, err
+		}
+		for _, j := range list.Jobs {
+			if jobKeyOf(j).Path() == path {
+				keys = append(keys, jobKeyOf(j))
+			}
+		}
+		return keys, nil
 	}
-	return jobKeyOf(found.JobSummary), found, nil
+	for _, dialect := range []core.Dialect{core.Metronome, core.Chronos, core.Workflows} {
+		if !strings.Contains(ref, "/") {
+			keys = append(keys, dialect.Key(ref))
+		} else if strings.HasPrefix(ref, string(dialect.Key(""))) {
+			keys = append(keys, core.JobKey(ref))
+		}
+	}
+	return keys, nil
+}
+
+// findJob returns the only job that a reference matches. The arguments are those of lookUpJobs.
+func (c *invocation) findJob(ref string, maxRuns int) (core.JobKey, *types.JobDetail, error) {
+	found, err := c.lookUpJobs(ref, maxRuns)
+	switch {
+	case err != nil:
+		return "", nil, err
+	case len(found) == 0:
+		return "", nil, exitErrorf(exitUsage, "There is no job %s.", ref).withHint("List all jobs: stadion job list")
+	case len(found) > 1:
+		return "", nil, ambiguousNameError(ref, "", found)
+	}
+	return jobKeyOf(found[0].JobSummary), found[0], nil
+}
+
+// resolveJob decides whether the argument of a command that accepts both apps and jobs is a job. It returns the job's key,
+// or "" if the argument names no job. It returns an error if the argument names several jobs, or both a job and an app.
+func (c *invocation) resolveJob(ref string) (core.JobKey, error) {
+	if c.isMarathon() || strings.Contains(ref, "@") {
+		return "", nil
+	}
+	found, err := c.lookUpJobs(ref, 1)
+	if err != nil || len(found) == 0 {
+		return "", err
+	}
+	key := jobKeyOf(found[0].JobSummary)
+	var app core.PathID
+	if id, err := parseID(ref); err == nil && ref != string(key) {
+		d, err := c.backend.getDetail(id, "")
+		if err != nil && !isKind(err, core.NotFound, core.Forbidden) {
+			return "", err
+		}
+		if err == nil && d.Kind != types.KindNone {
+			app = d.ID
+		}
+	}
+	switch {
+	case string(app) == ref:
+		return "", nil
+	case app != "" || len(found) > 1:
+		return "", ambiguousNameError(ref, app, found)
+	}
+	return key, nil
+}
+
+// resolveJobWithRun is like resolveJob for the arguments ID [RUN]. With a run, it returns an error unless ID is a job.
+func (c *invocation) resolveJobWithRun(args []string) (core.JobKey, error) {
+	if len(args) == 1 {
+		return c.resolveJob(args[0])
+	}
+	key, _, err := c.findJob(args[0], 1)
+	return key, err
+}
+
+// ambiguousNameError returns the error for a name that matches several of the jobs and the app, which may be empty.
+func ambiguousNameError(name string, app core.PathID, jobs []*types.JobDetail) error {
+	choices := strings.Fields(string(app))
+	for _, j := range jobs {
+		choices = append(choices, format.ShellQuote(string(jobKeyOf(j.JobSummary))))
+	}
+	return exitErrorf(exitUsage, "The name %s is ambiguous. Use %s.", name, strings.Join(choices, " or ")).
+		withHint("List the jobs: stadion job list %s", format.ShellQuote(jobs[0].Name))
 }
 
 func (c *invocation) fetchRun(key core.JobKey, id string) (run types.Run, err error) {
 	if err = c.api.Get(c.ctx, runPath(key, id), &run); isNotFound(err) {
-		return run, toError(err).withHint("List its runs: stadion job history %s", key)
+		return run, toError(err).withHint("List its runs: stadion history %s", key)
 	}
 	return run, err
 }
@@ -173,17 +235,15 @@ func (c *invocation) listJobs(args []string) error {
 	if err != nil {
 		return err
 	}
-	return c.printList(list, c.jobTable(list.Jobs...), "No jobs found. Create one: stadion job deploy FILE")
+	return c.printList(list, c.jobTable(list.Jobs...), "No jobs found. Create one: stadion deploy FILE")
 }
 
-func (c *invocation) showJob(args []string) error {
-	key, d, err := c.findJob(args[0], maxShownInstances)
+func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
+	_, d, err := c.findJob(string(key), maxShownInstances)
 	switch {
 	case err != nil:
 		return err
-	case len(args) > 1:
-		return c.showRun(key, args[1])
-	case c.definition:
+	case o.definition:
 		def, err := c.fetchJobDefinition(key)
 		if err != nil {
 			return err
@@ -245,8 +305,8 @@ func stepTasks(run types.Run) (attempts []core.Attempt) {
 	return attempts
 }
 
-func (c *invocation) whyJob(args []string) error {
-	key, d, err := c.findJob(args[0], 1)
+func (c *invocation) whyJob(key core.JobKey) error {
+	_, d, err := c.findJob(string(key), 1)
 	if err != nil {
 		return err
 	}
@@ -262,8 +322,8 @@ func (c *invocation) whyJob(args []string) error {
 	return nil
 }
 
-func (c *invocation) jobHistory(args []string) error {
-	key, d, err := c.findJob(args[0], c.maxRows)
+func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
+	_, d, err := c.findJob(string(key), maxRuns)
 	if err != nil {
 		return err
 	}
@@ -294,28 +354,32 @@ func (c *invocation) jobQueue(args []string) error {
 	return c.printList(waiting, t, "No runs are waiting.")
 }
 
-func (c *invocation) jobLogs(args []string) error {
-	key, d, err := c.findJob(args[0], 1)
+// jobLogs prints the logs of a run, or of the latest run if runID is empty.
+func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error {
+	if err := c.rejectFlags("with a job", "container", "ended"); err != nil {
+		return err
+	}
+	_, d, err := c.findJob(string(key), 1)
 	if err != nil {
 		return err
 	}
 	if len(d.Runs) == 0 {
 		return exitErrorf(exitFailed, "%s has not run yet.", key).withHint("Run it now: stadion job run %s", key)
 	}
-	run, err := c.fetchRun(key, cmp.Or(optionalArg(args, 1), d.Runs[0].ID))
+	run, err := c.fetchRun(key, cmp.Or(runID, d.Runs[0].ID))
 	if err != nil {
 		return err
 	}
 	tasks := firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), maxLogs)
 	if len(tasks) == 0 {
-		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion job why %s", key)
+		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", key)
 	}
 	for _, a := range tasks {
 		if len(tasks) > 1 {
 			fmt.Fprintf(c.log, "==> %s\n", a.TaskID)
 		}
-		err = cmp.Or((&logReader{invocation: c}).copyLog(types.InstanceStatus{Tasks: []core.TaskID{a.TaskID}}, c.tail, false),
-			err)
+		r := &logReader{invocation: c, logOptions: o}
+		err = cmp.Or(r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{a.TaskID}}, o.tail, false), err)
 	}
 	return err
 }

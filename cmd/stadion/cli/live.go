@@ -21,14 +21,15 @@ const (
 	eventFieldsQuery = "{taskStatus,condition,alive,healthy,host,message,reason,name,summary}"
 )
 
-func (c *invocation) events(args []string) error {
-	d, err := c.resolve(cmp.Or(optionalArg(args, 0), "/"))
+// followEvents prints the events of an app, pod or group until the user presses Ctrl-C.
+func (c *invocation) followEvents(ref string, eventTypes []string) error {
+	d, err := c.resolve(ref)
 	if err != nil {
 		return err
 	}
 	c.out.timestamps = c.output == ""
 	connected := true
-	for e, err := range c.api.Events(c.ctx, c.eventTypes...) {
+	for e, err := range c.api.Events(c.ctx, eventTypes...) {
 		if isKind(err, core.Unauthorized, core.Forbidden, core.BadRequest) {
 			return err
 		}
@@ -75,15 +76,15 @@ func (c *invocation) printEvent(e client.Event, scope core.PathID) error {
 
 // top redraws the list of apps every second, with the worst status first. If the output does not support redrawing, it
 // prints the list once.
-func (c *invocation) top(args []string) error {
+func (c *invocation) top(o *listOptions, args []string) error {
 	if !c.out.ansi {
-		return c.printTop(c.out, args, 0)
+		return c.printTop(o, c.out, args, 0)
 	}
 	for {
 		var frame strings.Builder
 		size := newStream(c.out.Writer)
 		c.out.columns, c.out.rows = size.columns, size.rows
-		err := c.printTop(&stream{Writer: &frame}, args, size.rows)
+		err := c.printTop(o, &stream{Writer: &frame}, args, size.rows)
 		if err != nil && toError(err).Code == exitNoServer {
 			frame.WriteString("Disconnected from the server, retrying: " + err.Error())
 		} else if err != nil {
@@ -95,8 +96,8 @@ func (c *invocation) top(args []string) error {
 	}
 }
 
-func (c *invocation) printTop(out *stream, search []string, rows int) error {
-	list, err := stadionBackend{c.ctx, c.api}.listAppsWithUsage(strings.Join(search, " "), cmp.Or(c.sort, "status"), rows)
+func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows int) error {
+	list, err := stadionBackend{c.ctx, c.api}.listAppsWithUsage(strings.Join(search, " "), cmp.Or(o.sort, "status"), rows)
 	if err != nil {
 		return err
 	}

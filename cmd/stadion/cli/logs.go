@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"stadion/core"
@@ -50,39 +51,61 @@ func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
 // logReader interleaves the logs of several tasks line by line.
 type logReader struct {
 	*invocation
+	*logOptions
 	mu sync.Mutex
 }
 
-// logs prints or follows the logs of an app, pod or task.
-func (c *invocation) logs(args []string) error {
-	instances, err := c.resolveInstances(args[0], maxLogs)
-	if id, ok := errors.AsType[neverLaunchedError](err); ok && c.followLogs {
+type logOptions struct {
+	sandboxOptions
+	followLogs bool
+	tail       int
+	stream     string
+}
+
+func (o *logOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVarP(&o.followLogs, "follow", "f", false, "Keep printing new log lines")
+	f.IntVarP(&o.tail, "tail", "n", 100, "Print the last `N` lines of each stream, or 0 for all lines")
+	f.StringVar(&o.stream, "stream", "", "Print only this `STREAM`: stdout or stderr")
+	o.sandboxOptions.addFlags(f)
+}
+
+// logs prints or follows the logs of an app, pod, task or job.
+func (c *invocation) logs(o *logOptions, args []string) error {
+	key, err := c.resolveJobWithRun(args)
+	if err != nil {
+		return err
+	}
+	if key != "" {
+		return c.jobLogs(o, key, optionalArg(args, 1))
+	}
+	r := &logReader{invocation: c, logOptions: o}
+	instances, err := c.resolveInstances(args[0], maxLogs, o.ended)
+	if id, ok := errors.AsType[neverLaunchedError](err); ok && o.followLogs {
 		c.suggest("Waiting for the first instance of %s. Check its status: stadion why %[1]s", string(id))
-		c.tail = 0 // Print the whole log, because the instance starts after this command.
-		return (&logReader{invocation: c}).followApp(core.PathID(id), nil)
+		o.tail = 0 // Print the whole log, because the instance starts after this command.
+		return r.followApp(core.PathID(id), nil)
 	}
 	if err != nil {
 		return err
 	}
 	if len(instances) > 0 {
-		c.printContainerHint(instances[0])
+		r.printContainerHint(instances[0])
 	}
-	r := &logReader{invocation: c}
-	if c.followLogs && !c.ended {
+	if o.followLogs && !o.ended {
 		if d, err := c.resolveExisting(args[0]); err == nil {
 			return r.followApp(d.ID, instances)
 		}
 	}
 	for _, i := range instances { // Continue after an error, so that one unresponsive agent does not hide the other logs.
-		err = cmp.Or(r.copyLog(i, c.tail, len(instances) > 1), err)
+		err = cmp.Or(r.copyLog(i, o.tail, len(instances) > 1), err)
 	}
 	return err
 }
 
 // printContainerHint prints the name of the container whose log is shown. It does so only if the pod has several
 // containers and --container is not set.
-func (c *invocation) printContainerHint(i types.InstanceStatus) {
-	if c.container != "" || len(i.Tasks) < 2 {
+func (r *logReader) printContainerHint(i types.InstanceStatus) {
+	if r.container != "" || len(i.Tasks) < 2 {
 		return
 	}
 	var names []string
@@ -90,7 +113,7 @@ func (c *invocation) printContainerHint(i types.InstanceStatus) {
 		name, _ := core.ParseTaskID(task)
 		names = append(names, name.Container)
 	}
-	c.log.printLine("Showing the log of container %s. Use --container to select %s.", names[0],
+	r.log.printLine("Showing the log of container %s. Use --container to select %s.", names[0],
 		strings.Join(names[1:], " or "))
 }
 
@@ -125,7 +148,7 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	r.log.printLine("%s", joinWords("The", r.stream, "log of", shortName(i), "is empty."))
 	if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
-		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", taskName(i))
+		r.suggest("If a health check fails, try its command in the task: stadion task exec %s COMMAND", taskName(i))
 	}
 }
 
@@ -207,11 +230,11 @@ func (r *logReader) launchedSince(id core.PathID, start core.Timestamp) []types.
 }
 
 // exec runs a command in a task and exits with that command's exit code.
-func (c *invocation) exec(args []string) error {
+func (c *invocation) exec(o *containerOptions, args []string) error {
 	if d, err := c.resolveExisting(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
-		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion exec %s", d.ID)
+		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion task exec %s", d.ID)
 	}
-	instances, err := c.resolveInstances(args[0], 1)
+	instances, err := c.resolveInstances(args[0], 1, false)
 	if err != nil {
 		return err
 	}
@@ -227,7 +250,7 @@ func (c *invocation) exec(args []string) error {
 		defer term.Restore(fd, termState)
 		p.TTY, p.Size, p.Resize = true, terminalSize(fd), watchResizes(fd)
 	}
-	code, err := c.api.Exec(c.ctx, c.taskRef(instances[0]), p)
+	code, err := c.api.Exec(c.ctx, o.taskRef(instances[0]), p)
 	if err == nil && code != 0 {
 		return &Error{Code: code}
 	}

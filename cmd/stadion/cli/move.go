@@ -10,25 +10,45 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
+type moveOptions struct {
+	confirmation
+	to                    string
+	dryRun, anyway        bool
+	parallel, maxFailures int
+	watch, timeout        time.Duration
+}
+
+func (o *moveOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.to, "to", "", "Target `ENGINE`: mesos or kubernetes")
+	f.BoolVar(&o.dryRun, "dry-run", false, "Show what would move without moving anything")
+	f.BoolVar(&o.anyway, "anyway", false, "Also move apps that need attention")
+	f.IntVar(&o.parallel, "parallel", 5, "Move up to `N` apps at the same time")
+	f.IntVar(&o.maxFailures, "max-failures", 3, "Stop starting moves after `N` have failed")
+	f.DurationVar(&o.watch, "watch", time.Minute, "`TIME` to watch an app without health checks")
+	f.DurationVar(&o.timeout, "timeout", defaultMoveTimeout, "`TIME` without progress after which an app is rolled back")
+}
+
 // move moves an app, a pod, a job or all members of a group to another engine.
-func (c *invocation) move(args []string) error {
-	if c.to == "" || c.parallel < 1 || c.maxFailures < 1 {
+func (c *invocation) move(o *moveOptions, args []string) error {
+	if o.to == "" || o.parallel < 1 || o.maxFailures < 1 {
 		return exitErrorf(exitUsage, "--to is required, and --parallel and --max-failures must be at least 1.")
 	}
 	id, err := c.resolveMoveTarget(args[0])
 	if err != nil {
 		return err
 	}
-	m := &mover{api: c.api, out: c.out, log: c.log, target: c.to, dryRun: c.dryRun, parallel: c.parallel,
-		maxFailures: c.maxFailures, timeout: cmp.Or(c.timeout, defaultMoveTimeout), watch: c.watch, pollInterval: time.Second,
-		confirm: func(question string) error { return c.confirm(question, "") }}
-	if m.gate, err = c.fetchMoveGate(id); err != nil {
+	m := &mover{api: c.api, out: c.out, log: c.log, target: o.to, dryRun: o.dryRun, parallel: o.parallel,
+		maxFailures: o.maxFailures, timeout: cmp.Or(o.timeout, defaultMoveTimeout), watch: o.watch, pollInterval: time.Second,
+		confirm: func(question string) error { return o.confirm(c, question, "") }}
+	if m.gate, err = c.fetchMoveGate(o, id); err != nil {
 		return err
 	}
 	return m.run(c.ctx, id)

@@ -18,9 +18,9 @@ type moveGate struct {
 }
 
 // fetchMoveGate requests the assessment of everything that an ID selects. Only a move to Kubernetes is assessed.
-func (c *invocation) fetchMoveGate(id core.PathID) (moveGate, error) {
+func (c *invocation) fetchMoveGate(o *moveOptions, id core.PathID) (moveGate, error) {
 	var a types.Assessment
-	if c.to == kubernetesEngine {
+	if o.to == kubernetesEngine {
 		// Ignore a conflict, which means that the server has no Kubernetes engine. The request for the move reports
 		// that error later.
 		err := c.api.Get(c.ctx, "/v2/assessment?id="+url.QueryEscape(string(id)), &a)
@@ -29,7 +29,7 @@ func (c *invocation) fetchMoveGate(id core.PathID) (moveGate, error) {
 		}
 	}
 	gate := newMoveGate(&a)
-	gate.anyway, gate.withNotes = c.anyway, c.dryRun
+	gate.anyway, gate.withNotes = o.anyway, o.dryRun
 	return gate, nil
 }
 

@@ -31,12 +31,12 @@ var elapsedPattern = regexp.MustCompile(`\d+\W+(s|min|h|times)\b`)
 
 func (p *progress) String() string { return strings.TrimSuffix(p.text+". "+p.reason, ". ") }
 
-// waitTimeout returns how long the command waits, or 0 if it waits indefinitely.
-func (c *invocation) waitTimeout() time.Duration {
+// waitTimeout returns how long the command waits, given the value of --timeout. It returns 0 for no limit.
+func (c *invocation) waitTimeout(timeout time.Duration) time.Duration {
 	if !c.command.Flags().Changed("timeout") && !c.isInteractive() {
 		return nonInteractiveTimeout
 	}
-	return c.timeout
+	return timeout
 }
 
 // timeoutError returns the error for a wait that timed out with the progress p.

@@ -19,7 +19,7 @@ func TestPollInPipeline(t *testing.T) {
 		var log strings.Builder
 		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &log}}
 		began := time.Now()
-		err := c.poll(c.waitTimeout(), "", func() (*progress, error) {
+		err := c.poll(c.waitTimeout(0), "", func() (*progress, error) {
 			return &progress{text: "new 0 of 1", reason: "No agent fits, for " + format.Duration(time.Since(began))}, nil
 		})
 		if lines := strings.Count(log.String(), "\n"); toError(err).Code != exitTimeout ||
@@ -35,7 +35,7 @@ func TestPollInPipeline(t *testing.T) {
 }
 
 func TestHintAddsServerFlags(t *testing.T) {
-	c := &invocation{options: options{servers: serverFlags{context: "staging"}}}
+	c := &invocation{commonFlags: commonFlags{servers: Connection{context: "staging"}}}
 	for text, want := range map[string]string{
 		"See: stadion job run --help":            "See: stadion job run --help",
 		"Again: stadion set /web cmd=--help":     "Again: stadion --context staging set /web cmd=--help",

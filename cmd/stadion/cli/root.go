@@ -32,28 +32,26 @@ type command struct {
 	use         string
 	short       string
 	long        string
-	flags       string            // flag names, separated by spaces
+	hasOutput   bool              // the command has the flag --output
 	needs       serverRequirement // inherited by subcommands
-	run         func(*invocation, []string) error
-	complete    completer // completes the first argument; if nil, file names are completed
+	run         runFunc           // implements a command that has no flags of its own
+	bind        binder            // implements a command that has flags of its own
+	complete    completer         // completes the first argument; if nil, file names are completed
 	subcommands []command
 	// suggestFor lists the names that other tools use for this command. If the user types one, the error suggests this
 	// command.
 	suggestFor []string
 }
 
-const helpColumns = 80
-
 // Root returns the root of the command tree. The serverCommands argument holds the commands that run and maintain a server,
 // which the help lists last.
 func Root(serverCommands ...*cobra.Command) *cobra.Command {
 	cobra.EnableCommandSorting = false
 	root := &cobra.Command{Use: "stadion", Short: "Stadion runs apps on a cluster. It is a drop-in replacement for Marathon.",
-		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		Args: cobra.ArbitraryArgs, RunE: runWithoutSubcommand}
+		SilenceUsage: true, SilenceErrors: true, CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true}}
+	root.SetGlobalNormalizationFunc(normalizeFlagName)
 	root.SetHelpFunc(printHelp)
-	o := &options{}
-	flags := o.flagSet()
+	root.SetFlagErrorFunc(flagError)
 	add := func(section string, c *cobra.Command) {
 		if !root.ContainsGroup(section) {
 			root.AddGroup(&cobra.Group{ID: section})
@@ -63,13 +61,43 @@ func Root(serverCommands ...*cobra.Command) *cobra.Command {
 	}
 	for _, section := range helpSections {
 		for _, row := range section.commands {
-			add(section.name, row.build(o, flags))
+			add(section.name, row.build())
 		}
 	}
 	for _, c := range serverCommands {
-		add("Run and maintain a server", c)
+		if !c.Runnable() {
+			requireSubcommand(c)
+		}
+		add(serverSection, c)
+	}
+
+	requireSubcommand(root)
+	shell := root.Flags().String("completion", "", "Print the completion script for a `SHELL`: bash, zsh or fish")
+	root.Flags().Bool(helpAllFlag, false, "Describe all commands and flags")
+	root.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) == 0 && c.Flags().Changed("completion") {
+			return printCompletion(c, *shell)
+		}
+		return runWithoutSubcommand(c, args)
 	}
 	return root
+}
+
+func flagError(c *cobra.Command, err error) error {
+	return exitErrorf(exitUsage, "%w", err).withHint("See: %s --help", c.CommandPath())
+}
+
+// requireSubcommand sets up a command that only groups other commands.
+func requireSubcommand(c *cobra.Command) {
+	c.Args = cobra.ArbitraryArgs
+	c.RunE = runWithoutSubcommand
+	// An unknown subcommand must be reported instead of its flags. Parsing therefore stops at the subcommand, and the
+	// common flags are accepted before it.
+	c.Flags().SetInterspersed(false)
+	var unused commonFlags
+	unused.servers.AddFlags(c.Flags())
+	addOutputFlag(c, &unused.output)
+	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = true })
 }
 
 var negativeNumber = regexp.MustCompile(`^-\d+$`)
@@ -84,30 +112,51 @@ func Args(args []string) []string {
 	return args
 }
 
-func (row command) build(o *options, flags *pflag.FlagSet) *cobra.Command {
-	c := &cobra.Command{Use: row.use, Short: row.short, Long: row.long, Args: cobra.ArbitraryArgs, RunE: runWithoutSubcommand,
-		SuggestFor: row.suggestFor}
-	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		return exitErrorf(exitUsage, "%w", err).withHint("See: %s --help", c.CommandPath())
-	})
+func (row command) build() *cobra.Command {
+	c := &cobra.Command{Use: row.use, Short: row.short, Long: row.long, Args: cobra.ArbitraryArgs, SuggestFor: row.suggestFor}
+	c.SetFlagErrorFunc(flagError)
 	for _, sub := range row.subcommands {
 		sub.needs = cmp.Or(sub.needs, row.needs)
-		c.AddCommand(sub.build(o, flags))
+		c.AddCommand(sub.build())
 	}
-	if row.run == nil {
+	if row.run == nil && row.bind == nil {
+		requireSubcommand(c)
 		return c
 	}
-	registerFlags(c, flags, row.flags)
-	c.Flags().SetInterspersed(!strings.Contains(row.use, "COMMAND")) // Flags after COMMAND belong to that command.
+
+	f := c.Flags()
+	f.SortFlags = false
+	// The flags after a subcommand or after COMMAND belong to that command.
+	f.SetInterspersed(row.subcommands == nil && !strings.Contains(row.use, "COMMAND"))
+	validate := func() error { return nil }
+	if row.bind != nil {
+		row.run, validate = row.bind(f)
+	}
+	if f.Lookup("yes") == nil { // A script can pass --yes without knowing which commands prompt.
+		new(confirmation).addYesFlag(f)
+		f.Lookup("yes").Hidden = true
+	}
+	var common commonFlags
+	if row.hasOutput {
+		addOutputFlag(c, &common.output)
+	}
 	if row.needs != noServer {
-		o.servers.register(c)
+		common.servers.AddFlags(f)
+		_ = c.RegisterFlagCompletionFunc("context", completionFunc(&common, completeContexts)) // cannot fail: the flag exists
 	}
 	if row.complete != nil {
-		c.ValidArgsFunction = firstArgumentOnly(completionFunc(o, row.complete))
+		c.ValidArgsFunction = firstArgumentOnly(completionFunc(&common, row.complete))
 	}
+
 	c.RunE = func(command *cobra.Command, args []string) error {
-		c := newInvocation(command, *o)
-		err := row.execute(c, args)
+		if command.HasSubCommands() && len(args) > 0 {
+			return UnknownCommand(command, args[0])
+		}
+		c := newInvocation(command, common)
+		err := cmp.Or(row.checkArguments(c, args), checkFlagValues(f), validate())
+		if err == nil {
+			err = row.execute(c, args)
+		}
 		if err == nil {
 			return nil
 		}
@@ -119,8 +168,8 @@ func (row command) build(o *options, flags *pflag.FlagSet) *cobra.Command {
 }
 
 func (row command) execute(c *invocation, args []string) error {
-	if err := cmp.Or(row.checkArguments(c, args), c.validateFlags(c.command.Flags())); err != nil {
-		return err
+	if c.output != "" && !slices.Contains(outputFormats, c.output) {
+		return exitErrorf(exitUsage, "Invalid output format %q. Use json, yaml or name.", c.output)
 	}
 	if row.needs <= onlyStadion {
 		if err := c.connect(); err != nil {
@@ -164,8 +213,18 @@ func runWithoutSubcommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return c.Help()
 	}
-	return exitErrorf(exitUsage, "%s", joinWords(fmt.Sprintf("Unknown command %q.", args[0]),
-		didYouMean(suggestCommands(c, args[0])))).withHint("See: %s --help", c.CommandPath())
+	return UnknownCommand(c, args[0])
+}
+
+// UnknownCommand returns the *Error for a name that is not a subcommand of parent. The error names the replacement of a
+// removed command, and otherwise suggests similar commands.
+func UnknownCommand(parent *cobra.Command, name string) error {
+	path := parent.CommandPath() + " " + name
+	if replacement, isRemoved := removedCommands[strings.TrimPrefix(path, "stadion ")]; isRemoved {
+		return exitErrorf(exitUsage, "%q has been removed. Use: stadion %s", path, replacement)
+	}
+	message := joinWords(fmt.Sprintf("Unknown command %q.", name), didYouMean(suggestCommands(parent, name)))
+	return exitErrorf(exitUsage, "%s", message).withHint("See: %s --help", parent.CommandPath())
 }
 
 // suggestCommands returns suggestions for an unknown subcommand. It returns the first of these that exists:
@@ -192,31 +251,4 @@ func suggestCommands(parent *cobra.Command, name string) []string {
 	}
 	parent.SuggestionsMinimumDistance = 2
 	return parent.SuggestionsFor(name)
-}
-
-// printHelp prints a command's help. It prints one line per subcommand and wraps the flags at 80 columns.
-func printHelp(c *cobra.Command, _ []string) {
-	out := c.OutOrStdout()
-	if c.HasParent() {
-		fmt.Fprintf(out, "%s %s\n  ", c.Parent().CommandPath(), c.Use)
-	}
-	fmt.Fprintln(out, strings.TrimSpace(c.Short+"\n\n"+c.Long))
-	section := ""
-	for _, sub := range c.Commands() {
-		if !sub.IsAvailableCommand() {
-			continue
-		}
-		if name := cmp.Or(sub.GroupID, "Commands"); name != section {
-			section = name
-			fmt.Fprintf(out, "\n%s\n", section)
-		}
-		fmt.Fprintf(out, "  %-24s %s\n", sub.Use, sub.Short)
-	}
-	_ = c.Flags().MarkHidden("help") // fails harmlessly if there is no such flag
-	if flags := c.Flags().FlagUsagesWrapped(helpColumns); flags != "" {
-		fmt.Fprintf(out, "\nFlags\n%s", flags)
-	}
-	if c.HasAvailableSubCommands() {
-		fmt.Fprintf(out, "\nRun \"%s COMMAND --help\" for more information.\n", c.CommandPath())
-	}
 }

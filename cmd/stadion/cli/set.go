@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/schema"
@@ -21,9 +23,25 @@ type fieldEdit struct {
 	value any      // nil removes the field
 }
 
+type setOptions struct {
+	releaseOptions
+	edit bool
+}
+
+func (o *setOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVarP(&o.edit, "edit", "e", false, "Edit the whole definition in $EDITOR")
+	o.releaseOptions.addFlags(f)
+}
+
 // set implements "stadion set". For an app, it sends only the changed fields where possible, so that concurrent changes
 // to other fields are not overwritten.
-func (c *invocation) set(args []string) error {
+func (c *invocation) set(o *setOptions, args []string) error {
+	if o.edit == (len(args) > 1) {
+		return exitErrorf(exitUsage, "Give either FIELD=VALUE arguments or --edit.")
+	}
+	if o.edit {
+		return c.edit(&o.releaseOptions, args)
+	}
 	d, err := c.resolveAppOrPod(args[0])
 	if err != nil {
 		return err
@@ -52,7 +70,7 @@ func (c *invocation) set(args []string) error {
 	} else if d.Kind == types.KindApp {
 		put.query = "partialUpdate=false"
 	}
-	return c.applyChange(change{verb: "Deploy", ids: []core.PathID{d.ID}, request: put})
+	return c.applyChange(&o.changeOptions, change{verb: "Deploy", ids: []core.PathID{d.ID}, request: put})
 }
 
 // parseEdit parses an argument of stadion set for this definition. It rejects unknown top-level fields, because the
@@ -79,7 +97,7 @@ func (d definition) parseEdit(argument string) (fieldEdit, error) {
 	})
 	if d.kind() == types.KindPod && (n < 0 || name == "containers" && isRemoval) {
 		return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %q on a pod. Use FIELD=VALUE, such as labels.team=shop or "+
-			"environment.COLOR=blue.", argument).withHint("Edit its containers: stadion edit %v", d["id"])
+			"environment.COLOR=blue.", argument).withHint("Edit its containers: stadion set %v --edit", d["id"])
 	}
 	if n < 0 && field != "" && (isAssignment || isRemoval) {
 		if unknown := unknownFields(schema.App, definition{field: rawValue}); len(unknown) > 0 {

@@ -39,10 +39,10 @@ func (e endpoint) anonymousClient() (*client.Client, error) {
 
 // hasGivenCredentials reports whether a flag, the URL or the environment provides credentials. It ignores credentials
 // that are saved in a context, because a login replaces them.
-func (c *invocation) hasGivenCredentials(urls string) bool {
+func (o *loginOptions) hasGivenCredentials(urls string) bool {
 	inURL, _ := parseEndpoint(cmp.Or(urls, serverFromEnv())) // An invalid URL has no user.
 	inEnv := cmp.Or(os.Getenv("STADION_USER"), os.Getenv("STADION_TOKEN"), os.Getenv("STADION_TOKEN_FILE"))
-	return c.user != "" || inURL.User != "" || inEnv != ""
+	return o.user != "" || inURL.User != "" || inEnv != ""
 }
 
 // hasSSO reports whether the server offers single sign-on.
@@ -53,7 +53,7 @@ func (c *invocation) hasSSO() bool {
 }
 
 // loginWithSSO logs in through the server's identity provider and saves the session in a context.
-func (c *invocation) loginWithSSO() error {
+func (c *invocation) loginWithSSO(callbackPort int) error {
 	api, err := c.endpoint.anonymousClient()
 	if err != nil {
 		return err
@@ -63,7 +63,7 @@ func (c *invocation) loginWithSSO() error {
 	result, err := c.loginWithDevice(ctx, api)
 	if isKind(err, core.NotImplemented) {
 		c.log.printLine("%s", oneLine(err.Error()))
-		result, err = c.loginWithLoopback(ctx, api)
+		result, err = c.loginWithLoopback(ctx, api, callbackPort)
 	}
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
@@ -120,8 +120,9 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 }
 
 // loginWithLoopback runs the authorization code flow with a redirect to this machine (RFC 8252).
-func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client) (result types.LoginResult, err error) {
-	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(c.callbackPort)))
+func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client,
+	callbackPort int) (result types.LoginResult, err error) {
+	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(callbackPort)))
 	if err != nil {
 		return result, exitErrorf(exitFailed, "Cannot receive the identity provider's redirect: %w", err).
 			withHint("Choose another port with --callback-port.")

@@ -41,9 +41,9 @@ func TestDeviceLoginSurvivesFailover(t *testing.T) { // G-23
 		t.Fatalf("stadion login = exit code %d with %q, want a login without control characters", code, text)
 	}
 	logoutStatus.Store(http.StatusServiceUnavailable)
-	expectOutput(t, "", "logout", exitNoServer, "The session is still valid")
+	expectOutput(t, "", "context logout", exitNoServer, "The session is still valid")
 	logoutStatus.Store(http.StatusNoContent)
-	expectOutput(t, "", "logout", 0, "Logged out")
+	expectOutput(t, "", "context logout", 0, "Logged out")
 }
 
 func TestLoginPrefersGivenCredentials(t *testing.T) { // G-20

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -42,12 +44,12 @@ func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.
 	return t
 }
 
-// instancesOf returns the instances of an app, pod or group, filtered by --host.
-func (c *invocation) instancesOf(d *types.StatusDetail) (*types.InstanceList, error) {
+// instancesOf returns the instances of an app, pod or group, filtered by host unless it is empty.
+func (c *invocation) instancesOf(d *types.StatusDetail, host string) (*types.InstanceList, error) {
 	if d.Kind != types.KindGroup {
-		return c.backend.listInstances(d.ID, c.host, 0)
+		return c.backend.listInstances(d.ID, host, 0)
 	}
-	list, err := c.backend.listInstances("", c.host, 0)
+	list, err := c.backend.listInstances("", host, 0)
 	if err == nil {
 		list.Rows = slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !i.Spec.IsBelow(d.ID) })
 		list.Total = len(list.Rows)
@@ -55,20 +57,30 @@ func (c *invocation) instancesOf(d *types.StatusDetail) (*types.InstanceList, er
 	return list, err
 }
 
-func (c *invocation) listTasks(args []string) error {
+type listTasksOptions struct {
+	host  string
+	ended bool
+}
+
+func (o *listTasksOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.host, "host", "", "List only the tasks on the agent `NODE`")
+	f.BoolVar(&o.ended, "ended", false, "List terminated tasks instead of active ones")
+}
+
+func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 	d, err := c.resolveExisting(cmp.Or(optionalArg(args, 0), "/"))
 	if err != nil {
 		return err
 	}
-	if c.ended && d.Kind == types.KindGroup {
+	if o.ended && d.Kind == types.KindGroup {
 		return exitErrorf(exitUsage, "--ended requires the ID of an app or pod.")
 	}
-	list, err := c.instancesOf(d)
+	list, err := c.instancesOf(d, o.host)
 	if err != nil {
 		return err
 	}
 	rows := list.Rows
-	if c.ended {
+	if o.ended {
 		rows = list.Ended
 	}
 	return c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: stadion show "+string(d.ID))
@@ -114,12 +126,12 @@ func (c *invocation) eventTable(events []types.HistoryEvent) *table {
 	return t
 }
 
-// instancesToKill returns the instances selected by one argument, filtered by --host. An argument that starts with a
+// instancesToKill returns the instances selected by one argument, filtered by host. An argument that starts with a
 // slash selects all instances of an app, pod or group. Any other argument is a task ID.
-func (c *invocation) instancesToKill(name string) ([]types.InstanceStatus, error) {
+func (c *invocation) instancesToKill(name, host string) ([]types.InstanceStatus, error) {
 	if !strings.HasPrefix(name, "/") {
 		i, err := c.findTask(name)
-		if err != nil || c.host != "" && i.Host != c.host {
+		if err != nil || host != "" && i.Host != host {
 			return nil, err
 		}
 		return []types.InstanceStatus{*i}, nil
@@ -128,25 +140,38 @@ func (c *invocation) instancesToKill(name string) ([]types.InstanceStatus, error
 	if err != nil {
 		return nil, err
 	}
-	list, err := c.instancesOf(d)
+	list, err := c.instancesOf(d, host)
 	if err != nil {
 		return nil, err
 	}
 	return list.Rows, nil
 }
 
-func (c *invocation) killTasks(args []string) (err error) {
-	ch, body := change{verb: "Kill", irreversible: c.wipe}, types.Change{Verb: "kill"}
+type killOptions struct {
+	changeOptions
+	scaleDown, wipe bool
+	host            string
+}
+
+func (o *killOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.scaleDown, "scale", false, "Scale down instead of replacing the killed tasks")
+	f.BoolVar(&o.wipe, "wipe", false, "Also destroy the tasks' persistent volumes")
+	f.StringVar(&o.host, "host", "", "Kill only the tasks on the agent `NODE`")
+	o.changeOptions.addFlags(f)
+}
+
+func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
+	ch, body := change{verb: "Kill", irreversible: o.wipe}, types.Change{Verb: "kill"}
 	switch {
-	case c.wipe && c.scaleDown:
+	case o.wipe && o.scaleDown:
 		return exitErrorf(exitUsage, "--scale and --wipe cannot be used together.")
-	case c.wipe:
+	case o.wipe:
 		ch.verb, body.Verb = "Kill and wipe data", "wipe"
-	case c.scaleDown:
+	case o.scaleDown:
 		ch.verb, body.Verb = "Kill and scale down", "kill-scale"
 	}
 	for _, name := range args {
-		instances, err := c.instancesToKill(name)
+		instances, err := c.instancesToKill(name, o.host)
 		if err != nil {
 			return err
 		}
@@ -161,7 +186,7 @@ func (c *invocation) killTasks(args []string) (err error) {
 	if ch.request, err = c.backend.buildRequest(body); err != nil {
 		return err
 	}
-	return c.applyChange(ch)
+	return c.applyChange(&o.changeOptions, ch)
 }
 
 // resolveInstances returns the instances that a task, app or pod name refers to.
@@ -169,9 +194,9 @@ func (c *invocation) killTasks(args []string) (err error) {
 // For a task, it returns the task's instance. For an app or pod, it returns at most limit launched instances, with the
 // worst status first.
 //
-// If --ended is set or no instance is launched, it returns one terminated instance instead. That is the instance that
+// If ended is set or no instance is launched, it returns one terminated instance instead. That is the instance that
 // failed most recently or, if none has failed, the instance that terminated most recently.
-func (c *invocation) resolveInstances(name string, limit int) ([]types.InstanceStatus, error) {
+func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]types.InstanceStatus, error) {
 	d, err := c.resolveExisting(name)
 	if err != nil && !strings.Contains(name, "/") {
 		if i, lookupErr := c.backend.getInstance(name); lookupErr == nil {
@@ -198,7 +223,7 @@ func (c *invocation) resolveInstances(name string, limit int) ([]types.InstanceS
 				core.StatusWaiting}, i.Status)
 	})
 	switch {
-	case len(launched) > 0 && !c.ended:
+	case len(launched) > 0 && !ended:
 		if len(launched) > limit {
 			c.suggest("Using %d of %d instances. List all tasks: stadion task list %s", limit, len(launched), d.ID)
 		}
@@ -207,7 +232,7 @@ func (c *invocation) resolveInstances(name string, limit int) ([]types.InstanceS
 		i := list.Ended[max(0, slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed }))]
 		c.log.printLine("%s on %s %s, %s.", shortName(i), i.Host, i.Note, c.formatAge(i.Since))
 		return []types.InstanceStatus{i}, nil
-	case c.ended:
+	case ended:
 		return nil, exitErrorf(exitFailed, "No instance of %s has terminated.", d.ID).
 			withHint("Show details: stadion show %s", d.ID)
 	}
@@ -220,27 +245,45 @@ type neverLaunchedError core.PathID
 
 func (id neverLaunchedError) Error() string { return "No instance of " + string(id) + " has run yet." }
 
+// containerOptions holds the flag that selects a task of a pod's instance.
+type containerOptions struct{ container string }
+
+func (o *containerOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVarP(&o.container, "container", "c", "", "`NAME` of the container in a pod")
+}
+
+// sandboxOptions holds the flags that select the task whose sandbox a command reads.
+type sandboxOptions struct {
+	containerOptions
+	ended bool
+}
+
+func (o *sandboxOptions) addFlags(f *pflag.FlagSet) {
+	o.containerOptions.addFlags(f)
+	f.BoolVar(&o.ended, "ended", false, "Select the app's most recently failed or terminated task")
+}
+
 // taskRef returns a reference to the instance's task in the container given by --container. Without that flag, the
 // reference is to the instance's only task, or to the failed task of a terminated pod.
-func (c *invocation) taskRef(i types.InstanceStatus) client.TaskRef {
-	if c.container == "" {
+func (o *containerOptions) taskRef(i types.InstanceStatus) client.TaskRef {
+	if o.container == "" {
 		return client.TaskRef{ID: taskName(i)}
 	}
 	for _, task := range i.Tasks {
-		if name, _ := core.ParseTaskID(task); name.Container == c.container {
+		if name, _ := core.ParseTaskID(task); name.Container == o.container {
 			return client.TaskRef{ID: string(task)}
 		}
 	}
 	// No task matches. Send the request anyway, because the server's error lists the valid containers.
-	return client.TaskRef{ID: string(i.ID), Container: c.container}
+	return client.TaskRef{ID: string(i.ID), Container: o.container}
 }
 
-func (c *invocation) listFiles(args []string) error {
-	instances, err := c.resolveInstances(args[0], 1)
+func (c *invocation) listFiles(o *sandboxOptions, args []string) error {
+	instances, err := c.resolveInstances(args[0], 1, o.ended)
 	if err != nil {
 		return err
 	}
-	dir, err := c.api.Files(c.ctx, c.taskRef(instances[0]), optionalArg(args, 1))
+	dir, err := c.api.Files(c.ctx, o.taskRef(instances[0]), optionalArg(args, 1))
 	if err != nil {
 		return err
 	}
@@ -251,12 +294,12 @@ func (c *invocation) listFiles(args []string) error {
 	return c.printList(dir, t, "The directory is empty.")
 }
 
-func (c *invocation) download(args []string) error {
-	instances, err := c.resolveInstances(args[0], 1)
+func (c *invocation) download(o *sandboxOptions, args []string) error {
+	instances, err := c.resolveInstances(args[0], 1, o.ended)
 	if err != nil {
 		return err
 	}
-	file, err := c.api.Download(c.ctx, c.taskRef(instances[0]), args[1])
+	file, err := c.api.Download(c.ctx, o.taskRef(instances[0]), args[1])
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
@@ -17,27 +19,35 @@ var tokenCommand = command{use: "token", short: "Create, list and revoke API tok
 	long: `To use a token, set STADION_TOKEN to it, or STADION_TOKEN_FILE to a file that
 contains it.`,
 	subcommands: []command{
-		{use: "create NAME", short: "Create an API token and print it", run: (*invocation).createToken,
-			flags: "permission days owner output",
+		{use: "create NAME", short: "Create an API token and print it", bind: withOptions((*invocation).createToken),
+			hasOutput: true,
 			long: `The token is printed once and cannot be shown again. It has only the permissions
 that --permission lists and that its owner has at the time of each request.
 
   stadion token create ci --days 90 --permission "view,update /shop"`},
-		{use: "list", short: "List API tokens and sessions", run: (*invocation).listTokens, flags: "all-users output"},
+		{use: "list", short: "List API tokens and sessions", bind: withOptions((*invocation).listTokens),
+			hasOutput: true},
 		{use: "revoke TOKEN", short: "Revoke an API token or a session", run: (*invocation).revokeToken,
 			long: `TOKEN is the ID of a token, the name of one of your tokens, or the token itself.
 Revoking another user's token requires the permission tokens.`},
 	}}
 
-var whoAmICommand = command{use: "whoami", short: "Show the current user and their permissions", run: (*invocation).whoAmI,
-	flags: "output", needs: manualConnect}
-
-// tokenOptions holds the flags of the token commands.
-type tokenOptions struct {
+type createTokenOptions struct {
 	permissions []string
 	days        int
 	owner       string
-	allUsers    bool
+}
+
+func (o *createTokenOptions) addFlags(f *pflag.FlagSet) {
+	f.StringArrayVar(&o.permissions, "permission", nil, "`PERMISSIONS` and an ID, such as \"view,update /shop\" (repeatable)")
+	f.IntVar(&o.days, "days", 0, "Expire after `N` days (default 90)")
+	f.StringVar(&o.owner, "owner", "", "Create the token for a service `ACCOUNT`, such as bot:deploy")
+}
+
+type listTokensOptions struct{ allUsers bool }
+
+func (o *listTokensOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.allUsers, "all-users", false, "List the tokens of all users and service accounts")
 }
 
 // tokenFromEnv returns the token in STADION_TOKEN or in the file that STADION_TOKEN_FILE names, or "" if neither is set.
@@ -57,13 +67,13 @@ func tokenFromEnv() (string, error) {
 }
 
 // createToken implements stadion token create. Only the token goes to stdout, so that scripts can capture it.
-func (c *invocation) createToken(args []string) error {
-	if len(c.token.permissions) == 0 {
+func (c *invocation) createToken(o *createTokenOptions, args []string) error {
+	if len(o.permissions) == 0 {
 		return exitErrorf(exitUsage, `A token needs at least one --permission, such as "view,update /shop".`)
 	}
-	request := types.TokenRequest{Name: args[0], Permissions: c.token.permissions, Owner: c.token.owner}
+	request := types.TokenRequest{Name: args[0], Permissions: o.permissions, Owner: o.owner}
 	if c.command.Flags().Changed("days") {
-		request.Days = &c.token.days
+		request.Days = &o.days
 	}
 	token, err := c.api.CreateToken(c.ctx, request)
 	if err != nil {
@@ -81,8 +91,8 @@ func (c *invocation) createToken(args []string) error {
 func formatDay(t core.Timestamp) string { return t.Time().Format(time.DateOnly) }
 
 // listTokens implements stadion token list.
-func (c *invocation) listTokens([]string) error {
-	list, err := c.api.Tokens(c.ctx, c.token.allUsers)
+func (c *invocation) listTokens(o *listTokensOptions, _ []string) error {
+	list, err := c.api.Tokens(c.ctx, o.allUsers)
 	if err != nil {
 		return err
 	}
@@ -141,7 +151,7 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 	return ids[0], nil
 }
 
-// whoAmI implements stadion whoami. It also works for a user without permissions, who cannot read the cluster's status.
+// whoAmI implements stadion context show. It also works for a user without permissions, who cannot read the cluster's status.
 func (c *invocation) whoAmI([]string) error {
 	if err := c.connect(); err != nil && !isKind(err, core.Forbidden) {
 		return err

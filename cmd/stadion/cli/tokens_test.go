@@ -17,16 +17,16 @@ func TestTokenPrecedence(t *testing.T) { // G-20
 	}
 	t.Setenv("STADION_CONFIG", file)
 	for _, c := range []struct {
-		flags serverFlags
+		flags Connection
 		token string
 		want  endpoint
 	}{
-		{serverFlags{}, "env", endpoint{Server: "http://a", Token: "env"}},
-		{serverFlags{urls: "http://b"}, "env", endpoint{Server: "http://b", Token: "env"}},
-		{serverFlags{urls: "http://b"}, "", endpoint{Server: "http://b", Token: "saved"}},
-		{serverFlags{urls: "http://c"}, "", endpoint{Server: "http://c"}},
-		{serverFlags{context: "b"}, "env", endpoint{Server: "http://b", Token: "saved"}},
-		{serverFlags{urls: "http://u:p@b"}, "env", endpoint{Server: "http://b", User: "u", Password: "p"}},
+		{Connection{}, "env", endpoint{Server: "http://a", Token: "env"}},
+		{Connection{urls: "http://b"}, "env", endpoint{Server: "http://b", Token: "env"}},
+		{Connection{urls: "http://b"}, "", endpoint{Server: "http://b", Token: "saved"}},
+		{Connection{urls: "http://c"}, "", endpoint{Server: "http://c"}},
+		{Connection{context: "b"}, "env", endpoint{Server: "http://b", Token: "saved"}},
+		{Connection{urls: "http://u:p@b"}, "env", endpoint{Server: "http://b", User: "u", Password: "p"}},
 	} {
 		t.Setenv("STADION_TOKEN", c.token)
 		if got, err := c.flags.resolve(); err != nil || got != c.want {
@@ -35,7 +35,7 @@ func TestTokenPrecedence(t *testing.T) { // G-20
 	}
 	t.Setenv("STADION_TOKEN", "")
 	t.Setenv("STADION_TOKEN_FILE", file+".missing")
-	if got, err := (serverFlags{}).resolve(); err == nil {
+	if got, err := (Connection{}).resolve(); err == nil {
 		t.Errorf("resolve() with a missing token file = %+v, want an error instead of the saved password", got)
 	}
 }

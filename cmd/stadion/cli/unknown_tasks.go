@@ -30,7 +30,7 @@ func (c *invocation) listUnknownTasks([]string) error {
 }
 
 // killUnknownTasks implements stadion task kill-unknown. It checks every ID before it kills any task.
-func (c *invocation) killUnknownTasks(ids []string) error {
+func (c *invocation) killUnknownTasks(o *confirmation, ids []string) error {
 	kill := func(query string) error {
 		for _, id := range ids {
 			if err := c.api.Do(c.ctx, http.MethodDelete, unknownTasksPath+"/"+url.PathEscape(id)+query, nil,
@@ -43,7 +43,7 @@ func (c *invocation) killUnknownTasks(ids []string) error {
 	if err := kill("?dryRun=true"); err != nil {
 		return err
 	}
-	if err := c.confirm("Kill", ""); err != nil {
+	if err := o.confirm(c, "Kill", ""); err != nil {
 		return err
 	}
 	if err := kill(""); err != nil {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/definitions"
@@ -19,8 +21,8 @@ import (
 	"stadion/marathonapi/types"
 )
 
-var validateCommand = command{use: "validate FILE…", short: "Check definitions for errors and common mistakes",
-	run: (*invocation).validate, flags: "strict offline", needs: manualConnect,
+var validateCommand = command{use: "validate [FILE…]", short: "Check definitions for errors and common mistakes",
+	bind: withOptions((*invocation).validate), needs: manualConnect,
 	long: `The files contain apps, pods, groups or jobs, in JSON or YAML. Nothing is
 changed, and no server is required. Unknown fields cause a warning.
 
@@ -28,12 +30,41 @@ If a Stadion server is reachable, the command also warns about dependencies that
 do not exist, apps that fit no agent, and definitions that the server rejects.
 
 The exit code is 2 if a definition is invalid. With --strict, it is also 2 if
-there are warnings.`}
+there are warnings.
+
+To check definitions in an editor, print a JSON Schema with --schema. A server
+also provides each schema at /v2/schemas/KIND.`}
+
+type validateOptions struct {
+	strict, offline bool
+	schemaKind      string
+}
+
+func (o *validateOptions) addFlags(f *pflag.FlagSet) {
+	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
+	f.BoolVar(&o.offline, "offline", false, "Do not contact a server")
+	f.StringVar(&o.schemaKind, "schema", "", "Print the JSON Schema of a `KIND`: "+strings.Join(toStrings(schema.Kinds), ", "))
+}
+
+func (c *invocation) printSchema(kind schema.Kind) error {
+	text, err := schema.JSONSchema(kind)
+	if err != nil {
+		return exitErrorf(exitUsage, "%w", err)
+	}
+	_, err = c.out.Write(text)
+	return err
+}
 
 // connectTimeout is how long validate waits for a server before it continues without one.
 const connectTimeout = 3 * time.Second
 
-func (c *invocation) validate(args []string) error {
+func (c *invocation) validate(o *validateOptions, args []string) error {
+	if (o.schemaKind == "") == (len(args) == 0) {
+		return exitErrorf(exitUsage, "Give either files or --schema.")
+	}
+	if o.schemaKind != "" {
+		return c.printSchema(schema.Kind(o.schemaKind))
+	}
 	docs, err := c.readDocuments(args)
 	if err != nil {
 		return err
@@ -48,7 +79,7 @@ func (c *invocation) validate(args []string) error {
 			valid = append(valid, d)
 		}
 	}
-	if err := c.warnAboutCluster(valid, definedIDs(docs)); err != nil {
+	if err := c.warnAboutCluster(o, valid, definedIDs(docs)); err != nil {
 		return err
 	}
 	for _, d := range valid {
@@ -57,7 +88,7 @@ func (c *invocation) validate(args []string) error {
 	if len(problems) > 0 {
 		return exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).withHint("Print an example: stadion init")
 	}
-	return c.enforceStrict()
+	return c.enforceStrict(o.strict)
 }
 
 // title returns the kind and the ID of a definition, such as "app /shop/web".
@@ -166,25 +197,17 @@ func (c *invocation) warnAboutMistakes(d document) {
 }
 
 // enforceStrict returns an error if --strict is set and there were warnings.
-func (c *invocation) enforceStrict() error {
-	if !c.strict || c.warnings == 0 {
+func (c *invocation) enforceStrict(isStrict bool) error {
+	if !isStrict || c.warnings == 0 {
 		return nil
 	}
 	return exitErrorf(exitUsage, "Found %s, and --strict is set. Nothing was changed.", format.Count(c.warnings, "warning")).
 		withHint("Fix the definitions and try again: %s", c.commandLine())
 }
 
-// checkBeforeDeploy warns about mistakes in the documents, and returns an error if a document defines a job. It also
-// rejects values of the wrong JSON type, such as a number in quotes, because the server's error message for such values
-// is misleading.
-func (c *invocation) checkBeforeDeploy(all []document) error {
-	for _, d := range all {
-		if d.schemaKind.IsJob() {
-			return exitErrorf(exitUsage, "%s defines the %s, not an app, pod or group.", d.file, d.title()).
-				withHint("Deploy it as a job: stadion job deploy %s", format.ShellQuote(d.argument()))
-		}
-		c.warnAboutMistakes(d)
-	}
+// checkValueTypes rejects values of the wrong JSON type, such as a number in quotes, because the server's error message for
+// such values is misleading.
+func (c *invocation) checkValueTypes(all []document) error {
 	for _, d := range all {
 		if !d.mistakes().HasWrongTypes() {
 			continue
@@ -263,11 +286,11 @@ func (c *invocation) printWarnings(all []document, warnings []types.Warning) {
 // warnAboutCluster prints the warnings that depend on the cluster's apps, jobs and agents. It does not warn about a
 // missing dependency whose ID is in the defined argument, because the files being validated create it. Without a
 // server, only the dependencies within groups are checked.
-func (c *invocation) warnAboutCluster(all []document, defined map[string]bool) error {
+func (c *invocation) warnAboutCluster(o *validateOptions, all []document, defined map[string]bool) error {
 	if len(all) == 0 {
 		return nil
 	}
-	isOnline, err := c.connectIfPossible()
+	isOnline, err := c.connectIfPossible(o)
 	if err != nil {
 		return err
 	}
@@ -300,8 +323,8 @@ func (c *invocation) warnAboutCluster(all []document, defined map[string]bool) e
 
 // connectIfPossible connects to the server unless --offline is set, and reports whether it reached a Stadion server. A
 // connection failure is an error only if the user selected the server with a flag.
-func (c *invocation) connectIfPossible() (isOnline bool, err error) {
-	if c.offline {
+func (c *invocation) connectIfPossible(o *validateOptions) (isOnline bool, err error) {
+	if o.offline {
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
@@ -327,7 +350,7 @@ func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := c.fetchPreview(ch)
+	p, err := c.fetchPreview(ch, true)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/definitions"
@@ -53,33 +55,78 @@ func (d document) invalidIDError() error {
 		problem).withHint("Print an example: stadion init")
 }
 
-func (c *invocation) deploy(args []string) error {
+type deployOptions struct {
+	releaseOptions
+	strict, diff bool
+}
+
+func (o *deployOptions) addFlags(f *pflag.FlagSet) {
+	o.releaseOptions.addFlags(f)
+	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
+	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster, and exit with 1 if there are any")
+}
+
+// deploy implements "stadion deploy". Jobs are saved last, because they may call the apps.
+func (c *invocation) deploy(o *deployOptions, args []string) error {
+	if o.diff {
+		d, err := c.diffFiles(args)
+		return c.reportDiff(d, err, "the cluster", "the files")
+	}
 	docs, err := c.readDocuments(args)
-	if err == nil {
-		err = c.checkBeforeDeploy(docs)
-	}
-	if err == nil && c.api == nil {
-		err = c.connect()
-	}
 	if err != nil {
 		return err
 	}
-	ch, err := c.buildDeployChange(docs)
-	if err != nil {
+	apps, jobs := splitJobs(docs)
+	for _, d := range slices.Concat(apps, jobs) {
+		c.warnAboutMistakes(d)
+	}
+	if err := cmp.Or(c.checkValueTypes(apps), checkJobNames(jobs)); err != nil {
 		return err
 	}
-	if err = c.applyChange(ch); isKind(err, core.Invalid, core.BadRequest) {
-		if len(docs) == 1 {
-			err = docs[0].explain(err)
+	if c.api == nil {
+		if err := c.connect(); err != nil {
+			return err
 		}
-		return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
+	}
+	if len(jobs) > 0 {
+		if err := c.checkJobs(o, jobs); err != nil {
+			return err
+		}
+	}
+	if len(apps) > 0 {
+		if err := c.deployApps(o, apps); err != nil {
+			if len(jobs) > 0 {
+				c.log.printLine("The jobs were not saved.")
+			}
+			return err
+		}
+	}
+	saved, err := c.saveJobs(jobs, o.dryRun)
+	if err == nil && len(apps) == 0 && c.output != "" {
+		return c.printResponse(map[string]any{"jobs": saved}, saved...)
 	}
 	return err
 }
 
+func (c *invocation) deployApps(o *deployOptions, docs []document) error {
+	ch, err := c.buildDeployChange(docs)
+	if err != nil {
+		return err
+	}
+	ch.isStrict = o.strict
+	err = c.applyChange(&o.changeOptions, ch)
+	if !isKind(err, core.Invalid, core.BadRequest) {
+		return err
+	}
+	if len(docs) == 1 {
+		err = docs[0].explain(err)
+	}
+	return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", c.commandLine())
+}
+
 // applyVerb applies an action, such as "restart" or "scale", to the named apps, pods and groups. The verb and value
 // arguments are those of types.Change. The label argument describes the action in the confirmation prompt.
-func (c *invocation) applyVerb(label, verb, value string, names []string) (err error) {
+func (c *invocation) applyVerb(o *changeOptions, label, verb, value string, names []string) (err error) {
 	ch := change{verb: label, irreversible: verb == "delete"}
 	for _, name := range names {
 		d, err := c.resolveExact(name)
@@ -91,26 +138,86 @@ func (c *invocation) applyVerb(label, verb, value string, names []string) (err e
 	if ch.request, err = c.backend.buildRequest(types.Change{Verb: verb, Value: value, IDs: toStrings(ch.ids)}); err != nil {
 		return err
 	}
-	return c.applyChange(ch)
+	return c.applyChange(o, ch)
 }
 
-func (c *invocation) restart(args []string) error { return c.applyVerb("Restart", "restart", "", args) }
-func (c *invocation) suspend(args []string) error { return c.applyVerb("Suspend", "scale", "0", args) }
-func (c *invocation) delete(args []string) error  { return c.applyVerb("Delete", "delete", "", args) }
+func (c *invocation) restart(o *releaseOptions, args []string) error {
+	return c.applyVerb(&o.changeOptions, "Restart", "restart", "", args)
+}
 
-func (c *invocation) scale(args []string) error {
-	if _, err := definitions.ScaledCount(1, args[1]); err != nil {
+type deleteOptions struct{ changeOptions }
+
+func (o *deleteOptions) addFlags(f *pflag.FlagSet) {
+	o.changeOptions.addFlags(f)
+	f.Lookup("force").Usage = "Override a running deployment of the apps, or stop the active runs of a job"
+}
+
+// delete implements "stadion delete". It checks all jobs before it deletes anything.
+func (c *invocation) delete(o *deleteOptions, args []string) error {
+	var apps []string
+	var jobs []core.JobKey
+	for _, ref := range args {
+		key, err := c.resolveJob(ref)
+		switch {
+		case err != nil:
+			return err
+		case key == "":
+			apps = append(apps, ref)
+		case !slices.Contains(jobs, key):
+			jobs = append(jobs, key)
+		}
+	}
+	for _, key := range jobs {
+		if err := c.checkJobIsIdle(key, o.force); err != nil {
+			return err
+		}
+	}
+	if len(apps) > 0 {
+		if err := c.applyVerb(&o.changeOptions, "Delete", "delete", "", apps); err != nil {
+			return err
+		}
+	}
+	for _, key := range jobs {
+		if err := c.deleteJob(o, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *invocation) scale(o *changeOptions, args []string) error {
+	count := args[len(args)-1]
+	if _, err := definitions.ScaledCount(1, count); err != nil {
 		return exitErrorf(exitUsage, "%w", err)
 	}
-	return c.applyVerb("Scale", "scale", args[1], args[:1])
+	label := "Scale"
+	if count == "0" {
+		label = "Suspend"
+	}
+	return c.applyVerb(o, label, "scale", count, args[:len(args)-1])
 }
 
-func (c *invocation) rollback(args []string) error {
-	err := c.applyVerb("Roll back", "rollback", optionalArg(args, 1), args[:1])
-	if isNotFound(err) {
-		return toError(err).withHint("List its versions: stadion history %s", args[0])
+// rollback implements "stadion rollback". An app or pod takes precedence over a deployment whose ID starts with its name.
+func (c *invocation) rollback(o *changeOptions, args []string) error {
+	d, _ := c.resolveExact(args[0]) // applyVerb reports the error.
+	if d != nil && len(args) == 1 {
+		if d.Kind == types.KindGroup && d.Deployment != "" {
+			return c.rollBackDeployment(o, d.Deployment)
+		}
+		if d.Kind == types.KindNone && d.Deleted == nil && deploymentRefPattern.MatchString(args[0]) {
+			return c.rollBackDeployment(o, args[0])
+		}
 	}
-	return err
+	o.replacesInstances = true
+	err := c.applyVerb(o, "Roll back", "rollback", optionalArg(args, 1), args[:1])
+	if !isNotFound(err) {
+		return err
+	}
+	hint := "List its versions: stadion history " + args[0]
+	if d != nil && d.Deployment != "" {
+		hint += "   Undo its deployment: stadion rollback " + shortID(d.Deployment)
+	}
+	return toError(err).withHint("%s", hint)
 }
 
 func (c *invocation) retry(args []string) error {
@@ -139,17 +246,17 @@ func (c *invocation) resolveAppOrPod(name string) (*types.StatusDetail, error) {
 
 // edit opens a definition in an editor and deploys the result. If the result cannot be deployed, it keeps the temporary
 // file so that the user's edits are not lost.
-func (c *invocation) edit(args []string) error {
+func (c *invocation) edit(o *releaseOptions, args []string) error {
 	d, err := c.resolveAppOrPod(args[0])
 	if err != nil {
 		return err
 	}
 	if !c.isInteractive() {
 		args := string(d.ID) + " FIELD=VALUE"
-		if c.force {
+		if o.force {
 			args += " --force"
 		}
-		return exitErrorf(exitUsage, "This command requires a terminal.").
+		return exitErrorf(exitUsage, "--edit requires a terminal.").
 			withHint("Change fields without an editor: stadion set %s", args)
 	}
 	file, err := c.runEditor(d)
@@ -161,11 +268,12 @@ func (c *invocation) edit(args []string) error {
 		err = exitErrorf(exitFailed, "%s was changed while you were editing it (%s).", d.ID, c.formatChanged(current.Changed))
 	}
 	if err == nil {
-		err = c.deploy([]string{file})
+		err = c.deploy(&deployOptions{releaseOptions: *o}, []string{file})
 	}
 	if err != nil && !c.isApplied {
 		return toError(err).
-			withHint("Your edits were saved. Compare: stadion diff %s   Deploy: stadion deploy %[1]s", format.ShellQuote(file))
+			withHint("Your edits were saved. Compare: stadion deploy %s --diff   Deploy: stadion deploy %[1]s",
+				format.ShellQuote(file))
 	}
 	return cmp.Or(err, os.Remove(file))
 }
@@ -188,17 +296,6 @@ func (c *invocation) runEditor(d *types.StatusDetail) (file string, err error) {
 		return "", cmp.Or(err, os.Remove(f.Name()))
 	}
 	return f.Name(), nil
-}
-
-func (c *invocation) createGroup(args []string) error {
-	id, err := parseID(args[0])
-	if err == nil {
-		err = c.api.Do(c.ctx, http.MethodPost, "/v2/groups", definition{"id": id}, nil)
-	}
-	if err == nil {
-		c.log.printLine("%s: created the group %s.", c.clusterName(), id)
-	}
-	return err
 }
 
 // callAPI sends an arbitrary request with the server and credentials of the context.

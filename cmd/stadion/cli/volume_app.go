@@ -90,7 +90,8 @@ func (c *invocation) hasCopyApp(original core.PathID) (bool, error) {
 }
 
 // deployCopyApp creates or updates the copy app of a spec and waits for the deployment. It returns the running instances.
-func (c *invocation) deployCopyApp(original core.PathID, definition map[string]any) ([]core.InstanceID, error) {
+func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
+	definition map[string]any) ([]core.InstanceID, error) {
 	exists, err := c.hasCopyApp(original)
 	if err != nil {
 		return nil, err
@@ -111,7 +112,7 @@ func (c *invocation) deployCopyApp(original core.PathID, definition map[string]a
 	if err := c.api.Do(c.ctx, http.MethodPut, urlPath("/v2/apps", id)+"?force=true", definition, nil); err != nil {
 		return nil, err
 	}
-	for deadline := time.Now().Add(cmp.Or(c.timeout, copyAppTimeout)); ; {
+	for deadline := time.Now().Add(cmp.Or(o.timeout, copyAppTimeout)); ; {
 		app, err := c.api.App(c.ctx, id, "app.tasks", "app.deployments")
 		if err != nil {
 			return nil, err

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/pflag"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -17,10 +19,28 @@ import (
 // sandboxPath is the directory of a pod in which persistent volumes are mounted.
 const sandboxPath = "/mnt/mesos/sandbox"
 
+type volumeMoveOptions struct {
+	confirmation
+	copyOptions
+	to         string
+	dryRun     bool
+	workDirs   []string
+	sourceDirs map[string]string // by volume ID
+}
+
+func (o *volumeMoveOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.to, "to", "", "Target `ENGINE`: mesos or kubernetes")
+	f.BoolVar(&o.dryRun, "dry-run", false, "Check that the volumes can be moved without moving them")
+	f.StringSliceVar(&o.workDirs, "work-dir", []string{"/var/lib/mesos", "/var/lib/mesos/slave"},
+		"Work `DIRS` of the Mesos agents, and the roots of their path disks")
+	f.StringToStringVar(&o.sourceDirs, "source", nil, "Directory of a volume on a mount disk, as `VOLUME=DIR`")
+	o.copyOptions.addFlags(f)
+}
+
 // moveVolumes moves a suspended app or pod to another engine together with its persistent volumes. Every step can be
 // repeated, so running the command again completes an interrupted move.
-func (c *invocation) moveVolumes(args []string) error {
-	if c.to != kubernetesEngine && c.to != core.Mesos.String() {
+func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
+	if o.to != kubernetesEngine && o.to != core.Mesos.String() {
 		return exitErrorf(exitUsage, "--to must be kubernetes or mesos.")
 	}
 	spec, err := c.findSpec(args[0])
@@ -29,43 +49,43 @@ func (c *invocation) moveVolumes(args []string) error {
 	}
 	id := spec.SpecID()
 	if !spec.IsResident() {
-		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: stadion move %s --to %s", id, c.to)
+		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: stadion move %s --to %s", id, o.to)
 	}
-	if !c.dryRun {
+	if !o.dryRun {
 		if err := c.checkSuspended(spec); err != nil {
 			return err
 		}
 	}
-	leaving, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed && v.Engine != c.to })
+	leaving, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed && v.Engine != o.to })
 	switch {
 	case err != nil:
 	case len(leaving) == 0:
 		c.log.printLine("%s uses no volumes on another engine.", id)
-	case c.to == kubernetesEngine:
-		err = c.copyVolumes(spec, leaving)
+	case o.to == kubernetesEngine:
+		err = c.copyVolumes(o, spec, leaving)
 	default:
-		err = c.returnToRetainedVolumes(spec)
+		err = c.returnToRetainedVolumes(o, spec)
 	}
-	if err != nil || c.dryRun {
+	if err != nil || o.dryRun {
 		return err
 	}
-	return c.finishVolumeMove(id)
+	return c.finishVolumeMove(o, id)
 }
 
 // finishVolumeMove removes the copy app. It also stores the target engine for the app or pod, so that any additional
 // instances start on that engine too.
-func (c *invocation) finishVolumeMove(id core.PathID) error {
+func (c *invocation) finishVolumeMove(o *volumeMoveOptions, id core.PathID) error {
 	if err := c.deleteCopyApp(id); err != nil {
 		return err
 	}
-	if err := c.storeEngine(id, c.to); err != nil {
+	if err := c.storeEngine(id, o.to); err != nil {
 		return err
 	}
 	used, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed })
 	if err != nil {
 		return err
 	}
-	c.out.printLine("%s is on %s with %s. Its previous volumes are retained.", id, c.to, format.Count(len(used), "volume"))
+	c.out.printLine("%s is on %s with %s. Its previous volumes are retained.", id, o.to, format.Count(len(used), "volume"))
 	c.suggest("Start it: stadion scale %s %d --wait", id, max(1, len(instancesOf(used))))
 	return nil
 }
@@ -86,52 +106,52 @@ func instancesOf(volumes []volume) (ids []core.InstanceID) {
 }
 
 // returnToRetainedVolumes switches a spec back to the volumes that were retained on the target engine.
-func (c *invocation) returnToRetainedVolumes(spec core.RunSpec) error {
+func (c *invocation) returnToRetainedVolumes(o *volumeMoveOptions, spec core.RunSpec) error {
 	id := spec.SpecID()
-	retained, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeRetained && v.Engine == c.to })
+	retained, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeRetained && v.Engine == o.to })
 	if err != nil {
 		return err
 	}
 	if len(retained) == 0 {
-		return exitErrorf(exitUsage, "%s has no retained volumes on %s, and data is not copied in this direction.", id, c.to)
+		return exitErrorf(exitUsage, "%s has no retained volumes on %s, and data is not copied in this direction.", id, o.to)
 	}
 	c.log.printLine("%s returns to %s with the data of %s UTC. Data that was written since then is not copied back.",
 		id, format.Count(len(retained), "volume"), retained[0].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
-	if c.dryRun {
+	if o.dryRun {
 		return nil
 	}
-	if err := c.confirm("Return to the old data", string(id)); err != nil {
+	if err := o.confirm(c, "Return to the old data", string(id)); err != nil {
 		return err
 	}
-	return c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", types.VolumeSwitch{ID: id, Engine: c.to}, nil)
+	return c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", types.VolumeSwitch{ID: id, Engine: o.to}, nil)
 }
 
 // copyVolumes copies each volume of a spec into the corresponding volume of the spec's copy app. Once all copies are
 // verified, it switches the spec to the new volumes. A dry run only checks that the copy is possible.
-func (c *invocation) copyVolumes(spec core.RunSpec, volumes []volume) error {
-	if err := c.checkCopyPossible(spec, volumes); err != nil || c.dryRun {
+func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volumes []volume) error {
+	if err := c.checkCopyPossible(o, spec, volumes); err != nil || o.dryRun {
 		return err
 	}
 	id, sources := spec.SpecID(), instancesOf(volumes)
-	if err := c.confirm(fmt.Sprintf("Copy %s of %s to Kubernetes", format.Count(len(volumes), "volume"), id), ""); err != nil {
+	if err := o.confirm(c, fmt.Sprintf("Copy %s of %s to Kubernetes", format.Count(len(volumes), "volume"), id), ""); err != nil {
 		return err
 	}
 	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(id))
-	targets, err := c.deployCopyApp(id, newResidentCopyApp(spec, len(sources), c.copyImage))
+	targets, err := c.deployCopyApp(&o.copyOptions, id, newResidentCopyApp(spec, len(sources), o.copyImage))
 	if err != nil {
 		return err
 	}
-	request := types.VolumeSwitch{ID: id, Engine: c.to, Copies: make([]types.VolumeCopy, len(sources))}
+	request := types.VolumeSwitch{ID: id, Engine: o.to, Copies: make([]types.VolumeCopy, len(sources))}
 	for _, v := range volumes {
 		n := slices.Index(sources, v.Instance)
 		request.Copies[n] = types.VolumeCopy{Source: v.Instance, Target: targets[n], Incarnation: v.Incarnation}
 		target := remoteDir{run: taskRunner(c.api, targets[n]), enter: "cd " + format.ShellQuote(path.Join(sandboxPath, v.Name))}
-		if err := c.copyAndReport(v.Name+" from "+v.Host, c.agentDirOf(v), target); err != nil {
+		if err := c.copyAndReport(v.Name+" from "+v.Host, o.agentDirOf(v), target); err != nil {
 			return exitErrorf(exitFailed, "%s is still on Mesos with its data, because the copy failed: %w", id, err).
 				withHint("Run the command again, or cancel the move: stadion delete %s", copyAppID(id))
 		}
 	}
-	if _, err := c.deployCopyApp(id, newResidentCopyApp(spec, 0, c.copyImage)); err != nil {
+	if _, err := c.deployCopyApp(&o.copyOptions, id, newResidentCopyApp(spec, 0, o.copyImage)); err != nil {
 		return err
 	}
 	return c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", request, nil)
@@ -139,8 +159,8 @@ func (c *invocation) copyVolumes(spec core.RunSpec, volumes []volume) error {
 
 // checkCopyPossible checks that Kubernetes can run a spec and that the spec's volumes can be read. It prints the size
 // of each volume.
-func (c *invocation) checkCopyPossible(spec core.RunSpec, volumes []volume) error {
-	for id := range c.sourceDirs {
+func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, volumes []volume) error {
+	for id := range o.sourceDirs {
 		if !slices.ContainsFunc(volumes, func(v volume) bool { return v.ID == id }) {
 			return exitErrorf(exitUsage, "--source names %s, which is not a volume to copy.", id).
 				withHint("List the volumes: stadion volume list %s", spec.SpecID())
@@ -153,7 +173,7 @@ func (c *invocation) checkCopyPossible(spec core.RunSpec, volumes []volume) erro
 		return err
 	}
 	for _, v := range volumes {
-		used, err := c.measureDiskUsage(c.agentDirOf(v))
+		used, err := c.measureDiskUsage(o.agentDirOf(v))
 		if err != nil {
 			return exitErrorf(exitFailed, "Cannot read the volume %s on %s: %w", v.ID, v.Host, err).
 				withHint("Check --agent-shell and --work-dir. For a mount disk, add --source %s=DIR.", v.ID)
@@ -195,19 +215,19 @@ func (c *invocation) checkRunsOnKubernetes(spec core.RunSpec) error {
 // agentDirOf returns the directory of a volume on its agent. Mesos keeps a volume in volumes/roles/ROLE/ID, below
 // either the agent's work directory or the root of a PATH disk. A volume on a MOUNT disk has no such directory, so the
 // user must give its location with --source.
-func (c *invocation) agentDirOf(v volume) remoteDir {
-	dir := remoteDir{run: agentRunner(c.agentShell, v.Host)}
-	if source := c.sourceDirs[v.ID]; source != "" {
+func (o *volumeMoveOptions) agentDirOf(v volume) remoteDir {
+	dir := remoteDir{run: agentRunner(o.agentShell, v.Host)}
+	if source := o.sourceDirs[v.ID]; source != "" {
 		dir.enter = "cd " + format.ShellQuote(source)
 		return dir
 	}
 	var patterns []string
-	for _, root := range c.workDirs {
+	for _, root := range o.workDirs {
 		patterns = append(patterns, format.ShellQuote(root)+"/volumes/roles/*/"+format.ShellQuote(v.PersistenceID))
 	}
 	dir.enter = fmt.Sprintf(`found=; for d in %s; do if [ -d "$d" ]; then found=$d; break; fi; done
 [ -n "$found" ] || { echo %s >&2; exit 1; }
-cd "$found"`, strings.Join(patterns, " "), format.ShellQuote("the volume is not in "+strings.Join(c.workDirs, " or ")))
+cd "$found"`, strings.Join(patterns, " "), format.ShellQuote("the volume is not in "+strings.Join(o.workDirs, " or ")))
 	return dir
 }
 

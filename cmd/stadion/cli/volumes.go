@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
@@ -18,9 +19,9 @@ import (
 var volumeCommand = command{use: "volume", short: "List persistent volumes and move their data", needs: onlyStadion,
 	subcommands: []command{
 		{use: "list [ID]", short: "List all volumes, or those of an app or group", run: (*invocation).listVolumes,
-			flags: "output", complete: completeApps},
-		{use: "move ID --to ENGINE", short: "Move a suspended app and its persistent volumes", run: (*invocation).moveVolumes,
-			flags: "to agent-shell work-dir source copy-image dry-run yes timeout", complete: completeApps,
+			hasOutput: true, complete: completeApps},
+		{use: "move ID --to ENGINE", short: "Move a suspended app and its persistent volumes",
+			bind: withOptions((*invocation).moveVolumes), complete: completeApps,
 			long: `With --to kubernetes, the command copies each volume into a new claim, verifies
 the copies, and then switches the app to them. The Mesos volumes are retained.
 If the command fails or is interrupted, run it again. It needs a root shell on
@@ -28,12 +29,12 @@ the agents (see --agent-shell), and servers that run with --task_exec.
 
 With --to mesos, the app returns to its retained volumes. Data that was written
 on Kubernetes is not copied back. It stays in the claims, which are retained.`},
-		{use: "copy ID HOST:DIR CLAIM", short: "Copy a directory of an agent into a claim", run: (*invocation).copyToClaim,
-			flags: "agent-shell copy-image force timeout", complete: completeApps,
+		{use: "copy ID HOST:DIR CLAIM", short: "Copy a directory of an agent into a claim",
+			bind: withOptions((*invocation).copyToClaim), complete: completeApps,
 			long: `Use this command for the host volumes and external volumes of the suspended app
-ID. The PersistentVolumeClaim CLAIM must exist in the namespace of the apps. If
-it is not empty, --force is required, and its contents are replaced.`},
-		{use: "delete VOLUME", short: "Destroy a retained or orphaned volume", run: (*invocation).deleteVolume, flags: "yes"},
+ID. The PersistentVolumeClaim CLAIM must exist in the namespace of the apps.`},
+		{use: "delete VOLUME", short: "Destroy a retained or orphaned volume",
+			bind: withOptions((*invocation).deleteVolume)},
 	}}
 
 // The states of a volume that the commands distinguish.
@@ -129,7 +130,7 @@ func hasPersistentVolume(definition []byte) bool {
 		gjson.GetBytes(definition, "volumes.#.persistent|0").Exists()
 }
 
-func (c *invocation) deleteVolume(args []string) error {
+func (c *invocation) deleteVolume(o *confirmation, args []string) error {
 	found, err := c.fetchVolumes(func(v volume) bool { return v.ID == args[0] || v.PersistenceID == args[0] })
 	if err != nil {
 		return err
@@ -139,7 +140,7 @@ func (c *invocation) deleteVolume(args []string) error {
 	}
 	v := found[0]
 	question := "Destroy the " + v.State + " volume " + v.Name + " on " + v.Host + " with all its data"
-	if err := c.confirm(question, string(v.Spec)); err != nil {
+	if err := o.confirm(c, question, string(v.Spec)); err != nil {
 		return err
 	}
 	if err := c.api.Do(c.ctx, http.MethodDelete, "/v2/volumes/"+url.PathEscape(v.ID), nil, nil); err != nil {
@@ -178,7 +179,7 @@ func (c *invocation) checkSuspended(spec core.RunSpec) error {
 	}
 	if spec.InstanceCount() > 0 || len(mounted) > 0 || d.Tally.Total() > 0 {
 		return exitErrorf(exitUsage, "%s must be stopped first, so that its data does not change.", id).
-			withHint("Stop it: stadion suspend %s --wait", id)
+			withHint("Stop it: stadion scale %s 0 --wait", id)
 	}
 	return nil
 }
@@ -197,8 +198,30 @@ func (c *invocation) checkExecEnabled() error {
 	return nil
 }
 
+// copyOptions holds the flags of the commands that copy data from an agent to Kubernetes.
+type copyOptions struct {
+	agentShell, copyImage string
+	timeout               time.Duration
+}
+
+func (o *copyOptions) addFlags(f *pflag.FlagSet) {
+	f.StringVar(&o.agentShell, "agent-shell", "ssh {host} sudo", "`COMMAND` that runs a program as root on the agent {host}")
+	f.StringVar(&o.copyImage, "copy-image", defaultCopyImage, "`IMAGE` with sh and tar that receives the data on Kubernetes")
+	f.DurationVar(&o.timeout, "timeout", copyAppTimeout, "Maximum `TIME` for the temporary app to start or stop")
+}
+
+type copyToClaimOptions struct {
+	copyOptions
+	force bool
+}
+
+func (o *copyToClaimOptions) addFlags(f *pflag.FlagSet) {
+	o.copyOptions.addFlags(f)
+	f.BoolVar(&o.force, "force", false, "Replace the contents of a claim that is not empty")
+}
+
 // copyToClaim copies a directory of an agent into an existing claim and verifies the copy.
-func (c *invocation) copyToClaim(args []string) error {
+func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 	host, dir, _ := strings.Cut(args[1], ":/")
 	claim := args[2]
 	if host == "" || dir == "" || strings.ContainsAny(claim, "/:") {
@@ -211,12 +234,12 @@ func (c *invocation) copyToClaim(args []string) error {
 	if err := cmp.Or(c.checkSuspended(spec), c.checkExecEnabled()); err != nil {
 		return err
 	}
-	source := remoteDir{run: agentRunner(c.agentShell, host), enter: "cd " + format.ShellQuote("/"+dir)}
+	source := remoteDir{run: agentRunner(o.agentShell, host), enter: "cd " + format.ShellQuote("/"+dir)}
 	if _, err := c.measureDiskUsage(source); err != nil {
 		return exitErrorf(exitFailed, "Cannot read %s: %w", args[1], err)
 	}
 	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(spec.SpecID()))
-	instances, err := c.deployCopyApp(spec.SpecID(), newClaimCopyApp(spec, claim, c.copyImage))
+	instances, err := c.deployCopyApp(&o.copyOptions, spec.SpecID(), newClaimCopyApp(spec, claim, o.copyImage))
 	if err != nil {
 		return err
 	}
@@ -225,7 +248,7 @@ func (c *invocation) copyToClaim(args []string) error {
 	if err := target.runInside(c.ctx, "find . -mindepth 1 -maxdepth 1 ! -name lost+found", nil, &contents); err != nil {
 		return err
 	}
-	if contents.text() != "" && !c.force {
+	if contents.text() != "" && !o.force {
 		return cmp.Or(c.deleteCopyApp(spec.SpecID()), error(exitErrorf(exitUsage,
 			"The claim %s is not empty. Nothing was copied.", claim).
 			withHint("Replace its contents: %s --force", c.commandLine())))

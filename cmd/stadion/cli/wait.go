@@ -32,6 +32,7 @@ const (
 // keeps working if the leader changes or events are lost.
 type changeWatcher struct {
 	*invocation
+	*changeOptions
 	title      string
 	deployment string         // empty if the change needed no deployment
 	version    core.Timestamp // version created by the change
@@ -60,10 +61,8 @@ type watchedSpec struct {
 	failures            int
 }
 
-func (c *invocation) shouldWait() bool { return c.wait || c.autoRollback }
-
-func (c *invocation) newWatcher(ch change, p *preview) *changeWatcher {
-	w := &changeWatcher{invocation: c, title: format.List(toStrings(ch.ids), 3), since: c.now(),
+func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *changeWatcher {
+	w := &changeWatcher{invocation: c, changeOptions: o, title: format.List(toStrings(ch.ids), 3), since: c.now(),
 		specs:    map[core.PathID]*watchedSpec{},
 		reported: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
 	w.planWarnings = p.Plan.Warnings
@@ -116,13 +115,13 @@ func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.s
 // how to follow the deployment.
 func (w *changeWatcher) follow() error {
 	switch {
-	case w.shouldWait():
+	case w.wait:
 		err := w.await()
 		if err != nil && w.autoRollback {
 			w.reportOrphans()
 		}
 		return err
-	case w.watchesBriefly():
+	case w.watchesBriefly(w.changeOptions):
 		return w.watchBriefly()
 	case w.deployment != "":
 		w.suggest("Follow it: %s", w.resumeCommand())
@@ -169,7 +168,7 @@ func (w *changeWatcher) await() error {
 	if w.parts != nil {
 		return w.awaitParts()
 	}
-	err := w.poll(w.waitTimeout(), w.resumeCommand(), w.checkProgress)
+	err := w.poll(w.waitTimeout(w.timeout), w.resumeCommand(), w.checkProgress)
 	if err == nil {
 		return w.printSuccess()
 	}
@@ -490,7 +489,7 @@ func (w *changeWatcher) startRollback(cause *Error) *changeWatcher {
 		w.log.printLine("Nothing was rolled back, because there is no earlier version or the change was superseded.")
 		return nil
 	}
-	rollback := w.newWatcher(change{ids: w.ids()}, &preview{})
+	rollback := w.newWatcher(w.changeOptions, change{ids: w.ids()}, &preview{})
 	rollback.recordResponse(res)
 	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
 	return rollback
@@ -503,7 +502,7 @@ func (w *changeWatcher) awaitRollback(rollback *changeWatcher, cause *Error) err
 	}
 	rollback.steady = 0
 	rollback.canaries = 0
-	if err := w.poll(max(w.waitTimeout(), nonInteractiveTimeout), "", rollback.checkProgress); err != nil {
+	if err := w.poll(max(w.waitTimeout(w.timeout), nonInteractiveTimeout), "", rollback.checkProgress); err != nil {
 		addRollbackFailure(cause, err)
 		return cause
 	}

@@ -15,9 +15,8 @@ const defaultGracePeriod = 300 * time.Second
 
 // watchesBriefly reports whether the command should watch its new instances for a few seconds. This applies to commands
 // that replace instances, unless the user has set --wait (to true or false) or --rollback.
-func (c *invocation) watchesBriefly() bool {
-	return slices.Contains([]string{"deploy", "set", "edit", "restart", "rollback"}, c.commandName()) &&
-		!c.shouldWait() && !c.command.Flags().Changed("wait")
+func (c *invocation) watchesBriefly(o *changeOptions) bool {
+	return o.replacesInstances && !o.wait && !c.command.Flags().Changed("wait")
 }
 
 // checkUnfinished returns an error if an unfinished change is unlikely to succeed with more time. This is the case if

@@ -136,13 +136,14 @@ func (part *watchedPart) fail(cause *Error) {
 // awaitParts waits until every part has succeeded, failed or timed out, and then waits for the rollbacks. The error
 // describes all parts that did not succeed. Its exit code is exitTimeout only if none of them has failed.
 func (w *changeWatcher) awaitParts() error {
-	err := w.poll(w.waitTimeout(), w.resumeCommand(), w.checkParts)
+	timeout := w.waitTimeout(w.timeout)
+	err := w.poll(timeout, w.resumeCommand(), w.checkParts)
 	if err != nil && toError(err).Code != exitTimeout {
 		return err
 	}
 	for _, part := range w.parts {
 		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
-			part.fail(timeoutError(w.waitTimeout(), cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand()))
+			part.fail(timeoutError(timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand()))
 		}
 	}
 	var failures []string

@@ -42,8 +42,7 @@ func main() {
 
 func rootCommand() *cobra.Command {
 	root := cli.Root()
-	root.AddCommand(version.Command())
-	version.AddFlag(root)
+	version.AddFlags(root)
 	for _, name := range linuxCommands {
 		root.AddCommand(&cobra.Command{Use: name, Hidden: true, DisableFlagParsing: true,
 			RunE: func(*cobra.Command, []string) error {

@@ -10,7 +10,6 @@ import (
 func TestCommands(t *testing.T) {
 	for line, want := range map[string]string{
 		"--version":            "stadion " + version.String() + " (",
-		"version":              "stadion " + version.String() + " (",
 		"deploy --help":        "--wait",
 		"backup --help":        "Save the cluster's whole state",
 		"gateway":              `"stadion gateway" is available only on Linux`,

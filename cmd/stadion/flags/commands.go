@@ -54,6 +54,7 @@ var Restore = Command{Name: "restore", Operand: "FILE", Summary: "Replace the st
 	Groups: []Group{
 		{Name: "Restore", Flags: []Flag{Bool("force", false, "Overwrite existing data in etcd"),
 			Bool("with_tokens", false, "Restore API tokens and sessions, including those revoked since the backup"),
+			Bool("yes", false, "A restore directly to etcd never prompts for confirmation").Ignored(),
 			unusedLoggingLevel}},
 		etcdClientFlags("etcd_max_txn_ops", "etcd_lease_ttl"),
 	}}
@@ -71,8 +72,7 @@ var Revert = Command{Name: "takeover revert", Summary: "Hand the cluster back to
 var ExportKubernetes = Command{Name: "export kubernetes", Operand: "[ID]",
 	Summary: "Print manifests that run apps without Stadion",
 	Groups: []Group{
-		{Name: "Export", Flags: []Flag{taskUser, String("server", "",
-			"Comma-separated server URLs (default: STADION_URL, MARATHON_URL or http://127.0.0.1:8080)"),
+		{Name: "Export", Flags: []Flag{taskUser,
 			String("ingress_classes", "", "Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
 				"(default: the name of the group)")}},
 		{Name: kubernetesFlags.Name, Flags: slices.DeleteFunc(slices.Clone(kubernetesFlags.Flags),

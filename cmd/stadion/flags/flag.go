@@ -172,8 +172,6 @@ type Command struct {
 	ServerGroups []Group
 	// HasShortFlags reports whether the command accepts Marathon's single-letter flags.
 	HasShortFlags bool
-	// AcceptsDashes reports whether "-" can replace "_" in the names of flags, as with marathon-lb.
-	AcceptsDashes bool
 }
 
 // Flags returns all flags that the command accepts, in the order in which the help shows them.

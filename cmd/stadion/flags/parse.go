@@ -56,17 +56,17 @@ func (c Command) Parse(args, environ []string) (*Values, error) {
 func newValues(c Command) *Values {
 	v := &Values{command: c, set: pflag.NewFlagSet(c.Name, pflag.ContinueOnError)}
 	v.set.Usage = func() {}
-	if c.AcceptsDashes {
-		v.set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-			return pflag.NormalizedName(strings.ReplaceAll(name, "-", "_"))
-		})
-	}
+	v.set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(strings.ReplaceAll(name, "-", "_"))
+	})
 	for _, f := range c.Flags() {
 		if f.Kind == KindBool {
 			v.set.Bool(f.Name, f.Default == "true", "")
 			v.set.Bool(disablePrefix+f.Name, false, "")
 		} else if f.IsRepeatable {
 			v.set.Var(&listValue{value: f.Default}, f.Name, "")
+		} else if f.Name == "output" {
+			v.set.StringP(f.Name, "o", f.Default, "")
 		} else {
 			v.set.String(f.Name, f.Default, "")
 		}
@@ -105,7 +105,7 @@ func (v *Values) parseArguments(args []string) error {
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
 		return ErrHelp
-	case isUnknown && unknown.GetSpecifiedName() == "help-all":
+	case isUnknown && strings.ReplaceAll(unknown.GetSpecifiedName(), "_", "-") == "help-all":
 		return ErrHelpAll
 	case isUnknown:
 		return fmt.Errorf("invalid command line: %w; %s", err, v.suggestFlag(unknown.GetSpecifiedName()))

@@ -6,7 +6,7 @@ var routedContainers = Bool("routed_containers", false,
 	"Assume that Mesos containers and pods can reach each other's addresses, when assessing a move")
 
 // Assess describes stadion assess. It includes the server's flags that control how apps are translated to pods.
-var Assess = Command{Name: "assess", Operand: "[URL|FILE...]", AcceptsDashes: true,
+var Assess = Command{Name: "assess", Operand: "[URL|FILE...]",
 	Summary: "Check which apps can move to Kubernetes",
 	Groups: []Group{
 		{Name: "Assessment", Flags: []Flag{
@@ -20,7 +20,6 @@ var Assess = Command{Name: "assess", Operand: "[URL|FILE...]", AcceptsDashes: tr
 			String("cluster_dns", "", "Address of the cluster's DNS server as HOST:PORT (default: the Service kube-dns)"),
 			String("framework_name", "marathon", "Framework name in the DNS names of the apps"),
 			taskUser,
-			String("ca_file", "", "PEM file with additional CAs for the certificates of the servers"),
 		}},
 		{Name: kubernetesFlags.Name, Flags: slices.DeleteFunc(slices.Clone(kubernetesFlags.Flags),
 			func(f Flag) bool { return f.Name == "kubeconfig" })},

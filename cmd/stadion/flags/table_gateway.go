@@ -3,16 +3,16 @@ package flags
 import "slices"
 
 // Gateway describes stadion gateway.
-var Gateway = Command{Name: "gateway", Summary: "Serve DNS and route traffic to apps", AcceptsDashes: true,
+var Gateway = Command{Name: "gateway", Summary: "Serve DNS and route traffic to apps",
 	Groups: []Group{gatewayAPIFlags, gatewayRoutingFlags, gatewayProxyFlags, gatewayTraefikFlags, gatewayDNSFlags,
 		gatewayProcessFlags}}
 
 // GatewayCheck describes stadion gateway check. It accepts all flags of stadion gateway, so that users can reuse a
 // gateway's command line.
-var GatewayCheck = Command{Name: "gateway check", Operand: "[FILE...]", AcceptsDashes: true,
+var GatewayCheck = Command{Name: "gateway check", Operand: "[FILE...]",
 	Summary: "Report routing labels that do not work",
 	Groups: []Group{gatewayAPIFlags, gatewayRoutingFlags, gatewayTraefikFlags, {Name: "Report", Flags: slices.Concat(
-		[]Flag{Bool("json", false, "Print the report as JSON")},
+		[]Flag{String("output", "table", "Format of the report: table or json").Keyword()},
 		ignoreAll("This flag applies only to a running gateway", gatewayProxyFlags, gatewayDNSFlags,
 			gatewayProcessFlags),
 	)}}}
@@ -29,12 +29,12 @@ func ignoreAll(reason string, groups ...Group) []Flag {
 }
 
 var gatewayAPIFlags = Group{Name: "API", Flags: []Flag{
-	String("marathon", "http://127.0.0.1:8080", "Comma-separated URLs of the Stadion or Marathon servers").
+	String("marathon", "http://127.0.0.1:8080", "Name of --server in marathon-lb").
 		Repeatable().Secret(),
 	String("marathon_auth_credential_file", "", "File that contains user:password for the API"),
 	String("auth_credentials", "", "Credentials for the API, as user:password").Secret(),
 	String("auth_token_file", "", "File that contains an API token. It can be replaced without a restart"),
-	String("marathon_ca_cert", "", "PEM file with additional CAs for the certificates of the servers"),
+	String("marathon_ca_cert", "", "Name of --ca-file in marathon-lb"),
 }}
 
 var gatewayRoutingFlags = Group{Name: "Routing", Flags: []Flag{

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -48,7 +49,7 @@ type Config struct {
 }
 
 // ParseConfig validates the flags of flags.Gateway. Its errors name the invalid flag.
-func ParseConfig(f *flags.Values) (Config, error) {
+func ParseConfig(f *flags.Values, api API) (Config, error) {
 	c := Config{AdminAddr: f.String("admin"), StateDir: f.String("state_dir"), AccessLog: f.String("access_log"),
 		DrainTimeout: f.Duration("drain_timeout"),
 		DNS: nameserver.Config{Addr: f.String("dns"), TTL: f.Duration("dns_ttl"), Resolvers: f.List("resolvers"),
@@ -59,7 +60,7 @@ func ParseConfig(f *flags.Values) (Config, error) {
 		}
 	}
 	var err error
-	if c.Client, err = NewClient(f); err != nil {
+	if c.Client, err = NewClient(f, api); err != nil {
 		return c, err
 	}
 	c.Consul = consul.Config{URL: f.String("consul"), Token: os.Getenv("CONSUL_HTTP_TOKEN"), Client: c.Client}
@@ -151,8 +152,17 @@ func checkServerNames(urls []string) error {
 	return nil
 }
 
-// NewClient returns the API client that the flags describe.
-func NewClient(f *flags.Values) (*client.Client, error) {
+// API holds the servers and credentials that --server, --context and --ca-file select. Every field may be empty.
+type API struct {
+	URLs           []string
+	User, Password string
+	Token          func() (string, error)
+	CAFile         string
+}
+
+// NewClient returns the client for an API. The flags that are compatible with marathon-lb supply the URLs if api has none,
+// and they take precedence for the credentials and the CA file.
+func NewClient(f *flags.Values, api API) (*client.Client, error) {
 	credentials, source := f.String("auth_credentials"), "--auth_credentials"
 	if file := f.String("marathon_auth_credential_file"); file != "" {
 		content, err := os.ReadFile(file)
@@ -174,9 +184,17 @@ func NewClient(f *flags.Values) (*client.Client, error) {
 			return nil, fmt.Errorf("--auth_token_file: %w", err)
 		}
 	}
-	c, err := client.New(f.List("marathon"), client.Options{User: user, Password: password, Token: token,
-		CAFile: f.String("marathon_ca_cert"), UserAgent: "stadion-gateway", StreamTimeout: watch.StreamTimeout,
-		Dialer: apiDialer})
+	if hasPassword || token != nil {
+		api.User = user
+		api.Password = password
+		api.Token = token
+	}
+	if api.URLs == nil {
+		api.URLs = f.List("marathon")
+	}
+	c, err := client.New(api.URLs, client.Options{User: api.User, Password: api.Password, Token: api.Token,
+		CAFile: cmp.Or(f.String("marathon_ca_cert"), api.CAFile), UserAgent: "stadion-gateway",
+		StreamTimeout: watch.StreamTimeout, Dialer: apiDialer})
 	if err != nil {
 		return nil, fmt.Errorf("--marathon: %w", err)
 	}
@@ -237,7 +255,7 @@ func DevConfig(dev *flags.Values, serverURL string) (Config, error) {
 	if err != nil {
 		return Config{}, err
 	}
-	c, err := ParseConfig(f)
+	c, err := ParseConfig(f, API{})
 	if err != nil {
 		return c, errors.New(strings.Replace(err.Error(), " of --", " of --gateway_", 1))
 	}

@@ -34,7 +34,7 @@ func parseFlags(t *testing.T, command flags.Command, args ...string) *flags.Valu
 func TestParseConfigAcceptsMarathonLBFlags(t *testing.T) {
 	f := parseFlags(t, flags.Gateway, strings.Fields("--sse --haproxy-map --strict-mode --group a --group b,c "+
 		"--hosts /x=a.example,b.example --hosts /y=*.y --trusted-proxies 10.0.0.1")...)
-	c, err := ParseConfig(f)
+	c, err := ParseConfig(f, API{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func TestParseConfigErrors(t *testing.T) {
 		"--vip_network 11.0.0.0/33":                                     "--vip_network",
 		"--in_cluster --marathon http://ann:secret@marathon.mesos:8080": "must not use the name marathon.mesos", // T-62
 	} {
-		_, err := ParseConfig(parseFlags(t, flags.Gateway, strings.Fields(args)...))
+		_, err := ParseConfig(parseFlags(t, flags.Gateway, strings.Fields(args)...), API{})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("ParseConfig(%s) = %v, want an error with %q and without the password", args, err, want)
 		}
@@ -74,7 +74,7 @@ func TestParseConfigErrors(t *testing.T) {
 // T-70, T-72: Traefik takes over the shared ports and the service ports of its entry points.
 func TestTraefikListeners(t *testing.T) {
 	c, err := ParseConfig(parseFlags(t, flags.Gateway, "--group=a", "--traefik_provider=:9092", "--https=:8443",
-		"--traefik_entrypoints=http=web,10001=pg"))
+		"--traefik_entrypoints=http=web,10001=pg"), API{})
 	if p := c.Proxy; err != nil || p.HTTP != "" || p.HTTPS != ":8443" ||
 		p.ServesPort(routing.ServicePort{Port: 10001}) || !p.ServesPort(routing.ServicePort{Port: 10002}) {
 		t.Errorf("ParseConfig(--traefik_provider) = %+v, %v, want the proxy on 8443 and 10002 only", c, err)
@@ -83,7 +83,7 @@ func TestTraefikListeners(t *testing.T) {
 
 // T-62: In a cluster, only DNS and the admin port are open.
 func TestInClusterListeners(t *testing.T) {
-	c, err := ParseConfig(parseFlags(t, flags.Gateway, "--in_cluster", "--vip_network", "11.0.0.0/8"))
+	c, err := ParseConfig(parseFlags(t, flags.Gateway, "--in_cluster", "--vip_network", "11.0.0.0/8"), API{})
 	if p := c.Proxy; err != nil || p.HTTP+p.HTTPS+p.AppID+c.DNSHTTPAddr != "" || p.ServesPort != nil || p.VIPs {
 		t.Errorf("ParseConfig(--in_cluster) = %+v, %v, want no proxy listeners", c, err)
 	}

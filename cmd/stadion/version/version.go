@@ -51,29 +51,23 @@ func buildMetadata(settings []debug.BuildSetting) string {
 	return metadata
 }
 
-// summary returns the line that "stadion version" and "stadion --version" print.
+// summary returns the line that "stadion --version" prints.
 func summary() string {
 	return fmt.Sprintf("stadion %s (Marathon API %s, %s, %s/%s)", String(), MarathonAPI, runtime.Version(),
 		runtime.GOOS, runtime.GOARCH)
 }
 
-// AddFlag adds the flag --version to the root command.
-func AddFlag(root *cobra.Command) {
+// AddFlags adds the flags --version and --sbom to the root command, which must have a RunE function.
+func AddFlags(root *cobra.Command) {
 	root.Version = summary()
 	root.SetVersionTemplate("{{.Version}}\n")
 	root.Flags().Bool("version", false, "Print the version")
-}
-
-// Command returns the command "stadion version".
-func Command() *cobra.Command {
-	command := &cobra.Command{Use: "version", Short: "Print version information", Args: cobra.NoArgs}
-	wantsSBOM := command.Flags().Bool("sbom", false, "Print the software bill of materials (CycloneDX)")
-	command.RunE = func(command *cobra.Command, _ []string) error {
-		if *wantsSBOM {
-			return writeSBOM(command.OutOrStdout())
+	wantsSBOM := root.Flags().Bool("sbom", false, "Print the software bill of materials (CycloneDX)")
+	run := root.RunE
+	root.RunE = func(c *cobra.Command, args []string) error {
+		if *wantsSBOM && len(args) == 0 {
+			return writeSBOM(c.OutOrStdout())
 		}
-		_, err := fmt.Fprintln(command.OutOrStdout(), summary())
-		return err
+		return run(c, args)
 	}
-	return command
 }

@@ -116,7 +116,7 @@ func TestSelectingAndRaisingTheVersionThroughAStandby(t *testing.T) {
 	standby.Must(http.MethodPost, "/v2/apps", `{"id":"/before","cmd":"sleep 1","instances":0}`)
 	expect("the command", stadion("cluster", "compat-version"), "1.4")
 	expect("a client without the header", string(standby.Must(http.MethodGet, "/v2/apps", nil).Body), `"uris"`)
-	expect("Stadion's own client", stadion("api", "/v2/apps"), `"role"`)
+	expect("Stadion's own client", stadion("cluster", "api", "/v2/apps"), `"role"`)
 	expect("the stream without a version", nextEvent(following), `"uris"`)
 	nextEvent(pinned)
 

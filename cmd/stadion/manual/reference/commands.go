@@ -7,11 +7,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 )
-
-// connectionFlags are accepted by every command that talks to a server. The introduction of the page describes them.
-var connectionFlags = []string{"server", "context", "ca-file"}
 
 func writeCommands(d *document, root *cobra.Command) {
 	for _, group := range root.Groups() {
@@ -32,7 +30,7 @@ func writeCommand(d *document, c *cobra.Command) {
 	d.block("### %s", c.CommandPath())
 	d.block("%s", sentence(c.Short))
 	usage := c.Use
-	if c.HasSubCommands() && usage == c.Name() && !c.HasLocalFlags() {
+	if c.HasSubCommands() && usage == c.Name() && !c.HasAvailableLocalFlags() {
 		usage += " COMMAND"
 	}
 	d.block("```sh\n%s %s\n```", c.Parent().CommandPath(), usage)
@@ -62,7 +60,7 @@ func writeLongHelp(d *document, help string) {
 func writeCommandFlags(d *document, c *cobra.Command) {
 	isFirst := true
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || slices.Contains(connectionFlags, f.Name) {
+		if f.Hidden || cli.IsConnectionFlag(f.Name) { // The introduction of the page describes the connection flags.
 			return
 		}
 		if isFirst {

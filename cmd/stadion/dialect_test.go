@@ -1,0 +1,133 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"stadion/cmd/stadion/flags"
+)
+
+// allCommands returns the root command and all commands below it.
+func allCommands() []*cobra.Command {
+	all := []*cobra.Command{rootCommand()}
+	for n := 0; n < len(all); n++ {
+		all = append(all, all[n].Commands()...)
+	}
+	return all
+}
+
+// execute runs a command with more arguments, without the contexts of the user who runs the test.
+func execute(t *testing.T, c *cobra.Command, more ...string) (string, error) {
+	t.Setenv("STADION_CONFIG", filepath.Join(t.TempDir(), "config.yaml"))
+	var output strings.Builder
+	root := commandFor(append(strings.Fields(c.CommandPath())[1:], more...))
+	root.SetOut(&output)
+	root.SetErr(&output)
+	err := root.ExecuteContext(t.Context())
+	return output.String(), err
+}
+
+func TestEveryFlagAcceptsHyphensAndUnderscores(t *testing.T) {
+	spellings := func(name string) []string {
+		return []string{strings.ReplaceAll(name, "_", "-"), strings.ReplaceAll(name, "-", "_")}
+	}
+	for _, c := range allCommands() {
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			for _, name := range spellings(f.Name) {
+				if c.Flags().Lookup(name) != f {
+					t.Errorf("%s does not accept --%s", c.CommandPath(), name)
+				}
+			}
+		})
+	}
+	for _, c := range flags.Commands {
+		for _, f := range c.Flags() {
+			for _, name := range spellings(f.Name) {
+				if _, err := c.Parse([]string{"--" + name + "=" + f.Default, "--help"}, nil); !errors.Is(err, flags.ErrHelp) {
+					t.Errorf("stadion %s --%s: %v", c.Name, name, err)
+				}
+			}
+		}
+	}
+	if directEtcdCommand([]string{"restore", "--etcd-endpoints=a:1", "file"}) == nil {
+		t.Error("--etcd-endpoints does not select the restore directly to etcd")
+	}
+}
+
+func TestEveryClientCommandHasTheConnectionFlags(t *testing.T) {
+	// These commands do not talk to a Stadion server through its API.
+	offline := []string{"init", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
+		"takeover rehearse", "takeover revert"}
+	operands := regexp.MustCompile(`--.*|\[.*`)
+	for _, c := range allCommands() {
+		name := strings.TrimPrefix(c.CommandPath(), "stadion ")
+		isGroup := c.HasSubCommands() && name != "cluster" && name != "gateway"
+		if isGroup || slices.Contains(offline, name) {
+			continue
+		}
+		help, _ := execute(t, c, "--help")
+		for _, flag := range []string{"--server URL", "--context NAME", "--ca-file FILE"} {
+			if !strings.Contains(help, flag) {
+				t.Errorf("the help of %s lacks %s", name, flag)
+			}
+		}
+		if name == "deploy" || name == "validate" { // They read their files before they connect.
+			continue
+		}
+		args := []string{"--context", "missing", "--ca_file", "ca.pem"}
+		args = append(args, strings.Fields(operands.ReplaceAllString(c.Use, ""))[1:]...)
+		if name == "cluster api" {
+			args = append(args, "/ping")
+		}
+		if _, err := execute(t, c, args...); !strings.Contains(fmt.Sprint(err), "There is no context missing") {
+			t.Errorf("stadion %s %q = %v, want an error about the context", name, args, err)
+		}
+	}
+}
+
+func TestEveryClientCommandAcceptsYes(t *testing.T) {
+	for _, c := range allCommands() {
+		if !c.DisableFlagParsing && !c.HasSubCommands() && c.ParseFlags([]string{"--yes", "-y"}) != nil {
+			t.Errorf("%s does not accept --yes", c.CommandPath())
+		}
+	}
+	if _, err := flags.Restore.Parse([]string{"--yes", "file"}, nil); err != nil {
+		t.Errorf("a restore directly to etcd does not accept --yes: %v", err)
+	}
+}
+
+func TestUnknownCommandIsReportedBeforeItsFlags(t *testing.T) {
+	for _, c := range allCommands() {
+		if !c.HasSubCommands() {
+			continue
+		}
+		for _, line := range []string{"bogus", "bogus --wide", "bogus --help", "--server http://a:1 bogus -x 1"} {
+			_, err := execute(t, c, strings.Fields(line)...)
+			if exitCodeOf(err) != 2 || !strings.Contains(fmt.Sprint(err), `Unknown command "bogus"`) {
+				t.Errorf("%s %s = %v, want exit code 2 and an unknown command", c.CommandPath(), line, err)
+			}
+		}
+	}
+}
+
+func TestHelpFitsOnOneScreenAndNamesEveryCommand(t *testing.T) {
+	root := rootCommand()
+	help, err := execute(t, root, "--help")
+	if lines := strings.Count(help, "\n"); err != nil || lines > 35 {
+		t.Errorf("stadion --help printed %d lines, want at most 35; error: %v", lines, err)
+	}
+	full, _ := execute(t, root, "--help-all")
+	for _, c := range root.Commands() {
+		if !slices.Contains(strings.Fields(help), c.Name()) || !strings.Contains(full, c.Short) {
+			t.Errorf("stadion --help does not name %s, or --help-all does not describe it", c.Name())
+		}
+	}
+}
