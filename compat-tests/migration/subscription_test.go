@@ -13,7 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 
 	"stadion/compat-tests/harness"
@@ -138,11 +138,11 @@ func (c *cluster) expectTasksSurvive(before map[string][]int, tasks int) {
 }
 
 // testRejectedSubscription uses a master that passes every check and then rejects the subscription, as an ACL does.
+// Before that, the operator stops a server that is waiting for the master's response.
 func testRejectedSubscription(c *cluster) {
 	m, args, address := c.prepareTakeover()
 	before := c.processes(1)
-	subscribing := make(chan struct{})
-	notify := sync.OnceFunc(func() { close(subscribing) })
+	var subscriptions atomic.Int32
 	rejecting := make(chan struct{})
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.master})
 	master := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -152,7 +152,7 @@ func testRejectedSubscription(c *cluster) {
 			proxy.ServeHTTP(w, r)
 			return
 		}
-		notify()
+		subscriptions.Add(1)
 		select {
 		case <-rejecting:
 			http.Error(w, "Not authorized to use roles 'prod'", http.StatusForbidden)
@@ -161,15 +161,19 @@ func testRejectedSubscription(c *cluster) {
 	}))
 	c.Cleanup(master.Close)
 
-	first := harness.Start(c, append(args, "--master", master.URL)...)
-	harness.Await(c, limit, "the server subscribes", func() (bool, string) {
-		select {
-		case <-subscribing:
-			return true, ""
-		default:
-			return false, first.Stderr()
-		}
-	})
+	startSubscribing := func() *harness.Process {
+		earlier := subscriptions.Load()
+		p := harness.Start(c, append(args, "--master", master.URL)...)
+		harness.Await(c, limit, "the server subscribes", func() (bool, string) { return subscriptions.Load() > earlier, p.Stderr() })
+		return p
+	}
+	startSubscribing().Stop()
+	if got := c.fence(); got != "" {
+		c.Fatalf("the stopped server left the fence %q", got)
+	}
+	c.awaitLeader(m.API, m.address)
+
+	first := startSubscribing()
 	res := harness.NewAPI(c, "http://"+address).Do(http.MethodPost, "/v2/apps", sleeper("/too-early", 0, nil))
 	if res.Status != http.StatusBadGateway {
 		c.Errorf("a change before the first subscription has the status %d, want 502", res.Status)

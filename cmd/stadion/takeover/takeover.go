@@ -22,6 +22,7 @@ const (
 	retryInterval    = time.Second
 	subscribeTimeout = 30 * time.Second // how long to wait for Mesos to confirm the first subscription
 	exitTimeout      = 2 * time.Minute  // how long to wait for Marathon's leader to exit
+	removeTimeout    = 20 * time.Second // how long to try to remove the fence after a failure
 	pollInterval     = 100 * time.Millisecond
 )
 
@@ -246,20 +247,21 @@ func (t *takeover) write(ctx context.Context, r *record, snapshot *marathonSnaps
 }
 
 // finish waits for Marathon's leader to exit, subscribes to Mesos and activates the takeover. If the stored state has
-// become out of date, the leader cannot be stopped or the subscription fails, finish removes the fence, which puts
-// Marathon back in charge. The record then stays pending, so the next attempt of any server reads Marathon again.
+// become out of date, the leader cannot be stopped, the subscription fails or ctx is canceled, finish removes the fence,
+// which puts Marathon back in charge. The record then stays pending, so the next attempt of any server reads Marathon
+// again.
 func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error {
 	err := t.awaitExit(ctx, l, r)
 	if err == nil {
 		t.server.AfterStep(stepExited)
 		err = t.subscribe(ctx, r)
 	}
+	if ctx.Err() != nil {
+		err = rejectf("the server was stopped before the takeover had finished")
+	}
 	if errors.Is(err, errChanged) || IsRejected(err) {
-		if err := t.confirmPending(ctx, r); err != nil {
-			return err
-		}
-		if err := l.RemoveFence(); err != nil {
-			return err
+		if removeErr := t.removeFence(ctx, r); removeErr != nil {
+			return fmt.Errorf("remove the fence after the failure %q: %w", err, removeErr)
 		}
 		return fmt.Errorf("%w; the fence has been removed, so start Marathon if it is not running", err)
 	}
@@ -273,6 +275,22 @@ func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error 
 	t.server.Log.Info("took over from Marathon", zap.Stringer("version", r.Version))
 	t.server.AfterStep(stepActive)
 	return nil
+}
+
+// removeFence removes the fence of a pending takeover. It also works after ctx has been canceled, and therefore opens
+// its own ZooKeeper session.
+func (t *takeover) removeFence(ctx context.Context, r *record) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
+	defer cancel()
+	l, _, err := t.options.dialLatch(ctx, r.Fence.ZooKeeper)
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	if err := t.confirmPending(ctx, r); err != nil {
+		return err
+	}
+	return l.RemoveFence()
 }
 
 // confirmPending returns an error unless this server is still the leader and the takeover is still pending. A server
@@ -297,10 +315,10 @@ func (t *takeover) subscribe(ctx context.Context, r *record) error {
 	subscribing, cancel := context.WithTimeout(ctx, subscribeTimeout)
 	defer cancel()
 	err = mesos.TrySubscription(subscribing, cfg, frameworkID, *t.options.Identity.Role)
-	if err != nil && ctx.Err() == nil {
+	if err != nil {
 		return rejectf("Marathon has not been taken over, because this server cannot subscribe to Mesos: %w", err)
 	}
-	return err
+	return nil
 }
 
 // storedFrameworkID returns the ID of Marathon's framework from the stored state. Marathon cannot be asked for the ID
