@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -71,6 +72,8 @@ type mesosOptions struct {
 	dir                string
 	resources          string
 	attributes         string
+	credentials        string // file with one "principal secret" pair per line; empty for no authentication
+	authenticatesReads bool
 	allocationInterval time.Duration
 	pingTimeout        time.Duration // total time after which an agent is marked unreachable; 0 for the default
 }
@@ -88,6 +91,8 @@ func parseMesosOptions(args []string) (mesosOptions, error) {
 	set.StringVar(&o.dir, "work_dir", "", "")
 	set.StringVar(&o.resources, "resources", "", "")
 	set.StringVar(&o.attributes, "attributes", "", "")
+	set.StringVar(&o.credentials, "credentials", "", "")
+	set.BoolVar(&o.authenticatesReads, "authenticate_http_readonly", false, "")
 	set.Func("allocation_interval", "", durationSetter(&o.allocationInterval))
 	set.Func("agent_ping_timeout", "", durationSetter(&o.pingTimeout))
 	err := set.Parse(args)
@@ -115,6 +120,7 @@ type installedMesos struct {
 	t         testing.TB
 	master    *Process
 	agentPort string
+	user      *url.Userinfo // credentials for reading the master; nil if it needs none
 
 	mu      sync.Mutex
 	running map[string]*Process // agents by host
@@ -133,6 +139,11 @@ func (m *installedMesos) start() {
 		args = append(args, fmt.Sprintf("--max_agent_ping_timeouts=%d", agentPings),
 			fmt.Sprintf("--agent_ping_timeout=%dms", m.pingTimeout.Milliseconds()/agentPings))
 	}
+	if m.credentials != "" {
+		args = append(args, "--credentials="+m.convertCredentials(), "--authenticate_http_frameworks",
+			"--http_framework_authenticators=basic", "--authenticate_http_readwrite",
+			"--authenticate_http_readonly="+strconv.FormatBool(m.authenticatesReads))
+	}
 	m.master = m.startProgram("mesos-master", args)
 	m.master.afterKill = append(m.master.afterKill, m.killAgents)
 	m.awaitAgents(0)
@@ -144,6 +155,23 @@ func (m *installedMesos) start() {
 		m.serveFaults()
 	}
 	m.master.ready <- m.url()
+}
+
+// convertCredentials writes the emulator's credentials in the JSON format of Mesos, and returns the new file. It also
+// sets m.user.
+func (m *installedMesos) convertCredentials() string {
+	text, err := os.ReadFile(m.credentials)
+	must(m.t, err)
+	var credentials []map[string]string
+	for pair := range slices.Chunk(strings.Fields(string(text)), 2) {
+		credentials = append(credentials, map[string]string{"principal": pair[0], "secret": pair[1]})
+		m.user = url.UserPassword(pair[0], pair[1])
+	}
+	encoded, err := json.Marshal(map[string]any{"credentials": credentials})
+	must(m.t, err)
+	file := filepath.Join(m.dir, "credentials.json")
+	must(m.t, os.WriteFile(file, encoded, 0o600))
+	return file
 }
 
 func (m *installedMesos) url() string { return "http://127.0.0.1:" + strconv.Itoa(m.port) }
@@ -213,7 +241,9 @@ func (m *installedMesos) killAgents() {
 // registeredHosts returns the hosts of the agents that the master lists.
 func (m *installedMesos) registeredHosts() ([]string, error) {
 	client := http.Client{Timeout: requestTimeout}
-	res, err := client.Get(m.url() + "/slaves")
+	address := url.URL{Scheme: "http", Host: "127.0.0.1:" + strconv.Itoa(m.port), Path: "/slaves"}
+	address.User = m.user
+	res, err := client.Get(address.String())
 	if err != nil {
 		return nil, err
 	}
