@@ -2,6 +2,7 @@ package migration
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,7 +16,9 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"stadion/cmd/stadion/pkitest"
 	"stadion/compat-tests/harness"
 )
 
@@ -31,6 +34,7 @@ func TestRecordedTakeoverFailures(t *testing.T) {
 		{"authenticate_http_frameworks", newVersion, "s3cret", nil, testFrameworkAuthentication},
 		{"authenticate_http_readonly", newVersion, "s3cret",
 			[]string{"--authenticate_http_readonly", "--agents", "2", "--attributes", "rack:r%d"}, testReadOnlyAuthentication},
+		{"mesos_with_tls", newVersion, "", nil, testMesosWithTLS},
 		{"rejected_subscription", newVersion, "", nil, testRejectedSubscription},
 		{"rejected_subscription_1.4", oldVersion, "", nil, testRejectedSubscription},
 		{"deployment_that_never_finishes", newVersion, "", nil, testDeploymentThatNeverFinishes},
@@ -124,6 +128,30 @@ func testReadOnlyAuthentication(c *cluster) {
 		return len(queue.Queue) == 1 && queue.Queue[0].Count == 1 && len(queue.Queue[0].LastUnusedOffers) == 2, fmt.Sprint(queue)
 	})
 	c.expectTasksSurvive(before, 2)
+}
+
+// testMesosWithTLS puts a proxy with a private CA in front of the master.
+func testMesosWithTLS(c *cluster) {
+	m, args, _ := c.prepareTakeover()
+	before := c.processes(1)
+	authority := pkitest.New(c.T)
+	pem := authority.Issue("master", time.Hour, "127.0.0.1")
+	certificate, err := tls.LoadX509KeyPair(pem, pem)
+	c.must(err)
+	master := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.master}))
+	master.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
+	master.StartTLS()
+	c.Cleanup(master.Close)
+	rehearse := []string{"takeover", "rehearse", "--from", "http://" + m.address, "--master", master.URL}
+	args = append(args, "--master", master.URL)
+	c.expectExit(exitFlag, rehearse, "certificate")
+	c.expectExit(104, args, "certificate")
+	env := []string{"LIBPROCESS_SSL_ENABLED=true", "LIBPROCESS_SSL_VERIFY_SERVER_CERT=true", "LIBPROCESS_SSL_CA_FILE=" + authority.File}
+	if code := harness.StartEnv(c, env, rehearse...).AwaitExit(limit); code != 0 {
+		c.Errorf("the rehearsal with the CA exited with code %d", code)
+	}
+	c.expectUndisturbed(m, before)
+	c.expectNoRestart(harness.NewAPI(c, harness.StartEnv(c, env, args...).Ready()), before, 1)
 }
 
 // expectTasksSurvive waits for the given number of tasks, and checks that those in before still have the same processes.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"stadion/core"
 	"stadion/offers/mesos"
@@ -20,7 +21,9 @@ type Info struct {
 	// Principal is the first value found in the options, on the Mesos master or in /v2/info. It is empty if none of
 	// them names a principal.
 	Principal string
-	MesosURL  string // URL of the leading Mesos master
+	// MesosURL is the address of the leading Mesos master. It has no scheme unless that is https, because Marathon
+	// reports http even for a master with TLS.
+	MesosURL string
 
 	defaultNetwork, bridgeName string
 	firstServicePort           int
@@ -49,7 +52,8 @@ func parseInfo(data []byte) (Info, error) {
 	}
 	c := info.Config
 	return Info{Raw: data, Version: info.Version, FrameworkID: info.FrameworkID, FrameworkName: c.Name, Role: c.Role,
-		Principal: c.Principal, MesosURL: c.MesosURL, defaultNetwork: c.Network, bridgeName: c.Bridge,
+		Principal: c.Principal, MesosURL: strings.TrimPrefix(c.MesosURL, "http://"),
+		defaultNetwork: c.Network, bridgeName: c.Bridge,
 		firstServicePort: cmp.Or(c.PortMin, defaultFirstServicePort)}, nil
 }
 

@@ -45,7 +45,7 @@ var revertFlags = Group{Name: "Revert", Flags: []Flag{
 var importFlags = Group{Name: "Import", Flags: []Flag{
 	String("from", "", "URL of the Marathon to import, http(s)://[user:password@]host:port").Secret(),
 	String("from_ca_file", "", "PEM file with additional CAs to trust when Marathon uses HTTPS"),
-	String("mesos_url", "", "URL of the Mesos master (default: the URL that Marathon reports)").Secret(),
+	String("mesos_url", "", "Mesos masters, in any form of the server's --master (default: the leader that Marathon reports)").Secret(),
 	Bool("force", false,
 		"Overwrite an existing file, and import even if data would be lost"),
 	unusedLoggingLevel,
