@@ -50,7 +50,8 @@ func requestMaster(ctx context.Context, cfg Config, method, path string, body []
 		}
 		res, err := client.followRedirects(ctx, method, base+path, body)
 		if err == nil && res.status == http.StatusUnauthorized {
-			return nil, fmt.Errorf("Mesos at %s responded with 401: %w; %s", res.host, ErrUnauthorized, credentialsHint)
+			return nil, fmt.Errorf("the Mesos master at %s responded with 401: %w; %s",
+				res.host, ErrUnauthorized, credentialsHint)
 		}
 		if err == nil || !det.markFailed(base) {
 			return res, err
@@ -139,8 +140,8 @@ func CheckFramework(ctx context.Context, cfg Config, frameworkID string) error {
 	case strings.Contains(message, "does not match principal"):
 		return fmt.Errorf("%w: %s; use the credentials of the framework's principal", ErrUnauthorized, message)
 	case strings.Contains(message, "Framework cannot be found"):
-		return fmt.Errorf("Mesos at %s does not know framework %s, so it may belong to another cluster", res.host,
-			frameworkID)
+		return fmt.Errorf("the Mesos master at %s does not know framework %s, so it may belong to another cluster",
+			res.host, frameworkID)
 	}
 	return res.err()
 }
