@@ -37,6 +37,7 @@ type Run struct {
 	Job         JobKey    `json:"job"`
 	Version     Timestamp `json:"version,omitzero"` // version of the job
 	Reason      string    `json:"reason"`
+	By          string    `json:"by,omitempty"` // name of the user who started the run (see Author.Name); set only with ByUser
 	ScheduledAt Timestamp `json:"scheduled,omitzero"`
 	CreatedAt   Timestamp `json:"created"`
 	Arguments   string    `json:"arguments,omitempty"` // appended to the job's arguments

@@ -1,36 +1,81 @@
 package core
 
+import (
+	"slices"
+	"strings"
+)
+
 // Status is the one-word state of an app, pod, instance or deployment, as shown to users.
 type Status string
 
-// The statuses of apps and pods.
+// The statuses of apps and pods. Each has one meaning, which is the same for an instance and for a running deployment.
+// Package explain decides them, and the table in cmd/stadion/docs/concepts.md documents them.
 const (
-	StatusFailing   Status = "Failing"
-	StatusUnhealthy Status = "Unhealthy"
-	StatusWaiting   Status = "Waiting"
-	StatusCanary    Status = "Canary" // the canaries are ready to promote
+	StatusFailing   Status = "Failing"   // an instance has crashed or cannot be launched
+	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable
+	StatusWaiting   Status = "Waiting"   // no agent can take an instance
+	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
+	StatusBlocked   Status = "Blocked"   // another app or a secret must become available first
+	StatusPaused    Status = "Paused"    // a user has paused the deployment
+	StatusOutdated  Status = "Outdated"  // instances run an old version, and no deployment is replacing them
+	StatusCanary    Status = "Canary"    // the canaries are ready to promote
 	StatusDeploying Status = "Deploying"
 	StatusRunning   Status = "Running"
 	StatusSuspended Status = "Suspended"
 )
 
-// Additional statuses of instances and deployments. The status of a finished deployment is its result.
+// Additional statuses of instances. The status of a finished deployment is its result.
 const (
 	StatusStarting    Status = "Starting"
 	StatusHealthy     Status = "Healthy"
 	StatusUnreachable Status = "Unreachable"
 	StatusStopping    Status = "Stopping"
 	StatusEnded       Status = "Ended"
-	StatusPaused      Status = "Paused"
 )
 
 // Statuses lists the statuses of apps and pods from worst to best.
-var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusCanary, StatusDeploying, StatusRunning,
-	StatusSuspended}
+var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusStalled, StatusBlocked, StatusPaused,
+	StatusOutdated, StatusCanary, StatusDeploying, StatusRunning, StatusSuspended}
+
+// Tone is the category of a status. It selects the color and the symbol in the web UI and on the command line.
+type Tone string
+
+// The values of Tone.
+const (
+	ToneBroken   Tone = "bad"  // instances do not work
+	ToneHeld     Tone = "wait" // the desired state is not reached, and nothing is making progress
+	ToneProgress Tone = "move" // the desired state will be reached without intervention
+	ToneGood     Tone = "ok"
+)
+
+// Tone returns the category of the status, or "" for a neutral or unknown status such as Suspended.
+func (s Status) Tone() Tone {
+	switch s {
+	case StatusFailing, StatusUnhealthy, StatusUnreachable:
+		return ToneBroken
+	case StatusWaiting, StatusStalled, StatusBlocked, StatusPaused, StatusOutdated, StatusCanary:
+		return ToneHeld
+	case StatusDeploying, StatusStarting, StatusStopping:
+		return ToneProgress
+	case StatusRunning, StatusHealthy:
+		return ToneGood
+	}
+	return ""
+}
 
 // NeedsAttention reports whether the status is unlikely to improve without a user's intervention.
-func (s Status) NeedsAttention() bool {
-	return s == StatusFailing || s == StatusUnhealthy || s == StatusWaiting || s == StatusCanary || s == StatusPaused
+func (s Status) NeedsAttention() bool { return s.Tone() == ToneBroken || s.Tone() == ToneHeld }
+
+// Filter returns the search term that selects apps and pods with this status, such as "is:failing".
+func (s Status) Filter() string { return "is:" + strings.ToLower(string(s)) }
+
+// FiltersUpTo returns the search terms for the statuses from the worst one up to and including last.
+func FiltersUpTo(last Status) []string {
+	var terms []string
+	for _, s := range Statuses[:slices.Index(Statuses, last)+1] {
+		terms = append(terms, s.Filter())
+	}
+	return terms
 }
 
 // IsServing reports whether an instance with this status is healthy, or is running and has no health checks.
@@ -41,8 +86,8 @@ func (s Status) IsServing() bool { return s == StatusRunning || s == StatusHealt
 type Tally struct {
 	Serving  int `json:"serving"` // healthy, or running without health checks
 	Starting int `json:"starting"`
-	Waiting  int `json:"waiting"`
-	Bad      int `json:"bad"` // failing, unhealthy or unreachable
+	Waiting  int `json:"waiting"` // waiting or blocked
+	Bad      int `json:"bad"`     // failing, unhealthy or unreachable
 }
 
 // Total returns the number of instances in all categories.
@@ -60,7 +105,7 @@ func (t *Tally) Count(s Status) {
 		t.Serving++
 	case StatusStarting:
 		t.Starting++
-	case StatusWaiting:
+	case StatusWaiting, StatusBlocked:
 		t.Waiting++
 	case StatusFailing, StatusUnhealthy, StatusUnreachable:
 		t.Bad++

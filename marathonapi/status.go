@@ -28,7 +28,7 @@ var statusRoutes = []Route{
 				return nil, err
 			}
 			return in.List(status.Query{Group: cmp.Or(group, core.Root), Search: r.QueryParam("q"),
-				Sort: r.QueryParam("sort"), Flat: r.boolParam("flat")})
+				Sort: r.QueryParam("sort"), Flat: r.boolParam("flat"), Dependencies: r.hasEmbed("dependencies")})
 		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {

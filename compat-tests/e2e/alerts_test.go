@@ -126,7 +126,7 @@ receivers: [{name: test, webhook_configs: [{url: %q}]}]`, hook.URL)
 	s.Must("POST", "/v2/apps", fmt.Sprintf(crashingApp, "#web"))
 	hook.await(t, `^firing Watchdog`)
 	hook.await(t, `^firing AppRestarting #web .*"app":"/shop/web","group":"/shop".*"severity":"warning".*`+
-		`"summary":"Tasks failed.*"generatorURL":"https://stadion.example.com/ui/apps/shop/web"`)
+		`"summary":"Tasks keep failing. The task exited with code.*"generatorURL":"https://stadion.example.com/ui/apps/shop/web"`)
 	s.Must("PATCH", "/v2/apps/shop/web?force=true", `{"cmd":"sleep 600"}`)
 	hook.await(t, `^resolved AppRestarting #web`)
 	for _, kind := range []string{"alert_started", "alert_ended"} {
@@ -156,7 +156,7 @@ func TestAlertsAreDeliveredDirectly(t *testing.T) {
 	}
 	s.Must("POST", "/v2/apps", fmt.Sprintf(crashingApp, "mail:web@example.com, webhook:shop"))
 	awaitURL(t, "http://"+inbox+"/api/v1/search?query=AppRestarting",
-		`"Address":"web@example.com".*"Subject":"AppRestarting: 1 firing".*/shop/web \(warning\): Tasks failed`)
+		`"Address":"web@example.com".*"Subject":"AppRestarting: 1 firing".*/shop/web \(warning\): Tasks keep failing`)
 	awaitResponse(t, s, "/metrics", `alerts.failures.counter":\{"count":[1-9]`)
 	awaitResponse(t, s, "/metrics", `alerts.sent.counter":\{"count":[1-9]`)
 	awaitResponse(t, s, "/metrics", `alerts.active.gauge":\{"value":[1-9]`)

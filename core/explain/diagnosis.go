@@ -16,11 +16,11 @@ import (
 // target. Otherwise, a failing, unreachable or unhealthy instance takes precedence over the wait reason.
 func (s *situation) diagnose() {
 	var tally core.Tally
-	s.Status, tally = StatusOf(s.view, s.spec, s.now)
+	s.Status, tally = StatusOf(s.view, &s.cfg, s.spec, s.now)
 	if s.WaitingFor == "" && !s.Status.NeedsAttention() {
 		return
 	}
-	classifier := NewClassifier(s.view, s.Spec, s.now)
+	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
 	firstByStatus, oldServing := map[core.Status]*core.Instance{}, 0
 	for i := range s.view.InstancesOf(s.Spec) {
 		status := classifier.Status(i)
@@ -52,6 +52,10 @@ func (s *situation) diagnose() {
 		a, reason = s.diagnoseHealth(failedCheck), "health"
 	default:
 		a = s.diagnoseWait()
+	}
+	s.Cause = a.Sentence
+	if a.FindAdvice(core.AdviceRetry) != nil {
+		a.Sentence += " Retrying in " + format.Duration(millis(max(s.DelayLeftMs, 1000))) + "."
 	}
 	a.Sentence += s.describeCanaryWeight()
 	a.Reason = string(reason)
@@ -91,7 +95,7 @@ func (s *situation) headline(serving, oldServing int) string {
 		return "It is being suspended."
 	case s.Status == core.StatusCanary:
 		return "The new version is waiting for a promotion."
-	case s.Daemon != nil:
+	case s.Daemon != nil && (s.Running < s.Instances || s.Instances == 0):
 		return s.describeCoverage()
 	case oldServing >= s.Instances && s.Status == core.StatusFailing:
 		return "The new version fails to start. The old version is still available."
@@ -106,7 +110,27 @@ func (s *situation) headline(serving, oldServing int) string {
 	case serving < s.Instances:
 		return fmt.Sprintf("%d of %d instances %s available.", serving, s.Instances, format.IsAre(serving))
 	}
-	return "All desired instances are available."
+	// Enough instances are available, so the headline names the reason for showing a diagnosis.
+	switch s.Status {
+	case core.StatusFailing:
+		return "An additional instance is failing."
+	case core.StatusUnhealthy:
+		return "An additional instance is unhealthy."
+	case core.StatusWaiting:
+		return "An additional instance has no agent."
+	case core.StatusStalled:
+		return "The deployment is not making progress."
+	case core.StatusBlocked:
+		return "The deployment is blocked."
+	case core.StatusPaused:
+		return "The deployment is paused."
+	case core.StatusOutdated:
+		return "Some instances still run an old version."
+	}
+	if s.deployment != nil {
+		return "The deployment has not finished yet."
+	}
+	return "A change of its instances is still in progress."
 }
 
 func (s *situation) elapsedSince(t core.Timestamp) string { return format.Duration(s.now.Sub(t)) }

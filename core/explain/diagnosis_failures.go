@@ -85,6 +85,35 @@ func containerSuffix(e *core.EndedInstance) string {
 	return " (container " + name.Container + ")"
 }
 
+func isOutOfMemory(e *core.EndedInstance) bool {
+	return e.Reason == reasonOutOfMemory || isSuspectedOutOfMemory(e)
+}
+
+func isPullFailure(spec core.RunSpec, e *core.EndedInstance) bool {
+	return e.StartedAt == 0 && len(core.Images(spec)) > 0 && pullFailurePattern.MatchString(e.Message)
+}
+
+// describeFailure returns a sentence with the cause of a failed launch of spec. The subject is a phrase such as "the
+// task".
+func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) string {
+	if app, ok := spec.(*core.App); ok && isOutOfMemory(e) {
+		cause := " was killed for"
+		if e.Reason != reasonOutOfMemory {
+			cause = " was killed with exit code 137, probably for"
+		}
+		return format.Sentence(subject + cause + " exceeding its memory limit of " + format.Size(float64(app.Mem)))
+	}
+	if isPullFailure(spec, e) {
+		images := core.Images(spec)
+		if match := pulledImagePattern.FindStringSubmatch(e.Message); match != nil {
+			images = match[1:]
+		}
+		return format.Sentence(fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "),
+			cleanEngineMessage(pulledImagePattern.ReplaceAllString(e.Message, ""))))
+	}
+	return format.Sentence(subject + " " + DescribeTermination(e))
+}
+
 // diagnoseFailure returns the diagnosis for an instance whose status is Failing.
 func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagnosis {
 	failure := c.Failure(i)
@@ -97,24 +126,14 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 	if len(failure.Tasks) > 0 {
 		a.Task = failure.Tasks[0]
 	}
-	text := s.describeTask(i) + " " + DescribeTermination(failure)
-	if images := core.Images(spec); failure.StartedAt == 0 && len(images) > 0 && pullFailurePattern.MatchString(failure.Message) {
-		if match := pulledImagePattern.FindStringSubmatch(failure.Message); match != nil {
-			images = match[1:]
-		}
-		text = fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "),
-			cleanEngineMessage(pulledImagePattern.ReplaceAllString(failure.Message, "")))
-		a.Task, a.Advice = "", append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdvice()...)
+	a.Sentence = describeFailure(s.describeTask(i), spec, failure)
+	if isPullFailure(spec, failure) {
+		a.Task = ""
+		a.Advice = append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdvice()...)
 	}
-	if app, ok := spec.(*core.App); ok && (failure.Reason == reasonOutOfMemory || isSuspectedOutOfMemory(failure)) {
-		cause := " was killed for"
-		if failure.Reason != reasonOutOfMemory {
-			cause = " was killed with exit code 137, probably for"
-		}
-		text = s.describeTask(i) + cause + " exceeding its memory limit of " + format.Size(float64(app.Mem))
+	if app, ok := spec.(*core.App); ok && isOutOfMemory(failure) {
 		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdvice()...)
 	}
-	a.Sentence = format.Sentence(text)
 	if failure.Failures > 1 {
 		a.Sentence += fmt.Sprintf(" It has failed %d times in %s.", failure.Failures, s.elapsedSince(failure.FailingSince))
 	}
@@ -126,7 +145,6 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 		}
 	}
 	if s.DelayLeftMs > 0 {
-		a.Sentence += " Retrying in " + format.Duration(millis(max(s.DelayLeftMs, 1000))) + "."
 		a.Advice = append(a.Advice, s.newAdvice("Retry now", core.AdviceRetry, ""))
 	}
 	return a

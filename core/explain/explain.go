@@ -67,6 +67,10 @@ type Explanation struct {
 	// handler sets this field.
 	IgnoredLabels []string `json:"ignoredLabels,omitempty"`
 
+	// Cause is the sentence of the Diagnosis without the countdown to the next launch. It is meant for alerts, which are
+	// read later.
+	Cause string `json:"-"`
+
 	nearMisses []*NearMiss // at most MaxNearestAgents, closest first
 	tainted    []*NearMiss // agents on which the instance would fit if it tolerated their taints
 }

@@ -27,15 +27,18 @@ const (
 // Classifier determines the statuses of the instances of one app or pod.
 type Classifier struct {
 	view         *state.View
+	cfg          *offers.Config
 	now          core.Timestamp
 	isHealthy    func(*core.Instance) bool
 	ended        []*core.EndedInstance // newest first
 	lastPlacedAt core.Timestamp        // when an instance was last placed on an agent
+
+	blockedVersions map[core.Timestamp]bool // caches the results of isBlocked
 }
 
-// NewClassifier returns a Classifier for an app or pod.
-func NewClassifier(v *state.View, id core.PathID, now core.Timestamp) *Classifier {
-	c := &Classifier{view: v, now: now, isHealthy: observed.HealthPredicate(v), ended: v.EndedInstances(id)}
+// NewClassifier returns a Classifier for an app or pod. The cfg argument holds the matcher's settings.
+func NewClassifier(v *state.View, cfg *offers.Config, id core.PathID, now core.Timestamp) *Classifier {
+	c := &Classifier{view: v, cfg: cfg, now: now, isHealthy: observed.HealthPredicate(v), ended: v.EndedInstances(id)}
 	if stats := v.Stats(id); stats != nil {
 		c.lastPlacedAt = stats.LastUsed
 	}
@@ -62,6 +65,9 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 	case i.IsTerminating():
 		return core.StatusStopping
 	case i.IsScheduled() && (c.now.Sub(max(i.QueuedAt, c.lastPlacedAt)) >= offerGracePeriod || hasFullAgent(c.view, i)):
+		if c.isBlocked(i) {
+			return core.StatusBlocked
+		}
 		return core.StatusWaiting
 	case !c.isHealthy(i), c.IsAwaitingReadiness(i):
 		return core.StatusStarting
@@ -70,6 +76,27 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 		return core.StatusHealthy
 	}
 	return core.StatusRunning
+}
+
+// isBlocked reports whether a scheduled instance could not be launched even on an empty agent, because a secret or the
+// app that it is bound to is unavailable.
+func (c *Classifier) isBlocked(i *core.Instance) bool {
+	if blocked, isKnown := c.blockedVersions[i.Version]; isKnown {
+		return blocked
+	}
+	spec, ok := c.view.SpecOf(i)
+	if !ok {
+		return false
+	}
+	s := situation{Explanation: &Explanation{}, view: c.view, cfg: *c.cfg, now: c.now, spec: spec, launchSpec: spec,
+		firstWaiting: i, brief: true, canView: func(core.PathID) bool { return true }}
+	s.findTarget()
+	blocked := s.unavailableTarget() != "" || s.unavailableSecret() != ""
+	if c.blockedVersions == nil {
+		c.blockedVersions = map[core.Timestamp]bool{}
+	}
+	c.blockedVersions[i.Version] = blocked
+	return blocked
 }
 
 // IsAwaitingReadiness reports whether an instance is healthy but its latest readiness check failed. Readiness results
@@ -217,34 +244,46 @@ func launchError(i *core.Instance) string {
 
 // StatusOf returns the status of an app or pod and the tally of its instances. If the spec is running as desired,
 // StatusOf reads only counters, so it is cheap enough to call for every row of a list.
-func StatusOf(v *state.View, spec core.RunSpec, now core.Timestamp) (core.Status, core.Tally) {
-	id, desired := spec.SpecID(), v.DesiredInstances(spec)
+func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Timestamp) (core.Status, core.Tally) {
+	id := spec.SpecID()
+	desired := v.DesiredInstances(spec)
 	var tally core.Tally
-	failing := false
+	var isFailing, isWaiting bool
 	if isSettled(v, spec) {
 		tally.Serving = desired
 	} else {
-		c := NewClassifier(v, id, now)
+		c := NewClassifier(v, cfg, id, now)
 		for i := range v.InstancesOf(id) {
 			s := c.Status(i)
 			tally.Count(s)
-			failing = failing || s == core.StatusFailing
+			isFailing = isFailing || s == core.StatusFailing
+			isWaiting = isWaiting || s == core.StatusWaiting
 		}
 	}
-	d, deploying := v.HolderOf(id)
+	d, isDeploying := v.HolderOf(id)
 	switch {
-	case failing:
+	case isFailing:
 		return core.StatusFailing, tally
 	case tally.Bad > 0:
 		return core.StatusUnhealthy, tally
-	case deploying && tally.Waiting == 0 && core.UnpromotedCanary(spec) != nil && isReadyToPromote(v, d, id, now):
+	case isDeploying && d.Paused():
+		return core.StatusPaused, tally
+	case isWaiting:
+		return core.StatusWaiting, tally
+	case tally.Waiting > 0:
+		return core.StatusBlocked, tally
+	case isDeploying && core.UnpromotedCanary(spec) != nil && isReadyToPromote(v, d, id, now):
 		if tally.Starting > 0 { // instances of the stable version
 			return core.StatusDeploying, tally
 		}
 		return core.StatusCanary, tally
-	case tally.Waiting > 0, deploying && isStuck(v, d), v.OutdatedCount(id) > 0:
-		return core.StatusWaiting, tally
-	case deploying, tally.Serving < desired:
+	case isDeploying && isStalledOn(v, d, id):
+		return core.StatusStalled, tally
+	case isDeploying && isHeldUpByOthers(v, cfg, d, id, now):
+		return core.StatusBlocked, tally
+	case v.OutdatedCount(id) > 0:
+		return core.StatusOutdated, tally
+	case isDeploying, tally.Serving < desired:
 		return core.StatusDeploying, tally
 	case isDaemonWithoutAgents(spec, desired):
 		return core.StatusWaiting, tally
@@ -252,6 +291,18 @@ func StatusOf(v *state.View, spec core.RunSpec, now core.Timestamp) (core.Status
 		return core.StatusSuspended, tally
 	}
 	return core.StatusRunning, tally
+}
+
+// DeploymentStatusOf returns the status of a running deployment, given the worst status among the specs that its
+// current step has not finished.
+func DeploymentStatusOf(d *core.Deployment, worst core.Status) core.Status {
+	switch {
+	case d.Paused():
+		return core.StatusPaused
+	case worst.NeedsAttention():
+		return worst
+	}
+	return core.StatusDeploying
 }
 
 // isSettled reports whether the counters alone show that all desired instances are serving.
@@ -273,9 +324,38 @@ func isReadyToPromote(v *state.View, d *core.Deployment, id core.PathID, now cor
 	return isCurrent && !d.Paused() && deployments.Next(a, observed.ActionView(v, now, a, d)).Waiting == deployments.ForPromotion
 }
 
-func isStuck(v *state.View, d *core.Deployment) bool {
-	_, stalled := v.Stall(d.ID)
-	return stalled || d.Paused()
+func isStalledOn(v *state.View, d *core.Deployment, id core.PathID) bool {
+	stall, isStalled := v.Stall(d.ID)
+	return isStalled && stall.Spec == id
+}
+
+// isHeldUpByOthers reports whether a deployment changes a spec in a later step, and cannot get there because of a
+// problem of another spec. It is called for every row of a list, so it checks only the counters and the first waiting
+// instance of a few specs. Any other problem shows when the deployment stalls.
+func isHeldUpByOthers(v *state.View, cfg *offers.Config, d *core.Deployment, id core.PathID, now core.Timestamp) bool {
+	if _, isCurrent := d.CurrentActionOn(id); isCurrent {
+		return false
+	}
+	if _, isStalled := v.Stall(d.ID); isStalled {
+		return true
+	}
+	actions := d.CurrentActions()
+	for _, a := range actions[:min(len(actions), maxListedSpecs)] {
+		other, isDefined := v.Spec(a.Spec)
+		if !isDefined || v.HasFinished(d, a.Spec) {
+			continue
+		}
+		if _, hasFailed := v.Delay(core.ConfigRefOf(other)); hasFailed || v.Counts(a.Spec).Unhealthy > 0 {
+			return true
+		}
+		for i := range v.WaitingOf(a.Spec) {
+			if NewClassifier(v, cfg, a.Spec, now).Status(i).NeedsAttention() {
+				return true
+			}
+			break
+		}
+	}
+	return false
 }
 
 // LastGoodVersion returns the newest earlier configuration of a spec that is known to have worked. A configuration

@@ -68,26 +68,69 @@ func TestDegradedCondition(t *testing.T) {
 	r.wantCondition(core.AlertAppDegraded, "critical: 1 of 4")
 }
 
+// fire stores an alert of /web, as the alert controller does when a condition is due.
+func (r *rig) fire(name core.AlertName, severity core.Severity) {
+	r.mustRequest(UpdateAlerts{Put: []*core.Alert{{Name: name, Path: "/web", Severity: severity}}})
+}
+
 // G-30
 func TestRestartingCondition(t *testing.T) {
+	const want = "warning: Tasks keep failing. The task exited with code 1 after 2 s."
+	const app = `{"id":"/web","backoffSeconds":1,"backoffFactor":4,"maxLaunchDelaySeconds":3600,"mem":%d}`
 	for name, resolve := range map[string]func(*rig){
-		"time passes": func(r *rig) { r.wait(10*time.Minute + time.Second) },
-		"new version": func(r *rig) { r.put(`{"id":"/web","instances":5,"mem":50}`) },
+		"the task stays up": func(r *rig) {
+			r.launchAndRun("/web", "a")
+			r.wait(9 * time.Minute)
+			r.wantCondition(core.AlertAppRestarting, want)
+			r.wait(2 * time.Minute)
+		},
+		"a new version stays up": func(r *rig) {
+			r.force(fmt.Sprintf(app, 50))
+			r.wantCondition(core.AlertAppRestarting, want)
+			r.launchAndRun("/web", "a")
+			r.wait(time.Second)
+			r.wantCondition(core.AlertAppRestarting, want)
+			r.wait(10 * time.Second)
+		},
+		"suspended": func(r *rig) { r.force(`{"id":"/web","instances":0}`) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			for _, id := range r.deployRunning(`{"id":"/web","instances":5}`) {
+			r.put(fmt.Sprintf(app, 32))
+			for _, delay := range []time.Duration{0, 1, 4, 16, 64} {
+				r.wait((delay + 1) * time.Second)
 				r.wantCondition(core.AlertAppRestarting, "")
-				r.status(id, "TASK_FAILED", message("exit code 3"))
+				r.failOnce(exit1)
 			}
-			r.wait(9 * time.Minute)
+			r.wantCondition(core.AlertAppRestarting, want)
+			r.fire(core.AlertAppRestarting, core.SeverityWarning)
+			r.wait(257 * time.Second)
+			r.failOnce(exit1)
+			r.wait(1025 * time.Second) // The launch delay is now longer than the window in which failures are counted.
+			r.wantCondition(core.AlertAppRestarting, want)
 			r.crash()
-			r.wantCondition(core.AlertAppRestarting,
-				"warning: Tasks failed at least 5 times in 10 minutes. Last failure: Exit code 3.")
+			r.wantCondition(core.AlertAppRestarting, want)
 			resolve(r)
 			r.wantCondition(core.AlertAppRestarting, "")
 		})
 	}
+}
+
+func TestDegradedConditionStatesTheCauseAndOutlastsAShortRun(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web","mem":512,"backoffSeconds":20}`)
+	r.failOnce(reason("CONTAINER_LIMITATION_MEMORY"))
+	const cause = "The task was killed for exceeding its memory limit of 512 MiB."
+	if c := r.wantCondition(core.AlertAppDegraded, "critical: 0 of 1"); !strings.HasSuffix(c.Summary, cause) {
+		t.Errorf("summary = %q, want it to end with the cause and not with a countdown", c.Summary)
+	}
+	r.fire(core.AlertAppDegraded, core.SeverityCritical)
+	r.wait(21 * time.Second)
+	r.launchAndRun("/web", "a")
+	r.wait(2 * time.Minute)
+	r.wantCondition(core.AlertAppDegraded, "critical: Its instances have not run long enough since the last failure. "+cause)
+	r.wait(9 * time.Minute)
+	r.wantCondition(core.AlertAppDegraded, "")
 }
 
 // G-30
@@ -100,8 +143,8 @@ func TestWaitingAndStuckConditions(t *testing.T) {
 	}
 	r.wait(10 * time.Minute)
 	for name, want := range map[core.AlertName]string{
-		core.AlertAppWaiting:      "warning: An instance could not be launched for 10 minutes. Waiting for: offers.",
-		core.AlertDeploymentStuck: "warning: The deployment has made no progress",
+		core.AlertAppWaiting:      "warning: An instance could not be launched for 10 minutes. No offers have been received",
+		core.AlertDeploymentStuck: "warning: The deployment has made no progress for 10 minutes. No offers have been received",
 	} {
 		if c := r.wantCondition(name, want); c.Since != start || c.ForSeconds != 600 {
 			t.Errorf("%s = %+v, want 600 seconds since %s", name, c, start)

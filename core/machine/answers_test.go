@@ -142,6 +142,30 @@ func TestDiagnoses(t *testing.T) {
 	}
 }
 
+// TestStatusNamesTheCause checks that each reason for not making progress has its own status (U-19).
+func TestStatusNamesTheCause(t *testing.T) {
+	for _, c := range []struct {
+		situation string
+		after     time.Duration
+		want      core.Status
+	}{
+		{"too little memory", 2 * time.Second, core.StatusWaiting},
+		{"too little memory", 6 * time.Minute, core.StatusWaiting},
+		{"a canary", 6 * time.Minute, core.StatusCanary},
+		{"paused", 2 * time.Second, core.StatusPaused},
+		{"an earlier step", 0, core.StatusDeploying},
+		{"an earlier step", 2 * time.Second, core.StatusBlocked},
+		{"readiness that says why", 6 * time.Minute, core.StatusStalled},
+	} {
+		r := newRig(t)
+		situationNamed(c.situation)(r)
+		r.wait(c.after)
+		if got := r.explain("/web").Status; got != c.want {
+			t.Errorf("status %v after %q = %s, want %s", c.after, c.situation, got, c.want)
+		}
+	}
+}
+
 // TestStatusInACrashLoop checks that the status stays Failing until the next attempt has run longer than the previous
 // one (U-19).
 func TestStatusInACrashLoop(t *testing.T) {

@@ -26,7 +26,7 @@ func withStuckRelease(t *testing.T, huge string) (r *rig, deployment string) {
 func (r *rig) wantAPI(cmd string, running int) {
 	r.t.Helper()
 	app, _ := core.Lookup[*core.App](&r.m.st.View, "/api")
-	status, _ := explain.StatusOf(&r.m.st.View, app, r.now)
+	status, _ := explain.StatusOf(&r.m.st.View, &r.cfg.Offers, app, r.now)
 	if counts := r.m.st.Counts("/api"); *app.Cmd != cmd || status != core.StatusRunning || counts.Running != running {
 		r.t.Fatalf("/api is %v with %q and %+v, want Running with %q and %d instances", status, *app.Cmd, counts, cmd, running)
 	}

@@ -32,6 +32,7 @@ type JobChange struct {
 // StartRun starts a run manually. The result is the *core.Run, or nil if the run was skipped because of SkipIfBusy.
 type StartRun struct {
 	Job            core.JobKey
+	By             string // name of the user who starts the run
 	Arguments      string
 	Scheduled      core.Timestamp
 	Parameters     map[string]core.Value
@@ -207,7 +208,7 @@ func (c StartRun) apply(m *Machine) (any, error) {
 		return nil, conflictError("The job already has %d active runs. Stop some of them or wait for them to finish.",
 			len(e.Live))
 	}
-	r := core.Run{Job: c.Job, Reason: core.ByUser, Arguments: c.Arguments, ScheduledAt: c.Scheduled,
+	r := core.Run{Job: c.Job, Reason: core.ByUser, By: c.By, Arguments: c.Arguments, ScheduledAt: c.Scheduled,
 		Parameters: c.Parameters, IdempotencyKey: c.IdempotencyKey}
 	if err := m.admitRows(state.RowSize(&r)); err != nil {
 		return nil, err

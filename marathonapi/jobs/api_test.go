@@ -58,6 +58,34 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 	}
 }
 
+func TestRunNamesTheUserWhoStartedIt(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "rules")
+	if err := os.WriteFile(file, []byte("olga * /\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	rules, err := auth.ReadRules(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for request, key := range map[string]string{
+		"POST /v1/jobs/a/runs":           "metronome/a",
+		"POST /v2/jobs/metronome/a/runs": "metronome/a",
+		"PUT /scheduler/job/b":           "chronos/b",
+		"POST /v1/workflows/c/runs":      "workflow/c",
+	} {
+		r := newRig(t)
+		r.create("a", "", "")
+		r.chronos("b", `,"schedule":"R/2099-01-01T00:00:00Z/PT1H"`)
+		r.must(201, "POST /v1/workflows", workflow(`,"id":"c"`, step("a", "")))
+		r.actor = rules.ActorFor("olga")
+		r.send(request, "")
+		runs := r.must(200, "GET /v2/jobs/"+key, "").Get(`runs.#(reason=="user")`)
+		if runs.Get("by").Str != "olga" {
+			t.Errorf("after %s, the run is %s, want it to be started by olga", request, runs.Raw)
+		}
+	}
+}
+
 // On every route, unauthorized users see nothing and viewers change nothing (S5). Changes by owners are audited (S8).
 func TestJobPermissions(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "rules")

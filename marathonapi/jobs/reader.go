@@ -151,8 +151,8 @@ func (r *Reader) Runs(list []*core.Run) []types.Run {
 
 func (r *Reader) basicRun(run *core.Run) types.Run {
 	tasks := append([]core.Attempt{}, r.View.Attempts(run)...)
-	return types.Run{RunSummary: r.RunSummary(run), Reason: run.Reason, ScheduledAt: run.ScheduledAt, Message: run.Message,
-		WaitsFor: r.describeWait(run), Attempts: run.Attempts + len(tasks) - len(run.Tasks), Tasks: tasks}
+	return types.Run{RunSummary: r.RunSummary(run), Reason: run.Reason, By: run.By, ScheduledAt: run.ScheduledAt,
+		Message: run.Message, WaitsFor: r.describeWait(run), Attempts: run.Attempts + len(tasks) - len(run.Tasks), Tasks: tasks}
 }
 
 // Run returns the details of one run. It prefers the view's copy of the run, which may be newer than the argument. For

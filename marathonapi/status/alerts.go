@@ -27,8 +27,8 @@ const (
 	// daemonUpgradeShare is the alert threshold while a daemon with a minimumHealthCapacity of 1 is being upgraded. A
 	// daemon stops each old instance before it starts the new one, so its upgrade can never meet a threshold of 1.
 	daemonUpgradeShare = 0.9
-	// maxExplainedWaits limits the number of waiting apps and pods whose wait reason is determined for one response.
-	maxExplainedWaits = 100
+	// maxExplainedSpecs limits the number of apps and pods that are diagnosed for one response.
+	maxExplainedSpecs = 500
 )
 
 // Alerts returns a page of the firing alerts within a group that the client may view.
@@ -67,16 +67,19 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 		c.Path, c.Severity = core.Root, core.SeverityCritical
 		conditions = append(conditions, *c)
 	}
-	explained := 0
-	for _, spec := range r.specsBelow(core.Root) {
-		waiting := r.waitingCondition(spec)
-		if waiting != nil && explained < maxExplainedWaits {
-			explained++
-			if reason := explain.Summarize(r.View, r.Offers, spec, r.Now, r.CanView).WaitingFor; reason != "" {
-				waiting.Summary += fmt.Sprintf(" Waiting for: %s.", reason)
-			}
+	degraded := map[core.PathID]*core.Alert{}
+	isRestarting := map[core.PathID]bool{}
+	for a := range r.View.Alerts() {
+		if a.Name == core.AlertAppDegraded {
+			degraded[a.Path] = a
 		}
-		add(spec, r.degradedCondition(spec), r.restartingCondition(spec), waiting, r.rollbackCondition(spec))
+		if a.Name == core.AlertAppRestarting {
+			isRestarting[a.Path] = true
+		}
+	}
+	for _, spec := range r.specsBelow(core.Root) {
+		add(spec, r.degradedCondition(spec, degraded[spec.SpecID()]), r.restartingCondition(spec, isRestarting[spec.SpecID()]),
+			r.waitingCondition(spec), r.rollbackCondition(spec))
 	}
 	for d := range r.View.Deployments() {
 		for _, action := range d.CurrentActions() {
@@ -85,7 +88,8 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 			}
 			// Use the newest stored version, because a spec that the deployment is removing has no current definition.
 			if versions := r.View.SpecVersions(action.Spec); len(versions) > 0 && r.CanView(action.Spec) {
-				add(versions[len(versions)-1], r.stuckCondition(d, action.Spec))
+				spec := versions[len(versions)-1]
+				add(spec, r.stuckCondition(d, spec))
 			}
 		}
 	}
@@ -121,7 +125,33 @@ func newCondition(name core.AlertName, forSeconds int, summary string, args ...a
 		Alert: core.Alert{Name: name, Severity: core.SeverityWarning, Summary: fmt.Sprintf(summary, args...)}}
 }
 
-func (r *Reader) degradedCondition(spec core.RunSpec) *types.AlertCondition {
+// explainForAlert returns the explanation of a spec for a reader who may view only that spec. The explanation is empty
+// once maxExplainedSpecs is reached.
+func (r *Reader) explainForAlert(spec core.RunSpec) *explain.Explanation {
+	id := spec.SpecID()
+	if e := r.alertExplanations[id]; e != nil {
+		return e
+	}
+	if len(r.alertExplanations) >= maxExplainedSpecs {
+		return &explain.Explanation{}
+	}
+	if r.alertExplanations == nil {
+		r.alertExplanations = map[core.PathID]*explain.Explanation{}
+	}
+	e := r.explain(spec, func(other core.PathID) bool { return other == id })
+	r.alertExplanations[id] = e
+	return e
+}
+
+// withCause appends the cause from the spec's diagnosis to the summary of c, and returns c.
+func (r *Reader) withCause(c *types.AlertCondition, spec core.RunSpec) *types.AlertCondition {
+	c.Summary = strings.TrimSpace(c.Summary + " " + r.explainForAlert(spec).Cause)
+	return c
+}
+
+// degradedCondition returns a condition if too few instances of a spec are available, and nil otherwise. If the alert is
+// already firing, an instance that runs between two crashes does not resolve it.
+func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
 	row, threshold := r.specRow(spec), degradedShare
 	if _, isDeploying := r.View.HolderOf(row.ID); isDeploying {
 		threshold = float64(spec.UpgradePolicy().MinimumHealthCapacity)
@@ -130,8 +160,11 @@ func (r *Reader) degradedCondition(spec core.RunSpec) *types.AlertCondition {
 		}
 	}
 	share := float64(row.Serving) / float64(max(1, row.Wanted))
-	if row.Wanted == 0 || share >= threshold {
+	if row.Wanted == 0 {
 		return nil
+	}
+	if share >= threshold {
+		return r.relapseCondition(spec, firing)
 	}
 	good := "running"
 	if spec.HasHealthChecks() {
@@ -142,28 +175,48 @@ func (r *Reader) degradedCondition(spec core.RunSpec) *types.AlertCondition {
 	if share < criticalShare {
 		c.Severity = core.SeverityCritical
 	}
+	return r.withCause(c, spec)
+}
+
+// relapseCondition keeps a firing AppDegraded alert of a spec that has enough instances at the moment but is expected
+// to crash again. The alert keeps its severity. It returns nil if there is no such alert.
+func (r *Reader) relapseCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
+	if firing == nil {
+		return nil
+	}
+	cause, isCrashing := explain.UnrecoveredFailure(r.View, spec, r.Now)
+	if !isCrashing {
+		return nil
+	}
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "Its instances have not run long enough since the last failure. %s", cause)
+	c.Severity = firing.Severity
 	return c
 }
 
-// restartingCondition returns a condition if the tasks of a spec have failed repeatedly, and nil otherwise. It counts
-// only failures of the current configuration, so that deploying a fix resolves the alert.
-func (r *Reader) restartingCondition(spec core.RunSpec) *types.AlertCondition {
-	var failures []*core.EndedInstance
+// restartingCondition returns a condition if the tasks of a spec keep failing, and nil otherwise. The alert starts after
+// several recent failures of the current configuration. Once it is firing, it lasts until the spec has recovered.
+func (r *Reader) restartingCondition(spec core.RunSpec, isFiring bool) *types.AlertCondition {
+	failures := 0
 	for _, e := range r.View.EndedInstances(spec.SpecID()) {
 		if r.Now.Sub(e.EndedAt).Seconds() > restartWindowSeconds {
 			break
 		}
 		if e.Failed() && spec.SpecVersionInfo().IsUpToDate(e.Version) {
-			failures = append(failures, e)
+			failures++
 		}
 	}
-	if len(failures) < restartFailures || spec.InstanceCount() == 0 {
+	if failures < restartFailures && !isFiring {
 		return nil
 	}
-	last := failures[0]
-	return newCondition(core.AlertAppRestarting, 0, "Tasks failed at least %d times in %d minutes. Last failure: %s",
-		restartFailures, restartWindowSeconds/60,
-		format.Sentence(cmp.Or(last.KillReason, last.Message, last.Condition.String())))
+	cause, isCrashing := explain.UnrecoveredFailure(r.View, spec, r.Now)
+	if !isCrashing {
+		return nil
+	}
+	// The diagnosis also knows why a health check fails, whereas the failure records only the kill.
+	if e := r.explainForAlert(spec); e.Status == core.StatusUnhealthy {
+		cause += " " + e.Cause
+	}
+	return newCondition(core.AlertAppRestarting, 0, "Tasks keep failing. %s", cause)
 }
 
 // waitingCondition returns a condition if an instance of a spec is waiting to be launched, and nil otherwise. Time
@@ -185,7 +238,7 @@ func (r *Reader) waitingCondition(spec core.RunSpec) *types.AlertCondition {
 	c := newCondition(core.AlertAppWaiting, waitingSeconds, "An instance could not be launched for %d minutes.",
 		waitingSeconds/60)
 	c.Since = since
-	return c
+	return r.withCause(c, spec)
 }
 
 // stuckCondition returns the condition for a deployment that makes no progress on a spec.
@@ -193,15 +246,13 @@ func (r *Reader) waitingCondition(spec core.RunSpec) *types.AlertCondition {
 // It returns a condition even if the deployment is not known to be stalled, because a new leader needs several minutes
 // to detect a stall again. In that case, the condition starts at the current time. It keeps a firing alert from
 // resolving, but never lasts long enough to start a new alert.
-func (r *Reader) stuckCondition(d *core.Deployment, id core.PathID) *types.AlertCondition {
+func (r *Reader) stuckCondition(d *core.Deployment, spec core.RunSpec) *types.AlertCondition {
 	c := newCondition(core.AlertDeploymentStuck, stuckSeconds, "The deployment has made no progress for %d minutes.",
 		stuckSeconds/60)
 	c.Since = r.Now
-	if stall, isStalled := r.View.Stall(d.ID); isStalled && stall.Spec == id {
+	if stall, isStalled := r.View.Stall(d.ID); isStalled && stall.Spec == spec.SpecID() {
 		c.Since = stall.Since
-	}
-	if d.Paused() {
-		c.Summary += " It is paused."
+		return r.withCause(c, spec)
 	}
 	return c
 }

@@ -135,26 +135,20 @@ func (r *Reader) setStatus(d *deployment) {
 	}
 	worst, unavailable := core.Status(""), 0
 	for _, a := range d.running.CurrentActions() {
-		if spec, ok := r.lastKnownSpec(a.Spec); ok && r.CanView(a.Spec) {
-			status, tally := explain.StatusOf(r.View, spec, r.Now)
+		if spec, ok := r.lastKnownSpec(a.Spec); ok && r.CanView(a.Spec) && !r.View.HasFinished(d.running, a.Spec) {
+			status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
 			if n := tally.Total() - tally.Serving; cmp.Or(severity(status)-severity(worst), unavailable-n) < 0 {
 				worst, unavailable, d.WaitsOn = status, n, a.Spec
 			}
 		}
 	}
+	if _, isStalled := r.View.Stall(d.ID); isStalled && worst == "" {
+		worst = core.StatusBlocked // by an app that the client may not view
+	}
 	if stall, ok := r.View.Stall(d.ID); ok && unavailable == 0 && r.CanView(stall.Spec) {
 		d.WaitsOn = stall.Spec
 	}
-	switch {
-	case d.running.Paused():
-		d.Status = core.StatusPaused
-	case worst == core.StatusCanary:
-		d.Status = worst
-	case worst.NeedsAttention():
-		d.Status = core.StatusWaiting
-	default:
-		d.Status = core.StatusDeploying
-	}
+	d.Status = explain.DeploymentStatusOf(d.running, worst)
 }
 
 // setProgress fills in a deployment's description and, if it is running, its instance counts and diagnosis.
@@ -187,7 +181,7 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 	if exists {
 		s.Wanted = r.View.DesiredInstances(to)
 	}
-	classifier := explain.NewClassifier(r.View, c.ID, r.Now)
+	classifier := explain.NewClassifier(r.View, &r.Offers, c.ID, r.Now)
 	for i := range r.View.InstancesOf(c.ID) {
 		if exists && to.SpecVersionInfo().IsUpToDate(i.Version) {
 			s.New.Count(classifier.Status(i))

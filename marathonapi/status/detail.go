@@ -40,11 +40,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 
 func (r *Reader) groupOrMissingDetail(id core.PathID) *types.StatusDetail {
 	if r.hasGroup(id) {
-		d := &types.StatusDetail{Row: types.Row{ID: id, Kind: types.KindGroup}}
-		for _, spec := range r.specsBelow(id) {
-			addRow(&d.Row, new(r.specRow(spec)))
-		}
-		return d
+		return &types.StatusDetail{Row: r.rowOf(id)}
 	}
 	d := &types.StatusDetail{Row: types.Row{ID: id, Kind: types.KindNone}, Similar: r.similarIDs(id.Name())}
 	if !r.CanView(id) {

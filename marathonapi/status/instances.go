@@ -17,7 +17,7 @@ import (
 const maxVariables = 200
 
 var instanceStatusOrder = []core.Status{core.StatusFailing, core.StatusUnreachable, core.StatusUnhealthy, core.StatusWaiting,
-	core.StatusStarting, core.StatusStopping, core.StatusRunning, core.StatusHealthy, core.StatusEnded}
+	core.StatusBlocked, core.StatusStarting, core.StatusStopping, core.StatusRunning, core.StatusHealthy, core.StatusEnded}
 
 // Instances returns a page of instances, with the worst status first. If id is set, it lists only the instances of that
 // app or pod. If host is set, it lists only the instances on that host.
@@ -34,7 +34,7 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 			continue
 		}
 		if classifiedSpec != i.Spec {
-			classifiedSpec, classifier = i.Spec, explain.NewClassifier(r.View, i.Spec, r.Now)
+			classifiedSpec, classifier = i.Spec, explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 		}
 		n := slices.Index(instanceStatusOrder, classifier.Status(i))
 		byStatus[n] = append(byStatus[n], i)
@@ -71,7 +71,7 @@ func (r *Reader) baseInstance(id core.InstanceID, specID core.PathID, version co
 }
 
 func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
-	c := explain.NewClassifier(r.View, i.Spec, r.Now)
+	c := explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 	out := r.baseInstance(i.ID, i.Spec, i.Version)
 	if current, ok := r.View.Spec(i.Spec); ok && !out.Outdated {
 		// Show the current version. After a rollback, an instance can be up to date although it was launched with an

@@ -21,6 +21,8 @@ type Query struct {
 	Search string // search terms, separated by spaces
 	Sort   string // column name; a leading "-" reverses the order
 	Flat   bool   // list all descendants instead of the children; implied by Search
+	// Dependencies requests the graph of the dependencies within the group.
+	Dependencies bool
 }
 
 // listEntry is a row whose text fields are not filled in yet. completeRow computes these fields only for the rows that
@@ -88,6 +90,9 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	for _, e := range found {
 		list.Rows = append(list.Rows, r.completeRow(e))
 	}
+	if q.Dependencies {
+		list.Dependencies = r.dependencyGraph(q.Group)
+	}
 	if list.Sum.Apps == 0 && len(filter.words) > 0 {
 		list.Similar = r.similarIDs(core.PathID(filter.words[0]).Name())
 	}
@@ -102,7 +107,7 @@ func kindOf(spec core.RunSpec) types.Kind {
 }
 
 func (r *Reader) specRow(spec core.RunSpec) types.Row {
-	status, tally := explain.StatusOf(r.View, spec, r.Now)
+	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
 	desired, perInstance := r.View.DesiredInstances(spec), core.RequestedResources(spec)
 	return types.Row{ID: spec.SpecID(), Kind: kindOf(spec), Status: status, Apps: 1, Serving: min(tally.Serving, desired),
 		Wanted: desired, Tally: tally, CPUs: perInstance.CPUs * float64(desired), Mem: perInstance.Mem * float64(desired),

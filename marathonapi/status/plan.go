@@ -147,7 +147,7 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	if e.Unsupported != "" {
 		t.unsupported = append(t.unsupported, fmt.Sprintf("%s (%s)", e.ID, e.Unsupported))
 	}
-	classifier := explain.NewClassifier(r.View, e.ID, r.Now)
+	classifier := explain.NewClassifier(r.View, &r.Offers, e.ID, r.Now)
 	serving, kept, waiting := 0, 0, 0
 	for i := range r.View.InstancesOf(e.ID) {
 		if _, stops := slices.BinarySearch(e.Stopped, i.ID); classifier.Status(i).IsServing() && stops {

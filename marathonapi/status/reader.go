@@ -33,6 +33,8 @@ type Reader struct {
 
 	offersMatched int // offers matched so far
 	fieldBytes    int // bytes of changed fields returned so far
+
+	alertExplanations map[core.PathID]*explain.Explanation // at most maxExplainedSpecs
 }
 
 // paginate returns the requested page of all.
@@ -64,14 +66,20 @@ func (r *Reader) hasGroup(id core.PathID) bool {
 	return ok && (id == core.Root || r.CanViewBelow(id))
 }
 
-// diagnose returns the diagnosis for a spec, or nil if it is running as desired.
-func (r *Reader) diagnose(spec core.RunSpec) *core.Diagnosis {
+// explain returns the explanation of a spec. It mentions only other specs for which canView returns true.
+func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *explain.Explanation {
 	explainFunc := explain.Explain
 	if r.offersMatched >= maxOfferMatches {
 		explainFunc = explain.Summarize
 	}
-	e := explainFunc(r.View, r.Offers, spec, r.Now, r.CanView)
+	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
 	r.offersMatched += e.Agents
+	return e
+}
+
+// diagnose returns the diagnosis for a spec, or nil if it is running as desired.
+func (r *Reader) diagnose(spec core.RunSpec) *core.Diagnosis {
+	e := r.explain(spec, r.CanView)
 	e.AddAgentsNeeded(r.AgentsNeeded)
 	if d := e.Diagnosis; d != nil && d.Reason == string(deployments.ForOffers) && r.IsStoreUnavailable {
 		return &core.Diagnosis{Headline: d.Headline, HasProblem: true,

@@ -17,10 +17,13 @@ const (
 )
 
 // statusFilters maps the values of the "is:" filter to statuses. It includes the terms of Marathon's UI.
-var statusFilters = map[string]core.Status{"failing": core.StatusFailing, "delayed": core.StatusFailing,
-	"unhealthy": core.StatusUnhealthy, "waiting": core.StatusWaiting, "canary": core.StatusCanary,
-	"deploying": core.StatusDeploying,
-	"running":   core.StatusRunning, "healthy": core.StatusRunning, "suspended": core.StatusSuspended}
+var statusFilters = func() map[string]core.Status {
+	filters := map[string]core.Status{"delayed": core.StatusFailing, "healthy": core.StatusRunning}
+	for _, s := range core.Statuses {
+		filters[strings.ToLower(string(s))] = s
+	}
+	return filters
+}()
 
 // searchQuery is a parsed search query. A spec must match all words and all filters. If statuses is not empty, the spec
 // must also have one of those statuses.

@@ -30,7 +30,7 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 		return nil, notFound("There is no app or pod " + string(id) + ".")
 	}
 	out := &types.SpecUsage{ID: id}
-	classifier := explain.NewClassifier(r.View, id, r.Now)
+	classifier := explain.NewClassifier(r.View, &r.Offers, id, r.Now)
 	var listed []types.InstanceUsage
 	for i := range r.View.InstancesOf(id) {
 		usage, ok := r.instanceUsage(i)

@@ -60,6 +60,7 @@ type Run struct {
 	RunSummary
 	// Reason is the trigger of the run: schedule, user, parents, workflow or import.
 	Reason      string                `json:"reason,omitempty"`
+	By          string                `json:"by,omitempty"` // name or address of the user who started the run
 	ScheduledAt core.Timestamp        `json:"scheduledAt,omitzero"`
 	Message     string                `json:"message,omitempty"` // why the run or its last attempt failed
 	WaitsFor    string                `json:"waitsFor,omitempty"`

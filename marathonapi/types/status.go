@@ -69,6 +69,21 @@ type StatusList struct {
 	Counts    map[core.Status]int `json:"counts"` // the rows that Sum covers, counted by status
 	Attention []Row               `json:"attention,omitempty"`
 	Similar   []core.PathID       `json:"similar,omitempty"` // suggestions if nothing matches
+	// Dependencies is set with embed=dependencies if an app or group within the group has dependencies.
+	Dependencies *DependencyGraph `json:"dependencies,omitempty"`
+}
+
+// DependencyGraph holds the apps and groups that have dependencies, and the apps and groups that they depend on.
+type DependencyGraph struct {
+	Nodes     []DependencyNode `json:"nodes"`
+	Truncated bool             `json:"truncated,omitempty"` // the graph has more nodes than the server returns
+}
+
+// DependencyNode is an app or a group in a DependencyGraph. Its Kind is KindNone if it does not exist or the client may
+// not view it.
+type DependencyNode struct {
+	Row
+	DependsOn []core.PathID `json:"dependsOn,omitempty"` // IDs of other nodes, including the target of a bound app
 }
 
 // StatusDetail is the response of GET /v2/status/apps/{id}. It describes an app, a pod, a group, or an ID that does not

@@ -85,7 +85,7 @@ func (p *page) Scope() string {
 func (l *listPage) SearchWithStatus(s core.Status) string {
 	kept := slices.DeleteFunc(strings.Fields(l.Search), func(word string) bool { return strings.HasPrefix(word, "is:") })
 	if s != "" {
-		kept = append(kept, "is:"+strings.ToLower(string(s)))
+		kept = append(kept, s.Filter())
 	}
 	return strings.Join(kept, " ")
 }

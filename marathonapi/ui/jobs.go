@@ -75,12 +75,12 @@ func runLabel(s core.RunState) string {
 }
 
 func runClass(s core.RunState) string {
-	// statusClasses gives "Running" the color of success, which is right for an app. A running job has not succeeded
+	// statusClass gives "Running" the color of success, which is right for an app. A running job has not succeeded
 	// yet, so it gets the color of work in progress.
 	if s == core.StateRunning {
 		return "move"
 	}
-	return cmp.Or(statusClasses[runLabel(s)], "off")
+	return cmp.Or(statusClass(runLabel(s)), "off")
 }
 
 // runCells draws runs in chronological order, with the newest on the right.

@@ -2,6 +2,7 @@ package ui
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"embed"
 	"fmt"
@@ -84,16 +85,17 @@ func (p *page) render(name, title string, data any) error {
 var unitPattern = regexp.MustCompile(`(\d) (s|min|h|days|[MGT]iB|[CG]PUs?)\b`)
 
 var templateFuncs = template.FuncMap{
-	"static":      staticVersion,
-	"statuses":    func() []core.Status { return core.Statuses },
-	"statusClass": func(word any) string { return statusClasses[fmt.Sprint(word)] },
-	"number":      format.Number,
-	"integer":     func(n int) string { return format.Number(float64(n)) },
-	"count":       format.Count[int],
-	"size":        format.Size,
-	"duration":    format.Duration,
-	"short":       func(id any) string { return format.ShortID(fmt.Sprint(id)) },
-	"escape":      func(id any) string { return escapePath(fmt.Sprint(id)) },
+	"static":          staticVersion,
+	"statuses":        func() []core.Status { return core.Statuses },
+	"attentionFilter": func() string { return strings.Join(core.FiltersUpTo(core.StatusCanary), " ") },
+	"statusClass":     statusClass,
+	"number":          format.Number,
+	"integer":         func(n int) string { return format.Number(float64(n)) },
+	"count":           format.Count[int],
+	"size":            format.Size,
+	"duration":        format.Duration,
+	"short":           func(id any) string { return format.ShortID(fmt.Sprint(id)) },
+	"escape":          func(id any) string { return escapePath(fmt.Sprint(id)) },
 	// Keep each number on the same line as its unit.
 	"nowrap":    func(s string) string { return unitPattern.ReplaceAllString(s, "$1\u00a0$2") },
 	"exactTime": exactTime,
@@ -112,13 +114,18 @@ var templateFuncs = template.FuncMap{
 	"lastTask":  lastTaskID,
 }
 
-// statusClasses maps statuses to the CSS classes that set their color and shape.
-var statusClasses = map[string]string{
-	"Failing": "bad", "Unhealthy": "bad", "Unreachable": "bad", "Failed": "bad", "Rolled back": "bad",
-	"Waiting": "wait", "Canary": "wait", "Paused": "wait", "Drained": "wait",
-	"critical": "bad", "warning": "wait",
-	"Deploying": "move", "Starting": "move", "Stopping": "move", "Now": "move", "Draining": "move",
-	"Running": "ok", "Healthy": "ok", "Done": "ok", "Ready": "ok", "Succeeded": "ok",
+// otherTones holds the tones of the words that are shown like a status but are not a core.Status.
+var otherTones = map[string]core.Tone{
+	"Failed": core.ToneBroken, "Rolled back": core.ToneBroken, "critical": core.ToneBroken,
+	"Drained": core.ToneHeld, "warning": core.ToneHeld,
+	"Now": core.ToneProgress, "Draining": core.ToneProgress,
+	"Done": core.ToneGood, "Ready": core.ToneGood, "Succeeded": core.ToneGood,
+}
+
+// statusClass returns the CSS class that sets the color and shape of a status, or "" for a neutral status.
+func statusClass(status any) string {
+	word := fmt.Sprint(status)
+	return string(cmp.Or(core.Status(word).Tone(), otherTones[word]))
 }
 
 // exactTime renders an absolute time, which the script converts to the user's time zone.

@@ -63,8 +63,7 @@ func completeContexts(*invocation, string) ([]string, error) {
 	return cfg.names(), nil
 }
 
-var completeFilters = completeFrom("is:failing", "is:unhealthy", "is:waiting", "is:canary", "is:deploying", "is:running",
-	"is:suspended", "is:pod")
+var completeFilters = completeFrom(append(core.FiltersUpTo(core.StatusSuspended), "is:pod")...)
 
 var completeApps = withConnection(func(c *invocation, begun string) (all []string, _ error) {
 	list, err := c.backend.listApps(begun, "", 0)

@@ -84,10 +84,21 @@ func (s *stream) redraw(lines ...string) {
 	}
 }
 
-// statusColors maps statuses to ANSI color codes. The colors match those of the web UI.
-var statusColors = map[core.Status]int{core.StatusFailing: 31, core.StatusUnhealthy: 31, core.StatusUnreachable: 31,
-	core.StatusWaiting: 33, core.StatusPaused: 33, core.StatusCanary: 33, core.StatusDeploying: 34,
-	core.StatusStarting: 34, core.StatusRunning: 32, core.StatusHealthy: 32, "Failed": 31, "Succeeded": 32}
+// statusColor returns the ANSI color code of a status or a run state, or 0 if it has no color. The colors match those
+// of the web UI.
+func statusColor(s core.Status) int {
+	switch tone := s.Tone(); {
+	case tone == core.ToneBroken, s == "Failed":
+		return 31
+	case tone == core.ToneGood, s == "Succeeded":
+		return 32
+	case tone == core.ToneHeld:
+		return 33
+	case tone == core.ToneProgress:
+		return 34
+	}
+	return 0
+}
 
 // table holds rows of cells. The header field lists the column names, separated by spaces. A table without a header is
 // printed indented.
@@ -130,8 +141,8 @@ func (s *stream) printTable(t *table) {
 				break
 			}
 			gap := strings.Repeat(" ", widths[n]-utf8.RuneCountInString(text))
-			if status, _ := cell.(core.Status); s.ansi && statusColors[status] != 0 {
-				text = fmt.Sprintf("\x1b[%dm%s\x1b[0m", statusColors[status], text)
+			if status, _ := cell.(core.Status); s.ansi && statusColor(status) != 0 {
+				text = fmt.Sprintf("\x1b[%dm%s\x1b[0m", statusColor(status), text)
 			}
 			line, used = line+text+gap, used+widths[n]
 		}

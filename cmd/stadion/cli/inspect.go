@@ -260,7 +260,7 @@ func (c *invocation) why(args []string) error {
 		return c.printResponse(d, string(d.ID))
 	}
 	if c.printTitle(d); d.Kind == types.KindGroup {
-		rows, err := c.appsInGroup(d.ID, "is:failing is:unhealthy is:waiting is:canary is:deploying")
+		rows, err := c.appsInGroup(d.ID, strings.Join(core.FiltersUpTo(core.StatusDeploying), " "))
 		c.out.printSection(c.appTable(rows))
 		return err
 	}

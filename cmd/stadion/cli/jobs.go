@@ -224,7 +224,7 @@ func (c *invocation) runTable(runs ...types.Run) *table {
 		if r.Attempts > 0 {
 			attempts = fmt.Sprint(r.Attempts)
 		}
-		t.addRow(r.ID, runStatus(r.State), c.formatChanged(types.ChangeInfo{At: r.CreatedAt, By: r.Reason}),
+		t.addRow(r.ID, runStatus(r.State), c.formatChanged(types.ChangeInfo{At: r.CreatedAt, By: cmp.Or(r.By, r.Reason)}),
 			format.Duration(cmp.Or(r.EndedAt, c.now()).Sub(r.CreatedAt)), attempts, cmp.Or(r.WaitsFor, r.Message))
 	}
 	return t

@@ -363,7 +363,7 @@ func (m *mover) awaitDeployment(ctx context.Context, id string) (d types.Deploym
 		case isKind(err, core.Forbidden):
 			return d, "", err
 		case err != nil: // Keep polling, because the leader may be changing.
-		case d.Status == core.StatusWaiting && d.Answer != nil:
+		case d.Status.NeedsAttention() && d.Answer != nil:
 			diagnosis = "\n  " + d.Answer.Sentence
 		default:
 			diagnosis = ""

@@ -220,7 +220,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 	launched := slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool {
 		return i.Host == "" || len(i.Tasks) == 0 ||
 			slices.Contains([]core.Status{core.StatusEnded, core.StatusUnreachable,
-				core.StatusWaiting}, i.Status)
+				core.StatusWaiting, core.StatusBlocked}, i.Status)
 	})
 	switch {
 	case len(launched) > 0 && !ended:

@@ -45,6 +45,7 @@ type Call struct {
 	Response    http.ResponseWriter
 	Vars        map[string]string // values of the pattern's variables
 	Actor       *auth.Actor
+	Author      core.Author // sender of the request
 	DryRun      bool
 	IsOffline   bool // true if there is no server; View is then empty, and referenced jobs are assumed to exist
 	Definitions *definitions.Config
@@ -163,6 +164,10 @@ func (c *Call) Jobs(d core.Dialect) (list []*state.JobEntry) {
 func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd machine.Command) (*core.Run, error) {
 	if !c.Allowed(auth.Update, key) {
 		return nil, ErrForbidden
+	}
+	if start, isStart := cmd.(machine.StartRun); isStart {
+		start.By = c.Author.Name()
+		cmd = start
 	}
 	result, err := c.Submit(cmd)
 	entry := auth.Entry{ID: key.Path(), Change: action}
