@@ -82,7 +82,7 @@ func TestRenderedPage(t *testing.T) {
 ## Twice
 ### Twice
 [a](ports.md#host-ports) [b](README.md) [c](../packaging/alerts.yaml) [d](https://example.com/a.md)
-~~~json title="web.json"
+~~~text title="web.json"
 {"link": " href="ports.md#"}
 ~~~
 ~~~console
@@ -94,7 +94,7 @@ $ echo <a>
 		`<li class="level3"><a href="#twice-1">`, `<a href="./guide" aria-current="page">First</a>`,
 		`<a rel="next" href="ports">`, `href="ports#host-ports">a`, `href="./">b`, `href="packaging/alerts.yaml">c`,
 		`href="https://example.com/a.md">d`, "<figcaption>web.json</figcaption>", "href=&quot;ports.md#&quot;",
-		`<span class="prompt">$ </span><b>echo &lt;a&gt;`} {
+		`<span class="prompt">$ </span><b><span class="command">echo</span> &lt;a&gt;`} {
 		if !strings.Contains(body, want) {
 			t.Errorf("GET /docs/guide lacks %s", want)
 		}

@@ -171,7 +171,7 @@ func rewriteLinks(body string) string {
 	return pageLink.ReplaceAllString(body, "$1$2")
 }
 
-// blockRenderer adds permalinks to headings, and adds file names and styled shell prompts to code blocks.
+// blockRenderer adds permalinks to headings, and adds file names and colors to code blocks.
 type blockRenderer struct{}
 
 func (blockRenderer) RegisterFuncs(r renderer.NodeRendererFuncRegisterer) {
@@ -209,19 +209,7 @@ func renderCodeBlock(w util.BufWriter, source []byte, node ast.Node, entering bo
 		}
 	}
 	fmt.Fprint(w, `<pre tabindex="0"><code>`)
-	isContinued := false
-	for line := range bytes.Lines(util.EscapeHTML(block.Lines().Value(source))) {
-		command, hasPrompt := bytes.CutPrefix(line, []byte("$ "))
-		switch {
-		case hasPrompt:
-			fmt.Fprintf(w, `<span class="prompt">$ </span><b>%s</b>`, command)
-		case isContinued:
-			fmt.Fprintf(w, "<b>%s</b>", line)
-		default:
-			fmt.Fprintf(w, "%s", line)
-		}
-		isContinued = (hasPrompt || isContinued) && bytes.HasSuffix(line, []byte("\\\n"))
-	}
+	writeCode(w, string(block.Language(source)), string(block.Lines().Value(source)))
 	fmt.Fprintln(w, "</code></pre></figure>")
 	return ast.WalkContinue, nil
 }
