@@ -80,7 +80,11 @@ func TestAnAppThatDoesNotStart(t *testing.T) {
 	v.expectText("Leaves 1 instance untouched.", "stadion rollback /shop/checkout")
 	v.until(`document.activeElement.innerText === "Cancel"`)
 	v.auditAccessibility("question")
-	v.click("Roll back in production")
+	v.press("Escape")
+	v.until(`document.activeElement.innerText.startsWith("Roll back to v")`) // U-08
+	v.click("More actions", "Suspend…", "Cancel")
+	v.until(`document.activeElement.ariaLabel === "More actions"`)
+	v.click("Roll back to v", "Roll back in production")
 	v.awaitRunning("/shop/checkout", 1)
 	v.expectNoText("The new version")
 	v.click("Scale…")
@@ -88,6 +92,7 @@ func TestAnAppThatDoesNotStart(t *testing.T) {
 	v.expectText("from 1 to 3")
 	v.click("Scale in production")
 	v.expectText("3 of 3")
+	v.until(`document.activeElement.innerText === "Scale…"`)
 	v.click("History")
 	v.expectText("127.0.0.1 scaled from 1 to 3 via the web UI", "2 failures in") // U-24
 	v.auditAccessibility("history")
@@ -227,7 +232,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.expectText("127.0.0.1 changed this") // U-03
 	v.expectValue("Memory", "64")
 	v.click("Overwrite their changes", "Configuration")
-	v.expectText("mem 64 MiB", "Redeploy…")
+	v.expectText("Resources", "mem 64 MiB", "Environment env.PASSWORD (hidden)", "Redeploy…")
 	v.auditAccessibility("configuration")
 	v.click("More actions", "Copy as a new app")
 	v.expectText("Creates /hello-copy.")
@@ -305,6 +310,18 @@ func TestActions(t *testing.T) {
 	v.auditAccessibility("deleted")
 }
 
+func TestDependencyGraphShowsLiveStatuses(t *testing.T) { // U-50
+	v := visitDev(t, "--simulated")
+	v.api.Must("PUT", "/v2/groups/shop", `{"apps":[{"id":"db","cmd":"sleep 1000","cpus":0.01,"constraints":[["rack","IS","r9"]]},
+		{"id":"web","cmd":"sleep 1000","cpus":0.01,"dependencies":["/shop/db"]}]}`)
+	v.visitPath("apps/shop")
+	const graph = `document.querySelector(".graph").textContent.trim().replace(/\s+/g, " ")`
+	v.until(graph + ` === "db Waiting 0 of 1web Blocked 0 of 1"`)
+	v.auditAccessibility("dependencies")
+	v.put("/shop/db", `"constraints":[]`)
+	v.until(graph + `.startsWith("db Running 1 of 1")`)
+}
+
 func TestJobPages(t *testing.T) { // U-57
 	v := visitDev(t)
 	const run = `"run":{"cpus":0.01,"mem":32,"disk":0,"cmd":`
@@ -324,7 +341,7 @@ func TestJobPages(t *testing.T) { // U-57
 	v.expectText("2 jobs, 1 failed")
 	v.auditAccessibility("jobs")
 	v.click("flow", "Run now…", "Run in production")
-	v.expectText("Succeeded one", "Running two")
+	v.expectText("started by 127.0.0.1", "one Succeeded two Running", "Succeeded one", "Running two")
 	v.click("Log")
 	v.expectText("49th")
 	v.auditAccessibility("run")

@@ -5,13 +5,14 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -46,15 +47,21 @@ type listPage struct {
 	Group  core.PathID
 	Search string
 	Jobs   types.JobList // the first jobs that match the search
+	Graph  *graph        // nil if the group has no dependencies
 }
 
 func (p *page) serveList(group core.PathID) error {
 	l := &listPage{Group: group, Search: strings.TrimSpace(p.Query.Get("q"))}
-	err := p.getPage("/v2/status/apps", &l.StatusList, "group", string(group), "q", l.Search, "sort",
-		p.Query.Get("sort"))
+	query := url.Values{"embed": {"usage"}}
+	if l.Search == "" {
+		query.Add("embed", "dependencies")
+	}
+	params := []string{"group", string(group), "q", l.Search, "sort", p.Query.Get("sort"), "offset", strconv.Itoa(p.offset())}
+	err := p.api.Get(p.r.Context(), "/v2/status/apps"+encodeQuery(query, params), &l.StatusList)
 	if err != nil {
 		return err
 	}
+	l.Graph = dependencyGraph(group, l.Dependencies)
 	if l.Jobs, err = p.findJobs(group, l.Search); err != nil {
 		return err
 	}
@@ -128,7 +135,7 @@ type appPage struct {
 	Tab       string
 	Instances types.InstanceList
 	History   types.History
-	Settings  []types.Fact
+	Settings  []settingsSection
 	Labels    []types.Fact
 	JSON      string
 	Logs      *appLogs
@@ -138,7 +145,7 @@ type appPage struct {
 
 // Limits on the settings and labels that an app's page lists. The JSON tab shows all of them.
 const (
-	maxSettings = 200
+	maxSettings = 50 // per section
 	maxLabels   = 10
 )
 
@@ -164,35 +171,12 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 	default:
 		a.Tab = ""
 		err = p.getPage("/v2/status/instances", &a.Instances, "app", string(d.ID), "embed", "usage")
+		a.UsagePanel = p.loadUsage(d.ID, "")
 	}
 	if err != nil {
 		return err
 	}
-	a.UsagePanel = p.loadUsage(d.ID, "")
 	return p.render("app", string(d.ID), a)
-}
-
-// settings returns the values of a definition in the order of the editor's form. It omits top-level fields with zero
-// values and masks secrets.
-func (p *page) settings(definition []byte) []types.Fact {
-	all := slices.DeleteFunc(specdiff.Values(definition), func(v types.Fact) bool {
-		return !strings.Contains(v.Name, ".") && v.Name != "instances" &&
-			slices.Contains([]string{`""`, "0", "0 MiB", "false"}, v.Text)
-	})
-	order := []string{"image", "cmd", "args", "containers", "instances", "scaling", "cpus", "mem", "disk", "gpus", "port",
-		"container.port", "networks", "health", "readiness", "env", "labels", "container.volumes", "constraints",
-		"upgrade", ""}
-	position := func(v types.Fact) int {
-		return slices.IndexFunc(order, func(start string) bool { return strings.HasPrefix(v.Name, start) })
-	}
-	slices.SortStableFunc(all, func(a, b types.Fact) int { return position(a) - position(b) })
-	if more := len(all) - maxSettings; more > 0 {
-		all = append(all[:maxSettings], types.Fact{Name: "…", Text: format.Count(more, "more value") + " in the JSON"})
-	}
-	for n, v := range all {
-		all[n].Text = specdiff.DisplayValue(p.Secret, v.Name, v.Text)
-	}
-	return all
 }
 
 // indentJSON formats JSON for display. It returns invalid JSON unchanged.

@@ -1,12 +1,8 @@
 package ui
 
 import (
-	"fmt"
-	"html/template"
-	"strings"
-	"time"
-
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -49,28 +45,30 @@ type agentPage struct {
 // Largest returns the ten apps that use the most memory on the agent.
 func (a *agentPage) Largest() []types.AgentApp { return a.Apps[:min(len(a.Apps), 10)] }
 
-// plot is a chart of one value over the last hour.
-type plot struct {
-	Name          string
-	Current, Peak int
-	Path          template.HTMLAttr // SVG path; each minute is one unit wide, and the chart is 20 units high
-}
-
-func newPlot(name string, samples []types.Sample, now core.Timestamp, value func(types.Sample) int) plot {
-	out := plot{Name: name}
-	for _, s := range samples {
-		out.Current, out.Peak = value(s), max(out.Peak, value(s))
-	}
-	var path strings.Builder
-	for n, s := range samples {
-		x, y := max(0, (time.Hour-now.Sub(s.At)).Minutes()-1), 19-18*float64(value(s))/float64(max(1, out.Peak))
-		if n == 0 {
-			fmt.Fprintf(&path, "M%.1f %.1f", x, y)
+// clusterChart returns the chart of a count. A sample applies until the next one, and each minute shows its highest
+// value, so that a short peak stays visible.
+func clusterChart(name string, samples []types.Sample, now core.Timestamp, value func(types.Sample) int) chart {
+	var points []point
+	current := 0.0
+	extendTo := func(minutesAgo int) {
+		for len(points) > 0 && points[len(points)-1].minutesAgo > minutesAgo {
+			points = append(points, point{points[len(points)-1].minutesAgo - 1, current})
 		}
-		fmt.Fprintf(&path, "H%.1fV%.1f", x, y)
 	}
-	out.Path = template.HTMLAttr(`d="` + path.String() + `H 60"`)
-	return out
+	for _, s := range samples {
+		minutesAgo := min(minutesSince(s.At, now), 59)
+		extendTo(minutesAgo + 1)
+		current = float64(value(s))
+		if last := len(points) - 1; last >= 0 && points[last].minutesAgo <= minutesAgo {
+			points[last].value = max(points[last].value, current)
+		} else {
+			points = append(points, point{minutesAgo, current})
+		}
+	}
+	extendTo(0)
+	c := newChart(name, points, 0, countScale)
+	c.Current = format.Number(current)
+	return c
 }
 
 // serveCluster shows the cluster overview.
@@ -78,7 +76,7 @@ func (p *page) serveCluster(string) error {
 	var data struct {
 		Apps          types.StatusList
 		History       types.History
-		Plots         []plot
+		Plots         []chart
 		NeedAttention int
 	}
 	c := &p.Cluster
@@ -97,10 +95,10 @@ func (p *page) serveCluster(string) error {
 		}
 	}
 	if len(c.Samples) > 0 {
-		data.Plots = []plot{
-			newPlot("Running instances", c.Samples, c.Now, func(s types.Sample) int { return s.Running }),
-			newPlot("Waiting instances", c.Samples, c.Now, func(s types.Sample) int { return s.Waiting }),
-			newPlot("Deployments", c.Samples, c.Now, func(s types.Sample) int { return s.Deployments })}
+		data.Plots = []chart{
+			clusterChart("Running instances", c.Samples, c.Now, func(s types.Sample) int { return s.Running }),
+			clusterChart("Waiting instances", c.Samples, c.Now, func(s types.Sample) int { return s.Waiting }),
+			clusterChart("Deployments", c.Samples, c.Now, func(s types.Sample) int { return s.Deployments })}
 	}
 	return p.render("cluster", "Cluster", data)
 }

@@ -17,9 +17,10 @@ import (
 type jobPage struct {
 	types.JobDetail
 	instancePage
-	Key  string // dialect/name
-	Run  types.Run
-	JSON string
+	Key   string // dialect/name
+	Run   types.Run
+	JSON  string
+	Graph *graph // nil unless the job is a workflow
 }
 
 // serveJobs shows the list of jobs, a job at jobs/DIALECT/NAME, or a run at jobs/DIALECT/NAME/RUN.
@@ -44,6 +45,11 @@ func (p *page) serveJobs(rest string) error {
 				j.Lines = p.readExcerpt(client.TaskRef{ID: lastTaskID(j.Run.Tasks)}, diagnosisLogLines)
 			}
 		}
+		if j.Dialect == core.Workflows {
+			if err := p.loadWorkflowGraph(j); err != nil {
+				return err
+			}
+		}
 		return p.render("job", j.Name, j)
 	}
 	if err := p.get("/v2/jobs/"+j.Key+"/runs/"+parts[2], &j.Run, "limit", strconv.Itoa(maxListedElements)); err != nil {
@@ -53,7 +59,20 @@ func (p *page) serveJobs(rest string) error {
 		j.Note = j.Run.Message
 		p.loadLog(&j.instancePage)
 	}
+	j.Graph = runGraph(j.Run.Steps, "")
 	return p.render("run", j.Name+" "+j.Run.ID, j)
+}
+
+// loadWorkflowGraph sets the graph of a workflow's page, which shows the states of the latest run.
+func (p *page) loadWorkflowGraph(j *jobPage) error {
+	var latest types.Run
+	if len(j.Recent) > 0 {
+		if err := p.get("/v2/jobs/"+j.Key+"/runs/"+j.Recent[0].ID, &latest, "limit", "1"); err != nil {
+			return err
+		}
+	}
+	j.Graph = workflowGraph(j.Definition, latest, escapePath("/ui/jobs/"+j.Key+"/"+latest.ID))
+	return nil
 }
 
 // maxListedElements is the number of tasks listed for each step of a workflow. Failed tasks come first.

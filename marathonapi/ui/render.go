@@ -104,6 +104,8 @@ var templateFuncs = template.FuncMap{
 	"share":     ratioCells,
 	"load":      loadCells,
 	"usage":     usageCell,
+	"uses":      resourceUses,
+	"breakable": breakable,
 	"parents":   parentGroups,
 	"list":      format.List,
 	"truncate":  format.Truncate,
@@ -126,6 +128,14 @@ var otherTones = map[string]core.Tone{
 func statusClass(status any) string {
 	word := fmt.Sprint(status)
 	return string(cmp.Or(core.Status(word).Tone(), otherTones[word]))
+}
+
+var separatorPattern = regexp.MustCompile(`([./_])(\pL)`)
+
+// breakable escapes a host name, an image or a similar name, and allows line breaks after its separators. Browsers would
+// otherwise have to break a long name in the middle of a word.
+func breakable(name any) template.HTML {
+	return template.HTML(separatorPattern.ReplaceAllString(template.HTMLEscapeString(fmt.Sprint(name)), "$1<wbr>$2"))
 }
 
 // exactTime renders an absolute time, which the script converts to the user's time zone.

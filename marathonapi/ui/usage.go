@@ -3,8 +3,7 @@ package ui
 import (
 	"fmt"
 	"math"
-	"strings"
-	"time"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -14,16 +13,8 @@ import (
 
 // usagePanel is the template data for the measured usage of an app, a pod or an instance.
 type usagePanel struct {
-	Charts []usageChart
+	Charts []chart
 	Note   string // explains unknown or incomplete usage
-}
-
-// usageChart shows the usage of one resource in the last hour. In its SVG paths, each minute is one unit wide, and the
-// chart is 20 units high.
-type usageChart struct {
-	Name                    string
-	Current, Peak           string // Peak is empty if there is no history
-	UsedPath, RequestedPath string
 }
 
 func formatCores(cores float64) string { return format.Number(math.Round(cores*100) / 100) }
@@ -67,48 +58,61 @@ func newUsagePanel(u types.Usage, history []types.UsageSample, now core.Timestam
 		panel.Note = fmt.Sprintf("These values cover %d of %d instances. %s", u.Measured, u.Running, u.Reason)
 	}
 	for _, resource := range []struct {
-		name                        string
-		value                       func(types.Amount) float64
-		formatUsed, formatRequested func(float64) string
+		name            string
+		value           func(types.Amount) float64
+		scale           scale
+		formatRequested func(float64) string
 	}{
-		{"CPUs", func(a types.Amount) float64 { return a.CPUs }, formatCores, format.Number},
-		{"Memory", func(a types.Amount) float64 { return a.Mem }, formatMemory, format.Size},
+		{"CPUs", func(a types.Amount) float64 { return a.CPUs }, cpuScale, format.Number},
+		{"Memory", func(a types.Amount) float64 { return a.Mem }, memoryScale, format.Size},
 	} {
-		requested, peak := resource.value(u.Requested), 0.0
-		chart := usageChart{Name: resource.name, Current: "unknown"}
-		if u.Used != nil {
-			peak = resource.value(*u.Used) // the latest sample can exceed the average of its minute
-			chart.Current = resource.formatUsed(peak) + " of " + resource.formatRequested(requested)
-		} else if u.Running == 0 {
-			chart.Current = "not running"
-		}
+		var points []point
 		for _, s := range history {
-			peak = max(peak, resource.value(s.Amount))
-			chart.Peak = resource.formatUsed(peak)
+			points = append(points, point{minutesSince(s.At, now), resource.value(s.Amount)})
 		}
-		top := max(peak, requested, math.SmallestNonzeroFloat64)
-		chart.UsedPath = stepPath(history, now, func(a types.Amount) float64 { return chartY(resource.value(a), top) })
-		if requested > 0 {
-			chart.RequestedPath = fmt.Sprintf("M0 %.1fH60", chartY(requested, top))
+		requested := resource.value(u.Requested)
+		c := newChart(resource.name, points, requested, resource.scale)
+		switch {
+		case u.Used != nil:
+			used := resource.value(*u.Used)
+			c.Current = resource.scale.format(used) + " of " + resource.formatRequested(requested)
+			// The latest sample can exceed the average of its minute.
+			if !slices.ContainsFunc(points, func(p point) bool { return p.value > used }) {
+				c.Peak = resource.scale.format(used)
+			}
+		case u.Running == 0:
+			c.Current = "not running"
+		default:
+			c.Current = "unknown"
 		}
-		panel.Charts = append(panel.Charts, chart)
+		panel.Charts = append(panel.Charts, c)
 	}
 	return panel
 }
 
-// chartY returns the vertical position of a value in a chart whose largest value is top.
-func chartY(value, top float64) float64 { return 19 - 18*(value/top) }
+// resourceUse is the usage of one resource by a row of the app list.
+type resourceUse struct {
+	Unit      string // shown where the column header is hidden
+	Used      string // empty if the usage is unknown
+	Requested string
+	Percent   int // at most 100
+}
 
-// stepPath returns an SVG path with one step per minute, ending with the current minute. Minutes without a sample are
-// left blank, so that they do not look like zero usage.
-func stepPath(history []types.UsageSample, now core.Timestamp, y func(types.Amount) float64) string {
-	var path strings.Builder
-	for n, s := range history {
-		if n > 0 && s.At.Sub(history[n-1].At) == time.Minute {
-			fmt.Fprintf(&path, "V%.1fh1", y(s.Amount))
-		} else {
-			fmt.Fprintf(&path, "M%d %.1fh1", 59-int(now.Sub(s.At)/time.Minute), y(s.Amount))
-		}
+// resourceUses returns the CPU and memory usage of a row. The requested amounts cover the measured instances, or all
+// desired instances if there is no measurement.
+func resourceUses(row types.Row) []resourceUse {
+	u := row.Usage
+	if u == nil || u.Used == nil {
+		return []resourceUse{{Unit: "CPUs", Requested: format.Number(row.CPUs)}, {Requested: format.Size(row.Mem)}}
 	}
-	return path.String()
+	percent := func(used, requested float64) int {
+		if used >= requested {
+			return 100
+		}
+		return int(math.Round(100 * used / requested))
+	}
+	return []resourceUse{
+		{"CPUs", formatCores(u.Used.CPUs), format.Number(u.Requested.CPUs), percent(u.Used.CPUs, u.Requested.CPUs)},
+		{"", formatMemory(u.Used.Mem), format.Size(u.Requested.Mem), percent(u.Used.Mem, u.Requested.Mem)},
+	}
 }

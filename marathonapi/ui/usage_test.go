@@ -1,7 +1,7 @@
 package ui
 
 import (
-	"reflect"
+	"fmt"
 	"testing"
 	"time"
 
@@ -20,20 +20,27 @@ func TestUsageCharts(t *testing.T) {
 	for name, test := range map[string]struct {
 		usage   types.Usage
 		history []types.UsageSample
-		want    *usagePanel
+		want    string
 	}{
 		"partly measured": {types.Usage{Running: 3, Measured: 2, Used: &history[2].Amount, Requested: requested, Reason: "No reply."},
-			history, &usagePanel{Note: "These values cover 2 of 3 instances. No reply.", Charts: []usageChart{
-				{"CPUs", "1 of 2", "4", "M0 1.0h1M58 19.0h1V14.5h1", "M0 10.0H60"},
-				{"Memory", "512 MiB of 1 GiB", "512 MiB", "M0 19.0h1M58 14.5h1V10.0h1", "M0 1.0H60"}}}},
-		"unknown": {types.Usage{Running: 1, Requested: requested, Reason: "No reply."}, nil, &usagePanel{Note: "No reply.",
-			Charts: []usageChart{{"CPUs", "unknown", "", "", "M0 1.0H60"}, {"Memory", "unknown", "", "", "M0 1.0H60"}}}},
-		"suspended": {types.Usage{}, []types.UsageSample{sample(5, 0, 0)}, &usagePanel{Charts: []usageChart{
-			{"CPUs", "not running", "0", "M54 19.0h1", ""}, {"Memory", "not running", "0 MiB", "M54 19.0h1", ""}}}},
+			history, "These values cover 2 of 3 instances. No reply.\n" +
+				"1 of 2|4|[4 2 0]|−60 min|M0 0.0h1M58 100.0h1V75.0h1|M0 50.0H60\n" +
+				"512 MiB of 1 GiB|512 MiB|[1 GiB 512 MiB 0]|−60 min|M0 100.0h1M58 75.0h1V50.0h1|M0 0.0H60"},
+		"unknown": {types.Usage{Running: 1, Requested: requested, Reason: "No reply."}, nil, "No reply.\n" +
+			"unknown||[2 1 0]|−15 min||M0 0.0H15\nunknown||[1 GiB 512 MiB 0]|−15 min||M0 0.0H15"},
+		"suspended": {types.Usage{}, []types.UsageSample{sample(5, 0, 0)}, "\n" +
+			"not running|0|[0.02 0.01 0]|−15 min|M9 100.0h1|\nnot running|0 MiB|[2 MiB 1 MiB 0]|−15 min|M9 100.0h1|"},
 		"never started": {},
 	} {
-		if got := newUsagePanel(test.usage, test.history, minute.Add(30*time.Second)); !reflect.DeepEqual(got, test.want) {
-			t.Errorf("%s: newUsagePanel() = %+v, want %+v", name, got, test.want)
+		got := ""
+		if panel := newUsagePanel(test.usage, test.history, minute.Add(30*time.Second)); panel != nil {
+			got = panel.Note
+			for _, c := range panel.Charts {
+				got += fmt.Sprintf("\n%s|%s|%s|%s|%s|%s", c.Current, c.Peak, c.ValueTicks, c.TimeTicks[0], c.Line, c.Reference)
+			}
+		}
+		if got != test.want {
+			t.Errorf("%s: newUsagePanel() =\n%s\nwant\n%s", name, got, test.want)
 		}
 	}
 }

@@ -224,11 +224,38 @@ form?.addEventListener("submit", async e => {
 
 // ---- confirmation dialogs ----
 
+// A dialog is a page of its own, so the browser does not know which control opened it. findOpener identifies that control
+// by the dialog's query string. For an item of a menu, it returns the menu's button.
+function findOpener(query) {
+  const asked = new URLSearchParams(query);
+  const opensDialog = (link, names) => names.every(name => `${new URL(link.href).searchParams.getAll(name)}` === `${asked.getAll(name)}`);
+  const links = findAll("a[href*='ask=']", main);
+  const opener = links.find(link => opensDialog(link, ["ask", "id", "value"])) ?? links.find(link => opensDialog(link, ["ask", "id"])) ??
+    findAll("button[name=ask]", main).find(button => button.value === asked.get("ask"));
+  const menu = opener?.closest("[popover]");
+  return menu ? find(`[popovertarget="${menu.id}"]`) : opener;
+}
+
 if (dialog) {
+  const query = location.search;
   dialog.removeAttribute("open");
   dialog.showModal();
-  dialog.onclose = () => history.replaceState(null, "", find("#cancel").href);
+  dialog.onclose = () => {
+    history.replaceState(null, "", find("#cancel").href);
+    delete sessionStorage.confirmed;
+    const opener = findOpener(query), ids = new URLSearchParams(query).getAll("id");
+    // The buttons for several rows are visible only while rows are selected.
+    if (opener?.closest(".bulk")) for (const box of findAll("tbody input[name=id]")) box.checked = ids.includes(box.value);
+    opener?.focus();
+  };
   find("#cancel").onclick = e => { e.preventDefault(); dialog.close(); };
+  dialog.addEventListener("submit", () => sessionStorage.confirmed = location.pathname + query);
+} else if (sessionStorage.confirmed) {
+  const confirmed = resolveURL(sessionStorage.confirmed);
+  delete sessionStorage.confirmed;
+  // The focus does not return to a row, because rows are not added or removed while one of them has the focus.
+  const opener = confirmed.pathname === location.pathname && findOpener(confirmed.search);
+  if (opener && !opener.closest("tbody")) opener.focus();
 }
 
 // ---- keyboard shortcuts ----
