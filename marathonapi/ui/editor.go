@@ -54,7 +54,7 @@ const maxDefinitionBytes = 1 << 20
 
 func blankDefinition(id string) definition {
 	d := definition(`{"id":"","instances":1,"cpus":0.1,"mem":128}`)
-	d.set("id", id)
+	d.Set("id", id)
 	return d
 }
 
@@ -88,10 +88,10 @@ func (p *page) serveCreate(string) error {
 // can belong to only one app.
 func copyDefinition(original types.StatusDetail) definition {
 	d := definition(original.Definition)
-	d.set("id", original.ID+"-copy")
-	d.set("container.portMappings.#.servicePort", 0)
-	if !d.get("requirePorts").Bool() {
-		d.set("portDefinitions.#.port", 0)
+	d.Set("id", original.ID+"-copy")
+	d.Set("container.portMappings.#.servicePort", 0)
+	if !d.Get("requirePorts").Bool() {
+		d.Set("portDefinitions.#.port", 0)
 	}
 	return d
 }
@@ -161,7 +161,7 @@ var errInvalidFields = &core.Error{Kind: core.Invalid, Message: "Correct the hig
 
 // syncForm calls fillSections with the form fields of an app. It does nothing for a pod, which is edited only as JSON.
 func (p *page) syncForm(e *editor, stored definition) error {
-	if d := definition(e.JSON); d.get("containers").Exists() && checkJSON(e.JSON) == nil {
+	if d := definition(e.JSON); d.Get("containers").Exists() && checkJSON(e.JSON) == nil {
 		return nil
 	}
 	return p.fillSections(e, sections, stored)
@@ -240,7 +240,7 @@ func checkJSON(text string) error {
 
 // deploy submits the definition, or previews it if dryRun is set. It returns the definition's ID.
 func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
-	id, _ := core.ParsePath(new(definition(e.JSON)).get("id").Str, core.Root) // the API reports an invalid ID
+	id, _ := core.ParsePath(definition(e.JSON).Get("id").Str, core.Root) // the API reports an invalid ID
 	idError := func(text string) error { return core.Violations{{Path: "/id", Errors: []string{text}}}.Err("") }
 	var existing types.StatusDetail
 	switch {

@@ -12,28 +12,13 @@ import (
 
 	"github.com/docker/go-units"
 	"github.com/tidwall/gjson"
-	"github.com/tidwall/sjson"
 
 	"stadion/core"
+	"stadion/marathonapi/editable"
 )
 
-// definition is the JSON of an app that is being edited. Edits preserve the order of its fields and any fields that the
-// form does not know.
-type definition string
-
-func (d *definition) get(path string) gjson.Result { return gjson.Get(string(*d), path) }
-
-// set sets the field at path, or removes the field if value is nil. If the existing JSON has an incompatible structure,
-// set leaves the JSON unchanged, and the API rejects it later.
-func (d *definition) set(path string, value any) {
-	text, err := sjson.Delete(string(*d), path)
-	if raw, _ := core.EncodeJSON(value); string(raw) != "null" {
-		text, err = sjson.SetRaw(string(*d), path, string(raw))
-	}
-	if err == nil {
-		*d = definition(text)
-	}
-}
+// definition is the JSON of an app, pod or job that is being edited.
+type definition = editable.Definition
 
 // field is a form field. It converts part of the definition to text and back.
 type field struct {
@@ -79,7 +64,7 @@ var sections = []formSection{
 }
 
 func stringReader(path string) func(*definition) string {
-	return func(d *definition) string { return d.get(path).String() }
+	return func(d *definition) string { return d.Get(path).String() }
 }
 
 func errorPath(path string) []string { return []string{"/" + strings.ReplaceAll(path, ".", "/")} }
@@ -93,7 +78,7 @@ func nilIfEmpty(text string) any {
 
 func textField(path, label, hint string) field {
 	return field{Name: path, Label: label, Hint: hint, Lines: path == "cmd", paths: errorPath(path), read: stringReader(path),
-		write: func(d *definition, text string) error { d.set(path, nilIfEmpty(text)); return nil }}
+		write: func(d *definition, text string) error { d.Set(path, nilIfEmpty(text)); return nil }}
 }
 
 func numberField(path, label, unit string) field {
@@ -106,24 +91,24 @@ func numberField(path, label, unit string) field {
 			}
 			switch {
 			case text == "":
-				d.set(path, nil)
+				d.Set(path, nil)
 			case err != nil || strings.ContainsAny(text, "nN"): // ParseFloat accepts NaN and Inf
 				return errors.New("enter a number, such as 2 or 0.5")
 			default:
-				d.set(path, n)
+				d.Set(path, n)
 			}
 			return nil
 		}}
 }
 
 func writeImage(d *definition, image string) error {
-	if !d.get("container.docker").Exists() {
-		d.set("container.type", "DOCKER")
+	if !d.Get("container.docker").Exists() {
+		d.Set("container.type", "DOCKER")
 	}
 	// Keep the container's other settings, because the field is briefly empty whenever the user replaces its text.
-	d.set("container.docker.image", nilIfEmpty(image))
-	if len(d.get("container").Map()) == 2 && len(d.get("container.docker").Map()) == 0 {
-		d.set("container", nil)
+	d.Set("container.docker.image", nilIfEmpty(image))
+	if len(d.Get("container").Map()) == 2 && len(d.Get("container.docker").Map()) == 0 {
+		d.Set("container", nil)
 	}
 	return nil
 }
@@ -148,7 +133,7 @@ func mapField(path, label, hint string) field {
 	f := field{Name: path, Label: label, Hint: hint, Lines: true, paths: errorPath(path)}
 	f.read = func(d *definition) string {
 		var lines []string
-		for name, v := range d.get(path).ForEach {
+		for name, v := range d.Get(path).ForEach {
 			if fitsOnLine(name.Str, v) {
 				lines = append(lines, name.Str+"="+v.Str)
 			}
@@ -157,7 +142,7 @@ func mapField(path, label, hint string) field {
 	}
 	f.write = func(d *definition, text string) error {
 		entries := map[string]any{}
-		for name, v := range d.get(path).Map() {
+		for name, v := range d.Get(path).Map() {
 			if !fitsOnLine(name, v) {
 				entries[name] = json.RawMessage(v.Raw)
 			}
@@ -169,7 +154,7 @@ func mapField(path, label, hint string) field {
 			}
 			entries[name] = value
 		}
-		d.set(path, entries)
+		d.Set(path, entries)
 		return nil
 	}
 	return f
@@ -193,7 +178,7 @@ func (l listEditor) field(name, label, hint string) field {
 }
 
 func (l listEditor) lines(d *definition) (lines []string) {
-	for _, element := range d.get(l.path).Array() {
+	for _, element := range d.Get(l.path).Array() {
 		lines = append(lines, strings.Join(nonEmptyLines(l.formatLine(element)), " "))
 	}
 	return lines
@@ -205,16 +190,16 @@ func (l listEditor) read(d *definition) string { return strings.Join(l.lines(d),
 // element, so the other fields would be lost. restoreElements prevents that by copying the whole element back from the
 // stored definition.
 func (l listEditor) restoreElements(d, stored *definition, text string) {
-	elements, current, lines := stored.get(l.path).Array(), l.lines(d), nonEmptyLines(text)
+	elements, current, lines := stored.Get(l.path).Array(), l.lines(d), nonEmptyLines(text)
 	for n, line := range l.lines(stored) {
 		if n < maxListEntries && slices.Contains(lines, line) && !slices.Contains(current, line) {
-			d.set(l.path+".-1", json.RawMessage(elements[n].Raw))
+			d.Set(l.path+".-1", json.RawMessage(elements[n].Raw))
 		}
 	}
 }
 
 func (l listEditor) write(d *definition, text string) error {
-	old, oldLines, lines := d.get(l.path).Array(), l.lines(d), nonEmptyLines(text)
+	old, oldLines, lines := d.Get(l.path).Array(), l.lines(d), nonEmptyLines(text)
 	if max(len(lines), len(oldLines)) > maxListEntries {
 		return fmt.Errorf("edit lists with more than %d entries in the JSON", maxListEntries)
 	}
@@ -237,10 +222,10 @@ func (l listEditor) write(d *definition, text string) error {
 		}
 		elements[n] = json.RawMessage(element)
 	}
-	if strings.HasPrefix(l.path, "container.") && !d.get("container").Exists() {
-		d.set("container.type", "MESOS")
+	if strings.HasPrefix(l.path, "container.") && !d.Get("container").Exists() {
+		d.Set("container.type", "MESOS")
 	}
-	d.set(l.path, elements)
+	d.Set(l.path, elements)
 	return nil
 }
 
@@ -250,7 +235,7 @@ var portPattern = regexp.MustCompile(`^(\d{1,5})(?:/([a-z,]+))?(?: +(\S+))?$`)
 // definitions.
 func portList(d *definition) listEditor {
 	path, portField := "portDefinitions", "port"
-	if strings.HasPrefix(d.get("networks.0.mode").Str, "container") {
+	if strings.HasPrefix(d.Get("networks.0.mode").Str, "container") {
 		path, portField = "container.portMappings", "containerPort"
 	}
 	return listEditor{path, func(p gjson.Result) string {
@@ -262,17 +247,17 @@ func portList(d *definition) listEditor {
 			return errors.New("enter a port such as 8080, 53/udp or 8080 http")
 		}
 		port, _ := strconv.Atoi(m[1])
-		p.set(portField, port)
-		p.set("protocol", nilIfEmpty(m[2]))
-		p.set("name", nilIfEmpty(m[3]))
+		p.Set(portField, port)
+		p.Set("protocol", nilIfEmpty(m[2]))
+		p.Set("name", nilIfEmpty(m[3]))
 		return nil
 	}}
 }
 
 func writePorts(d *definition, text string) error {
-	if d.get("container.docker").Exists() && !d.get("networks").Exists() {
-		d.set("networks", []map[string]string{{"mode": "container/bridge"}})
-		d.set("portDefinitions", nil)
+	if d.Get("container.docker").Exists() && !d.Get("networks").Exists() {
+		d.Set("networks", []map[string]string{{"mode": "container/bridge"}})
+		d.Set("portDefinitions", nil)
 	}
 	return portList(d).write(d, text)
 }
@@ -296,13 +281,13 @@ var healthList = listEditor{"healthChecks", func(h gjson.Result) string {
 	case line[0] != '/':
 		return errors.New("enter a path such as /health, tcp, or $ followed by a command")
 	}
-	if !strings.Contains(h.get("protocol").Str, protocol) {
+	if !strings.Contains(h.Get("protocol").Str, protocol) {
 		*h = definition(`{"protocol":"` + protocol + `","intervalSeconds":10,"timeoutSeconds":5}`)
 	}
 	if isCommand {
-		h.set("command.value", strings.TrimSpace(command))
+		h.Set("command.value", strings.TrimSpace(command))
 	} else if line != "tcp" {
-		h.set("path", line)
+		h.Set("path", line)
 	}
 	return nil
 }}
@@ -324,21 +309,21 @@ var volumeList = listEditor{"container.volumes", func(v gjson.Result) string {
 }, func(line string, v *definition) error {
 	if m := hostVolumePattern.FindStringSubmatch(line); m != nil {
 		*v = "{}"
-		v.set("hostPath", m[1])
-		v.set("containerPath", m[2])
-		v.set("mode", strings.ToUpper(cmp.Or(m[3], "rw")))
+		v.Set("hostPath", m[1])
+		v.Set("containerPath", m[2])
+		v.Set("mode", strings.ToUpper(cmp.Or(m[3], "rw")))
 		return nil
 	}
 	m := persistentVolumePattern.FindStringSubmatch(line)
 	if m == nil {
 		return errors.New("enter a volume such as /host/path:/container/path or data 512 MiB")
 	}
-	if !v.get("persistent").Exists() {
+	if !v.Get("persistent").Exists() {
 		*v = `{"mode":"RW"}`
 	}
 	size, _ := strconv.Atoi(m[2])
-	v.set("containerPath", m[1])
-	v.set("persistent.size", size)
+	v.Set("containerPath", m[1])
+	v.Set("persistent.size", size)
 	return nil
 }}
 

@@ -39,7 +39,7 @@ var jobSections = []formSection{
 			paths: errorPath("run.cmd"), read: stringReader("run.cmd"), write: textField("run.cmd", "", "").write},
 		{Name: "image", Label: "Image", Hint: "optional, such as alpine:3.20",
 			paths: []string{"/run/docker", "/run/ucr"},
-			read:  func(d *definition) string { return d.get(jobImagePath(d)).Str }, write: writeJobImage}}},
+			read:  func(d *definition) string { return d.Get(jobImagePath(d)).Str }, write: writeJobImage}}},
 	{"Schedule", []field{scheduleField("cron", "Cron expression", "30 2 * * *, or empty to run only on demand"),
 		scheduleField("timezone", "Time zone", "UTC")}},
 	{"Resources", []field{numberField("run.cpus", "CPUs", ""), numberField("run.mem", "Memory", "MiB"),
@@ -49,16 +49,16 @@ var jobSections = []formSection{
 }
 
 func jobImagePath(d *definition) string {
-	if d.get("run.ucr").Exists() {
+	if d.Get("run.ucr").Exists() {
 		return "run.ucr.image.id"
 	}
 	return "run.docker.image"
 }
 
 func writeJobImage(d *definition, image string) error {
-	d.set(jobImagePath(d), nilIfEmpty(image))
-	if len(d.get("run.docker").Map()) == 0 {
-		d.set("run.docker", nil)
+	d.Set(jobImagePath(d), nilIfEmpty(image))
+	if len(d.Get("run.docker").Map()) == 0 {
+		d.Set("run.docker", nil)
 	}
 	return nil
 }
@@ -70,10 +70,10 @@ func scheduleField(name, label, hint string) field {
 	path := "schedules.0." + name
 	return field{Name: name, Label: label, Hint: hint, paths: []string{"/schedules(0)/" + name}, read: stringReader(path),
 		write: func(d *definition, text string) error {
-			if !d.get("schedules.0").Exists() {
-				d.set("schedules", json.RawMessage(`[{"id":"default","cron":""}]`))
+			if !d.Get("schedules.0").Exists() {
+				d.Set("schedules", json.RawMessage(`[{"id":"default","cron":""}]`))
 			}
-			d.set(path, text)
+			d.Set(path, text)
 			return nil
 		}}
 }
@@ -105,8 +105,8 @@ func (p *page) serveEditJob(key string) error {
 	}
 	e := &jobEditor{editor: editor{ID: job.Path, Stamp: cmp.Or(p.r.PostForm.Get("stamp"), jobDigest(job))}, Job: job}
 	d := definition(stored)
-	d.set("schedules.0.nextRunAt", nil)
-	d.set("schedule.nextRunAt", nil)
+	d.Set("schedules.0.nextRunAt", nil)
+	d.Set("schedule.nextRunAt", nil)
 	return p.serveJobEditor(e, d, "Edit "+job.Name)
 }
 
@@ -131,16 +131,14 @@ func jobDigest(job *types.JobDetail) string {
 func (p *page) serveJobEditor(e *jobEditor, stored definition, title string) (err error) {
 	p.Section = "jobs"
 	e.JSON = cmp.Or(p.postedValue("json"), indentJSON([]byte(stored)))
-	job := jobfile.Definition(decodeObject(e.JSON))
-	if hasFields := job.Key().Dialect() == core.Metronome && (job != nil || p.r.PostForm.Has("was.id")); hasFields {
+	job, syntaxErr := e.parse()
+	if hasFields := jobfile.Key(job).Dialect() == core.Metronome && (syntaxErr == nil || p.r.PostForm.Has("was.id")); hasFields {
 		err = p.fillSections(&e.editor, jobSections, stored)
-		job = decodeObject(e.JSON)
+		job, syntaxErr = e.parse()
 	}
-	if job == nil {
-		err = checkJSON(e.JSON)
-	}
+	err = cmp.Or(syntaxErr, err)
 	if err == nil && p.r.Method == http.MethodPost {
-		err = p.saveJob(e, true)
+		err = p.saveJob(e, job, true)
 	}
 	isSaving := p.r.PostForm.Has("save")
 	if err == nil && isSaving && e.Job != nil && e.Stamp != jobDigest(e.Job) {
@@ -150,14 +148,14 @@ func (p *page) serveJobEditor(e *jobEditor, stored definition, title string) (er
 	}
 	if err != nil || !isSaving {
 		auth.AuditRecordFrom(p.r.Context()).MarkDryRun()
-	} else if err = p.saveJob(e, false); err == nil {
-		return p.redirect(escapePath("jobs/" + string(job.Key())))
+	} else if err = p.saveJob(e, job, false); err == nil {
+		return p.redirect(escapePath("jobs/" + string(jobfile.Key(job))))
 	}
 	var failure *problem
 	if err != nil {
 		failure = p.newProblem(err)
 	}
-	e.showMistakes(job.Kind(), job, failure)
+	e.showMistakes(jobfile.Kind(job), job.Map(), failure)
 	if !isSaving && p.statusCode < http.StatusInternalServerError {
 		p.statusCode = http.StatusOK // Validation errors are normal while the user is still typing.
 	}
@@ -165,27 +163,26 @@ func (p *page) serveJobEditor(e *jobEditor, stored definition, title string) (er
 }
 
 // saveJob creates or replaces the job that the editor holds. If isDryRun is set, it only validates the job.
-func (p *page) saveJob(e *jobEditor, isDryRun bool) error {
-	job := jobfile.Definition(decodeObject(e.JSON))
-	key := job.Key()
+func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
+	key := jobfile.Key(job)
 	if err := p.checkJobName(e, key); err != nil {
 		return err
 	}
-	job.Complete()
+	job = jobfile.Complete(job)
 	if key.Dialect() == core.Metronome {
-		d := definition(e.JSON)
-		if cron := d.get("schedules.0.cron"); !d.get("schedules.0").Exists() || cron.Exists() && cron.String() == "" {
+		if cron := job.Get("schedules.0.cron"); !job.Get("schedules.0").Exists() || cron.Exists() && cron.String() == "" {
 			// An empty list removes the schedule. If the job has no schedule, omit the list, because sending it would
 			// resume a paused job.
-			if job["schedules"] = []any{}; e.Job == nil || e.Job.Schedule == "" {
-				delete(job, "schedules")
+			job.Set("schedules", []any{})
+			if e.Job == nil || e.Job.Schedule == "" {
+				job.Set("schedules", nil)
 			}
 		}
 	}
 	if e.Summary = "Creates " + key.Name() + "."; e.Job != nil {
 		e.Summary = "Replaces the definition of " + key.Name() + ". Active runs keep the previous definition."
 	}
-	method, path := job.SaveRequest(e.Job != nil)
+	method, path := jobfile.SaveRequest(job, e.Job != nil)
 	return p.api.Do(p.r.Context(), method, fmt.Sprint(path, "?dryRun=", isDryRun), job, nil)
 }
 

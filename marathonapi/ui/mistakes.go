@@ -1,22 +1,18 @@
 package ui
 
 import (
-	"encoding/json"
 	"fmt"
-	"strings"
 
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/schema"
 )
 
-// decodeObject decodes the JSON in an editor, keeping numbers as json.Number. It returns nil unless the text is a JSON
-// object.
-func decodeObject(text string) (object map[string]any) {
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.UseNumber()
-	if checkJSON(text) != nil || decoder.Decode(&object) != nil {
-		return nil
+// parse returns the definition in the editor, or an error unless its JSON is an object.
+func (e *editor) parse() (definition, error) {
+	if err := checkJSON(e.JSON); err != nil {
+		return "", err
 	}
-	return object
+	return editable.Parse([]byte(e.JSON))
 }
 
 // showMistakes adds warnings about the editor's JSON, which is a definition of the given kind. If problem is not nil,
@@ -51,7 +47,9 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 
 // showAppMistakes calls showMistakes for the editor of apps and pods. The error may be nil.
 func (p *page) showAppMistakes(e *editor, err error) {
-	definition, kind := decodeObject(e.JSON), schema.App
+	d, _ := e.parse() // err includes any syntax error
+	definition := d.Map()
+	kind := schema.App
 	if schema.KindOf(definition) == schema.Pod {
 		kind = schema.Pod
 	}

@@ -68,7 +68,7 @@ func (d *draft) parseDockerRun(line string) error {
 	}
 	d.applyOptions(args[0], options)
 	if len(args) > 1 {
-		d.set("args", args[1:])
+		d.Set("args", args[1:])
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (d *draft) parseCompose(text, name string) error {
 func (d *draft) applyOptions(image string, options [][2]string) {
 	_ = writeImage(&d.definition, image)
 	name, _, _ := strings.Cut(path.Base(image), ":")
-	d.set("networks", []map[string]string{{"mode": "container/bridge"}})
+	d.Set("networks", []map[string]string{{"mode": "container/bridge"}})
 	for _, o := range append([][2]string{{"name", name}}, options...) {
 		if note := "Not converted: " + o[0] + "."; d.applyOption(o[0], o[1]) != nil && !slices.Contains(d.notes, note) {
 			d.notes = append(d.notes, note)
@@ -123,7 +123,7 @@ func (d *draft) applyOption(name, value string) error {
 	case "image", "d", "detach", "rm", "restart", "i", "t", "it", "dit", "itd":
 		// These options are handled elsewhere or have no meaning for an app.
 	case "name":
-		d.set("id", d.group+strings.Trim(invalidIDChars.ReplaceAllString(strings.ToLower(value), "-"), "-"))
+		d.Set("id", d.group+strings.Trim(invalidIDChars.ReplaceAllString(strings.ToLower(value), "-"), "-"))
 	case "e", "env", "environment":
 		return appendTo(mapField("env", "", ""), value)
 	case "l", "label", "labels":
@@ -145,19 +145,19 @@ func (d *draft) applyOption(name, value string) error {
 	case "m", "memory", "mem_limit":
 		size, err := units.RAMInBytes(value)
 		if err == nil {
-			d.set("mem", size/units.MiB)
+			d.Set("mem", size/units.MiB)
 		}
 		return err
 	case "privileged":
 		on, err := strconv.ParseBool(value)
-		d.set("container.docker.privileged", on)
+		d.Set("container.docker.privileged", on)
 		return err
 	case "command":
 		args, err := shellwords.Parse(value)
-		d.set("args", args)
+		d.Set("args", args)
 		return err
 	case "argument":
-		d.set("args.-1", value)
+		d.Set("args.-1", value)
 	default:
 		return errors.ErrUnsupported
 	}

@@ -7,16 +7,18 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"stadion/core"
 	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/schema"
 )
@@ -158,39 +160,38 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 	// Unwrap API responses. GET /v2/apps/ID has the definition in the "app" field, and a pod's status has it in the
 	// "spec" field.
 	for _, wrapper := range []string{"app", "spec"} {
-		if inner, isWrapped := d[wrapper].(map[string]any); isWrapped && d["cmd"] == nil && d["container"] == nil {
-			d = inner
+		if inner := d.Get(wrapper); inner.IsObject() && !d.Has("cmd") && !d.Has("container") {
+			d = editable.From(inner)
 		}
 	}
-	kind := schema.KindOf(d)
-	if kind != schema.Group && d["pods"] == nil {
-		definition := d.toAssessed(kind, base, inherited)
+	kind := schema.KindOf(d.Map())
+	if kind != schema.Group && !d.Has("pods") {
+		definition := toAssessed(d, kind, base, inherited)
 		definition.ID, definition.Source = cmp.Or(definition.ID, source), source
 		e.Definitions = append(e.Definitions, definition)
 		return
 	}
-	id := cmp.Or(d.id(base), base)
-	dependencies, _ := d["dependencies"].([]any)
-	for _, item := range dependencies {
-		if dependency, err := core.ParsePath(fmt.Sprint(item), id); err == nil {
+	id := cmp.Or(d.ID(base), base)
+	for _, item := range d.List("dependencies") {
+		if dependency, err := core.ParsePath(item.String(), id); err == nil {
 			inherited = append(slices.Clip(inherited), dependency)
 		}
 	}
 	for _, field := range []string{"apps", "pods", "groups"} {
-		members, isList := d[field].([]any)
-		if !isList && d[field] != nil {
-			members = []any{nil}
+		members := d.List(field)
+		if d.Has(field) && !d.Get(field).IsArray() {
+			members = []gjson.Result{{}}
 		}
 		for _, member := range members {
-			object, isObject := member.(map[string]any)
-			if !isObject {
+			object := editable.From(member)
+			if !member.IsObject() {
 				e.Definitions = append(e.Definitions, assess.Definition{ID: source, Kind: assess.KindFile, Source: source,
 					Invalid: fmt.Sprintf("the field %s of the group %s must be a list of objects", field, id)})
 				continue
 			}
 			// Add an empty "apps" field, because schema.KindOf would otherwise mistake an empty subgroup for an app.
-			if field == "groups" && object["apps"] == nil {
-				object["apps"] = []any{}
+			if field == "groups" && !object.Has("apps") {
+				object.Set("apps", []any{})
 			}
 			e.add(source, object, id, inherited)
 		}
@@ -199,16 +200,14 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 
 // toAssessed decodes an app, pod or job for the assessment. It applies only the validation rules that do not depend on
 // the flags of a server.
-func (d definition) toAssessed(kind schema.Kind, base core.PathID, inherited []core.PathID) assess.Definition {
+func toAssessed(d definition, kind schema.Kind, base core.PathID, inherited []core.PathID) assess.Definition {
 	rules := &definitions.Config{MesosRole: document{definition: d, schemaKind: kind}.assumedRole(),
 		DefaultNetworkName: "default", Features: map[string]bool{definitions.FeatureSecrets: true,
 			definitions.FeatureExternalVolumes: true, definitions.FeatureGPUs: true}}
 	if kind.IsJob() {
-		file := jobfile.Definition(d)
-		file.Complete()
-		job, err := file.Decode(rules, core.NewTimestamp(time.Now()))
+		job, err := jobfile.Decode(d, rules, core.NewTimestamp(time.Now()))
 		if err != nil {
-			return assess.Definition{ID: string(file.Key()), Kind: assess.KindJob, Invalid: toError(err).Err.Error()}
+			return assess.Definition{ID: string(jobfile.Key(d)), Kind: assess.KindJob, Invalid: toError(err).Err.Error()}
 		}
 		return assess.FromJob(job)
 	}
@@ -216,18 +215,18 @@ func (d definition) toAssessed(kind schema.Kind, base core.PathID, inherited []c
 	if kind == schema.Pod {
 		invalid.Kind, decode = assess.KindPod, rules.ImportPod
 	}
-	d = maps.Clone(d)
-	if id := d.id(base); id != "" {
-		d["id"] = string(id)
+	if id := d.ID(base); id != "" {
+		d.Set("id", id)
 	}
-	if invalid.ID, _ = d["id"].(string); invalid.ID == "" {
+	invalid.ID = d.Get("id").Str
+	if invalid.ID == "" {
 		invalid.Invalid = "the object has no id, so it is not the definition of an app or pod"
 		return invalid
 	}
-	imported, err := decode(d.toJSON())
+	imported, err := decode(d.JSON())
 	// Validation errors make a definition invalid only if it has no version. A definition with a version was exported
 	// from a server that already runs it despite those errors.
-	if err == nil && d["version"] == nil {
+	if err == nil && !d.Has("version") {
 		err = imported.Violations
 	}
 	if err != nil {

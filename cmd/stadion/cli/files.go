@@ -15,16 +15,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
 	"sigs.k8s.io/yaml"
 
 	"stadion/core"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 
-// definition is an app, pod, group or job as the user wrote it. Numbers are kept as json.Number to preserve their
-// digits.
-type definition map[string]any
+// definition is an app, pod, group or job as the user wrote it.
+type definition = editable.Definition
 
 // document is a definition together with its source file and position.
 type document struct {
@@ -37,19 +38,9 @@ type document struct {
 // stdinName is the name of the standard input in messages.
 const stdinName = "stdin"
 
-func decodeDefinition(data []byte) (d definition, err error) {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	return d, decoder.Decode(&d)
-}
-
-func (d definition) toJSON() json.RawMessage {
-	data, _ := json.Marshal(d) // cannot fail: d was decoded from JSON
-	return data
-}
-
-func (d definition) kind() types.Kind {
-	switch schema.KindOf(d) {
+// kindOf returns whether a definition is an app, a pod or a group.
+func kindOf(d definition) types.Kind {
+	switch schema.KindOf(d.Map()) {
 	case schema.Pod:
 		return types.KindPod
 	case schema.Group:
@@ -58,61 +49,48 @@ func (d definition) kind() types.Kind {
 	return types.KindApp
 }
 
-// id returns the definition's ID resolved against base, or "" if the ID is missing or invalid.
-func (d definition) id(base core.PathID) core.PathID {
-	rawID, _ := d["id"].(string)
-	if id, err := core.ParsePath(rawID, base); err == nil && rawID != "" {
-		return id
-	}
-	return ""
-}
-
-// collectSpecs adds the app or pod to the given map. For a group, it adds the apps of the group and its subgroups.
-func (d definition) collectSpecs(base core.PathID, specs map[core.PathID]definition) {
-	id := d.id(base)
-	if d.kind() != types.KindGroup {
-		specs[id] = d
+// editSpecs calls edit for the app or pod in d. For a group, it calls edit for the apps of the group and its subgroups.
+func editSpecs(d *definition, base core.PathID, edit func(id core.PathID, spec *definition)) {
+	id := d.ID(base)
+	if kindOf(*d) != types.KindGroup {
+		edit(id, d)
 		return
 	}
-	apps, _ := d["apps"].([]any)
-	groups, _ := d["groups"].([]any)
-	for n, child := range slices.Concat(apps, groups) {
-		if child, ok := child.(map[string]any); ok && (n < len(apps) || definition(child).kind() == types.KindGroup) {
-			definition(child).collectSpecs(id, specs)
+	d.EditEach("apps", func(app *definition) { editSpecs(app, id, edit) })
+	d.EditEach("groups", func(group *definition) {
+		if kindOf(*group) == types.KindGroup {
+			editSpecs(group, id, edit)
 		}
-	}
-}
-
-// ensureObject returns the nested object with the given name, creating it if necessary.
-func (d definition) ensureObject(name string) definition {
-	inner, ok := d[name].(map[string]any)
-	if !ok {
-		inner = map[string]any{}
-		d[name] = inner
-	}
-	return inner
+	})
 }
 
 // keepInstanceCounts fills in the current instance count in every definition that omits it. Marathon's API would
 // otherwise reset the count to 1.
 func keepInstanceCounts(b backend, defs []definition) error {
-	specs := map[core.PathID]definition{}
-	for _, d := range defs {
-		d.collectSpecs(core.Root, specs)
-	}
 	list, err := b.listApps("", "", 0)
 	if err != nil {
 		return err
 	}
+	counts := map[core.PathID]int{}
 	for _, row := range list.Rows {
-		d, found := specs[row.ID]
-		if found && d.kind() == types.KindPod {
-			d = d.ensureObject("scaling")
-			d["kind"] = "fixed"
+		counts[row.ID] = row.InstanceCount()
+	}
+	keepCount := func(id core.PathID, spec *definition) {
+		count, exists := counts[id]
+		if !exists {
+			return
 		}
-		if found && d["instances"] == nil {
-			d["instances"] = row.InstanceCount()
+		path := "instances"
+		if kindOf(*spec) == types.KindPod {
+			path = "scaling.instances"
+			spec.Set("scaling.kind", "fixed")
 		}
+		if !spec.Has(path) {
+			spec.Set(path, count)
+		}
+	}
+	for n := range defs {
+		editSpecs(&defs[n], core.Root, keepCount)
 	}
 	return nil
 }
@@ -171,7 +149,7 @@ func (c *invocation) readDocuments(names []string) (docs []document, err error) 
 				locations = make([]*schema.Location, len(defs))
 			}
 			for n, d := range defs {
-				docs = append(docs, document{d, file, schema.KindOf(d), locations[n]})
+				docs = append(docs, document{d, file, schema.KindOf(d.Map()), locations[n]})
 			}
 		}
 	}
@@ -188,12 +166,13 @@ func ReadDefinitions(ctx context.Context, names []string, visit func(file string
 	documents, err := (&invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}).readDocuments(expanded)
 	for _, doc := range documents {
 		specs := map[core.PathID]definition{}
-		doc.collectSpecs(core.Root, specs)
+		editSpecs(&doc.definition, core.Root, func(id core.PathID, spec *definition) { specs[id] = *spec })
 		for _, id := range slices.Sorted(maps.Keys(specs)) {
+			spec := specs[id]
 			if id != "" {
-				specs[id]["id"] = id
+				spec.Set("id", id)
 			}
-			visit(doc.file, specs[id].kind() == types.KindPod, specs[id].toJSON())
+			visit(doc.file, kindOf(spec) == types.KindPod, spec.JSON())
 		}
 	}
 	return err
@@ -228,9 +207,8 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 		return nil, err
 	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
 	for {
-		var v any
+		var v json.RawMessage
 		if err := decoder.Decode(&v); err == io.EOF {
 			break
 		} else if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
@@ -238,14 +216,11 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 		} else if err != nil {
 			return nil, errors.New("unexpected end of input in a definition")
 		}
-		list, isList := v.([]any)
-		if !isList && v != nil {
-			list = []any{v}
-		}
-		for _, item := range list {
-			d, ok := item.(map[string]any)
-			if !ok {
-				return nil, errors.New("a definition must be a JSON or YAML object")
+		// Array returns nothing for null, and a list of one element for any other value that is not a list.
+		for _, item := range gjson.ParseBytes(v).Array() {
+			d, err := editable.Parse([]byte(item.Raw))
+			if err != nil {
+				return nil, err
 			}
 			defs = append(defs, d)
 		}

@@ -124,10 +124,10 @@ func TestInvalidJobStopsDeployBeforeAnyChange(t *testing.T) {
 }
 
 func TestSetAllowsValuesThatCauseWarnings(t *testing.T) {
-	d := definition{"id": "/pod", "containers": []any{map[string]any{"name": "a"}}}
-	edit, err := d.parseEdit("containers[0].exec.command.shell=serve $PORT0")
+	d := definition(`{"id": "/pod", "containers": [{"name": "a"}]}`)
+	edit, err := parseEdit(d, "containers[0].exec.command.shell=serve $PORT0")
 	if err == nil {
-		err = d.applyEdit(edit)
+		err = applyEdit(&d, edit)
 	}
 	if err != nil {
 		t.Errorf("applyEdit() = %v, want nil", err)

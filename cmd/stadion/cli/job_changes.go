@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -13,34 +12,33 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 
-func (d definition) jobKey() core.JobKey { return jobfile.Definition(d).Key() }
-
-func (d definition) parents() []core.JobKey { return jobfile.Definition(d).Parents() }
+func (d document) jobKey() core.JobKey { return jobfile.Key(d.definition) }
 
 // sortParentsFirst sorts jobs so that each comes after its parents. Jobs that form a cycle are returned in arbitrary
 // order, and the server will reject them.
 func sortParentsFirst(defs []definition) (sorted []definition) {
 	remaining := map[core.JobKey]definition{}
 	for _, d := range defs {
-		remaining[d.jobKey()] = d
+		remaining[jobfile.Key(d)] = d
 	}
 	var visit func(core.JobKey)
 	visit = func(key core.JobKey) {
 		if d, ok := remaining[key]; ok {
 			delete(remaining, key)
-			for _, parent := range d.parents() {
+			for _, parent := range jobfile.Parents(d) {
 				visit(parent)
 			}
 			sorted = append(sorted, d)
 		}
 	}
 	for _, d := range defs {
-		visit(d.jobKey())
+		visit(jobfile.Key(d))
 	}
 	return sorted
 }
@@ -55,17 +53,16 @@ func (c *invocation) fetchJobIfExists(key core.JobKey) (job *types.JobDetail, er
 
 // putJob creates or replaces a job through the API of its dialect.
 func (c *invocation) putJob(d definition, exists, dryRun bool) error {
-	job := jobfile.Definition(d)
-	job.Complete()
+	var r request
+	r.method, r.path = jobfile.SaveRequest(d, exists)
+	d = jobfile.Complete(d)
 	// Omit the parents in a dry run. They may be defined in the same files, and since a dry run does not create them,
 	// the server would reject the job.
 	if dryRun {
-		d = maps.Clone(d)
-		delete(d, "parents")
-		delete(d, "dependencies")
+		d.Set("parents", nil)
+		d.Set("dependencies", nil)
 	}
-	r := request{body: d}
-	r.method, r.path = job.SaveRequest(exists)
+	r.body = d
 	_, err := c.send(r, fmt.Sprint("dryRun=", dryRun))
 	return err
 }
@@ -73,9 +70,9 @@ func (c *invocation) putJob(d definition, exists, dryRun bool) error {
 // splitJobs separates the definitions of jobs from those of apps, pods and groups.
 func splitJobs(docs []document) (apps, jobs []document) {
 	for _, d := range docs {
-		isUnscheduledChronosJob := d.definition["name"] != nil && d.definition["command"] != nil && d.definition["id"] == nil
+		isUnscheduledChronosJob := d.Has("name") && d.Has("command") && !d.Has("id")
 		if d.schemaKind.IsJob() || isUnscheduledChronosJob {
-			d.schemaKind = jobfile.Definition(d.definition).Kind()
+			d.schemaKind = jobfile.Kind(d.definition)
 			jobs = append(jobs, d)
 		} else {
 			apps = append(apps, d)
@@ -120,12 +117,13 @@ func (c *invocation) saveJobs(jobs []document, dryRun bool) (keys []string, err 
 		sources[d.jobKey()] = d
 	}
 	for _, d := range sortParentsFirst(defs) {
-		old, err := c.fetchJobIfExists(d.jobKey())
+		key := jobfile.Key(d)
+		old, err := c.fetchJobIfExists(key)
 		if err == nil {
 			err = c.putJob(d, old != nil, dryRun)
 		}
 		if err != nil {
-			source := sources[d.jobKey()]
+			source := sources[key]
 			e := toError(source.explain(err))
 			e.Err = fmt.Errorf("%s: %s: %w", source.file, source.title(), e.Err)
 			if e.Code == exitUsage && c.isApplied { // exitUsage would imply that nothing was changed.
@@ -134,8 +132,8 @@ func (c *invocation) saveJobs(jobs []document, dryRun bool) (keys []string, err 
 			return nil, e
 		}
 		c.isApplied = !dryRun
-		keys = append(keys, string(d.jobKey()))
-		c.log.printLine("%s: %s %s %s.", c.clusterName(), d.jobKey(), map[bool]string{false: "is", true: "would be"}[dryRun],
+		keys = append(keys, string(key))
+		c.log.printLine("%s: %s %s %s.", c.clusterName(), key, map[bool]string{false: "is", true: "would be"}[dryRun],
 			map[bool]string{false: "created", true: "replaced"}[old != nil])
 	}
 	return keys, nil
@@ -158,9 +156,10 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 		return err
 	}
 	newSchedule, zone := args[1], cmp.Or(o.zone, job.TimeZone)
-	setCron := func(schedule map[string]any) map[string]any {
-		schedule["cron"], schedule["timezone"], schedule["enabled"] = newSchedule, cmp.Or(zone, "UTC"), !job.Paused
-		return schedule
+	setCron := func(path string) {
+		d.Set(path+".cron", newSchedule)
+		d.Set(path+".timezone", cmp.Or(zone, "UTC"))
+		d.Set(path+".enabled", !job.Paused)
 	}
 	switch dialect := key.Dialect(); {
 	case len(job.Parents) > 0:
@@ -170,15 +169,17 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 		return exitErrorf(exitUsage, "The schedule of a Chronos job cannot be removed.").
 			withHint("Pause the job instead: stadion job pause %s", key)
 	case dialect == core.Chronos:
-		d["schedule"], d["scheduleTimeZone"] = newSchedule, zone
+		d.Set("schedule", newSchedule)
+		d.Set("scheduleTimeZone", zone)
 	case dialect == core.Workflows && newSchedule == "none":
-		delete(d, "schedule")
+		d.Set("schedule", nil)
 	case dialect == core.Workflows:
-		setCron(d.ensureObject("schedule"))
+		setCron("schedule")
 	case newSchedule == "none":
-		d["schedules"] = []any{}
+		d.Set("schedules", []any{})
 	default:
-		d["schedules"] = []any{setCron(append(d.schedules(), definition{"id": "default"})[0])}
+		d.Set("schedules", []definition{cmp.Or(editable.From(d.Get("schedules.0")), `{"id":"default"}`)})
+		setCron("schedules.0")
 	}
 	if warning := schema.CronWarning(newSchedule); warning != "" && key.Dialect() != core.Chronos {
 		c.log.printLine("warning: %s", warning)
@@ -190,17 +191,6 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 		c.log.printLine("%s: %s. %s", c.clusterName(), key, job.Text)
 	}
 	return err
-}
-
-// schedules returns the schedules of a Metronome job.
-func (d definition) schedules() (all []definition) {
-	list, _ := d["schedules"].([]any)
-	for _, item := range list {
-		if s, ok := item.(map[string]any); ok {
-			all = append(all, s)
-		}
-	}
-	return all
 }
 
 // pauseOrResumeJobs returns the implementation of the pause or resume command. The command changes nothing unless all of the
@@ -305,7 +295,7 @@ func (c *invocation) runJob(o *runOptions, args []string) error {
 	if len(args) == 1 {
 		return c.startRun(o, key, jobPath(key)+"/runs", nil)
 	}
-	parameters := definition{}
+	parameters := map[string]any{}
 	for _, assignment := range args[1:] {
 		name, value, ok := strings.Cut(assignment, "=")
 		if !ok || key.Dialect() != core.Workflows {
@@ -315,7 +305,7 @@ func (c *invocation) runJob(o *runOptions, args []string) error {
 			parameters[name] = json.RawMessage(value)
 		}
 	}
-	return c.startRun(o, key, jobfile.Path(key)+"/runs", definition{"parameters": parameters})
+	return c.startRun(o, key, jobfile.Path(key)+"/runs", map[string]any{"parameters": parameters})
 }
 
 func (c *invocation) retryRun(o *runOptions, args []string) error {
@@ -327,7 +317,7 @@ func (c *invocation) retryRun(o *runOptions, args []string) error {
 		return exitErrorf(exitUsage, "%s is not a workflow.", key).withHint("Start a new run: stadion job run %s", key)
 	}
 	return c.startRun(o, key, jobfile.Path(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
-		definition{"from": args[2:]})
+		map[string]any{"from": args[2:]})
 }
 
 // startRun sends a request that starts a run, and prints the run's ID. With --wait, it then waits for the run to

@@ -10,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/types"
 )
@@ -38,7 +39,8 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 	}
 	imported, skipped, rejected := 0, 0, 0
 	for _, d := range sortParentsFirst(defs) {
-		key, enabled := d.jobKey(), d.disable()
+		key := jobfile.Key(d)
+		enabled := disableJob(&d)
 		old, err := c.fetchJobIfExists(key)
 		skip := old != nil && (!o.force || isJobInUse(old))
 		if err == nil && !skip {
@@ -97,8 +99,8 @@ func (c *invocation) fetchSourceJobs(o *importOptions) (source *client.Client, d
 				withHint("The request to the old scheduler failed. Check it and try again: stadion job import --from URL")
 		}
 		for _, job := range list.Array() {
-			d, err := decodeDefinition([]byte(job.Raw))
-			if err != nil || d.jobKey().Name() == "" {
+			d, err := editable.Parse([]byte(job.Raw))
+			if err != nil || jobfile.Key(d).Name() == "" {
 				return nil, nil, exitErrorf(exitFailed, "%s%s did not return a list of jobs.", from.Server, path)
 			}
 			defs = append(defs, d)
@@ -113,20 +115,22 @@ func (c *invocation) fetchSourceJobs(o *importOptions) (source *client.Client, d
 	return source, defs, nil
 }
 
-// disable turns off a job's schedules and reports whether the job was enabled before.
-func (d definition) disable() (enabled bool) {
-	if enabled = d["disabled"] != true; d.jobKey().Dialect() == core.Chronos {
-		d["disabled"] = true
+// disableJob turns off a job's schedules and reports whether the job was enabled before.
+func disableJob(d *definition) bool {
+	enabled := d.Get("disabled").Raw != "true"
+	if jobfile.Key(*d).Dialect() == core.Chronos {
+		d.Set("disabled", true)
 	}
-	for _, s := range d.schedules() {
-		enabled, s["enabled"] = s["enabled"] != false, false
-	}
+	d.EditEach("schedules", func(schedule *definition) {
+		enabled = schedule.Get("enabled").Raw != "false"
+		schedule.Set("enabled", false)
+	})
 	return enabled
 }
 
 func (c *invocation) importJob(o *importOptions, source *client.Client, d definition, exists bool) error {
-	key := d.jobKey()
-	history := chronosHistory(d.toJSON())
+	key := jobfile.Key(d)
+	history := chronosHistory(d.JSON())
 	// Fetch the history for one job at a time, because all histories together can take gigabytes.
 	if key.Dialect() == core.Metronome {
 		job, err := getJSON(c.ctx, source, jobfile.Path(key)+"?embed=history")
@@ -140,7 +144,7 @@ func (c *invocation) importJob(o *importOptions, source *client.Client, d defini
 	}
 	// Metronome's format can disable only schedules, and a job with parents has none. Pause such a job with a separate
 	// request.
-	if len(d.parents()) > 0 {
+	if len(jobfile.Parents(d)) > 0 {
 		if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil); err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/types"
 )
@@ -262,9 +263,9 @@ func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
 func (c *invocation) fetchJobDefinition(key core.JobKey) (definition, error) {
 	var data json.RawMessage
 	if err := c.api.Get(c.ctx, jobfile.Path(key), &data); err != nil {
-		return nil, err
+		return "", err
 	}
-	return decodeDefinition(data)
+	return editable.Parse(data)
 }
 
 func (c *invocation) showRun(key core.JobKey, id string) error {

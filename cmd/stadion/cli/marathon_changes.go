@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -47,7 +48,7 @@ func (m marathonBackend) buildRequest(ch types.Change) (request, error) {
 func (m marathonBackend) deployRequest(encoded []json.RawMessage) (request, error) {
 	var defs []definition
 	for _, data := range encoded {
-		d, err := decodeDefinition(data)
+		d, err := editable.Parse(data)
 		if err != nil {
 			return request{}, err
 		}
@@ -57,17 +58,17 @@ func (m marathonBackend) deployRequest(encoded []json.RawMessage) (request, erro
 		return request{}, err
 	}
 	switch {
-	case !slices.ContainsFunc(defs, func(d definition) bool { return d.kind() == types.KindPod }):
+	case !slices.ContainsFunc(defs, func(d definition) bool { return kindOf(d) == types.KindPod }):
 		return request{http.MethodPut, "/v2/apps", defs, "partialUpdate=false"}, nil
 	case len(defs) == 1:
-		return request{method: http.MethodPut, path: urlPath("/v2/pods", defs[0].id(core.Root)), body: defs[0]}, nil
+		return request{method: http.MethodPut, path: urlPath("/v2/pods", defs[0].ID(core.Root)), body: defs[0]}, nil
 	}
 	return request{}, unsupportedError("deploy of a pod together with other definitions")
 }
 
 func (m marathonBackend) scaleRequest(id core.PathID, value string) (request, error) {
 	specs, err := Find(m.ctx, m.api, id)
-	apps := []definition{}
+	apps := []map[string]any{}
 	for _, s := range specs {
 		n, err := definitions.ScaledCount(s.InstanceCount(), value)
 		switch {
@@ -78,7 +79,7 @@ func (m marathonBackend) scaleRequest(id core.PathID, value string) (request, er
 		case s.IsPod():
 			return m.deployRequest([]json.RawMessage{specdiff.Definition(s.WithInstances(n))})
 		}
-		apps = append(apps, definition{"id": s.SpecID(), "instances": n})
+		apps = append(apps, map[string]any{"id": s.SpecID(), "instances": n})
 	}
 	return request{method: http.MethodPut, path: "/v2/apps", body: apps}, err
 }

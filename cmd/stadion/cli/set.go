@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
@@ -46,15 +46,15 @@ func (c *invocation) set(o *setOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	def, err := decodeDefinition(d.Definition)
+	def, err := editable.Parse(d.Definition)
 	if err != nil {
 		return err
 	}
 	changed, isPartial := map[string]bool{}, d.Kind == types.KindApp
 	for _, argument := range args[1:] {
-		edit, err := def.parseEdit(argument)
+		edit, err := parseEdit(def, argument)
 		if err == nil {
-			err = def.applyEdit(edit)
+			err = applyEdit(&def, edit)
 		}
 		if err != nil {
 			e := toError(err)
@@ -62,20 +62,25 @@ func (c *invocation) set(o *setOptions, args []string) error {
 		}
 		changed[edit.path[0]] = true
 		// Removing a top-level field requires a full update, because a partial update leaves omitted fields unchanged.
-		isPartial = isPartial && def[edit.path[0]] != nil
+		isPartial = isPartial && def.Has(edit.path[0])
 	}
 	put := request{method: http.MethodPut, path: urlPath("/v2/"+string(d.Kind)+"s", d.ID), body: def}
 	if isPartial {
-		maps.DeleteFunc(def, func(field string, _ any) bool { return !changed[field] })
+		for field := range def.Map() {
+			if !changed[field] {
+				def.SetField(field, nil)
+			}
+		}
+		put.body = def
 	} else if d.Kind == types.KindApp {
 		put.query = "partialUpdate=false"
 	}
 	return c.applyChange(&o.changeOptions, change{verb: "Deploy", ids: []core.PathID{d.ID}, request: put})
 }
 
-// parseEdit parses an argument of stadion set for this definition. It rejects unknown top-level fields, because the
+// parseEdit parses an argument of stadion set for a definition. It rejects unknown top-level fields, because the
 // server would silently ignore a misspelled name.
-func (d definition) parseEdit(argument string) (fieldEdit, error) {
+func parseEdit(d definition, argument string) (fieldEdit, error) {
 	name, rawValue, isAssignment := strings.Cut(argument, "=")
 	isRemoval := false
 	if !isAssignment {
@@ -88,19 +93,21 @@ func (d definition) parseEdit(argument string) (fieldEdit, error) {
 	field := path[0]
 	key, isNested := strings.CutPrefix(name, field+".")
 	specType := reflect.TypeFor[core.App]()
-	if d.kind() == types.KindPod {
+	if kindOf(d) == types.KindPod {
 		specType = reflect.TypeFor[core.Pod]()
 	}
 	fields := reflect.VisibleFields(specType)
 	n := slices.IndexFunc(fields, func(f reflect.StructField) bool {
 		return strings.HasPrefix(f.Tag.Get("json")+",", field+",")
 	})
-	if d.kind() == types.KindPod && (n < 0 || name == "containers" && isRemoval) {
+	if kindOf(d) == types.KindPod && (n < 0 || name == "containers" && isRemoval) {
 		return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %q on a pod. Use FIELD=VALUE, such as labels.team=shop or "+
-			"environment.COLOR=blue.", argument).withHint("Edit its containers: stadion set %v --edit", d["id"])
+			"environment.COLOR=blue.", argument).withHint("Edit its containers: stadion set %v --edit", d.Get("id"))
 	}
 	if n < 0 && field != "" && (isAssignment || isRemoval) {
-		if unknown := unknownFields(schema.App, definition{field: rawValue}); len(unknown) > 0 {
+		var probe definition
+		probe.SetField(field, []byte(`""`))
+		if unknown := unknownFields(schema.App, probe); len(unknown) > 0 {
 			return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %s: %s", name, unknown[0])
 		}
 	}
@@ -117,7 +124,7 @@ func (d definition) parseEdit(argument string) (fieldEdit, error) {
 		isRemoval = true
 	case isAssignment:
 		var err error
-		edit.value, err = parseFieldValue(rawValue, d.fieldAt(path))
+		edit.value, err = parseFieldValue(rawValue, fieldAt(d, path))
 		if err != nil && rawValue == "" {
 			return edit, exitErrorf(exitUsage, "Cannot set %s to an empty value. To remove the field, append a dash, "+
 				"as in %s.", name, format.ShellQuote(name+"-"))

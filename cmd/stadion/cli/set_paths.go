@@ -8,6 +8,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/schema"
 )
 
@@ -19,8 +23,8 @@ func splitFieldPath(path string) []string {
 }
 
 // fieldAt returns the schema of the value at a path in the definition. The result is empty if the path is unknown.
-func (d definition) fieldAt(path []string) *schema.Field {
-	f := schema.Of(schema.Kind(d.kind()))
+func fieldAt(d definition, path []string) *schema.Field {
+	f := schema.Of(schema.Kind(kindOf(d)))
 	for _, name := range path {
 		switch _, indexErr := strconv.Atoi(name); {
 		case f.Items != nil && indexErr == nil:
@@ -67,7 +71,7 @@ func parseFieldValue(text string, f *schema.Field) (any, error) {
 
 // unknownFields returns a message for each unknown field of a definition of the given kind.
 func unknownFields(kind schema.Kind, d definition) (messages []string) {
-	for _, w := range schema.FindMistakes(kind, d, nil).Warnings {
+	for _, w := range schema.FindMistakes(kind, d.Map(), nil).Warnings {
 		if w.IsUnknownField {
 			messages = append(messages, strings.Replace(w.Message, " is ignored", "", 1))
 		}
@@ -77,13 +81,15 @@ func unknownFields(kind schema.Kind, d definition) (messages []string) {
 
 // applyEdit changes the definition. It rejects an edit that adds an unknown field, which the server would ignore.
 // Removing a field that is not set is an error too, because its name may be misspelled.
-func (d definition) applyEdit(edit fieldEdit) error {
-	kind := schema.Kind(d.kind())
-	before := unknownFields(kind, d)
-	if _, err := d.editNode(map[string]any(d), edit, 0); err != nil {
+func applyEdit(d *definition, edit fieldEdit) error {
+	kind := schema.Kind(kindOf(*d))
+	before := unknownFields(kind, *d)
+	edited, err := editNode(*d, gjson.ParseBytes(d.JSON()), edit, 0)
+	if err != nil {
 		return err
 	}
-	for _, message := range unknownFields(kind, d) {
+	*d = definition(edited)
+	for _, message := range unknownFields(kind, *d) {
 		if !slices.Contains(before, message) {
 			return exitErrorf(exitUsage, "Cannot set %s: %s", edit.name, message)
 		}
@@ -91,33 +97,40 @@ func (d definition) applyEdit(edit fieldEdit) error {
 	return nil
 }
 
-// editNode applies an edit to node, which is the value at edit.path[:depth], and returns the changed value.
-func (d definition) editNode(node any, edit fieldEdit, depth int) (_ any, err error) {
+// editNode applies an edit to node, which is the value of d at edit.path[:depth]. It returns the changed value, or nil if
+// the edit removes the value.
+func editNode(d definition, node gjson.Result, edit fieldEdit, depth int) (json.RawMessage, error) {
 	if depth == len(edit.path) {
-		return edit.value, nil
+		if edit.value == nil {
+			return nil, nil
+		}
+		return core.EncodeJSON(edit.value)
 	}
-	if list, isList := node.([]any); isList || d.fieldAt(edit.path[:depth]).Items != nil {
-		return d.editList(list, edit, depth)
+	if node.IsArray() || fieldAt(d, edit.path[:depth]).Items != nil {
+		return editList(d, node, edit, depth)
 	}
-	object, isObject := node.(map[string]any)
-	if !isObject {
-		object = map[string]any{}
-	}
+	object := editable.From(node)
 	name := edit.path[depth]
-	switch child, isSet := object[name]; {
-	case edit.value == nil && !isSet:
-		err = edit.notSetError()
-	case edit.value == nil && depth == len(edit.path)-1:
-		delete(object, name)
-	default:
-		object[name], err = d.editNode(child, edit, depth+1)
+	if edit.value == nil && !object.Field(name).Exists() {
+		return nil, edit.notSetError()
 	}
-	return object, err
+	child, err := editNode(d, object.Field(name), edit, depth+1)
+	if err != nil {
+		return nil, err
+	}
+	object.SetField(name, child)
+	return object.JSON(), nil
 }
 
 // editList is like editNode, but for a node that is a list. If the index equals the length of the list, it appends an
 // element.
-func (d definition) editList(list []any, edit fieldEdit, depth int) (_ any, err error) {
+func editList(d definition, node gjson.Result, edit fieldEdit, depth int) (json.RawMessage, error) {
+	var list []json.RawMessage
+	if node.IsArray() {
+		for _, item := range node.Array() {
+			list = append(list, json.RawMessage(item.Raw))
+		}
+	}
 	listName := edit.path[depth-1]
 	n, err := strconv.Atoi(edit.path[depth])
 	switch {
@@ -127,15 +140,18 @@ func (d definition) editList(list []any, edit fieldEdit, depth int) (_ any, err 
 	case edit.value == nil && n >= len(list):
 		return nil, edit.notSetError()
 	case edit.value == nil && depth == len(edit.path)-1:
-		return slices.Delete(list, n, n+1), nil
+		return core.EncodeJSON(slices.Delete(list, n, n+1))
 	case n > len(list):
 		return nil, exitErrorf(exitUsage, "Cannot set %s, because there is no such element. Use %s[%d] to add one.",
 			edit.name, listName, len(list))
 	case n == len(list):
 		list = append(list, nil)
 	}
-	list[n], err = d.editNode(list[n], edit, depth+1)
-	return list, err
+	list[n], err = editNode(d, gjson.ParseBytes(list[n]), edit, depth+1)
+	if err != nil {
+		return nil, err
+	}
+	return core.EncodeJSON(list)
 }
 
 func (edit fieldEdit) notSetError() error {

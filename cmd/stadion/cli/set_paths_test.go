@@ -27,12 +27,12 @@ func TestSetPaths(t *testing.T) {
 		{app, "memory=128", `unknown field "memory"; did you mean "mem"?`},
 		{app, "mem=1G", "MiB"},
 	} {
-		d, _ := decodeDefinition([]byte(c.definition))
-		edit, err := d.parseEdit(c.argument)
+		d := definition(c.definition)
+		edit, err := parseEdit(d, c.argument)
 		if err == nil {
-			err = d.applyEdit(edit)
+			err = applyEdit(&d, edit)
 		}
-		got := string(d.toJSON())
+		got := string(d.JSON())
 		if err != nil {
 			got = err.Error()
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
@@ -96,11 +96,11 @@ func (d document) title() string {
 	if d.schemaKind.IsJob() {
 		return strings.Replace(string(d.schemaKind), "chronos-", "Chronos ", 1) + " " + d.jobKey().Name()
 	}
-	return fmt.Sprint(d.schemaKind, " ", d.id(core.Root))
+	return fmt.Sprint(d.schemaKind, " ", d.ID(core.Root))
 }
 
 func (d document) mistakes() *schema.Mistakes {
-	return schema.FindMistakes(d.schemaKind, d.definition, d.location)
+	return schema.FindMistakes(d.schemaKind, d.Map(), d.location)
 }
 
 // explain rewrites the details of an API validation error for this document so that they are easier to understand.
@@ -132,20 +132,18 @@ func (d document) validate() (err error) {
 			definitions.FeatureGPUs: true}}
 	switch empty := (emptyTree{}); d.schemaKind {
 	case schema.App:
-		_, err = cfg.CreateApp(d.toJSON(), empty)
+		_, err = cfg.CreateApp(d.JSON(), empty)
 	case schema.Pod:
-		_, err = cfg.CreatePod(d.toJSON(), empty)
+		_, err = cfg.CreatePod(d.JSON(), empty)
 	case schema.Group:
-		group := maps.Clone(d.definition)
-		delete(group, "version") // a version field would request a rollback
+		group := d.definition
+		group.Set("version", nil) // a version field would request a rollback
 		var change core.Change
-		if change, err = cfg.PutGroup(core.Root, group.toJSON(), false, empty); err == nil {
+		if change, err = cfg.PutGroup(core.Root, group.JSON(), false, empty); err == nil {
 			err = cfg.CheckChange(empty, change)
 		}
 	default:
-		job := jobfile.Definition(d.definition)
-		job.Complete()
-		err = job.Validate(cfg, core.NewTimestamp(time.Now()))
+		_, err = jobfile.Decode(d.definition, cfg, core.NewTimestamp(time.Now()))
 	}
 	return d.explain(err)
 }
@@ -156,20 +154,19 @@ func (d document) assumedRole() string {
 	assumed := "marathon"
 	for _, m := range d.members(core.Root) {
 		// A role named after the top-level group is valid with any --mesos_role, so skip it.
-		if role, _ := m.definition["role"].(string); role != "" {
+		if role := m.Get("role").Str; role != "" {
 			if m.id.Parent() == core.Root || role != m.id.TopLevel().Name() {
 				return role
 			}
 			continue
 		}
-		owner := map[string]any(m.definition)
-		if scheduling, isPod := owner["scheduling"].(map[string]any); isPod {
-			owner, _ = scheduling["placement"].(map[string]any)
+		path := "acceptedResourceRoles"
+		if m.Get("scheduling").IsObject() {
+			path = "scheduling.placement." + path
 		}
-		accepted, _ := owner["acceptedResourceRoles"].([]any)
-		for _, name := range accepted {
-			if name != "*" {
-				assumed = fmt.Sprint(name)
+		for _, name := range m.List(path) {
+			if name.Str != "*" {
+				assumed = name.String()
 			}
 		}
 	}
@@ -237,17 +234,15 @@ type member struct {
 
 // members returns the document's app or pod, or its group with all nested apps and groups.
 func (d document) members(base core.PathID) []member {
-	id := cmp.Or(d.id(base), base)
+	id := cmp.Or(d.ID(base), base)
 	if d.schemaKind != schema.Group {
 		return []member{{d, id, id.Parent()}}
 	}
 	all := []member{{d, id, id}}
 	for _, kind := range []schema.Kind{schema.App, schema.Group} {
 		field := string(kind) + "s"
-		list, _ := d.definition[field].([]any)
-		for n, item := range list {
-			child, _ := item.(map[string]any)
-			all = append(all, document{child, d.file, kind, d.location.At(field, strconv.Itoa(n))}.members(id)...)
+		for n, item := range d.List(field) {
+			all = append(all, document{editable.From(item), d.file, kind, d.location.At(field, strconv.Itoa(n))}.members(id)...)
 		}
 	}
 	return all
@@ -343,7 +338,7 @@ func (c *invocation) connectIfPossible(o *validateOptions) (isOnline bool, err e
 
 // fetchWarnings returns the warnings from a dry run of deploying a document.
 func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
-	if d.id(core.Root) == "" { // A group without an ID is valid, but cannot be deployed.
+	if d.ID(core.Root) == "" { // A group without an ID is valid, but cannot be deployed.
 		return d.dependenciesInsideGroup(), nil
 	}
 	ch, err := c.buildDeployChange([]document{d})
@@ -365,9 +360,8 @@ func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
 func (d document) dependenciesInsideGroup() (warnings []types.Warning) {
 	members := d.members(core.Root)
 	for _, m := range members {
-		list, _ := m.definition["dependencies"].([]any)
-		for _, item := range list {
-			if id, err := core.ParsePath(fmt.Sprint(item), m.base); err == nil && id.IsBelow(members[0].id) {
+		for _, item := range m.List("dependencies") {
+			if id, err := core.ParsePath(item.String(), m.base); err == nil && id.IsBelow(members[0].id) {
 				warnings = append(warnings, types.MissingDependency(m.id, id))
 			}
 		}
@@ -377,7 +371,7 @@ func (d document) dependenciesInsideGroup() (warnings []types.Warning) {
 
 func (c *invocation) warnAboutParents(d document, defined map[string]bool) error {
 	field := map[schema.Kind]string{schema.Job: "dependencies", schema.Workflow: "steps", schema.ChronosJob: "parents"}
-	for _, parent := range jobfile.Definition(d.definition).Parents() {
+	for _, parent := range jobfile.Parents(d.definition) {
 		if defined[string(parent)] {
 			continue
 		}

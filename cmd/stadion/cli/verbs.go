@@ -24,22 +24,24 @@ func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
 	ch.verb, ch.documents = "Deploy", docs
 	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
 	for _, d := range docs {
-		id := d.id(core.Root)
+		id := d.ID(core.Root)
 		if id == "" {
 			return ch, d.invalidIDError()
 		}
-		if d.kind() == types.KindGroup && len(docs) > 1 {
+		if kindOf(d.definition) == types.KindGroup && len(docs) > 1 {
 			return ch, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
 				withHint("Deploy the group separately: stadion deploy %s", format.ShellQuote(d.file))
 		}
-		d.definition["id"] = string(id)
+		d.Set("id", id)
 		// A definition saved from the API has a version field, which would request a rollback.
-		delete(d.definition, "version")
-		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.toJSON())
+		d.Set("version", nil)
+		ch.ids, body.Definitions = append(ch.ids, id), append(body.Definitions, d.JSON())
 	}
-	if g := docs[0].definition; g.kind() == types.KindGroup {
-		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: g}
-		return ch, keepInstanceCounts(c.backend, []definition{g})
+	if kindOf(docs[0].definition) == types.KindGroup {
+		group := []definition{definition(body.Definitions[0])}
+		err = keepInstanceCounts(c.backend, group)
+		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: group[0]}
+		return ch, err
 	}
 	ch.request, err = c.backend.buildRequest(body)
 	return ch, err
@@ -48,7 +50,7 @@ func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
 // invalidIDError returns the error for a definition whose ID is missing or invalid.
 func (d document) invalidIDError() error {
 	problem := d.file + ": the definition has no ID"
-	if id, _ := d.definition["id"].(string); id != "" {
+	if id := d.Get("id").Str; id != "" {
 		problem = fmt.Sprintf("%s: the ID %q is not valid", filePosition(d.file, d.location.At("id").Line()), id)
 	}
 	return exitErrorf(exitUsage, "%s. An ID consists of lowercase letters, digits, hyphens and dots, such as /shop/web.",
