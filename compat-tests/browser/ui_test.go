@@ -315,11 +315,10 @@ func TestDependencyGraphShowsLiveStatuses(t *testing.T) { // U-50
 	v.api.Must("PUT", "/v2/groups/shop", `{"apps":[{"id":"db","cmd":"sleep 1000","cpus":0.01,"constraints":[["rack","IS","r9"]]},
 		{"id":"web","cmd":"sleep 1000","cpus":0.01,"dependencies":["/shop/db"]}]}`)
 	v.visitPath("apps/shop")
-	const graph = `document.querySelector(".graph").textContent.trim().replace(/\s+/g, " ")`
-	v.until(graph + ` === "db Waiting 0 of 1web Blocked 0 of 1"`)
+	v.expectText("order of deployment db Waiting 0 of 1 web Blocked 0 of 1")
 	v.auditAccessibility("dependencies")
 	v.put("/shop/db", `"constraints":[]`)
-	v.until(graph + `.startsWith("db Running 1 of 1")`)
+	v.expectText("order of deployment db Running 1 of 1")
 }
 
 func TestJobPages(t *testing.T) { // U-57
