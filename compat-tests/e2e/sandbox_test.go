@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -54,8 +55,10 @@ func TestSandboxThroughStandby(t *testing.T) {
 	harness.CheckSandbox(t, c, first)
 	harness.CheckPodSandbox(t, s)
 	second := s.RunningTasks(t, "/a", 1)[0]
-	if log := harness.ReadAll(c.Logs(t.Context(), first, client.LogOptions{Tail: 1})); log != "last words\ncomplaint\n" {
-		t.Errorf("of a task that was replaced: %q", log)
+	// A real executor writes the last line of stderr itself.
+	lastLines := harness.ReadAll(c.Logs(t.Context(), first, client.LogOptions{Tail: 1}))
+	if !regexp.MustCompile(`^last words\n(complaint|I.* process\.cpp:.*)\n$`).MatchString(lastLines) {
+		t.Errorf("of a task that was replaced: %q", lastLines)
 	}
 	for origin, want := range map[string]int{s.URL: 101, "http://elsewhere.example": 403, "null": 403} {
 		conn, res, err := websocket.Dial(t.Context(), s.URL+"/v2/tasks/"+second.ID+"/exec?command=env&command=TOKEN=x"+

@@ -19,6 +19,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"go.etcd.io/etcd/server/v3/embed"
 )
 
 // MesosVariable is the environment variable that names the directory with the programs of an installed Apache Mesos:
@@ -51,6 +53,11 @@ func StartMesos(t testing.TB, flags ...string) *Process {
 	if !isMesosInstalled() {
 		return Start(t, append([]string{"minimesos"}, flags...)...)
 	}
+	return startInstalledMesos(t, flags, false)
+}
+
+func startInstalledMesos(t testing.TB, flags []string, hasSecretVolumes bool) *Process {
+	t.Helper()
 	options, err := parseMesosOptions(flags)
 	if err != nil {
 		t.Skipf("needs the Mesos emulator: %v", err)
@@ -60,6 +67,9 @@ func StartMesos(t testing.TB, flags ...string) *Process {
 		t.Skip("needs the Mesos emulator: a restarted master waits at least 10 minutes for a missing agent")
 	}
 	m := &installedMesos{t: t, mesosOptions: options, running: map[string]*Process{}}
+	if hasSecretVolumes {
+		m.cgroup = reserveCgroup(t, options)
+	}
 	m.start()
 	return m.master
 }
@@ -121,6 +131,7 @@ type installedMesos struct {
 	master    *Process
 	agentPort string
 	user      *url.Userinfo // credentials for reading the master; nil if it needs none
+	cgroup    string        // name of the cgroup for the Linux launcher; empty for the POSIX launcher
 
 	mu      sync.Mutex
 	running map[string]*Process // agents by host
@@ -190,18 +201,56 @@ func (m *installedMesos) reserveAgentPort() string {
 	return port
 }
 
-// startAgent starts agent n. The POSIX launcher and isolators need no root and leave no cgroups or mounts behind.
+// reserveCgroup returns the name of a cgroup that is removed when the test finishes. It skips the test if the Linux
+// launcher cannot run on this machine.
+func reserveCgroup(t testing.TB, o mesosOptions) string {
+	t.Helper()
+	_, err := os.Stat("/sys/fs/cgroup/freezer")
+	if err != nil || os.Geteuid() != 0 {
+		t.Skip("needs the Mesos emulator: a real agent mounts secret volumes only as root and with cgroups v1")
+	}
+	name := fmt.Sprintf("stadion-test-%d-%d", os.Getpid(), o.port)
+	t.Cleanup(func() {
+		Await(t, StopTimeout, "the cgroups of the agents are removed", func() (bool, string) {
+			// The agent creates the cgroup in several hierarchies.
+			roots, err := filepath.Glob("/sys/fs/cgroup/*/" + name)
+			for _, root := range roots {
+				err = errors.Join(err, removeCgroup(root))
+			}
+			return err == nil, fmt.Sprint(err)
+		})
+	})
+	return name
+}
+
+// removeCgroup removes a cgroup with its descendants. It fails while one of them contains a process.
+func removeCgroup(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if entry.IsDir() {
+			err = errors.Join(err, removeCgroup(filepath.Join(dir, entry.Name())))
+		}
+	}
+	return errors.Join(err, os.Remove(dir))
+}
+
+// startAgent starts agent n. By default it uses the POSIX launcher and isolators, which do not need root.
 func (m *installedMesos) startAgent(n int) {
 	host := fmt.Sprintf("127.0.0.%d", n+1)
 	dir := m.agentDir(n)
 	args := []string{"--master=127.0.0.1:" + strconv.Itoa(m.port), "--ip=" + host, "--hostname=" + host,
 		"--port=" + m.agentPort, "--work_dir=" + dir, "--runtime_dir=" + filepath.Join(dir, "run"),
 		"--fetcher_cache_dir=" + filepath.Join(dir, "fetch"), "--launcher_dir=" + os.Getenv(MesosVariable),
-		"--launcher=posix", "--isolation=posix/cpu,posix/mem,filesystem/posix,volume/sandbox_path",
 		"--no-systemd_enable_support", "--registration_backoff_factor=100ms", "--executor_reregistration_timeout=5secs",
 		"--resources=" + m.resources}
 	if m.attributes != "" {
 		args = append(args, "--attributes="+strings.ReplaceAll(m.attributes, "%d", strconv.Itoa(n)))
+	}
+	if m.cgroup == "" {
+		args = append(args, "--launcher=posix", "--isolation=filesystem/posix,posix/cpu,posix/mem,volume/sandbox_path")
+	} else {
+		args = append(args, "--launcher=linux", "--cgroups_root="+m.cgroup+"/"+host,
+			"--isolation=filesystem/linux,posix/cpu,posix/mem,volume/sandbox_path,volume/secret")
 	}
 	agent := m.startProgram("mesos-agent", args)
 	m.mu.Lock()
@@ -212,6 +261,10 @@ func (m *installedMesos) startAgent(n int) {
 // startProgram starts a program of Mesos. The test fails if the program has aborted when the test finishes.
 func (m *installedMesos) startProgram(name string, args []string) *Process {
 	cmd := exec.Command(filepath.Join(os.Getenv(MesosVariable), name), args...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if m.cgroup != "" {
+		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS // keeps the agent's mounts out of the machine's mount table
+	}
 	p := start(m.t, cmd, nil, append([]string{name}, args...))
 	m.t.Cleanup(func() {
 		p.Kill()
@@ -352,8 +405,11 @@ func devOnInstalledMesos(t testing.TB, dir string, ports *Ports, flags []string)
 		*target = append(*target, arg)
 	}
 	data := filepath.Join(dir, "data")
-	_, master := Minimesos(t, filepath.Join(data, "mesos"), append([]string{"--resources", ports.Resources()}, mesosFlags...)...)
-	args := []string{"server", "--master", master, "--etcd_endpoints", StartEtcd(t, ports).Endpoint,
+	port := strconv.Itoa(ports.Next(t))
+	defaults := []string{"--port", port, "--work_dir", filepath.Join(data, "mesos"), "--resources", ports.Resources()}
+	startInstalledMesos(t, append(defaults, mesosFlags...), slices.Contains(flags, "--secrets_dir"))
+	etcd := StartEtcd(t, ports, func(c *embed.Config) { c.Dir = filepath.Join(data, "etcd") })
+	args := []string{"server", "--master", "127.0.0.1:" + port, "--etcd_endpoints", etcd.Endpoint,
 		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1",
 		"--etcd_lease_ttl", "60", "--task_exec", "--mesos_authentication_principal", "stadion",
 		"--secrets_in_process_arguments", "--secrets_refresh", "2000", "--audit_log_file", filepath.Join(data, "audit.log")}
