@@ -19,7 +19,7 @@ import (
 var taskIDPattern = regexp.MustCompile(`"([^"]+\.instance-[^".]+\.[^"]+)"`)
 
 // G-03: the secret volume of a terminated task cannot be downloaded, even if its definition is no longer stored. The
-// emulated agent deletes the value, as Mesos does.
+// emulated agent deletes the value. A real agent keeps it only in its checkpoints.
 func TestSecretVolumesOfTerminatedTasks(t *testing.T) {
 	type object = map[string]any
 	store := harness.NewSecretStore(t)
@@ -61,6 +61,9 @@ func TestSecretVolumesOfTerminatedTasks(t *testing.T) {
 		search("the download from "+task.ID, s.Do("GET", "/v2/tasks/"+task.ID+"/files/secret", nil).Body)
 	}
 	_ = filepath.WalkDir(filepath.Join(s.Dir, "data"), func(file string, entry fs.DirEntry, err error) error {
+		if err == nil && harness.IsAgentCheckpoint(entry) {
+			return nil
+		}
 		if err == nil && entry.Type().IsRegular() { // The running pod may remove files during the walk.
 			content, _ := os.ReadFile(file)
 			search(file, content)

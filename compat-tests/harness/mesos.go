@@ -41,6 +41,12 @@ const (
 
 func isMesosInstalled() bool { return os.Getenv(MesosVariable) != "" }
 
+// IsAgentCheckpoint reports whether a file is one in which a real agent stores the definition of a task or an executor,
+// including its secrets. It always returns false if the tests use the emulator.
+func IsAgentCheckpoint(file os.DirEntry) bool {
+	return isMesosInstalled() && (file.Name() == "task.info" || file.Name() == "executor.info")
+}
+
 // StartMesos starts a Mesos cluster with the flags of stadion minimesos, of which --port and --work_dir are required.
 // The cluster is the emulator, or a real master with real agents if STADION_MESOS is set. In both cases Ready returns
 // the master's URL, and Kill stops the master and the agents but leaves the tasks running, so that another call with

@@ -79,7 +79,10 @@ func searchServer(t *testing.T, s *Server, tasks []client.TaskRef, search func(s
 	must(t, err)
 	for _, file := range commandLines {
 		commandLine, _ := os.ReadFile(file) // the process may have exited
-		search(file, commandLine)
+		// A real command executor receives the task's variables as arguments, hence --secrets_in_process_arguments.
+		if !bytes.HasPrefix(commandLine, []byte("mesos-executor\x00")) {
+			search(file, commandLine)
+		}
 	}
 }
 
