@@ -87,6 +87,11 @@ func TestStoreOutage(t *testing.T) {
 		if srv.HasExited() {
 			t.Fatalf("the server exited with code %d although no other server can become leader", srv.AwaitExit(0))
 		}
+		// The server considers its lease expired a little earlier than etcd does. Until then, its pending write could succeed.
+		harness.Await(t, settleLimit, "etcd has revoked the lease", func() (bool, string) {
+			list, err := p.etcd.Client.Leases(t.Context())
+			return err == nil && len(list.Leases) == 0, fmt.Sprint(list, err)
+		})
 		link.Restore()
 		began := time.Now()
 		if code := srv.AwaitExit(settleLimit); !storeGone[code] {
