@@ -15,8 +15,8 @@ import (
 	"stadion/offers/inspect"
 )
 
-// Migration holds the information that the server needs to assess whether definitions can move to Kubernetes.
-type Migration struct {
+// Move holds the information that the server needs to assess whether definitions can move to Kubernetes.
+type Move struct {
 	Engine      core.Engine
 	Environment assess.Environment // has no nodes; they are queried from the running engine for each request
 	// Objects looks up the Kubernetes Secrets and PersistentVolumeClaims that a definition uses.
@@ -36,7 +36,7 @@ var assessmentRoutes = []Route{{
 // getAssessment serves GET /v2/assessment. It assesses the definitions that the id parameters select, provided that the
 // client may view them. All other definitions are used only to build the graph of calls between apps.
 func (s *Server) getAssessment(r *request) error {
-	m := s.cfg.Migration
+	m := s.cfg.Move
 	if m == nil {
 		return core.Errorf(core.Conflict,
 			`This server has no Kubernetes engine. Start it with --kubeconfig, or run "stadion assess".`)

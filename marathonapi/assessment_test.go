@@ -14,9 +14,9 @@ import (
 	"stadion/offers/inspect"
 )
 
-// newMigrationRig returns a server with both engines. /team/web mounts a host path, and /other/api calls /team/db.
-func newMigrationRig(t *testing.T) *rig {
-	r := newRig(t, Config{Migration: &Migration{Engine: "kubernetes",
+// newMoveRig returns a server with both engines. /team/web mounts a host path, and /other/api calls /team/db.
+func newMoveRig(t *testing.T) *rig {
+	r := newRig(t, Config{Move: &Move{Engine: "kubernetes",
 		Objects: func(context.Context, core.RunSpec) []inspect.Object { return nil }}}, func(c *machine.Config) {
 		c.Offers.Engines = append(c.Offers.Engines, offers.Engine{Name: "kubernetes"})
 	})
@@ -29,7 +29,7 @@ func newMigrationRig(t *testing.T) *rig {
 }
 
 func TestAssessmentRespectsPermissions(t *testing.T) {
-	handler := guardedServer(t, newMigrationRig(t).Server)
+	handler := guardedServer(t, newMoveRig(t).Server)
 	for _, c := range []struct{ user, query, want string }{
 		{"admin", "?id=/team/db&id=/team/ok", "/team/db needs attention /other/api,/team/ok moves ,"},
 		{"owner", "", "/team/db needs attention ,/team/ok moves ,/team/web needs attention ,"},
@@ -51,7 +51,7 @@ func TestAssessmentRespectsPermissions(t *testing.T) {
 }
 
 func TestMoveDialogRequiresAnyway(t *testing.T) {
-	r := newMigrationRig(t)
+	r := newMoveRig(t)
 	const dialog = "/ui/apps/team/web?ask=move&id=/team/web"
 	page := r.must(200, "GET", dialog+"&value=kubernetes", "").body
 	for _, want := range []string{"/srv/uploads", `name="anyway"`, "--to kubernetes --anyway"} {
@@ -74,7 +74,7 @@ func TestMoveDialogRequiresAnyway(t *testing.T) {
 }
 
 func TestConfigReportsSecretsProvider(t *testing.T) {
-	r := newMigrationRig(t)
+	r := newMoveRig(t)
 	r.Server.cfg.Flags = map[string]any{"secrets_provider": "vault"}
 	if got := r.must(200, "GET", "/config", "").body; !strings.Contains(got, `"vault"`) {
 		t.Errorf("GET /config = %s, want the name of the provider", got)
@@ -82,7 +82,7 @@ func TestConfigReportsSecretsProvider(t *testing.T) {
 }
 
 func TestConfigReportsPullSecretNames(t *testing.T) {
-	r := newMigrationRig(t)
+	r := newMoveRig(t)
 	r.Server.cfg.Flags = map[string]any{"kubernetes_image_pull_secrets": "registry", "mesos_authentication_secret": "hunter2"}
 	if got := r.must(200, "GET", "/config", "").body; !strings.Contains(got, `"registry"`) || strings.Contains(got, "hunter2") {
 		t.Errorf("GET /config = %s, want the name of the pull Secret and no secret value", got)

@@ -77,7 +77,7 @@ type Config struct {
 	// DryRunFuncs maps an engine to a function that checks whether the engine would accept a definition. Engines
 	// without such a check have no entry.
 	DryRunFuncs map[core.Engine]func(context.Context, core.RunSpec) error
-	Migration   *Migration // nil if the server has no Kubernetes engine
+	Move        *Move // nil if the server has no Kubernetes engine
 	// AppURL returns the URL at which the embedded gateway serves an app, or "" if the gateway does not serve the app.
 	// The field is nil if there is no embedded gateway.
 	AppURL func(core.PathID) string

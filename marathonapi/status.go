@@ -163,7 +163,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))
 	}
 	if r.hasEmbed("details") {
-		c.Migration = s.migrationProgress(r)
+		c.Move = s.moveProgress(r)
 	}
 	for _, mode := range r.snap.SafeModes() {
 		c.SafeMode = true

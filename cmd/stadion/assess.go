@@ -144,9 +144,9 @@ func writeAssessment(f *flags.Values, a *types.Assessment) error {
 	return assess.WriteText(os.Stdout, a, f.Bool("notes"))
 }
 
-// migrationConfig returns the settings for the checks that a server runs before it moves an app to Kubernetes. It
+// moveConfig returns the settings for the checks that a server runs before it moves an app to Kubernetes. It
 // returns nil if the server has no Kubernetes engine.
-func migrationConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.Migration, error) {
+func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.Move, error) {
 	if f.String("kubeconfig") == "" {
 		return nil, nil
 	}
@@ -159,7 +159,7 @@ func migrationConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathon
 	}
 	cfg.Patches = patches
 	survey := cfg.NewSurvey()
-	return &marathonapi.Migration{Engine: kubernetes.EngineName,
+	return &marathonapi.Move{Engine: kubernetes.EngineName,
 		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
 			Secrets: cfg.Secrets,
 			Network: assess.Network{Framework: f.String("framework_name"), HasGateway: f.Bool("gateway_installed"),

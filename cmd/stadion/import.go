@@ -8,7 +8,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/takeover"
-	"stadion/marathonapi/migrate"
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/offers/mesos"
 )
 
@@ -25,7 +25,7 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return err
 	}
-	fetcher, err := migrate.NewFetcher(migrate.Options{From: f.String("from"), CAFile: f.String("from_ca_file"),
+	fetcher, err := importer.NewFetcher(importer.Options{From: f.String("from"), CAFile: f.String("from_ca_file"),
 		Mesos: master, Principal: master.Framework.Principal})
 	if err != nil {
 		return exitWith(exitFlag, "invalid --from or --from_ca_file: %w", err)
@@ -34,7 +34,7 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	if err != nil {
 		return exitWith(exitStoreUnreachable, "%w", err)
 	}
-	st, report, err := migrate.Build(src)
+	st, report, err := importer.Build(src)
 	if err != nil {
 		return exitWith(exitFlag, "cannot import this Marathon: %w", err)
 	}
@@ -61,19 +61,19 @@ func runImport(ctx context.Context, f *flags.Values) error {
 }
 
 // printImportReport writes warnings, losses and running deployments to standard error, and a summary to standard output.
-func printImportReport(file string, report *migrate.Report) {
+func printImportReport(file string, report *importer.Report) {
 	for _, w := range report.Warnings {
 		fmt.Fprintln(os.Stderr, "warning:", w)
 	}
 	for _, item := range report.Items {
-		if item.Outcome != migrate.Kept {
+		if item.Outcome != importer.Kept {
 			fmt.Fprintln(os.Stderr, "not taken over:", item)
-		} else if item.Kind == migrate.KindDeployment {
+		} else if item.Kind == importer.KindDeployment {
 			fmt.Fprintln(os.Stderr, item)
 		}
 	}
 	fmt.Printf("%s: framework %s with %d groups, %d apps, %d pods, %d tasks, %d volumes; compatibility version %s\n",
-		file, report.Info.FrameworkID, report.CountKept(migrate.KindGroup), report.CountKept(migrate.KindApp),
-		report.CountKept(migrate.KindPod), report.CountKept(migrate.KindTask), report.CountKept(migrate.KindVolume),
+		file, report.Info.FrameworkID, report.CountKept(importer.KindGroup), report.CountKept(importer.KindApp),
+		report.CountKept(importer.KindPod), report.CountKept(importer.KindTask), report.CountKept(importer.KindVolume),
 		report.CompatVersion)
 }

@@ -115,7 +115,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 			o.API.DryRunFuncs[e.Name] = e.DryRun
 		}
 	}
-	if o.API.Migration, err = migrationConfig(f, patches); err != nil {
+	if o.API.Move, err = moveConfig(f, patches); err != nil {
 		return o, err
 	}
 	err = applyJobOptions(f, &o)

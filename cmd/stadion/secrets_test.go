@@ -60,7 +60,7 @@ func TestProvidedSecretsDoNotBlockMove(t *testing.T) {
 	} {
 		f := parseServerFlags(t, []string{"--enable_features", "secrets", "--secrets_dir", t.TempDir(), "--secrets_provider", "file",
 			"--kubeconfig", "unused", "--kubernetes_default_image", "debian"})
-		migration, err := migrationConfig(f, nil)
+		migration, err := moveConfig(f, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

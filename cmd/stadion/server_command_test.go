@@ -6,7 +6,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/takeover"
-	"stadion/marathonapi/migrate"
+	"stadion/cmd/stadion/takeover/importer"
 )
 
 func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
@@ -20,7 +20,7 @@ func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command, err := newServerCommand(&takeover.Rehearsal{Info: migrate.Info{Raw: []byte(info)},
+	command, err := newServerCommand(&takeover.Rehearsal{Info: importer.Info{Raw: []byte(info)},
 		Identity: takeover.Identity{Principal: new("p")}}, rehearsal)
 	if err != nil {
 		t.Fatal(err)

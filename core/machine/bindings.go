@@ -86,7 +86,7 @@ func (m *Machine) trackTarget(app, target core.PathID) *targetApp {
 
 // rankTargetTasks rebuilds the set of available tasks of a target. It reports whether any task has become available.
 func (m *Machine) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTask bool) {
-	m.budget.Spend(m.st.Counts(id).Instances)
+	m.batchLimit.Spend(m.st.Counts(id).Instances)
 	before := t.available
 	t.available = make(map[core.TaskID]targetChoice, len(before))
 	t.ranking = btree.NewBTreeGOptions(isBetterChoice, btree.Options{NoLocks: true})
@@ -227,7 +227,7 @@ func (m *Machine) killBoundInstances(app core.PathID) {
 	for n := 0; toKill.Len() > 0; n++ {
 		if n == maxStopsPerBatch {
 			m.markDirty(app)
-			m.budget.Spend(state.MaxEffort)
+			m.batchLimit.Spend(state.MaxEffort)
 			return
 		}
 		id, _ := toKill.Min()

@@ -298,12 +298,12 @@ func (m planner) DropWaiting(i *core.Instance) {
 	if m.isKeptForUpgrade(i) {
 		if marked := deployments.MarkAsLost(i); marked != i {
 			m.putInstance(marked)
-			m.budget.RequestNextBatch()
+			m.batchLimit.RequestNextBatch()
 		}
 		return
 	}
 	m.stopInstance(i, "AgentExcluded", false)
-	m.budget.RequestNextBatch()
+	m.batchLimit.RequestNextBatch()
 }
 
 func (m planner) RequestUnknownTasks(i *core.Instance) core.Timestamp {
@@ -318,5 +318,5 @@ func (m planner) RequestUnknownTasks(i *core.Instance) core.Timestamp {
 
 func (m planner) Reconsider(spec core.PathID) {
 	m.markDirty(spec)
-	m.budget.RequestNextBatch()
+	m.batchLimit.RequestNextBatch()
 }

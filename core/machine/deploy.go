@@ -75,7 +75,7 @@ func (m *Machine) reachedCreateLimit() bool {
 	if m.specs.scheduledInSettle < maxCreatesPerBatch {
 		return false
 	}
-	m.budget.RequestNextBatch()
+	m.batchLimit.RequestNextBatch()
 	return true
 }
 
@@ -84,16 +84,16 @@ func (m *Machine) reachedCreateLimit() bool {
 func (m *Machine) settleSpecs() {
 	for round := 0; m.specs.dirty.Len() > 0; round++ {
 		if round == maxRounds {
-			m.budget.RequestNextBatch()
+			m.batchLimit.RequestNextBatch()
 			return
 		}
 		for _, id := range m.specs.dirty.Keys() {
-			if !m.budget.HasCapacity() || m.reachedCreateLimit() {
+			if !m.batchLimit.HasCapacity() || m.reachedCreateLimit() {
 				return
 			}
 			m.specs.dirty.Delete(id)
 			if !m.isRateLimited(id) {
-				m.budget.Spend(reconcileEffort)
+				m.batchLimit.Spend(reconcileEffort)
 				m.settleSpec(id)
 				m.settleBindings(id)
 			}
@@ -222,7 +222,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 		if n == maxStopsPerBatch {
 			m.markDirty(spec)
 			delete(m.specs.lastReconciled, spec)
-			m.budget.Spend(state.MaxEffort)
+			m.batchLimit.Spend(state.MaxEffort)
 			return false
 		}
 		if i, ok := m.st.Instance(id); ok {
@@ -234,7 +234,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 
 // specView builds the input for deployments.Next and charges its cost to the batch's budget.
 func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecView {
-	m.budget.Spend(m.st.Counts(a.Spec).Instances / instancesPerEffort)
+	m.batchLimit.Spend(m.st.Counts(a.Spec).Instances / instancesPerEffort)
 	v := observed.ActionView(&m.st.View, m.now, a, d)
 	if v.Target != nil && d != nil && d.IsMove() {
 		v.ObservedSince = m.observedSince(v.Target)
@@ -285,7 +285,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 
 // beginStep starts step n (counted from 1) of a deployment and publishes deployment_info.
 func (m *Machine) beginStep(d *core.Deployment, n int) {
-	m.budget.Spend(stepEffort * (len(d.Specs) + len(d.Steps)))
+	m.batchLimit.Spend(stepEffort * (len(d.Specs) + len(d.Steps)))
 	updated := *d
 	updated.CurrentStep, updated.StepStartedAt = n, m.now
 	m.st.PutDeployment(&updated)
@@ -360,7 +360,7 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 			if i.Pod != a.Pod || i.Goal != core.GoalStopped || i.IsOrphaned() {
 				continue
 			}
-			if !m.budget.HasCapacity() {
+			if !m.batchLimit.HasCapacity() {
 				return false
 			}
 			m.retire(i, d.DestroyRequest, "DeletingApp")

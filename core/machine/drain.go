@@ -99,7 +99,7 @@ func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool
 	if m.st.DrainCount() == 0 {
 		return 0, false
 	}
-	m.budget.Spend(m.st.Counts(id).Instances / instancesPerEffort)
+	m.batchLimit.Spend(m.st.Counts(id).Instances / instancesPerEffort)
 	for i := range m.st.InstancesOf(id) {
 		switch d := m.st.DrainOf(i); {
 		case d == nil:

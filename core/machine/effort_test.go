@@ -21,8 +21,8 @@ func TestExpensiveDefinitionsAreInterleaved(t *testing.T) {
 		for again := true; again; again = r.m.HasPendingWork() {
 			turns++
 			r.m.Settle(r.now, b)
-			if most := state.MaxEffort + 2*steps; r.m.budget.Spent() > most {
-				t.Errorf("an effort of %d in one batch, more than %d", r.m.budget.Spent(), most)
+			if most := state.MaxEffort + 2*steps; r.m.batchLimit.Spent() > most {
+				t.Errorf("an effort of %d in one batch, more than %d", r.m.batchLimit.Spent(), most)
 			}
 		}
 		return turns

@@ -25,12 +25,12 @@ func (m *Machine) startGC() {
 // Only the specs that state.State.NextGarbage returns are visited. Each call handles at most gcSpecsPerBatch specs and
 // stops when the batch is full, so that a large backlog does not delay other work.
 func (m *Machine) collectVersions() {
-	for m.st.RootCount() > m.cfg.MaxVersions && m.budget.HasCapacity() {
+	for m.st.RootCount() > m.cfg.MaxVersions && m.batchLimit.HasCapacity() {
 		oldest, _ := m.st.OldestRoot()
 		m.st.DropRoot(oldest.Version)
 	}
 	for range gcSpecsPerBatch {
-		if !m.budget.HasCapacity() {
+		if !m.batchLimit.HasCapacity() {
 			break
 		}
 		id, ok := m.st.NextGarbage()
@@ -52,7 +52,7 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 	if !present {
 		keep = 0
 		for range m.st.EndedInstances(id) {
-			if !m.budget.HasCapacity() {
+			if !m.batchLimit.HasCapacity() {
 				return false
 			}
 			m.st.DropEndedInstance(id)
@@ -65,7 +65,7 @@ func (m *Machine) collectSpec(id core.PathID) bool {
 		if isRecent || m.st.IsReferenced(id, v) || present && current.SpecVersion() == v {
 			continue
 		}
-		if !m.budget.HasCapacity() {
+		if !m.batchLimit.HasCapacity() {
 			return false
 		}
 		m.st.DropVersion(id, v)

@@ -14,7 +14,7 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 		n = chunk
 		m.markDirty(spec.SpecID())
 		delete(m.specs.lastReconciled, spec.SpecID())
-		m.budget.RequestNextBatch()
+		m.batchLimit.RequestNextBatch()
 	}
 	m.specs.scheduledInSettle += n
 	if spec.IsResident() {
@@ -167,7 +167,7 @@ func (m *Machine) stopOrphans(id core.PathID) {
 	}
 	m.log(true, id, "stopping %d instances that belong to no app or pod", len(orphans))
 	for _, i := range orphans {
-		if !m.budget.HasCapacity() {
+		if !m.batchLimit.HasCapacity() {
 			m.markDirty(id)
 			return
 		}

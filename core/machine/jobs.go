@@ -119,25 +119,25 @@ func (m *Machine) settleJobs() {
 	w := &m.jobs
 	for {
 		switch {
-		case len(w.runs.items) > 0 && m.budget.HasCapacity():
+		case len(w.runs.items) > 0 && m.batchLimit.HasCapacity():
 			m.settleRun(w.runs.pop())
 		case len(w.jobs.items) > 0 && m.hasBatchSpaceForJobs():
 			m.settleJob(w.jobs.pop())
 		default:
 			return
 		}
-		m.budget.Spend(jobEffort)
+		m.batchLimit.Spend(jobEffort)
 	}
 }
 
 // hasBatchSpaceForJobs reports whether the batch has room for another job. It reserves a quarter of the batch for held
 // offers, so that a burst of runs does not delay deployments.
 func (m *Machine) hasBatchSpaceForJobs() bool {
-	if m.queue.Size().Held > 0 && (m.st.PendingRows() > m.budget.MaxRows*3/4 || m.budget.Spent() > state.MaxEffort*3/4) {
-		m.budget.RequestNextBatch()
+	if m.queue.Size().Held > 0 && (m.st.PendingRows() > m.batchLimit.MaxRows*3/4 || m.batchLimit.Spent() > state.MaxEffort*3/4) {
+		m.batchLimit.RequestNextBatch()
 		return false
 	}
-	return m.budget.HasCapacity()
+	return m.batchLimit.HasCapacity()
 }
 
 func (m *Machine) settleJob(key core.JobKey) {
@@ -215,7 +215,7 @@ func runsOverLimit(e *state.JobEntry, limit int) (excess []*core.Run) {
 // trimHistory enforces HistoryCount for one job.
 func (m *Machine) trimHistory(key core.JobKey) {
 	for _, r := range runsOverLimit(m.job(key), m.cfg.Jobs.HistoryCount) {
-		if !m.budget.HasCapacity() {
+		if !m.batchLimit.HasCapacity() {
 			m.jobs.jobs.add(key)
 			break
 		}
@@ -228,10 +228,10 @@ func (m *Machine) trimHistory(key core.JobKey) {
 
 // settleHistory uses the remaining space in the batch to delete finished runs in excess of HistoryTotal.
 func (m *Machine) settleHistory() {
-	for m.st.HasRemovedRuns() && m.budget.HasCapacity() {
+	for m.st.HasRemovedRuns() && m.batchLimit.HasCapacity() {
 		m.st.SweepRun()
 	}
-	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.budget.HasCapacity() {
+	for !m.st.HasRemovedRuns() && m.st.JobTotals().History > m.cfg.Jobs.HistoryTotal && m.batchLimit.HasCapacity() {
 		t, ok := m.jobs.oldestEvictable.pop(math.MaxInt64)
 		if !ok {
 			return
@@ -243,7 +243,7 @@ func (m *Machine) settleHistory() {
 		}
 	}
 	if m.st.HasRemovedRuns() {
-		m.budget.RequestNextBatch()
+		m.batchLimit.RequestNextBatch()
 	}
 }
 

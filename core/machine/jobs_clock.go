@@ -73,7 +73,7 @@ func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
 		for range maxCatchUp {
 			from = s.Last(handledUntil, from-1)
 		}
-		m.budget.Spend(state.MaxEffort / 4)
+		m.batchLimit.Spend(state.MaxEffort / 4)
 		return from, core.SkipLimit
 	}
 	return s.Last(handledUntil, m.now), core.SkipNoLeader
@@ -84,7 +84,7 @@ func (m *Machine) countScheduledTimes(s *core.Schedule, after, until core.Timest
 	for at := s.Next(after); at != 0 && at <= until && n < maxCatchUp; at = s.Next(at) {
 		n++
 	}
-	m.budget.Spend(n * scheduleEffort)
+	m.batchLimit.Spend(n * scheduleEffort)
 	return n
 }
 

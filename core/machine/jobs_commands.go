@@ -108,7 +108,7 @@ func (m *Machine) resumeJobCommands() {
 		m.handleRequest(r)
 	}
 	if len(m.jobs.unfinished) > 0 {
-		m.budget.RequestNextBatch()
+		m.batchLimit.RequestNextBatch()
 	}
 }
 
@@ -116,7 +116,7 @@ func (m *Machine) resumeJobCommands() {
 // Stopping one run can write a thousand rows, so no further run is stopped once the batch is half full.
 func (m *Machine) stopWorkflowRuns(e *state.JobEntry) bool {
 	for _, r := range e.Active() {
-		if m.st.PendingRows() > m.budget.MaxRows/2 {
+		if m.st.PendingRows() > m.batchLimit.MaxRows/2 {
 			return false
 		}
 		m.finishRun(*r, core.StateStopped, "the job was deleted")

@@ -20,10 +20,10 @@ type Machine struct {
 	rnd  *rand.Rand
 	seed rand.PCG // source of rnd
 
-	now    core.Timestamp // time of the current Step or Settle
-	b      *Batch         // batch that is being filled
-	budget *state.Budget  // limits the work of the current Settle
-	scope  core.Scope     // scope of the user whose request is being handled
+	now        core.Timestamp    // time of the current Step or Settle
+	b          *Batch            // batch that is being filled
+	batchLimit *state.BatchLimit // limits the work of the current Settle
+	scope      core.Scope        // scope of the user whose request is being handled
 
 	termStartedAt core.Timestamp
 	timers        timerSet
@@ -49,7 +49,7 @@ type Machine struct {
 	pendingWipes  []pendingWipe        // kills.go: replies that wait for instances to terminate
 	loggedTaskIDs map[core.TaskID]bool // status.go: unparsable task IDs that have been logged
 	rolesSweptAt  core.Timestamp       // roles.go: time of the last check for unused roles
-	writePeriod   core.Timestamp       // admission.go: number of the current period of state.RecentWrites
+	writePeriod   core.Timestamp       // state_budget.go: number of the current period of state.RecentWrites
 
 	hasStoppingSubscribers bool // kill_delay.go: the last value of StoppingSubscribers
 }
@@ -62,10 +62,10 @@ func New(cfg Config, st *state.State) *Machine {
 	for _, e := range cfg.Offers.Engines {
 		m.connection(e.Name)
 	}
-	m.rnd, m.budget = rand.New(&m.seed), st.NewBudget(cfg.MaxRows)
+	m.rnd, m.batchLimit = rand.New(&m.seed), st.NewBatchLimit(cfg.MaxRows)
 	m.queue = queue.New(queue.Config{Offers: cfg.Offers, LaunchTokens: cfg.LaunchTokens, AvoidAfter: cfg.AvoidAgentAfter,
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs, DaemonLaunches: cfg.DaemonLaunches},
-		st, m.budget, m.rnd, planner{m})
+		st, m.batchLimit, m.rnd, planner{m})
 	m.bindings = newBindingIndex()
 	m.countdowns.byTimer = make(map[timer]*countdown)
 	m.initCompatVersion()
@@ -81,7 +81,7 @@ func (m *Machine) State() *state.State { return m.st }
 func (m *Machine) NextTimer() (core.Timestamp, bool) { return m.timers.next() }
 
 // HasPendingWork reports whether the last Settle left work for the next batch.
-func (m *Machine) HasPendingWork() bool { return m.budget.Unfinished() }
+func (m *Machine) HasPendingWork() bool { return m.batchLimit.Unfinished() }
 
 // Step applies one input and appends its immediate effects to b. Settle derives the remaining effects from the new
 // state.
@@ -118,7 +118,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.advanceClock(now)
 	m.b = b
 	m.specs.scheduledInSettle = 0
-	m.budget.Reset()
+	m.batchLimit.Reset()
 	m.rotateWritePeriod()
 	m.settleCountdowns()
 	m.runTimers()
@@ -138,7 +138,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.settleHistory()
 	m.reclaimHistory()
 	if m.specs.dirty.Len() > 0 { // a launch has changed a spec after it was reconciled
-		m.budget.RequestNextBatch()
+		m.batchLimit.RequestNextBatch()
 	}
 	m.updateGauges()
 	b.Writes = append(b.Writes, m.st.Flush()...)

@@ -48,11 +48,11 @@ func (m *Machine) reclaimHistory() {
 	}
 	for len(r.paths) > 0 && m.exceedsBudget(r.scope, 0, reclaimPercent) {
 		// Also wait while the steps of removed runs are being deleted, because the usage still includes those steps.
-		if !m.budget.HasCapacity() || m.st.HasRemovedRuns() {
-			m.budget.RequestNextBatch()
+		if !m.batchLimit.HasCapacity() || m.st.HasRemovedRuns() {
+			m.batchLimit.RequestNextBatch()
 			return
 		}
-		if m.budget.Spend(reconcileEffort); !m.dropOldestHistory(r.paths[0].Path) {
+		if m.batchLimit.Spend(reconcileEffort); !m.dropOldestHistory(r.paths[0].Path) {
 			r.paths = r.paths[1:]
 		}
 	}
@@ -98,7 +98,7 @@ func (m *Machine) dropOldestHistory(path core.PathID) bool {
 		old := e.History[:max(len(e.History)-keep, 0)]
 		if n := slices.IndexFunc(old, func(r *core.Run) bool { return !r.IsLive() }); n >= 0 {
 			m.st.RemoveRun(old[n])
-			m.budget.Spend(len(e.History) / instancesPerEffort)
+			m.batchLimit.Spend(len(e.History) / instancesPerEffort)
 			m.jobs.jobs.add(e.Key)
 			return true
 		}

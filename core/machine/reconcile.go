@@ -109,12 +109,12 @@ func (m *Machine) settleReconciliation(c *connection) {
 	}
 	if !r.requesting {
 		if r.collecting {
-			m.budget.RequestNextBatch()
+			m.batchLimit.RequestNextBatch()
 		}
 		return
 	}
 	if r.requesting = !m.requestPendingTasks(c); r.requesting {
-		m.budget.RequestNextBatch()
+		m.batchLimit.RequestNextBatch()
 		return
 	}
 	if r.implicitDue {

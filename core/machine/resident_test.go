@@ -664,7 +664,7 @@ func TestStepCompletesOnceAcrossBatches(t *testing.T) {
 	r := newRig(t)
 	one, other := r.resident(db), r.resident(strings.Replace(db, "/db", "/db2", 1))
 	r.change(deletion("/db", "/db2"))
-	r.m.budget.MaxRows = 1
+	r.m.batchLimit.MaxRows = 1
 	b := r.status(one, "TASK_KILLED")
 	b.add(r.status(other, "TASK_KILLED"))
 	b.add(r.wait(2 * time.Second))

@@ -52,7 +52,7 @@ func (m *Machine) confirmMaster(c *connection) {
 	c.master.unconfirmed, c.master.agents = false, nil
 	m.publishSafeModes()
 	// This batch may already have skipped the kills and launches that were waiting for the confirmation.
-	m.budget.RequestNextBatch()
+	m.batchLimit.RequestNextBatch()
 }
 
 // recordInstance records the agent of a stored instance while the master is unconfirmed. A task counts as at risk of
@@ -98,7 +98,7 @@ func (m *Machine) declineUnconfirmed(c *connection) (undecided bool) {
 		return false
 	}
 	if c.reconciling.collecting {
-		m.budget.RequestNextBatch()
+		m.batchLimit.RequestNextBatch()
 		return true
 	}
 	m.queue.RescindAll(c.engine)

@@ -79,7 +79,7 @@ func (m *Machine) sweepSecretVersions() {
 		}
 	}
 	for _, source := range unused {
-		if m.budget.HasCapacity() {
+		if m.batchLimit.HasCapacity() {
 			m.st.RemoveSecretVersion(source)
 		}
 	}

@@ -127,7 +127,7 @@ const (
 
 // runTimers fires the due timers while the batch has room.
 func (m *Machine) runTimers() {
-	for m.budget.HasCapacity() {
+	for m.batchLimit.HasCapacity() {
 		t, ok := m.timers.pop(m.now)
 		if !ok {
 			return

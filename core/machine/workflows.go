@@ -124,7 +124,7 @@ func (m *Machine) pinTasks(w *core.Workflow, r *core.Run) {
 			}
 		}
 	}
-	m.budget.Spend(size / jsonBytesPerEffort)
+	m.batchLimit.Spend(size / jsonBytesPerEffort)
 }
 
 // settleWorkflow reconciles the run of a workflow. Based on the stored steps, it starts the next steps and elements,
@@ -134,7 +134,7 @@ func (m *Machine) settleWorkflow(w *core.Workflow, r *core.Run) {
 	for _, step := range w.Steps {
 		freeSlots -= m.st.Step(r, step.ID).ActiveElements()
 	}
-	m.budget.Spend(len(w.Steps))
+	m.batchLimit.Spend(len(w.Steps))
 	canStart := !r.Paused && !(r.Stopping && m.isKillingElements(r))
 	done, failed, detail := true, []string(nil), ""
 	for n := range w.Steps {
@@ -261,11 +261,11 @@ func (m *Machine) evaluateCondition(w *core.Workflow, r *core.Run, c *core.StepC
 	case len(operands) == 1 && len(operands[0]) > core.MaxOperandBytes:
 		// An earlier release accepted parameters of this size, so a stored run may still have one.
 		s.State, s.Message = core.StateFailed, fmt.Sprintf("%s is larger than %d bytes", c.Reference, core.MaxOperandBytes)
-	case !m.budget.HasCapacity():
+	case !m.batchLimit.HasCapacity():
 		s.State = core.StateWaiting
 		m.jobs.runs.add(r.Path())
 	default:
-		if m.budget.Spend((len(v.Raw) + len(c.Value.Raw)) / jsonBytesPerEffort); !c.IsSatisfied(operands) {
+		if m.batchLimit.Spend((len(v.Raw) + len(c.Value.Raw)) / jsonBytesPerEffort); !c.IsSatisfied(operands) {
 			s.State, s.Message = core.StateSkipped, "the condition on "+c.Reference+" is false"
 		}
 	}
@@ -298,7 +298,7 @@ func (m *Machine) startElements(w *core.Workflow, r *core.Run, step *core.Workfl
 	freeSlots int) (started int) {
 	list, _ := m.st.Resolve(w, r, step.ForEach)
 	for ; s.Next < s.Total && started < freeSlots && m.canStartElement(r, s); s.Next++ {
-		if m.budget.Spend(1); !m.budget.HasCapacity() {
+		if m.batchLimit.Spend(1); !m.batchLimit.HasCapacity() {
 			m.jobs.runs.add(r.Path())
 			break
 		}
@@ -353,7 +353,7 @@ func (m *Machine) finishStep(step *core.WorkflowStep, s *core.StepRun) {
 // or clean up need those outputs.
 func (m *Machine) collectOutputs(step *core.WorkflowStep, s *core.StepRun) {
 	succeeded := s.State == core.StateSucceeded
-	m.budget.Spend(s.Total / instancesPerEffort)
+	m.batchLimit.Spend(s.Total / instancesPerEffort)
 	lists, size := map[string][]core.Value{}, 0
 	for element := range m.st.Elements(s) {
 		for name, v := range element.Element.Outputs {

@@ -72,11 +72,11 @@ type EngineUsage struct {
 	Instances int    `json:"instances"` // launched instances, including those of job runs
 }
 
-// Migration holds the usage of each engine in a cluster that has several engines.
-type Migration []EngineUsage
+// MoveProgress holds the usage of each engine in a cluster that has several engines.
+type MoveProgress []EngineUsage
 
 // Total returns the number of apps, pods and jobs on all engines.
-func (m Migration) Total() (n int) {
+func (m MoveProgress) Total() (n int) {
 	for _, u := range m {
 		n += u.Apps + u.Pods + u.Jobs
 	}
@@ -84,7 +84,7 @@ func (m Migration) Total() (n int) {
 }
 
 // Moved returns the number of apps, pods and jobs that have left Mesos.
-func (m Migration) Moved() (n int) {
+func (m MoveProgress) Moved() (n int) {
 	for _, u := range m {
 		if u.Engine != core.Mesos.String() {
 			n += u.Apps + u.Pods + u.Jobs

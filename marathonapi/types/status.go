@@ -258,12 +258,12 @@ type Cluster struct {
 	Version     string         `json:"version"`
 	Engines     []Engine       `json:"engines,omitempty"`
 	Deployments int            `json:"deployments"`
-	AlertsOn    bool           `json:"alertsOn,omitempty"`  // the server evaluates alerts
-	Alerts      int            `json:"alerts,omitempty"`    // number of firing alerts that the user may view
-	Standbys    []string       `json:"standbys,omitempty"`  // with embed=details
-	Migration   Migration      `json:"migration,omitempty"` // with embed=details, if there are several engines
-	Samples     []Sample       `json:"samples,omitempty"`   // with embed=details, for users who may see metrics
-	Storage     *Storage       `json:"storage,omitempty"`   // with embed=details, for users who may see metrics
+	AlertsOn    bool           `json:"alertsOn,omitempty"` // the server evaluates alerts
+	Alerts      int            `json:"alerts,omitempty"`   // number of firing alerts that the user may view
+	Standbys    []string       `json:"standbys,omitempty"` // with embed=details
+	Move        MoveProgress   `json:"move,omitempty"`     // with embed=details, if there are several engines
+	Samples     []Sample       `json:"samples,omitempty"`  // with embed=details, for users who may see metrics
+	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
 }
 
 // Health is the response of GET /v2/health.

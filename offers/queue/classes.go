@@ -53,7 +53,7 @@ func (q *Queue) markForClassification(pending *pendingSpec) {
 func (q *Queue) Classify() (done bool) {
 	n := 0
 	for ; n < len(q.toClassify); n++ {
-		if !q.budget.HasEffortLeft() {
+		if !q.batchLimit.HasEffortLeft() {
 			break
 		}
 		pending := q.toClassify[n]

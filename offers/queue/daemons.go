@@ -292,7 +292,7 @@ func (q *Queue) ExpireDaemonAgents(expectsOffers func(*core.Instance) bool) {
 		}
 		if _, isOccupied := q.daemonInstanceOn(d, i.Agent.ID); isOccupied || !expectsOffers(i) {
 			d.waiting.Set(i.ID, now)
-		} else if now >= seenAt+timeout && q.budget.HasCapacity() {
+		} else if now >= seenAt+timeout && q.batchLimit.HasCapacity() {
 			q.planner.DropWaiting(i)
 		}
 	}

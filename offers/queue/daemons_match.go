@@ -161,7 +161,7 @@ func (q *Queue) tryDaemon(d *daemon, need *offers.Need, held *heldOffer, offer *
 	undrained.Drained = false
 	now := q.planner.Now()
 	res := offers.TryMatch(held.config, now, q.rnd, &undrained, held.free, need)
-	q.budget.Spend(need.Compiled.TakeCost())
+	q.batchLimit.Spend(need.Compiled.TakeCost())
 	if res.Problem != "" && now >= d.warnedAt+warnIntervalMs {
 		d.warnedAt = now
 		q.planner.Warn(d.id, "failed to match an offer from agent %s: %s", offer.Agent.Host, res.Problem)

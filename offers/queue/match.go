@@ -39,7 +39,7 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 	q.beginPass(false)
 	for n, held := range list {
 		held.isTried = false
-		if !scoringDone && len(held.ops) == 0 || examined == offersPerBatch || !q.budget.HasCapacity() {
+		if !scoringDone && len(held.ops) == 0 || examined == offersPerBatch || !q.batchLimit.HasCapacity() {
 			isComplete = false
 			continue
 		}
@@ -50,12 +50,12 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 		q.pass.remaining = list[n:]
 		q.matchReservations(held)
 		q.offerToAll(held, scoringDone)
-		held.isTried = q.budget.HasCapacity()
+		held.isTried = q.batchLimit.HasCapacity()
 	}
 	if isComplete {
 		q.retrySkippedOffers(list)
 	} else if examined == offersPerBatch {
-		q.budget.RequestNextBatch()
+		q.batchLimit.RequestNextBatch()
 	}
 	q.pass.remaining = nil
 	clear(list)
@@ -109,7 +109,7 @@ func (q *Queue) matchReservations(held *heldOffer) {
 
 // canAddOperation reports whether the per-offer limit, the batch and the launch tokens allow one more operation.
 func (q *Queue) canAddOperation(held *heldOffer) bool {
-	return len(held.ops) < q.cfg.Offers.MaxInstancesPerOffer && q.budget.HasCapacity() && q.hasToken()
+	return len(held.ops) < q.cfg.Offers.MaxInstancesPerOffer && q.batchLimit.HasCapacity() && q.hasToken()
 }
 
 // launchReserved launches the waiting instances whose reservations the offer holds.
@@ -190,7 +190,7 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 	}
 	need.Instance = inst
 	res := offers.TryMatch(held.config, q.planner.Now(), q.rnd, held.offer, held.free, need)
-	q.budget.Spend(need.Compiled.TakeCost())
+	q.batchLimit.Spend(need.Compiled.TakeCost())
 	if res.Problem != "" && q.planner.Now() >= p.warnedAt+warnIntervalMs {
 		p.warnedAt = q.planner.Now()
 		q.planner.Warn(p.spec, "failed to match an offer from agent %s: %s", held.offer.Agent.Host, res.Problem)

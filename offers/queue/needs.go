@@ -69,7 +69,7 @@ func (q *Queue) needFor(pending *pendingSpec, inst *core.Instance) (*offers.Need
 			return nil, false
 		}
 		spec := n.Spec
-		q.budget.Spend(n.Compiled.TakeCost())
+		q.batchLimit.Spend(n.Compiled.TakeCost())
 		pending.needs[inst.Version] = n
 		pending.strategy, pending.scoredUpTo = q.strategyOf(pending.spec), 0
 		if pending.spec.IsRun() {

@@ -68,12 +68,12 @@ func (q *Queue) specsWithStrategy() (scored []*pendingSpec, hasUnscored bool) {
 // returns false if placement should continue in the next batch. It returns true if placement is finished. It also
 // returns true if the oldest offer has been held for so long that it cannot wait for another batch.
 func (q *Queue) placeScored(specs []*pendingSpec, hasUnscored bool) (done bool) {
-	pl := placement{q: q, maxRows: q.budget.MaxRows, scoresLeft: scoresPerBatch, exhausted: map[*schedulingClass]bool{}}
+	pl := placement{q: q, maxRows: q.batchLimit.MaxRows, scoresLeft: scoresPerBatch, exhausted: map[*schedulingClass]bool{}}
 	if hasUnscored { // leave half of the batch for specs without a strategy
 		pl.maxRows = max(1, pl.maxRows/2)
 	}
 	for _, held := range q.held {
-		if !q.budget.HasCapacity() {
+		if !q.batchLimit.HasCapacity() {
 			return false
 		}
 		q.matchReservations(held)
@@ -84,7 +84,7 @@ func (q *Queue) placeScored(specs []*pendingSpec, hasUnscored bool) (done bool) 
 		for _, pending := range specs {
 			placed, full := pl.place(pending, share)
 			if full {
-				q.budget.RequestNextBatch()
+				q.batchLimit.RequestNextBatch()
 				return q.planner.Now() >= q.held[0].offer.ReceivedAt+core.Timestamp(q.cfg.OfferTimeoutMs/holdDivisor)
 			}
 			if placed == share {
@@ -107,7 +107,7 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 	ranked := a.scoreOffers(pending)
 	var rejected []scoredOffer
 	for placed < n && len(ranked.list) > 0 {
-		if q.st.PendingRows() >= a.maxRows || !q.budget.HasCapacity() || a.scoresLeft <= 0 {
+		if q.st.PendingRows() >= a.maxRows || !q.batchLimit.HasCapacity() || a.scoresLeft <= 0 {
 			return placed, true
 		}
 		best := ranked.list[0]

@@ -62,11 +62,11 @@ type Planner interface {
 // Queue holds the waiting specs and the offers that have not been matched yet. It is derived from the instances, so it
 // can be discarded and rebuilt at any time.
 type Queue struct {
-	cfg     Config
-	st      *state.State
-	budget  *state.Budget
-	rnd     *rand.Rand
-	planner Planner
+	cfg        Config
+	st         *state.State
+	batchLimit *state.BatchLimit
+	rnd        *rand.Rand
+	planner    Planner
 
 	waiting         btree.Map[core.PathID, *pendingSpec] // all specs with a waiting instance
 	ready           int                                  // number of waiting specs that have an undelayed instance
@@ -96,8 +96,8 @@ type Queue struct {
 }
 
 // New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics and penalties to st.
-func New(cfg Config, st *state.State, budget *state.Budget, rnd *rand.Rand, p Planner) *Queue {
-	return &Queue{cfg: cfg, st: st, budget: budget, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
+func New(cfg Config, st *state.State, batchLimit *state.BatchLimit, rnd *rand.Rand, p Planner) *Queue {
+	return &Queue{cfg: cfg, st: st, batchLimit: batchLimit, rnd: rnd, planner: p, tokens: cfg.LaunchTokens,
 		penalties: make(map[penaltyKey]*agentPenalty), agents: make(map[string]knownAgent),
 		templates: make(map[templateKey]*runTemplate), agentCounts: make(map[core.PathID]*agentCounts)}
 }

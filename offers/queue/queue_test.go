@@ -37,7 +37,7 @@ func (r *recorder) AddCall(e core.Engine, c offers.Call) {
 
 func newQueue(waiting ...core.PathID) (*Queue, *recorder) {
 	st, r := state.New(), &recorder{declined: map[core.Engine][]string{}}
-	q := New(Config{Offers: offers.Config{MaxInstancesPerOffer: 1}}, st, st.NewBudget(10), rand.New(&rand.PCG{}), r)
+	q := New(Config{Offers: offers.Config{MaxInstancesPerOffer: 1}}, st, st.NewBatchLimit(10), rand.New(&rand.PCG{}), r)
 	for _, id := range waiting {
 		i := &core.Instance{ID: core.NewInstanceID(id, "1"), Spec: id, Role: "*", Goal: core.GoalRunning,
 			Condition: core.Scheduled}
@@ -94,7 +94,7 @@ func TestOfferLimits(t *testing.T) {
 	if q.offer(core.Mesos, "more"); !slices.Equal(r.declined[core.Mesos], []string{"more"}) {
 		t.Errorf("declined %v", r.declined)
 	}
-	if q.Match(); q.Size().Held != maxHeldOffers-offersPerBatch || !q.budget.Unfinished() {
-		t.Errorf("%+v, unfinished: %v", q.Size(), q.budget.Unfinished())
+	if q.Match(); q.Size().Held != maxHeldOffers-offersPerBatch || !q.batchLimit.Unfinished() {
+		t.Errorf("%+v, unfinished: %v", q.Size(), q.batchLimit.Unfinished())
 	}
 }

@@ -72,7 +72,7 @@ func (q *Queue) retrySkippedOffers(list []*heldOffer) {
 		}
 		q.beginPass(true)
 		for n, held := range list {
-			if !q.budget.HasCapacity() {
+			if !q.batchLimit.HasCapacity() {
 				return
 			}
 			candidates := q.turns[:0]
@@ -82,7 +82,7 @@ func (q *Queue) retrySkippedOffers(list []*heldOffer) {
 			held.skippedBy = held.skippedBy[:0]
 			q.pass.remaining = list[n:]
 			q.offerInTurns(held, candidates)
-			held.isTried = held.isTried && q.budget.HasCapacity()
+			held.isTried = held.isTried && q.batchLimit.HasCapacity()
 		}
 	}
 }

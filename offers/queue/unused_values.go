@@ -70,7 +70,7 @@ func (q *Queue) awaitsUnusedValue(p *pendingSpec, i *core.Instance, need *offers
 				w.leastUsed = min(w.leastUsed, need.CountUsedValues(a.info))
 			}
 		}
-		q.budget.Spend(len(q.agents) / agentsPerMicrosecond)
+		q.batchLimit.Spend(len(q.agents) / agentsPerMicrosecond)
 	}
 	if p.agentSearch.leastUsed >= used {
 		return false

@@ -454,7 +454,7 @@ func (c *invocation) showCluster([]string) error {
 	}
 	facts = append(facts, storageFacts(c.cluster.Storage)...)
 	c.out.printTable(factTable(slices.DeleteFunc(facts, func(f types.Fact) bool { return f.Text == "" })))
-	c.printMigration(c.cluster.Migration)
+	c.printMoveProgress(c.cluster.Move)
 	return result
 }
 

@@ -376,8 +376,8 @@ func (m *mover) awaitDeployment(ctx context.Context, id string) (d types.Deploym
 	}
 }
 
-// printMigration prints how many apps, pods, jobs and instances each engine has.
-func (c *invocation) printMigration(m types.Migration) {
+// printMoveProgress prints how many apps, pods, jobs and instances each engine has.
+func (c *invocation) printMoveProgress(m types.MoveProgress) {
 	if len(m) == 0 {
 		return
 	}

@@ -7,11 +7,11 @@ import (
 	"net"
 	"time"
 
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/migrate"
 	"stadion/offers/mesos"
 )
 
@@ -133,16 +133,16 @@ func (f *fenceRecord) leaderClient(s Source) (*client.Client, error) {
 
 // marathonSnapshot is the result of reading Marathon once.
 type marathonSnapshot struct {
-	source   *migrate.Source
+	source   *importer.Source
 	state    *state.State
-	report   *migrate.Report
+	report   *importer.Report
 	identity Identity
 }
 
 // readSnapshot builds a state from the responses of Marathon and of the given Mesos master. The configured principal is
 // used for reservations.
 func (s Source) readSnapshot(ctx context.Context, master mesos.Config) (*marathonSnapshot, error) {
-	fetcher, err := migrate.NewFetcher(migrate.Options{From: s.URL, CAFile: s.CAFile, Mesos: master,
+	fetcher, err := importer.NewFetcher(importer.Options{From: s.URL, CAFile: s.CAFile, Mesos: master,
 		Principal: master.Framework.Principal})
 	if err != nil {
 		return nil, RejectedError{err}
@@ -151,7 +151,7 @@ func (s Source) readSnapshot(ctx context.Context, master mesos.Config) (*maratho
 	if err != nil {
 		return nil, fmt.Errorf("read Marathon: %w", err)
 	}
-	st, report, err := migrate.Build(src)
+	st, report, err := importer.Build(src)
 	if err != nil {
 		return nil, rejectf("read Marathon: %w", err)
 	}

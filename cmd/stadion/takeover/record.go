@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/core/store"
-	"stadion/marathonapi/migrate"
 )
 
 // phase indicates which scheduler is in charge of the cluster.
@@ -61,7 +61,7 @@ type Identity struct {
 }
 
 // identityOf returns the identity of the Marathon that src was read from.
-func identityOf(src *migrate.Source, info migrate.Info) Identity {
+func identityOf(src *importer.Source, info importer.Info) Identity {
 	id := Identity{Role: new(cmp.Or(info.Role, "*")), Master: masterOf(info.Raw, info.MesosURL)}
 	if info.FrameworkName != "" {
 		id.FrameworkName = &info.FrameworkName
@@ -218,7 +218,7 @@ func WatchRecord(ctx context.Context, s *store.Store) error {
 
 // NewImport returns an in-memory store that contains st, which must have been built from src. The store also records
 // Marathon's identity and the baseline for a revert.
-func NewImport(ctx context.Context, marathonURL string, src *migrate.Source, st *state.State, info migrate.Info) (
+func NewImport(ctx context.Context, marathonURL string, src *importer.Source, st *state.State, info importer.Info) (
 	*store.Store, error) {
 	return newStore(ctx, st, &record{Phase: phaseActive, Version: st.CompatVersion(),
 		URL: WithoutCredentials(marathonURL), Identity: identityOf(src, info)})

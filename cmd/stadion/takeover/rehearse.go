@@ -10,17 +10,17 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/migrate"
 	"stadion/offers/mesos"
 )
 
 // Rehearsal is the result of reading and checking a Marathon without changing anything.
 type Rehearsal struct {
-	Info     migrate.Info
+	Info     importer.Info
 	Identity Identity
 	// RequiresPassword is true if Marathon's API requires credentials.
 	RequiresPassword bool
@@ -106,8 +106,8 @@ func (r *Rehearsal) shorten(lines []string) []string {
 func (r *Rehearsal) PrintSummary(out io.Writer) {
 	report := r.snapshot.report
 	var counts []string
-	for _, kind := range []migrate.Kind{migrate.KindGroup, migrate.KindApp, migrate.KindPod, migrate.KindTask,
-		migrate.KindVolume, migrate.KindDeployment} {
+	for _, kind := range []importer.Kind{importer.KindGroup, importer.KindApp, importer.KindPod, importer.KindTask,
+		importer.KindVolume, importer.KindDeployment} {
 		counts = append(counts, format.Count(report.CountKept(kind), string(kind)))
 	}
 	fmt.Fprintf(out, "The takeover keeps %s.\n", strings.Join(counts, ", "))
@@ -120,7 +120,7 @@ func (r *Rehearsal) PrintSummary(out io.Writer) {
 	fmt.Fprintln(out)
 	var deployments []string
 	for _, item := range report.Items {
-		if item.Kind == migrate.KindDeployment && item.Outcome == migrate.Kept {
+		if item.Kind == importer.KindDeployment && item.Outcome == importer.Kept {
 			deployments = append(deployments, item.ID+": "+item.Reason)
 		}
 	}

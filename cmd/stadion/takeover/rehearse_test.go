@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/marathonapi"
-	"stadion/marathonapi/migrate"
 	"stadion/offers/mesos"
 )
 
@@ -61,11 +61,11 @@ func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
 }
 
 func TestRehearsalOfALargeClusterIsShort(t *testing.T) {
-	report := &migrate.Report{}
+	report := &importer.Report{}
 	r := &Rehearsal{snapshot: &marathonSnapshot{report: report}}
 	for n := range 1000 {
 		id := fmt.Sprint("/app-", n)
-		report.Items = append(report.Items, migrate.Item{Kind: migrate.KindApp, ID: id, Outcome: migrate.Kept})
+		report.Items = append(report.Items, importer.Item{Kind: importer.KindApp, ID: id, Outcome: importer.Kept})
 		report.Warnings = append(report.Warnings, "warning about "+id)
 		r.Problems = errors.Join(r.Problems, errors.New("problem with "+id))
 	}

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/migrate"
 )
 
 // expectError checks that err contains want, or that it is nil if want is empty.
@@ -25,20 +25,20 @@ func TestIdentityCheckNamesTheFlag(t *testing.T) {
 	server := Identity{FrameworkName: new("marathon"), Role: new("prod"), Principal: new("p")}
 	running := map[core.TaskID]bool{"task": true}
 	for name, test := range map[string]struct {
-		info  migrate.Info
-		mesos *migrate.MesosView
+		info  importer.Info
+		mesos *importer.MesosView
 		want  string
 	}{
-		"unknown name and principal": {migrate.Info{Role: "prod"}, nil, ""},
-		"master shows nothing":       {migrate.Info{Role: "prod"}, &migrate.MesosView{}, ""},
-		"default role":               {migrate.Info{}, nil, "set --mesos_role '*'"},
-		"other name":                 {migrate.Info{Role: "prod", FrameworkName: "m2"}, nil, "set --framework_name m2"},
-		"master overrides the flag": {migrate.Info{Role: "prod", Principal: "p"}, &migrate.MesosView{Principal: "q"},
+		"unknown name and principal": {importer.Info{Role: "prod"}, nil, ""},
+		"master shows nothing":       {importer.Info{Role: "prod"}, &importer.MesosView{}, ""},
+		"default role":               {importer.Info{}, nil, "set --mesos_role '*'"},
+		"other name":                 {importer.Info{Role: "prod", FrameworkName: "m2"}, nil, "set --framework_name m2"},
+		"master overrides the flag": {importer.Info{Role: "prod", Principal: "p"}, &importer.MesosView{Principal: "q"},
 			"set --mesos_authentication_principal q"},
-		"no principal": {migrate.Info{Role: "prod", Principal: "p"}, &migrate.MesosView{Running: running},
+		"no principal": {importer.Info{Role: "prod", Principal: "p"}, &importer.MesosView{Running: running},
 			"remove --mesos_authentication_principal p"},
 	} {
-		expectError(t, name, identityOf(&migrate.Source{Mesos: test.mesos}, test.info).check(server), test.want)
+		expectError(t, name, identityOf(&importer.Source{Mesos: test.mesos}, test.info).check(server), test.want)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestUnsuitableMarathonsAreRejected(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &info); err != nil {
 			t.Fatal(err)
 		}
-		err := (&marathonSnapshot{report: &migrate.Report{}}).risks(info)
+		err := (&marathonSnapshot{report: &importer.Report{}}).risks(info)
 		if err == nil {
 			_, err = inspectElection(nil, latch.URL{}, info)
 		}

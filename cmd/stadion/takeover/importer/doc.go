@@ -1,5 +1,5 @@
 /*
-Package migrate creates Stadion's state from the API responses of a running Marathon. A server that starts with this
+Package importer creates Stadion's state from the API responses of a running Marathon. A server that starts with this
 state continues where Marathon stopped: it uses the same framework ID and keeps the same tasks and volumes.
 
 	fetcher, err := migrate.NewFetcher(migrate.Options{From: "http://marathon:8080"})
@@ -21,4 +21,4 @@ Marathon keeps working between Fetch and the server's first subscription. The st
 record. This record makes the scheduler adopt the tasks that Marathon has relaunched in the meantime, and leave all
 other unknown tasks running.
 */
-package migrate
+package importer

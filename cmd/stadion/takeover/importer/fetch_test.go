@@ -1,4 +1,4 @@
-package migrate
+package importer
 
 import (
 	"compress/gzip"
@@ -71,7 +71,7 @@ func readRecording(t *testing.T, path string) (r recording) {
 }
 
 func TestRecordedMarathonsLoseNothing(t *testing.T) {
-	paths, _ := filepath.Glob("../../compat-tests/recorded/takeover/*.json.gz")
+	paths, _ := filepath.Glob("../../../../compat-tests/recorded/takeover/*.json.gz")
 	if len(paths) == 0 {
 		t.Fatal("no recordings")
 	}

@@ -8,9 +8,9 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// migrationProgress counts the apps, pods, jobs and launched instances on each engine. It includes only those that the
+// moveProgress counts the apps, pods, jobs and launched instances on each engine. It includes only those that the
 // client may view. It returns nil if the server has a single engine and no spec, job or instance uses another engine.
-func (s *Server) migrationProgress(r *request) (rows []types.EngineUsage) {
+func (s *Server) moveProgress(r *request) (rows []types.EngineUsage) {
 	usage := make(map[string]*types.EngineUsage)
 	on := func(name string) *types.EngineUsage {
 		if usage[name] == nil {

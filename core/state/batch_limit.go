@@ -5,9 +5,9 @@ package state
 // produce the same batches.
 const MaxEffort = 20000
 
-// Budget limits the rows and the effort of one batch, so that one expensive definition cannot delay all other work.
+// BatchLimit limits the rows and the effort of one batch, so that one expensive definition cannot delay all other work.
 // Work that does not fit continues in the next batch.
-type Budget struct {
+type BatchLimit struct {
 	MaxRows int // maximum number of rows per transaction
 
 	st         *State
@@ -15,21 +15,21 @@ type Budget struct {
 	unfinished bool
 }
 
-// NewBudget returns a Budget for the batches of this state.
-func (s *State) NewBudget(maxRows int) *Budget { return &Budget{MaxRows: maxRows, st: s} }
+// NewBatchLimit returns a BatchLimit for the batches of this state.
+func (s *State) NewBatchLimit(maxRows int) *BatchLimit { return &BatchLimit{MaxRows: maxRows, st: s} }
 
 // Reset starts a new batch.
-func (b *Budget) Reset() { b.effort, b.unfinished = 0, false }
+func (b *BatchLimit) Reset() { b.effort, b.unfinished = 0, false }
 
 // Spend adds effort to the current batch.
-func (b *Budget) Spend(effort int) { b.effort += effort }
+func (b *BatchLimit) Spend(effort int) { b.effort += effort }
 
 // Spent returns the effort of the current batch so far.
-func (b *Budget) Spent() int { return b.effort }
+func (b *BatchLimit) Spent() int { return b.effort }
 
 // HasEffortLeft reports whether the effort of the batch is still below MaxEffort. If not, it also calls
 // RequestNextBatch.
-func (b *Budget) HasEffortLeft() bool {
+func (b *BatchLimit) HasEffortLeft() bool {
 	if b.effort >= MaxEffort {
 		b.RequestNextBatch()
 		return false
@@ -38,7 +38,7 @@ func (b *Budget) HasEffortLeft() bool {
 }
 
 // HasCapacity is like HasEffortLeft, but also requires room for more rows.
-func (b *Budget) HasCapacity() bool {
+func (b *BatchLimit) HasCapacity() bool {
 	if b.st.PendingRows() >= b.MaxRows {
 		b.RequestNextBatch()
 		return false
@@ -47,7 +47,7 @@ func (b *Budget) HasCapacity() bool {
 }
 
 // RequestNextBatch requests another batch immediately after this one.
-func (b *Budget) RequestNextBatch() { b.unfinished = true }
+func (b *BatchLimit) RequestNextBatch() { b.unfinished = true }
 
 // Unfinished reports whether work was left for the next batch.
-func (b *Budget) Unfinished() bool { return b.unfinished }
+func (b *BatchLimit) Unfinished() bool { return b.unfinished }
