@@ -47,25 +47,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		if tree == base {
 			r.auditChange(base.tree, ch)
 		}
-		if err := r.authorizeChange(tree, ch); err != nil {
-			return ch, err
-		}
-		if err := r.definitions.CheckChange(tree, ch); err != nil {
-			return ch, err
-		}
-		if err := s.checkDefinitions(r, tree, ch); err != nil {
-			return ch, err
-		}
-		if err := s.checkAlertReceivers(tree, ch); err != nil {
-			return ch, err
-		}
-		if err := s.checkSecrets(tree, ch); err != nil {
-			return ch, err
-		}
-		if err := s.checkAutoscaleQueries(tree, ch); err != nil {
-			return ch, err
-		}
-		return ch, checkServiceNames(tree, ch)
+		return ch, s.admit(r, tree, ch)
 	}
 	ch, err := computeAndCheck(base)
 	if err == nil {
