@@ -182,7 +182,7 @@ var severityRank = map[types.Severity]int{types.SeverityBlocker: 0, types.Severi
 // assess runs the checks on each spec of an entry and derives the verdict.
 func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
 	item := types.AssessedItem{ID: sanitize(e.ID), Kind: e.Kind, Path: e.Path, Source: sanitize(e.Source),
-		Verdict: types.Moves, Findings: []types.Finding{}, Calls: visibleIDs(e.calls), Callers: visibleIDs(e.callers)}
+		Findings: []types.Finding{}, Calls: visibleIDs(e.calls), Callers: visibleIDs(e.callers)}
 	subjects := e.subjects
 	if len(subjects) == 0 {
 		subjects = []*subject{{}}
@@ -208,11 +208,22 @@ func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
 	slices.SortStableFunc(item.Findings, func(a, b types.Finding) int {
 		return severityRank[a.Severity] - severityRank[b.Severity]
 	})
-	if len(item.Findings) > 0 {
-		item.Verdict = map[types.Severity]types.Verdict{types.SeverityBlocker: types.CannotMove,
-			types.SeverityAttention: types.NeedsAttention, types.SeverityNote: types.Moves}[item.Findings[0].Severity]
-	}
+	item.Verdict = verdictOf(item.Findings)
 	return item
+}
+
+// verdictOf decides whether a definition can move to Kubernetes. Its most severe finding decides.
+func verdictOf(findings []types.Finding) types.Verdict {
+	verdict := types.Moves
+	for _, f := range findings {
+		switch f.Severity {
+		case types.SeverityBlocker:
+			return types.CannotMove
+		case types.SeverityAttention:
+			verdict = types.NeedsAttention
+		}
+	}
+	return verdict
 }
 
 // The checks report field names as they appear in apps. These tables translate the names for Metronome and Chronos

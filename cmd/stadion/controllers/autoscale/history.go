@@ -2,10 +2,7 @@ package autoscale
 
 import (
 	"cmp"
-	"fmt"
-	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"stadion/core"
@@ -14,9 +11,6 @@ import (
 )
 
 const (
-	tolerance       = 0.1             // deviation from a target that is ignored, as a fraction
-	roundingError   = 1e-9            // keeps floating-point error from adding an instance
-	minStepUp       = 4               // one step may add this many instances or double the count, whichever is more
 	scaleDownWindow = 5 * time.Minute // an app is not scaled below its highest demand in this period
 	warmUpPeriod    = time.Minute     // time after a deployment in which new instances may lack a sample
 
@@ -29,7 +23,7 @@ const (
 	rejectionAlertDelay    = 2 * time.Minute
 )
 
-// history holds the recent demands and changes of one app, and decides on its instance count.
+// history holds the recent demands and changes of one app.
 type history struct {
 	policy       core.AutoscalePolicy
 	isDryRun     bool
@@ -69,14 +63,6 @@ func (c *condition) hasLasted(d time.Duration, now core.Timestamp) bool {
 	return c.message != "" && now.Sub(c.since) >= d
 }
 
-// result is the outcome of one evaluation.
-type result struct {
-	count       int    // the count that the app should have now
-	recommended int    // the count that is based only on the measurements; 0 if there are no measurements
-	cause       string // a sentence about the decisive measurement or limit; empty if there is none
-	note        string // a sentence that explains why count is not higher or lower
-}
-
 // newHistory returns a history whose first demand is the current instance count. Nothing is known about the earlier
 // load, so the app is not scaled down until it has been observed for a whole scaleDownWindow.
 func newHistory(app types.Autoscaler, now core.Timestamp) *history {
@@ -94,68 +80,6 @@ func (h *history) appliesTo(app types.Autoscaler) bool {
 func (h *history) isWarmingUp(app types.Autoscaler, now core.Timestamp) bool {
 	return app.Version != h.version || now.Sub(h.changedAt) < warmUpPeriod
 }
-
-// evaluate records the measurements of an app and returns the instance count that the app should have. The app must
-// have at least one instance.
-func (h *history) evaluate(app types.Autoscaler, measurements []measurement, now core.Timestamp) result {
-	n := app.Instances
-	demand, cause, problems := summarize(measurements)
-	if problems != "" {
-		demand = max(demand, float64(n))
-		problems += " The app is not scaled down."
-	}
-	h.recordDemand(demand, now)
-	wanted := recommend(demand, n)
-	h.unmeasured.update(problems, now)
-	h.updateDeployment(app, cause, wanted > n, now)
-	if h.flapping.hasLasted(flappingPause, now) {
-		h.flapping.update("", now)
-	}
-	r := result{count: n, cause: cause}
-	if cause != "" {
-		r.recommended = h.clamp(wanted)
-	}
-	switch {
-	case app.PausedUntil != 0 || h.deploying.message != "":
-	case n != h.clamp(n):
-		r.count = h.clamp(n)
-		r.cause = fmt.Sprintf("The app must have between %d and %d instances.", h.policy.Min, h.policy.Max)
-	case wanted > n:
-		r.count = h.clamp(min(wanted, n+max(n, minStepUp)))
-		if wanted > h.policy.Max {
-			r.note = fmt.Sprintf("The maximum is %s.", format.Count(h.policy.Max, "instance"))
-		}
-	case h.clamp(wanted) < n:
-		if lower := h.clamp(recommend(h.peaks[0].demand, n)); lower >= n {
-			r.note = "The app is scaled down once the load has been low for 5 minutes."
-		} else if !h.suspendIfFlapping(now) {
-			r.count = lower
-		}
-	}
-	return r
-}
-
-// summarize returns the highest demand, the description of its measurement, and the problems of all measurements.
-func summarize(measurements []measurement) (demand float64, cause, problems string) {
-	for _, m := range measurements {
-		if m.Measured != nil && (cause == "" || m.demand > demand) {
-			demand, cause = m.demand, m.describe()
-		}
-		problems = strings.TrimSpace(problems + " " + m.Problem)
-	}
-	return demand, cause, problems
-}
-
-// recommend returns the number of instances for a demand. It returns the current count if the demand differs from that
-// count by no more than the tolerance.
-func recommend(demand float64, current int) int {
-	if math.Abs(demand/float64(current)-1) <= tolerance+roundingError {
-		return current
-	}
-	return int(math.Ceil(min(demand, math.MaxInt32) - roundingError))
-}
-
-func (h *history) clamp(n int) int { return min(max(n, h.policy.Min), h.policy.Max) }
 
 func (h *history) recordDemand(demand float64, now core.Timestamp) {
 	h.peaks = slices.DeleteFunc(h.peaks, func(p peak) bool { return p.demand <= demand || now.Sub(p.at) >= scaleDownWindow })
