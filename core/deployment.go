@@ -56,7 +56,7 @@ type Deployment struct {
 	CurrentStep   int           `json:"current"` // number of the running step, from 1; 0 before the first
 	Specs         []SpecChange  `json:"specs,omitempty"`
 	Groups        []GroupChange `json:"groups,omitempty"`
-	KillRequested []InstanceID  `json:"sentenced,omitempty"` // instances named in a kill-and-scale request
+	KillRequested []InstanceID  `json:"killRequested,omitempty"` // instances named in a kill-and-scale request
 	By            Author        `json:"by,omitzero"`
 	StartedAt     Timestamp     `json:"startedAt"`
 	StepStartedAt Timestamp     `json:"stepAt,omitzero"`   // when the current step began
@@ -75,6 +75,8 @@ type Deployment struct {
 	IsCanceled bool `json:"canceled,omitempty"`
 	// Format is the DeploymentFormat of the server that created the record.
 	Format int `json:"format,omitempty"`
+	// LegacyKillRequested is KillRequested under the name that it had in format 0.
+	LegacyKillRequested []InstanceID `json:"sentenced,omitempty"`
 	// DestroyRequest decides what happens to the volumes of the removed specs. See Change.DestroyRequest.
 	DestroyRequest DestroyRequest `json:"destroy,omitempty"`
 }

@@ -87,15 +87,15 @@ type Tally struct {
 	Serving  int `json:"serving"` // healthy, or running without health checks
 	Starting int `json:"starting"`
 	Waiting  int `json:"waiting"` // waiting or blocked
-	Bad      int `json:"bad"`     // failing, unhealthy or unreachable
+	Failing  int `json:"failing"` // failing, unhealthy or unreachable
 }
 
 // Total returns the number of instances in all categories.
-func (t Tally) Total() int { return t.Serving + t.Starting + t.Waiting + t.Bad }
+func (t Tally) Total() int { return t.Serving + t.Starting + t.Waiting + t.Failing }
 
 // Plus returns the sum of two tallies.
 func (t Tally) Plus(o Tally) Tally {
-	return Tally{t.Serving + o.Serving, t.Starting + o.Starting, t.Waiting + o.Waiting, t.Bad + o.Bad}
+	return Tally{t.Serving + o.Serving, t.Starting + o.Starting, t.Waiting + o.Waiting, t.Failing + o.Failing}
 }
 
 // Count adds an instance with status s to the tally.
@@ -108,7 +108,7 @@ func (t *Tally) Count(s Status) {
 	case StatusWaiting, StatusBlocked:
 		t.Waiting++
 	case StatusFailing, StatusUnhealthy, StatusUnreachable:
-		t.Bad++
+		t.Failing++
 	}
 }
 
@@ -144,8 +144,8 @@ func (d *Diagnosis) FindAdvice(verb AdviceVerb) *Advice {
 // AgentFit is one row of a funnel, which applies a spec's requirements one after another. It holds the number of agents
 // that meet this requirement and all preceding requirements.
 type AgentFit struct {
-	What   string `json:"what"` // "all agents", "with 4 GiB of free memory"
-	Agents int    `json:"agents"`
+	Requirement string `json:"requirement"` // "all agents", "with 4 GiB of free memory"
+	Agents      int    `json:"agents"`
 }
 
 // NearAgent is an agent that almost meets a spec's requirements. Text explains what the agent lacks.

@@ -36,12 +36,12 @@ func id(n int) core.InstanceID { return core.InstanceID(fmt.Sprintf("a.instance-
 // as the kills complete (2.7 B, C).
 func TestProposal(t *testing.T) {
 	for _, c := range []struct {
-		live, target int
-		sentenced    []int
-		driven       []core.InstanceID
-		kill         string
-		start        int
-		next         int // instances that Next starts immediately
+		live, target  int
+		killRequested []int
+		driven        []core.InstanceID
+		kill          string
+		start         int
+		next          int // instances that Next starts immediately
 	}{
 		{3, 5, nil, nil, "", 2, 2},
 		{3, 3, []int{2, 3, 9}, nil, "3,2", 2, 0}, // both requested: their order follows killSelection
@@ -56,7 +56,7 @@ func TestProposal(t *testing.T) {
 	} {
 		k := newCluster(sized(c.target))
 		k.addMany(c.live, 1, core.Running)
-		for _, n := range c.sentenced {
+		for _, n := range c.killRequested {
 			k.killRequested[id(n)] = true
 		}
 		v := k.view()

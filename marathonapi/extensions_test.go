@@ -251,7 +251,7 @@ func TestExplain(t *testing.T) {
 	w := get(s, "GET", "/v2/apps/w/explain")
 	checkOpenAPI(t, "GET", "/v2/apps/w/explain", "", reply{w.Result(), w.Body.String()})
 	for _, part := range []string{`"waiting":1`, `"agents":1`, `"waitingFor":"resources"`, `"host":"agent-7"`,
-		`"InsufficientMemory"`, `"lacks":64`} {
+		`"InsufficientMemory"`, `"shortfall":64`} {
 		if !strings.Contains(w.Body.String(), part) {
 			t.Errorf("%d %s has no %s", w.Code, w.Body, part)
 		}

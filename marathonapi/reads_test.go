@@ -242,11 +242,11 @@ func TestETag(t *testing.T) {
 func TestKillVariants(t *testing.T) {
 	task := runningInstance(testApp("/group-0/app-0", 0), 1)
 	for _, c := range []struct {
-		method, path, body string
-		status             int
-		wipe               bool
-		kills, sentenced   int
-		instances          int
+		method, path, body   string
+		status               int
+		wipe                 bool
+		kills, killRequested int
+		instances            int
 	}{
 		{"DELETE", "/v2/apps/group-0/app-0/tasks", "", 200, false, 3, 0, 0},
 		{"DELETE", "/v2/apps/group-0/app-0/tasks?host=elsewhere", "", 200, false, 0, 0, 0},
@@ -274,10 +274,10 @@ func TestKillVariants(t *testing.T) {
 					update = v
 				}
 			}
-			if len(kill.IDs) != c.kills || kill.Wipe != c.wipe || len(update.Change.KillRequested) != c.sentenced {
-				t.Errorf("kill %+v, sentenced %v", kill, update.Change.KillRequested)
+			if len(kill.IDs) != c.kills || kill.Wipe != c.wipe || len(update.Change.KillRequested) != c.killRequested {
+				t.Errorf("kill %+v, killRequested %v", kill, update.Change.KillRequested)
 			}
-			if c.sentenced > 0 && update.Change.Put[0].InstanceCount() != c.instances {
+			if c.killRequested > 0 && update.Change.Put[0].InstanceCount() != c.instances {
 				t.Errorf("%d instances, want %d", update.Change.Put[0].InstanceCount(), c.instances)
 			}
 		})

@@ -26,7 +26,7 @@ func TestRollbackReplacesItsDeploymentWithoutForce(t *testing.T) {
 	rollback := gjson.Get(r.must(200, "POST", "/v2/changes", rollBackWeb).body, "deploymentId").Str
 	r.must(200, "GET", "/v2/status/deployments/"+bad, "").expectField(t, "status", "Rolled back")
 	r.must(200, "GET", "/v2/status/apps/web", "").expectField(t, "version", "v3").expectField(t, "definition.cmd", "good").
-		expectField(t, "wanted", "3")
+		expectField(t, "desired", "3")
 	r.must(200, "GET", "/v2/status/history/web", "").expectField(t, "events.0.text", "rolled back to v1")
 
 	r.must(200, "POST", "/v2/changes", rollBackWeb) // Repeating the rollback must not cancel it.
@@ -71,7 +71,7 @@ func TestCanaryParameter(t *testing.T) {
 		r.must(http.StatusBadRequest, "PUT", "/v2/apps/web?force=true&canary="+invalid, `{"cmd":"new"}`)
 	}
 	r.must(200, "PUT", "/v2/apps/web?canary=1&dryRun=true&embed=plan", `{"cmd":"new"}`).
-		expectField(t, "plan.will.0", "Starts 1 canary instance beside 3 old instances.")
+		expectField(t, "plan.effects.0", "Starts 1 canary instance beside 3 old instances.")
 	r.must(200, "PUT", "/v2/apps/web?force=true&canary=1", `{"cmd":"new"}`)
 	r.must(200, "GET", "/v2/queue", "").expectField(t, "queue.#.count", "[4]") // 3 stable instances and the canary
 	r.must(200, "GET", "/v2/apps/web", "").expectField(t, "app.labels", "{}")

@@ -66,7 +66,7 @@ func TestChanges(t *testing.T) {
 	r := shopRig(t)
 	wanted := func(want string) {
 		t.Helper()
-		r.must(200, "GET", "/v2/status/apps?group=/shop", "").expectField(t, "rows.#.wanted", want)
+		r.must(200, "GET", "/v2/status/apps?group=/shop", "").expectField(t, "rows.#.desired", want)
 	}
 	r.must(409, "POST", "/v2/changes", `{"verb":"restart","ids":["/shop/pod"]}`)
 	done := r.apply(200, `{"verb":"scale","ids":["/shop/web","/shop"],"value":"1.1x"}`)

@@ -18,7 +18,7 @@ import (
 // unless AtLeast is set.
 type measurement struct {
 	ID          string  `json:"id"`
-	Description string  `json:"what"`
+	Description string  `json:"description"`
 	Unit        string  `json:"unit,omitempty"`
 	Must        float64 `json:"must,omitempty"`
 	Moonshot    float64 `json:"moonshot,omitempty"`

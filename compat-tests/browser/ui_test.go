@@ -49,7 +49,7 @@ func (v *visitor) awaitResponse(path string, texts ...string) {
 
 func (v *visitor) awaitRunning(id string, instances int) {
 	v.t.Helper()
-	v.awaitResponse("/v2/status/apps"+id, `"status":"Running"`, fmt.Sprintf(`"wanted":%d,`, instances))
+	v.awaitResponse("/v2/status/apps"+id, `"status":"Running"`, fmt.Sprintf(`"desired":%d,`, instances))
 }
 
 const sleeps = `"cmd":"sleep 1000","mem":16`

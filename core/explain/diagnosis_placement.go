@@ -30,7 +30,7 @@ func (s *situation) diagnoseFunnel(waited string) core.Diagnosis {
 	a := core.Diagnosis{Sentence: fmt.Sprintf("No agent matches its requirements (%s checked)",
 		format.Count(s.Agents, "agent")),
 		Outlook: outlookUntilMatch,
-		Funnel:  []core.AgentFit{{What: "all agents", Agents: s.Agents}},
+		Funnel:  []core.AgentFit{{Requirement: "all agents", Agents: s.Agents}},
 		Advice:  []core.Advice{s.newAdvice("Edit placement", core.AdviceEdit, "constraints")}}
 	note := ""
 	for n, row := range s.Funnel {
@@ -43,13 +43,13 @@ func (s *situation) diagnoseFunnel(waited string) core.Diagnosis {
 		}
 		requirement, others := s.describeRequirement(reason), ""
 		if row.Declined > outOfService {
-			a.Funnel = append(a.Funnel, core.AgentFit{What: "with " + requirement, Agents: remaining + outOfService})
+			a.Funnel = append(a.Funnel, core.AgentFit{Requirement: "with " + requirement, Agents: remaining + outOfService})
 			others = ", and no other agent has " + requirement
 		}
 		resource, isScalar := scalarResources[reason]
 		switch {
 		case outOfService > 0:
-			a.Funnel = append(a.Funnel, core.AgentFit{What: "not drained or in maintenance", Agents: remaining})
+			a.Funnel = append(a.Funnel, core.AgentFit{Requirement: "not drained or in maintenance", Agents: remaining})
 			sentence, host := s.describeOutOfService()
 			if remaining > 0 { // A later requirement eliminates the last agents.
 				note = " " + sentence + "."

@@ -27,8 +27,8 @@ func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond 
 type Explanation struct {
 	Spec      core.PathID     `json:"id"`
 	Status    core.Status     `json:"status,omitempty"`
-	Diagnosis *core.Diagnosis `json:"answer,omitempty"` // diagnosis for users; nil if there is no problem
-	Instances int             `json:"instances"`        // desired count
+	Diagnosis *core.Diagnosis `json:"diagnosis,omitempty"` // diagnosis for users; nil if there is no problem
+	Instances int             `json:"instances"`           // desired count
 	Running   int             `json:"running"`
 	Waiting   int             `json:"waiting"`
 	Connected bool            `json:"connected"` // true if the engines that the spec needs are connected
@@ -41,7 +41,7 @@ type Explanation struct {
 	Text          string             `json:"text"` // describes the reason and how to fix it
 	BlockedBy     *Blocker           `json:"blockedBy,omitempty"`
 	Role          string             `json:"role"`
-	RoleRejection string             `json:"roleRefused,omitempty"` // why the master rejects the role
+	RoleRejection string             `json:"roleRejection,omitempty"` // why the master rejects the role
 	DelayLeftMs   int64              `json:"delayLeftMillis,omitempty"`
 	ReservedOn    string             `json:"reservedOn,omitempty"` // host of the agent that holds the reservation
 	Agents        int                `json:"agents"`               // number of agents whose last offer is remembered
@@ -91,9 +91,9 @@ type NearMiss struct {
 	// has been verified by matching again. Change is empty if no single change is enough. Removing several constraints
 	// counts as one change.
 	Change      string  `json:"change,omitempty"`
-	Shortfall   float64 `json:"lacks,omitempty"`  // missing amount, in CPUs, MiB or GPUs
-	Agents      int     `json:"agents,omitempty"` // number of agents on which this kind of change helps
-	WouldPlace  int     `json:"places,omitempty"` // number of waiting instances that would fit after the change
+	Shortfall   float64 `json:"shortfall,omitempty"`  // missing amount, in CPUs, MiB or GPUs
+	Agents      int     `json:"agents,omitempty"`     // number of agents on which this kind of change helps
+	WouldPlace  int     `json:"wouldPlace,omitempty"` // number of waiting instances that would fit after the change
 	distance    float64 // size of the change, used to rank near misses
 	kind        string  // groups similar changes: the text of Change, or the name of the missing resource
 	offer       *offers.Offer

@@ -264,7 +264,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 	switch {
 	case isFailing:
 		return core.StatusFailing, tally
-	case tally.Bad > 0:
+	case tally.Failing > 0:
 		return core.StatusUnhealthy, tally
 	case isDeploying && d.Paused():
 		return core.StatusPaused, tally

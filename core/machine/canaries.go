@@ -172,14 +172,16 @@ func (m *Machine) holdCanaries(spec core.RunSpec, d *core.Deployment) {
 	m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)
 }
 
-// convertCanaries gives a canary state to the specs that wait for promotion in a deployment of format 0. Such a
-// deployment derived that state from the specs' labels and from its own record.
-func (m *Machine) convertCanaries(d *core.Deployment) {
+// convertDeployment converts a deployment of format 0. It gives a canary state to the specs that wait for promotion,
+// because such a deployment derived that state from the specs' labels and from its own record.
+func (m *Machine) convertDeployment(d *core.Deployment) {
 	if d.Format > 0 {
 		return
 	}
 	converted := *d
 	converted.Format = core.DeploymentFormat
+	converted.KillRequested = d.LegacyKillRequested
+	converted.LegacyKillRequested = nil
 	m.st.PutDeployment(&converted)
 	if d.IsRecovery() || d.Move != nil {
 		return

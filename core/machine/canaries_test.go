@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -345,6 +346,21 @@ func TestCanariesOfFormatZeroKeepWaiting(t *testing.T) {
 	r.wantCommands("after the upgrade", "/web", "map[new:1 old:3]")
 	if got := observed.CanaryWeights(&r.m.st.View, &d)["/web"]; got != 7 {
 		t.Errorf("weight = %d, want 7", got)
+	}
+}
+
+func TestKillRequestsOfFormatZeroAreKept(t *testing.T) {
+	r, _ := newCanaryRig(t)
+	d := *r.deploymentOf("/web")
+	err := json.Unmarshal([]byte(`{"format":0,"sentenced":["web.instance-1"]}`), &d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.m.st.PutDeployment(&d)
+	r.crash()
+	got := r.deploymentOf("/web").KillRequested
+	if len(got) != 1 || got[0] != "web.instance-1" {
+		t.Errorf("KillRequested = %v, want [web.instance-1]", got)
 	}
 }
 

@@ -190,7 +190,7 @@ func (m *Machine) beginTerm(e Begin) {
 		m.recheckOutdated(s.SpecID())
 	}
 	for _, d := range slices.Collect(m.st.Deployments()) {
-		m.convertCanaries(d)
+		m.convertDeployment(d)
 		m.markActionsDirty(d)
 		m.armDeadline(d)
 	}

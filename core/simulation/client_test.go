@@ -542,7 +542,7 @@ func describe(cmd machine.Command) string {
 		for _, s := range c.Change.Put {
 			out += fmt.Sprintf(" put %s %d×%s %v %v", s.SpecID(), s.InstanceCount(), commandOf(s), s.UpgradePolicy(), s.SpecLabels())
 		}
-		return out + fmt.Sprintf(" remove %v restart %v sentenced %d", c.Change.Remove, c.Change.Restart,
+		return out + fmt.Sprintf(" remove %v restart %v kill %d", c.Change.Remove, c.Change.Restart,
 			len(c.Change.KillRequested))
 	case machine.KillInstances:
 		return fmt.Sprintf("%v wipe %v", c.IDs, c.Wipe)

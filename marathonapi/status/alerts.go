@@ -156,11 +156,11 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 	if _, isDeploying := r.View.HolderOf(row.ID); isDeploying {
 		threshold = float64(spec.UpgradePolicy().MinimumHealthCapacity)
 		if threshold == 1 && core.IsDaemon(spec) {
-			threshold = min(daemonUpgradeShare, float64(row.Wanted-1)/float64(max(1, row.Wanted)))
+			threshold = min(daemonUpgradeShare, float64(row.Desired-1)/float64(max(1, row.Desired)))
 		}
 	}
-	share := float64(row.Serving) / float64(max(1, row.Wanted))
-	if row.Wanted == 0 {
+	share := float64(row.Serving) / float64(max(1, row.Desired))
+	if row.Desired == 0 {
 		return nil
 	}
 	if share >= threshold {
@@ -171,7 +171,7 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 		good = "healthy"
 	}
 	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%d of %s %s %s.", row.Serving,
-		format.Count(row.Wanted, "instance"), format.IsAre(row.Wanted), good)
+		format.Count(row.Desired, "instance"), format.IsAre(row.Desired), good)
 	if share < criticalShare {
 		c.Severity = core.SeverityCritical
 	}

@@ -161,10 +161,10 @@ func (r *Reader) setProgress(d *deployment) {
 	}
 	for _, c := range d.changes {
 		s := r.countStep(d, c)
-		d.Ready, d.Wanted = d.Ready+min(s.New.Serving, s.Wanted), d.Wanted+s.Wanted
+		d.Ready, d.Desired = d.Ready+min(s.New.Serving, s.Desired), d.Desired+s.Desired
 	}
 	if spec, ok := r.lastKnownSpec(d.WaitsOn); ok {
-		d.Answer = r.diagnose(spec)
+		d.Diagnosis = r.diagnose(spec)
 	}
 }
 
@@ -179,7 +179,7 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 		}
 	}
 	if exists {
-		s.Wanted = r.View.DesiredInstances(to)
+		s.Desired = r.View.DesiredInstances(to)
 	}
 	classifier := explain.NewClassifier(r.View, &r.Offers, c.ID, r.Now)
 	for i := range r.View.InstancesOf(c.ID) {

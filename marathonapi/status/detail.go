@@ -20,10 +20,10 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	if !ok {
 		return r.groupOrMissingDetail(id), nil
 	}
-	d := &types.StatusDetail{Row: r.specRow(spec), Answer: r.diagnose(spec), Resident: spec.IsResident()}
+	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnose(spec), Resident: spec.IsResident()}
 	d.Version = format.Version(spec)
-	if d.Answer != nil {
-		d.Sentence, d.Cause = d.Answer.Sentence, r.lastConfigChange(spec)
+	if d.Diagnosis != nil {
+		d.Sentence, d.Cause = d.Diagnosis.Sentence, r.lastConfigChange(spec)
 	}
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID

@@ -45,7 +45,7 @@ func severity(s core.Status) int {
 var sortOrders = map[string]func(a, b *listEntry) int{
 	"name":      func(a, b *listEntry) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.ID, b.ID)) },
 	"status":    func(a, b *listEntry) int { return severity(a.Status) - severity(b.Status) },
-	"instances": func(a, b *listEntry) int { return b.Wanted - a.Wanted },
+	"instances": func(a, b *listEntry) int { return b.Desired - a.Desired },
 	"cpus":      func(a, b *listEntry) int { return cmp.Compare(b.CPUs, a.CPUs) },
 	"mem":       func(a, b *listEntry) int { return cmp.Compare(b.Mem, a.Mem) },
 	"used-cpus": func(a, b *listEntry) int { return cmp.Compare(usedAmount(b).CPUs, usedAmount(a).CPUs) },
@@ -110,7 +110,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
 	desired, perInstance := r.View.DesiredInstances(spec), core.RequestedResources(spec)
 	return types.Row{ID: spec.SpecID(), Kind: kindOf(spec), Status: status, Apps: 1, Serving: min(tally.Serving, desired),
-		Wanted: desired, Tally: tally, CPUs: perInstance.CPUs * float64(desired), Mem: perInstance.Mem * float64(desired),
+		Desired: desired, Tally: tally, CPUs: perInstance.CPUs * float64(desired), Mem: perInstance.Mem * float64(desired),
 		Changed: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By), Usage: r.embeddedSpecUsage(spec.SpecID()),
 		Daemon: r.daemonOf(spec)}
 }
@@ -134,7 +134,7 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 func addRow(sum, row *types.Row) {
 	sum.Apps += row.Apps
 	sum.Serving += row.Serving
-	sum.Wanted += row.Wanted
+	sum.Desired += row.Desired
 	sum.CPUs += row.CPUs
 	sum.Mem += row.Mem
 	sum.Tally = sum.Tally.Plus(row.Tally)

@@ -260,7 +260,7 @@ func (r *Reader) describeConflict(active *core.Deployment, touched map[core.Path
 	r.setProgress(d)
 	return types.Conflict{Deployment: d.ID,
 		Sentence: fmt.Sprintf("%s is deploying %s (%d of %d ready).", cmp.Or(d.Started.By, "Another user"),
-			d.Title, d.Ready, d.Wanted),
+			d.Title, d.Ready, d.Desired),
 		Replaceable: d.Status.NeedsAttention() &&
 			!slices.ContainsFunc(active.AffectedSpecs(), func(a core.Action) bool { return !touched[a.Spec] })}
 }

@@ -5,7 +5,7 @@ import "stadion/core"
 // Daemon holds the details of a Row that describes a daemon.
 type Daemon struct {
 	Instances  int `json:"instances"`  // the value in the definition: 1 (on) or 0 (off)
-	FullAgents int `json:"fullAgents"` // number of agents in Row.Wanted that have no room for the daemon
+	FullAgents int `json:"fullAgents"` // number of agents in Row.Desired that have no room for the daemon
 }
 
 // InstanceCount returns the instance count in the definition of an app or pod.
@@ -13,16 +13,16 @@ func (r *Row) InstanceCount() int {
 	if r.Daemon != nil {
 		return r.Daemon.Instances
 	}
-	return r.Wanted
+	return r.Desired
 }
 
 // Attainable returns the number of instances that a deployment waits for. For a daemon, it excludes the agents that
 // have no room for the daemon.
 func (r *Row) Attainable() int {
 	if r.Daemon != nil {
-		return r.Wanted - r.Daemon.FullAgents
+		return r.Desired - r.Daemon.FullAgents
 	}
-	return r.Wanted
+	return r.Desired
 }
 
 // MissingDaemon is a daemon that does not fit on an agent.

@@ -47,8 +47,8 @@ type Row struct {
 	Status   core.Status  `json:"status,omitempty"`   // for a group, the worst status of its apps and pods
 	Sentence string       `json:"sentence,omitempty"` // explanation of the status, if it needs attention
 	Apps     int          `json:"apps"`               // number of apps and pods in this row
-	Serving  int          `json:"serving"`            // number of serving instances, capped at Wanted
-	Wanted   int          `json:"wanted"`
+	Serving  int          `json:"serving"`            // number of serving instances, capped at Desired
+	Desired  int          `json:"desired"`
 	Tally    core.Tally   `json:"tally"`
 	Version  string       `json:"version,omitempty"`  // display name of the version
 	CPUs     float64      `json:"cpus"`               // total for all desired instances
@@ -57,7 +57,7 @@ type Row struct {
 	Promote  *core.Advice `json:"promote,omitempty"`  // set if canary instances are ready to promote
 	Changed  ChangeInfo   `json:"changed"`
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
-	// Daemon is set for a daemon. Wanted is then the number of agents that the daemon may use.
+	// Daemon is set for a daemon. Desired is then the number of agents that the daemon may use.
 	Daemon *Daemon `json:"daemon,omitempty"`
 }
 
@@ -90,12 +90,12 @@ type DependencyNode struct {
 // exist.
 type StatusDetail struct {
 	Row
-	Answer     *core.Diagnosis `json:"answer,omitempty"`
-	Cause      *HistoryEvent   `json:"cause,omitempty"` // last configuration change; set only if Answer is set
+	Diagnosis  *core.Diagnosis `json:"diagnosis,omitempty"`
+	Cause      *HistoryEvent   `json:"cause,omitempty"` // last configuration change; set only if Diagnosis is set
 	Facts      []Fact          `json:"facts,omitempty"`
 	Deployment string          `json:"deployment,omitempty"` // ID of the deployment that locks the app or pod
 	Resident   bool            `json:"resident,omitempty"`
-	Stamp      core.Timestamp  `json:"stamp,omitzero"`       // version timestamp of Definition
+	Stamp      core.Timestamp  `json:"timestamp,omitzero"`   // version timestamp of Definition
 	Definition json.RawMessage `json:"definition,omitempty"` // without version fields, ready to deploy
 	Autoscaler *Autoscaler     `json:"autoscaler,omitempty"`
 	// Deleted is set if the app or pod was deleted. A rollback restores a deleted app or pod.
@@ -122,7 +122,7 @@ type InstanceStatus struct {
 	Failed   bool            `json:"failed,omitempty"`   // the instance terminated unexpectedly
 	Failures int             `json:"failures,omitempty"` // consecutive failures, including this one
 	Version  string          `json:"version"`
-	Stamp    core.Timestamp  `json:"stamp"`
+	Stamp    core.Timestamp  `json:"timestamp"`
 	Outdated bool            `json:"outdated,omitempty"` // the instance runs an older configuration
 	Host     string          `json:"host,omitempty"`
 	Address  string          `json:"address,omitempty"` // address at which Ports are reachable, if it differs from Host
@@ -130,8 +130,8 @@ type InstanceStatus struct {
 	Ports    []int           `json:"ports,omitempty"`
 	Since    core.Timestamp  `json:"since,omitzero"` // when the instance started, was queued or terminated
 	Tasks    []core.TaskID   `json:"tasks,omitempty"`
-	BoundTo  core.TaskID     `json:"boundTo,omitempty"` // target task of a bound instance; omitted in lists
-	Timeline []HistoryEvent  `json:"life,omitempty"`    // Timeline, Env and Volumes are omitted in lists
+	BoundTo  core.TaskID     `json:"boundTo,omitempty"`  // target task of a bound instance; omitted in lists
+	Timeline []HistoryEvent  `json:"timeline,omitempty"` // Timeline, Env and Volumes are omitted in lists
 	Env      []Fact          `json:"env,omitempty"`
 	Volumes  []Fact          `json:"volumes,omitempty"`
 	Usage    *Usage          `json:"usage,omitempty"` // with embed=usage, for a running instance
@@ -149,7 +149,7 @@ type HistoryEvent struct {
 	ChangeInfo
 	Text       string         `json:"text"` // such as "scaled from 3 to 9"
 	Version    string         `json:"version,omitempty"`
-	Stamp      core.Timestamp `json:"stamp,omitzero"` // timestamp of the version that the change created
+	Stamp      core.Timestamp `json:"timestamp,omitzero"` // timestamp of the version that the change created
 	Before     core.Timestamp `json:"before,omitzero"`
 	Fields     []Field        `json:"fields,omitempty"`
 	Task       core.TaskID    `json:"task,omitempty"` // for a failure, the task that failed last
@@ -197,10 +197,10 @@ type DeploymentStatus struct {
 	Reason    string `json:"reason,omitempty"`
 	Successor string `json:"successor,omitempty"`
 	// Ready is the number of new instances that are serving. It is set only while the deployment runs.
-	Ready   int             `json:"ready"`
-	Wanted  int             `json:"wanted"`
-	WaitsOn core.PathID     `json:"waitsOn,omitempty"` // the spec that Answer describes
-	Answer  *core.Diagnosis `json:"answer,omitempty"`
+	Ready     int             `json:"ready"`
+	Desired   int             `json:"desired"`
+	WaitsOn   core.PathID     `json:"waitsOn,omitempty"` // the spec that Diagnosis describes
+	Diagnosis *core.Diagnosis `json:"diagnosis,omitempty"`
 	// Steps has at most 30 entries, chosen around the entry for WaitsOn. It is omitted in lists of deployments.
 	Steps  []DeploymentStep `json:"steps,omitempty"`
 	Events []HistoryEvent   `json:"events,omitempty"` // omitted in lists; newest first
@@ -208,14 +208,14 @@ type DeploymentStatus struct {
 
 // DeploymentStep describes the effect of a deployment on one app or pod.
 type DeploymentStep struct {
-	Spec   core.PathID `json:"spec"`
-	State  string      `json:"state"` // Done, Now, Next, or the result of a finished deployment
-	Text   string      `json:"text"`  // such as "2.7.4 → 2.8.0" or "3 → 9 instances"
-	Wanted int         `json:"wanted"`
-	New    core.Tally  `json:"new"`
-	Old    core.Tally  `json:"old"`
-	Bounds string      `json:"bounds,omitempty"` // such as "Keeps at least 10 available and at most 13 running."
-	Fields []Field     `json:"fields,omitempty"`
+	Spec    core.PathID `json:"spec"`
+	State   string      `json:"state"` // Done, Now, Next, or the result of a finished deployment
+	Text    string      `json:"text"`  // such as "2.7.4 → 2.8.0" or "3 → 9 instances"
+	Desired int         `json:"desired"`
+	New     core.Tally  `json:"new"`
+	Old     core.Tally  `json:"old"`
+	Bounds  string      `json:"bounds,omitempty"` // such as "Keeps at least 10 available and at most 13 running."
+	Fields  []Field     `json:"fields,omitempty"`
 	// Canary is set until the new version is promoted.
 	Canary *CanaryStatus `json:"canary,omitempty"`
 }
@@ -354,7 +354,7 @@ type Plan struct {
 	KeepsCanaries bool `json:"keepsCanaries,omitempty"`
 
 	Summary  string   `json:"summary"`  // such as "Replaces 10 instances. Changes image, mem."
-	Effects  []string `json:"will"`     // all effects, one sentence each
+	Effects  []string `json:"effects"`  // all effects, one sentence each
 	Stops    int      `json:"stops"`    // number of instances that would be stopped
 	Destroys int      `json:"destroys"` // number of persistent volumes that would be destroyed
 	// Digest is a hash of the affected apps and their versions. A client can compare the digests of two dry runs to

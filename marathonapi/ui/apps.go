@@ -156,7 +156,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		_, err := p.w.Write([]byte(indentJSON(d.Definition)))
 		return err
 	}
-	a := &appPage{StatusDetail: d, Panel: p.newDiagnosisPanel(d.ID, d.Status, d.Answer, d.Cause), Tab: p.Query.Get("tab")}
+	a := &appPage{StatusDetail: d, Panel: p.newDiagnosisPanel(d.ID, d.Status, d.Diagnosis, d.Cause), Tab: p.Query.Get("tab")}
 	for name, value := range gjson.GetBytes(d.Definition, "labels").ForEach {
 		if text := value.Str; len(a.Labels) < maxLabels && specdiff.DisplayValue(p.Secret, name.Str, text) == text {
 			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: text})
@@ -224,5 +224,5 @@ func (p *page) serveDeployments(id string) error {
 	return p.render("deployment", "Deployment of "+string(d.Title), struct {
 		types.DeploymentStatus
 		Panel *diagnosisPanel
-	}{d, p.newDiagnosisPanel(d.WaitsOn, d.Status, d.Answer, nil)})
+	}{d, p.newDiagnosisPanel(d.WaitsOn, d.Status, d.Diagnosis, nil)})
 }

@@ -60,7 +60,7 @@ func drawBar(class string, limit int, segments ...segment) template.HTML {
 
 func tallySegments(t core.Tally, servingClass string) []segment {
 	return []segment{{t.Serving, servingClass, "available"}, {t.Starting, "move", "starting"}, {t.Waiting, "wait", "waiting"},
-		{t.Bad, "bad", "broken"}}
+		{t.Failing, "bad", "broken"}}
 }
 
 func tallyCells(t core.Tally) template.HTML {

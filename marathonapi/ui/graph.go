@@ -193,7 +193,7 @@ func dependencyGraph(group core.PathID, dependencies *types.DependencyGraph) *gr
 			n.URL = "/ui/apps" + escapePath(n.ID)
 			n.Status = cmp.Or(string(d.Status), "Empty")
 			n.Tone = statusClass(d.Status)
-			n.Detail = fmt.Sprintf("%d of %d", d.Serving, d.Wanted)
+			n.Detail = fmt.Sprintf("%d of %d", d.Serving, d.Desired)
 		}
 		if d.Kind == types.KindGroup {
 			n.Name += "/"

@@ -232,14 +232,14 @@ func (c *invocation) blockedError(conflict types.Conflict) *Error {
 	override := "Override it: " + c.commandLine() + " --force"
 	// This request fails if the user may not view the deployment. The error then gives the default advice.
 	d, err := c.backend.getDeployment(conflict.Deployment)
-	if err != nil || !hasFailingHealthCheck(d.Answer) {
+	if err != nil || !hasFailingHealthCheck(d.Diagnosis) {
 		return exitErrorf(exitConflict, "%s Nothing was changed.", conflict.Sentence).withHint("%s   %s", wait, override)
 	}
 	outlook := "The deployment cannot finish while its health check fails."
 	if d.Apps > 1 {
 		outlook += fmt.Sprintf(" Overriding it affects all of its %d apps.", d.Apps)
 	}
-	return exitErrorf(exitConflict, "%s Nothing was changed.\n%s\n%s", conflict.Sentence, d.Answer.Sentence, outlook).
+	return exitErrorf(exitConflict, "%s Nothing was changed.\n%s\n%s", conflict.Sentence, d.Diagnosis.Sentence, outlook).
 		withHint("%s   %s", override, wait)
 }
 

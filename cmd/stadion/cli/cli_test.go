@@ -155,7 +155,7 @@ func TestTable(t *testing.T) {
 	if text.String() != want {
 		t.Errorf("output = %q, want it sanitized and wrapped", text.String())
 	}
-	if got := instanceBar(core.Tally{Serving: 999, Bad: 1}, 1000); got != strings.Repeat("■", 15)+"✗" { // U-13
+	if got := instanceBar(core.Tally{Serving: 999, Failing: 1}, 1000); got != strings.Repeat("■", 15)+"✗" { // U-13
 		t.Errorf("cells = %v, want 15 serving cells and 1 bad cell", got)
 	}
 }

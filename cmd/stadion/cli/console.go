@@ -193,7 +193,7 @@ func drawBar(cell string, part, total int) string {
 func instanceBar(tally core.Tally, wanted int) string {
 	total := max(tally.Total(), wanted)
 	return drawBar("■", tally.Serving, total) + drawBar("◧", tally.Starting, total) +
-		drawBar("□", total-tally.Total()+tally.Waiting, total) + drawBar("✗", tally.Bad, total)
+		drawBar("□", total-tally.Total()+tally.Waiting, total) + drawBar("✗", tally.Failing, total)
 }
 
 // readInterruptibly calls read and returns early if ctx is canceled. Ctrl-C does not by itself interrupt a read from the

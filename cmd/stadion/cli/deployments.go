@@ -21,10 +21,10 @@ func (c *invocation) deploymentTable(rows ...types.DeploymentStatus) *table {
 		if d.Ended != 0 {
 			progress = format.Duration(d.Ended.Sub(d.Started.At))
 		} else if d.Status != "" {
-			progress = formatRatio(d.Ready, d.Wanted)
+			progress = formatRatio(d.Ready, d.Desired)
 		}
-		if d.Answer != nil {
-			details += ". " + d.Answer.Sentence
+		if d.Diagnosis != nil {
+			details += ". " + d.Diagnosis.Sentence
 		}
 		t.addRow(shortID(d.ID), d.Title, cmp.Or(d.Status, "-"), progress, c.formatChanged(d.Started), details)
 	}
@@ -121,9 +121,9 @@ func (c *invocation) showDeployment(args []string) error {
 		return c.printResponse(d, d.ID)
 	}
 	summary := *d
-	summary.Answer = nil
+	summary.Diagnosis = nil
 	c.out.printTable(c.deploymentTable(summary))
-	c.printDiagnosis(d.Answer, nil)
+	c.printDiagnosis(d.Diagnosis, nil)
 	if !c.isMarathon() {
 		c.out.printSection(stepTable(d))
 	}
@@ -134,7 +134,7 @@ func (c *invocation) showDeployment(args []string) error {
 func stepTable(d *types.DeploymentStatus) *table {
 	t := &table{header: "APP STEP NEW OLD DETAILS"}
 	for _, s := range d.Steps {
-		t.addRow(s.Spec, s.State, formatRatio(s.New.Serving, s.Wanted), s.Old.Serving, s.Text)
+		t.addRow(s.Spec, s.State, formatRatio(s.New.Serving, s.Desired), s.Old.Serving, s.Text)
 		if s.Canary != nil {
 			t.addRow("", "", "", "", "  "+s.Canary.String())
 		}

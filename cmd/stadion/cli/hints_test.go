@@ -23,7 +23,7 @@ func serveByPath(t *testing.T, responses map[string]string) {
 const webStatus = `{"id": "/web", "kind": "app", "deployment": "d1", "definition": {"id": "/web"}}`
 
 func TestBlockedChangeRecommendsForceIfHealthCheckFails(t *testing.T) {
-	const diagnosis = `{"apps": %d, "answer": {"sentence": "GET / fails.", "hasProblem": %t,
+	const diagnosis = `{"apps": %d, "diagnosis": {"sentence": "GET / fails.", "hasProblem": %t,
 		"advice": [{"verb": "edit", "value": "healthChecks"}]}}`
 	for deployment, want := range map[string]string{
 		fmt.Sprintf(diagnosis, 1, true):  "GET / fails.\nThe deployment cannot finish while its health check fails.\nOverride",

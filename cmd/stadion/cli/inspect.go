@@ -28,7 +28,7 @@ func formatRatio(n, total int) string { return fmt.Sprintf("%d of %d", n, total)
 func (c *invocation) appTable(rows []types.Row) *table {
 	t := &table{header: "APP STATUS INSTANCES VERSION CHANGED WHY"}
 	for _, r := range rows {
-		t.addRow(r.ID, cmp.Or(r.Status, "-"), formatRatio(r.Serving, r.Wanted), r.Version, c.formatChanged(r.Changed), r.Sentence)
+		t.addRow(r.ID, cmp.Or(r.Status, "-"), formatRatio(r.Serving, r.Desired), r.Version, c.formatChanged(r.Changed), r.Sentence)
 	}
 	return t
 }
@@ -140,7 +140,7 @@ func (c *invocation) listGroups() error {
 }
 
 func (c *invocation) printTitle(d *types.StatusDetail) {
-	parts := []string{string(d.ID), string(d.Status), formatRatio(d.Serving, d.Wanted), d.Version}
+	parts := []string{string(d.ID), string(d.Status), formatRatio(d.Serving, d.Desired), d.Version}
 	c.out.printLine("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
 }
 
@@ -215,7 +215,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 		c.out.printSection(c.appTable(rows))
 		return err
 	}
-	c.printDiagnosis(d.Answer, d.Cause)
+	c.printDiagnosis(d.Diagnosis, d.Cause)
 	c.out.printSection(factTable(d.Facts))
 	c.printAutoscaler(d.Autoscaler)
 	list, err := c.backend.listInstances(d.ID, "", maxShownInstances)
@@ -264,8 +264,8 @@ func (c *invocation) why(args []string) error {
 		c.out.printSection(c.appTable(rows))
 		return err
 	}
-	c.printDiagnosis(d.Answer, d.Cause)
-	if link := c.manualLink(d.Answer.ManualPath()); link != "" {
+	c.printDiagnosis(d.Diagnosis, d.Cause)
+	if link := c.manualLink(d.Diagnosis.ManualPath()); link != "" {
 		c.out.printLine("%s", link)
 	}
 	c.printAutoscaler(d.Autoscaler)
@@ -308,7 +308,7 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 	}
 	evidence := &table{}
 	for _, f := range a.Funnel {
-		evidence.addRow(f.What, f.Agents, drawBar("■", f.Agents, a.Funnel[0].Agents))
+		evidence.addRow(f.Requirement, f.Agents, drawBar("■", f.Agents, a.Funnel[0].Agents))
 	}
 	c.out.printTable(evidence)
 	for _, n := range a.Nearest {

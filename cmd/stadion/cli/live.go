@@ -115,7 +115,7 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 	t := &table{header: "APP STATUS INSTANCES CPUS MEMORY WHY"}
 	for _, r := range list.Rows {
 		cpus, mem := formatUsage(r.Usage)
-		t.addRow(r.ID, r.Status, joinWords(formatRatio(r.Serving, r.Wanted), instanceBar(r.Tally, r.Wanted)), cpus, mem, r.Sentence)
+		t.addRow(r.ID, r.Status, joinWords(formatRatio(r.Serving, r.Desired), instanceBar(r.Tally, r.Desired)), cpus, mem, r.Sentence)
 	}
 	out.printSection(t)
 	return nil

@@ -105,7 +105,7 @@ func (s marathonSpec) toRow() types.Row {
 		serving = "tasksHealthy"
 	}
 	n, perInstance := s.InstanceCount(), core.RequestedResources(s.RunSpec)
-	return types.Row{ID: s.SpecID(), Kind: kind, Apps: 1, Serving: min(int(s.info.Get(serving).Int()), n), Wanted: n,
+	return types.Row{ID: s.SpecID(), Kind: kind, Apps: 1, Serving: min(int(s.info.Get(serving).Int()), n), Desired: n,
 		Version: format.Version(s.RunSpec), CPUs: perInstance.CPUs * float64(n), Mem: perInstance.Mem * float64(n),
 		Changed: types.ChangeInfo{At: s.SpecVersion()}}
 }
@@ -184,7 +184,7 @@ func (m marathonBackend) groupDetail(id core.PathID) (*types.StatusDetail, error
 	all, err := m.listSpecs("counts")
 	for _, s := range all {
 		if row := s.toRow(); row.ID.IsBelow(id) {
-			d.Apps, d.Serving, d.Wanted = d.Apps+1, d.Serving+row.Serving, d.Wanted+row.Wanted
+			d.Apps, d.Serving, d.Desired = d.Apps+1, d.Serving+row.Serving, d.Desired+row.Desired
 		} else if d.Kind == types.KindNone && row.ID.Name() == id.Name() {
 			d.Similar = append(d.Similar, row.ID)
 		}

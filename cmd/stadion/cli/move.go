@@ -363,8 +363,8 @@ func (m *mover) awaitDeployment(ctx context.Context, id string) (d types.Deploym
 		case isKind(err, core.Forbidden):
 			return d, "", err
 		case err != nil: // Keep polling, because the leader may be changing.
-		case d.Status.NeedsAttention() && d.Answer != nil:
-			diagnosis = "\n  " + d.Answer.Sentence
+		case d.Status.NeedsAttention() && d.Diagnosis != nil:
+			diagnosis = "\n  " + d.Diagnosis.Sentence
 		default:
 			diagnosis = ""
 		}

@@ -198,7 +198,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		if w.running = err == nil && d.Ended == 0; w.running {
 			current, ids = progressOf(d), w.watchSteps(d)
 			if (w.canaries > 0 || w.isBrief || w.keepsCanaries) && d.Status == core.StatusCanary {
-				w.canaryDiagnosis = d.Answer
+				w.canaryDiagnosis = d.Diagnosis
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {
 			return nil, incompleteError(d)
@@ -254,19 +254,19 @@ func incompleteError(d *types.DeploymentStatus) error {
 
 func progressOf(d *types.DeploymentStatus) *progress {
 	p := &progress{text: d.Text}
-	if d.Wanted > 0 {
+	if d.Desired > 0 {
 		var updated, old core.Tally
 		wanted := 0
 		for _, s := range d.Steps {
-			updated, old, wanted = updated.Plus(s.New), old.Plus(s.Old), wanted+s.Wanted
+			updated, old, wanted = updated.Plus(s.New), old.Plus(s.Old), wanted+s.Desired
 		}
-		p.text = fmt.Sprintf("%d of %d new instances ready", d.Ready, d.Wanted)
-		p.withBars = fmt.Sprintf("new %s %d of %d ready", instanceBar(updated, wanted), d.Ready, d.Wanted)
+		p.text = fmt.Sprintf("%d of %d new instances ready", d.Ready, d.Desired)
+		p.withBars = fmt.Sprintf("new %s %d of %d ready", instanceBar(updated, wanted), d.Ready, d.Desired)
 		if old.Total() > 0 {
 			p.text += fmt.Sprintf(", %s available", format.Count(old.Serving, "old instance"))
 			p.withBars += fmt.Sprintf("   old %s %d available", instanceBar(old, 0), old.Serving)
 		}
-	} else if d.Answer != nil && d.Answer.Reason == "offers" {
+	} else if d.Diagnosis != nil && d.Diagnosis.Reason == "offers" {
 		// The app is a daemon for which no agents have been found yet.
 		p.text = "looking for agents to run " + string(d.Title)
 	} else if d.Status != "" {
@@ -274,9 +274,9 @@ func progressOf(d *types.DeploymentStatus) *progress {
 		// reports instance counts either.
 		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
 	}
-	if d.Answer != nil && d.Answer.HasProblem {
-		p.reason = d.Answer.Sentence
-		p.fix = suggestionOf(cmp.Or(d.Answer.FindAdvice(core.AdvicePromote), d.Answer.FindAdvice(core.AdviceRollback)))
+	if d.Diagnosis != nil && d.Diagnosis.HasProblem {
+		p.reason = d.Diagnosis.Sentence
+		p.fix = suggestionOf(cmp.Or(d.Diagnosis.FindAdvice(core.AdvicePromote), d.Diagnosis.FindAdvice(core.AdviceRollback)))
 	}
 	return p
 }
@@ -307,7 +307,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	} else if s.servingSince.IsZero() {
 		s.servingSince = time.Now()
 	}
-	if d.Wanted == 0 {
+	if d.Desired == 0 {
 		return nil
 	}
 	return w.checkFailures(s)
@@ -363,10 +363,10 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 	}
 	text, rollbackHint := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note), ""
 	// The instance may already have been relaunched, in which case the diagnosis no longer describes the failure.
-	if a := d.Answer; a != nil && d.Status.NeedsAttention() {
+	if a := d.Diagnosis; a != nil && d.Status.NeedsAttention() {
 		text = joinWords(string(d.ID)+":", a.Headline, a.Sentence)
 	}
-	if a := d.Answer.FindAdvice(core.AdviceRollback); a != nil {
+	if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 		rollbackHint = suggestionOf(a) + "   "
 	}
 	return exitErrorf(exitFailed, "%s", strings.Join(append([]string{text}, w.logExcerpt(last.Tasks[0])...), "\n")).
@@ -380,9 +380,9 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	case s.StatusDetail == nil:
 		return &progress{text: "checking the members of " + w.title}
 	case s.servingSince.IsZero():
-		return &progress{text: fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Wanted),
-			reason: s.Sentence, fix: suggestionOf(s.Answer.FindAdvice(core.AdviceRollback))}
-	case s.Wanted > 0 && time.Since(s.servingSince) < w.steady:
+		return &progress{text: fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
+			reason: s.Sentence, fix: suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback))}
+	case s.Desired > 0 && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),
 			isSettling: true}
 	}

@@ -37,7 +37,7 @@ func (w *changeWatcher) checkUnfinished() error {
 			continue
 		}
 		rollbackHint := ""
-		if a := s.Answer.FindAdvice(core.AdviceRollback); a != nil {
+		if a := s.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 			rollbackHint = suggestionOf(a) + "   "
 		}
 		return exitErrorf(exitFailed, "%s", problem).
@@ -103,18 +103,18 @@ func (c *invocation) checkNotSuperseded(d *types.DeploymentStatus) error {
 
 // checkCanariesReady returns an error if a promotion would continue a deployment whose new instances are not ready.
 func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
-	if d.Answer.FindAdvice(core.AdvicePromote) != nil {
+	if d.Diagnosis.FindAdvice(core.AdvicePromote) != nil {
 		return nil
 	}
 	// The diagnosis of a paused deployment never suggests a promotion, even if the canaries are ready. Check the
 	// instance counts too.
 	for _, s := range d.Steps {
-		if s.State != "Now" || s.Wanted == 0 || s.New.Serving >= max(1, s.New.Total()) {
+		if s.State != "Now" || s.Desired == 0 || s.New.Serving >= max(1, s.New.Total()) {
 			continue
 		}
 		reason := ""
-		if d.Answer != nil {
-			reason = d.Answer.Sentence
+		if d.Diagnosis != nil {
+			reason = d.Diagnosis.Sentence
 		}
 		return exitErrorf(exitFailed, "%s", joinWords("The new instances of "+string(s.Spec)+" are not ready.", reason,
 			"Nothing was changed.")).
