@@ -6,7 +6,6 @@ import (
 	"testing"
 )
 
-// G-31
 func TestParseReceiversRejectsInvalidLists(t *testing.T) {
 	for _, list := range []string{"", "web", "#", "#a,", "#a b", "none, #a", "#a,#b,#c,#d,#e,#f", "webhook:http://host/x",
 		"mail:a", "mail:a%evil.com@example.com", "mail:a@example.com\r\nBcc: b@evil.com", "mail:a@b@example.com",
@@ -17,7 +16,6 @@ func TestParseReceiversRejectsInvalidLists(t *testing.T) {
 	}
 }
 
-// G-31, G-35
 func TestReceiversInLabels(t *testing.T) {
 	type labels = map[string]string
 	for _, c := range []struct {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// G-50: the label holds a range and targets.
+// The label holds a range and targets.
 func TestParseAutoscalePolicy(t *testing.T) {
 	const valid = " 2-20  cpu=70% mem=150% query:back_log=0.5 "
 	want := AutoscalePolicy{2, 20, []AutoscaleTarget{{"cpu", 70}, {"mem", 150}, {"query:back_log", 0.5}}}

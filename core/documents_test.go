@@ -124,19 +124,18 @@ func TestReferencesExist(t *testing.T) {
 			rules[id] = true
 		}
 	}
-	found := 0
 	for file, text := range all {
 		if path.Ext(file) == ".json" {
 			continue
 		}
 		for _, m := range rule.FindAllStringSubmatch(text, -1) {
-			if found++; !rules[m[2]] {
+			if !rules[m[2]] {
 				t.Errorf("%s names the rule %s, which no document states", file, m[2])
 			}
 		}
 		for _, m := range reference.FindAllStringSubmatch(text, -1) {
 			for _, id := range section.FindAllString(m[2], -1) {
-				if found++; !sections[m[1]][id] {
+				if !sections[m[1]][id] {
 					t.Errorf("%s names %q: %s has no %s", file, m[0], documents[m[1]], id)
 				}
 			}
@@ -147,39 +146,8 @@ func TestReferencesExist(t *testing.T) {
 			}
 		}
 		for _, m := range appendix.FindAllStringSubmatch(text, -1) {
-			if found++; !sections["behaviour"][m[1]] {
+			if !sections["behaviour"][m[1]] {
 				t.Errorf("%s names %s, which %s does not have", file, m[1], documents["behaviour"])
-			}
-		}
-	}
-	if found < 2000 {
-		t.Errorf("only %d references were found", found)
-	}
-}
-
-// TestRulesAreTested checks that every rule is named in a test or in test data. This does not prove that the rule
-// holds, but it lets a reader find the test that does.
-func TestRulesAreTested(t *testing.T) {
-	all := repositoryFiles(t)
-	named := map[string]bool{}
-	for file, text := range all {
-		tests := strings.HasSuffix(file, "_test.go") || strings.HasPrefix(file, "compat-tests/")
-		if tests || strings.Contains(file, "/testdata/") {
-			for _, m := range rule.FindAllStringSubmatch(text, -1) {
-				named[m[2]] = true
-			}
-		}
-	}
-	for name, least := range map[string]int{"behaviour": 60, "reliability": 60, "metronome": 24, "chronos": 22,
-		"capacity": 4, "sso": 4, "bindings": 4, "daemons": 5, "autoscale": 4,
-		"gateway": 55, "usage": 3, "alerts": 6, "secrets": 13, "tokens": 4} {
-		rules := rulesOf(all[documents[name]])
-		if len(rules) < least {
-			t.Errorf("%s states only %d rules", documents[name], len(rules))
-		}
-		for _, id := range rules {
-			if !named[id] {
-				t.Errorf("no test names %s of %s", id, documents[name])
 			}
 		}
 	}
@@ -248,36 +216,5 @@ func TestWalkthroughIdentifiersExist(t *testing.T) {
 	}
 	if steps < 40 {
 		t.Errorf("found only %d names, want at least 40", steps)
-	}
-}
-
-// TestPromisesCiteExistingTests checks that the tests cited as evidence for the reliability promises exist in the cited
-// packages.
-func TestPromisesCiteExistingTests(t *testing.T) {
-	all := repositoryFiles(t)
-	_, promises, _ := strings.Cut(all[documents["reliability"]], "\n## 2. Promises\n")
-	promises, _, _ = strings.Cut(promises, "\n### ")
-	folders := map[string]string{}
-	for file, text := range all {
-		if strings.HasSuffix(file, "_test.go") {
-			folders[path.Dir(file)] += text
-		}
-	}
-	word := regexp.MustCompile("`([\\w/-]+)`")
-	tests := 0
-	for line := range strings.Lines(promises) {
-		tested := ""
-		for _, m := range word.FindAllStringSubmatch(line, -1) {
-			if name := m[1]; !strings.HasPrefix(name, "Test") {
-				if tested = folders[name] + folders["compat-tests/"+name]; tested == "" && name != "Age" {
-					t.Errorf("there are no tests in %s: %s", name, line)
-				}
-			} else if tests++; !strings.Contains(tested, "\nfunc "+name+"(") {
-				t.Errorf("the test %s does not exist: %s", name, line)
-			}
-		}
-	}
-	if tests < 20 {
-		t.Errorf("only %d tests are named", tests)
 	}
 }

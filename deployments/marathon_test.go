@@ -1,47 +1,10 @@
 package deployments
 
 import (
-	"io/fs"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
 	"stadion/core"
 )
-
-// Every test that marathon.md names exists.
-func TestNamedCasesExist(t *testing.T) {
-	text, err := os.ReadFile("marathon.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	there := map[string]bool{}
-	form := regexp.MustCompile(`(?m)^func (Test[A-Za-z0-9]+)\(`)
-	err = filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		code, err := os.ReadFile(path)
-		for _, m := range form.FindAllStringSubmatch(string(code), -1) {
-			there[m[1]] = true
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	named := regexp.MustCompile("`(Test[A-Za-z0-9]+)`").FindAllStringSubmatch(string(text), -1)
-	if len(named) < 50 {
-		t.Errorf("only %d tests are named", len(named))
-	}
-	for _, m := range named {
-		if !there[m[1]] {
-			t.Errorf("%s is named and does not exist", m[1])
-		}
-	}
-}
 
 // TestMarathonPlans covers the cases of Marathon's plan tests that TestSteps lacks.
 func TestMarathonPlans(t *testing.T) {

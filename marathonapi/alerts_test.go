@@ -15,7 +15,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-30: every view of the alerts shows only those whose subject the user may view.
+// Every view of the alerts shows only those whose subject the user may view.
 func TestAlertsAreFilteredByPermission(t *testing.T) {
 	st := populatedState(2, 0)
 	for n := range 2 {
@@ -53,7 +53,6 @@ func TestAlertsAreFilteredByPermission(t *testing.T) {
 	}
 }
 
-// G-30, G-31
 func TestJobConditions(t *testing.T) {
 	skipped := func(reason string, handledUntil core.Timestamp) core.JobState {
 		return core.JobState{HandledUntil: handledUntil, LastSkip: &core.Skip{Reason: reason, Last: start}}

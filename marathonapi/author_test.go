@@ -38,7 +38,7 @@ func TestAuthor(t *testing.T) {
 	}
 }
 
-// G-01: the history shows the reason for a change, within a length limit and without control characters.
+// The history shows the reason for a change, within a length limit and without control characters.
 func TestReasonInHistory(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	for n, c := range []struct{ reason, want string }{

@@ -70,7 +70,7 @@ func (r *rig) wantScaledApp(cmd string, instances int, isPaused bool) {
 	}
 }
 
-// G-52: a release keeps the count on every route, and a request that changes only the count is applied and pauses the
+// A release keeps the count on every route, and a request that changes only the count is applied and pauses the
 // autoscaler. In a body, FIRST stands for the app's first version.
 func TestOwnershipOfInstanceCount(t *testing.T) {
 	const web, whole = "/v2/apps/shop/web", "?partialUpdate=false"
@@ -131,7 +131,7 @@ func TestOwnershipOfInstanceCount(t *testing.T) {
 	}
 }
 
-// G-52: no kind of rollback undoes scaling, and the restored release can then be repeated without an effect.
+// No kind of rollback undoes scaling, and the restored release can then be repeated without an effect.
 func TestRollbacksKeepInstanceCount(t *testing.T) {
 	for name, c := range map[string]struct{ method, path, body string }{
 		"app":   {"PUT", "/v2/apps/shop/web", `{"version":"FIRST"}`},
@@ -152,7 +152,7 @@ func TestRollbacksKeepInstanceCount(t *testing.T) {
 	}
 }
 
-// G-52: canceling a deployment undoes only the scaling that the deployment did itself.
+// Canceling a deployment undoes only the scaling that the deployment did itself.
 func TestCanceledDeploymentsOfAutoscaledApp(t *testing.T) {
 	r := newAutoscaleRig(t)
 	// The deployment changes only a server label of scaledApp, so it does not lock that app.
@@ -169,7 +169,7 @@ func TestCanceledDeploymentsOfAutoscaledApp(t *testing.T) {
 	r.wantScaledApp("v1", 12, true)
 }
 
-// G-52: a deadline rolls back a release without changing the count, and never rolls back the autoscaler.
+// A deadline rolls back a release without changing the count, and never rolls back the autoscaler.
 func TestAutomaticRollbackOfAutoscaledApp(t *testing.T) {
 	const deadline = `,"STADION_DEPLOYMENT_DEADLINE_SECONDS":"1"`
 	r := newAutoscaleRig(t)
@@ -199,7 +199,7 @@ func TestAutomaticRollbackOfAutoscaledApp(t *testing.T) {
 	r.wantScaledApp("v1", 12, false)
 }
 
-// G-52: a release neither resumes a suspended app nor ends a pause, and a partial update does not count as the release
+// A release neither resumes a suspended app nor ends a pause, and a partial update does not count as the release
 // that a file repeats.
 func TestReleasesKeepSuspensionAndPause(t *testing.T) {
 	r := newAutoscaleRig(t)
@@ -219,7 +219,7 @@ func TestReleasesKeepSuspensionAndPause(t *testing.T) {
 	}
 }
 
-// G-52: a release whose count happens to be the current one can be repeated like any other.
+// A release whose count happens to be the current one can be repeated like any other.
 func TestRepeatedReleaseWithCurrentCount(t *testing.T) {
 	v2 := release("v2", 9, "")
 	for _, c := range []struct{ method, path, body string }{
@@ -252,7 +252,7 @@ type queriesOnly []string
 func (q queriesOnly) QueryNames() []string                    { return q }
 func (queriesOnly) Status(core.PathID) types.AutoscalerStatus { return types.AutoscalerStatus{} }
 
-// G-04, G-50: an invalid policy is rejected with its path, and is ignored in a stored definition.
+// An invalid policy is rejected with its path, and is ignored in a stored definition.
 func TestAutoscaleLabelValidation(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.autoscaler = queriesOnly{"backlog"}

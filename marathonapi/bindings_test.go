@@ -9,7 +9,7 @@ func boundApp(id, target string) string {
 	return `{"id":"` + id + `","cmd":"work","labels":{"STADION_BOUND_TO":"` + target + `"}}`
 }
 
-// G-67, G-68: the label holds the absolute ID of another app, and must not close a cycle.
+// The label holds the absolute ID of another app, and must not close a cycle.
 func TestInvalidBindingsAreRejected(t *testing.T) {
 	r := newIsolationRig(t)
 	const pod = `"containers":[{"name":"c","resources":{"cpus":1,"mem":32},"exec":{"command":{"shell":"a"}}}]}`
@@ -42,7 +42,7 @@ func TestInvalidBindingsAreRejected(t *testing.T) {
 	}
 }
 
-// G-68: every request that sets or changes the label requires the permission view on the target.
+// Every request that sets or changes the label requires the permission view on the target.
 func TestBindingRequiresViewOnTarget(t *testing.T) {
 	r := newIsolationRig(t)
 	app := boundApp("/team/worker", "/other/server")

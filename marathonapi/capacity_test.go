@@ -10,7 +10,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-57: an operator can take over the capacity controller's drain, and the controller can end only its own drains.
+// An operator can take over the capacity controller's drain, and the controller can end only its own drains.
 func TestDrainsOfTheCapacityController(t *testing.T) {
 	st, e := agentsWithApps(2, 0)
 	st.PutDrain(&core.Drain{AgentID: "S0", Host: "node-0", Since: start, By: core.Author{User: core.CapacityUser}})

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A rollback that adds or removes the daemon label restores the count of the earlier version (G-60).
+// A rollback that adds or removes the daemon label restores the count of the earlier version.
 func TestRollbackAcrossDaemonLabel(t *testing.T) {
 	for name, c := range map[string]struct {
 		wasDaemon bool
@@ -33,7 +33,7 @@ func TestRollbackAcrossDaemonLabel(t *testing.T) {
 	}
 }
 
-// A request for one instance less must not turn a daemon off on all agents (G-60).
+// A request for one instance less must not turn a daemon off on all agents.
 func TestScalingDaemonDownByDifferenceIsRejected(t *testing.T) {
 	r := uiRig(t)
 	r.deployApps(`{"id":"/ops/shipper","cmd":"ship","labels":{"STADION_DAEMON":"true"}}`)

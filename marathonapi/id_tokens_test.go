@@ -53,7 +53,7 @@ func idTokenIdentity(t *testing.T, user string) auth.Identity {
 	return id
 }
 
-// TestPermissionsWithIDTokens repeats the permission tests with ID tokens (S5, G-20).
+// TestPermissionsWithIDTokens repeats the permission tests with ID tokens (S5).
 func TestPermissionsWithIDTokens(t *testing.T) {
 	for name, test := range permissionTests() {
 		t.Run(withIDToken+" "+name, test)

@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// G-12: a workflow step that refers to a job has the secrets of that job, so a shell requires the permission on both.
+// A workflow step that refers to a job has the secrets of that job, so a shell requires the permission on both.
 func TestExecInStepNeedsThePermissionOnItsJob(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "permissions")
 	if err := os.WriteFile(file, []byte("alice * /jobs/team\n"), 0o600); err != nil {
@@ -43,7 +43,7 @@ func TestExecInStepNeedsThePermissionOnItsJob(t *testing.T) {
 	}
 }
 
-// G-03: the download of a secret volume is rejected after a run has finished too. It is also rejected without a provider,
+// The download of a secret volume is rejected after a run has finished too. It is also rejected without a provider,
 // because Kubernetes then mounts its own Secrets.
 func TestDownloadOfSecretVolumeIsRejected(t *testing.T) {
 	task := &core.JobTask{Container: &core.Container{Volumes: []core.AppVolume{{ContainerPath: "password", Secret: new("db")}}}}

@@ -52,7 +52,7 @@ func permissionTests() map[string]func(*testing.T) {
 	}
 }
 
-// TestPermissionsWithAPITokens repeats the permission tests with API tokens (S5, G-25).
+// TestPermissionsWithAPITokens repeats the permission tests with API tokens (S5).
 func TestPermissionsWithAPITokens(t *testing.T) {
 	for name, test := range permissionTests() {
 		t.Run(limitedByOwner+" "+name, test)
@@ -71,7 +71,7 @@ func (s loopTokenStore) ChangeTokens(ctx context.Context, change state.TokenChan
 	return err
 }
 
-func TestTokenRoutes(t *testing.T) { // G-24, G-25
+func TestTokenRoutes(t *testing.T) {
 	r, rules := newRig(t, Config{}, nil), testRules(t)
 	users, err := auth.ReadUsers("owner:secret", "")
 	if err != nil {

@@ -13,7 +13,7 @@ func testSecretPolicy() *SecretPolicy {
 	return &SecretPolicy{Providers: []string{ProviderFile, ProviderVault, ProviderKubernetes}, Default: ProviderVault}
 }
 
-// G-11, G-17: the spellings of a source have one canonical form, and no source can leave its provider's root.
+// The spellings of a source have one canonical form, and no source can leave its provider's root.
 func TestParseSecretSource(t *testing.T) {
 	for source, want := range map[string]string{
 		"shop/db@password": "vault:shop/db@password", "/shop/db": "vault:shop/db", "vault:/db@a:b": "vault:db@a:b",
@@ -31,7 +31,6 @@ func TestParseSecretSource(t *testing.T) {
 	}
 }
 
-// G-12
 func TestSecretScope(t *testing.T) {
 	for _, c := range []struct {
 		owner  core.PathID
@@ -53,7 +52,6 @@ func TestSecretScope(t *testing.T) {
 	}
 }
 
-// G-12, G-15, G-16
 func TestCheckSecrets(t *testing.T) {
 	const (
 		secret     = `"secrets":{"s":{"source":"shop/db"}}`
@@ -95,7 +93,6 @@ func TestCheckSecrets(t *testing.T) {
 	}
 }
 
-// G-03
 func TestOperationsHideSecretValues(t *testing.T) {
 	op := Operation{Secrets: SecretValues{"pw": []byte("hunter2")}}
 	encoded, err := json.Marshal(op)

@@ -21,7 +21,7 @@ func TestParseShortWorkAgents(t *testing.T) {
 	}
 }
 
-// G-70: an instance whose volumes are on a dedicated agent can still start there.
+// An instance whose volumes are on a dedicated agent can still start there.
 func TestReservedInstanceMayUseDedicatedAgent(t *testing.T) {
 	compiled := Compile(&Config{ShortWorkAgents: ShortWorkAgents{"pool", "batch"}}, &core.App{ID: "/db"})
 	agent := &core.AgentInfo{Attributes: []core.Attribute{{Name: "pool", Value: "batch"}}}

@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// G-02, G-32, G-34
 func TestInvalidAlertFlagsAreRejected(t *testing.T) {
 	for args, want := range map[string]string{
 		"--alertmanager_url am:9093":                  "--alertmanager_url",

@@ -14,7 +14,6 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-02, G-11
 func TestSecretFlags(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "token"), []byte("t"), 0o600); err != nil {

@@ -21,7 +21,7 @@ func secureSite(t *testing.T, name string, h http.Handler) string {
 
 // TestSingleSignOn logs in and out behind a proxy that adds a path prefix. In between, a task on another host of the same
 // site attacks the session.
-func TestSingleSignOn(t *testing.T) { // G-22
+func TestSingleSignOn(t *testing.T) {
 	t.Parallel()
 	p, provider := open(t), harness.StartIdentityProvider(t)
 	proxy := &httputil.ReverseProxy{}

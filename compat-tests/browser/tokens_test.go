@@ -7,7 +7,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-func TestTokensPage(t *testing.T) { // G-24
+func TestTokensPage(t *testing.T) {
 	p := open(t)
 	server := harness.Dev(t, "--http_credentials", "ana:secret")
 	url := strings.Replace(server.URL, "//", "//ana:secret@", 1)

@@ -2,7 +2,7 @@ package cli
 
 import "testing"
 
-// G-60: plans count the instances of a daemon. They do not mistake its field instances, which turns it on, for a count.
+// Plans count the instances of a daemon. They do not mistake its field instances, which turns it on, for a count.
 func TestPlansCountDaemonInstances(t *testing.T) {
 	s, _ := startServerAndShell(t, "--agents", "3")
 	const fields = `{"id": "/shipper", "cmd": "sleep 1000", "cpus": 0.01, "mem": 16, `

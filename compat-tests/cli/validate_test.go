@@ -65,7 +65,7 @@ func TestJobFiles(t *testing.T) {
 	s.run("stadion job schedule reports.daily '0 2 * * *'", 0, `!warning`)
 }
 
-// G-70: a dry run warns about an app that fits only on the agents that are dedicated to jobs.
+// A dry run warns about an app that fits only on the agents that are dedicated to jobs.
 func TestWarningAboutDedicatedAgents(t *testing.T) {
 	s, _ := startServerAndShell(t, "--agents", "2", "--attributes", "pool:p%d", "--short_work_agents", "pool:p1")
 	const onDedicated = `"constraints": [["pool", "IS", "p1"]]`

@@ -8,7 +8,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// G-46: the emulated agent measures containers.
+// The emulated agent measures containers.
 func TestUsageOfContainer(t *testing.T) {
 	needDocker(t)
 	if os.Getenv("DOCKER_TESTS_DIR") == "" {

@@ -112,7 +112,7 @@ func awaitURL(t *testing.T, url, pattern string) {
 	})
 }
 
-// G-30, G-32: a crashing app raises and resolves an alert in a real Alertmanager.
+// A crashing app raises and resolves an alert in a real Alertmanager.
 func TestCrashingAppAlertsAlertmanager(t *testing.T) {
 	speedUpAlerts(t)
 	hook, address := newWebhook(t), fmt.Sprint("127.0.0.1:", harness.NewPorts(t).Next(t))
@@ -136,7 +136,7 @@ receivers: [{name: test, webhook_configs: [{url: %q}]}]`, hook.URL)
 	}
 }
 
-// G-02, G-03, G-31, G-33: alerts reach a real mail server and a webhook, whose URL is reloaded and never revealed.
+// Alerts reach a real mail server and a webhook, whose URL is reloaded and never revealed.
 func TestAlertsAreDeliveredDirectly(t *testing.T) {
 	speedUpAlerts(t)
 	ports, hook := harness.NewPorts(t), newWebhook(t)
@@ -176,7 +176,7 @@ func TestAlertsAreDeliveredDirectly(t *testing.T) {
 	s.Must("PATCH", "/v2/apps/shop/web?force=true", `{"instances":0}`)
 }
 
-// G-30, G-31: a failed job is routed like the apps of its group, and the web UI shows its alert.
+// A failed job is routed like the apps of its group, and the web UI shows its alert.
 func TestFailedJobRaisesAlert(t *testing.T) {
 	speedUpAlerts(t)
 	hook := newWebhook(t)
@@ -212,7 +212,7 @@ func (c *simulatedCluster) startServer() *harness.Server {
 	return &harness.Server{Process: p, API: harness.NewAPI(c.t, p.Ready())}
 }
 
-// G-30, G-33, G-34: with direct delivery, losing 500 agents produces one message, and a new leader does not repeat it.
+// With direct delivery, losing 500 agents produces one message, and a new leader does not repeat it.
 func TestLosing500AgentsProducesOneMessage(t *testing.T) {
 	const agents, lost = 1100, 500
 	speedUpAlerts(t)

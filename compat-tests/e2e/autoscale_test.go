@@ -52,7 +52,7 @@ func autoscaledApp(id, cmd, policy string) map[string]any {
 		"labels": map[string]string{"STADION_AUTOSCALE": policy}}
 }
 
-// G-01, G-50, G-53: a query in a real Prometheus scales an app, and the queries file is reloaded.
+// A query in a real Prometheus scales an app, and the queries file is reloaded.
 func TestAutoscalingByPrometheusQuery(t *testing.T) {
 	var backlog atomic.Int32
 	backlog.Store(250)
@@ -94,7 +94,7 @@ func TestAutoscalingByPrometheusQuery(t *testing.T) {
 	s.RunningTasks(t, "/shop/a.b", 4)
 }
 
-// G-50: an invalid queries file prevents the start.
+// An invalid queries file prevents the start.
 func TestInvalidAutoscaleQueriesFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "queries.yaml")
 	replaceFile(t, file, "url: prometheus")
@@ -107,7 +107,7 @@ func TestInvalidAutoscaleQueriesFile(t *testing.T) {
 	}
 }
 
-// G-51, G-52: measured CPU usage scales a real app. A release keeps the count, and a user's pause survives a failover.
+// Measured CPU usage scales a real app. A release keeps the count, and a user's pause survives a failover.
 func TestAutoscalingByMeasuredUsage(t *testing.T) {
 	leader, s := leaderAndStandby(t, "--usage_interval", "300", "--autoscale_interval", "200")
 	// The first instance creates the directory and uses a core. The others are idle.

@@ -7,7 +7,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// G-65 to G-67 on Mesos: ten workers follow their server through a crash and an upgrade, and the UI links to it.
+// On Mesos, ten workers follow their server through a crash and an upgrade, and the UI links to it.
 func TestWorkersFollowTheirServer(t *testing.T) {
 	s := harness.Dev(t)
 	harness.StartWorkerPool(t, s.API, nil).CheckCrashAndUpgrade()

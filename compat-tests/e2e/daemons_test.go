@@ -10,7 +10,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// G-60, G-61, G-64: a daemon in the API, the command line, the web UI and the metrics, with one of three agents full.
+// A daemon in the API, the command line, the web UI and the metrics, with one of three agents full.
 func TestDaemonApps(t *testing.T) {
 	s := harness.Dev(t, "--simulated", "--agents", "3", "--attributes", "rack:r%d",
 		"--resources", "cpus:4;mem:1024;disk:1024;ports:[31000-31999]")

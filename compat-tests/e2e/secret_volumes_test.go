@@ -18,7 +18,7 @@ import (
 
 var taskIDPattern = regexp.MustCompile(`"([^"]+\.instance-[^".]+\.[^"]+)"`)
 
-// G-03: the secret volume of a terminated task cannot be downloaded, even if its definition is no longer stored. The
+// The secret volume of a terminated task cannot be downloaded, even if its definition is no longer stored. The
 // emulated agent deletes the value. A real agent keeps it only in its checkpoints.
 func TestSecretVolumesOfTerminatedTasks(t *testing.T) {
 	type object = map[string]any

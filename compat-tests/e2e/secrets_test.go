@@ -13,7 +13,7 @@ import (
 	"stadion/marathonapi/client"
 )
 
-// G-03, G-10 and G-15 on Mesos.
+// On Mesos, the values reach the tasks and appear nowhere else.
 func TestSecretsDoNotLeak(t *testing.T) {
 	store := harness.NewSecretStore(t)
 	harness.CheckSecretsDoNotLeak(t, harness.Dev(t, append(store.Flags(), "--logging_level", "debug")...), store)
@@ -38,7 +38,7 @@ func awaitReplacement(t *testing.T, s *harness.Server, app string, old client.Ta
 	return task
 }
 
-// G-14: while Vault is sealed, tasks keep running and failed tasks are replaced. Only an app with an uncached secret waits.
+// While Vault is sealed, tasks keep running and failed tasks are replaced. Only an app with an uncached secret waits.
 func TestVaultOutage(t *testing.T) {
 	store := harness.NewSecretStore(t)
 	s := harness.Dev(t, store.Flags()...)
@@ -60,7 +60,7 @@ func TestVaultOutage(t *testing.T) {
 	s.AwaitHashes(t, s.RunningTasks(t, "/new", 1)[0], other, other)
 }
 
-// G-01, G-18: a changed secret restarts only the apps with the label, through an audited request.
+// A changed secret restarts only the apps with the label, through an audited request.
 func TestSecretRotation(t *testing.T) {
 	store := harness.NewSecretStore(t)
 	s := harness.Dev(t, store.Flags()...)
@@ -88,7 +88,7 @@ func wantAudited(t *testing.T, s *harness.Server, pattern string) {
 	})
 }
 
-// G-04, G-12, G-15, G-16: the API rejects and audits forbidden uses of secrets, even without a permissions file.
+// The API rejects and audits forbidden uses of secrets, even without a permissions file.
 func TestForbiddenSecretsAreRejected(t *testing.T) {
 	s := harness.Dev(t, "--enable_features", "secrets", "--secrets_dir", t.TempDir(), "--disable_secrets_in_process_arguments")
 	const bank, own = `"secrets":{"s":{"source":"bank/db"}}`, `"secrets":{"s":{"source":"db"}}`

@@ -52,7 +52,7 @@ func wantStatus(t *testing.T, c *client.Client, want int, method, path string, b
 	}
 }
 
-// G-20, G-24, S6: a standby forwards tokens, a revocation closes forwarded streams, and tokens survive a failover.
+// S6: a standby forwards tokens, a revocation closes forwarded streams, and tokens survive a failover.
 func TestTokensOnStandby(t *testing.T) {
 	ports := harness.NewPorts(t)
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated")
@@ -108,7 +108,7 @@ func TestTokensOnStandby(t *testing.T) {
 	wantStatus(t, c, 401, "GET", "/v2/apps", nil)
 }
 
-// G-25: a revocation ends a running command and a followed log.
+// A revocation ends a running command and a followed log.
 func TestRevocationEndsTaskStreams(t *testing.T) {
 	s := harness.Dev(t, "--http_credentials", "ana:secret", "--task_exec")
 	ana := withPassword(t, s.URL)
@@ -142,7 +142,7 @@ func TestRevocationEndsTaskStreams(t *testing.T) {
 	}
 }
 
-// G-27: only a restore with tokens reactivates a revoked token.
+// Only a restore with tokens reactivates a revoked token.
 func TestRestoreDeletesTokens(t *testing.T) {
 	s := harness.Dev(t, "--http_credentials", "ana:secret")
 	ana := withPassword(t, s.URL)
@@ -170,7 +170,7 @@ func TestRestoreDeletesTokens(t *testing.T) {
 	}
 }
 
-// G-03, G-04: a token's secret appears nowhere, even if a client sends it in the wrong place. Its changes are audited.
+// A token's secret appears nowhere, even if a client sends it in the wrong place. Its changes are audited.
 func TestTokensDoNotLeak(t *testing.T) {
 	s := harness.Dev(t, "--http_credentials", "ana:secret", "--logging_level", "debug")
 	ana := withPassword(t, s.URL)

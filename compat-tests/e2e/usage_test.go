@@ -13,7 +13,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-46, G-48: in stadion dev, a task that uses one core and 200 MiB is reported within 20%.
+// In stadion dev, a task that uses one core and 200 MiB is reported within 20%.
 func TestUsageOfProcess(t *testing.T) {
 	harness.CheckUsage(t, harness.Dev(t, "--usage_interval", "2000"), nil, 2*time.Second)
 }
@@ -32,7 +32,7 @@ func uses(measured int, cpus, mem float64) func(types.SpecUsage) bool {
 	}
 }
 
-// G-46 to G-48: totals of apps and pods, partly unknown usage, the order of stadion list --watch, and an agent that fails.
+// Totals of apps and pods, partly unknown usage, the order of stadion list --watch, and an agent that fails.
 func TestUsageOfSimulatedAgents(t *testing.T) {
 	t.Parallel()
 	ports := harness.NewPorts(t)
@@ -82,7 +82,7 @@ func TestUsageOfSimulatedAgents(t *testing.T) {
 	}
 }
 
-// G-47: collection can be disabled, and an interval that was meant as seconds is rejected.
+// Collection can be disabled, and an interval that was meant as seconds is rejected.
 func TestUsageInterval(t *testing.T) {
 	t.Parallel()
 	s := harness.Dev(t, "--usage_interval", "0")

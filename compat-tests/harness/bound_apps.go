@@ -77,7 +77,7 @@ func StartWorkerPool(t *testing.T, api *API, extra map[string]any) *WorkerPool {
 	return p
 }
 
-// CheckCrashAndUpgrade checks that the workers follow their server when it crashes and when it is upgraded (G-65 to G-67).
+// CheckCrashAndUpgrade checks that the workers follow their server when it crashes and when it is upgraded.
 func (p *WorkerPool) CheckCrashAndUpgrade() {
 	p.t.Helper()
 	address := regexp.MustCompile(`listening on (\S+)`).FindStringSubmatch(p.readServerLog(p.server))

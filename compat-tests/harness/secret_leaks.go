@@ -19,7 +19,7 @@ import (
 )
 
 // CheckSecretsDoNotLeak passes secrets from both providers to an app, a pod and a job, as variables and as files. It then
-// searches for them everywhere except in the tasks (G-03). The server must have the flags of the store and should log
+// searches for them everywhere except in the tasks. The server must have the flags of the store and should log
 // at the level debug. CheckSecretsDoNotLeak returns the search function, so that the caller can search further places.
 func CheckSecretsDoNotLeak(t *testing.T, s *Server, store *SecretStore) (search func(place string, data []byte)) {
 	stream := s.OpenEvents("", nil)
@@ -42,8 +42,8 @@ func CheckSecretsDoNotLeak(t *testing.T, s *Server, store *SecretStore) (search 
 	return search
 }
 
-// CheckServerDoesNotLeak searches a running stadion dev and any further output for one of the server's own credentials
-// (G-03). The task provides IDs for the routes.
+// CheckServerDoesNotLeak searches a running stadion dev and any further output for one of the server's own credentials.
+// The task provides IDs for the routes.
 func CheckServerDoesNotLeak(t *testing.T, s *Server, credential string, task client.TaskRef, output []byte) {
 	search := NewSecretSearch(t, []string{credential})
 	search("the output", output)

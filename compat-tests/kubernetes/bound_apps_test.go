@@ -6,7 +6,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// G-65 to G-67 on Kubernetes: ten workers follow their server through a crash and an upgrade. They then move to Mesos and
+// On Kubernetes, ten workers follow their server through a crash and an upgrade. They then move to Mesos and
 // stay bound to the server on Kubernetes.
 func TestWorkersFollowTheirServer(t *testing.T) {
 	s := dev(t)

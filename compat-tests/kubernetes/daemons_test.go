@@ -12,7 +12,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// G-60, G-64: a daemon moves from two Mesos agents to the Kubernetes node, is upgraded and relaunched there, and is
+// A daemon moves from two Mesos agents to the Kubernetes node, is upgraded and relaunched there, and is
 // exported as a DaemonSet that runs.
 func TestDaemonApp(t *testing.T) {
 	s := dev(t, "--default_engine", "mesos", "--agents", "2")

@@ -49,7 +49,7 @@ func TestLeastPrivilege(t *testing.T) {
 		{"set-context", "c", "--cluster", "c", "--user", "u"}, {"use-context", "c"}} {
 		kubectl(t, append([]string{"config", "--kubeconfig", config}, args...)...)
 	}
-	// G-17: the server can pass on a secret, but it cannot read Secrets.
+	// The server can pass on a secret, but it cannot read Secrets.
 	secrets := harness.NewSecretStore(t)
 	if allowed := kubectl(t, "--kubeconfig", config, "auth", "can-i", "--list", "-n", "marathon"); !regexp.MustCompile(
 		`(?m)^secrets .*\[create update delete\]$`).MatchString(allowed) {
@@ -72,7 +72,7 @@ func TestLeastPrivilege(t *testing.T) {
 			return strings.TrimSpace(now) == want, now
 		})
 		if want != "" {
-			// G-46: the Role allows the request for metrics, which fails only because metrics-server is not installed.
+			// The Role allows the request for metrics, which fails only because metrics-server is not installed.
 			s.AwaitUnknownUsage(t, "/web", "install metrics-server")
 			s.Must("DELETE", "/v2/apps/web", nil, 200)
 		}

@@ -12,7 +12,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-70: a node label dedicates the node to runs, and changing the label takes effect without a restart.
+// A node label dedicates the node to runs, and changing the label takes effect without a restart.
 func TestDedicatedNodes(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-kubernetes")

@@ -43,7 +43,7 @@ spec:
 	kubectl(t, "wait", "--for=condition=Available", "--timeout=3m", "apiservice/v1beta1.metrics.k8s.io")
 }
 
-// G-46, G-48: with a real metrics-server, a task that uses one core and 200 MiB is reported within 20%.
+// With a real metrics-server, a task that uses one core and 200 MiB is reported within 20%.
 func TestUsageFromMetricsServer(t *testing.T) {
 	s := dev(t, "--usage_interval", "1000")
 	harness.RequireProgram(t, "metrics-server")

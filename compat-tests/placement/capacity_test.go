@@ -32,8 +32,8 @@ func (c *cluster) awaitBody(path, pattern string) {
 	})
 }
 
-// G-55, G-56: a backlog appears in the webhook, the event, the API, the metrics, explain and the web UI. Both files are
-// reloaded (G-02), and the webhook's URL appears nowhere (G-03).
+// A backlog appears in the webhook, the event, the API, the metrics, explain and the web UI. Both files are
+// reloaded, and the webhook's URL appears nowhere.
 func TestCapacitySignals(t *testing.T) {
 	t.Parallel()
 	const secret = "Zk3yOfTheWebh00k"

@@ -58,7 +58,7 @@ func plainBrowser(t *testing.T, base string) *browser {
 	return &browser{&http.Client{Jar: jar, Timeout: timeout}, t, base}
 }
 
-func TestLoopbackLoginAndLogout(t *testing.T) { // G-23
+func TestLoopbackLoginAndLogout(t *testing.T) {
 	t.Parallel()
 	provider := harness.StartIdentityProvider(t)
 	s, _ := startDev(t, provider)
@@ -103,7 +103,7 @@ func TestLoopbackLoginAndLogout(t *testing.T) { // G-23
 	c.expectExit(c.start("login"), 6, "maintenance")
 }
 
-func TestDeviceLoginWithGlewlwyd(t *testing.T) { // G-23
+func TestDeviceLoginWithGlewlwyd(t *testing.T) {
 	t.Parallel()
 	provider := startGlewlwyd(t)
 	dir := t.TempDir()

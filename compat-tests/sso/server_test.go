@@ -36,7 +36,7 @@ func idToken(t *testing.T, provider *harness.IdentityProvider, email string, lif
 
 // TestLoginThroughStandby uses two servers without passwords. The login starts at the leader, continues at the standby and
 // survives a failover.
-func TestLoginThroughStandby(t *testing.T) { // G-20, G-22
+func TestLoginThroughStandby(t *testing.T) {
 	t.Parallel()
 	provider, ports := harness.StartIdentityProvider(t), harness.NewPorts(t)
 	etcd := harness.StartEtcd(t, ports)
@@ -87,7 +87,7 @@ func TestLoginThroughStandby(t *testing.T) { // G-20, G-22
 	}
 }
 
-func TestAttacksOnBrowserLogin(t *testing.T) { // G-21, G-22
+func TestAttacksOnBrowserLogin(t *testing.T) {
 	t.Parallel()
 	provider := harness.StartIdentityProvider(t)
 	s, lb := startDev(t, provider, "--access_control_allow_origin", "*")
@@ -131,7 +131,7 @@ func TestAttacksOnBrowserLogin(t *testing.T) { // G-21, G-22
 	}
 }
 
-func TestIDTokensAndWarnings(t *testing.T) { // G-20, G-21, G-26
+func TestIDTokensAndWarnings(t *testing.T) {
 	t.Parallel()
 	provider := harness.StartIdentityProvider(t)
 	_, lb := startDev(t, provider)
@@ -160,7 +160,7 @@ func TestIDTokensAndWarnings(t *testing.T) { // G-20, G-21, G-26
 	}
 }
 
-func TestProviderOutage(t *testing.T) { // G-02, G-20, G-26
+func TestProviderOutage(t *testing.T) {
 	t.Parallel()
 	provider := harness.StartIdentityProvider(t)
 	provider.IsDown.Store(true)
@@ -193,7 +193,7 @@ func TestProviderOutage(t *testing.T) { // G-02, G-20, G-26
 	b.expect(201, "", createApp("/shop/web"), ownPage)
 }
 
-func TestLoginsAreAuditedWithoutSecrets(t *testing.T) { // G-03, G-04
+func TestLoginsAreAuditedWithoutSecrets(t *testing.T) {
 	t.Parallel()
 	provider, auditFile := harness.StartIdentityProvider(t), filepath.Join(t.TempDir(), "audit.log")
 	s, lb := startDev(t, provider, "--audit_log_file", auditFile, "--logging_level", "debug")
@@ -252,7 +252,7 @@ func TestLoginsAreAuditedWithoutSecrets(t *testing.T) { // G-03, G-04
 	search("the command line", commandLine)
 }
 
-func TestInvalidFlags(t *testing.T) { // G-21
+func TestInvalidFlags(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "empty")
 	must(t, os.WriteFile(file, nil, 0o600))

@@ -31,7 +31,6 @@ func (r *rig) wantCondition(name core.AlertName, want string) (found types.Alert
 	return found
 }
 
-// G-30
 func TestUpdateAlertsPublishesEachChangeOnce(t *testing.T) {
 	r := newRig(t)
 	a := &core.Alert{Name: core.AlertAppDegraded, Path: "/web"}
@@ -50,7 +49,6 @@ func TestUpdateAlertsPublishesEachChangeOnce(t *testing.T) {
 	}
 }
 
-// G-30
 func TestDegradedCondition(t *testing.T) {
 	r := newRig(t)
 	ids := r.deployRunning(`{"id":"/web","instances":4,"labels":{"STADION_ALERT":"#web"}}`)
@@ -73,7 +71,6 @@ func (r *rig) fire(name core.AlertName, severity core.Severity) {
 	r.mustRequest(UpdateAlerts{Put: []*core.Alert{{Name: name, Path: "/web", Severity: severity}}})
 }
 
-// G-30
 func TestRestartingCondition(t *testing.T) {
 	const want = "warning: Tasks keep failing. The task exited with code 1 after 2 s."
 	const app = `{"id":"/web","backoffSeconds":1,"backoffFactor":4,"maxLaunchDelaySeconds":3600,"mem":%d}`
@@ -133,7 +130,6 @@ func TestDegradedConditionStatesTheCauseAndOutlastsAShortRun(t *testing.T) {
 	r.wantCondition(core.AlertAppDegraded, "")
 }
 
-// G-30
 func TestWaitingAndStuckConditions(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","instances":1}`)
@@ -155,7 +151,6 @@ func TestWaitingAndStuckConditions(t *testing.T) {
 	r.wantCondition(core.AlertDeploymentStuck, "")
 }
 
-// G-30
 func TestLaunchDelayIsNotWaitingTime(t *testing.T) {
 	r := newRig(t)
 	r.status(r.deployRunning(`{"id":"/web","instances":1,"backoffSeconds":900,"maxLaunchDelaySeconds":900}`)[0], "TASK_FAILED")
@@ -163,7 +158,6 @@ func TestLaunchDelayIsNotWaitingTime(t *testing.T) {
 	r.wantCondition(core.AlertAppWaiting, "")
 }
 
-// G-30
 func TestRollbackConditionLastsUntilTheNextDeployment(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/web","instances":1}`)
@@ -180,7 +174,7 @@ func TestRollbackConditionLastsUntilTheNextDeployment(t *testing.T) {
 	r.wantCondition(core.AlertDeploymentStuck, "")
 }
 
-// G-34: an agent counts as lost although its instances are expunged at once, until it returns or half an hour has passed.
+// An agent counts as lost although its instances are expunged at once, until it returns or half an hour has passed.
 func TestOutageConditionCountsLostAgents(t *testing.T) {
 	r := newRig(t)
 	var tasks []core.TaskID
@@ -203,7 +197,6 @@ func TestOutageConditionCountsLostAgents(t *testing.T) {
 	r.wantCondition(core.AlertClusterOutage, "critical: Stadion is not connected to mesos.")
 }
 
-// G-34
 func TestDrainedAgentIsNotLost(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","instances":1,"unreachableStrategy":{"inactiveAfterSeconds":600,"expungeAfterSeconds":600}}`)
@@ -213,7 +206,6 @@ func TestDrainedAgentIsNotLost(t *testing.T) {
 	r.wantCondition(core.AlertClusterOutage, "")
 }
 
-// G-04
 func TestAlertLabelDoesNotRestartPod(t *testing.T) {
 	r := newRig(t)
 	put := func(labels string) {

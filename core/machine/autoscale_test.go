@@ -6,7 +6,7 @@ import (
 	"stadion/core"
 )
 
-// G-52: the autoscaler's versions do not count toward the number of versions that are kept.
+// The autoscaler's versions do not count toward the number of versions that are kept.
 func TestAutoscalerDoesNotDisplaceReleases(t *testing.T) {
 	var versions []core.RunSpec
 	for _, user := range []string{"ann", "ann", core.AutoscaleUser, "ann", core.AutoscaleUser, core.AutoscaleUser} {

@@ -79,7 +79,7 @@ func boundEnv(b *Batch) map[string]string {
 	return env
 }
 
-// G-65, G-67: a bound app requests no offers until its target is running, healthy and ready.
+// A bound app requests no offers until its target is running, healthy and ready.
 func TestBoundAppWaitsForAvailableTarget(t *testing.T) {
 	r := newRig(t)
 	res, _ := r.put(workers(2))
@@ -119,7 +119,7 @@ func TestBoundAppWaitsForAvailableTarget(t *testing.T) {
 	}
 }
 
-// G-65: waiting instances stop requesting offers when the last available task goes away.
+// Waiting instances stop requesting offers when the last available task goes away.
 func TestBoundAppStopsRequestingOffers(t *testing.T) {
 	for name, withdraw := range map[string]func(*rig, core.InstanceID){
 		"unhealthy":   func(r *rig, id core.InstanceID) { r.probe(id, ProbeFailed) },
@@ -139,7 +139,7 @@ func TestBoundAppStopsRequestingOffers(t *testing.T) {
 	}
 }
 
-// G-65: a target with its own IP address is available only once that address is known.
+// A target with its own IP address is available only once that address is known.
 func TestBoundAppUsesContainerAddress(t *testing.T) {
 	r := newRig(t)
 	server := r.deployRunning(`{"id":"/server","portDefinitions":[],"networks":[{"mode":"container","name":"n"}],` +
@@ -152,7 +152,7 @@ func TestBoundAppUsesContainerAddress(t *testing.T) {
 	}
 }
 
-// G-65: launches are spread evenly, prefer the current configuration, and are never rebalanced.
+// Launches are spread evenly, prefer the current configuration, and are never rebalanced.
 func TestChoiceOfTargetTask(t *testing.T) {
 	r := newRig(t)
 	first, _ := r.runPool(plainServer, 3)
@@ -172,7 +172,7 @@ func TestChoiceOfTargetTask(t *testing.T) {
 	r.wantBindings(map[core.TaskID]int{r.taskOf(first): 4, r.taskOf(second): 4, r.taskOf(canary): 6})
 }
 
-// G-66, G-67: the events that stop bound instances, and those that do not.
+// The events that stop bound instances, and those that do not.
 func TestBoundInstancesStopWithTheirTarget(t *testing.T) {
 	status := func(state string) func(*rig, core.InstanceID) {
 		return func(r *rig, id core.InstanceID) { r.status(id, state) }
@@ -217,7 +217,7 @@ func TestBoundInstancesStopWithTheirTarget(t *testing.T) {
 	}
 }
 
-// G-66: a mass loss postpones the replacement of the target, and therefore the kills.
+// A mass loss postpones the replacement of the target, and therefore the kills.
 func TestSafeModeKeepsBoundInstances(t *testing.T) {
 	r := newRig(t)
 	r.runPool(`{"id":"/server","instances":30,"unreachableStrategy":{"inactiveAfterSeconds":5,"expungeAfterSeconds":5}}`, 3)
@@ -231,7 +231,7 @@ func TestSafeModeKeepsBoundInstances(t *testing.T) {
 	r.wantBoundKills("/worker", 3)
 }
 
-// G-66: a target that becomes inactive and returns within one batch keeps its workers.
+// A target that becomes inactive and returns within one batch keeps its workers.
 func TestReturnedTargetKeepsBoundInstances(t *testing.T) {
 	r := newRig(t)
 	server, _ := r.runPool(`{"id":"/server","unreachableStrategy":{"inactiveAfterSeconds":0,"expungeAfterSeconds":600}}`, 2)
@@ -243,7 +243,7 @@ func TestReturnedTargetKeepsBoundInstances(t *testing.T) {
 	r.wantBoundKills("/worker", 0)
 }
 
-// G-66: a new leader finishes the kills, and knows the bindings before it has any health result.
+// A new leader finishes the kills, and knows the bindings before it has any health result.
 func TestBindingsSurviveFailover(t *testing.T) {
 	r := newRig(t)
 	server, _ := r.runPool(checkedServer, 2)
@@ -261,7 +261,7 @@ func TestBindingsSurviveFailover(t *testing.T) {
 	r.wantBoundKills("/worker", 3)
 }
 
-// G-66: the kills are not failures, even if the workers exit with an error, and replacements get the new address.
+// The kills are not failures, even if the workers exit with an error, and replacements get the new address.
 func TestBoundKillsAreNotFailures(t *testing.T) {
 	r := newRig(t)
 	server, ids := r.runPool(plainServer, 2)
@@ -281,7 +281,7 @@ func TestBoundKillsAreNotFailures(t *testing.T) {
 	r.wantBindings(map[core.TaskID]int{r.taskOf(server): 2})
 }
 
-// G-66: the kills do not count toward an automatic rollback.
+// The kills do not count toward an automatic rollback.
 func TestBoundKillsDoNotRollBack(t *testing.T) {
 	r := newRig(t)
 	server := r.deployRunning(plainServer)[0]
@@ -294,7 +294,7 @@ func TestBoundKillsDoNotRollBack(t *testing.T) {
 	}
 }
 
-// G-66: only a task that becomes available resets the launch delay, and a worker's failure does not affect the target.
+// Only a task that becomes available resets the launch delay, and a worker's failure does not affect the target.
 func TestTargetResetsLaunchDelay(t *testing.T) {
 	r := newRig(t)
 	server, ids := r.runPool(plainServer, 1)
@@ -310,7 +310,7 @@ func TestTargetResetsLaunchDelay(t *testing.T) {
 	}
 }
 
-// G-66: an unreachable worker keeps its own unreachable strategy, and is killed if it returns.
+// An unreachable worker keeps its own unreachable strategy, and is killed if it returns.
 func TestUnreachableWorkerIsKilledOnReturn(t *testing.T) {
 	r := newRig(t)
 	server, ids := r.runPool(plainServer, 1)
@@ -325,7 +325,7 @@ func TestUnreachableWorkerIsKilledOnReturn(t *testing.T) {
 	}
 }
 
-// G-67: an upgrade of the target does not wait for the workers, which move to the new task.
+// An upgrade of the target does not wait for the workers, which move to the new task.
 func TestTargetUpgradeMovesWorkers(t *testing.T) {
 	r := newRig(t)
 	old, ids := r.runPool(plainServer, 2)
@@ -342,7 +342,7 @@ func TestTargetUpgradeMovesWorkers(t *testing.T) {
 	r.wantBindings(map[core.TaskID]int{r.taskOf(r.ids("/server")[0]): 2})
 }
 
-// G-67: a kill propagates along a chain, and a dry run predicts that.
+// A kill propagates along a chain, and a dry run predicts that.
 func TestChainOfBindings(t *testing.T) {
 	r := newRig(t)
 	server, ids := r.runPool(plainServer, 2)
@@ -359,7 +359,7 @@ func TestChainOfBindings(t *testing.T) {
 	r.wantBoundKills("/helper", 4)
 }
 
-// G-65, G-66: a resident worker keeps its volume while it waits, and a resident target's relaunch is a new task.
+// A resident worker keeps its volume while it waits, and a resident target's relaunch is a new task.
 func TestResidentBindings(t *testing.T) {
 	r := newRig(t)
 	server := r.resident(`{"id":"/server",` + volume + `}`)
@@ -376,7 +376,7 @@ func TestResidentBindings(t *testing.T) {
 	r.wantBindings(map[core.TaskID]int{r.taskOf(server): 1})
 }
 
-// G-67: in a shared deployment, the target starts first and is removed last.
+// In a shared deployment, the target starts first and is removed last.
 func TestBindingOrdersSteps(t *testing.T) {
 	r := newRig(t)
 	wantOrder := func(ch core.Change, want ...core.PathID) {
@@ -399,7 +399,7 @@ func TestBindingOrdersSteps(t *testing.T) {
 	wantOrder(core.Change{Remove: []core.PathID{"/server", "/worker"}}, "/worker", "/server")
 }
 
-// G-68: a pod or group may take the ID of a missing target. The bound app then waits, and can still be changed.
+// A pod or group may take the ID of a missing target. The bound app then waits, and can still be changed.
 func TestPodOrGroupTakesTargetID(t *testing.T) {
 	for name, spec := range map[string]core.RunSpec{
 		"pod":   testPod(t, `{"id":"/server","containers":[{"name":"c","resources":{"cpus":1,"mem":32}}]}`),
@@ -421,7 +421,7 @@ func TestPodOrGroupTakesTargetID(t *testing.T) {
 	}
 }
 
-// G-68: explain does not reveal the state of a target that the user may not view.
+// Explain does not reveal the state of a target that the user may not view.
 func TestExplainHidesTarget(t *testing.T) {
 	r := newRig(t)
 	r.put(workers(1))

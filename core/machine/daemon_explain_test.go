@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// G-60: the diagnosis of a daemon counts its agents, not the field instances.
+// The diagnosis of a daemon counts its agents, not the field instances.
 func TestDaemonDiagnosisCountsAgents(t *testing.T) {
 	c := withRunningDaemon(t, 3, "")
 	c.deploy(daemonApp(`,"cmd":"v2","mem":2048`))
@@ -15,7 +15,7 @@ func TestDaemonDiagnosisCountsAgents(t *testing.T) {
 	}
 }
 
-// G-64: an inactive instance of a daemon gets no replacement, so the explanation must not announce a launch.
+// An inactive instance of a daemon gets no replacement, so the explanation must not announce a launch.
 func TestExplainDaemonWithInactiveInstance(t *testing.T) {
 	c := withRunningDaemon(t, 2, `,"unreachableStrategy":{"inactiveAfterSeconds":10,"expungeAfterSeconds":100}`)
 	c.leave("a2")
@@ -27,7 +27,7 @@ func TestExplainDaemonWithInactiveInstance(t *testing.T) {
 	}
 }
 
-// G-61: an agent without room has no canary.
+// An agent without room has no canary.
 func TestDaemonCanaryCountOmitsFullAgents(t *testing.T) {
 	c := newDaemonCluster(t, 2)
 	c.deploy(daemonApp(""))

@@ -50,7 +50,7 @@ func (c *daemonCluster) checkCount(cmd string, want int) {
 	}
 }
 
-// G-64: a version that takes down its agent halts the upgrade, however the loss is reported. Each way out works.
+// A version that takes down its agent halts the upgrade, however the loss is reported. Each way out works.
 func TestDaemonUpgradeHaltsAfterLoss(t *testing.T) {
 	waysOut := map[string]func(c *daemonCluster, lost string){
 		"rollback": func(c *daemonCluster, _ string) {
@@ -98,7 +98,7 @@ func TestDaemonUpgradeHaltsAfterLoss(t *testing.T) {
 	}
 }
 
-// G-64: the losses of an earlier release leave a forced release only one agent at a time.
+// The losses of an earlier release leave a forced release only one agent at a time.
 func TestForcedDaemonReleaseInheritsLosses(t *testing.T) {
 	const half = expungeAtOnce + `,"backoffSeconds":2,"upgradeStrategy":{"maximumOverCapacity":0,"minimumHealthCapacity":0.7}`
 	for _, state := range []string{"TASK_UNREACHABLE", "TASK_GONE"} {
@@ -115,7 +115,7 @@ func TestForcedDaemonReleaseInheritsLosses(t *testing.T) {
 	}
 }
 
-// G-64: an instance counts as lost even if it was ready before, and the upgrade continues when its agent returns.
+// An instance counts as lost even if it was ready before, and the upgrade continues when its agent returns.
 func TestDaemonUpgradeLosesReadyInstance(t *testing.T) {
 	c := withRunningDaemon(t, 5, expungeAtOnce)
 	c.deploy(daemonApp(expungeAtOnce + `,"cmd":"v2"`))
@@ -132,7 +132,7 @@ func TestDaemonUpgradeLosesReadyInstance(t *testing.T) {
 	c.checkDeployments(0)
 }
 
-// G-64: neither an agent that was lost with the old version nor a drained agent halts an upgrade.
+// Neither an agent that was lost with the old version nor a drained agent halts an upgrade.
 func TestDaemonUpgradeContinuesAfterUnrelatedLoss(t *testing.T) {
 	c := withRunningDaemon(t, 5, `,"unreachableStrategy":"disabled"`)
 	c.leave("a1")
@@ -150,7 +150,7 @@ func TestDaemonUpgradeContinuesAfterUnrelatedLoss(t *testing.T) {
 	c.checkDeployments(0)
 }
 
-// G-64: a version that has not been promoted reaches no further agent.
+// A version that has not been promoted reaches no further agent.
 func TestDaemonCanaryDoesNotSpread(t *testing.T) {
 	c := withRunningDaemon(t, 2, expungeAtOnce)
 	c.deploy(daemonApp(withCanary + `,"cmd":"v2"`))
@@ -192,7 +192,7 @@ func TestNewerDaemonCandidateReplacesEarlierCanaries(t *testing.T) {
 	c.checkCount("v3", 1)
 }
 
-// G-64: canaries wait for their promotion even if no old instance is left.
+// Canaries wait for their promotion even if no old instance is left.
 func TestDaemonCanaryOutlivesOldInstances(t *testing.T) {
 	c := withRunningDaemon(t, 2, expungeAtOnce)
 	c.deploy(daemonApp(withCanary + `,"cmd":"v2"`))
@@ -213,7 +213,7 @@ func withOrdinaryApp(t *testing.T, agents int, fields string) *daemonCluster {
 	return c
 }
 
-// G-60: adding the label stops no instance while the new version is not available.
+// Adding the label stops no instance while the new version is not available.
 func TestDaemonLabelKeepsOldInstances(t *testing.T) {
 	for name, fields := range map[string]string{
 		"excluded":  `,"constraints":[["hostname","LIKE","typo"]]`,
@@ -237,7 +237,7 @@ func TestDaemonLabelKeepsOldInstances(t *testing.T) {
 	}
 }
 
-// G-60: if the old instances are in the way, they stop on one agent at a time, after the daemon has run elsewhere.
+// If the old instances are in the way, they stop on one agent at a time, after the daemon has run elsewhere.
 func TestDaemonLabelReplacesInPlace(t *testing.T) {
 	for name, fields := range map[string]string{
 		"full":   `,"instances":2,"mem":1000`,
@@ -288,7 +288,7 @@ func TestSurplusDaemonCanaryIsReplaced(t *testing.T) {
 	c.checkCount("v1", 4)
 }
 
-// G-60: removing the label stops no instance until the new instances are available.
+// Removing the label stops no instance until the new instances are available.
 func TestRemovingDaemonLabelKeepsOldInstances(t *testing.T) {
 	c := withRunningDaemon(t, 5, "")
 	c.holdsLaunches = true
@@ -301,7 +301,7 @@ func TestRemovingDaemonLabelKeepsOldInstances(t *testing.T) {
 	c.checkDeployments(0)
 }
 
-// G-64: an unknown task of a daemon occupies its agent, even if its ID has the form of Marathon 1.4.
+// An unknown task of a daemon occupies its agent, even if its ID has the form of Marathon 1.4.
 func TestStrayTaskWithLegacyID(t *testing.T) {
 	c := withRunningDaemon(t, 1, "")
 	c.reportTask("shipper.9750d65a-833b-11ee-97c0-6743af6f3647", "TASK_RUNNING")

@@ -178,7 +178,6 @@ func withRunningDaemon(t *testing.T, agents int, fields string, settings ...func
 	return c
 }
 
-// G-60
 func TestDaemonRunsOnPresentAndFutureAgents(t *testing.T) {
 	c := withRunningDaemon(t, 3, `,"constraints":[["hostname","UNLIKE","a2"],["hostname","UNIQUE"]]`)
 	c.checkRunning("v1", "a1", "a3")
@@ -200,7 +199,6 @@ func TestDaemonRunsOnPresentAndFutureAgents(t *testing.T) {
 	}
 }
 
-// G-60, G-61
 func TestDaemonWithoutAgents(t *testing.T) {
 	c := withRunningDaemon(t, 2, `,"constraints":[["rack","IS","none"]]`)
 	if e := c.explainDaemon(); e.Status != core.StatusWaiting || !strings.Contains(e.Text, "no agent that its constraints") {
@@ -208,7 +206,7 @@ func TestDaemonWithoutAgents(t *testing.T) {
 	}
 }
 
-// G-61: the deployment finishes without a full agent, and a new leader still knows that agent.
+// The deployment finishes without a full agent, and a new leader still knows that agent.
 func TestDaemonOnFullAgent(t *testing.T) {
 	c := newDaemonCluster(t, 2)
 	small := c.join(64)
@@ -235,7 +233,7 @@ func TestDaemonOnFullAgent(t *testing.T) {
 	}
 }
 
-// G-61: an agent that has no task and sends no offers is forgotten.
+// An agent that has no task and sends no offers is forgotten.
 func TestDaemonForgetsAgentsThatLeft(t *testing.T) {
 	c := withRunningDaemon(t, 2, "")
 	full := c.join(64)
@@ -251,7 +249,7 @@ func TestDaemonForgetsAgentsThatLeft(t *testing.T) {
 	}
 }
 
-// G-62: a waiting app does not fill a new agent, even while the daemon has to wait or has another role.
+// A waiting app does not fill a new agent, even while the daemon has to wait or has another role.
 func TestDaemonGetsNewAgentFirst(t *testing.T) {
 	c := withRunningDaemon(t, 1, "", func(cfg *Config) { cfg.DaemonLaunches = 1 })
 	c.deploy(`{"id":"/a","instances":100,"mem":128}`)
@@ -274,7 +272,6 @@ func TestDaemonGetsNewAgentFirst(t *testing.T) {
 	}
 }
 
-// G-63
 func TestIdleDaemonDeclinesForAnHour(t *testing.T) {
 	c := withRunningDaemon(t, 3, `,"constraints":[["hostname","UNLIKE","a2"]]`)
 	c.offersSent = 0
@@ -289,7 +286,7 @@ func TestIdleDaemonDeclinesForAnHour(t *testing.T) {
 	}
 }
 
-// G-63: the limit on launches in progress survives a failover.
+// The limit on launches in progress survives a failover.
 func TestDaemonLaunchLimit(t *testing.T) {
 	c := newDaemonCluster(t, 5, func(cfg *Config) { cfg.DaemonLaunches = 2 })
 	c.holdsLaunches = true
@@ -307,7 +304,7 @@ func TestDaemonLaunchLimit(t *testing.T) {
 	c.checkDeployments(0)
 }
 
-// G-63: failures on one agent do not delay the first launch on another.
+// Failures on one agent do not delay the first launch on another.
 func TestDaemonBackoffSparesNewAgents(t *testing.T) {
 	c := withRunningDaemon(t, 1, `,"backoffSeconds":60`)
 	c.report(c.instanceOn("a1").ID, "TASK_FAILED")
@@ -321,7 +318,7 @@ func TestDaemonBackoffSparesNewAgents(t *testing.T) {
 	c.checkRunning("v1", "a1", "a2")
 }
 
-// G-63: 5,000 agents have their daemon within 2 minutes, and another app takes at most twice its usual time.
+// 5,000 agents have their daemon within 2 minutes, and another app takes at most twice its usual time.
 func TestDaemonOnFiveThousandAgents(t *testing.T) {
 	const agents = 5000
 	for _, joinSeconds := range []int{60, 1} {
@@ -357,7 +354,6 @@ func TestDaemonOnFiveThousandAgents(t *testing.T) {
 	}
 }
 
-// G-64
 func TestDaemonUpgradePace(t *testing.T) {
 	for _, tc := range []struct {
 		agents   int
@@ -385,7 +381,7 @@ func TestDaemonUpgradePace(t *testing.T) {
 	}
 }
 
-// G-64: a version that fits nowhere costs only one agent its daemon, and a rollback restores that agent.
+// A version that fits nowhere costs only one agent its daemon, and a rollback restores that agent.
 func TestDaemonUpgradeThatDoesNotFit(t *testing.T) {
 	c := withRunningDaemon(t, 3, "")
 	c.deploy(daemonApp(`,"cmd":"v2","mem":2048`))
@@ -403,7 +399,7 @@ func TestDaemonUpgradeThatDoesNotFit(t *testing.T) {
 	c.checkDeployments(0)
 }
 
-// G-64: old instances on excluded agents stop last, and only if the new version runs somewhere.
+// Old instances on excluded agents stop last, and only if the new version runs somewhere.
 func TestDaemonUpgradeChangesAgents(t *testing.T) {
 	c := withRunningDaemon(t, 3, `,"constraints":[["hostname","LIKE","a[12]"]]`)
 	c.deploy(daemonApp(`,"cmd":"v2","constraints":[["hostname","LIKE","typo"]]`))
@@ -417,7 +413,7 @@ func TestDaemonUpgradeChangesAgents(t *testing.T) {
 	c.checkDeployments(0)
 }
 
-// G-64: until the canaries are promoted, new agents get the old version.
+// Until the canaries are promoted, new agents get the old version.
 func TestDaemonCanary(t *testing.T) {
 	c := withRunningDaemon(t, 3, "")
 	c.deploy(daemonApp(`,"cmd":"v2","labels":{"STADION_CANARY":"1"}`))
@@ -434,7 +430,6 @@ func TestDaemonCanary(t *testing.T) {
 	c.checkRunning("v2", "a1", "a2", "a3", "a4")
 }
 
-// G-64
 func TestDaemonOnUnreachableAgent(t *testing.T) {
 	c := withRunningDaemon(t, 2, `,"unreachableStrategy":{"inactiveAfterSeconds":10,"expungeAfterSeconds":100}`)
 	lost := c.instanceOn("a2")
@@ -470,7 +465,7 @@ func TestDaemonOnUnreachableAgent(t *testing.T) {
 	c.checkRunning("v1", "a1", "a2")
 }
 
-// G-64: an agent that registers late with a new master reports no tasks by itself, so the scheduler has to ask.
+// An agent that registers late with a new master reports no tasks by itself, so the scheduler has to ask.
 func TestDaemonChecksLateAgentForUnknownTasks(t *testing.T) {
 	c := withRunningDaemon(t, 1, "")
 	c.handleCalls(c.crash())
@@ -485,7 +480,7 @@ func TestDaemonChecksLateAgentForUnknownTasks(t *testing.T) {
 	c.checkRunning("v1", "a1", "a2")
 }
 
-// G-64: a task that returns soon after its instance was expunged keeps running.
+// A task that returns soon after its instance was expunged keeps running.
 func TestDaemonReturnsAfterBriefPartition(t *testing.T) {
 	c := withRunningDaemon(t, 2, `,"unreachableStrategy":{"inactiveAfterSeconds":0,"expungeAfterSeconds":0}`)
 	lost := c.instanceOn("a2")
@@ -496,7 +491,6 @@ func TestDaemonReturnsAfterBriefPartition(t *testing.T) {
 	}
 }
 
-// G-64
 func TestDrainIgnoresDaemons(t *testing.T) {
 	c := withRunningDaemon(t, 2, "")
 	before := c.instanceOn("a1")
@@ -510,7 +504,7 @@ func TestDrainIgnoresDaemons(t *testing.T) {
 	c.checkRunning("v1", "a1", "a2")
 }
 
-// G-60: the label can be added to a running app and removed again.
+// The label can be added to a running app and removed again.
 func TestDaemonLabelOnRunningApp(t *testing.T) {
 	const ordinary = `{"id":"/shipper","cmd":"plain","instances":3,"mem":128,"backoffSeconds":0}`
 	c := newDaemonCluster(t, 4)
@@ -527,7 +521,7 @@ func TestDaemonLabelOnRunningApp(t *testing.T) {
 	}
 }
 
-// G-60, G-65, G-66: a daemon can be bound to another app.
+// A daemon can be bound to another app.
 func TestBoundDaemon(t *testing.T) {
 	c := newDaemonCluster(t, 2)
 	c.deploy(daemonApp(`,"labels":{"STADION_BOUND_TO":"/server"}`))
@@ -546,7 +540,7 @@ func TestBoundDaemon(t *testing.T) {
 	}
 }
 
-// G-60: a daemon does not start before its dependencies.
+// A daemon does not start before its dependencies.
 func TestDaemonWaitsForDependencies(t *testing.T) {
 	c := newDaemonCluster(t, 2)
 	c.holdsLaunches = true
@@ -562,7 +556,6 @@ func TestDaemonWaitsForDependencies(t *testing.T) {
 	c.checkRunning("v1", "a1", "a2")
 }
 
-// G-60
 func TestNumberOfDaemonsIsLimited(t *testing.T) {
 	r := newRig(t)
 	put := func(n int) error {

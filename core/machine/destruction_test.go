@@ -120,7 +120,7 @@ func TestUnusedSecondReservationIsNotOrphaned(t *testing.T) {
 	r.wantDestroyed(offer, true)
 }
 
-// I6, G-30: by default, an orphaned volume is kept and raises an alert until a user destroys it.
+// I6: by default, an orphaned volume is kept and raises an alert until a user destroys it.
 func TestOrphanIsKeptUntilDeleted(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(strings.Replace(db, `{`, `{"labels":{"STADION_ALERT":"#db"},`, 1))

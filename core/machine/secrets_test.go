@@ -21,7 +21,7 @@ func (r *rig) enableSecrets() {
 	r.crash()
 }
 
-// G-10, G-13, G-14: an instance is matched only while its secrets are cached, and other apps proceed.
+// An instance is matched only while its secrets are cached, and other apps proceed.
 func TestInstancesWaitForSecrets(t *testing.T) {
 	r := newRig(t)
 	r.enableSecrets()
@@ -52,7 +52,7 @@ func TestInstancesWaitForSecrets(t *testing.T) {
 	r.wantLaunches(1)
 }
 
-// G-13: a launch that is dropped for a withdrawn secret is not a failure of the app.
+// A launch that is dropped for a withdrawn secret is not a failure of the app.
 func TestDroppedLaunchWaitsAgain(t *testing.T) {
 	r := newRig(t)
 	r.enableSecrets()
@@ -66,7 +66,7 @@ func TestDroppedLaunchWaitsAgain(t *testing.T) {
 	r.wantLaunches(1)
 }
 
-// G-12, G-15: the policy also applies to the definitions that were stored before the provider was configured.
+// The policy also applies to the definitions that were stored before the provider was configured.
 func TestStoredDefinitionsGetNoForbiddenSecrets(t *testing.T) {
 	for definition, want := range map[string]string{
 		`{"id":"/web","secrets":{"pw":{"source":"bank/db"}}}`:                        "in the directory /bank",
@@ -85,7 +85,7 @@ func TestStoredDefinitionsGetNoForbiddenSecrets(t *testing.T) {
 	}
 }
 
-// G-12: a run has the scope of its job's permission path.
+// A run has the scope of its job's permission path.
 func TestRunsUseTheSecretsOfTheirJob(t *testing.T) {
 	for path, want := range map[string]int{"jobs/shop/db": 1, "shop/db": 0} {
 		r, key := newRig(t), core.Metronome.Key("shop.report")
@@ -101,7 +101,7 @@ func TestRunsUseTheSecretsOfTheirJob(t *testing.T) {
 	}
 }
 
-// G-18: the version of a secret is stored, so that a new leader notices a change.
+// The version of a secret is stored, so that a new leader notices a change.
 func TestSecretVersions(t *testing.T) {
 	r := newRig(t)
 	r.enableSecrets()
@@ -135,7 +135,6 @@ func TestSecretVersions(t *testing.T) {
 	}
 }
 
-// G-04
 func TestRotationLabelRestartsNothing(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/web"}`)

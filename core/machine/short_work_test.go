@@ -56,7 +56,7 @@ func (r *rig) checkLaunchedByHost(areRuns bool, want map[string]int) {
 	}
 }
 
-// G-70: runs use only dedicated agents and apps use only the others, even if both have the same requirements.
+// Runs use only dedicated agents and apps use only the others, even if both have the same requirements.
 func TestShortWorkIsSeparated(t *testing.T) {
 	for _, order := range [][]string{{"batch1", "general"}, {"general", "batch1"}} {
 		r := newRig(t, withShortWorkAgents)
@@ -71,7 +71,7 @@ func TestShortWorkIsSeparated(t *testing.T) {
 	}
 }
 
-// G-70: without the flag, the attribute has no effect and runs take the first offer.
+// Without the flag, the attribute has no effect and runs take the first offer.
 func TestShortWorkIsOffByDefault(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web"}`)
@@ -84,7 +84,7 @@ func TestShortWorkIsOffByDefault(t *testing.T) {
 	r.checkLaunchedByHost(true, map[string]int{"first": 1, "second": 1})
 }
 
-// G-70: a daemon runs on dedicated agents too.
+// A daemon runs on dedicated agents too.
 func TestDedicatedAgentAcceptsDaemons(t *testing.T) {
 	r := newRig(t, withShortWorkAgents)
 	r.put(`{"id":"/shipper","instances":1,"labels":{"STADION_DAEMON":"true"}}`)
@@ -93,7 +93,7 @@ func TestDedicatedAgentAcceptsDaemons(t *testing.T) {
 	r.checkLaunchedByHost(false, map[string]int{"batch1": 1})
 }
 
-// G-70: a run without a strategy joins the other runs, also after a failover. Finished runs attract nothing.
+// A run without a strategy joins the other runs, also after a failover. Finished runs attract nothing.
 func TestRunsPreferAgentsWithRuns(t *testing.T) {
 	r := newRig(t, withShortWorkAgents)
 	r.startBatchRuns(1, nil)
@@ -115,7 +115,7 @@ func TestRunsPreferAgentsWithRuns(t *testing.T) {
 	r.checkLaunchedByHost(true, map[string]int{"batch1": 1, "batch2": 1})
 }
 
-// G-70: the rejection counts as UnfulfilledConstraint in Marathon's summaries, and explain names the real cause.
+// The rejection counts as UnfulfilledConstraint in Marathon's summaries, and explain names the real cause.
 func TestExplainNamesDedicatedAgents(t *testing.T) {
 	for _, c := range []struct{ name, app, agent, text, sentence string }{
 		{"app", `{"id":"/web"}`, "batch1", "batch1: it is dedicated to jobs (--short_work_agents pool:batch)",

@@ -7,7 +7,7 @@ import (
 	"stadion/core/state"
 )
 
-func TestExpiredTokensAreDeleted(t *testing.T) { // G-24
+func TestExpiredTokensAreDeleted(t *testing.T) {
 	r := newRig(t)
 	for id, lifetime := range map[string]time.Duration{"short": time.Minute, "long": time.Hour} {
 		add := state.AddToken{Token: state.Token{ID: id, CreatedAt: r.m.now, ExpiresAt: r.m.now.Add(lifetime)}}

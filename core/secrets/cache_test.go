@@ -111,7 +111,6 @@ func (r *cacheRig) want(value string, reports ...machine.SecretReport) {
 	})
 }
 
-// G-13, G-18
 func TestSecretsAreReadOncePerInterval(t *testing.T) {
 	withCache(t, []offers.SecretSource{dbSecret, dbSecret}, func(r *cacheRig) {
 		r.want("one", machine.SecretReport{Version: 1})
@@ -128,7 +127,6 @@ func TestSecretsAreReadOncePerInterval(t *testing.T) {
 	})
 }
 
-// G-14
 func TestCachedValuesOutlastAnOutage(t *testing.T) {
 	for _, outage := range []error{errors.New("sealed"), errHang} {
 		withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
@@ -150,7 +148,6 @@ func TestCachedValuesOutlastAnOutage(t *testing.T) {
 	}
 }
 
-// G-14
 func TestWithdrawnSecretIsDroppedAtOnce(t *testing.T) {
 	withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
 		r.respond("", 0, withdrawnf("denied"), 5*time.Minute)
@@ -169,7 +166,7 @@ func manySources(n int) (all []offers.SecretSource) {
 	return all
 }
 
-// G-13, G-14: a provider that hangs blocks neither the caller nor another provider.
+// A provider that hangs blocks neither the caller nor another provider.
 func TestHangingProviderDelaysOnlyItsOwnSecrets(t *testing.T) {
 	withCache(t, nil, func(r *cacheRig) {
 		file := offers.SecretSource{Provider: offers.ProviderFile, Path: "db"}
@@ -208,7 +205,7 @@ func TestCacheSizeIsLimited(t *testing.T) {
 	})
 }
 
-// G-13: definitions that change quickly cannot fill the cache with the names of secrets, even while reads are blocked.
+// Definitions that change quickly cannot fill the cache with the names of secrets, even while reads are blocked.
 func TestUnusedSecretsAreLimited(t *testing.T) {
 	withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
 		r.respond("", 0, errHang, 0)

@@ -10,7 +10,6 @@ import (
 	"time"
 )
 
-// G-11, G-14, G-18
 func TestFiles(t *testing.T) {
 	parent := t.TempDir()
 	dir, modified := filepath.Join(parent, "secrets"), time.UnixMilli(1_700_000_000_123)

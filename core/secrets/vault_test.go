@@ -130,7 +130,6 @@ func wantPassword(t *testing.T, v *Vault) {
 	}
 }
 
-// G-11, G-14
 func TestVaultReadsBothKVVersions(t *testing.T) {
 	fake, v := startVault(t, appRoleConfig(t))
 	for version, wantVersion := range map[string]int64{"1": 0, "2": 7} {
@@ -154,7 +153,7 @@ func TestVaultReadsBothKVVersions(t *testing.T) {
 	}
 }
 
-// G-03, G-14: a failure of Vault or of a proxy withdraws nothing, and the error quotes no unexpected body.
+// A failure of Vault or of a proxy withdraws nothing, and the error quotes no unexpected body.
 func TestVaultOutages(t *testing.T) {
 	fake, v := startVault(t, appRoleConfig(t))
 	wantPassword(t, v)
@@ -178,7 +177,6 @@ func TestVaultOutages(t *testing.T) {
 	wantPassword(t, v)
 }
 
-// G-11
 func TestVaultLoginMethods(t *testing.T) {
 	file := func(content string) string { return writeCredential(t, filepath.Join(t.TempDir(), "file"), content) }
 	for want, cfg := range map[string]VaultConfig{
@@ -196,7 +194,7 @@ func TestVaultLoginMethods(t *testing.T) {
 	}
 }
 
-// G-14: the token is renewed up to its maximum lifetime, and it is replaced before it expires or after it is revoked.
+// The token is renewed up to its maximum lifetime, and it is replaced before it expires or after it is revoked.
 func TestVaultTokenStaysValid(t *testing.T) {
 	fake, v := startVault(t, appRoleConfig(t))
 	for minute := range 4 * 60 {
@@ -213,7 +211,7 @@ func TestVaultTokenStaysValid(t *testing.T) {
 	wantPassword(t, v)
 }
 
-// G-02, G-14: changed credentials are loaded, invalid ones keep the previous token, and a failed login is an outage.
+// Changed credentials are loaded, invalid ones keep the previous token, and a failed login is an outage.
 func TestVaultReloadsCredentials(t *testing.T) {
 	cfg := appRoleConfig(t)
 	fake, v := startVault(t, cfg)

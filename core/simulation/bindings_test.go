@@ -75,8 +75,8 @@ func isTargetGone(v *state.View, task core.TaskID) bool {
 	return c.IsTerminal() || c == core.UnreachableInactive || c == core.Killing
 }
 
-// checkBindings checks that each new launch of a bound app has an available target (G-65), and that every instance whose
-// target task is gone is being killed once the machine has no work left (G-66).
+// checkBindings checks that each new launch of a bound app has an available target, and that every instance whose
+// target task is gone is being killed once the machine has no work left.
 func (j *checker) checkBindings(l *server) {
 	if !j.w.opt.Bindings {
 		return
@@ -92,7 +92,7 @@ func (j *checker) checkBindings(l *server) {
 		}
 		isBeingKilled := i.KillReason != "" || i.Goal != core.GoalRunning
 		if i.BoundTo != "" && !isBeingKilled && !l.m.HasPendingWork() && isTargetGone(&now.View, i.BoundTo) {
-			j.w.fail("G-66: instance %s is not being killed, although its target task %s is gone", i.ID, i.BoundTo)
+			j.w.fail("instance %s is not being killed, although its target task %s is gone", i.ID, i.BoundTo)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func (j *checker) checkBoundLaunch(l *server, i *core.Instance) {
 	j.w.Seen[seenBoundLaunch]++
 	if target := findTarget(&now.View, i.BoundTo); isTargetGone(&now.View, i.BoundTo) || target.Spec != want ||
 		!l.history.isHealthy(now, target) {
-		j.w.fail("G-65: instance %s is bound to %q, want an available task of %q", i.ID, i.BoundTo, want)
+		j.w.fail("instance %s is bound to %q, want an available task of %q", i.ID, i.BoundTo, want)
 	}
 }
 
@@ -117,7 +117,7 @@ func (j *checker) isBoundKillJustified(l *server, i *core.Instance) bool {
 	return i.BoundTo != "" && isTargetGone(&l.m.State().View, i.BoundTo)
 }
 
-// checkFinalBindings checks on the agents that no bound task has outlived its target task (G-66).
+// checkFinalBindings checks on the agents that no bound task has outlived its target task.
 func (j *checker) checkFinalBindings(st *state.State) {
 	isAlive := func(id core.TaskID) bool {
 		t := j.w.task(id)
@@ -125,7 +125,7 @@ func (j *checker) checkFinalBindings(st *state.State) {
 	}
 	for i := range st.Instances() {
 		if i.BoundTo != "" && isAlive(i.Tasks[0].ID) && !isAlive(i.BoundTo) {
-			j.w.fail("G-66: task %s is alive, although its target task %s has terminated", i.Tasks[0].ID, i.BoundTo)
+			j.w.fail("task %s is alive, although its target task %s has terminated", i.Tasks[0].ID, i.BoundTo)
 		}
 	}
 }

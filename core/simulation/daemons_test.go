@@ -136,7 +136,7 @@ func (j *checker) recordDaemonUpgrade(l *server, stopped *core.Instance) {
 	a.upgradedTo[stopped.Spec] = core.ConfigRefOf(target)
 }
 
-// checkDaemonLaunch checks that no agent runs two instances of one daemon (G-60, G-64). It is called for every launch.
+// checkDaemonLaunch checks that no agent runs two instances of one daemon. It is called for every launch.
 func (j *checker) checkDaemonLaunch(t *Task) {
 	if !j.w.opt.Daemons || !core.IsDaemon(t.spec) {
 		return
@@ -150,7 +150,7 @@ func (j *checker) checkDaemonLaunch(t *Task) {
 	j.w.Seen[seenDaemonTask]++
 	for _, other := range t.agent.tasks {
 		if other != t && other.Alive() && !other.foreign && other.Name.Spec == t.Name.Spec && core.IsDaemon(other.spec) {
-			j.w.fail("G-60: agent %s runs both %s and %s", t.agent.info.ID, other.ID, t.ID)
+			j.w.fail("agent %s runs both %s and %s", t.agent.info.ID, other.ID, t.ID)
 		}
 	}
 }

@@ -102,9 +102,9 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	I12              Transactions and values stay within their size limits. (newChecker, checkStoredState)
 	JI-1 to JI-10    Each scheduled time is decided once, and the result of each run matches that of its tasks, as
 	                 specified in jobs.md. (jobChecker)
-	G-65, G-66       A bound launch has an available target, and every instance whose target task is gone is being
+	Bound apps       A bound launch has an available target, and every instance whose target task is gone is being
 	                 killed. (checker.checkBindings, checkFinalBindings)
-	G-70             Runs are launched only on dedicated agents, which accept nothing else but daemons.
+	Short work       Runs are launched only on dedicated agents, which accept nothing else but daemons.
 	                 (checker.checkSeparation)
 	I14              The same seed produces the same trace. (TestSameSeedSameTrace)
 	F14              Tasks and volumes of unreadable rows are left untouched. (checker.checkKill, checkDestroy)

@@ -50,9 +50,9 @@ func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 	if versions := now.SpecVersions(i.Spec); !exists && len(versions) > 0 {
 		spec = versions[len(versions)-1]
 	}
-	if core.IsDaemon(spec) { // G-64
+	if core.IsDaemon(spec) {
 		if i.KillReason == "Draining" && old != nil && old.Goal != i.Goal {
-			j.w.fail("G-64: a drain moves the daemon instance %s", i.ID)
+			j.w.fail("a drain moves the daemon instance %s", i.ID)
 		}
 		return
 	}

@@ -37,8 +37,7 @@ func (m *master) attributesOfNewAgent() []core.Attribute {
 	return []core.Attribute{dedicatedAttribute}
 }
 
-// checkSeparation checks that runs are launched only on dedicated agents, and that only runs and daemons are launched
-// there (G-70).
+// checkSeparation checks that runs are launched only on dedicated agents, and that only runs and daemons are launched there.
 func (j *checker) checkSeparation(t *Task) {
 	if !j.w.opt.ShortWork {
 		return
@@ -48,11 +47,11 @@ func (j *checker) checkSeparation(t *Task) {
 	case isRun && isDedicated:
 		j.w.Seen[seenDedicatedRun]++
 	case isRun:
-		j.w.fail("G-70: the run %s is launched on %s, which is not dedicated", t.ID, t.agent.info.ID)
+		j.w.fail("the run %s is launched on %s, which is not dedicated", t.ID, t.agent.info.ID)
 	case isDedicated && core.IsDaemon(t.spec):
 		j.w.Seen[seenDedicatedDaemon]++
 	case isDedicated:
-		j.w.fail("G-70: %s is launched on the dedicated agent %s", t.ID, t.agent.info.ID)
+		j.w.fail("%s is launched on the dedicated agent %s", t.ID, t.agent.info.ID)
 	default:
 		j.w.Seen["instances on other agents"]++
 	}

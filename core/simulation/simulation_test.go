@@ -34,7 +34,6 @@ var worlds = map[string]Options{
 	"rot": {Agents: 4, Actions: 40, Span: 300_000, Quiet: 300_000, Rot: true, Failing: true}, // F14
 	"jobs": {Agents: 4, Actions: 6, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
 		Zombies: true, Losses: true, Network: true, Updates: true, Failing: true},
-	// G-70
 	"short-work": {Agents: 4 + dedicatedAgents, Actions: 12, Span: 300_000, Quiet: 300_000, Jobs: true, ShortWork: true,
 		Daemons: true, Crashes: true, Losses: true, Network: true, Failing: true},
 	"jobs-clocks": {Agents: 4, Actions: 2, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,

@@ -32,11 +32,11 @@ type Options struct {
 	Jobs    bool // scheduled jobs and workflows run beside the apps, while a zone changes its offset
 	Trace   bool // record every batch and keep the full trace (I14)
 
-	Bindings   bool     // apps are bound to other apps (G-65, G-66)
+	Bindings   bool     // apps are bound to other apps
 	Kubernetes bool     // the second engine is Kubernetes, with the faults of kubernetes_test.go
 	Drains     bool     // clients drain agents (U-25)
-	ShortWork  bool     // some agents are dedicated to runs (G-70)
-	Daemons    bool     // some apps are daemons (G-60 to G-64)
+	ShortWork  bool     // some agents are dedicated to runs
+	Daemons    bool     // some apps are daemons
 	PoolLoss   poolLoss // most agents of each engine are lost permanently
 
 	// The remaining features are used by the operator of operator_test.go.

@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 )
 
-func TestTokenLimits(t *testing.T) { // G-24
+func TestTokenLimits(t *testing.T) {
 	s := New()
 	next := 0
 	newToken := func(owner string, isSession bool) Token {

@@ -6,7 +6,7 @@ import (
 	"stadion/core/store/etcdtest"
 )
 
-// G-65: the binding is stored with the launch.
+// The binding is stored with the launch.
 func TestBindingSurvivesLoadAndRestore(t *testing.T) {
 	open := NewMemory().Open
 	s := open(Options{})

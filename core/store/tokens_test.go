@@ -6,7 +6,7 @@ import (
 	"stadion/core/state"
 )
 
-func TestRestoreDeletesTokens(t *testing.T) { // G-27
+func TestRestoreDeletesTokens(t *testing.T) {
 	for _, withTokens := range []bool{false, true} {
 		s := NewMemory().Open(Options{})
 		st := load(t, s)

@@ -2,7 +2,7 @@ package auth
 
 import "testing"
 
-// G-01: a controller has only the permissions that it needs, and its lines in the permissions file restrict it further.
+// A controller has only the permissions that it needs, and its lines in the permissions file restrict it further.
 func TestControllerPermissions(t *testing.T) {
 	const user = Controller("stadion:secrets")
 	for file, wantBank := range map[string]bool{"": true, "* view /\n": true, "* * /\nstadion:secrets * /shop\n": false} {

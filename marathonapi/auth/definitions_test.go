@@ -62,7 +62,7 @@ func TestPrivilegedFeaturesNeedThePermission(t *testing.T) {
 		volume(`"external":{"name":"v","options":{"dvdi/driver":"local","dvdi/device":"/"}}`),
 		`"container":{"linuxInfo":{"seccomp":{"unconfined":true}}}`,
 		`"container":{"linuxInfo":{"ipcInfo":{"mode":"SHARE_PARENT"}}}`,
-		`"labels":{"STADION_DAEMON":"true"}`, // G-60
+		`"labels":{"STADION_DAEMON":"true"}`,
 		`"labels":{"STADION_PRIORITY_CLASS":"system-node-critical"}`, `"labels":{"iam.amazonaws.com/role":"admin"}`,
 		`"fetch":[{"uri":"file:///etc/shadow"}]`, `"fetch":[{"uri":"/etc/shadow"}]`,
 		`"containers":[],"volumes":[{"host":"/"}]`, `"containers":[],"linuxInfo":{"ipcInfo":{"mode":"SHARE_PARENT"}}`,
@@ -105,7 +105,7 @@ func TestPrivilegedFeaturesNeedThePermission(t *testing.T) {
 	}
 }
 
-// G-12: a definition can use the secrets and volumes of its own groups, and shared ones.
+// A definition can use the secrets and volumes of its own groups, and shared ones.
 func TestSecretsAndVolumesBelongToGroups(t *testing.T) {
 	cases := map[string]string{}
 	for want, sources := range map[string]string{

@@ -15,7 +15,7 @@ import (
 	"stadion/core"
 )
 
-// G-25: a client must not be able to keep its access by delaying the body of a request.
+// A client must not be able to keep its access by delaying the body of a request.
 func TestSlowBodyIsRejectedAfterAccessIsRevoked(t *testing.T) {
 	const password = "Basic YW5uOnNlY3JldA=="
 	for name, c := range map[string]struct {
@@ -65,7 +65,7 @@ func TestAnonymousClientCannotWriteLargeAuditEntries(t *testing.T) {
 	})
 }
 
-func TestAuditRecordMasksTokens(t *testing.T) { // G-03
+func TestAuditRecordMasksTokens(t *testing.T) {
 	token, id := newToken()
 	for _, mask := range []*regexp.Regexp{nil, regexp.MustCompile(DefaultMask)} {
 		record := &AuditRecord{mask: mask}

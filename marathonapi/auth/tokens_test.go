@@ -146,7 +146,7 @@ func (r *tokenRig) expect(what, token, want string) {
 	}
 }
 
-func TestTokenHeaders(t *testing.T) { // G-20
+func TestTokenHeaders(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		token, _ := r.create(r.passwordUser("ann"), "view /shop")
 		for header, want := range map[string]int{"Bearer " + token: 200, "bearer  " + token: 200, "token=" + token: 200,
@@ -158,7 +158,7 @@ func TestTokenHeaders(t *testing.T) { // G-20
 	})
 }
 
-// G-24: the response does not reveal why a token was rejected. G-03, G-04: the audit log does, without the secret.
+// The response does not reveal why a token was rejected. The audit log does, without the secret.
 func TestInvalidTokensGetTheSameResponse(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		expired, _ := r.create(r.passwordUser("ann"), "view /shop")
@@ -201,7 +201,7 @@ func TestInvalidTokensGetTheSameResponse(t *testing.T) {
 	})
 }
 
-// G-25: every check allows a request only if it would allow both the owner and a user with the token's permissions.
+// Every check allows a request only if it would allow both the owner and a user with the token's permissions.
 func TestTokenPermissionsAreAnIntersection(t *testing.T) {
 	entries := []string{"* /", "* /a", "view /", "view,update /a", "update,privileged /a/b", "exec,force /ab", "system",
 		"tokens,drain /"}
@@ -248,7 +248,7 @@ func TestTokenPermissionsAreAnIntersection(t *testing.T) {
 	}
 }
 
-func TestTokenFollowsItsOwner(t *testing.T) { // G-25
+func TestTokenFollowsItsOwner(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		token, _ := r.create(r.passwordUser("ann"), "view,update,delete /shop/web")
 		r.expect("a new token", token, "view,update /shop/web")
@@ -261,7 +261,7 @@ func TestTokenFollowsItsOwner(t *testing.T) { // G-25
 	})
 }
 
-// G-25: a narrower token must not get a share of the state budget in addition to its owner's.
+// A narrower token must not get a share of the state budget in addition to its owner's.
 func TestTokenUsesItsOwnersBudget(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		r.users, _ = ReadUsers("ann:secret", writeTempFile(t, "admin:"+hashed(t, "x")))
@@ -274,7 +274,7 @@ func TestTokenUsesItsOwnersBudget(t *testing.T) {
 	})
 }
 
-func TestSessions(t *testing.T) { // G-25
+func TestSessions(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		session := r.logIn("eve", "dev")
 		token, _ := r.create(r.actorOf(session), "view /")
@@ -307,7 +307,7 @@ func TestSessions(t *testing.T) { // G-25
 	})
 }
 
-func TestCreateAPIToken(t *testing.T) { // G-24, G-25
+func TestCreateAPIToken(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		ann, admin, shop := r.passwordUser("ann"), r.passwordUser("admin"), []string{"update /shop"}
 		all, _ := r.create(ann, "* /")
@@ -348,7 +348,7 @@ func TestCreateAPIToken(t *testing.T) { // G-24, G-25
 	})
 }
 
-func TestLastUseIsStoredOncePerDay(t *testing.T) { // G-24
+func TestLastUseIsStoredOncePerDay(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		token, id := r.create(r.passwordUser("ann"), "view /shop")
 		for range 48 {
@@ -362,7 +362,7 @@ func TestLastUseIsStoredOncePerDay(t *testing.T) { // G-24
 	})
 }
 
-func TestStreamEndsWithItsToken(t *testing.T) { // G-25
+func TestStreamEndsWithItsToken(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		r.guard.Next = http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) { <-req.Context().Done() })
 		revoked, id := r.create(r.passwordUser("ann"), "view /shop")
@@ -381,7 +381,7 @@ func TestStreamEndsWithItsToken(t *testing.T) { // G-25
 	})
 }
 
-// G-20, S6: a standby never serves a request with a token, even if it becomes the leader while the request waits.
+// S6: a standby never serves a request with a token, even if it becomes the leader while the request waits.
 func TestStandbyDoesNotTrustTokens(t *testing.T) {
 	runTokenTest(t, func(r *tokenRig) {
 		valid, _ := r.create(r.passwordUser("ann"), "view /shop")

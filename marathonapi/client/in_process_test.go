@@ -10,7 +10,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-01: a request carries its reason, and neither a panic nor a large response harms the caller.
+// A request carries its reason, and neither a panic nor a large response harms the caller.
 func TestInProcess(t *testing.T) {
 	c := NewInProcess(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/panic" {

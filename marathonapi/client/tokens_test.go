@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestTokenFileIsReadForEachRequest(t *testing.T) { // G-20
+func TestTokenFileIsReadForEachRequest(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, `{"name": %q}`, r.Header.Get("Authorization"))
 	}))

@@ -77,7 +77,7 @@ func HasInstances(body []byte) bool {
 // HasScaleBy reports whether the body of a group update scales the group.
 func HasScaleBy(body []byte) bool { return gjson.GetBytes(body, "scaleBy").Type != gjson.Null }
 
-// KeepAutoscaledCounts returns a copy of ch in which autoscaled apps keep their current instance count (G-52). Without
+// KeepAutoscaledCounts returns a copy of ch in which autoscaled apps keep their current instance count. Without
 // this step, deploying a definition would undo the autoscaler's work. The function is not called for explicit requests
 // to scale.
 //

@@ -6,7 +6,7 @@ import (
 	"stadion/core"
 )
 
-// G-04, G-68: a job cannot be bound, and the label of a stored pod or of an app that names itself is reported as ignored.
+// A job cannot be bound, and the label of a stored pod or of an app that names itself is reported as ignored.
 func TestBindingLabelIsOnlyForApps(t *testing.T) {
 	labels := map[string]string{core.LabelBoundTo: "/server"}
 	if v := allFeatures().CheckTask(&core.JobTask{Labels: labels}); !v.Has(pathBoundTo) {

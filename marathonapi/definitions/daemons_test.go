@@ -49,7 +49,7 @@ func hasViolationAt(err error, path string) bool {
 	return slices.ContainsFunc(found, func(d core.Detail) bool { return d.Path == path })
 }
 
-// G-04: a stored definition that cannot be a daemon remains an ordinary app.
+// A stored definition that cannot be a daemon remains an ordinary app.
 func TestStoredDaemonLabelWithConflictIsIgnored(t *testing.T) {
 	tree := treeWith(t, allFeatures(), app(`"instances":5`))
 	old, _ := core.Lookup[*core.App](tree, "/a")

@@ -5,7 +5,6 @@ import (
 	"testing"
 )
 
-// G-04
 func TestInvalidLabels(t *testing.T) {
 	got := InvalidLabels(map[string]string{"STADION_SECRETS_CHANGED": "yes", "STADION_PLACEMENT": "spread", "OTHER": "yes"})
 	if want := []string{"STADION_SECRETS_CHANGED must be restart"}; !slices.Equal(got, want) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// G-03: neither an error nor a redirect reveals the URL of a webhook.
+// Neither an error nor a redirect reveals the URL of a webhook.
 func TestPostJSONDoesNotRevealTheURL(t *testing.T) {
 	const secret = "s3cr3t"
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

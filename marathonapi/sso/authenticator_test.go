@@ -18,7 +18,7 @@ type leadership struct {
 
 func (l *leadership) Leading() bool { return l.isLeader }
 
-func TestIDTokenIsVerifiedByTheLeaderUntilItExpires(t *testing.T) { // G-20, G-26
+func TestIDTokenIsVerifiedByTheLeaderUntilItExpires(t *testing.T) {
 	p, store := newTestProvider(t), &leadership{}
 	s := &Service{Provider: p.Provider, Tokens: &auth.TokenService{Store: store, Users: func() *auth.Users { return nil }}}
 	r := httptest.NewRequest(http.MethodGet, "/v2/events", nil)

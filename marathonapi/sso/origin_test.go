@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestSafePage(t *testing.T) { // G-22
+func TestSafePage(t *testing.T) {
 	for _, page := range []string{"/", "/ui/", "/ui/apps/shop/web?tab=logs", "/docs/tokens", "/ui/apps/a%20b"} {
 		if got := safePage(page); got != page {
 			t.Errorf("safePage(%q) = %q, want it unchanged", page, got)
@@ -21,7 +21,7 @@ func TestSafePage(t *testing.T) { // G-22
 	}
 }
 
-func TestCookieIsAcceptedOnlyForOwnPages(t *testing.T) { // G-22
+func TestCookieIsAcceptedOnlyForOwnPages(t *testing.T) {
 	s := &Service{Provider: &Provider{}}
 	const socket = "GET /v2/tasks/a/exec Upgrade=websocket"
 	for description, want := range map[string]bool{

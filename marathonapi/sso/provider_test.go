@@ -92,7 +92,7 @@ func expectError(t *testing.T, call string, err error, want string) {
 	}
 }
 
-func TestVerifyClaims(t *testing.T) { // G-21, G-26
+func TestVerifyClaims(t *testing.T) {
 	p := newTestProvider(t)
 	now := p.clock.Load()
 	for _, c := range []struct {
@@ -127,7 +127,7 @@ func TestVerifyClaims(t *testing.T) { // G-21, G-26
 	}
 }
 
-func TestVerifyCustomClaims(t *testing.T) { // G-21, G-26
+func TestVerifyCustomClaims(t *testing.T) {
 	p := newTestProvider(t)
 	p.cfg.UsernameClaim, p.cfg.GroupsClaim = "upn", "roles"
 	for _, c := range []struct {
@@ -142,7 +142,7 @@ func TestVerifyCustomClaims(t *testing.T) { // G-21, G-26
 	}
 }
 
-func TestForgedTokensAreRejectedWithoutFloodingTheProvider(t *testing.T) { // G-20
+func TestForgedTokensAreRejectedWithoutFloodingTheProvider(t *testing.T) {
 	p := newTestProvider(t)
 	unsigned, err := jwt.NewWithClaims(jwt.SigningMethodNone, p.claims(nil)).SignedString(jwt.UnsafeAllowNoneSignatureType)
 	must(t, err)
@@ -162,7 +162,7 @@ func TestForgedTokensAreRejectedWithoutFloodingTheProvider(t *testing.T) { // G-
 	}
 }
 
-func TestKeyRotation(t *testing.T) { // G-20
+func TestKeyRotation(t *testing.T) {
 	p := newTestProvider(t)
 	oldToken := p.sign(nil)
 	_, err := p.verify(t.Context(), oldToken)
@@ -181,7 +181,7 @@ func TestKeyRotation(t *testing.T) { // G-20
 	expectError(t, "verify(token of the withdrawn key)", err, "invalid")
 }
 
-func TestOutageKeepsCachedKeys(t *testing.T) { // G-26
+func TestOutageKeepsCachedKeys(t *testing.T) {
 	p := newTestProvider(t)
 	_, err := p.refresh(t.Context())
 	must(t, err)
@@ -218,7 +218,7 @@ func (p *testProvider) authorize(verifier string, change func(url.Values)) strin
 	return location.Query().Get("code")
 }
 
-func TestCodeNeedsItsVerifier(t *testing.T) { // G-22
+func TestCodeNeedsItsVerifier(t *testing.T) {
 	p := newTestProvider(t)
 	unchanged, withoutPKCE := func(url.Values) {}, func(query url.Values) { query.Del("code_challenge") }
 	for name, c := range map[string]struct {
@@ -235,7 +235,7 @@ func TestCodeNeedsItsVerifier(t *testing.T) { // G-22
 	}
 }
 
-func TestClientSecretDoesNotLeak(t *testing.T) { // G-03
+func TestClientSecretDoesNotLeak(t *testing.T) {
 	p := newTestProvider(t)
 	p.clientSecret = func() string { return "outdated-secret" } // mockoidc repeats a wrong secret in its error
 	redeem := func(want string) {
@@ -257,7 +257,7 @@ func TestClientSecretDoesNotLeak(t *testing.T) { // G-03
 	redeem("status 307")
 }
 
-func TestDevicePollResponses(t *testing.T) { // G-23
+func TestDevicePollResponses(t *testing.T) {
 	p := newTestProvider(t)
 	if _, err := p.startDeviceLogin(t.Context()); kindOf(err) != core.NotImplemented {
 		t.Errorf("startDeviceLogin without a device endpoint = %v, want a NotImplemented error", err)

@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-48: the charts have a reference line at the requested amount, and leave gaps instead of drawing unknown usage as zero.
+// The charts have a reference line at the requested amount, and leave gaps instead of drawing unknown usage as zero.
 func TestUsageCharts(t *testing.T) {
 	minute := core.NewTimestamp(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 	sample := func(minutesAgo int, cpus, mem float64) types.UsageSample {

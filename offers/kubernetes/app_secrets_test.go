@@ -26,7 +26,7 @@ func appWithSecretSource(t *testing.T, source string) core.RunSpec {
 		"secrets":{"s":{"source":%q}},"env":{"A":{"secret":"s"}}}`, source))
 }
 
-// G-17: no source may name the Secret of an app, even if no provider is configured.
+// No source may name the Secret of an app, even if no provider is configured.
 func TestSecretsOfAppsCannotBeReferenced(t *testing.T) {
 	got := testConfig().Unsupported(appWithSecretSource(t, appSecretName("/bank/web")+"/key"))
 	if len(got) != 1 || !strings.Contains(got[0], "belongs to the server") {
@@ -34,7 +34,7 @@ func TestSecretsOfAppsCannotBeReferenced(t *testing.T) {
 	}
 }
 
-// G-17: the Secret of an app belongs to its PodTemplate and holds the values of all recent launches. It is deleted
+// The Secret of an app belongs to its PodTemplate and holds the values of all recent launches. It is deleted
 // when the app no longer uses a provider.
 func TestRealAppSecret(t *testing.T) {
 	t.Parallel()
@@ -78,7 +78,7 @@ func TestRealAppSecret(t *testing.T) {
 	}
 }
 
-// G-10: the kubelet replaces a missing subPath with an empty directory, unless the volume requires the key.
+// The kubelet replaces a missing subPath with an empty directory, unless the volume requires the key.
 func TestSecretVolumesRequireTheirKeys(t *testing.T) {
 	c := testConfig()
 	c.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile, offers.ProviderKubernetes},
@@ -104,7 +104,7 @@ func TestSecretVolumesRequireTheirKeys(t *testing.T) {
 	}
 }
 
-// G-03: the API checks the requested name against the secret volumes, so the script must read exactly that file.
+// The API checks the requested name against the secret volumes, so the script must read exactly that file.
 func TestDownloadKeepsTrailingNewlinesOfNames(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"stadion/offers"
 )
 
-// G-70: the placeholder of a run selects the dedicated nodes, and that of an app avoids them.
+// The placeholder of a run selects the dedicated nodes, and that of an app avoids them.
 func TestPlaceholderFollowsDedicatedNodes(t *testing.T) {
 	c := testConfig()
 	c.ShortWorkAgents = offers.ShortWorkAgents{Name: "example.com/pool", Value: "batch"}

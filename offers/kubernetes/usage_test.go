@@ -34,7 +34,7 @@ func measureWithResponse(t *testing.T, status int, body string, instances ...*co
 	return report
 }
 
-// G-46: a pod reports the total of its containers, and a pod without metrics is not reported as zero.
+// A pod reports the total of its containers, and a pod without metrics is not reported as zero.
 func TestUsageAddsUpContainers(t *testing.T) {
 	instance := func(id string) *core.Instance {
 		return &core.Instance{ID: core.InstanceID(id), Tasks: []core.Task{{ID: core.TaskID(id)}}}
@@ -50,7 +50,7 @@ func TestUsageAddsUpContainers(t *testing.T) {
 	}
 }
 
-// G-47: the reason for unknown usage names the remedy.
+// The reason for unknown usage names the remedy.
 func TestUsageErrorsNameTheRemedy(t *testing.T) {
 	for status, want := range map[int]string{http.StatusNotFound: "install metrics-server", http.StatusForbidden: "Role",
 		http.StatusServiceUnavailable: "metrics-server is running", http.StatusOK: "decode"} {

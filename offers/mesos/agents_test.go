@@ -7,7 +7,7 @@ import (
 	"stadion/offers"
 )
 
-// G-55, G-56: the list of agents includes their ports, and keeps an agent that has not registered with a new master yet.
+// The list of agents includes their ports, and keeps an agent that has not registered with a new master yet.
 func TestAgentsAcrossMasterFailover(t *testing.T) {
 	c := cluster(t, nil)
 	l := newTestFramework(t, c.Addr(), "", nil)

@@ -43,7 +43,7 @@ func describeVariable(c *mesos.CommandInfo, name string) (out string) {
 	return out
 }
 
-// G-15, G-16: variables, volumes and pullConfig get their values in the launch.
+// Variables, volumes and pullConfig get their values in the launch.
 func TestLaunchesContainSecretValues(t *testing.T) {
 	const app = `{"id":"/web","role":"*","cmd":"run","cpus":1,"networks":[{"mode":"host"}],
 		"env":{"HOST":{"secret":"a"},"EMPTY":{"secret":"empty"}},`

@@ -75,7 +75,7 @@ func countersAt(timestamp, user, system float64) string {
 		1388534400+timestamp, user, system)
 }
 
-// G-46: CPU usage is the rate between two samples, and a pair of samples that gives no valid rate is skipped.
+// CPU usage is the rate between two samples, and a pair of samples that gives no valid rate is skipped.
 func TestUsageRates(t *testing.T) {
 	const instance = "shop_web.instance-6f1d2c3e-0000-11f0-8000-000000000001"
 	const appTask, podTask = instance + "._app.1", instance + ".main.2"
@@ -110,7 +110,7 @@ func TestUsageRates(t *testing.T) {
 	}
 }
 
-// G-46: a failed query is reported with the agent's name, and the agent's address is looked up again afterwards.
+// A failed query is reported with the agent's name, and the agent's address is looked up again afterwards.
 func TestUsageFailures(t *testing.T) {
 	r, i := newUsageRig(t), instanceOnAgent("node-7", "task")
 	for statistics, want := range map[string]string{"": "credentials and ACLs", "<html>": "read /monitor/statistics",
@@ -125,7 +125,7 @@ func TestUsageFailures(t *testing.T) {
 	}
 }
 
-// G-47: each agent is queried once, at most 50 are queried per second, and agents without instances are forgotten.
+// Each agent is queried once, at most 50 are queried per second, and agents without instances are forgotten.
 func TestUsageRequestRate(t *testing.T) {
 	r := newUsageRig(t)
 	var instances []*core.Instance

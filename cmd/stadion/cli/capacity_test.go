@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// G-55: the command shows each signal, the agents to remove and the problems.
+// The command shows each signal, the agents to remove and the problems.
 func TestShowCapacity(t *testing.T) {
 	isolateConfig(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

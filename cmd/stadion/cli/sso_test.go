@@ -34,7 +34,7 @@ func serveDeviceLogin(t *testing.T) (logoutStatus *atomic.Int32) {
 	return logoutStatus
 }
 
-func TestDeviceLoginSurvivesFailover(t *testing.T) { // G-23
+func TestDeviceLoginSurvivesFailover(t *testing.T) {
 	logoutStatus := serveDeviceLogin(t)
 	text, code := run(t, "", "login")
 	if code != 0 || !strings.Contains(text, "Logged in as ann@example.com") || strings.Contains(text, "\x1b") {
@@ -46,7 +46,7 @@ func TestDeviceLoginSurvivesFailover(t *testing.T) { // G-23
 	expectOutput(t, "", "context logout", 0, "Logged out")
 }
 
-func TestLoginPrefersGivenCredentials(t *testing.T) { // G-20
+func TestLoginPrefersGivenCredentials(t *testing.T) {
 	serveDeviceLogin(t)
 	expectOutput(t, "secret", "login --user alice", 0, "(alice at")
 	t.Setenv("STADION_USER", "bob")

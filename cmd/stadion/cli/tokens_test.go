@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestTokenPrecedence(t *testing.T) { // G-20
+func TestTokenPrecedence(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	contexts := `{current: a, contexts: {a: {server: "http://a", user: ann, password: p}, b: {server: "http://b", token: saved}}}`
 	if err := os.WriteFile(file, []byte(contexts), 0o600); err != nil {

@@ -29,7 +29,7 @@ type recordedCalls []offers.Call
 
 func (r *recordedCalls) Send(calls []offers.Call) { *r = append(*r, calls...) }
 
-// G-10, G-13: a launch gets its values or is dropped, and the other launches on the offer proceed.
+// A launch gets its values or is dropped, and the other launches on the offer proceed.
 func TestLaunchesGetValuesOrAreDropped(t *testing.T) {
 	var sent recordedCalls
 	statuses := make(chan offers.StatusUpdate)
@@ -59,7 +59,7 @@ func TestLaunchesGetValuesOrAreDropped(t *testing.T) {
 	}
 }
 
-// G-01, G-18: a change restarts an app once, at most once in 10 minutes even across a failover, and after a conflict.
+// A change restarts an app once, at most once in 10 minutes even across a failover, and after a conflict.
 func TestRotation(t *testing.T) {
 	minute := func(n float64) core.Timestamp {
 		return core.Timestamp(1_700_000_000_000).Add(time.Duration(n * float64(time.Minute)))
@@ -121,7 +121,7 @@ func TestRotation(t *testing.T) {
 	want("change of the stable version's secret", minute(82), 1)
 }
 
-// G-13: every variable and volume is a copy of its value in the launch, so each of them counts against the limit.
+// Every variable and volume is a copy of its value in the launch, so each of them counts against the limit.
 func TestSizeOfSecretsInLaunchIsLimited(t *testing.T) {
 	var value []byte
 	caller := secretCaller{policy: filePolicy, value: func(offers.SecretSource) ([]byte, bool) { return value, true }}

@@ -8,7 +8,7 @@ import (
 	"stadion/offers"
 )
 
-// G-12: a stored job can keep a Kubernetes Secret outside its scope, but cannot exchange it for another one.
+// A stored job can keep a Kubernetes Secret outside its scope, but cannot exchange it for another one.
 func TestStoredJobCannotGainSecretsOutsideItsScope(t *testing.T) {
 	engine := core.ParseEngine("kubernetes")
 	cfg := &offers.Config{Engines: []offers.Engine{{Name: engine}}, DefaultEngine: engine,

@@ -31,7 +31,7 @@ func (r *rig) wantPosted(want ...string) {
 	}
 }
 
-// G-32: the replica /b is down throughout, which must not affect /a.
+// The replica /b is down throughout, which must not affect /a.
 func TestAlertsArePostedToAlertmanager(t *testing.T) {
 	r := newRig(t, Flags{AlertmanagerURLs: []string{"URL/a", "URL/b"}})
 	r.setDown("/b/api/v2/alerts")

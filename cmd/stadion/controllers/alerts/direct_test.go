@@ -11,7 +11,6 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-33
 func TestMessagesFollowAlertmanagersTiming(t *testing.T) {
 	r := newRig(t, Flags{})
 	a, b := restarting("/a", "#web"), restarting("/b", "#web")
@@ -39,7 +38,6 @@ func TestMessagesFollowAlertmanagersTiming(t *testing.T) {
 	}
 }
 
-// G-33
 func TestMessageFormats(t *testing.T) {
 	r := newRig(t, Flags{})
 	c := restarting("/shop/web", "#web", "mail:web@Example.com", "webhook:chat", "webhook:shop")
@@ -58,7 +56,6 @@ func TestMessageFormats(t *testing.T) {
 	r.wantMessages(evaluationInterval, `"status":"resolved","receiver"…"alerts":[{"status":"resolved"`)
 }
 
-// G-34
 func TestLargeGroupIsOneShortMessage(t *testing.T) {
 	r := newRig(t, Flags{})
 	r.set(manyRestarting(300, "#web", "webhook:shop")...)
@@ -69,7 +66,7 @@ func TestLargeGroupIsOneShortMessage(t *testing.T) {
 	}
 }
 
-// G-34: the limit also holds across a failover, and withheld messages are sent later.
+// The limit also holds across a failover, and withheld messages are sent later.
 func TestRateLimit(t *testing.T) {
 	r := newRig(t, Flags{})
 	var all []types.AlertCondition
@@ -84,7 +81,6 @@ func TestRateLimit(t *testing.T) {
 	r.wantMessages(time.Hour, "Name10", "Name11", "Name12")
 }
 
-// G-34
 func TestRetrySendsTheCurrentState(t *testing.T) {
 	r := newRig(t, Flags{})
 	r.setDown("/shop")
@@ -98,7 +94,6 @@ func TestRetrySendsTheCurrentState(t *testing.T) {
 	}
 }
 
-// G-34
 func TestDeliveryIsAbandonedAfterAnHour(t *testing.T) {
 	r := newRig(t, Flags{})
 	r.setDown("/shop")
@@ -116,7 +111,6 @@ func TestDeliveryIsAbandonedAfterAnHour(t *testing.T) {
 	r.wantMessages(time.Hour, "/shop/web")
 }
 
-// G-34
 func TestOutageNotifiesOnlyTheOperators(t *testing.T) {
 	r := newRig(t, Flags{Ops: "#ops"})
 	r.set(append(manyRestarting(50, "#web"), condition(core.AlertClusterOutage, core.Root))...)
@@ -129,14 +123,12 @@ func TestOutageNotifiesOnlyTheOperators(t *testing.T) {
 	r.wantMessages(time.Hour, `"#web"…1 firing`)
 }
 
-// G-34
 func TestOutageSuppressesNothingWithoutOperators(t *testing.T) {
 	r := newRig(t, Flags{})
 	r.set(restarting("/web", "#web"), condition(core.AlertClusterOutage, core.Root))
 	r.wantMessages(time.Minute, `"#web"`)
 }
 
-// G-34
 func TestOutageOfEtcdIsReportedWithoutStoringAnything(t *testing.T) {
 	r := newRig(t, Flags{Ops: "#ops"})
 	r.set(restarting("/old"))
@@ -152,7 +144,6 @@ func TestOutageOfEtcdIsReportedWithoutStoringAnything(t *testing.T) {
 	}
 }
 
-// G-02
 func TestReloadedConfigTakesEffect(t *testing.T) {
 	r := newRig(t, Flags{})
 	r.set(restarting("/shop/web"))

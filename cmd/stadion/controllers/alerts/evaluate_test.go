@@ -11,7 +11,6 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-30
 func TestAlertFiresAfterItsDelay(t *testing.T) {
 	r := newRig(t, Flags{})
 	degraded := condition(core.AlertAppDegraded, "/web")
@@ -32,7 +31,7 @@ func TestAlertFiresAfterItsDelay(t *testing.T) {
 	}
 }
 
-// G-30, G-33, G-34: a new leader first sees no conditions and then measures their delays again.
+// A new leader first sees no conditions and then measures their delays again.
 func TestFailoverResolvesAndRepeatsNothing(t *testing.T) {
 	r := newRig(t, Flags{})
 	waiting := condition(core.AlertAppWaiting, "/web", "#web")
@@ -55,7 +54,6 @@ func TestFailoverResolvesAndRepeatsNothing(t *testing.T) {
 	r.wantMessages(evaluationInterval, "AppWaiting: 1 resolved")
 }
 
-// G-30
 func TestAutoscalerAlertLastsAsLongAsTheBlock(t *testing.T) {
 	r := newRig(t, Flags{})
 	for _, c := range []struct {
@@ -74,7 +72,6 @@ func TestAutoscalerAlertLastsAsLongAsTheBlock(t *testing.T) {
 	}
 }
 
-// G-31, G-35
 func TestReceiversComeFromLabelsOrTheClosestRoute(t *testing.T) {
 	r := newRig(t, Flags{})
 	job := condition(core.AlertJobFailed, "/jobs/shop/report")
@@ -129,7 +126,6 @@ func TestClearDeletesAllRows(t *testing.T) {
 	r.wantStored()
 }
 
-// G-02, G-03, G-31
 func TestInvalidConfigIsRejectedWithoutQuotingIt(t *testing.T) {
 	const url = "https://s3cr3t.example.com/s3cr3t"
 	for file, want := range map[string]string{

@@ -21,7 +21,7 @@ func countContaining(messages []string, part string) (n int) {
 	return n
 }
 
-// G-34: a team's messages are limited across receivers and top-level groups, and the withheld messages follow later.
+// A team's messages are limited across receivers and top-level groups, and the withheld messages follow later.
 func TestMessagesAreLimitedPerOwner(t *testing.T) {
 	r := newRig(t, Flags{})
 	var all []types.AlertCondition
@@ -42,7 +42,7 @@ func TestMessagesAreLimitedPerOwner(t *testing.T) {
 	}
 }
 
-// G-34: a team can neither fill the messages to a shared receiver nor use up that receiver's rate limit.
+// A team can neither fill the messages to a shared receiver nor use up that receiver's rate limit.
 func TestSharedReceiverHearsEveryTeam(t *testing.T) {
 	r := newRig(t, Flags{})
 	all := manyRestarting(100, "#shared")

@@ -13,7 +13,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// G-51: the count and the recommendation after one round.
+// The count and the recommendation after one round.
 func TestRecommendation(t *testing.T) {
 	const cpu = "1-100 cpu=50%"
 	for _, c := range []struct {
@@ -49,7 +49,7 @@ func TestRecommendation(t *testing.T) {
 	}
 }
 
-// G-51, G-53: starting instances add no demand, and unhealthy instances can raise the count but cannot lower it.
+// Starting instances add no demand, and unhealthy instances can raise the count but cannot lower it.
 func TestStartingAndUnhealthyInstances(t *testing.T) {
 	for _, c := range []struct {
 		name           string
@@ -75,7 +75,7 @@ func TestStartingAndUnhealthyInstances(t *testing.T) {
 	}
 }
 
-// G-51: the app is scaled down to the highest recommendation of the last 5 minutes.
+// The app is scaled down to the highest recommendation of the last 5 minutes.
 func TestScaleDownWindow(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 10)
 	r.run(time.Minute)
@@ -92,7 +92,7 @@ func TestScaleDownWindow(t *testing.T) {
 	}
 }
 
-// G-50: a dry run records each decision once and changes nothing.
+// A dry run records each decision once and changes nothing.
 func TestDryRun(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 4)
 	r.put(`{"labels":{"STADION_AUTOSCALE":"2-20 cpu=50%%","STADION_AUTOSCALE_DRY_RUN":"true"}}`)
@@ -108,7 +108,7 @@ func TestDryRun(t *testing.T) {
 	r.wantBlock(types.BlockedByMeasurements, false)
 }
 
-// G-52: a user's count holds for 5 minutes, even if the leader changes.
+// A user's count holds for 5 minutes, even if the leader changes.
 func TestPauseSurvivesFailover(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 8)
 	r.run(interval)
@@ -119,7 +119,7 @@ func TestPauseSurvivesFailover(t *testing.T) {
 	r.wantCountAfter(interval, 8)
 }
 
-// G-51: a new leader observes a whole window before it scales down, but scales up at once.
+// A new leader observes a whole window before it scales down, but scales up at once.
 func TestNewLeaderHasNoHistory(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 10)
 	r.load = 2
@@ -131,7 +131,7 @@ func TestNewLeaderHasNoHistory(t *testing.T) {
 	r.wantCountAfter(interval, 4)
 }
 
-// G-01, G-52: a change that a user makes while the autoscaler is measuring takes precedence.
+// A change that a user makes while the autoscaler is measuring takes precedence.
 func TestUserWinsRace(t *testing.T) {
 	for body, want := range map[string]int{`{"instances":0}`: 0, `{"instances":3}`: 3, `{"labels":{}}`: 4} {
 		t.Run(body, func(t *testing.T) {
@@ -152,7 +152,7 @@ func TestUserWinsRace(t *testing.T) {
 	}
 }
 
-// G-53: missing measurements prevent scaling down, but not scaling up.
+// Missing measurements prevent scaling down, but not scaling up.
 func TestMissingMeasurements(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 10)
 	r.usage = func(n int) types.Usage { return usageOf(n, 4, 5) }
@@ -167,7 +167,7 @@ func TestMissingMeasurements(t *testing.T) {
 	r.wantBlock("", false)
 }
 
-// G-53: the autoscaler waits for a deployment, and the alert is due after 2 minutes above the target.
+// The autoscaler waits for a deployment, and the alert is due after 2 minutes above the target.
 func TestWaitsForDeployment(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 4)
 	r.isFinishing = false
@@ -186,7 +186,7 @@ func TestWaitsForDeployment(t *testing.T) {
 	r.wantBlock("", false)
 }
 
-// G-53: scaling would resume an upgrade that an operator has stopped.
+// Scaling would resume an upgrade that an operator has stopped.
 func TestWaitsAfterStoppedUpgrade(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 4)
 	apps, err := r.user.Autoscalers(t.Context())
@@ -203,7 +203,7 @@ func TestWaitsAfterStoppedUpgrade(t *testing.T) {
 	}
 }
 
-// G-53: three changes of direction within 30 minutes suspend scaling down for an hour.
+// Three changes of direction within 30 minutes suspend scaling down for an hour.
 func TestFlapping(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 8)
 	for _, load := range []int{4, 8, 4} {
@@ -228,7 +228,7 @@ func TestFlapping(t *testing.T) {
 	}
 }
 
-// G-01: the permissions file can forbid scaling, which is then reported.
+// The permissions file can forbid scaling, which is then reported.
 func TestRejectedRequest(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 4)
 	r.permissions, r.load = auth.View, 8
@@ -252,7 +252,7 @@ func TestForgetsAppsWithoutLabel(t *testing.T) {
 	}
 }
 
-// G-51, G-52, G-53: during an hour of load that oscillates around the target, the count changes at most 4 times, and none
+// During an hour of load that oscillates around the target, the count changes at most 4 times, and none
 // of the releases lowers it.
 func TestOscillatingLoad(t *testing.T) {
 	shapes := map[string]func(float64) float64{"sine": math.Sin,

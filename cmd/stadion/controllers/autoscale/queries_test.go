@@ -42,7 +42,7 @@ func vector(values ...string) string {
 	return `{"status":"success","data":{"resultType":"vector","result":[` + strings.Join(values, ",") + `]}}`
 }
 
-// G-50: an invalid queries file is rejected with a remedy.
+// An invalid queries file is rejected with a remedy.
 func TestInvalidQueriesFile(t *testing.T) {
 	const url = "url: http://user:hidden@prometheus\n"
 	for contents, want := range map[string]string{
@@ -61,7 +61,7 @@ func TestInvalidQueriesFile(t *testing.T) {
 	}
 }
 
-// G-50: the app ID is escaped for the place where it appears.
+// The app ID is escaped for the place where it appears.
 func TestSubstituteAppID(t *testing.T) {
 	for _, c := range []struct{ expression, id, want string }{
 		{`m{a="$APP_ID", b!='$APP_ID'}`, "/a.b", `m{a="/a.b", b!='/a.b'}`},
@@ -77,7 +77,7 @@ func TestSubstituteAppID(t *testing.T) {
 	}
 }
 
-// G-53: anything but one finite number counts as a missing measurement.
+// Anything but one finite number counts as a missing measurement.
 func TestUnusableQueryResults(t *testing.T) {
 	for want, body := range map[string]string{
 		"no series":    vector(),
@@ -104,7 +104,7 @@ func TestUnusableQueryResults(t *testing.T) {
 	}
 }
 
-// G-50, G-53: a query returns the total for the app. While it fails, other targets can scale the app up but not down.
+// A query returns the total for the app. While it fails, other targets can scale the app up but not down.
 func TestQueryTarget(t *testing.T) {
 	r := newRig(t, "1-20 cpu=50% query:backlog=100", 2)
 	var isDown atomic.Bool

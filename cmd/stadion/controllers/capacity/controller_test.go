@@ -21,7 +21,7 @@ func operatorDrain(a *simulatedAgent) machine.BeginDrain {
 	return machine.BeginDrain{Drain: core.Drain{AgentID: a.ID, By: core.Author{User: "alice"}}}
 }
 
-// G-55: the rule's limits determine the count.
+// The rule's limits determine the count.
 func TestRuleLimits(t *testing.T) {
 	for name, c := range map[string]struct {
 		rule         string
@@ -60,7 +60,7 @@ func TestRuleLimits(t *testing.T) {
 	}
 }
 
-// G-56, G-57: only an agent that has run nothing but daemons for 10 minutes is recommended for removal.
+// Only an agent that has run nothing but daemons for 10 minutes is recommended for removal.
 func TestOnlyIdleAgentsAreRemoved(t *testing.T) {
 	r := newRig(t, "m: {}")
 	idle := r.addAgent("m", 4, "use", "none")
@@ -84,7 +84,7 @@ func TestOnlyIdleAgentsAreRemoved(t *testing.T) {
 	r.checkDrained(idle)
 }
 
-// G-56: a run that starts and finishes between two rounds restarts the idle time.
+// A run that starts and finishes between two rounds restarts the idle time.
 func TestShortRunCountsAsUse(t *testing.T) {
 	r := newRig(t, "m: {}")
 	a := r.addAgent("m", 4)
@@ -98,7 +98,7 @@ func TestShortRunCountsAsUse(t *testing.T) {
 	r.checkSignals("down 1")
 }
 
-// G-57: a recommended agent gets no launches until the cooldown ends, even across a failover.
+// A recommended agent gets no launches until the cooldown ends, even across a failover.
 func TestRemovalLastsForTheCooldown(t *testing.T) {
 	r := newRig(t, "m: {coolDownSeconds: 300}")
 	a := r.addAgent("m", 4)
@@ -122,7 +122,7 @@ func TestRemovalLastsForTheCooldown(t *testing.T) {
 	}
 }
 
-// G-57: no agent is removed within a cooldown after more agents were recommended.
+// No agent is removed within a cooldown after more agents were recommended.
 func TestNoRemovalSoonAfterGrowth(t *testing.T) {
 	r := newRig(t, "m: {minSize: 1, coolDownSeconds: 900}")
 	r.runFor(minInterval)
@@ -135,7 +135,7 @@ func TestNoRemovalSoonAfterGrowth(t *testing.T) {
 	r.checkSignals("down 1")
 }
 
-// G-57: the controller never ends an operator's drain, whether it began before or during the controller's own.
+// The controller never ends an operator's drain, whether it began before or during the controller's own.
 func TestOperatorDrainsRemain(t *testing.T) {
 	r := newRig(t, "m: {coolDownSeconds: 60}")
 	before, during, own := r.addAgent("m", 4), r.addAgent("m", 4), r.addAgent("m", 4)
@@ -160,7 +160,7 @@ func TestOperatorDrainsRemain(t *testing.T) {
 	r.checkDrained(before, during)
 }
 
-// G-57: an agent that receives an instance just before its drain is not recommended, and its drain ends.
+// An agent that receives an instance just before its drain is not recommended, and its drain ends.
 func TestLaunchBeforeDrainCancelsRemoval(t *testing.T) {
 	r := newRig(t, "m: {}")
 	r.addAgent("m", 4)
@@ -175,7 +175,7 @@ func TestLaunchBeforeDrainCancelsRemoval(t *testing.T) {
 	r.checkDrained()
 }
 
-// G-57: a drain ends even if its agent is gone or the server no longer has a capacity file.
+// A drain ends even if its agent is gone or the server no longer has a capacity file.
 func TestLeftoverDrainsEnd(t *testing.T) {
 	for name, change := range map[string]func(*rig){
 		"agent is gone":   func(r *rig) { r.agents = nil },
@@ -195,7 +195,7 @@ func TestLeftoverDrainsEnd(t *testing.T) {
 	}
 }
 
-// G-55: while the master is unreachable, there are no recommendations. Idle times start again afterwards.
+// While the master is unreachable, there are no recommendations. Idle times start again afterwards.
 func TestUnreachableMaster(t *testing.T) {
 	r := newRig(t, "m: {minSize: 1}")
 	r.addAgent("m", 4)
@@ -217,7 +217,7 @@ func TestUnreachableMaster(t *testing.T) {
 	}
 }
 
-// G-55: agents that have not registered with a new master yet are not replaced.
+// Agents that have not registered with a new master yet are not replaced.
 func TestRecoveringAgentsCount(t *testing.T) {
 	r := newRig(t, "m: {minSize: 2, minIdle: 2}")
 	r.addAgent("m", 4).Unreachable = true

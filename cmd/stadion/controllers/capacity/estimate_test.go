@@ -18,7 +18,7 @@ const backlogWait = minBacklogWait + 2*minInterval
 
 const shipper = `{"id":"/shipper","labels":{"STADION_DAEMON":"true"}`
 
-// G-56: for a known backlog, adding the recommended number of agents places every instance, and one fewer does not. Each
+// For a known backlog, adding the recommended number of agents places every instance, and one fewer does not. Each
 // agent has 4 CPUs, 8 GiB of memory and 10 ports.
 func TestRecommendedAgentsPlaceTheBacklog(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -69,7 +69,7 @@ func TestRecommendedAgentsPlaceTheBacklog(t *testing.T) {
 	}
 }
 
-// G-56: an instance counts after 30 seconds, and explain then reports the number of agents.
+// An instance counts after 30 seconds, and explain then reports the number of agents.
 func TestShortfallStartsAfterThirtySeconds(t *testing.T) {
 	r := newRig(t, "m: {}")
 	r.addBusyAgent("m", 4)
@@ -90,7 +90,7 @@ func TestShortfallStartsAfterThirtySeconds(t *testing.T) {
 	}
 }
 
-// G-56: the time in a launch delay does not count as waiting for capacity.
+// The time in a launch delay does not count as waiting for capacity.
 func TestLaunchDelayNeedsNoAgents(t *testing.T) {
 	r := newRig(t, "m: {}")
 	a := r.addAgent("m", 1)
@@ -104,7 +104,7 @@ func TestLaunchDelayNeedsNoAgents(t *testing.T) {
 	r.checkSignals("up 1")
 }
 
-// G-56: a bound app that waits for its target and a daemon that waits for room need no agents.
+// A bound app that waits for its target and a daemon that waits for room need no agents.
 func TestOtherWaitsNeedNoAgents(t *testing.T) {
 	r := newRig(t, "m: {}")
 	r.addAgent("m", 1)
@@ -118,7 +118,7 @@ func TestOtherWaitsNeedNoAgents(t *testing.T) {
 	}
 }
 
-// G-56: each instance counts for at most one rule.
+// Each instance counts for at most one rule.
 func TestBacklogIsSharedAmongRules(t *testing.T) {
 	for name, c := range map[string]struct {
 		rules       string
@@ -151,7 +151,7 @@ func TestBacklogIsSharedAmongRules(t *testing.T) {
 	}
 }
 
-// G-56, G-70: runs need dedicated agents, and apps need the others.
+// Runs need dedicated agents, and apps need the others.
 func TestDedicatedAgentsAreEstimatedSeparately(t *testing.T) {
 	r := newRig(t, "batch: {}, general: {}", func(c *machine.Config) {
 		c.Offers.ShortWorkAgents = offers.ShortWorkAgents{Name: "type", Value: "batch"}
@@ -164,7 +164,7 @@ func TestDedicatedAgentsAreEstimatedSeparately(t *testing.T) {
 	r.checkSignals("up 2", "up 1")
 }
 
-// G-56: a new agent does not inherit the machine ID of another agent.
+// A new agent does not inherit the machine ID of another agent.
 func TestOwnAttributesAreNotCopied(t *testing.T) {
 	r := newRig(t, "m: {}")
 	for n := range minAgentsForUniqueAttributes {
@@ -176,7 +176,7 @@ func TestOwnAttributesAreNotCopied(t *testing.T) {
 	r.checkSignals("up 2")
 }
 
-// G-56: without agents, the shape comes from the rule or from the last agent. If it is unknown, one agent is recommended.
+// Without agents, the shape comes from the rule or from the last agent. If it is unknown, one agent is recommended.
 func TestRuleWithoutAgents(t *testing.T) {
 	r := newRig(t, "m: {}, gpu: {}")
 	r.deploy(`{"id":"/a","instances":9}`)
@@ -197,7 +197,7 @@ func TestRuleWithoutAgents(t *testing.T) {
 	r.checkSignals("none 0", "up 3")
 }
 
-// G-56: the reservations and volumes of an existing agent do not reduce the size of a new agent.
+// The reservations and volumes of an existing agent do not reduce the size of a new agent.
 func TestNewAgentHasNoReservations(t *testing.T) {
 	r := newRig(t, "m: {}")
 	r.addBusyAgent("m", 1)
@@ -214,7 +214,7 @@ func TestNewAgentHasNoReservations(t *testing.T) {
 	}
 }
 
-// G-56: an agent that has joined but has not sent an offer reduces the shortfall, unless it is in maintenance.
+// An agent that has joined but has not sent an offer reduces the shortfall, unless it is in maintenance.
 func TestUnusedAgentsTakeTheBacklogFirst(t *testing.T) {
 	r := newRig(t, "m: {}")
 	r.addBusyAgent("m", 4)

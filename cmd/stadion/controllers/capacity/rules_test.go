@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// G-55: the rules keep their order and get defaults.
+// The rules keep their order and get defaults.
 func TestParseRules(t *testing.T) {
 	rules, err := parseRules([]byte(`attribute: instance_type
 rules:
@@ -24,7 +24,7 @@ rules:
 	}
 }
 
-// G-55: an error names the invalid field.
+// An error names the invalid field.
 func TestInvalidRules(t *testing.T) {
 	withRule := func(rule string) string { return "{attribute: a, rules: {m: {" + rule + "}}}" }
 	var tooMany strings.Builder

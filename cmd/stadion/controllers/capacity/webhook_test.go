@@ -60,7 +60,7 @@ func (w *receiver) check(t *testing.T, want ...string) {
 	w.accepted = nil
 }
 
-// G-55: the webhook is called after a change and after each cooldown. A failed call is repeated with the current signal.
+// The webhook is called after a change and after each cooldown. A failed call is repeated with the current signal.
 func TestWebhookCalls(t *testing.T) {
 	r, w := newRig(t, "m: {minSize: 3, coolDownSeconds: 60}"), newReceiver(t)
 	r.webhookURL = w.URL
@@ -81,7 +81,7 @@ func TestWebhookCalls(t *testing.T) {
 	}
 }
 
-// G-02, G-03: no failure reveals any part of the webhook's URL.
+// No failure reveals any part of the webhook's URL.
 func TestWebhookURLDoesNotLeak(t *testing.T) {
 	const secret = "k3y5ecret"
 	redirecting, closed, untrusted := newReceiver(t), newReceiver(t), httptest.NewTLSServer(http.NotFoundHandler())

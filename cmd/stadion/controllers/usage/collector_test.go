@@ -78,7 +78,7 @@ func (r *rig) runRound(advance time.Duration) {
 	r.now = r.now.Add(advance)
 }
 
-// G-47: a sample is valid for 2 minutes and for one launch, and missing usage has a reason.
+// A sample is valid for 2 minutes and for one launch, and missing usage has a reason.
 func TestMissingUsageHasAReason(t *testing.T) {
 	r := newRig()
 	i := r.addApp("/web", 1, nil)[0]
@@ -110,7 +110,7 @@ func TestMissingUsageHasAReason(t *testing.T) {
 	check("when the engine omits the instance", i, reasonExpired)
 }
 
-// G-47: autoscaled apps are queried first, but every instance gets its turn if a round cannot cover all of them.
+// Autoscaled apps are queried first, but every instance gets its turn if a round cannot cover all of them.
 func TestOrderOfQueries(t *testing.T) {
 	r := newRig()
 	r.addApp("/a", 3, nil)
@@ -132,7 +132,7 @@ func TestOrderOfQueries(t *testing.T) {
 	}
 }
 
-// G-47: the history holds one-minute averages of the last hour, with gaps for the minutes without samples.
+// The history holds one-minute averages of the last hour, with gaps for the minutes without samples.
 func TestHistory(t *testing.T) {
 	r := newRig()
 	i, start := r.addApp("/web", 2, nil)[0], r.now
@@ -168,7 +168,7 @@ func liveHeapBytes() int {
 	return int(stats.HeapAlloc)
 }
 
-// G-47: a full history takes at most 1 KiB per instance, and is deleted together with its instance or app.
+// A full history takes at most 1 KiB per instance, and is deleted together with its instance or app.
 func TestMemoryIsLimited(t *testing.T) {
 	const n = 2000
 	r := newRig()

@@ -43,7 +43,6 @@ func (l *launch) checkRounds(situation string, want ...bool) {
 	}
 }
 
-// G-51
 func TestStartWithHealthChecks(t *testing.T) {
 	l := newLaunch(t, core.App{HealthChecks: make([]core.HealthCheck, 2)}, 0)
 	l.checkRounds("no results", true)
@@ -62,7 +61,7 @@ func TestStartWithHealthChecks(t *testing.T) {
 	l.checkRounds("relaunched", true, true)
 }
 
-// G-51: a new leader does not know whether an unhealthy instance was healthy before.
+// A new leader does not know whether an unhealthy instance was healthy before.
 func TestStartAfterFailover(t *testing.T) {
 	l := newLaunch(t, core.App{HealthChecks: make([]core.HealthCheck, 1)}, time.Minute)
 	l.setHealth(state.HealthResult{Reported: true, GraceCause: "connection refused"})
@@ -71,7 +70,6 @@ func TestStartAfterFailover(t *testing.T) {
 	l.checkRounds("after the grace period", true, false)
 }
 
-// G-51
 func TestStartWithReadinessCheck(t *testing.T) {
 	l := newLaunch(t, core.App{ReadinessChecks: make([]core.ReadinessCheck, 1)}, 0)
 	l.state.PutDeployment(&core.Deployment{ID: "d", CurrentStep: 1,
@@ -83,7 +81,6 @@ func TestStartWithReadinessCheck(t *testing.T) {
 	l.checkRounds("ready", true, false)
 }
 
-// G-51
 func TestStartWithoutChecks(t *testing.T) {
 	newLaunch(t, core.App{}, 0).checkRounds("running", false)
 	newLaunch(t, core.App{}, -time.Second).checkRounds("the window begins before the task runs", true, false)
