@@ -31,7 +31,7 @@ var documents = map[string]string{
 }
 
 const (
-	ruleForm    = `[DGJKTU]-\d\d|(?:UP|P[GK]|[FIRSPH])[1-9]\d?`
+	ruleForm    = `[DJKTU]-\d\d|(?:UP|P[GK]|[FIRSPH])[1-9]\d?`
 	sectionForm = `(?:[A-E](?:\.\d+)+|\d+(?:\.\d+)*[a-z]?)`
 )
 
