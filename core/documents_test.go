@@ -25,7 +25,6 @@ var documents = map[string]string{
 	"sso":       "marathonapi/sso/sso.md",
 	"secrets":   "core/secrets/secrets.md",
 	"usage":     "cmd/stadion/controllers/usage/usage.md",
-	"autoscale": "cmd/stadion/controllers/autoscale/autoscale.md",
 	"metronome": "marathonapi/jobs/metronome/metronome.md", "chronos": "marathonapi/jobs/chronos/chronos.md",
 }
 
