@@ -23,7 +23,6 @@ var documents = map[string]string{
 	"tokens":    "marathonapi/auth/tokens.md",
 	"sso":       "marathonapi/sso/sso.md",
 	"secrets":   "core/secrets/secrets.md",
-	"usage":     "cmd/stadion/controllers/usage/usage.md",
 	"metronome": "marathonapi/jobs/metronome/metronome.md", "chronos": "marathonapi/jobs/chronos/chronos.md",
 }
 

@@ -1,5 +1,16 @@
-// Package usage collects the CPU and memory usage of running instances from the engines. usage.md specifies it.
+// Package usage collects the CPU and memory usage of running instances from the engines.
+// The manual describes the behavior (docs/resource-usage.md).
 //
 // The leader runs one Collector per term. The Collector reads the list of instances from the scheduler's snapshot and
 // keeps all samples in its own memory. No sample reaches the scheduler or etcd, so a failover clears the history.
+//
+// A round of queries stops after a minute, so it starts with the agents that have waited longest. Agents that run
+// autoscaled apps are ordered as if they had waited 2 minutes longer. They normally go first, but cannot starve the others.
+//
+// An instance has started once its current launch has passed all health and readiness checks, and its latest sample covers
+// only the time after that (start.go). An instance without checks passes them when it starts running. A new leader does not
+// know the earlier results, so it treats an unhealthy instance as started once a failed check counts.
+//
+// The drivers take the measurements (usage.go in offers/mesos and offers/kubernetes). The Mesos driver skips a sample if a
+// value is absent or the CPU time has decreased, and looks up an agent's address again after a failed query.
 package usage
