@@ -22,7 +22,8 @@ A job (jobs.go) starts runs according to its schedule (jobs_clock.go). A run has
 offer or has a task, and it is reconciled like a spec (runs.go). The run of a workflow creates further runs for its
 steps (workflows.go).
 
-The instances of a bound app follow the tasks of another app (bindings.go).
+The instances of a bound app follow the tasks of another app (bindings.go). After a failover, the stored health of a target
+task applies until its first check. A target task whose row cannot be read counts as replaced.
 
 A daemon (daemons.go) has one instance for each agent that it may use. The launch queue creates that instance when the
 agent sends an offer, so deployments and the scale check only stop and replace the instances of a daemon.
