@@ -17,7 +17,6 @@ var documents = map[string]string{
 	"http-api": "marathonapi/http-api.md", "performance": "compat-tests/bench/performance.md",
 	"ui":        "marathonapi/ui/ui.md",
 	"gateway":   "cmd/stadion/gateway/gateway.md",
-	"daemons":   "core/machine/daemons.md",
 	"engine":    "offers/kubernetes/engine.md",
 	"tokens":    "marathonapi/auth/tokens.md",
 	"sso":       "marathonapi/sso/sso.md",
