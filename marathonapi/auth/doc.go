@@ -14,6 +14,17 @@ Package auth authenticates users, checks their permissions, and writes the audit
     give a request additional permissions.
   - The Actor of an API token holds the intersection of the token's and the owner's permissions, so handlers need no
     separate checks for tokens.
-  - Credentials are masked before they are added to an audit record.
+  - Credentials are masked before they are added to an audit record. This includes a token in the path, the user name, the
+    reason, a definition or a command. For invalid credentials, the record keeps 300 bytes each of the user name, the path and
+    the end of X-Forwarded-For.
+  - If the body of a write request takes more than a second to arrive, the request is authenticated again. It is rejected if
+    the credentials have become invalid or the permissions have changed.
+
+# Tokens
+
+A token has the form stadion_ID_SECRET, where SECRET holds 256 random bits and a CRC-32 checksum. The store has its SHA-256
+hash, owner, permissions, expiry and day of last use, which is updated in the background at most once a day. A session is a
+token that a single sign-on creates. A standby forwards every request with a well-formed token, even for a path that it
+otherwise serves itself. The manual describes the behavior (docs/tokens.md).
 */
 package auth
