@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/state"
+	"stadion/marathonapi/render"
 )
 
 // lookupApp returns the app whose ID is in the URL path, or a 404 error.
@@ -46,37 +46,29 @@ func (f *appFilter) matches(a *core.App) bool {
 // isEmpty reports whether the filter is empty, so that every app matches.
 func (f *appFilter) isEmpty() bool { return f.id == "" && !f.hasCmd && len(f.label) == 0 }
 
-// writeApps writes a comma-separated list of AppInfo objects.
-func (s *Server) writeApps(e *encoder, snap *state.Snapshot, list []listedApp, embed embeds, first *bool) {
-	s.caches.list.write(e, snap, list, embed.form(), first, func(a *core.App, first *bool) {
-		e.comma(first)
-		s.writeApp(e, snap, a, embed)
-	})
-}
-
 func (s *Server) listApps(r *request) error {
 	filter, err := r.appFilter()
 	if err != nil {
 		return err
 	}
-	embed := r.parseEmbeds(embeds{counts: true, deployments: true})
-	if !embed.stats && r.respondIfNotModified() {
+	embed := r.parseEmbeds(render.Embeds{Counts: true, Deployments: true})
+	if !embed.Stats && r.respondIfNotModified() {
 		return nil
 	}
-	return r.stream(func(e *encoder) {
-		e.raw(`{"apps":[`)
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"apps":[`)
 		first := true
 		list := r.visibleApps(core.Root)
 		if !filter.isEmpty() {
-			list = slices.DeleteFunc(list, func(a listedApp) bool { return !filter.matches(a.app) })
+			list = slices.DeleteFunc(list, func(a render.ListedApp) bool { return !filter.matches(a.App) })
 		}
-		s.writeApps(e, r.snap, list, embed, &first)
-		e.raw("]}")
+		s.caches.WriteApps(e, r.snap, list, embed, &first)
+		e.Raw("]}")
 	})
 }
 
 // singleAppEmbeds are the parts that the response for a single app always includes.
-var singleAppEmbeds = embeds{counts: true, tasks: true, failure: true, deployments: true}
+var singleAppEmbeds = render.Embeds{Counts: true, Tasks: true, Failure: true, Deployments: true}
 
 func (s *Server) getApp(r *request) error {
 	a, err := r.lookupApp()
@@ -84,13 +76,13 @@ func (s *Server) getApp(r *request) error {
 		return err
 	}
 	embed := r.parseEmbeds(singleAppEmbeds)
-	if !embed.stats && r.respondIfNotModified() {
+	if !embed.Stats && r.respondIfNotModified() {
 		return nil
 	}
-	return r.stream(func(e *encoder) {
-		e.raw(`{"app":`)
-		s.writeApp(e, r.snap, a, embed)
-		e.raw("}")
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"app":`)
+		s.caches.WriteApp(e, r.snap, a, embed)
+		e.Raw("}")
 	})
 }
 
@@ -101,11 +93,11 @@ func (s *Server) listWildcardApps(r *request) error {
 		return doesNotExist("Group", id)
 	}
 	embed := r.parseEmbeds(singleAppEmbeds)
-	return r.stream(func(e *encoder) {
-		e.raw(`{"*":[`)
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"*":[`)
 		first := true
-		s.writeApps(e, r.snap, r.visibleApps(id), embed, &first)
-		e.raw("]}")
+		s.caches.WriteApps(e, r.snap, r.visibleApps(id), embed, &first)
+		e.Raw("]}")
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"stadion/core/observed"
 	"stadion/deployments"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 )
 
 // scope selects the resource on which a route requires its permission.
@@ -209,14 +210,14 @@ func (r *request) mayView(id core.PathID) bool { return !id.IsRun() && r.actor.A
 // visibleApps returns the apps below a group that the client may view. If the list had to be filtered, its revisions
 // are set to 0 so that it bypasses the list cache. That cache is reserved for the common case of clients that may view
 // everything.
-func (r *request) visibleApps(group core.PathID) []listedApp {
-	list := appsBelow(r.snap, group)
+func (r *request) visibleApps(group core.PathID) []render.ListedApp {
+	list := render.AppsBelow(r.snap, group)
 	if !r.actor.IsRestricted() || r.actor.Allowed(auth.View, group) && group == core.Root {
 		return list
 	}
-	list = slices.DeleteFunc(list, func(a listedApp) bool { return !r.actor.Allowed(auth.View, a.app.ID) })
+	list = slices.DeleteFunc(list, func(a render.ListedApp) bool { return !r.actor.Allowed(auth.View, a.App.ID) })
 	for n := range list {
-		list[n].revision = 0
+		list[n].Revision = 0
 	}
 	return list
 }

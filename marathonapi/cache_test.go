@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/render"
 )
 
 // TestCachedListsAreFresh checks that after any change, a server with cached apps and list segments returns the same
@@ -23,9 +24,11 @@ func TestCachedListsAreFresh(t *testing.T) {
 			st.PutGroup(&core.Group{ID: core.PathID(fmt.Sprintf("/group-%d", g)), Version: start})
 		}
 		kept, loop := staticServer(st)
-		kept.caches.list.maxBytes = rapid.SampledFrom([]int{3000, 100000}).Draw(t, "bytes")
-		kept.caches.list.maxApps = rapid.IntRange(1, 5).Draw(t, "apps per run")
-		kept.caches.app.maxBytes = rapid.SampledFrom([]int{1000, 10000, 100000}).Draw(t, "bytes of apps")
+		kept.caches = render.NewCache(render.CacheLimits{
+			ListBytes: rapid.SampledFrom([]int{3000, 100000}).Draw(t, "bytes"),
+			ChunkApps: rapid.IntRange(1, 5).Draw(t, "apps per run"),
+			AppBytes:  rapid.SampledFrom([]int{1000, 10000, 100000}).Draw(t, "bytes of apps"),
+		}, kept.now)
 		for n := range rapid.IntRange(1, 25).Draw(t, "steps") {
 			mutate(t, st, n)
 			loop.snap = st.Snapshot(uint64(100+n), 3, start)
@@ -72,32 +75,17 @@ func mutate(t *rapid.T, st *state.State, n int) {
 
 // TestLargeAppIsNotCached checks that an app with many instances is streamed correctly instead of being cached.
 func TestLargeAppIsNotCached(t *testing.T) {
-	s, _ := staticServer(populatedState(3, maxCachedAppInstances+1))
+	s, _ := staticServer(populatedState(3, render.MaxCachedAppInstances+1))
 	for _, path := range []string{"/v2/apps?embed=apps.tasks", "/v2/tasks"} {
 		first, again := get(s, "GET", path).Body.String(), get(s, "GET", path).Body.String()
-		if first != again || len(first) < 100*3*maxCachedAppInstances {
+		if first != again || len(first) < 100*3*render.MaxCachedAppInstances {
 			t.Errorf("%s: %d and %d bytes", path, len(first), len(again))
 		}
 	}
-	if s.caches.list.bytes != 0 || s.caches.app.bytes != 0 {
-		t.Errorf("kept %d and %d bytes", s.caches.list.bytes, s.caches.app.bytes)
+	_, assembled := s.caches.Size()
+	if assembled != 0 {
+		t.Errorf("kept %d bytes of apps and lists, want 0", assembled)
 	}
-}
-
-// size returns the number of bytes in the caches.
-func (c *caches) size() int {
-	return cachedBytes(c.appPrefix.twoGenerationCache) + cachedBytes(c.taskSuffix.twoGenerationCache) +
-		cachedBytes(c.app.twoGenerationCache) + cachedBytes(c.list.twoGenerationCache)
-}
-
-func cachedBytes[K comparable, V any](c *twoGenerationCache[K, V]) (total int) {
-	for _, generation := range []map[K]V{c.young, c.old} {
-		for _, v := range generation {
-			bytes, _ := c.size(v)
-			total += bytes
-		}
-	}
-	return total
 }
 
 // TestCacheSizeFollowsCurrentState checks that cache size depends on the current state, not on its history.
@@ -130,13 +118,14 @@ func TestCacheSizeFollowsCurrentState(t *testing.T) {
 			t.Fatalf("round %d: %d bytes shown, %d at first", n, now, shown)
 		}
 	}
+	fragments, assembled := s.caches.Size()
 	// Each string can be in several of the four caches, in two generations, and from up to two rounds.
-	if got := s.caches.size(); got > 12*shown {
+	if got := fragments + assembled; got > 12*shown {
 		t.Errorf("%d bytes are kept to show %d", got, shown)
 	} else {
 		t.Logf("%d bytes are kept to show %d", got, shown)
 	}
-	if got := s.caches.size(); got < shown {
+	if got := fragments + assembled; got < shown {
 		t.Errorf("the caches hold %d bytes, want at least the %d bytes served", got, shown)
 	}
 }

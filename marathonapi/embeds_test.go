@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -60,16 +61,16 @@ func TestPodStatus(t *testing.T) {
 		health        core.Health
 		instance, pod string
 	}{
-		{core.Provisioned, core.HealthUnknown, podPending, podDegraded},
-		{core.Staging, core.HealthUnknown, podStaging, podDegraded},
-		{core.Starting, core.HealthUnknown, podStaging, podDegraded},
-		{core.Running, core.Healthy, podStable, podStable},
-		{core.Running, core.Unhealthy, podDegraded, podDegraded},
-		{core.Running, core.HealthUnknown, podDegraded, podDegraded},
-		{core.Unreachable, core.Healthy, podDegraded, podDegraded},
-		{core.UnreachableInactive, core.Healthy, podDegraded, podDegraded},
-		{core.Killing, core.Healthy, podTerminal, podDegraded},
-		{core.Failed, core.HealthUnknown, podPending, podDegraded},
+		{core.Provisioned, core.HealthUnknown, render.PodPending, render.PodDegraded},
+		{core.Staging, core.HealthUnknown, render.PodStaging, render.PodDegraded},
+		{core.Starting, core.HealthUnknown, render.PodStaging, render.PodDegraded},
+		{core.Running, core.Healthy, render.PodStable, render.PodStable},
+		{core.Running, core.Unhealthy, render.PodDegraded, render.PodDegraded},
+		{core.Running, core.HealthUnknown, render.PodDegraded, render.PodDegraded},
+		{core.Unreachable, core.Healthy, render.PodDegraded, render.PodDegraded},
+		{core.UnreachableInactive, core.Healthy, render.PodDegraded, render.PodDegraded},
+		{core.Killing, core.Healthy, render.PodTerminal, render.PodDegraded},
+		{core.Failed, core.HealthUnknown, render.PodPending, render.PodDegraded},
 	} {
 		st, p := state.New(), podOf("/p", 1)
 		st.PutSpec(p)
@@ -96,7 +97,7 @@ func TestPodStatus(t *testing.T) {
 		}
 	}
 	got := read[types.PodStatus](t, s, "/v2/pods/p::status")
-	if got.Status != podDegraded || len(got.Instances) != 1 || len(got.History) != 1 ||
+	if got.Status != render.PodDegraded || len(got.Instances) != 1 || len(got.History) != 1 ||
 		got.History[0].Message != "exit 3" || got.History[0].Containers[0].LastState != "TaskFailed" {
 		t.Fatalf("pod status = %+v, want degraded, with 1 instance and 1 past failure \"exit 3\"", got)
 	}

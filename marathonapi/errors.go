@@ -13,6 +13,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
 
@@ -114,7 +115,7 @@ func (s *Server) handleError(err error, c echo.Context) {
 // isClientDisconnect reports whether err was caused by a client that disconnected during the response. Such an error is
 // not a server failure.
 func isClientDisconnect(err error, c echo.Context) bool {
-	var writeErr disconnectError
+	var writeErr render.DisconnectError
 	var netErr *net.OpError
 	return c.Response().Committed && (errors.As(err, &writeErr) || errors.As(err, &netErr) || c.Request().Context().Err() != nil)
 }

@@ -9,13 +9,14 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/render"
 )
 
 // groupEmbeds returns the parts to embed in a group response. By default, subgroups, apps and pods are embedded. If the
 // request has an embed parameter, only the requested parts are embedded.
-func (r *request) groupEmbeds() embeds {
+func (r *request) groupEmbeds() render.Embeds {
 	if len(r.QueryParams()["embed"]) == 0 {
-		return embeds{groups: true, apps: true, pods: true}
+		return render.Embeds{Groups: true, Apps: true, Pods: true}
 	}
 	return r.parseGroupEmbeds()
 }
@@ -27,27 +28,27 @@ func (s *Server) getGroup(r *request) error {
 		return doesNotExist("Group", id)
 	}
 	embed := r.groupEmbeds()
-	if !embed.stats && r.respondIfNotModified() {
+	if !embed.Stats && r.respondIfNotModified() {
 		return nil
 	}
 	return s.respondGroup(r, r.snap, g, embed)
 }
 
-func (s *Server) respondGroup(r *request, tree core.Tree, g core.Group, embed embeds) error {
+func (s *Server) respondGroup(r *request, tree core.Tree, g core.Group, embed render.Embeds) error {
 	children := r.childrenBelow(tree, g.ID)
-	return r.stream(func(e *encoder) { s.writeGroup(e, r, tree, g, embed, children) })
+	return r.stream(func(e *render.Encoder) { s.writeGroup(e, r, tree, g, embed, children) })
 }
 
 // groupChildren indexes a subtree by parent group, so that a group can be encoded in one pass.
 type groupChildren struct {
-	apps   map[core.PathID][]listedApp
+	apps   map[core.PathID][]render.ListedApp
 	pods   map[core.PathID][]*core.Pod
 	groups map[core.PathID][]core.Group
 }
 
 // childrenBelow returns the apps, pods and groups below a group that the client may view.
 func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
-	children := &groupChildren{apps: map[core.PathID][]listedApp{}, pods: map[core.PathID][]*core.Pod{},
+	children := &groupChildren{apps: map[core.PathID][]render.ListedApp{}, pods: map[core.PathID][]*core.Pod{},
 		groups: map[core.PathID][]core.Group{}}
 	restricted := r.actor.IsRestricted()
 	add := func(spec core.RunSpec, revision uint64) bool {
@@ -57,7 +58,7 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 		parent := spec.SpecID().Parent()
 		switch v := spec.(type) {
 		case *core.App:
-			children.apps[parent] = append(children.apps[parent], listedApp{v, revision})
+			children.apps[parent] = append(children.apps[parent], render.ListedApp{App: v, Revision: revision})
 		case *core.Pod:
 			children.pods[parent] = append(children.pods[parent], v)
 		}
@@ -81,56 +82,56 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 }
 
 // writeGroup encodes a group and its embedded parts, with the fields in Marathon's order.
-func (s *Server) writeGroup(e *encoder, r *request, tree core.Tree, g core.Group, embed embeds, children *groupChildren) {
-	e.strField(`{"id":`, string(g.ID))
-	e.raw(`,"apps":[`)
+func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g core.Group, embed render.Embeds, children *groupChildren) {
+	e.StrField(`{"id":`, string(g.ID))
+	e.Raw(`,"apps":[`)
 	first := true
-	if embed.apps {
-		s.writeApps(e, r.snap, children.apps[g.ID], embed, &first)
+	if embed.Apps {
+		s.caches.WriteApps(e, r.snap, children.apps[g.ID], embed, &first)
 	}
-	e.raw(`],"pods":[`)
+	e.Raw(`],"pods":[`)
 	first = true
-	if embed.pods {
+	if embed.Pods {
 		for _, p := range children.pods[g.ID] {
-			e.comma(&first)
-			e.json(newPodStatus(r.snap, p))
-			e.flushIfFull()
+			e.Comma(&first)
+			e.JSON(render.PodStatus(r.snap, p))
+			e.FlushIfFull()
 		}
 	}
-	e.raw(`],"groups":[`)
+	e.Raw(`],"groups":[`)
 	first = true
-	if embed.groups {
+	if embed.Groups {
 		for _, child := range children.groups[g.ID] {
-			e.comma(&first)
+			e.Comma(&first)
 			s.writeGroup(e, r, tree, child, embed, children)
 		}
 	}
-	e.raw(`],"dependencies":[`)
+	e.Raw(`],"dependencies":[`)
 	for i, d := range g.Dependencies {
 		if i > 0 {
-			e.raw(",")
+			e.Raw(",")
 		}
-		e.str(string(d))
+		e.Str(string(d))
 	}
-	e.raw(`],"version":`)
-	e.timestamp(r.snap.VisibleVersion(tree.TreeVersion())) // every group reports the version of the whole tree
+	e.Raw(`],"version":`)
+	e.Timestamp(r.snap.VisibleVersion(tree.TreeVersion())) // every group reports the version of the whole tree
 	if g.EnforceRole != nil {
-		e.raw(`,"enforceRole":`)
-		e.json(*g.EnforceRole)
+		e.Raw(`,"enforceRole":`)
+		e.JSON(*g.EnforceRole)
 	}
-	e.raw("}")
-	e.flushIfFull()
+	e.Raw("}")
+	e.FlushIfFull()
 }
 
 // listGroupApps responds with a JSON array of all apps below a group. The array is empty if the group does not exist.
 func (s *Server) listGroupApps(r *request) error {
 	id, _ := r.id()
 	embed := r.parseGroupEmbeds()
-	return r.stream(func(e *encoder) {
-		e.raw("[")
+	return r.stream(func(e *render.Encoder) {
+		e.Raw("[")
 		first := true
-		s.writeApps(e, r.snap, r.visibleApps(id), embed, &first)
-		e.raw("]")
+		s.caches.WriteApps(e, r.snap, r.visibleApps(id), embed, &first)
+		e.Raw("]")
 	})
 }
 
@@ -166,7 +167,7 @@ func (s *Server) getGroupVersion(r *request) error {
 	if tree, ok := r.snap.RootAt(version); ok {
 		if g, ok := tree.Group(id); ok {
 			embed := r.groupEmbeds() // apps in an old version have no runtime state to embed
-			return s.respondGroup(r, tree, g, embeds{groups: embed.groups, apps: embed.apps, pods: embed.pods})
+			return s.respondGroup(r, tree, g, render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods})
 		}
 	}
 	return doesNotExist("Group", id)

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"stadion/core"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
 
@@ -19,7 +20,7 @@ type object = map[string]any
 
 type appInfoShape struct {
 	types.App
-	TasksStats *taskStats `json:"tasksStats,omitempty"`
+	TasksStats *render.TaskStats `json:"tasksStats,omitempty"`
 }
 
 type groupShape struct {

@@ -7,7 +7,9 @@ import (
 
 	"stadion/core"
 	"stadion/core/machine"
+	"stadion/core/state"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/render"
 )
 
 // podID returns the ID in the path of a pod route. Unlike app routes, pod routes reject an invalid ID with 422.
@@ -40,15 +42,15 @@ func (s *Server) listPods(r *request) error {
 	if r.respondIfNotModified() {
 		return nil
 	}
-	return r.stream(func(e *encoder) {
-		e.raw("[")
+	return r.stream(func(e *render.Encoder) {
+		e.Raw("[")
 		first := true
 		for p := range r.visiblePods {
-			e.comma(&first)
-			e.json(p)
-			e.flushIfFull()
+			e.Comma(&first)
+			e.JSON(p)
+			e.FlushIfFull()
 		}
-		e.raw("]")
+		e.Raw("]")
 	})
 }
 
@@ -126,6 +128,36 @@ func (s *Server) deletePod(r *request) error {
 	r.Response().Header().Set(deploymentHeader, res.Deployment)
 	s.setLocation(r, "/"+res.Deployment)
 	return r.NoContent(http.StatusAccepted)
+}
+
+func (s *Server) listPodStatuses(r *request) error {
+	return r.stream(func(e *render.Encoder) {
+		e.Raw("[")
+		first := true
+		for p := range r.visiblePods {
+			e.Comma(&first)
+			writePodStatus(e, r.snap, p)
+		}
+		e.Raw("]")
+	})
+}
+
+func (s *Server) getPodStatus(r *request) error {
+	p, err := r.lookupPod()
+	if err != nil {
+		return err
+	}
+	return r.respondPlainJSON(render.PodStatus(r.snap, p))
+}
+
+func writePodStatus(e *render.Encoder, snap *state.Snapshot, p *core.Pod) {
+	data, err := core.EncodeJSON(render.PodStatus(snap, p))
+	if err != nil {
+		e.Fail(err)
+		return
+	}
+	e.RawBytes(toPlainJSON(data))
+	e.FlushIfFull()
 }
 
 // respondPlainJSON responds with v in the format that toPlainJSON produces.

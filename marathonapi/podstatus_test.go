@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
 
@@ -59,7 +60,7 @@ func TestPodContainers(t *testing.T) {
 		}
 		task := &i.Tasks[0]
 		task.StagedAt, task.StartedAt, task.HostPorts = 1_700_000_001_000, 0, []int{31000, 0, 31002}
-		got, _ := newPodContainer(task, i, p)
+		got := render.PodInstance(i, p).Containers[0]
 		endpoints, err := json.Marshal(got.Endpoints)
 		if err != nil {
 			t.Fatal(err)
@@ -75,7 +76,7 @@ func TestPodContainers(t *testing.T) {
 	}
 	i := podInstanceIn(p, 0, core.Killed, core.HealthUnknown)
 	i.Tasks[0].IPs = nil
-	if got := newPodInstance(i, p); got.Resources == nil || got.Resources.Mem != 32 || len(got.Networks) != 0 {
+	if got := render.PodInstance(i, p); got.Resources == nil || got.Resources.Mem != 32 || len(got.Networks) != 0 {
 		t.Errorf("terminated instance = %+v, want 32 MiB of memory and no networks", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 	"stadion/offers"
 )
 
@@ -83,8 +84,8 @@ type attributeInfo struct {
 func (s *Server) getQueue(r *request) error {
 	withUnused, withEngine := r.hasEmbed("lastUnusedOffers"), r.hasEmbed(embedEngine)
 	now := core.NewTimestamp(s.now())
-	return r.stream(func(e *encoder) {
-		e.raw(`{"queue":[`)
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"queue":[`)
 		first := true
 		for id, counts := range r.snap.AllCounts() {
 			spec, ok := r.snap.Spec(id)
@@ -95,12 +96,12 @@ func (s *Server) getQueue(r *request) error {
 				if withEngine {
 					item.Engine = s.queueEngineOf(spec)
 				}
-				e.comma(&first)
-				e.json(item)
-				e.flushIfFull()
+				e.Comma(&first)
+				e.JSON(item)
+				e.FlushIfFull()
 			}
 		}
-		e.raw("]}")
+		e.Raw("]}")
 	})
 }
 

@@ -231,7 +231,7 @@ func (s *Server) dispatch(c echo.Context) error {
 	if r.snap = s.loop.Snapshot(); r.snap == nil {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
 	}
-	s.caches.resize(r.snap, s.memoryLimit())
+	s.caches.Resize(r.snap, s.memoryLimit())
 	if err := s.handleTranslated(route, r); err != nil && !errors.Is(err, errResponseSent) {
 		return err
 	}

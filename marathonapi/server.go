@@ -22,6 +22,7 @@ import (
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -141,7 +142,7 @@ type Server struct {
 	started       time.Time
 	router        *router
 	dialectRouter *router // routes of the job APIs
-	caches        *caches
+	caches        *render.Cache
 	eventHub      *events.Hub
 	inspectors    func() map[core.Engine]inspect.Engine
 	agents        sync.Map // maps each engine to its *agentCache
@@ -207,7 +208,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.started = s.now()
 	s.router = newRouter(Routes())
 	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
-	s.caches = newCaches()
+	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true

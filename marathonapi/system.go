@@ -12,6 +12,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
 
@@ -89,55 +90,56 @@ func splitList(s string) []string {
 	return slices.DeleteFunc(strings.Split(s, ","), func(p string) bool { return strings.TrimSpace(p) == "" })
 }
 
-func (s *Server) writeFlags(e *encoder, keys []string, overrides map[string]any) {
-	e.raw("{")
+func (s *Server) writeFlags(e *render.Encoder, keys []string, overrides map[string]any) {
+	e.Raw("{")
 	for i, k := range keys {
 		if i > 0 {
-			e.raw(",")
+			e.Raw(",")
 		}
-		e.str(k)
-		e.raw(":")
+		e.Str(k)
+		e.Raw(":")
 		if v, ok := overrides[k]; ok {
-			e.json(v)
+			e.JSON(v)
 		} else {
-			e.json(s.flagValue(k))
+			e.JSON(s.flagValue(k))
 		}
 	}
-	e.raw("}")
+	e.Raw("}")
 }
 
 func (s *Server) getInfo(r *request) error {
-	e := &encoder{}
-	e.strField(`{"name":`, "marathon")
-	e.strField(`,"version":`, s.cfg.Version)
-	e.strField(`,"buildref":`, s.cfg.BuildRef)
-	e.raw(`,"elected":`)
-	e.json(s.leader.Leading())
-	e.raw(`,"leader":`)
-	e.strOrNull(s.leader.Leader())
-	e.raw(`,"frameworkId":`)
+	e := &render.Encoder{}
+	e.StrField(`{"name":`, "marathon")
+	e.StrField(`,"version":`, s.cfg.Version)
+	e.StrField(`,"buildref":`, s.cfg.BuildRef)
+	e.Raw(`,"elected":`)
+	e.JSON(s.leader.Leading())
+	e.Raw(`,"leader":`)
+	e.StrOrNull(s.leader.Leader())
+	e.Raw(`,"frameworkId":`)
 	frameworkID := r.snap.Connection(s.cfg.Engine).FrameworkID
-	e.strOrNull(frameworkID, frameworkID != "")
+	e.StrOrNull(frameworkID, frameworkID != "")
 	overrides := map[string]any{}
 	if u := r.snap.Connection(s.cfg.Engine).MasterURL; u != "" {
 		overrides["mesos_leader_ui_url"] = u
 	}
-	e.raw(`,"marathon_config":`)
+	e.Raw(`,"marathon_config":`)
 	s.writeFlags(e, infoKeys, overrides)
-	e.raw(`,"zookeeper_config":`)
+	e.Raw(`,"zookeeper_config":`)
 	s.writeFlags(e, zookeeperKeys, nil)
-	e.intField(`,"http_config":{"http_port":`, s.cfg.HTTPPort)
-	e.intField(`,"https_port":`, s.cfg.HTTPSPort)
-	e.raw("}")
+	e.IntField(`,"http_config":{"http_port":`, s.cfg.HTTPPort)
+	e.IntField(`,"https_port":`, s.cfg.HTTPSPort)
+	e.Raw("}")
 	if r.hasEmbed(embedEngine) {
-		e.raw(`,"engines":`)
-		e.json(s.engineInfos(r.snap))
+		e.Raw(`,"engines":`)
+		e.JSON(s.engineInfos(r.snap))
 	}
-	e.raw("}")
-	if e.err != nil {
-		return fmt.Errorf("encode info: %w", e.err)
+	e.Raw("}")
+	data, err := e.Bytes()
+	if err != nil {
+		return fmt.Errorf("encode info: %w", err)
 	}
-	return r.Blob(http.StatusOK, typeJSON, definitions.PlainNumbers(e.buf))
+	return r.Blob(http.StatusOK, typeJSON, definitions.PlainNumbers(data))
 }
 
 // embedEngine is the embed value that adds information about engines to /v2/info and /v2/queue.
@@ -151,15 +153,6 @@ func (s *Server) engineInfos(snap *state.Snapshot) []types.EngineInfo {
 			FrameworkID: c.FrameworkID, Default: e.Name == s.cfg.Offers.DefaultEngine})
 	}
 	return list
-}
-
-// strOrNull writes s as a JSON string, or null if ok is false.
-func (e *encoder) strOrNull(s string, ok bool) {
-	if !ok {
-		e.raw("null")
-		return
-	}
-	e.str(s)
 }
 
 // getConfig handles GET /config, which returns all flags. It masks the value of any flag whose name suggests a secret.

@@ -13,71 +13,19 @@ import (
 	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/render"
 )
 
 // respondTasks streams the tasks of the given apps as JSON or plain text. If keep is non-nil, the JSON response
 // includes only the instances for which keep returns true. The plain text response ignores keep.
-func (s *Server) respondTasks(r *request, list []listedApp, keep func(*core.Instance) bool, servicePorts bool) error {
+func (s *Server) respondTasks(r *request, list []render.ListedApp, keep func(*core.Instance) bool, servicePorts bool) error {
 	if r.produces == typeText {
 		return r.respondTextTasks(list)
 	}
 	if r.respondIfNotModified() {
 		return nil
 	}
-	return r.stream(func(e *encoder) {
-		e.raw(`{"tasks":[`)
-		first := true
-		form := formTaskList
-		opts := taskOptions{servicePorts: servicePorts}
-		if servicePorts {
-			form |= formServicePorts
-		} else {
-			opts.suffixCache = s.caches.taskSuffix
-		}
-		writeTasks := func(a *core.App, first *bool) {
-			opts := opts
-			opts.spec = a
-			e.appTasks(r.snap, a, first, keep, opts)
-		}
-		if keep != nil {
-			for _, a := range list {
-				writeTasks(a.app, &first)
-			}
-		} else {
-			s.caches.list.write(e, r.snap, list, form, &first, func(a *core.App, first *bool) {
-				s.writeCachedTasks(e, r.snap, appKey{a, form}, first, writeTasks)
-			})
-		}
-		e.raw("]}")
-	})
-}
-
-// writeCachedTasks writes the tasks of an app, using the cache when possible. In the cached JSON, every task is
-// preceded by a comma, so the first comma is removed if the tasks start the list.
-func (s *Server) writeCachedTasks(e *encoder, snap *state.Snapshot, k appKey, first *bool, writeTasks func(*core.App, *bool)) {
-	start := len(e.buf)
-	cached := s.caches.writeApp(e, snap, k, func() {
-		innerFirst := false
-		writeTasks(k.app, &innerFirst)
-	})
-	if !cached {
-		writeTasks(k.app, first)
-	} else if *first && len(e.buf) > start {
-		e.buf, *first = slices.Delete(e.buf, start, start+1), false
-	}
-	e.flushIfFull()
-}
-
-// appTasks encodes the tasks of an app that appear in task lists. If keep is non-nil, appTasks includes only the
-// instances for which keep returns true.
-func (e *encoder) appTasks(snap *state.Snapshot, a *core.App, first *bool, keep func(*core.Instance) bool,
-	opts taskOptions) {
-	for i := range snap.InstancesOf(a.ID) {
-		if isListed(i) && (keep == nil || keep(i)) {
-			e.instanceTasks(snap, i, first, opts)
-			e.flushIfFull()
-		}
-	}
+	return r.stream(func(e *render.Encoder) { s.caches.WriteTaskList(e, r.snap, list, keep, servicePorts) })
 }
 
 func (s *Server) listAllTasks(r *request) error {
@@ -104,7 +52,7 @@ func (s *Server) listAppTasks(r *request) error {
 	if err != nil {
 		return err
 	}
-	return s.respondTasks(r, []listedApp{{app: a}}, nil, false)
+	return s.respondTasks(r, []render.ListedApp{{App: a}}, nil, false)
 }
 
 func (s *Server) listGroupTasks(r *request) error {
@@ -117,45 +65,44 @@ func (s *Server) listGroupTasks(r *request) error {
 
 // respondTextTasks writes the plain text task list of Marathon 1.9. It has one line per app and service port, with the
 // addresses of the running tasks.
-func (r *request) respondTextTasks(list []listedApp) error {
+func (r *request) respondTextTasks(list []render.ListedApp) error {
 	var networks []string
 	for _, n := range r.QueryParams()["containerNetworks"] {
 		networks = append(networks, strings.Split(n, ",")...)
 	}
 	h := r.Response().Header()
 	h.Set("Content-Type", typeText)
-	e := &encoder{out: r.Response()}
-	for _, a := range list {
-		r.writeTextApp(e, a.app, networks)
-		e.flushIfFull()
-	}
-	e.flush()
-	return e.err
+	return render.Stream(r.Response(), func(e *render.Encoder) {
+		for _, a := range list {
+			r.writeTextApp(e, a.App, networks)
+			e.FlushIfFull()
+		}
+	})
 }
 
-func (r *request) writeTextApp(e *encoder, a *core.App, networks []string) {
+func (r *request) writeTextApp(e *render.Encoder, a *core.App, networks []string) {
 	var running []*core.Instance
 	for i := range r.snap.InstancesOf(a.ID) {
-		if isListed(i) && taskState(&i.Tasks[0]) == core.TaskRunning {
+		if render.IsListed(i) && render.TaskState(&i.Tasks[0]) == core.TaskRunning {
 			running = append(running, i)
 		}
 	}
 	name, ports := a.ID.SafePath(), a.ServicePorts()
 	if len(ports) == 0 {
-		e.raw(name + "\t \t")
+		e.Raw(name + "\t \t")
 		for _, i := range running {
-			e.raw(i.Address() + "\t")
+			e.Raw(i.Address() + "\t")
 		}
-		e.raw("\n")
+		e.Raw("\n")
 	}
 	for n, port := range ports {
-		e.raw(fmt.Sprintf("%s\t%d\t", name, port))
+		e.Raw(fmt.Sprintf("%s\t%d\t", name, port))
 		for _, i := range running {
 			if address := r.taskAddress(a, i, n, networks); address != "" {
-				e.raw(address + "\t")
+				e.Raw(address + "\t")
 			}
 		}
-		e.raw("\n")
+		e.Raw("\n")
 	}
 }
 
@@ -236,7 +183,7 @@ func (s *Server) killOneTask(r *request) error {
 		return err
 	}
 	id := core.TaskID(r.vars["task"])
-	i := instanceOfTask(r.snap, id)
+	i := render.InstanceOfTask(r.snap, id)
 	if i != nil && i.Spec != a.ID {
 		i = nil
 	}
@@ -253,16 +200,16 @@ func (s *Server) killOneTask(r *request) error {
 	if err := s.kill(r, []*core.Instance{i}, wipe); err != nil {
 		return err
 	}
-	return r.stream(func(e *encoder) {
-		e.raw(`{"task":`)
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"task":`)
 		first := true
 		for n := range i.Tasks {
 			if i.Tasks[n].ID == id && first {
 				first = false
-				e.task(r.snap, i, &i.Tasks[n], taskOptions{spec: a, allChecks: true})
+				e.Task(r.snap, i, &i.Tasks[n], render.TaskOptions{Spec: a, AllChecks: true})
 			}
 		}
-		e.raw("}")
+		e.Raw("}")
 	})
 }
 
@@ -273,35 +220,20 @@ func hasInstances(snap *state.Snapshot, id core.PathID) bool {
 	return false
 }
 
-// instanceOfTask returns the instance to which a task currently belongs, or nil. It ignores expunged instances and the
-// instances of job runs.
-func instanceOfTask(snap *state.Snapshot, id core.TaskID) *core.Instance {
-	name, err := core.ParseTaskID(id)
-	if err != nil {
-		return nil
-	}
-	i, ok := snap.Instance(name.Instance)
-	if !ok || i.IsExpunged() || i.Spec.IsRun() ||
-		!slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == id }) {
-		return nil
-	}
-	return i
-}
-
 // killAndList kills instances and responds with their tasks as they were before the kill.
 func (s *Server) killAndList(r *request, instances []*core.Instance, wipe bool) error {
 	before := r.snap
 	if err := s.kill(r, instances, wipe); err != nil {
 		return err
 	}
-	return r.stream(func(e *encoder) {
-		e.raw(`{"tasks":[`)
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"tasks":[`)
 		first := true
 		for _, i := range instances {
 			spec, _ := before.Spec(i.Spec)
-			e.instanceTasks(before, i, &first, taskOptions{spec: spec})
+			e.InstanceTasks(before, i, &first, render.TaskOptions{Spec: spec})
 		}
-		e.raw("]}")
+		e.Raw("]}")
 	})
 }
 
@@ -408,7 +340,7 @@ func (s *Server) killTasks(r *request) error {
 			return badRequest(fmt.Sprintf(
 				"Invalid task id '%s'. [taskId %s no valid identifier (of class java.lang.String)]", id, id))
 		}
-		i := instanceOfTask(r.snap, core.TaskID(id))
+		i := render.InstanceOfTask(r.snap, core.TaskID(id))
 		if i != nil && !seen[i.ID] && (scale || !i.Pod) {
 			seen[i.ID] = true
 			instances = append(instances, i)

@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
 
@@ -81,8 +82,8 @@ func TestClientReadsPods(t *testing.T) {
 	if err != nil || len(pods) != 1 || *pods[0].Instances[0].Containers[0].Endpoints[0].HostPort != 31000 {
 		t.Errorf("PodStatuses() = %+v, %v, want one pod on port 31000", pods, err)
 	}
-	if got, err := c.PodStatus(t.Context(), "/pod"); err != nil || got.Status != podStable {
-		t.Errorf("PodStatus() = %+v, %v, want %s", got, err, podStable)
+	if got, err := c.PodStatus(t.Context(), "/pod"); err != nil || got.Status != render.PodStable {
+		t.Errorf("PodStatus() = %+v, %v, want %s", got, err, render.PodStable)
 	}
 	if got, err := c.PodVersion(t.Context(), "/pod", start); err != nil || len(got.Containers) != 2 {
 		t.Errorf("PodVersion() = %+v, %v, want 2 containers", got, err)

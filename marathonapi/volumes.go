@@ -3,12 +3,12 @@ package marathonapi
 import (
 	"net/http"
 	"strconv"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 )
 
 // The states of a volume.
@@ -41,8 +41,6 @@ type volumeInfo struct {
 	FreedAt core.Timestamp `json:"freedAt,omitzero"`
 }
 
-func volumeID(v *core.Volume) string { return v.ID[strings.LastIndexByte(v.ID, '#')+1:] }
-
 // eachVolume calls yield for each volume of an instance. If yield returns false, eachVolume stops and returns false.
 func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(volumeInfo) bool) bool {
 	if i.Reservation == nil || i.Agent == nil {
@@ -50,7 +48,7 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 	}
 	for n := range i.Reservation.Volumes {
 		v := &i.Reservation.Volumes[n]
-		info := volumeInfo{ID: volumeID(v), PersistenceID: v.ID, RunSpec: i.Spec, Instance: i.ID, Agent: i.Agent.ID,
+		info := volumeInfo{ID: render.VolumeID(v), PersistenceID: v.ID, RunSpec: i.Spec, Instance: i.ID, Agent: i.Agent.ID,
 			Host: i.Agent.Host, Engine: i.Agent.Engine.String(), Incarnation: i.Incarnation, IsMounted: i.IsLaunched(),
 			ContainerPath: v.ContainerPath, Size: core.Num(v.Size), State: volumeUsed, Since: i.Reservation.OrphanedAt}
 		if v.Size == 0 {
@@ -112,21 +110,21 @@ func (s *Server) listVolumes(r *request) error {
 	if r.respondIfNotModified() {
 		return nil
 	}
-	return r.stream(func(e *encoder) {
-		e.raw(`{"volumes":[`)
+	return r.stream(func(e *render.Encoder) {
+		e.Raw(`{"volumes":[`)
 		first := true
 		for i := range r.snap.Instances() {
 			if i.Reservation == nil || !r.actor.Allowed(auth.View, i.Spec) {
 				continue
 			}
 			s.eachVolume(r.snap, i, func(v volumeInfo) bool {
-				e.comma(&first)
-				e.json(v)
-				e.flushIfFull()
+				e.Comma(&first)
+				e.JSON(v)
+				e.FlushIfFull()
 				return true
 			})
 		}
-		e.raw("]}")
+		e.Raw("]}")
 	})
 }
 
@@ -175,7 +173,7 @@ func findVolume(snap *state.Snapshot, id string) (*core.Instance, *core.Volume) 
 			continue
 		}
 		for n := range i.Reservation.Volumes {
-			if v := &i.Reservation.Volumes[n]; v.ID == id || volumeID(v) == id {
+			if v := &i.Reservation.Volumes[n]; v.ID == id || render.VolumeID(v) == id {
 				return i, v
 			}
 		}

@@ -1,4 +1,4 @@
-package marathonapi
+package render
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -23,30 +24,54 @@ const (
 	maxFragmentCacheBytes = 32 << 20 // size limit of one generation of the definition cache and of the task cache
 	maxAppCacheBytes      = 48 << 20 // size limit of one generation of the app cache and of the list cache
 	cacheMemoryDivisor    = 128      // one generation of a cache may use the memory limit divided by this number
-	maxCachedAppInstances = 500      // apps with more instances are streamed instead of cached
 	maxChunkApps          = 1024
 	maxChunkBytes         = 1 << 20
 	directWriteBytes      = 32 << 10 // chunks of at least this size bypass the encoder's buffer
 )
 
-// caches holds the response caches of one server.
-type caches struct {
+// MaxCachedAppInstances is the number of instances above which an app is streamed instead of cached.
+const MaxCachedAppInstances = 500
+
+// Cache holds the encoded apps and tasks of one server. It is safe for concurrent use.
+type Cache struct {
 	appPrefix *jsonCache[*core.App] // an encoded definition without its closing brace
 	// taskSuffix holds the fields of a task that follow its health results. It is used only for instances with one task.
 	taskSuffix *jsonCache[*core.Instance]
 	app        *jsonCache[appKey]
 	list       *listCache
+	now        func() time.Time // the clock for task statistics
 }
 
-func newCaches() *caches {
-	return &caches{newJSONCache[*core.App](maxFragmentCacheBytes), newJSONCache[*core.Instance](maxFragmentCacheBytes),
-		newJSONCache[appKey](maxAppCacheBytes), newListCache(maxChunkApps)}
+// CacheLimits holds the limits that a Cache has regardless of the state and of the server's memory.
+type CacheLimits struct {
+	AppBytes  int // one generation of whole apps
+	ListBytes int // one generation of chunks of lists
+	ChunkApps int // apps in one chunk
 }
 
-// resize adjusts the limits of the caches to the current state and to the server's memory limit, which is in bytes. The
+// DefaultCacheLimits holds the limits of a server's cache.
+var DefaultCacheLimits = CacheLimits{AppBytes: maxAppCacheBytes, ListBytes: maxAppCacheBytes, ChunkApps: maxChunkApps}
+
+// NewCache returns an empty cache. Call Resize before each use.
+func NewCache(limits CacheLimits, now func() time.Time) *Cache {
+	return &Cache{
+		appPrefix:  newJSONCache[*core.App](maxFragmentCacheBytes),
+		taskSuffix: newJSONCache[*core.Instance](maxFragmentCacheBytes),
+		app:        newJSONCache[appKey](limits.AppBytes),
+		list:       newListCache(limits),
+		now:        now,
+	}
+}
+
+// Size returns the bytes of cached definitions and tasks, and the bytes of the apps and lists assembled from them.
+func (c *Cache) Size() (fragments, assembled int) {
+	return c.appPrefix.totalBytes() + c.taskSuffix.totalBytes(), c.app.totalBytes() + c.list.totalBytes()
+}
+
+// Resize adjusts the limits of the caches to the current state and to the server's memory limit, which is in bytes. The
 // number of items is limited as well as their size. Otherwise, a small state that changes often would fill the caches
 // with outdated entries.
-func (c *caches) resize(snap *state.Snapshot, memoryLimit int) {
+func (c *Cache) Resize(snap *state.Snapshot, memoryLimit int) {
 	for _, memoryCap := range []*atomic.Int64{
 		&c.appPrefix.memoryCap, &c.taskSuffix.memoryCap, &c.app.memoryCap, &c.list.memoryCap,
 	} {
@@ -73,8 +98,20 @@ type twoGenerationCache[K comparable, V any] struct {
 	items      int
 }
 
-func newCache[K comparable, V any](maxBytes int, size func(V) (bytes, items int)) *twoGenerationCache[K, V] {
+func newTwoGenerationCache[K comparable, V any](maxBytes int, size func(V) (bytes, items int)) *twoGenerationCache[K, V] {
 	return &twoGenerationCache[K, V]{maxBytes: maxBytes, size: size, young: map[K]V{}}
+}
+
+// totalBytes returns the size of both generations.
+func (c *twoGenerationCache[K, V]) totalBytes() int {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	total := c.bytes
+	for _, v := range c.old {
+		bytes, _ := c.size(v)
+		total += bytes
+	}
+	return total
 }
 
 // get returns the value for a key and promotes it to the young generation.
@@ -143,12 +180,12 @@ type jsonCache[K comparable] struct {
 
 func newJSONCache[K comparable](maxBytes int) *jsonCache[K] {
 	size := func(v cachedJSON) (bytes, items int) { return len(v.data), 1 }
-	return &jsonCache[K]{newCache[K](maxBytes, size)}
+	return &jsonCache[K]{newTwoGenerationCache[K](maxBytes, size)}
 }
 
 // copyTo writes the JSON that is cached under key k to e and returns true. If the cache has no entry for k with version
 // v, copyTo writes nothing and returns false.
-func (c *jsonCache[K]) copyTo(e *encoder, k K, v cacheVersion) bool {
+func (c *jsonCache[K]) copyTo(e *Encoder, k K, v cacheVersion) bool {
 	cached, ok := c.get(k)
 	if !ok || cached.cacheVersion != v {
 		return false
@@ -158,7 +195,7 @@ func (c *jsonCache[K]) copyTo(e *encoder, k K, v cacheVersion) bool {
 }
 
 // encodeAndStore calls encode and caches its output under k and v.
-func (c *jsonCache[K]) encodeAndStore(e *encoder, k K, v cacheVersion, encode func()) {
+func (c *jsonCache[K]) encodeAndStore(e *Encoder, k K, v cacheVersion, encode func()) {
 	start := len(e.buf)
 	e.captureDepth++
 	encode()
@@ -187,8 +224,8 @@ const (
 )
 
 // form returns the appForm that represents this combination of embedded parts in cache keys.
-func (m *embeds) form() (f appForm) {
-	for n, has := range [...]bool{m.tasks, m.counts, m.deployments, m.readiness, m.failure, m.stats, m.stopping} {
+func (m *Embeds) form() (f appForm) {
+	for n, has := range [...]bool{m.Tasks, m.Counts, m.Deployments, m.Readiness, m.Failure, m.Stats, m.Stopping} {
 		if has {
 			f |= formTasks << n
 		}
@@ -202,38 +239,38 @@ type appKey struct {
 	form appForm
 }
 
-// listedApp is an app in a list, with the revision of its spec. A revision of 0 means that the app must not be cached.
-type listedApp struct {
-	app      *core.App
-	revision uint64
+// ListedApp is an app in a list, with the revision of its spec. A revision of 0 means that the app must not be cached.
+type ListedApp struct {
+	App      *core.App
+	Revision uint64
 }
 
-// appsBelow returns all apps below a group.
-func appsBelow(snap *state.Snapshot, group core.PathID) []listedApp {
-	list := make([]listedApp, 0, snap.SpecCount())
+// AppsBelow returns all apps below a group.
+func AppsBelow(snap *state.Snapshot, group core.PathID) []ListedApp {
+	list := make([]ListedApp, 0, snap.SpecCount())
 	for spec, revision := range snap.SpecRevisions(group) {
 		if a, ok := spec.(*core.App); ok {
-			list = append(list, listedApp{a, revision})
+			list = append(list, ListedApp{a, revision})
 		}
 	}
 	return list
 }
 
 // isCacheable reports whether an app may be cached in the given form. Forms with task statistics are not cached,
-// because the statistics change with time. Apps with more than maxCachedAppInstances instances are streamed instead of
+// because the statistics change with time. Apps with more than MaxCachedAppInstances instances are streamed instead of
 // cached.
-func (a listedApp) isCacheable(snap *state.Snapshot, form appForm) bool {
-	return a.revision != 0 && form&formStats == 0 && snap.Counts(a.app.ID).Instances <= maxCachedAppInstances
+func (a ListedApp) isCacheable(snap *state.Snapshot, form appForm) bool {
+	return a.Revision != 0 && form&formStats == 0 && snap.Counts(a.App.ID).Instances <= MaxCachedAppInstances
 }
 
-// writeApp writes an app from the cache, or calls encode and caches the result. If the app is not cacheable, it writes
+// writeCachedApp writes an app from the cache, or calls encode and caches the result. If the app is not cacheable, it writes
 // nothing and returns false.
-func (c *caches) writeApp(e *encoder, snap *state.Snapshot, k appKey, encode func()) bool {
+func (c *Cache) writeCachedApp(e *Encoder, snap *state.Snapshot, k appKey, encode func()) bool {
 	v := cacheVersion{snap.Term, snap.Revision(k.app.ID)}
 	if c.app.copyTo(e, k, v) {
 		return true
 	}
-	if !(listedApp{k.app, v.revision}).isCacheable(snap, k.form) {
+	if !(ListedApp{k.app, v.revision}).isCacheable(snap, k.form) {
 		return false
 	}
 	c.app.encodeAndStore(e, k, v, encode)
@@ -243,7 +280,7 @@ func (c *caches) writeApp(e *encoder, snap *state.Snapshot, k appKey, encode fun
 // listChunk is an encoded sequence of consecutive apps in a list. Every element in data is preceded by a comma.
 type listChunk struct {
 	term int64
-	apps []listedApp
+	apps []ListedApp
 	data []byte
 }
 
@@ -259,21 +296,21 @@ type listCache struct {
 	maxApps int
 }
 
-func newListCache(maxApps int) *listCache {
+func newListCache(limits CacheLimits) *listCache {
 	size := func(r *listChunk) (bytes, items int) { return len(r.data), len(r.apps) }
-	return &listCache{newCache[chunkKey](maxAppCacheBytes, size), maxApps}
+	return &listCache{newTwoGenerationCache[chunkKey](limits.ListBytes, size), limits.ChunkApps}
 }
 
 // find returns the cached chunk that matches the beginning of list, and the number of apps in that chunk. If there is
 // no such chunk, find returns nil and the maximum number of apps for a new chunk. That maximum keeps the new chunk from
 // overlapping the next cached chunk.
-func (c *listCache) find(term int64, form appForm, list []listedApp) (chunk *listChunk, length int) {
-	chunk, ok := c.get(chunkKey{list[0].app.ID, form})
+func (c *listCache) find(term int64, form appForm, list []ListedApp) (chunk *listChunk, length int) {
+	chunk, ok := c.get(chunkKey{list[0].App.ID, form})
 	if ok && chunk.term == term && len(chunk.apps) <= len(list) && slices.Equal(chunk.apps, list[:len(chunk.apps)]) {
 		return chunk, len(chunk.apps)
 	}
 	length = 1
-	for length < min(c.maxApps, len(list)) && !c.has(chunkKey{list[length].app.ID, form}) {
+	for length < min(c.maxApps, len(list)) && !c.has(chunkKey{list[length].App.ID, form}) {
 		length++
 	}
 	return nil, length
@@ -282,11 +319,11 @@ func (c *listCache) find(term int64, form appForm, list []listedApp) (chunk *lis
 // write encodes a list of apps, using cached chunks where possible. It calls encodeApp to encode a single app. The
 // *bool argument of encodeApp is true until the first element of the list has been written. When it is false, encodeApp
 // must write a comma before each element.
-func (c *listCache) write(e *encoder, snap *state.Snapshot, apps []listedApp, form appForm, first *bool,
+func (c *listCache) write(e *Encoder, snap *state.Snapshot, apps []ListedApp, form appForm, first *bool,
 	encodeApp func(*core.App, *bool)) {
 	for len(apps) > 0 && e.err == nil {
 		if !apps[0].isCacheable(snap, form) {
-			encodeApp(apps[0].app, first)
+			encodeApp(apps[0].App, first)
 			apps = apps[1:]
 			continue
 		}
@@ -294,7 +331,7 @@ func (c *listCache) write(e *encoder, snap *state.Snapshot, apps []listedApp, fo
 		if chunk == nil {
 			chunk = e.encodeChunk(snap, apps[:length], form, encodeApp)
 			if e.err == nil {
-				c.put(chunkKey{apps[0].app.ID, form}, chunk, func(*listChunk) bool { return true })
+				c.put(chunkKey{apps[0].App.ID, form}, chunk, func(*listChunk) bool { return true })
 			}
 		}
 		apps = apps[len(chunk.apps):]
@@ -308,11 +345,11 @@ func (c *listCache) write(e *encoder, snap *state.Snapshot, apps []listedApp, fo
 
 // encodeChunk encodes apps into a new chunk, starting with the first app. It stops early when the JSON reaches
 // maxChunkBytes or an app is not cacheable.
-func (e *encoder) encodeChunk(snap *state.Snapshot, apps []listedApp, form appForm, encodeApp func(*core.App, *bool)) *listChunk {
+func (e *Encoder) encodeChunk(snap *state.Snapshot, apps []ListedApp, form appForm, encodeApp func(*core.App, *bool)) *listChunk {
 	start, n := len(e.buf), 0
 	e.captureDepth++
 	for first := false; n < len(apps) && len(e.buf)-start < maxChunkBytes && apps[n].isCacheable(snap, form); n++ {
-		encodeApp(apps[n].app, &first)
+		encodeApp(apps[n].App, &first)
 	}
 	e.captureDepth--
 	chunk := &listChunk{snap.Term, slices.Clone(apps[:n]), bytes.Clone(e.buf[start:])}
@@ -321,10 +358,10 @@ func (e *encoder) encodeChunk(snap *state.Snapshot, apps []listedApp, form appFo
 }
 
 // writeCached writes cached JSON. Large data goes directly to the client instead of being copied into the buffer.
-func (e *encoder) writeCached(data []byte) {
+func (e *Encoder) writeCached(data []byte) {
 	if len(data) < directWriteBytes {
 		e.buf = append(e.buf, data...)
-		e.flushIfFull()
+		e.FlushIfFull()
 		return
 	}
 	e.flush()

@@ -1,4 +1,4 @@
-package marathonapi
+package render
 
 import (
 	"cmp"
@@ -11,44 +11,15 @@ import (
 
 // The status values of pods and pod instances.
 const (
-	podStable   = "STABLE"
-	podDegraded = "DEGRADED"
-	podTerminal = "TERMINAL"
-	podStaging  = "STAGING"
-	podPending  = "PENDING"
+	PodStable   = "STABLE"
+	PodDegraded = "DEGRADED"
+	PodTerminal = "TERMINAL"
+	PodStaging  = "STAGING"
+	PodPending  = "PENDING"
 )
 
-func (s *Server) listPodStatuses(r *request) error {
-	return r.stream(func(e *encoder) {
-		e.raw("[")
-		first := true
-		for p := range r.visiblePods {
-			e.comma(&first)
-			s.writePodStatus(e, r.snap, p)
-		}
-		e.raw("]")
-	})
-}
-
-func (s *Server) getPodStatus(r *request) error {
-	p, err := r.lookupPod()
-	if err != nil {
-		return err
-	}
-	return r.respondPlainJSON(newPodStatus(r.snap, p))
-}
-
-func (s *Server) writePodStatus(e *encoder, snap *state.Snapshot, p *core.Pod) {
-	data, err := core.EncodeJSON(newPodStatus(snap, p))
-	if err != nil {
-		e.err = err
-		return
-	}
-	e.buf = append(e.buf, toPlainJSON(data)...)
-	e.flushIfFull()
-}
-
-func newPodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
+// PodStatus returns the status of a pod and its instances in Marathon's format.
+func PodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 	out := types.PodStatus{ID: p.ID, Spec: p, Instances: []types.PodInstance{}, History: []types.PodTermination{}}
 	stable := 0
 	for i := range snap.InstancesOf(p.ID) {
@@ -61,8 +32,8 @@ func newPodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 				spec = oldPod
 			}
 		}
-		info := newPodInstance(i, spec)
-		if info.Status == podStable {
+		info := PodInstance(i, spec)
+		if info.Status == PodStable {
 			stable++
 		}
 		out.StatusSince = max(out.StatusSince, info.StatusSince)
@@ -72,9 +43,9 @@ func newPodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 		out.StatusSince = max(p.Version, snap.At)
 	}
 	out.LastUpdated, out.LastChanged = max(out.StatusSince, snap.At), out.StatusSince
-	out.Status = podDegraded
+	out.Status = PodDegraded
 	if stable >= p.InstanceCount() {
-		out.Status = podStable
+		out.Status = PodStable
 	}
 	if f, ok := snap.Failure(p.ID); ok {
 		addPodFailure(&out, snap, f)
@@ -85,7 +56,7 @@ func newPodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 // addPodFailure adds the pod's last failed task to the pod's termination history. The task is listed only until its
 // instance is launched again or expunged.
 func addPodFailure(p *types.PodStatus, snap *state.Snapshot, f *core.TaskFailure) {
-	i := instanceOfTask(snap, f.TaskID)
+	i := InstanceOfTask(snap, f.TaskID)
 	if i == nil {
 		return
 	}
@@ -104,7 +75,8 @@ func addPodFailure(p *types.PodStatus, snap *state.Snapshot, f *core.TaskFailure
 var lastKnownStates = map[core.TaskState]string{core.TaskFailed: "TaskFailed", core.TaskKilled: "TaskKilled",
 	core.TaskLost: "TaskLost"}
 
-func newPodInstance(i *core.Instance, spec *core.Pod) types.PodInstance {
+// PodInstance returns the status of an instance that runs the given version of a pod.
+func PodInstance(i *core.Instance, spec *core.Pod) types.PodInstance {
 	out := types.PodInstance{ID: i.ID, StatusSince: i.Since, Conditions: []types.PodCondition{},
 		Networks:      podNetworks(i, spec),
 		Containers:    []types.PodContainer{},
@@ -129,7 +101,7 @@ func newPodInstance(i *core.Instance, spec *core.Pod) types.PodInstance {
 	if i.Reservation != nil {
 		for _, v := range i.Reservation.Volumes {
 			out.LocalVolumes = append(out.LocalVolumes,
-				types.LocalVolume{RunSpec: i.Spec, ContainerPath: v.ContainerPath, UUID: volumeID(&v),
+				types.LocalVolume{RunSpec: i.Spec, ContainerPath: v.ContainerPath, UUID: VolumeID(&v),
 					PersistenceID: v.ID})
 		}
 	}
@@ -141,20 +113,20 @@ func newPodInstance(i *core.Instance, spec *core.Pod) types.PodInstance {
 // PENDING. The unhealthy flag means that a container's health check is failing or has no result yet.
 func instanceStatus(i *core.Instance, unhealthy bool) (status, message string) {
 	if i.Goal == core.GoalRunning && (i.IsQueued() || i.Condition.IsTerminal()) {
-		return podPending, ""
+		return PodPending, ""
 	}
 	switch i.Condition {
 	case core.Staging, core.Starting:
-		return podStaging, ""
+		return PodStaging, ""
 	case core.Running:
 		if unhealthy {
-			return podDegraded, "at least one container is not healthy"
+			return PodDegraded, "at least one container is not healthy"
 		}
-		return podStable, ""
+		return PodStable, ""
 	case core.Unreachable, core.UnreachableInactive:
-		return podDegraded, "pod instance has become unreachable"
+		return PodDegraded, "pod instance has become unreachable"
 	}
-	return podTerminal, ""
+	return PodTerminal, ""
 }
 
 // newPodContainer returns the status of one container. The healthy result is false if the container's health check is
@@ -162,7 +134,7 @@ func instanceStatus(i *core.Instance, unhealthy bool) (status, message string) {
 // the task has not started.
 func newPodContainer(t *core.Task, i *core.Instance, spec *core.Pod) (c types.PodContainer, healthy bool) {
 	since := cmp.Or(t.StartedAt, t.StagedAt)
-	c = types.PodContainer{Name: t.Container, Status: taskState(t), StatusSince: since,
+	c = types.PodContainer{Name: t.Container, Status: TaskState(t), StatusSince: since,
 		Conditions: []types.PodCondition{},
 		Endpoints:  []types.PodEndpoint{}, LastUpdated: since, LastChanged: since}
 	active := mayBeRunning(t)
