@@ -158,6 +158,10 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 			c.Problems = append(c.Problems,
 				"Not connected to "+engine.Name.String()+", so its tasks cannot be started or stopped.")
 		}
+		exposure := s.cfg.Offers.Secrets.CheckMesos(conn.Access)
+		if conn.Access != nil && exposure != "" {
+			c.Problems = append(c.Problems, format.Sentence(exposure))
+		}
 	}
 	if g := r.snap.Gauges(); g.Stranded > 0 {
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))

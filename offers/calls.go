@@ -196,10 +196,17 @@ type RoleRejected struct {
 // Quotas reports the quota limits of all roles that have any, by role. It replaces the previous report.
 type Quotas map[string][]core.QuotaLimit
 
+// AccessChecked reports whether a master and its agents require credentials.
+type AccessChecked struct {
+	MasterURL string // the master that was checked, as in Subscribed
+	Access    core.MesosAccess
+}
+
 // PoliciesChanged reports that Config.PolicyOf may return different results from now on.
 type PoliciesChanged struct{}
 
 func (Quotas) event()          {}
+func (AccessChecked) event()   {}
 func (PoliciesChanged) event() {}
 func (Subscribed) event()      {}
 func (Disconnected) event()    {}

@@ -22,6 +22,31 @@ type SecretPolicy struct {
 	// AllowsProcessArguments allows apps on Mesos to use secrets in environment variables. Mesos passes these variables
 	// as command-line arguments, which other users of the agent can see.
 	AllowsProcessArguments bool
+	// AllowsOpenMesos allows sending secrets to a Mesos that responds without credentials. The master shows secret
+	// volumes and pull configurations, even of terminated tasks. An agent also shows secret variables.
+	AllowsOpenMesos bool
+}
+
+// RequiresProtectedMesos reports whether the server reads values of secrets and may send them only to a Mesos that
+// requires credentials. The policy may be nil.
+func (p *SecretPolicy) RequiresProtectedMesos() bool {
+	return p != nil && !p.AllowsOpenMesos && (slices.Contains(p.Providers, ProviderFile) || slices.Contains(p.Providers, ProviderVault))
+}
+
+// CheckMesos returns the reason why no secret may be sent to Mesos, including the remedy, or "" if secrets may be sent.
+// A nil access means that Mesos has not been checked yet.
+func (p *SecretPolicy) CheckMesos(access *core.MesosAccess) string {
+	switch {
+	case !p.RequiresProtectedMesos():
+		return ""
+	case access == nil:
+		return "secrets are held back until the server has checked that Mesos requires credentials"
+	case access.Problem != "":
+		return "secrets are not sent to Mesos, where anyone might read them, because " + access.Problem + "; start all " +
+			"masters and agents with --authenticate_http_readonly and --authenticate_http_readwrite, or accept the risk " +
+			"by starting the servers with --secrets_on_open_mesos"
+	}
+	return ""
 }
 
 // CheckSecrets returns the violations of the secret policy in a new or changed definition. The owner argument is the ID

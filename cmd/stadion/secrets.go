@@ -18,7 +18,7 @@ import (
 // secretPolicy returns the rules for the secrets in definitions, or nil if no provider is configured.
 func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	p := &offers.SecretPolicy{Default: f.String("secrets_provider"),
-		AllowsProcessArguments: f.Bool("secrets_in_process_arguments")}
+		AllowsProcessArguments: f.Bool("secrets_in_process_arguments"), AllowsOpenMesos: f.Bool("secrets_on_open_mesos")}
 	if f.String("secrets_dir") != "" {
 		p.Providers = append(p.Providers, offers.ProviderFile)
 	}

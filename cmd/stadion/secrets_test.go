@@ -24,9 +24,9 @@ func TestSecretFlags(t *testing.T) {
 	const on, vault = "--enable_features secrets ", "--vault_path kv --vault_token_file DIR/token "
 	for args, want := range map[string]string{
 		on:                                       "policy <nil>",
-		on + "--secrets_dir DIR":                 "policy &{[file] file false}",
-		on + vault:                               "policy &{[vault] vault false}",
-		on + vault + "--kubeconfig x":            "policy &{[vault kubernetes] kubernetes false}",
+		on + "--secrets_dir DIR":                 "policy &{[file] file false false}",
+		on + vault:                               "policy &{[vault] vault false false}",
+		on + vault + "--kubeconfig x":            "policy &{[vault kubernetes] kubernetes false false}",
 		on + vault + "--secrets_dir DIR":         "--secrets_provider is required",
 		on + vault + "--secrets_provider file":   `invalid value "file" of --secrets_provider`,
 		"--secrets_dir DIR":                      "requires --enable_features secrets",

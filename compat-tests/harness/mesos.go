@@ -418,6 +418,7 @@ func devOnInstalledMesos(t testing.TB, dir string, ports *Ports, flags []string)
 	args := []string{"server", "--master", "127.0.0.1:" + port, "--etcd_endpoints", etcd.Endpoint,
 		"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1",
 		"--etcd_lease_ttl", "60", "--task_exec", "--mesos_authentication_principal", "stadion",
-		"--secrets_in_process_arguments", "--secrets_refresh", "2000", "--audit_log_file", filepath.Join(data, "audit.log")}
+		"--secrets_in_process_arguments", "--secrets_on_open_mesos", "--secrets_refresh", "2000",
+		"--audit_log_file", filepath.Join(data, "audit.log")}
 	return Start(t, append(args, serverFlags...)...)
 }

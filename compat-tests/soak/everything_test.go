@@ -111,7 +111,7 @@ func newInstallation(t *testing.T) *installation {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = in.provider.Shutdown() })
-	flags := append(in.secrets.Flags(), "--secrets_in_process_arguments",
+	flags := append(in.secrets.Flags(), "--secrets_in_process_arguments", "--secrets_on_open_mesos",
 		"--default_engine", "mesos", "--kubeconfig", os.Getenv("KUBECONFIG"), "--kubernetes_namespace", "soak",
 		"--kubernetes_default_image", "busybox", "--kill_delay", "2s", "--kubernetes_stop_delay", "2s",
 		"--http_credentials", adminLogin,

@@ -162,6 +162,8 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return s.diagnoseTarget()
 	case reason == "role":
 		return withReasonText(s.newAdvice("Edit role", core.AdviceEdit, "role"))
+	case reason == "secret" && s.Secret == nil: // Only an operator can change the flags of Mesos or of the server.
+		return withReasonText()
 	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
 	case reason == "resources" && s.Daemon != nil:

@@ -59,7 +59,7 @@ type Explanation struct {
 	AgentsNeeded map[string]int `json:"agentsNeeded,omitempty"`
 	// Daemon is set if the spec is a daemon. Instances is then the number of agents on which the daemon should run.
 	Daemon *DaemonReport `json:"daemon,omitempty"`
-	// Secret is set if WaitingFor is "secret".
+	// Secret is set if WaitingFor is "secret" because a value is unavailable.
 	Secret *SecretWait `json:"secret,omitempty"`
 	// Target is set if the app is bound to another app.
 	Target *Target `json:"target,omitempty"`

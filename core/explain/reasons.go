@@ -35,6 +35,7 @@ func waitReasons() []waitReason {
 		{"role", (*situation).roleRejected},
 		{"principal", (*situation).noPrincipal},
 		{"definition", (*situation).forbiddenSecret},
+		{"secret", (*situation).exposedSecret},
 		{"secret", (*situation).unavailableSecret},
 		{"target", (*situation).unavailableTarget},
 		{"delay", (*situation).delayed},

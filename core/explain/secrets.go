@@ -35,6 +35,14 @@ func (s *situation) forbiddenSecret() string {
 	return fmt.Sprintf("its definition cannot be launched: %s: %s", v[0].Path, v[0].Errors[0])
 }
 
+// exposedSecret describes why the secrets of the first waiting instance may not be sent to Mesos.
+func (s *situation) exposedSecret() string {
+	if len(s.launchSecrets()) == 0 || !s.canRunOn(core.Mesos) {
+		return ""
+	}
+	return s.cfg.Secrets.CheckMesos(s.view.Connection(core.Mesos).Access)
+}
+
 // unavailableSecret describes a secret that the first waiting instance needs and whose value is not available. It also
 // sets s.Secret.
 func (s *situation) unavailableSecret() string {

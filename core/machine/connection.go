@@ -81,6 +81,10 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 		m.log(true, "", "the master rejected roles %v: %s", e.Roles, e.Message)
 	case offers.Quotas:
 		m.st.SetQuotas(c.engine, e)
+	case offers.AccessChecked:
+		if e.MasterURL == m.st.Connection(c.engine).MasterURL {
+			m.setAccess(c, &e.Access)
+		}
 	case offers.PoliciesChanged:
 		m.queue.RebuildAllNeeds()
 	case offers.Failure, offers.FatalError:
@@ -96,6 +100,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	m.queue.RescindAll(c.engine)
 	storedID := m.st.Connection(c.engine).FrameworkID
 	m.st.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)
+	m.setAccess(c, nil) // The master may have been restarted with other flags.
 	c.matchConfig.HomeRegion, c.matchConfig.FrameworkID = e.HomeRegion, e.FrameworkID
 	c.matchConfig.Principal = cmp.Or(e.Principal, m.cfg.Offers.Principal)
 	m.unconfirmMaster(c, storedID != "" && storedID != e.FrameworkID)

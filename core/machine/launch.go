@@ -10,6 +10,7 @@ func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 	for _, o := range list {
 		o.ReceivedAt, o.Drained = m.now, m.st.Drain(o.Agent.ID) != nil
 		m.discoverOrphans(&o)
+		m.requireAccessCheck(c, o.Agent.ID)
 		c.master.recordOffer(o.Agent.ID)
 		m.queue.Hold(c.engine, &c.matchConfig, &o)
 	}

@@ -85,11 +85,40 @@ func (m *Machine) sweepSecretVersions() {
 	}
 }
 
+// setAccess records whether an engine requires credentials. If that changes whether secrets may be sent, the launch
+// queue checks the waiting specs again.
+func (m *Machine) setAccess(c *connection, access *core.MesosAccess) {
+	policy := m.cfg.Offers.Secrets
+	before := policy.CheckMesos(m.st.Connection(c.engine).Access)
+	m.st.SetAccess(c.engine, access)
+	after := policy.CheckMesos(access)
+	if after == before {
+		return
+	}
+	m.queue.RecheckSecrets()
+	if access != nil && after != "" {
+		m.log(true, "", "%s", after)
+	}
+}
+
+// requireAccessCheck holds secrets back if an agent has joined since the last check of the engine.
+func (m *Machine) requireAccessCheck(c *connection, agentID string) {
+	access := m.st.Connection(c.engine).Access
+	if access != nil && access.Problem == "" && !access.ProtectedAgents[agentID] {
+		m.setAccess(c, nil)
+	}
+}
+
 // RequestSecrets requests the secrets of a waiting instance that have not been requested yet. It reports whether all
-// values are in the cache. A definition that violates the secret policy gets no values.
+// values are in the cache. A definition that violates the secret policy gets no values, and neither does an instance
+// on a Mesos that may expose them.
 func (m planner) RequestSecrets(i *core.Instance, need *offers.Need) bool {
 	policy := m.cfg.Offers.Secrets
-	if len(policy.CheckLaunch(m.st.SecretOwner(i), need.Spec, need.Compiled.RunsOn(core.Mesos, i))) > 0 {
+	isOnMesos := need.Compiled.RunsOn(core.Mesos, i)
+	if len(policy.CheckLaunch(m.st.SecretOwner(i), need.Spec, isOnMesos)) > 0 {
+		return false
+	}
+	if isOnMesos && policy.CheckMesos(m.st.Connection(core.Mesos).Access) != "" {
 		return false
 	}
 	areAvailable := true

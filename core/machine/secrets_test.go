@@ -17,7 +17,8 @@ var dbSecret = offers.SecretSource{Provider: offers.ProviderVault, Path: "db", K
 
 // enableSecrets starts a new term in which Vault is configured.
 func (r *rig) enableSecrets() {
-	r.cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderVault}, Default: offers.ProviderVault}
+	r.cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderVault}, Default: offers.ProviderVault,
+		AllowsOpenMesos: true}
 	r.crash()
 }
 
@@ -49,6 +50,37 @@ func TestInstancesWaitForSecrets(t *testing.T) {
 		t.Errorf("requested secrets after an eviction = %v, want %v", b.Secrets, dbSecret)
 	}
 	r.do(SecretReport{Source: dbSecret})
+	r.wantLaunches(1)
+}
+
+// Secrets are sent only while the master and all agents are known to require credentials.
+func TestSecretsWaitForProtectedMesos(t *testing.T) {
+	r := newRig(t)
+	r.cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderVault}, Default: offers.ProviderVault}
+	r.crash()
+	report := func(master string, access core.MesosAccess) {
+		r.do(EngineEvent{Engine: core.Mesos, Event: offers.AccessChecked{MasterURL: master, Access: access}})
+	}
+	wantWaiting := func(phrase string) {
+		t.Helper()
+		r.wantLaunches(0)
+		if e := r.explain("/web"); e.WaitingFor != "secret" || !strings.Contains(e.Text, phrase) {
+			t.Errorf("/web waits for %q because %q, want a secret and %q", e.WaitingFor, e.Text, phrase)
+		}
+	}
+	r.put(appWithSecret)
+	r.do(SecretReport{Source: dbSecret})
+	wantWaiting("until the server has checked")
+
+	master := r.m.st.Connection(core.Mesos).MasterURL
+	protected := core.MesosAccess{ProtectedAgents: map[string]bool{"S-b": true}}
+	report("http://former-master", protected)
+	wantWaiting("until the server has checked")
+	report(master, core.MesosAccess{Problem: "the master responds without credentials"})
+	wantWaiting("--secrets_on_open_mesos")
+	report(master, core.MesosAccess{ProtectedAgents: map[string]bool{"another agent": true}})
+	wantWaiting("until the server has checked")
+	report(master, protected)
 	r.wantLaunches(1)
 }
 

@@ -146,7 +146,8 @@ func (l *server) load() {
 		cfg.OrphanRetentionMs = retentionMs
 	}
 	if w.opt.Secrets {
-		cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile}, AllowsProcessArguments: true}
+		cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile}, AllowsProcessArguments: true,
+			AllowsOpenMesos: true}
 	}
 	for _, q := range l.store.Quarantined() {
 		if q.Instance != "" {

@@ -192,6 +192,7 @@ type Connection struct {
 	MasterURL     string
 	HomeRegion    string
 	Quotas        map[string][]core.QuotaLimit // by role; replaced, never modified
+	Access        *core.MesosAccess            // nil until the current master and agents have been checked
 	rejectedRoles map[string]string            // error message by rejected role; replaced, never modified
 }
 

@@ -295,6 +295,11 @@ func (s *State) SetQuotas(e core.Engine, quotas map[string][]core.QuotaLimit) {
 	s.mutableConnection(e).Quotas = quotas
 }
 
+// SetAccess records whether an engine requires credentials. Nil means that this is not known. The value is volatile.
+func (s *State) SetAccess(e core.Engine, access *core.MesosAccess) {
+	s.mutableConnection(e).Access = access
+}
+
 // SetRoleRejection records why an engine rejected a role. An empty reason deletes the entry. The value is volatile.
 func (s *State) SetRoleRejection(e core.Engine, role, reason string) {
 	if _, rejected := s.Connection(e).rejectedRoles[role]; reason == "" && !rejected {

@@ -34,6 +34,8 @@ type Driver struct {
 	sinkMu sync.Mutex // serializes the calls of sink
 
 	monitors map[string]*agentMonitor // keyed by agent ID; used only by Usage
+	// protectedAgents holds the time at which each agent last required credentials, by ID. Only CheckAccess uses it.
+	protectedAgents map[string]time.Time
 
 	mu           sync.Mutex
 	subscription subscription // the framework ID and the roles that the scheduler wants

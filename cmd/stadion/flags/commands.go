@@ -117,7 +117,7 @@ var devDefaults = map[string]string{
 	"task_exec":        "true",
 	// Secret variables are safe here, because the emulator never passes variables as process arguments. The refresh
 	// interval is short, so that the next task sees a secret that the user has just edited.
-	"secrets_in_process_arguments": "true", "secrets_refresh": "2000",
+	"secrets_in_process_arguments": "true", "secrets_on_open_mesos": "true", "secrets_refresh": "2000",
 }
 
 // devServerGroups returns the server's flags with the defaults of stadion dev.

@@ -10,6 +10,8 @@ var secretFlags = Group{Name: "Secrets", Flags: []Flag{
 		"Milliseconds for which launches use a cached value while its provider is unavailable"),
 	Bool("secrets_in_process_arguments", false,
 		"Allow secret variables for apps on Mesos, although every user on the agent can see them"),
+	Bool("secrets_on_open_mesos", false,
+		"Send secrets to Mesos even if a master or an agent responds without credentials and so shows them to anyone"),
 	String("vault_path", "",
 		"Path in a KV secrets engine that holds the secrets, such as secret/stadion. It enables the provider vault, "+
 			"which connects to VAULT_ADDR"),

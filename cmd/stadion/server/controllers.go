@@ -15,6 +15,7 @@ const maxControllerResponse = 256 << 20
 // startControllers starts the term's controllers, which run until ctx is canceled.
 func (t *term) startControllers(ctx context.Context) {
 	go t.watchQuotas(ctx)
+	go t.watchMesosAccess(ctx)
 	t.startCapacity(ctx)
 	t.startSecrets(ctx)
 	t.startAlerts(ctx)
