@@ -87,18 +87,27 @@ func testRevertOfResidentTask(c *cluster) {
 	m, args, _ := c.prepareTakeover()
 	m.Must(http.MethodDelete, "/v2/apps/first", nil)
 	m.Must(http.MethodPost, "/v2/apps", database("/resident", 1, ".*"))
+	databases := 1
+	if c.version != oldVersion { // Marathon 1.4 has no resident pods.
+		m.Must(http.MethodPost, "/v2/pods", databasePod(1, ".*"))
+		databases++
+	}
 	awaitIdle(c.T, m.API)
-	data := databaseContents(c.T, m.API, c.workDir, 1)
+	data := databaseContents(c.T, m.API, c.workDir, databases)
 	harness.Start(c, args...).Ready()
 	reconciler.delay()
 	stadions := c.relaunch("resident")
+	if databases > 1 {
+		c.relaunch("pod")
+	}
 
-	c.expectExit(0, c.revertArgs(), "cannot run twice (1):\n  app /resident", "Marathon is in charge again")
+	c.expectExit(0, c.revertArgs(), fmt.Sprintf("cannot run twice (%d)", databases), "app /resident",
+		"Marathon is in charge again")
 	if slices.Contains(c.tasksOf("resident"), stadions) {
 		c.Fatalf("Stadion's task %s is still running", stadions)
 	}
 	c.awaitNewTask("resident", stadions)
-	if now := databaseContents(c.T, m.API, c.workDir, 1); !maps.Equal(now, data) {
+	if now := databaseContents(c.T, m.API, c.workDir, databases); !maps.Equal(now, data) {
 		c.Errorf("the volumes contain %v, want %v", now, data)
 	}
 	var history struct{ Tasks []struct{ ID, State string } }
@@ -110,6 +119,25 @@ func testRevertOfResidentTask(c *cluster) {
 		}
 		seen[task.ID] = true
 	}
+}
+
+// testRevertOfExtensions reverts a cluster with features that Marathon lacks: a waiting canary, a daemon and a job.
+func testRevertOfExtensions(c *cluster) {
+	m, args, _ := c.prepareTakeover()
+	stable := c.processes(1)
+	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
+	api.Must(http.MethodPut, "/v2/apps/first", object{"cmd": "exec sleep 2000", "labels": object{"STADION_CANARY": "1"}})
+	api.Must(http.MethodPost, "/v2/apps", sleeper("/daemon", 1, object{"labels": object{"STADION_DAEMON": "true"}}))
+	api.Must(http.MethodPost, "/v1/jobs", object{"id": "report",
+		"run": object{"cmd": "exec sleep 1000", "cpus": 0.1, "mem": 32, "disk": 0}})
+	api.Must(http.MethodPost, "/v1/jobs/report/runs", nil)
+	c.processes(4)
+	daemon := c.awaitNewTask("daemon")
+
+	c.expectExit(0, c.revertArgs(), "keep them) (1):\n  app /first", "app /daemon: instances 1", "Job runs that will be killed",
+		"Marathon is in charge again")
+	c.awaitNewTask("daemon", daemon)
+	c.expectNoRestart(m.API, stable, 2)
 }
 
 // testRevertAfterFailover reproduces a recorded failure: Marathon 1.4 never became the leader again once Stadion had

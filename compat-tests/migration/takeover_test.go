@@ -40,6 +40,7 @@ func TestTakeover(t *testing.T) {
 		{"revert_without_outage", newVersion, "", testRevertWithoutOutage},
 		{"revert_of_resident_task", newVersion, "", testRevertOfResidentTask},
 		{"revert_of_resident_task_1.4", oldVersion, "", testRevertOfResidentTask},
+		{"revert_of_extensions", newVersion, "", testRevertOfExtensions},
 		{"revert_after_failover_1.4", oldVersion, "", testRevertAfterFailover},
 		{"passwords_and_https_1.4", oldVersion, "secret", testPasswordsAndHTTPS},
 	} {
