@@ -27,7 +27,7 @@ func named(version string) string {
 }
 
 func situationNamed(name string) func(*rig) {
-	all := slices.Concat(inConnection, inDeployments, inLaunching)
+	all := slices.Concat(inConnection, inDeployments, inLaunching, inRunning)
 	return all[slices.IndexFunc(all, func(c situationCase) bool { return c.name == name })].prepare
 }
 
@@ -155,6 +155,9 @@ func TestStatusNamesTheCause(t *testing.T) {
 		{"paused", 2 * time.Second, core.StatusPaused},
 		{"an earlier step", 0, core.StatusDeploying},
 		{"an earlier step", 2 * time.Second, core.StatusBlocked},
+		{"secret", 2 * time.Second, core.StatusBlocked},
+		{"target", 2 * time.Second, core.StatusBlocked},
+		{"a rollout that was stopped", 2 * time.Second, core.StatusOutdated},
 		{"readiness that says why", 6 * time.Minute, core.StatusStalled},
 	} {
 		r := newRig(t)
