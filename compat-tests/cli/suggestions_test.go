@@ -126,7 +126,11 @@ func TestSuggestionsWork(t *testing.T) {
 	for name, situation := range situations { // They mostly wait, so they run at once regardless of -parallel.
 		wg.Go(func() {
 			t.Run(name, func(t *testing.T) {
-				started.Store(name, true)
+				defer func() {
+					if !t.Skipped() {
+						started.Store(name, true)
+					}
+				}()
 				f := &follower{newShell(t, url), url, &followed}
 				f.env = append(f.env, `EDITOR=sed -i "s/0[.]01/0.02/; s/exit 1/sleep 1000/; s/\bIS\b/UNLIKE/"`)
 				situation(f)
@@ -136,7 +140,7 @@ func TestSuggestionsWork(t *testing.T) {
 	wg.Wait()
 	for name := range situations {
 		if _, ok := started.Load(name); !ok || t.Failed() {
-			return // Coverage is incomplete if -run selected only some situations.
+			return // Coverage is incomplete if a situation was skipped or not selected by -run.
 		}
 	}
 	for _, kind := range kindsInSource(t) {

@@ -189,7 +189,7 @@ func getFiniteBody(t *testing.T, url string) (status int, body []byte) {
 // SearchFiles searches a file, or all files in a directory.
 func SearchFiles(t *testing.T, root string, search func(string, []byte)) {
 	must(t, filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
 		content, err := os.ReadFile(file)
