@@ -1,4 +1,4 @@
-# Configuration of "make lint". The version of golangci-lint is pinned in .ci/lint/go.mod.
+# Configuration of "make lint". The version of golangci-lint is pinned in .ci/setup.
 version: "2"
 
 linters:

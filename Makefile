@@ -35,7 +35,7 @@ BLACK_BOX  := STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -c
 .PHONY: help run build docs install test-unit test test-e2e test-long test-race test-docker test-kubernetes test-compat \
 	lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload \
 	overload-budgets release image check-clients vulncheck test-interop gateway-traffic soak-everything \
-	compile-race FORCE
+	compile-race test-tools test-containers test-reproducible FORCE
 
 run: build ## Start etcd, an emulated Mesos and the server on this machine
 	bin/stadion dev $(ARGS)
@@ -86,21 +86,34 @@ test: test-unit build ## Run all tests that need only Go; installs nothing
 	$(GO) test -timeout 30m ./...
 	$(BLACK_BOX) $$($(GO) list -C compat-tests ./... | grep -vxF $(NEED_TOOLS:%=-e stadion/compat-tests/%))
 
-# The Docker and Kubernetes tests leave the CPU idle half of the time, so the builds for Windows and for the race
-# detector run alongside them at the lowest priority. The build for macOS does not fit into that time, so the GitHub
-# workflow runs check-clients as a separate job.
-test-e2e: build ## Run the tests with clients, a browser, Docker and Kubernetes; needs root and installs packages
+test-e2e: ## Run the tests with clients, a browser, Docker and Kubernetes; needs root and installs packages
+	$(MAKE) test-tools
+	$(MAKE) test-containers
+	$(MAKE) test-race
+
+# Runs the tests that need third-party programs other than Docker and Kubernetes.
+test-tools: build
 	.ci/setup
 	$(GO) test -C .ci/release -count=1 .
 	$(BLACK_BOX) $(NEED_TOOLS:%=./%)
+	$(MAKE) test-interop
+
+# The Docker and Kubernetes tests leave the CPU idle half of the time, so the builds for Windows and for the race
+# detector run alongside them at the lowest priority. The build for macOS does not fit into that time, so the GitHub
+# workflow runs check-clients as a separate job.
+test-containers: build
+	.ci/setup
 	nice -n 19 $(MAKE) bin/platforms/windows/amd64/stadion compile-race & \
-		$(MAKE) test-interop test-docker test-kubernetes; code=$$?; wait $$! && exit $$code
-	$(MAKE) test-race
+		$(MAKE) test-docker test-kubernetes; code=$$?; wait $$! && exit $$code
 
 test-long: ## Run the soak, overload, fuzz and mutation tests; takes hours
-	.ci/setup
-	$(MAKE) soak soak-processes soak-kubernetes soak-churn soak-everything overload overload-budgets gateway-traffic \
-		fuzz mutation
+	.ci/setup long
+	$(MAKE) test-reproducible soak soak-processes soak-kubernetes soak-churn soak-everything overload overload-budgets \
+		gateway-traffic fuzz mutation
+
+# Builds the binary twice, from two directories and with two empty build caches.
+test-reproducible:
+	$(GO) test -C compat-tests -count=1 -timeout 1h ./release -run TestBuildIsReproducible -release.reproducible
 
 # Tests the gateway with a real dig and Traefik.
 test-interop:
@@ -142,11 +155,11 @@ compat-kubernetes: build
 	bin/compat -test.run TestPrograms
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes bin/compat -test.run TestClients -test.count 1
 
-bin/golangci-lint: .ci/lint/go.mod
-	$(GO) build -C .ci/lint -o $(CURDIR)/$@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-
-lint: bin/golangci-lint ## Run golangci-lint on all modules
-	@code=0; for module in . compat-tests .ci/release; do (cd $$module && $(CURDIR)/$< run) || code=1; done; exit $$code
+# The linter that .ci/setup pins takes precedence over one in the PATH.
+lint: ## Run golangci-lint on all modules; installs it with micromamba if it is missing
+	.ci/setup lint
+	@export PATH="$${XDG_CACHE_HOME:-$$HOME/.cache}/stadion/golangci-lint/bin:$$PATH"; code=0; \
+	for module in . compat-tests .ci/release; do (cd $$module && golangci-lint run) || code=1; done; exit $$code
 
 vulncheck: ## Check the dependencies for known vulnerabilities; needs access to Go's vulnerability database
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
@@ -182,7 +195,7 @@ soak-processes: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./cluster -v -cluster.for $(RAGE) -timeout 24h
 
 # Tests disaster recovery on a real Kubernetes: a 10-minute outage of the API server, and restoring Stadion or Kubernetes
-# from an old backup. It also tests the deployment manifest, and a complete migration from Mesos under traffic.
+# from an old backup. It also tests the deployment manifest, metrics-server, and a complete move from Mesos under traffic.
 soak-kubernetes: build
 	cd compat-tests && $(GO) test -c -o ../bin/soak-kubernetes ./kubernetes
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c 'cd compat-tests/kubernetes && \

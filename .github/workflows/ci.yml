@@ -9,7 +9,11 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        stages: [lint, test, test-tools, test-containers test-race]
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -17,7 +21,7 @@ jobs:
           go-version-file: go.mod
           cache-dependency-path: "**/go.sum"
       - uses: mamba-org/setup-micromamba@v2
-      - run: sudo env "PATH=$PATH" .ci/run # the Docker and Kubernetes tests need root
+      - run: sudo env "PATH=$PATH" .ci/run ${{ matrix.stages }} # the Docker and Kubernetes tests need root
   clients:
     runs-on: ubuntu-latest
     timeout-minutes: 20

@@ -44,7 +44,8 @@ spec:
 }
 
 // With a real metrics-server, a task that uses one core and 200 MiB is reported within 20%.
-func TestUsageFromMetricsServer(t *testing.T) {
+func TestLongUsageFromMetricsServer(t *testing.T) {
+	needLong(t)
 	s := dev(t, "--usage_interval", "1000")
 	harness.RequireProgram(t, "metrics-server")
 	startMetricsServer(t)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"debug/buildinfo"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"html"
 	"io"
@@ -24,26 +25,54 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 const root = "../.."
 
-// TestBuildIsReproducible checks that two builds are identical and contain no details of the build machine (S9).
-func TestBuildIsReproducible(t *testing.T) {
-	t.Parallel()
-	read := func(path string) []byte {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return b
+var isReproducing = flag.Bool("release.reproducible", false, "run TestBuildIsReproducible, which compiles everything twice")
+
+func readFile(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
 	}
-	one := read(harness.Build(t, "stadion/cmd/stadion/version.linked=v9"))
-	if !bytes.Equal(one, read(harness.Build(t, "stadion/cmd/stadion/version.linked=v9"))) {
+	return data
+}
+
+// TestBuildIsReproducible checks that two builds are identical although they share neither a directory nor a build
+// cache (S9).
+func TestBuildIsReproducible(t *testing.T) {
+	if !*isReproducing {
+		t.Skip("this test is slow; run it with make test-reproducible")
+	}
+	build := func() []byte {
+		source := filepath.Join(t.TempDir(), "source")
+		out, err := exec.Command("git", "clone", "--quiet", root, source).CombinedOutput()
+		if err != nil {
+			t.Fatalf("git clone: %v\n%s", err, out)
+		}
+		command := exec.Command("make", "-C", source, "build")
+		command.Env = append(os.Environ(), "GOCACHE="+t.TempDir())
+		out, err = command.CombinedOutput()
+		if err != nil {
+			t.Fatalf("make build: %v\n%s", err, out)
+		}
+		return readFile(t, filepath.Join(source, "bin", "stadion"))
+	}
+	first := build()
+	second := build()
+	if !bytes.Equal(first, second) {
 		t.Error("two builds differ")
 	}
+}
+
+// TestBinaryNamesNoLocalPaths checks that the binary contains no details of the build machine (S9).
+func TestBinaryNamesNoLocalPaths(t *testing.T) {
+	t.Parallel()
+	binary := readFile(t, harness.Binary(t))
 	here, err := filepath.Abs(root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range []string{here + "/cmd/stadion", "/go/pkg/mod/"} {
-		if bytes.Contains(one, []byte(path)) {
+		if bytes.Contains(binary, []byte(path)) {
 			t.Errorf("the binary names %s of the machine it was built on", path)
 		}
 	}
