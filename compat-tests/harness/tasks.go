@@ -78,7 +78,18 @@ func taskProcess(pid int, dir string) (TaskProcess, bool) {
 	if strings.HasPrefix(filepath.Base(args[0]), "mesos-") { // a real executor has the environment of its task
 		p.TaskID = ""
 	}
+	if args[0] == "mesos-io-switchboard" { // only its open log files reveal its sandbox
+		inside = hasOpenFileUnder(procDir, dir)
+	}
 	return p, inside
+}
+
+func hasOpenFileUnder(procDir, dir string) bool {
+	descriptors, _ := filepath.Glob(procDir + "fd/*") // the pattern is valid
+	return slices.ContainsFunc(descriptors, func(fd string) bool {
+		file, err := os.Readlink(fd)
+		return err == nil && strings.HasPrefix(file, dir+"/")
+	})
 }
 
 // readCommandAndEnv reads the arguments and the environment of a process. Both are empty during an exec, which can happen at any
