@@ -24,7 +24,7 @@ const (
 	stream     = "./marathonapi/events"
 )
 
-var mutations = slices.Concat(durable, decided, placed, edges, guarded)
+var mutations = slices.Concat(durable, decided, placed, edges, guarded, routed, owned, transferred, concealed, signedOn)
 
 // durable lists bugs in persistence: which data is stored, when, and under which fence.
 var durable = []mutation{

@@ -1,0 +1,96 @@
+package main
+
+const (
+	importer   = "./cmd/stadion/takeover/importer"
+	kubernetes = "./offers/kubernetes"
+	proxy      = "./cmd/stadion/gateway/proxy"
+	secrets    = "./core/secrets"
+	sso        = "./marathonapi/sso"
+	takeover   = "./cmd/stadion/takeover"
+	watch      = "./cmd/stadion/gateway/watch"
+)
+
+// routed lists bugs in the gateway that bypass an app's access restrictions or drop its routes.
+var routed = []mutation{
+	{"accept a gateway password with any user name", "gateway", "cmd/stadion/gateway/proxy/passwords.go",
+		"correct && isEqualSecret(user, required.User)", `correct && user != ""`, []string{proxy}},
+	{"accept any gateway password after a correct one", "gateway", "cmd/stadion/gateway/proxy/passwords.go",
+		"accepted != nil && subtle.ConstantTimeCompare(accepted[:], digest[:]) == 1",
+		"accepted != nil", []string{proxy}},
+	{"forward parent segments to protected hosts", "gateway", "cmd/stadion/gateway/proxy/paths.go",
+		"hasParentSegment(decoded) && s.passwords.hasPathsOn(x.host)", "false", []string{proxy}},
+	{"serve clients outside the allowed networks", "gateway", "cmd/stadion/gateway/proxy/http.go",
+		"case !pool.allowsClient(x.conn.source.Addr()):", "case false:", []string{proxy}},
+	{"trust X-Forwarded-Proto from every client", "gateway", "cmd/stadion/gateway/proxy/http.go",
+		"return x.trusted && strings.EqualFold(", "return strings.EqualFold(", []string{proxy}},
+	{"drop most targets after one short listing", "gateway", "cmd/stadion/gateway/watch/retention.go",
+		"isSuspicious := 2*omittedCount > known", "isSuspicious := omittedCount > known", []string{watch}},
+}
+
+// owned lists bugs in the Kubernetes driver that destroy or expose objects, or that allow two schedulers.
+var owned = []mutation{
+	{"delete the pods of other installations", "Kubernetes", "offers/kubernetes/writer.go",
+		"if !w.d.owns(found) {", "if false {", []string{kubernetes}},
+	{"delete the claims of other installations", "Kubernetes", "offers/kubernetes/claims.go",
+		`if claim.Labels[labelFramework] != w.d.framework { return errNameTaken("PersistentVolumeClaim", name) } return write(`,
+		"return write(", []string{kubernetes}},
+	{"delete claims after losing the leadership", "Kubernetes", "offers/kubernetes/claims.go",
+		"if err := w.checkLeadership(ctx); err != nil { return err } claim, err :=",
+		"claim, err :=", []string{kubernetes}},
+	{"let an app mount the Secret of another app", "Kubernetes", "offers/kubernetes/volume.go",
+		"if strings.HasPrefix(object, offers.AppSecretPrefix) {", "if false {", []string{kubernetes}},
+	{"allow host paths in restricted mode", "Kubernetes", "offers/kubernetes/restricted.go",
+		"if v.HostPath != nil {", "if false {", []string{kubernetes}},
+	{"keep leading after losing the Lease", "Kubernetes", "offers/kubernetes/lease.go",
+		"return &replacedError{other}", "return nil", []string{kubernetes}},
+}
+
+// transferred lists bugs in the takeover and its revert that lose tasks or volumes, or that cut off Marathon's clients.
+var transferred = []mutation{
+	{"take over with a short failover timeout", "takeover", "cmd/stadion/takeover/inspect.go",
+		"r.report.Err(), shortTimeout)", "r.report.Err(), errors.Unwrap(shortTimeout))", []string{takeover}},
+	{"take over at a loopback address", "takeover", "cmd/stadion/takeover/inspect.go",
+		"if isLoopback(address) && !isLoopback(p.Address) {", "if false {", []string{takeover}},
+	{"revert although volumes would be destroyed", "takeover", "cmd/stadion/takeover/revert_plan.go",
+		"if n := len(p.destroyedVolumes); n > 0 {",
+		"if n := len(p.destroyedVolumes); n > 1 {", []string{takeover}},
+	{"revert to volumes with outdated data", "takeover", "cmd/stadion/takeover/revert_plan.go",
+		"if n := len(p.outdatedVolumes); n > 0 {", "if n := len(p.outdatedVolumes); n > 1 {", []string{takeover}},
+	{"import no volumes of stopped instances", "takeover", "cmd/stadion/takeover/importer/tasks.go",
+		"if !i.IsLaunched() && i.Reservation == nil {", "if !i.IsLaunched() {", []string{importer}},
+	{"import the state without its framework ID", "takeover", "cmd/stadion/takeover/importer/importer.go",
+		"b.st.SetFrameworkID(core.Mesos, info.FrameworkID)", "", []string{importer}},
+}
+
+// concealed lists bugs that expose secrets or keep them in use after they were withdrawn.
+var concealed = []mutation{
+	{"follow links out of the secrets directory", "secrets", "core/secrets/files.go",
+		"root.OpenFile(path,", `os.OpenFile(string(f)+"/"+path,`, []string{secrets}},
+	{"keep using a withdrawn secret", "secrets", "core/secrets/cache.go",
+		"if !hasValue || isWithdrawn(err) {", "if !hasValue {", []string{secrets}},
+	{"use a stale secret forever", "secrets", "core/secrets/cache.go",
+		"if now.Sub(e.readAt) < c.cfg.Stale {", "if true {", []string{secrets}},
+	{"give an app the secrets of other groups", "secrets", "offers/secret_source.go",
+		"return owner.IsWithin(s.directory())", "return true", []string{offers}},
+	{"launch stored apps with foreign secrets", "secrets", "offers/secret_policy.go",
+		"(isNew || !isKubernetes)", "isNew", []string{offers}},
+	{"put secrets into process arguments", "secrets", "offers/secret_policy.go",
+		`a.Env[name].Secret != "" && !p.AllowsProcessArguments`, "false", []string{offers}},
+}
+
+// signedOn lists bugs in single sign-on that let a user or a site act as another user.
+var signedOn = []mutation{
+	{"accept expired ID tokens", "sign-on", "marathonapi/sso/claims.go",
+		"if now.After(validUntil) {", "if false {", []string{sso}},
+	{"accept ID tokens for another audience", "sign-on", "marathonapi/sso/provider.go",
+		"SkipExpiryCheck: true", "SkipExpiryCheck: true, SkipClientIDCheck: true", []string{sso}},
+	{"accept unverified email addresses", "sign-on", "marathonapi/sso/claims.go",
+		`p.cfg.UsernameClaim == "email" && verified != "true"`,
+		`p.cfg.UsernameClaim == "email" && verified == ""`, []string{sso}},
+	{"redeem the code of another login", "sign-on", "marathonapi/sso/grants.go",
+		"u.nonce != nonceFor(oauth2.S256ChallengeFromVerifier(codeVerifier))", `u.nonce == ""`, []string{sso}},
+	{"accept session cookies from sibling hosts", "sign-on", "marathonapi/sso/origin.go",
+		`return site == "same-origin"`, `return site != "cross-site"`, []string{sso}},
+	{"finish a login without checking its state", "sign-on", "marathonapi/sso/browser.go",
+		`[]byte(query.Get("state"))`, "[]byte(state)", []string{sso}},
+}
