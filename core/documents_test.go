@@ -18,7 +18,6 @@ var documents = map[string]string{
 	"ui":        "marathonapi/ui/ui.md",
 	"gateway":   "cmd/stadion/gateway/gateway.md",
 	"engine":    "offers/kubernetes/engine.md",
-	"secrets":   "core/secrets/secrets.md",
 	"metronome": "marathonapi/jobs/metronome/metronome.md", "chronos": "marathonapi/jobs/chronos/chronos.md",
 }
 

@@ -1,6 +1,6 @@
 /*
-Package secrets reads the values of secrets from files and Vault, and caches them in the leader's memory. secrets.md
-specifies the behavior.
+Package secrets reads the values of secrets from files and Vault, and caches them in the leader's memory. The manual
+describes the behavior (docs/secrets.md).
 
 	machine ── Request(sources) ──► Cache ── Read ──► Provider (Files, Vault)
 	machine ◄── SecretReport ────── Cache
@@ -11,5 +11,24 @@ that all of the instance's secrets are available. After the launch is committed,
 that it passes to the engine's driver. Values therefore never reach the state, the store or the events.
 
 Package offers parses sources and decides which of them a definition may use (offers.SecretPolicy).
+
+# Reading
+
+The cache reads the secrets of all stored definitions in advance, so that a leader can launch any app during a later outage of
+a provider. A failed read is retried with a delay that grows to 30 seconds. An unused secret stays for 10 minutes, unless there
+are more than 10,000 of them. If a value is withdrawn between the match and the commit, the server drops the launch, and the
+instance returns to the launch queue without a launch delay. Every server renews its Vault token, even a standby.
+
+# Detecting changes
+
+A leader compares each value that it reads with the cached value. A new leader has no earlier values, so it compares the
+secret's version with the stored one. The version is Vault's version number or the file's modification time. A hash of the
+value is never stored.
+
+# Leaks
+
+A value may appear only in the task that uses it. The black-box tests pass random values to apps, pods and jobs, and search
+for them in plain text, base64 and hex: in etcd's files, backups, logs, events, metrics, the responses of all GET routes and
+the command lines of all processes (compat-tests/harness/secret_leaks.go).
 */
 package secrets
