@@ -214,8 +214,9 @@ func (s *Server) killPodInstances(r *request) error {
 		return err
 	}
 	var invalid []core.Detail
-	for i, id := range ids {
-		if _, ok := core.ParseInstanceID(id); !ok {
+	for i, ref := range ids {
+		ids[i] = s.expandInstanceID(r, ref)
+		if _, ok := core.ParseInstanceID(ids[i]); !ok {
 			invalid = append(invalid, core.Detail{Path: fmt.Sprintf("/(%d)", i),
 				Errors: []string{"is not a valid instance ID"}})
 		}

@@ -232,6 +232,7 @@ func (s *Server) dispatch(c echo.Context) error {
 		return &core.Error{Kind: core.Unavailable, Message: "Could not determine the current leader"}
 	}
 	s.caches.Resize(r.snap, s.memoryLimit())
+	s.expandShortIDs(route, r)
 	if err := s.handleTranslated(route, r); err != nil && !errors.Is(err, errResponseSent) {
 		return err
 	}

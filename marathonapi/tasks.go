@@ -335,7 +335,8 @@ func (s *Server) killTasks(r *request) error {
 	}
 	var instances []*core.Instance
 	seen := map[core.InstanceID]bool{}
-	for _, id := range ids {
+	for _, ref := range ids {
+		id := s.expandTaskID(r, ref)
 		if _, err := core.ParseTaskID(core.TaskID(id)); err != nil {
 			return badRequest(fmt.Sprintf(
 				"Invalid task id '%s'. [taskId %s no valid identifier (of class java.lang.String)]", id, id))

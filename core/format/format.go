@@ -84,6 +84,12 @@ func Ago(t, now core.Timestamp) string {
 	return "on " + t.Time().Format("2 Jan 2006")
 }
 
+// ShortIDLength is the number of characters of a ShortID.
+const ShortIDLength = 5
+
+// IsShortID reports whether id has the form of a ShortID.
+func IsShortID(id string) bool { return len(id) == ShortIDLength }
+
 // ShortID returns the short name of an instance or a task, which is the first five characters of its UUID.
 func ShortID[ID ~string](id ID) string {
 	instance, isInstance := core.ParseInstanceID(string(id))
@@ -92,7 +98,7 @@ func ShortID[ID ~string](id ID) string {
 		instance = name.Instance
 	}
 	text := cmp.Or(instance.UUID(), string(id))
-	return text[:min(len(text), 5)]
+	return text[:min(len(text), ShortIDLength)]
 }
 
 // Truncate shortens a string to at most n characters. A shortened string ends in an ellipsis.

@@ -150,10 +150,7 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 	e, terminated := r.View.EndedTask(core.TaskID(ref))
 	i, exists := r.FindInstance(ref)
 	if !terminated && !exists {
-		list := r.View.EndedInstances(core.InstanceID(ref).Spec())
-		if n := slices.IndexFunc(list, func(e *core.EndedInstance) bool { return string(e.ID) == ref }); n >= 0 {
-			e, terminated = list[n], true
-		}
+		e, terminated = r.findEndedInstance(ref)
 	}
 	var out types.InstanceStatus
 	switch {
@@ -176,6 +173,41 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 		out.Env = r.environment(spec)
 	}
 	return &out, nil
+}
+
+// findEndedInstance returns the latest terminated launch of an instance, given the instance's ID or its short name. A short
+// name must be unique among the current and the terminated instances.
+func (r *Reader) findEndedInstance(ref string) (found *core.EndedInstance, ok bool) {
+	if !format.IsShortID(ref) {
+		list := r.View.EndedInstances(core.InstanceID(ref).Spec())
+		if n := slices.IndexFunc(list, func(e *core.EndedInstance) bool { return string(e.ID) == ref }); n >= 0 {
+			return list[n], true
+		}
+		return nil, false
+	}
+	for spec := range r.View.SpecsBelow(core.Root) {
+		if !r.CanView(spec.SpecID()) {
+			continue
+		}
+		for _, e := range r.View.EndedInstances(spec.SpecID()) {
+			switch {
+			case format.ShortID(e.ID) != ref:
+			case found == nil:
+				found = e
+			case found.ID != e.ID:
+				return nil, false
+			}
+		}
+	}
+	if found == nil {
+		return nil, false
+	}
+	for i := range r.View.Instances() {
+		if i.ID != found.ID && format.ShortID(i.ID) == ref && r.CanView(i.Spec) {
+			return nil, false
+		}
+	}
+	return found, true
 }
 
 // canViewTask reports whether the user may view the app or pod to which a task belongs.

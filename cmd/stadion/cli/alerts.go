@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"strings"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -9,11 +10,21 @@ import (
 
 var alertsCommand = command{use: "alerts [ID]", short: "List the firing alerts, critical ones first",
 	run: (*invocation).listAlerts, hasOutput: true, needs: onlyStadion, complete: completeApps,
-	long: "ID is the full ID of an app, pod or group, or a path of jobs such as /jobs/shop."}
+	long: "ID is the full ID of an app, pod or group, the name of a job, or a path of jobs\nsuch as /jobs/shop."}
 
 // listAlerts implements stadion cluster alerts.
 func (c *invocation) listAlerts(args []string) error {
-	id, err := parseID(cmp.Or(optionalArg(args, 0), "/"))
+	ref := cmp.Or(optionalArg(args, 0), "/")
+	if !strings.HasPrefix(ref, "/") {
+		key, err := c.resolveJob(ref)
+		if err != nil {
+			return err
+		}
+		if key != "" {
+			ref = string(key.Path())
+		}
+	}
+	id, err := parseID(ref)
 	if err != nil {
 		return err
 	}

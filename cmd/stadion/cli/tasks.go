@@ -86,7 +86,17 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 	return c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: stadion show "+string(d.ID))
 }
 
+// isRunTask reports whether id is the ID of a task that belongs to a run of a job.
+func isRunTask(id string) bool {
+	name, err := core.ParseTaskID(core.TaskID(id))
+	return err == nil && name.Instance.Spec().IsRun()
+}
+
 func (c *invocation) findTask(id string) (*types.InstanceStatus, error) {
+	if isRunTask(id) {
+		return nil, exitErrorf(exitUsage, `%s belongs to a job's run, which "stadion job kill" stops.`, id).
+			withHint("Show its logs: stadion logs %s", id)
+	}
 	i, err := c.backend.getInstance(id)
 	if isNotFound(err) {
 		return nil, toError(err).withHint("List all tasks: stadion task list")
@@ -197,6 +207,9 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 // If ended is set or no instance is launched, it returns one terminated instance instead. That is the instance that
 // failed most recently or, if none has failed, the instance that terminated most recently.
 func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]types.InstanceStatus, error) {
+	if isRunTask(name) {
+		return []types.InstanceStatus{{Tasks: []core.TaskID{core.TaskID(name)}}}, nil
+	}
 	d, err := c.resolveExisting(name)
 	if err != nil && !strings.Contains(name, "/") {
 		if i, lookupErr := c.backend.getInstance(name); lookupErr == nil {
