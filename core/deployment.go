@@ -84,12 +84,21 @@ type Deployment struct {
 // DeploymentFormat is the format of new deployment records. In format 0, the record held the state of the canaries.
 const DeploymentFormat = 1
 
+// RollbackPolicy says when the server rolls a deployment back. Zero disables a condition.
+type RollbackPolicy struct {
+	Failures       int `json:"failures,omitempty"` // number of failures of new instances
+	TimeoutSeconds int `json:"timeout,omitempty"`  // time that the deployment may take, including the wait for a promotion
+}
+
 // Rollout holds a deployment's state for the rollout extensions: pausing and automatic rollback.
 type Rollout struct {
 	Paused     bool `json:"paused,omitempty"`
 	Failures   int  `json:"failures,omitempty"` // number of new instances that have failed in this deployment
 	IsRollback bool `json:"revert,omitempty"`   // set for a rollback, which is never rolled back automatically
 	Restores   bool `json:"restores,omitempty"` // see Change.Restores
+
+	// Policy is the policy that was requested with the change. If it is zero, the labels of the specs apply.
+	Policy RollbackPolicy `json:"policy,omitzero"`
 
 	// PromotedStep and Weight occur only in format 0. They are the number of the last step whose canaries were promoted,
 	// and the canary weight that overrode the labels.

@@ -136,8 +136,7 @@ func (p *preparer) joinsRelease(kind core.ActionKind, s core.RunSpec) bool {
 // checkCanaries rejects the changes that cannot be combined with canaries.
 func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	for _, s := range changed {
-		c := core.UnpromotedCanary(s)
-		if c == nil || p.change.Rollback {
+		if core.UnpromotedCanary(s) == nil || p.change.Rollback {
 			continue
 		}
 		id := s.SpecID()
@@ -148,10 +147,6 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 		case core.IsDaemon(old) != core.IsDaemon(s):
 			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be added to or removed from %s "+
 				"in a release with canaries; change it in a release without canaries", id))
-		case p.change.Canaries > 0 && !core.IsDaemon(s) && s.InstanceCount() > 0 &&
-			OldInstancesKept(s, min(c.Count, s.InstanceCount())) == 0:
-			return core.NewValidationError("/canary", fmt.Sprintf("the canaries would replace all instances of %s; use fewer "+
-				"canaries, or raise its instance count or maximumOverCapacity", id))
 		}
 	}
 	return nil

@@ -65,7 +65,7 @@ func buildOpenAPI() ([]byte, error) {
 			"description": "Stadion's implementation of the Marathon API. App, group and pod IDs in paths " +
 				"may contain slashes, including repeated slashes and %2F. These labels enable extensions, which are " +
 				"off by default: STADION_PLACEMENT (first, spread, binpack, random), " +
-				"STADION_ENGINE, STADION_CANARY, STADION_DEPLOYMENT_DEADLINE_SECONDS, STADION_ROLLBACK_ON_FAILURES."},
+				"STADION_ENGINE, STADION_CANARY, STADION_ROLLBACK."},
 		"paths":      paths,
 		"components": object{"schemas": schemas()},
 	}, "", " ")

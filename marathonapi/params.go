@@ -17,6 +17,7 @@ import (
 const (
 	paramDryRun     = "dryRun"
 	paramCanary     = "canary"
+	paramRollback   = "rollback"
 	paramWithTokens = "withTokens"
 )
 
@@ -43,6 +44,16 @@ func (r *request) canaryCount() (int, error) {
 		return 0, invalidQuery("The number of canaries must be a whole number of at least 1, not %q.", value)
 	}
 	return n, nil
+}
+
+// rollbackPolicy returns the value of the rollback parameter, which is zero if the request has none.
+func (r *request) rollbackPolicy() (core.RollbackPolicy, error) {
+	value := r.QueryParam(paramRollback)
+	policy, err := deployments.ParseRollbackPolicy(value)
+	if value != "" && err != nil {
+		return policy, invalidQuery("The query parameter rollback %v, not %q.", err, value)
+	}
+	return policy, nil
 }
 
 // checkQuery rejects a write request whose query parameters are probably mistyped, and reports whether the request is a

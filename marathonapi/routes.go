@@ -121,8 +121,8 @@ var systemRoutes = []Route{
 
 var (
 	queryForce   = []string{"force", "dryRun"}
-	queryPut     = []string{"force", "partialUpdate", "dryRun", paramCanary}
-	queryReplace = []string{"force", "dryRun", paramCanary}
+	queryPut     = []string{"force", "partialUpdate", "dryRun", paramCanary, paramRollback}
+	queryReplace = []string{"force", "dryRun", paramCanary, paramRollback}
 	queryKill    = []string{"scale", "force", "wipe", "dryRun"}
 	queryEmbed   = []string{"embed"}
 )

@@ -76,7 +76,7 @@ var statusRoutes = []Route{
 		Response: schemaOf(reflect.TypeFor[types.Health](), true), Needs: needAny, handle: (*Server).getHealth,
 	},
 	{
-		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed", paramCanary},
+		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed", paramCanary, paramRollback},
 		Consumes: typeJSON, Produces: jsonOnly, Section: "18",
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
 		Body:     schemaOf(reflect.TypeFor[types.Change](), false),

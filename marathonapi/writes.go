@@ -32,6 +32,10 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	if err != nil {
 		return machine.UpdateResult{}, err
 	}
+	rollbackPolicy, err := r.rollbackPolicy()
+	if err != nil {
+		return machine.UpdateResult{}, err
+	}
 	computeAndCheck := func(tree core.Tree) (core.Change, error) {
 		ch, err := buildChange(tree)
 		if err != nil {
@@ -41,6 +45,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 			ch = definitions.KeepAutoscaledCounts(tree, ch, r.hasCounts)
 		}
 		ch.Force, ch.By, ch.IsRestricted, ch.Canaries = force, author, !r.actor.IsOperator(), canaries
+		ch.RollbackPolicy = rollbackPolicy
 		if actor.IsRestricted() {
 			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
 		}

@@ -25,6 +25,22 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run("stadion deploy web.json --diff", 0)
 }
 
+// The flags --rollback and --canary mean the same as their labels.
+func TestFlagsMeanTheSameAsLabels(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", app("/web", `,"healthChecks":[{"protocol":"COMMAND","command":{"value":"test -z $BROKEN"},"intervalSeconds":2,"timeoutSeconds":1}]`))
+	s.run("stadion deploy web.json"+wait, 0)
+	const broken = `stadion set /web env.BROKEN=1 cmd='echo no config; exit 9' `
+	s.run(broken+"--rollback=failures=1", 1, `exited with code 9`, `\| no config`, `The change was rolled back`)
+	s.run(broken+"labels.STADION_ROLLBACK=failures=1 --wait", 1, `exited with code 9`, `\| no config`, `rolled back`)
+	s.run("stadion deployment wait /web --steady 0s && stadion deploy web.json --diff", 0)
+	s.run("stadion set /web mem=9999999 --rollback=timeout=1s", 1, `deadline has passed`, `The change was rolled back`)
+
+	for _, request := range []string{"env.A=1 --canary 1", "labels.STADION_CANARY=1"} {
+		s.run("stadion set /web "+request+wait+" && stadion rollback /web"+wait, 0, `ready to promote`)
+	}
+}
+
 // Canceling the deployment of a first release would remove the app, so --rollback leaves it running.
 func TestRollbackKeepsFirstRelease(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
@@ -165,7 +181,7 @@ func TestLeaderDies(t *testing.T) {
 	s.write("old.json", app("/old", ""))
 	s.write("web.json", app("/web", `,"instances":2,"labels":{"STADION_CANARY":"1"}`))
 	s.run("stadion deploy ."+wait+" && stadion delete /old -y --wait", 0)
-	waiting := s.start("stadion restart /web" + wait).await("1 of 2 new instances ready")
+	waiting := s.start("stadion restart /web --wait=false && stadion deployment wait /web --steady 0s").await("1 of 2 new instances ready")
 	leader.Kill()
 	s.until("stadion deployment promote /web", `is promoted`)
 	waiting.expectExit(0, `2 instances of /web running`)

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -73,12 +72,20 @@ func TestRequestedCanariesAreAdditional(t *testing.T) {
 	}
 }
 
-func TestCanariesMustLeaveAnOldInstance(t *testing.T) {
-	r := newRig(t)
-	r.deployRunning(`{"id":"/web","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)
-	_, _, err := r.request(UpdateTree{Change: core.Change{Put: []core.RunSpec{r.withCmd("/web", "new")}, Canaries: 1}})
-	if e, ok := errors.AsType[*core.Error](err); !ok || e.Kind != core.Invalid {
-		t.Errorf("UpdateTree with a canary that replaces the only instance = %v, want an Invalid error", err)
+func TestCanariesLeaveAnOldInstance(t *testing.T) {
+	for _, isLabel := range []bool{false, true} {
+		r := newRig(t)
+		old := r.deployRunning(`{"id":"/web","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)
+		ch := core.Change{Put: []core.RunSpec{r.withCmd("/web", "new")}, Canaries: 1}
+		if isLabel {
+			ch = core.Change{Put: []core.RunSpec{core.WithLabel(ch.Put[0], "STADION_CANARY", "1")}}
+		}
+		res, _ := r.change(ch)
+		r.wait(time.Minute)
+		_, isWaiting := r.m.st.Deployment(res.Deployment)
+		if !isWaiting || r.get(old[0]).Goal != core.GoalRunning || len(r.otherInstances("/web", old)) > 0 {
+			t.Errorf("label %t: want only the old instance, and a deployment that waits for the promotion", isLabel)
+		}
 	}
 }
 

@@ -25,7 +25,7 @@ func (m *Machine) armDeadline(d *core.Deployment) {
 		if !ok {
 			continue
 		}
-		if n := deployments.RolloutOf(s).Deadline; n > 0 {
+		if n := deployments.RollbackPolicyOf(d, s).TimeoutSeconds; n > 0 {
 			seconds = append(seconds, n)
 		}
 	}
@@ -66,7 +66,7 @@ func (m *Machine) onDeadlineTimer(id string) {
 }
 
 // countRolloutFailure counts a failed instance against the deployment that introduces its configuration. It rolls the
-// deployment back when the count reaches the limit in the spec's label.
+// deployment back when the count reaches the limit of the rollback policy.
 func (m *Machine) countRolloutFailure(i *core.Instance) {
 	d, ok := m.st.DeploymentOf(i.Spec)
 	if !ok || d.IsRecovery() || d.By.IsAutoscaler() {
@@ -76,7 +76,7 @@ func (m *Machine) countRolloutFailure(i *core.Instance) {
 	if !ok || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
 	}
-	limit := deployments.RolloutOf(spec).Failures
+	limit := deployments.RollbackPolicyOf(d, spec).Failures
 	if limit == 0 {
 		return
 	}

@@ -52,8 +52,8 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
 		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move, Format: core.DeploymentFormat,
 		DestroyRequest: ch.DestroyRequest}
-	if ch.Rollback || ch.Restores {
-		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores}
+	if ch.Rollback || ch.Restores || ch.RollbackPolicy != (core.RollbackPolicy{}) {
+		d.Rollout = &core.Rollout{IsRollback: ch.Rollback, Restores: ch.Restores, Policy: ch.RollbackPolicy}
 	}
 	payer := m.payerOf(ch, reverts)
 	if payer.account != ch.By.User {

@@ -148,6 +148,19 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 			spec.SpecLabels()[deployments.LabelCanary] = strconv.Itoa(canaries)
 		}
 	}
+	// The policy that the spec's labels state may instead be given in the single label or with the request. The choice uses
+	// no random number, so that it leaves the course of the other operations unchanged.
+	policy := deployments.RolloutOf(spec).Rollback
+	if policy != (core.RollbackPolicy{}) && ch.Force {
+		delete(spec.SpecLabels(), deployments.LabelDeadline)
+		delete(spec.SpecLabels(), deployments.LabelFailures)
+		if spec.InstanceCount()%2 == 0 {
+			ch.RollbackPolicy = policy
+		} else {
+			spec.SpecLabels()[deployments.LabelRollback] = fmt.Sprintf("failures=%d timeout=%ds", policy.Failures,
+				policy.TimeoutSeconds)
+		}
+	}
 	c.change(l, ch, map[core.PathID]expectedSpec{spec.SpecID(): readSpec(spec, true)})
 }
 
@@ -186,6 +199,7 @@ func (c *client) nextVersion(current core.RunSpec) core.RunSpec {
 // setRollbackLabels replaces the labels that cause automatic rollbacks with random ones.
 func (c *client) setRollbackLabels(labels map[string]string) {
 	r := c.w.rnd
+	delete(labels, deployments.LabelRollback)
 	delete(labels, deployments.LabelDeadline)
 	delete(labels, deployments.LabelFailures)
 	if c.w.opt.Deadlines && r.IntN(2) == 0 {

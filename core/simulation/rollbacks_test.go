@@ -67,7 +67,7 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 	w.Seen[seenDeadline]++
 	watchedMs := l.history.watchedMs[d.ID]
 	if !slices.ContainsFunc(targetsOf(&l.history.prev.View, d), func(s core.RunSpec) bool {
-		seconds := deployments.RolloutOf(s).Deadline
+		seconds := deployments.RollbackPolicyOf(d, s).TimeoutSeconds
 		return seconds > 0 && hasElapsed(watchedMs, int64(seconds)*1000)
 	}) {
 		w.fail("I15 deadline: deployment %s is rolled back, but the leader has watched it for only %d ms", d.ID, watchedMs)

@@ -17,6 +17,10 @@ var controlLabels = []struct {
 	valid          func(value string) bool
 }{
 	{deployments.LabelCanary, msgNonNegative, isValidRolloutValue},
+	{deployments.LabelRollback, deployments.ErrInvalidRollbackPolicy.Error(), func(value string) bool {
+		_, err := deployments.ParseRollbackPolicy(value)
+		return err == nil
+	}},
 	{deployments.LabelDeadline, msgNonNegative, isValidRolloutValue},
 	{deployments.LabelFailures, msgNonNegative, isValidRolloutValue},
 	{core.LabelBoundTo, "must be the absolute ID of an app, such as /pool/server", func(value string) bool {

@@ -87,7 +87,6 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 			}
 		}
 		r.addEffect(&t, e, from)
-		p.KeepsCanaries = p.KeepsCanaries || keepsCanaries(from, e.To)
 	}
 	if len(effects) > 1 {
 		p.Title = fmt.Sprintf("%s in %s", format.Count(len(effects), "app"), title)
@@ -111,14 +110,6 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		}
 	}
 	return p
-}
-
-// keepsCanaries reports whether a definition needs a promotion only because the canaries of its predecessor are waiting.
-func keepsCanaries(from, to core.RunSpec) bool {
-	if core.UnpromotedCanary(from) == nil || core.UnpromotedCanary(to) == nil {
-		return false
-	}
-	return to.SpecLabels()[deployments.LabelCanary] == "" || deployments.HasSameConfig(from, to)
 }
 
 func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {

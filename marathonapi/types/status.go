@@ -350,8 +350,6 @@ type SeparateDeployment struct {
 // embed=plan.
 type Plan struct {
 	Title string `json:"title"` // such as "/shop/web 2.41.0 → 2.42.0" or "3 apps in /shop"
-	// KeepsCanaries is set if canaries were waiting before the change, and the change requests none of its own.
-	KeepsCanaries bool `json:"keepsCanaries,omitempty"`
 
 	Summary  string   `json:"summary"`  // such as "Replaces 10 instances. Changes image, mem."
 	Effects  []string `json:"effects"`  // all effects, one sentence each

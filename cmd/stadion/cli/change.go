@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/deployments"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -25,8 +27,9 @@ type changeOptions struct {
 	// replacesInstances is set by the commands that watch their new instances for a few seconds by default.
 	replacesInstances bool
 	// Only releaseOptions has flags for these fields.
-	canaries     int
-	autoRollback bool
+	canaries int
+	rollback string              // the policy as the user wrote it
+	policy   core.RollbackPolicy // the parsed policy; zero for no automatic rollback
 }
 
 func (o *changeOptions) addFlags(f *pflag.FlagSet) {
@@ -36,21 +39,33 @@ func (o *changeOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.force, "force", false, "Override a running deployment of the same apps")
 }
 
+func (o *changeOptions) rollsBack() bool { return o.policy != core.RollbackPolicy{} }
+
 // releaseOptions holds the flags of the commands that release a new version.
 type releaseOptions struct{ changeOptions }
 
 func (o *releaseOptions) addFlags(f *pflag.FlagSet) {
 	o.replacesInstances = true
 	o.changeOptions.addFlags(f)
-	f.IntVar(&o.canaries, "canary", 0, "Start `N` new instances first, and continue only after a promotion")
-	f.BoolVar(&o.autoRollback, "rollback", false, "Wait, and roll back on failure or timeout")
+	f.IntVar(&o.canaries, "canary", 0, "Start `N` new instances first and wait for a promotion, like the label "+
+		deployments.LabelCanary)
+	f.StringVar(&o.rollback, "rollback", "", "Wait, and roll back on failure, like the label "+deployments.LabelRollback+
+		". The `POLICY` is optional, as in --rollback=failures=5,timeout=10m")
+	f.Lookup("rollback").NoOptDefVal = "true"
 }
 
 func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 	if f.Changed("canary") && o.canaries < 1 {
 		return exitErrorf(exitUsage, "--canary must be at least 1.")
 	}
-	o.wait = o.wait || o.autoRollback // --rollback implies --wait.
+	if f.Changed("rollback") {
+		policy, err := deployments.ParseRollbackPolicy(o.rollback)
+		if err != nil {
+			return exitErrorf(exitUsage, "--rollback %w.", err)
+		}
+		o.policy = policy
+	}
+	o.wait = o.wait || o.rollsBack() // --rollback implies --wait.
 	return o.waitOptions.validate(f)
 }
 
@@ -156,6 +171,12 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	} else if o.canaries > 0 {
 		ch.query += fmt.Sprint("&canary=", o.canaries)
 	}
+	if o.policy.TimeoutSeconds > 0 && c.isMarathon() {
+		return unsupportedError("--rollback=" + o.rollback)
+	}
+	if o.rollsBack() && !c.isMarathon() {
+		ch.query += "&rollback=" + url.QueryEscape(o.rollback)
+	}
 	p, err := c.previewUnlessBlocked(o, ch)
 	if err != nil {
 		return err
@@ -183,6 +204,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		return err
 	}
 	w := c.newWatcher(o, ch, p)
+	w.stopsAtCanaries = ch.cancels == ""
 	force := ch.cancels == "" && (o.force || p.Plan.NeedsForce())
 	res, err := c.send(ch.request, fmt.Sprint("force=", force))
 	if err != nil && toError(err).Code == exitNoServer {

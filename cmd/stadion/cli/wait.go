@@ -43,7 +43,7 @@ type changeWatcher struct {
 
 	planWarnings []types.Warning
 
-	keepsCanaries   bool            // see types.Plan
+	stopsAtCanaries bool            // the wait ends when canaries are ready to promote
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
 	canariesReadyAt time.Time       // when the canaries became ready; reset by a failure
 
@@ -66,7 +66,6 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		specs:    map[core.PathID]*watchedSpec{},
 		reported: map[core.TaskID]bool{}, unchanged: p.raw != nil && len(p.Changes) == 0}
 	w.planWarnings = p.Plan.Warnings
-	w.keepsCanaries = p.Plan.KeepsCanaries
 	// Also watch the apps that the change leaves unchanged. If a CI job is rerun with the same broken definition, it
 	// must fail again.
 	for _, id := range ch.ids {
@@ -117,7 +116,7 @@ func (w *changeWatcher) follow() error {
 	switch {
 	case w.wait:
 		err := w.await()
-		if err != nil && w.autoRollback {
+		if err != nil && w.rollsBack() {
 			w.reportOrphans()
 		}
 		return err
@@ -172,7 +171,7 @@ func (w *changeWatcher) await() error {
 	if err == nil {
 		return w.printSuccess()
 	}
-	if e := toError(err); w.autoRollback && w.deployment != "" && (e.Code == exitFailed || e.Code == exitTimeout) {
+	if e := toError(err); w.rollsBack() && w.deployment != "" && (e.Code == exitFailed || e.Code == exitTimeout) {
 		if refusal := w.checkRollbackKeepsData(); refusal != nil {
 			e.Code = exitFailed
 			return e.withHint("Nothing was rolled back: %v", refusal)
@@ -197,11 +196,11 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		}
 		if w.running = err == nil && d.Ended == 0; w.running {
 			current, ids = progressOf(d), w.watchSteps(d)
-			if (w.canaries > 0 || w.isBrief || w.keepsCanaries) && d.Status == core.StatusCanary {
+			if w.stopsAtCanaries && d.Status == core.StatusCanary {
 				w.canaryDiagnosis = d.Diagnosis
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {
-			return nil, incompleteError(d)
+			return nil, w.explainIncomplete(d)
 		}
 	}
 	for _, id := range ids {
@@ -239,6 +238,29 @@ func (w *changeWatcher) watchSteps(d *types.DeploymentStatus) (ids []core.PathID
 		ids = append(ids, s.Spec)
 	}
 	return ids
+}
+
+// explainIncomplete returns the error for a deployment that did not complete. If the server has rolled it back, the error
+// also shows the latest failure, because the watch may not have seen that failure.
+func (w *changeWatcher) explainIncomplete(d *types.DeploymentStatus) error {
+	e := toError(incompleteError(d))
+	if d.Status != core.Status(core.ResultRolledBack) || d.Reason == "" {
+		return e
+	}
+	for _, id := range w.ids() {
+		list, err := w.backend.listInstances(id, "", 1)
+		if err != nil {
+			continue
+		}
+		n := slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed && i.Since >= d.Started.At })
+		if n >= 0 {
+			failure := fmt.Sprintf("%s: an instance %s.", id, list.Ended[n].Note)
+			lines := append([]string{failure}, w.logExcerpt(list.Ended[n].Tasks[0])...)
+			e.Err = fmt.Errorf("%w\n%s", e.Err, strings.Join(lines, "\n"))
+			break
+		}
+	}
+	return e
 }
 
 func incompleteError(d *types.DeploymentStatus) error {
@@ -324,7 +346,7 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 }
 
 // checkFailures prints each new failure. It returns an error once an instance has failed maxInstanceFailures times. If
-// isBrief is set, it returns an error at the first failure.
+// isBrief is set, it returns an error at the first failure. With --rollback, the limit of the policy applies instead.
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
@@ -349,7 +371,12 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		if failureCount > 1 {
 			text += fmt.Sprintf(", %d times", failureCount)
 		}
-		if w.log.printLine("%s", text); failureCount >= maxInstanceFailures || w.isBrief {
+		w.log.printLine("%s", text)
+		isFatal := failureCount >= maxInstanceFailures || w.isBrief
+		if w.rollsBack() {
+			isFatal = w.policy.Failures > 0 && s.failures >= w.policy.Failures
+		}
+		if isFatal {
 			return w.startFailureError(s.StatusDetail, i)
 		}
 	}
@@ -479,6 +506,10 @@ func (w *changeWatcher) startRollback(cause *Error) *changeWatcher {
 	}
 	res, err := w.send(request{method: http.MethodDelete, path: "/v2/deployments/" + w.deployment}, "")
 	if isNotFound(err) {
+		// The server applies the same policy, so it may have been faster.
+		if d, err := w.backend.getDeployment(w.deployment); err == nil && d.Status == core.Status(core.ResultRolledBack) {
+			return w.watchRollback(d.Successor)
+		}
 		res, err = w.deployPrevious()
 	}
 	if err != nil {
@@ -489,8 +520,12 @@ func (w *changeWatcher) startRollback(cause *Error) *changeWatcher {
 		w.log.printLine("Nothing was rolled back, because there is no earlier version or the change was superseded.")
 		return nil
 	}
-	rollback := w.newWatcher(w.changeOptions, change{ids: w.ids()}, &preview{})
-	rollback.recordResponse(res)
+	return w.watchRollback(deploymentIDOf(res))
+}
+
+func (w *changeWatcher) watchRollback(deployment string) *changeWatcher {
+	rollback := w.newWatcher(&changeOptions{}, change{ids: w.ids()}, &preview{})
+	rollback.deployment = deployment
 	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
 	return rollback
 }
@@ -500,8 +535,6 @@ func (w *changeWatcher) awaitRollback(rollback *changeWatcher, cause *Error) err
 	if rollback == nil {
 		return cause
 	}
-	rollback.steady = 0
-	rollback.canaries = 0
 	if err := w.poll(max(w.waitTimeout(w.timeout), nonInteractiveTimeout), "", rollback.checkProgress); err != nil {
 		addRollbackFailure(cause, err)
 		return cause

@@ -127,7 +127,7 @@ func urgencyOf(p *progress) int {
 // fail records the failure of a part. With --rollback, it starts the rollback without waiting for the other parts.
 func (part *watchedPart) fail(cause *Error) {
 	part.failure = cause
-	if part.autoRollback && part.deployment != "" {
+	if part.rollsBack() && part.deployment != "" {
 		part.log.printLine("The deployment of %s has failed.", part.title)
 		part.rollback = part.startRollback(cause)
 	}

@@ -23,10 +23,11 @@ var labelGroups = []labelGroup{
 			{"STADION_KILL_DELAY_SECONDS", "Seconds, at most `300`",
 				"The time between removing an instance from the gateways and sending it SIGTERM. It overrides " +
 					"`--kill_delay` and `--kubernetes_stop_delay`."},
-			{"STADION_DEPLOYMENT_DEADLINE_SECONDS", "Seconds",
-				"A deployment that has not finished after this time is rolled back."},
-			{"STADION_ROLLBACK_ON_FAILURES", "Number of failures",
-				"A deployment is rolled back when this many new instances have failed."},
+			{"STADION_ROLLBACK", "`true`, `false`, or conditions such as `failures=5 timeout=10m`",
+				"The server [rolls a deployment back](deployments.md#roll-back-automatically) when a condition is met. " +
+					"The default is 3 failures of new instances and no timeout. It replaces the labels " +
+					"`STADION_ROLLBACK_ON_FAILURES` and `STADION_DEPLOYMENT_DEADLINE_SECONDS`. Those still work in an " +
+					"app without this label, and they also roll back its first deployment, which deletes the app."},
 			{"STADION_SECRETS_CHANGED", "`restart`",
 				"Apps only. A rolling restart starts when one of the app's [secrets](secrets.md) changes. Adding or " +
 					"removing this label restarts nothing."},

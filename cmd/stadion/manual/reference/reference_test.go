@@ -15,6 +15,9 @@ var processVariables = []string{"STADION_URL", "STADION_USER", "STADION_PASSWORD
 	"STADION_TOKEN", "STADION_TOKEN_FILE",
 	"STADION_FAILPOINT", "STADION_ALERTS_SPEEDUP", "STADION_FETCH_KEEP_MODES"}
 
+// formerLabels are still read, but the manual mentions them only with the label that replaces them.
+var formerLabels = []string{"STADION_ROLLBACK_ON_FAILURES", "STADION_DEPLOYMENT_DEADLINE_SECONDS"}
+
 // namesInSources returns the STADION_* string literals of the product, each with a file that contains it.
 func namesInSources(t *testing.T) map[string]string {
 	t.Helper()
@@ -53,7 +56,7 @@ func TestAllNamesAreDocumented(t *testing.T) {
 	}
 	used := namesInSources(t)
 	for name, file := range used {
-		if !slices.Contains(documented, name) && !slices.Contains(processVariables, name) {
+		if !slices.Contains(slices.Concat(documented, processVariables, formerLabels), name) {
 			t.Errorf("%s uses %s; add it to labelGroups, taskVariables or processVariables", file, name)
 		}
 	}

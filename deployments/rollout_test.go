@@ -1,0 +1,27 @@
+package deployments
+
+import (
+	"testing"
+
+	"stadion/core"
+)
+
+func TestParseRollbackPolicy(t *testing.T) {
+	for value, want := range map[string]core.RollbackPolicy{
+		"true":                   {Failures: 3},
+		"false":                  {},
+		"failures=5":             {Failures: 5},
+		"timeout=10m":            {Failures: 3, TimeoutSeconds: 600},
+		"failures=0 timeout=1ms": {TimeoutSeconds: 1},
+		"timeout=1h,failures=1":  {Failures: 1, TimeoutSeconds: 3600},
+	} {
+		if got, err := ParseRollbackPolicy(value); got != want || err != nil {
+			t.Errorf("ParseRollbackPolicy(%q) = %+v, %v; want %+v", value, got, err, want)
+		}
+	}
+	for _, value := range []string{"", " ", "3", "yes", "failures", "failures=-1", "timeout=600", "timeout=-1s", "tries=3"} {
+		if got, err := ParseRollbackPolicy(value); err == nil {
+			t.Errorf("ParseRollbackPolicy(%q) = %+v, want an error", value, got)
+		}
+	}
+}
