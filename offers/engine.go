@@ -40,7 +40,7 @@ const (
 	SourceStored     EngineSource = "stored"
 	SourceLabel      EngineSource = "label"
 	SourceConstraint EngineSource = "constraint"
-	SourceGroupFlag  EngineSource = "engine_of_group"
+	SourceGroupFlag  EngineSource = "group_default"
 	SourceDefault    EngineSource = "default_engine"
 )
 

@@ -22,9 +22,6 @@ import (
 
 // runAssess implements stadion assess.
 func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	if err := requireOneOf(f, "output", "table", "json", "html"); err != nil {
-		return err
-	}
 	estate, err := cli.ReadEstate(ctx, f.Operands(), connection)
 	if err != nil {
 		return err
@@ -65,27 +62,27 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 // assessDefaults returns defaults for the flags of stadion assess. It takes them from the settings of the running
 // server that is being assessed.
 func assessDefaults(estate *cli.Estate) map[string]string {
-	defaults := make(map[string]string)
-	for name, value := range estate.Settings {
-		if name == "gateway_installed" {
-			name = "gateway"
-		}
-		_, isKnown := flags.Assess.Lookup(name)
-		isShared := strings.HasPrefix(name, kubernetesFlagPrefix) ||
-			slices.Contains([]string{"gateway", "routed_containers", "mesos_user"}, name)
-		if isKnown && isShared && value != nil && value != maskedValue {
-			defaults[name] = fmt.Sprint(value)
-		}
-	}
+	defaults := flags.TranslationDefaults(estate.Settings)
+	list, _ := estate.Settings["move_assumes"].(string)
+	assumed := assumedNetwork(strings.Fields(strings.ReplaceAll(list, ",", " ")))
+	defaults["routed_containers"] = fmt.Sprint(assumed.IsRouted)
 	// Copy the server's Consul setting only if the server has a gateway. Otherwise, keep the default, so that a user
 	// who passes --gateway gets an assessment for a gateway with all features.
-	if defaults["gateway"] == "true" {
-		defaults["gateway_consul"] = fmt.Sprint(estate.Settings["gateway_consul"] == true)
+	if assumed.HasGateway {
+		defaults["gateway"] = "true"
+		defaults["gateway_consul"] = fmt.Sprint(assumed.HasConsul)
 	}
 	if estate.Framework != "" {
 		defaults["framework_name"] = estate.Framework
 	}
 	return defaults
+}
+
+// assumedNetwork returns the network that the elements of --move_assumes describe.
+func assumedNetwork(assumptions []string) assess.Network {
+	return assess.Network{HasGateway: slices.Contains(assumptions, "gateway"),
+		HasConsul: slices.Contains(assumptions, "gateway_consul"),
+		IsRouted:  slices.Contains(assumptions, "routed_containers")}
 }
 
 // assumedSecretPolicy returns a policy that allows all secret providers. The default provider, which serves the secrets
@@ -147,23 +144,20 @@ func writeAssessment(f *flags.Values, a *types.Assessment) error {
 // moveConfig returns the settings for the checks that a server runs before it moves an app to Kubernetes. It
 // returns nil if the server has no Kubernetes engine.
 func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.Move, error) {
-	if f.String("kubeconfig") == "" {
+	if f.Kubeconfig == "" {
 		return nil, nil
 	}
 	cfg, err := serverKubernetesConfig(f)
 	if err != nil {
 		return nil, err
 	}
-	if file := f.String("kubeconfig"); file != inCluster {
-		cfg.Kubeconfig = file
-	}
 	cfg.Patches = patches
 	survey := cfg.NewSurvey()
+	network := assumedNetwork(f.MoveAssumptions)
+	network.Framework = f.Mesos.Framework.Name
 	return &marathonapi.Move{Engine: kubernetes.EngineName,
 		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
-			Secrets: cfg.Secrets,
-			Network: assess.Network{Framework: f.String("framework_name"), HasGateway: f.Bool("gateway_installed"),
-				HasConsul: f.Bool("gateway_consul"), IsRouted: f.Bool("routed_containers")}},
+			Secrets: cfg.Secrets, Network: network},
 		Objects: func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
 	}, nil
 }

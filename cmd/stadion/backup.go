@@ -162,7 +162,7 @@ func awaitServersStopped(ctx context.Context, e *leader.Election, ttl time.Durat
 
 // dialStore reads the etcd flags and connects to etcd.
 func dialStore(ctx context.Context, f *flags.Values) (server.Store, *clientv3.Client, error) {
-	if f.String("etcd_endpoints") == "" {
+	if len(f.Store.Etcd.Endpoints) == 0 {
 		return server.Store{}, nil, exitWith(exitFlag, "flag --etcd_endpoints is required")
 	}
 	o, err := storeOptions(f)

@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/flags"
 	"stadion/core/store/etcdtest"
 )
 
@@ -55,8 +56,9 @@ func newCluster(t *testing.T, ttl, servers int, flags ...string) *cluster {
 
 func mini(t *testing.T) string {
 	t.Helper()
-	m, err := startMinimesos(minimesosOptions{agents: 2, dir: t.TempDir(), abortsOnReusedTaskID: true,
-		resources: "cpus:100;mem:100000;disk:100000;ports:[31000-31999]", simulated: true, log: zap.NewNop()})
+	m, err := startMinimesos(minimesosOptions{abortsOnReusedTaskID: true, log: zap.NewNop(),
+		Emulator: flags.Emulator{Agents: 2, Dir: t.TempDir(), IsSimulated: true,
+			Resources: "cpus:100;mem:100000;disk:100000;ports:[31000-31999]"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -24,6 +26,7 @@ import (
 const (
 	devEtcdTickMs     = 10          // etcd's heartbeat interval in milliseconds, which can be short with one member
 	devEtcdElectionMs = 100         // etcd's election timeout in milliseconds
+	devEtcdTxnOps     = 1024        // maximum number of operations per transaction
 	etcdStartTimeout  = time.Minute // startup timeout; allows for a slow disk
 	etcdStartAttempts = 10          // attempts to find two free ports
 	hintDelay         = time.Second // time to wait for tasks to exit before logging a hint
@@ -32,11 +35,11 @@ const (
 // runDev implements stadion dev. It runs everything in one process until ctx is canceled, and then stops the server,
 // the tasks and etcd, in that order.
 func runDev(ctx context.Context, f *flags.Values) error {
-	log, err := newLogger(f.String("logging_level"))
+	log, err := newLogger(f.LoggingLevel)
 	if err != nil {
 		return err
 	}
-	dir, err := ensureDataDir(f.String("data_dir"))
+	dir, err := ensureDataDir(f.Emulator.Dir)
 	if err != nil {
 		return err
 	}
@@ -54,8 +57,9 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	}
 	// A user who passes --kubeconfig expects apps to run on Kubernetes. Mesos stays enabled, so that the user can try
 	// "stadion move".
-	if f.String("kubeconfig") != "" {
-		if err := f.SetDefaults(map[string]string{"default_engine": "kubernetes"}); err != nil {
+	hasDefaultEngine := slices.ContainsFunc(f.DefaultEngines, func(e string) bool { return !strings.Contains(e, "=") })
+	if f.Kubeconfig != "" && !hasDefaultEngine {
+		if err := f.Set("default_engine", strings.Join(append([]string{"kubernetes"}, f.DefaultEngines...), ",")); err != nil {
 			return err
 		}
 	}
@@ -64,7 +68,7 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	if err := f.SetDefaults(map[string]string{"audit_log_file": filepath.Join(dir, "audit.log")}); err != nil {
 		return err
 	}
-	log.Info("writing the audit log", zap.String("file", f.String("audit_log_file")))
+	log.Info("writing the audit log", zap.String("file", f.Access.AuditFile))
 	listeners, err := server.Listen(httpOptions(f))
 	if err != nil {
 		return err
@@ -75,9 +79,9 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	}
 	defer etcd.Close()
 	log.Info("embedded etcd is listening", zap.String("endpoint", endpoint))
-	cluster, err := startMinimesos(minimesosOptions{port: f.Int("mesos_port"), agents: f.Int("agents"),
-		dir: filepath.Join(dir, "mesos"), hostname: f.String("agent_hostname"),
-		resources: f.String("resources"), attributes: f.String("attributes"), simulated: f.Bool("simulated"), log: log})
+	emulator := f.Emulator
+	emulator.Dir = filepath.Join(dir, "mesos")
+	cluster, err := startMinimesos(minimesosOptions{Emulator: emulator, log: log})
 	if err != nil {
 		return err
 	}
@@ -92,11 +96,13 @@ func runDev(ctx context.Context, f *flags.Values) error {
 			return err
 		}
 	}
+	f.Store.MaxTxnOps = devEtcdTxnOps
 	o, err := serverOptions(f, log)
 	if err != nil {
 		return err
 	}
-	o.Store.Exclusive, o.Access.AllowedHost = true, f.String("hostname")
+	o.Store.Exclusive = true
+	o.Access.AllowedHost = f.Hostname
 	o.Machine.MassLossMin = 0 // Disable safe mode, because all tasks are expected to be lost at each restart.
 	stopGateway, err := startDevGateway(ctx, f, listeners, &o)
 	if err != nil {
@@ -185,7 +191,7 @@ func tryStartEtcd(dir string, pickURL func() (url.URL, error), onFatal zapcore.C
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{client}, []url.URL{client}
 	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{peer}, []url.URL{peer}
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
-	cfg.TickMs, cfg.ElectionMs, cfg.MaxTxnOps = devEtcdTickMs, devEtcdElectionMs, flags.DevTxnOps
+	cfg.TickMs, cfg.ElectionMs, cfg.MaxTxnOps = devEtcdTickMs, devEtcdElectionMs, devEtcdTxnOps
 	// Disable etcd's HTTP API, through which any web page in the user's browser could write to etcd.
 	cfg.EnableGRPCGateway = false
 	cfg.LogLevel = "error"

@@ -17,11 +17,7 @@ import (
 	"stadion/offers/kubernetes"
 )
 
-const (
-	kubernetesFlagPrefix = "kubernetes_" // prefix of the Kubernetes flags
-	maskedValue          = "xxxxxxxx"    // replaces secret values in the response of /config
-	exitIncomplete       = 1             // exit code if an app or pod has no manifest
-)
+const exitIncomplete = 1 // exitIncomplete is the exit code if an app or pod has no manifest.
 
 func exportCommand() *cobra.Command {
 	c := &cobra.Command{Use: "export", Short: "Export apps as Kubernetes manifests"}
@@ -121,15 +117,7 @@ func exportConfig(ctx context.Context, api *client.Client, f *flags.Values) (kub
 	if err := api.Get(ctx, "/config", &settings); err != nil { // requires the system permission
 		fmt.Fprintln(os.Stderr, "warning: cannot read the server's Kubernetes settings; using the defaults:", err)
 	}
-	serverValues := make(map[string]string)
-	for name, value := range settings {
-		_, isKnown := flags.ExportKubernetes.Lookup(name)
-		isInherited := strings.HasPrefix(name, kubernetesFlagPrefix) || name == "mesos_user"
-		if isKnown && isInherited && value != nil && value != maskedValue {
-			serverValues[name] = fmt.Sprint(value)
-		}
-	}
-	if err := f.SetDefaults(serverValues); err != nil {
+	if err := f.SetDefaults(flags.TranslationDefaults(settings)); err != nil {
 		return kubernetes.Config{}, err
 	}
 	cfg, err := kubernetesConfig(f)

@@ -108,10 +108,10 @@ func TestKilledLeader(t *testing.T) { // P25, R1
 		back         bool
 		limit        time.Duration
 	}{
-		"early take-over":         {60, 2, "--etcd_early_takeover", false, halfLease},
-		"the lease":               {4, 2, "--disable_etcd_early_takeover", false, atMost},
-		"started again":           {60, 2, "--etcd_early_takeover", true, halfLease},
-		"started again and alone": {60, 1, "--etcd_early_takeover", true, halfLease},
+		"early take-over":         {60, 2, "--test_settings=", false, halfLease},
+		"the lease":               {4, 2, "--test_settings=etcd_early_takeover=0", false, atMost},
+		"started again":           {60, 2, "--test_settings=", true, halfLease},
+		"started again and alone": {60, 1, "--test_settings=", true, halfLease},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, row.ttl, row.servers, row.flag)

@@ -59,10 +59,10 @@ func TestFlagUsageErrors(t *testing.T) {
 			}
 		})
 	}
-	for _, args := range [][]string{{"--enable_features", "flying"}, {"--gpu_scheduling_behavior", "free"},
+	for _, args := range [][]string{{"--enable_features", "flying"}, {"--default_engine", "kubernetes"}, {"--default_engine", "mesos,/=mesos"},
 		{"--etcd_prefix", "relative"},
-		{"--local_port_min", "5", "--local_port_max", "4"}, {"--new_group_enforce_role", "maybe"},
-		{"--etcd_username", "alone"}, {"--kubernetes_binding", "us", "--kubeconfig", "x"},
+		{"--local_port_min", "5", "--local_port_max", "4"}, {"--default_engine", "=mesos"},
+		{"--etcd_username", "alone"}, {"--mail_server", "smtp:25"},
 		{"--kubernetes_users", "web", "--kubeconfig", "x"},
 		{"--kubernetes_host_ports", "29000-31000", "--kubeconfig", "x"}} {
 		f := parseServerFlags(t, args)

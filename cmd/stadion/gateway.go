@@ -80,9 +80,6 @@ func resolveGatewayAPI(f *flags.Values, connection cli.Connection) (gateway.API,
 
 // runGatewayCheck implements stadion gateway check.
 func runGatewayCheck(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	if err := requireOneOf(f, "output", "table", "json"); err != nil {
-		return err
-	}
 	options, err := gateway.ParseRoutingOptions(f)
 	if err != nil {
 		return exitWith(exitFlag, "%w", err)
@@ -151,7 +148,7 @@ func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, 
 		!f.Bool("gateway_service_ports") {
 		return func() {}, nil
 	}
-	if !f.Bool("http") || f.String("http_credentials_file") != "" && f.String("http_credentials") == "" {
+	if !f.HTTP.Plain || f.Access.CredentialsFile != "" && f.Access.Credentials == "" {
 		o.Log.Info("the embedded gateway is off, because it cannot use --disable_http or --http_credentials_file; " +
 			"run stadion gateway separately")
 		return func() {}, nil

@@ -23,29 +23,19 @@ import (
 // runMinimesos runs the Mesos emulator until ctx is canceled. As with a real Mesos agent, tasks keep running after the
 // emulator exits. The next start with the same --work_dir recovers them.
 func runMinimesos(ctx context.Context, f *flags.Values) error {
-	log, err := newLogger(f.String("logging_level"))
+	log, err := newLogger(f.LoggingLevel)
 	if err != nil {
 		return err
 	}
-	dir := f.String("work_dir")
-	if dir == "" {
+	if f.Emulator.Dir == "" {
 		return exitWith(exitFlag, "flag --work_dir is required")
 	}
-	c, err := startMinimesos(minimesosOptions{port: f.Int("port"), agents: f.Int("agents"), dir: dir,
-		resources: f.String("resources"), hostname: f.String("agent_hostname"),
-		attributes: f.String("attributes"), simulated: f.Bool("simulated"), log: log, credentials: f.String("credentials"),
-		authenticatesReads: f.Bool("authenticate_http_readonly"),
-		domain:             f.String("domain"), secretsDir: f.String("secrets_dir"),
-		masters: f.Int("masters"), httpExecutor: f.Bool("http_command_executor"), simulation: f.String("simulation"),
-		allocationInterval: f.Duration("allocation_interval"),
-		pingTimeout:        f.Duration("agent_ping_timeout"),
-		offerTimeout:       f.Duration("offer_timeout"),
-		reregisterSpread:   f.Duration("agent_return_spread")})
+	c, err := startMinimesos(minimesosOptions{Emulator: f.Emulator, log: log})
 	if err != nil {
 		return err
 	}
 	if f.IsSet("faults_port") {
-		addr, stop, err := serveFaults(f.Int("faults_port"), c)
+		addr, stop, err := serveFaults(f.Emulator.FaultsPort, c)
 		if err != nil {
 			return err
 		}
@@ -63,30 +53,17 @@ const taskUmask = 0o022
 
 // minimesosOptions holds the settings of the Mesos emulator.
 type minimesosOptions struct {
-	port, agents          int
-	dir, secretsDir       string
-	resources, attributes string
-	hostname              string // reported by all agents; empty gives each agent its own loopback address
-	simulated             bool
-	credentials, domain   string
-	masters               int  // 0 means one master
-	httpExecutor          bool // --http_command_executor of the agents
-	simulation            string
-	authenticatesReads    bool // see minimesos.Config
-	abortsOnReusedTaskID  bool // see minimesos.Config
-	// For these durations, 0 selects the default. reregisterSpread is the period over which agents reregister after a
-	// master failover.
-	allocationInterval, pingTimeout, reregisterSpread time.Duration
-	offerTimeout                                      time.Duration // 0 means that offers never expire
-	log                                               *zap.Logger
+	flags.Emulator
+	abortsOnReusedTaskID bool // see minimesos.Config
+	log                  *zap.Logger
 }
 
 func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 	syscall.Umask(taskUmask)
-	if err := os.MkdirAll(o.dir, 0o755); err != nil {
+	if err := os.MkdirAll(o.Dir, 0o755); err != nil {
 		return nil, exitWith(exitFlag, "--work_dir: %w", err)
 	}
-	dir, err := filepath.Abs(o.dir)
+	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
 		return nil, exitWith(exitFlag, "--work_dir: %w", err)
 	}
@@ -99,19 +76,19 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 		return nil, fmt.Errorf("find the path of this executable: %w", err)
 	}
 	sugar := o.log.Named("minimesos").Sugar()
-	cfg := minimesos.Config{Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(o.port)), Agents: agents, WorkDir: dir,
-		SecretsDir: o.secretsDir, AbortsOnReusedTaskID: o.abortsOnReusedTaskID, AuthenticatesReads: o.authenticatesReads,
-		AllocationInterval: o.allocationInterval, AgentPingTimeout: o.pingTimeout,
-		AgentReregisterSpread: o.reregisterSpread, OfferTimeout: o.offerTimeout,
-		Masters: o.masters, HTTPCommandExecutor: o.httpExecutor, Helper: []string{self, shimCommand}, Log: sugar.Debugf}
-	if cfg.Credentials, err = readCredentials(o.credentials); err != nil {
+	cfg := minimesos.Config{Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(o.Port)), Agents: agents, WorkDir: dir,
+		SecretsDir: o.SecretsDir, AbortsOnReusedTaskID: o.abortsOnReusedTaskID, AuthenticatesReads: o.AuthenticatesReads,
+		AllocationInterval: o.AllocationInterval, AgentPingTimeout: o.PingTimeout,
+		AgentReregisterSpread: o.ReregisterSpread, OfferTimeout: o.OfferTimeout,
+		Masters: o.Masters, HTTPCommandExecutor: o.HTTPExecutor, Helper: []string{self, shimCommand}, Log: sugar.Debugf}
+	if cfg.Credentials, err = readCredentials(o.CredentialsFile); err != nil {
 		return nil, err
 	}
-	if cfg.Domain, err = minimesos.ParseDomain(strings.ReplaceAll(o.domain, "%d", "0")); err != nil {
+	if cfg.Domain, err = minimesos.ParseDomain(strings.ReplaceAll(o.Domain, "%d", "0")); err != nil {
 		return nil, exitWith(exitFlag, "invalid value of --domain: %w", err)
 	}
-	if o.simulated {
-		if cfg.Simulated, err = parseSimulation(o.simulation); err != nil {
+	if o.IsSimulated {
+		if cfg.Simulated, err = parseSimulation(o.Simulation); err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --simulation: %w", err)
 		}
 	}
@@ -153,16 +130,16 @@ func parseSimulation(pairs string) (*minimesos.Simulation, error) {
 // share of this machine.
 func agentConfigs(o minimesosOptions, dir string) ([]minimesos.AgentConfig, error) {
 	var configs []minimesos.AgentConfig
-	for n := range o.agents {
-		res, err := minimesos.AgentResources(o.resources, shareOfMachine(dir, n, o.agents))
+	for n := range o.Agents {
+		res, err := minimesos.AgentResources(o.Resources, shareOfMachine(dir, n, o.Agents))
 		if err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --resources: %w", err)
 		}
-		attrs, err := minimesos.ParseAttributes(strings.ReplaceAll(o.attributes, "%d", strconv.Itoa(n)))
+		attrs, err := minimesos.ParseAttributes(strings.ReplaceAll(o.Attributes, "%d", strconv.Itoa(n)))
 		if err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --attributes: %w", err)
 		}
-		domain, err := minimesos.ParseDomain(strings.ReplaceAll(o.domain, "%d", strconv.Itoa(n)))
+		domain, err := minimesos.ParseDomain(strings.ReplaceAll(o.Domain, "%d", strconv.Itoa(n)))
 		if err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --domain: %w", err)
 		}
@@ -178,7 +155,7 @@ func agentConfigs(o minimesosOptions, dir string) ([]minimesos.AgentConfig, erro
 	// Apply --agent_hostname only to the host name. The IP stays a loopback address, because the agents' API has no
 	// authentication.
 	for n := range configs {
-		configs[n].Hostname = cmp.Or(o.hostname, configs[n].Hostname)
+		configs[n].Hostname = cmp.Or(o.Hostname, configs[n].Hostname)
 	}
 	return configs, nil
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"stadion/cmd/stadion/flags"
 	"stadion/offers/minimesos"
 )
 
@@ -29,7 +30,7 @@ func TestParseSimulation(t *testing.T) {
 // Thousands of agents still get ports. Ranges are reused when there are not enough.
 func TestManyAgents(t *testing.T) {
 	const many = 5000
-	list, err := agentConfigs(minimesosOptions{agents: many}, t.TempDir())
+	list, err := agentConfigs(minimesosOptions{Emulator: flags.Emulator{Agents: many}}, t.TempDir())
 	if err != nil || len(list) != many {
 		t.Errorf("%d agents: %v", len(list), err)
 	}

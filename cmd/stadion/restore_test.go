@@ -168,9 +168,8 @@ func archiveOf(t *testing.T, entries ...string) []byte {
 }
 
 func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
-	const maxBody = 200 << 10
-	lead, _ := newCluster(t, 60, 1, "--http_max_body_bytes", fmt.Sprint(maxBody), "--memory_limit_bytes",
-		fmt.Sprint(512<<20)).leader()
+	t.Setenv("GOMEMLIMIT", "512MiB") // A backup may hold an eighth of this.
+	lead, _ := newCluster(t, 60, 1).leader()
 	other, _ := newCluster(t, 60, 1).leader()
 	file, foreign := filepath.Join(t.TempDir(), "backup.tar.gz"), filepath.Join(t.TempDir(), "foreign.tar.gz")
 	other.deploy("/foreign", 1)
@@ -193,7 +192,7 @@ func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
 		{valid[:len(valid)/2], "damaged"},
 		{valid[:len(valid)-4], "damaged"},
 		{corrupt, "Cannot restore the file"},
-		{append(slices.Clone(valid), make([]byte, 40*maxBody)...), "--http_max_body_bytes"},
+		{append(slices.Clone(valid), make([]byte, 40<<20)...), "restore the file directly with --etcd_endpoints"},
 		{backupWith(t, "padding", make([]byte, 65<<20)), "the backup is too large"},
 		{backupWith(t, "leader/1", []byte("host:1")), "unexpected entry"},
 		{backupWith(t, "takeover/record", []byte(`{"phase": "pending"}`)), "has not finished"},
@@ -219,7 +218,7 @@ func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
 // The leader is killed before the nth transaction of a restore. The first one commits the redo log, and the others
 // write its rows. The successor must load either the old or the restored state.
 func TestKillDuringRestoreKeepsOneState(t *testing.T) { // behaviour 1.11
-	c := newCluster(t, 60, 1, "--etcd_max_txn_ops", "8")
+	c := newCluster(t, 60, 1, "--test_settings", "etcd_max_txn_ops=8")
 	lead, _ := c.leader()
 	var restored []string
 	for n := range 20 {

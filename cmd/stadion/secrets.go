@@ -5,7 +5,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -17,12 +16,11 @@ import (
 
 // secretPolicy returns the rules for the secrets in definitions, or nil if no provider is configured.
 func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
-	p := &offers.SecretPolicy{Default: f.String("secrets_provider"),
-		AllowsProcessArguments: f.Bool("secrets_in_process_arguments"), AllowsOpenMesos: f.Bool("secrets_on_open_mesos")}
-	if f.String("secrets_dir") != "" {
+	p := new(f.SecretPolicy)
+	if f.Secrets.Dir != "" {
 		p.Providers = append(p.Providers, offers.ProviderFile)
 	}
-	if f.String("vault_path") != "" {
+	if f.Vault.Path != "" {
 		p.Providers = append(p.Providers, offers.ProviderVault)
 	}
 	if len(p.Providers) == 0 && p.Default == "" {
@@ -30,7 +28,7 @@ func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	}
 	// Make Kubernetes the default provider, so that existing sources of the form NAME/KEY still refer to Kubernetes
 	// Secrets after another provider has been added.
-	if f.String("kubeconfig") != "" {
+	if f.Kubeconfig != "" {
 		p.Providers, p.Default = append(p.Providers, offers.ProviderKubernetes), cmp.Or(p.Default, offers.ProviderKubernetes)
 	}
 	if len(p.Providers) == 1 {
@@ -43,27 +41,20 @@ func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	case !slices.Contains(p.Providers, p.Default):
 		return nil, exitWith(exitFlag, "invalid value %q of --secrets_provider: expected file (with --secrets_dir), "+
 			"vault (with --vault_path) or kubernetes (with --kubeconfig)", p.Default)
-	case !slices.Contains(f.List("enable_features"), "secrets"):
-		return nil, exitWith(exitFlag, "a provider of secrets requires --enable_features secrets")
 	}
 	return p, nil
 }
 
 // secretOptions returns the providers of secrets and the settings of their cache.
 func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
-	o := server.Secrets{Dir: f.String("secrets_dir"), Refresh: f.Duration("secrets_refresh"), Stale: f.Duration("secrets_stale")}
-	if o.Refresh < time.Second {
-		return o, exitWith(exitFlag, "invalid value of --secrets_refresh: expected at least 1000 milliseconds")
-	}
+	o := f.Secrets
 	if o.Dir != "" {
 		if info, err := os.Stat(o.Dir); err != nil || !info.IsDir() {
 			return o, exitWith(exitFlag, "invalid value %q of --secrets_dir: expected an existing directory", o.Dir)
 		}
 	}
-	vault := secrets.VaultConfig{Path: f.String("vault_path"), TokenFile: f.String("vault_token_file"),
-		RoleIDFile: f.String("vault_role_id_file"), SecretIDFile: f.String("vault_secret_id_file"),
-		KubernetesRole: f.String("vault_kubernetes_role"), KubernetesTokenFile: f.String("vault_kubernetes_token_file"),
-		AuthPath: f.String("vault_auth_path"), Log: log}
+	vault := f.Vault
+	vault.Log = log
 	logins := slices.DeleteFunc([]string{vault.TokenFile, vault.RoleIDFile, vault.KubernetesRole},
 		func(value string) bool { return value == "" })
 	switch {

@@ -9,15 +9,15 @@ import (
 
 // runServer implements stadion server.
 func runServer(ctx context.Context, f *flags.Values) error {
-	log, err := newLogger(f.String("logging_level"))
+	log, err := newLogger(f.LoggingLevel)
 	if err != nil {
 		return err
 	}
-	if f.String("master") == "" && f.String("kubeconfig") == "" {
+	if f.Mesos.Master == "" && f.Kubeconfig == "" {
 		return exitWith(exitFlag, "flag --master is required for Mesos, or --kubeconfig for Kubernetes")
 	}
-	if f.String("etcd_endpoints") == "" {
-		if f.String("zk") != "" {
+	if len(f.Store.Etcd.Endpoints) == 0 {
+		if f.ZooKeeperURL != "" {
 			log.Warn("--zk is set, but Stadion stores its state in etcd; set --etcd_endpoints URL[,URL…]")
 		}
 		return exitWith(exitFlag, "flag --etcd_endpoints is required, because Stadion stores its state in etcd")

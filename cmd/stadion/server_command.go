@@ -42,7 +42,7 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	}
 	c := &serverCommand{etcdEndpoints: rehearsal.String("etcd_endpoints")}
 	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.String("from")))
-	c.add("takeover_ca_file", rehearsal.String("from_ca_file"))
+	c.add("ssl_ca_file", rehearsal.String("from_ca_file"))
 	for _, name := range inheritedFlags {
 		value := formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
 		switch name {
@@ -59,8 +59,8 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	if p := r.Identity.Principal; p != nil {
 		c.add("mesos_authentication_principal", *p)
 	}
-	c.add("mesos_authentication", strconv.FormatBool(rehearsal.Bool("mesos_authentication")))
-	c.add("mesos_authentication_secret_file", rehearsal.String("mesos_authentication_secret_file"))
+	c.add("mesos_authentication", strconv.FormatBool(rehearsal.MesosAuth.IsEnabled))
+	c.add("mesos_authentication_secret_file", rehearsal.MesosAuth.SecretFile)
 	c.addNotes(r, rehearsal)
 	return c, nil
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/url"
 	"strings"
 
 	"stadion/cmd/stadion/flags"
@@ -11,32 +10,23 @@ import (
 
 // ssoOptions returns the settings of single sign-on, or nil if it is not configured.
 func ssoOptions(f *flags.Values) (*server.SSO, error) {
-	o := &server.SSO{ClientSecretFile: f.String("oidc_client_secret_file"), Config: sso.Config{
-		Issuer: f.String("oidc_issuer"), ClientID: f.String("oidc_client_id"), RedirectURL: f.String("oidc_redirect_url"),
-		UsernameClaim: f.String("oidc_username_claim"), GroupsClaim: f.String("oidc_groups_claim"),
-		Scopes: strings.Fields(strings.ReplaceAll(f.String("oidc_scopes"), ",", " "))}}
-	if o.Issuer == "" {
-		for _, name := range []string{"oidc_client_id", "oidc_client_secret_file", "oidc_scopes", "oidc_redirect_url"} {
-			if f.String(name) != "" {
-				return nil, exitWith(exitFlag, "--%s requires --oidc_issuer", name)
-			}
-		}
+	o := f.SSO
+	o.RedirectURL = externalURL(f, sso.CallbackPath)
+	switch {
+	case o.Issuer == "" && (o.ClientID != "" || o.ClientSecretFile != ""):
+		return nil, exitWith(exitFlag, "single sign-on requires --oidc_issuer; set it, or remove --oidc_client_id and "+
+			"--oidc_client_secret_file")
+	case o.Issuer == "":
 		return nil, nil
+	case o.ClientID == "":
+		return nil, exitWith(exitFlag, "--oidc_issuer requires --oidc_client_id")
+	case o.UsernameClaim == "" || o.GroupsClaim == "":
+		return nil, exitWith(exitFlag, "--oidc_username_claim and --oidc_groups_claim must not be empty")
+	case f.Access.PermissionsFile == "":
+		return nil, exitWith(exitFlag, "--oidc_issuer requires --http_permissions_file")
+	case o.RedirectURL != "" && !strings.HasPrefix(o.RedirectURL, "https://"):
+		return nil, exitWith(exitFlag, "invalid value of --external_url: expected https://HOST[/PREFIX], because "+
+			"single sign-on requires TLS")
 	}
-	if err := sso.CheckProviderURL(o.Issuer); err != nil {
-		return nil, exitWith(exitFlag, "invalid value of --oidc_issuer: %w", err)
-	}
-	for _, name := range []string{"oidc_client_id", "oidc_username_claim", "oidc_groups_claim", "http_permissions_file"} {
-		if f.String(name) == "" {
-			return nil, exitWith(exitFlag, "--oidc_issuer requires --%s", name)
-		}
-	}
-	if o.RedirectURL != "" {
-		u, err := url.Parse(o.RedirectURL)
-		if err != nil || u.Scheme != "https" || u.Host == "" || !strings.HasSuffix(u.Path, sso.CallbackPath) {
-			return nil, exitWith(exitFlag, "invalid value of --oidc_redirect_url: expected https://HOST[/PREFIX]%s",
-				sso.CallbackPath)
-		}
-	}
-	return o, nil
+	return &o, nil
 }

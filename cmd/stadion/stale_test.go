@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
 	"stadion/core/store/etcdtest"
 )
@@ -88,8 +89,8 @@ func TestReadsOutlastTheLease(t *testing.T) { // R13, F8
 // The scheduler processes no offers during an etcd outage, so an app that waits for offers must not blame the engine.
 func TestWaitingAppNamesEtcdOutage(t *testing.T) {
 	t.Parallel()
-	master, err := startMinimesos(minimesosOptions{dir: t.TempDir(), resources: "cpus:1;mem:100", simulated: true,
-		log: zap.NewNop()}) // no agents
+	master, err := startMinimesos(minimesosOptions{Emulator: flags.Emulator{Dir: t.TempDir(), Resources: "cpus:1;mem:100",
+		IsSimulated: true}, log: zap.NewNop()}) // no agents
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,19 +20,15 @@ import (
 
 // takeoverOptions returns the takeover settings of a server.
 func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
-	o := takeover.Options{
-		Source: takeover.Source{URL: f.String("takeover_from"), CAFile: f.String("takeover_ca_file"),
-			ZooKeeper: f.String("zk")},
-		Identity: takeover.Identity{FrameworkName: new(f.String("framework_name")), Role: new(f.String("mesos_role")),
-			Principal: new(f.String("mesos_authentication_principal"))},
-		Force:             f.Bool("takeover_force"),
-		SkipIdentityCheck: !f.Bool("takeover_identity_check"),
-		SkipFenceUpdates:  !f.Bool("takeover_fence_updates"),
-	}
+	o := f.Takeover
+	o.CAFile = f.HTTP.LeaderCAs
+	o.ZooKeeper = f.ZooKeeperURL
+	o.Identity = takeover.Identity{FrameworkName: new(f.Mesos.Framework.Name), Role: new(f.Machine.MesosRole),
+		Principal: new(f.Mesos.Framework.Principal)}
 	if o.URL == "" {
 		return o, nil
 	}
-	if f.String("master") == "" {
+	if f.Mesos.Master == "" {
 		return o, exitWith(exitFlag, "--takeover_from requires --master, because Marathon's tasks run on Mesos")
 	}
 	if err := o.Validate(); err != nil {
@@ -43,17 +39,17 @@ func takeoverOptions(f *flags.Values, host string) (takeover.Options, error) {
 	return o, err
 }
 
-// masterAccess returns the settings with which a rehearsal, a revert or an import reads the Mesos master at an address.
-// It reads the same flags and variables as a server does.
+// masterAccess returns the settings with which a server, a rehearsal, a revert or an import connects to the Mesos master
+// at an address.
 func masterAccess(f *flags.Values, address string) (mesos.Config, error) {
-	cfg := mesos.Config{Master: address}
-	cfg.Framework.Principal = f.String("mesos_authentication_principal")
-	fileSecret, err := readSecretFile(f, "mesos_authentication_secret_file")
+	cfg := f.Mesos
+	cfg.Master = address
+	fileSecret, err := readSecretFile("mesos_authentication_secret_file", f.MesosAuth.SecretFile)
 	if err != nil {
 		return cfg, err
 	}
-	if f.Bool("mesos_authentication") {
-		cfg.Secret = cmp.Or(fileSecret, f.String("mesos_authentication_secret"))
+	if f.MesosAuth.IsEnabled {
+		cfg.Secret = cmp.Or(fileSecret, f.MesosAuth.Secret)
 	}
 	if err := cfg.ConfigureTLS(os.Getenv); err != nil {
 		return cfg, exitWith(exitFlag, "configure TLS for Mesos: %w", err)
@@ -128,7 +124,7 @@ func runRevert(ctx context.Context, f *flags.Values) error {
 		return func() { _ = term.Resign(context.WithoutCancel(ctx)) }, err
 	}
 	return server.TakeoverError(takeover.Revert(ctx, takeover.RevertOptions{
-		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.String("zk")},
+		Source: takeover.Source{URL: f.String("to"), CAFile: f.String("to_ca_file"), ZooKeeper: f.ZooKeeperURL},
 		Store:  store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix}), Campaign: campaign,
 		Mesos: master, DryRun: f.Bool("dry_run"), Force: f.Bool("force"), Out: os.Stdout}))
 }

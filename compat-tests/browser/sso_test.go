@@ -27,7 +27,7 @@ func TestSingleSignOn(t *testing.T) {
 	proxy := &httputil.ReverseProxy{}
 	base := secureSite(t, "stadion.corp.test", http.StripPrefix("/prefix", proxy)) + "/prefix"
 	s := harness.Dev(t, append(provider.Flags(t, "root * /\n@sso:ops * /"), "--http_credentials", "root:pw",
-		"--oidc_redirect_url", base+"/auth/callback")...)
+		"--external_url", base)...)
 	target, err := url.Parse(s.URL)
 	if err != nil {
 		t.Fatal(err)

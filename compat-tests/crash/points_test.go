@@ -200,7 +200,7 @@ func newFailpointWorld(t *testing.T) *world {
 	_, master := harness.Minimesos(t, w.dir, "--agents", "3")
 	w.args = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address", "127.0.0.1",
 		"--http_port", strconv.Itoa(ports.Next(t)),
-		"--hostname", "127.0.0.1", "--etcd_lease_ttl", leaseTTL, "--etcd_max_txn_ops", "8",
+		"--hostname", "127.0.0.1", "--etcd_lease_ttl", leaseTTL, "--test_settings", "etcd_max_txn_ops=8",
 		"--max_instances_per_offer", "1"}
 	w.server = harness.Start(t, w.args...)
 	w.api = harness.NewAPI(t, w.server.Ready())

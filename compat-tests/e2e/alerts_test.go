@@ -27,7 +27,7 @@ const alertTimeout = 3 * time.Minute
 const crashingApp = `{"id":"/shop/web","cmd":"exit 3","cpus":0.01,"mem":32,"backoffSeconds":0,"labels":{"STADION_ALERT":%q}}`
 
 // speedUpAlerts makes the servers of a test turn the alert controller's minutes into seconds.
-func speedUpAlerts(t *testing.T) { t.Setenv("STADION_ALERTS_SPEEDUP", "60") }
+func speedUpAlerts(t *testing.T) { t.Setenv("MARATHON_TEST_SETTINGS", "alerts_speedup=60") }
 
 // webhook records the messages that it receives.
 type webhook struct {
@@ -121,7 +121,7 @@ route: {receiver: test, group_by: [alertname], group_wait: 0s, group_interval: 1
 receivers: [{name: test, webhook_configs: [{url: %q}]}]`, hook.URL)
 	startCounterpart(t, "http://"+address+"/-/ready", "prometheus-alertmanager", "--config.file", config,
 		"--storage.path", t.TempDir(), "--web.listen-address", address, "--cluster.listen-address=")
-	s := harness.Dev(t, "--alertmanager_url", "http://"+address, "--alerts_link_url", "https://stadion.example.com/")
+	s := harness.Dev(t, "--alertmanager_url", "http://"+address, "--external_url", "https://stadion.example.com/")
 	stream := s.OpenEvents("event_type=alert_started&event_type=alert_ended", nil)
 	s.Must("POST", "/v2/apps", fmt.Sprintf(crashingApp, "#web"))
 	hook.await(t, `^firing Watchdog`)
@@ -217,8 +217,9 @@ func TestLosing500AgentsProducesOneMessage(t *testing.T) {
 	const agents, lost = 1100, 500
 	speedUpAlerts(t)
 	hook := newWebhook(t)
-	file := writeConfig(t, filepath.Join(t.TempDir(), "alerts.yaml"), "webhooks: {ops: {url: %q}, team: {url: %[1]q}}", hook.URL)
-	cluster := newSimulatedCluster(t, agents, "--alerts_file", file, "--alerts_ops", "webhook:ops")
+	file := writeConfig(t, filepath.Join(t.TempDir(), "alerts.yaml"),
+		"webhooks: {ops: {url: %q}, team: {url: %[1]q}}\nops: webhook:ops", hook.URL)
+	cluster := newSimulatedCluster(t, agents, "--alerts_file", file)
 	s := cluster.startServer()
 	apps := map[string]int{"/expunged": 0, "/kept": 3600} // seconds until an unreachable instance is expunged
 	for id, seconds := range apps {

@@ -47,7 +47,7 @@ func newCluster(t *testing.T, dir string) *cluster {
 		port := strconv.Itoa(ports.Next(t))
 		at := "127.0.0.1:" + port
 		c.args[at] = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
-			"127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port, "--job_max_runs", "1000"}
+			"127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port, "--test_settings", "job_max_runs=1000"}
 		c.servers[at] = harness.Start(t, c.args[at]...)
 	}
 	return c

@@ -79,7 +79,7 @@ func startBothSides(t *testing.T, flags ...string) *harness.Server {
 		"--gateway_dns=", "--http_address", mesosAddress, "--hostname", mesosAddress, "--agent_hostname", mesosAddress,
 		"--resources", "cpus:16;mem:8192;ports:[8000-8999,31000-31999]", "--default_engine", "mesos",
 		"--kubeconfig", kubeconfig, "--kubernetes_namespace", namespace, "--kubernetes_default_image", "busybox",
-		"--gateway_installed", "--kill_delay", "6s", "--kubernetes_stop_delay", "6s"}, flags...)...)
+		"--move_assumes", "gateway", "--kill_delay", "6s"}, flags...)...)
 	server.Ready()
 	url := "http://" + mesosAddress + ":8080"
 	// .ci/kubernetes names 127.0.0.1 in /etc/resolv.conf, so Mesos tasks send their queries to this gateway.

@@ -337,7 +337,7 @@ func TestLongShopMigration(t *testing.T) {
 	s.restartServers(slices.Concat(master, flags)...)
 	installGateway(t, shopServers)
 	t.Cleanup(traffic.stop) // before the gateway is removed
-	flags = append(flags, "--gateway_installed", "--kill_delay", "6s", "--kubernetes_stop_delay", "6s")
+	flags = append(flags, "--move_assumes", "gateway", "--kill_delay", "6s")
 	s.restartServers(slices.Concat(master, flags)...)
 	s.awaitResponse("/rows", "report@mesos")
 

@@ -215,7 +215,7 @@ func testPasswordsAndHTTPS(c *cluster) {
 		"--from_ca_file", authority.File, "--zk", zk}, "--http_credentials_file", "Add --zk", "Add --disable_http")
 
 	// Each error names the flags that the next attempt adds.
-	args = append(args, "--takeover_from", "https://"+m.address, "--takeover_ca_file", authority.File, "--etcd_prefix",
+	args = append(args, "--takeover_from", "https://"+m.address, "--ssl_ca_file", authority.File, "--etcd_prefix",
 		"/secure")
 	for _, next := range []struct {
 		phrase string

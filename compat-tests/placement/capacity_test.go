@@ -54,29 +54,32 @@ func TestCapacitySignals(t *testing.T) {
 			return s != nil && fmt.Sprint(s.Value, " ", s.Action, " ", s.Count) == want, fmt.Sprintf("%+v", s)
 		})
 	}
-	rulesFile, urlFile := filepath.Join(t.TempDir(), "capacity.yaml"), filepath.Join(t.TempDir(), "webhook")
-	writeFile(t, rulesFile, "{attribute: type, rules: {small: {}}}")
-	writeFile(t, urlFile, webhook.URL+"/"+secret+"/old\n")
+	rulesFile := filepath.Join(t.TempDir(), "capacity.yaml")
+	writeRules := func(rule, path string) {
+		writeFile(t, rulesFile, fmt.Sprintf("{attribute: type, rules: {small: {%s}}, webhookUrl: '%s/%s/%s'}", rule,
+			webhook.URL, secret, path))
+	}
+	writeRules("", "old")
 	srv := harness.Dev(t, "--simulated", "--resources", "cpus:2;mem:1024;ports:[31000-31009]", "--attributes", "type:small",
-		"--capacity_file", rulesFile, "--capacity_webhook_file", urlFile)
+		"--capacity_file", rulesFile)
 	c := &cluster{t, srv.API}
 	events := c.api.OpenEvents("event_type="+types.EventCapacityChanged, nil)
 	c.create(sleeper("/web", 7, object{"cpus": 1}))
 
 	c.awaitBody("/v2/capacity", "unexpected response status 404")
 	c.awaitBody("/metrics/prometheus", `(?m)^marathon_stadion_capacity_problems_gauge 1`)
-	writeFile(t, urlFile, webhook.URL+"/"+secret+"/new\n")
-	writeFile(t, rulesFile, "{attribute: type, rules: {small: {minIdle: -1}}}")
+	writeRules("", "new")
+	awaitWebhook("small up 3")
+	writeRules("minIdle: -1", "new")
 	c.awaitBody("/metrics/prometheus", `(?m)^marathon_stadion_files_refused_gauge 1`)
 
-	awaitWebhook("small up 3")
 	events.Next(placeLimit, "three agents are recommended", func(e harness.Event) bool { return e.Data["count"] == 3.0 })
 	c.awaitBody("/metrics/prometheus", `(?m)^marathon_stadion_capacity_missing_gauge 3`)
 	c.awaitBody("/v2/apps/web/explain", `"agentsNeeded":\{"type:small":3\}`)
 	c.awaitBody("/ui/apps/web", `It needs 3.{1,6}more agents with type:small`)
 	c.awaitBody("/ui/agents", `Add 3`)
 
-	writeFile(t, rulesFile, "{attribute: type, rules: {small: {maxSize: 2}}}")
+	writeRules("maxSize: 2", "new")
 	awaitWebhook("small up 1")
 	texts := map[string]string{"the log": srv.Stderr()}
 	for _, path := range []string{"/v2/capacity", "/v2/info", "/config", "/metrics", "/ui/agents"} {

@@ -113,7 +113,7 @@ func newInstallation(t *testing.T) *installation {
 	t.Cleanup(func() { _ = in.provider.Shutdown() })
 	flags := append(in.secrets.Flags(), "--secrets_in_process_arguments", "--secrets_on_open_mesos",
 		"--default_engine", "mesos", "--kubeconfig", os.Getenv("KUBECONFIG"), "--kubernetes_namespace", "soak",
-		"--kubernetes_default_image", "busybox", "--kill_delay", "2s", "--kubernetes_stop_delay", "2s",
+		"--kubernetes_default_image", "busybox", "--kill_delay", "2s",
 		"--http_credentials", adminLogin,
 		"--http_permissions_file", write("permissions", "admin * /\n@sso:engineering view /\n"),
 		"--audit_log_file", os.DevNull,
@@ -121,8 +121,8 @@ func newInstallation(t *testing.T) *installation {
 		"--oidc_client_secret_file", write("client-secret", in.provider.ClientSecret),
 		"--alerts_file", write("alerts.yaml", "webhooks: {ops: {url: "+webhook(&in.alerts)+"}}\n"),
 		"--capacity_file", write("capacity.yaml",
-			"attribute: type\nrules:\n  standard: {minIdle: 1, maxIdle: 2, minSize: 1, maxSize: 20, coolDownSeconds: 60}\n"),
-		"--capacity_webhook_file", write("capacity-webhook", webhook(&in.capacitySignals)),
+			"attribute: type\nrules:\n  standard: {minIdle: 1, maxIdle: 2, minSize: 1, maxSize: 20, coolDownSeconds: 60}\n"+
+				"webhookUrl: "+webhook(&in.capacitySignals)+"\n"),
 		"--short_work_agents", "pool:p1", "--job_history_count", "3")
 	in.world = newWorld(t, realAgents, []string{"--attributes", "pool:p%d;type:standard",
 		"--resources", "cpus:64;mem:65536;disk:100000;ports:[10000-20000]"}, flags)

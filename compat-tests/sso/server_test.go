@@ -260,13 +260,13 @@ func TestInvalidFlags(t *testing.T) {
 	valid := issuer + "--oidc_client_id a --http_permissions_file " + file
 	const server = "server --master 127.0.0.1:1 --etcd_endpoints 127.0.0.1:1 --http_address 127.0.0.1 --http_port 0 "
 	for flags, want := range map[string]string{
-		"--oidc_client_id a":              "requires --oidc_issuer",
-		"--oidc_issuer http://id.example": "must start with https://",
-		issuer:                            "requires --oidc_client_id",
-		issuer + "--oidc_client_id a":     "requires --http_permissions_file",
-		valid + " --oidc_redirect_url http://a/auth/callback": "--oidc_redirect_url: expected https://",
-		valid + " --oidc_redirect_url https://a/elsewhere":    "--oidc_redirect_url: expected https://",
-		valid + " --oidc_client_secret_file " + file:          "is empty",
+		"--oidc_client_id a":                         "requires --oidc_issuer",
+		"--oidc_issuer http://id.example":            "must start with https://",
+		issuer:                                       "requires --oidc_client_id",
+		issuer + "--oidc_client_id a":                "requires --http_permissions_file",
+		valid + " --external_url http://a":           "--external_url: expected https://",
+		valid + " --external_url https://a?b":        "--external_url: expected a URL",
+		valid + " --oidc_client_secret_file " + file: "is empty",
 	} {
 		p := harness.Start(t, strings.Fields(server+flags)...)
 		if code := p.AwaitExit(timeout); code == 0 || !strings.Contains(p.Stderr(), want) {

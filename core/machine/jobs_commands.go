@@ -131,7 +131,7 @@ func (edit EditJobs) apply(m *Machine) (any, error) {
 	}
 	for _, j := range ch.Put {
 		if _, ok := m.st.Job(j.Key); !ok && m.st.JobTotals().Jobs >= m.cfg.Jobs.MaxJobs {
-			return nil, conflictError("The limit of %d jobs has been reached. Delete jobs or raise --max_jobs.",
+			return nil, conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.",
 				m.cfg.Jobs.MaxJobs)
 		}
 	}

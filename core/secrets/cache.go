@@ -217,7 +217,7 @@ func (c *Cache) checkEntries(now time.Time) {
 			if now.Sub(e.readAt) < c.cfg.Stale {
 				stale++
 			} else {
-				c.withdraw(e, errors.New("the provider has been unavailable for longer than --secrets_stale"))
+				c.withdraw(e, errors.New("the provider has been unavailable for too long to use the cached value"))
 			}
 		}
 		if q := c.queues[source.Provider]; !e.isPending && !now.Before(e.dueAt) {

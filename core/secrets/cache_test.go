@@ -137,7 +137,7 @@ func TestCachedValuesOutlastAnOutage(t *testing.T) {
 				r.t.Errorf("StaleCount() = %d with %d failures, want 1 with failures", r.StaleCount(), r.failures)
 			}
 			r.respond("", 0, outage, time.Minute)
-			if _, ok := r.Value(dbSecret); ok || len(r.reports) == 0 || !strings.Contains(r.reports[0].Error, "--secrets_stale") {
+			if _, ok := r.Value(dbSecret); ok || len(r.reports) == 0 || !strings.Contains(r.reports[0].Error, "unavailable for too long") {
 				r.t.Errorf("Value() = %t with reports %+v after a day, want false and the limit", ok, r.reports)
 			}
 			r.reports = nil

@@ -159,24 +159,24 @@ func (v *Vault) requestToken(ctx context.Context) (vaultLogin, error) {
 // readCredentials reads the credential files. It returns their contents, keyed by the field names of Vault's login
 // requests.
 func (v *Vault) readCredentials() (map[string]string, error) {
-	type credentialFile struct{ field, flag, name string }
+	type credentialFile struct{ field, description, name string }
 	credentials := make(map[string]string)
-	files := []credentialFile{{"token", "vault_token_file", v.cfg.TokenFile}}
+	files := []credentialFile{{"token", "--vault_token_file", v.cfg.TokenFile}}
 	switch {
 	case v.cfg.RoleIDFile != "":
-		files = []credentialFile{{"role_id", "vault_role_id_file", v.cfg.RoleIDFile},
-			{"secret_id", "vault_secret_id_file", v.cfg.SecretIDFile}}
+		files = []credentialFile{{"role_id", "--vault_role_id_file", v.cfg.RoleIDFile},
+			{"secret_id", "--vault_secret_id_file", v.cfg.SecretIDFile}}
 	case v.cfg.KubernetesRole != "":
 		credentials["role"] = v.cfg.KubernetesRole
-		files = []credentialFile{{"jwt", "vault_kubernetes_token_file", v.cfg.KubernetesTokenFile}}
+		files = []credentialFile{{"jwt", "the service account token", v.cfg.KubernetesTokenFile}}
 	}
 	for _, f := range files {
 		content, err := os.ReadFile(f.name)
 		if err != nil {
-			return nil, fmt.Errorf("read --%s: %w", f.flag, withoutPath(err))
+			return nil, fmt.Errorf("read %s: %w", f.description, withoutPath(err))
 		}
 		if credentials[f.field] = strings.TrimSpace(string(content)); credentials[f.field] == "" {
-			return nil, fmt.Errorf("the file of --%s is empty", f.flag)
+			return nil, fmt.Errorf("the file of %s is empty", f.description)
 		}
 	}
 	return credentials, nil

@@ -178,7 +178,7 @@ func TestHistoryIsBounded(t *testing.T) {
 func TestJobsAndRunsAreBounded(t *testing.T) {
 	r := newRig(t, func(c *machine.JobConfig) { c.MaxJobs = 1 })
 	r.create("a", "", "")
-	r.expectContains(r.must(409, "POST /v1/jobs", job("b", "", "")), "--max_jobs")
+	r.expectContains(r.must(409, "POST /v1/jobs", job("b", "", "")), "jobs has been reached")
 	for range machine.MaxManualRuns {
 		r.start("a")
 	}

@@ -132,7 +132,7 @@ var table = []Metric{
 	{"stadion.jobs.defined.gauge", GaugeKind, "Number of jobs and workflows."},
 	{"stadion.jobs.waiting.gauge", GaugeKind, "Number of job runs waiting for an offer."},
 	{"stadion.jobs.history.gauge", GaugeKind,
-		"Number of finished job runs that are retained. See --job_history_total."},
+		"Number of finished job runs that are retained."},
 	{"stadion.jobs.lag.timer.seconds", TimerKind, "Delay from a run's scheduled time until the run is stored."},
 	{"stadion.jobs.wait.timer.seconds", TimerKind, "Time from creating a run until its first task is running."},
 	{"stadion.jobs.skipped.concurrency.counter", CounterKind,

@@ -83,7 +83,7 @@ func (s *Service) startBrowserLogin(w http.ResponseWriter, r *http.Request) {
 	}
 	if !isHTTPS(r) && s.Provider.cfg.RedirectURL == "" {
 		s.render(w, page, core.Errorf(core.BadRequest, "Single sign-on requires HTTPS. Open this page with https://. "+
-			"Behind a proxy, an administrator must set the header X-Forwarded-Proto or the flag --oidc_redirect_url."))
+			"Behind a proxy, an administrator must set the header X-Forwarded-Proto or the flag --external_url."))
 		return
 	}
 	state, verifier := rand.Text(), oauth2.GenerateVerifier()

@@ -44,8 +44,7 @@ type Config struct {
 	ClientID      string
 	UsernameClaim string
 	GroupsClaim   string
-	Scopes        []string // if empty, the scopes are chosen from those that the provider supports
-	RedirectURL   string   // external URL of /auth/callback; if empty, it is derived from the request
+	RedirectURL   string // external URL of /auth/callback; if empty, it is derived from the request
 }
 
 // Provider is the client of an OpenID Connect provider. It is safe for concurrent use.
@@ -202,7 +201,7 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	// withdrawn key by itself. The library's expiry check is skipped, because checkValidity checks the token's times.
 	verifier := oidc.NewVerifier(p.cfg.Issuer, &oidc.StaticKeySet{PublicKeys: keys},
 		&oidc.Config{ClientID: p.cfg.ClientID, SupportedSigningAlgs: signingAlgorithms, SkipExpiryCheck: true})
-	return &metadata{endpoint: provider.Endpoint(), scopes: p.chooseScopes(document.Scopes), verifier: verifier}, nil
+	return &metadata{endpoint: provider.Endpoint(), scopes: chooseScopes(document.Scopes), verifier: verifier}, nil
 }
 
 // signingAlgorithms lists the accepted algorithms. All of them are asymmetric.
@@ -245,17 +244,11 @@ func (p *Provider) send(request *http.Request) (status int, body []byte, err err
 }
 
 // chooseScopes returns the scopes to request. Some providers reject unknown scopes, so the non-standard scope "groups" is
-// requested by default only if the provider lists it.
-func (p *Provider) chooseScopes(supported []string) []string {
-	scopes := slices.Clone(p.cfg.Scopes)
-	if len(scopes) == 0 {
-		scopes = []string{"email", "profile"}
-		if slices.Contains(supported, "groups") {
-			scopes = append(scopes, "groups")
-		}
-	}
-	if !slices.Contains(scopes, oidc.ScopeOpenID) {
-		scopes = slices.Insert(scopes, 0, oidc.ScopeOpenID)
+// requested only if the provider lists it.
+func chooseScopes(supported []string) []string {
+	scopes := []string{oidc.ScopeOpenID, "email", "profile"}
+	if slices.Contains(supported, "groups") {
+		scopes = append(scopes, "groups")
 	}
 	return scopes
 }

@@ -38,7 +38,7 @@ type EngineMember struct {
 	ID     core.PathID `json:"id"` // for a job, its path below /jobs
 	Kind   string      `json:"kind"`
 	Engine string      `json:"engine"` // the engine for new instances
-	// Source names the setting that selects Engine: stored, label, constraint, engine_of_group or default_engine. If
+	// Source names the setting that selects Engine: stored, label, constraint, group_default or default_engine. If
 	// the source is a constraint, new instances may run on any engine that satisfies the constraint.
 	Source string `json:"source"`
 	// Instances counts the launched instances by engine name, excluding instances that are being stopped. An instance

@@ -132,8 +132,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 	case isKind(err, core.Conflict):
 		return toError(err).withHint("Preview it anyway: stadion restore %s --force --dry-run", format.ShellQuote(args[0]))
 	case isKind(err, core.TooLarge):
-		return toError(err).withHint("Raise the limit (--http_max_body_bytes for the upload), or stop the servers and use " +
-			"--etcd_endpoints.")
+		return toError(err).withHint("Stop the servers, and restore the file directly with --etcd_endpoints.")
 	case err != nil:
 		return explainBackupDenial(err)
 	case o.dryRun && c.output != "":

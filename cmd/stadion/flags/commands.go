@@ -1,8 +1,8 @@
 package flags
 
 import (
+	"fmt"
 	"slices"
-	"strconv"
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
@@ -10,87 +10,129 @@ var Commands = []Command{Server, Dev, Minimesos, Backup, Import, Restore, Rehear
 	Gateway, GatewayCheck}
 
 // Server describes stadion server.
-var Server = Command{Name: "server", Summary: "Run a server for a Mesos or Kubernetes cluster", HasShortFlags: true,
-	Groups: []Group{
-		mesosFlags,
-		engineFlags,
-		kubernetesFlags,
-		storageFlags,
-		httpFlags,
-		appFlags,
-		secretFlags,
-		alertFlags,
-		ssoFlags,
-		launchFlags,
-		autoscaleFlags,
-		processFlags,
-		removedFlags,
-		takeoverFlags,
-		jobFlags,
-		chronosFlags,
-	}}
+var Server = define(func(s *Settings) Command {
+	return Command{Name: "server", Summary: "Run a server for a Mesos or Kubernetes cluster", HasShortFlags: true,
+		HasShortHelp: true, Groups: serverGroups(s)}
+})
+
+func serverGroups(s *Settings) []Group {
+	return []Group{
+		mesosFlags(s),
+		engineFlags(s),
+		kubernetesFlags(s),
+		storageFlags(s),
+		httpFlags(s),
+		appFlags(s),
+		secretFlags(s),
+		alertFlags(s),
+		ssoFlags(s),
+		launchFlags(s),
+		autoscaleFlags(s),
+		processFlags(s),
+		obsoleteMarathonFlags,
+		takeoverFlags(s),
+		jobFlags(s),
+		chronosFlags(s),
+	}
+}
 
 // Dev describes stadion dev.
-var Dev = Command{Name: "dev", Summary: "Run a local server with etcd and an emulated Mesos", HasShortFlags: true,
-	Groups: []Group{devFlags, devGatewayFlags}, ServerGroups: devServerGroups()}
+var Dev = define(func(s *Settings) Command {
+	return Command{Name: "dev", Summary: "Run a local server with etcd and an emulated Mesos", HasShortFlags: true,
+		Groups: []Group{devFlags(s), devGatewayFlags}, ServerGroups: devServerGroups(s)}
+})
 
 // Minimesos describes stadion minimesos.
-var Minimesos = Command{Name: "minimesos", Summary: "Run only the emulated Mesos cluster",
-	Groups: []Group{minimesosFlags}}
+var Minimesos = define(func(s *Settings) Command {
+	return Command{Name: "minimesos", Summary: "Run only the emulated Mesos cluster",
+		Groups: []Group{minimesosFlags(s)}}
+})
 
 // Backup describes the form of stadion backup that connects to etcd.
-var Backup = Command{Name: "backup", Operand: "FILE", Summary: "Back up the state in etcd to a file",
-	Groups: []Group{
-		{Name: "Backup", Flags: []Flag{Bool("force", false, "Overwrite an existing file"), unusedLoggingLevel}},
-		etcdClientFlags(),
-	}}
+var Backup = define(func(s *Settings) Command {
+	return Command{Name: "backup", Operand: "FILE", Summary: "Back up the state in etcd to a file",
+		Groups: []Group{
+			{Name: "Backup", Flags: []Flag{Bool("force", false, "Overwrite an existing file"), unusedLoggingLevel}},
+			etcdClientFlags(s),
+		}}
+})
 
 // Import describes stadion import.
-var Import = Command{Name: "import", Operand: "FILE", Summary: "Save a running Marathon's state as a backup file",
-	Groups: []Group{importFlags, masterCredentialFlags}}
+var Import = define(func(s *Settings) Command {
+	return Command{Name: "import", Operand: "FILE", Summary: "Save a running Marathon's state as a backup file",
+		Groups: []Group{importFlags, masterCredentialFlags(s)}}
+})
 
 // Restore describes the form of stadion restore that connects to etcd.
-var Restore = Command{Name: "restore", Operand: "FILE", Summary: "Replace the state in etcd with a backup",
-	Groups: []Group{
-		{Name: "Restore", Flags: []Flag{Bool("force", false, "Overwrite existing data in etcd"),
-			Bool("with_tokens", false, "Restore API tokens and sessions, including those revoked since the backup"),
-			Bool("yes", false, "A restore directly to etcd never prompts for confirmation").Ignored(),
-			unusedLoggingLevel}},
-		etcdClientFlags("etcd_max_txn_ops", "etcd_lease_ttl"),
-	}}
+var Restore = define(func(s *Settings) Command {
+	return Command{Name: "restore", Operand: "FILE", Summary: "Replace the state in etcd with a backup",
+		Groups: []Group{
+			{Name: "Restore", Flags: []Flag{Bool("force", false, "Overwrite existing data in etcd"),
+				Bool("with_tokens", false, "Restore API tokens and sessions, including those revoked since the backup"),
+				Bool("yes", false, "A restore directly to etcd never prompts for confirmation").Ignored(),
+				unusedLoggingLevel}},
+			etcdClientFlags(s, "etcd_lease_ttl"),
+		}}
+})
 
 // Rehearse describes stadion takeover rehearse.
-var Rehearse = Command{Name: "takeover rehearse", Summary: "Check a takeover without changing anything",
-	Groups: []Group{rehearseFlags, masterCredentialFlags}}
+var Rehearse = define(func(s *Settings) Command {
+	return Command{Name: "takeover rehearse", Summary: "Check a takeover without changing anything",
+		Groups: []Group{rehearseFlags, masterCredentialFlags(s)}}
+})
 
 // Revert describes stadion takeover revert.
-var Revert = Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",
-	Groups: []Group{revertFlags, masterCredentialFlags, etcdClientFlags("etcd_lease_ttl")}}
+var Revert = define(func(s *Settings) Command {
+	return Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",
+		Groups: []Group{revertFlags, masterCredentialFlags(s), etcdClientFlags(s, "etcd_lease_ttl")}}
+})
 
 // ExportKubernetes describes stadion export kubernetes. It includes the server's flags that control how apps are
 // translated to pods.
-var ExportKubernetes = Command{Name: "export kubernetes", Operand: "[ID]",
-	Summary: "Print manifests that run apps without Stadion",
-	Groups: []Group{
-		{Name: "Export", Flags: []Flag{taskUser,
-			String("ingress_classes", "", "Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
-				"(default: the name of the group)")}},
-		{Name: kubernetesFlags.Name, Flags: slices.DeleteFunc(slices.Clone(kubernetesFlags.Flags),
-			func(f Flag) bool { return f.Name == "kubeconfig" })},
-	}}
+var ExportKubernetes = define(func(s *Settings) Command {
+	return Command{Name: "export kubernetes", Operand: "[ID]",
+		Summary: "Print manifests that run apps without Stadion",
+		Groups: []Group{
+			{Name: "Export", Flags: []Flag{
+				String("ingress_classes", "", "Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
+					"(default: the name of the group)")}},
+			translationFlags(s),
+		}}
+})
 
-// taskUser is the --mesos_user flag for the commands that translate definitions to Kubernetes without running a server.
-var taskUser = String("mesos_user", "", "Default user to run tasks as, except in DOCKER containers")
+// translationFlags returns the server's flags that control how apps are translated to pods, for the commands that
+// translate definitions without running a server.
+func translationFlags(s *Settings) Group {
+	group := kubernetesFlags(s)
+	group.Flags = slices.DeleteFunc(group.Flags, func(f Flag) bool { return f.Name == "kubeconfig" })
+	group.Flags = append(group.Flags, killDelayFlag(s),
+		StringVar(&s.Mesos.Framework.User, "mesos_user", "", "Default user to run tasks as, except in DOCKER containers"))
+	return group
+}
+
+// TranslationDefaults returns a server's values of the flags that control how apps are translated to pods, given its
+// response to GET /config. It omits the flags that are unset or masked there.
+func TranslationDefaults(config map[string]any) map[string]string {
+	const masked = "xxxxxxxx"
+	defaults := make(map[string]string)
+	for _, f := range translationFlags(&Settings{}).Flags {
+		if value := config[f.Name]; value != nil && value != masked {
+			defaults[f.Name] = fmt.Sprint(value)
+		}
+	}
+	return defaults
+}
 
 var unusedLoggingLevel = String("logging_level", "info", "This command writes no log").Ignored()
 
 // etcdClientFlags returns the storage flags of a command that connects to etcd without running a server. Only the
 // connection flags and the flags named in the arguments take effect. The other storage flags are accepted but ignored.
-func etcdClientFlags(additional ...string) Group {
+func etcdClientFlags(s *Settings, additional ...string) Group {
 	used := append([]string{"etcd_endpoints", "etcd_prefix", "etcd_username", "etcd_password_file", "etcd_ca_file",
 		"etcd_cert_file", "etcd_key_file", "zk", "zk_connection_timeout"}, additional...)
-	group := Group{Name: storageFlags.Name}
-	for _, f := range storageFlags.Flags {
+	storage := storageFlags(s)
+	group := Group{Name: storage.Name}
+	for _, f := range storage.Flags {
 		switch {
 		case slices.Contains(used, f.Name):
 			group.Flags = append(group.Flags, f)
@@ -102,9 +144,6 @@ func etcdClientFlags(additional ...string) Group {
 	return group
 }
 
-// DevTxnOps is the maximum number of operations per transaction in the embedded etcd of stadion dev.
-const DevTxnOps = 1024
-
 // devDefaults overrides the defaults of the server's flags in stadion dev.
 var devDefaults = map[string]string{
 	// Anyone who can reach the server can run commands as the current user, so it listens only on loopback.
@@ -112,18 +151,17 @@ var devDefaults = map[string]string{
 	// Persistent volumes require a principal.
 	"mesos_authentication_principal": "stadion",
 	// Use a long lease, so that the server does not lose its leadership and exit when the machine is busy.
-	"etcd_lease_ttl":   "60",
-	"etcd_max_txn_ops": strconv.Itoa(DevTxnOps),
-	"task_exec":        "true",
+	"etcd_lease_ttl": "60",
+	"task_exec":      "true",
 	// Secret variables are safe here, because the emulator never passes variables as process arguments. The refresh
 	// interval is short, so that the next task sees a secret that the user has just edited.
 	"secrets_in_process_arguments": "true", "secrets_on_open_mesos": "true", "secrets_refresh": "2000",
 }
 
 // devServerGroups returns the server's flags with the defaults of stadion dev.
-func devServerGroups() []Group {
+func devServerGroups(s *Settings) []Group {
 	var groups []Group
-	for _, group := range Server.Groups {
+	for _, group := range serverGroups(s) {
 		group.Flags = slices.Clone(group.Flags)
 		for n := range group.Flags {
 			f := &group.Flags[n]

@@ -8,10 +8,15 @@ plain number in Marathon's unit or a value with its own unit, such as 30s or 5m.
 Each flag is one row of a [Group], and a [Command] lists its groups. The parser, the help and the manual all read the
 same rows:
 
-	var mailFlags = Group{Name: "Mail", Flags: []Flag{
-		String("mail_password", "", "Password for the SMTP server").Secret(),
-		Milliseconds("mail_timeout", 5000, "Milliseconds to wait for the SMTP server"),
-	}}
+	func mailFlags(s *Settings) Group {
+		return Group{Name: "Mail", Flags: []Flag{
+			StringVar(&s.Mail.Password, "mail_password", "", "Password for the SMTP server").Secret(),
+			MillisecondsVar(&s.Mail.Timeout, "mail_timeout", 5000, "Milliseconds to wait for the server").AtLeast(1),
+		}}
+	}
+
+A row names the field of [Settings] that receives the value, and the values that are valid. A flag that is removed gets
+a row in removed.go, which tells its users what to do instead.
 
 To add flags for a feature, declare a group in a new table_*.go file and add it to a command in commands.go. Add a new
 subcommand to [Commands] as well, so that the manual lists it.

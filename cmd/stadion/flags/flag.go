@@ -51,6 +51,12 @@ type Flag struct {
 	IsKeyword bool
 	// IsRepeatable reports whether the flag can be given several times. Its values are joined with commas.
 	IsRepeatable bool
+	// IsCommon reports whether the short help lists the flag. See Command.Help.
+	IsCommon bool
+
+	isList bool                     // check applies to each comma-separated element
+	check  func(value string) error // validates a value other than the default; may be nil
+	assign func(value string)       // stores a valid value in the flag's field; nil if the flag has no field
 }
 
 // String returns a flag whose value is any string.
@@ -106,6 +112,12 @@ func (f Flag) Keyword() Flag {
 // Repeatable returns f marked as a list flag that can be given more than once.
 func (f Flag) Repeatable() Flag {
 	f.IsRepeatable = true
+	return f
+}
+
+// Common returns f marked as one of the few flags that most installations set.
+func (f Flag) Common() Flag {
+	f.IsCommon = true
 	return f
 }
 
@@ -170,8 +182,13 @@ type Command struct {
 	Groups  []Group
 	// ServerGroups holds the flags that the command shares with stadion server. Only --help-all lists them.
 	ServerGroups []Group
+	// HasShortHelp reports whether --help lists only the flags that are marked as common.
+	HasShortHelp bool
 	// HasShortFlags reports whether the command accepts Marathon's single-letter flags.
 	HasShortFlags bool
+
+	// bind returns the same command with its flags bound to the fields of other settings. See define.
+	bind func(*Settings) Command
 }
 
 // Flags returns all flags that the command accepts, in the order in which the help shows them.

@@ -17,7 +17,8 @@ const (
 )
 
 // Help returns the help of a command, wrapped at the given width. A width of 0 selects the default. Ignored flags and
-// ServerGroups are included only if the all argument is true.
+// ServerGroups are included only if the all argument is true. Without it, a command with HasShortHelp lists only its
+// common flags.
 func (c Command) Help(width int, all bool) string {
 	width = min(cmp.Or(width, defaultWidth), maxWidth)
 	var b strings.Builder
@@ -26,6 +27,9 @@ func (c Command) Help(width int, all bool) string {
 	groups := c.Groups
 	if all {
 		groups = slices.Concat(c.Groups, c.ServerGroups)
+	} else if c.HasShortHelp {
+		common := slices.DeleteFunc(c.Flags(), func(f Flag) bool { return !f.IsCommon })
+		groups = []Group{{Name: "Common flags", Flags: common}}
 	}
 	var listed []Flag
 	for _, group := range groups {
@@ -49,6 +53,9 @@ func (c Command) footer(listed []Flag) string {
 	}
 	switch {
 	case len(listed) == len(c.Flags()):
+	case c.HasShortHelp:
+		notes += " Marathon's flags are also accepted. Use --help-all to list all flags by topic, or read " +
+			"/docs/reference-flags on any server."
 	case len(c.ServerGroups) > 0:
 		notes += " The flags of the server, such as --http_port, are also accepted; --help-all lists them."
 	default:

@@ -24,10 +24,10 @@ func TestHelpHidesFlags(t *testing.T) {
 		command        Command
 		listed, hidden string
 	}{
-		{Server, "master zk checkpoint", "zk_timeout ha tracing"},
+		{Server, "master kubeconfig etcd_endpoints", "zk checkpoint zk_timeout ha tracing"},
 		{Dev, "data_dir agents", "http_port zk_timeout"},
-		{Backup, "force etcd_prefix", "etcd_lease_ttl etcd_max_txn_ops state_budget_bytes logging_level"},
-		{Restore, "force etcd_lease_ttl etcd_max_txn_ops", "etcd_compaction zk_max_versions logging_level"},
+		{Backup, "force etcd_prefix", "etcd_lease_ttl state_budget_bytes logging_level"},
+		{Restore, "force etcd_lease_ttl", "etcd_compaction zk_max_versions logging_level"},
 	} {
 		for names, want := range map[string]bool{c.listed: true, c.hidden: false} {
 			for name := range strings.FieldsSeq(names) {
@@ -65,5 +65,12 @@ no effect.
 `
 	if got := c.Help(60, false); got != want {
 		t.Errorf("Help(60, false) =\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestServerHelpFitsOneScreen(t *testing.T) {
+	help := Server.Help(0, false)
+	if lines := strings.Count(help, "\n"); lines > 40 || !strings.Contains(help, "--help-all") {
+		t.Errorf("the help has %d lines, want at most 40 and a mention of --help-all:\n%s", lines, help)
 	}
 }

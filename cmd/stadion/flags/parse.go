@@ -37,24 +37,24 @@ func (c Command) Parse(args, environ []string) (*Values, error) {
 	if err := v.parseEnvironment(environ); err != nil {
 		return nil, err
 	}
-	for _, f := range c.Flags() {
-		if f.IsRepeatable {
-			continue
-		}
-		value, err := f.normalize(v.String(f.Name))
-		if err != nil {
+	for _, f := range v.command.Flags() {
+		if err := v.apply(f); err != nil {
 			return nil, err
 		}
-		if err := v.set.Lookup(f.Name).Value.Set(value); err != nil { // This does not mark the flag as set.
-			return nil, fmt.Errorf("set --%s: %w", f.Name, err)
-		}
+	}
+	if err := v.applyTestSettings(); err != nil {
+		return nil, err
 	}
 	return v, nil
 }
 
 // newValues returns Values that hold the defaults of a command's flags.
 func newValues(c Command) *Values {
-	v := &Values{command: c, set: pflag.NewFlagSet(c.Name, pflag.ContinueOnError)}
+	settings := defaultSettings()
+	if c.bind != nil {
+		c = c.bind(settings)
+	}
+	v := &Values{Settings: settings, command: c, set: pflag.NewFlagSet(c.Name, pflag.ContinueOnError)}
 	v.set.Usage = func() {}
 	v.set.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.ReplaceAll(name, "-", "_"))
@@ -107,6 +107,8 @@ func (v *Values) parseArguments(args []string) error {
 		return ErrHelp
 	case isUnknown && strings.ReplaceAll(unknown.GetSpecifiedName(), "_", "-") == "help-all":
 		return ErrHelpAll
+	case isUnknown && checkRemoved(unknown.GetSpecifiedName()) != nil:
+		return checkRemoved(unknown.GetSpecifiedName())
 	case isUnknown:
 		return fmt.Errorf("invalid command line: %w; %s", err, v.suggestFlag(unknown.GetSpecifiedName()))
 	case err != nil:
@@ -136,13 +138,19 @@ func (v *Values) suggestFlag(unknown string) string {
 
 // parseEnvironment applies the MARATHON_<NAME> variables. It then applies the variables in fallbackEnv to flags that
 // are still unset. An empty value turns a Boolean flag on. Unknown variables are ignored, because they may belong to
-// other software.
+// other software, but the variable of a removed flag is an error.
 func (v *Values) parseEnvironment(environ []string) error {
 	for _, variable := range environ {
 		key, value, _ := strings.Cut(variable, "=")
 		name, hasPrefix := strings.CutPrefix(key, "MARATHON_")
 		f := v.set.Lookup(strings.ToLower(name))
-		if !hasPrefix || strings.HasPrefix(name, "APP_") || f == nil {
+		if !hasPrefix || strings.HasPrefix(name, "APP_") {
+			continue
+		}
+		if f == nil {
+			if err := checkRemoved(strings.ToLower(name)); err != nil {
+				return fmt.Errorf("%s is set, but %w", key, err)
+			}
 			continue
 		}
 		if f.Changed {

@@ -12,7 +12,7 @@ var Gateway = Command{Name: "gateway", Summary: "Serve DNS and route traffic to 
 var GatewayCheck = Command{Name: "gateway check", Operand: "[FILE...]",
 	Summary: "Report routing labels that do not work",
 	Groups: []Group{gatewayAPIFlags, gatewayRoutingFlags, gatewayTraefikFlags, {Name: "Report", Flags: slices.Concat(
-		[]Flag{String("output", "table", "Format of the report: table or json").Keyword()},
+		[]Flag{String("output", "table", "Format of the report: table or json").Keyword().OneOf("table", "json")},
 		ignoreAll("This flag applies only to a running gateway", gatewayProxyFlags, gatewayDNSFlags,
 			gatewayProcessFlags),
 	)}}}

@@ -1,18 +1,18 @@
 package flags
 
-var takeoverFlags = Group{Name: "Takeover", Flags: []Flag{
-	String("takeover_from", "",
-		"URL of a running Marathon to take over, as http(s)://[user:password@]host:port. Ignored after the "+
-			"takeover").Secret(),
-	String("takeover_ca_file", "", "PEM file with additional CAs for Marathon's certificate"),
-	Bool("takeover_force", false,
-		"Take over even if a task, definition or change would be lost"),
-	Bool("takeover_identity_check", true,
-		"Refuse to start if the role, principal or framework name differs from that of the Marathon that was "+
-			"replaced"),
-	Bool("takeover_fence_updates", true,
-		"Keep the node in Marathon's ZooKeeper pointing at the leader; disable this after retiring Marathon"),
-}}
+func takeoverFlags(s *Settings) Group {
+	return Group{Name: "Takeover", Flags: []Flag{
+		StringVar(&s.Takeover.URL, "takeover_from", "",
+			"URL of a running Marathon to take over, as http(s)://[user:password@]host:port. Ignored after the "+
+				"takeover").Secret().Common(),
+		BoolVar(&s.Takeover.Force, "takeover_force", false, "Take over even if a task, definition or change would be lost"),
+		NegatedBoolVar(&s.Takeover.SkipIdentityCheck, "takeover_identity_check", true,
+			"Refuse to start if the role, principal or framework name differs from that of the Marathon that was "+
+				"replaced"),
+		NegatedBoolVar(&s.Takeover.SkipFenceUpdates, "takeover_fence_updates", true,
+			"Keep the node in Marathon's ZooKeeper pointing at the leader; disable this after retiring Marathon"),
+	}}
+}
 
 var rehearseFlags = Group{Name: "Rehearsal", Flags: []Flag{
 	String("from", "", "URL of Marathon, http(s)://[user:password@]host:port").Secret(),
@@ -25,12 +25,17 @@ var rehearseFlags = Group{Name: "Rehearsal", Flags: []Flag{
 }}
 
 // masterCredentialFlags are the server's flags for authenticating to Mesos, for the commands that read Marathon.
-var masterCredentialFlags = Group{Name: "Mesos credentials", Flags: []Flag{
-	Bool("mesos_authentication", false, "Authenticate to Mesos with the principal and secret"),
-	String("mesos_authentication_principal", "", "Marathon's principal (default: the principal that Mesos reports)"),
-	String("mesos_authentication_secret", "", "Secret for Mesos authentication").Secret(),
-	String("mesos_authentication_secret_file", "", "File that contains the secret for Mesos authentication"),
-}}
+func masterCredentialFlags(s *Settings) Group {
+	return Group{Name: "Mesos credentials", Flags: []Flag{
+		BoolVar(&s.MesosAuth.IsEnabled, "mesos_authentication", false,
+			"Authenticate to Mesos with the principal and secret"),
+		StringVar(&s.Mesos.Framework.Principal, "mesos_authentication_principal", "",
+			"Marathon's principal (default: the principal that Mesos reports)"),
+		StringVar(&s.MesosAuth.Secret, "mesos_authentication_secret", "", "Secret for Mesos authentication").Secret(),
+		StringVar(&s.MesosAuth.SecretFile, "mesos_authentication_secret_file", "",
+			"File that contains the secret for Mesos authentication"),
+	}}
+}
 
 var revertFlags = Group{Name: "Revert", Flags: []Flag{
 	String("to", "",

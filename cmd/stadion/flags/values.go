@@ -9,8 +9,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Values holds the parsed flags of one command. Its getters panic if the command has no flag with the given name.
+// Values holds the parsed flags of one command. The server's flags are in the fields of Settings. The getters read the
+// other flags by name, and panic if the command has no such flag.
 type Values struct {
+	*Settings
 	command Command
 	set     *pflag.FlagSet
 }
@@ -32,8 +34,7 @@ func (v *Values) String(name string) string {
 
 // Float returns the value of a numeric flag.
 func (v *Values) Float(name string) float64 {
-	n, _ := strconv.ParseFloat(v.String(name), 64) // Parse has validated the value.
-	return n
+	return parseNumber(v.String(name))
 }
 
 // Int returns the value of an integer flag, or the value of a duration flag in its unit.
@@ -54,9 +55,11 @@ func (v *Values) Bool(name string) bool {
 }
 
 // List returns the comma-separated elements of a flag, with whitespace trimmed and empty elements removed.
-func (v *Values) List(name string) []string {
+func (v *Values) List(name string) []string { return splitList(v.String(name)) }
+
+func splitList(list string) []string {
 	var elements []string
-	for element := range strings.SplitSeq(v.String(name), ",") {
+	for element := range strings.SplitSeq(list, ",") {
 		if element = strings.TrimSpace(element); element != "" {
 			elements = append(elements, element)
 		}
@@ -70,12 +73,32 @@ func (v *Values) IsSet(name string) bool { return v.set.Changed(name) }
 // Set validates a value and assigns it to a flag.
 func (v *Values) Set(name, value string) error {
 	f, _ := v.command.Lookup(name)
-	value, err := f.normalize(value)
+	if err := v.set.Set(name, value); err != nil {
+		return fmt.Errorf("set --%s: %w", name, err)
+	}
+	return v.apply(f)
+}
+
+// apply normalizes and validates the current value of a flag, and stores it in the flag's field.
+func (v *Values) apply(f Flag) error {
+	value, err := f.normalize(v.String(f.Name))
 	if err != nil {
 		return err
 	}
-	if err := v.set.Set(name, value); err != nil {
-		return fmt.Errorf("set --%s: %w", name, err)
+	if err := f.validate(value); err != nil {
+		return err
+	}
+	if !f.IsRepeatable {
+		// Unlike FlagSet.Set, this does not mark the flag as set.
+		if err := v.set.Lookup(f.Name).Value.Set(value); err != nil {
+			return fmt.Errorf("set --%s: %w", f.Name, err)
+		}
+	}
+	if f.Kind == KindBool {
+		value = strconv.FormatBool(v.Bool(f.Name))
+	}
+	if f.assign != nil {
+		f.assign(value)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"strconv"
 	"time"
 
 	"go.uber.org/zap"
@@ -15,18 +14,14 @@ import (
 	"stadion/marathonapi/notify"
 )
 
-const (
-	alertsUser = auth.Controller("stadion:alerts")
-	// alertsSpeedupEnvVar names an environment variable for tests. All delays of the alert controller are divided by
-	// its value.
-	alertsSpeedupEnvVar = "STADION_ALERTS_SPEEDUP"
-)
+const alertsUser = auth.Controller("stadion:alerts")
 
 // Alerts holds the settings for alerts. Alerts are disabled unless a configuration file or an Alertmanager URL is set.
 type Alerts struct {
 	alerts.Flags
 	File    string // reloaded when it changes
 	LinkURL string // base of the links in alerts; empty selects the leader's address
+	Speedup int    // if it is positive, all delays of the alert controller are divided by it; only tests set it
 
 	config alertConfig // set by loadAlerts
 }
@@ -72,11 +67,10 @@ func (t *term) startAlerts(ctx context.Context) {
 		}()
 		return
 	}
-	speedup, _ := strconv.Atoi(os.Getenv(alertsSpeedupEnvVar))
 	go alerts.New(alerts.Options{API: t.controllerClient(alertsUser, auth.View), Store: loop, Config: o.config.get,
 		Cluster: t.opts.API.ClusterName, LinkURL: cmp.Or(o.LinkURL, t.listeners.scheme+"://"+t.address),
 		SendMail: func(ctx context.Context, to, subject, text string) error {
 			return notify.SendMail(ctx, mail, to, subject, text)
 		},
-		Count: t.front.metrics.Count, Log: t.log, Speedup: min(speedup, 1000)}, core.NewTimestamp(time.Now())).Run(ctx)
+		Count: t.front.metrics.Count, Log: t.log, Speedup: min(o.Speedup, 1000)}, core.NewTimestamp(time.Now())).Run(ctx)
 }

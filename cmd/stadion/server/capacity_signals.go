@@ -14,60 +14,47 @@ import (
 	"stadion/offers/inspect"
 )
 
-// CapacityFiles holds the settings of the capacity controller, which are reloaded when their files change. The zero value
+// CapacityFile holds the settings of the capacity controller, which are reloaded when their file changes. The zero value
 // disables the controller.
-type CapacityFiles struct {
-	rules   *reloadable[*capacity.Rules] // nil without --capacity_file
-	webhook *reloadable[string]          // nil without --capacity_webhook_file
+type CapacityFile struct {
+	rules *reloadable[*capacity.Rules] // nil without --capacity_file
 }
 
-// ReadCapacityFiles reads the files of the flags --capacity_file and --capacity_webhook_file. Both names may be empty.
-func ReadCapacityFiles(rulesFile, webhookFile string, engines *offers.Config) (f CapacityFiles, err error) {
-	switch {
-	case rulesFile == "" && webhookFile != "":
-		return f, Errorf(ExitFlag, "--capacity_webhook_file requires --capacity_file")
-	case rulesFile == "":
-		return f, nil
-	case !engines.HasEngine(core.Mesos):
-		return f, Errorf(ExitFlag, "--capacity_file requires Mesos; on Kubernetes, use --kubernetes_waiting_namespace "+
-			"with the cluster autoscaler")
+// ReadCapacityFile reads the file of the flag --capacity_file. The name may be empty.
+func ReadCapacityFile(file string, engines *offers.Config) (CapacityFile, error) {
+	if file == "" {
+		return CapacityFile{}, nil
 	}
-	readRules := func() (*capacity.Rules, error) { return capacity.ReadRules(rulesFile) }
-	if f.rules, err = newReloadable("capacity rules", readRules, rulesFile); err != nil {
-		return f, Errorf(ExitFlag, "invalid value of --capacity_file: %w", err)
+	if !engines.HasEngine(core.Mesos) {
+		return CapacityFile{}, Errorf(ExitFlag, "--capacity_file requires Mesos; on Kubernetes, use "+
+			"--kubernetes_waiting_namespace with the cluster autoscaler")
 	}
-	if webhookFile == "" {
-		return f, nil
+	rules, err := newReloadable("capacity rules", func() (*capacity.Rules, error) { return capacity.ReadRules(file) }, file)
+	if err != nil {
+		return CapacityFile{}, Errorf(ExitFlag, "invalid value of --capacity_file: %w", err)
 	}
-	readURL := func() (string, error) { return capacity.ReadWebhookURL(webhookFile) }
-	if f.webhook, err = newReloadable("capacity webhook", readURL, webhookFile); err != nil {
-		return f, Errorf(ExitFlag, "invalid value of --capacity_webhook_file: %w", err)
-	}
-	return f, nil
+	return CapacityFile{rules}, nil
 }
 
-func (f CapacityFiles) reloaders() (all []reloader) {
-	if f.rules != nil {
-		all = append(all, f.rules)
+func (f CapacityFile) reloaders() []reloader {
+	if f.rules == nil {
+		return nil
 	}
-	if f.webhook != nil {
-		all = append(all, f.webhook)
-	}
-	return all
+	return []reloader{f.rules}
 }
 
-func (f CapacityFiles) currentRules() *capacity.Rules {
+func (f CapacityFile) currentRules() *capacity.Rules {
 	if f.rules == nil {
 		return nil
 	}
 	return f.rules.get()
 }
 
-func (f CapacityFiles) currentWebhookURL() string {
-	if f.webhook == nil {
+func (f CapacityFile) currentWebhookURL() string {
+	if f.rules == nil {
 		return ""
 	}
-	return f.webhook.get()
+	return f.rules.get().WebhookURL
 }
 
 // newCapacityController returns the term's capacity controller. It must not run before the term's loop is ready.

@@ -24,12 +24,11 @@ const (
 	usageReportSteps   = 256 // usage is rounded down to a multiple of the quota divided by this number
 )
 
-// Budget holds the limits of the stored state and of the server's memory. Sizes are bytes, and 0 selects the default.
+// Budget holds the limits of the stored state. Sizes are bytes, and 0 selects the default.
 type Budget struct {
-	State       int // default: derived from Memory and EtcdQuota
+	State       int // default: derived from the server's memory limit and EtcdQuota
 	UserPercent int // percentage of State available to a user who can change only some groups
 	EtcdQuota   int // default: as reported by etcd
-	Memory      int // default: detected; see newMemoryLimit
 }
 
 // capacity returns the limits for the scheduler, given the memory limit and etcd's disk usage.

@@ -41,7 +41,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 	f.notifier = notify.New(o.Notifications, func(err error) {
 		o.Log.Warn("cannot deliver a job notification; dropping it", zap.Error(err))
 	})
-	f.memoryLimit = newMemoryLimit(o.Budget.Memory)
+	f.memoryLimit = newMemoryLimit()
 	f.current = newCurrentTerm(identity, e, f.metrics)
 	f.tokens = f.newTokenService(o.Access, a)
 	f.metrics.SetGauge("debug.root-group.updates.active.gauge",

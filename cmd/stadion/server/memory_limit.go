@@ -19,12 +19,9 @@ const (
 	softLimitPercent = 60
 )
 
-// newMemoryLimit returns a function that reports how many bytes of memory the server may use. If no limit is
-// configured, it reports the smallest of GOMEMLIMIT, the container's limit, the machine's memory and RLIMIT_DATA.
-func newMemoryLimit(configured int) func() int {
-	if configured > 0 {
-		return func() int { return configured }
-	}
+// newMemoryLimit returns a function that reports how many bytes of memory the server may use. It reports the
+// smallest of GOMEMLIMIT, the container's limit, the machine's memory and RLIMIT_DATA.
+func newMemoryLimit() func() int {
 	fixed := systemMemory(os.DirFS("/"))
 	if os.Getenv("GOMEMLIMIT") != "" {
 		fixed = int(min(int64(fixed), debug.SetMemoryLimit(-1)))

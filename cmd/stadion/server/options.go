@@ -28,7 +28,7 @@ type Options struct {
 	Access        Access
 	Metrics       Metrics
 	Secrets       Secrets
-	Capacity      CapacityFiles
+	Capacity      CapacityFile
 	Alerts        Alerts
 	Autoscale     Autoscale
 	Takeover      takeover.Options

@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +29,7 @@ type file struct {
 	Webhooks                map[string]webhook `yaml:"webhooks"`
 	MailDomains             []string           `yaml:"mailDomains"`
 	Routes                  map[string]string  `yaml:"routes"`
+	Ops                     string             `yaml:"ops"`
 	AlertmanagerCredentials string             `yaml:"alertmanagerCredentials"`
 }
 
@@ -38,8 +40,8 @@ type webhook struct {
 
 // Flags holds the server's flags against which the alerts file is validated.
 type Flags struct {
-	AlertmanagerURLs []string      // empty selects direct delivery
-	Ops              core.Receiver // receiver of ClusterOutage; may be empty
+	AlertmanagerURLs []string // empty selects direct delivery
+	SlackURL         string   // the webhook of the notifications of Chronos jobs, and the default of slackUrl
 	HasMailServer    bool
 }
 
@@ -48,6 +50,7 @@ type Config struct {
 	flags  Flags
 	file   file
 	routes map[core.PathID][]core.Receiver
+	ops    core.Receiver // receiver of ClusterOutage; may be empty
 }
 
 // ParseConfig parses the contents of --alerts_file, which may be empty. Errors never quote a value from the file,
@@ -58,8 +61,9 @@ func ParseConfig(data []byte, flags Flags) (*Config, error) {
 	decoder.KnownFields(true)
 	if err := decoder.Decode(&c.file); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%sexpected valid YAML with the fields slackUrl, webhooks (each with url and format), "+
-			"mailDomains, routes and alertmanagerCredentials", linePattern.FindString(err.Error()))
+			"mailDomains, routes, ops and alertmanagerCredentials", linePattern.FindString(err.Error()))
 	}
+	c.file.SlackURL = cmp.Or(c.file.SlackURL, flags.SlackURL)
 	if err := c.checkDestinations(); err != nil {
 		return nil, err
 	}
@@ -68,32 +72,37 @@ func ParseConfig(data []byte, flags Flags) (*Config, error) {
 			return nil, err
 		}
 	}
-	if flags.Ops != "" {
-		if err := c.Check(flags.Ops); err != nil {
-			return nil, fmt.Errorf("--alerts_ops: %w", err)
-		}
+	c.ops = core.Receiver(c.file.Ops)
+	if c.ops == "" {
+		return c, nil
+	}
+	if !isReceiver(c.file.Ops) || c.ops == core.ReceiverNone {
+		return nil, errors.New("ops: expected one of #CHANNEL, @USER, mail:ADDRESS and webhook:NAME, in quotes")
+	}
+	if err := c.Check(c.ops); err != nil {
+		return nil, fmt.Errorf("ops: %w", err)
 	}
 	return c, nil
 }
 
 var linePattern = regexp.MustCompile(`line \d+: `)
 
-// IsHTTPURL reports whether a string is an absolute HTTP or HTTPS URL.
-func IsHTTPURL(s string) bool {
+// isHTTPURL reports whether a string is an absolute HTTP or HTTPS URL.
+func isHTTPURL(s string) bool {
 	u, err := url.Parse(s)
 	return err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 }
 
 func (c *Config) checkDestinations() error {
 	f := &c.file
-	if f.SlackURL != "" && !IsHTTPURL(f.SlackURL) {
+	if f.SlackURL != "" && !isHTTPURL(f.SlackURL) {
 		return errors.New("slackUrl: expected a URL that starts with http:// or https://")
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Webhooks)) {
 		switch w := f.Webhooks[name]; {
 		case !isReceiver("webhook:" + name):
 			return errors.New("webhooks: a name must have at most 63 letters, digits, periods, hyphens and underscores")
-		case !IsHTTPURL(w.URL):
+		case !isHTTPURL(w.URL):
 			return fmt.Errorf("webhooks.%s.url: expected a URL that starts with http:// or https://", name)
 		case w.Format != "" && w.Format != formatAlertmanager && w.Format != formatSlack:
 			return fmt.Errorf("webhooks.%s.format: expected %s or %s", name, formatAlertmanager, formatSlack)
@@ -153,7 +162,7 @@ func (c *Config) Check(r core.Receiver) error {
 			return fmt.Errorf("the receiver %s requires an entry in webhooks of --alerts_file", r)
 		}
 	} else if c.file.SlackURL == "" {
-		return fmt.Errorf("the receiver %s requires slackUrl in --alerts_file", r)
+		return fmt.Errorf("the receiver %s requires slackUrl in --alerts_file, or --slack_url", r)
 	}
 	return nil
 }
@@ -163,10 +172,10 @@ func (c *Config) Check(r core.Receiver) error {
 // tree.
 func (c *Config) receiversOf(a *core.Alert) []core.Receiver {
 	if a.Name == core.AlertClusterOutage {
-		if c.flags.Ops == "" {
+		if c.ops == "" {
 			return nil
 		}
-		return []core.Receiver{c.flags.Ops}
+		return []core.Receiver{c.ops}
 	}
 	usable := slices.DeleteFunc(slices.Clone(a.Receivers), func(r core.Receiver) bool { return c.Check(r) != nil })
 	if len(usable) > 0 {

@@ -140,7 +140,7 @@ func (c *Controller) runRound(ctx context.Context, now core.Timestamp) {
 	}
 	// Setting outageAt suppresses all alerts except ClusterOutage. If ClusterOutage has no receiver, the other alerts
 	// are the only sign of the outage, so they are suppressed only while the conditions are stale.
-	if _, isOutage := c.pending[outageKey]; current.Stale || isOutage && cfg.flags.Ops != "" {
+	if _, isOutage := c.pending[outageKey]; current.Stale || isOutage && cfg.ops != "" {
 		c.outageAt = now
 	}
 	if c.hasElapsed(c.startedAt, now, quietPeriod) {

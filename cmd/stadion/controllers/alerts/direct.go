@@ -110,7 +110,7 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 	interleaveTeams(c.Store.Snapshot(), firing) // so that one team cannot take all of maxReceivers or fill a message
 	for _, a := range firing {
 		for _, receiver := range a.Receivers {
-			if boxes[receiver] == nil && (len(boxes) < maxReceivers || receiver == cfg.flags.Ops) {
+			if boxes[receiver] == nil && (len(boxes) < maxReceivers || receiver == cfg.ops) {
 				add(core.AlertDelivery{Receiver: receiver})
 			}
 			if box := boxes[receiver]; box != nil {

@@ -112,7 +112,8 @@ func TestDeliveryIsAbandonedAfterAnHour(t *testing.T) {
 }
 
 func TestOutageNotifiesOnlyTheOperators(t *testing.T) {
-	r := newRig(t, Flags{Ops: "#ops"})
+	r := newRig(t, Flags{})
+	r.configure(rigFile+"\nops: '#ops'", Flags{HasMailServer: true})
 	r.set(append(manyRestarting(50, "#web"), condition(core.AlertClusterOutage, core.Root))...)
 	r.wantMessages(time.Minute, `"#ops"…ClusterOutage: 1 firing`)
 	r.failOver()
@@ -130,7 +131,8 @@ func TestOutageSuppressesNothingWithoutOperators(t *testing.T) {
 }
 
 func TestOutageOfEtcdIsReportedWithoutStoringAnything(t *testing.T) {
-	r := newRig(t, Flags{Ops: "#ops"})
+	r := newRig(t, Flags{})
+	r.configure(rigFile+"\nops: '#ops'", Flags{HasMailServer: true})
 	r.set(restarting("/old"))
 	r.wait(time.Minute)
 	r.current.Stale = true
@@ -153,7 +155,8 @@ func TestReloadedConfigTakesEffect(t *testing.T) {
 }
 
 func TestNumberOfReceiversIsLimited(t *testing.T) {
-	r := newRig(t, Flags{Ops: "#ops"})
+	r := newRig(t, Flags{})
+	r.configure(rigFile+"\nops: '#ops'", Flags{HasMailServer: true})
 	all := manyRestarting(maxReceivers/2 + 1)
 	for n := range all {
 		all[n].Receivers = []core.Receiver{core.Receiver(fmt.Sprint("#a", n)), core.Receiver(fmt.Sprint("#b", n))}

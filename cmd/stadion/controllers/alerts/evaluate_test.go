@@ -129,27 +129,42 @@ func TestClearDeletesAllRows(t *testing.T) {
 func TestInvalidConfigIsRejectedWithoutQuotingIt(t *testing.T) {
 	const url = "https://s3cr3t.example.com/s3cr3t"
 	for file, want := range map[string]string{
-		"URL":                                      "line 1: expected valid YAML",
-		"routes: {}\nURL: 1":                       "line 2: expected valid YAML",
-		"webhooks: {a: s3cr3t}":                    "line 1: expected valid YAML",
-		"slackUrl: *s3cr3t":                        "expected valid YAML",
-		"slackUrl: xURL":                           "slackUrl: expected a URL",
-		"webhooks: {'URL': {}}":                    "webhooks: a name",
-		"webhooks: {a: {url: s3cr3t}}":             "webhooks.a.url",
-		"webhooks: {a: {url: URL, format: URL}}":   "webhooks.a.format",
-		"mailDomains: ['URL']":                     "mailDomains[0]",
-		"mailDomains: [example.com]":               "--mail_server",
-		"alertmanagerCredentials: s3cr3t":          "expected user:password",
-		"routes: {'URL': none}":                    "routes: each key",
-		"routes: {/a: 'webhook:URL'}":              "routes./a: must be none or",
-		"routes:\n  /a: #web":                      "in quotes",
-		"routes: {/a: 'webhook:b'}":                "routes./a: the receiver webhook:b requires",
-		"routes: {/a: 'mail:a@example.com'}":       "mailDomains",
-		"webhooks: {a: {url: URL, format: slack}}": "--alerts_ops: the receiver #ops requires slackUrl",
+		"URL":                                    "line 1: expected valid YAML",
+		"routes: {}\nURL: 1":                     "line 2: expected valid YAML",
+		"webhooks: {a: s3cr3t}":                  "line 1: expected valid YAML",
+		"slackUrl: *s3cr3t":                      "expected valid YAML",
+		"slackUrl: xURL":                         "slackUrl: expected a URL",
+		"webhooks: {'URL': {}}":                  "webhooks: a name",
+		"webhooks: {a: {url: s3cr3t}}":           "webhooks.a.url",
+		"webhooks: {a: {url: URL, format: URL}}": "webhooks.a.format",
+		"mailDomains: ['URL']":                   "mailDomains[0]",
+		"mailDomains: [example.com]":             "--mail_server",
+		"alertmanagerCredentials: s3cr3t":        "expected user:password",
+		"routes: {'URL': none}":                  "routes: each key",
+		"routes: {/a: 'webhook:URL'}":            "routes./a: must be none or",
+		"routes:\n  /a: #web":                    "in quotes",
+		"routes: {/a: 'webhook:b'}":              "routes./a: the receiver webhook:b requires",
+		"routes: {/a: 'mail:a@example.com'}":     "mailDomains",
+		"ops: '#ops'":                            "ops: the receiver #ops requires slackUrl",
+		"ops: none":                              "ops: expected one of",
+		"ops: '#a,#b'":                           "ops: expected one of",
+		"ops: 'URL'":                             "ops: expected one of",
 	} {
-		_, err := ParseConfig([]byte(strings.ReplaceAll(file, "URL", url)), Flags{Ops: "#ops"})
+		_, err := ParseConfig([]byte(strings.ReplaceAll(file, "URL", url)), Flags{})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cr3t") {
 			t.Errorf("ParseConfig(%q) = %v, want an error with %q and without the URL", file, err, want)
+		}
+	}
+}
+
+func TestSlackURLDefaultsToFlag(t *testing.T) {
+	for file, want := range map[string]string{"ops: '#ops'": "http://flag", "slackUrl: http://file": "http://file"} {
+		c, err := ParseConfig([]byte(file), Flags{SlackURL: "http://flag"})
+		if err != nil {
+			t.Fatalf("ParseConfig(%q): %v", file, err)
+		}
+		if c.file.SlackURL != want {
+			t.Errorf("ParseConfig(%q) selects the webhook %s, want %s", file, c.file.SlackURL, want)
 		}
 	}
 }

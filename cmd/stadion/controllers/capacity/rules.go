@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -26,6 +27,9 @@ const (
 type Rules struct {
 	Attribute string
 	Pools     []Rule // in the order of the file, which is the order of preference
+	// WebhookURL receives the recommendations. It is empty if there is no webhook. It is a credential, so it must not be
+	// logged.
+	WebhookURL string
 }
 
 // Rule holds the limits for the agents that have one value of the attribute.
@@ -64,8 +68,9 @@ type ruleFields struct {
 
 // fileFields is the top level of a capacity file.
 type fileFields struct {
-	Attribute string                `yaml:"attribute"`
-	Rules     map[string]ruleFields `yaml:"rules"`
+	Attribute  string                `yaml:"attribute"`
+	Rules      map[string]ruleFields `yaml:"rules"`
+	WebhookURL string                `yaml:"webhookUrl"`
 }
 
 // ReadRules reads and validates a capacity file.
@@ -77,25 +82,30 @@ func ReadRules(file string) (*Rules, error) {
 	return parseRules(data)
 }
 
+// urlPattern matches a URL in an error of the YAML library, which quotes keys and values that are in the wrong place.
+var urlPattern = regexp.MustCompile(`https?://\S*`)
+
 func parseRules(data []byte) (*Rules, error) {
 	var fields fileFields
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
 	if err := decoder.Decode(&fields); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%w; the file has attribute and rules, and a rule has minIdle, maxIdle, minSize, maxSize, "+
-			"coolDownSeconds and agent", err)
+		return nil, fmt.Errorf("%s; the file has attribute, rules and webhookUrl, and a rule has minIdle, maxIdle, "+
+			"minSize, maxSize, coolDownSeconds and agent", urlPattern.ReplaceAllString(err.Error(), "URL"))
 	}
 	switch a := fields.Attribute; {
 	case a == "" || a == "hostname" || strings.HasPrefix(a, "@"):
 		return nil, errors.New("attribute: set it to the name of an agent attribute, such as instance_type")
 	case len(fields.Rules) == 0 || len(fields.Rules) > maxRules:
 		return nil, fmt.Errorf("rules: add one rule for each value of %s, and at most %d", a, maxRules)
+	case fields.WebhookURL != "" && !isHTTPURL(fields.WebhookURL):
+		return nil, errors.New("webhookUrl: expected a URL that starts with http:// or https://")
 	}
 	var ordered struct{ Rules yaml.Node }
 	if err := yaml.Unmarshal(data, &ordered); err != nil {
 		return nil, err
 	}
-	rules := &Rules{Attribute: fields.Attribute}
+	rules := &Rules{Attribute: fields.Attribute, WebhookURL: fields.WebhookURL}
 	for n := 0; n < len(ordered.Rules.Content); n += 2 {
 		value := ordered.Rules.Content[n].Value
 		f, isPlainKey := fields.Rules[value]

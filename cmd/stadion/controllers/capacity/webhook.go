@@ -4,25 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"os"
-	"strings"
 	"sync"
 
 	"stadion/marathonapi/notify"
 	"stadion/marathonapi/types"
 )
 
-// ReadWebhookURL returns the URL in a file. The URL is a credential, so no error contains any part of it.
-func ReadWebhookURL(file string) (string, error) {
-	data, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	address := strings.TrimSpace(string(data))
-	if u, err := url.Parse(address); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return "", fmt.Errorf("%s must contain one URL that starts with http:// or https://", file)
-	}
-	return address, nil
+func isHTTPURL(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Hostname() != ""
 }
 
 // callWebhook sends a pool's signal if it has changed since the last delivery, or if the pool's cooldown has passed

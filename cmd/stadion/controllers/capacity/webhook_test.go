@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -98,13 +96,11 @@ func TestWebhookURLDoesNotLeak(t *testing.T) {
 			t.Errorf("report and log = %s, want %q and no part of the URL", got, want)
 		}
 	}
-	file := filepath.Join(t.TempDir(), "url")
-	for _, invalid := range []string{secret, "ftp://host/" + secret, "http://host:" + secret, "https:///" + secret} {
-		if err := os.WriteFile(file, []byte(invalid), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := ReadWebhookURL(file); err == nil || strings.Contains(err.Error(), secret) {
-			t.Errorf("ReadWebhookURL(%q) = %v, want an error without the contents", invalid, err)
+	for _, invalid := range []string{"webhookUrl: " + secret, "webhookUrl: ftp://host/" + secret,
+		"webhookUrl: http://host:" + secret, "webhookUrl: https:///" + secret, "https://host/" + secret + ": webhookUrl"} {
+		_, err := parseRules([]byte("attribute: type\nrules: {small: {}}\n" + invalid))
+		if err == nil || !strings.Contains(err.Error(), "webhookUrl") || strings.Contains(err.Error(), secret) {
+			t.Errorf("parseRules(%q) = %v, want an error about webhookUrl without the URL", invalid, err)
 		}
 	}
 }

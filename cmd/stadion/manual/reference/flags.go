@@ -1,6 +1,7 @@
 package reference
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -32,6 +33,13 @@ func writeFlags(d *document) {
 		if hasNoEffect(f) {
 			d.row(code("--"+f.Name), sentence(f.Help))
 		}
+	}
+	d.block("## Removed flags")
+	d.block("Earlier builds of Stadion had these flags. The server does not start if one of them is set.")
+	d.table("Flag", "Replacement")
+	for _, name := range slices.Sorted(maps.Keys(flags.Removed)) {
+		replacement := flags.Removed[name]
+		d.row(code("--"+name), sentence(strings.ToUpper(replacement[:1])+replacement[1:]))
 	}
 }
 

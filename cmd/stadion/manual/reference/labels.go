@@ -22,7 +22,7 @@ var labelGroups = []labelGroup{
 					"Changing the label replaces no instance."},
 			{"STADION_KILL_DELAY_SECONDS", "Seconds, at most `300`",
 				"The time between removing an instance from the gateways and sending it SIGTERM. It overrides " +
-					"`--kill_delay` and `--kubernetes_stop_delay`."},
+					"`--kill_delay`."},
 			{"STADION_ROLLBACK", "`true`, `false`, or conditions such as `failures=5 timeout=10m`",
 				"The server [rolls a deployment back](deployments.md#roll-back-automatically) when a condition is met. " +
 					"The default is 3 failures of new instances and no timeout. It replaces the labels " +
@@ -52,7 +52,7 @@ var labelGroups = []labelGroup{
 			"Apps only. The app runs [one instance on every agent](daemon-apps.md) that its constraints and role allow. " +
 				"`instances` must be `1` (on) or `0` (off)."},
 		{"STADION_ENGINE", "`mesos`, `kubernetes`",
-			"The engine that runs the instances. It overrides `--engine_of_group` and `--default_engine`. " +
+			"The engine that runs the instances. It overrides `--default_engine`. " +
 				"It has no effect after `stadion move`, which [stores the engine](kubernetes.md#how-the-engine-is-selected)."},
 	}},
 	{"Kubernetes", "These labels have no effect on Mesos.", []label{

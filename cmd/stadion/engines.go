@@ -1,0 +1,190 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os/user"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/server"
+	"stadion/core"
+	"stadion/core/machine"
+	"stadion/offers"
+	"stadion/offers/kubernetes"
+	"stadion/offers/mesos"
+)
+
+// chooseEngines configures the available engines, the default engine, and the engine of each group.
+func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine) error {
+	if len(engines) > 0 {
+		cfg.Engines = nil
+	}
+	for _, e := range engines {
+		cfg.Engines = append(cfg.Engines, offers.Engine{Name: e.Name, Unsupported: e.Unsupported})
+		if e.PolicyOf != nil {
+			cfg.PolicyOf = e.PolicyOf
+		}
+		if e.Name == kubernetes.EngineName {
+			cfg.ExtraHostPorts = map[core.Engine]func(core.RunSpec) []int{e.Name: kubernetes.ExtraHostPorts}
+		}
+	}
+	cfg.DefaultEngine = cfg.Engines[0].Name
+	cfg.EngineOfGroup = make(map[core.PathID]core.Engine)
+	isListed := map[core.PathID]bool{}
+	for _, element := range f.DefaultEngines {
+		group, name, hasGroup := strings.Cut(element, "=")
+		if !hasGroup {
+			group = "/"
+			name = element
+		}
+		id, err := core.ParsePath(group, core.Root)
+		if err != nil || group == "" || isListed[id] {
+			return exitWith(exitFlag, "invalid value %q of --default_engine: expected one ENGINE, and one "+
+				"/GROUP=ENGINE for each group", element)
+		}
+		isListed[id] = true
+		engine := core.ParseEngine(name)
+		if !cfg.HasEngine(engine) {
+			return exitWith(exitFlag, "invalid value of --default_engine: engine %q is not enabled (enabled engines: "+
+				"%s); enable engines with --master and --kubeconfig", name, strings.Join(cfg.EngineNames(), ", "))
+		}
+		if id == core.Root {
+			cfg.DefaultEngine = engine
+		} else {
+			cfg.EngineOfGroup[id] = engine
+		}
+	}
+	return nil
+}
+
+// enabledEngines returns the engines that --master and --kubeconfig enable.
+func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *kubernetes.PodPatches) (
+	out []server.Engine, err error) {
+	if f.Mesos.Master != "" {
+		cfg, err := mesosConfig(f, host, m.Features)
+		if err != nil {
+			return nil, err
+		}
+		if err := cfg.Validate(); err != nil {
+			return nil, exitWith(exitFlag, "invalid value of --master or a related flag: %w", err)
+		}
+		out = append(out, server.Engine{Name: core.Mesos,
+			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
+				cfg := cfg
+				cfg.Log, cfg.Framework.WebUIURL = l.Log, cmp.Or(cfg.Framework.WebUIURL, "http://"+l.Address)
+				return mesos.New(cfg, sink)
+			}})
+	}
+	if f.Kubeconfig != "" {
+		cfg, err := serverKubernetesConfig(f)
+		if err != nil {
+			return nil, err
+		}
+		cfg.ShortWorkAgents = m.Offers.ShortWorkAgents
+		cfg.Recover = f.Mesos.Recover
+		cfg.Patches = patches
+		if err := cfg.Validate(); err != nil {
+			return nil, exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
+		}
+		out = append(out, server.Engine{Name: kubernetes.EngineName,
+			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(),
+			PolicyOf: cfg.Patches.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
+			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
+				cfg := cfg
+				cfg.Log, cfg.Address, cfg.Store, cfg.Extend, cfg.Specs = l.Log, l.Address, l.Store, l.Extend, l.Specs
+				cfg.Waiting, cfg.MesosEndpoints = l.Waiting, l.MesosEndpoints
+				cfg.Revisions = l.Revisions
+				return kubernetes.New(cfg, sink)
+			}})
+	}
+	return out, nil
+}
+
+func mesosConfig(f *flags.Values, host string, enabled map[string]bool) (mesos.Config, error) {
+	cfg, err := masterAccess(f, f.Mesos.Master)
+	if err != nil {
+		return cfg, err
+	}
+	cfg.Framework.User = mesosUser(f)
+	cfg.Framework.Hostname = host
+	cfg.Framework.Capabilities = []string{"PARTITION_AWARE", "REGION_AWARE", "MULTI_ROLE"}
+	if enabled["task_killing"] {
+		cfg.Framework.Capabilities = append(cfg.Framework.Capabilities, "TASK_KILLING_STATE")
+	}
+	if enabled["gpu_resources"] {
+		cfg.Framework.Capabilities = append(cfg.Framework.Capabilities, "GPU_RESOURCES")
+	}
+	return cfg, nil
+}
+
+// mesosUser returns the default user for tasks: the value of --mesos_user, or else the user of this process.
+func mesosUser(f *flags.Values) string {
+	if u, err := user.Current(); err == nil && f.Mesos.Framework.User == "" {
+		return u.Username
+	}
+	return f.Mesos.Framework.User
+}
+
+// kubernetesConfig returns the settings that control how apps are translated to pods.
+func kubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
+	k := f.Kubernetes
+	c := k.Config
+	c.DirectBinding = k.Binding == "direct"
+	c.CPULimits = slices.Contains(k.Limits, "cpu")
+	c.DiskLimits = slices.Contains(k.Limits, "disk")
+	c.StopDelay = serviceStopDelay(f)
+	c.DefaultUser = f.Mesos.Framework.User
+	c.Patches = &kubernetes.PodPatches{}
+	if k.PatchFile != "" {
+		if err := c.Patches.Load(k.PatchFile); err != nil {
+			return c, exitWith(exitFlag, "invalid value of --kubernetes_pod_patch_file: %w", err)
+		}
+	}
+	for _, entry := range k.UserIDs {
+		if err := c.AddUser(entry); err != nil {
+			return c, exitWith(exitFlag, "invalid value of --kubernetes_users: %w", err)
+		}
+	}
+	r := &c.HostPorts
+	_, err := fmt.Sscanf(k.HostPortRange, "%d-%d", &r.Begin, &r.End)
+	if err != nil || r.Begin < 1 || r.End < r.Begin || r.End >= kubernetes.FirstNodePort {
+		return c, exitWith(exitFlag, "invalid value of --kubernetes_host_ports: expected FIRST-LAST; "+
+			"ports above %d are reserved for Kubernetes Services", kubernetes.FirstNodePort-1)
+	}
+	return c, nil
+}
+
+// serviceStopDelay returns the kill delay of an instance behind a Kubernetes Service. It is --kill_delay, but at least
+// the time that kube-proxy needs to remove an endpoint.
+func serviceStopDelay(f *flags.Values) time.Duration {
+	return max(f.Kubernetes.StopDelay, time.Duration(f.Machine.KillDelayMs)*time.Millisecond)
+}
+
+// inCluster is the value of --kubeconfig for a server that runs inside the Kubernetes cluster.
+const inCluster = "in-cluster"
+
+// serverKubernetesConfig returns the Kubernetes settings of a server. Tasks get the same default user as on Mesos,
+// which is --mesos_user or else the user of this process.
+//
+// A server that runs inside the cluster without Mesos does not fall back to the user of this process, because that
+// account exists only in the server's own image.
+func serverKubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
+	cfg, err := kubernetesConfig(f)
+	if err != nil {
+		return cfg, err
+	}
+	if f.Kubeconfig != inCluster {
+		cfg.Kubeconfig = f.Kubeconfig
+	}
+	cfg.EnvPrefix = f.Machine.Offers.EnvPrefix
+	if cfg.Secrets, err = secretPolicy(f); err != nil || f.Kubeconfig == inCluster && f.Mesos.Master == "" {
+		return cfg, err
+	}
+	if err := cfg.SetDefaultUser(mesosUser(f)); err != nil {
+		return cfg, exitWith(exitFlag, "invalid value of --mesos_user: %w", err)
+	}
+	return cfg, nil
+}
