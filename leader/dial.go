@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -16,6 +15,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+
+	"stadion/core/cafile"
 )
 
 // Timeouts and limits of a connection to etcd.
@@ -165,13 +166,9 @@ type TLSFiles struct {
 func (f TLSFiles) Config() (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.ServerName}
 	if f.CA != "" {
-		pem, err := os.ReadFile(f.CA)
-		if err != nil {
-			return nil, fmt.Errorf("read CA certificate: %w", err)
-		}
 		c.RootCAs = x509.NewCertPool()
-		if !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("CA file %s contains no certificate", f.CA)
+		if err := cafile.Append(c.RootCAs, f.CA); err != nil {
+			return nil, err
 		}
 	}
 	if (f.Cert == "") != (f.Key == "") {

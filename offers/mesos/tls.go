@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"stadion/core/cafile"
 )
 
 const (
@@ -117,12 +119,8 @@ func loadAuthorities(file, dir string) (pool *x509.CertPool, err error) {
 		pool = x509.NewCertPool()
 	}
 	if file != "" {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			return nil, fmt.Errorf("read LIBPROCESS_SSL_CA_FILE: %w", err)
-		}
-		if !pool.AppendCertsFromPEM(data) {
-			return nil, fmt.Errorf("invalid value of LIBPROCESS_SSL_CA_FILE: %s contains no certificate in PEM format", file)
+		if err := cafile.Append(pool, file); err != nil {
+			return nil, fmt.Errorf("invalid value of LIBPROCESS_SSL_CA_FILE: %w", err)
 		}
 	}
 	if dir != "" {
@@ -132,8 +130,7 @@ func loadAuthorities(file, dir string) (pool *x509.CertPool, err error) {
 		}
 		for _, entry := range entries {
 			// Such a directory may also contain subdirectories and keys that this user cannot read.
-			data, _ := os.ReadFile(filepath.Join(dir, entry.Name()))
-			pool.AppendCertsFromPEM(data)
+			_ = cafile.Append(pool, filepath.Join(dir, entry.Name()))
 		}
 		if pool.Equal(x509.NewCertPool()) {
 			return nil, fmt.Errorf("invalid value of LIBPROCESS_SSL_CA_DIR: %s contains no readable certificate in PEM format", dir)

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"stadion/core/cafile"
 )
 
 // newCertificate loads the server's certificate. Its errors have the exit code ExitFlag.
@@ -62,14 +64,11 @@ func serverTLS(cert *reloadable[*tls.Certificate], clientCAs string) (*tls.Confi
 	// Build a new TLS configuration each time that the file changes, so that clients cannot resume sessions that were
 	// established with the old CAs.
 	mutualTLS, err := newReloadable("client CAs", func() (*tls.Config, error) {
-		pem, err := os.ReadFile(clientCAs)
-		if err != nil {
-			return nil, err
-		}
 		s := t.Clone()
-		s.ClientCAs, s.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
-		if !s.ClientCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s contains no certificate", clientCAs)
+		s.ClientAuth = tls.RequireAndVerifyClientCert
+		s.ClientCAs = x509.NewCertPool()
+		if err := cafile.Append(s.ClientCAs, clientCAs); err != nil {
+			return nil, err
 		}
 		return s, nil
 	}, clientCAs)
@@ -83,20 +82,13 @@ func serverTLS(cert *reloadable[*tls.Certificate], clientCAs string) (*tls.Confi
 // leaderTLS returns the configuration with which a standby connects to a leader that uses HTTPS. It trusts the system's
 // CAs, the CAs in caFile, and the standby's own certificate.
 func leaderTLS(certFile, keyFile, caFile string, ignoreHost bool) (*tls.Config, error) {
-	roots, err := x509.SystemCertPool()
-	if err != nil {
-		roots = x509.NewCertPool()
-	}
+	roots := cafile.SystemPool()
 	for _, file := range []string{certFile, caFile} {
 		if file == "" {
 			continue
 		}
-		pem, err := os.ReadFile(file)
-		if err != nil {
+		if err := cafile.Append(roots, file); err != nil {
 			return nil, Errorf(ExitFlag, "load trusted CAs: %w", err)
-		}
-		if !roots.AppendCertsFromPEM(pem) {
-			return nil, Errorf(ExitFlag, "load trusted CAs: %s contains no certificate", file)
 		}
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
