@@ -1,9 +1,11 @@
 package autoscale
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math"
 	"net/http"
@@ -17,7 +19,7 @@ import (
 	"github.com/prometheus/client_golang/api"
 	prometheus "github.com/prometheus/client_golang/api/prometheus/v1"
 	"github.com/prometheus/common/model"
-	"sigs.k8s.io/yaml"
+	"go.yaml.in/yaml/v3"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -52,11 +54,13 @@ func ReadQueries(file string) (*Queries, error) {
 		return nil, err
 	}
 	var contents struct {
-		URL         string            `json:"url"`
-		BearerToken string            `json:"bearerToken"`
-		Queries     map[string]string `json:"queries"`
+		URL         string            `yaml:"url"`
+		BearerToken string            `yaml:"bearerToken"`
+		Queries     map[string]string `yaml:"queries"`
 	}
-	if err := yaml.UnmarshalStrict(data, &contents); err != nil {
+	decoder := yaml.NewDecoder(bytes.NewReader(data))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(&contents); err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("%s: %w; the valid fields are url, bearerToken and queries", file, err)
 	}
 	if u, err := url.Parse(contents.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {

@@ -49,7 +49,7 @@ func TestInvalidQueriesFile(t *testing.T) {
 		"":                               "url must be",
 		"url: user:hidden@prometheus":    "url must be",
 		url + "querys: {}":               "the valid fields are",
-		url + "queries: {a: up, a: up}":  "already set",
+		url + "queries: {a: up, a: up}":  "already defined",
 		url + "queries: {a b: up}":       "invalid name",
 		url + "queries: {a: ''}":         "is empty",
 		url + "queries: {a: 1 $APP_ID }": "outside a string",
