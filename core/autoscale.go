@@ -12,8 +12,10 @@ import (
 
 // The labels that configure autoscaling.
 const (
-	LabelAutoscale       = "STADION_AUTOSCALE"         // see ParseAutoscalePolicy
-	LabelAutoscaleDryRun = "STADION_AUTOSCALE_DRY_RUN" // "true" records the decisions without applying them
+	LabelAutoscale = "STADION_AUTOSCALE" // see ParseAutoscalePolicy
+	// LabelAutoscaleDryRun is the former way to ask for a dry run. Stored definitions may still have it with the value
+	// "true".
+	LabelAutoscaleDryRun = "STADION_AUTOSCALE_DRY_RUN"
 )
 
 // AutoscaleUser is the user name of the autoscaler. No other user can have it, because it contains a colon.
@@ -40,6 +42,7 @@ var (
 type AutoscalePolicy struct {
 	Min, Max int // 1 ≤ Min ≤ Max
 	Targets  []AutoscaleTarget
+	IsDryRun bool // the autoscaler records its decisions without applying them
 }
 
 // AutoscaleTarget is the desired value of one metric per instance.
@@ -53,14 +56,19 @@ func (t AutoscaleTarget) QueryName() (string, bool) {
 	return strings.CutPrefix(t.Metric, MetricQueryPrefix)
 }
 
-// ParseAutoscalePolicy parses a value such as "2-20 cpu=70% query:backlog=100". Its error messages have no subject, as
-// in "must have at most 8 targets", so the caller must put the label's name in front.
+// ParseAutoscalePolicy parses a value such as "2-20 cpu=70% query:backlog=100", which may end with the word
+// "dry-run". Its error messages have no subject, as in "must have at most 8 targets", so the caller must put the label's
+// name in front.
 func ParseAutoscalePolicy(label string) (AutoscalePolicy, error) {
+	var p AutoscalePolicy
 	fields := strings.Fields(label)
+	if n := len(fields); n > 0 && fields[n-1] == "dry-run" {
+		p.IsDryRun = true
+		fields = fields[:n-1]
+	}
 	if len(fields) < 2 || !autoscaleRangePattern.MatchString(fields[0]) {
 		return AutoscalePolicy{}, errors.New(`must be a range of instances followed by targets, such as "2-20 cpu=70%"`)
 	}
-	var p AutoscalePolicy
 	lower, upper, _ := strings.Cut(fields[0], "-")
 	p.Min, _ = strconv.Atoi(lower)
 	p.Max, _ = strconv.Atoi(upper)
@@ -99,7 +107,10 @@ func AutoscalePolicyOf(spec RunSpec) (AutoscalePolicy, bool) {
 }
 
 // IsAutoscaleDryRun reports whether the autoscaler must record its decisions for a spec without applying them.
-func IsAutoscaleDryRun(spec RunSpec) bool { return spec.SpecLabels()[LabelAutoscaleDryRun] == "true" }
+func IsAutoscaleDryRun(spec RunSpec) bool {
+	p, _ := AutoscalePolicyOf(spec)
+	return p.IsDryRun || spec.SpecLabels()[LabelAutoscaleDryRun] == "true"
+}
 
 // IsAutoscaled reports whether the autoscaler controls the instance count of a spec. It returns false for a dry run.
 func IsAutoscaled(spec RunSpec) bool {

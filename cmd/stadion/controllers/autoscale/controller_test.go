@@ -95,7 +95,7 @@ func TestScaleDownWindow(t *testing.T) {
 // A dry run records each decision once and changes nothing.
 func TestDryRun(t *testing.T) {
 	r := newRig(t, "2-20 cpu=50%", 4)
-	r.put(`{"labels":{"STADION_AUTOSCALE":"2-20 cpu=50%%","STADION_AUTOSCALE_DRY_RUN":"true"}}`)
+	r.put(`{"labels":{"STADION_AUTOSCALE":"2-20 cpu=50%% dry-run"}}`)
 	r.load = 6
 	r.wantCountAfter(time.Minute, 4)
 	r.load = 2

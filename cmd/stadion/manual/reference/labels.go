@@ -62,11 +62,11 @@ var labelGroups = []labelGroup{
 		{"STADION_PRIORITY_CLASS", "A name", "The PriorityClass of the pods."},
 		{"STADION_KEEP_NODE", "Any value", "Prevents autoscalers from removing the nodes that run the instances."},
 	}},
-	{"Autoscaling", "These labels apply only to apps. Changing them restarts nothing.", []label{
+	{"Autoscaling", "This label applies only to apps. Changing it restarts nothing.", []label{
 		{"STADION_AUTOSCALE", "A range and targets, such as `2-20 cpu=70% query:backlog=100`",
 			"The [autoscaler](autoscaling.md) keeps the instance count within the range and the load of each instance " +
-				"near the targets. `stadion export kubernetes` converts the label to a HorizontalPodAutoscaler."},
-		{"STADION_AUTOSCALE_DRY_RUN", "`true`, `false`", "The autoscaler records its decisions without applying them."},
+				"near the targets. `stadion export kubernetes` converts the label to a HorizontalPodAutoscaler. " +
+				"If the value ends with `dry-run`, the autoscaler records its decisions without applying them."},
 	}},
 	{"Gateway", "These labels apply to the HTTP requests that the gateway routes to an app. `0` means no limit.", []label{
 		{"STADION_RATE_LIMIT", "Requests per second", "Limits the request rate of each client address."},

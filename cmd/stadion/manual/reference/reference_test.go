@@ -15,8 +15,8 @@ var processVariables = []string{"STADION_URL", "STADION_USER", "STADION_PASSWORD
 	"STADION_TOKEN", "STADION_TOKEN_FILE",
 	"STADION_FAILPOINT", "STADION_FETCH_KEEP_MODES"}
 
-// formerLabels are still read, but the manual mentions them only with the label that replaces them.
-var formerLabels = []string{"STADION_ROLLBACK_ON_FAILURES", "STADION_DEPLOYMENT_DEADLINE_SECONDS"}
+// formerLabels are still read, but the manual mentions them only with their replacements.
+var formerLabels = []string{"STADION_ROLLBACK_ON_FAILURES", "STADION_DEPLOYMENT_DEADLINE_SECONDS", "STADION_AUTOSCALE_DRY_RUN"}
 
 // namesInSources returns the STADION_* string literals of the product, each with a file that contains it.
 func namesInSources(t *testing.T) map[string]string {
