@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+	"go.yaml.in/yaml/v3"
 	"golang.org/x/term"
-	"sigs.k8s.io/yaml"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -29,11 +29,11 @@ const (
 
 // endpoint holds a cluster's address and credentials. A context is a named endpoint.
 type endpoint struct {
-	Server   string `json:"server"` // comma-separated URLs without credentials
-	User     string `json:"user,omitempty"`
-	Password string `json:"password,omitempty"`
-	Token    string `json:"token,omitempty"` // API token or session; takes precedence over the password
-	CAFile   string `json:"caFile,omitempty"`
+	Server   string `yaml:"server"` // comma-separated URLs without credentials
+	User     string `yaml:"user,omitempty"`
+	Password string `yaml:"password,omitempty"`
+	Token    string `yaml:"token,omitempty"` // API token or session; takes precedence over the password
+	CAFile   string `yaml:"caFile,omitempty"`
 }
 
 func (e endpoint) clientOptions() client.Options {
@@ -109,8 +109,8 @@ func (s Connection) resolve() (e endpoint, err error) {
 
 // config is the configuration file, which stores the contexts.
 type config struct {
-	Current  string              `json:"current,omitempty"`
-	Contexts map[string]endpoint `json:"contexts,omitempty"`
+	Current  string              `yaml:"current,omitempty"`
+	Contexts map[string]endpoint `yaml:"contexts,omitempty"`
 	file     string              // empty if the user has no home directory
 }
 
