@@ -9,7 +9,7 @@ import (
 // The label holds a range and targets.
 func TestParseAutoscalePolicy(t *testing.T) {
 	const valid = " 2-20  cpu=70% mem=150% query:back_log=0.5 "
-	want := AutoscalePolicy{2, 20, []AutoscaleTarget{{"cpu", 70}, {"mem", 150}, {"query:back_log", 0.5}}}
+	want := AutoscalePolicy{Min: 2, Max: 20, Targets: []AutoscaleTarget{{"cpu", 70}, {"mem", 150}, {"query:back_log", 0.5}}}
 	if got, err := ParseAutoscalePolicy(valid); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("ParseAutoscalePolicy(%q) = %v, %v, want %v", valid, got, err, want)
 	}
@@ -25,6 +25,23 @@ func TestParseAutoscalePolicy(t *testing.T) {
 			if _, err := ParseAutoscalePolicy(label); err == nil || !strings.Contains(err.Error(), wantError) {
 				t.Errorf("ParseAutoscalePolicy(%q) = %v, want an error with %q", label, err, wantError)
 			}
+		}
+	}
+}
+
+func TestAutoscaleDryRun(t *testing.T) {
+	for _, c := range []struct {
+		labels map[string]string
+		want   bool
+	}{
+		{map[string]string{LabelAutoscale: "1-3 cpu=50%"}, false},
+		{map[string]string{LabelAutoscale: "1-3 cpu=50% dry-run"}, true},
+		{map[string]string{LabelAutoscale: "1-3 cpu=50%", LabelAutoscaleDryRun: "true"}, true},
+	} {
+		app := &App{Labels: c.labels}
+		if _, hasPolicy := AutoscalePolicyOf(app); !hasPolicy || IsAutoscaleDryRun(app) != c.want {
+			t.Errorf("labels %v: policy = %v, dry run = %v; want a policy and %v", c.labels, hasPolicy,
+				IsAutoscaleDryRun(app), c.want)
 		}
 	}
 }

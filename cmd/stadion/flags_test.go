@@ -59,7 +59,8 @@ func TestFlagUsageErrors(t *testing.T) {
 			}
 		})
 	}
-	for _, args := range [][]string{{"--enable_features", "flying"}, {"--default_engine", "kubernetes"}, {"--default_engine", "mesos,/=mesos"},
+	for _, args := range [][]string{{"--enable_features", "flying"},
+		{"--default_engine", "kubernetes"}, {"--default_engine", "mesos,/=mesos"},
 		{"--etcd_prefix", "relative"},
 		{"--local_port_min", "5", "--local_port_max", "4"}, {"--default_engine", "=mesos"},
 		{"--etcd_username", "alone"}, {"--mail_server", "smtp:25"},

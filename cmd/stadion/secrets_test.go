@@ -29,7 +29,7 @@ func TestSecretFlags(t *testing.T) {
 		on + vault + "--kubeconfig x":            "policy &{[vault kubernetes] kubernetes false false}",
 		on + vault + "--secrets_dir DIR":         "--secrets_provider is required",
 		on + vault + "--secrets_provider file":   `invalid value "file" of --secrets_provider`,
-		"--secrets_dir DIR":                      "policy &{[file] file false}",
+		"--secrets_dir DIR":                      "policy &{[file] file false false}",
 		on + "--secrets_dir DIR/token":           "expected an existing directory",
 		on + "--vault_path kv":                   "VAULT_TOKEN is not used",
 		on + "--vault_token_file DIR/token":      "requires --vault_path",
