@@ -32,39 +32,27 @@ const maxKillDelay = 2 * time.Second
 type cluster struct {
 	*testing.T
 	*harness.API
-	dir       string
-	processes map[string]*harness.Process
-	args      map[string][]string
+	*harness.Cluster
 }
 
 func newCluster(t *testing.T) *cluster {
 	t.Helper()
-	ports, dir := harness.NewPorts(t), t.TempDir()
-	etcd, master := harness.StartEtcd(t, ports), strconv.Itoa(ports.Next(t))
-	c := &cluster{T: t, dir: dir, processes: map[string]*harness.Process{}, args: map[string][]string{
-		"agent": {"minimesos", "--port", master, "--work_dir", dir, "--resources", ports.Resources()},
-		"server": {"server", "--master", "127.0.0.1:" + master, "--etcd_endpoints", etcd.Endpoint, "--hostname",
-			"127.0.0.1",
-			"--http_address", "127.0.0.1", "--http_port", strconv.Itoa(ports.Next(t)), "--etcd_lease_ttl", "60"}}}
-	c.start("agent")
-	c.start("server")
-	return c
-}
-
-func (c *cluster) start(name string) {
-	c.Helper()
-	c.processes[name] = harness.Start(c, c.args[name]...)
-	if url := c.processes[name].Ready(); name == "server" {
-		c.API = harness.NewAPI(c, url)
-	}
+	c := harness.StartCluster(t, harness.ClusterOptions{ServerFlags: []string{"--etcd_lease_ttl", "60"}})
+	c.Nodes[0].Process().Ready()
+	return &cluster{T: t, API: c.Nodes[0].API, Cluster: c}
 }
 
 // kill kills a process and restarts it. The Docker daemon is restarted by .ci/docker instead.
 func (c *cluster) kill(name string) {
 	c.Helper()
-	if name != "dockerd" {
-		c.processes[name].Kill()
-		c.start(name)
+	switch name {
+	case "server":
+		c.Nodes[0].Process().Kill()
+		c.Nodes[0].Start().Ready()
+		return
+	case "agent":
+		c.Mesos.Kill()
+		c.StartMesos()
 		return
 	}
 	text, err := os.ReadFile(filepath.Join(os.Getenv("DOCKER_TESTS_DIR"), "run", "docker.pid"))
@@ -141,7 +129,7 @@ func (c *cluster) awaitSettled(version string) (steady string) {
 		if text := string(c.Do("GET", "/v2/deployments", nil).Body); text != "[]" {
 			return false, text
 		}
-		tasks, containers, all := c.tasks(), map[string]string{}, inspect(c, c.dir)
+		tasks, containers, all := c.tasks(), map[string]string{}, inspect(c, c.Dir)
 		for _, i := range all {
 			state := "not running"
 			if v := variable(i, "VERSION"); at(i, "State")["Running"] == true && (v == version || v == "") {
@@ -188,7 +176,7 @@ func TestDockerKills(t *testing.T) {
 	}
 	c.Must("DELETE", "/v2/groups?force=true", nil)
 	harness.Await(t, startLimit, "the end of all containers", func() (bool, string) {
-		left := inspect(t, c.dir)
+		left := inspect(t, c.Dir)
 		return len(left) == 0, fmt.Sprint(len(left), " are left")
 	})
 }

@@ -193,18 +193,7 @@ func (s *script) exists(op operation) bool {
 // newFailpointWorld returns a world with several agents, one launch per offer and a small limit on etcd transactions.
 func newFailpointWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{t: t, dir: t.TempDir()}
-	harness.KillLeftovers(t, w.dir)
-	ports := harness.NewPorts(t)
-	etcd := harness.StartEtcd(t, ports)
-	_, master := harness.Minimesos(t, w.dir, "--agents", "3")
-	w.args = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address", "127.0.0.1",
-		"--http_port", strconv.Itoa(ports.Next(t)),
-		"--hostname", "127.0.0.1", "--etcd_lease_ttl", leaseTTL, "--test_settings", "etcd_max_txn_ops=8",
-		"--max_instances_per_offer", "1"}
-	w.server = harness.Start(t, w.args...)
-	w.api = harness.NewAPI(t, w.server.Ready())
-	return w
+	return startWorld(t, []string{"--agents", "3"}, "--test_settings", "etcd_max_txn_ops=8", "--max_instances_per_offer", "1")
 }
 
 // supervisor restarts the server whenever it exits, as systemd would. Every server starts with the failpoint armed
@@ -221,7 +210,7 @@ type supervisor struct {
 const killed = 128 + 9
 
 func supervise(w *world, place string) *supervisor {
-	v := &supervisor{server: harness.StartEnv(w.t, []string{place}, w.args...), done: make(chan struct{})}
+	v := &supervisor{server: w.node.Start(place), done: make(chan struct{})}
 	go func() {
 		defer close(v.done)
 		for server := v.server; ; {
@@ -238,7 +227,7 @@ func supervise(w *world, place string) *supervisor {
 			if v.deaths == 0 {
 				env = []string{place}
 			}
-			server = harness.StartEnv(w.t, env, w.args...)
+			server = w.node.Start(env...)
 			v.server = server
 			v.mu.Unlock()
 		}

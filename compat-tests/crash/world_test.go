@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sort"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -29,7 +28,7 @@ type world struct {
 	t                *testing.T
 	api              *harness.API
 	dir              string // work directory of the tasks
-	args             []string
+	node             *harness.Node
 	rng              *rand.Rand
 	mu               sync.Mutex
 	operation        string         // the script's current operation
@@ -43,20 +42,23 @@ type world struct {
 
 func newWorld(t *testing.T, seed uint64) *world {
 	t.Helper()
-	w := &world{t: t, dir: t.TempDir(), rng: rand.New(rand.NewPCG(seed, seed)), killsByOperation: map[string]int{},
-		began: make(chan struct{})}
-	harness.KillLeftovers(t, w.dir)
-	ports := harness.NewPorts(t)
-	etcd := harness.StartEtcd(t, ports)
-	_, master := harness.Minimesos(t, w.dir)
-	port := strconv.Itoa(ports.Next(t))
-	w.args = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address", "127.0.0.1",
-		"--http_port", port,
-		"--hostname", "127.0.0.1", "--etcd_lease_ttl", leaseTTL, "--mesos_role", "stadion",
-		"--mesos_authentication_principal", "stadion"}
-	w.server = harness.Start(t, w.args...)
-	w.api = harness.NewAPI(t, w.server.Ready())
+	w := startWorld(t, nil, "--mesos_role", "stadion", "--mesos_authentication_principal", "stadion")
+	w.rng = rand.New(rand.NewPCG(seed, seed))
+	w.killsByOperation = map[string]int{}
+	w.began = make(chan struct{})
 	return w
+}
+
+// startWorld starts a cluster with one server and waits until that server is ready.
+func startWorld(t *testing.T, mesosFlags []string, serverFlags ...string) *world {
+	t.Helper()
+	c := harness.StartCluster(t, harness.ClusterOptions{
+		MesosFlags:  mesosFlags,
+		ServerFlags: append([]string{"--etcd_lease_ttl", leaseTTL}, serverFlags...),
+	})
+	node := c.Nodes[0]
+	node.Process().Ready()
+	return &world{t: t, dir: c.Dir, node: node, api: node.API, server: node.Process()}
 }
 
 // announceOperation notifies the killer that the script is starting an operation.
@@ -113,7 +115,7 @@ func (w *world) kill(n int, stop <-chan struct{}) error {
 		if !ready {
 			w.early++
 		}
-		w.server = harness.Start(w.t, w.args...)
+		w.server = w.node.Start()
 		if ready = left == 1 || w.rng.IntN(earlyShare) > 0; !ready {
 			continue
 		}

@@ -5,11 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"os"
-	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -20,23 +17,18 @@ import (
 // cluster is an emulated Mesos, an etcd and one or more servers. Its API is that of the leader.
 type cluster struct {
 	*harness.API
-	t       *testing.T
-	ports   *harness.Ports
-	servers map[string]*harness.Process // the running servers, by URL
+	*harness.Cluster
+	t      *testing.T
+	leader *harness.Node
 }
 
 func startCluster(t *testing.T, servers int, mesosFlags []string, serverFlags ...string) *cluster {
-	dir := t.TempDir()
-	harness.KillLeftovers(t, dir)
-	_, master := harness.Minimesos(t, dir, append([]string{"--allocation_interval=100"}, mesosFlags...)...)
-	c := &cluster{t: t, ports: harness.NewPorts(t), servers: map[string]*harness.Process{}}
-	etcd := harness.StartEtcd(t, c.ports)
-	for range servers {
-		port := strconv.Itoa(c.ports.Next(t))
-		c.servers["http://127.0.0.1:"+port] = harness.Start(t, append([]string{"server", "--master", master,
-			"--etcd_endpoints", etcd.Endpoint, "--http_address=127.0.0.1", "--hostname=127.0.0.1", "--http_port", port,
-			"--etcd_lease_ttl=5"}, serverFlags...)...)
-	}
+	c := &cluster{t: t}
+	c.Cluster = harness.StartCluster(t, harness.ClusterOptions{
+		Servers:     servers,
+		MesosFlags:  append([]string{"--allocation_interval=100"}, mesosFlags...),
+		ServerFlags: append([]string{"--etcd_lease_ttl=5"}, serverFlags...),
+	})
 	c.awaitLeader()
 	return c
 }
@@ -44,23 +36,19 @@ func startCluster(t *testing.T, servers int, mesosFlags []string, serverFlags ..
 // awaitLeader waits until one of the running servers is the leader, and directs further requests to it.
 func (c *cluster) awaitLeader() {
 	harness.Await(c.t, waitTimeout, "a server is the leader", func() (bool, string) {
-		var body struct{ Leader string }
-		for url := range c.servers {
-			c.API = harness.NewAPI(c.t, url)
-			response, err := c.Try("GET", "/v2/leader", nil)
-			if err == nil && json.Unmarshal(response.Body, &body) == nil && "http://"+body.Leader == url {
-				response, err = c.Try("GET", "/v2/deployments", nil)
-				return err == nil && response.Status == http.StatusOK, string(response.Body)
-			}
+		c.leader = c.FindLeader()
+		if c.leader == nil {
+			return false, "no leader"
 		}
-		return false, body.Leader
+		c.API = c.leader.API
+		response, err := c.Try("GET", "/v2/deployments", nil)
+		return err == nil && response.Status == http.StatusOK, string(response.Body)
 	})
 }
 
 // killLeader kills the leader with SIGKILL and waits for the next leader.
 func (c *cluster) killLeader() {
-	c.servers[c.URL].Kill()
-	delete(c.servers, c.URL)
+	c.leader.Process().Kill()
 	c.awaitLeader()
 }
 
@@ -104,13 +92,13 @@ type gateway struct {
 	url, adminURL string
 }
 
-func (c *cluster) nextAddress() string { return fmt.Sprint("127.0.0.1:", c.ports.Next(c.t)) }
+func (c *cluster) nextAddress() string { return fmt.Sprint("127.0.0.1:", c.Ports.Next(c.t)) }
 
 // startGateway starts a gateway with only its HTTP and admin ports. The flags override these defaults.
 func (c *cluster) startGateway(flags ...string) *gateway {
 	address, admin := c.nextAddress(), c.nextAddress()
 	g := &gateway{t: c.t, url: "http://" + address, adminURL: "http://" + admin,
-		args: append([]string{"gateway", "--marathon", strings.Join(slices.Sorted(maps.Keys(c.servers)), ","),
+		args: append([]string{"gateway", "--marathon", strings.Join(c.URLs(), ","),
 			"--group=external", "--http", address, "--admin", admin, "--state_dir", c.t.TempDir(), "--https=", "--appid=",
 			"--dns=", "--dns_http=", "--service_ports=false", "--drain_timeout=0"}, flags...)}
 	g.start()

@@ -42,7 +42,7 @@ func TestChurnAndRestart(t *testing.T) {
 		t.Errorf("usage at the end = %+v, want about the same as at the start, %+v", last, first)
 	}
 
-	c.servers[c.URL].Kill()
+	c.leader.Process().Kill()
 	want := listUpTargets(g)
 	if code := g.Stop(); code != 0 {
 		t.Errorf("exit code of the gateway = %d, want 0", code)

@@ -51,11 +51,13 @@ func Dev(t testing.TB, flags ...string) *Server {
 // format of --master.
 func Minimesos(t testing.TB, dir string, flags ...string) (*Process, string) {
 	t.Helper()
-	ports := NewPorts(t)
-	args := []string{"--port", strconv.Itoa(ports.Next(t)), "--work_dir", dir, "--resources",
-		ports.Resources()}
-	p := StartMesos(t, append(args, flags...)...)
+	p := StartMesos(t, append(defaultMesosFlags(t, dir), flags...)...)
 	return p, strings.TrimPrefix(p.Ready(), "http://")
+}
+
+func defaultMesosFlags(t testing.TB, dir string) []string {
+	ports := NewPorts(t)
+	return []string{"--port", strconv.Itoa(ports.Next(t)), "--work_dir", dir, "--resources", ports.Resources()}
 }
 
 // Etcd is an etcd server in this process.

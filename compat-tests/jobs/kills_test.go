@@ -1,14 +1,12 @@
 package jobs
 
 import (
-	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -28,56 +26,42 @@ var (
 
 // cluster is three servers, each of which is restarted after it is killed.
 type cluster struct {
+	*harness.Cluster
 	t       *testing.T
 	api     *harness.API
 	history *harness.History
-	args    map[string][]string // by host:port
-	servers map[string]*harness.Process
 }
 
-func newCluster(t *testing.T, dir string) *cluster {
-	harness.KillLeftovers(t, dir)
-	_, master := harness.Minimesos(t, dir, "--agents", "3", "--allocation_interval", "100",
-		"--resources", "cpus:100;mem:100000", fmt.Sprint("--simulated=", *simulated), "--simulation", "duration=100ms")
-	ports := harness.NewPorts(t)
-	etcd := harness.StartEtcd(t, ports)
-	c := &cluster{t: t, args: map[string][]string{}, servers: map[string]*harness.Process{}}
-	c.history = harness.FollowMaster(t, master, "")
-	for range 3 {
-		port := strconv.Itoa(ports.Next(t))
-		at := "127.0.0.1:" + port
-		c.args[at] = []string{"server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
-			"127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port, "--test_settings", "job_max_runs=1000"}
-		c.servers[at] = harness.Start(t, c.args[at]...)
-	}
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t}
+	c.Cluster = harness.StartCluster(t, harness.ClusterOptions{
+		Servers: 3,
+		MesosFlags: []string{"--agents", "3", "--allocation_interval", "100", "--resources", "cpus:100;mem:100000",
+			fmt.Sprint("--simulated=", *simulated), "--simulation", "duration=100ms"},
+		ServerFlags: []string{"--test_settings", "job_max_runs=1000"},
+	})
+	c.history = harness.FollowMaster(t, c.Master, "")
 	return c
 }
 
-// leader waits for a leader, directs further requests to it and returns its address.
-func (c *cluster) leader() string {
-	var told struct{ Leader string }
+// leader waits for a leader, directs further requests to it and returns it.
+func (c *cluster) leader() *harness.Node {
+	var leader *harness.Node
 	harness.Await(c.t, patience, "a server leads", func() (bool, string) {
-		for at, p := range c.servers {
-			if p.HasExited() {
-				c.servers[at] = harness.Start(c.t, c.args[at]...)
-			}
-			c.api = harness.NewAPI(c.t, "http://"+at)
-			res, err := c.api.Try("GET", "/leader", nil)
-			if err == nil && res.Status == 200 && json.Unmarshal(res.Body, &told) == nil && told.Leader == at {
-				return true, ""
-			}
-		}
-		return false, told.Leader
+		c.RestartExited()
+		leader = c.FindLeader()
+		return leader != nil, "no leader"
 	})
-	return told.Leader
+	c.api = leader.API
+	return leader
 }
 
 // TestEachScheduledTimeRunsOnce kills the leader repeatedly, mostly just after a job was due. Each task records its scheduled
 // time. Each scheduled time must run exactly once, unless it is skipped under the rule for times that no leader reached
 // before the deadline (J-02, J-15, J-50). Each element of a workflow must also run once.
 func TestEachScheduledTimeRunsOnce(t *testing.T) {
-	dir := t.TempDir()
-	c, file := newCluster(t, dir), filepath.Join(dir, "ran")
+	c := newCluster(t)
+	file := filepath.Join(c.Dir, "ran")
 	c.leader()
 	start, apart := time.Now().Truncate(time.Second), *period/time.Duration(*count)
 	for n := range *count {
@@ -96,7 +80,7 @@ func TestEachScheduledTimeRunsOnce(t *testing.T) {
 		}
 		time.Sleep(rand.N(400 * time.Millisecond))
 		time.Sleep(apart - time.Since(start)%apart + rand.N(time.Millisecond<<rand.N(8)))
-		c.servers[leader].Kill()
+		leader.Process().Kill()
 	}
 	c.leader()
 	until := core.NewTimestamp(time.Now())

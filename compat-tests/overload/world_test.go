@@ -40,15 +40,14 @@ func newWorld(t *testing.T, agents int, flags ...string) *world {
 	ports := harness.NewPorts(t)
 	side := strconv.Itoa(ports.Next(t))
 	w := &world{T: t, faults: harness.NewAPI(t, "http://127.0.0.1:"+side)}
-	etcd := harness.StartEtcd(t, ports)
-	_, master := harness.Minimesos(t, t.TempDir(),
-		append([]string{"--simulated", "--agents", strconv.Itoa(agents), "--resources", resources,
-			"--allocation_interval", "100", "--faults_port", side}, flags...)...)
-	w.master = harness.NewAPI(t, "http://"+master)
-	w.history = harness.FollowMaster(t, master, "steady.")
-	w.server = harness.Start(t, "server", "--master", master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
-		"127.0.0.1",
-		"--http_port", strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1", "--etcd_lease_ttl", "60")
+	c := harness.StartCluster(t, harness.ClusterOptions{
+		MesosFlags: append([]string{"--simulated", "--agents", strconv.Itoa(agents), "--resources", resources,
+			"--allocation_interval", "100", "--faults_port", side}, flags...),
+		ServerFlags: []string{"--etcd_lease_ttl", "60"},
+	})
+	w.master = harness.NewAPI(t, "http://"+c.Master)
+	w.history = harness.FollowMaster(t, c.Master, "steady.")
+	w.server = c.Nodes[0].Process()
 	w.api = harness.NewAPI(t, w.server.Ready())
 	return w
 }

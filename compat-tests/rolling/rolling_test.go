@@ -7,7 +7,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,38 +28,37 @@ const (
 
 // world is two servers on one etcd and one cluster.
 type world struct {
-	t       *testing.T
-	etcd    *harness.Etcd
-	master  string
-	args    [2][]string
-	servers [2]*harness.Process
-	apis    [2]*harness.API
-	writes  atomic.Int64 // number of acknowledged writes
+	*harness.Cluster
+	t      *testing.T
+	writes atomic.Int64 // number of acknowledged writes
 }
 
 func newWorld(t *testing.T, binary string) *world {
 	t.Helper()
-	ports := harness.NewPorts(t)
-	w := &world{t: t, etcd: harness.StartEtcd(t, ports)}
-	_, w.master = harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "2", "--resources",
-		"cpus:100;mem:100000;disk:100000;ports:[31000-31999]")
-	for n := range w.servers {
-		port := strconv.Itoa(ports.Next(t))
-		w.args[n] = []string{"server", "--master", w.master, "--etcd_endpoints", w.etcd.Endpoint, "--http_address",
-			"127.0.0.1", "--http_port", port,
-			"--hostname", "127.0.0.1", "--etcd_lease_ttl", "5"}
-		w.apis[n] = harness.NewAPI(t, "http://127.0.0.1:"+port)
-		w.start(n, binary)
+	w := &world{t: t}
+	w.Cluster = harness.StartCluster(t, harness.ClusterOptions{
+		Servers:     2,
+		MesosFlags:  []string{"--simulated", "--agents", "2", "--resources", "cpus:100;mem:100000;disk:100000;ports:[31000-31999]"},
+		ServerFlags: []string{"--etcd_lease_ttl", "5"},
+		Binary:      binary,
+	})
+	for n := range w.Nodes {
+		w.awaitServer(n)
 	}
 	return w
 }
 
 func (w *world) start(n int, binary string) {
 	w.t.Helper()
-	w.servers[n] = harness.StartBinary(w.t, binary, nil, w.args[n]...)
+	w.Nodes[n].StartBinary(binary)
+	w.awaitServer(n)
+}
+
+func (w *world) awaitServer(n int) {
+	w.t.Helper()
 	harness.Await(w.t, moment, "the server passes requests on or answers them", func() (bool, string) {
-		res, err := w.apis[n].Try(http.MethodGet, "/v2/leader", nil)
-		return err == nil && res.Status == http.StatusOK, fmt.Sprint(res.Status, " ", err, w.servers[n].Stderr())
+		res, err := w.Nodes[n].Try(http.MethodGet, "/v2/leader", nil)
+		return err == nil && res.Status == http.StatusOK, fmt.Sprint(res.Status, " ", err, w.Nodes[n].Process().Stderr())
 	})
 }
 
@@ -67,19 +66,8 @@ func (w *world) start(n int, binary string) {
 func (w *world) leader() (leader int) {
 	w.t.Helper()
 	harness.Await(w.t, moment, "somebody leads", func() (bool, string) {
-		for n := range w.apis {
-			res, err := w.apis[n].Try(http.MethodGet, "/v2/leader", nil)
-			if err != nil || res.Status != http.StatusOK {
-				continue
-			}
-			for k := range w.apis {
-				if strings.Contains(string(res.Body), strings.TrimPrefix(w.apis[k].URL, "http://")) {
-					leader = k
-					return true, ""
-				}
-			}
-		}
-		return false, "no answer names a server"
+		leader = slices.Index(w.Nodes, w.FindLeader())
+		return leader >= 0, "no server names itself"
 	})
 	return leader
 }
@@ -89,13 +77,13 @@ func (w *world) roll(binary string) {
 	w.t.Helper()
 	first := 1 - w.leader()
 	for _, n := range []int{first, 1 - first} {
-		if code := w.servers[n].Stop(); code != 0 {
-			w.t.Errorf("the stopped server exited with code %d, want 0:\n%s", code, w.servers[n].Stderr())
+		if code := w.Nodes[n].Process().Stop(); code != 0 {
+			w.t.Errorf("the stopped server exited with code %d, want 0:\n%s", code, w.Nodes[n].Process().Stderr())
 		}
 		w.start(n, binary)
 		goal := w.writes.Load() + 3
 		harness.Await(w.t, moment, "writes are acknowledged", func() (bool, string) {
-			return w.writes.Load() >= goal, w.servers[n].Stderr()
+			return w.writes.Load() >= goal, w.Nodes[n].Process().Stderr()
 		})
 	}
 }
@@ -105,8 +93,8 @@ func (w *world) sendToAny(method, path string, body any) (res harness.Response) 
 	w.t.Helper()
 	harness.Await(w.t, moment, method+" "+path, func() (bool, string) {
 		var err error
-		for n := range w.apis {
-			if res, err = w.apis[n].Try(method, path, body); err == nil && res.Status < 500 {
+		for n := range w.Nodes {
+			if res, err = w.Nodes[n].Try(method, path, body); err == nil && res.Status < 500 {
 				return true, ""
 			}
 		}
@@ -135,7 +123,7 @@ func (w *world) load(ctx context.Context) (acknowledged []string) {
 	for n := 0; ctx.Err() == nil; n++ {
 		id := fmt.Sprintf("/load/app-%d", n)
 		for ctx.Err() == nil {
-			res, err := w.apis[n%2].Try(http.MethodPut, "/v2/apps"+id,
+			res, err := w.Nodes[n%2].Try(http.MethodPut, "/v2/apps"+id,
 				map[string]any{"cmd": "sleep 1000", "cpus": 0.01, "mem": 1})
 			if err == nil && res.Status/100 == 2 {
 				acknowledged = append(acknowledged, id)
@@ -153,7 +141,7 @@ func (w *world) load(ctx context.Context) (acknowledged []string) {
 // cluster returns the live and the terminated tasks, according to the master.
 func (w *world) cluster() (live, ended []string) {
 	w.t.Helper()
-	res, err := http.Get("http://" + w.master + "/master/state")
+	res, err := http.Get("http://" + w.Master + "/master/state")
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -182,7 +170,7 @@ func (w *world) cluster() (live, ended []string) {
 
 func (w *world) schema() string {
 	w.t.Helper()
-	res, err := w.etcd.Client.Get(context.Background(), "/marathon/v1/schema")
+	res, err := w.Etcd.Client.Get(context.Background(), "/marathon/v1/schema")
 	if err != nil || len(res.Kvs) != 1 {
 		w.t.Fatalf("schema: %v %v", res, err)
 	}
@@ -246,7 +234,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 		t.Errorf("the API lists %d tasks, but the cluster has %d: %v", len(all.Tasks), len(live), err)
 	}
 	t.Logf("%d writes acknowledged over 4 hand-overs; %d tasks, none restarted", len(acknowledged), len(live))
-	for n := range w.servers {
-		w.servers[n].Stop()
+	for n := range w.Nodes {
+		w.Nodes[n].Process().Stop()
 	}
 }

@@ -67,7 +67,7 @@ func TestTakeOver(t *testing.T) {
 	ports := harness.NewPorts(t)
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--agents", "2", "--attributes", "rack:r1",
 		"--resources", "cpus:100;mem:100000;disk:100000;ports:[31000-31999]")
-	w := &world{t: t, master: master}
+	w := &world{t: t, Cluster: &harness.Cluster{Master: master}}
 	serve := func(endpoint, port string) (*harness.Process, *harness.API) {
 		p := harness.Start(t, "server", "--master", master, "--etcd_endpoints", endpoint, "--http_address",
 			"127.0.0.1", "--http_port", port,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -99,43 +100,35 @@ func (w *world) every(ctx context.Context, interval time.Duration, do func(n int
 // world is an etcd, a cluster and two servers that are restarted when they exit.
 type world struct {
 	*testing.T
-	etcd    *harness.Etcd
-	faults  *harness.API
-	cluster *harness.Process
-	master  string // host:port
-	agents  int
-	mu      sync.Mutex
-	servers [2]*harness.Process
-	args    [2][]string
-	apis    [2]*harness.API
+	*harness.Cluster
+	faults *harness.API
+	agents int
+	apis   []*harness.API // clients of Nodes that send adminLogin
 
 	changes, locked, failed, handed, again, lost atomic.Int64
 }
 
 const (
-	httpPort    = 10 // index of the port among a server's arguments
 	adminLogin  = "admin:soak-password"
 	maxVersions = 3 // versions that are kept of each app
 )
 
 // newWorld starts the processes. The servers accept the credentials in adminLogin, if they require any.
 func newWorld(t *testing.T, agents int, mesosFlags, serverFlags []string) *world {
-	ports, dir := harness.NewPorts(t), t.TempDir()
-	harness.KillLeftovers(t, dir)
-	faults := fmt.Sprint(ports.Next(t))
-	w := &world{T: t, etcd: harness.StartEtcd(t, ports), faults: harness.NewAPI(t, "http://127.0.0.1:"+faults), agents: agents}
-	w.cluster, w.master = harness.Minimesos(t, dir,
-		append([]string{"--agents", fmt.Sprint(agents), "--faults_port", faults}, mesosFlags...)...)
-	for n := range w.servers {
-		w.args[n] = []string{"server", "--master", w.master, "--etcd_endpoints", w.etcd.Endpoint, "--http_address",
-			"127.0.0.1", "--hostname", "127.0.0.1",
-			"--http_port", fmt.Sprint(ports.Next(t)), "--etcd_lease_ttl", "10", "--zk_max_versions", fmt.Sprint(maxVersions)}
-		w.args[n] = append(w.args[n], serverFlags...)
-		w.apis[n] = harness.NewAPI(t, "http://"+adminLogin+"@127.0.0.1:"+w.args[n][httpPort])
-		w.servers[n] = harness.Start(t, w.args[n]...)
-		if n == 0 {
-			w.servers[n].Ready()
-		}
+	faults := fmt.Sprint(harness.NewPorts(t).Next(t))
+	w := &world{T: t, faults: harness.NewAPI(t, "http://127.0.0.1:"+faults), agents: agents}
+	w.Cluster = harness.StartCluster(t, harness.ClusterOptions{
+		Servers:     2,
+		MesosFlags:  append([]string{"--agents", fmt.Sprint(agents), "--faults_port", faults}, mesosFlags...),
+		ServerFlags: append([]string{"--etcd_lease_ttl", "10", "--zk_max_versions", fmt.Sprint(maxVersions)}, serverFlags...),
+	})
+	for _, n := range w.Nodes {
+		api := harness.NewAPI(t, strings.Replace(n.URL, "//", "//"+adminLogin+"@", 1))
+		harness.Await(t, limit, "the server responds", func() (bool, string) {
+			res, err := api.Try(http.MethodGet, "/v2/deployments", nil)
+			return err == nil && res.Status == http.StatusOK, fmt.Sprint(res.Status, " ", err)
+		})
+		w.apis = append(w.apis, api)
 	}
 	return w
 }
@@ -237,20 +230,4 @@ func (w *world) handOver(int) {
 
 // supervise restarts the servers that have exited, as systemd would. These are leaders that abdicated or that lost
 // their lease because the machine was too busy.
-func (w *world) supervise(int) {
-	for n := range w.servers {
-		if w.process(n).HasExited() {
-			again := harness.Start(w, w.args[n]...)
-			w.mu.Lock()
-			w.servers[n] = again
-			w.mu.Unlock()
-			w.again.Add(1)
-		}
-	}
-}
-
-func (w *world) process(n int) *harness.Process {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.servers[n]
-}
+func (w *world) supervise(int) { w.again.Add(int64(w.RestartExited())) }

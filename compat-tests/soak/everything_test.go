@@ -59,7 +59,7 @@ func TestEverything(t *testing.T) {
 		t.Skip("takes 15 minutes and needs a cluster: make soak-everything")
 	}
 	in := newInstallation(t)
-	history := harness.FollowMaster(t, in.master, "steady_")
+	history := harness.FollowMaster(t, in.Master, "steady_")
 	// Fill each app's version history first, so that it does not look like a leak. The label restarts nothing.
 	for version := range maxVersions {
 		in.deployAll(func(n int) object {
@@ -213,7 +213,7 @@ func (in *installation) startGateway() string {
 		in.Fatal(err)
 	}
 	address := fmt.Sprint("127.0.0.1:", harness.NewPorts(in).Next(in))
-	harness.Start(in, "gateway", "--marathon", "http://127.0.0.1:"+in.args[0][httpPort]+",http://127.0.0.1:"+in.args[1][httpPort],
+	harness.Start(in, "gateway", "--marathon", in.Nodes[0].URL+","+in.Nodes[1].URL,
 		"--auth_token_file", tokenFile, "--group=external", "--http", address, "--admin=", "--state_dir=", "--https=", "--appid=",
 		"--dns=", "--dns_http=", "--service_ports=false")
 	for _, engine := range engines {
@@ -268,7 +268,7 @@ func (in *installation) useIDTokens(ctx context.Context) {
 		session := &mockoidc.Session{Scopes: []string{"openid", "email", "groups"}, User: mockoidc.DefaultUser()}
 		token, err := session.IDToken(in.provider.Config(), in.provider.Keypair, time.Now())
 		if path := paths[n%len(paths)]; err == nil {
-			err = request("http://127.0.0.1:"+in.args[0][httpPort]+path, "Authorization", "Bearer "+token)
+			err = request(in.Nodes[0].URL+path, "Authorization", "Bearer "+token)
 			succeeded[path] = succeeded[path] || err == nil
 		}
 		if err != nil {
@@ -284,9 +284,9 @@ func (in *installation) useIDTokens(ctx context.Context) {
 
 // killLeader kills the current leader with SIGKILL.
 func (in *installation) killLeader(int) {
-	for n := range in.servers {
+	for n := range in.Nodes {
 		if _, isLeader := (&sampler{w: in.world}).isLeader(n); isLeader {
-			in.process(n).Kill()
+			in.Nodes[n].Process().Kill()
 			in.handed.Add(1)
 			return
 		}

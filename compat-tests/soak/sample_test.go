@@ -74,8 +74,8 @@ func (s *sampler) run(ctx context.Context) {
 
 // processes fills in the values for the server processes and returns the leader's PID.
 func (s *sampler) processes(values []float64) (leader int) {
-	for n := range s.w.servers {
-		p := s.w.process(n)
+	for n := range s.w.Nodes {
+		p := s.w.Nodes[n].Process()
 		rss, files := memory(p.Pid()), openFiles(p.Pid())
 		if goroutines, leads := s.isLeader(n); leads {
 			values[0], values[2], values[3], leader = rss, goroutines, files, p.Pid()
@@ -107,7 +107,7 @@ func (s *sampler) spans(c curve) (spans [][]sample) {
 // the leader is the server that reports its own address.
 func (s *sampler) isLeader(n int) (goroutines float64, leads bool) {
 	res, err := s.w.apis[n].Try(http.MethodGet, "/v2/leader", nil)
-	if err != nil || !strings.Contains(string(res.Body), ":"+s.w.args[n][httpPort]+`"`) {
+	if err != nil || !strings.Contains(string(res.Body), strings.TrimPrefix(s.w.Nodes[n].URL, "http://")+`"`) {
 		return math.NaN(), false
 	}
 	res, err = s.w.apis[n].Try(http.MethodGet, "/metrics", nil)
@@ -123,11 +123,11 @@ func (s *sampler) isLeader(n int) (goroutines float64, leads bool) {
 func (s *sampler) store(ctx context.Context, values []float64) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	if status, err := s.w.etcd.Client.Status(ctx, s.w.etcd.Endpoint); err == nil {
+	if status, err := s.w.Etcd.Client.Status(ctx, s.w.Etcd.Endpoint); err == nil {
 		values[5] = float64(status.DbSizeInUse) / mib
 	}
 	keys := func(prefix string) float64 {
-		res, err := s.w.etcd.Client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		res, err := s.w.Etcd.Client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err != nil {
 			return math.NaN()
 		}

@@ -118,7 +118,7 @@ func TestCounter(t *testing.T) {
 		word := fmt.Sprint("word", n)
 		w.Must("PUT", "/v2/apps/counter", c.app(word), 200)
 		time.Sleep(time.Duration(rng.Int64N(int64(killMoment)))) // a random delay before the kill
-		w.server.Kill()
+		w.Nodes[0].Process().Kill()
 		w.startServer()
 		w.awaitIdle()
 		c.awaitLine(word+" counts", func(line string) bool { return strings.HasSuffix(line, " "+word) })
@@ -126,8 +126,8 @@ func TestCounter(t *testing.T) {
 	}
 
 	before := w.awaitRunning("/counter", 1)[0].ID
-	w.mesos.Kill()
-	w.startMesos()
+	w.Mesos.Kill()
+	w.StartMesos()
 	c.awaitLine("it counts on without master and agent", anyLine)
 	w.Must("PUT", "/v2/apps/counter", c.app("last"), 200)
 	w.awaitIdle()
@@ -141,7 +141,7 @@ func TestCounter(t *testing.T) {
 	w.Must("DELETE", "/v2/apps/counter", nil, 200)
 	w.awaitIdle()
 	w.awaitVolumes(0)
-	harness.AwaitNoProcesses(t, w.dir, limit)
+	harness.AwaitNoProcesses(t, w.Dir, limit)
 }
 
 // TestRelease checks that volumes and reservations are released only when a task is wiped or its app is deleted.
@@ -196,7 +196,7 @@ func TestRelease(t *testing.T) {
 	w.Must("DELETE", "/v2/apps/db", nil, 200)
 	w.awaitIdle()
 	w.awaitVolumes(0)
-	harness.AwaitNoProcesses(t, w.dir, limit)
+	harness.AwaitNoProcesses(t, w.Dir, limit)
 }
 
 // expectWiped checks that a wiped instance is no longer shown once the response has arrived (D-52), although its volume

@@ -122,7 +122,7 @@ func TestPod(t *testing.T) {
 	w.Must("DELETE", "/v2/pods/team/group", nil, 202)
 	w.awaitIdle()
 	w.Must("GET", "/v2/pods/team/group::status", nil, 404)
-	harness.AwaitNoProcesses(t, w.dir, limit)
+	harness.AwaitNoProcesses(t, w.Dir, limit)
 }
 
 func mentions(s podStatus, id string) bool { return strings.Contains(fmt.Sprintf("%+v", s), id) }
@@ -137,7 +137,7 @@ func (w *world) failOne(i instance) {
 		old = append(old, c.ContainerID)
 	}
 	died := time.Now()
-	harness.KillTask(w, w.dir, old[0])
+	harness.KillTask(w, w.Dir, old[0])
 	failures := 0
 	_, before := news.Next(limit, "the group fails and runs again", func(e harness.Event) bool {
 		if e.Data["condition"] == "Failed" {
@@ -152,7 +152,7 @@ func (w *world) failOne(i instance) {
 	now := w.awaitStable(1, "replaced", func(s podStatus) bool { return !mentions(s, old[0]) && !mentions(s, old[1]) })
 	w.awaitSidecarFetch(now.Instances[0], "one")
 	harness.Await(w, limit, "no container of the failed group runs", func() (bool, string) {
-		pids := harness.TaskPids(w, w.dir)
+		pids := harness.TaskPids(w, w.Dir)
 		return len(pids[old[0]])+len(pids[old[1]]) == 0, fmt.Sprint(pids, old)
 	})
 }

@@ -82,16 +82,16 @@ func TestResidentPod(t *testing.T) {
 		}
 		w.awaitVolumes(1)
 	}
-	change("a container fails", func() { harness.KillTask(w, w.dir, reader) })
+	change("a container fails", func() { harness.KillTask(w, w.Dir, reader) })
 	change("killed", func() { w.Must("DELETE", podPath+"::instances/"+first.ID, nil, 200) })
 	change("upgraded while the server dies", func() {
 		w.Must("PUT", podPath, residentPod(c.script, "two", 1), 200)
-		w.server.Kill()
+		w.Nodes[0].Process().Kill()
 		w.startServer()
 		w.awaitIdle()
 	})
-	w.mesos.Kill()
-	w.startMesos()
+	w.Mesos.Kill()
+	w.StartMesos()
 	change("upgraded after the agent's return", func() {
 		w.Must("PUT", podPath, residentPod(c.script, "three", 1), 200)
 		w.awaitIdle()
@@ -116,5 +116,5 @@ func TestResidentPod(t *testing.T) {
 	w.Must("DELETE", podPath, nil, 202)
 	w.awaitIdle()
 	w.awaitVolumes(0)
-	harness.AwaitNoProcesses(t, w.dir, limit)
+	harness.AwaitNoProcesses(t, w.Dir, limit)
 }

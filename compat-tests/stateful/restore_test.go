@@ -23,7 +23,7 @@ type mixedWorkload struct {
 const mixedWorkloadTasks = 4
 
 func deployMixedWorkload(w *world) *mixedWorkload {
-	m := &mixedWorkload{world: w, startsFile: filepath.Join(w.dir, "starts")}
+	m := &mixedWorkload{world: w, startsFile: filepath.Join(w.Dir, "starts")}
 	command := "echo $MESOS_TASK_ID >> " + m.startsFile + "; exec sleep 1000"
 	app := object{"id": "/app", "cmd": command, "cpus": 0.1, "mem": 32}
 	w.Must("POST", "/v2/apps", app, 201)
@@ -64,7 +64,7 @@ func (m *mixedWorkload) awaitTasks(step string, replaced []string) []string {
 				}
 			}
 		}
-		running = slices.Sorted(maps.Keys(harness.TaskPids(m, m.dir)))
+		running = slices.Sorted(maps.Keys(harness.TaskPids(m, m.Dir)))
 		isStale := slices.ContainsFunc(running, func(id string) bool { return slices.Contains(replaced, id) })
 		ok := len(running) == mixedWorkloadTasks && slices.Equal(sorted(reported), running) && !isStale
 		return ok, fmt.Sprintf("reported %v, running %v", reported, running)
@@ -77,7 +77,7 @@ func (m *mixedWorkload) awaitTasks(step string, replaced []string) []string {
 func (m *mixedWorkload) relaunch(step string, tasks []string) []string {
 	m.Helper()
 	for _, id := range tasks {
-		harness.KillTask(m, m.dir, id)
+		harness.KillTask(m, m.Dir, id)
 	}
 	return m.awaitTasks(step, tasks)
 }
@@ -108,7 +108,7 @@ func TestRestoreTwiceWithFailovers(t *testing.T) {
 		if !slices.Equal(restored, tasks) {
 			t.Errorf("restore %d replaced tasks: got %v, want %v", round, restored, tasks)
 		}
-		m.server.Kill()
+		m.Nodes[0].Process().Kill()
 		m.startServer()
 		kept := m.awaitTasks(fmt.Sprintf("tasks run after failover %d", round), nil)
 		if !slices.Equal(kept, restored) {

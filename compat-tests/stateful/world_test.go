@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
 
@@ -26,44 +25,23 @@ type object = map[string]any
 type world struct {
 	*testing.T
 	*harness.API
-	dir          string
-	master       string
-	mesos        *harness.Process
-	server       *harness.Process
-	mesosArgs    []string
-	serverArgs   []string
+	*harness.Cluster
 	serverStarts int
 	executorDisk int // MiB that an instance reserves in addition to its volume
 }
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{T: t, dir: t.TempDir()}
-	harness.KillLeftovers(t, w.dir)
-	ports := harness.NewPorts(t)
-	etcd := harness.StartEtcd(t, ports)
-	port := strconv.Itoa(ports.Next(t))
-	w.master = "127.0.0.1:" + port
-	w.mesosArgs = []string{"--port", port, "--work_dir", w.dir, "--resources", ports.Resources()}
-	w.serverArgs = []string{"server", "--master", w.master, "--etcd_endpoints", etcd.Endpoint, "--http_address",
-		"127.0.0.1", "--http_port",
-		strconv.Itoa(ports.Next(t)), "--hostname", "127.0.0.1", "--etcd_lease_ttl", leaseTTL, "--mesos_role", "dev",
-		"--mesos_authentication_principal", "p"}
-	w.startMesos()
-	w.startServer()
-	return w
-}
-
-func (w *world) startMesos() {
-	w.Helper()
-	w.mesos = harness.StartMesos(w, w.mesosArgs...)
-	w.mesos.Ready()
+	c := harness.StartCluster(t, harness.ClusterOptions{
+		ServerFlags: []string{"--etcd_lease_ttl", leaseTTL, "--mesos_role", "dev", "--mesos_authentication_principal", "p"},
+	})
+	c.Nodes[0].Process().Ready()
+	return &world{T: t, API: c.Nodes[0].API, Cluster: c, serverStarts: 1}
 }
 
 func (w *world) startServer() {
 	w.Helper()
-	w.server = harness.Start(w, w.serverArgs...)
-	w.API = harness.NewAPI(w, w.server.Ready())
+	w.Nodes[0].Start().Ready()
 	w.serverStarts++
 }
 
@@ -74,7 +52,7 @@ func (w *world) script(name string) string {
 	if err != nil {
 		w.Fatal(err)
 	}
-	at := filepath.Join(w.dir, name)
+	at := filepath.Join(w.Dir, name)
 	if err := os.WriteFile(at, text, 0o600); err != nil {
 		w.Fatal(err)
 	}
@@ -119,13 +97,13 @@ func (w *world) awaitRunning(id string, n int) []task {
 // sandbox returns the working directory of a running task.
 func (w *world) sandbox(id string) string {
 	w.Helper()
-	return harness.Sandbox(w, w.dir, id, limit)
+	return harness.Sandbox(w, w.Dir, id, limit)
 }
 
 // reserved returns the reserved disk space in MiB, including volumes, and the volume IDs, according to the master.
 func (w *world) reserved() (disk float64, volumes []string) {
 	w.Helper()
-	res, err := harness.NewAPI(w, "http://"+w.master).Try("GET", "/slaves", nil)
+	res, err := harness.NewAPI(w, "http://"+w.Master).Try("GET", "/slaves", nil)
 	if err != nil || res.Status != http.StatusOK {
 		w.Fatalf("GET /slaves: %d %v", res.Status, err)
 	}
