@@ -24,12 +24,12 @@ own old key. A duplicate is therefore reported only if the other key still exist
 
 The lease is long enough to survive short outages, so waiting for it to expire would delay the failover after a crash.
 Instead, each candidate probes the port of the candidate directly ahead of it, and deletes that candidate's key if its
-process is certainly gone (takeover.go). A process is gone if its port is closed, or if a restarted process responds on
+process is certainly gone (dead_predecessor.go). A process is gone if its port is closed, or if a restarted process responds on
 that port and does not hold the key (peer.go).
 
 A restarted process also deletes its own old key. It recognizes the key by the listen ID, which identifies the socket
 that the process listens on (see Options.ListenID).
 
-The package also detects when etcd has been restored to an older state (watermark.go).
+The package also detects when etcd has been restored to an older state (etcd_rollback.go).
 */
 package leader

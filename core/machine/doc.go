@@ -18,7 +18,7 @@ Instance rows are the authoritative record of reservations (reservations.go). If
 no instance, the machine creates a row for them. Such orphaned volumes are destroyed only at an operator's request or
 after an optional retention period (volumes.go).
 
-A job (jobs.go) starts runs according to its schedule (jobs_clock.go). A run has an instance while it is waiting for an
+A job (jobs.go) starts runs according to its schedule (jobs_schedule.go). A run has an instance while it is waiting for an
 offer or has a task, and it is reconciled like a spec (runs.go). The run of a workflow creates further runs for its
 steps (workflows.go).
 

@@ -160,17 +160,6 @@ func (m *Machine) updateJobState(key core.JobKey, change func(*core.JobState)) {
 	m.st.PutJobState(key, st)
 }
 
-// skipReason returns the reason why a job may not start automatically now, or "" if it may.
-func (m *Machine) skipReason(e *state.JobEntry) string {
-	switch {
-	case e.ForbidConcurrent && e.BlockingRun() != nil:
-		return core.SkipConcurrency
-	case len(e.Live) >= m.cfg.Jobs.MaxRuns, !m.hasBudgetFor(e, acceptedPercent):
-		return core.SkipLimit
-	}
-	return ""
-}
-
 // startIfParentsSucceeded starts a dependent job if all of its parents have succeeded since the job last started. If
 // the state budget is exhausted, it sets a timer to try again later.
 func (m *Machine) startIfParentsSucceeded(key core.JobKey) {

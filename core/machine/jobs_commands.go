@@ -217,16 +217,6 @@ func (c StartRun) apply(m *Machine) (any, error) {
 	return m.startRun(c.Job, r), nil
 }
 
-func (m *Machine) manualSkipReason(e *state.JobEntry) (reason string) {
-	if e.Paused {
-		return core.SkipDisabled
-	}
-	if slices.ContainsFunc(e.Live, func(r *core.Run) bool { return len(m.st.Attempts(r)) == 0 }) {
-		return core.SkipConcurrency
-	}
-	return m.skipReason(e)
-}
-
 func (c StopRun) apply(m *Machine) (any, error) {
 	e, ok := m.st.Job(c.Job)
 	if !ok {

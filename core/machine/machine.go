@@ -38,16 +38,16 @@ type Machine struct {
 	launches      launchTracker        // unreachable.go
 	reservations  reservationIndex     // reservations.go
 	orphaned      orphanTracker        // volumes.go
-	gc            versionCollector     // gc.go
-	reclaim       reclaimer            // reclaim.go
-	limiter       replacementLimiter   // limiter.go
-	stranded      strandedInstances    // stranded.go
+	gc            versionCollector     // version_gc.go
+	reclaim       reclaimer            // history_reclaim.go
+	limiter       replacementLimiter   // replacement_limit.go
+	stranded      strandedInstances    // disabled_engine.go
 	bindings      bindingIndex         // bindings.go
 	jobs          jobWork              // jobs.go
-	eventPool     eventPool            // index.go
+	eventPool     eventPool            // instance_index.go
 	activeProbes  map[probeKey]bool    // health.go: health and readiness checks that are running
 	pendingWipes  []pendingWipe        // kills.go: replies that wait for instances to terminate
-	loggedTaskIDs map[core.TaskID]bool // status.go: unparsable task IDs that have been logged
+	loggedTaskIDs map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt  core.Timestamp       // roles.go: time of the last check for unused roles
 	writePeriod   core.Timestamp       // state_budget.go: number of the current period of state.RecentWrites
 

@@ -11,7 +11,7 @@ normalized, so no other package has to handle deprecated fields.
 # Adding a field
 
  1. Declare the field in its struct in package core. Give it a json tag and, where they apply, the tags default, enum,
-    need and validate, which shape.go describes. The field is then decoded, validated, stored, compared, returned by the
+    need and validate, which struct_tags.go describes. The field is then decoded, validated, stored, compared, returned by the
     API and described in /v2/openapi.json. If changing it must not restart instances, exclude it in App.SameConfig.
     If the field is a list or map, also handle it in canonicalApp (or canonicalPod) in package core. Otherwise, an empty
     value compares as different from an absent value, and replacing one with the other restarts instances.
@@ -23,7 +23,7 @@ normalized, so no other package has to handle deprecated fields.
 
 # Design rules
 
-  - The structs of package core define the fields of a definition (see shape.go). A complete definition is merged into
+  - The structs of package core define the fields of a definition (see struct_tags.go). A complete definition is merged into
     the default app, and a partial update is merged into the stored app. Both use the same code.
   - The limits of a single field are declared in its tags. Rules that involve several fields are functions in tables
     (rules.go, pods.go). The error messages are the same as Marathon's, because clients and users search for them.

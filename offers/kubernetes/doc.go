@@ -9,7 +9,7 @@
 //	           |
 //	Send --> launches, kills --> API server
 //
-// A launch is translated to a pod in pod.go (placement, names and termination), container.go, resources.go, volume.go,
+// A launch is translated to a pod in pod_build.go (placement, names and termination), container.go, resources.go, volume.go,
 // probe.go, fetch.go, security.go and parameters.go (options of docker run, implemented in docker*.go). testdata/pods
 // has an example for each kind of definition. This translation is the only place that rejects or drops features.
 // Config.Unsupported and Config.Warnings find these features by translating a sample launch.

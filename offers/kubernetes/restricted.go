@@ -117,7 +117,7 @@ func forbiddenSettings(s *corev1.SecurityContext, pod *corev1.PodSecurityContext
 	return settings
 }
 
-// completePlaceholder copies the init containers of a sample pod to a placeholder pod (see waiting.go), because their
+// completePlaceholder copies the init containers of a sample pod to a placeholder pod (see placeholder_pods.go), because their
 // requests count toward the pod's total. It also copies the security settings, so that a restricted namespace admits
 // the placeholder.
 func (c *Config) completePlaceholder(placeholder, sample *corev1.Pod) {

@@ -33,31 +33,6 @@ func (m *Machine) runSchedule(key core.JobKey) {
 	}
 }
 
-// runOrSkipDue handles the first scheduled time that is due by starting a run or by skipping it. A skip may include
-// later scheduled times. The result is false if the scheduled time has to wait until an active run has finished.
-func (m *Machine) runOrSkipDue(e *state.JobEntry, due core.Timestamp) bool {
-	s := e.Schedule
-	if expired := m.now - core.Timestamp(s.DeadlineMs); s.DeadlineMs > 0 && due <= expired {
-		m.skipUntil(e, expired, core.SkipDeadline)
-		return true
-	}
-	if from, reason := m.catchUpFrom(e); due < from {
-		m.skipUntil(e, from-1, reason)
-		return true
-	}
-	switch reason := m.skipReason(e); {
-	case reason == core.SkipConcurrency && e.CatchUp == core.CatchUpAll:
-		return false
-	case reason != "":
-		m.skipUntil(e, due, reason)
-	default:
-		m.updateJobState(e.Key, func(st *core.JobState) { st.HandledUntil, st.ScheduledRuns = due, st.ScheduledRuns+1 })
-		m.startRun(e.Key, core.Run{Reason: core.BySchedule, ScheduledAt: due})
-		m.measure(RunFired, due)
-	}
-	return true
-}
-
 // catchUpFrom returns the earliest scheduled time for which the job's catch-up policy still allows a run. It also
 // returns the reason for skipping earlier times.
 func (m *Machine) catchUpFrom(e *state.JobEntry) (core.Timestamp, string) {
@@ -86,21 +61,6 @@ func (m *Machine) countScheduledTimes(s *core.Schedule, after, until core.Timest
 	}
 	m.batchLimit.Spend(n * scheduleEffort)
 	return n
-}
-
-// skipUntil skips all pending scheduled times up to and including the given time. At least one such time must exist.
-func (m *Machine) skipUntil(e *state.JobEntry, until core.Timestamp, reason string) {
-	s, after := e.Schedule, e.State.HandledUntil
-	skip := core.Skip{Reason: reason, First: s.Next(after), Last: s.Last(after, until),
-		Count: m.countScheduledTimes(s, after, until)}
-	m.updateJobState(e.Key, func(st *core.JobState) { st.HandledUntil = skip.Last })
-	m.recordSkip(e.Key, skip, skip.Last)
-}
-
-// recordSkip records skipped runs and publishes an event for them. The scheduled argument is 0 for a manual run.
-func (m *Machine) recordSkip(key core.JobKey, skip core.Skip, scheduled core.Timestamp) {
-	m.updateJobState(key, func(st *core.JobState) { st.LastSkip, st.Skipped = &skip, st.Skipped+skip.Count })
-	m.publishJob(core.RunSkipped, key, core.JobEvent{Reason: skip.Reason, Scheduled: scheduled, Skipped: &skip})
 }
 
 // resetTriggers updates a job's state so that new or resumed triggers apply only to the future.

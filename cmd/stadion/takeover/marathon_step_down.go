@@ -1,0 +1,62 @@
+package takeover
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"stadion/cmd/stadion/takeover/latch"
+)
+
+// awaitExit waits for Marathon's leader to leave the election. It returns errChanged if Marathon has stored a change
+// since it was read, unless Force is set.
+func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) error {
+	deadline, mustRequestExit := time.Now().Add(exitTimeout), !exitsWhenFenced(r.Version)
+	var requestErr error
+	for {
+		participants, err := l.Participants()
+		if err != nil {
+			return err
+		}
+		// Read the revision after the participants. If the leader has already left the election, it cannot store any
+		// more changes, so this revision is final.
+		revision, err := l.DefinitionsRevision()
+		isChanged := revision != r.Fence.Revision
+		switch {
+		case err != nil:
+			return err
+		case isChanged && !t.options.Force:
+			return errChanged
+		case !slices.Contains(participants, r.Fence.Leader):
+			if isChanged {
+				t.server.Log.Warn("Marathon accepted a change that is lost because of --takeover_force")
+			}
+			return nil
+		case time.Now().After(deadline):
+			return RejectedError{errors.Join(fmt.Errorf("the Marathon at %s did not exit within %s",
+				r.Fence.Leader.Address, exitTimeout), requestErr)}
+		case mustRequestExit:
+			requestErr = t.requestLeaderExit(ctx, r.Fence)
+			if mustRequestExit = requestErr != nil; isDenied(requestErr) {
+				return rejectf("%w; put the user and password of an administrator into --takeover_from", requestErr)
+			}
+		}
+		if err := sleep(ctx, pollInterval); err != nil {
+			return err
+		}
+	}
+}
+
+func (t *takeover) requestLeaderExit(ctx context.Context, f *fenceRecord) error {
+	leader, err := f.leaderClient(t.options.Source)
+	if err == nil {
+		err = leader.Do(ctx, http.MethodDelete, "/v2/leader", nil, nil)
+	}
+	if err != nil {
+		return fmt.Errorf("DELETE /v2/leader at %s: %w", f.Leader.Address, err)
+	}
+	return nil
+}

@@ -1,0 +1,69 @@
+package machine
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// skipReason returns the reason why a job may not start automatically now, or "" if it may.
+func (m *Machine) skipReason(e *state.JobEntry) string {
+	switch {
+	case e.ForbidConcurrent && e.BlockingRun() != nil:
+		return core.SkipConcurrency
+	case len(e.Live) >= m.cfg.Jobs.MaxRuns, !m.hasBudgetFor(e, acceptedPercent):
+		return core.SkipLimit
+	}
+	return ""
+}
+
+func (m *Machine) manualSkipReason(e *state.JobEntry) (reason string) {
+	if e.Paused {
+		return core.SkipDisabled
+	}
+	if slices.ContainsFunc(e.Live, func(r *core.Run) bool { return len(m.st.Attempts(r)) == 0 }) {
+		return core.SkipConcurrency
+	}
+	return m.skipReason(e)
+}
+
+// runOrSkipDue handles the first scheduled time that is due by starting a run or by skipping it. A skip may include
+// later scheduled times. The result is false if the scheduled time has to wait until an active run has finished.
+func (m *Machine) runOrSkipDue(e *state.JobEntry, due core.Timestamp) bool {
+	s := e.Schedule
+	if expired := m.now - core.Timestamp(s.DeadlineMs); s.DeadlineMs > 0 && due <= expired {
+		m.skipUntil(e, expired, core.SkipDeadline)
+		return true
+	}
+	if from, reason := m.catchUpFrom(e); due < from {
+		m.skipUntil(e, from-1, reason)
+		return true
+	}
+	switch reason := m.skipReason(e); {
+	case reason == core.SkipConcurrency && e.CatchUp == core.CatchUpAll:
+		return false
+	case reason != "":
+		m.skipUntil(e, due, reason)
+	default:
+		m.updateJobState(e.Key, func(st *core.JobState) { st.HandledUntil, st.ScheduledRuns = due, st.ScheduledRuns+1 })
+		m.startRun(e.Key, core.Run{Reason: core.BySchedule, ScheduledAt: due})
+		m.measure(RunFired, due)
+	}
+	return true
+}
+
+// skipUntil skips all pending scheduled times up to and including the given time. At least one such time must exist.
+func (m *Machine) skipUntil(e *state.JobEntry, until core.Timestamp, reason string) {
+	s, after := e.Schedule, e.State.HandledUntil
+	skip := core.Skip{Reason: reason, First: s.Next(after), Last: s.Last(after, until),
+		Count: m.countScheduledTimes(s, after, until)}
+	m.updateJobState(e.Key, func(st *core.JobState) { st.HandledUntil = skip.Last })
+	m.recordSkip(e.Key, skip, skip.Last)
+}
+
+// recordSkip records skipped runs and publishes an event for them. The scheduled argument is 0 for a manual run.
+func (m *Machine) recordSkip(key core.JobKey, skip core.Skip, scheduled core.Timestamp) {
+	m.updateJobState(key, func(st *core.JobState) { st.LastSkip, st.Skipped = &skip, st.Skipped+skip.Count })
+	m.publishJob(core.RunSkipped, key, core.JobEvent{Reason: skip.Reason, Scheduled: scheduled, Skipped: &skip})
+}
