@@ -41,7 +41,7 @@ func (p *Provider) verify(ctx context.Context, rawToken string) (user, error) {
 	u := user{nonce: token.Nonce, validUntil: token.Expiry.Add(clockTolerance)}
 	if json.Unmarshal(claims[p.cfg.UsernameClaim], &u.name) != nil || u.name == "" {
 		return user{}, core.Errorf(core.Forbidden, "The ID token has no claim %q. An administrator must add it in the "+
-			"identity provider, or change --oidc_username_claim or --oidc_scopes.", p.cfg.UsernameClaim)
+			"identity provider, or change --oidc_username_claim.", p.cfg.UsernameClaim)
 	}
 	if err := p.checkValidity(claims, u.validUntil); err != nil {
 		return u, err

@@ -187,7 +187,7 @@ var remedies = map[string]string{
 	"expired_token":       "The login took too long. Log in again.",
 	"invalid_client":      "An administrator must check --oidc_client_id and --oidc_client_secret_file.",
 	"invalid_grant":       "The code has expired or was already used. Log in again.",
-	"invalid_scope":       "An administrator must check --oidc_scopes.",
+	"invalid_scope":       "An administrator must allow the scopes openid, email, profile and groups for this client.",
 	"unauthorized_client": "An administrator must check the client's credentials and allowed flows.",
 }
 
