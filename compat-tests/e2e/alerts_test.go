@@ -251,16 +251,22 @@ func TestLosing500AgentsProducesOneMessage(t *testing.T) {
 		return len(firing) == len(hook.matching("^resolved"))+1, fmt.Sprint(hook.matching(""))
 	})
 	outageMessages := len(hook.matching(`^\w+ ClusterOutage`))
-	startTimes := regexp.MustCompile(`"AppDegraded","path":"[^"]+"[^{}]*"startedAt":"[^"]+"`)
-	before := startTimes.FindAllString(string(s.Must("GET", "/v2/alerts?id=/expunged", nil).Body), -1)
+	startTimes := func() (times []string) {
+		pattern := regexp.MustCompile(`"AppDegraded","path":"[^"]+"[^{}]*"startedAt":"([^"]+)"`)
+		for _, match := range pattern.FindAllStringSubmatch(string(s.Must("GET", "/v2/alerts?id=/expunged", nil).Body), -1) {
+			times = append(times, match[1])
+		}
+		return times
+	}
+	before := startTimes()
 
 	s.Stop()
 	s = cluster.startServer()
 	s.Must("POST", "/v2/apps", `{"id":"/late","cmd":"true","cpus":1000,"labels":{"STADION_ALERT":"webhook:team"}}`)
 	awaitResponse(t, s, "/v2/alerts?id=/late", `AppDegraded`) // starts after the new leader's quiet period
-	after := startTimes.FindAllString(string(s.Must("GET", "/v2/alerts?id=/expunged", nil).Body), -1)
+	after := startTimes()
 	if len(before) != 1 || !slices.Equal(after, before) {
-		t.Errorf("AppDegraded after the failover = %v, want %v", after, before)
+		t.Errorf("start of AppDegraded after the failover = %v, want %v", after, before)
 	}
 	if got := hook.matching(""); len(got) != outageMessages {
 		t.Errorf("messages after losing %d agents = %q, want only those about the outage from before the failover", lost, got)

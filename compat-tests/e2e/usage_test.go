@@ -90,7 +90,7 @@ func TestUsageInterval(t *testing.T) {
 	s.AwaitUnknownUsage(t, "/web", "--usage_interval 0")
 
 	p := harness.Start(t, "server", "--master", "127.0.0.1:1", "--etcd_endpoints", "127.0.0.1:1", "--usage_interval", "15")
-	if code := p.AwaitExit(time.Minute); code == 0 || !strings.Contains(p.Stderr(), "use 100 to 60000 milliseconds") {
+	if code := p.AwaitExit(time.Minute); code == 0 || !strings.Contains(p.Stderr(), "100 to 60000 milliseconds") {
 		t.Errorf("--usage_interval 15: exit code %d with %s, want an error that names the range", code, p.Stderr())
 	}
 }

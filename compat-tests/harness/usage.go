@@ -65,7 +65,8 @@ func CheckUsage(t *testing.T, s *Server, container any, window time.Duration) {
 	task := s.RunningTasks(t, "/busy", 1)[0]
 	kernel := cpuMeter{pid: awaitBusyProcess(t, marker), window: window}
 	getPage := func(path string) string { return string(s.Must("GET", path, nil).Body) }
-	const cells, charts = `([\d.]+) of 1 +(\d+) MiB of 300 MiB`, `(?s)>([\d.]+) of 1<.*?<svg.*?>(\d+) MiB of 300 MiB<`
+	const cells = `([\d.]+) of 1 +(\d+) MiB of 300 MiB`
+	const charts = `(?s)>([\d.]+) of 1<.*?<svg.*?>(\d+)\x{a0}MiB of 300\x{a0}MiB<` // pages use no-break spaces
 	views := []struct {
 		name, pattern string // the pattern captures cores and MiB
 		read          func() string

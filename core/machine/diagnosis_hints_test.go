@@ -15,6 +15,7 @@ func (r *rig) wantDiagnosis(texts ...string) {
 	d := r.explain("/web").Diagnosis
 	if d == nil {
 		r.t.Fatalf("explain(/web) has no diagnosis, want one with %q", texts)
+		return
 	}
 	got := d.Sentence + " " + d.Outlook
 	for _, a := range d.Advice {

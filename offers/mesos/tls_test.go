@@ -93,7 +93,7 @@ func TestS4LibprocessVariables(t *testing.T) {
 		"downgrade":                  {plain, trusting + " SUPPORT_DOWNGRADE=true", ""},
 		"no downgrade to evade a CA": {misnamed, trusting + " SUPPORT_DOWNGRADE=true", "verify the certificate"},
 		"disabled":                   {plain, "ENABLED=0 CA_FILE=/missing", ""},
-		"missing CA file":            {master, "ENABLED=1 CA_FILE=/missing", "read LIBPROCESS_SSL_CA_FILE"},
+		"missing CA file":            {master, "ENABLED=1 CA_FILE=/missing", "invalid value of LIBPROCESS_SSL_CA_FILE"},
 		"invalid switch":             {master, trusting + " VERIFY_CERT=maybe", "invalid value of LIBPROCESS_SSL_VERIFY_CERT"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -259,7 +259,8 @@ func (t *takeover) finish(ctx context.Context, l *latch.Latch, r *record) error 
 	}
 	if errors.Is(err, errChanged) || IsRejected(err) {
 		if removeErr := t.removeFence(ctx, r); removeErr != nil {
-			return fmt.Errorf("remove the fence after the failure %q: %w", err, removeErr)
+			// The first error is only quoted, so that the caller tries again instead of leaving the fence behind.
+			return fmt.Errorf("remove the fence after the failure %q: %w", err.Error(), removeErr)
 		}
 		return fmt.Errorf("%w; the fence has been removed, so start Marathon if it is not running", err)
 	}
