@@ -36,7 +36,7 @@ var (
 		sectionForm + `(?:(?:, | to |–| and )` + sectionForm + `)*)\b`)
 	section  = regexp.MustCompile(sectionForm)
 	appendix = regexp.MustCompile(`(?:^|[^\w.])([DE]\.\d+(?:\.\d+)?)\b`)
-	source   = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b`)
+	source   = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b(?:\.\w)?`)
 )
 
 // kinds lists the extensions of the files that are searched for references.
@@ -132,7 +132,8 @@ func TestReferencesExist(t *testing.T) {
 			}
 		}
 		for _, name := range source.FindAllString(text, -1) {
-			if !sources[name] {
+			isFile := strings.HasSuffix(name, ".go") // the name of a metric continues after ".go"
+			if isFile && !sources[name] {
 				t.Errorf("%s names %s, which is nowhere", file, name)
 			}
 		}
