@@ -111,3 +111,19 @@ func TestNumberOfSecretsIsLimited(t *testing.T) {
 		}
 	}
 }
+
+// A stored definition may never have passed CheckSecrets, for example because it was imported.
+func TestLaunchRequiresSecretsInScope(t *testing.T) {
+	for source, isAllowed := range map[string]bool{
+		"vault:shop/db":          true,
+		"vault:bank/db":          false,
+		"file:bank/db":           false,
+		"kubernetes:bank.db/key": true, // This reference also works without a provider.
+	} {
+		app := &core.App{ID: "/shop/web", Secrets: map[string]core.Secret{"s": {Source: source}}}
+		got := testSecretPolicy().CheckLaunch(app.ID, app, false)
+		if (got == nil) != isAllowed {
+			t.Errorf("CheckLaunch() with the source %s = %v, want it to be allowed: %t", source, got, isAllowed)
+		}
+	}
+}
