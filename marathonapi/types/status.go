@@ -264,6 +264,7 @@ type Cluster struct {
 	Move        MoveProgress   `json:"move,omitempty"`     // with embed=details, if there are several engines
 	Samples     []Sample       `json:"samples,omitempty"`  // with embed=details, for users who may see metrics
 	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
+	Gateways    []Gateway      `json:"gateways,omitempty"` // with embed=details, for users who may view the root group
 }
 
 // Health is the response of GET /v2/health.

@@ -1,0 +1,68 @@
+package types
+
+import "stadion/core"
+
+// GatewaysPath is the path at which gateways report to the leader and at which clients list them.
+const GatewaysPath = "/v2/gateways"
+
+// GatewayState summarizes how current the routes of a gateway are.
+type GatewayState string
+
+// The states of a gateway.
+const (
+	GatewayCurrent GatewayState = "current" // the gateway follows the leader
+	// GatewayCatchingUp is a short and normal state, for example after a failover.
+	GatewayCatchingUp  GatewayState = "catching up"
+	GatewayStale       GatewayState = "stale"       // the gateway reports to the leader, but its routes are outdated
+	GatewayUnreachable GatewayState = "unreachable" // the gateway has stopped reporting to the leader
+)
+
+// Gateway is a gateway that the leader knows.
+type Gateway struct {
+	ID      string       `json:"id"` // HOST:PORT, with the gateway's host name and its first port
+	Version string       `json:"version"`
+	User    string       `json:"user,omitempty"` // the user as which the gateway is authenticated
+	State   GatewayState `json:"state"`
+	// LagSeconds is the time since the gateway's routes were last known to be current. It is 0 for a current gateway.
+	LagSeconds int `json:"lagSeconds"`
+	// Problem names the problem and its remedy in full sentences. It is set if the gateway is stale or unreachable.
+	Problem string `json:"problem,omitempty"`
+}
+
+// GatewayList is the response of GET /v2/gateways.
+type GatewayList struct {
+	Gateways []Gateway `json:"gateways"` // sorted by ID
+}
+
+// GatewayReport is the body of POST /v2/gateways, which a gateway sends every few seconds.
+type GatewayReport struct {
+	ID      string `json:"id"`
+	Version string `json:"version"`
+	// Applied is the ID of the last event that the gateway's routes reflect. It is empty until the apps have been read.
+	Applied string `json:"applied,omitempty"`
+	// Error is the reason why the routes may be outdated, and ErrorSeconds is how long they have been so.
+	Error        string `json:"error,omitempty"`
+	ErrorSeconds int    `json:"errorSeconds,omitempty"`
+	// URLs holds the URLs of each app. If it is null, the URLs of the previous report still apply.
+	URLs map[core.PathID][]string `json:"urls,omitzero"`
+	// Traffic holds the rates of each app that has traffic. If it is null, the rates of the previous report still apply.
+	Traffic map[core.PathID][]VersionTraffic `json:"traffic,omitzero"`
+}
+
+// GatewayReceipt is the response of POST /v2/gateways.
+type GatewayReceipt struct {
+	// Expected is an event ID that the gateway's event stream must have reached. It also identifies the leader's term.
+	Expected string `json:"expected"`
+	// Rejection explains why the gateway was not registered. It is empty if deployments wait for the gateway.
+	Rejection string `json:"rejection,omitempty"`
+	NeedsURLs bool   `json:"needsUrls,omitempty"` // the leader does not have the gateway's URLs
+}
+
+// VersionTraffic is the recent traffic of one version of an app or pod. A TCP connection or UDP session counts as a request.
+type VersionTraffic struct {
+	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
+	Version           core.Timestamp `json:"version,omitzero"`
+	Name              string         `json:"name,omitempty"` // the version's number, such as v3; set only by the server
+	RequestsPerSecond float64        `json:"requestsPerSecond"`
+	ErrorsPerSecond   float64        `json:"errorsPerSecond"` // responses with a 5xx status and failed connections
+}
