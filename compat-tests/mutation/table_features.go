@@ -18,7 +18,7 @@ var routed = []mutation{
 		"accepted != nil && subtle.ConstantTimeCompare(accepted[:], digest[:]) == 1",
 		"accepted != nil", []string{proxy}},
 	{"forward parent segments to protected hosts", "gateway", "cmd/stadion/gateway/proxy/paths.go",
-		"hasParentSegment(decoded) && s.passwords.hasPathsOn(x.host)", "false", []string{proxy}},
+		"hasParentSegment(decoded) && passwords.raw.hasPathsOn(x.host)", "false", []string{proxy}},
 	{"serve clients outside the allowed networks", "gateway", "cmd/stadion/gateway/proxy/http.go",
 		"case !pool.allowsClient(x.conn.source.Addr()):", "case false:", []string{proxy}},
 	{"trust X-Forwarded-Proto from every client", "gateway", "cmd/stadion/gateway/proxy/http.go",

@@ -219,7 +219,7 @@ func describeRoute(table *routing.Table, route *routing.Route) []string {
 	if slices.ContainsFunc(table.Redirects, func(m routing.Match) bool { return m.Covers(route.Match) }) {
 		notes = append(notes, "redirect to HTTPS")
 	}
-	if slices.ContainsFunc(table.Passwords, func(p routing.Password) bool { return p.Covers(route.Match) }) {
+	if slices.ContainsFunc(table.Passwords, func(p routing.Password) bool { return p.App == route.App && p.Covers(route.Match) }) {
 		notes = append(notes, "password")
 	}
 	if route.Backend.DenyAll || len(route.Backend.AllowedNetworks) > 0 {

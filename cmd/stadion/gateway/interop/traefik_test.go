@@ -138,13 +138,14 @@ func newPassword(t *testing.T, match routing.Match, user string) routing.Passwor
 	return routing.Password{Match: match, Realm: "Realm of " + user, User: user, Hash: string(hash)}
 }
 
-// T-73, T-18: redirects and passwords apply to their own host and path, whichever route matches.
+// T-73, T-18: redirects and passwords apply to their own host and path. Passwords apply only to their app's routes.
 func testPartialGuards(t *testing.T, p *proxy) {
 	web := newBackend(t, "web", 1)
 	md5 := routing.Password{Match: routing.Match{Host: "md5.example"}, User: "anna",
 		Hash: "$1$abcdefgh$cHJi5PXp/ki/ktXzqlk6I1"}
 	p.apply(t, &routing.Table{
-		Routes:    []*routing.Route{{Match: routing.Match{Host: "*.example"}, Backend: web}},
+		Routes: []*routing.Route{{Match: routing.Match{Host: "other.inner.example"}, App: "/other", Backend: web},
+			{Match: routing.Match{Host: "*.example"}, Backend: web}},
 		Redirects: []routing.Match{{Host: "a.example", Path: "/admin/pay"}, {Host: "gone.test"}},
 		Passwords: []routing.Password{
 			newPassword(t, routing.Match{Host: "a.example", Path: "/admin/root"}, "root"),
@@ -170,7 +171,8 @@ func testPartialGuards(t *testing.T, p *proxy) {
 		{Ask: "GET http://md5.example/", User: "anna:secret"},
 		{Ask: "GET http://md5.example/", User: "anna:wrong", Status: 401},
 		{Ask: "GET http://gone.test/", Status: 301},
-		{Ask: "GET https://gone.test/", Status: 401},
+		{Ask: "GET https://gone.test/", Status: 503},
+		{Ask: "GET http://other.inner.example/"},
 	} {
 		p.check(t, c)
 	}

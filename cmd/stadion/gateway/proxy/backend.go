@@ -162,6 +162,7 @@ type selection struct {
 	// round robin.
 	hashKey string
 	cookie  string
+	pinned  *target // the target to which the client has a private connection, or nil
 	tried   []*target
 }
 
@@ -225,6 +226,9 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 				break
 			}
 			m := p.stickyMember(s.cookie, isCandidate)
+			if m == nil && s.pinned != nil {
+				m = p.pinnedMember(s.pinned, isCandidate)
+			}
 			if m == nil {
 				m = p.groups[g].pick(p.Balance, s.hashKey, &b.positions[g], func(m *member) bool {
 					return isCandidate(m) && m.hasFreeSlot(p.MaxConns)
@@ -279,13 +283,26 @@ func (b *backend) chooseGroup(p *pool, isCandidate func(*member) bool) int {
 // candidate. It also returns nil if the member's version is set to receive 0% of the traffic.
 func (p *pool) stickyMember(cookie string, isCandidate func(*member) bool) *member {
 	m := p.byCookie[cookie]
-	if m == nil || !isCandidate(m) {
-		return nil
-	}
-	if c := p.Canary; c != nil && (m.spec.IsCanary && c.Percent == 0 || !m.spec.IsCanary && c.Percent == 100) {
+	if m == nil || !isCandidate(m) || p.isVersionExcluded(m) {
 		return nil
 	}
 	return m
+}
+
+// pinnedMember is like stickyMember for the target of a private connection.
+func (p *pool) pinnedMember(t *target, isCandidate func(*member) bool) *member {
+	for _, m := range p.members {
+		if m.target == t && m.spec.State == routing.Up && isCandidate(m) && !p.isVersionExcluded(m) {
+			return m
+		}
+	}
+	return nil
+}
+
+// isVersionExcluded reports whether the member's version is set to receive 0% of the traffic.
+func (p *pool) isVersionExcluded(m *member) bool {
+	c := p.Canary
+	return c != nil && (m.spec.IsCanary && c.Percent == 0 || !m.spec.IsCanary && c.Percent == 100)
 }
 
 // selectionFor returns the selection for a TCP connection or UDP session. These have no path or headers, so "source" is

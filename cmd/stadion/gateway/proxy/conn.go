@@ -12,11 +12,14 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pires/go-proxyproto"
 
 	"stadion/cmd/stadion/gateway/routing"
+	"stadion/core"
+	"stadion/core/fair"
 )
 
 // clientConn is a connection from a client. It is tracked in a connectionSet until it is closed.
@@ -32,6 +35,10 @@ type clientConn struct {
 	source, destination netip.AddrPort
 	// unread holds bytes that were consumed while the connection was inspected. Read returns them first.
 	unread []byte
+
+	// app is the app in whose share the connection counts, or nil. It is changed only under set.mu.
+	app     atomic.Pointer[core.PathID]
+	private privateConns
 }
 
 func newClientConn(conn *net.TCPConn, socket endpoint, set *connectionSet) *clientConn {
@@ -67,6 +74,7 @@ func (c *clientConn) CloseWrite() error { return closeWrite(c.Conn) }
 
 func (c *clientConn) Close() error {
 	c.set.remove(c)
+	c.private.closeAll()
 	return c.Conn.Close()
 }
 
@@ -119,7 +127,8 @@ func (c readOnlyConn) Write(buffer []byte) (int, error) { return len(buffer), ni
 func (p *Proxy) serveConnection(c *clientConn) {
 	s := p.snapshot.Load()
 	f := s.frontendFor(c.socket, c.localIP)
-	if f == nil {
+	// A connection to an app's own port counts in that app's share even before the client has sent anything.
+	if f == nil || f.backend != nil && !c.overflow && !p.connections.assign(c, f.app, p.config.MaxConnections) {
 		_ = c.Close()
 		return
 	}
@@ -165,8 +174,9 @@ func withClientConn(ctx context.Context, conn net.Conn) context.Context {
 type connectionSet struct {
 	mu       sync.Mutex
 	open     map[*clientConn]struct{}
-	overflow int    // the number of open connections that exceed the limit
-	rejected uint64 // the number of connections that have exceeded the limit
+	byApp    map[core.PathID]int // the number of open connections in each app's share
+	overflow int                 // the number of open connections that exceed the limit
+	rejected uint64              // the number of connections that have exceeded the limit or the share of their app
 }
 
 // add registers c and reports whether it did so. If limit connections are already being served, add sets c.overflow. It
@@ -183,9 +193,44 @@ func (s *connectionSet) add(c *clientConn, limit, overflowLimit int) bool {
 	}
 	if s.open == nil {
 		s.open = map[*clientConn]struct{}{}
+		s.byApp = map[core.PathID]int{}
 	}
 	s.open[c] = struct{}{}
 	return true
+}
+
+// assign counts c in the share of an app, and reports whether the share had room for it. The limit is the number of
+// connections of all apps together. A connection to a shared port counts for the app of its latest request.
+func (s *connectionSet) assign(c *clientConn, app core.PathID, limit int) bool {
+	if current := c.app.Load(); current != nil && *current == app {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, isOpen := s.open[c]; !isOpen {
+		return false
+	}
+	others := len(s.open) - s.overflow - 1
+	if !fair.CanAcquire(limit, others, func() int { return s.byApp[app] }) {
+		s.rejected++
+		return false
+	}
+	s.unassign(c)
+	s.byApp[app]++
+	c.app.Store(new(app))
+	return true
+}
+
+// unassign removes c from the share of its app. The caller holds mu.
+func (s *connectionSet) unassign(c *clientConn) {
+	app := c.app.Swap(nil)
+	if app == nil {
+		return
+	}
+	s.byApp[*app]--
+	if s.byApp[*app] == 0 {
+		delete(s.byApp, *app)
+	}
 }
 
 func (s *connectionSet) remove(c *clientConn) {
@@ -194,6 +239,7 @@ func (s *connectionSet) remove(c *clientConn) {
 	if _, ok := s.open[c]; ok && c.overflow {
 		s.overflow--
 	}
+	s.unassign(c)
 	delete(s.open, c)
 }
 

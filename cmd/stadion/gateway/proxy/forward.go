@@ -57,7 +57,8 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 	x := exchangeOf(out)
 	var response *http.Response
 	var err error
-	choice := selection{hashKey: x.hashKey(), cookie: x.cookie}
+	choice := selection{hashKey: x.hashKey(), cookie: x.cookie, pinned: x.conn.private.pinnedTarget(x.backend)}
+	isPrivate := choice.pinned != nil || authenticatesConnection(out.Header)
 	attempts := 0
 	x.member, err = x.backend.connect(out.Context(), choice, func(m *member) (err error) {
 		// Retry with a copy, because the transport may still be reading the request of the failed attempt.
@@ -69,7 +70,11 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 			out.URL.Scheme = "https"
 		}
 		x.armServerTimeout()
-		response, err = m.transport().RoundTrip(out)
+		transport := m.transport()
+		if isPrivate {
+			transport = x.conn.private.transportFor(x.backend, m.target)
+		}
+		response, err = transport.RoundTrip(out)
 		if err != nil {
 			m.backOffIfHostDown(err)
 		}

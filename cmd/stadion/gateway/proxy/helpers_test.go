@@ -152,7 +152,7 @@ func backendOf(name string, targets ...routing.Target) *routing.Backend {
 func tableOf(backends ...*routing.Backend) *routing.Table {
 	table := &routing.Table{}
 	for _, b := range backends {
-		table.Routes = append(table.Routes, &routing.Route{Match: routing.Match{Host: b.Name}, Backend: b})
+		table.Routes = append(table.Routes, &routing.Route{Match: routing.Match{Host: b.Name}, App: b.App, Backend: b})
 	}
 	return table
 }

@@ -55,11 +55,11 @@ func (x *exchange) serveSharedPort(s *snapshot) {
 	if i := s.routes.find(x.host, x.path); i >= 0 {
 		x.route = s.table.Routes[i]
 	}
-	if !x.checkPasswords(s, cleaned) {
-		return
-	}
 	if x.route == nil {
 		x.fail(http.StatusServiceUnavailable, "no app is configured for this host and path")
+		return
+	}
+	if !x.checkPasswords(s.passwords[x.route.App], cleaned) {
 		return
 	}
 	x.serveBackend(s.backends[x.route.Backend.Name])
@@ -72,6 +72,9 @@ func (x *exchange) serveBackend(b *backend) {
 	load := pool.appLoad.Add(1)
 	defer pool.appLoad.Add(-1)
 	switch {
+	case !x.proxy.connections.assign(x.conn, pool.App, x.proxy.config.MaxConnections):
+		x.closeAfter = true
+		x.fail(http.StatusServiceUnavailable, errShareExceeded.Error())
 	case !pool.allowsClient(x.conn.source.Addr()):
 		x.fail(http.StatusForbidden, "this app does not accept requests from your network")
 	case !b.rateLimiter.allow(x.clientIP, pool.RateLimit):

@@ -163,7 +163,7 @@ func TestPathsAndHeadersAreRewritten(t *testing.T) {
 func TestRedirectToHTTPS(t *testing.T) {
 	table := tableOf(backendOf("web", echoTarget(t, "a")))
 	table.Redirects = []routing.Match{{Host: "web", Path: "/pay"}}
-	table.Passwords = []routing.Password{{Match: routing.Match{Host: "web", Path: "/pay/secret"}, Invalid: true}}
+	table.Passwords = []routing.Password{{Match: routing.Match{Host: "web", Path: "/pay/secret"}, App: "/web", Invalid: true}}
 	f := start(t, table)
 	r := f.get("web", "/pay/secret?a=1", "X-Forwarded-Proto: https")
 	expect(t, "response", fmt.Sprint(r.StatusCode, r.Header["Location"]), "301 [https://web/pay/secret?a=1]")

@@ -18,6 +18,8 @@ import (
 	"github.com/GehirnInc/crypt/sha256_crypt"
 	"github.com/GehirnInc/crypt/sha512_crypt"
 	"golang.org/x/crypto/bcrypt"
+
+	"stadion/cmd/stadion/gateway/routing"
 )
 
 // These limits prevent an expensive password hash or a flood of login attempts from using too much CPU time.
@@ -112,14 +114,31 @@ func (v *verifier) verify(ctx context.Context, password string, sharedSlots chan
 	return true, nil
 }
 
-// authorize checks the request's credentials against s.table.Passwords[i]. An index of -1 means that no password is
-// required. On failure, it sends an error response and returns false.
-func (x *exchange) authorize(s *snapshot, i int) bool {
-	if i < 0 {
-		return true
-	}
-	required := &s.table.Passwords[i]
-	v := s.verifiers[required.Hash]
+// appPasswords holds the passwords of one app in order of precedence.
+type appPasswords struct {
+	required []requiredPassword
+	// The indexes are parallel to required. The paths in decoded have no percent escapes.
+	raw, decoded matchIndex
+}
+
+// requiredPassword is a password with the verifier of its hash. The verifier is nil if the password is invalid.
+type requiredPassword struct {
+	*routing.Password
+	verifier *verifier
+}
+
+func (p *appPasswords) add(password *routing.Password, v *verifier) {
+	decoded := password.Match
+	decoded.Path = decodePath(decoded.Path)
+	p.required = append(p.required, requiredPassword{password, v})
+	p.raw.add(password.Match)
+	p.decoded.add(decoded)
+}
+
+// authorize checks the request's credentials against a password. On failure, it sends an error response and returns
+// false.
+func (x *exchange) authorize(required requiredPassword) bool {
+	v := required.verifier
 	if required.Invalid || v.err != nil {
 		x.fail(http.StatusForbidden, "the password configuration of this app is invalid")
 		return false

@@ -68,8 +68,8 @@ func TestPasswords(t *testing.T) {
 		expect(t, "status for "+c.uri+" as "+c.credentials, f.get("web", c.uri, basicAuth(c.credentials)).StatusCode,
 			c.want)
 	}
-	expect(t, "challenge of a host without a route", f.get("gone", "/").Header.Get("WWW-Authenticate"),
-		`Basic realm="Staff"`)
+	expect(t, "challenge", f.get("web", "/admin/").Header.Get("WWW-Authenticate"), `Basic realm="Staff"`)
+	expect(t, "status of a host without a route", f.get("gone", "/").StatusCode, 503)
 	expect(t, "number of problems", len(f.Problems()), 1)
 }
 

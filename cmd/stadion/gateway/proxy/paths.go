@@ -20,11 +20,11 @@ func (x *exchange) isAmbiguous() bool {
 		strings.IndexByte(x.host, ':') >= 0 && !strings.HasSuffix(x.host, "]")
 }
 
-// checkPasswords checks the request's credentials against the passwords of its host. Apps decode and normalize paths in
-// different ways, so it checks every path that the app may derive from the request. On failure, it sends an error
-// response and returns false. The cleaned argument is the decoded and normalized path.
-func (x *exchange) checkPasswords(s *snapshot, cleaned string) bool {
-	if len(s.table.Passwords) == 0 {
+// checkPasswords checks the request's credentials against the passwords of its app, which may be nil. Apps decode and
+// normalize paths in different ways, so it checks every path that the app may derive from the request. On failure, it
+// sends an error response and returns false. The cleaned argument is the decoded and normalized path.
+func (x *exchange) checkPasswords(passwords *appPasswords, cleaned string) bool {
+	if passwords == nil {
 		return true
 	}
 	// A stripped prefix need not end at a slash. With the prefix "/wiki", a request for "/wikiadmin" reaches the app as
@@ -33,14 +33,14 @@ func (x *exchange) checkPasswords(s *snapshot, cleaned string) bool {
 	if forwarded := x.forwardedPath(); forwarded != x.path {
 		decoded = decodePath(x.route.StripPrefix + forwarded)
 	}
-	for _, i := range [...]int{s.passwords.find(x.host, x.path), s.decodedPasswords.find(x.host, cleaned),
-		s.decodedPasswords.find(x.host, cleanPath(decoded))} {
-		if !x.authorize(s, i) {
+	for _, i := range [...]int{passwords.raw.find(x.host, x.path), passwords.decoded.find(x.host, cleaned),
+		passwords.decoded.find(x.host, cleanPath(decoded))} {
+		if i >= 0 && !x.authorize(passwords.required[i]) {
 			return false
 		}
 	}
 	// Apps disagree on whether and when they resolve "..", so the proxy cannot know which password such a path needs.
-	if hasParentSegment(decoded) && s.passwords.hasPathsOn(x.host) {
+	if hasParentSegment(decoded) && passwords.raw.hasPathsOn(x.host) {
 		x.fail(http.StatusBadRequest, `the path must not contain ".." on this host`)
 		return false
 	}

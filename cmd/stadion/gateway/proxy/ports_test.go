@@ -73,7 +73,7 @@ func TestTCPPort(t *testing.T) {
 // T-18: passwords and redirects do not apply on service ports.
 func TestHTTPServicePort(t *testing.T) {
 	table, address := servicePortOf(backendOf("web", echoTarget(t, "a")), routing.HTTP)
-	table.Redirects, table.Passwords = []routing.Match{{}}, []routing.Password{{Invalid: true}}
+	table.Redirects, table.Passwords = []routing.Match{{}}, []routing.Password{{App: "/web", Invalid: true}}
 	f := start(t, table)
 	c := dial(t, address)
 	expect(t, "GET", c.sendGet("any", "/").readReply().body, "a")

@@ -74,8 +74,34 @@ func setRawPath(u *url.URL, path string) {
 	u.Path, _ = url.PathUnescape(u.RawPath) // The server has already rejected invalid escapes.
 }
 
+// clientAddressHeaders lists the headers from which apps commonly take the address of the client or the original host
+// and scheme.
+var clientAddressHeaders = [...]string{"X-Real-Ip", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Proto"}
+
+// removeForgedHeaders removes the clientAddressHeaders. It also removes their spellings with underscores, because CGI,
+// WSGI and Rack do not distinguish X_Real_IP from X-Real-IP.
+func removeForgedHeaders(header http.Header) {
+	for name := range header {
+		if name[0] != 'X' {
+			continue
+		}
+		if slices.Contains(clientAddressHeaders[:], http.CanonicalHeaderKey(strings.ReplaceAll(name, "_", "-"))) {
+			delete(header, name)
+		}
+	}
+}
+
 // setForwardedHeaders sets the X-Forwarded-* headers. Incoming values are kept only if they come from a trusted proxy.
 func (x *exchange) setForwardedHeaders(header http.Header) {
+	realIP := header["X-Real-Ip"]
+	removeForgedHeaders(header)
+	if realIP != nil && x.trusted {
+		// Cloud load balancers extend X-Forwarded-For but pass on the client's X-Real-IP unchecked.
+		if x.request.Header["X-Forwarded-For"] != nil {
+			realIP = []string{x.clientIP.String()}
+		}
+		header["X-Real-Ip"] = realIP
+	}
 	proto := "http"
 	if x.request.TLS != nil {
 		proto = "https"

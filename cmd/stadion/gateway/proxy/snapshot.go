@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -102,15 +103,15 @@ type snapshot struct {
 	table     *routing.Table
 	frontends map[endpoint]*frontend
 	backends  map[string]*backend // by name
+	passwords map[core.PathID]*appPasswords
 	verifiers map[string]*verifier
 	appLoad   map[core.PathID]*atomic.Int64 // number of running requests of each app
 	certFiles map[string]core.PathID        // maps each certificate file named in an app label to an app that uses it
 	problems  []routing.Problem
 
-	routes, redirects, passwords, passthroughs matchIndex
-	decodedPasswords                           matchIndex // parallel to passwords, with decoded paths
-	certHosts                                  matchIndex
-	certHostFiles                              []string // parallel to certHosts
+	routes, redirects, passthroughs matchIndex
+	certHosts                       matchIndex
+	certHostFiles                   []string // parallel to certHosts
 }
 
 // snapshotBuilder builds a snapshot, reusing the backends and password verifiers of the previous snapshot.
@@ -131,6 +132,7 @@ func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapsho
 		frontends: make(map[endpoint]*frontend, len(previous.frontends)),
 		backends:  make(map[string]*backend, len(previous.backends)),
 		appLoad:   make(map[core.PathID]*atomic.Int64, len(previous.appLoad)),
+		passwords: map[core.PathID]*appPasswords{},
 		verifiers: map[string]*verifier{},
 		certFiles: map[string]core.PathID{},
 	}}
@@ -168,19 +170,21 @@ func (b snapshotBuilder) addRoutes() {
 }
 
 func (b snapshotBuilder) addPasswords() {
-	for _, password := range b.table.Passwords {
-		decoded := password.Match
-		decoded.Path = decodePath(decoded.Path)
-		b.passwords.add(password.Match)
-		b.decodedPasswords.add(decoded)
+	for n := range b.table.Passwords {
+		password := &b.table.Passwords[n]
+		if b.passwords[password.App] == nil {
+			b.passwords[password.App] = &appPasswords{}
+		}
 		if password.Invalid {
+			b.passwords[password.App].add(password, nil)
 			continue
 		}
-		v := b.previous.verifiers[password.Hash]
+		v := cmp.Or(b.verifiers[password.Hash], b.previous.verifiers[password.Hash])
 		if v == nil {
 			v = newVerifier(password.Hash)
 		}
 		b.verifiers[password.Hash] = v
+		b.passwords[password.App].add(password, v)
 		if v.err != nil {
 			b.problems = append(b.problems, routing.Problem{App: password.App, Message: fmt.Sprintf(
 				"All requests for %s%s are denied: %v.", password.Host, password.Path, v.err)})

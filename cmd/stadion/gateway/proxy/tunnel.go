@@ -14,6 +14,7 @@ var (
 	errTunnelTimeout = errors.New("the connection was idle for too long")
 	errNotAdmitted   = errors.New("the client's network is not allowed")
 	errRateLimited   = errors.New("the rate limit of the app is exceeded")
+	errShareExceeded = errors.New("this app has used its share of the gateway's connections")
 	errOverloaded    = errors.New("the gateway has too many connections")
 )
 
@@ -46,6 +47,8 @@ func (p *Proxy) openTunnel(client *clientConn, b *backend, mayEncrypt bool) (*me
 	switch {
 	case client.overflow:
 		return nil, nil, errOverloaded
+	case !p.connections.assign(client, pool.App, p.config.MaxConnections):
+		return nil, nil, errShareExceeded
 	case !pool.allowsClient(source):
 		return nil, nil, errNotAdmitted
 	case !b.rateLimiter.allow(source, pool.RateLimit):

@@ -178,8 +178,9 @@ func handle(table *Table, u *url.URL, request httpExpectation) (backend *Backend
 	if !isSecure && slices.ContainsFunc(table.Redirects, func(m Match) bool { return m.Matches(host, path) }) {
 		return nil, 301, ""
 	}
+	route := slices.IndexFunc(table.Routes, func(r *Route) bool { return r.Matches(host, path) })
 	for _, password := range table.Passwords {
-		if password.Matches(host, path) && request.User == "" {
+		if route >= 0 && password.App == table.Routes[route].App && password.Matches(host, path) && request.User == "" {
 			return nil, 401, password.Realm
 		}
 	}

@@ -51,6 +51,21 @@ func matchesHost(pattern, host string) bool {
 	return pattern == "" || pattern == host
 }
 
+// enclosingHosts returns the host patterns that match everything that a host or wildcard matches, starting with the host
+// itself. For "a.example", they are "a.example", "*.example" and "".
+func enclosingHosts(host string) []string {
+	hosts := []string{host}
+	for n := range len(host) {
+		if host[n] == '.' && host[:n] != "*" {
+			hosts = append(hosts, "*"+host[n:])
+		}
+	}
+	if host != "" {
+		hosts = append(hosts, "")
+	}
+	return hosts
+}
+
 // NormalizeHost converts a Host header or TLS server name to lower case and removes its port and trailing dot.
 func NormalizeHost(host string) string {
 	if colon := strings.LastIndexByte(host, ':'); colon > strings.LastIndexByte(host, ']') {

@@ -193,6 +193,7 @@ func (m *merger) finish() {
 		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr),
 			cmp.Compare(a.Backend.Name, b.Backend.Name))
 	})
+	m.reportUnprotectedRoutes()
 	m.reportVIPCollisions()
 	t.Problems = SortProblems(t.Problems)
 }
@@ -223,7 +224,7 @@ func (m *merger) orderRoutes(byHost map[string][]candidate) []*Route {
 		for _, c := range candidates {
 			if m.isReachable(c, reachable) {
 				reachable = append(reachable, c)
-				routes = append(routes, &Route{Match: c.Match, StripPrefix: c.stripPrefix, Backend: c.backend})
+				routes = append(routes, &Route{Match: c.Match, App: c.service.backend.App, StripPrefix: c.stripPrefix, Backend: c.backend})
 			}
 		}
 	}
@@ -252,7 +253,7 @@ func (m *merger) guardReservedHosts(routes []*Route) []*Route {
 	var guards []*Route
 	for _, host := range slices.Compact(hosts) {
 		for _, r := range routes[first:] {
-			if m.options.mayClaim(r.Backend.App, host) {
+			if m.options.mayClaim(r.App, host) {
 				copied := *r
 				copied.Host = host
 				guards = append(guards, &copied)
@@ -278,6 +279,31 @@ func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 		return false
 	}
 	return true
+}
+
+// reportUnprotectedRoutes reports each route that has no password of its own, but lies within the host and path of
+// another app's password. marathon-lb would require that password.
+func (m *merger) reportUnprotectedRoutes() {
+	byHost := make(map[string][]Password)
+	for _, password := range m.table.Passwords {
+		byHost[password.Host] = append(byHost[password.Host], password)
+	}
+	for _, route := range m.table.Routes {
+		var other core.PathID
+		isProtected := false
+		for _, host := range enclosingHosts(route.Host) {
+			for _, password := range byHost[host] {
+				if password.Covers(route.Match) {
+					other = password.App
+					isProtected = isProtected || password.App == route.App
+				}
+			}
+		}
+		if other != "" && !isProtected && route.App != "" {
+			m.report(route.App, "", "The route %s has no password, because the password of %s protects only that app. If "+
+				"the route needs a password, set HAPROXY_n_AUTH.", route.Match, other)
+		}
+	}
 }
 
 func (m *merger) reportVIPCollisions() {

@@ -18,9 +18,10 @@ type Table struct {
 
 	// Routes lists the HTTP routes of the shared ports in order of precedence. The first match handles a request.
 	Routes []*Route
-	// Redirects and Passwords apply to every request on the shared ports that matches their host and path, regardless
-	// of which route serves the request. Passwords are sorted by descending path length.
+	// Redirects apply to every request on the shared ports that matches their host and path, regardless of which route
+	// serves the request.
 	Redirects []Match
+	// Passwords apply only to the requests that a route of the same app serves. They are sorted by descending path length.
 	Passwords []Password
 	// Passthroughs lists the hosts whose TLS connections are forwarded by SNI, in order of precedence.
 	Passthroughs []*Route
@@ -90,11 +91,12 @@ type Match struct {
 // Route sends the requests that it matches to a backend.
 type Route struct {
 	Match
-	StripPrefix string // removed from the start of the path before the request is forwarded
+	App         core.PathID // the app whose labels define the route; it differs from Backend.App if apps share the backend
+	StripPrefix string      // removed from the start of the path before the request is forwarded
 	Backend     *Backend
 }
 
-// Password protects a host and path with Basic authentication.
+// Password protects a host and path of one app with Basic authentication.
 type Password struct {
 	Match
 	App               core.PathID

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/cmd/stadion/gateway/routing"
+	"stadion/core"
 )
 
 // guards is an ordered list of redirects or passwords, each of which is called a guard. Only the first guard that
@@ -52,17 +53,20 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 	if len(entryPoints) == 0 {
 		return // Add no routers, because Traefik attaches a router without entry points to all entry points.
 	}
-	var redirects, passwords guards
+	var redirects guards
 	for _, match := range table.Redirects {
 		redirects.add(match,
 			t.addMiddleware(routing.HTTP, "redirectScheme", object{"scheme": "https", "permanent": true}))
 	}
+	passwords := map[core.PathID]guards{}
 	for _, password := range table.Passwords {
-		passwords.add(password.Match, t.addPassword(password))
+		ofApp := passwords[password.App]
+		ofApp.add(password.Match, t.addPassword(password))
+		passwords[password.App] = ofApp
 	}
 	var routers []object
 	isRouted := map[routing.Match]bool{}
-	addRouters := func(match routing.Match, service string, middlewares []string) {
+	addRouters := func(match routing.Match, passwords guards, service string, middlewares []string) {
 		for _, protected := range passwords.split(region{[]routing.Match{match}, middlewares}, isRouted) {
 			for _, r := range redirects.split(protected, isRouted) {
 				router := newRouter(entryPoints, service, r.middlewares)
@@ -82,11 +86,11 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 			backend = t.addHTTPBackend(route.Backend)
 			backends[route.Backend] = backend
 		}
-		addRouters(normalize(route.Match), backend.service, t.routeMiddlewares(backend, route))
+		addRouters(normalize(route.Match), passwords[route.App], backend.service, t.routeMiddlewares(backend, route))
 	}
 	// Send unmatched requests to a service without servers, so that Traefik returns 503 instead of 404.
 	unmatched := t.add(routing.HTTP, "services", "unmatched", object{"loadBalancer": object{"passHostHeader": true}})
-	addRouters(routing.Match{}, unmatched, nil)
+	addRouters(routing.Match{}, guards{}, unmatched, nil)
 	t.addRankedRouters(routing.HTTP, routers)
 }
 

@@ -71,7 +71,7 @@ func (w *Watcher) reconcileOmissions(previous, listed []*routing.AppState) {
 		case !isListed[old.ID] && !isSuspicious && len(tasks) == 0:
 			w.removeApp(old.ID)
 		case !isListed[old.ID]:
-			// Keep the app even if it has no targets, because its password may also protect the routes of other apps.
+			// Keep the app even if it has no targets, so that its routes do not fall through to other apps.
 			unlisted[old.ID] = true
 			state := *old
 			state.Tasks = nil
