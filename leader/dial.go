@@ -39,7 +39,7 @@ var reconnectParams = grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 100 
 
 // EtcdConfig configures the connection to etcd.
 type EtcdConfig struct {
-	Endpoints []string    // host:port, or URLs
+	Endpoints []string    // host:port, URLs, or one file://PATH that lists them and may change
 	TLS       *tls.Config // nil disables TLS
 	Username  string      // empty disables authentication
 	Password  string
@@ -51,6 +51,14 @@ type EtcdConfig struct {
 func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 	if len(e.Endpoints) == 0 {
 		return nil, errors.New("no etcd endpoint is configured")
+	}
+	file := endpointsFile(e.Endpoints)
+	if file != "" {
+		var err error
+		e.Endpoints, err = readEndpoints(file)
+		if err != nil {
+			return nil, err
+		}
 	}
 	if e.Timeout == 0 {
 		e.Timeout = DefaultDialTimeout
@@ -70,6 +78,9 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 	c, err := clientv3.New(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("connect to etcd at %s: %w", endpoints, e.addCause(err))
+	}
+	if file != "" {
+		go followEndpoints(c, file)
 	}
 	for {
 		lastErr := checkQuorum(ctx, c, e.Timeout)

@@ -91,6 +91,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/takeover/importer": {"core", "core/state", "deployments", "marathonapi/client", "marathonapi/compat",
 		"marathonapi/definitions", "offers", "offers/mesos"},
 	"cmd/stadion/takeover/latch": {},
+	"cmd/stadion/installation":   {"leader"},
 	"cmd/stadion/version":        {},
 	"cmd/stadion/client":         {"cmd/stadion/cli", "cmd/stadion/version"},
 	"cmd/stadion/server": {"core/cafile", "cmd/stadion/takeover", "core/format", "cmd/stadion/manual",
@@ -135,8 +136,8 @@ var onlyIn = map[string][]string{
 	"github.com/labstack/echo/v4":            {"marathonapi"},
 	"github.com/go-playground/validator/v10": {"marathonapi", "marathonapi/definitions"},
 	"go.etcd.io/etcd/client/v3": {"core/store", "core/store/etcdtest", "leader", "cmd/stadion",
-		"cmd/stadion/server"},
-	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "core/store/etcdtest"},
+		"cmd/stadion/server", "cmd/stadion/installation"},
+	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "cmd/stadion/installation", "core/store/etcdtest"},
 	"github.com/mesos/mesos-go": {"offers/mesos", "offers/minimesos", "offers/minimesos/agent",
 		"marathonapi/compat"},
 	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes", "marathonapi/ui"},
@@ -163,7 +164,7 @@ var onlyIn = map[string][]string{
 		"cmd/stadion/controllers/capacity",
 		"cmd/stadion/controllers/autoscale",
 		"leader", "marathonapi", "marathonapi/auth", "offers/kubernetes", "offers/mesos", "offers/minimesos",
-		"core/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover"},
+		"core/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation"},
 }
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).

@@ -2,7 +2,8 @@ package flags
 
 func storageFlags(s *Settings) Group {
 	return Group{Name: "Storage", Flags: []Flag{
-		ListVar(&s.Store.Etcd.Endpoints, "etcd_endpoints", "", "Comma-separated etcd URLs").Common(),
+		ListVar(&s.Store.Etcd.Endpoints, "etcd_endpoints", "",
+			"Comma-separated etcd URLs, or file://PATH with one URL per line").Common(),
 		StringVar(&s.Store.Prefix, "etcd_prefix", "/marathon", "Prefix of all keys in etcd"),
 		StringVar(&s.Store.Etcd.Username, "etcd_username", "", "User name for etcd authentication"),
 		StringVar(&s.EtcdPasswordFile, "etcd_password_file", "", "File that contains the password for etcd authentication"),

@@ -1,0 +1,252 @@
+package installation
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/leader"
+)
+
+// The keys of the installation in etcd. They have no leading slash, so they are outside of every --etcd_prefix.
+const (
+	keyPrefix      = "stadion-cluster/"
+	filesPrefix    = keyPrefix + "files/"
+	machinesPrefix = keyPrefix + "machines/"
+	tokensPrefix   = keyPrefix + "join-tokens/"
+	takeoverKey    = keyPrefix + "takeover-confirmed"
+)
+
+// Cluster is the connection of a server machine to the cluster's etcd. Its methods wait for a quorum until their context
+// expires.
+type Cluster struct {
+	Etcd   *clientv3.Client
+	Layout Layout
+}
+
+// Connect connects to the members in EndpointsFile, and follows the changes of that file. It returns an error if no
+// quorum responds within leader.DefaultDialTimeout.
+func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
+	config, err := l.ClientTLS()
+	if err != nil {
+		return nil, err
+	}
+	client, err := leader.Dial(ctx, leader.EtcdConfig{Endpoints: []string{"file://" + l.Path(EndpointsFile)}, TLS: config})
+	if err != nil {
+		return nil, err
+	}
+	return &Cluster{Etcd: client, Layout: l}, nil
+}
+
+// Close closes the connection.
+func (c *Cluster) Close() { _ = c.Etcd.Close() }
+
+// Member is a member of etcd.
+type Member struct {
+	ID        uint64
+	Host      string
+	IsLearner bool
+}
+
+// Members returns the members sorted by host, including those that have never been started.
+func (c *Cluster) Members(ctx context.Context) ([]Member, error) {
+	response, err := c.Etcd.MemberList(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the members of etcd: %w", err)
+	}
+	var members []Member
+	for _, m := range response.Members {
+		peer, err := url.Parse(m.PeerURLs[0])
+		if err != nil {
+			return nil, fmt.Errorf("list the members of etcd: %w", err)
+		}
+		members = append(members, Member{ID: m.ID, Host: peer.Hostname(), IsLearner: m.IsLearner})
+	}
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.Host, b.Host) })
+	return members, nil
+}
+
+// Member returns the member on a host, or nil if there is none.
+func (c *Cluster) Member(ctx context.Context, host string) (*Member, error) {
+	members, err := c.Members(ctx)
+	for _, m := range members {
+		if m.Host == host {
+			return &m, nil
+		}
+	}
+	return nil, err
+}
+
+// Directory lists the servers of a cluster for the machines that connect to them.
+type Directory struct {
+	Hosts      []string `json:"hosts"`      // the hosts of the voting members
+	HTTPSPort  string   `json:"httpsPort"`  // the port of the API
+	TrustedCAs []byte   `json:"trustedCAs"` // the contents of TrustedCAsFile
+}
+
+// Directory returns the current servers.
+func (c *Cluster) Directory(ctx context.Context) (Directory, error) {
+	var d Directory
+	members, err := c.Members(ctx)
+	if err != nil {
+		return d, err
+	}
+	for _, m := range members {
+		if !m.IsLearner {
+			d.Hosts = append(d.Hosts, m.Host)
+		}
+	}
+	settings, err := c.Settings(ctx)
+	if err != nil {
+		return d, err
+	}
+	d.HTTPSPort = cmp.Or(settings.Flag("https_port"), "8443")
+	d.TrustedCAs, _, err = c.ReadFile(ctx, TrustedCAsFile)
+	return d, err
+}
+
+// URLs returns the HTTPS URLs of the servers.
+func (d Directory) URLs() []string {
+	var urls []string
+	for _, host := range d.Hosts {
+		urls = append(urls, "https://"+net.JoinHostPort(host, d.HTTPSPort))
+	}
+	return urls
+}
+
+// Endpoints returns the contents of EndpointsFile.
+func (d Directory) Endpoints() []byte {
+	var lines []byte
+	for _, host := range d.Hosts {
+		lines = append(lines, ClientURL(host)+"\n"...)
+	}
+	return lines
+}
+
+// SaveDirectory updates the files from which this machine's server and gateway read the addresses of the cluster.
+func (l Layout) SaveDirectory(m Machine, d Directory) error {
+	if m.IsServer {
+		err := l.Write(EndpointsFile, d.Endpoints(), ForServer)
+		if err != nil {
+			return err
+		}
+	}
+	if !m.HasGateway {
+		return nil
+	}
+	err := l.Write(GatewayCAsFile, d.TrustedCAs, ForGateway)
+	if err != nil {
+		return err
+	}
+	return l.Write(GatewayServersFile, []byte(strings.Join(d.URLs(), "\n")+"\n"), ForGateway)
+}
+
+// Record is the latest report of a machine.
+type Record struct {
+	Host       string    `json:"host"`
+	IsServer   bool      `json:"isServer"`
+	HasGateway bool      `json:"hasGateway"`
+	Version    string    `json:"version"`
+	ReportedAt time.Time `json:"reportedAt"` // by the clock of the machine itself
+	// Problems describes the tasks of the machine's Service that are failing, each with its remedy.
+	Problems []string `json:"problems,omitempty"`
+	// SecretDigest authenticates the reports of a machine that runs only a gateway.
+	SecretDigest string `json:"secretDigest,omitempty"`
+}
+
+// Records returns the records of all machines, sorted by host.
+func (c *Cluster) Records(ctx context.Context) ([]Record, error) {
+	response, err := c.Etcd.Get(ctx, machinesPrefix, clientv3.WithPrefix())
+	if err != nil {
+		return nil, fmt.Errorf("list the machines: %w", err)
+	}
+	records := make([]Record, len(response.Kvs))
+	for n, kv := range response.Kvs {
+		err = json.Unmarshal(kv.Value, &records[n])
+		if err != nil {
+			return nil, fmt.Errorf("decode %s: %w", kv.Key, err)
+		}
+	}
+	return records, nil
+}
+
+// Register creates or replaces the record of a machine.
+func (c *Cluster) Register(ctx context.Context, r Record) error {
+	return c.update(ctx, machinesPrefix+r.Host, func([]byte) ([]byte, error) { return json.Marshal(r) })
+}
+
+// Forget deletes the user of a machine's gateway and the record of the machine. It does not remove the etcd member.
+func (c *Cluster) Forget(ctx context.Context, host string) error {
+	err := c.setGatewayUser(ctx, host, nil)
+	if err != nil {
+		return err
+	}
+	_, err = c.Etcd.Delete(ctx, machinesPrefix+host)
+	if err != nil {
+		return fmt.Errorf("delete the record of %s: %w", host, err)
+	}
+	return nil
+}
+
+// read returns the value of a key and the revision of its last change. The revision is 0 if the key does not exist.
+func (c *Cluster) read(ctx context.Context, key string) (value []byte, revision int64, err error) {
+	response, err := c.Etcd.Get(ctx, key)
+	if err != nil {
+		return nil, 0, fmt.Errorf("read from etcd: %w", err)
+	}
+	if len(response.Kvs) == 0 {
+		return nil, 0, nil
+	}
+	return response.Kvs[0].Value, response.Kvs[0].ModRevision, nil
+}
+
+// update replaces the value of a key with the result of change, which receives nil for a missing key. It calls change
+// again if another machine has written the key in the meantime.
+func (c *Cluster) update(ctx context.Context, key string, change func([]byte) ([]byte, error), o ...clientv3.OpOption) error {
+	for {
+		current, revision, err := c.read(ctx, key)
+		if err != nil {
+			return err
+		}
+		next, err := change(current)
+		if err != nil || revision != 0 && string(next) == string(current) {
+			return err
+		}
+		response, err := c.Etcd.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).
+			Then(clientv3.OpPut(key, string(next), o...)).Commit()
+		if err != nil {
+			return fmt.Errorf("write to etcd: %w", err)
+		}
+		if response.Succeeded {
+			return nil
+		}
+	}
+}
+
+// ConfirmTakeover makes every machine start its server, which begins the takeover. A later call starts the servers that
+// have exited since.
+func (c *Cluster) ConfirmTakeover(ctx context.Context) error {
+	_, err := c.Etcd.Put(ctx, takeoverKey, time.Now().UTC().Format(time.RFC3339))
+	if err != nil {
+		return fmt.Errorf("confirm the takeover: %w", err)
+	}
+	return nil
+}
+
+// AwaitsTakeover reports whether the cluster was set up to replace a Marathon and ConfirmTakeover has never been called.
+func (c *Cluster) AwaitsTakeover(ctx context.Context) (bool, error) {
+	settings, err := c.Settings(ctx)
+	if err != nil || settings.Flag("takeover_from") == "" {
+		return false, err
+	}
+	_, revision, err := c.read(ctx, takeoverKey)
+	return revision == 0, err
+}

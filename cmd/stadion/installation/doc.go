@@ -1,0 +1,24 @@
+// Package installation defines a cluster that "stadion setup" has created: the files of a machine, its certificates, its
+// etcd member, the files that all servers share, and the protocol with which machines join. Package setup creates a
+// machine from these parts.
+//
+// # Processes
+//
+// A machine runs up to four systemd units from the same binary. EtcdUnit runs only the etcd member, so that no failure
+// of a server affects the quorum. ServerUnit and GatewayUnit run the ordinary commands with generated settings.
+// MachineUnit runs the [Service], which is the only process that runs as root and the only reader of the CA's key.
+//
+// # Trust
+//
+// Every server machine has the CA's key and issues its own certificate, so any surviving machine can renew certificates
+// and admit new machines. etcd accepts every certificate of this CA. The CA therefore signs certificates only for server
+// machines. A gateway has no certificate, and uses a password that allows it to view apps.
+//
+// # Joining
+//
+// A [Token] holds a server's host, the SHA-256 digest of the CA certificate and a secret. etcd stores only the digest of
+// the secret. The joining machine connects with TLS 1.3 and sends the secret only after it has verified that the server's
+// certificate is signed by the pinned CA. It first sends a check, which changes nothing. It then claims the token, which
+// binds the token to the machine's host, role and own secret. The same machine can repeat the claim until the token
+// expires, so an interrupted join can continue. The response to a server's claim contains the CA's key.
+package installation

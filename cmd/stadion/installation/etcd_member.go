@@ -1,0 +1,130 @@
+package installation
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.etcd.io/etcd/server/v3/embed"
+)
+
+// maxLearners is above etcd's default of one, so that an abandoned join does not block the next join.
+const maxLearners = 8
+
+// ErrNotMember means that this machine's etcd member cannot run until the machine joins the cluster again.
+var ErrNotMember = errors.New("this machine is not a working member of the cluster")
+
+// PeerURL returns the URL at which other members reach the member on a host.
+func PeerURL(host string) string { return httpsURL(host, EtcdPeerPort).String() }
+
+// ClientURL returns the URL at which clients reach the member on a host.
+func ClientURL(host string) string { return httpsURL(host, EtcdClientPort).String() }
+
+func httpsURL(host string, port int) *url.URL {
+	return &url.URL{Scheme: "https", Host: net.JoinHostPort(host, strconv.Itoa(port))}
+}
+
+// HasEtcdData reports whether the etcd member has been started before.
+func (l Layout) HasEtcdData() bool {
+	logs, _ := filepath.Glob(l.Path(EtcdDir + "/member/wal/*.wal")) // The pattern is valid.
+	return len(logs) > 0
+}
+
+// EtcdConfig returns the configuration of this machine's etcd member. With an empty data directory, it would create a new
+// cluster.
+func EtcdConfig(l Layout, m Machine) *embed.Config {
+	cfg := embed.NewConfig()
+	cfg.Name = m.Host
+	cfg.Dir = l.Path(EtcdDir)
+	cfg.ListenClientUrls = []url.URL{*httpsURL("0.0.0.0", EtcdClientPort)}
+	cfg.ListenPeerUrls = []url.URL{*httpsURL("0.0.0.0", EtcdPeerPort)}
+	cfg.AdvertiseClientUrls = []url.URL{*httpsURL(m.Host, EtcdClientPort)}
+	cfg.AdvertisePeerUrls = []url.URL{*httpsURL(m.Host, EtcdPeerPort)}
+	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
+	cfg.InitialClusterToken = rand.Text()
+	cfg.MaxLearners = maxLearners
+	cfg.EnableGRPCGateway = false
+	cfg.LogLevel = "warn"
+	cfg.TlsMinVersion = "TLS1.3"
+	cfg.ClientTLSInfo.MinVersion = tls.VersionTLS13
+	cfg.ClientTLSInfo.CertFile = l.Path(CertificateFile)
+	cfg.ClientTLSInfo.KeyFile = l.Path(CertificateFile)
+	cfg.ClientTLSInfo.TrustedCAFile = l.Path(CAFile)
+	cfg.ClientTLSInfo.ClientCertAuth = true
+	cfg.PeerTLSInfo = cfg.ClientTLSInfo
+	// A machine with several addresses can connect from one that its certificate does not name. Comparing them would add
+	// no protection, because only the members have certificates of this CA.
+	cfg.PeerTLSInfo.SkipClientSANVerify = true
+	return cfg
+}
+
+// RunEtcdMember runs this machine's etcd member until ctx is canceled. The error matches ErrNotMember if the member has
+// lost its data or has been removed from the cluster.
+func RunEtcdMember(ctx context.Context, l Layout) error {
+	m, err := l.Machine()
+	if err != nil {
+		return err
+	}
+	cfg := EtcdConfig(l, m)
+	switch {
+	case l.HasEtcdData():
+	case m.IsComplete:
+		// Starting would create a second, empty cluster, or bring back a member that has forgotten its votes.
+		return fmt.Errorf(`%w, because the data in %s is missing; remove the machine from the cluster, and add it again `+
+			`with "stadion setup --join"`, ErrNotMember, EtcdDir)
+	case !m.IsFounder:
+		cfg.ClusterState = embed.ClusterStateFlagExisting
+		cfg.InitialCluster, err = initialCluster(ctx, l, m.Host)
+		if err != nil {
+			return err
+		}
+	}
+	member, err := embed.StartEtcd(cfg)
+	if err != nil {
+		return fmt.Errorf("start etcd: %w", err)
+	}
+	select {
+	case <-ctx.Done():
+		select {
+		case <-member.Server.ReadyNotify():
+			member.Close() // This hands over etcd's leadership.
+		default: // Close would wait for a quorum. Exiting without it is as safe as a crash.
+		}
+		return nil
+	case err := <-member.Err():
+		return fmt.Errorf("serve etcd: %w", err)
+	case <-member.Server.StopNotify():
+		// etcd stops by itself only after its removal. It exits the process on any other fatal error.
+		return fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
+	}
+}
+
+// initialCluster returns the members in the form that etcd requires when a member joins. The list is read at each start,
+// because etcd rejects a list that another join has outdated.
+func initialCluster(ctx context.Context, l Layout, host string) (string, error) {
+	cluster, err := l.Connect(ctx)
+	if err != nil {
+		return "", err
+	}
+	defer cluster.Close()
+	members, err := cluster.Members(ctx)
+	if err != nil {
+		return "", err
+	}
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.Host == host }) {
+		return "", fmt.Errorf(`%w; run "stadion setup --join" again`, ErrNotMember)
+	}
+	var pairs []string
+	for _, m := range members {
+		pairs = append(pairs, m.Host+"="+PeerURL(m.Host))
+	}
+	return strings.Join(pairs, ","), nil
+}

@@ -1,0 +1,233 @@
+package installation
+
+import (
+	"context"
+	"crypto/subtle"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"golang.org/x/net/netutil"
+)
+
+// The routes and limits of JoinPort.
+const (
+	checkPath  = "/v1/check"
+	claimPath  = "/v1/claim"
+	reportPath = "/v1/report"
+
+	maxRequestBytes    = 16 << 10
+	maxJoinConnections = 64
+	readTimeout        = 5 * time.Second
+	handlerTimeout     = 20 * time.Second
+	dialTimeout        = 5 * time.Second
+)
+
+// JoinRequest is the request of a machine that checks or claims a token.
+type JoinRequest struct {
+	TokenSecret   string `json:"tokenSecret"`
+	MachineSecret string `json:"machineSecret"` // the contents of SecretFile
+	Host          string `json:"host"`
+	IsServer      bool   `json:"isServer"`
+}
+
+// claimant identifies the machine and its role, so that a gateway cannot use its token again to get the CA's key.
+func (r JoinRequest) claimant() string {
+	return digest(fmt.Appendf(nil, "%q %q %t", r.MachineSecret, r.Host, r.IsServer))
+}
+
+// JoinResponse describes the cluster to a machine with a valid token.
+type JoinResponse struct {
+	Directory Directory `json:"directory"`
+	CA        []byte    `json:"ca"`
+	CAKey     []byte    `json:"caKey,omitempty"` // only in the response to a server's claim
+	// IsMember is true if the cluster already has a voting member on the request's host.
+	IsMember bool `json:"isMember"`
+	// Listeners holds the settings that select the ports of a server.
+	Listeners Environment `json:"listeners"`
+	// NeedsOwnCertificate is true if the responding server uses a certificate of the operator for its API.
+	NeedsOwnCertificate bool     `json:"needsOwnCertificate"`
+	SharedFiles         []string `json:"sharedFiles"` // base names
+}
+
+// reportRequest is the periodic report of a machine that runs only a gateway. The response is a Directory.
+type reportRequest struct {
+	MachineSecret string `json:"machineSecret"`
+	Record        Record `json:"record"`
+}
+
+// errorResponse is the body of every response other than 200.
+type errorResponse struct {
+	Message string `json:"message"`
+}
+
+var errUnknownMachine = errors.New(`the cluster does not know this machine; add it again with "stadion setup --join"`)
+
+// ServeJoins serves the join protocol on a TCP listener until ctx is canceled.
+func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger *zap.Logger) error {
+	ca, err := c.Layout.CA()
+	if err != nil {
+		return err
+	}
+	// The chain includes the CA, because a new machine knows only its digest.
+	chain := func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		pair, err := c.Layout.Certificate()
+		if err != nil {
+			return nil, err
+		}
+		pair.Certificate = append(pair.Certificate, ca.Raw)
+		return pair, nil
+	}
+	mux := http.NewServeMux()
+	mux.Handle("POST "+checkPath, handleJSON(logger, c.check))
+	mux.Handle("POST "+reportPath, handleJSON(logger, c.acceptReport))
+	mux.Handle("POST "+claimPath, handleJSON(logger, func(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+		response, err := c.claim(ctx, r)
+		if err == nil {
+			logger.Info("a machine has claimed a join token", zap.String("host", r.Host), zap.Bool("server", r.IsServer))
+		}
+		return response, err
+	}))
+	server := &http.Server{Handler: mux, ReadTimeout: readTimeout, WriteTimeout: readTimeout + handlerTimeout,
+		MaxHeaderBytes: maxRequestBytes, ErrorLog: log.New(io.Discard, "", 0)}
+	server.SetKeepAlivesEnabled(false)
+	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
+	defer stop()
+	config := &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: chain}
+	err = server.Serve(tls.NewListener(netutil.LimitListener(listener, maxJoinConnections), config))
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return err
+}
+
+func handleJSON[Request, Response any](logger *zap.Logger, handle func(context.Context, Request) (Response, error)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), handlerTimeout)
+		defer cancel()
+		var request Request
+		var response any
+		err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(&request)
+		if err == nil {
+			response, err = handle(ctx, request)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if err != nil {
+			logger.Warn("rejected a request", zap.String("path", r.URL.Path), zap.String("from", r.RemoteAddr), zap.Error(err))
+			w.WriteHeader(http.StatusForbidden)
+			response = errorResponse{Message: err.Error()}
+		}
+		_ = json.NewEncoder(w).Encode(response) // The client repeats a request whose response is lost.
+	})
+}
+
+// check returns the description of the cluster if the machine could join. It changes nothing.
+func (c *Cluster) check(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+	response, err := c.describe(ctx, r)
+	if err != nil || !r.IsServer || response.IsMember {
+		return response, err
+	}
+	address := net.JoinHostPort(r.Host, strconv.Itoa(EtcdPeerPort))
+	connection, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return JoinResponse{}, fmt.Errorf("the cluster cannot connect to the new machine: %w; open the ports %d, %d and %d in "+
+			"its firewall, or set --hostname to an address that the other machines can reach", err, EtcdClientPort, EtcdPeerPort, JoinPort)
+	}
+	return response, connection.Close()
+}
+
+// describe verifies the token and returns the parts of the response that contain no secrets.
+func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+	var response JoinResponse
+	stored, _, err := c.read(ctx, tokenKey(r.TokenSecret))
+	if err != nil {
+		return response, fmt.Errorf(`%w; check the cluster with "stadion cluster"`, err)
+	}
+	_, err = claimedRecord(stored, r.claimant())
+	if err != nil {
+		return response, err
+	}
+	if !IsValidHost(r.Host) || r.MachineSecret == "" {
+		return response, errors.New("the request needs a valid host and the secret of the machine")
+	}
+	response.Directory, err = c.Directory(ctx)
+	if err != nil {
+		return response, err
+	}
+	response.IsMember = slices.Contains(response.Directory.Hosts, r.Host)
+	if response.IsMember && !r.IsServer {
+		return response, fmt.Errorf("%s is a server of the cluster; set --hostname to the address of the new machine", r.Host)
+	}
+	files, err := c.Files(ctx)
+	if err != nil {
+		return response, err
+	}
+	response.SharedFiles = slices.Sorted(maps.Keys(files))
+	settings, err := c.Layout.ServerSettings()
+	if err != nil {
+		return response, err
+	}
+	response.NeedsOwnCertificate = settings.Flag("ssl_cert_file") != CertificateFile
+	response.Listeners = Environment{}
+	for _, flag := range []string{"http", "http_port", "https_port", "metronome_port", "chronos_port"} {
+		if settings.Flag(flag) != "" {
+			response.Listeners[Variable(flag)] = settings.Flag(flag)
+		}
+	}
+	response.CA, err = c.Layout.Read(CAFile)
+	return response, err
+}
+
+// claim binds the token to the machine. A server receives the CA's key and does the rest itself. A gateway has no access to
+// etcd, so claim registers it.
+func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+	response, err := c.describe(ctx, r)
+	if err != nil {
+		return response, err
+	}
+	bind := func(stored []byte) ([]byte, error) { return claimedRecord(stored, r.claimant()) }
+	err = c.update(ctx, tokenKey(r.TokenSecret), bind, clientv3.WithIgnoreLease())
+	if err != nil {
+		return response, err
+	}
+	if r.IsServer {
+		response.CAKey, err = c.Layout.Read(CAKeyFile)
+		return response, err
+	}
+	err = c.Register(ctx, Record{Host: r.Host, HasGateway: true, ReportedAt: time.Now(), SecretDigest: digest([]byte(r.MachineSecret))})
+	if err != nil {
+		return response, err
+	}
+	return response, c.AddGatewayUser(ctx, r.Host, r.MachineSecret)
+}
+
+// acceptReport stores the report of a machine that runs only a gateway, and returns the current servers.
+func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory, error) {
+	record := r.Record
+	record.IsServer = false
+	record.HasGateway = true
+	record.SecretDigest = digest([]byte(r.MachineSecret))
+	err := c.update(ctx, machinesPrefix+record.Host, func(stored []byte) ([]byte, error) {
+		var known Record
+		err := json.Unmarshal(stored, &known)
+		if err != nil || subtle.ConstantTimeCompare([]byte(known.SecretDigest), []byte(record.SecretDigest)) != 1 {
+			return nil, errUnknownMachine
+		}
+		return json.Marshal(record)
+	})
+	if err != nil {
+		return Directory{}, err
+	}
+	return c.Directory(ctx)
+}

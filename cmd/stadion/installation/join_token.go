@@ -1,0 +1,100 @@
+package installation
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	// TokenLifetime is the time after which a join token expires.
+	TokenLifetime = time.Hour
+	// tokenRetention is the time for which etcd keeps a token, so that an expired token is distinguished from a wrong one.
+	tokenRetention = 7 * 24 * time.Hour
+)
+
+// NewTokenAdvice explains how to get a join token.
+const NewTokenAdvice = `run "stadion setup" on a server of the cluster to get a new join command`
+
+var (
+	errWrongToken   = errors.New("the cluster does not know this join token; check that it was copied completely, or " + NewTokenAdvice)
+	errUsedToken    = errors.New("the join token has already been used for another machine or role; " + NewTokenAdvice)
+	errExpiredToken = errors.New("the join token has expired; " + NewTokenAdvice)
+)
+
+// Token allows one machine to join a cluster.
+type Token struct {
+	Host   string // the server to connect to
+	Pin    string // see Layout.Pin
+	Secret string
+}
+
+// String returns the token in the form that ParseToken reads.
+func (t Token) String() string { return t.Host + "/" + t.Pin + "/" + t.Secret }
+
+var (
+	tokenFormat = regexp.MustCompile(`^([^/]+)/([0-9a-f]{64})/([A-Z2-7]{26,})$`)
+	dnsName     = regexp.MustCompile(`^[a-z0-9]([a-z0-9_.-]{0,251}[a-z0-9])?$`)
+)
+
+// ParseToken parses a token. The error does not quote it.
+func ParseToken(s string) (Token, error) {
+	match := tokenFormat.FindStringSubmatch(strings.TrimSpace(s))
+	if match == nil || !IsValidHost(match[1]) {
+		return Token{}, errors.New("the join token does not have the form HOST/CA-DIGEST/SECRET; check that it was copied completely")
+	}
+	return Token{Host: match[1], Pin: match[2], Secret: match[3]}, nil
+}
+
+// IsValidHost reports whether s is an IP address or a DNS name in lower case.
+func IsValidHost(s string) bool { return net.ParseIP(s) != nil || dnsName.MatchString(s) }
+
+// tokenRecord is the state of a token in etcd. Its key contains the digest of the token's secret.
+type tokenRecord struct {
+	ExpiresAt time.Time `json:"expiresAt"`
+	Claimant  string    `json:"claimant,omitempty"` // see JoinRequest.claimant
+}
+
+func tokenKey(secret string) string { return tokensPrefix + digest([]byte(secret)) }
+
+// CreateToken returns a token with which one machine can join through the server on host, until TokenLifetime after now.
+func (c *Cluster) CreateToken(ctx context.Context, host string, now time.Time) (Token, error) {
+	pin, err := c.Layout.Pin()
+	if err != nil {
+		return Token{}, err
+	}
+	lease, err := c.Etcd.Grant(ctx, int64(tokenRetention.Seconds()))
+	if err != nil {
+		return Token{}, fmt.Errorf("create a join token: %w", err)
+	}
+	token := Token{Host: host, Pin: pin, Secret: rand.Text()}
+	create := func([]byte) ([]byte, error) { return json.Marshal(tokenRecord{ExpiresAt: now.Add(TokenLifetime)}) }
+	err = c.update(ctx, tokenKey(token.Secret), create, clientv3.WithLease(lease.ID))
+	if err != nil {
+		return Token{}, fmt.Errorf("create a join token: %w", err)
+	}
+	return token, nil
+}
+
+// claimedRecord returns the stored record of a token after a claim, or the reason why the claimant cannot use the token.
+func claimedRecord(stored []byte, claimant string) ([]byte, error) {
+	var record tokenRecord
+	switch {
+	case json.Unmarshal(stored, &record) != nil:
+		return nil, errWrongToken
+	case record.Claimant != "" && record.Claimant != claimant:
+		return nil, errUsedToken
+	case time.Now().After(record.ExpiresAt):
+		return nil, errExpiredToken
+	}
+	record.Claimant = claimant
+	return json.Marshal(record)
+}

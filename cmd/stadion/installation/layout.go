@@ -1,0 +1,208 @@
+package installation
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"syscall"
+)
+
+// The files and directories of a machine.
+const (
+	ConfigDir       = "/etc/stadion"
+	MachineFile     = ConfigDir + "/machine.json"   // the Machine
+	MachineEnvFile  = ConfigDir + "/machine.env"    // the server's settings that differ between machines
+	CAKeyFile       = ConfigDir + "/ca.key"         // only on server machines
+	CertificateFile = ConfigDir + "/machine.pem"    // one file for certificate and key, so that a renewal is atomic
+	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, one per line
+	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
+	// TakeoverHoldFile prevents systemd from starting the server while the file exists.
+	TakeoverHoldFile = ConfigDir + "/takeover-unconfirmed"
+
+	// SharedDir holds the files that are the same on all servers. See Cluster.SyncFiles.
+	SharedDir       = ConfigDir + "/shared"
+	SettingsFile    = SharedDir + "/server.env"
+	UsersFile       = SharedDir + "/users"
+	PermissionsFile = SharedDir + "/permissions"
+	TrustedCAsFile  = SharedDir + "/trusted-cas.crt" // the cluster's CA and the CAs of the operator's certificates
+
+	GatewayDir             = "/etc/stadion-gateway"
+	GatewayEnvFile         = GatewayDir + "/gateway.env"
+	GatewayCredentialsFile = GatewayDir + "/credentials"
+	GatewayCAsFile         = GatewayDir + "/trusted-cas.crt"
+	GatewayServersFile     = GatewayDir + "/servers" // the URLs of the servers, one per line
+
+	StateDir        = "/var/lib/stadion"
+	CAFile          = StateDir + "/ca.crt" // every user can read it
+	EtcdDir         = StateDir + "/etcd"
+	GatewayStateDir = StateDir + "/gateway"
+	PrivateDir      = StateDir + "/setup"    // only root can read it
+	SecretFile      = PrivateDir + "/secret" // identifies this machine to the servers
+	syncStateFile   = PrivateDir + "/synced.json"
+	syncLockFile    = PrivateDir + "/sync.lock"
+
+	// PackageEnvFile is the configuration that the package installs. MachineEnvFile and SettingsFile override it.
+	PackageEnvFile = "/etc/default/stadion"
+)
+
+// The system users. Each has a group of the same name.
+const (
+	ServerUser  = "stadion"
+	GatewayUser = "stadion-gateway"
+)
+
+// The ports on which the machines of a cluster reach each other.
+const (
+	EtcdClientPort = 2379
+	EtcdPeerPort   = 2380
+	JoinPort       = 8444
+)
+
+// Access is the mode and the ownership of a file. An empty user or group means root.
+type Access struct {
+	Mode        fs.FileMode
+	User, Group string
+}
+
+// The kinds of access to files.
+var (
+	Public     = Access{Mode: 0o644}
+	RootOnly   = Access{Mode: 0o600}
+	ForServer  = Access{Mode: 0o640, Group: ServerUser}
+	ForGateway = Access{Mode: 0o640, Group: GatewayUser}
+)
+
+// Layout reads and writes the files of a machine. The zero value uses the real file system.
+type Layout struct {
+	// Root is a directory that takes the place of "/" in tests. Files below it keep the owner of the process.
+	Root string
+}
+
+// Path returns the location of one of the machine's files.
+func (l Layout) Path(name string) string { return l.Root + name }
+
+// Has reports whether a file or directory exists. A file that cannot be examined counts as existing, so that callers do
+// not replace it.
+func (l Layout) Has(name string) bool {
+	_, err := os.Lstat(l.Path(name))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// Read returns the contents of a file.
+func (l Layout) Read(name string) ([]byte, error) { return os.ReadFile(l.Path(name)) }
+
+// Write creates or replaces a file atomically and durably. It does nothing if the file already has these contents.
+func (l Layout) Write(name string, contents []byte, access Access) error {
+	current, err := l.Read(name)
+	if err == nil && string(current) == string(contents) {
+		return nil
+	}
+	err = l.replace(l.Path(name), contents, access)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("write %s: %w; free up space on that disk", name, err)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	return nil
+}
+
+func (l Layout) replace(path string, contents []byte, access Access) error {
+	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(temporary.Name())
+	_, err = temporary.Write(contents)
+	err = errors.Join(err, l.setAccess(temporary.Name(), access), temporary.Sync(), temporary.Close())
+	if err != nil {
+		return err
+	}
+	err = os.Rename(temporary.Name(), path)
+	if err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// MakeDir creates a directory and its parents, and sets the access to the directory itself.
+func (l Layout) MakeDir(name string, access Access) error {
+	err := os.MkdirAll(l.Path(name), 0o755)
+	if err != nil {
+		return err
+	}
+	return l.setAccess(l.Path(name), access)
+}
+
+func (l Layout) setAccess(path string, access Access) error {
+	err := os.Chmod(path, access.Mode)
+	if err != nil || l.Root != "" {
+		return err
+	}
+	uid := 0
+	gid := 0
+	if access.User != "" {
+		owner, err := user.Lookup(access.User)
+		if err != nil {
+			return err
+		}
+		uid, _ = strconv.Atoi(owner.Uid) // IDs are always numbers on Linux.
+	}
+	if access.Group != "" {
+		group, err := user.LookupGroup(access.Group)
+		if err != nil {
+			return err
+		}
+		gid, _ = strconv.Atoi(group.Gid)
+	}
+	return os.Chown(path, uid, gid)
+}
+
+// Machine describes the role of a machine in its cluster.
+type Machine struct {
+	// Host is the name or IP address at which the other machines reach this one. It also names the etcd member.
+	Host       string `json:"host"`
+	IsServer   bool   `json:"isServer"` // runs a server and an etcd member
+	HasGateway bool   `json:"hasGateway"`
+	IsFounder  bool   `json:"isFounder"` // created the cluster instead of joining it
+	// IsComplete is true once setup has finished. From then on, the etcd member does not start without its data.
+	IsComplete bool `json:"isComplete"`
+}
+
+// Machine returns the description of this machine. The error matches fs.ErrNotExist if setup has never run.
+func (l Layout) Machine() (Machine, error) {
+	var m Machine
+	contents, err := l.Read(MachineFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return m, fmt.Errorf(`this machine has not been set up with "stadion setup": %w`, err)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return m, fmt.Errorf("%w; run this command as root", err)
+	}
+	if err != nil {
+		return m, err
+	}
+	err = json.Unmarshal(contents, &m)
+	if err != nil {
+		return m, fmt.Errorf("decode %s: %w", MachineFile, err)
+	}
+	return m, nil
+}
+
+// Encode returns the contents of MachineFile.
+func (m Machine) Encode() []byte {
+	contents, _ := json.MarshalIndent(m, "", "  ") // Strings and Booleans can always be encoded.
+	return append(contents, '\n')
+}
+
+// SaveMachine writes the description of this machine.
+func (l Layout) SaveMachine(m Machine) error { return l.Write(MachineFile, m.Encode(), ForServer) }

@@ -1,0 +1,284 @@
+package installation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+)
+
+const (
+	syncInterval   = time.Second
+	reportInterval = 30 * time.Second
+	taskTimeout    = 30 * time.Second
+	// learnerTimeout is the time after which a learner counts as abandoned. It is longer than any run of setup.
+	learnerTimeout = 30 * time.Minute
+)
+
+// Service keeps a machine in step with its cluster. On a server, it also admits new machines. Nothing else depends on it
+// running: servers, members and gateways continue with their current files.
+type Service struct {
+	Layout  Layout
+	Version string
+	// Validate checks a changed shared file. See SyncOptions.
+	Validate func(path string) error
+	Log      *zap.Logger
+
+	mu       sync.Mutex
+	cluster  *Cluster          // nil until etcd has responded, and on a machine that runs only a gateway
+	problems map[string]string // the latest error of each failing task
+
+	// Each of the following fields is used by one task.
+	learnerSince     map[uint64]time.Time
+	takeoverRevision *int64 // of takeoverKey; nil before it was first read
+}
+
+// task is periodic work of the Service. Each task runs in its own goroutine.
+type task struct {
+	name     string
+	interval time.Duration
+	timeout  time.Duration
+	run      func(ctx context.Context, m Machine) error
+}
+
+// withCluster adapts a function that needs etcd to a task. The task fails until the Service has connected.
+func (s *Service) withCluster(run func(context.Context, *Cluster, Machine) error) func(context.Context, Machine) error {
+	return func(ctx context.Context, m Machine) error {
+		s.mu.Lock()
+		cluster := s.cluster
+		s.mu.Unlock()
+		if cluster == nil {
+			return errNotConnected
+		}
+		return run(ctx, cluster, m)
+	}
+}
+
+var errNotConnected = errors.New("not connected to etcd yet")
+
+func (s *Service) tasks(m Machine) []task {
+	if !m.IsServer {
+		return []task{{"report to the cluster", reportInterval, 2 * reportInterval, s.reportGateway}}
+	}
+	return []task{
+		{"update the certificate's names", syncInterval, taskTimeout, s.updateCertificateNames},
+		{"update the list of servers", syncInterval, taskTimeout, s.withCluster(s.updateDirectory)},
+		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
+		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
+		{"remove abandoned learners", time.Minute, taskTimeout, s.withCluster(s.removeAbandonedLearners)},
+		{"report to the cluster", reportInterval, taskTimeout, s.withCluster(s.reportServer)},
+	}
+}
+
+// Run runs the service until ctx is canceled. It returns an error only if it cannot read the Machine or serve JoinPort.
+func (s *Service) Run(ctx context.Context) error {
+	m, err := s.Layout.Machine()
+	if err != nil {
+		return err
+	}
+	s.problems = map[string]string{}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	for _, t := range s.tasks(m) {
+		running.Go(func() { s.repeat(ctx, t) })
+	}
+	if !m.IsServer {
+		<-ctx.Done()
+		return nil
+	}
+	cluster := s.connect(ctx)
+	if cluster == nil {
+		return nil
+	}
+	defer cluster.Close()
+	listener, err := net.Listen("tcp", ":"+strconv.Itoa(JoinPort))
+	if err != nil {
+		return err
+	}
+	return cluster.ServeJoins(ctx, listener, s.Log)
+}
+
+// connect waits for etcd. It returns nil if ctx is canceled first.
+func (s *Service) connect(ctx context.Context) *Cluster {
+	for {
+		cluster, err := s.Layout.Connect(ctx)
+		if err == nil {
+			s.mu.Lock()
+			s.cluster = cluster
+			s.mu.Unlock()
+			return cluster
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(syncInterval):
+			s.Log.Warn("cannot connect to etcd; retrying", zap.Error(err))
+		}
+	}
+}
+
+// repeat runs a task at its interval until ctx is canceled.
+func (s *Service) repeat(ctx context.Context, t task) {
+	for {
+		runCtx, cancel := context.WithTimeout(ctx, t.timeout)
+		// Setup can change the machine, for example by adding a gateway.
+		m, err := s.Layout.Machine()
+		if err == nil {
+			err = t.run(runCtx, m)
+		}
+		cancel()
+		wait := t.interval
+		if errors.Is(err, errNotConnected) {
+			wait = syncInterval
+		} else if ctx.Err() == nil {
+			s.recordResult(t.name, err)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+	}
+}
+
+// recordResult keeps the result of a task for the next report, and logs it if it has changed.
+func (s *Service) recordResult(name string, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	previous, wasFailing := s.problems[name]
+	if err == nil {
+		delete(s.problems, name)
+		if wasFailing {
+			s.Log.Info("a task works again", zap.String("task", name))
+		}
+		return
+	}
+	s.problems[name] = fmt.Sprintf("cannot %s: %v", name, err)
+	if previous != s.problems[name] {
+		s.Log.Warn("a task has failed; retrying", zap.String("task", name), zap.Error(err))
+	}
+}
+
+func (s *Service) record(m Machine) Record {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return Record{Host: m.Host, IsServer: m.IsServer, HasGateway: m.HasGateway, Version: s.Version, ReportedAt: time.Now(),
+		Problems: slices.Sorted(maps.Values(s.problems))}
+}
+
+func (s *Service) reportGateway(ctx context.Context, m Machine) error {
+	d, err := s.Layout.ReportGateway(ctx, s.record(m))
+	if err != nil {
+		return err
+	}
+	return s.Layout.SaveDirectory(m, d)
+}
+
+func (s *Service) reportServer(ctx context.Context, c *Cluster, m Machine) error {
+	member, err := c.Member(ctx, m.Host)
+	if err != nil {
+		return err
+	}
+	if member == nil {
+		// A removed machine must not bring back its record.
+		return ErrNotMember
+	}
+	return c.Register(ctx, s.record(m))
+}
+
+// updateCertificateNames issues a new certificate when the operator has changed --external_url.
+func (s *Service) updateCertificateNames(_ context.Context, m Machine) error {
+	if s.Layout.HasCurrentCertificate(m.Host) {
+		return nil
+	}
+	return s.Layout.IssueCertificate(m.Host, time.Now())
+}
+
+func (s *Service) updateDirectory(ctx context.Context, c *Cluster, m Machine) error {
+	d, err := c.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	return s.Layout.SaveDirectory(m, d)
+}
+
+func (s *Service) syncFiles(ctx context.Context, c *Cluster, _ Machine) error {
+	problems, err := c.SyncFiles(ctx, SyncOptions{Validate: s.Validate, MinAge: syncInterval})
+	if err == nil && len(problems) > 0 {
+		return errors.New(strings.Join(problems, ". "))
+	}
+	return err
+}
+
+// startConfirmedTakeover starts the server once for each call of Cluster.ConfirmTakeover. After a restart of the service,
+// an earlier confirmation starts only a server that is still on hold, and not one that the operator has stopped.
+func (s *Service) startConfirmedTakeover(ctx context.Context, c *Cluster, _ Machine) error {
+	_, revision, err := c.read(ctx, takeoverKey)
+	if err != nil {
+		return err
+	}
+	isNew := s.takeoverRevision != nil && *s.takeoverRevision != revision
+	if revision != 0 && (isNew || s.Layout.Has(TakeoverHoldFile)) {
+		err = os.Remove(s.Layout.Path(TakeoverHoldFile))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		s.Log.Info("the takeover is confirmed; starting the server")
+		err = Systemctl(ctx, "start", ServerUnit)
+		if err != nil {
+			return err
+		}
+	}
+	s.takeoverRevision = &revision
+	return nil
+}
+
+// removeAbandonedLearners removes the members of joins that were interrupted and not continued.
+func (s *Service) removeAbandonedLearners(ctx context.Context, c *Cluster, _ Machine) error {
+	members, err := c.Members(ctx)
+	if err != nil {
+		return err
+	}
+	since := map[uint64]time.Time{}
+	for _, member := range members {
+		if !member.IsLearner {
+			continue
+		}
+		first, isKnown := s.learnerSince[member.ID]
+		if !isKnown {
+			first = time.Now()
+		}
+		since[member.ID] = first
+		if time.Since(first) < learnerTimeout {
+			continue
+		}
+		s.Log.Info("removing the learner of an abandoned join", zap.String("host", member.Host))
+		err = c.RemoveLearner(ctx, member)
+		if err != nil {
+			return err
+		}
+	}
+	s.learnerSince = since
+	return nil
+}
+
+// RemoveLearner removes a member that has not been promoted, together with the traces of its machine.
+func (c *Cluster) RemoveLearner(ctx context.Context, learner Member) error {
+	_, err := c.Etcd.MemberRemove(ctx, learner.ID)
+	if err != nil {
+		return fmt.Errorf("remove the learner on %s: %w", learner.Host, err)
+	}
+	return c.Forget(ctx, learner.Host)
+}

@@ -1,0 +1,269 @@
+package installation
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/crypto/bcrypt"
+)
+
+// The limits of SharedDir.
+const (
+	MaxSharedFileBytes = 512 << 10
+	maxSharedFiles     = 64
+)
+
+// sharedName matches the names of shared files. It excludes paths, and the temporary files of editors and of Layout.Write.
+var sharedName = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// ReadFile returns the cluster's copy of a file in SharedDir, and whether that copy exists. The name is the file's path or
+// its base name.
+func (c *Cluster) ReadFile(ctx context.Context, name string) ([]byte, bool, error) {
+	contents, revision, err := c.read(ctx, filesPrefix+path.Base(name))
+	return contents, revision != 0, err
+}
+
+// UpdateFile replaces the cluster's copy of a file in SharedDir with the result of change, which may be called several
+// times. Each server writes the new contents within a few seconds.
+func (c *Cluster) UpdateFile(ctx context.Context, name string, change func(current []byte) ([]byte, error)) error {
+	return c.update(ctx, filesPrefix+path.Base(name), change)
+}
+
+// Settings returns the cluster's copy of SettingsFile.
+func (c *Cluster) Settings(ctx context.Context) (Environment, error) {
+	contents, _, err := c.ReadFile(ctx, SettingsFile)
+	if err != nil {
+		return nil, err
+	}
+	return ParseEnvironment(contents)
+}
+
+// Files returns the cluster's copies of all shared files by their base names.
+func (c *Cluster) Files(ctx context.Context) (map[string][]byte, error) {
+	response, err := c.Etcd.Get(ctx, filesPrefix, clientv3.WithPrefix())
+	if err != nil {
+		return nil, fmt.Errorf("read the shared files from etcd: %w", err)
+	}
+	files := map[string][]byte{}
+	for _, kv := range response.Kvs {
+		name := strings.TrimPrefix(string(kv.Key), filesPrefix)
+		if sharedName.MatchString(name) {
+			files[name] = kv.Value
+		}
+	}
+	return files, nil
+}
+
+// SyncOptions controls which local changes Cluster.SyncFiles publishes.
+type SyncOptions struct {
+	// Validate returns an error if the file at a path must not reach the other servers. It may be nil.
+	Validate func(path string) error
+	// MinAge is the time for which a file must have been unchanged, so that a partly written file is not published.
+	MinAge time.Duration
+}
+
+// SyncFiles makes SharedDir equal to the cluster's copy in etcd. It compares both sides with the contents at the last
+// synchronization: a local change is published, and a change of the cluster's copy is written. A deleted file is restored.
+//
+// SyncFiles never overwrites a local change. If the change is invalid or both sides have changed, it continues with the
+// other files and returns the reason in problems.
+func (c *Cluster) SyncFiles(ctx context.Context, o SyncOptions) (problems []string, err error) {
+	lock, err := c.Layout.Lock(syncLockFile, true)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	remote, err := c.Files(ctx)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(c.Layout.Path(SharedDir))
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Collect(maps.Keys(remote))
+	for _, entry := range entries {
+		if sharedName.MatchString(entry.Name()) && !slices.Contains(names, entry.Name()) {
+			names = append(names, entry.Name())
+		}
+	}
+	slices.Sort(names)
+	s := &fileSync{cluster: c, options: o, remote: remote, synced: map[string]string{}}
+	// Without the state, every difference counts as a conflict, which loses nothing.
+	state, _ := c.Layout.Read(syncStateFile)
+	_ = json.Unmarshal(state, &s.synced)
+	for _, name := range names {
+		err := s.syncFile(ctx, name)
+		if err != nil {
+			problems = append(problems, fmt.Sprintf("%s/%s differs from the other servers: %v", SharedDir, name, err))
+		}
+	}
+	state, err = json.Marshal(s.synced)
+	if err != nil {
+		return problems, err
+	}
+	return problems, c.Layout.Write(syncStateFile, state, RootOnly)
+}
+
+// fileSync is one run of SyncFiles.
+type fileSync struct {
+	cluster *Cluster
+	options SyncOptions
+	remote  map[string][]byte
+	synced  map[string]string // the digest of each file at the time when both sides were last equal
+}
+
+var errConflict = errors.New("it was changed both here and on another server; move it away to get the cluster's version, " +
+	"and repeat your change")
+
+func (s *fileSync) syncFile(ctx context.Context, name string) error {
+	layout := s.cluster.Layout
+	file := SharedDir + "/" + name
+	remote, isPublished := s.remote[name]
+	info, err := os.Lstat(layout.Path(file))
+	if errors.Is(err, fs.ErrNotExist) {
+		return s.download(name)
+	}
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() || info.Size() > MaxSharedFileBytes {
+		return fmt.Errorf("only regular files of up to %d KiB are shared; move it to another directory", MaxSharedFileBytes>>10)
+	}
+	local, err := layout.Read(file)
+	if err != nil {
+		return err
+	}
+	switch {
+	case isPublished && string(local) == string(remote):
+		s.synced[name] = digest(local)
+		return nil
+	case isPublished && digest(local) == s.synced[name]:
+		return s.download(name)
+	case isPublished && digest(remote) != s.synced[name]:
+		return errConflict
+	case time.Since(info.ModTime()).Abs() < s.options.MinAge:
+		return nil
+	}
+	return s.publish(ctx, name, local)
+}
+
+func (s *fileSync) download(name string) error {
+	contents, isPublished := s.remote[name]
+	if !isPublished {
+		return nil
+	}
+	err := s.cluster.Layout.Write(SharedDir+"/"+name, contents, ForServer)
+	if err != nil {
+		return err
+	}
+	s.synced[name] = digest(contents)
+	return nil
+}
+
+func (s *fileSync) publish(ctx context.Context, name string, contents []byte) error {
+	layout := s.cluster.Layout
+	file := layout.Path(SharedDir + "/" + name)
+	previous, isPublished := s.remote[name]
+	if !isPublished && len(s.remote) >= maxSharedFiles {
+		return fmt.Errorf("at most %d files are shared; move it to another directory", maxSharedFiles)
+	}
+	if s.options.Validate != nil {
+		err := s.options.Validate(file)
+		if err != nil {
+			return fmt.Errorf("%w; correct it, or delete it to get the cluster's version", err)
+		}
+	}
+	// The operator may have created the file with an owner or a mode that hides it from the server.
+	err := layout.setAccess(file, ForServer)
+	if err != nil {
+		return err
+	}
+	err = s.cluster.UpdateFile(ctx, name, func(current []byte) ([]byte, error) {
+		if string(current) != string(previous) {
+			return nil, errConflict
+		}
+		return contents, nil
+	})
+	if err != nil {
+		return err
+	}
+	s.remote[name] = contents
+	s.synced[name] = digest(contents)
+	return nil
+}
+
+// Lock takes an exclusive lock on a file, which it creates if necessary. Closing the result releases the lock. Unless
+// shouldWait is true, the error matches syscall.EWOULDBLOCK if another process holds the lock.
+func (l Layout) Lock(name string, shouldWait bool) (*os.File, error) {
+	file, err := os.OpenFile(l.Path(name), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	how := syscall.LOCK_EX
+	if !shouldWait {
+		how |= syscall.LOCK_NB
+	}
+	err = syscall.Flock(int(file.Fd()), how)
+	if err != nil {
+		_ = file.Close()
+		return nil, fmt.Errorf("lock %s: %w", name, err)
+	}
+	return file, nil
+}
+
+// gatewayUser returns the name with which the gateway on a host logs in. User names cannot contain the colons of an IPv6
+// address.
+func gatewayUser(host string) string { return "gateway-" + strings.ReplaceAll(host, ":", "-") }
+
+// gatewayPassword derives the gateway's password from a machine's secret, so that the gateway does not learn the secret.
+func gatewayPassword(secret string) string { return digest([]byte("gateway password " + secret)) }
+
+// GatewayCredentials returns the contents of GatewayCredentialsFile for a machine with the given secret.
+func GatewayCredentials(host, secret string) []byte {
+	return []byte(gatewayUser(host) + ":" + gatewayPassword(secret) + "\n")
+}
+
+// AddGatewayUser adds the user of GatewayCredentials to the shared files, and allows that user to view all apps.
+func (c *Cluster) AddGatewayUser(ctx context.Context, host, secret string) error {
+	hash, err := bcrypt.GenerateFromPassword([]byte(gatewayPassword(secret)), bcrypt.DefaultCost)
+	if err != nil {
+		return err
+	}
+	return c.setGatewayUser(ctx, host, hash)
+}
+
+// setGatewayUser sets the password hash of a gateway's user. If hash is nil, it deletes the user.
+func (c *Cluster) setGatewayUser(ctx context.Context, host string, hash []byte) error {
+	name := gatewayUser(host)
+	lines := map[string]string{UsersFile: name + ":" + string(hash) + "\n", PermissionsFile: name + " view /\n"}
+	linesOfUser := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(name) + `[: \t].*\n?`)
+	for _, file := range []string{PermissionsFile, UsersFile} {
+		err := c.UpdateFile(ctx, file, func(current []byte) ([]byte, error) {
+			next := linesOfUser.ReplaceAll(current, nil)
+			if hash == nil {
+				return next, nil
+			}
+			if len(next) > 0 && next[len(next)-1] != '\n' {
+				next = append(next, '\n')
+			}
+			return append(next, lines[file]...), nil
+		})
+		if err != nil {
+			return fmt.Errorf("update the user %s: %w", name, err)
+		}
+	}
+	return nil
+}
