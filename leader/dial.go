@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -190,7 +191,16 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("load client certificate %s with key %s: %w", f.Cert, f.Key, err)
 		}
-		c.Certificates = []tls.Certificate{pair}
+		var lastValid atomic.Pointer[tls.Certificate]
+		lastValid.Store(&pair)
+		// Read the files for each connection, so that a renewed certificate is used without a restart.
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			current, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+			if err == nil {
+				lastValid.Store(&current)
+			}
+			return lastValid.Load(), nil
+		}
 	}
 	return c, nil
 }

@@ -3,6 +3,7 @@ package leader
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -58,6 +59,24 @@ func (e *Election) Candidates(ctx context.Context) ([]string, error) {
 	}
 	return out, nil
 }
+
+// LastKnownCandidates is like Candidates, but it also works without a quorum. The result may be outdated and is not
+// sorted.
+func (e *Election) LastKnownCandidates(ctx context.Context) ([]string, error) {
+	// A stale revision would look like a rollback of etcd, so this read bypasses the watermark.
+	resp, err := e.client.Get(WithoutQuorum(ctx), e.dir, clientv3.WithPrefix(), clientv3.WithSerializable())
+	if err != nil {
+		return nil, fmt.Errorf("list candidates: %w", err)
+	}
+	var identities []string
+	for _, kv := range resp.Kvs {
+		identities = append(identities, string(kv.Value))
+	}
+	return identities, nil
+}
+
+// ReportsDir returns the directory in etcd that holds each server's report about itself, under the server's identity.
+func ReportsDir(prefix string) string { return strings.TrimSuffix(prefix, "/") + "/servers/" }
 
 // AwaitEmpty waits until there are no candidates. The keys of killed processes disappear when their leases expire.
 func (e *Election) AwaitEmpty(ctx context.Context) error {

@@ -24,6 +24,14 @@ const (
 	noLeaderRetryDelay = 50 * time.Millisecond
 )
 
+type withoutQuorumKey struct{}
+
+// WithoutQuorum returns a context whose requests may be served by a member that has no Raft leader. The responses may
+// be outdated, so use it only for diagnosis.
+func WithoutQuorum(ctx context.Context) context.Context {
+	return context.WithValue(ctx, withoutQuorumKey{}, true)
+}
+
 func isNoLeader(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) }
 
 // retryOnNoLeader retries a request for as long as it reaches etcd members that have no Raft leader. When ctx is
@@ -47,6 +55,9 @@ func retryOnNoLeader(ctx context.Context, request func() error) error {
 // requireLeaderUnary is a gRPC interceptor that retries a request until it reaches an etcd member with a Raft leader.
 func requireLeaderUnary(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	if ctx.Value(withoutQuorumKey{}) != nil {
+		return invoke(ctx, method, req, reply, cc, opts...)
+	}
 	ctx = clientv3.WithRequireLeader(ctx)
 	return retryOnNoLeader(ctx, func() error { return invoke(ctx, method, req, reply, cc, opts...) })
 }

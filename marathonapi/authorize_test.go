@@ -120,19 +120,20 @@ var routeRights = map[string][2]string{
 	"POST /v2/agents/{agent}/drain":      {"a", "a"},
 	"DELETE /v2/agents/{agent}/drain":    {"a", "a"},
 
-	"GET /":                    {"nvwoa", "nvwoa"},
-	"GET /ui":                  {"nvwoa", "nvwoa"},
-	"POST /ui/{file+}":         {"vwoa", "vwoa"}, // each form is a request to the API
-	"GET /help":                {"nvwoa", "nvwoa"},
-	"GET /ui/{file+}":          {"vwoa", "vwoa"},
-	"GET /api-console/{file+}": {"nvwoa", "nvwoa"},
-	"GET /public/{file+}":      {"nvwoa", "nvwoa"},
-	"GET /ping":                {"nvwoa", "nvwoa"},
-	"GET /metrics":             {"oa", "oa"},
-	"GET /metrics/prometheus":  {"oa", "oa"},
-	"GET /logging":             {"oa", "oa"},
-	"POST /logging":            {"oa", "oa"},
-	"GET /config":              {"oa", "oa"},
+	"GET /":                       {"nvwoa", "nvwoa"},
+	"GET /ui":                     {"nvwoa", "nvwoa"},
+	"POST /ui/{file+}":            {"vwoa", "vwoa"}, // each form is a request to the API
+	"GET /help":                   {"nvwoa", "nvwoa"},
+	"GET /ui/{file+}":             {"vwoa", "vwoa"},
+	"GET /api-console/{file+}":    {"nvwoa", "nvwoa"},
+	"GET /public/{file+}":         {"nvwoa", "nvwoa"},
+	"GET /ping":                   {"nvwoa", "nvwoa"},
+	"GET /metrics":                {"oa", "oa"},
+	"GET /metrics/prometheus":     {"oa", "oa"},
+	"GET /logging":                {"oa", "oa"},
+	"POST /logging":               {"oa", "oa"},
+	"GET /v2/status/installation": {"oa", "oa"},
+	"GET /config":                 {"oa", "oa"},
 
 	"GET /v2/status":                      {"vwoa", "vwoa"}, // filtered
 	"GET /v2/health":                      {"vwoa", "vwoa"}, // filtered

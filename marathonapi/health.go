@@ -33,6 +33,14 @@ func (s *Server) getHealth(r *request) error {
 	return r.respond(http.StatusOK, h)
 }
 
+// getInstallation reports the servers and the etcd members. A standby serves the request itself.
+func (s *Server) getInstallation(r *request) error {
+	if s.installation == nil {
+		return r.respond(http.StatusOK, types.Installation{})
+	}
+	return r.respond(http.StatusOK, s.installation(r.Request().Context()))
+}
+
 func (s *Server) storageStatus(snap *state.Snapshot) types.Storage {
 	c := snap.Capacity()
 	return types.Storage{StateBytes: snap.Usage(core.WholeTree), BudgetBytes: c.Budget, UserBudgetBytes: c.UserBudget,

@@ -124,8 +124,10 @@ type Deps struct {
 	MemoryLimit func() int                     // returns the process's memory limit in bytes; nil means unlimited
 	Usage       func() UsageSource             // returns nil if usage collection is disabled
 	Autoscaler  Autoscaler
-	Log         *zap.Logger
-	Now         func() time.Time
+	// Installation checks the servers and the etcd members. If it is nil, types.InstallationPath lists none.
+	Installation func(context.Context) types.Installation
+	Log          *zap.Logger
+	Now          func() time.Time
 }
 
 // Server is the HTTP API of one process. It serves requests as the leader. A standby wraps it in a
@@ -155,7 +157,8 @@ type Server struct {
 	handler       http.Handler
 	ui            http.Handler
 
-	autoscaler Autoscaler // may be nil
+	autoscaler   Autoscaler                               // may be nil
+	installation func(context.Context) types.Installation // may be nil
 
 	backups    Backups
 	backupSlot chan struct{} // held by the backup or restore in progress
@@ -178,6 +181,7 @@ func New(cfg Config, deps Deps) *Server {
 		logging: deps.Logging, log: deps.Log, now: deps.Now, tokens: deps.Tokens, standbys: deps.Standbys}
 	s.backups, s.backupSlot = deps.Backups, make(chan struct{}, 1)
 	s.autoscaler = deps.Autoscaler
+	s.installation = deps.Installation
 	s.stats.registry = deps.Metrics
 	s.capacity = deps.Capacity
 	if s.stats.registry == nil {

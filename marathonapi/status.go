@@ -76,6 +76,11 @@ var statusRoutes = []Route{
 		Response: schemaOf(reflect.TypeFor[types.Health](), true), Needs: needAny, handle: (*Server).getHealth,
 	},
 	{
+		Method: "GET", Pattern: types.InstallationPath, Produces: jsonOnly, Section: "18",
+		Summary:  "check the servers and etcd members, even without a leader (extension)",
+		Response: schemaOf(reflect.TypeFor[types.Installation](), true), Needs: needSystem, handle: (*Server).getInstallation,
+	},
+	{
 		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed", paramCanary, paramRollback},
 		Consumes: typeJSON, Produces: jsonOnly, Section: "18",
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",

@@ -40,10 +40,12 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	o.LogLevel = logLevel
 	o.Metrics = metricsOptions(f)
 	o.Manual = manual.New(manualFiles, version.String())
-	if cert, _ := certFiles(f); cert == "" && f.HTTP.ClientCAs != "" {
+	serverCert, _ := certFiles(f)
+	if serverCert == "" && f.HTTP.ClientCAs != "" {
 		return o, exitWith(exitFlag, "--ssl_client_ca_file requires --ssl_cert_file, "+
 			"because client certificates need TLS")
 	}
+	o.Certificates = []string{serverCert, f.HTTP.LeaderCAs, f.EtcdTLS.Cert, f.EtcdTLS.CA}
 	if err := completeNotifications(f, &o); err != nil {
 		return o, err
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"stadion/compat-tests/harness"
 )
 
@@ -89,8 +91,8 @@ func TestStoreOutage(t *testing.T) {
 		}
 		// The server considers its lease expired a little earlier than etcd does. Until then, its pending write could succeed.
 		harness.Await(t, settleLimit, "etcd has revoked the lease", func() (bool, string) {
-			list, err := p.etcd.Client.Leases(t.Context())
-			return err == nil && len(list.Leases) == 0, fmt.Sprint(list, err)
+			keys, err := p.etcd.Client.Get(t.Context(), "/marathon/v1/leader/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+			return err == nil && keys.Count == 0, fmt.Sprint(keys, err)
 		})
 		link.Restore()
 		began := time.Now()

@@ -192,7 +192,7 @@ func TestSwitchingMesosOffEarly(t *testing.T) {
 
 	m.restart(m.withoutMesos)
 	const warning = "3 instances are still on mesos, but this server runs without --master"
-	m.expectOutput("cluster", 0, warning, "mesos (not enabled) 1 1 0 3")
+	m.expectOutput("cluster", 1, warning, "mesos (not enabled) 1 1 0 3")
 	m.expectOutput("move /shop/web --to kubernetes --anyway", 1, "that engine is not enabled")
 	for path, want := range map[string]string{"/ui/apps": warning, "/metrics/prometheus": "instances_stranded_gauge 3"} {
 		if !strings.Contains(string(m.Must("GET", path, nil, 200).Body), want) {

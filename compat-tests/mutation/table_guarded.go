@@ -31,7 +31,7 @@ var guarded = []mutation{
 	{"trust any etcd", "S3", "leader/dial.go",
 		"c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.ServerName}", "c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: f.ServerName, InsecureSkipVerify: true}", []string{command}},
 	{"show etcd no certificate", "S3", "leader/dial.go",
-		"c.Certificates = []tls.Certificate{pair}", "_ = pair", []string{command}},
+		"return lastValid.Load(), nil", "return &tls.Certificate{}, nil", []string{command}},
 	{"tell secrets in /v2/info", "S4", "cmd/stadion/flags/values.go",
 		"case f.IsSecret:\n", "case f.IsSecret && !v.IsSet(f.Name):\n", []string{command}},
 	{"subscribe without the secret", "S4", "offers/mesos/client.go",

@@ -233,3 +233,28 @@ func TestVaultReloadsCredentials(t *testing.T) {
 		wantPassword(t, v)
 	}
 }
+
+func TestVaultCheck(t *testing.T) {
+	fake, v := startVault(t, appRoleConfig(t))
+	for _, c := range []struct {
+		status     int
+		body, want string
+	}{
+		{http.StatusOK, `{"sealed":false}`, "<nil>"},
+		{http.StatusOK, `{"sealed":true}`, ErrSealed.Error()},
+		{http.StatusForbidden, `{"errors":["permission denied"]}`, "<nil>"},
+		{http.StatusBadGateway, "no backend", "does not come from Vault"},
+	} {
+		fake.change(func() { fake.override = respondWith(c.status, c.body) })
+		got := fmt.Sprint(v.Check(t.Context()))
+		if !strings.Contains(got, c.want) {
+			t.Errorf("Check() after the response %d %s = %s, want %s", c.status, c.body, got, c.want)
+		}
+	}
+	fake.change(func() { fake.override = respondWith(http.StatusBadRequest, `{"errors":["invalid role or secret ID"]}`) })
+	v.maintainToken(t.Context())
+	got := fmt.Sprint(v.Check(t.Context()))
+	if !strings.Contains(got, "invalid role") {
+		t.Errorf("Check() after a failed login = %s, want the error of the login", got)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // tempBackupPattern is the name pattern of a backup file that is still being written.
@@ -42,6 +43,18 @@ func (s *Store) BackupFile(ctx context.Context, file string) (m Manifest, keys i
 		return m, 0, fmt.Errorf("backup to %s: %w", file, err)
 	}
 	return m, keys, nil
+}
+
+// RemoveIncompleteBackups deletes the temporary files in dir that were last written before the given time. A process that
+// is killed during a backup leaves such a file behind. Errors are ignored, because the files only take up space.
+func RemoveIncompleteBackups(dir string, before time.Time) {
+	files, _ := filepath.Glob(filepath.Join(dir, tempBackupPattern))
+	for _, file := range files {
+		info, err := os.Stat(file)
+		if err == nil && info.ModTime().Before(before) {
+			_ = os.Remove(file)
+		}
+	}
 }
 
 // CheckBackupFile returns an error if a backup cannot be written to the file.

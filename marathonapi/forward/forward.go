@@ -179,7 +179,7 @@ func (p *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // for this server's own metrics cannot be forwarded. For such a request, ForwardUnverified returns false and writes no
 // response.
 func (p *Handler) ForwardUnverified(w http.ResponseWriter, r *http.Request, retry http.Handler) bool {
-	if isLocalPath(r) && r.URL.Path != pingPath {
+	if isLocalMetricsRequest(r) {
 		return false
 	}
 	p.serveByLeader(w, r, retry, false)
@@ -232,13 +232,14 @@ func (p *Handler) isElected() bool {
 	return p.leader.Leading() || known && leader == p.cfg.Self
 }
 
-// isLocalPath reports whether a standby serves the request itself. That applies to /ping, and to metrics with
-// local=true.
+// isLocalPath reports whether a standby serves the request itself. That applies to /ping, to the health check of
+// the installation, and to metrics with local=true.
 func isLocalPath(r *http.Request) bool {
+	return r.URL.Path == pingPath || r.URL.Path == types.InstallationPath || isLocalMetricsRequest(r)
+}
+
+func isLocalMetricsRequest(r *http.Request) bool {
 	path := r.URL.Path
-	if path == pingPath {
-		return true
-	}
 	return (path == "/metrics" || strings.HasPrefix(path, "/metrics/")) &&
 		strings.EqualFold(r.URL.Query().Get("local"), "true")
 }

@@ -137,7 +137,10 @@ deployment affects, such as /shop/web. To undo a deployment, give its ID to
 	}},
 	volumeCommand,
 	autoscaleCommand,
-	{use: "cluster", short: "Show the cluster's leader, engines and problems", run: (*invocation).showCluster, hasOutput: true,
+	{use: "cluster", short: "Check the health of servers, etcd and gateways", run: (*invocation).showCluster, hasOutput: true,
+		needs: manualConnect,
+		long: `The command names each problem and its remedy, and exits with code 1 if there is
+one. The servers and the etcd members are shown only with the system permission.`,
 		subcommands: []command{
 			alertsCommand,
 			capacityCommand,

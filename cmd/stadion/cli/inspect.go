@@ -426,38 +426,6 @@ func (c *invocation) history(o *historyOptions, args []string) error {
 	return c.printList(h, c.historyTable(h.Events), "The history is empty.")
 }
 
-// showCluster prints the state of the cluster. It fails if the leader cannot reach etcd.
-func (c *invocation) showCluster([]string) error {
-	product := "Marathon "
-	if !c.isMarathon() {
-		// Reset c.cluster first, because decoding would keep the old values of fields that the response omits.
-		product, c.cluster = "Stadion ", types.Cluster{}
-		if err := c.api.Get(c.ctx, "/v2/status?embed=details", &c.cluster); err != nil {
-			return err
-		}
-	}
-	var result error
-	standbys := strings.Join(c.cluster.Standbys, ", ")
-	if c.cluster.Stale {
-		result, standbys = &Error{Code: exitFailed}, cmp.Or(standbys, "unknown while etcd is not responding")
-	}
-	if c.output != "" {
-		return cmp.Or(c.printResponse(c.cluster, c.cluster.Name), result)
-	}
-	c.out.printLine("%s", strings.Join(append([]string{c.clusterName()}, c.cluster.Problems...), "\n"))
-	facts := []types.Fact{{Name: "server", Text: c.endpoint.Server},
-		{Name: "version", Text: product + c.cluster.Version},
-		{Name: "user", Text: c.endpoint.User}, {Name: "leader", Text: c.cluster.Leader},
-		{Name: "standbys", Text: standbys}}
-	for _, e := range c.cluster.Engines {
-		facts = append(facts, types.Fact{Name: e.Name, Text: e.URL})
-	}
-	facts = append(facts, storageFacts(c.cluster.Storage)...)
-	c.out.printTable(factTable(slices.DeleteFunc(facts, func(f types.Fact) bool { return f.Text == "" })))
-	c.printMoveProgress(c.cluster.Move)
-	return result
-}
-
 // storageFacts describes the usage of the state budget and of etcd. It omits any values that the server did not report.
 func storageFacts(s *types.Storage) (facts []types.Fact) {
 	if s == nil || s.BudgetBytes == 0 {

@@ -62,10 +62,18 @@ func (c *invocation) detectBackend() (err error) {
 	if c.api, err = c.endpoint.newClient(); err != nil {
 		return err
 	}
-	err = c.api.Get(c.ctx, "/v2/status", &c.cluster)
+	return c.identifyBackend()
+}
+
+// identifyBackend requests the cluster's status with the current client, and selects the backend for the server.
+func (c *invocation) identifyBackend() error {
+	err := c.api.Get(c.ctx, "/v2/status", &c.cluster)
 	// Marathon has no /v2/status, and it responds to an unknown path with one of these two errors.
 	if !isKind(err, core.NotFound, core.Internal) {
-		c.backend, c.clockSkew = stadionBackend{c.ctx, c.api}, time.Until(c.cluster.Now.Time())
+		c.backend = stadionBackend{c.ctx, c.api}
+		if err == nil {
+			c.clockSkew = time.Until(c.cluster.Now.Time())
+		}
 		return err
 	}
 	c.backend = marathonBackend{c.ctx, c.api}

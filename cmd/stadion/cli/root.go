@@ -33,7 +33,7 @@ type command struct {
 	short       string
 	long        string
 	hasOutput   bool              // the command has the flag --output
-	needs       serverRequirement // inherited by subcommands
+	needs       serverRequirement // inherited by subcommands, unless the run field is set
 	run         runFunc           // implements a command that has no flags of its own
 	bind        binder            // implements a command that has flags of its own
 	complete    completer         // completes the first argument; if nil, file names are completed
@@ -116,7 +116,9 @@ func (row command) build() *cobra.Command {
 	c := &cobra.Command{Use: row.use, Short: row.short, Long: row.long, Args: cobra.ArbitraryArgs, SuggestFor: row.suggestFor}
 	c.SetFlagErrorFunc(flagError)
 	for _, sub := range row.subcommands {
-		sub.needs = cmp.Or(sub.needs, row.needs)
+		if row.run == nil {
+			sub.needs = cmp.Or(sub.needs, row.needs)
+		}
 		c.AddCommand(sub.build())
 	}
 	if row.run == nil && row.bind == nil {

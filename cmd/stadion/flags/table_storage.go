@@ -24,6 +24,10 @@ func storageFlags(s *Settings) Group {
 		BoolVar(&s.Store.Compaction, "etcd_compaction", true,
 			"Compact the history of the entire etcd cluster at least once a minute. Disable this if etcd is shared "+
 				"and has its own compaction"),
+		StringVar(&s.Backups.Dir, "backup_dir", "",
+			"Directory in which this server saves scheduled backups (default: no scheduled backups)"),
+		SecondsVar(&s.Backups.Interval, "backup_interval", 3600, "Seconds between scheduled backups").AtLeast(1),
+		IntVar(&s.Backups.Retention, "backup_retention", 48, "Number of scheduled backups to keep").AtLeast(1),
 		StringVar(&s.Store.BackupLocation, "backup_location", "",
 			"Location (file:// URI) of the backup that is written before stored data is migrated"),
 		StringVar(&s.ZooKeeperURL, "zk", "",

@@ -2,7 +2,6 @@ package server
 
 import (
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,11 +31,10 @@ type frontend struct {
 
 	autoscaling autoscaling
 
-	memoryLimit  func() int   // in bytes
-	invalidFiles atomic.Int64 // number of watched files whose new contents are invalid
+	memoryLimit func() int // in bytes
 }
 
-func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a *accessControl) *frontend {
+func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a *accessControl, health *healthCheck) *frontend {
 	f := &frontend{metrics: metrics.New(o.Metrics.Prefix, nonMesosEngineNames(o.Engines)...), log: o.Log}
 	f.notifier = notify.New(o.Notifications, func(err error) {
 		o.Log.Warn("cannot deliver a job notification; dropping it", zap.Error(err))
@@ -46,13 +44,13 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 	f.tokens = f.newTokenService(o.Access, a)
 	f.metrics.SetGauge("debug.root-group.updates.active.gauge",
 		func() float64 { return float64(f.current.inFlight.Load()) })
-	f.metrics.SetGauge("stadion.files.refused.gauge", func() float64 { return float64(f.invalidFiles.Load()) })
+	f.metrics.SetGauge("stadion.files.refused.gauge", func() float64 { return float64(health.invalidFiles.Load()) })
 	o.API.HostPort, o.API.Scheme, o.API.SecretPattern = identity, l.scheme, o.Access.AuditMask
 	f.api = marathonapi.New(o.API, marathonapi.Deps{Loop: f.current, Leadership: f.current, Standbys: e.Standbys,
 		Tokens:  f.tokens,
 		Engines: f.current.engines, Etcd: f.current.etcdStatus, MemoryLimit: f.memoryLimit, Usage: f.current.usageSource,
 		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics, Backups: f.current, Capacity: f.current,
-		Autoscaler: &f.autoscaling})
+		Autoscaler: &f.autoscaling, Installation: health.check})
 	// A request for a stream is authorized only once, when the stream is opened. Close all streams when users or
 	// permissions change, so that their clients must reconnect and be authorized again.
 	a.users.onReload = func() { f.api.CloseStreams("the users have changed") }

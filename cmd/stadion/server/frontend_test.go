@@ -22,7 +22,7 @@ func TestReadAfterLeadershipEnds(t *testing.T) { // R11, F6
 	if err != nil {
 		t.Fatal(err)
 	}
-	front := newFrontend(Options{Log: zap.NewNop()}, "here:1", &Listeners{}, leader.New(nil, leader.Options{}), a)
+	front := newFrontend(Options{Log: zap.NewNop()}, "here:1", &Listeners{}, leader.New(nil, leader.Options{}), a, &healthCheck{})
 	st := state.New()
 	st.SetFrameworkID(core.Mesos, "kept")
 	front.startLeading(&term{loop: loop.New(loop.Config{Machine: machine.New(machine.Config{}, st)})})

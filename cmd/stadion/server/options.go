@@ -25,6 +25,8 @@ type Options struct {
 
 	Store         Store
 	Budget        Budget
+	Backups       BackupSchedule
+	Certificates  []string // PEM files whose expiry the health check reports
 	Access        Access
 	Metrics       Metrics
 	Secrets       Secrets

@@ -63,7 +63,9 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
 	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)
 	election := leader.New(client, electionOptions(o.Store, l))
-	front := newFrontend(o, identity, l, election, access)
+	backups := &backupScheduler{schedule: o.Backups, store: unfenced, log: o.Log}
+	health := newHealthCheck(o, identity, client, l, election, backups)
+	front := newFrontend(o, identity, l, election, access, health)
 	front.autoscaling.queries = queries
 	registerProcessGauges(front.metrics)
 	reportMetrics(ctx, o.Metrics, front.metrics, o.Log)
@@ -71,11 +73,13 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	var background sync.WaitGroup
 	background.Go(func() { election.Observe(backgroundCtx) })
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
+	background.Go(func() { backups.run(backgroundCtx) })
+	background.Go(func() { health.publishReports(backgroundCtx, ctx.Done()) })
 	background.Go(func() { front.notifier.Run(backgroundCtx) })
 	background.Go(func() {
 		files := slices.Concat(l.files, policies, alertFiles, o.Capacity.reloaders(),
 			[]reloader{access.users, access.permissions, access.clientSecret, queries})
-		watchFiles(backgroundCtx, files, o.Log, front.invalidFiles.Store)
+		watchFiles(backgroundCtx, files, o.Log, health.invalidFiles.Store)
 	})
 	if access.provider != nil {
 		background.Go(func() { access.provider.Run(backgroundCtx, o.Log) })

@@ -1,0 +1,164 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// healthRequestTimeout is the time after which the health check considers a server to be hanging.
+	healthRequestTimeout = 8 * time.Second
+	// failoverTimeout is how long the health check waits for a leader if no server can report without one. That is the
+	// case for API tokens, which only the leader can verify.
+	failoverTimeout    = 15 * time.Second
+	failoverRetryDelay = 500 * time.Millisecond
+)
+
+// clusterHealth is the output of "stadion cluster -o json".
+type clusterHealth struct {
+	types.Cluster
+	Servers []types.ServerStatus `json:"servers,omitempty"`
+	Members []types.MemberStatus `json:"members,omitempty"`
+}
+
+// showCluster prints the health of the installation. It fails if there is a problem.
+func (c *invocation) showCluster([]string) error {
+	health, err := c.awaitHealth()
+	if err != nil {
+		return err
+	}
+	var result error
+	if health.Stale || len(health.Problems) > 0 {
+		result = &Error{Code: exitFailed}
+	}
+	if c.output != "" {
+		return cmp.Or(c.printResponse(health, health.Name), result)
+	}
+	c.out.printLine("%s", strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n"))
+	c.out.printTable(factTable(c.clusterFacts(health)))
+	servers := &table{header: "SERVER ROLE VERSION BACKUP"}
+	for _, s := range health.Servers {
+		servers.addRow(s.Address, s.Role, s.Version, cmp.Or(c.formatAge(s.LastBackup), "none"))
+	}
+	members := &table{header: "MEMBER ROLE ETCD DATABASE"}
+	for _, m := range health.Members {
+		size := ""
+		if m.FileBytes > 0 {
+			size = format.Bytes(m.FileBytes)
+		}
+		members.addRow(m.Name, m.Role, m.Version, size)
+	}
+	gateways := &table{header: "GATEWAY STATE VERSION"}
+	for _, g := range health.Gateways {
+		gateways.addRow(g.ID, g.State, g.Version)
+	}
+	for _, t := range []*table{servers, members, gateways} {
+		if len(t.rows) > 0 {
+			c.out.printLine("")
+			c.out.printTable(t)
+		}
+	}
+	c.printMoveProgress(health.Move)
+	return result
+}
+
+func (c *invocation) clusterFacts(health clusterHealth) []types.Fact {
+	facts := []types.Fact{{Name: "server", Text: c.endpoint.Server}}
+	if c.isMarathon() {
+		facts = append(facts, types.Fact{Name: "version", Text: "Marathon " + health.Version})
+	} else if health.Version != "" {
+		facts = append(facts, types.Fact{Name: "version", Text: "Stadion " + health.Version})
+	}
+	standbys := strings.Join(health.Standbys, ", ")
+	if health.Stale {
+		standbys = cmp.Or(standbys, "unknown while etcd is not responding")
+	}
+	facts = append(facts, types.Fact{Name: "user", Text: c.endpoint.User}, types.Fact{Name: "leader", Text: health.Leader},
+		types.Fact{Name: "standbys", Text: standbys})
+	for _, e := range health.Engines {
+		facts = append(facts, types.Fact{Name: e.Name, Text: e.URL})
+	}
+	facts = append(facts, storageFacts(health.Storage)...)
+	return slices.DeleteFunc(facts, func(f types.Fact) bool { return f.Text == "" })
+}
+
+// awaitHealth reads the health of the installation. It retries while only the leader could report it and there is none.
+func (c *invocation) awaitHealth() (clusterHealth, error) {
+	var err error
+	c.endpoint, err = c.servers.resolve()
+	if err != nil {
+		return clusterHealth{}, err
+	}
+	c.api, err = c.endpoint.newClient()
+	if err != nil {
+		return clusterHealth{}, err
+	}
+	deadline := time.Now().Add(failoverTimeout)
+	for {
+		health, err := c.readHealth()
+		if !isOutage(err) || time.Now().After(deadline) {
+			return health, err
+		}
+		c.api.SwitchServer()
+		err = c.sleep(failoverRetryDelay)
+		if err != nil {
+			return health, err
+		}
+	}
+}
+
+// isOutage reports whether a server has accepted a request, but hangs or cannot reach the leader.
+func isOutage(err error) bool {
+	return isKind(err, core.Unavailable) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// readHealth combines the report of any server with the status of the leader. If the leader is unavailable, that becomes
+// one of the problems.
+func (c *invocation) readHealth() (clusterHealth, error) {
+	var installation types.Installation
+	err := c.withHealthTimeout(func() error { return c.api.Get(c.ctx, types.InstallationPath, &installation) })
+	// Marathon and older servers lack the route, and most users lack the permission. Any other error recurs below.
+	if isOutage(err) {
+		return clusterHealth{}, err
+	}
+	hasInstallation := err == nil
+	err = c.withHealthTimeout(c.readLeaderStatus)
+	health := clusterHealth{Cluster: c.cluster, Servers: installation.Servers, Members: installation.Members}
+	health.Problems = slices.Concat(installation.Problems, c.cluster.Problems)
+	if err == nil || !hasInstallation || c.ctx.Err() != nil {
+		return health, err
+	}
+	health.Problems = append(health.Problems, "The leader is not responding, so the engines and gateways were not checked. "+
+		"Repeat the command in a few seconds.")
+	return health, nil
+}
+
+// readLeaderStatus stores the detailed status of the cluster in c.cluster.
+func (c *invocation) readLeaderStatus() error {
+	err := c.identifyBackend()
+	if err != nil || c.isMarathon() {
+		return err
+	}
+	// Reset c.cluster first, because decoding would keep the old values of fields that the response omits.
+	c.cluster = types.Cluster{}
+	return c.api.Get(c.ctx, "/v2/status?embed=details", &c.cluster)
+}
+
+// withHealthTimeout calls request while c.ctx is limited to healthRequestTimeout.
+func (c *invocation) withHealthTimeout(request func() error) error {
+	parent := c.ctx
+	limited, cancel := context.WithTimeout(parent, healthRequestTimeout)
+	defer cancel()
+	c.ctx = limited
+	err := request()
+	c.ctx = parent
+	return err
+}

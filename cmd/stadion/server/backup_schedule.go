@@ -1,0 +1,162 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core/format"
+	"stadion/core/store"
+)
+
+const (
+	// backupNameLayout is the time layout of the name of a scheduled backup. No file with another name is ever deleted.
+	backupNameLayout    = "stadion-20060102T150405Z.tar.gz"
+	backupCheckInterval = time.Second
+	backupRetryDelay    = time.Minute
+	backupTimeout       = 15 * time.Minute
+)
+
+// BackupSchedule holds the settings of scheduled backups.
+type BackupSchedule struct {
+	Dir       string // empty disables scheduled backups
+	Interval  time.Duration
+	Retention int // number of backups to keep; at least 1
+}
+
+// backupScheduler saves backups of the state on this server's machine. Standbys save backups too, so that every
+// machine that survives has one. The schedule follows from the names of the files, so a restart does not disturb it.
+type backupScheduler struct {
+	schedule BackupSchedule
+	store    *store.Store
+	log      *zap.Logger
+
+	mu      sync.Mutex
+	newest  time.Time // time of the newest backup; zero if there is none
+	failure error     // error of the last attempt
+}
+
+// run saves backups until ctx is canceled.
+func (b *backupScheduler) run(ctx context.Context) {
+	if b.schedule.Dir == "" {
+		return
+	}
+	for {
+		delay := backupCheckInterval
+		err := b.saveIfDue(ctx, time.Now())
+		if err != nil && ctx.Err() == nil {
+			b.log.Error("cannot save a scheduled backup", zap.Error(err))
+			delay = min(backupRetryDelay, b.schedule.Interval)
+		}
+		b.mu.Lock()
+		b.failure = err
+		b.mu.Unlock()
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// saveIfDue saves a backup if the newest one is older than the interval. It deletes the backups that exceed the
+// retention only after that has succeeded.
+func (b *backupScheduler) saveIfDue(ctx context.Context, now time.Time) error {
+	existing, err := b.listBefore(now)
+	if err != nil {
+		return err
+	}
+	if len(existing) > 0 {
+		newest := existing[len(existing)-1]
+		b.setNewest(newest)
+		if now.Sub(newest) < b.schedule.Interval {
+			return nil
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
+	defer cancel()
+	// A backup of an empty etcd cannot be restored, and would displace the backups that are needed to fill it again.
+	isEmpty, err := b.store.IsEmpty(ctx)
+	if err != nil || isEmpty {
+		return err
+	}
+	store.RemoveIncompleteBackups(b.schedule.Dir, now.Add(-backupTimeout))
+	_, keys, err := b.store.BackupFile(ctx, b.fileOf(now))
+	if err != nil {
+		return err
+	}
+	b.setNewest(now.Truncate(time.Second))
+	b.log.Info("saved a scheduled backup", zap.String("file", b.fileOf(now)), zap.Int("keys", keys))
+	for _, expired := range existing[:max(len(existing)+1-b.schedule.Retention, 0)] {
+		err := os.Remove(b.fileOf(expired))
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("delete an expired backup: %w", err)
+		}
+	}
+	return nil
+}
+
+// listBefore returns the times of the scheduled backups, oldest first. It omits the backups that are dated after now,
+// so that a clock that was once wrong does not suspend the schedule.
+func (b *backupScheduler) listBefore(now time.Time) ([]time.Time, error) {
+	err := os.MkdirAll(b.schedule.Dir, 0o700)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(b.schedule.Dir)
+	if err != nil {
+		return nil, err
+	}
+	var times []time.Time
+	for _, entry := range entries {
+		created, err := time.Parse(backupNameLayout, entry.Name())
+		if err == nil && !created.After(now) {
+			times = append(times, created)
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times, nil
+}
+
+func (b *backupScheduler) fileOf(created time.Time) string {
+	return filepath.Join(b.schedule.Dir, created.UTC().Format(backupNameLayout))
+}
+
+func (b *backupScheduler) setNewest(created time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.newest = created
+}
+
+// status returns the time of the newest backup, or zero if there is none. If the last attempt has failed or the backup
+// is overdue, it also returns a description of the problem and its remedy.
+func (b *backupScheduler) status(now time.Time) (newest time.Time, problem string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	age := "There is no backup yet."
+	if !b.newest.IsZero() {
+		age = "The newest backup is from " + b.newest.UTC().Format(time.RFC3339) + "."
+	}
+	switch {
+	case b.failure != nil:
+		// Omit the name of the temporary file, which differs in each attempt.
+		cause := b.failure
+		pathErr, isPathErr := errors.AsType[*os.PathError](cause)
+		if isPathErr {
+			cause = pathErr.Err
+		}
+		problem = fmt.Sprintf("The scheduled backup failed: %v. %s Check that %s is writable and has free space, and that "+
+			"etcd is healthy.", cause, age, b.schedule.Dir)
+	case !b.newest.IsZero() && now.Sub(b.newest) > 2*b.schedule.Interval+backupRetryDelay:
+		problem = fmt.Sprintf("%s A backup is due every %s. Check that etcd is healthy, and read the server's log.", age,
+			format.Duration(b.schedule.Interval))
+	}
+	return b.newest, problem
+}

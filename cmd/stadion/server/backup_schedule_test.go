@@ -1,0 +1,77 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core/store"
+	"stadion/core/store/etcdtest"
+)
+
+func TestScheduledBackupsFollowIntervalAndRetention(t *testing.T) {
+	client := etcdtest.Start(t).Client(t)
+	dir := t.TempDir()
+	b := &backupScheduler{schedule: BackupSchedule{Dir: dir, Interval: time.Hour, Retention: 2}, log: zap.NewNop(),
+		store: store.New(client, store.Fence{}, store.Options{Prefix: "/marathon"})}
+	start := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	// Neither a file of the operator nor a backup from a wrong clock affects the schedule.
+	foreign := []string{"stadion-20990101T000000Z.tar.gz", "stadion-before-upgrade.tar.gz"}
+	for _, name := range foreign {
+		err := os.WriteFile(filepath.Join(dir, name), nil, 0o600)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	expectAt := func(minutes int, want ...string) {
+		t.Helper()
+		err := b.saveIfDue(t.Context(), start.Add(time.Duration(minutes)*time.Minute))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for n, clock := range want {
+			want[n] = "stadion-20200101T" + clock + "00Z.tar.gz"
+		}
+		var got []string
+		entries, _ := os.ReadDir(dir)
+		for _, entry := range entries {
+			got = append(got, entry.Name())
+		}
+		if !slices.Equal(got, append(want, foreign...)) {
+			t.Fatalf("files after %d minutes = %q, want %q and %q", minutes, got, want, foreign)
+		}
+	}
+	expectAt(0)
+	_, err := client.Put(t.Context(), "/marathon/v1/framework-id", "framework")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectAt(1, "0001")
+	expectAt(60, "0001")
+	expectAt(61, "0001", "0101")
+	expectAt(150, "0101", "0230")
+	_, err = store.ReadBackupFile(filepath.Join(dir, "stadion-20200101T023000Z.tar.gz"))
+	if err != nil {
+		t.Errorf("the scheduled backup cannot be read: %v", err)
+	}
+	_, problem := b.status(start.Add(4 * time.Hour))
+	if problem != "" {
+		t.Errorf("status() after 90 minutes = %q, want no problem", problem)
+	}
+
+	// The loss of etcd's data must not displace the backups.
+	_, err = client.Delete(t.Context(), "/marathon/v1/framework-id")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectAt(600, "0101", "0230")
+	_, problem = b.status(start.Add(10 * time.Hour))
+	if !strings.Contains(problem, "The newest backup is from 2020-01-01T02:30:00Z") {
+		t.Errorf("status() of an old backup = %q, want its date", problem)
+	}
+}

@@ -1,0 +1,96 @@
+package server
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/cmd/stadion/pkitest"
+	"stadion/core/secrets"
+	"stadion/leader"
+)
+
+func healthyObservations() observations {
+	o := observations{hostname: "a", leader: "a:8443"}
+	for n, host := range []string{"a", "b", "c"} {
+		settings := digestSettings(map[string]any{"hostname": host, "ssl_cert_file": host + ".pem", "mesos_role": "shop"})
+		o.servers = append(o.servers, observedServer{address: host + ":8443", report: &serverReport{Settings: settings}})
+		o.members = append(o.members, leader.Member{ID: uint64(n + 1), Name: host, Status: &clientv3.StatusResponse{Leader: 1}})
+	}
+	return o
+}
+
+func TestDiagnosisNamesEachProblem(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*observations)
+		want []string // a part of each problem
+	}{
+		"healthy":      {func(*observations) {}, nil},
+		"older server": {func(o *observations) { o.servers[1].report = nil }, nil},
+		"newer flag":   {func(o *observations) { o.servers[1].report.Settings["new"] = "1" }, nil},
+		"slow response": {func(o *observations) {
+			o.servers[2].offset = 2500 * time.Millisecond
+			o.servers[2].latency = 2 * time.Second
+		}, nil},
+		"dead member": {func(o *observations) { o.members[2].Status = nil }, []string{"stadion setup replace c"}},
+		"dead member of an external etcd": {func(o *observations) {
+			o.hostname = "other"
+			o.members[2].Status = nil
+		}, []string{"replace it with etcdctl"}},
+		"isolated member": {func(o *observations) { o.members[2].Status.Leader = 0 }, []string{"c cannot reach the other members"}},
+		"learner":         {func(o *observations) { o.members[2].IsLearner = true }, []string{"c has not finished joining"}},
+		"no quorum": {func(o *observations) {
+			o.members[0].Status.Leader = 0
+			o.members[1].Status = nil
+			o.members[2].Status = nil
+		}, []string{"stadion setup recover", "b is not responding", "c is not responding"}},
+		"stopped server": {func(o *observations) { o.servers = o.servers[:2] }, []string{"No server is running on c"}},
+		"dead leader": {func(o *observations) { o.servers[0].err = errors.New("refused") },
+			[]string{"a:8443 is not responding", "No server is the leader"}},
+		"local clock": {func(o *observations) {
+			o.servers[1].offset = time.Minute
+			o.servers[2].offset = time.Minute
+		}, []string{"The clock of a:8443 is 60 s behind"}},
+		"version":     {func(o *observations) { o.servers[1].report.Version = "2" }, []string{"The version of b:8443"}},
+		"users":       {func(o *observations) { o.servers[0].report.Users = "x" }, []string{"passwords of a:8443 differ"}},
+		"permissions": {func(o *observations) { o.servers[2].report.Permissions = "x" }, []string{"permissions of c:8443 differ"}},
+		"settings": {func(o *observations) { o.servers[0].report.Settings["mesos_role"] = "x" },
+			[]string{"settings of a:8443 differ from those of b:8443 in --mesos_role,"}},
+		"own problem": {func(o *observations) { o.servers[1].report.Problems = []string{"Old."} }, []string{"Server b:8443: Old."}},
+		"sealed":      {func(o *observations) { o.vaultErr = secrets.ErrSealed }, []string{"vault operator unseal"}},
+	} {
+		o := healthyObservations()
+		c.edit(&o)
+		got := o.diagnose().Problems
+		isExpected := len(got) == len(c.want)
+		for n := 0; isExpected && n < len(got); n++ {
+			isExpected = strings.Contains(got[n], c.want[n])
+		}
+		if !isExpected {
+			t.Errorf("%s: problems = %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestCertificateIsReportedBeforeItExpires(t *testing.T) {
+	const day = 24 * time.Hour
+	ca := pkitest.New(t)
+	for _, c := range []struct {
+		lifetime, age time.Duration
+		want          string
+	}{
+		{365 * day, 330 * day, ""},
+		{365 * day, 340 * day, " expires at "},
+		{365 * day, 366 * day, " expired at "},
+		{7 * day, 4 * day, ""},
+		{7 * day, 6 * day, " expires at "},
+	} {
+		got := checkExpiry(ca.Issue("server", c.lifetime), time.Now().Add(c.age))
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("checkExpiry() after %s of %s = %q, want %q", c.age, c.lifetime, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,200 @@
+package server
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"encoding/json"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/core"
+	"stadion/leader"
+)
+
+// Each server publishes a report about itself in etcd, so that any server can check all others without credentials for
+// them. The reports are not part of the state, and are not in backups.
+
+const (
+	reportCheckInterval = time.Second
+	// reportLifetime is how long the report of a crashed server remains. A running server writes its report again after
+	// reportRefreshInterval, or when it has changed.
+	reportLifetime        = time.Hour
+	reportRefreshInterval = 10 * time.Minute
+	reportWriteTimeout    = 5 * time.Second
+	reportDeleteTimeout   = 500 * time.Millisecond // short, because it delays the shutdown
+	// A certificate is reported when less than expiryWarning and less than a quarter of its lifetime remain.
+	expiryWarning = 30 * 24 * time.Hour
+	// credentialsRounds is the number of PBKDF2 rounds that protect the password of --http_credentials in a report.
+	credentialsRounds = 20_000
+)
+
+// serverReport holds the facts that only a server itself knows.
+type serverReport struct {
+	Version     string            `json:"version"`
+	Settings    map[string]string `json:"settings"`    // digest of each flag that must be equal on all servers
+	Users       string            `json:"users"`       // digest of the users and their passwords
+	Permissions string            `json:"permissions"` // digest of the permissions file
+	LastBackup  core.Timestamp    `json:"lastBackup,omitzero"`
+	Problems    []string          `json:"problems,omitempty"`
+}
+
+// publishReports keeps this server's report in etcd current until ctx is canceled. If stopRequested is closed by then,
+// the server was stopped on purpose, and its report is deleted.
+func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan struct{}) {
+	var published string
+	var publishedAt time.Time
+	lease := clientv3.NoLease
+	for ctx.Err() == nil {
+		encoded, _ := json.Marshal(h.ownReport(time.Now())) // cannot fail for strings and numbers
+		if string(encoded) != published || time.Since(publishedAt) > reportRefreshInterval {
+			var err error
+			lease, err = h.writeReport(ctx, lease, string(encoded))
+			if err == nil {
+				published = string(encoded)
+				publishedAt = time.Now()
+			}
+		}
+		select {
+		case <-time.After(reportCheckInterval):
+		case <-ctx.Done():
+		}
+	}
+	select {
+	case <-stopRequested:
+		deleteCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reportDeleteTimeout)
+		defer cancel()
+		_, _ = h.client.Revoke(deleteCtx, lease) // If this fails, the lease expires by itself.
+	default:
+	}
+}
+
+// writeReport extends the lease or grants a new one, writes the report with it, and returns the lease.
+func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, report string) (clientv3.LeaseID, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportWriteTimeout)
+	defer cancel()
+	if lease != clientv3.NoLease {
+		_, err := h.client.KeepAliveOnce(ctx, lease)
+		if err != nil {
+			lease = clientv3.NoLease
+		}
+	}
+	if lease == clientv3.NoLease {
+		granted, err := h.client.Grant(ctx, int64(reportLifetime/time.Second))
+		if err != nil {
+			return lease, err
+		}
+		lease = granted.ID
+	}
+	_, err := h.client.Put(ctx, leader.ReportsDir(h.opts.Store.Prefix)+h.identity, report, clientv3.WithLease(lease))
+	return lease, err
+}
+
+// ownReport returns the current report of this server. Its problems contain dates instead of ages, so that the report
+// rarely changes.
+func (h *healthCheck) ownReport(now time.Time) serverReport {
+	report := serverReport{Version: h.opts.API.BuildRef, Settings: h.settings,
+		Users:       digestOf(h.credentials() + significantLines(h.opts.Access.CredentialsFile)),
+		Permissions: digestOf(significantLines(h.opts.Access.PermissionsFile))}
+	newest, problem := h.backups.status(now)
+	if !newest.IsZero() {
+		report.LastBackup = core.NewTimestamp(newest)
+	}
+	problems := []string{problem}
+	for _, file := range slices.Compact(slices.Sorted(slices.Values(h.opts.Certificates))) {
+		problems = append(problems, checkExpiry(file, now))
+	}
+	if h.invalidFiles.Load() > 0 {
+		problems = append(problems, "A changed configuration file is invalid, so its previous contents are still in use. "+
+			"Correct the file that the server's log names.")
+	}
+	report.Problems = slices.DeleteFunc(problems, func(p string) bool { return p == "" })
+	return report
+}
+
+// machineFlags lists the flags whose values may differ between the servers of a cluster.
+var machineFlags = []string{"hostname", "http_address", "https_address", "http_port", "https_port", "metronome_port",
+	"chronos_port", "etcd_endpoints", "webui_url", "logging_level"}
+
+// digestSettings returns a digest of each flag that must be equal on all servers. Values are not published, because a
+// URL may contain a password. For a path, only its presence is compared.
+func digestSettings(flags map[string]any) map[string]string {
+	digests := make(map[string]string)
+	for name, value := range flags {
+		if slices.Contains(machineFlags, name) || strings.HasPrefix(name, "takeover_") || strings.HasPrefix(name, "backup_") {
+			continue
+		}
+		if strings.HasSuffix(name, "_file") || strings.HasSuffix(name, "_dir") || name == "kubeconfig" || name == "ssl_keystore_path" {
+			value = value != nil
+		}
+		digests[name] = digestOf(fmt.Sprint(value))
+	}
+	return digests
+}
+
+// digestCredentials returns a digest of the value of --http_credentials that is slow to reverse.
+func digestCredentials(credentials string) string {
+	if credentials == "" {
+		return ""
+	}
+	// The parameters are constant and valid, so the derivation cannot fail.
+	key, _ := pbkdf2.Key(sha256.New, credentials, []byte("stadion server report"), credentialsRounds, sha256.Size)
+	return string(key)
+}
+
+func digestOf(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return hex.EncodeToString(sum[:4])
+}
+
+// significantLines returns the sorted lines of a file, without comments and extra spaces. It returns "" if the file
+// cannot be read.
+func significantLines(file string) string {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return ""
+	}
+	var lines []string
+	for line := range strings.Lines(string(data)) {
+		line, _, _ = strings.Cut(" "+line, " #")
+		fields := strings.Fields(line)
+		if len(fields) > 0 {
+			lines = append(lines, strings.Join(fields, " "))
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+// checkExpiry returns a problem if the certificate in a PEM file has expired or expires soon, and otherwise "". In a file
+// that holds only CAs, the CA that is valid longest counts, because an old CA is often kept beside its successor.
+func checkExpiry(file string, now time.Time) string {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return ""
+	}
+	var relevant *x509.Certificate
+	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+		cert, err := x509.ParseCertificate(block.Bytes)
+		if err == nil && (relevant == nil || relevant.IsCA && cert.NotAfter.After(relevant.NotAfter)) {
+			relevant = cert
+		}
+	}
+	if relevant == nil || relevant.NotAfter.Sub(now) > min(expiryWarning, relevant.NotAfter.Sub(relevant.NotBefore)/4) {
+		return ""
+	}
+	verb := "expires"
+	if now.After(relevant.NotAfter) {
+		verb = "expired"
+	}
+	return fmt.Sprintf("The certificate %s %s at %s. Replace the file. If \"stadion setup\" created it, the log of "+
+		"stadion-machine.service shows why it was not renewed.", file, verb, relevant.NotAfter.UTC().Format(time.RFC3339))
+}
