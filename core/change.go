@@ -43,6 +43,8 @@ type Change struct {
 	Owner Owner
 	// MayView reports whether the author may learn that an app exists. If it is nil, errors may name any app.
 	MayView func(PathID) bool
+	// ReservedPorts holds service ports that must not be assigned automatically, although no app has them.
+	ReservedPorts map[int]bool
 
 	// Engines sets the stored engines of specs and groups. A stored engine is an engine assignment that is kept outside
 	// the definition (see VersionInfo.Engine). The IDs need not be listed in Put or PutGroups. An empty name removes

@@ -2,6 +2,7 @@ package deployments
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"stadion/core"
@@ -91,6 +92,13 @@ func (p *preparer) portsHeldBy(id core.PathID) []int {
 	return nil
 }
 
+// ReleaseTakenPorts returns the definitions of a change with a 0 for each service port that Prepare would replace because
+// another app has taken it. It does not modify the change.
+func ReleaseTakenPorts(current Cluster, ch core.Change, f Flags) []core.RunSpec {
+	p := &preparer{current: current, change: ch, flags: f}
+	return p.releaseTakenPorts(ch.Put)
+}
+
 // releaseTakenPorts handles restored versions whose service ports have since been assigned to other apps. It resets
 // such a port to 0, so that a new port is assigned and load balancers do not mix up the two apps.
 //
@@ -161,6 +169,7 @@ func (p *preparer) portsOfOtherApps(puts []core.RunSpec) map[int]bool {
 
 func (p *preparer) newPortAllocator(puts []core.RunSpec) *portAllocator {
 	allocator := &portAllocator{tree: p.current, claimed: make(map[int]bool), next: max(1, p.flags.PortMin), max: p.flags.PortMax}
+	maps.Copy(allocator.claimed, p.change.ReservedPorts)
 	if t, ok := p.current.(interface{ FreeServicePort(from int) int }); ok {
 		allocator.lowestFree = t.FreeServicePort
 	}

@@ -33,6 +33,7 @@ func testRules(t *testing.T) *auth.Rules {
 		operator  view,update,force         /
 		operator  leader,logging,system
 		shell     *                         /team
+		rival     *                         /other
 		admin     *                         /
 	`), 0o600)
 	if err != nil {

@@ -68,6 +68,10 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	for _, problem := range explanation.IgnoredLabels {
 		explanation.Text += "; a label is ignored: " + problem
 	}
+	for _, warning := range s.sharedNameWarnings(r, []core.RunSpec{spec}) {
+		explanation.SharedNames = append(explanation.SharedNames, warning.Message)
+		explanation.Text += "; " + warning.Message
+	}
 	return r.respond(http.StatusOK, explainResponse{*explanation, s.autoscalerOf(r, spec.SpecID())})
 }
 

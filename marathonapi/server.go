@@ -22,6 +22,7 @@ import (
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/ownership"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -145,6 +146,7 @@ type Server struct {
 	router        *router
 	dialectRouter *router // routes of the job APIs
 	caches        *render.Cache
+	names         ownership.Index
 	eventHub      *events.Hub
 	inspectors    func() map[core.Engine]inspect.Engine
 	agents        sync.Map // maps each engine to its *agentCache

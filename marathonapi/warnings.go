@@ -41,6 +41,8 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 			specs = append(specs, spec)
 		}
 	}
+	shared := s.sharedNameWarnings(r, specs)
+	warnings = append(warnings, shared[:min(len(shared), maxWarnings-len(warnings))]...)
 	agents, effort := s.currentAgents(r), 0
 	for _, spec := range specs {
 		checkDependencies(spec.SpecID(), spec.DependsOn())

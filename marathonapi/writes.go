@@ -52,7 +52,11 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		if tree == base {
 			r.auditChange(base.tree, ch)
 		}
-		return ch, s.admit(r, tree, ch)
+		err = s.admit(r, tree, ch)
+		if err == nil {
+			ch.ReservedPorts = s.reservedPorts(r, tree, ch)
+		}
+		return ch, err
 	}
 	ch, err := computeAndCheck(base)
 	if err == nil {

@@ -66,6 +66,9 @@ type Explanation struct {
 	// IgnoredLabels describes the STADION_* labels that have no effect because their values are invalid. The API
 	// handler sets this field.
 	IgnoredLabels []string `json:"ignoredLabels,omitempty"`
+	// SharedNames describes the hosts, service ports, VIPs and other names that the spec shares with another team. The API
+	// handler sets this field.
+	SharedNames []string `json:"sharedNames,omitempty"`
 
 	// Cause is the sentence of the Diagnosis without the countdown to the next launch. It is meant for alerts, which are
 	// read later.

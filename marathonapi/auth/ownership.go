@@ -3,6 +3,7 @@ package auth
 import (
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -101,4 +102,32 @@ func (rs *Rules) mayUse(id core.PathID, ref reference, ownerOf VolumeOwner) (boo
 		return id == owner, nil
 	}
 	return id.IsWithin(owner.Parent()), nil
+}
+
+// TeamOf returns a function that reports whether an app or pod belongs to the same team as id. That is the case if one
+// user or group may update both through lines for IDs below the root, or if neither has such a line.
+func (rs *Rules) TeamOf(id core.PathID) func(other core.PathID) bool {
+	var subtrees []core.PathID
+	members := map[string]bool{}
+	isTeamRule := func(r rule) bool { return r.perms&Update != 0 && r.subtree != core.Root }
+	for _, r := range rs.rules {
+		if isTeamRule(r) && id.IsWithin(r.subtree) {
+			members[r.subject] = true
+		}
+	}
+	hasTeam := len(members) > 0
+	for _, r := range rs.rules {
+		if isTeamRule(r) && (members[r.subject] || !hasTeam) {
+			subtrees = append(subtrees, r.subtree)
+		}
+	}
+	return func(other core.PathID) bool { return slices.ContainsFunc(subtrees, other.IsWithin) == hasTeam }
+}
+
+// AllRules returns the whole permissions file, or nil if the actor is unrestricted.
+func (a *Actor) AllRules() *Rules {
+	if a == nil {
+		return nil
+	}
+	return a.allRules
 }

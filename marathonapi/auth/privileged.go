@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
 )
 
@@ -37,7 +38,10 @@ func specRequirements(spec core.RunSpec) (r requirements) {
 		r.addApp(s)
 	case *core.Pod:
 		r.addPod(s)
+	default:
+		return r
 	}
+	r.privileged = append(r.privileged, routing.ForeignTargetFields(spec)...)
 	return r
 }
 

@@ -54,7 +54,7 @@ func ParseConfig(f *flags.Values, api API) (Config, error) {
 		DrainTimeout: f.Duration("drain_timeout"),
 		DNS: nameserver.Config{Addr: f.String("dns"), TTL: f.Duration("dns_ttl"), Resolvers: f.List("resolvers"),
 			ResolvConf: "/etc/resolv.conf", MesosDNS: f.List("mesos_dns"), InCluster: f.Bool("in_cluster")}}
-	for _, name := range []string{"http", "https", "appid", "admin", "dns", "dns_http", "traefik_provider"} {
+	for _, name := range listenerFlags {
 		if _, _, err := net.SplitHostPort(f.String(name)); err != nil && f.String(name) != "" {
 			return c, fmt.Errorf("invalid value %q of --%s: expected HOST:PORT or :PORT", f.String(name), name)
 		}
@@ -70,11 +70,8 @@ func ParseConfig(f *flags.Values, api API) (Config, error) {
 	if c.Routing, err = ParseRoutingOptions(f); err != nil {
 		return c, err
 	}
-	for _, name := range []string{"admin", "traefik_provider"} {
-		if addr, err := net.ResolveTCPAddr("tcp", f.String(name)); err == nil && addr.Port != 0 {
-			c.Routing.OwnPorts = append(c.Routing.OwnPorts, uint16(addr.Port))
-		}
-	}
+	c.Routing.OwnPorts = listenerPorts(f)
+	c.Routing.OwnAddrs = machineAddrs()
 	if c.DNS.InCluster {
 		c.Routing.Groups = nil
 		return c, checkServerNames(f.List("marathon"))
@@ -87,6 +84,33 @@ func ParseConfig(f *flags.Values, api API) (Config, error) {
 		return c, err
 	}
 	return c, c.parseTraefikFlags(f)
+}
+
+// listenerFlags lists the flags whose values are addresses on which the gateway listens.
+var listenerFlags = []string{"http", "https", "appid", "admin", "dns", "dns_http", "traefik_provider"}
+
+func listenerPorts(f *flags.Values) []uint16 {
+	var ports []uint16
+	for _, name := range listenerFlags {
+		addr, err := net.ResolveTCPAddr("tcp", f.String(name))
+		if err == nil && addr.Port != 0 {
+			ports = append(ports, uint16(addr.Port))
+		}
+	}
+	return ports
+}
+
+// machineAddrs returns the addresses of this machine's interfaces. It returns nil if a sandbox forbids listing them.
+func machineAddrs() []netip.Addr {
+	networks, _ := net.InterfaceAddrs()
+	var addrs []netip.Addr
+	for _, network := range networks {
+		prefix, err := netip.ParsePrefix(network.String())
+		if err == nil {
+			addrs = append(addrs, prefix.Addr())
+		}
+	}
+	return addrs
 }
 
 // parseTraefikFlags enables the provider endpoint if --traefik_provider is set. In that case, it also configures the

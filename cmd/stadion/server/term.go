@@ -95,6 +95,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 	go t.fresh.confirmPeriodically(leading, t.lease)
 	go logWaiting(leading, t.loop, t.opts.Machine.Offers, t.log)
 	go logPrivilegedDefinitions(&st.View, t.access.permissions.get(), t.log)
+	go logSharedNames(&st.View, t.access.permissions.get(), t.log)
 	if t.usage = t.newUsageCollector(); t.usage != nil {
 		go t.usage.Run(leading)
 	}

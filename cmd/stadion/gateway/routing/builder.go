@@ -166,7 +166,7 @@ func (b *Builder) Build(at time.Time) *Table {
 		b.table = changes.apply(b.table)
 		b.table.Cluster = b.cluster
 	}
-	return b.table
+	return b.withoutGatewayTargets(b.table)
 }
 
 // rebuild recomputes a single app, or all members of a deployment group. In a group, the marathon-lb labels of the
@@ -198,6 +198,7 @@ func (b *Builder) rebuild(members []*entry, now core.Timestamp, changes *patch) 
 // addService fills in the targets of s from the tasks of members, and adds s to e.
 func (b *Builder) addService(e *entry, s *service, members []*entry, drained map[string]bool) {
 	s.isSuspended = !slices.ContainsFunc(members, func(member *entry) bool { return member.state.Instances > 0 })
+	s.backend.hasFixedTargets = len(s.servers) > 0 || s.targetPort != 0
 	if len(s.servers) > 0 {
 		s.backend.Targets = b.buildStaticTargets(e, s)
 	} else {

@@ -47,13 +47,67 @@ func TestPathsForAllHostsAreLimited(t *testing.T) {
 // T-11: A template cannot publish the gateway's own endpoints, which would reveal the password hashes of other apps.
 func TestStaticServersExcludeOwnEndpoints(t *testing.T) {
 	for server, isUsed := range map[string]bool{"127.0.0.1:9092": false, "[::1]:9092": false, "0.0.0.0:9092": false,
-		"local.example:9092": false, "127.0.0.1:8000": true, "10.0.0.9:9092": true} {
-		b := newBuilder(Options{OwnPorts: []uint16{9092}},
-			newApp("/a", 1, "0_VHOST=a", "0_BACKEND_SERVER_OPTIONS=server s "+server))
+		"local.example:9092": false, "127.0.0.1:8000": true, "10.0.0.9:9092": true, "10.0.0.5:9092": false,
+		"[::ffff:10.0.0.5]:9092": false, "10.0.0.5:1": false, "127.0.0.1:2": false, "10.0.0.9:2": true, "11.1.2.3:80": false,
+		"1.2.3.4:80": false, "1.2.3.4:81": true} {
+		other := newApp("/b", 2)
+		other.Definition.Ports[0].Labels = map[string]string{"VIP_0": "1.2.3.4:80"}
+		b := newBuilder(Options{OwnPorts: []uint16{9092}, OwnAddrs: []netip.Addr{netip.MustParseAddr("10.0.0.5")},
+			VIPNetwork: netip.MustParsePrefix("11.0.0.0/8")},
+			newApp("/a", 1, "0_VHOST=a", "0_BACKEND_SERVER_OPTIONS=server s "+server), other)
 		b.SetHost("local.example", []netip.Addr{netip.MustParseAddr("127.0.0.2")})
 		table := b.Build(testTime)
 		if got := len(table.Routes[0].Backend.Targets) > 0; got != isUsed || got == (len(table.Problems) > 0) {
 			t.Errorf("server %s: used = %v with the problems %v, want used = %v", server, got, table.Problems, isUsed)
 		}
 	}
+}
+
+// A fixed port of a task that runs on the gateway's machine is treated like a static server.
+func TestFixedPortExcludesOwnEndpoints(t *testing.T) {
+	options := Options{Traefik: true, OwnPorts: []uint16{9092}, OwnAddrs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
+	b := newBuilder(options, newApp("/a", 1, "traefik.frontend.rule=Host:a", "traefik.port=10002"))
+	checkProblems(t, b.Build(testTime))
+	b.SetApp(newApp("/b", 10002))
+	for range 2 { // The second table is an incremental update.
+		table := b.Build(testTime)
+		checkProblems(t, table, "/a : The server 10.0.0.1:10002 is not used")
+		if targets := table.Routes[0].Backend.Targets; len(targets) > 0 {
+			t.Errorf("Targets = %v, want none", targets)
+		}
+	}
+	b.RemoveApp("/b")
+	checkProblems(t, b.Build(testTime))
+}
+
+// An app that moves to a container network needs no permission for a fixed port, but its old tasks are still on the agent.
+func TestFixedPortOfContainerNetworkExcludesAgent(t *testing.T) {
+	app := newApp("/a", 1, "traefik.frontend.rule=Host:a", "traefik.port=22")
+	app.Definition.HasContainerNetwork = true
+	inContainer := newTask("/a.2", 2)
+	inContainer.IPs = []netip.Addr{netip.MustParseAddr("9.0.0.2")}
+	app.Tasks = append(app.Tasks, inContainer)
+	targets := build(Options{Traefik: true}, app).Routes[0].Backend.Targets
+	if len(targets) != 1 || targets[0].Addr.String() != "9.0.0.2:22" {
+		t.Errorf("Targets = %v, want only 9.0.0.2:22", targets)
+	}
+}
+
+// T-18: marathon-lb would require the password of /web on the route of /api.
+func TestRouteBelowPasswordOfAnotherAppIsReported(t *testing.T) {
+	const password = "0_AUTH=realm:user:abcdefghijklm"
+	checkProblems(t, build(Options{}, newApp("/web", 1, "0_VHOST=*.example", password),
+		newApp("/api", 2, "0_VHOST=a.example", "0_PATH=/api"), newApp("/locked", 3, "0_VHOST=b.example", password),
+		newApp("/open", 4, "0_VHOST=open.test")), "/api : The route a.example/api has no password")
+}
+
+// T-13: The first VIP gets a contested address.
+func TestAddressCannotTakeOverNamedVIP(t *testing.T) {
+	network := netip.MustParsePrefix("11.0.0.0/24")
+	thief := newApp("/a", 1)
+	thief.Definition.Ports[0].Labels = map[string]string{"VIP_0": vipAddress(network, "shop").String() + ":80"}
+	owner := newApp("/b", 2)
+	owner.Definition.Ports[0].Labels = map[string]string{"VIP_0": "/shop:80"}
+	table := build(Options{VIPNetwork: network}, thief, owner)
+	checkProblems(t, table, "which a VIP of /b already uses")
 }

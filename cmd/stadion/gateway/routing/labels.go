@@ -52,6 +52,7 @@ type service struct {
 	portLabel     string   // the name of the label that sets the service port, if any
 	listeners     []ServicePort
 	vip           VIP
+	vipLabelAddr  netip.Addr // the address in the VIP's label, which vip lacks without --vip_network
 	isSuspended   bool
 }
 

@@ -22,7 +22,10 @@ type Options struct {
 	VIPNetwork         netip.Prefix
 	UnroutableNetworks []netip.Prefix
 	Reservations       []Reservation
-	OwnPorts           []uint16 // the ports of the admin and Traefik endpoints, which templates must not publish
+	// OwnPorts and OwnAddrs are the ports in the gateway's flags and the addresses of its machine. Labels must not use
+	// them as targets.
+	OwnPorts []uint16
+	OwnAddrs []netip.Addr
 }
 
 // Reservation reserves a host or wildcard for the apps whose ID is Owner or is nested under Owner.

@@ -25,6 +25,7 @@ func newSharedBackend(name string, parts []*Backend) sharedBackend {
 	backend.Name, backend.Targets = name, nil
 	for _, part := range parts {
 		backend.Targets = append(backend.Targets, part.Targets...)
+		backend.hasFixedTargets = backend.hasFixedTargets || part.hasFixedTargets
 		if part.App != backend.App {
 			// A canary percentage applies to a single app, so it is dropped when apps share a backend.
 			backend.Canary = nil
@@ -190,6 +191,10 @@ func (m *merger) finish() {
 		return cmp.Or(len(b.Path)-len(a.Path), hostRank(b.Host)-hostRank(a.Host))
 	})
 	slices.SortFunc(t.VIPs, func(a, b *VIP) int {
+		// The first VIP gets a contested address. Named VIPs come first, because a label can name any address at will.
+		if (a.Name == "") != (b.Name == "") {
+			return len(b.Name) - len(a.Name)
+		}
 		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr),
 			cmp.Compare(a.Backend.Name, b.Backend.Name))
 	})

@@ -28,7 +28,7 @@ type Table struct {
 	// ByAppID maps the value of the X-Marathon-App-Id header to a backend.
 	ByAppID      map[string]*Backend
 	ServicePorts []ServicePort // sorted by port, without conflicts
-	VIPs         []*VIP        // sorted by name and port
+	VIPs         []*VIP        // sorted by name and port; VIPs without a name come last
 
 	Problems []Problem // sorted by app
 }
@@ -142,6 +142,8 @@ type Backend struct {
 	Name    string
 	App     core.PathID // empty for the backend that handles reserved hosts without an app
 	Targets []Target    // sorted by name
+	// hasFixedTargets is set if a label determines the address or port of the targets.
+	hasFixedTargets bool
 	// Canary splits the traffic between the old and new versions during a canary deployment. If it is nil, versions are
 	// ignored when targets are chosen.
 	Canary *Canary

@@ -113,6 +113,10 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 			if port == 0 || len(task.Addrs) == 0 {
 				continue
 			}
+			// On a container network, a fixed port needs no permission, so it must never select a port of the agent.
+			if s.targetPort != 0 && members[0].state.Definition.HasContainerNetwork && task.isPortOfAgent(port) {
+				continue
+			}
 			addr := netip.AddrPortFrom(task.Addrs[0], port)
 			target := Target{Name: serverName(task.Host, addr), Addr: addr, App: e.app.ID, Version: task.Version,
 				State: Down, Weight: max(s.targetWeight, 1), IsCanary: task.Version >= firstNewVersion,
@@ -126,6 +130,12 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 		}
 	}
 	return sortTargets(targets)
+}
+
+// isPortOfAgent reports whether a connection to the port at t.Addrs would reach the agent instead of the task.
+func (t *Task) isPortOfAgent(port uint16) bool {
+	return slices.Contains(t.AgentAddrs, t.Addrs[0]) &&
+		!slices.ContainsFunc(t.Ports, func(p TaskPort) bool { return p.HostPort == port })
 }
 
 func (e *entry) countHealthyTasks() (count int) {
@@ -187,11 +197,6 @@ func (b *Builder) buildStaticTargets(e *entry, s *service) []Target {
 			continue
 		}
 		addr := netip.AddrPortFrom(addrs[0], server.port)
-		if (addrs[0].IsLoopback() || addrs[0].IsUnspecified()) && slices.Contains(b.options.OwnPorts, server.port) {
-			e.report(s.label(serverTemplate), "The server %s is not used, because it is an endpoint of the gateway "+
-				"itself.", addr)
-			continue
-		}
 		targets = append(targets, Target{Name: cmp.Or(server.name, serverName(server.host, addr)), Addr: addr,
 			App: e.state.ID, Version: e.state.Version.String(), State: Up, Weight: 1, ServerName: server.host})
 	}

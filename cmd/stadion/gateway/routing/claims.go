@@ -1,0 +1,363 @@
+package routing
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+)
+
+// anyDomain represents --domain in a Name, because the server does not know that flag.
+const anyDomain = "*"
+
+// The server does not know --vip_network either, so it compares the addresses of VIPs for these prefix lengths of IPv4.
+// Names collide too often in smaller networks to reject them on suspicion.
+const (
+	minVIPNetworkBits = 8
+	maxVIPNetworkBits = 16
+)
+
+type nameKind string
+
+const (
+	routeName           nameKind = "route"
+	portName            nameKind = "service port"
+	vipName             nameKind = "VIP name"
+	addressName         nameKind = "address"
+	dnsName             nameKind = "DNS name"
+	deploymentGroupName nameKind = "deployment group"
+	traefikBackendName  nameKind = "Traefik backend"
+	unreadRoutesName    nameKind = "routes beyond the limit"
+)
+
+// Name is something through which an app receives traffic and that another app could ask for too, such as a host and
+// path, a service port or a VIP. Names can be compared with ==.
+type Name struct {
+	kind nameKind
+	// value is a host pattern for a route, an IP address or VIP name for an address, and the name itself otherwise.
+	value string
+	port  uint16 // the number of a service port, or the port of an address
+
+	path          Match // the path of a route; the Host field is not set
+	isForAllHosts bool
+
+	// hostParts holds the host part of an address in the VIP network, for each prefix length.
+	hostParts [maxVIPNetworkBits - minVIPNetworkBits + 1]uint32
+	isHashed  bool // the address is derived from a VIP name
+}
+
+// Claim is a Name that a definition asks for.
+type Claim struct {
+	Name
+	Field string // the path of the responsible field, such as /labels/HAPROXY_0_VHOST
+}
+
+// Claims returns the names that any gateway could serve for a normalized definition, whatever its flags are. A service
+// port of 0 claims nothing. The result has no duplicate names.
+func Claims(spec core.RunSpec) []Claim {
+	state, services := parseForAnyGateway(spec)
+	c := claimList{spec: spec, state: state, domain: placeholderDomain(state), isAdded: map[Name]bool{}}
+	c.add(Name{kind: dnsName, value: DNSLabel(state.ID)}, "/id")
+	// A service port is claimed even if no gateway listens on it, because the app keeps it through later changes.
+	for n, port := range state.Definition.Ports {
+		if port.ServicePort != 0 && port.ServicePort != httpPort && port.ServicePort != httpsPort {
+			c.add(Name{kind: portName, port: port.ServicePort}, c.servicePortField(n))
+		}
+	}
+	if group := deploymentGroup(state); group != "" {
+		c.add(Name{kind: deploymentGroupName, value: group}, labelField(labelDeploymentGroup))
+	}
+	for _, s := range services {
+		c.addService(s)
+	}
+	c.addUnreadRoutes(services)
+	return c.claims
+}
+
+// ForeignTargetFields returns the paths of the labels that make a gateway connect to something other than the app's own
+// tasks. These labels name a static server, or a fixed port on the agents.
+func ForeignTargetFields(spec core.RunSpec) []string {
+	state, services := parseForAnyGateway(spec)
+	var fields []string
+	for _, s := range services {
+		switch {
+		case len(s.servers) == 0 && (s.targetPort == 0 || state.Definition.HasContainerNetwork):
+		case s.kind == traefikService:
+			fields = append(fields, traefikFields(state, ".port")...)
+		default:
+			fields = append(fields, labelField(s.label(serverTemplate)))
+		}
+	}
+	slices.Sort(fields)
+	return slices.Compact(fields)
+}
+
+// parseForAnyGateway returns every service that a gateway could derive from a definition. It parses the marathon-lb and
+// Traefik labels separately, because a gateway may read only one kind, and a route of one kind suppresses the default
+// host of the other.
+func parseForAnyGateway(spec core.RunSpec) (*AppState, []*service) {
+	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}
+	switch s := spec.(type) {
+	case *core.App:
+		state.Definition = NewAppDefinition(s)
+	case *core.Pod:
+		state.Definition = NewPodDefinition(s)
+	}
+	options := Options{Groups: []string{AllGroups}, Domain: placeholderDomain(state), CertDir: "/"}
+	services, _ := parseLabels(state, &options)
+
+	traefikOnly := *state
+	traefikOnly.Labels = maps.Clone(state.Labels)
+	maps.DeleteFunc(traefikOnly.Labels, func(key, _ string) bool { return !strings.HasPrefix(key, traefikPrefix) })
+	if len(traefikOnly.Labels) == 0 {
+		return state, services
+	}
+	options.Traefik = true
+	more, _ := parseLabels(&traefikOnly, &options)
+	return state, append(services, slices.DeleteFunc(more, func(s *service) bool { return s.kind != traefikService })...)
+}
+
+// placeholderDomain returns a valid value of --domain that the app's labels cannot contain, because it is their hash.
+func placeholderDomain(state *AppState) string {
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q", state.ID, state.Labels))
+	return hex.EncodeToString(digest[:16])
+}
+
+func labelField(label string) string { return "/labels/" + label }
+
+// traefikFields returns the sorted paths of the Traefik labels whose names end with suffix.
+func traefikFields(state *AppState, suffix string) []string {
+	var fields []string
+	for key := range state.Labels {
+		if strings.HasPrefix(key, traefikPrefix) && strings.HasSuffix(key, suffix) {
+			fields = append(fields, labelField(key))
+		}
+	}
+	slices.Sort(fields)
+	return fields
+}
+
+// claimList collects the claims of one definition.
+type claimList struct {
+	spec    core.RunSpec
+	state   *AppState
+	domain  string // see placeholderDomain
+	claims  []Claim
+	isAdded map[Name]bool
+}
+
+func (c *claimList) add(name Name, field string) {
+	if !c.isAdded[name] {
+		c.isAdded[name] = true
+		c.claims = append(c.claims, Claim{Name: name, Field: field})
+	}
+}
+
+// portField returns the path of the port definition, port mapping or endpoint with the given index.
+func (c *claimList) portField(index int) string {
+	if pod, isPod := c.spec.(*core.Pod); isPod {
+		for n, container := range pod.Containers {
+			if index < len(container.Endpoints) {
+				return fmt.Sprintf("/containers(%d)/endpoints(%d)", n, index)
+			}
+			index -= len(container.Endpoints)
+		}
+	}
+	if app, isApp := c.spec.(*core.App); isApp && !app.HostNetworking() {
+		return fmt.Sprintf("/container/portMappings(%d)", index)
+	}
+	return fmt.Sprintf("/portDefinitions(%d)", index)
+}
+
+func (c *claimList) servicePortField(index int) string {
+	if app, isApp := c.spec.(*core.App); isApp && app.HostNetworking() {
+		return c.portField(index) + "/port"
+	}
+	return c.portField(index) + "/servicePort"
+}
+
+func (c *claimList) addService(s *service) {
+	for _, r := range s.rules {
+		c.addRule(s, r)
+	}
+	for _, listener := range s.listeners {
+		c.add(Name{kind: portName, port: listener.Port}, labelField(s.label("PORT")))
+		if listener.Addr.IsValid() {
+			c.add(newAddress(listener.Addr, listener.Port), labelField(s.label("BIND_ADDR")))
+		}
+	}
+	switch {
+	case s.kind == vipService && s.vip.Name != "":
+		// A name is owned with all of its ports, because it resolves to all of its apps inside Kubernetes.
+		c.add(Name{kind: vipName, value: s.vip.Name}, c.portField(s.portIndex)+"/labels")
+		c.add(newHashedAddress(s.vip.Name, s.vip.Port), c.portField(s.portIndex)+"/labels")
+	case s.kind == vipService:
+		c.add(newAddress(s.vipLabelAddr, s.vip.Port), c.portField(s.portIndex)+"/labels")
+	case s.sharingKey != "":
+		fields := append(traefikFields(c.state, ".backend"), "/labels")
+		c.add(Name{kind: traefikBackendName, value: strings.TrimPrefix(s.sharingKey, "traefik_")}, fields[0])
+	}
+}
+
+func (c *claimList) addRule(s *service, r rule) {
+	name := Name{kind: routeName, value: r.Host, path: r.Match, isForAllHosts: r.isForAllHosts}
+	name.path.Host = ""
+	if prefix, isDefault := strings.CutSuffix(r.Host, c.domain); isDefault {
+		name.value = prefix + anyDomain
+	}
+	field := labelField(r.label)
+	switch {
+	case name.isDefaultHost() && c.state.ID.Parent() == core.Root && len(Groups(c.state.Labels)) == 0:
+		return // An app such as /api that asks for no gateway must not block "api" in every domain.
+	case name.isDefaultHost():
+		field = "/id"
+	case r.label == "":
+		field = c.servicePortField(s.portIndex)
+	}
+	c.add(name, field)
+	if s.backend.CertFile != "" && r.Host != "" { // A certificate applies to all paths of its host.
+		c.add(Name{kind: routeName, value: name.value}, labelField(s.label("SSL_CERT")))
+	}
+}
+
+// addUnreadRoutes adds a claim if the app has reached a limit on its routes. A gateway that serves only some of the app's
+// ports reaches the limit later, so it may serve routes that the parser has skipped here. The name depends on all labels,
+// so that every change of them is a new claim.
+func (c *claimList) addUnreadRoutes(services []*service) {
+	var count, allHostCount int
+	for _, s := range services {
+		count += len(s.rules)
+		for _, r := range s.rules {
+			if r.isForAllHosts {
+				allHostCount++
+			}
+		}
+	}
+	if count >= maxRulesPerApp || allHostCount >= maxAllHostRulesPerApp {
+		c.add(Name{kind: unreadRoutesName, value: c.domain, isForAllHosts: true}, "/labels")
+	}
+}
+
+func newAddress(addr netip.Addr, port uint16) Name {
+	name := Name{kind: addressName, value: addr.String(), port: port}
+	if addr.Is4() {
+		name.setHostParts(func(netip.Prefix) netip.Addr { return addr })
+	}
+	return name
+}
+
+func newHashedAddress(vip string, port uint16) Name {
+	name := Name{kind: addressName, value: vip, port: port, isHashed: true}
+	name.setHostParts(func(network netip.Prefix) netip.Addr { return vipAddress(network, vip) })
+	return name
+}
+
+func (n *Name) setHostParts(addressIn func(network netip.Prefix) netip.Addr) {
+	for i := range n.hostParts {
+		bits := minVIPNetworkBits + i
+		ip := addressIn(netip.PrefixFrom(netip.IPv4Unspecified(), bits)).As4()
+		n.hostParts[i] = binary.BigEndian.Uint32(ip[:]) << bits >> bits
+	}
+}
+
+func (n Name) isDefaultHost() bool {
+	return n.kind == routeName && strings.HasSuffix(n.value, "."+anyDomain)
+}
+
+// IsForAllHosts reports whether the name takes precedence on every host, including the hosts that apps will use later.
+func (n Name) IsForAllHosts() bool { return n.isForAllHosts }
+
+// ServicePort returns the number of a service port, or 0 for any other name.
+func (n Name) ServicePort() int {
+	if n.kind != portName {
+		return 0
+	}
+	return int(n.port)
+}
+
+// Key returns the key under which the name can be indexed. Two names compete only if they have the same key, or if the
+// key of one name is among the EnclosingKeys of the other.
+func (n Name) Key() string {
+	if n.kind == portName || n.kind == addressName {
+		return string(n.kind) + " " + strconv.Itoa(int(n.port))
+	}
+	return string(n.kind) + " " + n.value
+}
+
+// EnclosingKeys returns the keys of the wildcards and default hosts that may include the name.
+func (n Name) EnclosingKeys() []string {
+	if n.kind != routeName || n.value == "" || n.isDefaultHost() {
+		return nil
+	}
+	hosts := enclosingHosts(n.value)[1:]
+	for i := range len(n.value) {
+		if n.value[i] == '.' && n.value[0] != '*' {
+			hosts = append(hosts, n.value[:i+1]+anyDomain)
+		}
+	}
+	keys := make([]string, len(hosts))
+	for i, host := range hosts {
+		keys[i] = Name{kind: routeName, value: host}.Key()
+	}
+	return keys
+}
+
+// TakesFrom reports whether an app with the name n could receive traffic that is meant for an app with the name held.
+// The keys of the two names must be related as Key describes.
+func (n Name) TakesFrom(held Name) bool {
+	switch n.kind {
+	case routeName:
+		// A route without a host is a fallback, so it does not keep other apps from naming a host.
+		return (held.value != "" || n.value == "") && hasCommonPath(n.path, held.path)
+	case addressName:
+		return n.value == held.value || (n.isHashed || held.isHashed) && n.hasCommonHostPart(held)
+	}
+	return true
+}
+
+func (n Name) hasCommonHostPart(other Name) bool {
+	for i, part := range n.hostParts {
+		if part == other.hostParts[i] {
+			return true
+		}
+	}
+	return false
+}
+
+// hasCommonPath reports whether a request path exists that both a and b match.
+func hasCommonPath(a, b Match) bool {
+	a.IgnoreCase = a.IgnoreCase || b.IgnoreCase
+	b.IgnoreCase = a.IgnoreCase
+	return a.matchesPath(cmp.Or(b.Path, "/")) || b.matchesPath(cmp.Or(a.Path, "/"))
+}
+
+// String describes the name for a message, such as "the route shop.example/api".
+func (n Name) String() string {
+	switch {
+	case n.kind == unreadRoutesName:
+		return "the number of routes, which reaches the limit for one app,"
+	case n.isDefaultHost():
+		return "the default host " + strings.TrimSuffix(n.value, anyDomain) + "DOMAIN"
+	case n.kind == routeName && n.value == "":
+		return "the route " + cmp.Or(n.path.Path, "/") + " on all hosts"
+	case n.kind == routeName && n.path.Path == "":
+		return "the host " + n.value
+	case n.kind == routeName:
+		return "the route " + n.value + n.path.Path
+	case n.kind == portName:
+		return fmt.Sprintf("the service port %d", n.port)
+	case n.isHashed:
+		return fmt.Sprintf("the address that the VIP %s:%d may get", n.value, n.port)
+	case n.kind == addressName:
+		return fmt.Sprintf("the address %s with the port %d", n.value, n.port)
+	}
+	return "the " + string(n.kind) + " " + quote(n.value)
+}

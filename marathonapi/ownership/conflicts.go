@@ -1,0 +1,130 @@
+package ownership
+
+import (
+	"fmt"
+
+	"stadion/cmd/stadion/gateway/routing"
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/auth"
+)
+
+// maxConflicts limits the conflicts that one call returns.
+const maxConflicts = 20
+
+// Request is a claim of an app or pod.
+type Request struct {
+	routing.Claim
+	ID core.PathID
+}
+
+// NewRequests returns the claims of specs that their current definitions in tree do not have.
+func NewRequests(tree core.Tree, specs []core.RunSpec) []Request {
+	var requests []Request
+	for _, spec := range specs {
+		isHeld := map[routing.Name]bool{}
+		if current, exists := tree.Spec(spec.SpecID()); exists {
+			for _, claim := range routing.Claims(current) {
+				isHeld[claim.Name] = true
+			}
+		}
+		for _, claim := range routing.Claims(spec) {
+			if !isHeld[claim.Name] {
+				requests = append(requests, Request{Claim: claim, ID: spec.SpecID()})
+			}
+		}
+	}
+	return requests
+}
+
+// Check returns a *core.Error of kind Invalid if a request would take traffic from an app or pod that the actor may not
+// update. The error names such an app only if the actor may view it.
+func (x *Index) Check(view *state.View, actor *auth.Actor, requests []Request) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.update(view)
+	var violations core.Violations
+	count := 0
+	for _, request := range requests {
+		problem := x.findProblem(actor, request)
+		if problem == "" {
+			continue
+		}
+		violations.Add(request.Field, problem)
+		count++
+		if count == maxConflicts {
+			break
+		}
+	}
+	return violations.Err(core.ValidationFailedMessage)
+}
+
+// findProblem returns the reason to reject a request, or "". The caller holds mu.
+func (x *Index) findProblem(actor *auth.Actor, request Request) string {
+	const share = "ask an administrator to share it by deploying this definition"
+	isOwn := func(id core.PathID) bool { return id == request.ID || actor.Allowed(auth.Update, id) }
+	if x.isHeldBy(request.Name, isOwn) {
+		return ""
+	}
+	if request.IsForAllHosts() && !actor.Allowed(auth.Update, core.Root) {
+		return fmt.Sprintf("%s of %s can affect the hosts of every team; list a few hosts of your own, or %s",
+			request.Name, request.ID, share)
+	}
+	rival := x.findRival(request.Name, isOwn)
+	if rival == nil {
+		return ""
+	}
+	if !rival.isCurrent {
+		return fmt.Sprintf("%s of %s conflicts with an earlier version of %s, which a rollback can still restore; choose "+
+			"another name, or wait until that version has been replaced", request.Name, request.ID, describe(actor, rival.id))
+	}
+	return fmt.Sprintf("%s of %s conflicts with %s; choose another name, or %s", request.Name, request.ID,
+		describe(actor, rival.id), share)
+}
+
+// describe returns the ID of another team's app if the actor may view it.
+func describe(actor *auth.Actor, id core.PathID) string {
+	if actor.Allowed(auth.View, id) {
+		return string(id) + " of another team"
+	}
+	return "an app of another team"
+}
+
+// Conflict is a name of an app or pod that competes with a name of another team.
+type Conflict struct {
+	Request
+	Other core.PathID // the app or pod of the other team
+}
+
+// Describe returns a sentence without a final period that starts with the ID. It names the other app only if the actor
+// may view it. A nil actor may view everything.
+func (c Conflict) Describe(actor *auth.Actor) string {
+	return fmt.Sprintf("%s shares %s with %s", c.ID, c.Name, describe(actor, c.Other))
+}
+
+// Conflicts returns the names of specs that compete with the current definitions of other teams, up to 20 for each
+// spec. Such names are older than the permissions file, or an administrator has shared them.
+func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunSpec) []Conflict {
+	if rules == nil {
+		return nil
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.update(view)
+	var conflicts []Conflict
+	for _, spec := range specs {
+		h := x.holders[spec]
+		if h == nil {
+			h = newHolder(spec)
+		}
+		isOwn := rules.TeamOf(h.id)
+		limit := len(conflicts) + maxConflicts
+		for _, claim := range h.claims {
+			rival := x.findRival(claim.Name, isOwn)
+			if rival != nil && rival.isCurrent && len(conflicts) < limit {
+				conflicts = append(conflicts, Conflict{Request: Request{Claim: claim, ID: h.id}, Other: rival.id})
+			}
+		}
+	}
+	return conflicts
+}
