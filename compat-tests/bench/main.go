@@ -173,7 +173,8 @@ func (b *bench) suites() []suite {
 		{[]string{"P4"}, b.compareWithNaive},
 		{[]string{"A3", "A7", "A9", "A10"}, b.manyJobs},
 		{[]string{"A4"}, b.measureProcessBurst},
-		{[]string{"PX1", "PX2", "PX3"}, b.compareProxies},
+		{[]string{"PX1", "PX2", "PX3", "PX6", "PX7"}, b.compareProxies},
 		{[]string{"PX4", "PX5"}, b.measureGatewayTable},
+		{[]string{"PX8", "PX9"}, b.measureGatewayFollowing},
 	}
 }
