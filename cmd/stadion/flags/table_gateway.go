@@ -81,6 +81,7 @@ var gatewayTraefikFlags = Group{Name: "Traefik 3", Flags: []Flag{
 var gatewayDNSFlags = Group{Name: "DNS", Flags: []Flag{
 	String("dns", ":53", "Address for DNS over UDP and TCP"),
 	String("dns_http", ":8123", "Address for the HTTP API of Mesos-DNS"),
+	String("dns_domain", "mesos", "Domain of the Mesos-DNS names, like the setting domain of Mesos-DNS"),
 	Seconds("dns_ttl", 5, "Seconds for which clients may cache the gateway's records"),
 	String("resolvers", "", "Comma-separated DNS servers for all other names (default: those in /etc/resolv.conf, "+
 		"without the gateway itself)").Repeatable(),

@@ -63,6 +63,10 @@ func ParseConfig(f *flags.Values, api API) (Config, error) {
 	if c.Client, err = NewClient(f, api); err != nil {
 		return c, err
 	}
+	c.DNS.Domain, err = routing.ParseDomain(strings.TrimSuffix(f.String("dns_domain"), "."))
+	if err != nil {
+		return c, fmt.Errorf("--dns_domain: %w", err)
+	}
 	c.Consul = consul.Config{URL: f.String("consul"), Token: os.Getenv("CONSUL_HTTP_TOKEN"), Client: c.Client}
 	if url := c.Consul.URL; url != "" && !strings.HasPrefix(url, "http://") && !strings.HasPrefix(url, "https://") {
 		return c, errors.New("invalid value of --consul: expected a URL such as http://127.0.0.1:8500")
@@ -74,7 +78,7 @@ func ParseConfig(f *flags.Values, api API) (Config, error) {
 	c.Routing.OwnAddrs = machineAddrs()
 	if c.DNS.InCluster {
 		c.Routing.Groups = nil
-		return c, checkServerNames(f.List("marathon"))
+		return c, checkServerNames(f.List("marathon"), c.DNS.Domain)
 	}
 	if len(c.Routing.Groups) == 0 {
 		return c, errors.New("flag --group is required; name the HAPROXY_GROUP to serve, or '*' for all apps")
@@ -163,12 +167,12 @@ func parseProxyConfig(f *flags.Values) (proxy.Config, error) {
 
 // checkServerNames rejects server URLs whose host name is served by the gateway's own DNS server. The gateway could
 // never connect to such a URL, because it can resolve the name only after it has read the apps from the server.
-func checkServerNames(urls []string) error {
+func checkServerNames(urls []string, domain string) error {
 	for _, url := range urls {
 		_, address, _ := strings.Cut(url, "://")
 		address, _, _ = strings.Cut(address[strings.LastIndexByte(address, '@')+1:], "/")
 		host := routing.NormalizeHost(address)
-		if strings.HasSuffix(host, ".mesos") || strings.HasSuffix(host, ".thisdcos.directory") {
+		if strings.HasSuffix(host, "."+domain) || strings.HasSuffix(host, ".thisdcos.directory") {
 			return fmt.Errorf("--marathon must not use the name %s with --in_cluster, because the gateway itself "+
 				"serves that name; use another name or an IP address", host)
 		}

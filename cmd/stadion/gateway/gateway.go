@@ -162,6 +162,7 @@ func (g *Gateway) Run(ctx context.Context) {
 	}
 	watchCtx, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
+	go tuneGarbageCollector(watchCtx)
 	if g.traefik != nil {
 		go g.traefik.Run(watchCtx)
 	}

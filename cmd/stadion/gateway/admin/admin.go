@@ -25,6 +25,7 @@ type Proxy interface {
 	Stats() proxy.Stats
 	Problems() []routing.Problem
 	Certificates() []proxy.CertificateInfo
+	ReloadCertificates()
 }
 
 // Watcher is the part of watch.Watcher that the admin port uses.
@@ -70,8 +71,13 @@ func (s Sources) Handler() http.Handler {
 	mux.HandleFunc("GET /_haproxy_getvhostmap", s.serveHostMap)
 	mux.HandleFunc("GET /_haproxy_getappmap", s.serveAppMap)
 	mux.HandleFunc("/_mlb_signal/hup", func(w http.ResponseWriter, _ *http.Request) {
+		s.Proxy.ReloadCertificates()
 		s.Watcher.Refresh()
 		fmt.Fprintln(w, "The gateway will read the list of apps again.")
+	})
+	mux.HandleFunc("/_mlb_signal/usr1", func(w http.ResponseWriter, _ *http.Request) {
+		s.Proxy.ReloadCertificates()
+		fmt.Fprintln(w, "The gateway has checked its certificate files for changes.")
 	})
 	mux.HandleFunc("GET /haproxy", func(w http.ResponseWriter, r *http.Request) {
 		if slices.Contains(strings.Split(r.URL.RawQuery, ";"), "csv") {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,16 +21,20 @@ import (
 )
 
 type fakeGateway struct {
-	notReady  error
-	stats     proxy.Stats
-	api       watch.Status
-	refreshes int
+	notReady   error
+	stats      proxy.Stats
+	api        watch.Status
+	refreshes  int
+	reloads    int
+	hidesStats bool // the Traefik provider is also enabled for requests for the statistics
 }
 
 func (g *fakeGateway) Ready() error         { return g.notReady }
 func (g *fakeGateway) Stats() proxy.Stats   { return g.stats }
 func (g *fakeGateway) Status() watch.Status { return g.api }
 func (g *fakeGateway) Refresh()             { g.refreshes++ }
+
+func (g *fakeGateway) ReloadCertificates() { g.reloads++ }
 
 func (g *fakeGateway) Problems() []routing.Problem {
 	return []routing.Problem{{App: "/db", Message: "Cannot open the port."}}
@@ -87,7 +92,7 @@ func newFakeGateway() *fakeGateway {
 		Ports: []proxy.PortStats{{Kind: proxy.KindHTTP, Protocol: routing.HTTP, Address: ":80", Open: true}},
 		Backends: []proxy.BackendStats{
 			{Backend: db, Local: proxy.Counts{ByClass: [6]uint64{5: 3}, Errors: 3}},
-			{Backend: web, Targets: targets, Versions: []proxy.VersionStats{{App: "/shop/web", Version: "v1",
+			{Backend: web, Arrivals: 42, Targets: targets, Versions: []proxy.VersionStats{{App: "/shop/web", Version: "v1",
 				Counts: counts}}},
 		},
 	}}
@@ -101,6 +106,9 @@ func (g *fakeGateway) requestFrom(peer, forwardedFor, uri string) *httptest.Resp
 	}
 	response := httptest.NewRecorder()
 	traefik := func() []routing.Problem { return []routing.Problem{{App: "/wiki", Message: "Traefik ignores this."}} }
+	if strings.HasSuffix(uri, ";csv") && !g.hidesStats {
+		traefik = nil
+	}
 	Sources{Proxy: g, Watcher: g, DNS: fakeDNS{}, TraefikProblems: traefik}.Handler().ServeHTTP(response, request)
 	return response
 }
@@ -260,4 +268,30 @@ func TestStatusPageLimitsItsRows(t *testing.T) {
 	g.expectContent(t, "/", "985 more not shown", "902 more not shown", ":50000", "!:40999", "!/app999")
 	g.expectContent(t, "/?q=app999", "/app999")
 	g.expectContent(t, "/?q=40999", ":40999")
+}
+
+// T-14: marathon-lb-autoscale adds the columns rate and qcur of the row FRONTEND or BACKEND.
+func TestStatisticsForAutoscalers(t *testing.T) {
+	g := newFakeGateway()
+	lines := strings.Split(g.get(t, "/haproxy?stats;csv"), "\n")
+	for _, row := range []string{"shop_web_10001,FRONTEND,", "shop_web_10001,BACKEND,"} {
+		at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, row) })
+		if at < 0 || strings.Split(lines[at], ",")[slices.Index(csvColumns, "rate")] != "42" {
+			t.Errorf("the statistics are %q, want the row %s with the rate 42", lines, row)
+		}
+	}
+	g.hidesStats = true
+	if got := g.requestFrom("127.0.0.1:1", "", "/haproxy?stats;csv").Code; got != http.StatusNotFound {
+		t.Errorf("with Traefik, the statistics returned %d, want 404", got)
+	}
+}
+
+// T-14.
+func TestSignalsReloadCertificates(t *testing.T) {
+	g := newFakeGateway()
+	g.get(t, "/_mlb_signal/usr1")
+	g.get(t, "/_mlb_signal/hup")
+	if g.reloads != 2 {
+		t.Errorf("the certificates were reloaded %d times, want 2", g.reloads)
+	}
 }

@@ -17,16 +17,26 @@ import (
 var csvColumns = strings.Split("pxname,svname,qcur,qmax,scur,smax,slim,stot,bin,bout,dreq,dresp,ereq,econ,eresp,"+
 	"wretr,wredis,status,weight,act,bck,chkfail,chkdown,lastchg,downtime,qlimit,pid,iid,sid,throttle,lbtot,tracked,"+
 	"type,rate,rate_lim,rate_max,check_status,check_code,check_duration,"+
-	"hrsp_1xx,hrsp_2xx,hrsp_3xx,hrsp_4xx,hrsp_5xx", ",")
+	"hrsp_1xx,hrsp_2xx,hrsp_3xx,hrsp_4xx,hrsp_5xx,hrsp_other,hanafail,req_rate,req_rate_max,req_tot", ",")
 
 // The values of the column "type".
-const backendRow, serverRow = 1, 2
+const (
+	frontendRow = iota
+	backendRow
+	serverRow
+)
 
 // csvFieldCleaner replaces separators and quotes with underscores, because HAProxy's CSV format has no escaping.
 var csvFieldCleaner = strings.NewReplacer(",", "_", "'", "_", `"`, "_", "\n", "_")
 
-// serveStatsCSV writes a row for each target and a summary row for each backend.
+// serveStatsCSV writes a row for each target and the rows BACKEND and FRONTEND for each backend. Autoscalers read an
+// app's request rate from either of these rows, so both count the requests of all of the backend's routes.
 func (s Sources) serveStatsCSV(w http.ResponseWriter) {
+	// The counters would be zero, and tools would scale down busy apps or kill tasks that are serving requests.
+	if s.TraefikProblems != nil {
+		http.Error(w, "Statistics are not available with --traefik_provider. Use the metrics of Traefik.", http.StatusNotFound)
+		return
+	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	out := bufio.NewWriter(w)
 	defer out.Flush()
@@ -34,7 +44,6 @@ func (s Sources) serveStatsCSV(w http.ResponseWriter) {
 	for _, b := range s.Proxy.Stats().Backends {
 		total, status := b.Local, routing.Down
 		var active, usable, weight int64
-		var rate float64
 		for i := range b.Targets {
 			t := &b.Targets[i]
 			writeCSVRow(out, t.Counts, map[string]any{
@@ -43,7 +52,7 @@ func (s Sources) serveStatsCSV(w http.ResponseWriter) {
 				"qcur": 0, "scur": t.Active, "weight": t.Weight, "rate": int64(t.RequestsPerSecond),
 			})
 			total.ConnectFailures += t.ConnectFailures
-			active, rate = active+t.Active, rate+t.RequestsPerSecond
+			active += t.Active
 			if isUsable(t) {
 				status, usable, weight = routing.Up, usable+1, weight+int64(t.Weight)
 			}
@@ -54,7 +63,11 @@ func (s Sources) serveStatsCSV(w http.ResponseWriter) {
 		writeCSVRow(out, total, map[string]any{
 			"pxname": b.Backend.Name, "svname": "BACKEND", "type": backendRow, "status": status, "act": usable,
 			"bck":  0,
-			"qcur": b.Queued, "scur": active, "weight": weight, "rate": int64(rate),
+			"qcur": b.Queued, "scur": active, "weight": weight, "rate": b.Arrivals,
+		})
+		writeCSVRow(out, total, map[string]any{
+			"pxname": b.Backend.Name, "svname": "FRONTEND", "type": frontendRow, "status": "OPEN", "scur": active + b.Queued,
+			"rate": b.Arrivals, "req_rate": b.Arrivals, "req_tot": total.Total(),
 		})
 	}
 }

@@ -122,28 +122,32 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 	name := strings.ToLower(q.Name)
 	r := s.index.lookup(name)
 	zone := dcosZone
-	if isWithin(name, mesosZone) {
-		zone = mesosZone
+	if isWithin(name, s.index.zone.name()) {
+		zone = s.index.zone.name()
 	}
 	switch {
 	case r.outcome == notLoaded:
 		return newResponse(dns.RcodeServerFailure)
-	case r.outcome == foreign && zone == mesosZone && s.mesosDNS != nil:
-		return s.mesosDNS.forward(ctx, q)
-	case r.outcome == foreign && zone != mesosZone && mayRecurse:
+	case r.outcome == foreign && zone == s.index.zone.name() && s.mesosDNS != nil:
+		forwarded := s.mesosDNS.forward(ctx, q)
+		if r.isParent && forwarded.Rcode == dns.RcodeNameError {
+			forwarded.Rcode = dns.RcodeSuccess
+		}
+		return forwarded
+	case r.outcome == foreign && zone != s.index.zone.name() && mayRecurse:
 		return s.resolvers.forward(ctx, q)
-	case r.outcome == foreign && zone != mesosZone:
+	case r.outcome == foreign && zone != s.index.zone.name():
 		return newResponse(dns.RcodeRefused)
 	}
 	response := newResponse(dns.RcodeSuccess)
 	response.Authoritative = true
 	switch {
-	case r.outcome != found:
+	case r.outcome != found && !r.isParent:
 		response.Rcode = dns.RcodeNameError
 	case name == zone && q.Qtype == dns.TypeSOA:
 		response.Answer = []dns.RR{s.newSOA(q.Name, r.serial)}
 	case name == zone && q.Qtype == dns.TypeNS:
-		response.Answer = []dns.RR{&dns.NS{Hdr: s.newHeader(q.Name, dns.TypeNS), Ns: nameserverName}}
+		response.Answer = []dns.RR{&dns.NS{Hdr: s.newHeader(q.Name, dns.TypeNS), Ns: s.index.zone.nameserver()}}
 	case q.Qtype == dns.TypeSRV || q.Qtype == dns.TypeANY && len(r.endpoints) > 0:
 		s.addServiceRecords(response, q.Name, r, limit)
 	default:
@@ -230,6 +234,6 @@ func (s *Server) newAddressRecord(name string, addr netip.Addr) dns.RR {
 }
 
 func (s *Server) newSOA(zone string, serial uint32) dns.RR {
-	return &dns.SOA{Hdr: s.newHeader(zone, dns.TypeSOA), Ns: nameserverName, Mbox: mailboxName, Serial: serial,
+	return &dns.SOA{Hdr: s.newHeader(zone, dns.TypeSOA), Ns: s.index.zone.nameserver(), Mbox: s.index.zone.mailbox(), Serial: serial,
 		Refresh: soaRefresh, Retry: soaRetry, Expire: soaExpire, Minttl: s.ttl}
 }

@@ -19,11 +19,15 @@ const (
 	// upstreamTimeout is the timeout of one upstream query. Stub resolvers wait 5 s for a response, and this timeout
 	// leaves enough of that time to try a second server.
 	upstreamTimeout = 2 * time.Second
+	// After a server has failed to respond, its timeout is divided by silentDivisor for silentPeriod. The server keeps
+	// its place in the order, because the next server may not know the same names.
+	silentDivisor = 8
+	silentPeriod  = 10 * time.Second
 	// maxPendingForwards limits the queries that wait for one set of upstream servers. Further queries get SERVFAIL.
 	maxPendingForwards = 1024
 )
 
-// forwarder sends queries to a set of equivalent upstream servers and caches the responses.
+// forwarder sends queries to a list of upstream servers and caches the responses.
 type forwarder struct {
 	servers []netip.AddrPort
 	timeout time.Duration
@@ -32,7 +36,7 @@ type forwarder struct {
 
 	pending   chan struct{} // holds one value for each waiting query
 	flights   singleflight.Group
-	preferred atomic.Int32 // index of the server that responded last
+	silentAt  []atomic.Pointer[time.Time] // by server, when it last failed to respond; nil after a response
 	isFailing atomic.Bool
 
 	hits, misses, failures atomic.Uint64
@@ -44,7 +48,7 @@ func newForwarder(servers []netip.AddrPort, log *zap.Logger) *forwarder {
 		return nil
 	}
 	return &forwarder{servers: servers, timeout: upstreamTimeout, cache: newCache(maxCacheBytes), log: log,
-		pending: make(chan struct{}, maxPendingForwards)}
+		pending: make(chan struct{}, maxPendingForwards), silentAt: make([]atomic.Pointer[time.Time], len(servers))}
 }
 
 // forward resolves q from the cache or an upstream server. The caller may modify the response, which has no OPT record.
@@ -102,20 +106,28 @@ func (f *forwarder) fetch(ctx context.Context, q query) *dns.Msg {
 	return shared.(*dns.Msg).Copy()
 }
 
-// queryServers tries the servers in turn until one of them resolves the query. If none does, it returns the last
+// queryServers tries the servers in order until one of them resolves the query. If none does, it returns the last
 // response that had an error code, such as SERVFAIL. It returns an error only if no server responded at all.
 func (f *forwarder) queryServers(ctx context.Context, q query) (*dns.Msg, error) {
 	var rejection *dns.Msg
 	var errs []error
-	first := int(f.preferred.Load())
-	for attempt := range f.servers {
-		i := (first + attempt) % len(f.servers)
-		response, err := f.queryServer(ctx, f.servers[i], q)
+	for i, server := range f.servers {
+		timeout := f.timeout
+		silentAt := f.silentAt[i].Load()
+		isSilent := silentAt != nil && time.Since(*silentAt) < silentPeriod
+		if isSilent && i < len(f.servers)-1 {
+			timeout /= silentDivisor
+		}
+		response, err := f.queryServer(ctx, server, q, timeout)
+		if err == nil {
+			f.silentAt[i].Store(nil)
+		} else if !isSilent {
+			f.silentAt[i].Store(new(time.Now()))
+		}
 		switch {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("query %s: %w", f.servers[i], err))
 		case response.Rcode == dns.RcodeSuccess || response.Rcode == dns.RcodeNameError:
-			f.preferred.Store(int32(i))
 			return response, nil
 		default:
 			rejection = response
@@ -130,19 +142,19 @@ func (f *forwarder) queryServers(ctx context.Context, q query) (*dns.Msg, error)
 // queryServer sends a query over UDP. It retries without EDNS if the server does not support EDNS, and over TCP if the
 // response is truncated. It builds a new message instead of forwarding the client's, so that the client cannot choose
 // the message ID.
-func (f *forwarder) queryServer(ctx context.Context, server netip.AddrPort, q query) (*dns.Msg, error) {
+func (f *forwarder) queryServer(ctx context.Context, server netip.AddrPort, q query, timeout time.Duration) (*dns.Msg, error) {
 	request := &dns.Msg{Question: []dns.Question{q.Question}, MsgHdr: dns.MsgHdr{
 		RecursionDesired: true, AuthenticatedData: true, CheckingDisabled: q.checkingDisabled}}
 	request.SetEdns0(maxUDPSize, q.dnssecOK)
-	response, err := f.exchange(ctx, "udp", server, request)
+	response, err := f.exchange(ctx, "udp", server, request, timeout)
 	if err == nil && response.Rcode == dns.RcodeFormatError {
 		request.Extra = nil
-		response, err = f.exchange(ctx, "udp", server, request)
+		response, err = f.exchange(ctx, "udp", server, request, timeout)
 	}
 	// Check for truncation before err. If the server cut the message in the middle of a record, the library returns
 	// both an error and a truncated response.
 	if response != nil && response.Truncated {
-		response, err = f.exchange(ctx, "tcp", server, request)
+		response, err = f.exchange(ctx, "tcp", server, request, timeout)
 	}
 	if err != nil {
 		return nil, err
@@ -158,9 +170,9 @@ func (f *forwarder) queryServer(ctx context.Context, server netip.AddrPort, q qu
 }
 
 func (f *forwarder) exchange(
-	ctx context.Context, network string, server netip.AddrPort, request *dns.Msg,
+	ctx context.Context, network string, server netip.AddrPort, request *dns.Msg, timeout time.Duration,
 ) (*dns.Msg, error) {
-	client := dns.Client{Net: network, Timeout: f.timeout}
+	client := dns.Client{Net: network, Timeout: timeout}
 	conn, err := client.DialContext(ctx, server.String())
 	if err != nil {
 		return nil, err

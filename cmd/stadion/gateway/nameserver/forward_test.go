@@ -131,11 +131,58 @@ func TestSkipsFaultyResolvers(t *testing.T) {
 			})
 			s := startServer(t, Config{Resolvers: []string{faulty, withoutEDNS}}, nil)
 			checkAnswers(t, s, map[string]string{"A www.example.org": "192.0.2.1"})
-			if got := queries.Load(); got != 1 {
-				t.Errorf("the faulty resolver received %d of 2 queries, want 1", got)
+			if got := queries.Load(); got == 0 {
+				t.Error("the faulty resolver received no query")
 			}
 		})
 	}
+}
+
+// T-31: A failure for one name does not send other names to the fallback resolver, which may not know them.
+func TestResolversKeepTheirOrder(t *testing.T) {
+	t.Parallel()
+	internal := startUpstream(t, func(request *dns.Msg) *dns.Msg {
+		switch request.Question[0].Name {
+		case "failing.example.":
+			return new(dns.Msg).SetRcode(request, dns.RcodeServerFailure)
+		case "silent.example.":
+			return nil
+		}
+		return replyWith("db.corp.test. 0 A 192.0.2.1")(request)
+	})
+	fallback := startUpstream(t, func(request *dns.Msg) *dns.Msg { return new(dns.Msg).SetRcode(request, dns.RcodeNameError) })
+	s := startServer(t, Config{Resolvers: []string{internal, fallback}}, nil)
+	for _, name := range []string{"failing.example", "silent.example"} {
+		s.resolvers.timeout = upstreamTimeout
+		s.respond(newRequest("A "+name), loopback, true)
+		s.resolvers.timeout = silentDivisor * testTimeout
+		if got := summarize(s.respond(newRequest("A db.corp.test"), loopback, true)); got != "192.0.2.1" {
+			t.Errorf("after a query for %s, the internal name resolves to %q, want 192.0.2.1", name, got)
+		}
+	}
+}
+
+// T-35: The parents of the gateway's domains exist, even if Mesos-DNS does not know them.
+func TestParentsOfDomainsExist(t *testing.T) {
+	table := newTestTable()
+	table.Cluster.Framework = "marathon.prod"
+	checkAnswers(t, startServer(t, Config{}, table), map[string]string{
+		"A slave.mesos": "NOERROR SOA", "A prod.mesos": "NOERROR SOA", "A prod.slave.mesos": "NOERROR SOA",
+		"A prod.l4lb.thisdcos.directory": "NOERROR SOA", "A other.slave.mesos": "NXDOMAIN SOA",
+	})
+	old := startUpstream(t, func(request *dns.Msg) *dns.Msg { return new(dns.Msg).SetRcode(request, dns.RcodeNameError) })
+	checkAnswers(t, startServer(t, Config{MesosDNS: []string{old}}, table), map[string]string{
+		"A prod.mesos": "NOERROR", "A other.mesos": "NXDOMAIN",
+	})
+}
+
+// T-34.
+func TestCustomDomain(t *testing.T) {
+	checkAnswers(t, startServer(t, Config{Domain: "dc1.example"}, newTestTable()), map[string]string{
+		"A own.marathon.dc1.example": "127.0.9.1", "A own.marathon.slave.dc1.example": "127.0.1.1",
+		"A leader.dc1.example": "10.0.0.2", "NS dc1.example": "ns1.dc1.example.", "A other.dc1.example": "NXDOMAIN SOA",
+		"A own.marathon.mesos": "REFUSED", "A own.marathon.autoip.dcos.thisdcos.directory": "127.0.9.1",
+	})
 }
 
 // T-37.

@@ -91,9 +91,10 @@ func (s *Server) serveConfig(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	writeJSON(w, map[string]any{
-		"Domain": "mesos", "TTL": s.ttl, "RefreshSeconds": s.ttl, "SRVRecordDefaultWeight": 1,
+		"Domain": s.index.zone.domain(), "TTL": s.ttl, "RefreshSeconds": s.ttl, "SRVRecordDefaultWeight": 1,
 		"Listener": host, "Port": port, "HTTPListener": httpAddr.Addr().Unmap(), "HttpPort": httpAddr.Port(),
-		"SOAMname": nameserverName, "SOARname": mailboxName, "SOASerial": s.index.lookup(mesosZone).serial,
+		"SOAMname": s.index.zone.nameserver(), "SOARname": s.index.zone.mailbox(),
+		"SOASerial":  s.index.lookup(s.index.zone.name()).serial,
 		"SOARefresh": soaRefresh, "SOARetry": soaRetry, "SOAExpire": soaExpire, "SOAMinttl": s.ttl,
 		"Resolvers": resolvers, "ZoneResolvers": struct{}{}, "Timeout": upstreamTimeout.Seconds(),
 		"DnsOn": s.config.Addr != "", "HttpOn": true, "ExternalOn": s.resolvers != nil,

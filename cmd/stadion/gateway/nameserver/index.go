@@ -11,16 +11,20 @@ import (
 	"stadion/cmd/stadion/gateway/routing"
 )
 
-const (
-	mesosZone      = "mesos."
-	dcosZone       = "thisdcos.directory."
-	nameserverName = "ns1." + mesosZone
-	mailboxName    = "root." + nameserverName
-)
+const dcosZone = "thisdcos.directory."
+
+// mesosZone is the fully qualified zone of the Mesos-DNS names, such as "mesos.".
+type mesosZone string
+
+func (z mesosZone) name() string       { return string(z) }
+func (z mesosZone) domain() string     { return strings.TrimSuffix(z.name(), ".") }
+func (z mesosZone) nameserver() string { return "ns1." + z.name() }
+func (z mesosZone) mailbox() string    { return "root." + z.nameserver() }
 
 // index maps DNS names to records. An update modifies only the names of the apps that changed.
 type index struct {
 	inCluster bool
+	zone      mesosZone
 
 	mu        sync.RWMutex
 	table     *routing.Table // nil until the first update
@@ -55,14 +59,15 @@ const (
 // result holds the records of a name. The addresses are sorted, and callers must not modify them.
 type result struct {
 	outcome   outcome
+	isParent  bool // the name is foreign, but one of the gateway's domains is below it
 	serial    uint32
 	addrs     []netip.Addr
 	endpoints []endpoint
 	domain    domain // the domain of the endpoints' names
 }
 
-func newIndex(inCluster bool) *index {
-	return &index{inCluster: inCluster, nodes: map[string][]*node{}, parents: map[string]int{},
+func newIndex(zone mesosZone, inCluster bool) *index {
+	return &index{zone: zone, inCluster: inCluster, nodes: map[string][]*node{}, parents: map[string]int{},
 		apps: map[*routing.App]*appRecords{}}
 }
 
@@ -119,8 +124,8 @@ func (x *index) removeName(name string, n *node) {
 func (x *index) setCluster(cluster routing.Cluster) {
 	framework := cmp.Or(toDomain(cluster.Framework), "marathon")
 	x.domains = []domain{
-		{framework + ".slave." + mesosZone, agentAddrs, true},
-		{framework + "." + mesosZone, callerAddrs, true},
+		{framework + ".slave." + x.zone.name(), agentAddrs, true},
+		{framework + "." + x.zone.name(), callerAddrs, true},
 		{framework + ".autoip.dcos." + dcosZone, callerAddrs, false},
 		{framework + ".agentip.dcos." + dcosZone, agentAddrs, false},
 		{framework + ".containerip.dcos." + dcosZone, containerAddrs, false},
@@ -131,14 +136,14 @@ func (x *index) setCluster(cluster routing.Cluster) {
 		mesosLeader = leader
 	}
 	x.hosts = map[string][]netip.Addr{
-		mesosZone:                   nil,
-		framework + "." + mesosZone: leader,
-		"leader." + mesosZone:       mesosLeader,
-		"master." + mesosZone:       mesosLeader,
+		x.zone.name():                   nil,
+		framework + "." + x.zone.name(): leader,
+		"leader." + x.zone.name():       mesosLeader,
+		"master." + x.zone.name():       mesosLeader,
 	}
 }
 
-// setOwnAddrs sets the addresses of nameserverName, the host that the SOA and NS records refer to.
+// setOwnAddrs sets the addresses of the host that the SOA and NS records refer to.
 func (x *index) setOwnAddrs(addrs []netip.Addr) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -193,7 +198,7 @@ func findClusterIPs(ports []*routing.VIP) []netip.Addr {
 
 // lookup returns the records of a lowercase, fully qualified name.
 func (x *index) lookup(name string) result {
-	if !isWithin(name, mesosZone) && !isWithin(name, dcosZone) {
+	if !isWithin(name, x.zone.name()) && !isWithin(name, dcosZone) {
 		return result{outcome: foreign}
 	}
 	x.mu.RLock()
@@ -206,14 +211,14 @@ func (x *index) lookup(name string) result {
 	return r
 }
 
-// lookupInZones returns the records of a name in mesosZone or dcosZone. A name that has subdomains but no records gets
+// lookupInZones returns the records of a name in one of the two zones. A name that has subdomains but no records gets
 // an empty result instead of NXDOMAIN. Resolvers would take NXDOMAIN to mean that the subdomains do not exist either
 // (RFC 8020).
 func (x *index) lookupInZones(name string) result {
 	if addrs, ok := x.hosts[name]; ok {
 		return result{addrs: addrs}
 	}
-	if name == nameserverName {
+	if name == x.zone.nameserver() {
 		return result{addrs: x.ownAddrs}
 	}
 	for _, d := range x.domains {
@@ -232,7 +237,7 @@ func (x *index) lookupInZones(name string) result {
 	if isWithin(name, dcosZone) && (isWithin(x.vipDomain, name) || slices.ContainsFunc(x.domains, isParent)) {
 		return result{}
 	}
-	return result{outcome: foreign}
+	return result{outcome: foreign, isParent: slices.ContainsFunc(x.domains, isParent)}
 }
 
 // lookupInDomain returns the records of a name relative to d.

@@ -27,7 +27,7 @@ func (x *index) takeSnapshot() *snapshot {
 	}
 	state := &snapshot{framework: x.table.Cluster.Framework, serial: x.serial, domains: x.domains[:2],
 		hosts: maps.Clone(x.hosts)}
-	state.hosts[nameserverName] = x.ownAddrs
+	state.hosts[x.zone.nameserver()] = x.ownAddrs
 	for _, app := range x.table.Apps {
 		state.apps = append(state.apps, x.apps[app])
 	}
@@ -128,6 +128,6 @@ func (s *Server) buildZoneTransfer(state *snapshot) any {
 	for _, task := range state.listTasks() {
 		add(task.Records)
 	}
-	return map[string]any{"TTL": s.ttl, "Serial": state.serial, "RefreshSeconds": s.ttl, "Mname": nameserverName,
-		"Rname": mailboxName, "Domain": "mesos", "Records": sets}
+	return map[string]any{"TTL": s.ttl, "Serial": state.serial, "RefreshSeconds": s.ttl, "Mname": s.index.zone.nameserver(),
+		"Rname": s.index.zone.mailbox(), "Domain": s.index.zone.domain(), "Records": sets}
 }

@@ -24,6 +24,8 @@ type Config struct {
 	// Addr is the address for UDP and TCP, such as "127.0.0.1:8053". With ":53" or "0.0.0.0:53", the server binds each
 	// address of the machine separately. If Addr is empty, the server only provides the HTTP API.
 	Addr string
+	// Domain is the zone of the Mesos-DNS names, in lower case and without a trailing dot. The default is "mesos".
+	Domain string
 	// TTL is the lifetime of the gateway's own records, in whole seconds. Zero tells clients not to cache them.
 	TTL time.Duration
 	// Resolvers lists the upstream servers for names that the gateway does not serve. Each entry is an IP address with
@@ -73,7 +75,7 @@ func newServer(config Config, listMachineAddrs func() ([]netip.Addr, error)) (*S
 			config.TTL)
 	}
 	s := &Server{config: config, ttl: uint32(config.TTL / time.Second), log: cmp.Or(config.Log, zap.NewNop()),
-		index: newIndex(config.InCluster), listeners: map[netip.Addr]*listener{}}
+		index: newIndex(mesosZone(cmp.Or(config.Domain, "mesos")+"."), config.InCluster), listeners: map[netip.Addr]*listener{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(listMachineAddrs); err != nil {
 		s.Close()

@@ -32,6 +32,7 @@ type backend struct {
 	queued        atomic.Int64  // the number of requests waiting because all targets are at their connection limit
 	slotFreed     chan struct{} // wakes one queued request
 	rateLimiter   rateLimiter
+	arrivals      arrivalRate
 	local         counters // requests that were not sent to a target
 }
 
@@ -169,6 +170,7 @@ type selection struct {
 // connect acquires a target and passes it to the attempt function. After a dialError, it retries with another target,
 // up to maxAttempts in total. The caller must release a non-nil member even if connect also returns an error.
 func (b *backend) connect(ctx context.Context, s selection, attempt func(*member) error) (*member, error) {
+	b.arrivals.add()
 	m, err := b.acquire(ctx, &s)
 	if err != nil {
 		return nil, err

@@ -192,6 +192,9 @@ func (p *Proxy) maintain() {
 	}
 }
 
+// ReloadCertificates reads the certificate files that have changed, without waiting for the periodic check.
+func (p *Proxy) ReloadCertificates() { p.certificates.reload() }
+
 // Ready returns nil if a load balancer should send traffic to the proxy. Otherwise, it returns an error with the
 // reason.
 func (p *Proxy) Ready() error {

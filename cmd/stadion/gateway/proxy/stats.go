@@ -3,6 +3,7 @@ package proxy
 import (
 	"cmp"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"sync"
@@ -136,6 +137,43 @@ func (s *rateSampler) load() Rates {
 	return s.rates
 }
 
+// arrivalRate estimates the number of events in the last second.
+type arrivalRate struct {
+	mu       sync.Mutex
+	second   int64 // Unix time
+	current  int   // events in that second
+	previous int   // events in the second before it
+}
+
+// advance moves the counters to the second that contains now. The caller holds mu.
+func (r *arrivalRate) advance(now time.Time) {
+	if now.Unix() == r.second {
+		return
+	}
+	r.previous = 0
+	if now.Unix() == r.second+1 {
+		r.previous = r.current
+	}
+	r.second = now.Unix()
+	r.current = 0
+}
+
+func (r *arrivalRate) add() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.advance(time.Now())
+	r.current++
+}
+
+func (r *arrivalRate) perSecond() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	now := time.Now()
+	r.advance(now)
+	elapsed := time.Duration(now.Nanosecond()).Seconds()
+	return r.current + int(math.Round(float64(r.previous)*(1-elapsed)))
+}
+
 func (p *Proxy) sampleRates() {
 	if s := p.snapshot.Load(); s != nil {
 		for _, b := range s.backends {
@@ -170,6 +208,7 @@ type PortStats struct {
 type BackendStats struct {
 	Backend  *routing.Backend
 	Queued   int64          // requests waiting because all targets are at their connection limit
+	Arrivals int            // requests and connections in the last second, including those that found no target
 	Local    Counts         // requests that were not sent to a target
 	Versions []VersionStats // the versions that have targets, sorted by app and version
 	Targets  []TargetStats
@@ -228,7 +267,7 @@ func (p *Proxy) portStats(s *snapshot) []PortStats {
 
 func (b *backend) stats() BackendStats {
 	pool := b.pool.Load()
-	stats := BackendStats{Backend: pool.Backend, Queued: b.queued.Load(), Local: b.local.load()}
+	stats := BackendStats{Backend: pool.Backend, Queued: b.queued.Load(), Arrivals: b.arrivals.perSecond(), Local: b.local.load()}
 	for key, c := range pool.versions {
 		stats.Versions = append(stats.Versions, VersionStats{App: key.app, Version: key.version, Counts: c.load()})
 	}

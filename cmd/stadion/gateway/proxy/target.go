@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -14,14 +15,12 @@ import (
 
 	"github.com/pires/go-proxyproto"
 	"go.uber.org/zap"
-	"golang.org/x/sys/unix"
 
 	"stadion/cmd/stadion/gateway/routing"
 )
 
 const (
-	connectTimeout   = time.Second
-	handshakeTimeout = 10 * time.Second
+	connectTimeout = time.Second
 	// idleConnTimeout is shorter than the keep-alive timeout of common app servers, so that the proxy closes an idle
 	// connection before the app does. If the app closed the connection, a request sent at the same moment would be
 	// lost.
@@ -35,14 +34,7 @@ const (
 var targetDialer = net.Dialer{
 	Timeout:         connectTimeout,
 	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: keepAliveInterval, Interval: keepAliveInterval, Count: 2},
-	Control: func(_, _ string, conn syscall.RawConn) error {
-		// Ignore errors, because some sandboxed kernels lack this option. Keep-alive probes still work on those
-		// kernels.
-		return conn.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT,
-				int(tcpUserTimeout.Milliseconds()))
-		})
-	},
+	Control:         detectDeadMachine,
 }
 
 // targetKey identifies a target within its backend. It includes every setting that affects connections to the target,
@@ -52,12 +44,13 @@ type targetKey struct {
 	addr                  netip.AddrPort
 	scheme, serverName    string
 	skipVerify, sendProxy bool
+	serverTimeout         time.Duration
 }
 
 func newTargetKey(b *routing.Backend, t *routing.Target) targetKey {
 	return targetKey{
 		name: t.Name, addr: t.Addr, serverName: t.ServerName,
-		scheme: b.Scheme, skipVerify: b.SkipVerify, sendProxy: b.SendProxy,
+		scheme: b.Scheme, skipVerify: b.SkipVerify, sendProxy: b.SendProxy, serverTimeout: b.ServerTimeout,
 	}
 }
 
@@ -97,7 +90,7 @@ func (t *target) newTransport() *http.Transport {
 			return t.dial(ctx, ctx.Value(clientConnKey{}).(*clientConn))
 		},
 		TLSClientConfig:        t.tlsConfig(),
-		TLSHandshakeTimeout:    handshakeTimeout,
+		TLSHandshakeTimeout:    cmp.Or(t.key.serverTimeout, t.proxy.config.ResponseTimeout),
 		IdleConnTimeout:        idleConnTimeout,
 		MaxIdleConnsPerHost:    maxIdleConnsPerTarget,
 		MaxResponseHeaderBytes: 1 << 20,
