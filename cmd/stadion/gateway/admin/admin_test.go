@@ -106,7 +106,7 @@ func (g *fakeGateway) requestFrom(peer, forwardedFor, uri string) *httptest.Resp
 	}
 	response := httptest.NewRecorder()
 	traefik := func() []routing.Problem { return []routing.Problem{{App: "/wiki", Message: "Traefik ignores this."}} }
-	if strings.HasSuffix(uri, ";csv") && !g.hidesStats {
+	if strings.Contains(uri, ";csv") && !g.hidesStats {
 		traefik = nil
 	}
 	Sources{Proxy: g, Watcher: g, DNS: fakeDNS{}, TraefikProblems: traefik}.Handler().ServeHTTP(response, request)
@@ -206,11 +206,13 @@ func TestStatsCSV(t *testing.T) {
 		got = append(got, strings.Join([]string{f[0], f[1], f[2], f[4], f[7], f[17], f[43]}, " "))
 	}
 	const want = `db_5432 BACKEND 0 0 3 DOWN 3
+db_5432 FRONTEND  0 3 OPEN 3
 shop_web_10001 10_0_1_1_31001 0 0 8 UP 1
 shop_web_10001 10_0_1_1_31002 0 2 0 MAINT 0
 shop_web_10001 10_0_1_1_31003 0 0 0 DOWN 0
 shop_web_10001 10_0_1_1_31004 0 0 0 DOWN 0
-shop_web_10001 BACKEND 0 2 8 UP 1`
+shop_web_10001 BACKEND 0 2 8 UP 1
+shop_web_10001 FRONTEND  2 8 OPEN 1`
 	if strings.Join(got, "\n") != want {
 		t.Errorf("the rows are\n%s\nwant\n%s", strings.Join(got, "\n"), want)
 	}
