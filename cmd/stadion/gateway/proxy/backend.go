@@ -90,6 +90,7 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 		key := newTargetKey(spec, m.spec)
 		if m.target = leftover[key]; m.target == nil {
 			m.target = newTarget(b.proxy, key)
+			m.serverTimeout = spec.ServerTimeout
 		}
 		delete(leftover, key)
 		m.setUnreachable(m.spec.Unreachable && !udp)

@@ -44,13 +44,12 @@ type targetKey struct {
 	addr                  netip.AddrPort
 	scheme, serverName    string
 	skipVerify, sendProxy bool
-	serverTimeout         time.Duration
 }
 
 func newTargetKey(b *routing.Backend, t *routing.Target) targetKey {
 	return targetKey{
 		name: t.Name, addr: t.Addr, serverName: t.ServerName,
-		scheme: b.Scheme, skipVerify: b.SkipVerify, sendProxy: b.SendProxy, serverTimeout: b.ServerTimeout,
+		scheme: b.Scheme, skipVerify: b.SkipVerify, sendProxy: b.SendProxy,
 	}
 }
 
@@ -62,6 +61,8 @@ type target struct {
 	cookie    string
 	nameHash  uint64
 	transport func() *http.Transport // created at the first call
+
+	serverTimeout time.Duration // of the backend when the target was added; 0 for the default
 
 	active   atomic.Int64 // running requests and connections
 	counters counters
@@ -90,7 +91,7 @@ func (t *target) newTransport() *http.Transport {
 			return t.dial(ctx, ctx.Value(clientConnKey{}).(*clientConn))
 		},
 		TLSClientConfig:        t.tlsConfig(),
-		TLSHandshakeTimeout:    cmp.Or(t.key.serverTimeout, t.proxy.config.ResponseTimeout),
+		TLSHandshakeTimeout:    cmp.Or(t.serverTimeout, t.proxy.config.ResponseTimeout),
 		IdleConnTimeout:        idleConnTimeout,
 		MaxIdleConnsPerHost:    maxIdleConnsPerTarget,
 		MaxResponseHeaderBytes: 1 << 20,
