@@ -112,7 +112,7 @@ var mayImport = map[string][]string{
 
 	"cmd/stadion/gateway/consul":     {"core", "core/discovery", "marathonapi/client", "cmd/stadion/gateway/routing"},
 	"cmd/stadion/gateway/interop":    {},
-	"cmd/stadion/gateway/nameserver": {"cmd/stadion/gateway/routing"},
+	"cmd/stadion/gateway/nameserver": {"core", "cmd/stadion/gateway/routing"},
 	"cmd/stadion/gateway/traefik":    {"core", "cmd/stadion/gateway/routing"},
 
 	"cmd/stadion/gateway/proxy":   {"core", "cmd/stadion/gateway/routing"},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/gateway/routing"
+	"stadion/core"
 )
 
 const dcosZone = "thisdcos.directory."
@@ -29,7 +30,7 @@ type index struct {
 	mu        sync.RWMutex
 	table     *routing.Table // nil until the first update
 	serial    uint32
-	apps      map[*routing.App]*appRecords
+	apps      map[core.PathID]*appRecords
 	nodes     map[string][]*node // by name, relative to a domain
 	parents   map[string]int     // number of subdomains that each name has in nodes
 	domains   []domain           // the first two are in the zone "mesos"
@@ -68,33 +69,33 @@ type result struct {
 
 func newIndex(zone mesosZone, inCluster bool) *index {
 	return &index{zone: zone, inCluster: inCluster, nodes: map[string][]*node{}, parents: map[string]int{},
-		apps: map[*routing.App]*appRecords{}}
+		apps: map[core.PathID]*appRecords{}}
 }
 
 // update replaces the routing table. Calls must not overlap.
 func (x *index) update(table *routing.Table) {
 	// The records are built before the lock is taken, so that queries wait only for the changes to the maps.
-	apps := make(map[*routing.App]*appRecords, len(table.Apps))
+	apps := make(map[core.PathID]*appRecords, len(table.Apps))
 	var added []*appRecords
 	for _, app := range table.Apps {
-		records := x.apps[app]
-		if records == nil {
-			records = newAppRecords(app)
+		records := x.apps[app.ID]
+		if records == nil || records.app != app {
+			records = newAppRecords(app, records)
 			added = append(added, records)
 		}
-		apps[app] = records
+		apps[app.ID] = records
 	}
 	vips := resolveVIPs(table.VIPs, x.inCluster)
 
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for app, records := range x.apps {
-		if apps[app] == nil {
-			records.forEachName(x.removeName)
+	for id, records := range x.apps {
+		if apps[id] != records {
+			records.forEachName(apps[id], x.removeName)
 		}
 	}
 	for _, records := range added {
-		records.forEachName(x.addName)
+		records.forEachName(x.apps[records.app.ID], x.addName)
 	}
 	x.table, x.apps, x.vips, x.serial = table, apps, vips, uint32(time.Now().Unix())
 	x.setCluster(table.Cluster)
@@ -252,11 +253,11 @@ func (x *index) lookupInDomain(name string, d domain) result {
 	case strings.HasPrefix(name, "_") || len(nodes) == 0 && x.parents[name] == 0:
 		return result{outcome: unknown}
 	case len(nodes) == 1:
-		return result{addrs: nodes[0].addrs[d.kind]}
+		return result{addrs: nodes[0].addrs()[d.kind]}
 	}
 	var addrs []netip.Addr
 	for _, n := range nodes {
-		addrs = append(addrs, n.addrs[d.kind]...)
+		addrs = append(addrs, n.addrs()[d.kind]...)
 	}
 	return result{addrs: uniqueAddrs(addrs)}
 }

@@ -29,7 +29,7 @@ func (x *index) takeSnapshot() *snapshot {
 		hosts: maps.Clone(x.hosts)}
 	state.hosts[x.zone.nameserver()] = x.ownAddrs
 	for _, app := range x.table.Apps {
-		state.apps = append(state.apps, x.apps[app])
+		state.apps = append(state.apps, x.apps[app.ID])
 	}
 	return state
 }

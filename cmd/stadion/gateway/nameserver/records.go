@@ -3,6 +3,7 @@ package nameserver
 import (
 	"net/netip"
 	"slices"
+	"sync"
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core/discovery"
@@ -18,6 +19,9 @@ const (
 	addrKinds
 )
 
+// addrSets holds the addresses of each kind, without duplicates.
+type addrSets [addrKinds][]netip.Addr
+
 // appRecords holds everything that the server derives from one app. It is immutable.
 type appRecords struct {
 	app   *routing.App
@@ -29,16 +33,17 @@ type appRecords struct {
 
 // taskRecords holds the names of one task.
 type taskRecords struct {
-	*routing.Task
-	node
-	names     []string // one name for each of the app's names; SRV records use the first
-	portNames []string // the SRV label of each entry of Ports, such as "_http"; empty for an unnamed port
+	routing.Task // a copy, because the records may outlive the table
+	node         node
+	addrs        addrSets
+	names        []string // one name for each of the app's names; SRV records use the first
+	portNames    []string // the SRV label of each entry of Ports, such as "_http"; empty for an unnamed port
 }
 
 // node holds the addresses and tasks that one DNS name resolves to.
 type node struct {
-	addrs [addrKinds][]netip.Addr // without duplicates
-	tasks []*taskRecords          // the targets of SRV records
+	addrs func() *addrSets // computed at the first query, because a large app changes more often than it is queried
+	tasks []*taskRecords   // the targets of SRV records
 }
 
 // endpoint is the data of one SRV record.
@@ -47,26 +52,52 @@ type endpoint struct {
 	port uint16
 }
 
-func newAppRecords(app *routing.App) *appRecords {
+// newAppRecords returns the records of an app. It reuses the unchanged tasks of previous, which may be nil.
+func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 	hostname := app.ID.Hostname()
-	records := &appRecords{app: app, names: slices.Compact([]string{discovery.ToDNSLabel(hostname), toDomain(hostname)})}
+	records := &appRecords{app: app, names: slices.Compact([]string{discovery.ToDNSLabel(hostname), toDomain(hostname)}),
+		tasks: make([]*taskRecords, 0, len(app.Tasks))}
+	var old []*taskRecords
+	if previous != nil {
+		old = previous.tasks
+	}
 	for i := range app.Tasks {
-		records.tasks = append(records.tasks, newTaskRecords(&app.Tasks[i], records.names))
+		task := &app.Tasks[i]
+		for len(old) > 0 && old[0].ID < task.ID {
+			old = old[1:]
+		}
+		if len(old) > 0 && hasSameRecords(&old[0].Task, task) {
+			records.tasks = append(records.tasks, old[0])
+			old = old[1:]
+		} else {
+			records.tasks = append(records.tasks, newTaskRecords(task, records.names))
+		}
 	}
 	records.listed.tasks = selectTasks(records.tasks, app.HasHealthChecks)
-	for kind := range addrKinds {
-		var addrs []netip.Addr
-		for _, task := range records.listed.tasks {
-			addrs = append(addrs, task.addrs[kind]...)
+	records.listed.addrs = sync.OnceValue(func() *addrSets {
+		var sets addrSets
+		for kind := range addrKinds {
+			for _, task := range records.listed.tasks {
+				sets[kind] = append(sets[kind], task.addrs[kind]...)
+			}
+			sets[kind] = uniqueAddrs(sets[kind])
 		}
-		records.listed.addrs[kind] = uniqueAddrs(addrs)
-	}
+		return &sets
+	})
 	return records
 }
 
+// hasSameRecords compares the fields of two tasks that this package uses.
+func hasSameRecords(a, b *routing.Task) bool {
+	return a.ID == b.ID && a.AgentID == b.AgentID && a.Healthy == b.Healthy && a.Draining == b.Draining &&
+		a.Unreachable == b.Unreachable && slices.Equal(a.Ports, b.Ports) && slices.Equal(a.Addrs, b.Addrs) &&
+		slices.Equal(a.AgentAddrs, b.AgentAddrs) && slices.Equal(a.ContainerAddrs, b.ContainerAddrs)
+}
+
 func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
-	records := &taskRecords{Task: task, portNames: make([]string, len(task.Ports))}
-	records.addrs = [addrKinds][]netip.Addr{
+	records := &taskRecords{Task: *task, portNames: make([]string, len(task.Ports))}
+	records.node.addrs = func() *addrSets { return &records.addrs }
+	records.addrs = addrSets{
 		callerAddrs:    uniqueAddrs(task.Addrs),
 		agentAddrs:     uniqueAddrs(task.AgentAddrs),
 		containerAddrs: uniqueAddrs(task.ContainerAddrs),
@@ -126,13 +157,25 @@ func (t *taskRecords) appendEndpoints(endpoints []endpoint, service serviceName,
 	return endpoints
 }
 
-// forEachName calls f with each name of the app and its tasks, relative to the framework's domain.
-func (a *appRecords) forEachName(f func(name string, n *node)) {
+// forEachName calls f with each name of the app and its tasks, relative to the framework's domain. It skips the tasks
+// that a shares with other, which may be nil.
+func (a *appRecords) forEachName(other *appRecords, f func(name string, n *node)) {
 	for _, name := range a.names {
 		f(name, &a.listed)
 		f(addUnderscore(name), &a.listed)
 	}
+	var shared []*taskRecords
+	if other != nil {
+		shared = other.tasks
+	}
 	for _, task := range a.tasks {
+		for len(shared) > 0 && shared[0] != task && shared[0].ID < task.ID {
+			shared = shared[1:]
+		}
+		if len(shared) > 0 && shared[0] == task {
+			shared = shared[1:]
+			continue
+		}
 		for _, name := range task.names {
 			f(name, &task.node)
 		}

@@ -268,12 +268,12 @@ func TestTaskSelection(t *testing.T) {
 func TestUpdate(t *testing.T) {
 	table := newTestTable()
 	s := startServer(t, Config{}, table)
-	unchanged := s.index.apps[table.Apps[0]]
+	unchanged := s.index.apps[table.Apps[0].ID]
 	twin := &routing.App{ID: "/web-shop-prod", Tasks: []routing.Task{
 		newTask("a", "S1", "127.0.1.2", 1), newTask("b", "S1", "127.0.1.3", 1)}}
 	s.Update(&routing.Table{Apps: append(slices.Clone(table.Apps), twin)})
 	checkAnswers(t, s, map[string]string{"A web-shop-prod.marathon.mesos": "127.0.1.1 127.0.1.2 127.0.1.3"})
-	if s.index.apps[table.Apps[0]] != unchanged {
+	if s.index.apps[table.Apps[0].ID] != unchanged {
 		t.Error("Update() rebuilt the records of an unchanged app, want them reused")
 	}
 	s.Update(&routing.Table{Apps: []*routing.App{twin}})
@@ -530,5 +530,31 @@ func BenchmarkUpdate(b *testing.B) {
 	for b.Loop() {
 		changed := *table.Apps[0]
 		s.Update(&routing.Table{Apps: append([]*routing.App{&changed}, table.Apps[1:]...)})
+	}
+}
+
+// T-01: An update keeps the records of unchanged tasks, and the names of the other tasks follow the change.
+func TestUpdateOfSingleTasks(t *testing.T) {
+	app := newLargeApp("/large", 4)
+	s := startServer(t, Config{}, &routing.Table{Apps: []*routing.App{app}})
+	unchanged := s.index.apps[app.ID].tasks[3]
+	next := newLargeApp("/large", 5)
+	next.Tasks[1].Draining = true
+	next.Tasks[2].Addrs = parseAddrs("10.2.0.1")
+	next.Tasks = next.Tasks[1:]
+	s.Update(&routing.Table{Apps: []*routing.App{next}})
+	nameOf := func(task routing.Task) string {
+		return "A large" + taskSuffix(task.ID, task.AgentID) + ".marathon.mesos"
+	}
+	checkAnswers(t, s, map[string]string{
+		"A large.marathon.mesos": "10.1.0.4 10.1.0.5 10.2.0.1", nameOf(app.Tasks[0]): "NXDOMAIN SOA",
+		nameOf(app.Tasks[2]): "10.2.0.1", nameOf(app.Tasks[3]): "10.1.0.4",
+	})
+	if s.index.apps[app.ID].tasks[2] != unchanged {
+		t.Error("Update() rebuilt the records of an unchanged task, want them reused")
+	}
+	s.Update(&routing.Table{})
+	if len(s.index.nodes) != 0 {
+		t.Errorf("index of an empty table = %v, want no names", s.index.nodes)
 	}
 }

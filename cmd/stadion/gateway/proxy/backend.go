@@ -85,8 +85,11 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	if spec.Sticky {
 		next.byCookie = map[string]*member{}
 	}
+	members := make([]member, len(spec.Targets))
+	next.members = make([]*member, 0, len(members))
 	for i := range spec.Targets {
-		m := &member{spec: &spec.Targets[i]}
+		m := &members[i]
+		m.spec = &spec.Targets[i]
 		key := newTargetKey(spec, m.spec)
 		if m.target = leftover[key]; m.target == nil {
 			m.target = newTarget(b.proxy, key)

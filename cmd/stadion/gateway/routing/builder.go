@@ -23,12 +23,15 @@ type Builder struct {
 	staleGroups map[string]bool
 	shared      map[string]sharedBackend // the combined backends of the previous table, by name
 	table       *Table                   // the previous table
+
+	rebuiltTasks int
 }
 
 // entry holds the state of an app, together with the part of the table that was computed from that state.
 type entry struct {
-	state     *AppState
-	group     string // key of the blue/green deployment group, if there is one
+	state     *AppState   // lacks the changes that are still in editor
+	editor    *TaskEditor // nil until a task is edited
+	group     string      // key of the blue/green deployment group, if there is one
 	isStale   bool
 	expiresAt core.Timestamp // if set, the entry becomes stale at this time
 
@@ -47,7 +50,7 @@ func NewBuilder(options Options) *Builder {
 // App returns the state of an app, or nil if the app is unknown.
 func (b *Builder) App(id core.PathID) *AppState {
 	if e := b.entries[id]; e != nil {
-		return e.state
+		return e.currentState()
 	}
 	return nil
 }
@@ -56,7 +59,7 @@ func (b *Builder) App(id core.PathID) *AppState {
 func (b *Builder) Apps() iter.Seq[*AppState] {
 	return func(yield func(*AppState) bool) {
 		for _, e := range b.entries {
-			if !yield(e.state) {
+			if !yield(e.currentState()) {
 				return
 			}
 		}
@@ -71,6 +74,7 @@ func (b *Builder) SetApp(state *AppState) {
 		b.entries[state.ID], b.sorted = e, nil
 	}
 	b.staleGroups[e.group] = true
+	e.editor = nil
 	e.state, e.isStale, e.group = state, true, ""
 	if group := deploymentGroup(state); group != "" {
 		e.group = b.options.sharingKey(state.ID, group)
@@ -137,6 +141,7 @@ func (e *entry) hasExpired(now core.Timestamp) bool { return e.expiresAt != 0 &&
 func (b *Builder) Build(at time.Time) *Table {
 	now := core.NewTimestamp(at)
 	changes := newPatch()
+	b.rebuiltTasks = 0
 	if b.sorted == nil {
 		changes.needsMerge = true
 		b.sorted = slices.SortedFunc(maps.Values(b.entries), func(x, y *entry) int {
@@ -145,6 +150,7 @@ func (b *Builder) Build(at time.Time) *Table {
 	}
 	groups := make(map[string][]*entry)
 	for _, e := range b.sorted {
+		e.currentState()
 		isStale := e.isStale || e.hasExpired(now)
 		if e.group != "" {
 			groups[e.group] = append(groups[e.group], e)
@@ -169,14 +175,18 @@ func (b *Builder) Build(at time.Time) *Table {
 	return b.withoutGatewayTargets(b.table)
 }
 
+// RebuiltTasks returns the number of tasks that the last Build has processed, which determines its cost.
+func (b *Builder) RebuiltTasks() int { return b.rebuiltTasks }
+
 // rebuild recomputes a single app, or all members of a deployment group. In a group, the marathon-lb labels of the
 // oldest member apply to the tasks of all members. The differences from the previous values are recorded in changes.
 func (b *Builder) rebuild(members []*entry, now core.Timestamp, changes *patch) {
 	before := make(map[*entry]entry, len(members))
 	for _, e := range members {
 		before[e] = *e
-		*e = entry{state: e.state, group: e.group}
+		*e = entry{state: e.state, editor: e.editor, group: e.group}
 		b.buildApp(e, now)
+		b.rebuiltTasks += len(e.state.Tasks)
 	}
 	sortOldestFirst(members)
 	drained := selectDrainedTasks(members)

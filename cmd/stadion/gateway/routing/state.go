@@ -98,6 +98,11 @@ func (t *TaskState) IsRunning() bool {
 	return t.State == core.TaskRunning || (t.State == core.TaskKilling || t.IsUnreachable()) && t.StartedAt != 0
 }
 
+// IsUnready reports whether the task is running and will receive traffic once its readiness checks pass.
+func (t *TaskState) IsUnready() bool {
+	return t.State == core.TaskRunning && !t.IsReady && !t.IsStopping && !t.IsRetained
+}
+
 // Clone returns a copy whose tasks can be modified.
 func (s *AppState) Clone() *AppState {
 	clone := *s

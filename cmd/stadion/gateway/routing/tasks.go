@@ -17,13 +17,17 @@ func (b *Builder) buildApp(e *entry, now core.Timestamp) {
 	e.app = &App{ID: s.ID, HasHealthChecks: s.Definition.HealthChecks > 0, ClusterIPs: s.ClusterIPs,
 		Tasks: make([]Task, 0, len(s.Tasks))}
 	hasHealthyTask, unroutable := false, 0
+	versions := map[core.Timestamp]string{}
 	for n := range s.Tasks {
 		t := &s.Tasks[n]
 		if !t.IsRunning() {
 			continue
 		}
 		definition, _ := s.DefinitionAt(t.Version)
-		task := Task{ID: t.ID, AgentID: t.AgentID, Host: t.Host, Version: t.Version.String(),
+		if versions[t.Version] == "" {
+			versions[t.Version] = t.Version.String()
+		}
+		task := Task{ID: t.ID, AgentID: t.AgentID, Host: t.Host, Version: versions[t.Version],
 			AgentAddrs: b.resolve(e, t.Host), ContainerAddrs: t.IPs, Unreachable: t.IsUnreachable(),
 			Draining: t.IsStopping || t.State == core.TaskKilling, ConsulServices: definition.ConsulServices}
 		task.Healthy = e.checkHealth(t, definition, now) && t.IsReady
@@ -104,6 +108,7 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 	}
 	var targets []Target
 	for _, e := range members {
+		targets = slices.Grow(targets, len(e.app.Tasks))
 		firstNewVersion := e.state.ConfigChangedAt.String() // Versions have a fixed width, so they sort as strings.
 		for n := range e.app.Tasks {
 			task, port := &e.app.Tasks[n], s.targetPort
@@ -159,10 +164,28 @@ func sortTargets(targets []Target) []Target {
 		}
 		return 0
 	}
-	slices.SortFunc(targets, func(a, b Target) int {
-		return cmp.Or(strings.Compare(a.Name, b.Name), rank(&a)-rank(&b))
+	if len(targets) == 0 {
+		return nil
+	}
+	// Sort pointers, because a Target is large.
+	order := make([]*Target, len(targets))
+	for n := range targets {
+		order[n] = &targets[n]
+	}
+	slices.SortFunc(order, func(a, b *Target) int {
+		byName := strings.Compare(a.Name, b.Name)
+		if byName != 0 {
+			return byName
+		}
+		return rank(a) - rank(b)
 	})
-	return slices.CompactFunc(targets, func(a, b Target) bool { return a.Name == b.Name })
+	sorted := make([]Target, 0, len(order))
+	for n, t := range order {
+		if n == 0 || t.Name != order[n-1].Name {
+			sorted = append(sorted, *t)
+		}
+	}
+	return sorted
 }
 
 // serverName returns the name that marathon-lb gives to a target.

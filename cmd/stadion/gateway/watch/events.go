@@ -214,19 +214,20 @@ var terminalStates = []core.TaskState{core.TaskFinished, core.TaskFailed, core.T
 	core.TaskDropped, core.TaskGone}
 
 func (w *Watcher) onStatusUpdate(e *core.StatusUpdated) {
-	state, isTerminal := w.builder.App(e.AppID), slices.Contains(terminalStates, e.TaskStatus)
+	tasks := w.builder.EditTasks(e.AppID)
+	isTerminal := slices.Contains(terminalStates, e.TaskStatus)
 	if isTerminal {
 		w.terminated.add(string(e.TaskID))
 	}
-	if state == nil && (isTerminal || e.AppID.IsRun()) {
+	if tasks == nil && (isTerminal || e.AppID.IsRun()) {
 		return
 	}
 	w.applyTaskEvent(e.AppID, func() { w.applyStatus(e) })
 	// Read the app if the event has too little information. For a pod, the event covers only one container. A TASK_LOST
 	// event does not say whether the task is permanently gone.
-	if state == nil || state.IsPod || e.TaskStatus == core.TaskLost {
+	if tasks == nil || tasks.App().IsPod || e.TaskStatus == core.TaskLost {
 		w.scheduleRead(e.AppID)
-	} else if (isTerminal || e.TaskStatus == core.TaskKilling) && hasUnreadyTask(state) {
+	} else if (isTerminal || e.TaskStatus == core.TaskKilling) && tasks.HasUnreadyTask() {
 		// The server may have killed this task because its replacement has become ready. Marathon sends no event when a
 		// task becomes ready, so read the app.
 		w.scheduleRead(e.AppID)
@@ -234,34 +235,35 @@ func (w *Watcher) onStatusUpdate(e *core.StatusUpdated) {
 }
 
 func (w *Watcher) applyStatus(e *core.StatusUpdated) {
-	state, id := w.builder.App(e.AppID), string(e.TaskID)
+	tasks := w.builder.EditTasks(e.AppID)
+	id := string(e.TaskID)
 	isGone := w.terminated.has(id) || e.TaskStatus == core.TaskGoneByOperator || e.TaskStatus == core.TaskUnknown
 	switch {
-	case state == nil:
-	case state.IsPod:
+	case tasks == nil:
+	case tasks.App().IsPod:
 		// Drain the pod instance when one of its containers is being killed or has terminated. The exception is a
 		// container that finished normally, because the other containers then keep running.
 		if e.TaskStatus == core.TaskKilling || e.TaskStatus != core.TaskFinished && isGone {
 			w.updateInstance(e.AppID, routing.InstanceOf(e.TaskID), func(t *routing.TaskState) { t.IsStopping = true })
 		}
 	case isGone:
-		w.removeTasks(state, func(t routing.TaskState) bool { return t.ID == id })
+		wasKnown := tasks.Remove(id)
+		w.isChanged = w.isChanged || wasKnown
 	default:
-		w.updateTask(state, e)
+		w.updateTask(tasks, e)
 	}
 }
 
 // updateTask adds or updates the task of a status update, unless the update is older than the known state.
-func (w *Watcher) updateTask(state *routing.AppState, e *core.StatusUpdated) {
-	state = state.Clone()
-	at, found := state.FindTask(string(e.TaskID))
+func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
+	state := tasks.App()
+	t, found := tasks.Get(string(e.TaskID))
 	if !found {
 		version := cmp.Or(e.Version, state.Version)
 		definition, isKnown := state.DefinitionAt(version)
-		state.Tasks = slices.Insert(state.Tasks, at, routing.TaskState{ID: string(e.TaskID), Version: version,
-			InstanceID: routing.InstanceOf(e.TaskID), IsReady: isKnown && !definition.HasReadinessChecks})
+		t = routing.TaskState{ID: string(e.TaskID), Version: version,
+			InstanceID: routing.InstanceOf(e.TaskID), IsReady: isKnown && !definition.HasReadinessChecks}
 	}
-	t := &state.Tasks[at]
 	if step := stateOrder[e.TaskStatus]; step != 0 && step < stateOrder[t.State] {
 		return
 	}
@@ -279,7 +281,8 @@ func (w *Watcher) updateTask(state *routing.AppState, e *core.StatusUpdated) {
 			w.scheduleRead(state.ID)
 		}
 	}
-	w.setApp(state)
+	tasks.Put(t)
+	w.isChanged = true
 }
 
 func (w *Watcher) onHealthChange(e *core.HealthStatusChanged) {
@@ -288,7 +291,7 @@ func (w *Watcher) onHealthChange(e *core.HealthStatusChanged) {
 		w.updateInstance(e.AppID, e.InstanceID, func(t *routing.TaskState) {
 			// The event covers only one health check. If the app has several checks, another check may still be
 			// failing, so read the app.
-			state := w.builder.App(e.AppID)
+			state := w.builder.EditTasks(e.AppID).App()
 			definition, _ := state.DefinitionAt(t.Version)
 			needsRead = definition.HealthChecks > 1 || state.IsPod
 			if !e.Alive {
@@ -304,8 +307,9 @@ func (w *Watcher) onHealthChange(e *core.HealthStatusChanged) {
 }
 
 func (w *Watcher) onInstanceHealthChange(e *core.InstanceHealthChanged) {
-	if state := w.builder.App(e.RunSpecID); state != nil && state.IsPod {
-		w.scheduleRead(state.ID)
+	tasks := w.builder.EditTasks(e.RunSpecID)
+	if tasks != nil && tasks.App().IsPod {
+		w.scheduleRead(e.RunSpecID)
 	}
 }
 
@@ -313,8 +317,9 @@ func (w *Watcher) onInstanceHealthChange(e *core.InstanceHealthChanged) {
 // or healthy. If the app is a pod or has an unready task, the gateway can learn that only by reading the app. In these
 // cases, the drain is deferred until the read finishes, so that the app is never left without a target.
 func (w *Watcher) onInstanceStopping(e *instanceStopping) {
-	state, r := w.builder.App(e.AppID), &w.reads
-	mayBeStale := state != nil && (hasUnreadyTask(state) || state.IsPod)
+	tasks := w.builder.EditTasks(e.AppID)
+	r := &w.reads
+	mayBeStale := tasks != nil && (tasks.HasUnreadyTask() || tasks.App().IsPod)
 	if !mayBeStale || w.readError != nil || len(r.pending.stops) >= maxReplayEvents {
 		w.applyTaskEvent(e.AppID, func() { w.markStopping(e) })
 		return
@@ -336,15 +341,14 @@ func (w *Watcher) markStopping(e *instanceStopping) {
 
 // updateInstance calls update on each task of an instance. It does nothing if the instance is unknown.
 func (w *Watcher) updateInstance(app core.PathID, instance core.InstanceID, update func(*routing.TaskState)) {
-	state := w.builder.App(app)
-	if state == nil {
+	tasks := w.builder.EditTasks(app)
+	if tasks == nil {
 		return
 	}
-	state = state.Clone()
-	for n := range state.Tasks {
-		if state.Tasks[n].InstanceID == instance {
-			update(&state.Tasks[n])
-			w.setApp(state)
-		}
+	for _, id := range tasks.TaskIDs(instance) {
+		t, _ := tasks.Get(id)
+		update(&t)
+		tasks.Put(t)
+		w.isChanged = true
 	}
 }

@@ -3,9 +3,10 @@ package watch
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -48,7 +49,12 @@ type position struct{ term, sequence uint64 }
 
 // parsePosition parses an event ID of the form TERM-SEQUENCE or TERM-SEQUENCE.N.
 func parsePosition(eventID string) (p position) {
-	if _, err := fmt.Sscanf(eventID, "%d-%d", &p.term, &p.sequence); err != nil {
+	batch, _, _ := strings.Cut(eventID, ".")
+	term, sequence, _ := strings.Cut(batch, "-")
+	var termErr, sequenceErr error
+	p.term, termErr = strconv.ParseUint(term, 10, 64)
+	p.sequence, sequenceErr = strconv.ParseUint(sequence, 10, 64)
+	if termErr != nil || sequenceErr != nil {
 		return position{}
 	}
 	return p
@@ -116,9 +122,7 @@ func hasUnreachableTask(state *routing.AppState) bool {
 }
 
 func hasUnreadyTask(state *routing.AppState) bool {
-	return slices.ContainsFunc(state.Tasks, func(t routing.TaskState) bool {
-		return t.State == core.TaskRunning && !t.IsReady && !t.IsStopping && !t.IsRetained
-	})
+	return slices.ContainsFunc(state.Tasks, func(t routing.TaskState) bool { return t.IsUnready() })
 }
 
 // startRead starts the pending reads in the background, unless a read is running or has failed recently.

@@ -82,7 +82,7 @@ func readStateFile(file string) (*savedState, error) {
 
 // needsSave reports whether the state file is out of date. Nothing is saved before the first successful listing.
 func (w *Watcher) needsSave() bool {
-	return w.config.StateDir != "" && w.saving.isDirty && !w.status.ListedAt.IsZero()
+	return w.config.StateDir != "" && (w.saving.isDirty || w.isChanged) && !w.status.ListedAt.IsZero()
 }
 
 // startSave writes the state file in the background if it is out of date.

@@ -23,6 +23,13 @@ const StreamTimeout = 30 * time.Second
 // inboxSize is the capacity of Watcher.inbox. While the inbox is full, the Watcher does not read from the event stream.
 const inboxSize = 1024
 
+// A rebuild processes all tasks of the apps that have changed. After a rebuild, the next one waits in proportion to that
+// number, so that the changes of a large app are combined. The maximum is half of the server's default --kill_delay.
+const (
+	rebuildPausePerTask = 25 * time.Microsecond
+	maxRebuildPause     = 100 * time.Millisecond
+)
+
 // intervals holds the delays and periods that a Watcher uses. Tests shorten them.
 type intervals struct {
 	tick     time.Duration // resolution of the other intervals
@@ -100,6 +107,7 @@ type Watcher struct {
 	hasState     bool
 	isChanged    bool // the builder has changed since the last table was built
 	hasPublished bool
+	rebuildAt    time.Time // no table is built before this time
 	// holdUntil is the latest time at which the first table is published. Until then, the Watcher waits for the listing
 	// and the host lookups to finish.
 	holdUntil time.Time
@@ -147,7 +155,12 @@ func (w *Watcher) Run(ctx context.Context) {
 	for {
 		w.startRead(ctx)
 		w.publish(ctx)
+		var rebuild <-chan time.Time
+		if w.hasState && w.isChanged {
+			rebuild = time.After(time.Until(w.rebuildAt))
+		}
 		select {
+		case <-rebuild:
 		case <-ctx.Done():
 			w.workers.Wait()
 			w.saveBeforeExit()
@@ -180,10 +193,11 @@ func (w *Watcher) post(ctx context.Context, handle func()) {
 // publish publishes the status, and a new table if anything has changed.
 func (w *Watcher) publish(ctx context.Context) {
 	now := time.Now()
-	isNew := w.hasState && w.isChanged
+	isNew := w.hasState && w.isChanged && !now.Before(w.rebuildAt)
 	if isNew {
 		w.removeSupersededTasks()
 		w.table, w.isChanged, w.saving.isDirty = w.builder.Build(now), false, true
+		w.rebuildAt = time.Now().Add(min(time.Duration(w.builder.RebuiltTasks())*rebuildPausePerTask, maxRebuildPause))
 		w.trackHosts()
 		w.startLookups(ctx, now)
 	}
@@ -198,7 +212,7 @@ func (w *Watcher) publish(ctx context.Context) {
 	w.published.Store(&status)
 
 	isIncomplete := w.lookups > 0 || w.status.ListedAt.IsZero() && w.readError == nil
-	if w.hasPublished && isNew || !w.hasPublished && w.hasState && (!isIncomplete || now.After(w.holdUntil)) {
+	if w.hasPublished && isNew || !w.hasPublished && w.hasState && !w.isChanged && (!isIncomplete || now.After(w.holdUntil)) {
 		w.hasPublished = true
 		w.config.Publish(w.table)
 	}
