@@ -91,6 +91,8 @@ var mayImport = map[string][]string{
 		"marathonapi/client", "marathonapi/notify", "marathonapi/types"},
 	"cmd/stadion/takeover/importer": {"core", "core/state", "deployments", "marathonapi/client", "marathonapi/compat",
 		"marathonapi/definitions", "offers", "offers/mesos"},
+	"cmd/stadion/setup": {"cmd/stadion/installation", "cmd/stadion/flags", "cmd/stadion/packaging", "core/cafile",
+		"marathonapi/auth", "marathonapi/client", "offers/kubernetes"},
 	"cmd/stadion/takeover/latch": {},
 	"cmd/stadion/installation":   {"leader"},
 	"cmd/stadion/version":        {},

@@ -58,6 +58,7 @@ func commandFor(args []string) *cobra.Command {
 // their names, environment variables and errors match Marathon's.
 func rootCommand() *cobra.Command {
 	root := cli.Root(
+		newCommand(flags.Setup, requireLinux(runtime.GOOS, runSetup)),
 		newCommand(flags.Server, requireLinux(runtime.GOOS, runServer)),
 		newCommand(flags.Dev, requireLinux(runtime.GOOS, runDev)),
 		newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos)),
@@ -67,6 +68,7 @@ func rootCommand() *cobra.Command {
 		exportCommand(),
 		gatewayCommand(),
 	)
+	root.AddCommand(serviceCommands()...)
 	version.AddFlags(root)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return exitWith(exitFlag, "invalid command line: %w", err)

@@ -23,6 +23,9 @@ var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_u
 	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
 	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions"}
 
+const unreportedFlagsNote = "Marathon does not report --accepted_resource_roles_default_behavior or --gpu_scheduling_behavior. " +
+	"Add them if Marathon uses them."
+
 // serverCommand is the "stadion server" command line that a rehearsal prints for the real takeover. It contains no
 // credentials.
 type serverCommand struct {
@@ -122,8 +125,7 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 		"--mesos_authentication_principal.")
 	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
 	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
-	note(true, "Marathon does not report --accepted_resource_roles_default_behavior or --gpu_scheduling_behavior. "+
-		"Add them if Marathon uses them.")
+	note(true, unreportedFlagsNote)
 }
 
 // args returns the arguments that come from Marathon's configuration.

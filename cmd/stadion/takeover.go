@@ -58,10 +58,11 @@ func masterAccess(f *flags.Values, address string) (mesos.Config, error) {
 }
 
 func takeoverCommand() *cobra.Command {
-	c := &cobra.Command{Use: "takeover", Short: "Rehearse or revert a takeover from Marathon",
-		Long: `To take over from Marathon, run "stadion takeover rehearse", then the server
-command that it prints.`}
-	c.AddCommand(newCommand(flags.Rehearse, runRehearse), newCommand(flags.Revert, runRevert))
+	c := &cobra.Command{Use: "takeover", Short: "Rehearse, start or revert a takeover from Marathon",
+		Long: `To take over from Marathon, run "stadion setup --takeover_from URL", add the
+other machines, and then run "stadion takeover start".`}
+	c.AddCommand(newCommand(flags.Rehearse, runRehearse), newCommand(flags.TakeoverStart, runTakeoverStart),
+		newCommand(flags.Revert, runRevert))
 	return c
 }
 
@@ -70,43 +71,67 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 	if f.String("from") == "" {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
-	master, err := masterAccess(f, f.String("master"))
+	r, command, err := rehearse(ctx, f)
 	if err != nil {
 		return err
-	}
-	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.String("from"), CAFile: f.String("from_ca_file"),
-		ZooKeeper: f.String("zk")}, master)
-	if err != nil {
-		return server.TakeoverError(err)
-	}
-	command, err := newServerCommand(r, f)
-	if err != nil {
-		return err
-	}
-	serverFlags, err := flags.Server.Parse(command.args(), nil)
-	if err != nil {
-		return exitWith(exitFlag, "%w", err)
-	}
-	o, err := serverOptions(serverFlags, nil)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
-	r.IsVerbose = f.Bool("verbose")
-	r.PrintSummary(os.Stdout)
-	if err := r.PrintComparison(ctx, os.Stdout, o.API); err != nil {
-		return server.TakeoverError(err)
 	}
 	command.print(os.Stdout)
-	if n := r.PrintProblems(os.Stdout); n > 0 {
-		return exitWith(exitFlag, "the takeover would stop because of %s", format.Count(n, "problem"))
+	err = checkRehearsal(r)
+	if err != nil {
+		return err
 	}
 	fmt.Println("The rehearsal found no problems and changed nothing.")
 	return nil
 }
 
+// rehearse reads Marathon with the flags of a rehearsal, and prints the summary and the comparison of the responses. It
+// returns the result and the server command that would take over.
+func rehearse(ctx context.Context, f *flags.Values) (*takeover.Rehearsal, *serverCommand, error) {
+	master, err := masterAccess(f, f.String("master"))
+	if err != nil {
+		return nil, nil, err
+	}
+	r, err := takeover.Rehearse(ctx, takeover.Source{URL: f.String("from"), CAFile: f.String("from_ca_file"),
+		ZooKeeper: f.String("zk")}, master)
+	if err != nil {
+		return nil, nil, server.TakeoverError(err)
+	}
+	command, err := newServerCommand(r, f)
+	if err != nil {
+		return nil, nil, err
+	}
+	serverFlags, err := flags.Server.Parse(command.args(), nil)
+	if err != nil {
+		return nil, nil, exitWith(exitFlag, "%w", err)
+	}
+	o, err := serverOptions(serverFlags, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	fmt.Printf("Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)
+	r.IsVerbose = f.Bool("verbose")
+	r.PrintSummary(os.Stdout)
+	if err := r.PrintComparison(ctx, os.Stdout, o.API); err != nil {
+		return nil, nil, server.TakeoverError(err)
+	}
+	return r, command, nil
+}
+
+// checkRehearsal prints the problems that would stop the takeover, and returns an error if there are any.
+func checkRehearsal(r *takeover.Rehearsal) error {
+	problems := r.PrintProblems(os.Stdout)
+	if problems > 0 {
+		return exitWith(exitFlag, "the takeover would stop because of %s", format.Count(problems, "problem"))
+	}
+	return nil
+}
+
 // runRevert implements stadion takeover revert.
 func runRevert(ctx context.Context, f *flags.Values) error {
+	err := useMachineSettings(f, flags.Revert)
+	if err != nil {
+		return err
+	}
 	master, err := masterAccess(f, f.String("master"))
 	if err != nil {
 		return err

@@ -46,6 +46,7 @@ type Options struct {
 // Client sends requests to one cluster. It is safe for concurrent use.
 type Client struct {
 	servers        []string      // URLs without a trailing slash
+	serverFile     string        // lists the current URLs; empty if servers is final
 	current        atomic.Uint32 // index of the server to try first, modulo len(servers)
 	user, password string
 	token          func() (string, error)
@@ -56,14 +57,23 @@ type Client struct {
 	idleTimeout    time.Duration
 }
 
-// New returns a client for the servers of one cluster. Each URL has the form http(s)://[user:password@]host:port. New
-// does not connect to a server.
+// New returns a client for the servers of one cluster. Each URL has the form http(s)://[user:password@]host:port.
+// Instead, urls can be a single file://PATH, which names a file that lists URLs without credentials and may change. New does
+// not connect to a server.
 func New(urls []string, opts Options) (*Client, error) {
 	if len(urls) == 0 {
 		return nil, errors.New("no server URL specified")
 	}
 	c := &Client{user: opts.User, password: opts.Password, token: opts.Token, userAgent: opts.UserAgent, http: opts.HTTP,
 		idleTimeout: cmp.Or(opts.StreamTimeout, defaultIdleTimeout), compatVersion: opts.CompatVersion}
+	if len(urls) == 1 && strings.HasPrefix(urls[0], "file://") {
+		c.serverFile = strings.TrimPrefix(urls[0], "file://")
+		var err error
+		urls, err = readServerFile(c.serverFile)
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, rawURL := range urls {
 		u, err := url.Parse(strings.TrimSuffix(rawURL, "/"))
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -176,9 +186,10 @@ func (c *Client) Send(ctx context.Context, method, path string, body any) (*Resp
 // any other error the request may already have taken effect.
 func (c *Client) send(ctx context.Context, httpClient *http.Client, method, path string, header http.Header, body []byte) (
 	*http.Response, error) {
+	servers := c.currentServers()
 	for attempt := 1; ; attempt++ {
 		current := c.current.Load()
-		server := c.servers[int(current)%len(c.servers)]
+		server := servers[int(current)%len(servers)]
 		req, err := http.NewRequestWithContext(ctx, method, server+path, bytes.NewReader(body))
 		if err != nil {
 			return nil, err
@@ -198,7 +209,7 @@ func (c *Client) send(ctx context.Context, httpClient *http.Client, method, path
 		}
 		res, err := httpClient.Do(req)
 		var opErr *net.OpError
-		if !errors.As(err, &opErr) || opErr.Op != "dial" || attempt == len(c.servers) || ctx.Err() != nil {
+		if !errors.As(err, &opErr) || opErr.Op != "dial" || attempt == len(servers) || ctx.Err() != nil {
 			return res, err
 		}
 		c.current.CompareAndSwap(current, current+1)

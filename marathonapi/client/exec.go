@@ -24,7 +24,7 @@ func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, e
 	defer cancel()
 	path := task.path("exec", url.Values{"command": p.Command, "tty": {strconv.FormatBool(p.TTY)},
 		"rows": {fmt.Sprint(p.Size.Rows)}, "columns": {fmt.Sprint(p.Size.Columns)}})
-	conn, res, err := websocket.Dial(ctx, c.servers[0]+path,
+	conn, res, err := websocket.Dial(ctx, c.currentServers()[0]+path,
 		&websocket.DialOptions{HTTPClient: &http.Client{Transport: handshakeTransport{c, path}}})
 	if err != nil {
 		if res != nil && res.StatusCode != http.StatusSwitchingProtocols {

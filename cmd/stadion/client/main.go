@@ -21,7 +21,7 @@ const exitUsage = 2
 
 // linuxCommands lists the commands that exist only in the Linux binary. Messages and documents mention these commands,
 // so the client recognizes them and explains why they are unavailable.
-var linuxCommands = []string{"server", "dev", "minimesos", "import", "takeover", "assess", "export", "gateway"}
+var linuxCommands = []string{"setup", "server", "dev", "minimesos", "import", "takeover", "assess", "export", "gateway"}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)

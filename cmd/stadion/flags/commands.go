@@ -6,8 +6,8 @@ import (
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
-var Commands = []Command{Server, Dev, Minimesos, Backup, Import, Restore, Rehearse, Revert, Assess, ExportKubernetes,
-	Gateway, GatewayCheck}
+var Commands = []Command{Setup, Server, Dev, Minimesos, Backup, Import, Restore, Rehearse, TakeoverStart, Revert, Assess,
+	ExportKubernetes, Gateway, GatewayCheck}
 
 // Server describes stadion server.
 var Server = define(func(s *Settings) Command {

@@ -160,6 +160,15 @@ func (r *record) checkNotReverted() error {
 	return nil
 }
 
+// IsActive reports whether a takeover has finished. It returns an error if the cluster has been handed back to Marathon.
+func IsActive(ctx context.Context, s *store.Store) (bool, error) {
+	r, err := readRecord(ctx, s)
+	if err != nil || r == nil {
+		return false, err
+	}
+	return r.Phase == phaseActive, r.checkNotReverted()
+}
+
 // CheckRecord returns an error if a server with these options must not run on the stored state. It can be called
 // without being the leader, so a misconfigured standby fails at startup instead of when it is elected.
 func CheckRecord(ctx context.Context, s *store.Store, o Options) error {

@@ -1,0 +1,58 @@
+package flags
+
+import "slices"
+
+// Setup describes stadion setup. It accepts all flags of the server, and writes them to the cluster's settings.
+var Setup = define(func(s *Settings) Command {
+	own := Group{Name: "Setup", Flags: []Flag{
+		String("join", "", "Token with which this machine joins a cluster. Setup prints it on the cluster's servers").Secret(),
+		Bool("gateway", false, "Also run a gateway on this machine"),
+		Bool("gateway_only", false, "Run only a gateway on this machine. This requires --join"),
+		Bool("dry_run", false, "Check the machine and print every file, but change nothing"),
+	}}
+	first := Group{Name: "First machine"}
+	var others []Group
+	for _, group := range serverGroups(s) {
+		rest := Group{Name: group.Name}
+		for _, f := range group.Flags {
+			switch {
+			case f.Name == "hostname":
+				f.Help = "Name or IP address at which other machines reach this machine (default: its host name if that " +
+					"resolves to an external address, and otherwise its IP address)"
+				own.Flags = append(own.Flags, f)
+			case f.Name == "takeover_from":
+				f.Help = "URL of the Marathon to replace, as http(s)://[user:password@]host:port. The takeover waits for " +
+					`"stadion takeover start"`
+				first.Flags = append(first.Flags, f)
+			case slices.Contains([]string{"master", "kubeconfig"}, f.Name):
+				first.Flags = append(first.Flags, f)
+			default:
+				rest.Flags = append(rest.Flags, f)
+			}
+		}
+		others = append(others, rest)
+	}
+	return Command{Name: "setup", Summary: "Create a production cluster, or add this machine to one",
+		Groups: []Group{first, own}, ServerGroups: others}
+})
+
+// TakeoverStart describes stadion takeover start.
+var TakeoverStart = Command{Name: "takeover start", Summary: `Start the takeover that "stadion setup" has prepared`,
+	Groups: []Group{{Name: "Takeover", Flags: []Flag{
+		Bool("yes", false, "Do not prompt for confirmation"),
+		Bool("force", false, "Start even if fewer than three servers have joined"),
+	}}}}
+
+// Given returns the values of the flags that are set, by name. A Boolean flag has the value true or false.
+func (v *Values) Given() map[string]string {
+	given := map[string]string{}
+	for _, f := range v.command.Flags() {
+		switch {
+		case f.Kind == KindBool && v.IsSet(disablePrefix+f.Name) && !v.Bool(f.Name):
+			given[f.Name] = "false"
+		case v.IsSet(f.Name):
+			given[f.Name] = v.String(f.Name)
+		}
+	}
+	return given
+}

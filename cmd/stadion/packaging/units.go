@@ -1,0 +1,9 @@
+// Package packaging holds the files that are shipped with Stadion, and embeds those that "stadion setup" installs.
+package packaging
+
+import _ "embed"
+
+// ServerUnit is the systemd unit of the server. It starts /usr/local/bin/stadion.
+//
+//go:embed stadion.service
+var ServerUnit string

@@ -1,0 +1,165 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/setup"
+	"stadion/cmd/stadion/version"
+	"stadion/offers/mesos"
+)
+
+// exitSetupFailed is the exit code of "stadion setup" and "stadion takeover start" after any failure except an invalid flag.
+const exitSetupFailed = 1
+
+// withSetupExitCode gives an error the code exitSetupFailed, unless it already has a code.
+func withSetupExitCode(err error) error {
+	if err == nil || exitCodeOf(err) == exitFlag {
+		return err
+	}
+	return exitWith(exitSetupFailed, "%w", err)
+}
+
+// runSetup implements stadion setup.
+func runSetup(ctx context.Context, f *flags.Values) error {
+	if f.IsSet("join") && f.String("join") == "" {
+		return exitWith(exitFlag, "--join requires a token; %s", installation.NewTokenAdvice)
+	}
+	serverFlags := f.Given()
+	maps.DeleteFunc(serverFlags, func(name, _ string) bool {
+		_, isServerFlag := flags.Server.Lookup(name)
+		return !isServerFlag
+	})
+	return withSetupExitCode(setup.Run(ctx, setup.Options{Token: f.String("join"), HasGateway: f.Bool("gateway"),
+		IsGatewayOnly: f.Bool("gateway_only"), IsDryRun: f.Bool("dry_run"), ServerFlags: serverFlags, Out: os.Stdout,
+		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}))
+}
+
+// inspectEngines checks the flags of a new cluster as its servers will, and checks that Mesos responds. For a takeover, it
+// runs the rehearsal and returns the Marathon to replace.
+func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
+	var marathon *setup.Marathon
+	if f.Takeover.URL != "" {
+		var err error
+		marathon, err = inspectMarathon(ctx, f)
+		if err != nil {
+			return nil, err
+		}
+	}
+	if f.Mesos.Master == "" && f.Kubeconfig == "" {
+		return nil, exitWith(exitFlag, "the first machine of a cluster requires --master for Mesos, --kubeconfig for Kubernetes, "+
+			"or --takeover_from to replace a Marathon; to add this machine to a cluster, use --join")
+	}
+	// The servers will have users even if the flags name none.
+	f.Access.CredentialsFile = installation.UsersFile
+	_, err := serverOptions(f, zap.NewNop())
+	if err != nil || f.Mesos.Master == "" {
+		return marathon, err
+	}
+	master, err := masterAccess(f, f.Mesos.Master)
+	if err != nil {
+		return nil, err
+	}
+	_, err = mesos.CheckMaster(ctx, master)
+	if err != nil {
+		return nil, fmt.Errorf("%w; check --master", err)
+	}
+	return marathon, nil
+}
+
+// inspectMarathon rehearses the takeover, and applies Marathon's settings to the flags that the operator has not set.
+func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
+	given := f.Given()
+	given["from"] = f.Takeover.URL
+	given["from_ca_file"] = f.HTTP.LeaderCAs
+	rehearsalFlags, err := flags.Rehearse.Parse(nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	err = setKnownFlags(rehearsalFlags, flags.Rehearse, given)
+	if err != nil {
+		return nil, err
+	}
+	r, command, err := rehearse(ctx, rehearsalFlags)
+	if err != nil {
+		return nil, err
+	}
+	err = checkRehearsal(r)
+	if err != nil {
+		return nil, err
+	}
+	inherited, err := flags.Server.Parse(command.args(), nil)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Printf("The rehearsal found no problems.\n%s\n\n", unreportedFlagsNote)
+	marathon := &setup.Marathon{Flags: inherited.Given(), RequiresPassword: r.RequiresPassword, ForwardsHTTPS: r.ForwardsHTTPS}
+	return marathon, f.SetDefaults(marathon.Flags)
+}
+
+// setKnownFlags applies those values that belong to a flag of the command, unless the flag is already set.
+func setKnownFlags(f *flags.Values, command flags.Command, values map[string]string) error {
+	known := maps.Clone(values)
+	maps.DeleteFunc(known, func(name, value string) bool {
+		_, isKnown := command.Lookup(name)
+		return !isKnown || value == ""
+	})
+	return f.SetDefaults(known)
+}
+
+// useMachineSettings gives a command the settings of this machine's server, so that the operator need not repeat them. It
+// does nothing if the command has its own --etcd_endpoints or the machine was not set up by "stadion setup".
+func useMachineSettings(f *flags.Values, command flags.Command) error {
+	layout := installation.Layout{}
+	if f.IsSet("etcd_endpoints") || !layout.Has(installation.CAFile) {
+		return nil
+	}
+	settings, err := layout.ServerSettings()
+	if err != nil {
+		return exitWith(exitFlag, "read the settings of this machine: %w; run this command with sudo", err)
+	}
+	values := map[string]string{"to": settings.Flag("takeover_from"), "to_ca_file": settings.Flag("ssl_ca_file")}
+	for key, value := range settings {
+		name, isFlag := strings.CutPrefix(key, "MARATHON_")
+		if isFlag {
+			values[strings.ToLower(name)] = value
+		} else if os.Getenv(key) == "" {
+			err = errors.Join(err, os.Setenv(key, value))
+		}
+	}
+	return errors.Join(err, setKnownFlags(f, command, values))
+}
+
+// serviceCommands returns the hidden commands that the units of "stadion setup" run.
+func serviceCommands() []*cobra.Command {
+	return []*cobra.Command{
+		{Use: installation.EtcdCommand, Hidden: true, Args: cobra.NoArgs, RunE: runEtcdMember},
+		{Use: installation.MachineCommand, Hidden: true, Args: cobra.NoArgs, RunE: runMachineService},
+	}
+}
+
+func runEtcdMember(c *cobra.Command, _ []string) error {
+	err := installation.RunEtcdMember(c.Context(), installation.Layout{})
+	if errors.Is(err, installation.ErrNotMember) {
+		return exitWith(exitFlag, "%w", err) // systemd does not restart the member after this code.
+	}
+	return err
+}
+
+func runMachineService(c *cobra.Command, _ []string) error {
+	log, err := newLogger("info")
+	if err != nil {
+		return err
+	}
+	service := &installation.Service{Version: version.String(), Validate: setup.ValidateSharedFile, Log: log}
+	return service.Run(c.Context())
+}

@@ -1,0 +1,113 @@
+package setup
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"slices"
+	"strings"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"stadion/cmd/stadion/installation"
+	"stadion/marathonapi/auth"
+)
+
+const administrator = "admin"
+
+const permissionsHeader = "# Each line has the form USER PERMISSION[,PERMISSION] [/ID]. See /docs/reference-permissions on any server.\n"
+
+func (r *run) hasGivenUsers() bool {
+	return r.ServerFlags["http_credentials"] != "" || r.ServerFlags["http_credentials_file"] != ""
+}
+
+// planUsers plans the users and permissions of a new cluster. They consist of the users in the flags, the user in Marathon's
+// URL and an administrator. Like Marathon, setup allows these users everything, unless the operator gives a permissions file.
+func (r *run) planUsers(marathon *Marathon) error {
+	_, err := auth.ReadUsers(r.ServerFlags["http_credentials"], r.ServerFlags["http_credentials_file"])
+	if err != nil {
+		return err
+	}
+	users, err := r.readGiven("http_credentials_file")
+	if err != nil {
+		return err
+	}
+	permissions, err := r.readGiven("http_permissions_file")
+	if err != nil {
+		return err
+	}
+	name, password, isGiven := strings.Cut(r.ServerFlags["http_credentials"], ":")
+	if isGiven {
+		users, err = withUser(users, name, password)
+		if err != nil {
+			return err
+		}
+	}
+	source, err := url.Parse(r.ServerFlags["takeover_from"])
+	if err == nil && marathon != nil && marathon.RequiresPassword {
+		password, _ = source.User.Password()
+		users, err = withUser(users, source.User.Username(), password)
+		if err != nil {
+			return err
+		}
+	}
+	if permissions == "" {
+		permissions = permissionsHeader
+		for _, name := range userNames(users) {
+			permissions += name + " * /\n"
+		}
+	}
+	if !slices.Contains(userNames(users), administrator) {
+		err = r.planPassword()
+		if err != nil {
+			return err
+		}
+		users, err = withUser(users, administrator, r.password)
+		if err != nil {
+			return err
+		}
+		permissions += administrator + " * /\n"
+	}
+	r.add(file{name: installation.UsersFile, access: installation.ForServer, contents: []byte(users),
+		preview: "(the password hashes of " + strings.Join(userNames(users), ", ") + ")"},
+		file{name: installation.PermissionsFile, access: installation.ForServer, contents: []byte(permissions)})
+	return nil
+}
+
+// planPassword sets r.password. It keeps the password of an interrupted run, whose hash may already have been written.
+func (r *run) planPassword() error {
+	saved, err := r.Layout.Read(installation.PasswordFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		saved = []byte(strings.ToLower(rand.Text()) + "\n")
+	} else if err != nil {
+		return err
+	}
+	r.password = strings.TrimSpace(string(saved))
+	r.add(file{name: installation.PasswordFile, access: installation.RootOnly, contents: saved, preview: "(a random password)"})
+	return nil
+}
+
+// withUser returns the contents of a users file with an additional user. It keeps a user who is already listed.
+func withUser(users, name, password string) (string, error) {
+	if slices.Contains(userNames(users), name) {
+		return users, nil
+	}
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
+	if err != nil {
+		return "", fmt.Errorf("hash the password of %s: %w", name, err)
+	}
+	return users + name + ":" + string(hash) + "\n", nil
+}
+
+func userNames(users string) []string {
+	var names []string
+	for line := range strings.Lines(users) {
+		name, _, hasHash := strings.Cut(strings.TrimSpace(line), ":")
+		if hasHash && !strings.HasPrefix(name, "#") {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,197 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"stadion/cmd/stadion/installation"
+)
+
+// join holds a token that the cluster has accepted in a check.
+type join struct {
+	client  installation.JoinClient
+	request installation.JoinRequest
+	cluster installation.JoinResponse
+}
+
+// checkToken sets r.join if the cluster accepts the token.
+func (r *run) checkToken(ctx context.Context) error {
+	token, err := installation.ParseToken(r.Token)
+	if err != nil {
+		return err
+	}
+	hasCA := r.Layout.Has(installation.CAFile)
+	if hasCA {
+		pin, err := r.Layout.Pin()
+		if err != nil {
+			return err
+		}
+		if pin != token.Pin {
+			return errors.New("this machine belongs to a cluster whose CA does not match the join token; " + startOver)
+		}
+	}
+	j := &join{client: installation.NewJoinClient(token.Host, token.Pin), request: installation.JoinRequest{
+		TokenSecret: token.Secret, MachineSecret: r.secret, Host: r.machine.Host, IsServer: r.machine.IsServer}}
+	// The cluster tests its connection to this port. If the port is taken, checkPorts decides whether that is a problem.
+	listener, err := net.Listen("tcp", ":"+strconv.Itoa(installation.EtcdPeerPort))
+	if err == nil {
+		defer listener.Close()
+	}
+	j.cluster, err = j.client.Check(ctx, j.request)
+	if err != nil && hasCA && !r.hasStaleData && r.Layout.Has(installation.MachineFile) {
+		fmt.Fprintf(r.Out, "Continuing without the token, because this machine has joined before. The token was not accepted: %v\n", err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if j.cluster.IsMember && (r.hasStaleData || !r.Layout.HasEtcdData()) {
+		return fmt.Errorf("the cluster already has a server at %s; set --hostname to the address of this machine, or remove "+
+			"the old machine from the cluster first", r.machine.Host)
+	}
+	if j.cluster.IsMember && r.machine.IsComplete {
+		return nil
+	}
+	if r.machine.IsServer && r.machine.IsComplete {
+		// The machine has been removed, or the cluster has been recovered without it.
+		r.hasStaleData = true
+		r.machine.IsComplete = false
+		r.machine.IsFounder = false
+	}
+	r.join = j
+	return nil
+}
+
+func (r *run) claimToken(ctx context.Context) error {
+	response, err := r.join.client.Claim(ctx, r.join.request)
+	if err != nil {
+		return err
+	}
+	if r.machine.IsServer {
+		err = r.Layout.Write(installation.CAKeyFile, response.CAKey, installation.RootOnly)
+		if err != nil {
+			return err
+		}
+	}
+	err = r.Layout.SaveDirectory(r.machine, response.Directory)
+	if err != nil {
+		return err
+	}
+	// The CA comes last, because it tells the next run that the claim is complete.
+	return r.Layout.Write(installation.CAFile, response.CA, installation.Public)
+}
+
+func (r *run) connect(ctx context.Context) error {
+	if r.cluster != nil {
+		return nil
+	}
+	var err error
+	r.cluster, err = r.Layout.Connect(ctx)
+	return err
+}
+
+// addLearner adds this machine as a learner without data. It replaces the learner of an earlier run, whose data may be
+// incomplete. A member that has already been promoted is kept.
+func (r *run) addLearner(ctx context.Context) error {
+	err := r.connect(ctx)
+	if err != nil {
+		return err
+	}
+	member, err := r.cluster.Member(ctx, r.machine.Host)
+	if err != nil || member != nil && !member.IsLearner {
+		return err
+	}
+	if member != nil {
+		err = r.cluster.RemoveLearner(ctx, *member)
+		if err != nil {
+			return err
+		}
+	}
+	err = installation.Systemctl(ctx, "stop", installation.EtcdUnit)
+	if err != nil {
+		return err
+	}
+	err = os.RemoveAll(r.Layout.Path(installation.EtcdDir))
+	if err != nil {
+		return err
+	}
+	err = r.makeDirectories()
+	if err != nil {
+		return err
+	}
+	// etcd rejects the change until its members have been connected for five seconds, such as just after another join.
+	const patience = 30 * time.Second
+	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
+		_, err = r.cluster.Etcd.MemberAddAsLearner(ctx, []string{installation.PeerURL(r.machine.Host)})
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, rpctypes.ErrUnhealthy) || time.Now().After(deadline) {
+			return fmt.Errorf(`add the etcd member: %w; check the cluster with "stadion cluster", and remove dead machines first`, err)
+		}
+	}
+}
+
+// promoteLearner makes this machine's member a voter. etcd rejects the promotion until the member has caught up.
+func (r *run) promoteLearner(ctx context.Context) error {
+	return await(ctx, installation.EtcdUnit, func(ctx context.Context) error {
+		member, err := r.cluster.Member(ctx, r.machine.Host)
+		switch {
+		case err != nil:
+			return err
+		case member == nil:
+			return installation.ErrNotMember
+		case !member.IsLearner:
+			return nil
+		}
+		// etcd would also promote a learner that has caught up and then died, which could cost the quorum.
+		err = r.checkLocalMember(ctx)
+		if err != nil {
+			return err
+		}
+		_, err = r.cluster.Etcd.MemberPromote(ctx, member.ID)
+		return err
+	})
+}
+
+// checkLocalMember returns an error unless this machine's member serves clients.
+func (r *run) checkLocalMember(ctx context.Context) error {
+	err := dial(ctx, net.JoinHostPort(r.machine.Host, strconv.Itoa(installation.EtcdClientPort)))
+	if err != nil {
+		return err
+	}
+	_, err = r.cluster.Etcd.Status(ctx, installation.ClientURL(r.machine.Host))
+	return err
+}
+
+// withdrawLearner undoes a failed join, unless the member has already been promoted.
+func (r *run) withdrawLearner(ctx context.Context) error {
+	if r.cluster == nil || r.machine.IsComplete {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+	defer cancel()
+	member, err := r.cluster.Member(ctx, r.machine.Host)
+	if err != nil || member == nil || !member.IsLearner {
+		return err
+	}
+	// etcd stops last, because a promotion that is still in flight would make it a voter.
+	others := []string{"disable", "--now", installation.MachineUnit, installation.ServerUnit}
+	if r.machine.HasGateway {
+		others = append(others, installation.GatewayUnit)
+	}
+	stopErr := installation.Systemctl(ctx, others...)
+	err = r.cluster.RemoveLearner(ctx, *member)
+	if err != nil {
+		return errors.Join(stopErr, err)
+	}
+	fmt.Fprintln(r.Out, "Removed the learner. The cluster is as it was before.")
+	return errors.Join(stopErr, installation.Systemctl(ctx, "disable", "--now", installation.EtcdUnit))
+}

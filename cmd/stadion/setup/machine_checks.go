@@ -1,0 +1,169 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
+)
+
+// The free space that setup requires. etcd allocates two log files of 64 MB when it starts.
+const (
+	minConfigBytes = 1 << 20
+	minEtcdBytes   = 256 << 20
+)
+
+// defaultHost returns the machine's host name if it resolves to an address that other machines can reach. Otherwise, it
+// returns the address of the default route, or the machine's only address.
+func defaultHost(ctx context.Context) (string, error) {
+	name, _ := os.Hostname() // An empty name does not resolve.
+	resolved, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
+	if slices.ContainsFunc(resolved, net.IP.IsGlobalUnicast) && !slices.ContainsFunc(resolved, net.IP.IsLoopback) {
+		return strings.ToLower(name), nil
+	}
+	// Connecting a UDP socket selects a route and sends nothing. The address is reserved for documentation.
+	route, err := net.Dial("udp", "192.0.2.1:9")
+	if err == nil {
+		defer route.Close()
+		return route.LocalAddr().(*net.UDPAddr).IP.String(), nil
+	}
+	addresses, _ := net.InterfaceAddrs() // The error below covers a failure.
+	var external []string
+	for _, address := range addresses {
+		network, isIP := address.(*net.IPNet)
+		if isIP && network.IP.IsGlobalUnicast() {
+			external = append(external, network.IP.String())
+		}
+	}
+	if len(external) != 1 {
+		return "", errors.New("cannot determine the address at which other machines reach this machine; set --hostname")
+	}
+	return external[0], nil
+}
+
+// port is an address on which one of the machine's units listens.
+type port struct {
+	unit, network, address string
+	alternative            string // how to select another port; empty if the port is fixed
+}
+
+// flagValue returns the value of a command's flag in an environment, or the flag's default.
+func flagValue(command flags.Command, e installation.Environment, name string) string {
+	value, isSet := e[installation.Variable(name)]
+	if isSet {
+		return value
+	}
+	flag, _ := command.Lookup(name)
+	return flag.Default
+}
+
+func (r *run) serverPorts() []port {
+	ports := []port{
+		{installation.EtcdUnit, "tcp", ":" + strconv.Itoa(installation.EtcdClientPort), ""},
+		{installation.EtcdUnit, "tcp", ":" + strconv.Itoa(installation.EtcdPeerPort), ""},
+		{installation.MachineUnit, "tcp", ":" + strconv.Itoa(installation.JoinPort), ""},
+	}
+	for _, name := range []string{"https_port", "http_port", "metronome_port", "chronos_port"} {
+		number := cmp.Or(flagValue(flags.Server, r.settings, name), "0")
+		host := r.settings.Flag("https_address")
+		if name != "https_port" && servesHTTP(r.settings) {
+			host = r.settings.Flag("http_address")
+		}
+		if number != "0" && (name != "http_port" || servesHTTP(r.settings)) {
+			ports = append(ports, port{installation.ServerUnit, "tcp", net.JoinHostPort(host, number),
+				", or choose another port with --" + name + " when you set up the first machine"})
+		}
+	}
+	return ports
+}
+
+func servesHTTP(settings installation.Environment) bool {
+	return flagValue(flags.Server, settings, "http") != "false"
+}
+
+func gatewayPorts(settings installation.Environment) []port {
+	var ports []port
+	for _, name := range []string{"http", "https", "appid", "dns", "dns_http", "admin"} {
+		address := flagValue(flags.Gateway, settings, name)
+		if address == "" {
+			continue
+		}
+		alternative := fmt.Sprintf(", or set %s to another address in %s", installation.Variable(name), installation.GatewayEnvFile)
+		ports = append(ports, port{installation.GatewayUnit, "tcp", address, alternative})
+		if name == "dns" {
+			ports = append(ports, port{installation.GatewayUnit, "udp", address, alternative})
+		}
+	}
+	return ports
+}
+
+// checkPorts returns an error if another program uses a port of a unit that is not running yet.
+func (r *run) checkPorts(ctx context.Context) error {
+	var ports []port
+	if r.machine.IsServer {
+		ports = r.serverPorts()
+	}
+	if r.machine.HasGateway {
+		settings, err := r.gatewaySettings()
+		if err != nil {
+			return err
+		}
+		ports = append(ports, gatewayPorts(settings)...)
+	}
+	for _, p := range ports {
+		if isTaken(p.network, p.address) && installation.Systemctl(ctx, "is-active", "--quiet", p.unit) != nil {
+			return fmt.Errorf(`%s needs the %s port %s, which is in use; stop the program that "ss -tulpn" shows for it%s`,
+				p.unit, strings.ToUpper(p.network), strings.TrimPrefix(p.address, ":"), p.alternative)
+		}
+	}
+	return nil
+}
+
+func isTaken(network, address string) bool {
+	if network == "udp" {
+		socket, err := net.ListenPacket(network, address)
+		if err == nil {
+			_ = socket.Close()
+		}
+		return errors.Is(err, syscall.EADDRINUSE)
+	}
+	listener, err := net.Listen(network, address)
+	if err == nil {
+		_ = listener.Close()
+	}
+	return errors.Is(err, syscall.EADDRINUSE)
+}
+
+func (r *run) checkDiskSpace() error {
+	needed := map[string]uint64{installation.ConfigDir: minConfigBytes, installation.StateDir: minConfigBytes}
+	if r.machine.IsServer && (r.hasStaleData || !r.Layout.HasEtcdData()) {
+		needed[installation.EtcdDir] = minEtcdBytes
+	}
+	for name, bytes := range needed {
+		dir := name
+		for !r.Layout.Has(dir) {
+			dir = filepath.Dir(dir)
+		}
+		var disk syscall.Statfs_t
+		err := syscall.Statfs(r.Layout.Path(dir), &disk)
+		if err != nil {
+			return fmt.Errorf("check the free space in %s: %w", dir, err)
+		}
+		free := disk.Bavail * uint64(disk.Bsize)
+		if free < bytes {
+			return fmt.Errorf("the disk that holds %s is full: it has %d MiB free, but %s needs %d MiB; free up space on it",
+				dir, free>>20, name, bytes>>20)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
+)
+
+// MinServers is the number of servers with which a cluster survives the loss of a machine.
+const MinServers = 3
+
+// printPlan prints the files and steps of a dry run.
+func (r *run) printPlan() {
+	for _, f := range r.files {
+		if r.Layout.Has(f.name) {
+			fmt.Fprintf(r.Out, "Keep %s\n\n", f.name)
+			continue
+		}
+		fmt.Fprintf(r.Out, "Create %s (mode %04o, group %s)\n", f.name, f.access.Mode, cmp.Or(f.access.Group, "root"))
+		for line := range strings.Lines(cmp.Or(f.preview, string(f.contents))) {
+			fmt.Fprintln(r.Out, strings.TrimRight("    "+line, " \n"))
+		}
+		fmt.Fprintln(r.Out)
+	}
+	fmt.Fprintln(r.Out, "Steps:")
+	for _, s := range r.steps() {
+		if s.isNeeded {
+			fmt.Fprintln(r.Out, "   ", s.title)
+		}
+	}
+	if r.machine.IsServer && r.join == nil {
+		r.printWeaknesses()
+	}
+	fmt.Fprintln(r.Out, "\nThis was a dry run, so nothing has been changed.")
+}
+
+// printSummary prints how to reach the cluster and how to continue.
+func (r *run) printSummary(ctx context.Context) error {
+	if !r.machine.IsServer {
+		// The report proves that the cluster still accepts this machine.
+		_, err := r.Layout.ReportGateway(ctx, installation.Record{Host: r.machine.Host, Version: r.Version, ReportedAt: time.Now()})
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(r.Out, "\nThe gateway is running on %s. Its settings are in %s.\n", r.machine.Host, installation.GatewayEnvFile)
+		return nil
+	}
+	d, err := r.cluster.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	token, err := r.cluster.CreateToken(ctx, r.machine.Host, time.Now())
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Out, "\nThis machine is set up. Servers: %s\n", strings.Join(d.Hosts, ", "))
+	if len(d.Hosts) < MinServers {
+		fmt.Fprintf(r.Out, "The cluster needs %d servers to survive the loss of a machine.\n", MinServers)
+	}
+	r.printLogin(d)
+	r.printWeaknesses()
+	ownFlags := ""
+	if r.settings.Flag("ssl_cert_file") != installation.CertificateFile {
+		ownFlags = " --ssl_cert_file FILE --ssl_key_file FILE"
+	}
+	fmt.Fprintf(r.Out, "\nTo add a machine, run this command on it within an hour. The token works for one machine.\n"+
+		"Add --gateway to also run a gateway there, or --gateway_only to run nothing else.\n\n  sudo stadion setup --join %s%s\n",
+		token, ownFlags)
+	if r.Layout.Has(installation.TakeoverHoldFile) {
+		fmt.Fprint(r.Out, "\nMarathon is still in charge. When all servers have joined, start the takeover on any of them:\n\n"+
+			"  sudo stadion takeover start\n")
+	}
+	return nil
+}
+
+func (r *run) printLogin(d installation.Directory) {
+	fmt.Fprintf(r.Out, "\n  URL       https://%s\n", net.JoinHostPort(r.machine.Host, d.HTTPSPort))
+	login := "stadion login " + strings.Join(d.URLs(), ",")
+	if r.settings.Flag("http_credentials_file") != "" {
+		fmt.Fprintf(r.Out, "  User      %s\n", administrator)
+		switch {
+		case r.password != "":
+			fmt.Fprintf(r.Out, "  Password  %s (saved in %s)\n", r.password, installation.PasswordFile)
+		case r.Layout.Has(installation.PasswordFile):
+			fmt.Fprintf(r.Out, "  Password  the initial password is in %s\n", installation.PasswordFile)
+		default:
+			fmt.Fprintln(r.Out, "  Password  the same as on the first machine")
+		}
+		login += " --user " + administrator
+	}
+	if r.settings.Flag("ssl_cert_file") == installation.CertificateFile {
+		login += " --ca-file " + installation.CAFile
+	}
+	fmt.Fprintf(r.Out, "  Log in    %s\n", login)
+}
+
+// printWeaknesses names the settings that are less secure than those of a new cluster, and how to tighten them.
+func (r *run) printWeaknesses() {
+	var lines []string
+	if servesHTTP(r.settings) {
+		lines = append(lines, fmt.Sprintf("Port %s serves plain HTTP, so passwords and definitions travel unencrypted.\n"+
+			"    When no Marathon standby or client uses that port, set MARATHON_HTTP=false.",
+			flagValue(flags.Server, r.settings, "http_port")))
+	}
+	if r.settings.Flag("http_credentials_file") == "" && r.settings.Flag("oidc_issuer") == "" {
+		lines = append(lines, "The API requires no password, so anyone who can reach it can run commands on the cluster.\n"+
+			"    When all clients have a user, enable MARATHON_HTTP_CREDENTIALS_FILE and MARATHON_HTTP_PERMISSIONS_FILE.")
+	} else if r.settings.Flag("takeover_from") != "" {
+		lines = append(lines, "Marathon's users have all permissions unless you restrict them in "+installation.PermissionsFile+".\n"+
+			"    Setup knows only the user in the URL and those in --http_credentials_file, so add all others before the takeover.")
+	}
+	if len(lines) > 0 {
+		fmt.Fprintf(r.Out, "\nTo keep existing clients working, this cluster is less secure than it could be:\n  - %s\n"+
+			"These settings are in %s. Restart the servers after a change.\n", strings.Join(lines, "\n  - "), installation.SettingsFile)
+	}
+}

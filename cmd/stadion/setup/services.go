@@ -1,0 +1,163 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"strconv"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
+	"stadion/marathonapi/client"
+)
+
+// start enables and starts a unit, and waits until isReady returns nil. On a machine that has been set up before, it leaves
+// a unit alone that the operator has disabled, unless isRequested is true.
+func (r *run) start(ctx context.Context, unit string, isRequested bool, isReady func(context.Context) error) error {
+	if r.machine.IsComplete && !isRequested && installation.Systemctl(ctx, "is-enabled", "--quiet", unit) != nil {
+		fmt.Fprintf(r.Out, "  %s is disabled and was not started.\n", unit)
+		return nil
+	}
+	err := installation.Systemctl(ctx, "enable", "--now", unit)
+	if err != nil {
+		return err
+	}
+	return await(ctx, unit, isReady)
+}
+
+func dial(ctx context.Context, address string) error {
+	connection, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	if err != nil {
+		return err
+	}
+	return connection.Close()
+}
+
+func (r *run) startEtcd(ctx context.Context) error {
+	return r.start(ctx, installation.EtcdUnit, false, func(ctx context.Context) error {
+		err := dial(ctx, ":"+strconv.Itoa(installation.EtcdClientPort))
+		if err != nil {
+			return err
+		}
+		err = r.connect(ctx)
+		if err != nil {
+			return err
+		}
+		return r.checkLocalMember(ctx)
+	})
+}
+
+// shareFiles publishes the shared files of the first machine, and fetches them on every other machine.
+func (r *run) shareFiles(ctx context.Context) error {
+	err := r.connect(ctx)
+	if err != nil {
+		return err
+	}
+	err = r.syncFiles(ctx)
+	if err != nil {
+		return err
+	}
+	if r.machine.HasGateway && (r.HasGateway || !r.machine.IsComplete) {
+		err = r.cluster.AddGatewayUser(ctx, r.machine.Host, r.secret)
+		if err != nil {
+			return err
+		}
+		err = r.syncFiles(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	r.settings, err = r.Layout.ServerSettings()
+	if err != nil {
+		return err
+	}
+	return r.saveDirectory(ctx)
+}
+
+func (r *run) syncFiles(ctx context.Context) error {
+	problems, err := r.cluster.SyncFiles(ctx, installation.SyncOptions{Validate: ValidateSharedFile})
+	if err == nil && len(problems) > 0 && !r.machine.IsComplete {
+		return fmt.Errorf("share the files: %s", problems[0])
+	}
+	for _, problem := range problems {
+		fmt.Fprintln(r.Out, "  Warning:", problem)
+	}
+	return err
+}
+
+func (r *run) saveDirectory(ctx context.Context) error {
+	d, err := r.cluster.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	return r.Layout.SaveDirectory(r.machine, d)
+}
+
+func (r *run) startMachineService(ctx context.Context) error {
+	return r.start(ctx, installation.MachineUnit, false, func(ctx context.Context) error {
+		if !r.machine.IsServer {
+			return nil
+		}
+		return dial(ctx, ":"+strconv.Itoa(installation.JoinPort))
+	})
+}
+
+func (r *run) startServer(ctx context.Context) error {
+	isOnHold, err := r.cluster.AwaitsTakeover(ctx)
+	if err != nil {
+		return err
+	}
+	if isOnHold && !r.machine.IsComplete {
+		note := "The server does not start while this file exists. \"stadion takeover start\" removes it on all machines.\n"
+		err = r.Layout.Write(installation.TakeoverHoldFile, []byte(note), installation.Public)
+		if err != nil {
+			return err
+		}
+	}
+	if r.Layout.Has(installation.TakeoverHoldFile) {
+		fmt.Fprintln(r.Out, "  The server waits until you confirm the takeover.")
+		return installation.Systemctl(ctx, "enable", installation.ServerUnit)
+	}
+	address := net.JoinHostPort(r.machine.Host, flagValue(flags.Server, r.settings, "https_port"))
+	if r.machine.IsComplete {
+		// The operator may have changed the settings since the server was started.
+		return r.start(ctx, installation.ServerUnit, false, func(context.Context) error { return nil })
+	}
+	api, err := client.New([]string{"https://" + address}, client.Options{CAFile: r.Layout.Path(installation.TrustedCAsFile)})
+	if err != nil {
+		return err
+	}
+	return r.start(ctx, installation.ServerUnit, false, func(ctx context.Context) error {
+		response, err := api.Send(ctx, "GET", "/ping", nil)
+		if err == nil && response.Status >= 500 {
+			return fmt.Errorf("GET https://%s/ping returned status %d", address, response.Status)
+		}
+		return err
+	})
+}
+
+func (r *run) startGateway(ctx context.Context) error {
+	settings, err := r.gatewaySettings()
+	if err != nil {
+		return err
+	}
+	address := cmp.Or(flagValue(flags.Gateway, settings, "admin"), flagValue(flags.Gateway, settings, "http"))
+	return r.start(ctx, installation.GatewayUnit, r.HasGateway, func(ctx context.Context) error {
+		if address == "" {
+			return nil
+		}
+		return dial(ctx, address)
+	})
+}
+
+func (r *run) finish(ctx context.Context) error {
+	if r.machine.IsServer {
+		err := r.saveDirectory(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	r.machine.IsComplete = true
+	return r.Layout.SaveMachine(r.machine)
+}

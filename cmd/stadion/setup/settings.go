@@ -1,0 +1,347 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
+	"stadion/core/cafile"
+	"stadion/marathonapi/auth"
+	"stadion/offers/kubernetes"
+)
+
+// The copies of the operator's own certificate for the API.
+const (
+	ownCertificateFile = installation.ConfigDir + "/api.crt"
+	ownKeyFile         = installation.ConfigDir + "/api.key"
+)
+
+var (
+	etcdConnectionFlags = []string{"etcd_endpoints", "etcd_username", "etcd_password_file", "etcd_ca_file", "etcd_cert_file",
+		"etcd_key_file"}
+	// machineFlags lists the server's flags that differ between machines.
+	machineFlags = []string{"hostname", "http_address", "https_address", "ssl_cert_file", "ssl_key_file"}
+	// mergedFlags lists the server's flags whose contents become part of the files that setup generates.
+	mergedFlags = []string{"ssl_ca_file", "http_credentials", "http_credentials_file", "http_permissions_file"}
+	// unsharedFileFlags lists the flags that name a file which is written on each machine and so must not be copied.
+	unsharedFileFlags = []string{"audit_log_file", "vault_token_file"}
+)
+
+const settingsHeader = `# Settings of all servers. Each flag of "stadion server --help-all" can be set as MARATHON_<NAME>=value.
+# A change to any file in this directory is copied to the other servers. After a change to this file, run
+# "systemctl restart stadion" on one server at a time.
+`
+
+func (r *run) planServerFiles(ctx context.Context) error {
+	local, err := r.planMachineSettings()
+	if err != nil {
+		return err
+	}
+	endpoints := file{name: installation.EndpointsFile, access: installation.ForServer, preview: "(the URLs of the etcd members)"}
+	if r.machine.IsFounder {
+		endpoints.contents = installation.Directory{Hosts: []string{r.machine.Host}}.Endpoints()
+	}
+	r.add(endpoints, file{name: installation.CAKeyFile, access: installation.RootOnly, preview: "(the key of the cluster's CA)"})
+	r.settings, err = r.Layout.ReadEnvironment(installation.PackageEnvFile, installation.SettingsFile)
+	if err != nil {
+		return err
+	}
+	switch {
+	case r.join != nil:
+		err = r.planJoinedSettings(local)
+	case r.machine.IsFounder && !r.machine.IsComplete && !r.Layout.Has(installation.SettingsFile):
+		err = r.planFirstSettings(ctx, local)
+	default:
+		r.printIgnoredFlags()
+	}
+	maps.Copy(r.settings, local)
+	r.add(file{name: installation.CertificateFile, access: installation.ForServer,
+		preview: "(a certificate for " + r.machine.Host + " and its key)",
+		create:  func() error { return r.Layout.IssueCertificate(r.machine.Host, time.Now()) }})
+	return err
+}
+
+// planMachineSettings plans MachineEnvFile and returns the variables that it will have.
+func (r *run) planMachineSettings() (installation.Environment, error) {
+	values := map[string]string{
+		"etcd_endpoints": "file://" + installation.EndpointsFile,
+		"etcd_ca_file":   installation.CAFile,
+		"etcd_cert_file": installation.CertificateFile,
+		"etcd_key_file":  installation.CertificateFile,
+		"hostname":       r.machine.Host,
+		"http_address":   r.ServerFlags["http_address"],
+		"https_address":  r.ServerFlags["https_address"],
+		"ssl_cert_file":  installation.CertificateFile,
+		"ssl_key_file":   installation.CertificateFile,
+	}
+	if r.ServerFlags["ssl_cert_file"] != "" {
+		values["ssl_cert_file"] = ownCertificateFile
+		values["ssl_key_file"] = ownKeyFile
+		certificate, key := r.ownCertificate()
+		err := errors.Join(r.planCopy(certificate, ownCertificateFile), r.planCopy(key, ownKeyFile))
+		if err != nil {
+			return nil, fmt.Errorf("--ssl_cert_file and --ssl_key_file: %w", err)
+		}
+	}
+	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
+	local := environmentOf(values)
+	header := "# Settings of this machine's server. They take precedence over " + installation.SettingsFile + ".\n"
+	r.add(file{name: installation.MachineEnvFile, access: installation.ForServer, contents: []byte(header + local.Encode())})
+	if r.Layout.Has(installation.MachineEnvFile) {
+		return r.Layout.ReadEnvironment(installation.MachineEnvFile)
+	}
+	return local, nil
+}
+
+func environmentOf(flagValues map[string]string) installation.Environment {
+	e := installation.Environment{}
+	for name, value := range flagValues {
+		e[installation.Variable(name)] = value
+	}
+	return e
+}
+
+// ownCertificate returns the files with the operator's certificate and key.
+func (r *run) ownCertificate() (certificate, key string) {
+	return r.ServerFlags["ssl_cert_file"], cmp.Or(r.ServerFlags["ssl_key_file"], r.ServerFlags["ssl_cert_file"])
+}
+
+// checkOwnCertificate returns an error if the operator has given a certificate that the other servers would reject.
+func (r *run) checkOwnCertificate(trustedCAs []byte) error {
+	if r.ServerFlags["ssl_cert_file"] == "" {
+		return nil
+	}
+	pair, err := tls.LoadX509KeyPair(r.ownCertificate())
+	if err != nil {
+		return fmt.Errorf("load --ssl_cert_file and --ssl_key_file: %w", err)
+	}
+	o := x509.VerifyOptions{DNSName: r.machine.Host, Roots: cafile.SystemPool(), Intermediates: x509.NewCertPool()}
+	o.Roots.AppendCertsFromPEM(trustedCAs)
+	for _, der := range pair.Certificate[1:] {
+		intermediate, err := x509.ParseCertificate(der)
+		if err != nil {
+			return fmt.Errorf("load --ssl_cert_file: %w", err)
+		}
+		o.Intermediates.AddCert(intermediate)
+	}
+	_, err = pair.Leaf.Verify(o)
+	if err != nil {
+		return fmt.Errorf("the other servers would reject --ssl_cert_file: %w; set --hostname to a name in the certificate, "+
+			"and pass its CA as --ssl_ca_file on the first machine", err)
+	}
+	return nil
+}
+
+// planCopy plans a copy of one of the operator's files, so that the server can read it.
+func (r *run) planCopy(source, name string) error {
+	contents, err := os.ReadFile(source)
+	if err != nil {
+		return err
+	}
+	if len(contents) > installation.MaxSharedFileBytes {
+		return fmt.Errorf("%s is larger than %d KiB", source, installation.MaxSharedFileBytes>>10)
+	}
+	r.add(file{name: name, access: installation.ForServer, contents: contents, preview: "(a copy of " + source + ")"})
+	return nil
+}
+
+func (r *run) planJoinedSettings(local installation.Environment) error {
+	cluster := r.join.cluster
+	if cluster.NeedsOwnCertificate && local.Flag("ssl_cert_file") == installation.CertificateFile {
+		return errors.New("the servers of this cluster use your own certificates; add --ssl_cert_file and --ssl_key_file " +
+			"with a certificate for " + r.machine.Host)
+	}
+	maps.Copy(r.settings, cluster.Listeners)
+	for _, name := range cluster.SharedFiles {
+		r.add(file{name: installation.SharedDir + "/" + name, access: installation.ForServer, preview: "(a copy from the cluster)"})
+	}
+	return r.checkOwnCertificate(cluster.Directory.TrustedCAs)
+}
+
+// planFirstSettings plans the shared files of a new cluster. SettingsFile comes last, because it tells the next run that
+// all of them exist.
+func (r *run) planFirstSettings(ctx context.Context, local installation.Environment) error {
+	marathon, err := r.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	values := map[string]string{"http": "false", "http_open_ping": "true", "ssl_ca_file": installation.TrustedCAsFile,
+		"mesos_user": cmp.Or(r.settings.Flag("mesos_user"), "nobody")}
+	if marathon != nil {
+		if marathon.ForwardsHTTPS && local.Flag("ssl_cert_file") == installation.CertificateFile {
+			return errors.New("the standbys of Marathon will forward requests over HTTPS, and they do not trust a new CA; " +
+				"add --ssl_cert_file and --ssl_key_file with a certificate for " + r.machine.Host + " that Marathon trusts")
+		}
+		maps.Copy(values, withoutFlags(marathon.Flags, mergedFlags))
+		values["http"] = fmt.Sprint(!marathon.ForwardsHTTPS)
+	} else if r.ServerFlags["master"] != "" {
+		values["mesos_authentication_principal"] = "stadion" // Persistent volumes require a principal.
+	}
+	maps.Copy(values, withoutFlags(r.ServerFlags, slices.Concat(machineFlags, mergedFlags)))
+	if marathon != nil && servesHTTP(environmentOf(values)) == marathon.ForwardsHTTPS {
+		return errors.New("--http and --disable_http cannot change the scheme that Marathon's standbys use; remove the flag")
+	}
+	if values["https_port"] == "0" {
+		return errors.New("invalid value 0 of --https_port: the other machines need a fixed port")
+	}
+	settings := environmentOf(values)
+	for _, variable := range os.Environ() {
+		key, value, _ := strings.Cut(variable, "=")
+		if strings.HasPrefix(key, "LIBPROCESS_SSL_") || key == "VAULT_ADDR" {
+			settings[key] = value
+		}
+	}
+	err = errors.Join(r.planReferencedFiles(settings), r.planTrustedCAs(), r.planUsers(marathon))
+	if err != nil {
+		return err
+	}
+	access := environmentOf(map[string]string{"http_credentials_file": installation.UsersFile,
+		"http_permissions_file": installation.PermissionsFile})
+	footer := ""
+	if marathon != nil && !marathon.RequiresPassword && !r.hasGivenUsers() {
+		footer = "\n# Marathon required no password. Enable these lines when all clients have a user or a token.\n#" +
+			strings.Join(access.List(), "\n#") + "\n"
+	} else {
+		maps.Copy(settings, access)
+	}
+	r.add(file{name: installation.SettingsFile, access: installation.ForServer,
+		contents: []byte(settingsHeader + settings.Encode() + footer), preview: settingsHeader + masked(settings).Encode() + footer})
+	maps.Copy(r.settings, settings)
+	return nil
+}
+
+func withoutFlags(values map[string]string, names []string) map[string]string {
+	rest := maps.Clone(values)
+	maps.DeleteFunc(rest, func(name, _ string) bool { return slices.Contains(names, name) })
+	return rest
+}
+
+// masked returns the settings without credentials.
+func masked(settings installation.Environment) installation.Environment {
+	shown := maps.Clone(settings)
+	for key, value := range settings {
+		flag, _ := flags.Server.Lookup(strings.ToLower(strings.TrimPrefix(key, "MARATHON_")))
+		scheme, rest, isURL := strings.Cut(value, "://")
+		at := strings.LastIndexByte(rest, '@')
+		switch {
+		case isURL && at >= 0:
+			shown[key] = scheme + "://xxxxxxxx" + rest[at:]
+		case flag.IsSecret && !slices.Contains([]string{"master", "zk", "takeover_from"}, flag.Name):
+			shown[key] = "xxxxxxxx"
+		}
+	}
+	return shown
+}
+
+// planReferencedFiles copies the files that the settings name to the shared directory, and makes the settings name the copies.
+func (r *run) planReferencedFiles(settings installation.Environment) error {
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		name := strings.ToLower(strings.TrimPrefix(key, "MARATHON_"))
+		shared := installation.SharedDir + "/" + strings.TrimSuffix(name, "_file")
+		source := settings[key]
+		var err error
+		switch {
+		case source == "" || slices.Contains(mergedFlags, name) || slices.Contains(unsharedFileFlags, name):
+		case name == "kubeconfig":
+			var contents []byte
+			contents, err = kubernetes.PortableKubeconfig(source)
+			r.add(file{name: shared, access: installation.ForServer, contents: contents,
+				preview: "(the current context of " + source + ")"})
+			settings[key] = shared
+		case name == "master" && strings.HasPrefix(source, "file://"):
+			err = r.planCopy(strings.TrimPrefix(source, "file://"), shared)
+			settings[key] = "file://" + shared
+		case strings.HasSuffix(name, "_file"):
+			err = r.planCopy(source, shared)
+			settings[key] = shared
+		}
+		if err != nil {
+			return fmt.Errorf("copy the file of --%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (r *run) planTrustedCAs() error {
+	operators, err := r.readGiven("ssl_ca_file")
+	if err != nil {
+		return err
+	}
+	create := func() error {
+		own, err := r.Layout.Read(installation.CAFile)
+		if err != nil {
+			return err
+		}
+		return r.Layout.Write(installation.TrustedCAsFile, append(own, operators...), installation.ForServer)
+	}
+	r.add(file{name: installation.TrustedCAsFile, access: installation.ForServer, create: create,
+		preview: "(the cluster's CA, and the CAs in --ssl_ca_file)"})
+	return r.checkOwnCertificate([]byte(operators))
+}
+
+// readGiven returns the contents of the file that a flag names, ending with a line break. It returns "" if the flag is not set.
+func (r *run) readGiven(flag string) (string, error) {
+	if r.ServerFlags[flag] == "" {
+		return "", nil
+	}
+	contents, err := os.ReadFile(r.ServerFlags[flag])
+	if err != nil {
+		return "", fmt.Errorf("--%s: %w", flag, err)
+	}
+	return strings.TrimRight(string(contents), "\n") + "\n", nil
+}
+
+// printIgnoredFlags names the flags that would change the settings of an earlier run.
+func (r *run) printIgnoredFlags() {
+	current, err := r.Layout.ServerSettings()
+	if err != nil {
+		return // The caller has read the same files.
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.ServerFlags)) {
+		value := current.Flag(name)
+		isCopied := strings.Contains(value, installation.ConfigDir) && value != installation.CertificateFile
+		if name == "hostname" || name == "http_credentials" || isCopied || value == r.ServerFlags[name] {
+			continue
+		}
+		edit := installation.SettingsFile
+		if slices.Contains(machineFlags, name) {
+			edit = installation.MachineEnvFile
+		}
+		fmt.Fprintf(r.Out, "Ignoring --%s, because setup keeps existing settings. To change it, edit %s.\n", name, edit)
+	}
+}
+
+// ValidateSharedFile returns an error if a server would reject the file at a path in installation.SharedDir. It accepts every
+// file that it does not know.
+func ValidateSharedFile(file string) error {
+	var err error
+	switch path.Base(file) {
+	case path.Base(installation.UsersFile):
+		_, err = auth.ReadUsers("", file)
+	case path.Base(installation.PermissionsFile):
+		_, err = auth.ReadRules(file)
+	case path.Base(installation.TrustedCAsFile):
+		err = cafile.Append(x509.NewCertPool(), file)
+	case path.Base(installation.SettingsFile):
+		var settings installation.Environment
+		settings, err = installation.Layout{}.ReadEnvironment(file)
+		if err == nil {
+			_, err = flags.Server.Parse(nil, settings.List())
+		}
+		if err == nil && settings.Flag("master") == "" && settings.Flag("kubeconfig") == "" {
+			err = errors.New("it sets neither MARATHON_MASTER nor MARATHON_KUBECONFIG")
+		}
+	}
+	return err
+}

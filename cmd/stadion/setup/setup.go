@@ -1,0 +1,169 @@
+package setup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"syscall"
+	"time"
+
+	"stadion/cmd/stadion/installation"
+)
+
+const (
+	lockFile = "/run/stadion-setup.lock"
+	// stepTimeout limits each step. It includes the time in which a learner copies a full database.
+	stepTimeout     = 3 * time.Minute
+	rollbackTimeout = 30 * time.Second
+	pollInterval    = 200 * time.Millisecond
+)
+
+// Options describes one run of setup.
+type Options struct {
+	Layout installation.Layout
+	// Token is the join token, or "" on the first machine. A machine that has joined needs no token for further runs.
+	Token         string
+	HasGateway    bool
+	IsGatewayOnly bool
+	IsDryRun      bool
+	// ServerFlags holds the flags of the server that the operator has set, by name.
+	ServerFlags map[string]string
+	// Inspect checks the engines before the first machine is changed. It returns the Marathon to replace, or nil.
+	Inspect func(ctx context.Context) (*Marathon, error)
+	Version string // of this binary
+	Out     io.Writer
+}
+
+// Marathon describes the Marathon that the cluster will replace.
+type Marathon struct {
+	Flags            map[string]string // the flags that the server takes from Marathon, by name
+	RequiresPassword bool
+	ForwardsHTTPS    bool // its standbys reach the leader over HTTPS
+}
+
+// run holds the state of one run.
+type run struct {
+	Options
+	machine installation.Machine // as it will be saved
+	secret  string               // the contents of installation.SecretFile
+	files   []file
+	// settings is the environment that the server will have. On a joining machine, it has only the local settings and the
+	// ports.
+	settings installation.Environment
+	password string // of the administrator; empty unless this machine has created it
+
+	join *join // nil unless the run uses a token
+	// hasStaleData is true if the machine has the etcd data of a membership that has ended.
+	hasStaleData bool
+	cluster      *installation.Cluster // nil until a step has connected
+}
+
+// step is one idempotent part of a run.
+type step struct {
+	title    string
+	isNeeded bool
+	run      func(ctx context.Context) error
+}
+
+func (r *run) steps() []step {
+	m := r.machine
+	isJoiningServer := m.IsServer && !m.IsFounder && !m.IsComplete
+	return []step{
+		{"Creating system users and directories", true, r.prepareMachine},
+		{"Claiming the join token", r.join != nil, r.claimToken},
+		{"Writing certificates, settings and units", true, r.writeFiles},
+		{"Adding the etcd member as a learner", isJoiningServer, r.addLearner},
+		{"Starting etcd", m.IsServer, r.startEtcd},
+		{"Sharing users and settings", m.IsServer, r.shareFiles},
+		{"Starting the machine service", true, r.startMachineService},
+		{"Starting the server", m.IsServer, r.startServer},
+		{"Starting the gateway", m.HasGateway, r.startGateway},
+		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},
+		{"Finishing", true, r.finish},
+	}
+}
+
+// Run sets up this machine and prints how to use the cluster. It can be repeated after any error.
+func Run(ctx context.Context, o Options) error {
+	if !o.IsDryRun {
+		lock, err := Lock(o.Layout)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
+	r := &run{Options: o}
+	err := r.plan(ctx)
+	if err != nil {
+		return err
+	}
+	if o.IsDryRun {
+		r.printPlan()
+		return nil
+	}
+	defer r.disconnect()
+	for _, s := range r.steps() {
+		if !s.isNeeded {
+			continue
+		}
+		fmt.Fprintf(r.Out, "%s ...\n", s.title)
+		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+		err = s.run(stepCtx)
+		cancel()
+		if err != nil {
+			return errors.Join(err, r.withdrawLearner(ctx), errors.New("setup is incomplete; fix the cause and run the same command again"))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	return r.printSummary(ctx)
+}
+
+// Lock checks that this process can administer the machine, and excludes other runs until the result is closed.
+func Lock(l installation.Layout) (io.Closer, error) {
+	if os.Geteuid() != 0 {
+		return nil, errors.New("this command changes system files and services; run it with sudo")
+	}
+	_, err := exec.LookPath("systemctl")
+	if err != nil {
+		return nil, errors.New(`this command requires systemd; without it, follow "Set up a cluster manually" in the manual`)
+	}
+	lock, err := l.Lock(lockFile, false)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, errors.New(`another "stadion setup" is running on this machine; wait for it to finish`)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return lock, nil
+}
+
+func (r *run) disconnect() {
+	if r.cluster != nil {
+		r.cluster.Close()
+	}
+}
+
+// await calls try until it succeeds. If ctx expires or the unit fails for good, it returns the last error with a pointer to
+// the unit's log.
+func await(ctx context.Context, unit string, try func(ctx context.Context) error) error {
+	const tryTimeout = 15 * time.Second
+	for {
+		tryCtx, cancel := context.WithTimeout(ctx, tryTimeout)
+		err := try(tryCtx)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return errors.New("interrupted")
+		}
+		if ctx.Err() != nil || installation.Systemctl(ctx, "is-failed", "--quiet", unit) == nil {
+			return fmt.Errorf(`%s is not ready: %w; see "journalctl -u %s" for the cause`, unit, err, unit)
+		}
+		time.Sleep(pollInterval)
+	}
+}

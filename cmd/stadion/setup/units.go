@@ -1,0 +1,127 @@
+package setup
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/packaging"
+)
+
+const (
+	unitDir      = "/etc/systemd/system"
+	serverDropIn = unitDir + "/" + installation.ServerUnit + ".d/setup.conf"
+)
+
+// unitTemplate takes a unit's description and the settings of its service.
+const unitTemplate = `# Created by "stadion setup", which keeps your changes to this file.
+[Unit]
+Description=%s
+After=network-online.target
+Wants=network-online.target
+StartLimitIntervalSec=0
+
+[Service]
+%s
+Restart=always
+RestartSec=1
+# A restart does not fix the problems that this exit code reports.
+RestartPreventExitStatus=112
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=yes
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectKernelTunables=yes
+ProtectKernelModules=yes
+ProtectControlGroups=yes
+LockPersonality=yes
+RestrictNamespaces=yes
+SystemCallArchitectures=native
+UMask=0077
+
+[Install]
+WantedBy=multi-user.target
+`
+
+// The settings of the services. Each takes the path of the binary.
+const (
+	etcdService = `ExecStart=%s ` + installation.EtcdCommand + `
+User=` + installation.ServerUser + `
+ReadWritePaths=` + installation.EtcdDir + `
+CapabilityBoundingSet=
+# If the machine runs out of memory, the kernel kills the server first.
+OOMScoreAdjust=-900
+LimitNOFILE=65536`
+
+	machineService = `ExecStart=%s ` + installation.MachineCommand + `
+ReadWritePaths=` + installation.ConfigDir + ` ` + installation.StateDir + ` ` + installation.GatewayDir + `
+CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER`
+
+	gatewayService = `EnvironmentFile=` + installation.GatewayEnvFile + `
+Environment=MARATHON_MARATHON=file://` + installation.GatewayServersFile + `
+Environment=MARATHON_MARATHON_CA_CERT=` + installation.GatewayCAsFile + `
+Environment=MARATHON_MARATHON_AUTH_CREDENTIAL_FILE=` + installation.GatewayCredentialsFile + `
+ExecStart=%s gateway
+User=` + installation.GatewayUser + `
+ReadWritePaths=` + installation.GatewayStateDir + `
+AmbientCapabilities=CAP_NET_BIND_SERVICE
+CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+LimitNOFILE=262144`
+)
+
+const serverDropInText = `# Created by "stadion setup", which keeps your changes to this file.
+[Unit]
+After=` + installation.EtcdUnit + `
+ConditionPathExists=!` + installation.TakeoverHoldFile + `
+
+[Service]
+# Later files take precedence.
+EnvironmentFile=
+EnvironmentFile=-` + installation.PackageEnvFile + `
+EnvironmentFile=` + installation.SettingsFile + `
+EnvironmentFile=` + installation.MachineEnvFile + `
+`
+
+// hiddenFromUnits matches the paths that the sandbox of the units hides, and those that a unit file would have to quote.
+var hiddenFromUnits = regexp.MustCompile(`^/(home|root|tmp|var/tmp|run/user)/|[^\w./+-]`)
+
+func (r *run) planUnits() error {
+	binary, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	add := func(name, text string) {
+		if !r.hasUnit(name) || r.Layout.Has(unitDir+"/"+name) {
+			r.add(file{name: unitDir + "/" + name, access: installation.Public, contents: []byte(text)})
+		}
+	}
+	unit := func(description, service string) string {
+		return fmt.Sprintf(unitTemplate, description, fmt.Sprintf(service, binary))
+	}
+	add(installation.MachineUnit, unit("Stadion's machine service, which admits machines and shares settings", machineService))
+	if r.machine.IsServer {
+		add(installation.EtcdUnit, unit("Stadion's etcd member", etcdService))
+		add(installation.ServerUnit, strings.ReplaceAll(packaging.ServerUnit, "/usr/local/bin/stadion", binary))
+		r.add(file{name: serverDropIn, access: installation.Public, contents: []byte(serverDropInText)})
+	}
+	if r.machine.HasGateway {
+		add(installation.GatewayUnit, unit("Stadion's gateway", gatewayService))
+	}
+	isMissing := func(f file) bool { return filepath.Dir(f.name) == unitDir && !r.Layout.Has(f.name) }
+	if !r.IsDryRun && hiddenFromUnits.MatchString(binary) && slices.ContainsFunc(r.files, isMissing) {
+		return fmt.Errorf("the systemd units cannot start %s from that directory; install the package, or copy the binary "+
+			"to /usr/local/bin and run it from there", binary)
+	}
+	return nil
+}
+
+// hasUnit reports whether a package, the operator or an earlier run has installed a unit.
+func (r *run) hasUnit(name string) bool {
+	return slices.ContainsFunc([]string{unitDir, "/usr/lib/systemd/system", "/lib/systemd/system"},
+		func(dir string) bool { return r.Layout.Has(dir + "/" + name) })
+}

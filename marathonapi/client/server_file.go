@@ -1,0 +1,36 @@
+package client
+
+import (
+	"fmt"
+	"os"
+	"strings"
+)
+
+// readServerFile returns the URLs in a file, without trailing slashes.
+func readServerFile(file string) ([]string, error) {
+	contents, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read the server URLs: %w", err)
+	}
+	urls := strings.Fields(string(contents))
+	if len(urls) == 0 {
+		return nil, fmt.Errorf("%s contains no server URL; write one URL per line", file)
+	}
+	for n := range urls {
+		urls[n] = strings.TrimSuffix(urls[n], "/")
+	}
+	return urls, nil
+}
+
+// currentServers returns the URLs to use for a request. A client with a file of URLs reads the file each time, and falls
+// back to its first contents if the file is missing or empty.
+func (c *Client) currentServers() []string {
+	if c.serverFile == "" {
+		return c.servers
+	}
+	urls, err := readServerFile(c.serverFile)
+	if err != nil {
+		return c.servers
+	}
+	return urls
+}
