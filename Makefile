@@ -27,7 +27,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dw
 
 # These black-box tests need tools other than Go, so they belong to test-e2e.
 NEED_TOOLS := browser cli clients e2e gateway jobs manual mesosproto metrics migration packages proxies recorded/behavior \
-	recorded/takeover recorded/versions sso stateful upgrade zookeeper
+	recorded/takeover recorded/versions setup sso stateful upgrade zookeeper
 # The cache of "go test" does not know that these tests depend on the binary, hence -count=1. They mostly wait for
 # processes, so more packages run at once than there are cores.
 BLACK_BOX  := STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -count=1 -p 3 -timeout 30m
