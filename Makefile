@@ -110,6 +110,8 @@ test-long: ## Run the soak, overload, fuzz and mutation tests; takes hours
 	.ci/setup long
 	$(MAKE) test-reproducible soak soak-processes soak-kubernetes soak-churn soak-everything overload overload-budgets \
 		gateway-traffic fuzz mutation
+	$(MAKE) build
+	$(BLACK_BOX) ./setup -setup.long
 
 # Builds the binary twice, from two directories and with two empty build caches.
 test-reproducible:
