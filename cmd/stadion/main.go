@@ -15,6 +15,7 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/version"
 	"stadion/offers/fetch"
 	"stadion/offers/minimesos/agent"
@@ -23,10 +24,13 @@ import (
 // shimCommand is the hidden subcommand that the emulated agents use to start tasks.
 const shimCommand = "task-shim"
 
-// hiddenCommands lists the subcommands that are helper programs for tasks. They do not appear in the help.
+// hiddenCommands lists the subcommands that are helper programs for tasks or systemd units. They do not appear in the help.
 var hiddenCommands = map[string]func(args []string) (code int){
 	shimCommand: agent.ShimMain,
 	"fetch":     fetch.Main, // fetches artifacts in Kubernetes pods
+
+	installation.EtcdCommand:    serviceMain(runEtcdMember),
+	installation.MachineCommand: serviceMain(runMachineService),
 }
 
 func main() {
@@ -68,7 +72,6 @@ func rootCommand() *cobra.Command {
 		exportCommand(),
 		gatewayCommand(),
 	)
-	root.AddCommand(serviceCommands()...)
 	version.AddFlags(root)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return exitWith(exitFlag, "invalid command line: %w", err)

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 
-	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
@@ -139,27 +140,32 @@ func useMachineSettings(f *flags.Values, command flags.Command) error {
 	return errors.Join(err, setKnownFlags(f, command, values))
 }
 
-// serviceCommands returns the hidden commands that the units of "stadion setup" run.
-func serviceCommands() []*cobra.Command {
-	return []*cobra.Command{
-		{Use: installation.EtcdCommand, Hidden: true, Args: cobra.NoArgs, RunE: runEtcdMember},
-		{Use: installation.MachineCommand, Hidden: true, Args: cobra.NoArgs, RunE: runMachineService},
+// serviceMain returns a hidden command that calls run until the process receives SIGINT or SIGTERM.
+func serviceMain(run func(context.Context) error) func(args []string) int {
+	return func([]string) int {
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		err := run(ctx)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "stadion:", err)
+		}
+		return exitCodeOf(err)
 	}
 }
 
-func runEtcdMember(c *cobra.Command, _ []string) error {
-	err := installation.RunEtcdMember(c.Context(), installation.Layout{})
+func runEtcdMember(ctx context.Context) error {
+	err := installation.RunEtcdMember(ctx, installation.Layout{})
 	if errors.Is(err, installation.ErrNotMember) {
 		return exitWith(exitFlag, "%w", err) // systemd does not restart the member after this code.
 	}
 	return err
 }
 
-func runMachineService(c *cobra.Command, _ []string) error {
+func runMachineService(ctx context.Context) error {
 	log, err := newLogger("info")
 	if err != nil {
 		return err
 	}
 	service := &installation.Service{Version: version.String(), Validate: setup.ValidateSharedFile, Log: log}
-	return service.Run(c.Context())
+	return service.Run(ctx)
 }
