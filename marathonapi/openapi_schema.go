@@ -53,7 +53,7 @@ var namedSchemas = map[string]reflect.Type{
 	"CurrentUser": reflect.TypeFor[types.CurrentUser](),
 
 	"Explanation": reflect.TypeFor[explainResponse](),
-	"Service":     reflect.TypeFor[serviceInfo](),
+	"ServiceList": reflect.TypeFor[serviceList](),
 	"UnknownTask": reflect.TypeFor[core.UnknownTask](),
 	"Volume":      reflect.TypeFor[volumeInfo](), "SafeMode": reflect.TypeFor[safeMode](),
 

@@ -454,7 +454,7 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/services", Produces: jsonOnly, Section: "18",
 		Summary:  "list the Kubernetes Services of apps and pods (extension)",
-		Response: objectWith("services", arrayOf(ref("Service"))), Needs: needFilter, handle: (*Server).listServices,
+		Response: ref("ServiceList"), Needs: needFilter, handle: (*Server).listServices,
 	},
 	{
 		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, Section: "18",

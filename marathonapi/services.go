@@ -18,6 +18,13 @@ type serviceInfo struct {
 	ClusterIPs []string    `json:"clusterIPs"` // empty for a headless Service
 }
 
+// serviceList is the response of GET /v2/services.
+type serviceList struct {
+	Services  []serviceInfo      `json:"services"`
+	Handovers []inspect.Handover `json:"handovers,omitempty"`
+	Nodes     []string           `json:"nodes,omitempty"` // hosts that serve the node ports of the handovers
+}
+
 // listServices handles GET /v2/services, an extension that lists the Kubernetes Services of the apps and pods that the
 // client may view.
 func (s *Server) listServices(r *request) error {
@@ -31,9 +38,19 @@ func (s *Server) listServices(r *request) error {
 			list = append(list, serviceInfo{ID: id, Name: service.Name, ClusterIPs: append([]string{}, service.ClusterIPs...)})
 		}
 	}
-	return r.respond(http.StatusOK, struct {
-		Services []serviceInfo `json:"services"`
-	}{list})
+	out := serviceList{Services: list}
+	for _, h := range s.knownHandovers() {
+		if r.mayView(h.ID) {
+			out.Handovers = append(out.Handovers, h)
+		}
+	}
+	if len(out.Handovers) > 0 {
+		out.Nodes, err = s.forwardingNodes(r.Request().Context())
+		if err != nil {
+			return core.Errorf(core.Unavailable, "The nodes cannot be read from Kubernetes. Retry later.")
+		}
+	}
+	return r.respond(http.StatusOK, out)
 }
 
 // knownServices returns the Kubernetes Services by app or pod. The result is empty if Mesos is the only engine.

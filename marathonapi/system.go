@@ -159,6 +159,8 @@ func (s *Server) getConfig(r *request) error {
 	out := map[string]any{}
 	for k := range s.cfg.Flags {
 		switch {
+		case k == "secrets_provider" && s.cfg.Offers.Secrets != nil:
+			out[k] = s.cfg.Offers.Secrets.Default // The flag is empty if the server has chosen the provider.
 		case k == "kubernetes_image_pull_secrets", k == "secrets_provider":
 			// These flags hold only names, which "stadion assess" and "stadion export" need, so they are not masked.
 			out[k] = s.flagValue(k)

@@ -97,6 +97,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 				cfg.Log, cfg.Address, cfg.Store, cfg.Extend, cfg.Specs = l.Log, l.Address, l.Store, l.Extend, l.Specs
 				cfg.Waiting, cfg.MesosEndpoints = l.Waiting, l.MesosEndpoints
 				cfg.Revisions = l.Revisions
+				cfg.HasDefinition = l.HasDefinition
 				return kubernetes.New(cfg, sink)
 			}})
 	}

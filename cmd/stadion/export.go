@@ -3,21 +3,28 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/core/secrets"
+	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
+	"stadion/offers"
+	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"
 )
 
-const exitIncomplete = 1 // exitIncomplete is the exit code if an app or pod has no manifest.
+const exitIncomplete = 1 // exitIncomplete is the exit code if a definition has no manifest or was not handed over.
 
 func exportCommand() *cobra.Command {
 	c := &cobra.Command{Use: "export", Short: "Export apps as Kubernetes manifests"}
@@ -25,38 +32,37 @@ func exportCommand() *cobra.Command {
 	return c
 }
 
-// runExportKubernetes prints the Kubernetes manifests of an app, pod or group. If an app or pod cannot be translated,
-// it prints the other manifests and then returns an error.
+// exportJob holds everything that stadion export kubernetes has read from its flags and from the server.
+type exportJob struct {
+	api        *client.Client
+	estate     *cli.Estate
+	config     kubernetes.Config
+	options    kubernetes.ExportOptions
+	selected   []kubernetes.ExportedSpec
+	readSecret func(offers.SecretSource) ([]byte, error)
+}
+
+// runExportKubernetes exports an app, pod, job or group, and hands it over if the flags say so. If a definition cannot
+// be translated, it writes the other manifests and then returns an error.
 func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	id, err := core.ParsePath(cmp.Or(f.Operand(), "/"), core.Root)
-	if err != nil {
-		return exitWith(exitFlag, "%w", err)
-	}
-	api, err := connection.Connect()
+	err := checkExportFlags(f)
 	if err != nil {
 		return err
 	}
-	classes, err := parseIngressClasses(f.List("ingress_classes"))
+	e, err := readExportJob(ctx, f, connection)
 	if err != nil {
 		return err
 	}
-	specs, err := findExportedSpecs(ctx, api, id)
+	if f.Bool("hand_over") {
+		return e.handOver(ctx, f)
+	}
+	var missing []core.PathID
+	if dir := f.String("output_dir"); dir != "" {
+		missing, err = e.config.ExportToDirectory(dir, e.selected, &e.options)
+	} else {
+		missing, err = e.printManifests()
+	}
 	if err != nil {
-		return err
-	}
-	cfg, err := exportConfig(ctx, api, f)
-	if err != nil {
-		return err
-	}
-	manifests, missing, err := cfg.Export(specs, classes)
-	if err != nil {
-		return err
-	}
-	var list struct{ Jobs []struct{} }
-	if id == core.Root && api.Get(ctx, "/v2/jobs?limit=1", &list) == nil && len(list.Jobs) > 0 {
-		manifests = append([]byte("# not exported: scheduled jobs; list them with \"stadion job list\"\n"), manifests...)
-	}
-	if _, err := os.Stdout.Write(manifests); err != nil {
 		return err
 	}
 	if len(missing) > 0 {
@@ -64,6 +70,86 @@ func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Co
 			"\"NO MANIFEST\" to see the reasons", missing)
 	}
 	return nil
+}
+
+func (e *exportJob) printManifests() (missing []core.PathID, err error) {
+	manifests, missing, err := e.config.Export(e.selected, &e.options)
+	if err != nil {
+		return nil, err
+	}
+	_, err = os.Stdout.Write(manifests)
+	return missing, err
+}
+
+// checkExportFlags rejects combinations of flags that make no sense.
+func checkExportFlags(f *flags.Values) error {
+	isHandover := f.Bool("hand_over")
+	hasDirectory := f.String("output_dir") != ""
+	switch {
+	case f.Bool("namespace_per_group") && isHandover:
+		return exitWith(exitFlag, "--hand_over keeps the Services and claims in their namespace; remove --namespace_per_group")
+	case f.Bool("namespace_per_group") && !hasDirectory:
+		return exitWith(exitFlag, "--namespace_per_group requires --output_dir")
+	case isHandover && (!hasDirectory || f.String("kubeconfig") == "" || f.Operand() == ""):
+		return exitWith(exitFlag, "--hand_over requires an ID, --kubeconfig and --output_dir")
+	case !isHandover && f.String("kubeconfig") != "":
+		return exitWith(exitFlag, "--kubeconfig has no effect without --hand_over")
+	}
+	return nil
+}
+
+// readExportJob reads the definitions and the settings. It also reads the definitions that are not selected, because
+// they share names and routes with the selected ones.
+func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connection) (*exportJob, error) {
+	id, err := core.ParsePath(cmp.Or(f.Operand(), "/"), core.Root)
+	if err != nil {
+		return nil, exitWith(exitFlag, "%w", err)
+	}
+	e := &exportJob{options: kubernetes.ExportOptions{NamespacePerGroup: f.Bool("namespace_per_group")}}
+	e.options.IngressClasses, err = parseIngressClasses(f.List("ingress_classes"))
+	if err != nil {
+		return nil, err
+	}
+	e.readSecret, err = newSecretReader(ctx, f)
+	if err != nil {
+		return nil, err
+	}
+	if f.Bool("secret_values") {
+		e.options.ReadSecret = e.readSecret
+	}
+	e.api, err = connection.Connect()
+	if err != nil {
+		return nil, err
+	}
+	e.estate, err = cli.ReadEstate(ctx, nil, connection)
+	if err != nil {
+		return nil, err
+	}
+	if len(e.estate.Remarks) > 0 {
+		return nil, exitWith(exitIncomplete, "cannot read all definitions: %s", strings.Join(e.estate.Remarks, " "))
+	}
+	e.options.Framework = e.estate.Framework
+	err = e.readConfig(f)
+	if err != nil {
+		return nil, err
+	}
+	return e, e.selectDefinitions(ctx, id)
+}
+
+// readConfig sets the settings for the translation. Flags that are not set default to the server's values.
+func (e *exportJob) readConfig(f *flags.Values) error {
+	if e.estate.Settings == nil {
+		fmt.Fprintln(os.Stderr, "warning: reading the server's Kubernetes settings requires the permission system; using the defaults")
+	}
+	err := f.SetDefaults(flags.TranslationDefaults(e.estate.Settings))
+	if err != nil {
+		return err
+	}
+	e.config, err = kubernetesConfig(f)
+	e.config.EnvPrefix, _ = e.estate.Settings["env_vars_prefix"].(string)
+	e.config.Secrets = assumedSecretPolicy(e.estate)
+	e.config.Kubeconfig = f.String("kubeconfig")
+	return err
 }
 
 // parseIngressClasses parses the GROUP=CLASS pairs of --ingress_classes.
@@ -79,48 +165,109 @@ func parseIngressClasses(pairs []string) (map[string]string, error) {
 	return classes, nil
 }
 
-// findExportedSpecs returns the apps and pods at or below an ID, with their routes. It also reads the definitions
-// outside that ID, because a password that one app configures can also protect the routes of another app.
-func findExportedSpecs(ctx context.Context, api *client.Client, id core.PathID) ([]kubernetes.ExportedSpec, error) {
-	all, err := cli.Find(ctx, api, core.Root)
+// newSecretReader returns a function that reads from the providers that the flags name. The server's API never returns
+// the value of a secret, so the command needs its own access.
+func newSecretReader(ctx context.Context, f *flags.Values) (func(offers.SecretSource) ([]byte, error), error) {
+	o, err := secretOptions(f, zap.NewNop())
 	if err != nil {
 		return nil, err
 	}
-	var specs []kubernetes.ExportedSpec
-	portable := routing.FindPortableRoutes(all)
-	for _, spec := range all {
-		if !spec.SpecID().IsWithin(id) {
-			continue
+	providers := make(map[string]secrets.Provider)
+	if o.Dir != "" {
+		providers[offers.ProviderFile] = secrets.Files(o.Dir)
+	}
+	if o.Vault != nil {
+		providers[offers.ProviderVault] = o.Vault
+	}
+	return func(source offers.SecretSource) ([]byte, error) {
+		provider := providers[source.Provider]
+		if provider == nil {
+			return nil, fmt.Errorf("the command has no access to the provider %s; set --secrets_dir or the --vault_* flags",
+				source.Provider)
 		}
+		value, err := provider.Read(ctx, source.Path, source.Key)
+		return value.Data, err
+	}, nil
+}
+
+// serviceList is the response of GET /v2/services.
+type serviceList struct {
+	Services []struct {
+		ID   core.PathID
+		Name string
+	}
+	Handovers []inspect.Handover
+}
+
+// readServices returns the Services and the handovers. Marathon has neither.
+func readServices(ctx context.Context, api *client.Client) (list serviceList, err error) {
+	err = api.Get(ctx, "/v2/services", &list)
+	if e, ok := errors.AsType[*core.Error](err); ok && e.Kind == core.NotFound {
+		return list, nil
+	}
+	return list, err
+}
+
+// selectDefinitions divides the apps, pods and jobs into those that an ID selects and all others. As in stadion move,
+// a group includes the jobs that are named after it.
+func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error {
+	specs, err := cli.Find(ctx, e.api, core.Root)
+	if err != nil {
+		return err
+	}
+	list, err := readServices(ctx, e.api)
+	if err != nil {
+		return err
+	}
+	services := make(map[core.PathID]string)
+	for _, s := range list.Services {
+		services[s.ID] = s.Name
+	}
+	e.options.HandedOver = slices.DeleteFunc(list.Handovers, func(h inspect.Handover) bool { return !h.IsComplete })
+	add := func(s kubernetes.ExportedSpec, isSelected bool) {
+		if isSelected {
+			e.selected = append(e.selected, s)
+		} else {
+			e.options.Others = append(e.options.Others, s)
+		}
+	}
+	portable := routing.FindPortableRoutes(specs)
+	for _, spec := range specs {
 		p := portable[spec.SpecID()]
-		exported := kubernetes.ExportedSpec{Spec: spec, Dropped: p.Dropped}
+		exported := kubernetes.ExportedSpec{Spec: spec, Service: services[spec.SpecID()], Dropped: p.Dropped}
 		for _, route := range p.Routes {
 			exported.Routes = append(exported.Routes, kubernetes.Route(route))
 		}
-		if p.IsRestricted {
+		if p.IsRestricted && spec.SpecID().IsWithin(id) {
 			fmt.Fprintf(os.Stderr, "warning: routes of %s are not exported, because an Ingress cannot restrict access\n",
 				spec.SpecID())
 		}
-		specs = append(specs, exported)
+		add(exported, spec.SpecID().IsWithin(id))
 	}
-	if len(specs) == 0 {
-		// The result is empty for both an empty group and an unknown ID. This lookup returns an error for an unknown
-		// ID.
-		_, err = cli.Find(ctx, api, id)
+	isSpec := slices.ContainsFunc(specs, func(spec core.RunSpec) bool { return spec.SpecID() == id })
+	for _, d := range e.estate.Definitions {
+		if d.Kind != assess.KindJob {
+			continue
+		}
+		key := core.JobKey(d.ID)
+		isSelected := !isSpec && (key.Path().IsWithin(id) || key.Group().IsWithin(id))
+		if d.Job != nil {
+			add(kubernetes.ExportedSpec{Spec: jobSpec(&d), Job: d.Job}, isSelected)
+		} else if isSelected {
+			return exitWith(exitIncomplete, "cannot read the job %s: %s", d.ID, d.Invalid)
+		}
 	}
-	return specs, err
+	if len(e.selected) == 0 {
+		// Nothing is selected by both an empty group and an unknown ID. This lookup returns an error for an unknown ID.
+		_, err = cli.Find(ctx, e.api, id)
+	}
+	return err
 }
 
-// exportConfig returns the settings for the translation. Flags that are not set default to the server's values.
-func exportConfig(ctx context.Context, api *client.Client, f *flags.Values) (kubernetes.Config, error) {
-	var settings map[string]any
-	if err := api.Get(ctx, "/config", &settings); err != nil { // requires the system permission
-		fmt.Fprintln(os.Stderr, "warning: cannot read the server's Kubernetes settings; using the defaults:", err)
+// jobSpec returns the first task of a job as an app. A workflow may have no task of its own.
+func jobSpec(d *assess.Definition) core.RunSpec {
+	if len(d.Specs) == 0 {
+		return &core.App{ID: d.Path}
 	}
-	if err := f.SetDefaults(flags.TranslationDefaults(settings)); err != nil {
-		return kubernetes.Config{}, err
-	}
-	cfg, err := kubernetesConfig(f)
-	cfg.EnvPrefix, _ = settings["env_vars_prefix"].(string)
-	return cfg, err
+	return d.Specs[0]
 }

@@ -35,7 +35,7 @@ var mayImport = map[string][]string{
 	"offers/queue":           {"core", "core/state", "offers"},
 	"offers/inspect":         {"core", "offers"},
 	"offers/remoteclock":     {},
-	"offers/kubernetes":      {"core", "offers", "offers/inspect", "offers/remoteclock"},
+	"offers/kubernetes":      {"core", "core/calendar", "offers", "offers/inspect", "offers/remoteclock"},
 	"offers/mesos":           {"core/cafile", "core", "offers", "offers/inspect", "offers/remoteclock"},
 	"offers/minimesos":       {"offers/minimesos/agent"},
 	"offers/minimesos/agent": {"offers/fetch"},

@@ -52,13 +52,13 @@ func TestExport(t *testing.T) {
 	}
 	t.Cleanup(func() { kubectl("delete", "--wait=false", "-f", file) })
 	out := kubectl("apply", "-f", file)
-	for _, made := range []string{"deployment.apps/shop-web", "service/shop-web", "statefulset.apps/shop-db"} {
+	for _, made := range []string{"deployment.apps/shop-web", "service/web-shop", "statefulset.apps/shop-db"} {
 		if !strings.Contains(out, made+" created") {
 			t.Errorf("%s was not created: %s", made, out)
 		}
 	}
 	routes := kubectl("get", "ingress", "-o", "jsonpath={..ingressClassName} {..host}{..path} {..service.name}")
-	if want := "nginx shop.example/web shop-web"; routes != want {
+	if want := "nginx shop.example/web web-shop"; routes != want {
 		t.Errorf("the Ingresses have the routes %q, want %q", routes, want)
 	}
 	kubectl("rollout", "status", "deployment/shop-web", "--timeout=120s")

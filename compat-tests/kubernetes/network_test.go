@@ -28,8 +28,9 @@ const (
 var corefileBlock = regexp.MustCompile(`(?s)mesos:53.*?}`)
 
 // startClusterNetwork runs kube-proxy and CoreDNS until the test finishes. CoreDNS resolves the names of Services, and
-// forwards queries to the gateway as the gateway's manifest describes.
-func startClusterNetwork(t *testing.T) {
+// forwards queries to the gateway as the gateway's manifest describes. It returns the path of the Corefile, which CoreDNS
+// reloads.
+func startClusterNetwork(t *testing.T) string {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-kubernetes")
@@ -44,12 +45,14 @@ func startClusterNetwork(t *testing.T) {
 	corefile := writeFile(t, t.TempDir(), "Corefile", fmt.Sprintf(`
 cluster.local:53 {
     errors
+    reload 2s 1s
     kubernetes cluster.local {
         kubeconfig %s test
     }
 }
 %s`, os.Getenv("KUBECONFIG"), strings.ReplaceAll(corefileBlock.FindString(string(instructions)), "#", "")))
 	harness.StartBinary(t, "coredns", nil, "-conf", corefile)
+	return corefile
 }
 
 // writeFile writes a file that all users can read, and returns its path.
@@ -115,6 +118,8 @@ func installGateway(t *testing.T, serverURL string) {
 	t.Helper()
 	importImage(t, "docker.io/library/stadion:latest", harness.Binary(t), "stadion", "65532:65532")
 	kubectl(t, "apply", "-f", gatewayManifest)
+	kubectl(t, "-n", "stadion-gateway", "patch", "deployment/gateway", "-p", // Only the first node has the image.
+		`{"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": "node1"}}}}}`)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(kubectl(t, "get", "pods,services,endpointslices,events", "-A"))

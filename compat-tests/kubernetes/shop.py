@@ -61,7 +61,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 signal.signal(signal.SIGTERM, lambda *args: os._exit(0))  # running requests are dropped
 if sys.argv[1] == "report":
-    call("API_VIP", "POST", "/rows/report@" + ENGINE)
+    call("API_VIP", "POST", "/rows/report@" + ENGINE + ":" + os.environ["TOKEN"])
 else:
     socketserver.ThreadingTCPServer.allow_reuse_address = True
     socketserver.ThreadingTCPServer(("", int(sys.argv[2])), Handler).serve_forever()

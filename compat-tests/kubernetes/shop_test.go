@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -32,16 +34,25 @@ const (
 // shop is an installation with two servers, an etcd, a gateway and an emulated Mesos, all on the Mesos side of the network.
 type shop struct {
 	page
-	dir     string
-	mesos   *harness.Process
-	servers [2]*harness.Process
+	dir      string
+	mesos    *harness.Process
+	servers  [2]*harness.Process
+	gateway  *harness.Process
+	corefile string
 }
 
-// startShop starts an installation that knows only Mesos. Its agent runs containers with Docker.
+// startShop starts the network, the second node, etcd and the gateway. The caller starts the servers.
 func startShop(t *testing.T) *shop {
-	startClusterNetwork(t)
+	corefile := startClusterNetwork(t)
 	createMesosNetwork(t)
+	startSecondNode(t)
 	s := &shop{page: openPage(t, &harness.Server{API: &harness.API{URL: shopServers}}), dir: t.TempDir()}
+	s.corefile = corefile
+	err := os.Mkdir(s.dir+"/secrets", 0o755)
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, s.dir, "secrets/token", shopSecret)
 	guide, err := os.ReadFile("../../cmd/stadion/docs/kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
@@ -49,9 +60,7 @@ func startShop(t *testing.T) *shop {
 	s.text += string(guide)
 	harness.StartBinary(t, "nsenter", nil, enterMesosNetwork, os.Getenv("KUBERNETES_ETCD"), "--data-dir", s.dir+"/etcd",
 		"--unsafe-no-fsync", "--log-level", "error")
-	s.startMesos()
-	s.restartServers("--master", "127.0.0.1:5050")
-	startOnMesosSide(t, "gateway", "--marathon", shopServers, "--group", "external", "--dns", mesosAddress+":53",
+	s.gateway = startOnMesosSide(t, "gateway", "--marathon", shopServers, "--group", "external", "--dns", mesosAddress+":53",
 		"--http", shopFrontEnd, "--https=", "--appid=", "--service_ports=false", "--state_dir=", "--vip_network", vipNetwork,
 		"--unroutable_networks", podNetwork)
 	return s
@@ -84,7 +93,8 @@ func (s *shop) restartServers(flags ...string) {
 		}
 		s.servers[i] = startOnMesosSide(s.T, append([]string{"server", "--etcd_endpoints", "http://127.0.0.1:2379",
 			"--hostname", mesosAddress, "--http_address", mesosAddress, "--http_port", strconv.Itoa(8080 + i),
-			"--mesos_authentication_principal", "stadion"}, flags...)...)
+			"--mesos_authentication_principal", "stadion", "--enable_features", "secrets", "--secrets_dir", s.dir + "/secrets",
+			"--secrets_provider", "file", "--secrets_on_open_mesos", "--secrets_in_process_arguments"}, flags...)...)
 		api := harness.NewAPI(s, strings.Split(shopServers, ",")[i])
 		harness.Await(s, moveLimit, "the engines are connected", func() (bool, string) {
 			res, err := api.Try("GET", "/v2/status", nil)
@@ -132,7 +142,8 @@ func (s *shop) writeDefinitions() {
 			"containers": []object{cache, container("sidecar", idleCommand)}},
 		"report.json": {"id": "shop.report", "schedules": []object{{"id": "often", "cron": "* * * * *"}},
 			"run": object{"cmd": python + "report", "cpus": 0.1, "mem": 64, "docker": object{"image": "busybox"},
-				"env": object{"PROGRAM": shopProgram, "API_VIP": "api" + vips + ":80"}}},
+				"secrets": object{"token": object{"source": "token"}},
+				"env":     object{"PROGRAM": shopProgram, "API_VIP": "api" + vips + ":80", "TOKEN": object{"secret": "token"}}}},
 	} {
 		content, err := json.Marshal(definition)
 		if err != nil {
@@ -197,9 +208,12 @@ func (s *shop) prepareCluster() string {
 	).Replace(kubectl(s.T, "config", "view", "--raw")))
 }
 
-// requestShop sends a request to the front end through the gateway, and returns the body of a successful response.
+// frontEnd is the address to which customers connect. If it is nil, they connect to the gateway.
+var frontEnd atomic.Pointer[string]
+
+// requestShop sends a request to the front end, and returns the body of a successful response.
 func requestShop(method, path string) (string, error) {
-	request, err := http.NewRequest(method, "http://"+shopFrontEnd+path, nil)
+	request, err := http.NewRequest(method, "http://"+*cmp.Or(frontEnd.Load(), new(shopFrontEnd))+path, nil)
 	if err != nil {
 		return "", err
 	}
@@ -320,11 +334,13 @@ func (s *shop) listPods() []string {
 }
 
 // A shop moves from Mesos to Kubernetes under traffic, by the commands of kubernetes.md. It is then deployed again from its
-// unchanged files, Mesos is switched off, and apps are restarted. No request to a stateless service fails, and no row is
-// lost.
+// unchanged files, Mesos is switched off, and apps are restarted. Finally, the shop is handed over to plain Kubernetes,
+// and Stadion is uninstalled. No request to a stateless service fails, and no row is lost.
 func TestLongShopMigration(t *testing.T) {
 	needLong(t)
 	s := startShop(t)
+	s.startMesos()
+	s.restartServers("--master", "127.0.0.1:5050")
 	createVolumes(t, 1)
 	s.writeDefinitions()
 	s.deploy()
@@ -372,12 +388,6 @@ func TestLongShopMigration(t *testing.T) {
 	t.Log(run(t, "", harness.Binary(t), "restart", "/shop/web", "/shop/cache", "/shop/db", "--wait", "--yes",
 		"--server", shopServers))
 
-	traffic.stop()
-	rows := strings.Fields(s.awaitResponse("/rows", "report@mesos"))
-	for _, order := range traffic.orders {
-		if !slices.Contains(rows, order) {
-			t.Errorf("the database lacks the acknowledged row %s", order)
-		}
-	}
-	t.Logf("the database has %d rows", len(rows))
+	s.leaveStadion(traffic)
+	s.awaitResponse("/rows", "report@mesos")
 }

@@ -1,6 +1,9 @@
 package discovery
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 const maxLabelLength = 63
 
@@ -14,6 +17,15 @@ func ToDNSLabel(name string) string {
 	// A DNS label cannot end with a hyphen, so drop the hyphens around the truncation point before truncating.
 	label = strings.TrimRight(label[:maxLabelLength], "-") + strings.TrimLeft(label[maxLabelLength:], "-")
 	return label[:min(len(label), maxLabelLength)]
+}
+
+// ToDomain converts each dot-separated part of a name to a DNS label and omits the empty labels.
+func ToDomain(name string) string {
+	labels := strings.Split(name, ".")
+	for i := range labels {
+		labels[i] = ToDNSLabel(labels[i])
+	}
+	return strings.Join(slices.DeleteFunc(labels, func(label string) bool { return label == "" }), ".")
 }
 
 // toLabelRune returns the replacement of r in a DNS label, or -1 if r is removed.

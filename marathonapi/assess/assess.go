@@ -30,7 +30,8 @@ type Definition struct {
 	Source string // the file or URL that the definition was read from
 	// Specs holds the app or pod, or the tasks of a job. It is empty if the definition is invalid.
 	Specs     []core.RunSpec
-	DependsOn []string // IDs of apps, pods and groups, or keys of jobs
+	Job       *core.Job // nil for an app or pod
+	DependsOn []string  // IDs of apps, pods and groups, or keys of jobs
 
 	Invalid    string // the reason that the definition cannot be used, or empty
 	Violations string // the validation rules that an already deployed definition violates, or empty
@@ -72,7 +73,7 @@ func FromSpec(spec core.RunSpec, groupDependencies []core.PathID) Definition {
 
 // FromJob returns the Definition of a job or workflow.
 func FromJob(job *core.Job) Definition {
-	d := Definition{ID: string(job.Key), Kind: KindJob, Path: job.Key.Path()}
+	d := Definition{ID: string(job.Key), Kind: KindJob, Path: job.Key.Path(), Job: job}
 	addTask := func(task *core.JobTask) {
 		app := task.App(d.Path)
 		app.Role = "*"

@@ -366,7 +366,8 @@ func (w *writer) deleteClaim(name string) {
 }
 
 // changeClaim queues a write to a claim. The write function runs only if the claim belongs to this installation. The
-// function receives the claim's UID and must make that UID a precondition of its request.
+// function receives the claim's UID and must make that UID a precondition of its request. A claim that a handover
+// keeps is released instead, so that deleting the app leaves the data to the exported workload.
 func (w *writer) changeClaim(action, name string, write func(context.Context, types.UID) error) {
 	w.enqueue(action+name, func(ctx context.Context) error {
 		if err := w.checkLeadership(ctx); err != nil {
@@ -378,6 +379,10 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 		}
 		if claim.Labels[labelFramework] != w.d.framework {
 			return errNameTaken("PersistentVolumeClaim", name)
+		}
+		if w.d.handedOverOwner(name) != "" {
+			_, err = w.claims().Patch(ctx, name, types.MergePatchType, releasePatch(claim.UID), metav1.PatchOptions{})
+			return err
 		}
 		return write(ctx, claim.UID)
 	})

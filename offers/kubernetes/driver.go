@@ -43,6 +43,7 @@ type Driver struct {
 	online atomic.Bool // the driver is registered and the API server responds
 
 	knownServices atomic.Pointer[map[core.PathID]inspect.Service] // nil until the Services have been listed
+	handovers     atomic.Pointer[handoverIndex]                   // nil until the Services have been listed
 
 	mu      sync.Mutex
 	started bool

@@ -6,78 +6,210 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"reflect"
 	"slices"
 	"strings"
 	"unicode"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/validation"
-	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
 	"sigs.k8s.io/yaml"
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/inspect"
 )
 
-// labelAppName is the label by which the objects of an exported app select its pods.
-const labelAppName = "app.kubernetes.io/name"
+const (
+	labelAppName = "app.kubernetes.io/name"
+	// labelInstance is the label by which an exported workload selects its pods. Stadion's own pods do not have it, so
+	// the two kinds can run side by side.
+	labelInstance = "app.kubernetes.io/instance"
+	// maxWorkloadName is the maximum length of the name of a StatefulSet or CronJob. Kubernetes appends a suffix to these
+	// names and uses the result as a label value.
+	maxWorkloadName = 52
+)
 
-// ExportedSpec is an app or pod to export, together with the routes that its load balancer labels request.
+// ExportedSpec is an app, pod or job to export, together with the routes that its load balancer labels request.
 type ExportedSpec struct {
-	Spec   core.RunSpec
-	Routes []Route
+	Spec core.RunSpec // for a job, its first task as an app whose ID is the job's path
+	Job  *core.Job    // nil for an app or pod
+	// Service is the name of the Service that the app has now. If it is empty, the export uses the name that the server
+	// would choose.
+	Service string
+	Routes  []Route
 	// Dropped describes the load balancer labels that could not be converted to Routes.
 	Dropped []string
 }
 
-// Export returns plain Kubernetes manifests for apps and pods, for users who migrate away from Marathon's API. Each
-// spec becomes a Deployment, or a StatefulSet if it has persistent volumes. It also gets a Service if it has ports, an
-// Ingress if it has routes, and an autoscaler if a label requests one. The pods match those that the driver would
-// launch, except that they always have their own network. Comments in the YAML output list the settings that could not
-// be exported.
-//
-// ingressClasses maps load balancer groups to ingress classes. The second result lists the specs that have no manifest,
-// because they cannot run on Kubernetes.
-func (c *Config) Export(specs []ExportedSpec, ingressClasses map[string]string) ([]byte, []core.PathID, error) {
-	var out bytes.Buffer
-	var missing []core.PathID
-	names := make(map[string]bool)
-	for _, s := range specs {
-		id := s.Spec.SpecID()
-		m := manifest{Config: c, spec: s.Spec, routes: s.Routes, ingressClasses: ingressClasses, name: readableName(id)}
-		if names[m.name] { // two IDs can have the same readable name, such as /a/b-c and /a-b/c
-			m.name = objectName(id, string(id))
-		}
-		names[m.name] = true
-		objects, err := m.objects()
-		if err == nil && len(objects) == 0 {
-			missing = append(missing, id)
-		}
-		m.notExported = append(m.notExported, s.Dropped...)
-		if err == nil {
-			err = m.write(&out, objects)
-		}
-		if err != nil {
-			return nil, nil, fmt.Errorf("export %s: %w", id, err)
-		}
-	}
-	return out.Bytes(), missing, nil
+// ExportOptions holds the settings of an export. The zero value is valid.
+type ExportOptions struct {
+	IngressClasses map[string]string // by load balancer group
+	Framework      string            // the framework name in DNS names; empty means "marathon"
+	// Others lists the definitions that are not exported. They keep their names, and they may call the exported apps.
+	Others []ExportedSpec
+	// HandedOver lists the earlier handovers, whose names the DNS rules must keep.
+	HandedOver []inspect.Handover
+	// ReadSecret returns the value of a secret. If it is nil, the exported Secrets have no values.
+	ReadSecret func(offers.SecretSource) ([]byte, error)
+	// NamespacePerGroup puts each stateless app into a namespace that is named after its top-level group.
+	NamespacePerGroup bool
 }
 
-// manifest is the export of one app or pod.
-type manifest struct {
+// Export returns plain Kubernetes manifests as one YAML stream, for users who migrate away from Marathon's API. The
+// manifests name no namespace. The options may be nil.
+//
+// Each app and pod becomes a Deployment, a StatefulSet or a DaemonSet, and each job becomes a CronJob. They are followed
+// by their Service, Ingresses, disruption budget, autoscaler and Secret, where these apply. The pods match those that the
+// driver would launch, except that they always have their own network. The last object holds the DNS rules. Comments
+// list the settings that could not be exported.
+//
+// The second result lists the definitions that have no manifest, because they cannot run on Kubernetes.
+func (c *Config) Export(specs []ExportedSpec, options *ExportOptions) ([]byte, []core.PathID, error) {
+	e, err := c.newExport(specs, options, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	var out bytes.Buffer
+	for _, m := range e.manifests {
+		err = m.write(&out, "")
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	err = writeObjects(&out, "", e.dnsConfigMap())
+	return out.Bytes(), e.missing(), err
+}
+
+// export holds the manifests of the exported definitions, and what they need to know about the other definitions.
+type export struct {
 	*Config
-	spec           core.RunSpec
-	routes         []Route
-	ingressClasses map[string]string // by load balancer group
-	name           string
-	notExported    []string // features without a Kubernetes equivalent
+	ExportOptions
+	manifests []*manifest
+	others    []*manifest          // the definitions that are not exported; only their names and Services are set
+	callees   map[string]*manifest // by DNS name
+}
+
+// manifest is the export of one app, pod or job.
+type manifest struct {
+	*export
+	spec      core.RunSpec
+	job       *core.Job
+	routes    []Route
+	name      string
+	namespace string
+	// serviceName is the name of the app's Service, whether or not it needs one.
+	serviceName string
+	mentions    []mention     // the DNS names in the definition
+	kept        []keptVolumes // the existing volumes that the workloads mount; empty if they get new volumes
+	isExported  bool
+
+	objects     []any // empty if the definition cannot run on Kubernetes
+	template    *corev1.PodTemplateSpec
+	ports       servicePortList // the ports that lead to the pods
+	hasService  bool
+	secretKeys  map[string]offers.SecretSource // the content of the exported Secret
+	notExported []string                       // features without a Kubernetes equivalent
+	obstacles   []string                       // the entries of notExported that prevent a handover
+}
+
+// newExport builds the manifests. The kept argument holds the existing volumes of the apps and pods that keep them.
+func (c *Config) newExport(specs []ExportedSpec, options *ExportOptions, kept map[core.PathID][]keptVolumes) (*export, error) {
+	e := &export{Config: c, ExportOptions: *cmp.Or(options, &ExportOptions{})}
+	for _, s := range specs {
+		m := e.newManifest(s)
+		m.isExported = true
+		m.kept = kept[s.Spec.SpecID()]
+		e.manifests = append(e.manifests, m)
+	}
+	for _, s := range e.Others {
+		e.others = append(e.others, e.newManifest(s))
+	}
+	e.assignNames()
+	e.indexCallees()
+	for n, m := range e.manifests {
+		err := m.build()
+		if err != nil {
+			return nil, fmt.Errorf("export %s: %w", m.spec.SpecID(), err)
+		}
+		m.notExported = append(m.notExported, specs[n].Dropped...)
+	}
+	for _, m := range e.manifests {
+		m.reportCalledNames()
+	}
+	return e, nil
+}
+
+func (e *export) newManifest(s ExportedSpec) *manifest {
+	m := &manifest{export: e, spec: s.Spec, job: s.Job, routes: s.Routes, serviceName: s.Service, namespace: e.Namespace,
+		mentions: findMentions(s.Spec)}
+	if e.NamespacePerGroup {
+		m.namespace = m.groupNamespace()
+	}
+	return m
+}
+
+// all returns the exported definitions and all others, ordered by ID.
+func (e *export) all() []*manifest {
+	all := slices.Concat(e.manifests, e.others)
+	slices.SortStableFunc(all, func(a, b *manifest) int { return cmp.Compare(a.spec.SpecID(), b.spec.SpecID()) })
+	return all
+}
+
+// assignNames chooses the names of the workloads and Services. It considers all definitions, so that two exports of
+// different groups never use the same name.
+func (e *export) assignNames() {
+	users := make(map[string]int)
+	for _, h := range e.HandedOver {
+		if !slices.ContainsFunc(e.manifests, func(m *manifest) bool { return m.spec.SpecID() == h.ID }) {
+			users[readableName(h.ID)]++
+		}
+	}
+	var apps []*manifest
+	var specs []core.RunSpec
+	for _, m := range e.all() {
+		users[readableName(m.spec.SpecID())]++
+		if m.job == nil {
+			apps = append(apps, m)
+			specs = append(specs, m.spec)
+		}
+	}
+	for _, m := range e.manifests {
+		id := m.spec.SpecID()
+		m.name = readableName(id)
+		if users[m.name] > 1 { // two IDs can have the same readable name, such as /a/b-c and /a-b/c
+			m.name = objectName(id, m.identity())
+		}
+	}
+	for n, plan := range new(Driver).planServices(specs, nil) {
+		apps[n].serviceName = cmp.Or(apps[n].serviceName, plan.name)
+	}
+}
+
+// identity returns a string that no other app, pod or job has.
+func (m *manifest) identity() string {
+	if m.job != nil {
+		return string(m.job.Key)
+	}
+	return string(m.spec.SpecID())
+}
+
+// missing returns the IDs of the definitions that have no manifest.
+func (e *export) missing() (ids []core.PathID) {
+	for _, m := range e.manifests {
+		if len(m.objects) == 0 {
+			ids = append(ids, m.spec.SpecID())
+		}
+	}
+	return ids
+}
+
+// reportObstacle is like reportNotExported, for a feature whose loss would break the app or its callers.
+func (m *manifest) reportObstacle(format string, args ...any) {
+	m.reportNotExported(format, args...)
+	m.obstacles = append(m.obstacles, fmt.Sprintf(format, args...))
 }
 
 // reportNotExported adds a feature to m.notExported, unless the list already contains it.
@@ -97,52 +229,75 @@ func readableName(id core.PathID) string {
 	return name
 }
 
-// write writes the list of features that are not exported, followed by the objects.
-func (m *manifest) write(out *bytes.Buffer, objects []any) error {
-	fmt.Fprintf(out, "---\n# %s\n", m.spec.SpecID())
-	if len(objects) == 0 {
+// shortenName returns a name that is valid for a StatefulSet or CronJob, and is still unique.
+func shortenName(name string) string {
+	if len(name) <= maxWorkloadName {
+		return name
+	}
+	return name[:maxWorkloadName-hashLength-1] + "-" + shortHash(name)
+}
+
+// write writes the list of features that are not exported, followed by the objects. The namespace may be empty.
+func (m *manifest) write(out *bytes.Buffer, namespace string) error {
+	fmt.Fprintf(out, "# %s\n", m.spec.SpecID())
+	if m.job != nil {
+		fmt.Fprintf(out, "# the job %s\n", oneLine(string(m.job.Key)))
+	}
+	if len(m.objects) == 0 {
 		out.WriteString("# NO MANIFEST: this definition cannot run on Kubernetes\n")
 	}
 	for _, text := range m.notExported {
-		// Replace all unprintable characters. YAML has several kinds of line breaks, and any of them would end the
-		// comment and let a definition inject its own lines into the manifests.
-		fmt.Fprintf(out, "# not exported: %s\n", strings.Join(strings.FieldsFunc(text, isSpaceOrUnprintable), " "))
+		fmt.Fprintf(out, "# not exported: %s\n", oneLine(text))
 	}
-	for n, o := range objects {
-		text, err := marshalWithoutStatus(o)
+	return writeObjects(out, namespace, m.objects...)
+}
+
+// oneLine replaces all unprintable characters. YAML has several kinds of line breaks, and any of them would end a comment
+// and let a definition inject its own lines into the manifests.
+func oneLine(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
+}
+
+// writeObjects writes objects as YAML documents, each followed by a separator. The namespace may be empty.
+func writeObjects(out *bytes.Buffer, namespace string, objects ...any) error {
+	for _, o := range objects {
+		fields, err := toUnstructured(o)
 		if err != nil {
 			return err
 		}
-		if n > 0 {
-			out.WriteString("---\n")
+		fields.SetNamespace(namespace)
+		text, err := yaml.Marshal(fields.Object)
+		if err != nil {
+			return err
 		}
 		out.Write(text)
+		out.WriteString("---\n")
 	}
 	return nil
 }
 
-func isSpaceOrUnprintable(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }
-
-// marshalWithoutStatus returns an object as YAML, without its status.
-func marshalWithoutStatus(o any) ([]byte, error) {
+// toUnstructured returns the fields of an object without its status.
+func toUnstructured(o any) (*unstructured.Unstructured, error) {
 	data, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
 	}
-	var fields map[string]any
-	if err := json.Unmarshal(data, &fields); err != nil {
-		return nil, err
-	}
-	delete(fields, "status")
-	return yaml.Marshal(fields)
+	fields := &unstructured.Unstructured{}
+	err = fields.UnmarshalJSON(data)
+	delete(fields.Object, "status")
+	return fields, err
 }
 
-// objects returns the Kubernetes objects of the spec, or nil if it cannot run on Kubernetes.
-func (m *manifest) objects() ([]any, error) {
+// build creates the Kubernetes objects of the definition. It creates none if the definition cannot run on Kubernetes.
+func (m *manifest) build() error {
+	if m.job != nil && m.job.Task == nil {
+		m.reportNotExported("the whole workflow, because Kubernetes has no workflows; use a workflow engine such as Argo Workflows")
+		return nil
+	}
 	op := m.sampleLaunch(withContainerPorts(m.spec))
 	if op == nil {
-		m.notExported = append(m.notExported, "the whole definition, because no node can satisfy its requirements")
-		return nil, nil
+		m.reportNotExported("the whole definition, because no node can satisfy its requirements")
+		return nil
 	}
 	for _, t := range op.Tasks() {
 		for i := range t.Ports {
@@ -153,200 +308,64 @@ func (m *manifest) objects() ([]any, error) {
 	var problems unsupportedError
 	if errors.As(err, &problems) {
 		m.notExported = append(m.notExported, problems...)
-		return nil, nil
+		return nil
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	m.reportFields("", reflect.ValueOf(m.spec))
+	if m.job == nil {
+		m.reportFields("", reflect.ValueOf(m.spec))
+	}
 	m.notExported = append(m.notExported, m.Warnings(m.spec)...)
-	template := m.podTemplate(pod)
-	claims := m.extractClaims(op, &template)
-	m.setPlacement(&template.Spec)
-	m.reportConditionalFields(&template)
-	scaler := m.autoscaler(len(claims) > 0)
-	replicas := new(int32(m.spec.InstanceCount()))
+	m.template = new(m.podTemplate(pod))
+	m.setPlacement(&m.template.Spec)
+	m.reportConditionalFields(m.template)
+	m.reportReferences()
+	m.useOwnSecret()
+	if m.job != nil {
+		m.objects = append(m.objects, m.cronJob())
+	} else {
+		m.buildApp(op)
+	}
+	return m.addSecret()
+}
+
+// buildApp creates the workloads of an app or pod, and the objects that refer to them.
+func (m *manifest) buildApp(op *offers.Operation) {
+	var scaler any
+	if len(m.kept) > 0 {
+		m.objects = m.statefulSetsWithKeptVolumes(op)
+	} else {
+		claims := m.extractClaims(op, m.template)
+		scaler = m.autoscaler(len(claims) > 0)
+		replicas := new(int32(m.spec.InstanceCount()))
+		if scaler != nil {
+			replicas = nil // a fixed count would reset the autoscaler's scaling on every apply
+		}
+		m.objects = []any{m.workload(replicas, *m.template, claims)}
+	}
+	m.ports = m.exportedPorts()
+	ingresses := m.ingresses(&m.template.Spec, &m.ports)
+	m.hasService = len(m.ports) > 0 && wantsService(m.spec) || len(ingresses) > 0
+	if m.hasService {
+		m.objects = append(m.objects, m.service())
+	}
+	m.reportOwnNames()
+	m.objects = append(m.objects, ingresses...)
+	if budget := m.disruptionBudget(scaler != nil); budget != nil {
+		m.objects = append(m.objects, budget)
+	}
 	if scaler != nil {
-		replicas = nil // a fixed count would reset the autoscaler's scaling on every apply
-	}
-	out := []any{m.workload(replicas, template, claims)}
-	ports := m.servicePorts(m.spec)
-	ingresses := m.ingresses(&template.Spec, &ports)
-	if len(ports) > 0 && wantsService(m.spec) || len(ingresses) > 0 {
-		out = append(out, m.service(ports, len(claims) > 0))
-	}
-	out = append(out, ingresses...)
-	if scaler != nil {
-		out = append(out, scaler)
-	}
-	return out, nil
-}
-
-// withContainerPorts returns the definition with its host ports set to its container ports. Each exported pod has its
-// own IP address, so the ports cannot collide.
-func withContainerPorts(spec core.RunSpec) core.RunSpec {
-	return core.WithHostPorts(spec, func(host, container *int) *int { return cmp.Or(container, host) })
-}
-
-// podTemplate returns a pod template without the settings that tie the pod to this server or to one node.
-func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
-	isStadionKey := func(key, _ string) bool {
-		domain, _, _ := strings.Cut(key, "/")
-		return domain == "stadion.io" || strings.HasSuffix(domain, ".stadion.io") || strings.HasPrefix(key, "STADION_")
-	}
-	maps.DeleteFunc(p.Labels, isStadionKey)
-	maps.DeleteFunc(p.Annotations, isStadionKey)
-	delete(p.Labels, labelManagedBy)
-	p.Labels[labelAppName] = m.name
-	s := &p.Spec
-	s.RestartPolicy, s.NodeName, s.Affinity = corev1.RestartPolicyAlways, "", nil
-	if s.HostNetwork {
-		s.HostNetwork, s.DNSPolicy = false, ""
-		m.reportNotExported("host networking: each pod has its own IP address, and localhost is not the node")
-	}
-	s.Tolerations = slices.DeleteFunc(s.Tolerations, func(t corev1.Toleration) bool {
-		return !slices.Contains(m.Tolerations, t.Key) && !m.isPatchToleration(m.spec.SpecID(), t)
-	})
-	for i := range s.Containers {
-		ctr := &s.Containers[i]
-		ctr.Env = m.exportEnv(ctr.Env)
-		m.setLiveness(ctr)
-		for _, probe := range []*corev1.Probe{ctr.StartupProbe, ctr.ReadinessProbe, ctr.LivenessProbe} {
-			if probe == nil {
-				continue
-			}
-			if probe.HTTPGet != nil {
-				probe.HTTPGet.Host = ""
-			}
-			if probe.TCPSocket != nil {
-				probe.TCPSocket.Host = ""
-			}
-		}
-	}
-	return corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: p.Labels, Annotations: p.Annotations}, Spec: *s}
-}
-
-// perInstanceEnv maps each variable that differs between instances to the pod field that provides its value. Variables
-// that map to "" are omitted from the export.
-var perInstanceEnv = map[string]string{"HOST": "status.podIP", "MESOS_TASK_ID": "metadata.name",
-	"MESOS_EXECUTOR_ID": "metadata.name", "MESOS_SLAVE_ID": "spec.nodeName", "MESOS_FRAMEWORK_ID": "",
-	"MESOS_ALLOCATION_ROLE": "", "MARATHON_APP_VERSION": "", "MARATHON_APP_ENFORCE_GROUP_ROLE": ""}
-
-// exportEnv returns the variables with the values of the sample launch replaced according to perInstanceEnv.
-func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
-	for _, v := range env {
-		field, differs := perInstanceEnv[v.Name]
-		if v.Name == m.EnvPrefix+"HOST" {
-			field, differs = perInstanceEnv["HOST"], true
-		}
-		switch {
-		case !differs:
-			out = append(out, v)
-		case field != "":
-			out = append(out, corev1.EnvVar{Name: v.Name,
-				ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{FieldPath: field}}})
-		}
-	}
-	return out
-}
-
-// setLiveness adds a liveness probe for a health check that the Stadion server would run. The kubelet then kills an
-// unhealthy instance in place of the server.
-func (m *manifest) setLiveness(ctr *corev1.Container) {
-	a, ok := m.spec.(*core.App)
-	if !ok || ctr.LivenessProbe != nil || ctr.ReadinessProbe == nil {
-		return
-	}
-	for _, h := range a.HealthChecks {
-		if h.IsRunByServer() && h.MaxConsecutiveFailures > 0 {
-			probe := *ctr.ReadinessProbe
-			probe.PeriodSeconds = ceilSeconds(float64(h.IntervalSeconds))
-			deriveProbes(ctr, probe, float64(h.GracePeriodSeconds), h.MaxConsecutiveFailures)
-			return
-		}
+		m.objects = append(m.objects, scaler)
 	}
 }
 
-// extractClaims moves the persistent volumes out of the pod template and returns them as the claim templates of a StatefulSet.
-func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec) (out []corev1.PersistentVolumeClaim) {
-	sizes := make(map[string]float64) // by the claim's name
-	recordSizes := func(list []offers.Resource) {
-		for _, r := range list {
-			if r.Disk != nil && r.Disk.PersistenceID != "" {
-				sizes[claimName(r.Disk.PersistenceID)] = r.Value
-			}
-		}
-	}
-	for _, task := range op.Tasks() {
-		recordSizes(task.Resources)
-	}
-	if op.LaunchGroup != nil {
-		recordSizes(op.LaunchGroup.Executor.Resources)
-	}
-	t.Spec.Volumes = slices.DeleteFunc(t.Spec.Volumes, func(v corev1.Volume) bool {
-		if v.PersistentVolumeClaim == nil || sizes[v.PersistentVolumeClaim.ClaimName] == 0 {
-			return false
-		}
-		claim := corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: v.Name}}
-		claim.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
-		claim.Spec.Resources.Requests = corev1.ResourceList{
-			corev1.ResourceStorage: mebibyteQuantity(sizes[v.PersistentVolumeClaim.ClaimName])}
-		if m.StorageClass != "" {
-			claim.Spec.StorageClassName = &m.StorageClass
-		}
-		out = append(out, claim)
-		return true
-	})
-	if len(out) > 0 {
-		m.notExported = append(m.notExported, "persistent volume data: copy it to the new volumes")
-	}
-	return out
+// metadata returns the metadata of an exported object.
+func (m *manifest) metadata(name string) metav1.ObjectMeta {
+	return metav1.ObjectMeta{Name: name, Labels: map[string]string{labelAppName: m.name}}
 }
 
-// workload returns the Deployment, StatefulSet or DaemonSet of the spec.
-func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []corev1.PersistentVolumeClaim) any {
-	meta := metav1.ObjectMeta{Name: m.name, Labels: map[string]string{labelAppName: m.name}}
-	selector := &metav1.LabelSelector{MatchLabels: map[string]string{labelAppName: m.name}}
-	if core.IsDaemon(m.spec) {
-		return m.daemonSet(meta, selector, t)
-	}
-	if len(claims) > 0 {
-		return &appsv1.StatefulSet{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
-			ObjectMeta: meta,
-			Spec: appsv1.StatefulSetSpec{Replicas: replicas, Selector: selector, Template: t,
-				ServiceName: m.serviceName(), VolumeClaimTemplates: claims,
-				PodManagementPolicy: appsv1.ParallelPodManagement}}
-	}
-	percent := func(share core.Num) *intstr.IntOrString {
-		return new(intstr.FromString(fmt.Sprintf("%d%%", int(math.Round(float64(share)*100)))))
-	}
-	u := m.spec.UpgradePolicy()
-	surge, unavailable := percent(u.MaximumOverCapacity), percent(1-u.MinimumHealthCapacity)
-	if surge.StrVal == "0%" && unavailable.StrVal == "0%" { // Marathon allows one extra instance in this case
-		surge = new(intstr.FromInt32(1))
-	}
-	return &appsv1.Deployment{TypeMeta: metav1.TypeMeta{APIVersion: "apps/v1", Kind: "Deployment"}, ObjectMeta: meta,
-		Spec: appsv1.DeploymentSpec{Replicas: replicas, Selector: selector, Template: t,
-			Strategy: appsv1.DeploymentStrategy{Type: appsv1.RollingUpdateDeploymentStrategyType,
-				RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: surge, MaxUnavailable: unavailable}}}}
-}
-
-// serviceName returns the Service name that the definition requests, or else the name of the workload.
-func (m *manifest) serviceName() string { return cmp.Or(core.RequestedServiceName(m.spec), m.name) }
-
-// service returns the Service of the spec. It is headless for a StatefulSet, so that each pod has its own DNS name.
-func (m *manifest) service(ports []*applycorev1.ServicePortApplyConfiguration, stateful bool) any {
-	s := applycorev1.ServiceSpec().WithSelector(map[string]string{labelAppName: m.name}).WithPorts(ports...)
-	if stateful || isHeadless(m.spec) {
-		s.WithClusterIP(corev1.ClusterIPNone)
-	}
-	out := applycorev1.Service(m.serviceName(), "").WithLabels(map[string]string{labelAppName: m.name}).WithSpec(s)
-	out.Namespace = nil // the user chooses the namespace when applying the manifest
-	return out
-}
-
-// nodeLabel returns the node label that corresponds to a constraint field.
-func nodeLabel(field string) string {
-	return cmp.Or(map[string]string{"hostname": corev1.LabelHostname, "@hostname": corev1.LabelHostname,
-		"@region": corev1.LabelTopologyRegion, "@zone": corev1.LabelTopologyZone}[field], field)
+// selector returns the selector for the exported pods.
+func (m *manifest) selector() *metav1.LabelSelector {
+	return &metav1.LabelSelector{MatchLabels: map[string]string{labelInstance: m.name}}
 }

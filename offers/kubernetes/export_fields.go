@@ -27,7 +27,9 @@ var exportedFields = makeSet(
 	"container.portMappings.servicePort portDefinitions.port portDefinitions.name portDefinitions.protocol",
 	"container.volumes.containerPath container.volumes.hostPath container.volumes.mode container.volumes.secret",
 	"container.volumes.persistent.size container.volumes.external.name",
+	"container.portMappings.labels portDefinitions.labels",
 	// Pods.
+	"containers.endpoints.labels",
 	"environment linuxInfo scaling.instances scheduling.upgrade scheduling.placement.constraints",
 	"volumes.name volumes.host volumes.secret volumes.persistent.size",
 	"containers.name containers.exec.command containers.resources containers.resourceLimits",
@@ -55,10 +57,7 @@ var fieldAdvice = map[string]string{
 	"container.docker.credential":     "the pods use the Secrets of --kubernetes_image_pull_secrets",
 	"container.docker.pullConfig":     "the pods use the Secrets of --kubernetes_image_pull_secrets",
 	"container.portMappings.hostPort": "the port is not opened on the node; use the Service",
-	"container.portMappings.labels":   "clients of a VIP must use the name of the Service",
-	"portDefinitions.labels":          "clients of a VIP must use the name of the Service",
 	"containers.endpoints.hostPort":   "the port is not opened on the node; use the Service",
-	"containers.endpoints.labels":     "clients of a VIP must use the name of the Service",
 }
 
 // implicitDefaults maps the path of a field to its default value. It covers the fields that have no default struct tag.
@@ -153,7 +152,7 @@ func (m *manifest) reportConditionalFields(t *corev1.PodTemplateSpec) {
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		_, isCopied := t.Annotations[key]
 		if key == core.LabelBoundTo {
-			m.reportNotExported("labels.%s: the variables STADION_BOUND_* are not set, and the pods do not restart with %s; "+
+			m.reportObstacle("labels.%s: the variables STADION_BOUND_* are not set, and the pods do not restart with %s; "+
 				"connect to its Service instead", key, labels[key])
 		} else if !isCopied && !slices.Contains(exportedLabels, key) {
 			m.reportNotExported("labels.%s", key)
@@ -165,7 +164,7 @@ func (m *manifest) reportConditionalFields(t *corev1.PodTemplateSpec) {
 			m.reportNotExported("user: the container runs as the image's default user, which matches Docker on Mesos")
 		}
 		for _, v := range spec.ExternalVolumes() {
-			m.reportNotExported("data of the external volume %s: create a PersistentVolumeClaim with this name", v.External.Name)
+			m.reportNotExported("data of the external volume %s: the pods mount the PersistentVolumeClaim of this name", v.External.Name)
 		}
 	}
 	for _, v := range t.Spec.Volumes {

@@ -85,7 +85,7 @@ func (m *manifest) ingressClassesOf(r *Route) (classes []string) {
 		return []string{""}
 	}
 	for _, group := range r.Groups {
-		class := cmp.Or(m.ingressClasses[group], strings.ReplaceAll(strings.ToLower(group), "_", "-"))
+		class := cmp.Or(m.IngressClasses[group], strings.ReplaceAll(strings.ToLower(group), "_", "-"))
 		if len(validation.IsDNS1123Subdomain(class)) > 0 {
 			m.reportNotExported("routes of the group %q: it is not a valid ingress class; map it with --ingress_classes", group)
 		} else if !slices.Contains(classes, class) {
@@ -117,7 +117,7 @@ func (m *manifest) addIngressRule(s *networkingv1.IngressSpec, r *Route, port in
 	}
 	s.Rules[n].HTTP.Paths = append(s.Rules[n].HTTP.Paths, networkingv1.HTTPIngressPath{Path: cmp.Or(r.Path, "/"),
 		PathType: &pathType, Backend: networkingv1.IngressBackend{Service: &networkingv1.IngressServiceBackend{
-			Name: m.serviceName(), Port: networkingv1.ServiceBackendPort{Number: port}}}})
+			Name: m.serviceName, Port: networkingv1.ServiceBackendPort{Number: port}}}})
 	hasTLS := slices.ContainsFunc(s.TLS, func(tls networkingv1.IngressTLS) bool { return tls.Hosts[0] == r.Host })
 	if r.NeedsTLS && r.Host != "" && !hasTLS {
 		s.TLS = append(s.TLS, networkingv1.IngressTLS{Hosts: []string{r.Host}})

@@ -20,7 +20,7 @@ var literalAlternatives = regexp.MustCompile(`^\(?([\w.\-]+(\|[\w.\-]+)*)\)?$`)
 // exported. As in Marathon, a constraint counts only the pods of the same version. Otherwise, a rolling update could
 // not place its first pod if an old pod runs on every node.
 func (m *manifest) setPlacement(s *corev1.PodSpec) {
-	selector := &metav1.LabelSelector{MatchLabels: map[string]string{labelAppName: m.name}}
+	selector := m.selector()
 	// The pods of a StatefulSet do not have this label, so Kubernetes ignores it for them.
 	sameVersion := []string{appsv1.DefaultDeploymentUniqueLabelKey}
 	var nodes []corev1.NodeSelectorRequirement
@@ -76,14 +76,16 @@ func (m *manifest) autoscaler(stateful bool) any {
 	}
 	policy, _ := core.AutoscalePolicyOf(m.spec)
 	kind := "Deployment"
+	name := m.name
 	if stateful {
 		kind = "StatefulSet"
+		name = shortenName(name)
 	}
 	out := &autoscalingv2.HorizontalPodAutoscaler{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "autoscaling/v2", Kind: "HorizontalPodAutoscaler"},
 		ObjectMeta: metav1.ObjectMeta{Name: m.name, Labels: map[string]string{labelAppName: m.name}},
 		Spec: autoscalingv2.HorizontalPodAutoscalerSpec{MinReplicas: new(int32(policy.Min)), MaxReplicas: int32(policy.Max),
-			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: "apps/v1", Kind: kind, Name: m.name}}}
+			ScaleTargetRef: autoscalingv2.CrossVersionObjectReference{APIVersion: "apps/v1", Kind: kind, Name: name}}}
 	for _, target := range policy.Targets {
 		resource := map[string]corev1.ResourceName{core.MetricCPU: corev1.ResourceCPU,
 			core.MetricMem: corev1.ResourceMemory}[target.Metric]

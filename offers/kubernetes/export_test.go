@@ -29,7 +29,7 @@ func TestExport(t *testing.T) {
 		{Host: "10.0.0.1"}, {Host: "shop.example", Path: "/a//b"}, {Host: "shop.example", PortIndex: 7}}
 	specs[0].Dropped = []string{"a label\u2028kind: Injected"}
 	specs[1].Routes = []Route{{Host: "*.shop.example", TargetPort: 31080}}
-	got, missing, err := testConfig().Export(specs, map[string]string{"external": "nginx"})
+	got, missing, err := testConfig().Export(specs, &ExportOptions{IngressClasses: map[string]string{"external": "nginx"}})
 	if want := []core.PathID{"/shop/old"}; err != nil || !slices.Equal(missing, want) {
 		t.Fatalf("Export() has no manifest for %v and returned the error %v, want %v and no error", missing, err, want)
 	}

@@ -15,6 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
 	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
 	"k8s.io/client-go/tools/cache"
 
@@ -43,7 +44,8 @@ type serviceController struct {
 	slices   *sliceController
 	isStale  atomic.Bool // a definition or a Service has changed since the last reconciliation
 
-	failures map[string]string // the last write error by Service name; only the run goroutine uses it
+	failures map[string]string           // the last write error by Service name; only the run goroutine uses it
+	guards   map[types.UID]guardSighting // the guards of running handovers; only the run goroutine uses it
 }
 
 // newServiceController starts the informer for Services. The caller must call the controller's run method once the
@@ -96,12 +98,19 @@ func (c *serviceController) run(ctx context.Context) {
 	}
 }
 
-// reconcile publishes the current Services, and then creates, updates and deletes Services to match the definitions.
-func (c *serviceController) reconcile(ctx context.Context) {
+// listServices returns all Services of the namespace by name.
+func (c *serviceController) listServices() map[string]*corev1.Service {
 	existing := make(map[string]*corev1.Service)
 	for _, o := range c.services.List() {
 		existing[o.(*corev1.Service).Name] = o.(*corev1.Service)
 	}
+	return existing
+}
+
+// reconcile publishes the current Services, and then creates, updates and deletes Services to match the definitions.
+func (c *serviceController) reconcile(ctx context.Context) {
+	existing := c.listServices()
+	handovers := c.publishHandovers(existing, time.Now())
 	var specs []core.RunSpec
 	for spec := range c.d.cfg.Specs() {
 		if wantsService(spec) && len(portsOfService(spec)) > 0 {
@@ -110,7 +119,7 @@ func (c *serviceController) reconcile(ctx context.Context) {
 	}
 	plans := c.d.planServices(specs, existing)
 	c.publish(plans, existing)
-	writes := c.listWrites(plans, existing)
+	writes := append(c.listWrites(plans, existing), c.listHandoverWrites(handovers, existing)...)
 	// The order is random, so that writes that keep failing cannot starve the others.
 	rand.Shuffle(len(writes), func(a, b int) { writes[a], writes[b] = writes[b], writes[a] })
 	previous, failed, start := c.failures, 0, time.Now()
@@ -135,16 +144,22 @@ type serviceWrite struct {
 
 // listWrites returns the requests that bring the existing Services closer to the plans. If a Service must be replaced,
 // the result contains only its deletion. The deletion triggers the next reconciliation, which creates the Service
-// again.
+// again. The Services of an app with a handover are left alone.
 func (c *serviceController) listWrites(plans []servicePlan, existing map[string]*corev1.Service) (writes []serviceWrite) {
 	isKept := make(map[string]bool)
 	for _, p := range plans {
+		if c.d.handoverOf(p.spec.SpecID()) != nil {
+			continue
+		}
 		for _, name := range []string{p.name, p.formerName} {
 			old := existing[name]
 			if name == "" || old != nil && !c.canUpdate(old, p.spec) {
 				continue
 			}
-			if isKept[name] = true; old == nil || !isCurrent(old, p.spec) || !hasPorts(old, portsOfService(p.spec)) {
+			isKept[name] = true
+			// A handover that was undone leaves a selector that also matches the exported pods.
+			if old == nil || !isCurrent(old, p.spec) || !hasPorts(old, portsOfService(p.spec)) ||
+				old.Spec.Selector[labelFramework] != c.d.framework {
 				writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 					return c.write(ctx, name, p.spec, old)
 				}})
@@ -153,7 +168,8 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 	}
 	api := c.d.api.CoreV1().Services(c.d.cfg.Namespace)
 	for name, s := range existing {
-		if !isKept[name] && c.d.owns(s) && s.DeletionTimestamp == nil {
+		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[annotationApp])) != nil
+		if !isKept[name] && !hasHandover && c.d.owns(s) && s.DeletionTimestamp == nil {
 			writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 				return deleteObject(ctx, s, api.Delete)
 			}})

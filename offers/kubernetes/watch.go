@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
@@ -57,7 +58,8 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 		untrimmed, nil, nil)
 	d.watchNodePorts(wg)
 	if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {
-		d.enqueue(d.onConnected) // queued after all events of the initial lists
+		services.publishHandovers(services.listServices(), time.Now()) // before any pod is created or claim is deleted
+		d.enqueue(d.onConnected)                                       // queued after all events of the initial lists
 		wg.Go(func() { services.run(d.ctx) })
 		d.objects.reconcileLoop(d.ctx)
 	}

@@ -207,6 +207,10 @@ func (w *writer) createOne(name string) error {
 // the existing pod. Pod names are derived from task IDs, so that pod must come from an earlier attempt at the same
 // launch.
 func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
+	err := w.d.checkNotHandedOver(p)
+	if err != nil {
+		return nil, err
+	}
 	owner, err := w.d.objects.ownerReference(ctx, p)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package flags
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
@@ -91,14 +92,31 @@ var Revert = define(func(s *Settings) Command {
 // translated to pods.
 var ExportKubernetes = define(func(s *Settings) Command {
 	return Command{Name: "export kubernetes", Operand: "[ID]",
-		Summary: "Print manifests that run apps without Stadion",
+		Summary: "Export manifests that run apps without Stadion, or hand the apps over",
 		Groups: []Group{
 			{Name: "Export", Flags: []Flag{
+				String("output_dir", "", "Directory to write the manifests to, for Kustomize (default: standard output)"),
+				Bool("namespace_per_group", false, "Put stateless apps into a namespace per top-level group"),
+				Bool("secret_values", false, "Write the values of secrets into the manifests"),
 				String("ingress_classes", "", "Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
 					"(default: the name of the group)")}},
+			{Name: "Handover", Flags: []Flag{
+				Bool("hand_over", false, "Apply the manifests, move the traffic, and delete the apps from Stadion"),
+				String("kubeconfig", "", "Kubeconfig file with which the manifests are applied"),
+				Seconds("hand_over_timeout", 600, "Seconds that the pods of an app may take to become ready").AtLeast(1)}},
+			secretAccessFlags(s),
 			translationFlags(s),
 		}}
 })
+
+// secretAccessFlags returns the server's flags that give access to the values of secrets.
+func secretAccessFlags(s *Settings) Group {
+	group := secretFlags(s)
+	group.Flags = slices.DeleteFunc(group.Flags, func(f Flag) bool {
+		return f.Name != "secrets_dir" && !strings.HasPrefix(f.Name, "vault_")
+	})
+	return group
+}
 
 // translationFlags returns the server's flags that control how apps are translated to pods, for the commands that
 // translate definitions without running a server.

@@ -73,6 +73,8 @@ type Leadership struct {
 	Waiting func() iter.Seq2[core.RunSpec, int]
 	// Revisions yields each app and pod with a number that changes whenever its definition or its instances change.
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
+	// HasDefinition reports whether the job exists or, if the job is empty, whether the app or pod exists.
+	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the endpoints of the instances of an app or pod that run on Mesos.
 	MesosEndpoints func(core.PathID) []offers.Endpoint
 }
@@ -139,6 +141,14 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 			Waiting: func() iter.Seq2[core.RunSpec, int] { return t.specsWithoutCapacity(e.Name) },
 			Store:   fmt.Sprintf("%x%s", t.lease.Cluster, t.opts.Store.Prefix)}
 		l.Revisions = func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) }
+		l.HasDefinition = func(id core.PathID, job core.JobKey) bool {
+			if job != "" {
+				_, exists := t.loop.Snapshot().Job(job)
+				return exists
+			}
+			_, exists := t.loop.Snapshot().Spec(id)
+			return exists
+		}
 		l.MesosEndpoints = func(id core.PathID) []offers.Endpoint {
 			return observed.Endpoints(&t.loop.Snapshot().View, id, core.Mesos)
 		}

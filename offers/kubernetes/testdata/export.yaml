@@ -1,7 +1,7 @@
----
 # /shop/web
 # not exported: role: use a namespace with a ResourceQuota
 # not exported: host networking: each pod has its own IP address, and localhost is not the node
+# not exported: the Secret registry: it must exist in the namespace marathon
 # not exported: STADION_AUTOSCALE: the target query:requests, which needs a metrics adapter
 # not exported: route 10.0.0.1: an Ingress does not allow this host or path
 # not exported: route shop.example/a//b: an Ingress does not allow this host or path
@@ -11,12 +11,12 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   labels:
-    app.kubernetes.io/name: shop-web
-  name: shop-web
+    app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
+  name: shop-web-q3rry4j7k6b2r7j7
 spec:
   selector:
     matchLabels:
-      app.kubernetes.io/name: shop-web
+      app.kubernetes.io/instance: shop-web-q3rry4j7k6b2r7j7
   strategy:
     rollingUpdate:
       maxSurge: 20%
@@ -28,8 +28,10 @@ spec:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
         team: shop
       labels:
-        app.kubernetes.io/name: shop-web
+        app.kubernetes.io/instance: shop-web-q3rry4j7k6b2r7j7
+        app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
         app.kubernetes.io/part-of: shop
+        stadion.io/app: q3rry4j7k6b2r7j7
         team: shop
     spec:
       automountServiceAccountToken: false
@@ -163,8 +165,8 @@ apiVersion: v1
 kind: Service
 metadata:
   labels:
-    app.kubernetes.io/name: shop-web
-  name: shop-web
+    app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
+  name: web-shop
 spec:
   ports:
   - name: port0
@@ -176,14 +178,14 @@ spec:
     protocol: TCP
     targetPort: 9000
   selector:
-    app.kubernetes.io/name: shop-web
+    stadion.io/app: q3rry4j7k6b2r7j7
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   labels:
-    app.kubernetes.io/name: shop-web
-  name: shop-web.internal
+    app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
+  name: shop-web-q3rry4j7k6b2r7j7.internal
 spec:
   ingressClassName: internal
   rules:
@@ -192,14 +194,14 @@ spec:
       paths:
       - backend:
           service:
-            name: shop-web
+            name: web-shop
             port:
               number: 10000
         path: /
         pathType: Prefix
       - backend:
           service:
-            name: shop-web
+            name: web-shop
             port:
               number: 9000
         path: /admin
@@ -212,8 +214,8 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   labels:
-    app.kubernetes.io/name: shop-web
-  name: shop-web.nginx
+    app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
+  name: shop-web-q3rry4j7k6b2r7j7.nginx
 spec:
   ingressClassName: nginx
   rules:
@@ -222,7 +224,7 @@ spec:
       paths:
       - backend:
           service:
-            name: shop-web
+            name: web-shop
             port:
               number: 10000
         path: /
@@ -231,12 +233,25 @@ spec:
   - hosts:
     - shop.example
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
+  name: shop-web-q3rry4j7k6b2r7j7.budget
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: shop-web-q3rry4j7k6b2r7j7
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
   labels:
-    app.kubernetes.io/name: shop-web
-  name: shop-web
+    app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
+  name: shop-web-q3rry4j7k6b2r7j7
 spec:
   maxReplicas: 20
   metrics:
@@ -250,15 +265,15 @@ spec:
   scaleTargetRef:
     apiVersion: apps/v1
     kind: Deployment
-    name: shop-web
+    name: shop-web-q3rry4j7k6b2r7j7
 ---
 # /shop-web
 # not exported: container.portMappings.hostPort: the port is not opened on the node; use the Service
-# not exported: container.portMappings.labels: clients of a VIP must use the name of the Service
 # not exported: dependencies: make the app wait for them at startup
 # not exported: role: use a namespace with a ResourceQuota
 # not exported: constraint rack LIKE r[1-3]
 # not exported: constraint @engine IS mesos
+# not exported: the Secret registry: it must exist in the namespace marathon
 # not exported: nested subdomains of the route *.shop.example: a wildcard in an Ingress matches one level
 apiVersion: apps/v1
 kind: Deployment
@@ -270,12 +285,9 @@ spec:
   replicas: 1
   selector:
     matchLabels:
-      app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
+      app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
   strategy:
-    rollingUpdate:
-      maxSurge: 0%
-      maxUnavailable: 100%
-    type: RollingUpdate
+    type: Recreate
   template:
     metadata:
       annotations:
@@ -283,7 +295,9 @@ spec:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
       labels:
         MESOS_TASK_ID: shop-web.instance-00000000-0000-0000-0000-000000000000._app.1
+        app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
         app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
+        stadion.io/app: gvmu737xnjbftivx
     spec:
       affinity:
         nodeAffinity:
@@ -303,7 +317,7 @@ spec:
           requiredDuringSchedulingIgnoredDuringExecution:
           - labelSelector:
               matchLabels:
-                app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
+                app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
             matchLabelKeys:
             - pod-template-hash
             topologyKey: kubernetes.io/hostname
@@ -397,7 +411,7 @@ spec:
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
-            app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
+            app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
         matchLabelKeys:
         - pod-template-hash
         maxSkew: 1
@@ -412,15 +426,23 @@ kind: Service
 metadata:
   labels:
     app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
-  name: shop-web-gvmu737xnjbftivx
+  name: shop-web
 spec:
   ports:
   - name: port0
     port: 8080
     protocol: TCP
     targetPort: port0
+  - name: tcp-31080
+    port: 31080
+    protocol: TCP
+    targetPort: port0
+  - name: tcp-80
+    port: 80
+    protocol: TCP
+    targetPort: port0
   selector:
-    app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
+    stadion.io/app: gvmu737xnjbftivx
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -435,7 +457,7 @@ spec:
       paths:
       - backend:
           service:
-            name: shop-web-gvmu737xnjbftivx
+            name: shop-web
             port:
               number: 8080
         path: /
@@ -444,7 +466,8 @@ spec:
 # /shop/db
 # not exported: role: use a namespace with a ResourceQuota
 # not exported: host networking: each pod has its own IP address, and localhost is not the node
-# not exported: persistent volume data: copy it to the new volumes
+# not exported: the Secret registry: it must exist in the namespace marathon
+# not exported: persistent volume data: the volumes are new and empty; --hand_over keeps the existing claims
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -456,15 +479,17 @@ spec:
   replicas: 2
   selector:
     matchLabels:
-      app.kubernetes.io/name: shop-db
-  serviceName: shop-db
+      app.kubernetes.io/instance: shop-db
+  serviceName: db-shop
   template:
     metadata:
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
       labels:
+        app.kubernetes.io/instance: shop-db
         app.kubernetes.io/name: shop-db
         app.kubernetes.io/part-of: shop
+        stadion.io/app: f3j74u3qydaffrqf
     spec:
       automountServiceAccountToken: false
       containers:
@@ -559,13 +584,26 @@ spec:
           storage: 100Mi
     status: {}
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/name: shop-db
+  name: shop-db.budget
+spec:
+  maxUnavailable: 2
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: shop-db
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
 # /shop/old
 # NO MANIFEST: this definition cannot run on Kubernetes
 # not exported: executor: custom executors require Mesos; remove the field or run the app on Mesos
----
 # /shop/pod
 # not exported: networks.name: all pods join the cluster's network
 # not exported: role: use a namespace with a ResourceQuota
+# not exported: the Secret registry: it must exist in the namespace marathon
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -576,19 +614,18 @@ spec:
   replicas: 1
   selector:
     matchLabels:
-      app.kubernetes.io/name: shop-pod
+      app.kubernetes.io/instance: shop-pod
   strategy:
-    rollingUpdate:
-      maxSurge: 0%
-      maxUnavailable: 100%
-    type: RollingUpdate
+    type: Recreate
   template:
     metadata:
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
       labels:
+        app.kubernetes.io/instance: shop-pod
         app.kubernetes.io/name: shop-pod
         app.kubernetes.io/part-of: shop
+        stadion.io/app: 5imt2dg4tfppw3tc
     spec:
       automountServiceAccountToken: false
       containers:
@@ -675,3 +712,93 @@ spec:
       - emptyDir:
           medium: Memory
         name: memory-1
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/name: shop-pod
+  name: pod-shop
+spec:
+  ports:
+  - name: tcp-90
+    port: 90
+    protocol: TCP
+    targetPort: port0
+  selector:
+    stadion.io/app: 5imt2dg4tfppw3tc
+---
+apiVersion: v1
+data:
+  Corefile: |
+    mesos:53 thisdcos.directory:53 {
+        errors
+        template IN ANY {
+            match ^(shop-web)[.]marathon[.](mesos|slave[.]mesos|autoip[.]dcos[.]thisdcos[.]directory|agentip[.]dcos[.]thisdcos[.]directory|containerip[.]dcos[.]thisdcos[.]directory)[.]$
+            match ^shop[.]marathon[.]l4lb[.]thisdcos[.]directory[.]$
+            answer "{{ .Name }} 5 IN CNAME shop-web.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_shop-web[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 8080 shop-web.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN ANY {
+            match ^(pod-shop|pod[.]shop)[.]marathon[.](mesos|slave[.]mesos|autoip[.]dcos[.]thisdcos[.]directory|agentip[.]dcos[.]thisdcos[.]directory|containerip[.]dcos[.]thisdcos[.]directory)[.]$
+            answer "{{ .Name }} 5 IN CNAME pod-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_api[.]_pod-shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_api[.]_pod[.]shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_pod-shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_pod[.]shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN ANY {
+            match ^(web-shop|web[.]shop)[.]marathon[.](mesos|slave[.]mesos|autoip[.]dcos[.]thisdcos[.]directory|agentip[.]dcos[.]thisdcos[.]directory|containerip[.]dcos[.]thisdcos[.]directory)[.]$
+            answer "{{ .Name }} 5 IN CNAME web-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_http[.]_web-shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_http[.]_web[.]shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_web-shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template IN SRV {
+            match ^_web[.]shop[.]_tcp[.]marathon[.]mesos[.]$
+            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
+            fallthrough
+        }
+        template ANY ANY {
+            rcode NXDOMAIN
+        }
+    }
+kind: ConfigMap
+metadata:
+  name: mesos-dns-rules
+---

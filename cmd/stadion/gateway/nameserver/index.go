@@ -10,6 +10,7 @@ import (
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/core/discovery"
 )
 
 const dcosZone = "thisdcos.directory."
@@ -123,7 +124,7 @@ func (x *index) removeName(name string, n *node) {
 // setCluster derives the domains from the framework name, and sets the addresses of the scheduler's leader and the
 // leading Mesos master. The caller holds the lock.
 func (x *index) setCluster(cluster routing.Cluster) {
-	framework := cmp.Or(toDomain(cluster.Framework), "marathon")
+	framework := cmp.Or(discovery.ToDomain(cluster.Framework), "marathon")
 	x.domains = []domain{
 		{framework + ".slave." + x.zone.name(), agentAddrs, true},
 		{framework + "." + x.zone.name(), callerAddrs, true},

@@ -3,7 +3,6 @@ package nameserver
 import (
 	"crypto/sha1"
 	"encoding/base32"
-	"slices"
 	"strings"
 
 	"stadion/core/discovery"
@@ -17,15 +16,6 @@ const (
 )
 
 var zBase32 = base32.NewEncoding("ybndrfg8ejkmcpqxot1uwisza345h769")
-
-// toDomain converts each dot-separated part of a name to a DNS label and omits the empty labels.
-func toDomain(name string) string {
-	labels := strings.Split(name, ".")
-	for i := range labels {
-		labels[i] = discovery.ToDNSLabel(labels[i])
-	}
-	return strings.Join(slices.DeleteFunc(labels, func(label string) bool { return label == "" }), ".")
-}
 
 func truncate(s string, length int) string { return s[:min(len(s), length)] }
 

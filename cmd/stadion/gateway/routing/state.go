@@ -29,6 +29,8 @@ type AppState struct {
 	HasDeployment  bool
 	Canary         *Canary // set while a weighted canary is waiting for promotion
 	ClusterIPs     []netip.Addr
+	// IsHandedOver marks an app that runs on plain Kubernetes. Its tasks represent its Service.
+	IsHandedOver bool `json:",omitempty"`
 }
 
 // Definition holds the ports and checks of one version of an app or pod.

@@ -42,7 +42,8 @@ type result struct {
 	hasList    bool
 	eventID    string // the event ID returned with the app list
 	cluster    *routing.Cluster
-	clusterIPs map[core.PathID][]netip.Addr // nil if the Services were not read
+	clusterIPs map[core.PathID][]netip.Addr      // nil if the Services were not read
+	handedOver map[core.PathID]*routing.AppState // set together with clusterIPs
 	err        error
 }
 
@@ -50,6 +51,7 @@ type result struct {
 type fetcher struct {
 	client     *client.Client
 	lookupHost func(context.Context, string) ([]netip.Addr, error)
+	inCluster  bool
 	known      map[core.PathID]*routing.AppState // previous app states, used as a cache of old definitions
 
 	mu sync.Mutex // guards result during concurrent requests
@@ -75,8 +77,12 @@ func (f *fetcher) fetch(ctx context.Context, r request) {
 	if r.hasCluster {
 		f.err = cmp.Or(f.err, f.fetchCluster(ctx))
 	}
-	if r.hasServices {
-		f.err = cmp.Or(f.err, f.fetchServices(ctx))
+	if r.hasServices || r.hasCluster && f.eventID != "" { // Only Stadion sends event IDs.
+		err := f.fetchServices(ctx)
+		// Outside the cluster, an outage of Kubernetes must not delay the updates of the apps on Mesos.
+		if f.inCluster {
+			f.err = cmp.Or(f.err, err)
+		}
 	}
 }
 
@@ -224,16 +230,23 @@ func (f *fetcher) fetchServices(ctx context.Context) error {
 			ID         core.PathID
 			ClusterIPs []string
 		}
+		Handovers []handover
+		Nodes     []string
 	}
 	if err := f.client.Get(ctx, "/v2/services", &body); err != nil && !isAbsent(err) {
 		return fmt.Errorf("list Services: %w", err)
 	}
 	f.clusterIPs = make(map[core.PathID][]netip.Addr)
-	for _, service := range body.Services {
-		for _, text := range service.ClusterIPs {
-			if ip, err := netip.ParseAddr(text); err == nil { // A headless Service has the address "None".
-				f.clusterIPs[service.ID] = append(f.clusterIPs[service.ID], ip)
-			}
+	if f.inCluster {
+		for _, service := range body.Services {
+			f.clusterIPs[service.ID] = parseAddrs(service.ClusterIPs)
+		}
+	}
+	f.handedOver = make(map[core.PathID]*routing.AppState)
+	for n := range body.Handovers {
+		state := newHandedOverState(&body.Handovers[n], body.Nodes, f.inCluster)
+		if state != nil {
+			f.handedOver[state.ID] = state
 		}
 	}
 	return nil

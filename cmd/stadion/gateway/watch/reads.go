@@ -92,7 +92,7 @@ func (w *Watcher) schedulePolls(now time.Time) {
 	if !r.isStreaming {
 		return
 	}
-	if w.config.InCluster && isDue(&r.servicesAt, now, w.intervals.services) {
+	if (w.config.InCluster || r.position != position{}) && isDue(&r.servicesAt, now, w.intervals.services) {
 		r.pending.hasServices = true
 	}
 	if isDue(&r.readinessAt, now, w.intervals.readiness) {
@@ -134,7 +134,7 @@ func (w *Watcher) startRead(ctx context.Context) {
 	if r.isRunning || now.Before(r.retryAt) || !hasWork {
 		return
 	}
-	f := &fetcher{client: w.config.Client, lookupHost: w.config.LookupHost,
+	f := &fetcher{client: w.config.Client, lookupHost: w.config.LookupHost, inCluster: w.config.InCluster,
 		known: make(map[core.PathID]*routing.AppState)}
 	if req.isList {
 		r.listAt, req.hasCluster, req.hasServices = time.Time{}, true, w.config.InCluster
@@ -171,6 +171,7 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 		w.setCluster(*res.cluster)
 	}
 	if res.clusterIPs != nil {
+		w.setHandedOver(res.handedOver)
 		w.setClusterIPs(res)
 	}
 	if res.hasList {
@@ -218,7 +219,7 @@ func (w *Watcher) retryRead(req request, res *result) {
 func (w *Watcher) setClusterIPs(res *result) {
 	w.clusterIPs = res.clusterIPs
 	for state := range w.builder.Apps() {
-		if ips := w.clusterIPs[state.ID]; !slices.Equal(ips, state.ClusterIPs) {
+		if ips := w.clusterIPs[state.ID]; !state.IsHandedOver && !slices.Equal(ips, state.ClusterIPs) {
 			state = state.Clone()
 			state.ClusterIPs = ips
 			w.setApp(state)
@@ -228,7 +229,7 @@ func (w *Watcher) setClusterIPs(res *result) {
 
 // applyList replaces the state of all apps with the result of a full listing.
 func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent) {
-	previous := slices.Collect(w.builder.Apps())
+	previous := slices.DeleteFunc(slices.Collect(w.builder.Apps()), func(s *routing.AppState) bool { return w.handedOver[s.ID] != nil })
 	w.applyApps(res, replay)
 	w.reconcileOmissions(previous, res.apps)
 

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -99,7 +100,8 @@ type Watcher struct {
 	table      *routing.Table // the last table that was built
 	cluster    routing.Cluster
 	clusterIPs map[core.PathID][]netip.Addr
-	terminated recentSet // IDs of the tasks that have recently terminated
+	handedOver map[core.PathID]*routing.AppState // the apps whose traffic goes to plain Kubernetes
+	terminated recentSet                         // IDs of the tasks that have recently terminated
 	status     Status
 	readError  error
 	streamErr  error
@@ -219,12 +221,12 @@ func (w *Watcher) publish(ctx context.Context) {
 }
 
 func (w *Watcher) setApp(state *routing.AppState) {
-	w.builder.SetApp(state)
+	w.builder.SetApp(cmp.Or(w.handedOver[state.ID], state))
 	w.isChanged = true
 }
 
 func (w *Watcher) removeApp(id core.PathID) {
-	if w.builder.App(id) != nil {
+	if w.builder.App(id) != nil && w.handedOver[id] == nil {
 		w.builder.RemoveApp(id)
 		w.isChanged = true
 	}

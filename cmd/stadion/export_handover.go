@@ -1,0 +1,251 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"stadion/cmd/stadion/cli"
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/gateway/routing"
+	"stadion/core"
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/types"
+	"stadion/offers/inspect"
+	"stadion/offers/kubernetes"
+)
+
+// jobGap is the minimum time until the next run of a job at the moment of its handover.
+const jobGap = 10 * time.Second
+
+// handOver hands the selected definitions over to plain Kubernetes.
+func (e *exportJob) handOver(ctx context.Context, f *flags.Values) error {
+	if e.estate.Settings == nil {
+		return exitWith(exitIncomplete, "a handover must use the server's Kubernetes settings; log in with the permission system")
+	}
+	if len(e.selected) == 0 {
+		fmt.Fprintf(os.Stderr, "Stadion runs no app, pod or job in %s.\n", f.Operand())
+		return nil
+	}
+	server := &handoverServer{api: e.api, jobs: make(map[core.JobKey]string)}
+	options := &kubernetes.HandoverOptions{ExportOptions: e.options, Server: server, Directory: f.String("output_dir"),
+		ReadProvider: e.readSecret, Timeout: f.Duration("hand_over_timeout"), Log: os.Stderr}
+	members, err := e.readMembers(ctx, server, options)
+	done := 0
+	if err == nil {
+		done, err = e.config.HandOver(ctx, members, options)
+	}
+	fmt.Fprintf(os.Stderr, "%d handed over, %d remaining\n", done, len(e.selected)-done)
+	if err != nil {
+		return exitWith(exitIncomplete, "the handover is incomplete; fix these problems and run the command again:\n%w", err)
+	}
+	return nil
+}
+
+// readMembers returns the selected definitions with their instances and volumes, and sets options.OnMesos. Its error
+// lists every definition that Stadion cannot give up in its current state.
+func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, options *kubernetes.HandoverOptions) (
+	[]kubernetes.HandoverMember, error) {
+	status, err := e.api.Engines(ctx, core.Root)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range status.Members {
+		if !m.IsOn(kubernetes.EngineName.String()) {
+			options.OnMesos = append(options.OnMesos, m.ID)
+		}
+	}
+	deployments, err := e.api.Deployments(ctx)
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := readVolumes(ctx, e.api)
+	if err != nil {
+		return nil, err
+	}
+	var members []kubernetes.HandoverMember
+	var problems []error
+	for _, s := range e.selected {
+		id := s.Spec.SpecID()
+		member := kubernetes.HandoverMember{ExportedSpec: s}
+		if s.Job != nil {
+			server.jobs[s.Job.Key], err = server.readJobDefinition(ctx, s.Job.Key)
+		} else {
+			member.Instances = countInstances(&status, s.Spec)
+			member.Volumes = volumes[id]
+			member.Routing, err = json.Marshal(routingState(s.Spec))
+		}
+		if err != nil {
+			return nil, err
+		}
+		if reason := e.findObstacle(&member, options.OnMesos, deployments); reason != "" {
+			problems = append(problems, fmt.Errorf("%s: %s", id, reason))
+		}
+		members = append(members, member)
+	}
+	return members, errors.Join(problems...)
+}
+
+// countInstances returns the number of pods that must be ready before an app or pod is handed over.
+func countInstances(status *types.EngineStatus, spec core.RunSpec) int {
+	for _, m := range status.Members {
+		if m.ID == spec.SpecID() && core.IsDaemon(spec) {
+			return m.Instances[kubernetes.EngineName.String()]
+		}
+	}
+	return spec.InstanceCount()
+}
+
+// findObstacle returns the reason why Stadion must keep a member, or "" if there is none.
+func (e *exportJob) findObstacle(member *kubernetes.HandoverMember, onMesos []core.PathID, deployments []types.Deployment) string {
+	id := member.Spec.SpecID()
+	switch {
+	case slices.ContainsFunc(e.options.HandedOver, func(h inspect.Handover) bool { return h.ID == id }):
+		return "it was handed over before and runs on plain Kubernetes; delete it from Stadion, which keeps its workload"
+	case slices.Contains(onMesos, id):
+		return fmt.Sprintf("it does not run on Kubernetes yet; run: stadion move %s --to kubernetes", id)
+	case member.Spec.IsResident() && len(member.Volumes) < member.Instances:
+		return "some of its instances have no volumes yet; wait until they run"
+	}
+	for _, d := range deployments {
+		if slices.Contains(d.AffectedApps, id) || slices.Contains(d.AffectedPods, id) {
+			return fmt.Sprintf("the deployment %s is changing it; wait until it has finished", d.ID)
+		}
+	}
+	for _, d := range e.estate.Definitions {
+		if member.Job != nil && d.Job != nil && slices.Contains(d.DependsOn, string(member.Job.Key)) {
+			return fmt.Sprintf("the job %s depends on it, and Kubernetes has no dependencies between jobs", d.ID)
+		}
+		if member.Job != nil && d.Job != nil && d.Path == id && d.Job != member.Job {
+			return fmt.Sprintf("the job %s has the same path; rename one of the two jobs", d.ID)
+		}
+	}
+	for _, other := range slices.Concat(e.selected, e.options.Others) {
+		target, err := core.ParsePath(other.Spec.SpecLabels()[core.LabelBoundTo], other.Spec.SpecID().Parent())
+		if _, isBound := other.Spec.SpecLabels()[core.LabelBoundTo]; isBound && err == nil && target == id {
+			return fmt.Sprintf("%s is bound to it; remove the label %s first", other.Spec.SpecID(), core.LabelBoundTo)
+		}
+	}
+	return ""
+}
+
+// routingState returns the ports and labels with which the gateways serve an app or pod after its handover.
+func routingState(spec core.RunSpec) *routing.AppState {
+	version := spec.SpecVersion()
+	state := &routing.AppState{ID: spec.SpecID(), IsPod: spec.IsPod(), Version: version, ConfigChangedAt: version, ScaledAt: version,
+		Labels: spec.SpecLabels()}
+	switch s := spec.(type) {
+	case *core.App:
+		state.Definition = routing.NewAppDefinition(s)
+	case *core.Pod:
+		state.Definition = routing.NewPodDefinition(s)
+	}
+	return state
+}
+
+// readVolumes returns the volumes that each app and pod uses on Kubernetes, in the form of HandoverMember.Volumes.
+func readVolumes(ctx context.Context, api *client.Client) (map[core.PathID][]map[string]string, error) {
+	var list struct {
+		Volumes []struct {
+			PersistenceID, ContainerPath, Engine, State, InstanceID string
+			RunSpecID                                               core.PathID
+			Mounted                                                 bool
+		}
+	}
+	err := api.Get(ctx, "/v2/volumes", &list)
+	if err != nil {
+		return nil, err
+	}
+	bySpec := make(map[core.PathID][]map[string]string)
+	for _, isMounted := range []bool{true, false} {
+		byInstance := make(map[string]map[string]string)
+		specs := make(map[string]core.PathID)
+		for _, v := range list.Volumes {
+			if v.Mounted != isMounted || v.State != "used" || v.Engine != kubernetes.EngineName.String() {
+				continue
+			}
+			if byInstance[v.InstanceID] == nil {
+				byInstance[v.InstanceID] = make(map[string]string)
+			}
+			byInstance[v.InstanceID][v.ContainerPath] = v.PersistenceID
+			specs[v.InstanceID] = v.RunSpecID
+		}
+		for _, instance := range slices.Sorted(maps.Keys(byInstance)) {
+			bySpec[specs[instance]] = append(bySpec[specs[instance]], byInstance[instance])
+		}
+	}
+	return bySpec, nil
+}
+
+// handoverServer implements kubernetes.HandoverServer with Stadion's API.
+type handoverServer struct {
+	api  *client.Client
+	jobs map[core.JobKey]string // the result of readJobDefinition before the handover; read-only once it has started
+}
+
+// Handovers implements kubernetes.HandoverServer.
+func (s *handoverServer) Handovers(ctx context.Context) ([]inspect.Handover, error) {
+	list, err := readServices(ctx, s.api)
+	return list.Handovers, err
+}
+
+func (s *handoverServer) readJob(ctx context.Context, key core.JobKey) (job types.JobDetail, err error) {
+	err = s.api.Get(ctx, fmt.Sprintf("/v2/jobs/%s/%s?limit=1", key.Dialect(), url.PathEscape(key.Name())), &job)
+	return job, err
+}
+
+// readJobDefinition returns a string that changes whenever a user changes a job.
+func (s *handoverServer) readJobDefinition(ctx context.Context, key core.JobKey) (string, error) {
+	job, err := s.readJob(ctx, key)
+	return fmt.Sprintf("%s %q %q %q %t", job.Definition, job.Schedule, job.TimeZone, job.Parents, job.Paused), err
+}
+
+// IsIdle implements kubernetes.HandoverServer.
+func (s *handoverServer) IsIdle(ctx context.Context, key core.JobKey) (bool, error) {
+	job, err := s.readJob(ctx, key)
+	return job.Active == 0 && (job.NextRunAt == 0 || time.Until(job.NextRunAt.Time()) > jobGap), err
+}
+
+var errChangedDuringHandover = errors.New("its definition was changed during the handover")
+
+// CheckUnchanged implements kubernetes.HandoverServer. It tolerates the changes of the autoscaler.
+func (s *handoverServer) CheckUnchanged(ctx context.Context, member *kubernetes.HandoverMember) error {
+	if member.Job != nil {
+		definition, err := s.readJobDefinition(ctx, member.Job.Key)
+		if err == nil && definition != s.jobs[member.Job.Key] {
+			return errChangedDuringHandover
+		}
+		return err
+	}
+	current, err := cli.Find(ctx, s.api, member.Spec.SpecID())
+	if err != nil {
+		return err
+	}
+	version := func(spec core.RunSpec) core.Timestamp {
+		if core.IsAutoscaled(spec) && !spec.IsResident() {
+			return cmp.Or(spec.SpecVersionInfo().LastConfigChangeAt, spec.SpecVersion())
+		}
+		return spec.SpecVersion()
+	}
+	if len(current) != 1 || version(current[0]) != version(member.Spec) {
+		return errChangedDuringHandover
+	}
+	return nil
+}
+
+// Delete implements kubernetes.HandoverServer.
+func (s *handoverServer) Delete(ctx context.Context, member *kubernetes.HandoverMember) error {
+	if member.Job != nil {
+		return s.api.Do(ctx, http.MethodDelete, jobfile.Path(member.Job.Key), nil, nil)
+	}
+	return s.api.Do(ctx, http.MethodPost, "/v2/changes", types.Change{Verb: "delete", IDs: []string{string(member.Spec.SpecID())}}, nil)
+}

@@ -1,0 +1,341 @@
+package kubernetes
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/kubernetes"
+
+	"stadion/core"
+	"stadion/offers"
+	"stadion/offers/inspect"
+)
+
+const (
+	// handoverManager is the field manager of the command. It differs from fieldManager, so that the server does not
+	// regard the exported objects as its own.
+	handoverManager = "stadion-export"
+	// parallelHandovers is the number of apps that are handed over at the same time.
+	parallelHandovers = 5
+)
+
+// HandoverMember is an app, pod or job to hand over. All its instances must run on Kubernetes.
+type HandoverMember struct {
+	ExportedSpec
+	Instances int // number of launched instances
+	// Volumes holds the persistence IDs of each instance by container path. Running instances come first.
+	Volumes []map[string]string
+	Routing json.RawMessage // see inspect.HandoverRecord
+}
+
+// HandoverServer is the Stadion server that runs the members. It must be safe for concurrent use.
+type HandoverServer interface {
+	// Handovers returns the handovers that the leader knows.
+	Handovers(ctx context.Context) ([]inspect.Handover, error)
+	// IsIdle reports whether a job has no active run and no run that is due within the next seconds.
+	IsIdle(ctx context.Context, job core.JobKey) (bool, error)
+	// CheckUnchanged returns an error if the definition is no longer the one that was exported.
+	CheckUnchanged(ctx context.Context, member *HandoverMember) error
+	// Delete deletes the definition. A *core.Error of the kind Conflict, Forbidden or Invalid means that it still exists.
+	Delete(ctx context.Context, member *HandoverMember) error
+}
+
+// HandoverOptions holds the settings of a handover.
+type HandoverOptions struct {
+	// ExportOptions applies to the written manifests. NamespacePerGroup must be false.
+	ExportOptions
+	Server    HandoverServer
+	Directory string // receives the manifests, as in Config.ExportToDirectory
+	// ReadProvider reads the value of a secret that is not in the cluster yet.
+	ReadProvider func(offers.SecretSource) ([]byte, error)
+	OnMesos      []core.PathID // the apps, pods and jobs that run on Mesos
+	Timeout      time.Duration // maximum time for the pods of one member to stop or to become ready
+	Log          io.Writer     // receives the progress; must be safe for concurrent use
+}
+
+// handover is the command's side of the handover of one member.
+type handover struct {
+	*manifest
+	options *HandoverOptions
+	api     kubernetes.Interface
+	dynamic dynamic.Interface
+	member  *HandoverMember
+	record  inspect.HandoverRecord
+
+	workloads []*unstructured.Unstructured // the objects that run the pods, after the Secret that they need
+	routing   []*unstructured.Unstructured // all other objects that do not exist yet
+	guard     *guard
+}
+
+// HandOver hands apps, pods and jobs over to the cluster of Config.Kubeconfig, and deletes them from Stadion. It checks
+// all members before it changes anything. Each member is then handed over on its own, and the jobs come last. After a
+// failure, no further member is started. HandOver returns the number of members that have left Stadion.
+func (c *Config) HandOver(ctx context.Context, members []HandoverMember, options *HandoverOptions) (int, error) {
+	ctx = c.withLogger(ctx)
+	all, err := c.planHandovers(ctx, members, options)
+	if err != nil {
+		return 0, err
+	}
+	err = all[0].storeDNSRules(ctx)
+	if err != nil {
+		return 0, err
+	}
+	// A slot of errs stays errNotStarted if an earlier member has failed.
+	errs := slices.Repeat([]error{errNotStarted}, len(all))
+	proceed, stop := context.WithCancel(ctx)
+	defer stop()
+	for _, isJob := range []bool{false, true} {
+		var running errgroup.Group
+		running.SetLimit(parallelHandovers)
+		for n, h := range all {
+			if (h.job != nil) != isJob {
+				continue
+			}
+			running.Go(func() error {
+				if proceed.Err() == nil {
+					errs[n] = h.run(ctx)
+				}
+				if errs[n] != nil {
+					stop()
+				}
+				return nil
+			})
+		}
+		_ = running.Wait() // the errors are in errs
+	}
+	done := 0
+	for n, err := range errs {
+		if err == nil {
+			done++
+		} else {
+			errs[n] = fmt.Errorf("%s: %w", all[n].spec.SpecID(), err)
+		}
+	}
+	return done, errors.Join(errs...)
+}
+
+var errNotStarted = errors.New("the handover was not started, so it stays with Stadion")
+
+// planHandovers builds the manifests of the members, and returns an error that lists all obstacles.
+func (c *Config) planHandovers(ctx context.Context, members []HandoverMember, options *HandoverOptions) ([]*handover, error) {
+	rest, err := c.restConfig()
+	if err != nil {
+		return nil, err
+	}
+	rest.UserAgent = handoverManager
+	rest.Timeout = time.Minute
+	api, err := kubernetes.NewForConfig(rest)
+	if err != nil {
+		return nil, fmt.Errorf("create Kubernetes client: %w", err)
+	}
+	dynamicAPI, err := dynamic.NewForConfig(rest)
+	if err != nil {
+		return nil, fmt.Errorf("create Kubernetes client: %w", err)
+	}
+	var specs []ExportedSpec
+	kept := make(map[core.PathID][]keptVolumes)
+	for _, member := range members {
+		specs = append(specs, member.ExportedSpec)
+		kept[member.Spec.SpecID()], err = c.readKeptVolumes(ctx, api, member.Volumes)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", member.Spec.SpecID(), err)
+		}
+	}
+	e, err := c.newExport(specs, &options.ExportOptions, kept)
+	if err != nil {
+		return nil, err
+	}
+	var all []*handover
+	var problems []error
+	for n, m := range e.manifests {
+		h := &handover{manifest: m, options: options, api: api, dynamic: dynamicAPI, member: &members[n]}
+		err = h.plan(ctx)
+		if err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", m.spec.SpecID(), err))
+		}
+		all = append(all, h)
+	}
+	return all, errors.Join(problems...)
+}
+
+// readKeptVolumes reads the claims of the given persistent volumes.
+func (c *Config) readKeptVolumes(ctx context.Context, api kubernetes.Interface, instances []map[string]string) ([]keptVolumes, error) {
+	var all []keptVolumes
+	for _, ids := range instances {
+		volumes := make(keptVolumes)
+		for path, id := range ids {
+			claim, err := api.CoreV1().PersistentVolumeClaims(c.Namespace).Get(ctx, claimName(id), metav1.GetOptions{})
+			if err != nil {
+				return nil, fmt.Errorf("read the claim of the volume %s: %w", path, err)
+			}
+			if claim.Annotations[annotationVolume] == "" { // The data may not be in the root of the claim.
+				return nil, fmt.Errorf("the claim %s has an unknown layout; use the release that the servers run", claim.Name)
+			}
+			volumes[path] = claim
+		}
+		all = append(all, volumes)
+	}
+	return all, nil
+}
+
+// plan builds the record and the objects to create, and lets the cluster validate them.
+func (h *handover) plan(ctx context.Context) error {
+	if len(h.objects) == 0 {
+		return fmt.Errorf("it has no manifest: %s", strings.Join(h.notExported, "; "))
+	}
+	if obstacles := h.findObstacles(); len(obstacles) > 0 {
+		return errors.New(strings.Join(obstacles, "; "))
+	}
+	h.record = h.newRecord()
+	// The objects of an interrupted handover would look like name conflicts.
+	err := h.awaitGuardDeletion(ctx, "Waiting until the server has undone an earlier handover")
+	if err != nil {
+		return fmt.Errorf("another handover is in progress: %w", err)
+	}
+	for _, object := range h.objects {
+		err = h.planObject(ctx, object)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// findObstacles returns the reasons why the member or its callers would stop working.
+func (h *handover) findObstacles() []string {
+	obstacles := slices.Clone(h.obstacles)
+	for _, caller := range h.all() {
+		ports := h.calledPorts(caller)
+		if len(ports) > 0 && slices.Contains(h.options.OnMesos, caller.spec.SpecID()) {
+			obstacles = append(obstacles, fmt.Sprintf("%s calls its host port %d from Mesos, and the exported pods have no host "+
+				"ports; move that caller to Kubernetes first", caller.spec.SpecID(), ports[0]))
+		}
+	}
+	if slices.ContainsFunc(h.routes, func(r Route) bool { return r.TargetPort != 0 }) {
+		obstacles = append(obstacles, "the gateway cannot forward a route with a fixed port number; select the port by its index")
+	}
+	return obstacles
+}
+
+func (h *handover) newRecord() inspect.HandoverRecord {
+	record := inspect.HandoverRecord{ID: h.spec.SpecID(), Routing: h.member.Routing}
+	if h.job != nil {
+		record.Job = h.job.Key
+		return record
+	}
+	record.StopsFirst = core.StopsBeforeMoving(h.spec)
+	if h.hasService {
+		record.Service = h.serviceName
+		record.DNSRules = h.dnsRules()
+	}
+	for _, volumes := range h.kept {
+		for _, path := range slices.Sorted(maps.Keys(volumes)) {
+			record.Claims = append(record.Claims, volumes[path].Name)
+		}
+	}
+	return record
+}
+
+// planObject adds an exported object to the objects to create, unless it may exist already and does.
+func (h *handover) planObject(ctx context.Context, object any) error {
+	o, err := toUnstructured(object)
+	if err != nil {
+		return err
+	}
+	kind := o.GetKind()
+	existing, err := h.resourceOf(o).Get(ctx, o.GetName(), metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		err = nil
+	case err != nil:
+		return fmt.Errorf("read the %s %s: %w", kind, o.GetName(), err)
+	case kind == "Service" && existing.GetLabels()[labelFramework] != "" && existing.GetLabels()[labelApp] == h.serviceSelector()[labelApp]:
+		return nil // The app's Service is changed and not replaced, so that it keeps its address.
+	case kind == "Secret", kind == "Ingress" && existing.GetLabels()[labelAppName] == h.name:
+		return nil // The operator has prepared the object.
+	default:
+		return fmt.Errorf("the %s %s already exists; delete or rename it", kind, o.GetName())
+	}
+	switch kind {
+	case "Secret":
+		o, err = h.secretWithValues(ctx)
+		h.workloads = slices.Insert(h.workloads, 0, o)
+	case "Deployment", "StatefulSet":
+		// An autoscaled workload has no count, and would have to take all traffic with one pod.
+		if _, hasCount, _ := unstructured.NestedInt64(o.Object, "spec", "replicas"); !hasCount {
+			err = unstructured.SetNestedField(o.Object, int64(h.member.Instances), "spec", "replicas")
+		}
+		h.workloads = append(h.workloads, o)
+	case "DaemonSet", "CronJob":
+		h.workloads = append(h.workloads, o)
+	default:
+		h.routing = append(h.routing, o)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = h.resourceOf(o).Create(ctx, o, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+	if err != nil {
+		return fmt.Errorf("the cluster rejects the %s %s: %w", kind, o.GetName(), err)
+	}
+	return nil
+}
+
+// secretWithValues returns the exported Secret. It prefers the values that the app's running pods have received.
+func (h *handover) secretWithValues(ctx context.Context) (*unstructured.Unstructured, error) {
+	current, err := h.api.CoreV1().Secrets(h.Namespace).Get(ctx, appSecretName(h.spec.SpecID()), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		current = &corev1.Secret{}
+	} else if err != nil {
+		return nil, fmt.Errorf("read the app's Secret: %w", err)
+	}
+	secret, err := h.newSecret(func(source offers.SecretSource) ([]byte, error) {
+		if value, exists := current.Data[shortHash(source.String())]; exists {
+			return value, nil
+		}
+		return h.options.ReadProvider(source)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return toUnstructured(secret)
+}
+
+// resourceOf returns the client for the kind of an object.
+func (h *handover) resourceOf(o *unstructured.Unstructured) dynamic.ResourceInterface {
+	resource, _ := meta.UnsafeGuessKindToResource(o.GroupVersionKind()) // The guess is right for all exported kinds.
+	return h.dynamic.Resource(resource).Namespace(h.Namespace)
+}
+
+// storeDNSRules writes the DNS rules to the directory and to the cluster. They have no effect until the operator
+// copies them to the Corefile.
+func (h *handover) storeDNSRules(ctx context.Context) error {
+	err := h.writeDNSFile(h.options.Directory)
+	if err != nil {
+		return err
+	}
+	api := h.api.CoreV1().ConfigMaps(h.Namespace)
+	rules := h.dnsConfigMap()
+	_, err = api.Update(ctx, rules, metav1.UpdateOptions{})
+	if apierrors.IsNotFound(err) {
+		_, err = api.Create(ctx, rules, metav1.CreateOptions{})
+	}
+	if err != nil {
+		return fmt.Errorf("write the ConfigMap %s: %w", dnsConfigMapName, err)
+	}
+	return nil
+}
