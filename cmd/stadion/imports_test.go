@@ -74,6 +74,7 @@ var mayImport = map[string][]string{
 	"marathonapi/definitions": {"core", "offers", "deployments", "core/format"},
 	"cmd/stadion/cli": {"marathonapi/editable", "marathonapi/jobs/jobfile", "marathonapi/assess",
 		"core", "core/format", "deployments", "marathonapi/client", "marathonapi/auth",
+		"cmd/stadion/gateway/routing",
 		"marathonapi/definitions", "offers", "marathonapi/types", "marathonapi/specdiff", "marathonapi/schema"},
 	"marathonapi/jobs":           {"core", "core/state", "core/explain", "offers", "marathonapi/types"},
 	"marathonapi/jobs/dialect":   ofDialects,

@@ -191,6 +191,7 @@ func (c *invocation) warnAboutMistakes(d document) {
 	for _, w := range d.mistakes().Warnings {
 		c.warn(d.file, w.Line, w.Message)
 	}
+	c.warnAboutRoutingLabels(d)
 }
 
 // enforceStrict returns an error if --strict is set and there were warnings.

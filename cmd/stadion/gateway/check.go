@@ -18,6 +18,8 @@ import (
 type Report struct {
 	Apps     int               `json:"apps"` // the number of apps and pods that were checked
 	Problems []routing.Problem `json:"problems"`
+	// UncheckedTraefikApps is the number of apps whose Traefik labels were not read, because --traefik is not set.
+	UncheckedTraefikApps int `json:"uncheckedTraefikApps,omitempty"`
 }
 
 // StateOf converts a normalized app or pod definition to an AppState without tasks.
@@ -46,7 +48,13 @@ func Check(apps []*routing.AppState, options routing.Options, provider *traefik.
 		}
 	}
 	problems = append(problems, findProblems(unique, options, provider)...)
-	return Report{Apps: len(apps), Problems: routing.SortProblems(problems)}
+	report := Report{Apps: len(apps), Problems: routing.SortProblems(problems)}
+	for _, app := range apps {
+		if !options.Traefik && routing.HasTraefikLabels(app.Labels) {
+			report.UncheckedTraefikApps++
+		}
+	}
+	return report
 }
 
 func findProblems(apps []*routing.AppState, options routing.Options, provider *traefik.Config) []routing.Problem {
@@ -106,6 +114,10 @@ func (r Report) WriteText(w io.Writer) error {
 			count++
 		}
 		text = fmt.Appendf(text, "  %s%s\n", prefix, p.Message)
+	}
+	if r.UncheckedTraefikApps > 0 {
+		text = fmt.Appendf(text, "The Traefik labels of %s were not checked. Add --traefik to this command and to the gateway.\n",
+			format.Count(r.UncheckedTraefikApps, "app"))
 	}
 	found := "no problems"
 	if count > 0 {

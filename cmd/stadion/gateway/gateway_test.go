@@ -146,6 +146,19 @@ func TestEmbeddedGateway(t *testing.T) {
 	}
 }
 
+// T-51: The check suggests --traefik if it has skipped Traefik labels.
+func TestCheckSuggestsTraefik(t *testing.T) {
+	app := StateOf(&core.App{ID: "/a", PortDefinitions: []core.PortDefinition{{}},
+		Labels: map[string]string{"traefik.frontend.rule": "Host:a"}})
+	for _, isSet := range []bool{false, true} {
+		var text strings.Builder
+		err := Check([]*routing.AppState{app}, routing.Options{Traefik: isSet}, nil).WriteText(&text)
+		if err != nil || strings.Contains(text.String(), "Add --traefik") == isSet {
+			t.Errorf("WriteText() with --traefik=%t = %q, %v", isSet, text.String(), err)
+		}
+	}
+}
+
 // T-51: Without --group, each group is checked separately, and every definition of an ID is checked.
 func TestCheck(t *testing.T) {
 	app := func(id core.PathID, group, balance string) *routing.AppState {

@@ -222,7 +222,12 @@ func describeRoute(table *routing.Table, route *routing.Route) []string {
 	if slices.ContainsFunc(table.Passwords, func(p routing.Password) bool { return p.App == route.App && p.Covers(route.Match) }) {
 		notes = append(notes, "password")
 	}
-	if route.Backend.DenyAll || len(route.Backend.AllowedNetworks) > 0 {
+	if route.Scheme != "" {
+		notes = append(notes, "only "+route.Scheme)
+	}
+	if route.Backend.DenyAll {
+		notes = append(notes, "closed")
+	} else if len(route.Backend.AllowedNetworks) > 0 {
 		notes = append(notes, "restricted networks")
 	}
 	if route.StripPrefix != "" {

@@ -142,7 +142,7 @@ func TestPathsAndHeadersAreRewritten(t *testing.T) {
 	table := tableOf(b)
 	table.Routes[0].StripPrefix = "/wiki"
 	f := start(t, table)
-	for uri, want := range map[string]string{"/wiki/a%20b?c;d": "/a%20b?c;d", "/wiki": "/", "/w": "/w"} {
+	for uri, want := range map[string]string{"/wiki/a%20b?c;d": "/a%20b?c;d", "/wikix": "/x", "/w": "/w"} {
 		expect(t, "forwarded URI of "+uri, f.get("web", uri).Header.Get("Got-Uri"), want)
 	}
 	for location, want := range map[string]string{
@@ -157,6 +157,8 @@ func TestPathsAndHeadersAreRewritten(t *testing.T) {
 	expect(t, "HSTS", h.Get("Strict-Transport-Security"), "max-age=15768000")
 	r := f.get("web", "/")
 	expect(t, "GET /", fmt.Sprint(r.StatusCode, r.Header["Location"]), "301 [/home]")
+	r = f.get("web", "/wiki") // Like HAProxy, the proxy tests for the root after it has removed the prefix.
+	expect(t, "GET /wiki", fmt.Sprint(r.StatusCode, r.Header["Location"]), "301 [/home]")
 }
 
 // T-18.

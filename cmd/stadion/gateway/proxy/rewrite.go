@@ -39,16 +39,20 @@ func (x *exchange) rewriteRequest(out *http.Request) {
 	}
 }
 
-// forwardedPath returns the path without the prefix that the route strips.
+// forwardedPath returns the path without the prefix that the route or the backend strips.
 func (x *exchange) forwardedPath() string {
-	if x.route == nil {
-		return x.path
+	var prefix string
+	ignoreCase := true
+	if x.route != nil {
+		prefix = x.route.StripPrefix
+		ignoreCase = x.route.IgnoreCase || x.route.Backend.StripPrefix != ""
+	} else if x.pool != nil {
+		prefix = x.pool.StripPrefix
 	}
-	prefix := x.route.StripPrefix
 	if prefix == "" || len(x.path) < len(prefix) {
 		return x.path
 	}
-	if head := x.path[:len(prefix)]; head == prefix || x.route.IgnoreCase && strings.EqualFold(head, prefix) {
+	if head := x.path[:len(prefix)]; head == prefix || ignoreCase && strings.EqualFold(head, prefix) {
 		return "/" + strings.TrimPrefix(x.path[len(prefix):], "/")
 	}
 	return x.path

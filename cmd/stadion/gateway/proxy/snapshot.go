@@ -274,6 +274,22 @@ func (b snapshotBuilder) addBackend(spec *routing.Backend, protocol routing.Prot
 	return result
 }
 
+// findRoute returns the route for a request on the HTTP or HTTPS port, or nil.
+func (s *snapshot) findRoute(host, path string, isTLS bool) *routing.Route {
+	otherScheme := routing.SchemeHTTPS
+	if isTLS {
+		otherScheme = routing.SchemeHTTP
+	}
+	i := s.routes.find(host, path)
+	for i >= 0 && s.table.Routes[i].Scheme == otherScheme {
+		i = s.routes.findFrom(i+1, host, path)
+	}
+	if i < 0 {
+		return nil
+	}
+	return s.table.Routes[i]
+}
+
 // findPassthrough returns the backend that receives the TLS connections for a server name, or nil if the proxy
 // terminates TLS itself. An app's HTTP route for the exact host takes precedence over a wildcard pass-through route.
 func (s *snapshot) findPassthrough(name string) *backend {
@@ -325,14 +341,17 @@ func (x *matchIndex) add(match routing.Match) {
 }
 
 // find returns the position of the first match, or -1. The host must be normalized.
-func (x *matchIndex) find(host, path string) int {
+func (x *matchIndex) find(host, path string) int { return x.findFrom(0, host, path) }
+
+// findFrom is like find, but skips the positions before start.
+func (x *matchIndex) findFrom(start int, host, path string) int {
 	first := -1
 	for _, positions := range [...][]int{x.byHost[host], x.others} {
 		for _, position := range positions {
 			if first >= 0 && position > first {
 				break
 			}
-			if x.matches[position].Matches(host, path) {
+			if position >= start && x.matches[position].Matches(host, path) {
 				first = position
 				break
 			}

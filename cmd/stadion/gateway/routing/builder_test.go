@@ -64,9 +64,11 @@ func checkRoutes(t *testing.T, table *Table, want map[string]core.PathID) {
 }
 
 // checkProblems checks that the problems, in the form "APP LABEL: MESSAGE", contain the wanted strings in order.
+// It skips notes.
 func checkProblems(t *testing.T, table *Table, want ...string) {
 	t.Helper()
-	if !slices.EqualFunc(table.Problems, want, func(p Problem, part string) bool {
+	problems := slices.DeleteFunc(slices.Clone(table.Problems), func(p Problem) bool { return p.IsNote })
+	if !slices.EqualFunc(problems, want, func(p Problem, part string) bool {
 		return strings.Contains(fmt.Sprintf("%s %s: %s", p.App, p.Label, p.Message), part)
 	}) {
 		t.Errorf("Problems = %+v, want %q", table.Problems, want)

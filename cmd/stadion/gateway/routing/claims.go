@@ -104,13 +104,7 @@ func ForeignTargetFields(spec core.RunSpec) []string {
 // Traefik labels separately, because a gateway may read only one kind, and a route of one kind suppresses the default
 // host of the other.
 func parseForAnyGateway(spec core.RunSpec) (*AppState, []*service) {
-	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}
-	switch s := spec.(type) {
-	case *core.App:
-		state.Definition = NewAppDefinition(s)
-	case *core.Pod:
-		state.Definition = NewPodDefinition(s)
-	}
+	state := stateWithoutTasks(spec)
 	options := Options{Groups: []string{AllGroups}, Domain: placeholderDomain(state), CertDir: "/"}
 	services, _ := parseLabels(state, &options)
 

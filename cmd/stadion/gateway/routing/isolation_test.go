@@ -37,7 +37,8 @@ func TestPathsForAllHostsAreLimited(t *testing.T) {
 		fmt.Fprintf(&paths, " /%03d", n)
 	}
 	table := build(Options{}, newApp("/web", 1, "0_VHOST=web"),
-		newApp("/wide", 2, "0_HTTP_FRONTEND_ACL=acl p path_beg"+paths.String()+"\nuse_backend {backend} if p"))
+		newApp("/wide", 2, "0_VHOST=wide", "0_HTTPS_FRONTEND_ACL=",
+			"0_HTTP_FRONTEND_ACL=acl p path_beg"+paths.String()+"\nuse_backend {backend} if p"))
 	if got, want := len(table.Routes), 1+2*maxAllHostRulesPerApp; got != want {
 		t.Errorf("the table has %d routes, want %d", got, want)
 	}

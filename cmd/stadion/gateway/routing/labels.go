@@ -54,11 +54,13 @@ type service struct {
 	vip           VIP
 	vipLabelAddr  netip.Addr // the address in the VIP's label, which vip lacks without --vip_network
 	isSuspended   bool
+	restrictedBy  string // the name of a label that restricts access to the service, or that may do so
 }
 
 // rule is a route that an app requests.
 type rule struct {
 	Match
+	scheme        string // see Route.Scheme
 	stripPrefix   string
 	weight        int
 	isForAllHosts bool // the rule is ranked together with host-specific rules instead of after them
@@ -93,24 +95,54 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 	if options.Traefik {
 		p.parseTraefik()
 	}
-	if n := slices.IndexFunc(ports, (*portConfig).canServeHTTP); n >= 0 && !p.hasRule && p.defaultHost() != "" {
-		ports[n].defaultHost = p.defaultHost()
+	if n := slices.IndexFunc(ports, (*portConfig).canServeHTTP); n >= 0 && !p.hasRule && options.Domain != "" {
+		ports[n].hosts = []string{p.defaultHost()}
+		if host := traefikHost(state.ID, "", options.Domain); options.Traefik && host != p.defaultHost() {
+			ports[n].hosts = append(ports[n].hosts, host)
+			ports[n].aliasHost = host
+		}
 	}
 	for _, port := range ports {
 		p.services = append(p.services, port.finish())
 	}
+	limitAppIDs(ports)
 	p.applyClientLimits()
 	p.parseVIPs()
 	return p.services, p.problems
 }
 
-// defaultHost returns the app's host below --domain, or "" if that flag is not set.
-func (p *parser) defaultHost() string {
-	if p.options.Domain == "" {
-		return ""
+// CheckLabels returns the problems that a gateway would find in the marathon-lb and Traefik labels of a normalized app or
+// pod, whatever the gateway's flags and the other apps are. The problems are sorted by label and include no notes.
+func CheckLabels(spec core.RunSpec) []Problem {
+	state := stateWithoutTasks(spec)
+	options := &Options{Groups: []string{AllGroups}, Traefik: true, CertDir: "/"}
+	if HasTraefikLabels(state.Labels) {
+		options.Domain = "example" // The gateway may have a domain, so Traefik labels need no rule.
 	}
-	return DNSLabel(p.state.ID) + "." + p.options.Domain
+	_, problems := parseLabels(state, options)
+	return SortProblems(slices.DeleteFunc(problems, func(p Problem) bool {
+		return p.IsNote || !strings.HasPrefix(p.Label, labelPrefix) && !strings.HasPrefix(p.Label, traefikPrefix)
+	}))
 }
+
+func stateWithoutTasks(spec core.RunSpec) *AppState {
+	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}
+	switch s := spec.(type) {
+	case *core.App:
+		state.Definition = NewAppDefinition(s)
+	case *core.Pod:
+		state.Definition = NewPodDefinition(s)
+	}
+	return state
+}
+
+// defaultHost returns the app's DNS label below --domain, such as web-shop.DOMAIN for /shop/web.
+func (p *parser) defaultHost() string { return DNSLabel(p.state.ID) + "." + p.options.Domain }
+
+// aliasHostWeight is the weight of an app's secondary default host. That is Traefik's default host for an app without
+// Traefik labels, and the result of defaultHost otherwise. The two names list the parts of an ID in opposite orders, so
+// one app's secondary host can be the primary host of another app, which then wins.
+const aliasHostWeight = -1
 
 // newService returns a service with the default settings for one of the app's ports.
 func (p *parser) newService(kind serviceKind, portIndex int) *service {
@@ -146,6 +178,25 @@ func (p *parser) report(label, format string, args ...any) {
 
 func (p *parser) reportInvalid(label, value string, err error) {
 	p.report(label, "The value %s is ignored: %v.", quote(value), err)
+}
+
+// note records that a label works, but differently than in marathon-lb.
+func (p *parser) note(label, message string) {
+	p.addProblem(Problem{Label: label, Message: message, IsNote: true})
+}
+
+// closeService denies all clients of a service, because the gateway cannot apply a label that may restrict access. The
+// service keeps its routes, so that its requests do not reach another app. The reason continues the sentence "All clients
+// are denied, because".
+func (p *parser) closeService(s *service, label, reason string) {
+	problem := Problem{App: p.state.ID, Label: label, Message: "All clients are denied, because " + reason}
+	if s.backend.DenyAll {
+		p.addProblem(problem)
+		return
+	}
+	s.backend.DenyAll = true
+	s.restrictedBy = label
+	p.problems = append(p.problems, problem) // The first reason is reported even if the app has too many problems.
 }
 
 func (p *parser) addProblem(problem Problem) {

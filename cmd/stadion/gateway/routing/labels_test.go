@@ -13,6 +13,8 @@ import (
 
 // T-11, T-16, T-23: Labels and template lines set the backend, and everything else is reported.
 func TestBackendSettings(t *testing.T) {
+	closed := func(b *Backend) { b.DenyAll = true }
+	removesA := func(b *Backend) { b.RequestHeaders = []HeaderRule{{"del", "A", ""}} }
 	const head, server = "0_BACKEND_HEAD=", "0_BACKEND_SERVER_OPTIONS="
 	for _, c := range []struct {
 		label   string
@@ -27,12 +29,13 @@ func TestBackendSettings(t *testing.T) {
 		{"1_STICKY=true", nil, "no port with the index 1"},
 		{"HAPROXY_STICKY=true", nil, "HAPROXY_0_NAME"},
 		{"0_PORT=70000", nil, "expected a port"},
+		{"0_BIND_OPTIONS=ca-file /ca.pem verify required", closed, `bind option "ca-file"`},
 		{"0_SSL_CERT=/etc/ssl/a.pem", func(b *Backend) { b.CertFile = "/etc/ssl/a.pem" }, ""},
 		{"0_SSL_CERT=../key", func(b *Backend) { b.CertFile = "/etc/key" }, "not in --cert_dir"},
 		{"0_BACKEND_NETWORK_ALLOWED_ACL=10.1.2.3/8 ::1", func(b *Backend) {
 			b.AllowedNetworks = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("::1/128")}
 		}, ""},
-		{"0_BACKEND_NETWORK_ALLOWED_ACL=office", func(b *Backend) { b.DenyAll = true }, "All clients are denied"},
+		{"0_BACKEND_NETWORK_ALLOWED_ACL=office", closed, "All clients are denied"},
 		{"0_HTTP_BACKEND_NETWORK_ALLOWED_ACL=acl x src -f f", func(b *Backend) { b.DenyAll = true }, "are denied"},
 		{"0_HTTP_BACKEND_NETWORK_ALLOWED_ACL= acl network_allowed src {network_allowed}\n", nil, ""},
 		{"STADION_RATE_LIMIT=0.5", func(b *Backend) { b.RateLimit = 0.5 }, ""},
@@ -49,15 +52,18 @@ func TestBackendSettings(t *testing.T) {
 			b.RequestHeaders = []HeaderRule{{"del", "A", ""}}
 			b.ResponseHeaders = []HeaderRule{{"set", "B", "c d"}, {"add", "E", "f"}}
 		}, ""},
-		{head + "http-request set-header A %[src]", nil, "only fixed"},
-		{head + "http-request set-header A b if x", nil, "without a condition"},
+		{head + "http-request set-header A %[src]", removesA, "only fixed"},
+		{head + "http-request set-header A b if x", removesA, "without a condition"},
+		{head + "option httpchk GET /primary", nil, "runs no health checks"},
+		{head + "http-request deny unless {{ hdr(x-token) hunter2 }}", closed, `hdr(x-token) ..." may restrict`},
+		{head + "redirect scheme https if {{ path_beg /a }}", closed, "may restrict access"},
 		{head + "stick-table type ip", nil, `"stick-table type ip" is ignored`},
-		{head + strings.Repeat("option httpchk\n", maxTemplateLines+1), nil, "first 200 lines"},
+		{head + strings.Repeat("log global\n", maxTemplateLines+1), closed, "first 200 lines"},
 		{server + "server {serverName} {host_ipv4}:{port}{cookieOptions} maxconn 5 send-proxy ssl check inter 2s",
 			func(b *Backend) { b.MaxConns, b.SendProxy, b.Scheme = 5, true, "https" }, ""},
 		{server + "server {serverName} {host_ipv4}:{port} backup", nil, `options "backup"`},
-		{server + "server s 169.254.169.254:80", nil, "link-local"},
-		{server + "server s [::ffff:169.254.169.254]:80", nil, "link-local"},
+		{server + "server s 169.254.169.254:80", closed, "link-local"},
+		{server + "server s [::ffff:169.254.169.254]:80", closed, "link-local"},
 	} {
 		t.Run(c.label[:min(len(c.label), 60)], func(t *testing.T) {
 			want := *build(Options{}, newApp("/a", 1, "0_VHOST=a")).Routes[0].Backend
@@ -99,11 +105,12 @@ func TestRules(t *testing.T) {
 		{Options{Groups: []string{"*"}}, []string{"0_VHOST=a", "HAPROXY_GROUP="}, "a", ""},
 		{Options{}, []string{"0_VHOST=a.test", acl + "acl host_{cleanedUpHostname} hdr_end(host) -i {hostname}\n" +
 			"use_backend {backend} if host_{cleanedUpHostname}"}, "a.test *.a.test", ""},
-		{Options{}, []string{"0_VHOST=.a.test", acl + "acl host_x hdr_end(host) -i {hostname}"}, "*.a.test", ""},
-		{Options{}, []string{"0_VHOST=a", acl + "use_backend {backend} if {{ ssl_fc_sni {hostname} }}"}, "a", ""},
-		{Options{}, []string{acl + "acl p path_beg /p\nuse_backend {backend} if p"}, "*/p", ""},
+		{Options{}, []string{"0_VHOST=.a.test", acl + "acl x hdr_end(host) -i {hostname}\nuse_backend {backend} if x"}, "*.a.test", ""},
+		{Options{}, []string{"0_VHOST=a", "0_HTTPS_FRONTEND_ACL=use_backend {backend} if {{ ssl_fc_sni {hostname} }}"}, "a", ""},
+		{Options{}, []string{"0_VHOST=a", acl + "acl p path_beg /p\nuse_backend {backend} if p"}, "a/p a */p", ""},
+		{Options{}, []string{acl + "acl p path_beg /p\nuse_backend {backend} if path_p"}, "", "does not use this template"},
 		{Options{}, []string{"0_VHOST=a", acl + "acl p path_beg /p\nhttp-request deny if p"}, "a", "deny"},
-		{Options{}, []string{"0_VHOST=a", acl + "use_backend other if host_x"}, "a", `expected "use_backend`},
+		{Options{}, []string{"0_VHOST=a", acl + "use_backend other if host_x"}, "a", "All clients are denied"},
 		{Options{Domain: "d"}, nil, "web-x-shop.d", ""},
 		{Options{Domain: "d"}, []string{"0_VHOST=a"}, "a", ""},
 		{Options{Domain: "d"}, []string{"0_MODE=tcp"}, "", ""},
@@ -115,7 +122,12 @@ func TestRules(t *testing.T) {
 		{Options{Traefik: true}, []string{"traefik.x.frontend.rule=Host:x", "traefik.y.frontend.rule=PathPrefix:/y",
 			"traefik.protocol=h2c"}, "x */y", ""},
 		{Options{Traefik: true}, []string{"traefik.backend=b"}, "", "without a rule"},
-		{Options{Traefik: true}, []string{"traefik.frontend.rateLimit.extractorFunc=x"}, "", "not supported"},
+		{Options{Traefik: true}, []string{"traefik.frontend.rule=Host:a", "traefik.backend.maxconn.amount=1"}, "a", "no effect"},
+		{Options{Traefik: true, Domain: "d"}, nil, "shop-web.x.d web-x-shop.d", ""},
+		{Options{Traefik: true, Domain: "d"}, []string{"traefik.enable=true"}, "shop-web.x.d web-x-shop.d", ""},
+		{Options{Traefik: true, Domain: "d"}, []string{"traefik.enable=false"}, "", ""},
+		{Options{Traefik: true, Domain: "d"}, []string{"traefik.My_UI.portIndex=0"}, "my-ui.shop-web.x.d", ""},
+		{Options{Traefik: true}, []string{"traefik.domain=e"}, "shop-web.x.e", ""},
 		{Options{Traefik: true}, []string{"traefik.frontend.auth.basic=x"}, "", "without a rule"},
 	} {
 		t.Run(fmt.Sprint(c.labels), func(t *testing.T) {
@@ -133,6 +145,16 @@ func TestRules(t *testing.T) {
 				checkProblems(t, table, c.problem)
 			}
 		})
+	}
+}
+
+// T-51: A host that marathon-lb would never match is served with a note.
+func TestLenientHostsHaveNote(t *testing.T) {
+	for _, host := range []string{"*.a.example", "http://a.example", "a.example:8080"} {
+		table := build(Options{}, newApp("/a", 1, "0_VHOST="+host))
+		if len(table.Routes) != 1 || len(table.Problems) != 1 || !table.Problems[0].IsNote {
+			t.Errorf("host %s: %d routes and the problems %+v, want one route and one note", host, len(table.Routes), table.Problems)
+		}
 	}
 }
 
@@ -183,6 +205,12 @@ func TestTraefikRestrictionsDenyAccess(t *testing.T) {
 		{[]string{rule, "traefik.frontend.auth.forward.address=https://sso"}, "a"},
 		{[]string{rule, "traefik.frontend.whiteList.sourceRange=10.0.0.0/8"}, "a"},
 		{[]string{rule, "traefik.frontend.whitelistSourceRange=10.0.0.0/8"}, "a"},
+		{[]string{rule, "traefik.frontend.entryPoints=internal"}, "a"},
+		{[]string{rule, "traefik.frontend.entryPoints=https"}, ""},
+		{[]string{rule, "traefik.frontend.rateLimit.extractorFunc=client.ip"}, "a"},
+		{[]string{rule, "traefik.frontend.headers.allowedHosts=b"}, "a"},
+		{[]string{rule, "traefik.http.routers.web.middlewares=sso"}, "a"},
+		{[]string{rule, "traefik.portIndex=7"}, "a"},
 		{[]string{rule, "traefik.frontend.auth.basic="}, ""},
 		{[]string{rule, "traefik.backend=shop", password}, "a"},
 		{[]string{password}, "web.d"},

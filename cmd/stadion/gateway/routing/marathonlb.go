@@ -37,53 +37,74 @@ type portConfig struct {
 	*service
 	labels map[string]string // keyed by label name without the "HAPROXY_<index>_" prefix
 
-	hosts           []string
-	defaultHost     string
-	paths           []Match // path matches; their Host field is not set yet
-	allHostPaths    []Match // paths that a template routes on all hosts
-	weight          int
-	mode            Protocol // "" unless a label sets it
-	checkIndex      int
-	stripPrefix     string
-	redirectToHTTPS bool
-	password        *Password
-	listener        ServicePort
-	hasNoListener   bool
-	acls            map[string]condition
+	// The values of the plain labels. Most of them take effect only through a template line.
+	hosts            []string
+	aliasHost        string  // one of the default hosts, or ""; see aliasHostWeight
+	paths            []Match // their Host field is not set
+	weight           int
+	mode             Protocol // "" until a label or finish sets it
+	checkIndex       int
+	balance          string
+	bindAddress      netip.Addr
+	proxyPath        string
+	reverseProxyPath string
+	redirectToHTTPS  bool
+	useHSTS          bool
+	password         *Password
+	allowedNetworks  []netip.Prefix
+
+	// The effect of the template lines.
+	http, https      frontend
+	redirected       matchSet
+	redirectLabel    string
+	listener         ServicePort
+	isBound          bool // the service port has a bind line
+	isConnected      bool // the service port leads to the backend
+	hasTaskServer    bool
+	hasServerOptions bool
+	serverOptions    []string
+	hasCookieOptions bool
+	isAfterAllowList bool
+	appliedLines     []string
 }
 
-// portLabels maps the name of each label to the function that applies its trimmed value.
+// portLabels maps the name of each plain label to the function that parses its trimmed value. If the function returns an
+// error, the port is closed, unless the label is in tuningLabels.
 var portLabels = map[string]func(c *portConfig, value string) error{
-	"GROUP":   func(*portConfig, string) error { return nil }, // GROUP and ENABLED are handled by isServed.
-	"ENABLED": func(*portConfig, string) error { return nil },
+	"GROUP":        func(*portConfig, string) error { return nil }, // GROUP and ENABLED are handled by isServed.
+	"ENABLED":      func(*portConfig, string) error { return nil },
+	"BIND_OPTIONS": func(*portConfig, string) error { return nil }, // The bind line reads this label.
 
-	"VHOST":     (*portConfig).setHosts,
-	"PATH":      (*portConfig).setPaths,
-	"BIND_ADDR": (*portConfig).setBindAddress,
-	"MODE":      (*portConfig).setMode,
-	"BALANCE":   (*portConfig).setBalance,
-	"AUTH":      (*portConfig).setPassword,
-	"SSL_CERT":  (*portConfig).setCertificate,
+	"VHOST":    (*portConfig).setHosts,
+	"PATH":     (*portConfig).setPaths,
+	"MODE":     (*portConfig).setMode,
+	"BALANCE":  (*portConfig).setBalance,
+	"AUTH":     (*portConfig).setPassword,
+	"SSL_CERT": (*portConfig).setCertificate,
 
-	"BIND_OPTIONS":                (*portConfig).setBindOptions,
 	"BACKEND_NETWORK_ALLOWED_ACL": (*portConfig).setAllowedNetworks,
 	"HTTP_BACKEND_REDIR":          (*portConfig).setRootRedirect,
 
 	"PORT":              func(c *portConfig, v string) error { return assign(&c.port, parsePort, v) },
+	"BIND_ADDR":         func(c *portConfig, v string) error { return assign(&c.bindAddress, parseBindAddress, v) },
 	"BACKEND_WEIGHT":    func(c *portConfig, v string) error { return assign(&c.weight, parseInt, v) },
 	"STICKY":            func(c *portConfig, v string) error { return assign(&c.backend.Sticky, parseBool, v) },
-	"USE_HSTS":          func(c *portConfig, v string) error { return assign(&c.backend.HSTS, parseBool, v) },
+	"USE_HSTS":          func(c *portConfig, v string) error { return assign(&c.useHSTS, parseBool, v) },
 	"REDIRECT_TO_HTTPS": func(c *portConfig, v string) error { return assign(&c.redirectToHTTPS, parseBool, v) },
 	"BACKEND_HEALTHCHECK_PORT_INDEX": func(c *portConfig, v string) error {
 		return assign(&c.checkIndex, c.parsePortIndex, v)
 	},
 	"HTTP_BACKEND_PROXYPASS_PATH": func(c *portConfig, v string) error {
-		return assign(&c.stripPrefix, parsePrefix, v)
+		return assign(&c.proxyPath, parsePrefix, v)
 	},
 	"HTTP_BACKEND_REVPROXY_PATH": func(c *portConfig, v string) error {
-		return assign(&c.backend.LocationPrefix, parsePrefix, v)
+		return assign(&c.reverseProxyPath, parsePrefix, v)
 	},
 }
+
+// tuningLabels lists the labels whose value cannot restrict access, as long as it is a single line.
+var tuningLabels = []string{"BALANCE", "BACKEND_WEIGHT", "STICKY", "USE_HSTS", "REDIRECT_TO_HTTPS", "MODE", "PORT",
+	"BACKEND_HEALTHCHECK_PORT_INDEX", "HTTP_BACKEND_PROXYPASS_PATH", "HTTP_BACKEND_REVPROXY_PATH"}
 
 // Groups returns the load balancer groups listed in an app's marathon-lb and Traefik labels.
 func Groups(labels map[string]string) []string {
@@ -102,7 +123,8 @@ func (p *parser) parseMarathonLB() []*portConfig {
 	var configs []*portConfig
 	for n, labels := range p.groupLabelsByPort() {
 		p.hasRule = p.hasRule || strings.TrimSpace(labels["VHOST"]) != ""
-		c := &portConfig{parser: p, service: p.newService(marathonLBService, n), labels: labels, checkIndex: n}
+		c := &portConfig{parser: p, service: p.newService(marathonLBService, n), labels: labels, checkIndex: n,
+			balance: "roundrobin"}
 		if c.isServed() {
 			c.parse()
 			configs = append(configs, c)
@@ -142,9 +164,12 @@ func (p *parser) groupLabelsByPort() []map[string]string {
 
 // isServed reports whether the port is enabled and in one of the gateway's groups.
 func (c *portConfig) isServed() bool {
-	groups := cmp.Or(strings.TrimSpace(c.labels["GROUP"]), strings.TrimSpace(c.state.Labels[labelGroup]))
+	groups, hasOwnGroups := c.labels["GROUP"]
+	if !hasOwnGroups {
+		groups = c.state.Labels[labelGroup]
+	}
 	if !c.options.servesGroup(groups) {
-		if groups == "" && c.labels["VHOST"] != "" {
+		if strings.TrimSpace(groups) == "" && c.labels["VHOST"] != "" {
 			c.report(c.label("VHOST"), "The port has no group, so only a gateway with --group '*' serves it. Set %s.",
 				labelGroup)
 		}
@@ -161,26 +186,40 @@ func (c *portConfig) isServed() bool {
 	return isEnabled
 }
 
-// parse applies the port's labels. Templates are applied last, because they can refer to the other labels.
+// parse reads the port's plain labels.
 func (c *portConfig) parse() {
 	c.port = c.state.Definition.Ports[c.portIndex].ServicePort
-	names := slices.Sorted(maps.Keys(c.labels))
-	for _, name := range names {
-		apply, value := portLabels[name], strings.TrimSpace(c.labels[name])
-		if apply == nil && !isTemplate(name) {
+	for _, name := range slices.Sorted(maps.Keys(c.labels)) {
+		apply := portLabels[name]
+		_, isTemplate := templates[name]
+		if apply == nil && !isTemplate {
 			c.report(c.label(name), "This label is unknown and has no effect.%s", c.suggestLabel(name))
-		} else if apply != nil && value != "" {
-			if err := apply(c, value); err != nil {
-				c.reportInvalid(c.label(name), value, err)
-			}
+		}
+		value := strings.TrimSpace(c.labels[name])
+		if apply == nil || value == "" {
+			continue
+		}
+		if strings.Contains(value, "\n") && name != "BACKEND_NETWORK_ALLOWED_ACL" {
+			// marathon-lb copies the value into the configuration, where the further lines are directives.
+			c.closef(c.label(name), "the value has several lines, which may restrict access. %s", templateRemedy)
+			value, _, _ = strings.Cut(value, "\n")
+		}
+		err := apply(c, value)
+		if err != nil && slices.Contains(tuningLabels, name) {
+			c.reportInvalid(c.label(name), value, err)
+		} else if err != nil {
+			c.closeForValue(c.label(name), value, err)
 		}
 	}
-	for _, name := range names {
-		if portLabels[name] == nil && isTemplate(name) {
-			c.parseTemplate(name)
-		}
-	}
-	c.hasRule = c.hasRule || len(c.hosts)+len(c.allHostPaths) > 0
+}
+
+// closef denies all clients of the port. The formatted text continues the sentence "All clients are denied, because".
+func (c *portConfig) closef(label, format string, args ...any) {
+	c.closeService(c.service, label, fmt.Sprintf(format, args...))
+}
+
+func (c *portConfig) closeForValue(label, value string, err error) {
+	c.closef(label, "the value %s may restrict access and cannot be applied: %v. %s", quote(value), err, templateRemedy)
 }
 
 func (c *portConfig) suggestLabel(unknown string) string {
@@ -204,12 +243,12 @@ func parseBool(value string) (bool, error) {
 	return false, errors.New("expected true or false")
 }
 
-// parsePrefix parses a path prefix and removes its trailing slash.
+// parsePrefix parses a path prefix. marathon-lb copies it into a regular expression, so it must be free of operators.
 func parsePrefix(value string) (string, error) {
-	if !pathPattern.MatchString(value) {
-		return "", errors.New("expected a path that starts with /")
+	if !pathPattern.MatchString(value) || strings.ContainsAny(value, "$()*+[]|") {
+		return "", errors.New("expected a path that starts with / and is not a regular expression")
 	}
-	return strings.TrimRight(value, "/"), nil
+	return value, nil
 }
 
 func parsePaths(words []string) ([]Match, error) {
@@ -232,45 +271,66 @@ func parsePaths(words []string) ([]Match, error) {
 
 func (c *portConfig) setHosts(value string) error {
 	for _, word := range splitList(value) {
-		if host, ok := parseHost(word); ok {
+		host, isValid := parseHost(word)
+		if isValid {
 			c.hosts = append(c.hosts, host)
 		} else if !strings.HasPrefix(word, ".") || !c.matchesHostSuffix() {
 			c.reportInvalid(c.label("VHOST"), word, errors.New("expected a host name or a wildcard such as *.example"))
 		}
+		if isValid && (host != strings.ToLower(word) || host[0] == '*') {
+			c.note(c.label("VHOST"), "The gateway accepts wildcards and ignores a scheme or port. marathon-lb compares the "+
+				"Host header with the value literally.")
+		}
 	}
+	c.hosts = slices.Compact(slices.Sorted(slices.Values(c.hosts)))
 	return nil
+}
+
+// matchesHostSuffix reports whether a frontend template uses hdr_end(host). If so, VHOST values may start with a dot.
+func (c *portConfig) matchesHostSuffix() bool {
+	for name, value := range c.labels {
+		if strings.Contains(name, "FRONTEND") && strings.Contains(value, "hdr_end(host)") {
+			return true
+		}
+	}
+	return false
 }
 
 // setPaths applies the PATH label. It reports and skips invalid paths. If no path is valid, the port gets no routes at
 // all. A route without a path is not a safe fallback, because it would capture the whole host, which another app may be
 // serving.
 func (c *portConfig) setPaths(value string) error {
-	words := strings.Fields(value)
-	valid := slices.DeleteFunc(slices.Clone(words), func(word string) bool {
-		isInvalid := word != "-i" && !pathPattern.MatchString(word)
-		if isInvalid {
+	var valid []string
+	var err error
+	for n, word := range strings.Fields(value) {
+		switch {
+		case pathPattern.MatchString(word) || n == 0 && word == "-i":
+			valid = append(valid, word)
+		case word[0] == '-':
+			err = errors.New("the only supported flag is -i before the paths")
+		default:
 			c.report(c.label("PATH"), "No request can match the path %s. A path must start with / and use only the "+
 				"characters of a URL.", quote(word))
 		}
-		return isInvalid
-	})
-	var err error
-	if c.paths, err = parsePaths(valid); len(valid) < len(words) && len(valid) <= 1 {
-		return nil // The invalid paths have been reported.
 	}
-	return err
+	if len(valid) == 0 || len(valid) == 1 && valid[0] == "-i" {
+		return err
+	}
+	paths, pathsErr := parsePaths(valid)
+	c.paths = paths
+	return cmp.Or(err, pathsErr)
 }
 
-func (c *portConfig) setBindAddress(value string) error {
+// parseBindAddress returns the zero value for an address that means all local addresses.
+func parseBindAddress(value string) (netip.Addr, error) {
 	ip, err := netip.ParseAddr(strings.Trim(value, "[]"))
-	switch {
-	case value == "*" || ip.IsUnspecified():
-	case err != nil:
-		return errors.New("expected an IP address")
-	default:
-		c.listener.Addr = ip.Unmap()
+	if value == "*" || ip.IsUnspecified() {
+		return netip.Addr{}, nil
 	}
-	return nil
+	if err != nil {
+		return netip.Addr{}, errors.New("expected an IP address")
+	}
+	return ip.Unmap(), nil
 }
 
 func (c *portConfig) setMode(value string) error {
@@ -282,18 +342,20 @@ func (c *portConfig) setMode(value string) error {
 	return nil
 }
 
+var errBalance = errors.New("expected roundrobin, leastconn, source, uri, first, random or hdr(NAME)")
+
 func (c *portConfig) setBalance(value string) error {
-	m := balancePattern.FindStringSubmatch(value)
-	if m == nil {
-		return errors.New("expected roundrobin, leastconn, source, uri, first, random or hdr(NAME)")
+	if !balancePattern.MatchString(value) {
+		return errBalance
 	}
-	c.backend.Balance, c.backend.BalanceHeader = cmp.Or(m[1], "hdr"), m[2]
+	c.balance = value
 	return nil
 }
 
 // setPassword applies the AUTH label. It reports an invalid value directly and returns nil. If it returned an error,
 // the caller would quote the credentials in its message.
 func (c *portConfig) setPassword(value string) error {
+	c.restrictedBy = c.label("AUTH")
 	c.password = &Password{App: c.state.ID, Invalid: true}
 	if m := credentialsPattern.FindStringSubmatch(value); m != nil {
 		c.password = &Password{App: c.state.ID, Realm: m[1], User: m[2], Hash: m[3]}
@@ -305,46 +367,34 @@ func (c *portConfig) setPassword(value string) error {
 }
 
 func (c *portConfig) setAllowedNetworks(value string) error {
-	c.allowNetworks("BACKEND_NETWORK_ALLOWED_ACL", strings.Fields(value))
+	c.restrictedBy = c.label("BACKEND_NETWORK_ALLOWED_ACL")
+	for _, word := range strings.Fields(value) {
+		network, err := ParseNetwork(word)
+		if err != nil {
+			return err
+		}
+		c.allowedNetworks = append(c.allowedNetworks, network)
+	}
 	return nil
 }
 
-// allowNetworks adds networks to the backend's allow list. If any network is invalid, all clients are denied.
-func (c *portConfig) allowNetworks(name string, values []string) {
-	for _, value := range values {
-		network, err := ParseNetwork(value)
-		if err != nil {
-			c.backend.DenyAll = true
-			c.report(c.label(name), "All clients are denied, because %v.", err)
-			return
-		}
-		c.backend.AllowedNetworks = append(c.backend.AllowedNetworks, network)
-	}
+// setCertificate applies the SSL_CERT label to the port's hosts. The bind line reads the options after the file name.
+func (c *portConfig) setCertificate(value string) error {
+	c.backend.CertFile = c.resolveCertificate(c.label("SSL_CERT"), strings.Fields(value)[0])
+	return nil
 }
 
-// setCertificate applies the SSL_CERT label. A file outside --cert_dir is reported but still recorded. The proxy then
-// terminates TLS with the default certificate and does not read the file.
-func (c *portConfig) setCertificate(value string) error {
+// resolveCertificate returns the absolute path of a certificate. A file outside --cert_dir is reported but still
+// returned. The proxy then terminates TLS with the default certificate and does not read the file.
+func (c *portConfig) resolveCertificate(label, value string) string {
 	file := path.Clean(value)
 	if !path.IsAbs(file) {
 		file = path.Join(c.options.CertDir, file)
 	}
 	if !strings.HasPrefix(file, strings.TrimSuffix(path.Clean(c.options.CertDir), "/")+"/") {
-		c.report(c.label("SSL_CERT"), "The default certificate is used, because %s is not in --cert_dir (%s).",
-			quote(value), c.options.CertDir)
+		c.report(label, "The default certificate is used, because %s is not in --cert_dir (%s).", quote(value), c.options.CertDir)
 	}
-	c.backend.CertFile, c.listener.CertFile = file, file
-	return nil
-}
-
-func (c *portConfig) setBindOptions(value string) error {
-	words := strings.Fields(value)
-	c.listener.AcceptProxy = c.listener.AcceptProxy || slices.Contains(words, "accept-proxy")
-	if others := slices.DeleteFunc(words, func(word string) bool { return word == "accept-proxy" }); len(others) > 0 {
-		c.reportInvalid(c.label("BIND_OPTIONS"), strings.Join(others, " "),
-			errors.New("only accept-proxy is supported"))
-	}
-	return nil
+	return file
 }
 
 func (c *portConfig) setRootRedirect(value string) error {
@@ -353,6 +403,30 @@ func (c *portConfig) setRootRedirect(value string) error {
 	}
 	c.backend.RootRedirect = value
 	return nil
+}
+
+// hasVHost reports whether the port has the VHOST label, even if none of its hosts is valid.
+func (c *portConfig) hasVHost() bool { return strings.TrimSpace(c.labels["VHOST"]) != "" }
+
+// hasHosts reports whether the port has the VHOST label or a default host.
+func (c *portConfig) hasHosts() bool { return c.hasVHost() || len(c.hosts) > 0 }
+
+// singleHost returns the value of the VHOST label if it is one host without a wildcard, and "" otherwise.
+func (c *portConfig) singleHost() string {
+	if len(c.hosts) == 1 && c.hosts[0][0] != '*' && strings.EqualFold(c.hosts[0], strings.TrimSpace(c.labels["VHOST"])) {
+		return c.hosts[0]
+	}
+	return ""
+}
+
+func (c *portConfig) hasPaths() bool { return c.hasVHost() && c.labels["PATH"] != "" }
+
+func (c *portConfig) hasAllowList() bool { return c.labels["BACKEND_NETWORK_ALLOWED_ACL"] != "" }
+
+// servesHTTP reports whether the backend receives HTTP requests. Even a port in tcp mode does so through a default host,
+// or as the default route of the shared ports.
+func (c *portConfig) servesHTTP() bool {
+	return c.mode == HTTP || !c.isPassthrough && (c.hasHosts() || c.isOnSharedPort())
 }
 
 func (c *portConfig) canServeHTTP() bool {
@@ -367,30 +441,54 @@ func (c *portConfig) hasHTTPCheck() bool {
 	return own.HasHTTPCheck || own.CheckProtocol == "" && (other.HasHTTPCheck || strings.Contains(other.CheckProtocol, "HTTP"))
 }
 
-// finish turns the collected settings into routes and listeners.
+// finish applies the templates, and turns the result into routes and listeners.
 func (c *portConfig) finish() *service {
-	hasHosts := strings.TrimSpace(c.labels["VHOST"]) != "" || len(c.hosts)+len(c.allHostPaths) > 0
 	if c.mode == "" {
 		c.mode = TCP
-		if hasHosts || c.hasHTTPCheck() {
+		if c.hasVHost() || c.hasHTTPCheck() {
 			c.mode = HTTP
 		}
 	}
-	name := string(c.state.ID)
-	if c.mode == HTTP {
-		c.appIDs = []string{name}
-	}
+	c.isPassthrough = c.mode == TCP && c.hasVHost()
+	names := []string{string(c.state.ID)}
 	if group := deploymentGroup(c.state); group != "" {
-		if name = "/" + group; c.mode == HTTP {
-			c.appIDs = append(c.appIDs, name)
-		}
+		names = append(names, "/"+group)
 	}
-	c.backend.Name = fmt.Sprintf("%s_%d", backendName(name), cmp.Or(int(c.port), c.portIndex))
-	c.isPassthrough = c.mode == TCP && hasHosts
-	c.addRules(hasHosts)
+	c.backend.Name = fmt.Sprintf("%s_%d", backendName(names[len(names)-1]), cmp.Or(int(c.port), c.portIndex))
+	if _, isSet := c.labels["PORT"]; isSet {
+		c.portLabel = c.label("PORT")
+	}
+	c.applyTemplates()
+	if c.hasLine(appIDACLLine) && c.hasLine(appIDRouteLine) {
+		c.appIDs = names
+	}
+	if c.backend.RootRedirect != "" {
+		c.backend.RootRedirectHosts = c.hosts
+	}
+	switch {
+	case c.isPassthrough:
+		c.addPassthroughRules()
+	case c.hasHosts():
+		c.addSharedRules()
+	}
 	c.addListeners()
 	c.reportIneffectiveLabels()
 	return c.service
+}
+
+// limitAppIDs leaves the header X-Marathon-App-Id to the HTTP port with the lowest service port, as marathon-lb does.
+func limitAppIDs(ports []*portConfig) {
+	var first *portConfig
+	for _, c := range ports {
+		if c.mode == HTTP && (first == nil || c.port < first.port) {
+			first = c
+		}
+	}
+	for _, c := range ports {
+		if c != first {
+			c.appIDs = nil
+		}
+	}
 }
 
 // backendName converts an app ID or the name of a deployment group to the form that marathon-lb uses in its statistics.
@@ -404,60 +502,45 @@ func backendName(id string) string {
 
 func (c *portConfig) isOnSharedPort() bool { return c.port == httpPort || c.port == httpsPort }
 
-func (c *portConfig) addRules(hasHosts bool) {
-	if _, isSet := c.labels["PORT"]; isSet {
-		c.portLabel = c.label("PORT")
+func (c *portConfig) addPassthroughRules() {
+	for _, name := range []string{"AUTH", "PATH"} {
+		if c.labels[name] != "" {
+			c.closef(c.label(name), "this label restricts access and cannot be applied in tcp mode. Remove it or %s.", c.label("MODE"))
+		}
 	}
-	hosts, paths, weight := slices.Compact(slices.Sorted(slices.Values(c.hosts))), c.paths, c.weight
-	hasPaths := len(paths) > 0 || strings.TrimSpace(c.labels["PATH"]) != ""
-	if c.defaultHost != "" {
-		hosts = []string{c.defaultHost}
-	}
-	if !hasPaths || !hasHosts || c.isPassthrough {
-		paths = []Match{{}}
-	} else {
-		weight = cmp.Or(weight, 1)
-	}
-	label := c.label("VHOST")
-	for n := range len(hosts) * len(paths) {
-		r := rule{Match: paths[n%len(paths)], stripPrefix: c.stripPrefix, weight: weight, label: label}
-		if r.Host = hosts[n/len(paths)]; !c.addRule(c.service, r) {
+	for _, host := range c.hosts {
+		if !c.addRule(c.service, rule{Match: Match{Host: host}, weight: c.weight, label: c.label("VHOST")}) {
 			break
 		}
 	}
-	if c.isPassthrough {
-		return
+}
+
+// addDefaultRoute makes a port without hosts the default route of the shared ports.
+func (c *portConfig) addDefaultRoute() {
+	if c.listener.Addr.IsValid() || c.listener.AcceptProxy {
+		c.closef(c.portLabel, "port %d is shared by all apps, so it cannot have its own address or options. Choose another port.", c.port)
 	}
-	for _, r := range c.rules {
-		if c.redirectToHTTPS {
-			c.redirects = append(c.redirects, r.Match)
-		}
-		if c.password != nil {
-			password := *c.password
-			password.Match = r.Match
-			c.passwords = append(c.passwords, password)
-		}
+	r := rule{stripPrefix: c.backend.StripPrefix, weight: c.weight, label: c.portLabel}
+	if c.listener.CertFile != "" {
+		r.scheme = SchemeHTTPS
 	}
-	if c.password != nil && len(c.passwords) > 0 {
-		// Skip the routes for all hosts. The password applies only to this app's hosts, so those routes would bypass
-		// it.
-		return
-	}
-	for _, match := range c.allHostPaths {
-		c.addRule(c.service, rule{Match: match, stripPrefix: c.stripPrefix, weight: cmp.Or(c.weight, 1),
-			isForAllHosts: true, label: c.label("PATH")})
-	}
-	if !hasHosts && c.isOnSharedPort() {
-		c.addRule(c.service, rule{stripPrefix: c.stripPrefix, weight: c.weight, label: c.portLabel})
-	}
+	c.addRule(c.service, r)
 }
 
 func (c *portConfig) addListeners() {
-	if c.port == 0 || c.hasNoListener {
+	if c.isConnected && !c.isBound && !c.backend.DenyAll {
+		c.note(c.label("FRONTEND_HEAD"), "The service port is off. marathon-lb would add the line of FRONTEND_BACKEND_GLUE to "+
+			"another frontend, so make that label empty too.")
+	}
+	if c.port == 0 || !c.isBound || !c.isConnected {
 		return
 	}
+	if c.isOnSharedPort() && !c.hasVHost() {
+		c.addDefaultRoute()
+	}
 	definition := c.state.Definition.Ports[c.portIndex]
-	c.listener.Port, c.listener.Protocol = c.port, c.mode
+	c.listener.Port = c.port
+	c.listener.Protocol = c.mode
 	if definition.TCP && !c.isOnSharedPort() {
 		c.listeners = append(c.listeners, c.listener)
 	}
@@ -476,21 +559,26 @@ func (c *portConfig) reportIneffectiveLabels() {
 			}
 		}
 	}
-	hasHTTPRoute := len(c.rules) > 0 && !c.isPassthrough
-	switch b := c.backend; {
-	case c.mode == TCP && !hasHTTPRoute:
-		reportIfSet("in tcp mode", map[string]bool{"PATH": true, "AUTH": true, "REDIRECT_TO_HTTPS": c.redirectToHTTPS,
-			"STICKY": b.Sticky, "USE_HSTS": b.HSTS, "HTTP_BACKEND_PROXYPASS_PATH": true, "HTTP_BACKEND_REDIR": true,
-			"HTTP_BACKEND_REVPROXY_PATH": true})
-	case c.labels["VHOST"] == "" && len(c.hosts) == 0:
-		reportIfSet("without "+c.label("VHOST"), map[string]bool{"PATH": len(c.allHostPaths) == 0,
-			"AUTH": len(c.passwords) == 0, "REDIRECT_TO_HTTPS": c.redirectToHTTPS && len(c.redirects) == 0})
+	switch {
+	case !c.servesHTTP():
+		reportIfSet("in tcp mode", map[string]bool{"PATH": !c.isPassthrough, "AUTH": !c.isPassthrough,
+			"REDIRECT_TO_HTTPS": c.redirectToHTTPS, "STICKY": c.backend.Sticky, "USE_HSTS": c.useHSTS,
+			"HTTP_BACKEND_PROXYPASS_PATH": true, "HTTP_BACKEND_REDIR": true, "HTTP_BACKEND_REVPROXY_PATH": true})
+	case !c.hasVHost():
+		reportIfSet("without "+c.label("VHOST"), map[string]bool{"PATH": true, "AUTH": len(c.passwords) == 0,
+			"REDIRECT_TO_HTTPS": c.redirectToHTTPS && len(c.redirects) == 0, "HTTP_BACKEND_REDIR": len(c.rules) == 0})
+	case c.backend.RootRedirect != "" && (strings.Contains(c.labels["VHOST"], ",") || c.setsHostHeader()):
+		c.note(c.label("HTTP_BACKEND_REDIR"), "The redirect applies to all hosts of this port. marathon-lb does not apply it to a "+
+			"comma-separated list of hosts, and compares the Host header only after the templates have changed it.")
 	}
 	if c.isPassthrough {
-		c.addProblem(Problem{Label: c.label("MODE"), IsNote: true,
-			Message: "TLS for the port's hosts is passed through. marathon-lb does not serve a host in tcp mode."})
-	} else if c.backend.LocationPrefix != "" && c.mode == HTTP {
-		c.addProblem(Problem{Label: c.label("HTTP_BACKEND_REVPROXY_PATH"), IsNote: true,
-			Message: "The prefix is added to the path of a Location header. marathon-lb replaces the path."})
+		c.note(c.label("MODE"), "TLS for the port's hosts is passed through. marathon-lb does not serve a host in tcp mode.")
+	} else if c.backend.LocationPrefix != "" {
+		c.note(c.label("HTTP_BACKEND_REVPROXY_PATH"),
+			"The prefix is added to the path of a Location header. marathon-lb replaces the path.")
 	}
+}
+
+func (c *portConfig) setsHostHeader() bool {
+	return slices.ContainsFunc(c.backend.RequestHeaders, func(r HeaderRule) bool { return strings.EqualFold(r.Name, "Host") })
 }

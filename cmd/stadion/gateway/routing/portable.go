@@ -38,11 +38,6 @@ var (
 		`^traefik\.(enable|tags|([^.]+\.)?(frontend\.rule|portIndex|port))$`)
 	// switchLabelPattern matches the labels that have no effect if they are false.
 	switchLabelPattern = regexp.MustCompile(`^HAPROXY_\d+_(REDIRECT_TO_HTTPS|STICKY|USE_HSTS)$`)
-	// harmlessTraefikPattern matches the Traefik labels that are known not to restrict access.
-	harmlessTraefikPattern = regexp.MustCompile(`^traefik\.(enable|tags|domain|docker\.network|([^.]+\.)?(` +
-		`port|portIndex|protocol|weight|backend(\..+)?|frontend\.(rule|priority|passHostHeader|errors\..+|` +
-		`redirect\.(entryPoint|permanent)|headers\.(SSL|STS|customResponseHeaders).*)))$`)
-	entryPointsPattern = regexp.MustCompile(`^traefik\.([^.]+\.)?frontend\.entry[pP]oints$`)
 )
 
 // portableApp holds the parsed labels of one app or pod.
@@ -79,13 +74,7 @@ func FindPortableRoutes(specs []core.RunSpec) map[core.PathID]Portable {
 }
 
 func parsePortable(spec core.RunSpec) *portableApp {
-	a := &portableApp{state: &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}}
-	switch s := spec.(type) {
-	case *core.App:
-		a.state.Definition = NewAppDefinition(s)
-	case *core.Pod:
-		a.state.Definition = NewPodDefinition(s)
-	}
+	a := &portableApp{state: stateWithoutTasks(spec)}
 	a.services, a.problems = parseLabels(a.state, &Options{Groups: []string{AllGroups}, Traefik: true, CertDir: "/"})
 	return a
 }
@@ -95,47 +84,13 @@ func (a *portableApp) restrictions() (out []restriction) {
 		for _, p := range s.passwords {
 			out = append(out, restriction{Match: p.Match, app: a.state.ID, label: s.label("AUTH"), isPassword: true})
 		}
-		if label := a.restrictingLabel(s); label != "" {
+		if s.restrictedBy != "" {
 			for _, r := range s.rules {
-				out = append(out, restriction{Match: r.Match, app: a.state.ID, label: label})
+				out = append(out, restriction{Match: r.Match, app: a.state.ID, label: s.restrictedBy})
 			}
 		}
 	}
 	return out
-}
-
-// restrictingLabel returns the name of a label that restricts access to a service, or "" if there is none. To be safe,
-// it also treats every template line and Traefik label that the gateway does not understand as a restriction.
-func (a *portableApp) restrictingLabel(s *service) string {
-	for _, key := range slices.Sorted(maps.Keys(a.state.Labels)) {
-		value := strings.TrimSpace(a.state.Labels[key])
-		name, isOfPort := strings.CutPrefix(key, s.label(""))
-		switch {
-		case value == "":
-		case s.kind == traefikService && strings.HasPrefix(key, traefikPrefix) && !isHarmlessTraefikLabel(key, value):
-			return key
-		case s.kind != marathonLBService || !isOfPort:
-		case name == "AUTH", strings.HasSuffix(name, "ALLOWED_ACL"), strings.HasSuffix(name, "ACL_ALLOW_DENY"):
-			return key
-		case portLabels[name] == nil || name == "BIND_OPTIONS":
-			isUnderstood := len(a.problems) < maxProblemsPerApp &&
-				!slices.ContainsFunc(a.problems, func(p Problem) bool { return p.Label == key })
-			if !isUnderstood || strings.Contains(value, "auth") {
-				return key
-			}
-		}
-	}
-	return ""
-}
-
-// isHarmlessTraefikLabel reports whether a Traefik label is known not to restrict access. A label that names an entry
-// point other than http and https is not harmless, because that entry point may be private or may require
-// authentication.
-func isHarmlessTraefikLabel(key, value string) bool {
-	if entryPointsPattern.MatchString(key) {
-		return !slices.ContainsFunc(splitList(value), func(name string) bool { return name != "http" && name != "https" })
-	}
-	return harmlessTraefikPattern.MatchString(key)
 }
 
 // appliesTo reports whether a route of an app could bypass the restriction.
@@ -184,7 +139,8 @@ func (a *portableApp) portable(restrictions []restriction) (p Portable) {
 func (p *Portable) addRoute(a *portableApp, s *service, r rule) {
 	p.Routes = append(p.Routes, PortableRoute{Host: r.Host, Path: r.Path, ExactPath: r.ExactPath, PortIndex: s.portIndex,
 		TargetPort: s.targetPort, Groups: a.groupsOf(s),
-		NeedsTLS: len(s.redirects) > 0 || s.backend.CertFile != "" || s.backend.HSTS})
+		NeedsTLS: len(s.redirects) > 0 || s.backend.CertFile != "" || s.backend.HSTS || s.backend.HTTPSRedirect != 0 ||
+			r.scheme == SchemeHTTPS})
 	if r.stripPrefix != "" {
 		p.addDroppedf("removal of the prefix %s on the route %s: configure it in your ingress controller", r.stripPrefix, r.Match)
 	}

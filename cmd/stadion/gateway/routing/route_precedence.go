@@ -229,7 +229,8 @@ func (m *merger) orderRoutes(byHost map[string][]candidate) []*Route {
 		for _, c := range candidates {
 			if m.isReachable(c, reachable) {
 				reachable = append(reachable, c)
-				routes = append(routes, &Route{Match: c.Match, App: c.service.backend.App, StripPrefix: c.stripPrefix, Backend: c.backend})
+				routes = append(routes, &Route{Match: c.Match, App: c.service.backend.App, Scheme: c.scheme,
+					StripPrefix: c.stripPrefix, Backend: c.backend})
 			}
 		}
 	}
@@ -273,7 +274,7 @@ func (m *merger) guardReservedHosts(routes []*Route) []*Route {
 // problem if c is shadowed by a route to another backend.
 func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 	for _, other := range earlier {
-		if !other.Covers(c.Match) {
+		if !other.Covers(c.Match) || other.scheme != "" && other.scheme != c.scheme {
 			continue
 		}
 		if other.backend != c.backend && !c.isCopy {

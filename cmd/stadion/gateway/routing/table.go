@@ -91,10 +91,19 @@ type Match struct {
 // Route sends the requests that it matches to a backend.
 type Route struct {
 	Match
-	App         core.PathID // the app whose labels define the route; it differs from Backend.App if apps share the backend
-	StripPrefix string      // removed from the start of the path before the request is forwarded
+	App    core.PathID // the app whose labels define the route; it differs from Backend.App if apps share the backend
+	Scheme string      // SchemeHTTP or SchemeHTTPS if the route exists on only one of the shared ports; otherwise ""
+	// StripPrefix is removed from the start of the path before the request is forwarded. It equals Backend.StripPrefix if
+	// that is set.
+	StripPrefix string
 	Backend     *Backend
 }
+
+// The values of Route.Scheme.
+const (
+	SchemeHTTP  = "http"
+	SchemeHTTPS = "https"
+)
 
 // Password protects a host and path of one app with Basic authentication.
 type Password struct {
@@ -158,18 +167,21 @@ type Backend struct {
 	MaxConns   int    // per target; 0 means no limit
 
 	// AllowedNetworks is the allow list of client addresses. An empty list allows all clients. DenyAll is set if the
-	// label with the allow list is malformed.
+	// gateway cannot apply a label that may restrict access.
 	AllowedNetworks []netip.Prefix
 	DenyAll         bool
 	RateLimit       float64 // requests per second from one client address; 0 means no limit
 	MaxBodyBytes    int64   // 0 means no limit
 
-	HSTS            bool
-	CertFile        string // certificate for the backend's hosts
-	RootRedirect    string // destination of a redirect from "/"
-	LocationPrefix  string // prepended to the path of Location headers that point to the request's host
-	RequestHeaders  []HeaderRule
-	ResponseHeaders []HeaderRule
+	HSTS              bool
+	CertFile          string   // certificate for the backend's hosts
+	HTTPSRedirect     int      // status with which requests without TLS are redirected to HTTPS on every port; 0 for none
+	StripPrefix       string   // removed from the start of the path on every port, without regard to case
+	RootRedirect      string   // destination of a redirect from "/"
+	RootRedirectHosts []string // the hosts for which RootRedirect also applies on the service port and the --appid port
+	LocationPrefix    string   // prepended to the path of Location headers that point to the request's host
+	RequestHeaders    []HeaderRule
+	ResponseHeaders   []HeaderRule
 
 	// The timeouts measure inactivity. Zero selects the gateway's default.
 	ServerTimeout, ClientTimeout, TunnelTimeout time.Duration

@@ -5,9 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+
+	"stadion/core"
 )
 
 const (
@@ -15,147 +19,266 @@ const (
 	labelTraefikEnable = traefikPrefix + "enable"
 	labelTraefikTags   = traefikPrefix + "tags"
 	ruleProperty       = "frontend.rule"
-	maxTraefikWeight   = 10000
+	domainProperty     = "domain"
+	// maxInheritedTraefikLabels limits the product of the named segments and the labels that they inherit.
+	maxInheritedTraefikLabels = 10000
+	maxTraefikWeight          = 10000
 )
 
 // segment collects the Traefik labels of one segment. In Traefik 1, a segment is a named set of labels of the form
-// traefik.SEGMENT.PROPERTY that defines one frontend. Labels without a segment name form the default segment.
+// traefik.SEGMENT.PROPERTY that defines one frontend. Labels without a segment name form the default segment. Named
+// segments inherit the labels of the default segment and replace it.
 type segment struct {
 	*parser
 	*service
-	priority   int
-	sharedName string
+	priority            int
+	sharedName          string
+	scheme              string
+	isRedirected        bool
+	isRedirectPermanent bool
+	hasSSLRedirect      bool
 }
 
-// traefikProperties maps each supported property to the function that applies its value. The property frontend.rule is
-// handled separately.
+// traefikProperties maps each supported property to the function that applies its value. If the function returns an error
+// other than a harmlessError, the segment is closed.
 var traefikProperties = map[string]func(s *segment, value string) error{
-	"frontend.priority": func(s *segment, v string) error { return assign(&s.priority, parseInt, v) },
-	"portIndex":         func(s *segment, v string) error { return assign(&s.portIndex, s.parsePortIndex, v) },
-	"port":              func(s *segment, v string) error { return assign(&s.targetPort, parsePort, v) },
-	"protocol":          func(s *segment, v string) error { return assign(&s.backend.Scheme, parseScheme, v) },
-	"weight":            func(s *segment, v string) error { return assign(&s.targetWeight, parseTargetWeight, v) },
-	"backend":           func(s *segment, v string) error { s.sharedName = v; return nil },
+	ruleProperty:   func(*segment, string) error { return nil }, // The rule and the domain are handled by findTraefikRule.
+	domainProperty: func(*segment, string) error { return nil },
+
+	"portIndex": func(s *segment, v string) error { return assign(&s.portIndex, s.parsePortIndex, v) },
+	"port":      func(s *segment, v string) error { return assign(&s.targetPort, parsePort, v) },
+	"protocol":  func(s *segment, v string) error { return harmless(assign(&s.backend.Scheme, parseScheme, v)) },
+	"weight":    func(s *segment, v string) error { return harmless(assign(&s.targetWeight, parseTargetWeight, v)) },
+	"backend":   (*segment).setSharedName,
 	"backend.loadbalancer.stickiness": func(s *segment, v string) error {
-		return assign(&s.backend.Sticky, parseTraefikBool, v)
+		return harmless(assign(&s.backend.Sticky, parseTraefikBool, v))
 	},
+
+	"frontend.priority":            func(s *segment, v string) error { return harmless(assign(&s.priority, parseInt, v)) },
+	"frontend.entryPoints":         (*segment).setEntryPoints,
+	"frontend.passHostHeader":      checkPassHostHeader,
+	"frontend.redirect.entryPoint": (*segment).setRedirect,
+	"frontend.redirect.permanent": func(s *segment, v string) error {
+		return harmless(assign(&s.isRedirectPermanent, parseTraefikBool, v))
+	},
+	"frontend.headers.SSLRedirect": func(s *segment, v string) error { return assign(&s.hasSSLRedirect, parseTraefikBool, v) },
 }
 
-// isTraefikRestriction reports whether a property requires authentication or limits the addresses of clients.
-func isTraefikRestriction(property string) bool {
-	return strings.HasPrefix(property, "frontend.auth.") || property == "frontend.whiteList.sourceRange" ||
-		property == "frontend.whitelistSourceRange"
+var (
+	// segmentLabelPattern splits the name of a label, without its prefix, into a segment name and a property.
+	segmentLabelPattern = regexp.MustCompile(`^(.+?)\.(port|portIndex|portName|weight|protocol|backend(\..+)?|frontend\..+)$`)
+	// harmlessPropertyPattern matches the unsupported properties that cannot restrict access. Every other unsupported
+	// property closes its segment.
+	harmlessPropertyPattern = regexp.MustCompile(`(?i)^(docker\.network|backend\..+|frontend\.errors\..+|frontend\.headers\.(` +
+		`customResponseHeaders|STS.+|forceSTSHeader|frameDeny|customFrameOptionsValue|contentTypeNosniff|browserXSSFilter|` +
+		`customBrowserXSSValue|contentSecurityPolicy|publicKey|referrerPolicy|SSLProxyHeaders|hostsProxyHeaders|isDevelopment))$`)
+)
+
+// harmless marks the error of a property whose value cannot restrict access.
+func harmless(err error) error {
+	if err == nil {
+		return nil
+	}
+	return harmlessError("is ignored: " + err.Error())
 }
 
-// parseTraefik parses the app's Traefik 1 labels. It adds a service for each segment that has a rule.
+func (s *segment) setSharedName(value string) error {
+	s.sharedName = value
+	return nil
+}
+
+// setEntryPoints applies frontend.entryPoints. The gateway's shared ports correspond to Traefik's default entry points,
+// http and https. Any other entry point may be private or may require authentication.
+func (s *segment) setEntryPoints(value string) error {
+	names := splitList(value)
+	hasHTTP := slices.Contains(names, SchemeHTTP)
+	hasHTTPS := slices.Contains(names, SchemeHTTPS)
+	err := errors.New("only the entry points http and https are supported")
+	switch {
+	case !hasHTTP && !hasHTTPS:
+		return err
+	case !hasHTTPS:
+		s.scheme = SchemeHTTP
+	case !hasHTTP:
+		s.scheme = SchemeHTTPS
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return name != SchemeHTTP && name != SchemeHTTPS }) {
+		return harmlessError("is applied in part: " + err.Error())
+	}
+	return nil
+}
+
+func (s *segment) setRedirect(value string) error {
+	if value != SchemeHTTPS {
+		return errors.New("only a redirect to the entry point https is supported")
+	}
+	s.isRedirected = true
+	return nil
+}
+
+func checkPassHostHeader(_ *segment, value string) error {
+	isPassed, err := parseTraefikBool(value)
+	if err != nil || !isPassed {
+		return harmlessError("is ignored: the gateway always passes the Host header")
+	}
+	return nil
+}
+
+// HasTraefikLabels reports whether any of an app's labels is meant for Traefik.
+func HasTraefikLabels(labels map[string]string) bool {
+	for key := range labels {
+		if strings.HasPrefix(key, traefikPrefix) {
+			return true
+		}
+	}
+	return false
+}
+
+// parseTraefik parses the app's Traefik 1 labels. It adds a service for each segment that has a rule or a default host.
 func (p *parser) parseTraefik() {
 	labels := p.state.Labels
-	if tags, isSet := labels[labelTraefikTags]; isSet && !p.options.servesGroup(tags) {
+	if !HasTraefikLabels(labels) {
 		return
 	}
-	if value, isSet := labels[labelTraefikEnable]; isSet {
-		if isEnabled, err := parseTraefikBool(value); err != nil {
-			p.reportInvalid(labelTraefikEnable, value, err)
-		} else if !isEnabled {
+	// A default host would bypass the restrictions of the app's marathon-lb routes, or publish an app of another group.
+	group, hasGroup := labels[labelGroup]
+	tags, hasTags := labels[labelTraefikTags]
+	enable, hasEnable := labels[labelTraefikEnable]
+	mayUseDefaultHost := !p.hasRule && (hasTags || hasEnable || !hasGroup || p.options.servesGroup(group))
+	p.hasRule = true // Only the Traefik labels decide whether the app gets a default host, because they may restrict it.
+	if hasTags && !p.options.servesGroup(tags) {
+		return
+	}
+	if hasEnable {
+		isEnabled, err := parseTraefikBool(enable)
+		if err != nil {
+			p.report(labelTraefikEnable, "The value %s disables the app's Traefik labels: %v.", quote(enable), err)
+		}
+		if !isEnabled {
 			return
 		}
 	}
+	first := len(p.services)
 	segments := p.groupLabelsBySegment()
-	restrictions := p.takeRestrictionsOfDefaultRule(segments)
 	for _, name := range slices.Sorted(maps.Keys(segments)) {
-		keys := maps.Clone(segments[""]) // A named segment inherits the properties of the default segment.
-		maps.Copy(keys, segments[name])
-		if name == "" {
-			maps.Copy(keys, restrictions)
-		}
-		_, hasTags := labels[labelTraefikTags]
-		switch isOnlySegment := len(segments) == 1; {
-		case segments[name][ruleProperty] != "":
-			p.hasRule = true
-			p.parseSegment(name, keys, labels[keys[ruleProperty]])
-		case isOnlySegment && !p.hasRule && p.defaultHost() != "" &&
-			(hasTags || len(keys) > 0 && p.options.servesGroup(labels[labelGroup])):
-			p.hasRule = true
-			p.parseSegment(name, keys, "Host:"+p.defaultHost())
-		case name != "" || isOnlySegment && len(keys) > 0:
-			first := slices.Min(slices.Collect(maps.Values(segments[name])))
-			p.report(first, "This label has no effect without a rule. Add %s.",
+		keys := segments[name]
+		ruleText, aliasHost := p.findTraefikRule(name, keys, mayUseDefaultHost)
+		if ruleText != "" {
+			p.parseSegment(name, keys, ruleText, aliasHost)
+		} else if len(keys) > 0 {
+			p.report(slices.Min(slices.Collect(maps.Values(keys))), "This label has no effect without a rule. Add %s.",
 				traefikPrefix+strings.TrimPrefix(name+"."+ruleProperty, "."))
 		}
 	}
+	// Several segments can inherit the same rule. The first one gets the route, so a closed segment must come first.
+	slices.SortStableFunc(p.services[first:], func(a, b *service) int { return cmp.Compare(b.restrictedBy, a.restrictedBy) })
 }
 
-// takeRestrictionsOfDefaultRule removes the access restrictions from the named segments that inherit the rule of the
-// default segment, and returns their label names by property. Traefik 1 enforces these restrictions on the inherited
-// rule, so the gateway must not serve that rule without them. A segment that has no labels left is deleted.
-func (p *parser) takeRestrictionsOfDefaultRule(segments map[string]map[string]string) map[string]string {
-	restrictions := map[string]string{}
-	if segments[""][ruleProperty] == "" {
-		return restrictions
-	}
-	for _, name := range slices.Sorted(maps.Keys(segments)) {
-		keys := segments[name]
-		if keys[ruleProperty] != "" {
-			continue
-		}
-		for property, key := range keys {
-			if isTraefikRestriction(property) && strings.TrimSpace(p.state.Labels[key]) != "" {
-				restrictions[property] = key
-				delete(keys, property)
-			}
-		}
-		if len(keys) == 0 {
-			delete(segments, name)
-		}
-	}
-	return restrictions
-}
-
-// groupLabelsBySegment returns the app's Traefik label names, indexed by segment and then by property. It reports
-// unsupported labels. The default segment "" is always present.
+// groupLabelsBySegment returns the names of the app's Traefik labels, indexed by segment and then by property. Each named
+// segment includes the labels that it inherits. Like Traefik, the function skips empty labels.
 func (p *parser) groupLabelsBySegment() map[string]map[string]string {
-	isProperty := func(name string) bool {
-		return name == ruleProperty || traefikProperties[name] != nil || isTraefikRestriction(name)
-	}
-	segments := map[string]map[string]string{"": {}}
-	for _, key := range slices.Sorted(maps.Keys(p.state.Labels)) {
-		property, ok := strings.CutPrefix(key, traefikPrefix)
-		if !ok || key == labelTraefikEnable || key == labelTraefikTags {
+	defaults := map[string]string{}
+	segments := map[string]map[string]string{}
+	for key, value := range p.state.Labels {
+		property, isTraefik := strings.CutPrefix(key, traefikPrefix)
+		if !isTraefik || key == labelTraefikEnable || key == labelTraefikTags || strings.TrimSpace(value) == "" {
 			continue
 		}
-		name := ""
-		if !isProperty(property) {
-			name, property, _ = strings.Cut(property, ".")
-		}
+		m := segmentLabelPattern.FindStringSubmatch(property)
 		switch {
-		case !isProperty(property) || name == "frontend" || name == "backend":
-			p.report(key, "This Traefik label is not supported and has no effect.")
-		case segments[name] == nil:
-			segments[name] = map[string]string{property: key}
+		case m == nil || strings.HasPrefix(property, "frontend.") || strings.HasPrefix(property, "backend."):
+			defaults[property] = key
+		case segments[m[1]] == nil:
+			segments[m[1]] = map[string]string{m[2]: key}
 		default:
-			segments[name][property] = key
+			segments[m[1]][m[2]] = key
 		}
+	}
+	if len(segments) == 0 {
+		return map[string]map[string]string{"": defaults}
+	}
+	if len(segments)*len(defaults) > maxInheritedTraefikLabels {
+		p.report(slices.Min(slices.Collect(maps.Values(defaults))), "The app has no Traefik routes, because it has too many "+
+			"segments and labels.")
+		return nil
+	}
+	isRuleInherited := false
+	for name, own := range segments {
+		isRuleInherited = isRuleInherited || own[ruleProperty] == ""
+		segments[name] = maps.Clone(defaults)
+		maps.Copy(segments[name], own)
+	}
+	if key := defaults[ruleProperty]; key != "" && !isRuleInherited {
+		p.report(key, "This label has no effect, because the app has named segments and each of them has its own rule.")
 	}
 	return segments
 }
 
-// parseSegment adds the service of one segment. The keys argument maps each property to the name of its label.
-func (p *parser) parseSegment(name string, keys map[string]string, ruleText string) {
-	s := &segment{parser: p, service: p.newService(traefikService, 0)}
-	for _, property := range slices.Sorted(maps.Keys(keys)) {
-		key := keys[property]
-		value := strings.TrimSpace(p.state.Labels[key])
-		if apply := traefikProperties[property]; apply != nil {
-			if err := apply(s, value); err != nil {
-				p.reportInvalid(key, p.state.Labels[key], err)
-			}
-		} else if isTraefikRestriction(property) && value != "" {
-			s.backend.DenyAll = true
-			p.report(key, "All clients are denied, because this access restriction is not supported. Define the route with "+
-				"HAPROXY_n_VHOST instead, and restrict it with HAPROXY_n_AUTH or HAPROXY_n_BACKEND_NETWORK_ALLOWED_ACL.")
+// findTraefikRule returns the rule of a segment, or "" if it has neither a rule nor a default host. If the rule is a
+// default host below --domain, aliasHost is the name that the app has there without --traefik.
+func (p *parser) findTraefikRule(name string, keys map[string]string, mayUseDefaultHost bool) (ruleText, aliasHost string) {
+	if key := keys[ruleProperty]; key != "" {
+		return p.state.Labels[key], ""
+	}
+	domain := p.options.Domain
+	if key := keys[domainProperty]; key != "" {
+		domain = strings.TrimSpace(p.state.Labels[key])
+	}
+	if domain == "" || !mayUseDefaultHost {
+		return "", ""
+	}
+	host := traefikHost(p.state.ID, name, domain)
+	if name == "" && domain == p.options.Domain && host != p.defaultHost() {
+		return "Host:" + host + "," + p.defaultHost(), p.defaultHost()
+	}
+	return "Host:" + host, ""
+}
+
+// traefikHost returns Traefik 1's default host of a segment. For the app /shop/web, it is shop-web.DOMAIN for the default
+// segment and admin.shop-web.DOMAIN for the segment "admin".
+func traefikHost(id core.PathID, segmentName, domain string) string {
+	host := strings.ReplaceAll(strings.TrimPrefix(string(id), "/"), "/", "-") + "." + domain
+	parts := strings.FieldsFunc(segmentName, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) })
+	if len(parts) > 0 {
+		host = strings.Join(parts, "-") + "." + host
+	}
+	return strings.ToLower(host)
+}
+
+// applyProperty applies one label of the segment. Its messages quote only the values of supported properties, because the
+// others can be credentials.
+func (s *segment) applyProperty(property, key string) {
+	value := strings.TrimSpace(s.state.Labels[key])
+	apply := traefikProperties[property]
+	switch {
+	case apply == nil && harmlessPropertyPattern.MatchString(property):
+		s.report(key, "This Traefik label is not supported and has no effect.")
+	case apply == nil:
+		s.closeService(s.service, key, "this label may restrict access and is not supported. Remove it, or define the route "+
+			"with HAPROXY_n_VHOST and restrict it with HAPROXY_n_AUTH or HAPROXY_n_BACKEND_NETWORK_ALLOWED_ACL.")
+	default:
+		err := apply(s, value)
+		if _, isHarmless := errors.AsType[harmlessError](err); isHarmless {
+			s.report(key, "The value %s %v.", quote(value), err)
+		} else if err != nil {
+			s.closeService(s.service, key, fmt.Sprintf("the value %s may restrict access and cannot be applied: %v.", quote(value), err))
 		}
 	}
-	label := keys[ruleProperty]
+}
+
+// parseSegment adds the service of one segment. The keys argument maps each property to the name of its label.
+func (p *parser) parseSegment(name string, keys map[string]string, ruleText, aliasHost string) {
+	s := &segment{parser: p, service: p.newService(traefikService, 0)}
+	for _, property := range slices.Sorted(maps.Keys(keys)) {
+		s.applyProperty(property, keys[property])
+	}
+	switch {
+	case s.isRedirected && !s.isRedirectPermanent:
+		s.backend.HTTPSRedirect = statusFound
+	case s.isRedirected || s.hasSSLRedirect:
+		s.backend.HTTPSRedirect = statusMovedPermanently
+	}
+	label := cmp.Or(keys[ruleProperty], keys[domainProperty])
 	hosts, paths, err := parseTraefikRule(ruleText)
 	if err == nil && s.targetPort == 0 && len(p.state.Definition.Ports) == 0 {
 		err = errors.New("the app has no port")
@@ -166,7 +289,13 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText stri
 	}
 	for n := range len(hosts) * len(paths) {
 		r := paths[n%len(paths)]
-		r.Host, r.label, r.weight = hosts[n/len(paths)], label, cmp.Or(s.priority, min(len(r.Path), 1))
+		r.Host = hosts[n/len(paths)]
+		r.scheme = s.scheme
+		r.label = label
+		r.weight = cmp.Or(s.priority, min(len(r.Path), 1))
+		if aliasHost != "" && r.Host == aliasHost {
+			r.weight = aliasHostWeight
+		}
 		if !p.addRule(s.service, r) {
 			break
 		}
@@ -179,6 +308,10 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText stri
 		// different ports, so they must not share one backend.
 		if name != "" && keys["backend"] == traefikPrefix+"backend" {
 			s.backend.Name += "_" + sanitizeName(name)
+		}
+		// The redirect is a setting of the backend, so only apps with the same redirect can share a backend.
+		if s.backend.HTTPSRedirect != 0 {
+			s.backend.Name += "_redirect_" + strconv.Itoa(s.backend.HTTPSRedirect)
 		}
 		s.sharingKey = p.options.sharingKey(p.state.ID, s.backend.Name)
 	}

@@ -38,24 +38,33 @@ type httpBackend struct {
 func (t *translator) addHTTPBackend(b *routing.Backend) httpBackend {
 	t.reportUnsupportedHTTPSettings(b)
 	return httpBackend{t.addHTTPService(b),
-		slices.Concat(t.addAllowList(routing.HTTP, b), t.addRateLimit(b), t.addHeaders(b))}
+		slices.Concat(t.addAllowList(routing.HTTP, b), t.addHTTPSRedirect(b), t.addRateLimit(b), t.addHeaders(b))}
+}
+
+func (t *translator) addHTTPSRedirect(b *routing.Backend) []string {
+	if b.HTTPSRedirect == 0 {
+		return nil
+	}
+	isPermanent := b.HTTPSRedirect == http.StatusMovedPermanently || b.HTTPSRedirect == http.StatusPermanentRedirect
+	return []string{t.addMiddleware(routing.HTTP, "redirectScheme", object{"scheme": "https", "permanent": isPermanent})}
 }
 
 // routeMiddlewares returns the middlewares of a route, except those for passwords and for redirects to HTTPS. For a
-// service port, the caller passes an empty route.
+// service port, the caller passes a route without a backend.
 func (t *translator) routeMiddlewares(backend httpBackend, route *routing.Route) []string {
 	middlewares := slices.Clone(backend.middlewares)
 	if route.Backend != nil {
 		middlewares = append(middlewares, t.addRootRedirect(route.Backend)...)
 	}
+	ignoreCase := route.IgnoreCase || route.Backend == nil || route.Backend.StripPrefix != ""
 	switch prefix := route.StripPrefix; {
 	case prefix == "":
-	case !route.IgnoreCase && isPrintableASCII(prefix) && !strings.ContainsAny(prefix, "%"+listSeparators):
+	case !ignoreCase && isPrintableASCII(prefix) && !strings.ContainsAny(prefix, "%"+listSeparators):
 		middlewares = append(middlewares,
 			t.addMiddleware(routing.HTTP, "stripPrefix", object{"prefixes": []string{prefix}}))
 	case isPrintableASCII(prefix):
 		pattern := "^" + regexp.QuoteMeta(prefix) + "/?"
-		if route.IgnoreCase {
+		if ignoreCase {
 			pattern = "(?i)" + pattern
 		}
 		middlewares = append(middlewares,

@@ -3,6 +3,7 @@ package traefik
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
@@ -66,7 +67,17 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 	}
 	var routers []object
 	isRouted := map[routing.Match]bool{}
-	addRouters := func(match routing.Match, passwords guards, service string, middlewares []string) {
+	addRouters := func(match routing.Match, scheme string, passwords guards, service string, middlewares []string) {
+		entryPoints := entryPoints
+		switch scheme {
+		case routing.SchemeHTTP:
+			entryPoints = []string{t.config.EntryPoints.http}
+		case routing.SchemeHTTPS:
+			entryPoints = []string{t.config.EntryPoints.https}
+		}
+		if entryPoints[0] == "" {
+			return
+		}
 		for _, protected := range passwords.split(region{[]routing.Match{match}, middlewares}, isRouted) {
 			for _, r := range redirects.split(protected, isRouted) {
 				router := newRouter(entryPoints, service, r.middlewares)
@@ -74,7 +85,7 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 				routers = append(routers, router)
 			}
 		}
-		isRouted[match] = true
+		isRouted[match] = isRouted[match] || scheme == ""
 	}
 	backends := map[*routing.Backend]httpBackend{}
 	for _, route := range table.Routes {
@@ -86,11 +97,11 @@ func (t *translator) addSharedPorts(table *routing.Table) {
 			backend = t.addHTTPBackend(route.Backend)
 			backends[route.Backend] = backend
 		}
-		addRouters(normalize(route.Match), passwords[route.App], backend.service, t.routeMiddlewares(backend, route))
+		addRouters(normalize(route.Match), route.Scheme, passwords[route.App], backend.service, t.routeMiddlewares(backend, route))
 	}
 	// Send unmatched requests to a service without servers, so that Traefik returns 503 instead of 404.
 	unmatched := t.add(routing.HTTP, "services", "unmatched", object{"loadBalancer": object{"passHostHeader": true}})
-	addRouters(routing.Match{}, guards{}, unmatched, nil)
+	addRouters(routing.Match{}, "", guards{}, unmatched, nil)
 	t.addRankedRouters(routing.HTTP, routers)
 }
 
@@ -102,13 +113,16 @@ func newRouter(entryPoints []string, service string, middlewares []string) objec
 	return router
 }
 
-// addRankedRouters adds routers with descending priorities. If two routers have the same rule, only the first is added.
+// addRankedRouters adds routers with descending priorities. If two routers have the same rule and entry points, only
+// the first is added.
 func (t *translator) addRankedRouters(protocol routing.Protocol, routers []object) {
 	isAdded := map[string]bool{}
 	for i, router := range routers {
-		if rule := router["rule"].(string); !isAdded[rule] {
-			isAdded[rule], router["priority"] = true, len(routers)-i
-			t.add(protocol, "routers", newName(trimHash(router["service"].(string)), rule), router)
+		key := router["rule"].(string) + " " + strings.Join(router["entryPoints"].([]string), " ")
+		if !isAdded[key] {
+			isAdded[key] = true
+			router["priority"] = len(routers) - i
+			t.add(protocol, "routers", newName(trimHash(router["service"].(string)), key), router)
 		}
 	}
 }
@@ -171,7 +185,8 @@ func (t *translator) newPortRouter(entryPoint string, port routing.ServicePort) 
 	switch port.Protocol {
 	case routing.HTTP:
 		backend := t.addHTTPBackend(port.Backend)
-		router := newRouter([]string{entryPoint}, backend.service, t.routeMiddlewares(backend, &routing.Route{}))
+		router := newRouter([]string{entryPoint}, backend.service,
+			t.routeMiddlewares(backend, &routing.Route{StripPrefix: port.Backend.StripPrefix}))
 		router["rule"] = buildRule(nil)
 		return router
 	case routing.TCP:
