@@ -158,6 +158,17 @@ func TestLenientHostsHaveNote(t *testing.T) {
 	}
 }
 
+// T-17, T-51: A route that marathon-lb would never select is served with a note.
+func TestLongerPathHasNote(t *testing.T) {
+	for id, notes := range map[core.PathID]int{"/a": 0, "/z": 1} {
+		table := build(Options{}, newApp("/m", 1, "0_VHOST=a", "0_PATH=/x"), newApp(id, 2, "0_VHOST=a", "0_PATH=/x/y"))
+		checkProblems(t, table)
+		if len(table.Problems) != notes {
+			t.Errorf("longer path in %s: Problems = %+v, want %d notes", id, table.Problems, notes)
+		}
+	}
+}
+
 // T-11: Templates disable the service port and configure its listener.
 func TestListenerTemplates(t *testing.T) {
 	table := build(Options{}, newApp("/a", 1, "0_FRONTEND_HEAD=", "0_FRONTEND_BACKEND_GLUE="),

@@ -274,6 +274,7 @@ func (m *merger) guardReservedHosts(routes []*Route) []*Route {
 // problem if c is shadowed by a route to another backend.
 func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 	for _, other := range earlier {
+		m.noteLongerPath(other, c)
 		if !other.Covers(c.Match) || other.scheme != "" && other.scheme != c.scheme {
 			continue
 		}
@@ -285,6 +286,18 @@ func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 		return false
 	}
 	return true
+}
+
+// noteLongerPath records that a route wins only because of its longer path. marathon-lb orders routes of the same weight by
+// app ID, so it sends these requests to the other app, which may restrict them.
+func (m *merger) noteLongerPath(winner, loser candidate) {
+	if winner.weight != loser.weight || winner.service.backend.App <= loser.service.backend.App || !loser.Covers(winner.Match) ||
+		winner.service.kind != marathonLBService || loser.service.kind != marathonLBService {
+		return
+	}
+	m.table.Problems = append(m.table.Problems, Problem{App: winner.service.backend.App, Label: winner.service.label("PATH"),
+		IsNote: true, Message: fmt.Sprintf("The route %s wins because its path is longer. marathon-lb sends its requests to %s.",
+			winner.Match, loser.service.backend.App)})
 }
 
 // reportUnprotectedRoutes reports each route that has no password of its own, but lies within the host and path of
