@@ -3,7 +3,6 @@ package watch
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -51,7 +50,7 @@ var eventHandlers = map[string]func(*Watcher, []byte) error{
 func decodeFor[T any](handle func(*Watcher, *T)) func(*Watcher, []byte) error {
 	return func(w *Watcher, data []byte) error {
 		body := new(T)
-		if err := json.Unmarshal(data, body); err != nil {
+		if err := decodeEvent(data, body); err != nil {
 			return err
 		}
 		handle(w, body)
