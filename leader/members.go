@@ -46,9 +46,9 @@ func HasQuorum(members []Member) bool {
 // and as long again for the status of the members. It returns an error only if no member returns the list.
 func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration) ([]Member, error) {
 	ctx = WithoutQuorum(ctx)
-	listCtx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	list, err := c.MemberList(listCtx, clientv3.WithSerializable())
+	list, err := ReadFromAnyMember(ctx, c, timeout, func(ctx context.Context) (*clientv3.MemberListResponse, error) {
+		return c.MemberList(ctx, clientv3.WithSerializable())
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list the etcd members: %w", err)
 	}
@@ -90,6 +90,34 @@ func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration)
 	}
 	requests.Wait()
 	return members, nil
+}
+
+// ReadFromAnyMember sends a read once for each endpoint, without requiring a quorum, and returns the first success or else
+// the last error. A single request could go to a machine that has just lost power, and would hang until the timeout.
+func ReadFromAnyMember[T any](ctx context.Context, c *clientv3.Client, timeout time.Duration,
+	read func(context.Context) (T, error)) (T, error) {
+	ctx, cancel := context.WithTimeout(WithoutQuorum(ctx), timeout)
+	defer cancel()
+	type result struct {
+		value T
+		err   error
+	}
+	attempts := max(len(c.Endpoints()), 1)
+	results := make(chan result, attempts)
+	for range attempts {
+		go func() {
+			value, err := read(ctx)
+			results <- result{value, err}
+		}()
+	}
+	var last result
+	for range attempts {
+		last = <-results
+		if last.err == nil {
+			break
+		}
+	}
+	return last.value, last.err
 }
 
 func hostOfURL(raw string) string {

@@ -65,7 +65,7 @@ func TestEveryFlagAcceptsHyphensAndUnderscores(t *testing.T) {
 func TestEveryClientCommandHasTheConnectionFlags(t *testing.T) {
 	// These commands do not talk to a Stadion server through its API.
 	offline := []string{"init", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
-		"setup", "takeover rehearse", "takeover start", "takeover revert"}
+		"setup", "setup remove", "setup replace", "setup recover", "setup user", "takeover rehearse", "takeover start", "takeover revert"}
 	operands := regexp.MustCompile(`--.*|\[.*`)
 	for _, c := range allCommands() {
 		name := strings.TrimPrefix(c.CommandPath(), "stadion ")
@@ -109,7 +109,11 @@ func TestUnknownCommandIsReportedBeforeItsFlags(t *testing.T) {
 		if !c.HasSubCommands() {
 			continue
 		}
-		for _, line := range []string{"bogus", "bogus --wide", "bogus --help", "--server http://a:1 bogus -x 1"} {
+		lines := []string{"bogus", "bogus --wide", "bogus --help"}
+		if c.Name() != "setup" { // It has no connection flags.
+			lines = append(lines, "--server http://a:1 bogus -x 1")
+		}
+		for _, line := range lines {
 			_, err := execute(t, c, strings.Fields(line)...)
 			if exitCodeOf(err) != 2 || !strings.Contains(fmt.Sprint(err), `Unknown command "bogus"`) {
 				t.Errorf("%s %s = %v, want exit code 2 and an unknown command", c.CommandPath(), line, err)

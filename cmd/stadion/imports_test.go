@@ -98,7 +98,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/installation":   {"leader"},
 	"cmd/stadion/version":        {},
 	"cmd/stadion/client":         {"cmd/stadion/cli", "cmd/stadion/version"},
-	"cmd/stadion/server": {"core/cafile", "cmd/stadion/takeover", "core/format", "cmd/stadion/manual",
+	"cmd/stadion/server": {"cmd/stadion/installation", "core/cafile", "cmd/stadion/takeover", "core/format", "cmd/stadion/manual",
 		"cmd/stadion/controllers/alerts",
 		"cmd/stadion/controllers/autoscale", "marathonapi/ownership",
 		"marathonapi/forward", "marathonapi/notify", "marathonapi/sso", "marathonapi/client",

@@ -62,7 +62,7 @@ func commandFor(args []string) *cobra.Command {
 // their names, environment variables and errors match Marathon's.
 func rootCommand() *cobra.Command {
 	root := cli.Root(
-		newCommand(flags.Setup, requireLinux(runtime.GOOS, runSetup)),
+		setupCommand(),
 		newCommand(flags.Server, requireLinux(runtime.GOOS, runServer)),
 		newCommand(flags.Dev, requireLinux(runtime.GOOS, runDev)),
 		newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos)),

@@ -7,7 +7,8 @@ import (
 )
 
 // Commands lists the subcommands in the order in which the help shows them.
-var Commands = []Command{Setup, Server, Dev, Minimesos, Backup, Import, Restore, Rehearse, TakeoverStart, Revert, Assess,
+var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupRecover, SetupUser,
+	Server, Dev, Minimesos, Backup, Import, Restore, Rehearse, TakeoverStart, Revert, Assess,
 	ExportKubernetes, Gateway, GatewayCheck}
 
 // Server describes stadion server.

@@ -189,7 +189,12 @@ func (c *Cluster) Forget(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.Etcd.Delete(ctx, machinesPrefix+host)
+	return c.DeleteRecord(ctx, host)
+}
+
+// DeleteRecord deletes only the record of a machine.
+func (c *Cluster) DeleteRecord(ctx context.Context, host string) error {
+	_, err := c.Etcd.Delete(ctx, machinesPrefix+host)
 	if err != nil {
 		return fmt.Errorf("delete the record of %s: %w", host, err)
 	}

@@ -40,6 +40,7 @@ const (
 	StateDir        = "/var/lib/stadion"
 	CAFile          = StateDir + "/ca.crt" // every user can read it
 	EtcdDir         = StateDir + "/etcd"
+	BackupDir       = StateDir + "/backups"
 	GatewayStateDir = StateDir + "/gateway"
 	PrivateDir      = StateDir + "/setup"    // only root can read it
 	SecretFile      = PrivateDir + "/secret" // identifies this machine to the servers

@@ -71,7 +71,9 @@ func (s *Service) tasks(m Machine) []task {
 		return []task{{"report to the cluster", reportInterval, 2 * reportInterval, s.reportGateway}}
 	}
 	return []task{
-		{"update the certificate's names", syncInterval, taskTimeout, s.updateCertificateNames},
+		{"renew the certificate", syncInterval, taskTimeout, s.renewCertificate},
+		{"defragment etcd", time.Minute, defragmentTimeout, s.withCluster(defragment)},
+		{"stop the server after a removal", syncInterval, taskTimeout, s.withCluster(stopRemovedServer)},
 		{"update the list of servers", syncInterval, taskTimeout, s.withCluster(s.updateDirectory)},
 		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
@@ -198,13 +200,11 @@ func (s *Service) reportServer(ctx context.Context, c *Cluster, m Machine) error
 	return c.Register(ctx, s.record(m))
 }
 
-// updateCertificateNames issues a new certificate when the operator has changed --external_url.
-func (s *Service) updateCertificateNames(_ context.Context, m Machine) error {
-	if s.Layout.HasCurrentCertificate(m.Host) {
-		return nil
-	}
-	return s.Layout.IssueCertificate(m.Host, time.Now())
+func (s *Service) renewCertificate(_ context.Context, m Machine) error {
+	return s.Layout.RenewCertificate(m.Host, time.Now())
 }
+
+func defragment(ctx context.Context, c *Cluster, m Machine) error { return c.Defragment(ctx, m.Host) }
 
 func (s *Service) updateDirectory(ctx context.Context, c *Cluster, m Machine) error {
 	d, err := c.Directory(ctx)

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/leader"
 	"stadion/marathonapi/types"
 )
@@ -56,6 +57,8 @@ type observations struct {
 	members    []leader.Member
 	membersErr error
 	vaultErr   error
+	machines   []installation.Record // empty unless "stadion setup" has created the cluster
+	now        time.Time
 }
 
 type observedServer struct {
@@ -74,10 +77,16 @@ func (h *healthCheck) check(ctx context.Context) types.Installation {
 		return h.result
 	}
 	ctx = context.WithoutCancel(ctx) // Other callers share the result.
-	seen := observations{hostname: h.opts.Hostname}
+	seen := observations{hostname: h.opts.Hostname, now: time.Now()}
 	var checks sync.WaitGroup
 	checks.Go(func() { seen.servers = h.observeServers(ctx) })
 	checks.Go(func() { seen.members, seen.membersErr = leader.ReadMembers(ctx, h.client, healthTimeout) })
+	checks.Go(func() {
+		recordsCtx, cancel := context.WithTimeout(ctx, healthTimeout)
+		defer cancel()
+		// The check of the members reports an outage of etcd.
+		seen.machines, _ = (&installation.Cluster{Etcd: h.client}).Records(recordsCtx)
+	})
 	if h.opts.Secrets.Vault != nil {
 		checks.Go(func() {
 			vaultCtx, cancel := context.WithTimeout(ctx, healthTimeout)
@@ -112,15 +121,15 @@ func (h *healthCheck) observeServers(ctx context.Context) []observedServer {
 // readReports returns the reports by address, with a nil entry for each candidate that has none. The map is empty if no
 // etcd member responds, which the check of the members reports.
 func (h *healthCheck) readReports(ctx context.Context) map[string]*serverReport {
-	ctx, cancel := context.WithTimeout(leader.WithoutQuorum(ctx), healthTimeout)
-	defer cancel()
 	reports := make(map[string]*serverReport)
-	candidates, _ := h.election.LastKnownCandidates(ctx)
+	candidates, _ := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.LastKnownCandidates)
 	for _, address := range candidates {
 		reports[address] = nil
 	}
 	dir := leader.ReportsDir(h.opts.Store.Prefix)
-	stored, err := h.client.Get(ctx, dir, clientv3.WithPrefix(), clientv3.WithSerializable())
+	stored, err := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, func(ctx context.Context) (*clientv3.GetResponse, error) {
+		return h.client.Get(ctx, dir, clientv3.WithPrefix(), clientv3.WithSerializable())
+	})
 	if err != nil {
 		return reports
 	}

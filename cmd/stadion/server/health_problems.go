@@ -22,6 +22,7 @@ func (o observations) diagnose() types.Installation {
 	var out types.Installation
 	o.diagnoseMembers(&out)
 	o.diagnoseServers(&out)
+	out.Problems = append(out.Problems, o.machineProblems()...)
 	running := slices.DeleteFunc(slices.Clone(o.servers), func(s observedServer) bool { return s.err != nil })
 	out.Problems = append(out.Problems, clockProblems(running)...)
 	reporting := slices.DeleteFunc(running, func(s observedServer) bool { return s.report == nil })
@@ -105,6 +106,10 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	hasLeader := false
 	for _, s := range o.servers {
 		host, _, _ := net.SplitHostPort(s.address)
+		isMember := slices.ContainsFunc(o.members, func(m leader.Member) bool { return m.Name == host })
+		if s.err != nil && o.hasMemberPerServer() && !isMember {
+			continue // The machine has been removed.
+		}
 		hosts = append(hosts, host)
 		status := types.ServerStatus{Address: s.address, Role: types.RoleStandby}
 		if s.err != nil {
@@ -137,6 +142,22 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		out.Problems = append(out.Problems, "No server is the leader. Tasks keep running, and a standby takes over within "+
 			"seconds if etcd has a quorum.")
 	}
+}
+
+// machineProblems returns the problems that the machine services of "stadion setup" report, and names the silent ones.
+func (o observations) machineProblems() (problems []string) {
+	const maxSilence = 5 * time.Minute
+	for _, m := range o.machines {
+		if o.now.Sub(m.ReportedAt) > maxSilence {
+			problems = append(problems, fmt.Sprintf(`The machine %s has not reported for %s. Run "sudo systemctl start stadion-machine" `+
+				`there, or run "sudo stadion setup remove %[1]s" on a server.`, m.Host, format.Duration(o.now.Sub(m.ReportedAt))))
+			continue
+		}
+		for _, problem := range m.Problems {
+			problems = append(problems, "Machine "+m.Host+": "+format.Sentence(problem))
+		}
+	}
+	return problems
 }
 
 // clockProblems names the servers whose clocks differ from the median clock.

@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/pkitest"
 	"stadion/core/secrets"
 	"stadion/leader"
@@ -59,6 +60,14 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 		"permissions": {func(o *observations) { o.servers[2].report.Permissions = "x" }, []string{"permissions of c:8443 differ"}},
 		"settings": {func(o *observations) { o.servers[0].report.Settings["mesos_role"] = "x" },
 			[]string{"settings of a:8443 differ from those of b:8443 in --mesos_role,"}},
+		"removed machine": {func(o *observations) {
+			o.servers[2].err = errors.New("refused")
+			o.members = o.members[:2]
+		}, nil},
+		"machine service": {func(o *observations) {
+			o.now = time.Now()
+			o.machines = []installation.Record{{Host: "a"}, {Host: "b", ReportedAt: o.now, Problems: []string{"cannot renew"}}}
+		}, []string{"a has not reported", "Machine b: Cannot renew."}},
 		"own problem": {func(o *observations) { o.servers[1].report.Problems = []string{"Old."} }, []string{"Server b:8443: Old."}},
 		"sealed":      {func(o *observations) { o.vaultErr = secrets.ErrSealed }, []string{"vault operator unseal"}},
 	} {

@@ -177,7 +177,7 @@ func (r *run) planFirstSettings(ctx context.Context, local installation.Environm
 		return err
 	}
 	values := map[string]string{"http": "false", "http_open_ping": "true", "ssl_ca_file": installation.TrustedCAsFile,
-		"mesos_user": cmp.Or(r.settings.Flag("mesos_user"), "nobody")}
+		"backup_dir": installation.BackupDir, "mesos_user": cmp.Or(r.settings.Flag("mesos_user"), "nobody")}
 	if marathon != nil {
 		if marathon.ForwardsHTTPS && local.Flag("ssl_cert_file") == installation.CertificateFile {
 			return errors.New("the standbys of Marathon will forward requests over HTTPS, and they do not trust a new CA; " +

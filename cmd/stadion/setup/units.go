@@ -80,6 +80,7 @@ After=` + installation.EtcdUnit + `
 ConditionPathExists=!` + installation.TakeoverHoldFile + `
 
 [Service]
+ReadWritePaths=-` + installation.BackupDir + `
 # Later files take precedence.
 EnvironmentFile=
 EnvironmentFile=-` + installation.PackageEnvFile + `

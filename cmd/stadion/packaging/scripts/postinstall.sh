@@ -11,5 +11,10 @@ getent passwd stadion >/dev/null ||
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
 	# Restart a running server, so that it uses the new binary. Its tasks keep running.
-	systemctl try-restart stadion.service || true
+	# The other units exist only after "stadion setup". They are restarted one at a time, beginning with etcd.
+	for unit in stadion-etcd stadion-machine stadion stadion-gateway; do
+		if systemctl is-active --quiet $unit.service; then
+			systemctl try-restart $unit.service || true
+		fi
+	done
 fi

@@ -6,7 +6,11 @@ set -e
 case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
-		systemctl disable --now stadion.service || true
+		for unit in stadion-gateway stadion stadion-machine stadion-etcd; do
+			if systemctl cat $unit.service >/dev/null 2>&1; then
+				systemctl disable --now $unit.service || true
+			fi
+		done
 	fi
 	;;
 esac

@@ -1,0 +1,63 @@
+package installation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/leader"
+)
+
+// RemoveMachine removes a machine's etcd member, its record and the user of its gateway. It changes nothing and returns an
+// error if the host is unknown or the remaining members would have no quorum. It retries until ctx expires.
+func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
+	records, err := c.Records(ctx)
+	if err != nil {
+		return err
+	}
+	isKnown := slices.ContainsFunc(records, func(r Record) bool { return r.Host == host })
+	for {
+		members, err := leader.ReadMembers(ctx, c.Etcd, statusTimeout)
+		if err != nil {
+			return err
+		}
+		n := slices.IndexFunc(members, func(m leader.Member) bool { return m.Name == host })
+		if n < 0 && !isKnown {
+			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines`, host)
+		}
+		if n < 0 {
+			return c.Forget(ctx, host)
+		}
+		isKnown = true
+		err = checkRemainingQuorum(slices.Delete(slices.Clone(members), n, n+1))
+		if err != nil {
+			return fmt.Errorf("cannot remove %s: %w", host, err)
+		}
+		// etcd rejects the change just after a member has connected, and the removed member may exit before it responds.
+		// The next round therefore checks the outcome.
+		_, err = c.Etcd.MemberRemove(ctx, members[n].ID)
+		select {
+		case <-time.After(syncInterval):
+		case <-ctx.Done():
+			if err == nil {
+				err = ctx.Err()
+			}
+			return fmt.Errorf("remove the etcd member on %s: %w; run the command again", host, err)
+		}
+	}
+}
+
+func checkRemainingQuorum(remaining []leader.Member) error {
+	if leader.HasQuorum(remaining) {
+		return nil
+	}
+	var down []string
+	for _, m := range remaining {
+		if !m.IsHealthy() {
+			down = append(down, m.Name)
+		}
+	}
+	return fmt.Errorf("the remaining machines would have no quorum; first start or remove %s", strings.Join(down, " and "))
+}

@@ -1,0 +1,259 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"golang.org/x/crypto/bcrypt"
+
+	"stadion/cmd/stadion/installation"
+)
+
+const maintenanceTimeout = time.Minute
+
+// Maintenance changes a cluster from one of its server machines.
+type Maintenance struct {
+	Layout installation.Layout
+	Out    io.Writer
+}
+
+// onServer calls change while it holds the lock of setup. It returns an error unless this machine is a server.
+func (m Maintenance) onServer(change func(installation.Machine) error) error {
+	lock, err := Lock(m.Layout)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	machine, err := m.Layout.Machine()
+	if err != nil {
+		return err
+	}
+	if !machine.IsServer || !machine.IsComplete {
+		return errors.New("this machine is not a server that has finished its setup; run the command on one that is")
+	}
+	return change(machine)
+}
+
+// withQuorum is like onServer, but also connects to etcd and limits the time of the change.
+func (m Maintenance) withQuorum(ctx context.Context, change func(context.Context, *installation.Cluster, string) error) error {
+	return m.onServer(func(machine installation.Machine) error {
+		ctx, cancel := context.WithTimeout(ctx, maintenanceTimeout)
+		defer cancel()
+		cluster, err := m.Layout.Connect(ctx)
+		if err != nil {
+			return fmt.Errorf(`%w; start the machines that are down, or run "stadion setup recover" if most are lost`, err)
+		}
+		defer cluster.Close()
+		return change(ctx, cluster, machine.Host)
+	})
+}
+
+// Remove removes a machine from the cluster. If shouldReplace is true, it also prints the command for the new machine.
+func (m Maintenance) Remove(ctx context.Context, host string, shouldReplace bool) error {
+	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, ownHost string) error {
+		if host == ownHost {
+			return errors.New("a machine cannot remove itself; run the command on a server that stays in the cluster")
+		}
+		err := cluster.RemoveMachine(ctx, host)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(m.Out, "Removed %s. If it was a server, erase its disk, because it still has the key of the cluster's CA.\n", host)
+		return m.printNextStep(ctx, cluster, ownHost, shouldReplace)
+	})
+}
+
+// printNextStep warns if the cluster is too small to survive a failure, and optionally prints a join command.
+func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cluster, host string, shouldInvite bool) error {
+	d, err := cluster.Directory(ctx)
+	if err != nil {
+		return err
+	}
+	if len(d.Hosts) < 3 {
+		fmt.Fprintf(m.Out, "The cluster needs 3 servers to survive the loss of one, and now has %d.\n", len(d.Hosts))
+	}
+	if !shouldInvite {
+		return nil
+	}
+	token, err := cluster.CreateToken(ctx, host, time.Now())
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(m.Out, "\nRun this on the new machine within an hour. Add --gateway or --gateway_only for a gateway.\n\n"+
+		"  sudo stadion setup --join %s\n", token)
+	return nil
+}
+
+// Recover makes this machine the only server of a cluster that has lost its quorum. If restore is nil, the state comes from
+// this machine's member. Otherwise, restore writes it to the new etcd. Recover calls confirm before it changes anything.
+func (m Maintenance) Recover(ctx context.Context, restore func(*installation.Cluster) error, confirm func() error) error {
+	err := m.onServer(func(machine installation.Machine) error {
+		err := m.checkRecovery(ctx, machine.Host, restore != nil)
+		if err != nil {
+			return err
+		}
+		err = confirm()
+		if err != nil {
+			return err
+		}
+		// The other machines may have returned while the operator was reading the question.
+		err = m.checkRecovery(ctx, machine.Host, restore != nil)
+		if err != nil {
+			return err
+		}
+		return m.rebuild(ctx, machine, restore)
+	})
+	if err != nil {
+		return err
+	}
+	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, host string) error {
+		fmt.Fprintln(m.Out, `Recovered the cluster. Check it with "stadion cluster".`)
+		return m.printNextStep(ctx, cluster, host, true)
+	})
+}
+
+func (m Maintenance) checkRecovery(ctx context.Context, host string, hasBackup bool) error {
+	err := m.Layout.CheckRecovery(ctx, host)
+	switch {
+	case err != nil:
+		return err
+	case hasBackup && m.Layout.HasEtcdData():
+		return fmt.Errorf("the data in %s is newer than any backup; run the command without a backup, or move that "+
+			"directory away if it is damaged", installation.EtcdDir)
+	case !hasBackup && !m.Layout.HasEtcdData():
+		return fmt.Errorf("this machine has no data in %s; run the command on another server, or name a backup from %s",
+			installation.EtcdDir, installation.BackupDir)
+	}
+	return nil
+}
+
+func (m Maintenance) rebuild(ctx context.Context, machine installation.Machine, restore func(*installation.Cluster) error) error {
+	units := []string{installation.EtcdUnit, installation.MachineUnit, installation.ServerUnit}
+	err := installation.Systemctl(ctx, "stop", installation.ServerUnit, installation.MachineUnit, installation.EtcdUnit)
+	if err != nil {
+		return err
+	}
+	oldData, err := m.Layout.RebuildEtcd(ctx, machine, func(cluster *installation.Cluster) error {
+		if restore == nil {
+			return forgetOtherServers(ctx, cluster, machine.Host)
+		}
+		// A backup holds only the state. The users and settings come from this machine's files.
+		_, err := cluster.SyncFiles(ctx, installation.SyncOptions{})
+		if err != nil {
+			return err
+		}
+		// A backup exists only if a server has run, so a takeover must have been confirmed.
+		return errors.Join(cluster.ConfirmTakeover(ctx), restore(cluster))
+	})
+	if err == nil && oldData != "" {
+		fmt.Fprintf(m.Out, "The previous data is in %s. Delete it when the cluster works again.\n", oldData)
+	}
+	return errors.Join(err, installation.Systemctl(context.WithoutCancel(ctx), append([]string{"start"}, units...)...))
+}
+
+// forgetOtherServers deletes the records of the lost servers. Their gateways keep their users, because they may still run.
+func forgetOtherServers(ctx context.Context, cluster *installation.Cluster, host string) error {
+	records, err := cluster.Records(ctx)
+	for _, r := range records {
+		if r.IsServer && r.Host != host {
+			err = errors.Join(err, cluster.DeleteRecord(ctx, r.Host))
+		}
+	}
+	return err
+}
+
+var userName = regexp.MustCompile(`^\w[\w.@+-]*$`)
+
+// SetUser adds a user or changes a password on all servers. Unless permissions is empty, it also adds a line with those
+// permissions, such as "view /shop". It never removes a user or a permission.
+func (m Maintenance) SetUser(ctx context.Context, name, permissions string, readPassword func() (string, error)) error {
+	if !userName.MatchString(name) {
+		return fmt.Errorf("invalid user name %q: expected letters, digits and the characters _.@+-", name)
+	}
+	rule := name + " " + strings.Join(strings.Fields(permissions), " ") + "\n"
+	if permissions != "" {
+		err := checkRule(rule)
+		if err != nil {
+			return fmt.Errorf("invalid value of --allow: %w", err)
+		}
+	}
+	password, err := readPassword()
+	if err != nil {
+		return err
+	}
+	hash, err := bcrypt.GenerateFromPassword([]byte(password), bcrypt.DefaultCost)
+	if err != nil {
+		return fmt.Errorf("hash the password: %w", err)
+	}
+	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, _ string) error {
+		err := syncCleanly(ctx, cluster)
+		if err != nil {
+			return err
+		}
+		oldLine := regexp.MustCompile(`(?m)^[ \t]*` + regexp.QuoteMeta(name) + `:.*\n?`)
+		isNew := false
+		err = cluster.UpdateFile(ctx, installation.UsersFile, func(users []byte) ([]byte, error) {
+			isNew = !oldLine.Match(users)
+			return appendLine(oldLine.ReplaceAll(users, nil), name+":"+string(hash)+"\n"), nil
+		})
+		if err == nil && permissions != "" {
+			err = cluster.UpdateFile(ctx, installation.PermissionsFile, func(rules []byte) ([]byte, error) {
+				return appendLine(rules, rule), nil
+			})
+		}
+		err = cmp.Or(err, syncCleanly(ctx, cluster))
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(m.Out, "Saved the password of %s. All servers accept it within a few seconds.\n", name)
+		if isNew && permissions == "" {
+			fmt.Fprintf(m.Out, "Grant the new user permissions in %s.\n", installation.PermissionsFile)
+		}
+		return nil
+	})
+}
+
+// syncCleanly synchronizes the shared files, and returns an error if one of them has a conflict or is invalid.
+func syncCleanly(ctx context.Context, cluster *installation.Cluster) error {
+	problems, err := cluster.SyncFiles(ctx, installation.SyncOptions{Validate: ValidateSharedFile})
+	if err == nil && len(problems) > 0 {
+		return errors.New(problems[0])
+	}
+	return err
+}
+
+// appendLine adds a line to a file's contents, unless they already have it.
+func appendLine(contents []byte, line string) []byte {
+	text := string(contents)
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	if !strings.Contains("\n"+text, "\n"+line) {
+		text += line
+	}
+	return []byte(text)
+}
+
+// checkRule returns an error if a server would reject a line of the permissions file.
+func checkRule(rule string) error {
+	dir, err := os.MkdirTemp("", "stadion-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	file := filepath.Join(dir, path.Base(installation.PermissionsFile))
+	err = os.WriteFile(file, []byte(rule), 0o600)
+	if err != nil {
+		return err
+	}
+	return ValidateSharedFile(file)
+}

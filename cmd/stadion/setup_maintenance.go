@@ -1,0 +1,146 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/setup"
+	"stadion/core/store"
+	"stadion/leader"
+)
+
+// setupCommand returns "stadion setup" with its subcommands for a running cluster.
+func setupCommand() *cobra.Command {
+	help := "\nCommands for a running cluster\n"
+	parent := newCommand(flags.Setup, nil)
+	parent.RunE = func(c *cobra.Command, args []string) error {
+		return parseAndRun(c, flags.Setup, args, help, requireLinux(runtime.GOOS, runSetup))
+	}
+	m := setup.Maintenance{Out: os.Stdout}
+	add := func(spec flags.Command, run runFunc) {
+		help += fmt.Sprintf("  %-9s%s\n", strings.TrimPrefix(spec.Name, "setup "), spec.Summary)
+		parent.AddCommand(newCommand(spec, func(ctx context.Context, f *flags.Values) error { return withSetupExitCode(run(ctx, f)) }))
+	}
+	add(flags.SetupRemove, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), false) })
+	add(flags.SetupReplace, func(ctx context.Context, f *flags.Values) error { return m.Remove(ctx, f.Operand(), true) })
+	add(flags.SetupRecover, func(ctx context.Context, f *flags.Values) error { return runRecover(ctx, m, f) })
+	add(flags.SetupUser, func(ctx context.Context, f *flags.Values) error {
+		return m.SetUser(ctx, f.Operand(), f.String("allow"), func() (string, error) { return readNewPassword(ctx) })
+	})
+	return parent
+}
+
+// runRecover implements stadion setup recover.
+func runRecover(ctx context.Context, m setup.Maintenance, f *flags.Values) error {
+	confirm := func() error {
+		if f.Bool("yes") {
+			return nil
+		}
+		fmt.Print("This machine will become the only server. The other servers must be lost or stay switched off, because two\n" +
+			"clusters would otherwise control the same tasks. Type \"recover\" to continue: ")
+		answer, err := readInputLine(ctx, false)
+		if err != nil || answer != "recover" {
+			return errors.New("the recovery was not confirmed, and nothing was changed; use --yes in a script")
+		}
+		return nil
+	}
+	if f.Operand() == "" {
+		return m.Recover(ctx, nil, confirm)
+	}
+	archive, err := store.ReadBackupFile(f.Operand())
+	if err != nil {
+		return err
+	}
+	return m.Recover(ctx, func(cluster *installation.Cluster) error { return restoreIntoNewEtcd(ctx, cluster, archive) }, confirm)
+}
+
+// restoreIntoNewEtcd writes a backup below the prefix that this machine's server uses.
+func restoreIntoNewEtcd(ctx context.Context, cluster *installation.Cluster, archive *store.Archive) error {
+	settings, err := cluster.Layout.ServerSettings()
+	if err != nil {
+		return err
+	}
+	serverFlags, err := flags.Server.Parse(nil, settings.List())
+	if err != nil {
+		return err
+	}
+	o, err := storeOptions(serverFlags)
+	if err != nil {
+		return err
+	}
+	leadership, err := leader.New(cluster.Etcd, leader.Options{Prefix: o.Prefix, Exclusive: true}).Campaign(ctx, "recovery")
+	if err != nil {
+		return err
+	}
+	s := store.New(cluster.Etcd, store.Fence{Key: leadership.Key, Rev: leadership.Rev}, store.Options{Prefix: o.Prefix})
+	_, err = s.Restore(ctx, archive)
+	return errors.Join(err, leadership.Resign(ctx))
+}
+
+// readNewPassword prompts twice for a password. Without a terminal, it reads one line from stdin.
+func readNewPassword(ctx context.Context) (string, error) {
+	prompts := []string{""}
+	isTerminal := term.IsTerminal(int(os.Stdin.Fd()))
+	if isTerminal {
+		prompts = []string{"New password: ", "Repeat the password: "}
+	}
+	var password string
+	for n, prompt := range prompts {
+		fmt.Fprint(os.Stderr, prompt)
+		line, err := readInputLine(ctx, isTerminal)
+		switch {
+		case err != nil:
+			return "", fmt.Errorf("read the password: %w", err)
+		case line == "":
+			return "", errors.New("the password is empty; type it at the prompt, or write it to stdin")
+		case n > 0 && line != password:
+			return "", errors.New("the passwords differ, and nothing was changed")
+		}
+		password = line
+	}
+	return password, nil
+}
+
+// readInputLine reads one line from stdin, and returns early if ctx is canceled. isHidden requires a terminal.
+func readInputLine(ctx context.Context, isHidden bool) (string, error) {
+	fd := int(os.Stdin.Fd())
+	read := func() ([]byte, error) { return bufio.NewReader(os.Stdin).ReadBytes('\n') }
+	if isHidden {
+		state, err := term.GetState(fd)
+		if err != nil {
+			return "", err
+		}
+		defer func() {
+			_ = term.Restore(fd, state) // An interruption would otherwise leave the echo switched off.
+			fmt.Fprintln(os.Stderr)
+		}()
+		read = func() ([]byte, error) { return term.ReadPassword(fd) }
+	}
+	var line []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = read()
+		done <- err
+	}()
+	select {
+	case <-ctx.Done():
+		return "", ctx.Err()
+	case err := <-done:
+		if err != nil && !errors.Is(err, io.EOF) {
+			return "", err
+		}
+		return strings.TrimRight(string(line), "\r\n"), nil
+	}
+}

@@ -1,0 +1,62 @@
+package setup
+
+import (
+	"testing"
+)
+
+// TestReplaceRenewAndRecover checks that no acknowledged write is lost and no task restarts while machines come and go.
+func TestReplaceRenewAndRecover(t *testing.T) {
+	if !*isLong {
+		t.Skip("this test takes minutes; run it with -setup.long")
+	}
+	startNetwork(t)
+	first := startMachine(t)
+	second := startMachine(t)
+	third := startMachine(t)
+	spare := startMachine(t)
+	output := first.run(create)
+	password := find(t, output, `Password +(\w+)`)
+	third.run(joinCommand(t, second.run(joinCommand(t, output))))
+	cli := "STADION_URL=https://" + first.host + ":8443 STADION_USER=admin STADION_PASSWORD=" + password + " stadion "
+	const trust = " --ca-file /var/lib/stadion/ca.crt"
+	const asJSON = " -H 'Content-Type: application/json' -d "
+	first.await(first.curl(password, "/v2/apps") + asJSON + `'{"id":"/web","cmd":"sleep 1000","cpus":0.1,"mem":16}'`)
+	first.await(cli + "task list -o name" + trust + " >/run/tasks; test -s /run/tasks")
+	first.run(`(n=0; until [ -e /run/stop ]; do n=$((n + 1)); sleep 0.2; ` + first.curl(password, "/v2/groups") + asJSON +
+		`'{"id":"/g'$n'"}' && echo '"/g'$n'"' >>/run/acknowledged; done; touch /run/stopped) >/dev/null 2>&1 &`)
+	expectNoLoss := func() {
+		t.Helper()
+		first.await(cli + "cluster" + trust)
+		first.run(first.curl(password, "/v2/groups") + " >/run/groups; test -s /run/acknowledged; " +
+			"while read -r id; do grep -qF $id /run/groups; done </run/acknowledged")
+		first.run(cli + "task list -o name" + trust + " | diff - /run/tasks")
+	}
+
+	second.run("echo secret | stadion setup user alice --allow 'view /'")
+	first.await("curl -fsS --cacert /var/lib/stadion/ca.crt -u alice:secret https://127.0.0.1:8443/v2/apps")
+
+	third.destroy()
+	first.expectFailure(cli+"cluster"+trust, "stadion setup replace "+third.host)
+	first.expectFailure("stadion setup remove "+second.host, "would have no quorum")
+	first.expectFailure("stadion setup recover --yes", "has a quorum")
+	spare.run(joinCommand(t, first.run("stadion setup replace "+third.host)))
+	for _, m := range []*machine{spare, second, first} {
+		m.run("rm /etc/stadion/machine.pem")
+		m.await("test -e /etc/stadion/machine.pem")
+		m.run("for unit in stadion-etcd stadion-machine stadion; do systemctl stop $unit.service; systemctl start $unit.service; done")
+		first.await(cli + "cluster" + trust)
+	}
+	first.await("touch /run/stop; test -e /run/stopped")
+	expectNoLoss()
+
+	second.destroy()
+	spare.destroy()
+	first.await("! stadion setup recover 2>&1 </dev/null | grep -q 'has a quorum'")
+	first.run("stadion setup recover --yes")
+	expectNoLoss()
+
+	first.run(cli + "backup /run/backup" + trust + "; systemctl stop stadion-etcd.service")
+	first.expectFailure("stadion setup recover /run/backup --yes", "newer than any backup")
+	first.run("rm -r /var/lib/stadion/etcd; stadion setup recover /run/backup --yes")
+	expectNoLoss()
+}
