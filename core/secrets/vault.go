@@ -63,7 +63,11 @@ func NewVault(cfg VaultConfig) (*Vault, error) {
 		return nil, fmt.Errorf("read the VAULT_* variables: %w", clientConfig.Error)
 	}
 	// Disable the client's retries, because the cache retries failed reads.
-	clientConfig.MaxRetries, clientConfig.CloneHeaders = 0, true
+	clientConfig.MaxRetries = 0
+	clientConfig.CloneHeaders = true
+	// With a timeout of its own, the client cancels a write as soon as the headers of the response have arrived, and the
+	// body is lost. The contexts of all requests have deadlines.
+	clientConfig.Timeout = 0
 	client, err := api.NewClient(clientConfig)
 	if err != nil {
 		return nil, fmt.Errorf("create the Vault client: %w", err)

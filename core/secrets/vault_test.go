@@ -130,6 +130,24 @@ func wantPassword(t *testing.T, v *Vault) {
 	}
 }
 
+// A real Vault often sends the body of a response after its headers.
+func TestVaultLoginAwaitsTheBody(t *testing.T) {
+	fake, v := startVault(t, appRoleConfig(t))
+	fake.change(func() {
+		fake.override = func(w http.ResponseWriter, r *http.Request) {
+			status, body := fake.respond(r)
+			w.WriteHeader(status)
+			_ = http.NewResponseController(w).Flush()
+			select {
+			case <-r.Context().Done():
+			case <-time.After(50 * time.Millisecond):
+				_, _ = io.WriteString(w, body)
+			}
+		}
+	})
+	wantPassword(t, v)
+}
+
 func TestVaultReadsBothKVVersions(t *testing.T) {
 	fake, v := startVault(t, appRoleConfig(t))
 	for version, wantVersion := range map[string]int64{"1": 0, "2": 7} {
