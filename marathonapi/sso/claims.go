@@ -3,6 +3,7 @@ package sso
 import (
 	"context"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
@@ -52,7 +53,7 @@ func (p *Provider) verify(ctx context.Context, rawToken string) (user, error) {
 		return u, core.Errorf(core.Forbidden, "The identity provider has not verified your email address. "+
 			"Verify it there and log in again.")
 	}
-	u.groups, u.hasGroupsClaim = parseGroups(claims[p.cfg.GroupsClaim])
+	u.groups, u.hasGroupsClaim = parseGroups(findClaim(claims, p.cfg.GroupsClaim))
 	return u, nil
 }
 
@@ -99,6 +100,21 @@ func (p *Provider) checkValidity(claims map[string]json.RawMessage, validUntil t
 	}
 	if claims["events"] != nil {
 		return invalidTokenError("it is a logout token or a security event")
+	}
+	return nil
+}
+
+// findClaim returns the claim with the given name, or nil. Dots in the name descend into objects, as in Keycloak's
+// realm_access.roles. Names of claims and clients may contain dots themselves, so the longest matching name is tried first.
+func findClaim(claims map[string]json.RawMessage, name string) json.RawMessage {
+	if claim, exists := claims[name]; exists {
+		return claim
+	}
+	for end := strings.LastIndex(name, "."); end > 0; end = strings.LastIndex(name[:end], ".") {
+		var nested map[string]json.RawMessage
+		if json.Unmarshal(claims[name[:end]], &nested) == nil {
+			return findClaim(nested, name[end+1:])
+		}
 	}
 	return nil
 }

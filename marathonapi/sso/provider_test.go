@@ -142,6 +142,23 @@ func TestVerifyCustomClaims(t *testing.T) {
 	}
 }
 
+func TestVerifyNestedGroups(t *testing.T) {
+	p := newTestProvider(t)
+	type object = map[string]any
+	token := p.sign(jwt.MapClaims{"realm_access": object{"roles": []string{"realm"}}, "https://example.com/groups": "url",
+		"resource_access": object{"stadion.prod": object{"roles": []string{"client"}}}})
+	for claim, want := range map[string][]string{
+		"realm_access.roles": {"realm"}, "resource_access.stadion.prod.roles": {"client"}, "https://example.com/groups": {"url"},
+		"realm_access": nil, "realm_access.roles.more": nil, "missing.roles": nil,
+	} {
+		p.cfg.GroupsClaim = claim
+		u, err := p.verify(t.Context(), token)
+		if err != nil || !slices.Equal(u.groups, want) {
+			t.Errorf("groups in the claim %s = %q, %v, want %q", claim, u.groups, err, want)
+		}
+	}
+}
+
 func TestForgedTokensAreRejectedWithoutFloodingTheProvider(t *testing.T) {
 	p := newTestProvider(t)
 	unsigned, err := jwt.NewWithClaims(jwt.SigningMethodNone, p.claims(nil)).SignedString(jwt.UnsafeAllowNoneSignatureType)
