@@ -24,6 +24,7 @@ type JobConfig struct {
 	ChronosDisableAfter int   // consecutive failed runs after which a job is paused; 0 for never
 
 	OutputURL string // URL to which workflow tasks submit their outputs
+	OutputCAs string // PEM certificates with which tasks can verify that URL; empty if the system's CAs suffice
 }
 
 const (

@@ -142,6 +142,9 @@ func (m *Machine) launchSpecOfRun(i *core.Instance) *core.App {
 		a.Env["STADION_OUTPUT_URL"] = core.EnvValue{Value: fmt.Sprintf("%s?task=%s&token=%s", m.cfg.Jobs.OutputURL,
 			task,
 			m.job(r.Job).At(r.Version).Workflow.Token(task))}
+		if m.cfg.Jobs.OutputCAs != "" {
+			a.Env["STADION_OUTPUT_CA"] = core.EnvValue{Value: m.cfg.Jobs.OutputCAs}
+		}
 	}
 	return a
 }

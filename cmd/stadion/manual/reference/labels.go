@@ -89,6 +89,7 @@ var taskVariables = [][2]string{
 	{"STADION_ATTEMPT", "The number of the attempt, starting at 1."},
 	{"STADION_STEP", "In a workflow, the ID of the step."},
 	{"STADION_OUTPUT_URL", "In a workflow, the URL to which the task can send its outputs as JSON with `PUT`."},
+	{"STADION_OUTPUT_CA", "In a workflow, the certificates of `--ssl_ca_file` as PEM, to verify that URL."},
 	{"STADION_BOUND_TASK_ID", "In a [bound app](bound-apps.md), the ID of the target task."},
 	{"STADION_BOUND_HOST", "In a bound app, the host name or IP address of the target task."},
 	{"STADION_BOUND_PORTS", "In a bound app, the ports of the target task, separated by commas."},
