@@ -49,11 +49,11 @@ func TestLeastPrivilege(t *testing.T) {
 		{"set-context", "c", "--cluster", "c", "--user", "u"}, {"use-context", "c"}} {
 		kubectl(t, append([]string{"config", "--kubeconfig", config}, args...)...)
 	}
-	// The server can pass on a secret, but it cannot read Secrets.
+	// The server can pass on a secret, but it cannot get or list Secrets.
 	secrets := harness.NewSecretStore(t)
 	if allowed := kubectl(t, "--kubeconfig", config, "auth", "can-i", "--list", "-n", "marathon"); !regexp.MustCompile(
-		`(?m)^secrets .*\[create update delete\]$`).MatchString(allowed) {
-		t.Errorf("kubectl auth can-i --list = %s, want only create, update and delete on secrets", allowed)
+		`(?m)^secrets .*\[create patch delete\]$`).MatchString(allowed) {
+		t.Errorf("kubectl auth can-i --list = %s, want only create, patch and delete on secrets", allowed)
 	}
 	s := harness.Dev(t, append(secrets.Flags(), "--kubeconfig", config, "--kubernetes_default_image", "busybox",
 		"--default_engine", "kubernetes", "--kubernetes_waiting_namespace", "stadion", "--agent_hostname", nodeAddress,

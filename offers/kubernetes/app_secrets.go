@@ -3,8 +3,12 @@ package kubernetes
 import (
 	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,13 +26,13 @@ const (
 	// must stay for a while, because pods of several versions can be starting at once, and each pod must find its keys.
 	secretKeyRetention = 15 * time.Minute
 	// secretRewriteInterval is the minimum time between two writes of a Secret whose content has not changed. The
-	// driver cannot read Secrets, so it does not notice if a Secret is deleted. The first launch after this interval
+	// driver does not watch Secrets, so it does not notice if a Secret is deleted. The first launch after this interval
 	// therefore writes the Secret again.
 	secretRewriteInterval = 10 * time.Second
 )
 
 // appSecrets stores the values that the server has read from its secret providers. It writes one Kubernetes Secret per
-// app, and never reads a Secret. The app's PodTemplate owns the Secret, so Kubernetes deletes both together.
+// app, and touches no other Secret. The app's PodTemplate owns the Secret, so Kubernetes deletes both together.
 type appSecrets struct {
 	mu    sync.Mutex
 	byApp map[core.PathID]*appSecret
@@ -113,17 +117,54 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 	secret := &corev1.Secret{Data: data,
 		ObjectMeta: metav1.ObjectMeta{Name: appSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}}}
 	secret.Labels, secret.Annotations = o.d.appMetadata(app, 0)
-	api := o.d.api.CoreV1().Secrets(o.d.cfg.Namespace)
 	s.written = nil // the outcome of a failed request is unknown
-	_, err := api.Update(ctx, secret, metav1.UpdateOptions{})
-	if apierrors.IsNotFound(err) {
-		_, err = api.Create(ctx, secret, metav1.CreateOptions{})
+	_, err := o.d.api.CoreV1().Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
+	if apierrors.IsAlreadyExists(err) {
+		_, err = o.patchOwnSecret(ctx, app, jsonPatchStep{"add", "/data", data},
+			jsonPatchStep{"add", "/metadata/ownerReferences", secret.OwnerReferences})
 	}
 	if err != nil {
 		return fmt.Errorf("write the Secret %s: %w", secret.Name, err)
 	}
 	s.written, s.writtenOwner, s.writtenAt = data, owner.UID, time.Now()
 	return nil
+}
+
+// jsonPatchStep is one operation of a JSON patch (RFC 6902).
+type jsonPatchStep struct {
+	Op    string `json:"op"`
+	Path  string `json:"path"`
+	Value any    `json:"value"`
+}
+
+// patchOwnSecret applies the steps to the Secret of an app and returns its UID. The API server checks the labels in the
+// same request, so a Secret that another owner has created under that name is never changed.
+func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, steps ...jsonPatchStep) (types.UID, error) {
+	labels, _ := o.d.appMetadata(app, 0)
+	var patch []jsonPatchStep
+	for name, value := range labels {
+		patch = append(patch, jsonPatchStep{"test", "/metadata/labels/" + strings.ReplaceAll(name, "/", "~1"), value})
+	}
+	body, err := json.Marshal(append(patch, steps...))
+	if err != nil {
+		return "", err
+	}
+	secrets := o.d.api.CoreV1().Secrets(o.d.cfg.Namespace)
+	secret, err := secrets.Patch(ctx, appSecretName(app), types.JSONPatchType, body, metav1.PatchOptions{})
+	var status *apierrors.StatusError
+	if errors.As(err, &status) && apierrors.IsInvalid(err) && !hasInvalidFields(status) {
+		return "", errNameTaken("Secret", appSecretName(app))
+	}
+	if err != nil {
+		return "", err
+	}
+	return secret.UID, nil
+}
+
+// hasInvalidFields tells the rejection of an object's fields from the failed test of a patch, which has the same status.
+func hasInvalidFields(err *apierrors.StatusError) bool {
+	details := err.ErrStatus.Details
+	return details != nil && slices.ContainsFunc(details.Causes, func(c metav1.StatusCause) bool { return c.Field != "" })
 }
 
 // sweepSecrets removes the values that no recent launch has used from memory. It also deletes the Secret of an app that
@@ -149,7 +190,11 @@ func (o *appObjects) sweepSecrets(ctx context.Context, specs map[string]core.Run
 	}
 	o.secrets.mu.Unlock()
 	for _, app := range obsolete {
-		err := o.d.api.CoreV1().Secrets(o.d.cfg.Namespace).Delete(ctx, appSecretName(app), metav1.DeleteOptions{})
+		uid, err := o.patchOwnSecret(ctx, app)
+		if err == nil {
+			options := metav1.NewPreconditionDeleteOptions(string(uid))
+			err = o.d.api.CoreV1().Secrets(o.d.cfg.Namespace).Delete(ctx, appSecretName(app), *options)
+		}
 		if !apierrors.IsNotFound(err) {
 			o.logWriteError("secret", appSecretName(app), err)
 		}

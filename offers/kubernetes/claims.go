@@ -316,7 +316,7 @@ func (c *cluster) sweepClaims(now time.Time) {
 	for name, since := range c.markedClaims {
 		if since.IsZero() {
 			c.markedClaims[name] = now
-		} else if now.Sub(since) >= c.cfg.VolumeRetention {
+		} else if now.Sub(since) >= c.cfg.VolumeRetention && c.claimUsers[name] == 0 {
 			c.writer.deleteClaim(name)
 		}
 	}
@@ -344,23 +344,51 @@ func (w *writer) markClaimForDeletion(name string) {
 		w.deleteClaim(name)
 		return
 	}
-	w.changeClaim("mark claim ", name, func(ctx context.Context, uid types.UID) error {
-		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": uid,
-			"annotations": map[string]string{annotationMarkedForDeletion: w.d.clock.At(time.Now()).UTC().Format(time.RFC3339)}}})
-		if err != nil {
-			return err
-		}
-		_, err = w.claims().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	w.changeClaim("mark claim ", name, func(ctx context.Context, uid types.UID) error { return w.patchDeletionMark(ctx, name, uid) })
+}
+
+func (w *writer) patchDeletionMark(ctx context.Context, name string, uid types.UID) error {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"uid": uid,
+		"annotations": map[string]string{annotationMarkedForDeletion: w.d.clock.At(time.Now()).UTC().Format(time.RFC3339)}}})
+	if err != nil {
 		return err
-	})
+	}
+	_, err = w.claims().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	return err
+}
+
+// foreignUserOf returns the name of an active pod of another owner that mounts a claim, or "" if there is none.
+func (w *writer) foreignUserOf(ctx context.Context, claim string) (string, error) {
+	foreign := metav1.ListOptions{LabelSelector: labelFramework + "!=" + w.d.framework}
+	pods, err := w.d.api.CoreV1().Pods(w.d.cfg.Namespace).List(ctx, foreign)
+	if err != nil {
+		return "", err
+	}
+	for i := range pods.Items {
+		p := &pods.Items[i]
+		if !isTerminated(p) && slices.Contains(claimsOf(p), claim) {
+			return p.Name, nil
+		}
+	}
+	return "", nil
 }
 
 func (w *writer) claims() typedcorev1.PersistentVolumeClaimInterface {
 	return w.d.api.CoreV1().PersistentVolumeClaims(w.d.cfg.Namespace)
 }
 
+// deleteClaim queues the deletion of a claim. If another owner's pod uses the claim, it is only marked, so that a later
+// sweep tries again. Kubernetes would delay the deletion too, but nobody could cancel it.
 func (w *writer) deleteClaim(name string) {
 	w.changeClaim("delete claim ", name, func(ctx context.Context, uid types.UID) error {
+		user, err := w.foreignUserOf(ctx, name)
+		if err != nil {
+			return err
+		}
+		if user != "" {
+			w.d.cfg.Log.Warn("keeping a destroyed volume while a pod uses it", zap.String("claim", name), zap.String("pod", user))
+			return w.patchDeletionMark(ctx, name, uid)
+		}
 		return w.claims().Delete(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}})
 	})
 }

@@ -441,6 +441,25 @@ func TestTerminatedPodsAreRetained(t *testing.T) {
 	}
 }
 
+func TestPodsOfDeletedJobsAreRemoved(t *testing.T) {
+	const run, element = "/20261226115512JPVdo", "/build/20261226115512QrZMJ"
+	s := newFakeCluster(t)
+	s.cfg.Jobs = func() []core.JobKey { return []core.JobKey{"metronome/reports", "workflow/flow"} }
+	for name, path := range map[string]string{"job": "/reports" + run, "step": "/flow" + run + element, "app": "/web",
+		"deleted-job": "/reports/daily" + run, "deleted-step": "/old" + run + element} {
+		p := aPod(name, "n1", "1")
+		p.Annotations = map[string]string{annotationApp: path}
+		p.Status.Phase = corev1.PodSucceeded
+		p.Status.Conditions = []corev1.PodCondition{{Type: corev1.ContainersReady, LastTransitionTime: metav1.NewTime(s.now)}}
+		s.onPodUpdate(packPod(p))
+	}
+	s.sweepPods(s.now)
+	slices.Sort(s.deleted)
+	if want := []string{"deleted-job", "deleted-step"}; !slices.Equal(s.deleted, want) {
+		t.Errorf("deleted %q, want %q", s.deleted, want)
+	}
+}
+
 // match matches an instance against the only offer and responds with the result.
 func (s *fakeCluster) match(spec core.RunSpec, i *core.Instance) (offers.Offer, offers.Match) {
 	s.t.Helper()

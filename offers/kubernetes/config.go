@@ -32,6 +32,7 @@ type Config struct {
 	Extend    func(context.Context) (until time.Time, err error)
 	Specs     func() iter.Seq[core.RunSpec]       // all apps and pods, for their Services and disruption budgets
 	Waiting   func() iter.Seq2[core.RunSpec, int] // specs that fit on no node, with the number of waiting instances
+	Jobs      func() []core.JobKey                // all jobs, so that the pods of deleted jobs are removed; may be nil
 	Namespace string                              // namespace of the apps
 
 	// Revisions yields each app and pod together with a revision number. The number changes whenever the spec's

@@ -394,6 +394,7 @@ func (p *pod) preStopSeconds() int64 {
 }
 
 // sweepPods deletes finished pods. It keeps the most recent ones of each app, so that users can read their logs.
+// It keeps none of a deleted job.
 func (c *cluster) sweepPods(now time.Time) {
 	var finished []*pod
 	for _, p := range c.pods {
@@ -402,12 +403,21 @@ func (c *cluster) sweepPods(now time.Time) {
 		}
 	}
 	slices.SortFunc(finished, func(a, b *pod) int { return b.observed.changedAt.Time().Compare(a.observed.changedAt.Time()) })
+	jobs := make(map[core.PathID]bool)
+	if c.cfg.Jobs != nil {
+		for _, job := range c.cfg.Jobs() {
+			jobs[jobOfRun(job.RunPath("run"))] = true
+		}
+	}
 	kept, keptPerApp := 0, make(map[string]int)
 	for _, p := range finished {
 		o := p.observed.unpack()
 		app, limit := o.Labels[labelApp], maxFinishedPerApp
 		if path := core.PathID(o.Annotations[annotationApp]); path.IsRun() {
 			app, limit = string(path.Parent()), maxFinishedPerJob
+			if c.cfg.Jobs != nil && !jobs[jobOfRun(path)] {
+				limit = 0
+			}
 		}
 		if kept < maxFinishedPods && keptPerApp[app] < limit &&
 			c.clock.Age(p.observed.changedAt.Time(), now) < finishedRetention {

@@ -25,6 +25,17 @@ func isJobRunTask(id core.TaskID) bool {
 	return instance.Spec().IsRun()
 }
 
+// jobOfRun returns the part of a run's path that names its job. The path of a step lies below that of its workflow's run.
+func jobOfRun(run core.PathID) core.PathID {
+	job := run.Parent()
+	for p := job; p != core.Root; p = p.Parent() {
+		if p.IsRun() {
+			job = p.Parent()
+		}
+	}
+	return job
+}
+
 func (p *pod) awaitsAck() bool {
 	return p.observed != nil && p.observed.hasFinalizer
 }

@@ -70,7 +70,10 @@ rules:
     verbs: [list, watch, create, update, delete]
   - apiGroups: [""]
     resources: [secrets] # only to pass on the values from --secrets_dir and Vault
-    verbs: [create, update, delete]
+    verbs: [create, patch, delete]
+  - apiGroups: [""]
+    resources: [events] # to say why an app is waiting
+    verbs: [create]
   - apiGroups: [metrics.k8s.io]
     resources: [pods] # only to show CPU and memory usage, which requires metrics-server
     verbs: [list]

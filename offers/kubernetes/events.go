@@ -1,0 +1,38 @@
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"stadion/core"
+)
+
+// ReportWaiting writes a Kubernetes Event that says why an app or pod is waiting. A waiting instance has no pod, so the
+// Event refers to the app's PodTemplate, which need not exist yet. ReportWaiting does not block. An app has at most one
+// pending Event, and nothing is written while the driver is disconnected.
+func (d *Driver) ReportWaiting(app core.PathID, message string) {
+	if !d.online.Load() {
+		return
+	}
+	name := objectName(app, string(app))
+	now := metav1.NewTime(d.clock.At(time.Now()))
+	event := &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{GenerateName: name + "."},
+		InvolvedObject: corev1.ObjectReference{APIVersion: "v1", Kind: "PodTemplate", Namespace: d.cfg.Namespace, Name: name},
+		Type:           corev1.EventTypeWarning,
+		Reason:         "Waiting",
+		Message:        fmt.Sprintf("%s: %s", app, message),
+		Source:         corev1.EventSource{Component: fieldManager},
+		FirstTimestamp: now,
+		LastTimestamp:  now,
+		Count:          1,
+	}
+	d.writer.enqueue("write an Event for "+string(app), func(ctx context.Context) error {
+		_, err := d.api.CoreV1().Events(d.cfg.Namespace).Create(ctx, event, metav1.CreateOptions{})
+		return err
+	})
+}
