@@ -9,8 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -57,12 +55,7 @@ func runDev(ctx context.Context, f *flags.Values) error {
 	}
 	// A user who passes --kubeconfig expects apps to run on Kubernetes. Mesos stays enabled, so that the user can try
 	// "stadion move".
-	hasDefaultEngine := slices.ContainsFunc(f.DefaultEngines, func(e string) bool { return !strings.Contains(e, "=") })
-	if f.Kubeconfig != "" && !hasDefaultEngine {
-		if err := f.Set("default_engine", strings.Join(append([]string{"kubernetes"}, f.DefaultEngines...), ",")); err != nil {
-			return err
-		}
-	}
+	f.PrefersKubernetes = true
 	// Write the audit log to a file. Its entries contain whole definitions and would make other log messages hard to
 	// find.
 	if err := f.SetDefaults(map[string]string{"audit_log_file": filepath.Join(dir, "audit.log")}); err != nil {

@@ -32,6 +32,9 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		}
 	}
 	cfg.DefaultEngine = cfg.Engines[0].Name
+	if f.PrefersKubernetes && f.Kubeconfig != "" {
+		cfg.DefaultEngine = kubernetes.EngineName
+	}
 	cfg.EngineOfGroup = make(map[core.PathID]core.Engine)
 	isListed := map[core.PathID]bool{}
 	for _, element := range f.DefaultEngines {
@@ -58,6 +61,11 @@ func chooseEngines(f *flags.Values, cfg *offers.Config, engines []server.Engine)
 		}
 	}
 	return nil
+}
+
+// isDefaultEngineSet reports whether --default_engine names an engine for the root group.
+func isDefaultEngineSet(f *flags.Values) bool {
+	return slices.ContainsFunc(f.DefaultEngines, func(e string) bool { return !strings.Contains(e, "=") || strings.HasPrefix(e, "/=") })
 }
 
 // enabledEngines returns the engines that --master and --kubeconfig enable.
@@ -98,6 +106,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 				cfg.Waiting, cfg.MesosEndpoints = l.Waiting, l.MesosEndpoints
 				cfg.Revisions = l.Revisions
 				cfg.HasDefinition = l.HasDefinition
+				cfg.Jobs = l.Jobs
 				return kubernetes.New(cfg, sink)
 			}})
 	}

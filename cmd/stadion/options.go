@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/pem"
 	"fmt"
 	"net/mail"
 	"os"
@@ -77,6 +78,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	if err = chooseEngines(f, &o.Machine.Offers, o.Engines); err != nil {
 		return o, err
 	}
+	o.IsDefaultEngineSet = isDefaultEngineSet(f)
 	if o.Capacity, err = server.ReadCapacityFile(f.CapacityFile, &o.Machine.Offers); err != nil {
 		return o, err
 	}
@@ -227,7 +229,33 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 		c.EndpointDelayMs = serviceStopDelay(f).Milliseconds()
 	}
 	c.Jobs.OutputURL = externalURL(f, workflows.OutputPath)
+	c.Jobs.OutputCAs = readCertificates(f.HTTP.LeaderCAs)
 	return c, nil
+}
+
+// maxTaskCABytes keeps the certificates well below Linux's limit for one environment variable.
+const maxTaskCABytes = 32 << 10
+
+// readCertificates returns the certificates at the start of a PEM file, up to maxTaskCABytes, without any keys that the
+// file contains. It returns "" if the file cannot be read, which the listeners report.
+func readCertificates(file string) string {
+	rest, _ := os.ReadFile(file)
+	var certificates []byte
+	for {
+		var block *pem.Block
+		block, rest = pem.Decode(rest)
+		if block == nil {
+			return string(certificates)
+		}
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		encoded := pem.EncodeToMemory(block)
+		if len(certificates)+len(encoded) > maxTaskCABytes {
+			return string(certificates)
+		}
+		certificates = append(certificates, encoded...)
+	}
 }
 
 // apiConfig returns the configuration of the API.

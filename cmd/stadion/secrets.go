@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"os"
 	"slices"
 	"strings"
@@ -14,9 +13,11 @@ import (
 	"stadion/offers"
 )
 
-// secretPolicy returns the rules for the secrets in definitions, or nil if no provider is configured.
+// secretPolicy returns the rules for the secrets in definitions, or nil if no provider is configured. Every call returns
+// the same policy. Without --secrets_provider, its default provider is empty until the server has chosen one.
 func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
-	p := new(f.SecretPolicy)
+	p := &f.SecretPolicy
+	p.Providers = nil
 	if f.Secrets.Dir != "" {
 		p.Providers = append(p.Providers, offers.ProviderFile)
 	}
@@ -26,19 +27,10 @@ func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	if len(p.Providers) == 0 && p.Default == "" {
 		return nil, nil
 	}
-	// Make Kubernetes the default provider, so that existing sources of the form NAME/KEY still refer to Kubernetes
-	// Secrets after another provider has been added.
 	if f.Kubeconfig != "" {
-		p.Providers, p.Default = append(p.Providers, offers.ProviderKubernetes), cmp.Or(p.Default, offers.ProviderKubernetes)
+		p.Providers = append(p.Providers, offers.ProviderKubernetes)
 	}
-	if len(p.Providers) == 1 {
-		p.Default = cmp.Or(p.Default, p.Providers[0])
-	}
-	switch {
-	case p.Default == "":
-		return nil, exitWith(exitFlag, "--secrets_provider is required with several providers; set it to %s",
-			strings.Join(p.Providers, " or "))
-	case !slices.Contains(p.Providers, p.Default):
+	if p.Default != "" && !slices.Contains(p.Providers, p.Default) {
 		return nil, exitWith(exitFlag, "invalid value %q of --secrets_provider: expected file (with --secrets_dir), "+
 			"vault (with --vault_path) or kubernetes (with --kubeconfig)", p.Default)
 	}

@@ -24,12 +24,12 @@ func TestSecretFlags(t *testing.T) {
 	const on, vault = "--enable_features secrets ", "--vault_path kv --vault_token_file DIR/token "
 	for args, want := range map[string]string{
 		on:                                       "policy <nil>",
-		on + "--secrets_dir DIR":                 "policy &{[file] file false false}",
-		on + vault:                               "policy &{[vault] vault false false}",
-		on + vault + "--kubeconfig x":            "policy &{[vault kubernetes] kubernetes false false}",
-		on + vault + "--secrets_dir DIR":         "--secrets_provider is required",
+		on + "--secrets_dir DIR":                 "policy &{[file]  false false}",
+		on + vault:                               "policy &{[vault]  false false}",
+		on + vault + "--kubeconfig x":            "policy &{[vault kubernetes]  false false}",
+		on + vault + "--secrets_dir DIR":         "policy &{[file vault]  false false}",
 		on + vault + "--secrets_provider file":   `invalid value "file" of --secrets_provider`,
-		"--secrets_dir DIR":                      "policy &{[file] file false false}",
+		"--secrets_dir DIR":                      "policy &{[file]  false false}",
 		on + "--secrets_dir DIR/token":           "expected an existing directory",
 		on + "--vault_path kv":                   "VAULT_TOKEN is not used",
 		on + "--vault_token_file DIR/token":      "requires --vault_path",

@@ -68,7 +68,9 @@ func (a *Archive) Size() (bytes int) {
 }
 
 // isRuntimeKey reports whether a key belongs to the running servers rather than to the stored state.
-func isRuntimeKey(key string) bool { return strings.HasPrefix(key, "leader/") || key == keyRuntime }
+func isRuntimeKey(key string) bool {
+	return strings.HasPrefix(key, "leader/") || key == keyRuntime || key == keyDefaults
+}
 
 // Backup writes a consistent copy of all keys below the prefix to w. It needs no fence. It returns the manifest and the
 // numbers of keys written and skipped. A key that contains invalid UTF-8 or a zero byte is skipped, because it is not a

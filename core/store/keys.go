@@ -16,6 +16,7 @@ const (
 	keyRedo      = "redo"
 	keyFramework = "framework-id"
 	keyRuntime   = "runtime-config"
+	keyDefaults  = "defaults"
 
 	dirSpecs     = "specs/"
 	dirApps      = "apps/"
@@ -33,7 +34,7 @@ const (
 )
 
 // reservedKeys lists the keys and directories that hold bookkeeping data rather than state rows.
-var reservedKeys = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime, dirTakeover}
+var reservedKeys = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime, keyDefaults, dirTakeover}
 
 // rootName is the key name of the root group, whose safe path is empty.
 const rootName = "_"

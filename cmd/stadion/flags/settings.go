@@ -24,7 +24,7 @@ type Settings struct {
 	MesosAuth    MesosAuth
 	Kubernetes   Kubernetes
 	Vault        secrets.VaultConfig
-	SecretPolicy offers.SecretPolicy // without its providers
+	SecretPolicy offers.SecretPolicy // shared by all its users, because the server completes it
 	EtcdTLS      leader.TLSFiles
 	StatsD       MetricsTarget
 	Datadog      MetricsTarget
@@ -43,6 +43,7 @@ type Settings struct {
 	MoveAssumptions      []string
 	NewGroupEnforceRole  string
 	PluginConf           string
+	PrefersKubernetes    bool // a new cluster with both engines runs apps on Kubernetes; set by stadion dev
 	ResetsHistograms     bool
 	ShortWorkAgents      string
 	TestSettings         []string // each element is NAME=NUMBER

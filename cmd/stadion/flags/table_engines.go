@@ -44,8 +44,9 @@ func mesosFlags(s *Settings) Group {
 func engineFlags(s *Settings) Group {
 	return Group{Name: "Engines", Flags: []Flag{
 		ListVar(&s.DefaultEngines, "default_engine", "",
-			"Engine for apps that do not select one: mesos or kubernetes (default: mesos if --master is set). A list "+
-				"can also set it for groups, as in mesos,/team=kubernetes,/team/db=mesos"),
+			"Engine for apps that do not select one: mesos or kubernetes (default: the one that the cluster has used "+
+				"so far, at first mesos if --master is set). A list can also set it for groups, as in "+
+				"mesos,/team=kubernetes,/team/db=mesos"),
 		ListVar(&s.MoveAssumptions, "move_assumes", "",
 			"Comma-separated facts about the network that a move assumes, as with the flags of stadion assess: "+
 				"gateway (it serves names, VIPs and service ports on both engines), gateway_consul (it also registers "+

@@ -4,8 +4,8 @@ func secretFlags(s *Settings) Group {
 	return Group{Name: "Secrets", Flags: []Flag{
 		StringVar(&s.Secrets.Dir, "secrets_dir", "", "Directory with one file per secret. It enables the provider file"),
 		StringVar(&s.SecretPolicy.Default, "secrets_provider", "",
-			"Provider for sources without a prefix: file, vault or kubernetes (default: kubernetes with --kubeconfig, "+
-				"otherwise the only configured provider)"),
+			"Provider for sources without a prefix: file, vault or kubernetes (default: the one that the cluster has "+
+				"used so far)"),
 		MillisecondsVar(&s.Secrets.Refresh, "secrets_refresh", 300000,
 			"Milliseconds after which a secret is read again").AtLeast(1000),
 		BoolVar(&s.SecretPolicy.AllowsProcessArguments, "secrets_in_process_arguments", false,

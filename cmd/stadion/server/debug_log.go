@@ -144,10 +144,17 @@ func (c loggedCaller) Send(list []offers.Call) {
 	c.next.Send(list)
 }
 
-// logWaiting periodically logs which specs are waiting and why, until ctx is canceled. Computing the explanations is
-// slow, so it runs outside the scheduler loop.
-func logWaiting(ctx context.Context, l *loop.Loop, cfg offers.Config, log *zap.Logger) {
-	watch, ticker := explain.NewWatch(cfg), time.NewTicker(waitLogInterval)
+// waitingReporter is a Driver whose engine can show its own users why an app or pod is waiting.
+type waitingReporter interface {
+	ReportWaiting(app core.PathID, message string)
+}
+
+// reportWaiting periodically tells the log and the engines which specs are waiting and why, until ctx is canceled.
+// Computing the explanations is slow, so it runs outside the scheduler loop.
+func (t *term) reportWaiting(ctx context.Context) {
+	cfg := t.opts.Machine.Offers
+	watch := explain.NewWatch(cfg)
+	ticker := time.NewTicker(waitLogInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -155,12 +162,20 @@ func logWaiting(ctx context.Context, l *loop.Loop, cfg offers.Config, log *zap.L
 			return
 		case <-ticker.C:
 		}
-		for _, line := range watch.Poll(&l.Snapshot().View, core.NewTimestamp(time.Now()), debugLog{log}.isEnabled()) {
-			level := zapcore.InfoLevel
+		view := &t.loop.Snapshot().View
+		for _, line := range watch.Poll(view, core.NewTimestamp(time.Now()), debugLog{t.log}.isEnabled()) {
 			if line.Detail {
-				level = zapcore.DebugLevel
+				t.log.Debug(line.Text, zap.String("spec", string(line.Spec)))
+				continue
 			}
-			log.Log(level, line.Text, zap.String("spec", string(line.Spec)))
+			t.log.Info(line.Text, zap.String("spec", string(line.Spec)))
+			spec, exists := view.Spec(line.Spec)
+			if !exists {
+				continue
+			}
+			if reporter, ok := t.drivers[cfg.EngineOf(spec)].(waitingReporter); ok {
+				reporter.ReportWaiting(line.Spec, line.Text)
+			}
 		}
 	}
 }

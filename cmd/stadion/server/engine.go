@@ -69,6 +69,7 @@ type Leadership struct {
 	// Extend renews the lease and returns its expiry time. No other server can become the leader before then.
 	Extend func(context.Context) (until time.Time, err error)
 	Specs  func() iter.Seq[core.RunSpec] // returns all current apps and pods
+	Jobs   func() []core.JobKey          // returns all current jobs
 	// Waiting yields each spec whose instances do not fit on the engine, together with the number of such instances.
 	Waiting func() iter.Seq2[core.RunSpec, int]
 	// Revisions yields each app and pod with a number that changes whenever its definition or its instances change.
@@ -148,6 +149,12 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 			}
 			_, exists := t.loop.Snapshot().Spec(id)
 			return exists
+		}
+		l.Jobs = func() (keys []core.JobKey) {
+			for job := range t.loop.Snapshot().Jobs("") {
+				keys = append(keys, job.Key)
+			}
+			return keys
 		}
 		l.MesosEndpoints = func(id core.PathID) []offers.Endpoint {
 			return observed.Endpoints(&t.loop.Snapshot().View, id, core.Mesos)

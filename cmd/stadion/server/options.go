@@ -9,6 +9,7 @@ import (
 	"stadion/cmd/stadion/manual"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/machine"
+	"stadion/core/store"
 	"stadion/leader"
 	"stadion/marathonapi"
 	"stadion/marathonapi/forward"
@@ -45,6 +46,9 @@ type Options struct {
 	PrepareTimeout time.Duration // maximum time from winning the election to being ready
 	UsageInterval  time.Duration // time between measurements of resource usage; 0 disables them
 	StopTimeout    time.Duration // maximum duration of a graceful shutdown
+
+	IsDefaultEngineSet bool           // the operator has set Machine.Offers.DefaultEngine, so it overrides the cluster's
+	defaults           store.Defaults // set by inheritDefaults
 }
 
 // Store holds the settings for storing the state in etcd.

@@ -60,6 +60,9 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	if err := checkTakeoverRecord(ctx, unfenced, o.Takeover); err != nil {
 		return err
 	}
+	if err := o.inheritDefaults(ctx, unfenced); err != nil {
+		return err
+	}
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
 	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)
 	election := leader.New(client, electionOptions(o.Store, l))

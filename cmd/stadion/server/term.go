@@ -93,7 +93,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 	go t.watchEtcdSpace(leading)
 	go t.watchSubscribers(leading)
 	go t.fresh.confirmPeriodically(leading, t.lease)
-	go logWaiting(leading, t.loop, t.opts.Machine.Offers, t.log)
+	go t.reportWaiting(leading)
 	go logPrivilegedDefinitions(&st.View, t.access.permissions.get(), t.log)
 	go logSharedNames(&st.View, t.access.permissions.get(), t.log)
 	if t.usage = t.newUsageCollector(); t.usage != nil {
@@ -226,6 +226,11 @@ func (t *term) prepare(serving context.Context) error {
 	t.store = store.New(t.client, store.Fence{Key: t.lease.Key, Rev: t.lease.Rev},
 		store.Options{Prefix: t.opts.Store.Prefix, MaxTxnOps: t.opts.Store.MaxTxnOps})
 	t.storeRestoredState(ctx)
+	if err := t.store.PutDefaults(ctx, t.opts.defaults); err != nil {
+		// The record only guards later changes of flags, and the next term writes it again. A full etcd must not keep
+		// the server from leading.
+		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(err))
+	}
 	if err := t.runRequestedBackupAndRestore(ctx); err != nil {
 		return err
 	}

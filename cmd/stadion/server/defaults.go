@@ -1,0 +1,64 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/store"
+	"stadion/offers"
+)
+
+// inheritDefaults gives the server the cluster's default engine and provider of secrets, unless its flags set them.
+// If these followed from the other flags, adding an engine or a provider would change the meaning of stored definitions.
+func (o *Options) inheritDefaults(ctx context.Context, s *store.Store) error {
+	// The first leader records the defaults before any state, so this order cannot see a state without its record.
+	isNew, err := s.IsEmpty(ctx)
+	if err != nil {
+		return Errorf(ExitStoreUnreachable, "%w", err)
+	}
+	recorded, err := s.Defaults(ctx)
+	if err != nil {
+		return Errorf(ExitStoreUnreachable, "%w", err)
+	}
+	return o.chooseDefaults(recorded, isNew)
+}
+
+// chooseDefaults sets the defaults in the options. isNew means that the cluster has no state yet.
+func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
+	cfg := &o.Machine.Offers
+	if !o.IsDefaultEngineSet && !isNew && cfg.HasEngine(recorded.Engine) {
+		cfg.DefaultEngine = recorded.Engine
+		o.API.Offers.DefaultEngine = recorded.Engine
+	}
+	o.defaults = store.Defaults{Engine: cfg.DefaultEngine, SecretsProvider: recorded.SecretsProvider}
+	policy := cfg.Secrets
+	if policy == nil {
+		// Without a provider, every source on Kubernetes names a Kubernetes Secret.
+		hasKubernetes := slices.ContainsFunc(cfg.Engines, func(e offers.Engine) bool { return e.Name != core.Mesos })
+		if hasKubernetes && recorded.SecretsProvider == "" {
+			o.defaults.SecretsProvider = offers.ProviderKubernetes
+		}
+		return nil
+	}
+	switch {
+	case policy.Default != "":
+	case slices.Contains(policy.Providers, recorded.SecretsProvider):
+		policy.Default = recorded.SecretsProvider
+	case recorded.SecretsProvider != "":
+		return Errorf(ExitFlag, "secrets without a prefix have come from the provider %s so far, but this server does not have it; "+
+			"configure it again, or set --secrets_provider to %s", recorded.SecretsProvider, strings.Join(policy.Providers, " or "))
+	case len(policy.Providers) == 1:
+		policy.Default = policy.Providers[0]
+	case isNew && cfg.DefaultEngine != core.Mesos:
+		policy.Default = offers.ProviderKubernetes
+	case isNew && len(policy.Providers) == 2 && policy.Providers[1] == offers.ProviderKubernetes:
+		policy.Default = policy.Providers[0] // tasks on Mesos cannot use Kubernetes Secrets
+	default:
+		return Errorf(ExitFlag, "--secrets_provider is required with several providers; set it to %s, whichever holds the "+
+			"secrets without a prefix", strings.Join(policy.Providers, " or "))
+	}
+	o.defaults.SecretsProvider = policy.Default
+	return nil
+}
