@@ -13,11 +13,13 @@ import (
 )
 
 // createVolumes creates n persistent volumes, because this cluster has no provisioner.
+// Like a new file system, each contains lost+found.
 func createVolumes(t *testing.T, n int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for i := range n {
 		name := fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), i)
+		run(t, dir, "mkdir", "-p", fmt.Sprint(i, "/lost+found"))
 		apply := exec.Command("kubectl", "apply", "-f", "-")
 		apply.Stdin = strings.NewReader(fmt.Sprintf(`{apiVersion: v1, kind: PersistentVolume, metadata: {name: %s}, spec:
 			{capacity: {storage: 8Gi}, accessModes: [ReadWriteOnce], hostPath: {path: %s/%d, type: DirectoryOrCreate}}}`,
@@ -35,7 +37,8 @@ func TestResident(t *testing.T) {
 	s := dev(t)
 	dir := createVolumes(t, 1)
 	const app = "/v2/apps/team/db"
-	s.Must("POST", "/v2/apps", object{"id": "/team/db", "role": "team", "cmd": "date >> data/starts; exec sleep 1000",
+	s.Must("POST", "/v2/apps", object{"id": "/team/db", "role": "team",
+		"cmd":  "test ! -e data/lost+found && date >> data/starts && exec sleep 1000",
 		"cpus": 0.01, "mem": 16, "container": object{"type": "MESOS", "volumes": []any{
 			object{"containerPath": "data", "mode": "RW", "persistent": object{"size": 10}}}}}, 201)
 	running := func(n int) {
@@ -50,7 +53,7 @@ func TestResident(t *testing.T) {
 	}
 	for starts := 1; starts <= 3; starts++ {
 		running(1)
-		text, err := os.ReadFile(filepath.Join(dir, "0", "starts"))
+		text, err := os.ReadFile(filepath.Join(dir, "0", "data", "starts"))
 		if got := strings.Count(string(text), "\n"); got != starts {
 			t.Fatalf("%d starts are written down, want %d: %v", got, starts, err)
 		}

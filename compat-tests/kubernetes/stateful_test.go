@@ -75,10 +75,10 @@ func awaitStarts(t *testing.T, dir, want string) {
 	})
 }
 
-// findCopy returns the persistent volume below dir that has the same large file as the original.
+// findCopy returns the directory among those that the pattern dir matches that has the same large file as the original.
 func findCopy(t *testing.T, dir, original string) string {
 	t.Helper()
-	copies, _ := filepath.Glob(dir + "/*")
+	copies, _ := filepath.Glob(dir)
 	for _, candidate := range copies {
 		if exec.Command("cmp", "-s", candidate+"/large", original+"/large").Run() == nil {
 			return candidate
@@ -141,7 +141,7 @@ func TestMovePersistentVolumes(t *testing.T) {
 	p.run(move, onAgent...)
 	s.Must("PUT", "/v2/apps/shop/db", db, 200) // the unchanged definition starts the app
 	for _, dir := range originals {
-		copied := findCopy(t, claims, dir)
+		copied := findCopy(t, claims+"/*/data", dir)
 		awaitStarts(t, copied, "mesos mesos kubernetes")
 		if got, want := run(t, copied, "sh", "-c", describeVolume), run(t, dir, "sh", "-c", describeVolume); got != want {
 			t.Errorf("the copy has\n%s\nwant\n%s", got, want)
@@ -157,7 +157,7 @@ func TestMovePersistentVolumes(t *testing.T) {
 	p.start("/shop/db", 2)
 	for _, dir := range originals {
 		awaitStarts(t, dir, "mesos mesos mesos")
-		awaitStarts(t, findCopy(t, claims, dir), "mesos mesos kubernetes")
+		awaitStarts(t, findCopy(t, claims+"/*/data", dir), "mesos mesos kubernetes")
 	}
 	for line := range strings.Lines(p.run("stadion volume list /shop/db")) {
 		if !strings.Contains(line, "retained") {
@@ -242,5 +242,5 @@ func TestMoveHostDirectory(t *testing.T) {
 	s.Must("PUT", "/v2/apps/shop/files", files, 200)
 	p.run("stadion move /shop/files --to kubernetes --anyway")
 	p.start("/shop/files", 1)
-	awaitStarts(t, findCopy(t, claims, original), "mesos kubernetes")
+	awaitStarts(t, findCopy(t, claims+"/*", original), "mesos kubernetes")
 }

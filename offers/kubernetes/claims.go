@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// annotationVolume holds the claimRecord of a claim, as JSON.
+	// annotationVolume holds the claimRecord of a claim that keeps its files in its root, as JSON.
 	annotationVolume = "stadion.io/volume"
 	// annotationMarkedForDeletion holds the time at which a claim was marked for deletion.
 	annotationMarkedForDeletion = "stadion.io/unwanted"
@@ -101,7 +101,7 @@ func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.Persistent
 	app, _ := core.Volume{ID: v.Disk.PersistenceID}.Owner()
 	out := &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: claimName(v.Disk.PersistenceID),
 		Namespace: c.cfg.Namespace, Labels: map[string]string{labelFramework: c.framework, labelApp: shortHash(string(app))},
-		Annotations: map[string]string{annotationApp: string(app), annotationVolume: record}}}
+		Annotations: map[string]string{annotationApp: string(app), annotationVolumeInDirectory: record}}}
 	out.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
 	out.Spec.Resources.Requests = corev1.ResourceList{
 		corev1.ResourceStorage: *resource.NewQuantity(int64(v.Value*mebibyte), resource.BinarySI)}
@@ -114,8 +114,8 @@ func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.Persistent
 // onClaimUpdate records a new or changed claim. If an administrator has copied a claim under another name, the copy is
 // ignored.
 func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
-	var record claimRecord
-	if err := json.Unmarshal([]byte(claim.Annotations[annotationVolume]), &record); err != nil {
+	record, err := recordOf(claim)
+	if err != nil {
 		c.cfg.Log.Error("ignoring a PersistentVolumeClaim with an invalid annotation",
 			zap.String("claim", claim.Name), zap.Error(err))
 		return
@@ -258,8 +258,8 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 			out = append(out, withAllocationRole(res, role))
 		}
 		for _, claim := range slices.Sorted(maps.Keys(r.claims)) {
-			var record claimRecord
-			if json.Unmarshal([]byte(r.claims[claim].Annotations[annotationVolume]), &record) == nil {
+			record, err := recordOf(r.claims[claim])
+			if err == nil {
 				out = append(out, withAllocationRole(record.Volume, role))
 			}
 		}

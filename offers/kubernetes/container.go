@@ -48,6 +48,9 @@ func (t *translation) translateApp(a *core.App, task *offers.TaskInfo) {
 		command.Command, command.Container = e.Command, e.Container
 		task = &command
 	}
+	if usesHostNetwork(a) && !a.HostNetworking() {
+		task = withoutPortMapping(task)
+	}
 	c := t.newContainer(appContainer, appFields, task)
 	if a.Container != nil {
 		for _, v := range a.Container.Volumes {

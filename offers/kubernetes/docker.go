@@ -104,6 +104,7 @@ func (d *dockerRun) resolveCombinations() {
 	if d.pod.Spec.HostPID {
 		d.pod.Spec.ShareProcessNamespace = nil // Kubernetes rejects the combination
 	}
+	d.allowLowPorts()
 	s := d.security()
 	if s.Privileged == nil || !*s.Privileged {
 		// Docker applies its default seccomp profile, whereas Kubernetes applies none unless the pod requests one.
@@ -113,6 +114,20 @@ func (d *dockerRun) resolveCombinations() {
 		}
 	} else if s.AllowPrivilegeEscalation != nil && !*s.AllowPrivilegeEscalation {
 		d.reject(parametersField, "security-opt: a privileged container cannot use no-new-privileges; remove one of them")
+	}
+}
+
+// allowLowPorts lets every user listen on a declared port below 1024. Docker allows that outside the host network,
+// whereas containerd 1.x does not.
+func (d *dockerRun) allowLowPorts() {
+	const name = "net.ipv4.ip_unprivileged_port_start"
+	isLow := func(p offers.TaskPort) bool { return p.Container > 0 && p.Container < 1024 }
+	if d.pod.Spec.HostNetwork || !slices.ContainsFunc(d.task.Ports, isLow) {
+		return
+	}
+	s := ensurePodSecurity(d.containerBuilder)
+	if !slices.ContainsFunc(s.Sysctls, func(own corev1.Sysctl) bool { return own.Name == name }) {
+		s.Sysctls = append(s.Sysctls, corev1.Sysctl{Name: name, Value: "0"})
 	}
 }
 

@@ -56,9 +56,11 @@ func ExtraHostPorts(spec core.RunSpec) (ports []int) {
 		return nil
 	}
 	if usesHostNetwork(a) {
-		if !a.HostNetworking() { // the mappings have no effect, so the process listens on the container ports
+		if !a.HostNetworking() { // see withoutPortMapping
 			for _, m := range a.Container.PortMappings {
-				ports = append(ports, m.ContainerPort)
+				if m.HostPort == nil {
+					ports = append(ports, m.ContainerPort)
+				}
 			}
 		}
 	} else {
@@ -75,6 +77,19 @@ func ExtraHostPorts(spec core.RunSpec) (ports []int) {
 	}
 	slices.Sort(ports)
 	return slices.DeleteFunc(slices.Compact(ports), func(port int) bool { return port == 0 })
+}
+
+// withoutPortMapping returns a copy of a task for the host network, where Docker ignores port mappings. Mesos sends
+// all traffic to the host ports, so the program has to listen on them. Only a port without a host port is still reached
+// at its container port.
+func withoutPortMapping(task *offers.TaskInfo) *offers.TaskInfo {
+	unmapped := *task
+	unmapped.Ports = slices.Clone(task.Ports)
+	for n, port := range task.Ports {
+		unmapped.Ports[n].Container = cmp.Or(port.Host, port.Container)
+		unmapped.Ports[n].Host = unmapped.Ports[n].Container
+	}
+	return &unmapped
 }
 
 // checkNetwork validates the value of a network parameter. It does not set the pod's network. That has already been
@@ -137,18 +152,7 @@ func appendPublished(list []corev1.ContainerPort, value string) ([]corev1.Contai
 
 // declarePorts adjusts the container's ports to the network that the parameters selected, and adds the published ports.
 func (d *dockerRun) declarePorts(info *offers.DockerInfo) {
-	switch definedOnHost := info.Network == "HOST"; {
-	case d.pod.Spec.HostNetwork && !definedOnHost:
-		// A parameter selects the host network, so Docker ignores the port mappings. The process may listen on a
-		// container port or on an assigned host port, so declare both.
-		for i, p := range slices.Clone(d.Ports) {
-			d.Ports[i].HostPort = p.ContainerPort
-			if p.HostPort != 0 {
-				d.published = append(d.published,
-					corev1.ContainerPort{ContainerPort: p.HostPort, HostPort: p.HostPort, Protocol: p.Protocol})
-			}
-		}
-	case !d.pod.Spec.HostNetwork && definedOnHost:
+	if !d.pod.Spec.HostNetwork && info.Network == "HOST" {
 		// The definition uses the host network, but a parameter selects another network. Docker then maps only the
 		// published ports. If a port of the definition is published as a host port, it takes that mapping's container
 		// port. Otherwise, it gets no host port.

@@ -63,7 +63,8 @@ func checkSpec(t *testing.T, pod *corev1.Pod, want string) {
 }
 
 var translatedParameters = []struct{ network, parameters, want, warning string }{
-	{onBridge, "net host", "hostNetwork:true name:port0,hostPort:80,containerPort:80 {hostPort:21000,containerPort:21000", ""},
+	{onBridge, "net host", "hostNetwork:true name:port0,hostPort:21000,containerPort:21000 !containerPort:80 !sysctls", ""},
+	{onBridge, "user 1234", "{name:net.ipv4.ip_unprivileged_port_start,value:0}", ""},
 	{onBridge, "--Network  HOST ", "hostNetwork:true", ""},
 	{onBridge, "net=host", "hostNetwork:true", ""},
 	{onHost, "net weave", "!hostNetwork !hostPort", "pod network instead of weave"},
@@ -159,7 +160,7 @@ func TestParametersWithHostAccessNeedPermission(t *testing.T) {
 
 // K-35: a port that a parameter occupies is taken from the offer, so a second instance does not fit on the same node.
 func TestParameterPortsDoNotCollide(t *testing.T) {
-	for _, parameters := range []string{"publish 8000:80", "net host"} {
+	for _, parameters := range []string{"publish 8000:80"} {
 		s := newFakeCluster(t, "web")
 		s.onNodeUpdate(aNode("n1", "4"))
 		s.markConnected("")

@@ -112,6 +112,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			c.deletePod(other, nil)
 			continue
 		}
+		c.applyClaimLayouts(wanted)
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, claimsOf(wanted)
 		c.setClaimsInUse(p, true)

@@ -95,7 +95,8 @@ func (c *containerBuilder) setReadiness(a *core.App) {
 
 // checkPort returns the container port for a health check that the Stadion server runs, or 0 if there is none.
 func (c *containerBuilder) checkPort(h *core.HealthCheck, a *core.App) int {
-	index, isBridge := 0, len(a.Networks) > 0 && a.Networks[0].Mode == core.NetworkBridge
+	index := 0
+	isBridge := len(a.Networks) > 0 && a.Networks[0].Mode == core.NetworkBridge && !usesHostNetwork(a)
 	switch {
 	case h.Port != nil && isBridge && c.Restricted:
 		return a.ContainerPortOf(*h.Port)

@@ -407,6 +407,10 @@ spec:
       imagePullSecrets:
       - name: registry
       restartPolicy: Always
+      securityContext:
+        sysctls:
+        - name: net.ipv4.ip_unprivileged_port_start
+          value: "0"
       terminationGracePeriodSeconds: 6
       topologySpreadConstraints:
       - labelSelector:

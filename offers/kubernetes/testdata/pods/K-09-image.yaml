@@ -112,6 +112,10 @@ spec:
   imagePullSecrets:
   - name: registry
   restartPolicy: Never
+  securityContext:
+    sysctls:
+    - name: net.ipv4.ip_unprivileged_port_start
+      value: "0"
   terminationGracePeriodSeconds: 6
   tolerations:
   - effect: NoExecute
