@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
@@ -40,6 +41,10 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 	env := assess.Environment{Remarks: estate.Remarks, LacksPullSecrets: cfg.Kubeconfig != "" && len(cfg.ImagePullSecrets) == 0,
 		Network: assess.Network{Framework: f.String("framework_name"), HasGateway: f.Bool("gateway"),
 			HasConsul: f.Bool("gateway") && f.Bool("gateway_consul"), IsRouted: f.Bool("routed_containers")}}
+	installed, _ := estate.Settings["move_assumes"].(string)
+	env.Installed = assumedNetwork(strings.Fields(strings.ReplaceAll(installed, ",", " ")))
+	env.HasPullSecrets = len(cfg.ImagePullSecrets) > 0
+	env.HasFetchImage = cfg.HelperImage != ""
 	// The translation to Kubernetes rejects a definition if it needs a server flag that is not set, such as the default
 	// image. The user may not have a server yet, so assume that these flags will be set and use placeholders. The
 	// assessment still reports each definition that depends on one of the flags.
@@ -132,7 +137,7 @@ func surveyCluster(ctx context.Context, cfg kubernetes.Config, dnsAddress string
 func writeAssessment(f *flags.Values, a *types.Assessment) error {
 	switch f.String("output") {
 	case "html":
-		return assess.WriteHTML(os.Stdout, a)
+		return assess.WriteHTML(os.Stdout, a, time.Now())
 	case "json":
 		encoder := json.NewEncoder(os.Stdout)
 		encoder.SetIndent("", "  ")
@@ -157,7 +162,8 @@ func moveConfig(f *flags.Values, patches *kubernetes.PodPatches) (*marathonapi.M
 	network.Framework = f.Mesos.Framework.Name
 	return &marathonapi.Move{Engine: kubernetes.EngineName,
 		Environment: assess.Environment{Unsupported: cfg.Unsupported, Warnings: cfg.Warnings, PolicyOf: patches.PolicyOf,
-			Secrets: cfg.Secrets, Network: network},
+			Secrets: cfg.Secrets, Network: network, Installed: network, HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
+			HasFetchImage: cfg.HelperImage != ""},
 		Objects: func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
 	}, nil
 }

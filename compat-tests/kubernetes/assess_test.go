@@ -142,8 +142,8 @@ func TestAssessAgainstCluster(t *testing.T) {
 	runKubectl(t, "", "-n "+name+" create secret docker-registry registry --docker-username=a --docker-password=b")
 	runKubectl(t, `{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "uploads"},
 		"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}}`, "-n "+name+" create -f -")
-	if findings, _ := assess(); fmt.Sprint(findings) != "map[/gpu:resources /large:resources]" {
-		t.Errorf("after the preparation, the findings are %v, want only the resources of /gpu and /large", findings)
+	if findings, _ := assess(); fmt.Sprint(findings) != "map[/claim:external-volume /gpu:resources /large:resources]" {
+		t.Errorf("after the preparation, the findings are %v, want only the data of /claim and the resources of /gpu and /large", findings)
 	}
 
 	// A DNS server that responds overrides the configuration.

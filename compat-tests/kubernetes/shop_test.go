@@ -350,7 +350,6 @@ func TestLongShopMigration(t *testing.T) {
 	s.expect("stadion assess --gateway --kubeconfig ~/.kube/config", true, "1 cannot move")
 	master := []string{"--master", "127.0.0.1:5050"}
 	flags := []string{"--kubeconfig", s.prepareCluster(), "--kubernetes_namespace", shopNamespace, "--task_exec"}
-	s.restartServers(slices.Concat(master, flags)...)
 	installGateway(t, shopServers)
 	t.Cleanup(traffic.stop) // before the gateway is removed
 	flags = append(flags, "--move_assumes", "gateway", "--kill_delay", "6s")

@@ -110,6 +110,10 @@ type Network struct {
 // is known about the cluster.
 type Environment struct {
 	Network
+	// Installed is the part of Network that the operator has declared to be in place, as opposed to planned.
+	Installed      Network
+	HasPullSecrets bool // the servers have image pull Secrets
+	HasFetchImage  bool // the servers have an image that downloads artifacts
 	// Unsupported returns the settings that prevent a spec from being translated to a Kubernetes pod. Warnings returns
 	// the settings that the translation drops. Each entry has the form "field: message". Either function may be nil.
 	Unsupported, Warnings func(core.RunSpec) []string
@@ -210,6 +214,9 @@ func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
 		return severityRank[a.Severity] - severityRank[b.Severity]
 	})
 	item.Verdict = verdictOf(item.Findings)
+	e.needsVolumeMove = item.Verdict == types.CannotMove && !slices.ContainsFunc(item.Findings, func(f types.Finding) bool {
+		return f.Severity == blocker && f.Name != "persistent-volume"
+	})
 	return item
 }
 

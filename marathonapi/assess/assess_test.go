@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/definitions"
@@ -111,7 +112,8 @@ func TestChecks(t *testing.T) {
 		{parameter("mount", "type=bind,src=/srv,dst=/srv"), "", "host-path!", same},
 		{parameter("volume=/srv:/srv", ""), "", "host-path!", same},
 		{hostPath("/etc/localtime"), "", "host-path", same},
-		{hostPath("conf"), "", "", same},
+		{hostPath("conf"), "", "ephemeral-data!", same},
+		{hostPath("/tmp"), "", "host-path!", same},
 		{`"cmd": "java -jar a.jar", "container": {"type": "MESOS", "docker": null}`, "", "no-image!", same},
 		{hostNetwork + "," + variable("localhost:10004"), "", "local-service!", same},
 		{variable("localhost:10004"), "", "", same},
@@ -127,7 +129,7 @@ func TestChecks(t *testing.T) {
 		{hostNetwork + `, "ports": [10004], "requirePorts": true,` + variable("localhost:10004"), "", "fixed-host-port", same},
 		{hostNetwork + `, "ports": [10004], "requirePorts": true,` + variable("localhost:10004,localhost:10005"), "",
 			"local-service! fixed-host-port", same},
-		{hostPath("/var/run") + "," + variable("unix:///x/docker.sock"), "", "docker-socket! host-path", same},
+		{hostPath("/var/run") + "," + variable("unix:///x/docker.sock"), "", "docker-socket! host-path!", same},
 		{`"cmd": "docker -H tcp://${HOST}:2375 ps"`, "", "docker-socket!", same},
 		{`"cmd": "curl $MESOS_AGENT_ENDPOINT/state"`, "", "mesos-api!", same},
 		{`"cmd": "java -Dmesos.master=10.0.0.1"`, "", "mesos-api!", same},
@@ -204,7 +206,13 @@ func TestChecks(t *testing.T) {
 			"persistent-volume!!", same},
 		{`"fetch": [{"uri": "file:///etc/docker.tar.gz"}]`, "", "registry-login", same},
 		{`"fetch": [{"uri": "https://example.com/a.zip"}]`, "", "fetch", same},
-		{`"container": {"docker": {"image": "cache/redis:7"}}`, "", "ephemeral-data", same},
+		{`"container": {"docker": {"image": "cache/redis:7"}}`, "", "ephemeral-data!", same},
+		{`"container": {"docker": {"image": "shop/catalogue-db"}}`, "", "ephemeral-data!", same},
+		{`"container": {"docker": {"image": "shop/redis-exporter"}}`, "", "", same},
+		{`"env": {"PGDATA": "/x"},` + hostPath("/etc/localtime"), "", "ephemeral-data! host-path", same},
+		{`"container": {"portMappings": [{"containerPort": 5432, "hostPort": 0}]}`, "", "ephemeral-data!", same},
+		{parameter("volume", "/data"), "", "ephemeral-data!", same},
+		{`"container": {"portMappings": [{"containerPort": 80, "hostPort": 10250}]}`, "", "fixed-host-port! fixed-host-port", same},
 		{`"upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0}`, "", "interruption", same},
 		{`"healthChecks": []`, "", "no-health-check", same},
 		{`"container": {"portMappings": [{"containerPort": 80, "hostPort": 80}]}`, "", "fixed-host-port", same},
@@ -243,11 +251,13 @@ func TestChecksAgainstNodes(t *testing.T) {
 		{`"constraints": [["rack", "IS", "a"], ["disk", "IS", "ssd"]]`, "constraint!", ""},
 		{`"constraints": [["hostname", "UNIQUE"]], "instances": 2`, "", ""},
 		{`"constraints": [["hostname", "UNIQUE"]], "instances": 3`, "constraint!", ""},
-		{`"constraints": [["rack", "MAX_PER", "2"]], "instances": 3`, "constraint!", ""},
+		{`"constraints": [["rack", "MAX_PER", "2"]], "instances": 3, "cpus": 0.1`, "constraint!", ""},
 		{`"acceptedResourceRoles": ["public"], "cpus": 20`, "", ""},
 		{`"acceptedResourceRoles": ["public"], "constraints": [["rack", "IS", "a"]]`, "constraint!", "kubectl label node edge rack=a"},
 		{`"acceptedResourceRoles": ["batch"]`, "reserved-role!", "kubectl taint node NODE stadion.io/role=batch:NoSchedule"},
 		{`"cpus": 8`, "", ""},
+		{`"cpus": 3, "instances": 3`, "resources!", ""},
+		{`"constraints": [["hostname", "GROUP_BY", "3"]], "instances": 3`, "constraint!", ""},
 		{`"cpus": 9`, "resources!", ""},
 		{`"cpus": 4, "constraints": [["rack", "IS", "a"]]`, "resources!", ""},
 		{`"gpus": 1`, "resources!", ""},
@@ -288,7 +298,7 @@ func TestChecksAgainstLookups(t *testing.T) {
 		{secret, inspect.Object{Kind: inspect.Secret, State: inspect.ObjectFound}, ""},
 		{secret, inspect.Object{Kind: inspect.Secret, State: inspect.ObjectMissing}, "secret!"},
 		{secret, inspect.Object{Kind: inspect.Secret}, "secret!"},
-		{parameter("volume", "a:/a"), inspect.Object{Kind: inspect.Claim, State: inspect.ObjectFound}, "external-volume"},
+		{parameter("volume", "a:/a"), inspect.Object{Kind: inspect.Claim, State: inspect.ObjectFound}, "external-volume!"},
 		{parameter("volume", "a:/a"), inspect.Object{Kind: inspect.Claim, State: inspect.ObjectMissing}, "external-volume!"},
 		{login, inspect.Object{Kind: inspect.PullSecret, State: inspect.ObjectFound}, "registry-login"},
 		{login, inspect.Object{Kind: inspect.PullSecret, State: inspect.ObjectMissing}, "registry-login!"},
@@ -345,7 +355,7 @@ func TestOrderAndCallers(t *testing.T) {
 	a := Assess([]Definition{hidden, app(t, "/data/db", ""), app(t, "/data-other", ""), {ID: "/broken", Invalid: "bad"},
 		app(t, "/a", variable("b.marathon.mesos")), app(t, "/b", variable("a.marathon.mesos db-data.marathon.mesos")),
 		app(t, "/front", `"dependencies": ["/a", "/data", "/broken"]`)}, Environment{})
-	if want := [][]string{{"/data-other", "/data/db"}, {"/a", "/b"}, {"/front"}}; !reflect.DeepEqual(a.Order, want) {
+	if want := [][]string{{"/data-other"}, {"/data/db"}, {"/a", "/b"}, {"/front"}}; !reflect.DeepEqual(a.Order, want) {
 		t.Errorf("Order = %v, want %v", a.Order, want)
 	}
 	if want := (types.AssessmentTotals{Moves: 2, NeedsAttention: 3, CannotMove: 1}); a.Totals != want {
@@ -363,7 +373,7 @@ func TestOrderAndCallers(t *testing.T) {
 func allReports(t *testing.T, a *types.Assessment) string {
 	t.Helper()
 	var out bytes.Buffer
-	for _, err := range []error{WriteText(&out, a, true), WriteHTML(&out, a), json.NewEncoder(&out).Encode(a)} {
+	for _, err := range []error{WriteText(&out, a, true), WriteHTML(&out, a, time.Time{}), json.NewEncoder(&out).Encode(a)} {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -393,7 +403,7 @@ func TestReportsEscapeDefinitions(t *testing.T) {
 	a := Assess([]Definition{{ID: attack, Source: attack, Invalid: attack}, app(t, "/db", hostPath("/<script>")),
 		app(t, "/web", variable("db.marathon.mesos"))}, Environment{})
 	var page, text bytes.Buffer
-	if err := WriteHTML(&page, a); err != nil || strings.Contains(page.String(), "<script") ||
+	if err := WriteHTML(&page, a, time.Time{}); err != nil || strings.Contains(page.String(), "<script") ||
 		strings.Count(page.String(), `class="arrow"`) != 1 || strings.Contains(page.String(), "ZgotmplZ") {
 		t.Errorf("WriteHTML() = %v, want an escaped page with one arrow:\n%s", err, &page)
 	}
@@ -408,8 +418,8 @@ func TestChecksAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range checks {
-		if !bytes.Contains(page, []byte("| `"+c.name+"` |")) {
-			t.Errorf("assessment.md has no row for the check %s", c.name)
+		if !bytes.Contains(page, []byte("| `"+c.name+"` |")) || meanings[c.name] == "" {
+			t.Errorf("assessment.md or meanings.go has no row for the check %s", c.name)
 		}
 	}
 }

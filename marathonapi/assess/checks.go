@@ -3,6 +3,7 @@ package assess
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -56,7 +57,7 @@ var checks = []check{
 
 	{name: "duplicate-id", run: checkDuplicates, needsNoSpec: true},
 	{name: "dropped-setting", run: checkDroppedSettings},
-	{name: "ephemeral-data", run: checkEphemeralData},
+	{name: ephemeralData, run: checkEphemeralData},
 	{name: "interruption", run: checkInterruption},
 	{name: "no-health-check", run: checkHealthChecks},
 	{name: "fixed-host-port", run: checkFixedHostPorts},
@@ -125,13 +126,23 @@ func checkTranslation(in *inspection) {
 	}
 }
 
+// harmlessSetting matches the fields whose dropped or changed setting cannot break a program. All other warnings of the
+// translation need attention, including those that are added later.
+var harmlessSetting = regexp.MustCompile(`^check$|\.(attach|blkio-weight|cgroup-parent|cpu-shares|detach|expose|health-.*|` +
+	`label|label-file|memory-reservation|memory-swappiness|name|no-healthcheck|quiet|restart|rm|sig-proxy|stop-timeout)$`)
+
 func checkDroppedSettings(in *inspection) {
 	for _, m := range in.translationMessages(in.env.Warnings) {
 		// Other checks report log drivers and registry logins.
-		if !strings.Contains(m.field, ".log-") && !strings.Contains(m.value, "registry credentials") {
-			in.report(note, m.field, "Kubernetes differs from Mesos: "+m.value+".",
-				"Check that the app does not rely on this setting.")
+		if strings.Contains(m.field, ".log-") || strings.Contains(m.value, "registry credentials") {
+			continue
 		}
+		severity := attention
+		if harmlessSetting.MatchString(m.field) || strings.HasSuffix(m.value, "as in Docker") {
+			severity = note
+		}
+		in.report(severity, m.field, "Kubernetes differs from Mesos: "+m.value+".",
+			"Check that the app does not rely on this setting.")
 	}
 }
 
@@ -166,22 +177,6 @@ func checkDuplicates(in *inspection) {
 	}
 }
 
-// databaseImages lists the images of common programs that keep their data in the container unless they have a volume.
-var databaseImages = []string{"cassandra", "couchdb", "elasticsearch", "influxdb", "mariadb", "mongo", "mysql", "postgres",
-	"rabbitmq", "redis", "registry", "zookeeper"}
-
-func checkEphemeralData(in *inspection) {
-	if len(in.hostPaths)+len(in.volumes) > 0 || in.spec.IsResident() || in.entry.Kind == KindJob {
-		return
-	}
-	for _, image := range in.images {
-		if name := imageName(image.value); slices.Contains(databaseImages, name) {
-			in.report(note, image.field, fmt.Sprintf("The %s container has no volume, so a move discards its data, as "+
-				"every restart does.", name), "Export the data before the move if you need it.")
-		}
-	}
-}
-
 func checkInterruption(in *inspection) {
 	if in.entry.Kind != KindJob && !in.spec.IsResident() && core.StopsBeforeMoving(in.spec) {
 		in.report(note, "upgradeStrategy", "The old instance stops before the new one starts, so the move interrupts "+
@@ -196,12 +191,23 @@ func checkHealthChecks(in *inspection) {
 	}
 }
 
+// kubernetesPorts lists the ports of the kubelet and of kube-proxy.
+var kubernetesPorts = []int{10248, 10249, 10250, 10256}
+
 func checkFixedHostPorts(in *inspection) {
 	var ports []string
 	for _, port := range core.HostPorts(in.spec) {
 		if port > 0 {
 			ports = append(ports, fmt.Sprint(port))
 		}
+		if slices.Contains(kubernetesPorts, port) {
+			in.report(attention, "", fmt.Sprintf("Kubernetes itself listens on the host port %d.", port), "Use another port.")
+		}
+	}
+	nodes := len(in.usableNodes())
+	if len(ports) > 0 && nodes > 0 && in.spec.InstanceCount() > nodes {
+		in.report(attention, "instances", fmt.Sprintf("A fixed host port allows one instance per node, so only %d of %d "+
+			"instances fit.", nodes, in.spec.InstanceCount()), "Add nodes, or use a dynamic host port.")
 	}
 	if len(ports) > 0 {
 		in.report(note, "", fmt.Sprintf("The fixed host ports (%s) move to the address of a node.",
@@ -224,7 +230,7 @@ func checkArtifacts(in *inspection) {
 	if len(in.artifacts) > 0 {
 		in.require(stepFetchImage)
 		in.report(note, in.artifacts[0].field, "An init container downloads the artifacts.",
-			"Make sure that the servers run with --kubernetes_image and that pods can reach the URLs.")
+			"Make sure that pods can reach the URLs.")
 	}
 }
 

@@ -115,10 +115,9 @@ func checkDockerBridge(in *inspection) {
 	}
 }
 
-// standardPath matches the host paths that serve the same purpose on every Linux machine.
+// standardPath matches the host paths that serve the same purpose on every Linux machine and never hold data.
 var standardPath = regexp.MustCompile(
-	`^/(etc/(localtime|timezone|hosts|resolv\.conf|ssl(/certs(/ca-certificates\.crt)?)?)|` +
-		`(dev|proc|sys|var/log)(/.*)?|tmp|var/run|)$`)
+	`^/(etc/(localtime|timezone|ssl/certs(/ca-certificates\.crt)?)|dev/(null|u?random|zero)|(proc|sys)(/.*)?)$`)
 
 func checkHostPaths(in *inspection) {
 	for _, p := range in.hostPaths {

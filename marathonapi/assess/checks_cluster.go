@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -161,10 +162,6 @@ func reportConstraint(in *inspection, c core.Constraint, nodes []inspect.Agent, 
 // instanceLimit returns the maximum number of instances that a constraint allows on the nodes. isLimited is false if
 // the constraint does not limit the number of instances.
 func instanceLimit(c core.Constraint, nodes []inspect.Agent) (limit int, isLimited bool) {
-	perValue := 1
-	if _, err := fmt.Sscan(c.Value, &perValue); c.Operator != "UNIQUE" && (c.Operator != "MAX_PER" || err != nil) {
-		return 0, false
-	}
 	values := make(map[string]bool)
 	for _, node := range nodes {
 		value := map[string]string{"hostname": node.Host, "@hostname": node.Host,
@@ -174,7 +171,16 @@ func instanceLimit(c core.Constraint, nodes []inspect.Agent) (limit int, isLimit
 		}
 		values[value] = true
 	}
-	return perValue * len(values), true
+	number, _ := strconv.Atoi(c.Value)
+	switch c.Operator {
+	case "UNIQUE":
+		return len(values), true
+	case "MAX_PER":
+		return number * len(values), number > 0
+	case "GROUP_BY": // No group gets a second instance until all groups have one.
+		return len(values), number > len(values)
+	}
+	return 0, false
 }
 
 func checkResources(in *inspection) {
@@ -197,11 +203,16 @@ func checkResources(in *inspection) {
 	if len(nodes) == 0 {
 		nodes = usable // checkConstraints reports unmet constraints, so ignore them here.
 	}
+	fitting := countFitting(needs, nodes, max(in.spec.InstanceCount(), 1))
+	if fitting > 0 && fitting < in.spec.InstanceCount() {
+		in.report(attention, "instances", fmt.Sprintf("Only %d of %d instances fit on the usable nodes, even if the nodes are "+
+			"empty.", fitting, in.spec.InstanceCount()), "Add nodes, or reduce the request.")
+	}
+	if fitting > 0 {
+		return
+	}
 	var largest core.Resources
 	for _, node := range nodes {
-		if field, _, _ := findShortage(needs, node.Total); field == "" {
-			return
-		}
 		largest = core.Resources{CPUs: max(largest.CPUs, node.Total.CPUs), Mem: max(largest.Mem, node.Total.Mem),
 			Disk: max(largest.Disk, node.Total.Disk), GPUs: max(largest.GPUs, node.Total.GPUs)}
 	}
@@ -214,6 +225,20 @@ func checkResources(in *inspection) {
 		in.report(attention, field, fmt.Sprintf("An instance needs %s %s, but the largest usable node has %s.",
 			format.Number(needed), field, format.Number(available)), remedy)
 	}
+}
+
+// countFitting returns how many instances fit on the nodes if nothing else runs there, but at most limit.
+func countFitting(needs core.Resources, nodes []inspect.Agent, limit int) (count int) {
+	for _, node := range nodes {
+		for used := needs; count < limit; used = used.Plus(needs) {
+			field, _, _ := findShortage(used, node.Total)
+			if field != "" {
+				break
+			}
+			count++
+		}
+	}
+	return count
 }
 
 // findShortage returns the first resource for which needs exceeds total. The field result is empty if there is enough
@@ -278,13 +303,14 @@ func checkSecrets(in *inspection) {
 func checkExternalVolumes(in *inspection) {
 	const remedy = "Create a PersistentVolumeClaim with the volume's name and its data."
 	isLookedUp := in.reportObjects(inspect.Claim, "container.volumes", remedy)
+	isMissing := len(in.findings) > 0
 	for _, volume := range in.volumes {
 		switch {
 		case !isLookedUp:
 			in.report(attention, volume.field, fmt.Sprintf("The volume %s must exist as a PersistentVolumeClaim.", volume.value),
 				remedy+" "+verifyWithCluster)
-		case !slices.ContainsFunc(in.findings, isAttention):
-			in.report(note, volume.field, fmt.Sprintf("The pod mounts a claim in place of the volume %s.", volume.value),
+		case !isMissing:
+			in.report(attention, volume.field, fmt.Sprintf("The pod mounts a claim in place of the volume %s.", volume.value),
 				"Make sure that the claim holds the current data, because a move does not copy it.")
 		}
 	}
@@ -298,8 +324,7 @@ func checkRegistryLogin(in *inspection) {
 		in.report(attention, in.registryLogin, "The registry requires a login, but no image pull Secret is configured.", remedy)
 	default:
 		if in.reportObjects(inspect.PullSecret, in.registryLogin, remedy); len(in.findings) == 0 {
-			in.require(stepPullSecret)
-			in.report(note, in.registryLogin, "Pods log in to the registry with image pull Secrets instead.", remedy)
+			in.advise(in.registryLogin, "Pods log in to the registry with image pull Secrets instead.", remedy, stepPullSecret)
 		}
 	}
 }

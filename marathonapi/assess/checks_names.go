@@ -43,8 +43,8 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 				in.report(attention, r.field, fmt.Sprintf("The cluster's DNS does not resolve %s.", name), remedy)
 			case isServed && isChecked:
 			case isServed:
-				in.report(note, r.field, fmt.Sprintf("The program uses %s, which pods resolve through the cluster's DNS.", name),
-					forward)
+				in.advise(r.field, fmt.Sprintf("The program uses %s, which pods resolve through the cluster's DNS.", name),
+					forward, stepsToResolve(r.kind, false)...)
 			case isResolved && r.kind != vipName:
 				// A name that resolves needs no finding, unless it is a VIP, whose address works only on a Mesos agent.
 			default:
@@ -149,9 +149,8 @@ func checkCallers(in *inspection) {
 	switch callers := in.describeCallers(mesosName); {
 	case callers == "":
 	case in.env.HasGateway:
-		in.require(stepGateway)
-		in.report(note, "id", "Its DNS name will resolve to a node."+callers,
-			"If callers use a service port with this name, make sure that a gateway runs on every node.")
+		in.advise("id", "Its DNS name will resolve to a node."+callers,
+			"If callers use a service port with this name, make sure that a gateway runs on every node.", stepGateway)
 	default:
 		in.report(attention, "id", "Its DNS name stops resolving when it leaves Mesos."+callers, installGateway)
 	}
@@ -181,9 +180,8 @@ func checkVIPs(in *inspection) {
 			in.report(attention, vip.field, fmt.Sprintf("Pods cannot use the VIP %s, because the VIP of an earlier port has "+
 				"the same port number.%s", vip.value, callers), "Give the VIP another port number, and change the callers.")
 		default:
-			in.require(stepGateway, stepDNSForward, stepVIPNetwork)
-			in.report(note, vip.field, fmt.Sprintf("The gateway serves the VIP %s on both engines.%s", vip.value, callers),
-				"Make sure that the gateways on the agents run with --vip_network.")
+			in.advise(vip.field, fmt.Sprintf("The gateway serves the VIP %s on both engines.%s", vip.value, callers),
+				"Make sure that the gateways on the agents run with --vip_network.", stepGateway, stepDNSForward, stepVIPNetwork)
 		}
 	}
 	if in.env.HasGateway {
@@ -376,9 +374,8 @@ func checkRegistrator(in *inspection) {
 			"Register it with marathon-consul, which reads the API and works on both engines.")
 	case field == "" && callers == "":
 	case in.env.HasConsul && in.isDocker:
-		in.require(stepConsulGateway)
-		in.report(note, field, "The gateway registers the pods in Consul in place of Registrator."+callers,
-			"Make sure that a gateway runs with --consul.")
+		in.advise(field, "The gateway registers the pods in Consul in place of Registrator."+callers,
+			"Make sure that a gateway runs with --consul.", stepConsulGateway)
 	case in.isDocker:
 		in.report(attention, field, "Registrator watches Docker, so the app disappears from Consul when it moves."+callers,
 			"Run a gateway with --consul, which registers pods as Registrator would.")

@@ -58,10 +58,11 @@ type reference struct {
 // entry is a definition with its place in the call graph.
 type entry struct {
 	*Definition
-	subjects       []*subject
-	calls, callers []*entry // including dependencies; either list can contain duplicates
-	callersByKind  map[nameKind][]*entry
-	verdict        types.Verdict // empty until the entry has been assessed
+	subjects        []*subject
+	calls, callers  []*entry // including dependencies; either list can contain duplicates
+	callersByKind   map[nameKind][]*entry
+	verdict         types.Verdict // empty until the entry has been assessed
+	needsVolumeMove bool          // its persistent volumes are its only blockers
 }
 
 // graph holds all definitions, linked by the names that they use and by their dependencies.

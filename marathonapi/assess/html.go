@@ -7,8 +7,10 @@ import (
 	"html/template"
 	"io"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -17,8 +19,9 @@ import (
 //go:embed report.html
 var reportTemplate string
 
-// WriteHTML writes an assessment as one HTML page without scripts or external resources.
-func WriteHTML(w io.Writer, a *types.Assessment) error {
+// WriteHTML writes an assessment as one HTML page without scripts or external resources. The page shows the given date,
+// and names files without their directories.
+func WriteHTML(w io.Writer, a *types.Assessment, date time.Time) error {
 	indexByID := make(map[string]int)
 	for n, item := range a.Items {
 		// If several definitions have the same ID, links prefer a definition that needs attention or cannot move.
@@ -27,6 +30,9 @@ func WriteHTML(w io.Writer, a *types.Assessment) error {
 		}
 	}
 	page, err := template.New("report").Funcs(template.FuncMap{
+		"meaning": func(name string) string { return meanings[name] },
+		"short":   shortener(a).Replace,
+		"advice":  func(ids []string) string { return waveAdvice[a.Items[indexByID[ids[0]]].Verdict] },
 		"class":   verdictClass,
 		"anchor":  func(id string) int { return indexByID[id] },
 		"classOf": func(id string) string { return verdictClass(a.Items[indexByID[id]].Verdict) },
@@ -36,11 +42,28 @@ func WriteHTML(w io.Writer, a *types.Assessment) error {
 	}
 	return page.Execute(w, struct {
 		*types.Assessment
+		Date    string
 		Summary string
 		Setup   []string
 		Counts  []findingCount
 		Graph   drawing
-	}{a, summarize(a), describeSetup(a), countFindings(a), drawGraph(a, indexByID)})
+	}{a, date.Format("2 January 2006, 15:04 MST"), summarize(a), describeSetup(a), countFindings(a), drawGraph(a, indexByID)})
+}
+
+// waveAdvice describes a wave by the verdict of its first member.
+var waveAdvice = map[types.Verdict]string{types.Moves: "Move with stadion move.",
+	types.NeedsAttention: "Resolve the findings, and then move with stadion move.",
+	types.CannotMove:     "Stop in a maintenance window, and move with stadion volume move."}
+
+// shortener returns a replacer that removes the directories from the paths of the assessed files.
+func shortener(a *types.Assessment) *strings.Replacer {
+	var pairs []string
+	for _, item := range a.Items {
+		if item.Source != "" && !strings.Contains(item.Source, "://") {
+			pairs = append(pairs, item.Source, filepath.Base(item.Source))
+		}
+	}
+	return strings.NewReplacer(pairs...)
 }
 
 func verdictClass(v types.Verdict) string {

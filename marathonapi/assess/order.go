@@ -1,28 +1,60 @@
 package assess
 
-import "stadion/marathonapi/types"
+import (
+	"cmp"
+	"slices"
 
-// proposeOrder returns the IDs of the assessed entries that can move, grouped into steps. An entry comes in a later
-// step than the entries that it calls. Entries that call each other, directly or indirectly, share a step.
+	"stadion/marathonapi/types"
+)
+
+// waveSize is the number of definitions that an operator can watch at once. Only a cycle of calls exceeds it.
+const waveSize = 10
+
+// component is a set of entries that call each other, or a single entry.
+type component struct {
+	ids       []string
+	step      int // greater than the steps of all callees
+	delay     int // 1 if a member or one of its direct or indirect callees needs attention, otherwise 0
+	attention int // 1 if a member needs attention, otherwise 0
+}
+
+func compareComponents(a, b *component) int {
+	return cmp.Or(a.delay-b.delay, a.step-b.step, a.attention-b.attention)
+}
+
+// proposeOrder returns the IDs of the assessed entries in waves. The entries that can move without any work come first.
+// An entry comes in a later wave than the entries that it calls, and entries that call each other share a wave. Entries
+// whose only blocker is a persistent volume come last, and other entries that cannot move are omitted.
 func (g *graph) proposeOrder() [][]string {
-	o := &ordering{visitedAt: make(map[*entry]int), steps: make(map[*entry]int)}
-	order := [][]string{}
+	o := &ordering{visitedAt: make(map[*entry]int), components: make(map[*entry]*component)}
+	var all []*component
+	var stateful []string
 	for _, e := range g.entries {
+		if e.needsVolumeMove {
+			stateful = append(stateful, sanitize(e.ID))
+		}
 		if !e.isMovable() {
 			continue
 		}
 		if o.visitedAt[e] == 0 {
 			o.visit(e)
 		}
-		for len(order) < o.steps[e] {
+		c := o.components[e]
+		if len(c.ids) == 0 {
+			all = append(all, c)
+		}
+		c.ids = append(c.ids, sanitize(e.ID))
+	}
+	slices.SortStableFunc(all, compareComponents)
+	order := [][]string{}
+	for n, c := range all {
+		if n == 0 || compareComponents(all[n-1], c) != 0 || len(order[len(order)-1])+len(c.ids) > waveSize {
 			order = append(order, nil)
 		}
-		order[o.steps[e]-1] = append(order[o.steps[e]-1], sanitize(e.ID))
+		last := len(order) - 1
+		order[last] = sortedSet(append(order[last], c.ids...))
 	}
-	for n := range order {
-		order[n] = sortedSet(order[n])
-	}
-	return order
+	return slices.AppendSeq(order, slices.Chunk(sortedSet(stateful), waveSize))
 }
 
 func (e *entry) isMovable() bool { return !e.IsContext && e.verdict != types.CannotMove }
@@ -30,12 +62,12 @@ func (e *entry) isMovable() bool { return !e.IsContext && e.verdict != types.Can
 // ordering holds the state of Tarjan's algorithm. The algorithm finds the strongly connected components of the call
 // graph, and completes callees before their callers.
 type ordering struct {
-	visitedAt map[*entry]int // position in the visiting order, starting at 1
-	steps     map[*entry]int // step number, starting at 1; absent while the entry is on the stack
-	stack     []*entry
+	visitedAt  map[*entry]int        // position in the visiting order, starting at 1
+	components map[*entry]*component // absent while the entry is on the stack
+	stack      []*entry
 }
 
-// visit assigns steps to the entries that e calls. It also assigns a step to e, unless e is in a cycle with an entry
+// visit assigns components to the entries that e calls. It also assigns one to e, unless e is in a cycle with an entry
 // that was visited earlier. It returns the lowest visitedAt value among the entries on the stack that e can reach.
 func (o *ordering) visit(e *entry) (earliest int) {
 	o.visitedAt[e] = len(o.visitedAt) + 1
@@ -46,21 +78,29 @@ func (o *ordering) visit(e *entry) (earliest int) {
 		case !callee.isMovable():
 		case o.visitedAt[callee] == 0:
 			earliest = min(earliest, o.visit(callee))
-		case o.steps[callee] == 0:
+		case o.components[callee] == nil:
 			earliest = min(earliest, o.visitedAt[callee])
 		}
 	}
 	if earliest < o.visitedAt[e] {
 		return earliest
 	}
-	step := 1
+	c := &component{}
 	for _, member := range o.stack[start:] {
+		if member.verdict == types.NeedsAttention {
+			c.attention = 1
+			c.delay = 1
+		}
 		for _, callee := range member.calls {
-			step = max(step, o.steps[callee]+1)
+			earlier := o.components[callee]
+			if earlier != nil {
+				c.step = max(c.step, earlier.step+1)
+				c.delay = max(c.delay, earlier.delay)
+			}
 		}
 	}
 	for _, member := range o.stack[start:] {
-		o.steps[member] = step
+		o.components[member] = c
 	}
 	o.stack = o.stack[:start]
 	return earliest

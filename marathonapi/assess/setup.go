@@ -35,7 +35,40 @@ var setupSteps = []types.SetupStep{stepGateway, stepDNSForward, stepVIPNetwork, 
 
 // require records setup steps that the verdict depends on. A check calls it when it omits or downgrades a finding on
 // the assumption that these steps have been done.
-func (in *inspection) require(steps ...types.SetupStep) { in.steps = append(in.steps, steps...) }
+// It omits the steps that are known to be done.
+func (in *inspection) require(steps ...types.SetupStep) {
+	for _, step := range steps {
+		if !in.env.isDone(step) {
+			in.steps = append(in.steps, step)
+		}
+	}
+}
+
+// advise requires setup steps, and adds a note about them unless all of them are done.
+func (in *inspection) advise(field, reason, remedy string, steps ...types.SetupStep) {
+	before := len(in.steps)
+	in.require(steps...)
+	if len(in.steps) > before {
+		in.report(note, field, reason, remedy)
+	}
+}
+
+// isDone reports whether the servers' flags show that a setup step has been done.
+func (env *Environment) isDone(step types.SetupStep) bool {
+	switch step {
+	case stepGateway, stepDNSForward, stepVIPNetwork:
+		return env.Installed.HasGateway
+	case stepConsulGateway, stepConsulForward:
+		return env.Installed.HasConsul
+	case stepRoutes:
+		return env.Installed.IsRouted
+	case stepPullSecret:
+		return env.HasPullSecrets
+	case stepFetchImage:
+		return env.HasFetchImage
+	}
+	return false
+}
 
 // sortedSteps returns the distinct steps in the order of setupSteps.
 func sortedSteps(steps []types.SetupStep) []types.SetupStep {

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/marathonapi/types"
 )
@@ -21,6 +22,7 @@ func TestRequiredSetup(t *testing.T) {
 		want          string
 	}{
 		{"", "", routed, ""},
+		{vip("/web:80"), "", Environment{Network: withGateway.Network, Installed: withGateway.Network}, ""},
 		{variable("db.marathon.mesos"), "", withGateway, "gateway dns-forward"},
 		{variable("db.marathon.mesos db.service.consul"), "", resolved, "gateway"},
 		{variable("db.service.consul"), "", withGateway, "consul-forward"},
@@ -47,14 +49,14 @@ func TestRequiredSetup(t *testing.T) {
 func TestReportsShowRequiredSetup(t *testing.T) {
 	a := Assess([]Definition{app(t, "/plain", ""), app(t, "/web", `"env": {"SERVICE_NAME": "web"}`)}, withGateway)
 	var text, page, object bytes.Buffer
-	for _, err := range []error{WriteText(&text, a, false), WriteHTML(&page, a), json.NewEncoder(&object).Encode(a)} {
+	for _, err := range []error{WriteText(&text, a, false), WriteHTML(&page, a, time.Time{}), json.NewEncoder(&object).Encode(a)} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 	for report, patterns := range map[string][]string{
 		text.String(): {`/plain +app +moves +- +-\n`, `/web +app +moves +- +gateway-consul\n`, `1 requires setup first`,
-			`/web: moves\n  required setup: gateway-consul\n    Run stadion gateway --consul`},
+			`gateway-consul \(required by 1\): Run stadion gateway --consul`},
 		page.String():   {`(?s)<h3>/web .*holds only after.*Run stadion gateway --consul`, `gateway-consul \(required by 1\)`},
 		object.String(): {`"id":"/web".*"requires":\[{"name":"gateway-consul","action":"Run stadion gateway --consul`},
 	} {
@@ -62,6 +64,19 @@ func TestReportsShowRequiredSetup(t *testing.T) {
 			if !regexp.MustCompile(pattern).MatchString(report) {
 				t.Errorf("the report does not match %s:\n%s", pattern, report)
 			}
+		}
+	}
+}
+
+func TestHTMLReportCanBeShared(t *testing.T) {
+	d := app(t, "/web", hostPath("/srv"))
+	d.Source = "/home/me/web.json"
+	broken := Definition{ID: "/home/me/b.json", Source: "/home/me/b.json", Invalid: "open /home/me/b.json: denied"}
+	var page bytes.Buffer
+	err := WriteHTML(&page, Assess([]Definition{d, broken}, Environment{}), time.Date(2026, 3, 4, 0, 0, 0, 0, time.UTC))
+	for _, want := range []string{"4 March 2026", meanings["host-path"], "from web.json", "Resolve the findings"} {
+		if err != nil || !strings.Contains(page.String(), want) || strings.Contains(page.String(), "/home") {
+			t.Errorf("WriteHTML() = %v, want %q and no directory in\n%s", err, want, &page)
 		}
 	}
 }

@@ -69,8 +69,8 @@ func selectFindings(item types.AssessedItem, withNotes bool) []types.Finding {
 	return slices.DeleteFunc(slices.Clone(item.Findings), func(f types.Finding) bool { return f.Severity == note && !withNotes })
 }
 
-// FormatFindings returns the findings and the required setup steps of an item as indented lines, or "" if there are
-// none. It includes the findings of the severity "note" only if withNotes is set.
+// FormatFindings returns the findings of an item as indented lines, or "" if there are none. It includes the findings
+// of the severity "note" only if withNotes is set.
 func FormatFindings(item types.AssessedItem, withNotes bool) string {
 	var out strings.Builder
 	for _, f := range selectFindings(item, withNotes) {
@@ -83,9 +83,27 @@ func FormatFindings(item types.AssessedItem, withNotes bool) string {
 			fmt.Fprintf(&out, "      %s\n", command)
 		}
 	}
-	for _, step := range item.Requires {
-		fmt.Fprintf(&out, "  required setup: %s\n    %s\n", step.Name, step.Action)
+	return out.String()
+}
+
+// FormatAdvice returns the notes and the required setup steps of several items, with one line for each kind. It returns
+// "" if there are none.
+func FormatAdvice(items []types.AssessedItem) string {
+	var notes []string
+	for _, c := range checks {
+		var ids []string
+		for _, item := range items {
+			if slices.ContainsFunc(item.Findings, func(f types.Finding) bool { return f.Name == c.name && f.Severity == note }) {
+				ids = append(ids, item.ID)
+			}
+		}
+		if len(ids) > 0 {
+			notes = append(notes, fmt.Sprintf("%s (%s): %s", c.name, format.List(ids, maxListed), meanings[c.name]))
+		}
 	}
+	var out bytes.Buffer
+	writeList(&out, `Notes ("stadion assess --notes" shows the details):`, notes)
+	writeList(&out, "Required setup (the verdicts hold only after these steps):", describeSetup(&types.Assessment{Items: items}))
 	return out.String()
 }
 

@@ -192,6 +192,10 @@ func (m *mover) storeEngine(ctx context.Context, id core.PathID) error {
 // and the number of plans that are blocked.
 func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePlan, blocked int, err error) {
 	for _, p := range plans {
+		var erased []types.Finding
+		if !p.isJob() {
+			erased = m.gate.addErasedData(p.RunSpec)
+		}
 		switch err := m.planMove(ctx, p); {
 		case err != nil:
 			return nil, 0, err
@@ -205,11 +209,17 @@ func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePla
 			if m.dryRun {
 				fmt.Fprintf(m.out, "%s would be moved (%s)\n%s", p.SpecID(), p.describe(), m.gate.findings(p.SpecID()))
 			}
+			if len(erased) > 0 && !m.dryRun {
+				fmt.Fprintf(m.log, "Warning: %s may lose data. %s\n", p.SpecID(), erased[0].Reason)
+			}
 			if p.member.StopsFirst && len(p.member.Instances) > 0 {
 				fmt.Fprintf(m.log, "Warning: %s must never run twice, so it is unavailable until its new instance has "+
 					"started.\n", p.SpecID())
 			}
 		}
+	}
+	if m.dryRun {
+		fmt.Fprint(m.out, m.gate.advice(todo))
 	}
 	return todo, blocked, nil
 }

@@ -12,9 +12,8 @@ import (
 // moveGate holds the assessment that decides which apps, pods and jobs "stadion move" may move. The zero value allows
 // every move.
 type moveGate struct {
-	items     map[core.PathID]types.AssessedItem
-	anyway    bool // also allow the items that need attention
-	withNotes bool
+	items  map[core.PathID]types.AssessedItem
+	anyway bool // also allow the items that need attention
 }
 
 // fetchMoveGate requests the assessment of everything that an ID selects. Only a move to Kubernetes is assessed.
@@ -29,7 +28,7 @@ func (c *invocation) fetchMoveGate(o *moveOptions, id core.PathID) (moveGate, er
 		}
 	}
 	gate := newMoveGate(&a)
-	gate.anyway, gate.withNotes = o.anyway, o.dryRun
+	gate.anyway = o.anyway
 	return gate, nil
 }
 
@@ -47,7 +46,7 @@ func newMoveGate(a *types.Assessment) moveGate {
 }
 
 // blocker returns the reason that an app, pod or job must not be moved, or "" if it may be moved.
-func (g moveGate) blocker(id core.PathID) string {
+func (g *moveGate) blocker(id core.PathID) string {
 	switch verdict := g.items[id].Verdict; {
 	case verdict == types.CannotMove:
 		return fmt.Sprint("it ", verdict)
@@ -58,6 +57,30 @@ func (g moveGate) blocker(id core.PathID) string {
 }
 
 // findings returns the findings of an app, pod or job as indented lines.
-func (g moveGate) findings(id core.PathID) string {
-	return assess.FormatFindings(g.items[id], g.withNotes)
+func (g *moveGate) findings(id core.PathID) string {
+	return assess.FormatFindings(g.items[id], false)
+}
+
+// addErasedData makes an app or pod need attention if a move in either direction would erase its data. It returns the
+// findings about that data.
+func (g *moveGate) addErasedData(spec core.RunSpec) []types.Finding {
+	findings := assess.FindErasedData(spec)
+	_, isAssessed := g.items[spec.SpecID()]
+	if len(findings) == 0 || isAssessed {
+		return findings
+	}
+	if g.items == nil {
+		g.items = make(map[core.PathID]types.AssessedItem)
+	}
+	g.items[spec.SpecID()] = types.AssessedItem{Verdict: types.NeedsAttention, Findings: findings}
+	return findings
+}
+
+// advice returns the notes and the setup steps that remain for the planned moves, each only once.
+func (g *moveGate) advice(plans []*movePlan) string {
+	var items []types.AssessedItem
+	for _, p := range plans {
+		items = append(items, g.items[p.SpecID()])
+	}
+	return assess.FormatAdvice(items)
 }

@@ -236,6 +236,25 @@ func TestMoveThatFails(t *testing.T) {
 	}
 }
 
+// A move to Mesos is not assessed, but it must not erase data silently either.
+func TestMoveThatErasesData(t *testing.T) {
+	c := newCluster(map[core.PathID]*movable{"/mysql": {}})
+	c.apps["/mysql"].engine = "kubernetes"
+	out, code := c.move(t, "/mysql", func(m *mover) { m.target = "mesos" })
+	if code != exitFailed || len(c.order) > 0 || !strings.Contains(out, "ephemeral-data") {
+		t.Errorf("move exited with %d after moving %v, want a failure and the finding:\n%s", code, c.order, out)
+	}
+	var log strings.Builder
+	_, code = c.move(t, "/mysql", func(m *mover) {
+		m.target = "mesos"
+		m.gate.anyway = true
+		m.log = &log
+	})
+	if code != 0 || !strings.Contains(log.String(), "Warning: /mysql may lose data") {
+		t.Errorf("move --anyway exited with %d and printed %q, want 0 and a warning", code, log.String())
+	}
+}
+
 // The next run resumes an interrupted move.
 func TestInterruptedMoveResumes(t *testing.T) {
 	c := newCluster(map[core.PathID]*movable{"/web": {}})
