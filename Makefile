@@ -198,10 +198,11 @@ soak-processes: build
 
 # Tests disaster recovery on a real Kubernetes: a 10-minute outage of the API server, and restoring Stadion or Kubernetes
 # from an old backup. It also tests the deployment manifest, metrics-server, and a complete move from Mesos under traffic.
+# It compares generated definitions, and those in the absolute path DEFINITIONS, between the engines.
 soak-kubernetes: build
 	cd compat-tests && $(GO) test -c -o ../bin/soak-kubernetes ./kubernetes
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes sh -c 'cd compat-tests/kubernetes && \
-		../../bin/soak-kubernetes -test.run Long -test.v -kubernetes.long $(ARGS)'
+		../../bin/soak-kubernetes -test.run Long -test.v -kubernetes.long -kubernetes.definitions "$(DEFINITIONS)" $(ARGS)'
 
 # Injects bugs and checks that the tests detect them, which takes about two hours on one core. ONLY='fence|seq' selects
 # mutations by name, and JOBS sets how many run in parallel.
