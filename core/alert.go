@@ -22,6 +22,8 @@ const (
 	AlertJobMissed         AlertName = "JobMissed"
 	AlertVolumeOrphaned    AlertName = "VolumeOrphaned"
 	AlertClusterOutage     AlertName = "ClusterOutage"
+	AlertGatewayStale      AlertName = "GatewayStale"
+	AlertTokenExpiring     AlertName = "TokenExpiring"
 )
 
 // Severity is the urgency of an alert.

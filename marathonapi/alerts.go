@@ -49,8 +49,9 @@ func (s *Server) listAlerts(r *request) error {
 func (s *Server) listAlertConditions(r *request) error {
 	apps := s.statusReader(r)
 	runs := jobs.Reader{View: apps.View, CanView: apps.CanView}
+	conditions := append(apps.AlertConditions(), runs.AlertConditions()...)
 	return r.respond(http.StatusOK, types.AlertConditions{Stale: apps.IsStoreUnavailable,
-		Conditions: append(apps.AlertConditions(), runs.AlertConditions()...)})
+		Conditions: append(conditions, s.clientConditions(r)...)})
 }
 
 // countVisibleAlerts returns the number of firing alerts that the client may view.

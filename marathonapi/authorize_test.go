@@ -213,6 +213,9 @@ var routeRights = map[string][2]string{
 	"GET /v2/autoscalers":               {"nvwoa", "nvwoa"}, // filtered
 	"POST /v2/volumes/switch":           {"woa", "oa"},
 	"DELETE /v2/volumes/{id}":           {"wa", "a"},
+	"GET /v2/gateways":                  {"voa", "voa"},
+	"POST /v2/gateways":                 {"vwoa", "vwoa"}, // registers only gateways; see TestIsGateway
+	"DELETE /v2/gateways/{gateway}":     {"a", "a"},
 	"GET /v2/alerts":                    {"nvwoa", "nvwoa"}, // filtered
 	"GET /v2/alerts/conditions":         {"nvwoa", "nvwoa"}, // filtered
 	"GET /v2/unknowntasks":              {"nvwoa", "nvwoa"}, // filtered
@@ -256,6 +259,8 @@ func routeBody(route, team string) string {
 		task = "team_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000001._app.1"
 	}
 	switch route {
+	case "POST /v2/gateways":
+		return `{"id": "edge:80", "version": "1"}`
 	case "POST /logging":
 		return `{"logger": "ROOT", "level": "info"}`
 	case "POST /v2/apps":
@@ -366,7 +371,7 @@ func isExpectedError(route string, status int) bool {
 	}
 	switch {
 	case strings.Contains(route, "/plugins/"), strings.Contains(route, "{file+}"),
-		route == "DELETE /v2/apps/{id+}/restart":
+		route == "DELETE /v2/apps/{id+}/restart", route == "DELETE /v2/gateways/{gateway}":
 		return status == http.StatusNotFound
 	case strings.Contains(route, "/logging"), strings.Contains(route, "/tokens"), route == "POST /v2/backup", route == "POST /v2/restore":
 		return status == http.StatusNotImplemented

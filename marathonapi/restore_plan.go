@@ -103,29 +103,23 @@ func (s *Server) volumeWarnings(current, backup *state.View) (warnings []string)
 	return warnings
 }
 
-// tokenWarnings describes the effects of a restore on the API tokens and sessions that have not expired.
+// tokenWarnings describes the effects of a restore on the API tokens and sessions that exist only in the backup and
+// have not expired. A restore always keeps the current tokens.
 func tokenWarnings(current, backup *state.View, withTokens bool, now core.Timestamp) (warnings []string) {
-	var deleted, reactivated, skipped int
-	for t := range current.Tokens() {
-		if _, isInBackup := backup.Token(t.ID); t.ExpiresAt > now && (!isInBackup || !withTokens) {
-			deleted++
-		}
-	}
+	var reactivated, skipped int
 	for t := range backup.Tokens() {
-		switch _, isCurrent := current.Token(t.ID); {
-		case t.ExpiresAt <= now:
-		case !withTokens:
-			skipped++
-		case !isCurrent:
+		_, isCurrent := current.Token(t.ID)
+		switch {
+		case isCurrent, t.ExpiresAt <= now:
+		case withTokens:
 			reactivated++
+		default:
+			skipped++
 		}
-	}
-	if deleted > 0 {
-		warnings = append(warnings, fmt.Sprintf("The restore deletes %s, including sessions.", format.Count(deleted, "token")))
 	}
 	if skipped > 0 {
-		warnings = append(warnings, fmt.Sprintf("The restore skips %s in the backup. Use --with-tokens to restore tokens.",
-			format.Count(skipped, "token")))
+		warnings = append(warnings, fmt.Sprintf("The restore keeps the current tokens and skips %s that only the backup has. "+
+			"Use --with-tokens to restore those too.", format.Count(skipped, "token")))
 	}
 	if reactivated > 0 {
 		warnings = append(warnings, fmt.Sprintf("The restore reactivates %s that may have been revoked since the backup.",

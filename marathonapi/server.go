@@ -174,6 +174,7 @@ type Server struct {
 	uploadMemory, workMemory *memoryPool // see requestMemory
 
 	stoppingStreams subscriberCount // counts the event streams that request instance_stopping_event
+	gateways        gatewayReports
 }
 
 // New returns a Server. It does not start any goroutines.
@@ -202,6 +203,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.workMemory = newMemoryPool(func() int { return s.memoryLimit() / workPoolDivisor })
 	s.setGauges()
 	s.setStorageGauges()
+	s.setClientGauges()
 	if s.log == nil {
 		s.log = zap.NewNop()
 	}

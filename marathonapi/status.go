@@ -40,6 +40,7 @@ var statusRoutes = []Route{
 			if err == nil && r.mayView(id) {
 				detail.Facts = append(detail.Facts, serviceFacts(s.serviceOf(id))...)
 				detail.Autoscaler = s.autoscalerOf(r, id)
+				detail.URLs, detail.Traffic = s.gateways.trafficOf(r.snap, id, in.Now)
 			}
 			return detail, err
 		}, "version", "embed"),
@@ -181,6 +182,12 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	if n := len(visibleUnknownTasks(r)); n > 0 {
 		c.Problems = append(c.Problems, "Unknown tasks left running by the takeover: "+strconv.Itoa(n)+
 			`. Run "stadion task unknown" to list them.`)
+	}
+	if r.hasEmbed("details") && r.mayView(core.Root) {
+		c.Gateways = s.gateways.describe(r.snap, reader.Now)
+		for _, condition := range s.clientConditions(r) {
+			c.Problems = append(c.Problems, condition.Summary)
+		}
 	}
 	storage := s.storageStatus(r.snap)
 	c.Problems = append(c.Problems, storageProblems(storage)...)

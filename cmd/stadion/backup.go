@@ -121,7 +121,7 @@ func runRestore(ctx context.Context, f *flags.Values) error {
 	fmt.Printf("restored %d keys below %s from %s, created %s as of revision %d\n", archive.Len(), o.Prefix, f.Operand(),
 		archive.Created.Format(time.RFC3339), archive.Revision)
 	if !archive.WithTokens {
-		fmt.Println("API tokens and sessions were not restored; --with-tokens restores them")
+		fmt.Println("The current API tokens and sessions were kept; --with-tokens adds those of the backup")
 	}
 	if kept > 0 {
 		fmt.Printf("kept %d volumes of instances that are not in the backup; see "+

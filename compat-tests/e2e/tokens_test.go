@@ -142,8 +142,8 @@ func TestRevocationEndsTaskStreams(t *testing.T) {
 	}
 }
 
-// Only a restore with tokens reactivates a revoked token.
-func TestRestoreDeletesTokens(t *testing.T) {
+// Every restore keeps the current tokens, and only a restore with tokens reactivates a revoked token.
+func TestRestoreKeepsCurrentTokens(t *testing.T) {
 	s := harness.Dev(t, "--http_credentials", "ana:secret")
 	ana := withPassword(t, s.URL)
 	old := createToken(t, ana, "* /")
@@ -159,14 +159,14 @@ func TestRestoreDeletesTokens(t *testing.T) {
 		withTokens bool
 		status     int
 		warning    string
-	}{{false, 401, "Use --with-tokens to restore"}, {true, 200, "reactivates 1 token"}, {false, 401, "deletes 2 tokens"}} {
+	}{{false, 401, "Use --with-tokens to restore"}, {true, 200, "reactivates 1 token"}} {
 		later := createToken(t, ana, "view /")
 		result, err := ana.Client().Restore(t.Context(), backup, client.RestoreOptions{WithTokens: c.withTokens})
 		if err != nil || !strings.Contains(fmt.Sprint(result.Warnings), c.warning) {
 			t.Fatalf("Restore() with tokens %t = %q, %v; want the warning %q", c.withTokens, result.Warnings, err, c.warning)
 		}
 		wantStatus(t, withToken(t, s.URL, old), c.status, "GET", "/v2/apps", nil)
-		wantStatus(t, withToken(t, s.URL, later), 401, "GET", "/v2/apps", nil)
+		wantStatus(t, withToken(t, s.URL, later), 200, "GET", "/v2/apps", nil)
 	}
 }
 

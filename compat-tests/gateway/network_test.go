@@ -100,8 +100,10 @@ func TestVanishedLeader(t *testing.T) {
 	c.Must("PUT", "/v2/apps/web", object{"instances": 1})
 	c.awaitDeployments()
 	g.awaitTargets(c, 1)
-	if log := g.Stderr(); !strings.Contains(log, "read: connection timed out") {
-		t.Errorf("log of the gateway = %s, want an event stream that failed with a TCP timeout", log)
+	// A report to the new leader can end the stream before the keep-alives do.
+	log := g.Stderr()
+	if !strings.Contains(log, "read: connection timed out") && !strings.Contains(log, "does not deliver the leader's events") {
+		t.Errorf("log of the gateway = %s, want an event stream that failed with a TCP timeout or was abandoned", log)
 	}
 }
 

@@ -148,7 +148,7 @@ func New(cfg Config) *Loop {
 	if cfg.Meter == nil {
 		cfg.Meter = nopMeter{}
 	}
-	l := &Loop{cfg: cfg, seq: cfg.Seq, batch: &machine.Batch{},
+	l := &Loop{cfg: cfg, seq: cfg.Seq, batch: &machine.Batch{Seq: cfg.Seq + 1},
 		commands: make(chan command, MaxCommands), events: make(chan machine.Input, MaxEvents),
 		ready: make(chan struct{}), stopped: make(chan struct{}),
 		commits: make(chan *closedBatch, 1), commitResults: make(chan error, 1)}

@@ -150,11 +150,10 @@ func (l *Loop) closeBatch() bool {
 	l.cfg.Machine.Settle(now, l.batch)
 	l.cfg.Meter.Settled(l.batch, l.batchInputs, time.Since(began))
 	l.seq++
-	l.batch.Seq = l.seq
 	c := &closedBatch{l.batch, l.cfg.Machine.State().Snapshot(l.seq, l.cfg.Term, now), time.Now()}
 	// Preallocate the next batch's events from the size of this batch, because consecutive batches under load have
 	// similar sizes. Growing the slice from zero each time would allocate three times as much memory.
-	l.batch, l.batchInputs = &machine.Batch{Events: make([]core.Event, 0, len(c.Events))}, 0
+	l.batch, l.batchInputs = &machine.Batch{Seq: l.seq + 1, Events: make([]core.Event, 0, len(c.Events))}, 0
 	if !c.NeedsCommit() {
 		l.release(c)
 		return true

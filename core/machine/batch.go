@@ -11,7 +11,7 @@ import (
 // Batch collects the effects of a sequence of inputs. None of the effects leaves the process before Writes are durable.
 // The items of each list are released in order.
 type Batch struct {
-	Seq          uint64
+	Seq          uint64 // set before the first input, because kills wait for gateways to reach an event of the batch
 	Writes       []state.Write
 	Calls        []EngineCalls
 	Replies      []Reply

@@ -17,22 +17,22 @@ type StoppingSubscribers struct{ ArePresent bool }
 
 func (StoppingSubscribers) event() {}
 
-// announceStop publishes instance_stopping_event if a running instance has begun to terminate. It also delays the kill,
-// so that load balancers can remove the instance first. The old argument is the instance's previous row. The delay is
-// not stored, so a new leader kills the instance without waiting again.
+// announceStop publishes instance_stopping_event if a running instance has begun to terminate. It also postpones the
+// kill, first until the registered gateways have removed the instance, and then for the kill delay. The old argument is
+// the instance's previous row.
 func (m *Machine) announceStop(old, i *core.Instance) {
 	if old.Condition != core.Running && i.Condition != core.Running || old.IsTerminating() || !i.IsTerminating() ||
 		i.Spec.IsRun() {
 		return
 	}
-	body := core.InstanceStopping{AppID: i.Spec, InstanceID: i.ID, TaskIDs: make([]core.TaskID, len(i.Tasks))}
-	for n := range i.Tasks {
-		body.TaskIDs[n] = i.Tasks[n].ID
-	}
-	m.publish(core.EventInstanceStopping, i.Spec, body)
+	m.publishStop(i)
 	// No delay is needed if the task is already terminating, or has only just started running and has received no
 	// traffic.
 	if old.Condition != i.Condition {
+		return
+	}
+	if m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
+		m.holdKill(i)
 		return
 	}
 	if delay := m.killDelayOf(i); delay > 0 {
@@ -41,21 +41,45 @@ func (m *Machine) announceStop(old, i *core.Instance) {
 	}
 }
 
-// killDelayOf returns the time between instance_stopping_event and the kill of a running instance. The delay is 0 if
-// neither a gateway nor a Kubernetes Service sends traffic to the instance. It is also 0 for an instance that runs on
-// Kubernetes, because the pod's preStop hook provides the delay there.
-func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
-	isUnhealthy := i.Healthy == core.Unhealthy || m.st.Health(i.ID).Aggregate() == core.Unhealthy ||
-		i.KillReason == core.KilledUnhealthy
-	if isUnhealthy || m.connectionOf(i).engine != core.Mesos {
-		return 0
+// announceInheritedStop repeats the announcement of a kill that the previous leader did not complete, because the
+// gateways may have missed it. Without a registered gateway, a new leader kills the instance immediately.
+func (m *Machine) announceInheritedStop(i *core.Instance) {
+	if i.Condition == core.Running && i.IsTerminating() && !i.Spec.IsRun() && m.hasAwaitedGateway() && m.mayReceiveTraffic(i) {
+		m.publishStop(i)
+		m.holdKill(i)
+	}
+}
+
+func (m *Machine) publishStop(i *core.Instance) {
+	body := core.InstanceStopping{AppID: i.Spec, InstanceID: i.ID, TaskIDs: make([]core.TaskID, len(i.Tasks))}
+	for n := range i.Tasks {
+		body.TaskIDs[n] = i.Tasks[n].ID
+	}
+	m.publish(core.EventInstanceStopping, i.Spec, body)
+	m.gateways.lastStop = core.EventPosition{Batch: m.b.Seq, Index: uint32(len(m.b.Events))}
+}
+
+// mayReceiveTraffic reports whether a running instance has ports and is not known to be unhealthy.
+func (m *Machine) mayReceiveTraffic(i *core.Instance) bool {
+	if i.Healthy == core.Unhealthy || m.st.Health(i.ID).Aggregate() == core.Unhealthy || i.KillReason == core.KilledUnhealthy {
+		return false
 	}
 	spec, ok := m.specFor(i)
-	if !ok || len(core.HostPorts(spec)) == 0 {
+	return ok && len(core.HostPorts(spec)) > 0
+}
+
+// killDelayOf returns the time between the removal of a running instance from the load balancers and its kill. The delay
+// is 0 if neither a gateway nor a Kubernetes Service sends traffic to the instance. It is also 0 for an instance that
+// runs on Kubernetes, because the pod's preStop hook provides the delay there.
+func (m *Machine) killDelayOf(i *core.Instance) (delay time.Duration) {
+	if m.connectionOf(i).engine != core.Mesos || !m.mayReceiveTraffic(i) {
 		return 0
 	}
+	spec, _ := m.specFor(i)
 	if m.hasStoppingSubscribers || m.now < m.termStartedAt+assumeSubscribersMs {
-		if delay, ok = core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay]); !ok {
+		var isSet bool
+		delay, isSet = core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
+		if !isSet {
 			delay = ms(m.cfg.KillDelayMs)
 		}
 	}

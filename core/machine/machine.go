@@ -44,6 +44,7 @@ type Machine struct {
 	stranded      strandedInstances    // disabled_engine.go
 	bindings      bindingIndex         // bindings.go
 	jobs          jobWork              // jobs.go
+	gateways      gatewayProgress      // gateways.go
 	eventPool     eventPool            // instance_index.go
 	activeProbes  map[probeKey]bool    // health.go: health and readiness checks that are running
 	pendingWipes  []pendingWipe        // kills.go: replies that wait for instances to terminate
@@ -67,6 +68,7 @@ func New(cfg Config, st *state.State) *Machine {
 		DeclineMs: cfg.DeclineMs, OfferTimeoutMs: cfg.OfferTimeoutMs, DaemonLaunches: cfg.DaemonLaunches},
 		st, m.batchLimit, m.rnd, planner{m})
 	m.bindings = newBindingIndex()
+	m.gateways.applied = make(map[string]core.EventPosition)
 	m.countdowns.byTimer = make(map[timer]*countdown)
 	m.initCompatVersion()
 	m.limiter.init()
@@ -125,6 +127,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.settleSpecs()
 	m.resumeJobCommands()
 	m.settleJobs()
+	m.settleHeldKills()
 	for _, c := range m.connections {
 		m.settleKills(c)
 	}
@@ -134,6 +137,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 		m.settleReconciliation(c)
 	}
 	m.settleCountdowns() // this batch may have confirmed a master or ended safe mode
+	m.scheduleHeldKills()
 	m.settleWipes()
 	m.settleHistory()
 	m.reclaimHistory()
@@ -149,7 +153,7 @@ func (m *Machine) updateGauges() {
 	size := m.queue.Size()
 	g := state.Gauges{Overdue: m.launches.overdue, Ready: size.Ready, HeldOffers: size.Held, Tokens: size.Tokens,
 		OrphanedVolumes: m.orphaned.totalVolumes, Stranded: len(m.stranded.ids), StrandedOn: m.stranded.engine,
-		WatchedSince: m.countdowns.restartedAt}
+		WatchedSince: m.countdowns.restartedAt, TermStartedAt: m.termStartedAt, LastStop: m.gateways.lastStop}
 	for _, c := range m.connections {
 		g.Kills += c.kills.inFlight.Len() + c.kills.retrying.Len()
 		g.KillAttempts += c.kills.attempts
@@ -180,6 +184,7 @@ func (m *Machine) beginTerm(e Begin) {
 	loaded := slices.Collect(m.st.Instances())
 	for _, i := range loaded {
 		i = m.clampFutureTimes(i)
+		m.announceInheritedStop(i)
 		m.indexInstance(nil, i)
 		m.resumeInstance(i)
 	}
@@ -299,6 +304,11 @@ func (m *Machine) handleRequest(r Request) {
 		m.leaveSafeMode(r.ID, c)
 	case SetCompatVersion:
 		m.setCompatVersion(r.ID, c)
+	case ReportGateway:
+		m.reply(r.ID, nil, m.reportGateway(c))
+	case RemoveGateway:
+		m.removeGateway(c.ID)
+		m.reply(r.ID, nil, nil)
 	case ChangeTokens:
 		m.reply(r.ID, nil, m.changeTokens(c))
 	case jobCommand:

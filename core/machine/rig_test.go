@@ -14,12 +14,13 @@ import (
 
 // rig drives one machine in table tests. It returns one merged batch for each input event.
 type rig struct {
-	t      testing.TB
-	m      *Machine
-	cfg    Config
-	now    core.Timestamp
-	serial int
-	agents map[string]*core.AgentInfo
+	batches uint64 // number of the last batch
+	t       testing.TB
+	m       *Machine
+	cfg     Config
+	now     core.Timestamp
+	serial  int
+	agents  map[string]*core.AgentInfo
 }
 
 const rigStart core.Timestamp = 1_700_000_000_000
@@ -53,7 +54,8 @@ func (r *rig) register() *Batch {
 
 // do applies an event and settles until nothing is pending.
 func (r *rig) do(ev Input) *Batch {
-	b := &Batch{}
+	r.batches++
+	b := &Batch{Seq: r.batches}
 	r.m.Step(r.now, ev, b)
 	r.m.Settle(r.now, b)
 	for n := 0; r.m.HasPendingWork(); n++ {

@@ -18,6 +18,7 @@ const (
 	timerUnreachable                           // apply the unreachable strategy; key: instance ID
 	timerKillRetry                             // repeat a kill; key: instance ID
 	timerKillDelay                             // a kill delay has expired; key: instance ID
+	timerHeldKills                             // a kill may have waited long enough for the gateways
 	timerRevive                                // update which roles are revived or suppressed
 	timerTokens                                // refill the launch tokens
 	timerReconcile                             // start a full reconciliation; key: engine
@@ -181,6 +182,7 @@ func (m *Machine) onTimer(t timer) {
 		m.st.RemoveExpiredTokens(m.now)
 		m.sweepSecretVersions()
 		m.sweepTargets()
+		m.removeSilentGateways()
 		m.st.ExpireLostAgents(m.now)
 		m.timers.set(timerSweep, "", m.now+sweepIntervalMs)
 		m.startGC()
@@ -206,7 +208,7 @@ func (m *Machine) onTimer(t timer) {
 		m.jobs.runs.add(core.PathID(t.key))
 	case timerGC:
 		m.collectVersions()
-	case timerRevive, timerPublishStats, timerReclaim:
+	case timerRevive, timerHeldKills, timerPublishStats, timerReclaim:
 		// These timers only wake the loop. Every Settle does the corresponding work.
 	}
 }

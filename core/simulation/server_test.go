@@ -158,6 +158,7 @@ func (l *server) load() {
 		}
 	}
 	l.m, l.seq = machine.New(cfg, st), l.store.Seq()
+	l.batch.Seq = l.seq + 1
 	w.checker.checkLoaded(l, st)
 	l.snap = st.Snapshot(l.seq, int64(l.number), l.now())
 	l.step(machine.Begin{Seed: w.Seed + uint64(l.number)<<32})
@@ -231,8 +232,7 @@ func (l *server) closeBatch(now core.Timestamp) {
 	l.checkIdle(now)
 	l.seq++
 	b := l.batch
-	b.Seq = l.seq
-	l.batch, l.stepped = &machine.Batch{}, 0
+	l.batch, l.stepped = &machine.Batch{Seq: l.seq + 1}, 0
 	l.next = l.m.State().Snapshot(l.seq, int64(l.number), now)
 	l.w.checker.checkBatch(l, b)
 	if !b.NeedsCommit() {

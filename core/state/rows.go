@@ -208,6 +208,9 @@ type Gauges struct {
 	WatchedSince        core.Timestamp // when the leader last restarted all deadlines and retention periods
 	Stranded            int            // instances on an engine that the server is not configured for
 	StrandedOn          core.Engine    // that engine; meaningful only if Stranded is not 0
+
+	TermStartedAt core.Timestamp
+	LastStop      core.EventPosition // the last instance_stopping_event of this term
 }
 
 // Penalty records that a spec is avoiding an agent on which its launches keep failing, and is waiting for offers from

@@ -63,6 +63,8 @@ type View struct {
 	alerts          btree.Map[string, *core.Alert] // by key
 	alertDeliveries btree.Map[core.Receiver, *core.AlertDelivery]
 	lostAgents      btree.Map[string, core.Timestamp] // see LostAgents
+
+	gateways btree.Map[string, *core.Gateway] // by ID
 }
 
 // Snapshot is an immutable copy of the state after one batch.
@@ -131,6 +133,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.unknownTasks, v.adoption = *s.unknownTasks.Copy(), s.adoption
 	v.secretStatuses, v.secretVersions = *s.secretStatuses.Copy(), *s.secretVersions.Copy()
 	v.compat = s.compat
+	v.gateways = *s.gateways.Copy()
 	v.finished = *s.finished.Copy()
 	v.tokens, v.logins = *s.tokens.Copy(), *s.logins.Copy()
 	v.staged, v.running, v.legacyIDs = s.staged, s.running, s.legacyIDs

@@ -50,8 +50,8 @@ type Manifest struct {
 type Archive struct {
 	Manifest
 	Checksum string // SHA-256 of the keys and values in the file, in hexadecimal
-	// WithTokens makes Restore include the API tokens and sessions. They are omitted by default, because an old backup
-	// would reactivate tokens that have been revoked.
+	// WithTokens makes Restore add the archive's API tokens and sessions to the current ones. They are omitted by
+	// default, because an old backup would reactivate tokens that have been revoked.
 	WithTokens bool
 	pairs      map[string][]byte // values by key, relative to the root
 }
@@ -242,17 +242,25 @@ func (a *Archive) finishRedo() error {
 	return nil
 }
 
-// pairsToRestore returns the keys and values that Restore writes.
-func (a *Archive) pairsToRestore() map[string][]byte {
-	if a.WithTokens {
-		return a.pairs
-	}
+// pairsToRestore returns the keys and values that Restore writes. Tokens, logins and gateways describe the clients that
+// use the cluster now, so they are taken from the current keys. Restoring them would lock out those clients.
+func (a *Archive) pairsToRestore(current map[string][]byte) map[string][]byte {
 	pairs := maps.Clone(a.pairs)
 	maps.DeleteFunc(pairs, func(key string, _ []byte) bool {
-		dir, _, _ := strings.Cut(key, "/")
-		return dir == string(state.TableToken) || dir == string(state.TableLogin)
+		return isInTable(key, state.TableGateway) || !a.WithTokens && isInTable(key, state.TableToken, state.TableLogin)
 	})
+	for key, value := range current {
+		if isInTable(key, state.TableToken, state.TableLogin, state.TableGateway) {
+			pairs[key] = value
+		}
+	}
 	return pairs
+}
+
+// isInTable reports whether a key holds a row of one of the tables.
+func isInTable(key string, tables ...state.Table) bool {
+	dir, _, _ := strings.Cut(key, "/")
+	return slices.Contains(tables, state.Table(dir))
 }
 
 func (a *Archive) deletePrefix(prefix string) {
@@ -308,7 +316,7 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	if s.opts.Now != nil {
 		now = core.NewTimestamp(s.opts.Now())
 	}
-	pairs, volumes := keepVolumes(a.pairsToRestore(), current, now)
+	pairs, volumes := keepVolumes(a.pairsToRestore(current), current, now)
 	pairs, err = continueAfterRestore(ctx, pairs, current, now)
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)

@@ -22,6 +22,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	jobs/<job>  job-state/<job>  job-versions/<job>@<time>  runs/<job>/<run>  steps/…    see jobs.md
 	secret-versions/<source>     the version number of a secret and the time of its last change; never its value
 	tokens/<id>  logins/<user>   the hash of an API token or session; the time and groups of a user's last single sign-on
+	gateways/<id>                a gateway that kills wait for
 	alerts/<name>:<subject>  alert-deliveries/<receiver>        firing alerts and the messages that were sent about them
 	takeover/record  takeover/baseline/<n>      the takeover from Marathon; not part of the state (takeover.go)
 	parts/<key>/<n>              the parts of a value that is too large for one key (compress.go)

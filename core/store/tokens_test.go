@@ -3,10 +3,11 @@ package store
 import (
 	"testing"
 
+	"stadion/core"
 	"stadion/core/state"
 )
 
-func TestRestoreDeletesTokens(t *testing.T) {
+func TestRestoreKeepsCurrentTokens(t *testing.T) {
 	for _, withTokens := range []bool{false, true} {
 		s := NewMemory().Open(Options{})
 		st := load(t, s)
@@ -22,18 +23,27 @@ func TestRestoreDeletesTokens(t *testing.T) {
 			return state.AddToken{Groups: []string{"dev"}, Token: state.Token{ID: id, IsSession: true, Owner: user,
 				Account: state.AccountExternal, CreatedAt: stamp, ExpiresAt: stamp + 1}}
 		}
+		st.PutGateway(&core.Gateway{ID: "old"})
 		apply(1, session("old", "a/b@example.com"))
 		saved := archive(t, backup(t, s))
+		st.RemoveGateway("old")
+		st.PutGateway(&core.Gateway{ID: "new:80"})
 		apply(2, state.RevokeToken{ID: "old"}, session("new", "other"))
 		saved.WithTokens = withTokens
 		if _, err := s.Restore(t.Context(), saved); err != nil {
 			t.Fatal(err)
 		}
 		restored := load(t, s)
+		_, hasGateway := restored.Gateway("new:80")
+		_, hasNewLogin := restored.Login("other")
+		if !hasGateway || restored.GatewayCount() != 1 || !hasNewLogin {
+			t.Errorf("Restore() kept the current gateway: %t, of %d gateways, and the current login: %t; want true, 1, true",
+				hasGateway, restored.GatewayCount(), hasNewLogin)
+		}
 		_, hasOld := restored.Token("old")
 		_, hasLogin := restored.Login("a/b@example.com")
-		if _, hasNew := restored.Token("new"); hasOld != withTokens || hasLogin != withTokens || hasNew {
-			t.Errorf("Restore() with WithTokens %t: old token %t, its login %t, new token %t; want %[1]t, %[1]t, false",
+		if _, hasNew := restored.Token("new"); hasOld != withTokens || hasLogin != withTokens || !hasNew {
+			t.Errorf("Restore() with WithTokens %t: old token %t, its login %t, new token %t; want %[1]t, %[1]t, true",
 				withTokens, hasOld, hasLogin, hasNew)
 		}
 	}

@@ -44,6 +44,7 @@ type AuditRecord struct {
 	mask *regexp.Regexp
 
 	dryRun    bool   // the request was a dry run
+	isRoutine bool   // the request is left out of the audit log
 	call      string // API request that was made on behalf of a web UI form
 	rejection error  // why authentication failed
 
@@ -103,6 +104,13 @@ func (r *AuditRecord) Add(e Entry) {
 		return
 	}
 	r.entries = append(r.entries, e)
+}
+
+// SetRoutine sets whether the request is left out of the audit log. It is meant for periodic reports that change nothing.
+func (r *AuditRecord) SetRoutine(isRoutine bool) {
+	if r != nil {
+		r.isRoutine = isRoutine
+	}
 }
 
 // MarkDryRun marks the request as a dry run.

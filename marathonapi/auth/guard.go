@@ -88,6 +88,9 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	sw := &statusWriter{ResponseWriter: w}
 	wasLeading := g.IsLeader()
 	sw.writeAudit = sync.OnceFunc(func() {
+		if record.isRoutine {
+			return
+		}
 		// If this server became the leader while the request was waiting for an election, it served the request itself
 		// and must audit it.
 		if wasLeading || g.IsLeader() || sw.status == http.StatusSwitchingProtocols {

@@ -28,9 +28,10 @@ const (
 	Leader                // make the leader resign, with backup and restore; change the compatibility version
 	Logging               // change log levels
 	Tokens                // create tokens for service accounts; list and revoke the tokens of all users
+	Gateway               // register as a gateway, for which kills wait
 
 	TreePermissions = View | Create | Update | Delete | Force | Exec | Privileged
-	All             = TreePermissions | Drain | System | Leader | Logging | Tokens
+	All             = TreePermissions | Drain | System | Leader | Logging | Tokens | Gateway
 )
 
 // rule grants permissions on an ID and everything below it.
@@ -146,7 +147,18 @@ func (a *Actor) IsAdministrator() bool {
 			held |= r.perms
 		}
 	}
-	return held == All
+	// Gateway is optional, because permissions files and tokens that list all permissions by name may predate it.
+	return held|Gateway == All
+}
+
+// GatewayAccount is the service account that acts as a gateway without the Gateway permission. Its tokens may predate
+// that permission, and only a user with the Tokens permission can create them.
+const GatewayAccount = "bot:gateway"
+
+// IsGateway reports whether the actor may register and remove gateways. Permission to view everything is not enough,
+// because many teams have it, and a gateway can delay the kills of all teams.
+func (a *Actor) IsGateway() bool {
+	return a.Allowed(View, core.Root) && (a.AllowedOnServer(Gateway) || a.Name == GatewayAccount)
 }
 
 // VisibleRoot returns the ID of a subtree that contains everything the actor may view. If one of the actor's rules with

@@ -36,7 +36,7 @@ func (c *Client) Backup(ctx context.Context) ([]byte, error) {
 type RestoreOptions struct {
 	Force      bool // accept a backup of another cluster
 	DryRun     bool // return the result without changing anything
-	WithTokens bool // restore the backup's API tokens and sessions; otherwise, all tokens and sessions are deleted
+	WithTokens bool // add the backup's API tokens and sessions to the current ones, which are always kept
 }
 
 // Restore replaces the cluster's state with a backup and returns when the leader serves the restored state.

@@ -2,6 +2,7 @@ package events
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -112,6 +113,16 @@ func ID(term int64, seq uint64, n uint32) string {
 		s += "." + strconv.FormatUint(uint64(n), 10)
 	}
 	return s
+}
+
+// ParsePosition returns the term and the position that an event ID identifies, or false if the ID is malformed. The ID
+// of the end of a batch follows all events of that batch.
+func ParsePosition(id string) (term int64, position core.EventPosition, ok bool) {
+	term, position.Batch, position.Index, ok = parseEventID(id)
+	if position.Index == 0 {
+		position.Index = math.MaxUint32
+	}
+	return term, position, ok
 }
 
 func parseEventID(s string) (term int64, seq uint64, n uint32, ok bool) {

@@ -56,6 +56,7 @@ type GatewayReceipt struct {
 	// Rejection explains why the gateway was not registered. It is empty if deployments wait for the gateway.
 	Rejection string `json:"rejection,omitempty"`
 	NeedsURLs bool   `json:"needsUrls,omitempty"` // the leader does not have the gateway's URLs
+	Gateways  int    `json:"gateways,omitempty"`  // number of registered gateways; 0 after a rejection
 }
 
 // VersionTraffic is the recent traffic of one version of an app or pod. A TCP connection or UDP session counts as a request.

@@ -102,6 +102,9 @@ type StatusDetail struct {
 	Deleted *ChangeInfo   `json:"deleted,omitempty"`
 	Similar []core.PathID `json:"similar,omitempty"` // if the ID does not exist, similar IDs, closest first
 	URL     string        `json:"url,omitempty"`     // URL at which the gateway of "stadion dev" serves the app
+	// URLs and Traffic come from the reports of the registered gateways. Traffic covers about 10 seconds, newest version first.
+	URLs    []string         `json:"urls,omitempty"`
+	Traffic []VersionTraffic `json:"traffic,omitempty"`
 }
 
 // Fact is a named value from a definition, formatted for display.

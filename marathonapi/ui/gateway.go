@@ -1,6 +1,10 @@
 package ui
 
-import "stadion/core"
+import (
+	"strings"
+
+	"stadion/core"
+)
 
 // HasGatewayPage reports whether the server has an embedded gateway and the user may see its status page. That page
 // shows all apps, so it requires permission to view the root group.
@@ -12,4 +16,10 @@ func (p *page) serveGateway(string) error {
 	}
 	p.GatewayPage.ServeHTTP(p.w, p.r)
 	return nil
+}
+
+// isWebURL reports whether a browser can open a URL that a gateway has reported. The URL of a TCP port or of a wildcard
+// host is shown as plain text.
+func isWebURL(url string) bool {
+	return (strings.HasPrefix(url, "http://") || strings.HasPrefix(url, "https://")) && !strings.Contains(url, "*")
 }

@@ -105,6 +105,7 @@ var templateFuncs = template.FuncMap{
 	"load":      loadCells,
 	"usage":     usageCell,
 	"uses":      resourceUses,
+	"isWebURL":  isWebURL,
 	"breakable": breakable,
 	"parents":   parentGroups,
 	"list":      format.List,

@@ -35,8 +35,8 @@ var restoreCommand = command{
 permissions. Tasks that started after the backup are killed, and their
 persistent volumes are kept. Use - as FILE to read from stdin.
 
-A restore deletes all API tokens and sessions. --with-tokens restores those in
-the backup instead, including tokens that have been revoked since.
+A restore keeps the current API tokens and sessions. --with-tokens adds those
+in the backup, including tokens that have been revoked since.
 
 If no server is running, write the state directly to etcd:
   stadion restore --etcd_endpoints URL --help`,
@@ -117,7 +117,7 @@ type restoreOptions struct {
 func (o *restoreOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.dryRun, "dry-run", false, "Show what the restore would change without applying it")
 	f.BoolVar(&o.force, "force", false, "Accept a backup of another cluster")
-	f.BoolVar(&o.withTokens, "with-tokens", false, "Restore API tokens and sessions instead of deleting them")
+	f.BoolVar(&o.withTokens, "with-tokens", false, "Also restore the backup's API tokens and sessions")
 }
 
 // restore previews the restore of a backup, prompts for confirmation, and uploads the backup again to apply it.

@@ -52,7 +52,7 @@ type Gateway struct {
 func New(config Config, log *zap.Logger) (*Gateway, error) {
 	g := &Gateway{config: config, log: log}
 	g.watcher = watch.New(watch.Config{Client: config.Client, Routing: config.Routing, StateDir: config.StateDir,
-		InCluster: config.DNS.InCluster, Publish: g.update, Log: log})
+		InCluster: config.DNS.InCluster, Publish: g.update, Log: log, Member: g.newMember()})
 	if err := g.open(); err != nil {
 		g.close(0)
 		return nil, err

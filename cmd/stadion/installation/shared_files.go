@@ -248,7 +248,7 @@ func (c *Cluster) AddGatewayUser(ctx context.Context, host, secret string) error
 // setGatewayUser sets the password hash of a gateway's user. If hash is nil, it deletes the user.
 func (c *Cluster) setGatewayUser(ctx context.Context, host string, hash []byte) error {
 	name := gatewayUser(host)
-	lines := map[string]string{UsersFile: name + ":" + string(hash) + "\n", PermissionsFile: name + " view /\n"}
+	lines := map[string]string{UsersFile: name + ":" + string(hash) + "\n", PermissionsFile: name + " view,gateway /\n"}
 	linesOfUser := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(name) + `[: \t].*\n?`)
 	for _, file := range []string{PermissionsFile, UsersFile} {
 		err := c.UpdateFile(ctx, file, func(current []byte) ([]byte, error) {

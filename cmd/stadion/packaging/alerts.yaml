@@ -111,3 +111,15 @@ groups:
         annotations:
           summary: Kill requests are being retried without a response. Check the agents of the affected tasks.
           runbook: /docs/troubleshooting#stadionkillslinger
+      - alert: StadionGatewayStale
+        # The leader's metric covers registered gateways. A gateway's own metric also covers one that cannot register.
+        expr: marathon_stadion_gateways_stale_gauge > 0 or stadion_gateway_api_stale > 0
+        for: 30s
+        annotations:
+          summary: 'A gateway has outdated routes or rejected credentials. Run "stadion cluster" and see the log of the gateway.'
+          runbook: /docs/troubleshooting#stadiongatewaystale
+      - alert: StadionTokenExpiring
+        expr: marathon_stadion_tokens_expiring_gauge > 0
+        annotations:
+          summary: '{{ $value }} API tokens that are in use expire within 14 days. Run "stadion cluster" to see the next one.'
+          runbook: /docs/troubleshooting#stadiontokenexpiring

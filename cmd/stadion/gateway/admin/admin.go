@@ -14,7 +14,11 @@ import (
 	"stadion/cmd/stadion/gateway/watch"
 )
 
-const healthCheckPath = "/_haproxy_health_check"
+// The paths that clients outside private networks may request.
+const (
+	healthCheckPath = "/_haproxy_health_check"
+	readinessPath   = "/ready"
+)
 
 // sharedAddressSpace is the range of RFC 6598, which clouds and overlay networks use like a private network.
 var sharedAddressSpace = netip.MustParsePrefix("100.64.0.0/10")
@@ -62,6 +66,7 @@ func (s Sources) problems(table *routing.Table) []routing.Problem {
 func (s Sources) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc(healthCheckPath, s.serveHealthCheck)
+	mux.HandleFunc(readinessPath, s.serveReadiness)
 	mux.HandleFunc("GET /{$}", s.ServeStatusPage)
 	mux.Handle("GET /metrics", s.metricsHandler())
 	mux.HandleFunc("GET /_haproxy_getpids", func(w http.ResponseWriter,
@@ -89,7 +94,7 @@ func (s Sources) Handler() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		if r.URL.Path != healthCheckPath && !isFromPrivateNetwork(r) {
+		if r.URL.Path != healthCheckPath && r.URL.Path != readinessPath && !isFromPrivateNetwork(r) {
 			http.Error(w, "This endpoint is available only to clients in private networks.", http.StatusForbidden)
 			return
 		}
@@ -97,12 +102,40 @@ func (s Sources) Handler() http.Handler {
 	})
 }
 
+// serveHealthCheck reports whether the proxy can serve. Stale routes do not fail this check, because an outage of the
+// servers would then make a load balancer drop all gateways at once.
 func (s Sources) serveHealthCheck(w http.ResponseWriter, _ *http.Request) {
 	if err := s.Proxy.Ready(); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
 	fmt.Fprintln(w, "OK")
+	api := s.Watcher.Status()
+	if api.IsStale {
+		fmt.Fprintln(w, describeStaleness(api))
+	}
+}
+
+// serveReadiness is like serveHealthCheck, but also fails if the routes are stale or have only been loaded from disk.
+func (s Sources) serveReadiness(w http.ResponseWriter, r *http.Request) {
+	api := s.Watcher.Status()
+	if !api.IsStale && !api.ListedAt.IsZero() {
+		s.serveHealthCheck(w, r)
+		return
+	}
+	message := describeStaleness(api)
+	if isFromPrivateNetwork(r) {
+		message += "\n" + api.Error
+	}
+	http.Error(w, message, http.StatusServiceUnavailable)
+}
+
+// describeStaleness explains stale routes without revealing the addresses of the servers.
+func describeStaleness(api watch.Status) string {
+	if api.IsRejected {
+		return "The routes are stale, because the server rejects the gateway's credentials."
+	}
+	return "The routes are stale, because the gateway cannot follow the leader."
 }
 
 // isFromPrivateNetwork reports whether the peer and all addresses in X-Forwarded-For are private. The header is

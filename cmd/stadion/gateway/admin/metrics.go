@@ -58,6 +58,8 @@ var (
 	expiringMetric = newGauge("certificates_expiring", "Certificates that expire within 21 days or have expired.")
 
 	apiCurrentMetric  = newGauge("api_current", "Whether the routing table follows the API.")
+	apiStaleMetric    = newGauge("api_stale", "Whether the routes have been out of date for 20 seconds, or the credentials are rejected.")
+	apiRejectedMetric = newGauge("api_credentials_rejected", "Whether the server rejects the gateway's credentials.")
 	apiFailuresMetric = newCounter("api_failures_total", "Failed reads and broken event streams.")
 	staleListsMetric  = newCounter("api_stale_lists_total", "App lists that were older than the known state.")
 	retainedMetric    = newGauge("retained_targets", "Targets that are kept although the last list omitted them.")
@@ -114,6 +116,8 @@ func (c collector) Collect(samples chan<- prometheus.Metric) {
 
 	api := c.Watcher.Status()
 	out.add(apiCurrentMetric, boolValue(api.IsConnected && api.Error == ""))
+	out.add(apiStaleMetric, boolValue(api.IsStale))
+	out.add(apiRejectedMetric, boolValue(api.IsRejected))
 	out.add(apiFailuresMetric, float64(api.Failures))
 	out.add(staleListsMetric, float64(api.StaleLists))
 	out.add(retainedMetric, float64(api.RetainedTargets))

@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -29,6 +30,13 @@ type instanceStopping struct {
 type taskEvent struct {
 	app   core.PathID
 	apply func()
+}
+
+// streamState tracks the current attempt to read the event stream.
+type streamState struct {
+	received checkpoint              // the last event, or the first list if no event has arrived
+	activeAt time.Time               // when the attempt started or last delivered an event
+	cancel   context.CancelCauseFunc // abandons the attempt; nil before the first one
 }
 
 // eventHandlers holds the handler for each event type that the gateway subscribes to.
@@ -71,7 +79,12 @@ func (w *Watcher) streamEvents(ctx context.Context, lastID string) {
 		if isResuming {
 			header.Set("Last-Event-ID", lastID)
 		}
-		stream, err := w.config.Client.OpenStream(ctx, query, header)
+		attemptCtx, cancel := context.WithCancelCause(ctx)
+		w.post(ctx, func() {
+			w.stream.cancel = cancel
+			w.stream.activeAt = time.Now()
+		})
+		stream, err := w.config.Client.OpenStream(attemptCtx, query, header)
 		if err == nil {
 			w.post(ctx, func() { w.onConnect(isFirst, isResuming) })
 			openedAt := time.Now()
@@ -79,10 +92,15 @@ func (w *Watcher) streamEvents(ctx context.Context, lastID string) {
 				backoff = w.intervals.minRetry
 			}
 		}
+		isAbandoned := attemptCtx.Err() != nil
+		cancel(nil)
 		if ctx.Err() != nil {
 			return
 		}
 		w.post(ctx, func() { w.onDisconnect(err) })
+		if isAbandoned {
+			continue // A report has just reached the leader through the current server.
+		}
 		w.config.Client.SwitchServer()
 		select {
 		case <-time.After(jitter(backoff)):
@@ -113,6 +131,8 @@ func (w *Watcher) onConnect(isFirst, isResuming bool) {
 		w.config.Log.Info("reconnected to the event stream")
 	}
 	w.status.IsConnected, w.streamErr = true, nil
+	w.reads.retryAt = time.Time{}
+	w.requestReport()
 	switch {
 	case !isResuming:
 		w.scheduleList(0)
@@ -125,6 +145,10 @@ func (w *Watcher) onDisconnect(err error) {
 	if w.streamErr == nil {
 		w.config.Log.Warn("lost the event stream; keeping the current routes", zap.Error(err))
 	}
+	// A read may be waiting for the same server as the stream. A failed attempt to connect says nothing about that.
+	if w.status.IsConnected || errors.Is(err, errStreamBehind) {
+		w.abandonRead()
+	}
 	w.status.IsConnected, w.streamErr = false, fmt.Errorf("follow events: %w", err)
 	w.status.Failures++
 }
@@ -132,22 +156,33 @@ func (w *Watcher) onDisconnect(err error) {
 func (w *Watcher) onEvent(event client.Event) {
 	if event.ID != "" {
 		w.reads.position = parsePosition(event.ID)
+		w.stream.received.eventID = event.ID
 	}
+	w.stream.activeAt = time.Now()
 	if handle := eventHandlers[event.Type]; handle != nil {
 		if err := handle(w, event.Data); err != nil {
 			w.config.Log.Warn("cannot decode an event", zap.String("type", event.Type), zap.Error(err))
+			w.reads.hasGap = true
 			w.scheduleList(w.intervals.maxRetry)
 		}
 	}
 }
 
+// listSpacing is the average time between the listings of the registered gateways after a leader change.
+const listSpacing = 30 * time.Millisecond
+
 // onReregistration schedules a full listing after a leader change. The delay is random, so that the gateways do not all
 // query the new leader at once.
 func (w *Watcher) onReregistration(*core.SchedulerRegistered) {
 	w.reads.pending.hasCluster = true
+	w.reads.hasGap = true
+	spread := w.intervals.newLeader
+	if w.reports.gateways > 0 {
+		spread = min(spread, time.Duration(w.reports.gateways)*listSpacing)
+	}
 	// Do not postpone a listing that is already due.
 	if now := time.Now(); w.reads.listAt.IsZero() || w.reads.listAt.After(now) {
-		w.reads.listAt = now.Add(rand.N(w.intervals.newLeader))
+		w.reads.listAt = now.Add(rand.N(spread))
 	}
 }
 
@@ -318,15 +353,27 @@ func (w *Watcher) onInstanceHealthChange(e *core.InstanceHealthChanged) {
 func (w *Watcher) onInstanceStopping(e *instanceStopping) {
 	tasks := w.builder.EditTasks(e.AppID)
 	r := &w.reads
+	w.stream.received.stops++
+	// After a gap in the stream, the gateway may not know the replacement at all.
+	hasGap := r.hasGap || r.isClosingGap
+	if r.hasGap {
+		w.scheduleList(0)
+	}
 	mayBeStale := tasks != nil && (tasks.HasUnreadyTask() || tasks.App().IsPod)
-	if !mayBeStale || w.readError != nil || len(r.pending.stops) >= maxReplayEvents {
+	if !hasGap && (!mayBeStale || w.readError != nil) || len(r.pending.stops) >= maxReplayEvents {
 		w.applyTaskEvent(e.AppID, func() { w.markStopping(e) })
 		return
 	}
-	if r.pending.stops == nil {
-		r.pending.stops = make(map[core.InstanceID]*instanceStopping)
+	w.deferStop(e)
+}
+
+// deferStop drains an instance after the next read of its app.
+func (w *Watcher) deferStop(e *instanceStopping) {
+	pending := &w.reads.pending
+	if pending.stops == nil {
+		pending.stops = make(map[core.InstanceID]*instanceStopping)
 	}
-	r.pending.stops[e.InstanceID] = e
+	pending.stops[e.InstanceID] = e
 	w.scheduleRead(e.AppID)
 }
 

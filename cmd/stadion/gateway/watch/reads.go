@@ -21,7 +21,10 @@ const (
 	readTimeout     = 2 * time.Minute
 )
 
-var errStaleList = errors.New("the API returned a list that is older than the known state")
+var (
+	errStaleList = errors.New("the API returned a list that is older than the known state")
+	errAbandoned = errors.New("abandoned a read from a server that no longer responds")
+)
 
 // readState tracks the pending and running reads of the API.
 type readState struct {
@@ -32,6 +35,15 @@ type readState struct {
 	isRunning      bool
 	eventsToReplay []taskEvent // the task events since the running read started
 	overflow       bool        // more than maxReplayEvents arrived, so replay is incomplete
+
+	startedAt   time.Time               // when the running read started
+	cancel      context.CancelCauseFunc // abandons the running read
+	isAbandoned bool
+	// hasGap is set if events may have been missed, and no listing has started since. During that listing,
+	// isClosingGap is set instead.
+	hasGap, isClosingGap bool
+	covering             checkpoint // the events that need no further read once the running read has succeeded
+	covered              checkpoint // the events that need no further read
 
 	position    position // the position of the last event or app list
 	isStreaming bool     // the goroutine that reads the event stream has been started
@@ -129,7 +141,7 @@ func hasUnreadyTask(state *routing.AppState) bool {
 func (w *Watcher) startRead(ctx context.Context) {
 	r, now := &w.reads, time.Now()
 	req := r.pending
-	req.isList = !r.listAt.IsZero() && !now.Before(r.listAt)
+	req.isList = r.isListDue(now)
 	hasWork := req.isList || req.hasCluster || req.hasServices || len(req.apps) > 0
 	if r.isRunning || now.Before(r.retryAt) || !hasWork {
 		return
@@ -146,9 +158,22 @@ func (w *Watcher) startRead(ctx context.Context) {
 		f.known[id] = w.builder.App(id)
 	}
 	r.pending, r.isRunning = request{}, true
+	if req.isList {
+		r.isClosingGap = r.hasGap
+		r.hasGap = false
+	}
+	r.covering = r.covered
+	if !r.hasGap {
+		r.covering = w.stream.received
+	}
+	abandonCtx, abandon := context.WithCancelCause(ctx)
+	r.cancel = abandon
+	r.isAbandoned = false
+	r.startedAt = now
 	startedAt := r.position
 	w.workers.Go(func() {
-		readCtx, cancel := context.WithTimeout(ctx, readTimeout)
+		defer abandon(nil)
+		readCtx, cancel := context.WithTimeout(abandonCtx, readTimeout)
 		defer cancel()
 		if f.fetch(readCtx, req); f.hasList && parsePosition(f.eventID).isBefore(startedAt) {
 			f.result = result{err: errStaleList}
@@ -157,6 +182,14 @@ func (w *Watcher) startRead(ctx context.Context) {
 			w.post(ctx, func() { w.finishRead(ctx, req, &f.result) })
 		}
 	})
+}
+
+// abandonRead cancels the running read, if there is one. The read is then retried like any failed read.
+func (w *Watcher) abandonRead() {
+	if w.reads.isRunning {
+		w.reads.isAbandoned = true
+		w.reads.cancel(errAbandoned)
+	}
 }
 
 // finishRead applies the result of a read, and schedules a retry of the parts that failed.
@@ -179,10 +212,18 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	} else {
 		w.applyApps(res, replay)
 	}
+	r.hasGap = r.hasGap || r.isClosingGap && !res.hasList
+	r.isClosingGap = false
 	for _, stop := range req.stops {
-		w.markStopping(stop)
+		if r.hasGap {
+			w.deferStop(stop)
+			w.scheduleList(0)
+		} else {
+			w.markStopping(stop)
+		}
 	}
 	if res.err == nil {
+		r.covered = r.covering
 		w.readError, r.backoff = nil, 0
 		return
 	}
@@ -199,11 +240,13 @@ func (w *Watcher) retryRead(req request, res *result) {
 	if errors.Is(res.err, errStaleList) {
 		w.status.StaleLists++
 	}
-	w.config.Client.SwitchServer()
+	if !r.isAbandoned {
+		w.config.Client.SwitchServer()
+	}
 	r.backoff = min(max(2*r.backoff, w.intervals.minRetry), w.intervals.maxRetry)
 	// Some apps were read, so the API is working. Use the minimum backoff, because a longer one would delay the updates
 	// of all other apps.
-	if len(res.apps) > 0 {
+	if len(res.apps) > 0 || r.isAbandoned {
 		r.backoff = w.intervals.minRetry
 	}
 	r.retryAt = time.Now().Add(jitter(r.backoff))
@@ -249,6 +292,7 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 	if !r.isStreaming {
 		r.isStreaming, w.holdUntil = true, time.Now().Add(w.intervals.startup)
 		r.unreachableAt = time.Now().Add(w.intervals.unreachable)
+		w.stream.received.eventID = res.eventID
 		w.workers.Go(func() { w.streamEvents(ctx, res.eventID) })
 	}
 }

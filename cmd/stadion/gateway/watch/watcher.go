@@ -53,13 +53,19 @@ type intervals struct {
 	probe       time.Duration
 	save        time.Duration
 	lookup      time.Duration
+
+	report        time.Duration // time between reports to the leader
+	reportTimeout time.Duration
+	describe      time.Duration // time between the reports that include URLs and rates
+	stale         time.Duration // time for which the table may be out of date before it counts as stale
 }
 
 var defaultIntervals = intervals{tick: 100 * time.Millisecond, startup: time.Second,
 	minRetry: 200 * time.Millisecond, maxRetry: 5 * time.Second, reconnect: 300 * time.Millisecond,
 	newLeader: 30 * time.Second, marathon: time.Minute, stadion: 10 * time.Minute, readiness: 500 * time.Millisecond,
 	unreachable: 30 * time.Second, services: 5 * time.Second, probe: 2 * time.Second, save: 10 * time.Second,
-	lookup: 30 * time.Second}
+	lookup: 30 * time.Second, report: 2 * time.Second, reportTimeout: 3 * time.Second, describe: 10 * time.Second,
+	stale: core.GatewayTimeout}
 
 // Config holds the settings of a Watcher.
 type Config struct {
@@ -73,6 +79,7 @@ type Config struct {
 	// LookupHost resolves a host name. The default is the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
 	Log        *zap.Logger
+	Member     *Member // if nil, the Watcher does not report to the leader
 }
 
 // Status describes the connection to the API.
@@ -80,6 +87,11 @@ type Status struct {
 	IsConnected bool      // the event stream is open
 	ListedAt    time.Time // time of the last accepted list; zero if there has been none since the start
 	Error       string    // the reason why the table may be out of date; empty if it is current
+	ErrorSince  time.Time // when the table was last current; zero if Error is empty
+	IsRejected  bool      // the server rejects the gateway's credentials
+	// IsStale is set if the credentials are rejected, or if the table has been out of date for longer than a failover takes.
+	IsStale bool
+	Applied string // ID of the last event that the published table reflects
 	// RetainedTargets counts the targets that are kept although the last list omitted them.
 	RetainedTargets int
 	Failures        uint64 // failed reads and broken streams since the start
@@ -92,6 +104,7 @@ type Watcher struct {
 	intervals intervals
 	inbox     chan func()
 	refresh   chan struct{}
+	reportNow chan struct{}
 	workers   sync.WaitGroup
 	published atomic.Pointer[Status]
 
@@ -105,6 +118,12 @@ type Watcher struct {
 	status     Status
 	readError  error
 	streamErr  error
+
+	stream      streamState
+	reports     reportState
+	applied     checkpoint // the last event that the published table reflects
+	hasNewStops bool       // the leader may be waiting for a report of applied
+	wasStale    bool       // the table has been stale and has not recovered yet
 
 	hasState     bool
 	isChanged    bool // the builder has changed since the last table was built
@@ -130,7 +149,7 @@ func New(config Config) *Watcher {
 	}
 	w := &Watcher{config: config, intervals: defaultIntervals, inbox: make(chan func(), inboxSize),
 		refresh: make(chan struct{}, 1), builder: routing.NewBuilder(config.Routing),
-		hosts: make(map[string]*hostState)}
+		hosts: make(map[string]*hostState), reportNow: make(chan struct{}, 1)}
 	w.setCluster(routing.Cluster{Framework: defaultFramework})
 	w.published.Store(&Status{})
 	return w
@@ -152,6 +171,9 @@ func (w *Watcher) Run(ctx context.Context) {
 	w.loadState()
 	w.holdUntil = time.Now().Add(w.intervals.startup)
 	w.scheduleList(0)
+	if w.config.Member != nil {
+		w.workers.Go(func() { w.sendReports(ctx) })
+	}
 	ticker := time.NewTicker(w.intervals.tick)
 	defer ticker.Stop()
 	for {
@@ -203,21 +225,12 @@ func (w *Watcher) publish(ctx context.Context) {
 		w.trackHosts()
 		w.startLookups(ctx, now)
 	}
-	status := w.status
-	if err := w.readError; err != nil {
-		status.Error = err.Error()
-	} else if w.streamErr != nil {
-		status.Error = w.streamErr.Error()
-	} else if status.RetainedTargets > 0 {
-		status.Error = "the API omitted most targets; check the gateway's permissions and --marathon"
-	}
-	w.published.Store(&status)
-
 	isIncomplete := w.lookups > 0 || w.status.ListedAt.IsZero() && w.readError == nil
 	if w.hasPublished && isNew || !w.hasPublished && w.hasState && !w.isChanged && (!isIncomplete || now.After(w.holdUntil)) {
 		w.hasPublished = true
 		w.config.Publish(w.table)
 	}
+	w.publishStatus(now)
 }
 
 func (w *Watcher) setApp(state *routing.AppState) {

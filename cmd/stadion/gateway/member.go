@@ -1,0 +1,156 @@
+package gateway
+
+import (
+	"cmp"
+	"net"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"stadion/cmd/stadion/gateway/proxy"
+	"stadion/cmd/stadion/gateway/routing"
+	"stadion/cmd/stadion/gateway/watch"
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// embeddedID is the ID of the gateway in "stadion dev". It contains no port, because the gateway exits together
+	// with its server and cannot deregister before the next start chooses other ports.
+	embeddedID = "embedded"
+	// maxReportedURLs limits the URLs per app in a report, because an app can list any number of hosts.
+	maxReportedURLs = 10
+)
+
+var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.-]+`)
+
+// describer produces the URLs and rates that the gateway reports to the leader. It is not safe for concurrent use.
+type describer struct {
+	gateway   *Gateway
+	host      string         // this machine's name
+	table     *routing.Table // the table whose URLs were returned last
+	sampledAt time.Time
+	totals    map[trafficKey]trafficTotals // the counters at sampledAt
+}
+
+type trafficKey struct {
+	backend string
+	app     core.PathID
+	version string // empty for the requests that reached no target
+}
+
+type trafficTotals struct{ requests, errors uint64 }
+
+// newMember returns the identity under which the gateway registers. The ID stays the same across restarts, and differs
+// between gateways on one machine.
+func (g *Gateway) newMember() *watch.Member {
+	c := &g.config
+	host, _ := os.Hostname() // An unknown name is replaced below.
+	host = cmp.Or(invalidHostCharacters.ReplaceAllString(host, ""), "localhost")
+	id := host
+	_, port, err := net.SplitHostPort(cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
+	if err == nil {
+		id += ":" + port
+	}
+	if c.IsEmbedded {
+		id = embeddedID
+		host = "localhost"
+	}
+	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
+	return &watch.Member{ID: id, Version: c.DNS.Version, Describe: d.describe}
+}
+
+func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, traffic map[core.PathID][]types.VersionTraffic) {
+	stats := d.gateway.proxy.Stats()
+	if stats.Table != nil && (needsURLs || stats.Table != d.table) {
+		d.table = stats.Table
+		urls = listURLs(stats.Table, d.host, d.sharedPort(proxy.KindHTTP), d.sharedPort(proxy.KindHTTPS))
+	}
+	return urls, d.sampleTraffic(stats.Backends, time.Now())
+}
+
+// sharedPort returns the number of a shared port, or 0 if it is not open.
+func (d *describer) sharedPort(kind proxy.Kind) int {
+	addr, isOpen := d.gateway.proxy.Addr(kind).(*net.TCPAddr)
+	if !isOpen {
+		return 0
+	}
+	return addr.Port
+}
+
+// listURLs returns the URLs of each app. The host argument stands for the gateway in routes without a host of their own.
+// A port is 0 if the gateway does not listen on it. If both are 0, Traefik is assumed to serve the default ports.
+func listURLs(table *routing.Table, host string, httpPort, httpsPort int) map[core.PathID][]string {
+	urls := map[core.PathID][]string{}
+	add := func(app core.PathID, scheme, host string, port int, path string) {
+		if port != 0 && (scheme != "http" || port != 80) && (scheme != "https" || port != 443) {
+			host = net.JoinHostPort(host, strconv.Itoa(port))
+		}
+		url := scheme + "://" + host + path
+		if app != "" && len(urls[app]) < maxReportedURLs && !slices.Contains(urls[app], url) {
+			urls[app] = append(urls[app], url)
+		}
+	}
+	redirects := map[string][]routing.Match{}
+	for _, match := range table.Redirects {
+		redirects[match.Host] = append(redirects[match.Host], match)
+	}
+	for _, route := range table.Routes {
+		isRedirected := slices.ContainsFunc(redirects[route.Host], func(m routing.Match) bool { return m.Covers(route.Match) })
+		if isRedirected || httpPort == 0 && httpsPort != 0 {
+			add(route.Backend.App, "https", cmp.Or(route.Host, host), httpsPort, route.Path)
+		} else {
+			add(route.Backend.App, "http", cmp.Or(route.Host, host), httpPort, route.Path)
+		}
+	}
+	for _, route := range table.Passthroughs {
+		add(route.Backend.App, "https", route.Host, httpsPort, "")
+	}
+	for _, port := range table.ServicePorts {
+		scheme := string(port.Protocol)
+		if port.Protocol == routing.HTTP && port.CertFile != "" {
+			scheme = "https"
+		}
+		address := host
+		if port.Addr.IsValid() && !port.Addr.IsUnspecified() {
+			address = port.Addr.String()
+		}
+		add(port.Backend.App, scheme, address, int(port.Port), "")
+	}
+	return urls
+}
+
+// sampleTraffic returns the rates since the last sample. It returns nil if that sample is too recent for meaningful rates.
+func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) map[core.PathID][]types.VersionTraffic {
+	seconds := now.Sub(d.sampledAt).Seconds()
+	if seconds < 1 {
+		return nil
+	}
+	totals := map[trafficKey]trafficTotals{}
+	for n := range backends {
+		b := &backends[n]
+		totals[trafficKey{b.Backend.Name, b.Backend.App, ""}] = trafficTotals{b.Local.Total(), b.Local.Errors}
+		for _, v := range b.Versions {
+			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = trafficTotals{v.Total(), v.Errors}
+		}
+	}
+	traffic := map[core.PathID][]types.VersionTraffic{}
+	for key, total := range totals {
+		previous := d.totals[key]
+		if total.requests < previous.requests || total.errors < previous.errors {
+			previous = trafficTotals{} // The backend was removed and added again, which resets its counters.
+		}
+		if key.app == "" || total.requests == previous.requests {
+			continue
+		}
+		version, _ := core.ParseTimestamp(key.version) // The empty version becomes 0.
+		traffic[key.app] = append(traffic[key.app], types.VersionTraffic{Version: version,
+			RequestsPerSecond: float64(total.requests-previous.requests) / seconds,
+			ErrorsPerSecond:   float64(total.errors-previous.errors) / seconds})
+	}
+	d.totals = totals
+	d.sampledAt = now
+	return traffic
+}

@@ -1,0 +1,163 @@
+package watch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+// leaveTimeout limits how long an exiting gateway tries to deregister.
+const leaveTimeout = 2 * time.Second
+
+var errStreamBehind = errors.New("the event stream does not deliver the leader's events")
+
+// Member describes a gateway to the leader.
+type Member struct {
+	ID, Version string
+	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
+	// last call, unless needsURLs is set. Describe is never called concurrently.
+	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
+}
+
+// reportState holds the conclusions that the Run goroutine has drawn from the leader's receipts.
+type reportState struct {
+	err      error // the error of the last report
+	gateways int   // number of registered gateways; 0 if this gateway is not one of them
+	// behindAt is the ID of the last event when a receipt showed that the stream lacks later events. Otherwise, it is empty.
+	behindAt string
+}
+
+// reporter sends reports. Only the goroutine of sendReports uses it.
+type reporter struct {
+	watcher    *Watcher
+	describeAt time.Time
+	needsURLs  bool
+	rejection  string // the reason why the last report did not register the gateway
+}
+
+// sendReports reports to the leader periodically, and whenever a stopping instance has been removed from the routes. When
+// ctx is canceled, it deregisters the gateway.
+//
+// The reports are also how the gateway notices a frozen or isolated leader. Such a leader keeps its connections open,
+// and its event stream is indistinguishable from the stream of an idle cluster.
+func (w *Watcher) sendReports(ctx context.Context) {
+	r := &reporter{watcher: w}
+	for ctx.Err() == nil {
+		select {
+		case <-time.After(r.send(ctx)):
+		case <-w.reportNow:
+		case <-ctx.Done():
+		}
+	}
+	if r.rejection != "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	err := w.config.Client.RemoveGateway(ctx, w.config.Member.ID)
+	if err != nil {
+		w.config.Log.Debug("cannot deregister from the leader", zap.Error(err))
+	}
+}
+
+// requestReport makes the gateway report without waiting for the next interval.
+func (w *Watcher) requestReport() {
+	select {
+	case w.reportNow <- struct{}{}:
+	default:
+	}
+}
+
+// send sends one report and returns the time until the next one.
+func (r *reporter) send(ctx context.Context) time.Duration {
+	w := r.watcher
+	report := r.build()
+	sentAt := time.Now()
+	reportCtx, cancel := context.WithTimeout(ctx, w.intervals.reportTimeout)
+	defer cancel()
+	receipt, err := w.config.Client.ReportGateway(reportCtx, report)
+	switch {
+	case ctx.Err() != nil:
+		return 0
+	case err == nil:
+		r.needsURLs = receipt.NeedsURLs
+		r.setRejection(receipt.Rejection)
+		w.post(ctx, func() { w.onReceipt(receipt, sentAt) })
+		return w.intervals.report
+	case isRejection(err):
+		// Marathon and older servers have no such route, and a proxy may allow only reads.
+		r.setRejection(err.Error())
+		w.post(ctx, func() { w.onReceipt(types.GatewayReceipt{}, sentAt) })
+		return w.intervals.marathon
+	}
+	r.needsURLs = r.needsURLs || report.URLs != nil
+	w.config.Client.SwitchServer()
+	w.post(ctx, func() { w.reports.err = fmt.Errorf("report to the leader: %w", err) })
+	if hasKind(err, core.Unauthorized) {
+		return w.intervals.report
+	}
+	return jitter(w.intervals.report / 2)
+}
+
+func (r *reporter) build() types.GatewayReport {
+	w := r.watcher
+	member := w.config.Member
+	status := w.Status()
+	report := types.GatewayReport{ID: member.ID, Version: member.Version, Applied: status.Applied, Error: status.Error}
+	if status.Error != "" {
+		report.ErrorSeconds = int(time.Since(status.ErrorSince).Seconds())
+	}
+	if r.rejection == "" && (isDue(&r.describeAt, time.Now(), w.intervals.describe) || r.needsURLs) {
+		report.URLs, report.Traffic = member.Describe(r.needsURLs)
+	}
+	return report
+}
+
+func (r *reporter) setRejection(reason string) {
+	if reason != "" && reason != r.rejection {
+		r.watcher.config.Log.Warn("the leader has not registered this gateway, so deployments do not wait for it",
+			zap.String("reason", reason))
+	}
+	r.rejection = reason
+}
+
+// isRejection reports whether a server has declined a report for a reason that says nothing about the server's health or
+// the validity of the credentials.
+func isRejection(err error) bool {
+	return isAbsent(err) || hasKind(err, core.BadRequest) || hasKind(err, core.Invalid) || hasKind(err, core.TooLarge)
+}
+
+// onReceipt handles the response of a working server to a report that was sent at sentAt. It abandons the requests that
+// are waiting for another server.
+func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
+	previous := w.reports
+	w.reports = reportState{gateways: receipt.Gateways}
+	if previous.err != nil {
+		w.reads.retryAt = time.Time{}
+		if w.reads.startedAt.Before(sentAt) {
+			w.abandonRead()
+		}
+	}
+	stream := &w.stream
+	if receipt.Expected == "" || stream.cancel == nil {
+		return
+	}
+	expected := parsePosition(receipt.Expected)
+	reached := parsePosition(stream.received.eventID)
+	isSameTerm := reached.term == expected.term
+	if w.status.IsConnected && isSameTerm && !reached.isBefore(expected) {
+		return
+	}
+	// An event of the same term may be on its way, so the stream has until the next receipt to deliver it.
+	w.reports.behindAt = stream.received.eventID
+	isStuck := !isSameTerm || !w.status.IsConnected || previous.behindAt == stream.received.eventID
+	if isStuck && sentAt.Sub(stream.activeAt) > w.intervals.report {
+		stream.cancel(errStreamBehind)
+	}
+}

@@ -1,0 +1,103 @@
+package watch
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/core"
+)
+
+var (
+	errNotListed      = errors.New("the gateway has not read the list of apps yet")
+	errTargetsOmitted = errors.New("the API omitted most targets; check the gateway's permissions and --marathon")
+)
+
+// checkpoint is a point in the event stream.
+type checkpoint struct {
+	eventID string
+	stops   uint64 // number of instance_stopping_event events up to this point
+}
+
+// isListDue reports whether the next read must be a full listing.
+func (r *readState) isListDue(now time.Time) bool { return !r.listAt.IsZero() && !now.Before(r.listAt) }
+
+// acknowledge advances Status.Applied to the last event that the published table reflects. The leader kills tasks on
+// the strength of this position, so an event counts only after the reads and host lookups that it required.
+func (w *Watcher) acknowledge(now time.Time) {
+	r := &w.reads
+	if !r.isRunning && !r.hasGap && len(r.pending.apps) == 0 && !r.isListDue(now) {
+		r.covered = w.stream.received
+	}
+	if r.covered == w.applied || w.isChanged || !w.hasPublished || w.isResolvingNewHost() {
+		return
+	}
+	w.hasNewStops = w.hasNewStops || r.covered.stops != w.applied.stops ||
+		parsePosition(r.covered.eventID).term != parsePosition(w.applied.eventID).term
+	w.applied = r.covered
+}
+
+// isResolvingNewHost reports whether a host has not been looked up yet, so that its tasks receive no traffic.
+func (w *Watcher) isResolvingNewHost() bool {
+	if w.lookups == 0 {
+		return false
+	}
+	for _, host := range w.hosts {
+		if host.lookupAt.IsZero() && len(host.addrs) == 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// outdatedReason returns the reason why the table may be out of date, or nil. Rejected credentials take precedence,
+// because they need an operator.
+func (w *Watcher) outdatedReason() (isRejected bool, err error) {
+	for _, cause := range []error{w.readError, w.streamErr, w.reports.err} {
+		if hasKind(cause, core.Unauthorized) || hasKind(cause, core.Forbidden) {
+			return true, fmt.Errorf("the server rejects the gateway's credentials; replace the token or password, or restore its "+
+				"permissions: %w", cause)
+		}
+	}
+	err = cmp.Or(w.readError, w.streamErr, w.reports.err)
+	switch {
+	case err != nil:
+	case w.status.RetainedTargets > 0:
+		err = errTargetsOmitted
+	case w.status.ListedAt.IsZero():
+		err = errNotListed
+	}
+	return false, err
+}
+
+// publishStatus publishes how current the table is, and logs when it becomes stale or recovers.
+func (w *Watcher) publishStatus(now time.Time) {
+	w.acknowledge(now)
+	previous := w.Status()
+	status := w.status
+	status.Applied = w.applied.eventID
+	isRejected, err := w.outdatedReason()
+	if err != nil {
+		status.Error = err.Error()
+		status.ErrorSince = cmp.Or(previous.ErrorSince, now)
+		status.IsRejected = isRejected
+		status.IsStale = isRejected || now.Sub(status.ErrorSince) >= w.intervals.stale
+	}
+	w.published.Store(&status)
+	switch {
+	case status.IsRejected && !previous.IsRejected:
+		w.config.Log.Error("the server rejects the gateway's credentials, so the routes are stale", zap.Error(err))
+	case status.IsStale && !previous.IsStale:
+		w.config.Log.Error("the routes are stale", zap.Time("since", status.ErrorSince), zap.Error(err))
+	case err == nil && w.wasStale:
+		w.config.Log.Info("the routes are current again")
+	}
+	w.wasStale = err != nil && (w.wasStale || status.IsStale)
+	if w.hasNewStops || err == nil && previous.Error != "" {
+		w.hasNewStops = false
+		w.requestReport()
+	}
+}

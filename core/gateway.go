@@ -1,0 +1,32 @@
+package core
+
+import "time"
+
+// GatewayTimeout is how long a kill waits for a gateway. A gateway that is outdated for longer is reported as stale.
+const GatewayTimeout = 20 * time.Second
+
+// EventPosition locates an event among the events of one leadership term. The zero value precedes all events.
+type EventPosition struct {
+	Batch uint64
+	Index uint32 // 1-based number of the event within its batch
+}
+
+// IsBefore reports whether p precedes other.
+func (p EventPosition) IsBefore(other EventPosition) bool {
+	return p.Batch < other.Batch || p.Batch == other.Batch && p.Index < other.Index
+}
+
+// Gateway is a gateway that has registered with the leader. It is stored, so that a new leader waits for the gateway
+// before the gateway has found that leader. It is immutable once shared.
+type Gateway struct {
+	ID      string `json:"id"`
+	Version string `json:"version"`
+	User    string `json:"user,omitempty"`
+	// SeenAt is the time of a recent report. To save writes, it may be up to GatewayRefreshInterval older than the last one.
+	SeenAt Timestamp `json:"seenAt"`
+	// IsLate is set when a kill has waited GatewayTimeout for the gateway. No kill waits for it again until it has caught up.
+	IsLate bool `json:"late,omitempty"`
+}
+
+// GatewayRefreshInterval is the time after which a report updates Gateway.SeenAt.
+const GatewayRefreshInterval = time.Hour

@@ -1,0 +1,83 @@
+package machine
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// catchUp reports that a gateway has applied all events.
+func (r *rig) catchUp(id string) *Batch {
+	_, b, err := r.request(ReportGateway{ID: id, Applied: new(r.m.st.Gauges().LastStop)})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return b
+}
+
+func (r *rig) checkKills(when string, b *Batch, want int) {
+	r.t.Helper()
+	if len(kills(b)) != want {
+		r.t.Fatalf("kills %s = %v, want %d", when, kills(b), want)
+	}
+}
+
+func TestKillWaitsForEveryGateway(t *testing.T) {
+	r := newRig(t, withKillDelay)
+	ids := r.deployRunning(`{"id":"/web"}`)
+	r.catchUp("a")
+	r.catchUp("b")
+	_, b, _ := r.request(KillInstances{IDs: ids})
+	b.add(r.catchUp("a"))
+	b.add(r.wait(5 * time.Second))
+	r.checkKills("while one gateway is behind", b, 0)
+	r.checkKills("before the kill delay", r.catchUp("b"), 0)
+	r.checkKills("after the kill delay", r.wait(200*time.Millisecond), 1)
+}
+
+func TestNewLeaderWaitsForGateways(t *testing.T) {
+	r := newRig(t)
+	ids := r.deployRunning(`{"id":"/web"}`)
+	r.catchUp("a")
+	r.mustRequest(KillInstances{IDs: ids})
+	b := r.reload()
+	if !hasEvent(b, core.EventInstanceStopping) {
+		t.Errorf("the new leader published %v, want instance_stopping_event", eventTypes(b))
+	}
+	b.add(r.subscribe())
+	r.checkKills("after a failover", b, 0)
+	r.checkKills("after the gateway has caught up", r.catchUp("a"), 1)
+}
+
+func TestDeadGatewayDelaysOnlyOneKill(t *testing.T) {
+	r := newRig(t)
+	first := r.deployRunning(`{"id":"/first"}`)
+	second := r.deployRunning(`{"id":"/second"}`)
+	third := r.deployRunning(`{"id":"/third"}`)
+	r.catchUp("a")
+	r.mustRequest(KillInstances{IDs: first})
+	r.checkKills("before the timeout", r.wait(core.GatewayTimeout), 0)
+	r.checkKills("after the timeout", r.wait(time.Second), 1)
+	_, b, _ := r.request(KillInstances{IDs: second})
+	r.checkKills("while the gateway is late", b, 1)
+
+	r.catchUp("a")
+	_, b, _ = r.request(KillInstances{IDs: third})
+	r.checkKills("after the gateway has returned", b, 0)
+	_, b, _ = r.request(RemoveGateway{ID: "a"})
+	r.checkKills("after the gateway has left", b, 1)
+}
+
+func TestGatewayLimit(t *testing.T) {
+	r := newRig(t)
+	for n := range state.MaxGateways {
+		r.catchUp(fmt.Sprint("edge-", n))
+	}
+	_, _, err := r.request(ReportGateway{ID: "another"})
+	if err == nil {
+		t.Error("ReportGateway beyond the limit = nil, want an error")
+	}
+}

@@ -1,0 +1,40 @@
+package state
+
+import (
+	"iter"
+
+	"stadion/core"
+)
+
+// MaxGateways is the maximum number of registered gateways.
+const MaxGateways = 2000
+
+// TableGateway holds the registered gateways, by ID.
+var TableGateway = declareTable("gateways", schema[*core.Gateway]{
+	key:  func(g *core.Gateway) string { return g.ID },
+	load: func(s *State, key string, g *core.Gateway) { s.gateways.Set(key, g) },
+	rows: func(v *View, add func(string, *core.Gateway)) { addAll(&v.gateways, add) },
+})
+
+// Gateway returns the registered gateway with the given ID.
+func (v *View) Gateway(id string) (*core.Gateway, bool) { return v.gateways.Get(id) }
+
+// Gateways iterates over the registered gateways, ordered by ID.
+func (v *View) Gateways() iter.Seq[*core.Gateway] { return valuesWithPrefix(&v.gateways, "") }
+
+// GatewayCount returns the number of registered gateways.
+func (v *View) GatewayCount() int { return v.gateways.Len() }
+
+// PutGateway stores a gateway.
+func (s *State) PutGateway(g *core.Gateway) {
+	s.gateways.Set(g.ID, g)
+	s.record(TableGateway, g.ID, g)
+}
+
+// RemoveGateway deletes a gateway, if it exists.
+func (s *State) RemoveGateway(id string) {
+	_, had := s.gateways.Delete(id)
+	if had {
+		s.record(TableGateway, id, nil)
+	}
+}
