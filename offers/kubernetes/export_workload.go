@@ -127,6 +127,9 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 		out = append(out, claim)
 		return true
 	})
+	for _, claim := range out {
+		mountDirectory(&t.Spec, claim.Name, dataDirectory)
+	}
 	if len(out) > 0 {
 		m.reportNotExported("persistent volume data: the volumes are new and empty; --hand_over keeps the existing claims")
 	}

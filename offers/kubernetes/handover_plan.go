@@ -182,7 +182,8 @@ func (c *Config) readKeptVolumes(ctx context.Context, api kubernetes.Interface, 
 			if err != nil {
 				return nil, fmt.Errorf("read the claim of the volume %s: %w", path, err)
 			}
-			if claim.Annotations[annotationVolume] == "" { // The data may not be in the root of the claim.
+			_, err = recordOf(claim)
+			if err != nil { // A later release may keep the data in another directory.
 				return nil, fmt.Errorf("the claim %s has an unknown layout; use the release that the servers run", claim.Name)
 			}
 			volumes[path] = claim
