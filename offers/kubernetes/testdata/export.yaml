@@ -561,6 +561,7 @@ spec:
           name: sandbox-0
         - mountPath: /mnt/mesos/sandbox/data
           name: claim-1
+          subPath: data
         - mountPath: /dev/shm
           name: memory-2
         workingDir: /mnt/mesos/sandbox
