@@ -3,6 +3,7 @@
 # test sees which port a name, a VIP or a health check leads to.
 import os, socket, threading
 
+IP_PKTINFO = 8  # Python defines this option only from 3.12
 checked = set()  # the listeners that have received a health check
 
 
@@ -41,11 +42,8 @@ def call(address):
     try:
         with socket.socket(type=socket.SOCK_DGRAM if protocol == "udp" else socket.SOCK_STREAM) as s:
             s.settimeout(2)
-            if protocol == "udp":  # not connected, because a machine with several addresses may reply from another one
-                s.sendto(b"?", (host, int(port)))
-            else:
-                s.connect((host, int(port)))
-                s.send(b"GET /name HTTP/1.0\r\n\r\n")
+            s.connect((host, int(port)))
+            s.send(b"GET /name HTTP/1.0\r\n\r\n")
             return s.recv(4096).decode().rpartition("\n")[2]
     except OSError:
         return ""
@@ -74,8 +72,11 @@ def serve_tcp(name, port):
 def serve_udp(name, port):
     server = socket.socket(type=socket.SOCK_DGRAM)
     server.bind(("", port))
+    # Reply from the address that was called. A node has several, and a caller behind NAT receives no other reply.
+    server.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
     while True:
-        server.sendto(name.encode(), server.recvfrom(4096)[1])
+        _, called, _, caller = server.recvmsg(4096, 64)
+        server.sendmsg([name.encode()], called, 0, caller)
 
 
 names = {int(port): port for port in os.environ["PROBE_PORTS"].split()}
