@@ -18,6 +18,7 @@ func (s *Server) admissionChecks(r *request) []admissionCheck {
 		s.checkSecrets,
 		s.checkAutoscaleQueries,
 		checkServiceNames,
+		s.checkNotHandedOver,
 		func(tree core.Tree, ch core.Change) error { return s.checkNames(r, tree, ch) },
 	}
 }

@@ -112,6 +112,7 @@ func (s *Server) restoreBackup(r *request) error {
 		return err
 	}
 	result.Warnings = append(result.Warnings, tokenWarnings(current, backup.State, withTokens, core.NewTimestamp(s.now()))...)
+	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
 	clusterWarnings, err := s.checkCluster(r, backup)
 	if err != nil {
 		return err

@@ -50,7 +50,7 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 			Reader: jobs.Reader{View: &r.snap.View, Offers: s.cfg.Offers, Now: core.NewTimestamp(s.now()),
 				CanView: r.mayView, AgentsNeeded: s.agentsNeeded},
 			Definitions: &s.definitions, Body: r.readBody, ReserveMemory: r.memory().reserveForEncoding,
-			VolumeOwner: s.volumeOwner, Author: r.author()}
+			VolumeOwner: s.volumeOwner, Author: r.author(), CheckNewJob: s.checkJobNotHandedOver}
 		c.Submit = func(cmd machine.Command) (any, error) {
 			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(cmd))
 			if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {

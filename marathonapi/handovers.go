@@ -4,8 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
 	"stadion/offers/inspect"
 )
 
@@ -59,11 +62,45 @@ func (s *Server) forwardingNodes(ctx context.Context) ([]string, error) {
 func (s *Server) checkNotHandedOver(tree core.Tree, ch core.Change) error {
 	for _, h := range s.knownHandovers() {
 		_, exists := tree.Spec(h.ID)
-		if exists || h.Job != "" || !slices.ContainsFunc(ch.Put, func(spec core.RunSpec) bool { return spec.SpecID() == h.ID }) {
-			continue
+		if !exists && h.Job == "" && slices.ContainsFunc(ch.Put, func(spec core.RunSpec) bool { return spec.SpecID() == h.ID }) {
+			return errHandedOver(&h)
 		}
-		return core.NewValidationError("/id", fmt.Sprintf("%s was handed over to plain Kubernetes; change its manifests "+
-			"instead, or delete its workload and the Service %s to use the ID again", h.ID, h.Forwarder))
 	}
 	return nil
+}
+
+// checkJobNotHandedOver rejects a new job that already runs as a CronJob. Without this check, it would run twice if its
+// engine is Mesos.
+func (s *Server) checkJobNotHandedOver(key core.JobKey) error {
+	for _, h := range s.knownHandovers() {
+		if h.Job != "" && h.ID == key.Path() {
+			return errHandedOver(&h)
+		}
+	}
+	return nil
+}
+
+func errHandedOver(h *inspect.Handover) error {
+	return core.NewValidationError("/id", fmt.Sprintf("%s was handed over to plain Kubernetes; change its manifests "+
+		"instead, or delete its workload and the Service %s to use the ID again", h.ID, h.Forwarder))
+}
+
+// handoverWarnings returns a warning if a backup contains apps, pods or jobs that run on plain Kubernetes.
+func (s *Server) handoverWarnings(backup *state.View) []string {
+	var ids []string
+	for _, h := range s.knownHandovers() {
+		_, exists := backup.Spec(h.ID)
+		if h.Job != "" {
+			_, exists = backup.Job(h.Job)
+		}
+		if exists && h.IsComplete {
+			ids = append(ids, string(h.ID))
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("The backup contains %s that plain Kubernetes now runs, such as %s. Delete them again after "+
+		"the restore. Those that were on Mesos at the time of the backup run twice until then.",
+		format.Count(len(ids), "definition"), strings.Join(ids[:min(len(ids), maxSpecsInWarning)], ", "))}
 }

@@ -33,17 +33,23 @@ func (s *Server) checkDefinitions(r *request, tree core.Tree, ch core.Change) er
 	return nil
 }
 
-// checkRevert calls checkDefinitions for the definitions that would be restored if a deployment were rolled back.
+// checkRevert checks the definitions that would be restored if a deployment were rolled back.
 func (s *Server) checkRevert(r *request, id string) error {
 	d, ok := r.snap.Deployment(id)
-	if !ok || !r.actor.IsRestricted() {
+	if !ok || !r.actor.IsRestricted() && len(s.knownHandovers()) == 0 {
 		return nil
 	}
 	ch, err := observed.Revert(&r.snap.View, d)
 	if err != nil {
 		return err
 	}
-	return s.checkDefinitions(r, r.snap, ch)
+	if r.actor.IsRestricted() {
+		err = s.checkDefinitions(r, r.snap, ch)
+		if err != nil {
+			return err
+		}
+	}
+	return s.checkNotHandedOver(r.snap, ch)
 }
 
 // checkExec checks that the user may run a command in a task. It uses the version of the definition that the task was

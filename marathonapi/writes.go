@@ -60,9 +60,6 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	}
 	ch, err := computeAndCheck(base)
 	if err == nil {
-		err = s.checkNotHandedOver(base, ch)
-	}
-	if err == nil {
 		err = s.checkServicesInCluster(r.Request().Context(), base, ch)
 	}
 	if err != nil {

@@ -87,7 +87,11 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 		if err != nil {
 			return nil, err
 		}
-		if reason := e.findObstacle(&member, options.OnMesos, deployments); reason != "" {
+		reason := e.findObstacle(&member, options.OnMesos, deployments)
+		if reason == "" && !server.mayDelete(ctx, &member) {
+			reason = "a handover deletes it from Stadion; log in with the permission delete"
+		}
+		if reason != "" {
 			problems = append(problems, fmt.Errorf("%s: %s", id, reason))
 		}
 		members = append(members, member)
@@ -239,13 +243,43 @@ func (s *handoverServer) CheckUnchanged(ctx context.Context, member *kubernetes.
 	if len(current) != 1 || version(current[0]) != version(member.Spec) {
 		return errChangedDuringHandover
 	}
+	if !member.Spec.IsResident() {
+		return nil
+	}
+	volumes, err := readVolumes(ctx, s.api)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(persistenceIDs(volumes[member.Spec.SpecID()]), persistenceIDs(member.Volumes)) {
+		return errors.New("its volumes were changed during the handover")
+	}
 	return nil
+}
+
+// persistenceIDs returns the sorted IDs of the volumes of some instances.
+func persistenceIDs(instances []map[string]string) (ids []string) {
+	for _, volumes := range instances {
+		ids = slices.AppendSeq(ids, maps.Values(volumes))
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // Delete implements kubernetes.HandoverServer.
 func (s *handoverServer) Delete(ctx context.Context, member *kubernetes.HandoverMember) error {
+	return s.sendDeletion(ctx, member, "")
+}
+
+// mayDelete reports whether the user has the permission to delete a member.
+func (s *handoverServer) mayDelete(ctx context.Context, member *kubernetes.HandoverMember) bool {
+	e, isAPIError := errors.AsType[*core.Error](s.sendDeletion(ctx, member, "?dryRun=true"))
+	return !isAPIError || e.Kind != core.Forbidden
+}
+
+func (s *handoverServer) sendDeletion(ctx context.Context, member *kubernetes.HandoverMember, query string) error {
 	if member.Job != nil {
-		return s.api.Do(ctx, http.MethodDelete, jobfile.Path(member.Job.Key), nil, nil)
+		return s.api.Do(ctx, http.MethodDelete, jobfile.Path(member.Job.Key)+query, nil, nil)
 	}
-	return s.api.Do(ctx, http.MethodPost, "/v2/changes", types.Change{Verb: "delete", IDs: []string{string(member.Spec.SpecID())}}, nil)
+	change := types.Change{Verb: "delete", IDs: []string{string(member.Spec.SpecID())}}
+	return s.api.Do(ctx, http.MethodPost, "/v2/changes"+query, change, nil)
 }

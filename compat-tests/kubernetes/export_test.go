@@ -65,3 +65,86 @@ func TestExport(t *testing.T) {
 	kubectl("rollout", "restart", "deployment/shop-web")
 	kubectl("rollout", "status", "deployment/shop-web", "--timeout=120s")
 }
+
+// Kustomize and the API server accept a directory with a namespace per group, even if it has a definition without a
+// manifest. The values of secrets are written only on request.
+func TestExportForKustomize(t *testing.T) {
+	secrets := t.TempDir()
+	writeFile(t, secrets, "token", "s3cret")
+	s := dev(t, "--default_engine", "mesos", "--enable_features", "secrets", "--secrets_dir", secrets, "--secrets_provider", "file")
+	for _, app := range []object{
+		{"id": "/kustomized/web", "secrets": object{"token": object{"source": "token"}},
+			"env": object{"TOKEN": object{"secret": "token"}, "DB": "db-kustomized:5432"}},
+		{"id": "/kustomized/db", "role": "kustomized", "container": object{"type": "MESOS",
+			"volumes": []object{{"containerPath": "data", "mode": "RW", "persistent": object{"size": 1}}}}},
+		{"id": "/kube-system/intruder"},
+		{"id": "/legacy/custom", "executor": "/opt/executor"},
+	} {
+		app["cmd"] = "sleep 1000"
+		app["instances"] = 0
+		s.Must("POST", "/v2/apps", app, 201)
+	}
+	kubectl(t, "create", "namespace", "kustomized-rest")
+	t.Cleanup(func() {
+		kubectl(t, "delete", "namespace", "kustomized", "kustomized-rest", "--wait=false", "--ignore-not-found")
+	})
+	dir := t.TempDir()
+	exportAndApply := func(flags ...string) (token string) {
+		t.Helper()
+		out, _ := exec.Command(harness.Binary(t), append([]string{"export", "kubernetes", "--server", s.URL, "--output_dir", dir,
+			"--namespace_per_group", "--kubernetes_namespace", "kustomized-rest"}, flags...)...).CombinedOutput()
+		if !strings.Contains(string(out), "no manifest for [/legacy/custom]") {
+			t.Fatalf("the export printed %q, want only /legacy/custom to be missing", out)
+		}
+		kubectl(t, "apply", "-k", dir)
+		return kubectl(t, "-n", "kustomized", "get", "secrets", "-o", "go-template={{range .items}}{{range .data}}{{base64decode .}}{{end}}{{end}}")
+	}
+	if got := exportAndApply("--secrets_dir", secrets); got != "" {
+		t.Errorf("without --secret_values, the Secret holds %q, want nothing", got)
+	}
+	if got := exportAndApply("--secrets_dir", secrets, "--secret_values"); got != "s3cret" {
+		t.Errorf("with --secret_values, the Secret holds %q, want s3cret", got)
+	}
+	kubectl(t, "-n", "kustomized", "get", "deployment/kustomized-web", "service/web-kustomized")
+	kubectl(t, "-n", "kustomized-rest", "get", "statefulset/kustomized-db", "deployment/kube-system-intruder")
+	run(t, dir, "grep", "use db-kustomized.kustomized-rest.svc", "kustomized/kustomized-web.yaml")
+}
+
+// A handover needs the permission to delete the app. A team's handover keeps the DNS rules of the apps that the team may
+// not view.
+func TestHandoverByTeam(t *testing.T) {
+	const hash = "$2b$04$tUwVEABxzq3/irysFhfLG.fAVx/LJwRJiloWpjQvYK3lvRKVk9Jda" // of "pw"
+	dir := t.TempDir()
+	s := dev(t, "--default_engine", "kubernetes",
+		"--http_credentials_file", writeFile(t, dir, "users", "admin:"+hash+"\nalice:"+hash+"\nbob:"+hash+"\n"),
+		"--http_permissions_file", writeFile(t, dir, "permissions", "admin * /\nalice * /team\nalice system\nbob view /\nbob system\n"))
+	runAs := func(user string, args ...string) (string, error) {
+		command := exec.Command(harness.Binary(t), append(args, "--server", s.URL)...)
+		command.Env = append(os.Environ(), "STADION_USER="+user, "STADION_PASSWORD=pw")
+		out, err := command.CombinedOutput()
+		return string(out), err
+	}
+	expect := func(user, want string, args ...string) {
+		t.Helper()
+		out, err := runAs(user, args...)
+		if !strings.Contains(out, want) {
+			t.Fatalf("stadion %s as %s printed %q and returned %v, want the output %q", args, user, out, err, want)
+		}
+	}
+	handOver := func(user, id, want string) {
+		t.Helper()
+		expect(user, want, "export", "kubernetes", id, "--hand_over", "--output_dir", dir+"/manifests", "--kubeconfig",
+			os.Getenv("KUBECONFIG"))
+	}
+	expect("admin", "Done", "deploy", "--wait", writeJSON(t, dir, "apps.json", []object{
+		{"id": "/other/web", "cmd": "sleep 1000", "instances": 0}, {"id": "/team/web", "cmd": "sleep 1000", "instances": 0}}))
+	harness.Await(t, moveLimit, "the apps have their Services", func() (bool, string) {
+		out, _ := runAs("admin", "show", "/team/web")
+		other, _ := runAs("admin", "show", "/other/web")
+		return strings.Contains(out, "web-team") && strings.Contains(other, "web-other"), out + other
+	})
+	handOver("bob", "/team", "log in with the permission delete")
+	handOver("admin", "/other", "1 handed over")
+	handOver("alice", "/team", "1 handed over")
+	run(t, dir, "grep", "CNAME web-other[.]", "manifests/dns.rules.yaml")
+}

@@ -45,20 +45,24 @@ func (s *shop) handOver(id, want string) {
 	}
 }
 
-// killHandover kills a handover of the database while the exported pod has the claim, and waits until Stadion runs the
-// database again.
-func (s *shop) killHandover() {
-	command := harness.Start(s, "export", "kubernetes", "/shop/db", "--hand_over", "--output_dir", s.dir+"/manifests",
+// killHandover kills the handover of an app as soon as hasReachedStep accepts the command's output. It waits until the
+// server has undone the handover.
+func (s *shop) killHandover(id string, hasReachedStep func(output string) bool) {
+	command := harness.Start(s, "export", "kubernetes", id, "--hand_over", "--output_dir", s.dir+"/manifests",
 		"--kubeconfig", os.Getenv("KUBECONFIG"), "--server", shopServers)
-	harness.Await(s, moveLimit, "the exported database starts", func() (bool, string) {
-		return strings.Contains(command.Stderr(), "Starting the exported pods"), command.Stderr()
+	harness.Await(s, moveLimit, "the handover of "+id+" reaches its step", func() (bool, string) {
+		return hasReachedStep(command.Stderr()), command.Stderr()
 	})
 	command.Kill()
 	harness.Await(s, moveLimit, "the server has undone the handover", func() (bool, string) {
-		left := kubectl(s.T, "-n", shopNamespace, "get", "statefulsets", "-o", "name") +
-			kubectl(s.T, "-n", shopNamespace, "get", "services", "-l", "stadion.io/handover=guard", "-o", "name")
+		left := kubectl(s.T, "-n", shopNamespace, "get", "services", "-l", "stadion.io/handover=guard", "-o", "name")
 		return left == "", left
 	})
+	name := strings.ReplaceAll(id[1:], "/", "-")
+	left := kubectl(s.T, "-n", shopNamespace, "get", "--ignore-not-found", "-o", "name", "deployment/"+name, "statefulset/"+name)
+	if left != "" {
+		s.Errorf("the undone handover has left %s", left)
+	}
 	s.awaitResponse("/rows", "order")
 }
 
@@ -77,8 +81,12 @@ func (s *shop) leaveStadion(traffic *customers) {
 	harness.StartBinary(s, "traefik", nil, "--entrypoints.web.address="+shopIngress, "--providers.kubernetesingress",
 		"--global.checknewversion=false")
 
+	api := harness.NewAPI(s, strings.Split(shopServers, ",")[0])
+	s.killHandover("/shop/api", func(string) bool { // The gateways are told to use the exported pods.
+		return strings.Contains(string(api.Do("GET", "/v2/services", nil).Body), "nodePorts")
+	})
 	s.handOver("/shop/api", "1 handed over, 0 remaining") // Stadion's front end calls the API, which calls Stadion's database.
-	s.killHandover()
+	s.killHandover("/shop/db", func(output string) bool { return strings.Contains(output, stepStart) })
 	s.handOver("/shop", "4 handed over, 0 remaining")
 	s.expect("stadion deploy shop.json", false, "was handed over to plain Kubernetes")
 	s.Log(kubectl(s.T, "apply", "-k", s.dir+"/manifests"))
@@ -127,6 +135,21 @@ func (s *shop) replaceGatewayBlock(block string) {
 		out, _ := exec.Command("busybox", "nslookup", "-type=a", "api-shop.marathon.mesos", nodeAddress).CombinedOutput()
 		return strings.Contains(string(out), "api-shop.shop.svc.cluster.local"), string(out)
 	})
+	address := kubectl(s.T, "-n", shopNamespace, "get", "service", "api-shop", "-o", "jsonpath={.spec.clusterIP}")
+	for query, want := range map[string]string{
+		"-type=a api.shop.marathon.slave.mesos":                         address,
+		"-type=a api-shop.marathon.autoip.dcos.thisdcos.directory":      address,
+		"-type=a api-shop.marathon.containerip.dcos.thisdcos.directory": address,
+		"-type=a api.marathon.l4lb.thisdcos.directory":                  address,
+		"-type=srv _api-shop._tcp.marathon.mesos":                       "80 api-shop.shop.svc.cluster.local",
+		"-type=srv _http._cache.shop._tcp.marathon.mesos":               "80 cache-shop.shop.svc.cluster.local",
+		"-type=a api-shop.marathon.l4lb.thisdcos.directory":             "NXDOMAIN",
+	} {
+		out, _ := exec.Command("busybox", strings.Fields("nslookup "+query+" "+nodeAddress)...).CombinedOutput()
+		if !strings.Contains(string(out), want) {
+			s.Errorf("nslookup %s printed %s, want %s", query, out, want)
+		}
+	}
 }
 
 // A shop that has always run on Kubernetes leaves Stadion under traffic. This is the last part of TestLongShopMigration.

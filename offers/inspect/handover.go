@@ -24,6 +24,8 @@ type HandoverRecord struct {
 	Service    string   `json:"service,omitempty"`  // name of the exported Service, if there is one
 	Claims     []string `json:"claims,omitempty"`   // names of the claims that the exported workloads mount
 	DNSRules   string   `json:"dnsRules,omitempty"` // the CoreDNS directives for the app's names
+	// Calls lists the names and ports, as NAME:PORT, that the definition mentions. Later handovers keep these ports open.
+	Calls []string `json:"calls,omitempty"`
 	// Routing holds the ports and labels that the gateways need after the definition has been deleted.
 	Routing json.RawMessage `json:"routing,omitempty"`
 }

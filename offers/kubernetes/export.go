@@ -63,7 +63,7 @@ type ExportOptions struct {
 //
 // Each app and pod becomes a Deployment, a StatefulSet or a DaemonSet, and each job becomes a CronJob. They are followed
 // by their Service, Ingresses, disruption budget, autoscaler and Secret, where these apply. The pods match those that the
-// driver would launch, except that they always have their own network. The last object holds the DNS rules. Comments
+// driver would launch, except that only daemons use the node's network. The last object holds the DNS rules. Comments
 // list the settings that could not be exported.
 //
 // The second result lists the definitions that have no manifest, because they cannot run on Kubernetes.
@@ -90,6 +90,8 @@ type export struct {
 	manifests []*manifest
 	others    []*manifest          // the definitions that are not exported; only their names and Services are set
 	callees   map[string]*manifest // by DNS name
+	// allMentions holds the DNS names in all definitions, including those that were handed over.
+	allMentions []mention
 }
 
 // manifest is the export of one app, pod or job.
@@ -105,6 +107,8 @@ type manifest struct {
 	mentions    []mention     // the DNS names in the definition
 	kept        []keptVolumes // the existing volumes that the workloads mount; empty if they get new volumes
 	isExported  bool
+	// usesNodeNetwork is set if the exported pods keep the host's network or their host ports.
+	usesNodeNetwork bool
 
 	objects     []any // empty if the definition cannot run on Kubernetes
 	template    *corev1.PodTemplateSpec
@@ -138,13 +142,14 @@ func (c *Config) newExport(specs []ExportedSpec, options *ExportOptions, kept ma
 	}
 	for _, m := range e.manifests {
 		m.reportCalledNames()
+		m.reportShortNames()
 	}
 	return e, nil
 }
 
 func (e *export) newManifest(s ExportedSpec) *manifest {
 	m := &manifest{export: e, spec: s.Spec, job: s.Job, routes: s.Routes, serviceName: s.Service, namespace: e.Namespace,
-		mentions: findMentions(s.Spec)}
+		mentions: findMentions(searchableText(s.Spec))}
 	if e.NamespacePerGroup {
 		m.namespace = m.groupNamespace()
 	}
@@ -294,15 +299,10 @@ func (m *manifest) build() error {
 		m.reportNotExported("the whole workflow, because Kubernetes has no workflows; use a workflow engine such as Argo Workflows")
 		return nil
 	}
-	op := m.sampleLaunch(withContainerPorts(m.spec))
+	op := m.exportedLaunch()
 	if op == nil {
 		m.reportNotExported("the whole definition, because no node can satisfy its requirements")
 		return nil
-	}
-	for _, t := range op.Tasks() {
-		for i := range t.Ports {
-			t.Ports[i].Host = 0
-		}
 	}
 	pod, err := m.buildPod(sampleName, sampleName, op)
 	var problems unsupportedError
@@ -313,6 +313,7 @@ func (m *manifest) build() error {
 	if err != nil {
 		return err
 	}
+	m.usesNodeNetwork = canKeepNodeNetwork(m.spec) && (pod.Spec.HostNetwork || hasHostPort(&pod.Spec))
 	if m.job == nil {
 		m.reportFields("", reflect.ValueOf(m.spec))
 	}

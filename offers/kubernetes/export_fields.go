@@ -96,6 +96,7 @@ func (m *manifest) reportFields(path string, v reflect.Value) {
 	for field, value := range v.Fields() {
 		switch p := jsonFieldPath(path, field); {
 		case p == "" || exportedFields[p] || generatedFields[p] || isDefault(p, field, value):
+		case m.usesNodeNetwork && nodePortFields[p]:
 		case hasExportedField(p):
 			m.reportFields(p, value)
 		case fieldAdvice[p] != "":

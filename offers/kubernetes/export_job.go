@@ -61,6 +61,9 @@ func (m *manifest) setSchedule(out *batchv1.CronJobSpec) {
 		m.reportObstacle("the schedule %s: %v, so the CronJob is suspended", cmp.Or(s.Cron, s.Interval), err)
 		return
 	}
+	if interval, isInterval := s.Calendar.(*calendar.Interval); isInterval && interval.Start.Second() != 0 {
+		m.reportNotExported("the seconds of the schedule: a CronJob starts at the beginning of a minute")
+	}
 	out.Schedule = schedule
 	out.TimeZone = &zone
 	out.Suspend = &m.job.Paused
@@ -79,6 +82,9 @@ func (m *manifest) reportJobFields() {
 	m.reportNotExported("the history of the runs, their notifications, and the variables that identify a run")
 	if task.Retry.MaxAttempts == 0 || task.Retry.DeadlineMs > 0 {
 		m.reportNotExported("retries without a limit or until a deadline: Kubernetes counts the attempts, and allows 7 by default")
+	}
+	if task.Retry.MaxAttempts != 1 {
+		m.reportNotExported("the timing of retries: Kubernetes waits 10 seconds, and doubles that time up to 6 minutes")
 	}
 	if m.job.CatchUp != core.CatchUpLatest {
 		m.reportNotExported("the catch-up policy %s: after an outage, Kubernetes starts the latest missed run", m.job.CatchUp)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -69,8 +70,16 @@ func (m *manifest) groupNamespace() string {
 	if m.group() == "" || m.spec.IsResident() || isApp && len(app.ExternalVolumes()) > 0 {
 		return m.Namespace
 	}
+	if reservedNamespace.MatchString(m.group()) {
+		m.reportNotExported("the namespace %s: it belongs to the cluster, so the objects stay in %s", m.group(), m.Namespace)
+		return m.Namespace
+	}
 	return m.group()
 }
+
+// reservedNamespace matches the namespaces of Kubernetes and Stadion. The name of a group must not put pods next to their
+// Secrets, and a tool that prunes the export must not delete them.
+var reservedNamespace = regexp.MustCompile(`^(default|kube-.*|stadion|stadion-.*)$`)
 
 // writeFile writes the file of a definition, and updates the kustomizations that lead to it.
 func (m *manifest) writeFile(root string) error {
@@ -147,13 +156,16 @@ func writePrivateFile(path string, data []byte) error {
 // subdirectories that have a kustomization. It keeps all other settings.
 func updateKustomization(dir string) error {
 	path := filepath.Join(dir, kustomizationFile)
-	settings := map[string]any{"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
+	var settings map[string]any
 	old, err := os.ReadFile(path)
 	if err == nil {
 		err = yaml.Unmarshal(old, &settings)
 	}
 	if err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("read %s: %w", path, err)
+	}
+	if settings == nil { // The file is missing or empty.
+		settings = map[string]any{"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {

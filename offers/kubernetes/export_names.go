@@ -34,6 +34,9 @@ const (
 var taskZones = []string{"mesos", "slave.mesos", "autoip.dcos.thisdcos.directory", "agentip.dcos.thisdcos.directory",
 	"containerip.dcos.thisdcos.directory"}
 
+// taskZonesPattern matches taskZones. Its dots are literal.
+const taskZonesPattern = "((slave.)?mesos|[a-z]+ip.dcos.thisdcos.directory)"
+
 // mentionPattern matches a name of Mesos-DNS or DC/OS with an optional port. The last group detects a longer name.
 var mentionPattern = regexp.MustCompile(`((?:[a-z0-9_-]+\.)+(?:mesos|thisdcos\.directory))(?:\.?:(\d{1,5})|(\.?[a-z0-9_-]))?`)
 
@@ -43,13 +46,20 @@ type mention struct {
 	port uint16 // 0 if the name is not followed by a port
 }
 
-// findMentions returns the names of Mesos-DNS and DC/OS in a definition.
-func findMentions(spec core.RunSpec) (found []mention) {
+// searchableText returns a definition as lower-case text in which no escape sequence touches a name.
+func searchableText(spec core.RunSpec) string {
 	data, err := json.Marshal(spec)
 	if err != nil {
-		return nil
+		return ""
 	}
-	text := strings.NewReplacer(`\\`, " ", `\n`, " ", `\t`, " ").Replace(strings.ToLower(string(data)))
+	return escapeSequence.ReplaceAllString(strings.ToLower(string(data)), " ")
+}
+
+// escapeSequence matches an escape sequence of JSON.
+var escapeSequence = regexp.MustCompile(`\\(u[0-9a-f]{4}|.)`)
+
+// findMentions returns the names of Mesos-DNS and DC/OS in a lower-case text.
+func findMentions(text string) (found []mention) {
 	for _, match := range mentionPattern.FindAllStringSubmatch(text, -1) {
 		port, err := strconv.ParseUint(match[2], 10, 16)
 		if err != nil {
@@ -92,13 +102,13 @@ func (m *manifest) vipNames() (names []string) {
 	return names
 }
 
-// srvRecords returns the Service's port numbers by the SRV names of Mesos-DNS.
-func (m *manifest) srvRecords() map[string][]int32 {
+// srvRecords returns the Service's port numbers by the SRV names of Mesos-DNS, for the given spellings of the app's name.
+func (m *manifest) srvRecords(spellings ...string) map[string][]int32 {
 	records := make(map[string][]int32)
 	declared := offers.DeclaredPorts(m.spec)
 	for _, p := range firstPortPerTarget(m.ports) {
 		index, _ := portIndex(p.TargetPort.StrVal)
-		for _, label := range appLabels(m.spec.SpecID()) {
+		for _, label := range spellings {
 			name := fmt.Sprintf("_%s._%s.%s.mesos", label, strings.ToLower(string(*p.Protocol)), m.frameworkDomain())
 			records[name] = append(records[name], *p.Port)
 			if portLabel := discovery.ToDNSLabel(declared[index].Name); portLabel != "" {
@@ -121,10 +131,15 @@ func firstPortPerTarget(ports servicePortList) (first servicePortList) {
 	return first
 }
 
-// indexCallees assigns each name to an app. If several apps share a name, the first of them gets it.
+// indexCallees collects the mentioned names, and assigns each name to an app. If several apps share a name, the first of
+// them gets it.
 func (e *export) indexCallees() {
 	e.callees = make(map[string]*manifest)
+	for _, h := range e.HandedOver {
+		e.allMentions = append(e.allMentions, findMentions(strings.Join(h.Calls, " "))...)
+	}
 	for _, m := range e.all() {
+		e.allMentions = append(e.allMentions, m.mentions...)
 		if m.job != nil {
 			continue
 		}
@@ -134,9 +149,9 @@ func (e *export) indexCallees() {
 	}
 }
 
-// calledPorts returns the ports that a definition uses together with the names of this app's tasks.
-func (m *manifest) calledPorts(caller *manifest) (ports []int32) {
-	for _, called := range caller.mentions {
+// calledPorts returns the ports that are mentioned together with the names of this app's tasks.
+func (m *manifest) calledPorts(mentions []mention) (ports []int32) {
+	for _, called := range mentions {
 		if called.port != 0 && m.callees[called.name] == m && !strings.HasSuffix(called.name, vipZone) {
 			ports = append(ports, int32(called.port))
 		}
@@ -183,11 +198,9 @@ func (m *manifest) exportedPorts() servicePortList {
 		}
 	}
 	// On the host's network, an app can listen on a port that its definition does not declare.
-	for _, caller := range m.all() {
-		for _, number := range m.calledPorts(caller) {
-			if find(number, corev1.ProtocolTCP) < 0 {
-				add(number, corev1.ProtocolTCP, intstr.FromInt32(number))
-			}
+	for _, number := range m.calledPorts(m.allMentions) {
+		if find(number, corev1.ProtocolTCP) < 0 {
+			add(number, corev1.ProtocolTCP, intstr.FromInt32(number))
 		}
 	}
 	return ports
@@ -241,7 +254,10 @@ func (m *manifest) reportOwnNames() {
 func (m *manifest) reportCalledNames() {
 	for _, called := range m.mentions {
 		isKept := slices.ContainsFunc(m.manifests, func(o *manifest) bool {
-			return o.hasService && (m.callees[called.name] == o || o.srvRecords()[called.name] != nil)
+			if strings.HasPrefix(called.name, "_") {
+				return o.hasService && o.srvRecords(appLabels(o.spec.SpecID())...)[called.name] != nil
+			}
+			return o.hasService && m.callees[called.name] == o
 		})
 		switch callee := m.callees[called.name]; {
 		case isKept || m.wasHandedOver(called.name):
@@ -249,6 +265,23 @@ func (m *manifest) reportCalledNames() {
 			m.reportNotExported("the name %s: export %s too, or it stops resolving without Stadion", called.name, callee.spec.SpecID())
 		default:
 			m.reportNotExported("the name %s: no DNS rule keeps it, so it stops resolving without Stadion", called.name)
+		}
+	}
+}
+
+// hostPattern matches a word that could be a host name.
+var hostPattern = regexp.MustCompile(`[a-z0-9_.-]+`)
+
+// reportShortNames lists the names of Services that a definition mentions and that are in another namespace now.
+func (m *manifest) reportShortNames() {
+	if !m.NamespacePerGroup {
+		return
+	}
+	words := makeSet(hostPattern.FindAllString(searchableText(m.spec), -1)...)
+	for _, callee := range slices.Concat(m.manifests, m.others) {
+		if callee.job == nil && callee.namespace != m.namespace && words[callee.serviceName] {
+			m.reportNotExported("the short name %[1]s: that Service is in another namespace; use %[1]s.%[2]s.svc",
+				callee.serviceName, callee.namespace)
 		}
 	}
 }
@@ -269,7 +302,8 @@ func (e *export) wasHandedOver(name string) bool {
 }
 
 // dnsRules returns the CoreDNS directives that make the names of an app aliases of its Service. All names consist of
-// validated DNS labels, so a definition cannot inject directives.
+// validated DNS labels, so a definition cannot inject directives. Names with equal answers share a directive, because the
+// rules of all apps must fit into one ConfigMap.
 func (m *manifest) dnsRules() string {
 	var out strings.Builder
 	target := fmt.Sprintf("%s.%s.svc.%s.", m.serviceName, m.namespace, clusterDomain)
@@ -283,16 +317,26 @@ func (m *manifest) dnsRules() string {
 		}
 		out.WriteString("        fallthrough\n    }\n")
 	}
-	tasks := fmt.Sprintf("(%s).%s.(%s)", strings.Join(appLabels(m.spec.SpecID()), "|"), m.frameworkDomain(),
-		strings.Join(taskZones, "|"))
-	writeRule("ANY", append([]string{tasks}, m.vipNames()...), "CNAME")
-	records := m.srvRecords()
-	for _, name := range slices.Sorted(maps.Keys(records)) {
+	spellings := "(" + strings.Join(appLabels(m.spec.SpecID()), "|") + ")"
+	writeRule("ANY", append([]string{spellings + "." + m.frameworkDomain() + "." + taskZonesPattern}, m.vipNames()...), "CNAME")
+	records := m.srvRecords(spellings)
+	names := slices.Sorted(maps.Keys(records))
+	for len(names) > 0 {
+		ports := records[names[0]]
 		var answers []string
-		for _, port := range records[name] {
+		for _, port := range ports {
 			answers = append(answers, fmt.Sprint("SRV 0 1 ", port))
 		}
-		writeRule("SRV", []string{name}, answers...)
+		var same, rest []string
+		for _, name := range names {
+			if slices.Equal(records[name], ports) {
+				same = append(same, name)
+			} else {
+				rest = append(rest, name)
+			}
+		}
+		writeRule("SRV", same, answers...)
+		names = rest
 	}
 	return out.String()
 }

@@ -37,8 +37,8 @@ func (m *manifest) useOwnSecret() {
 	}
 	serverSecret := appSecretName(m.spec.SpecID())
 	pod := &m.template.Spec
-	for i := range pod.Containers {
-		for _, v := range pod.Containers[i].Env {
+	for _, ctr := range slices.Concat(pod.InitContainers, pod.Containers) {
+		for _, v := range ctr.Env {
 			if v.ValueFrom != nil && v.ValueFrom.SecretKeyRef != nil && v.ValueFrom.SecretKeyRef.Name == serverSecret {
 				v.ValueFrom.SecretKeyRef.Name = m.secretName()
 				v.ValueFrom.SecretKeyRef.Key = keys[v.ValueFrom.SecretKeyRef.Key]
@@ -105,16 +105,33 @@ func (m *manifest) reportReferences() {
 	for _, ref := range pod.ImagePullSecrets {
 		reportSecret(ref.Name)
 	}
-	for i := range pod.Containers {
-		for _, v := range pod.Containers[i].Env {
+	reportConfigMap := func(name string) {
+		m.reportNotExported("the ConfigMap %s: it must exist in the namespace %s", name, m.namespace)
+	}
+	for _, ctr := range slices.Concat(pod.InitContainers, pod.Containers) {
+		for _, v := range ctr.Env {
 			if v.ValueFrom != nil && v.ValueFrom.SecretKeyRef != nil {
 				reportSecret(v.ValueFrom.SecretKeyRef.Name)
+			}
+			if v.ValueFrom != nil && v.ValueFrom.ConfigMapKeyRef != nil {
+				reportConfigMap(v.ValueFrom.ConfigMapKeyRef.Name)
+			}
+		}
+		for _, source := range ctr.EnvFrom {
+			if source.SecretRef != nil {
+				reportSecret(source.SecretRef.Name)
+			}
+			if source.ConfigMapRef != nil {
+				reportConfigMap(source.ConfigMapRef.Name)
 			}
 		}
 	}
 	for _, v := range pod.Volumes {
 		if v.Secret != nil {
 			reportSecret(v.Secret.SecretName)
+		}
+		if v.ConfigMap != nil {
+			reportConfigMap(v.ConfigMap.Name)
 		}
 	}
 	if pod.ServiceAccountName != "" {

@@ -18,11 +18,8 @@ import (
 	"stadion/offers"
 )
 
-// withContainerPorts returns the definition with its host ports set to its container ports. Each exported pod has its
-// own IP address, so the ports cannot collide.
-func withContainerPorts(spec core.RunSpec) core.RunSpec {
-	return core.WithHostPorts(spec, func(host, container *int) *int { return cmp.Or(container, host) })
-}
+// dockerTaskLabel is the label of a Docker container that holds its task ID. An exported pod has no task ID.
+const dockerTaskLabel = "MESOS_TASK_ID"
 
 // podTemplate returns a pod template without the settings that tie the pod to this server or to one node.
 func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
@@ -33,6 +30,8 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 	maps.DeleteFunc(p.Labels, isStadionKey)
 	maps.DeleteFunc(p.Annotations, isStadionKey)
 	delete(p.Labels, labelManagedBy)
+	delete(p.Labels, dockerTaskLabel)
+	delete(p.Annotations, dockerTaskLabel)
 	p.Labels[labelAppName] = m.name
 	p.Labels[labelInstance] = m.name
 	if m.job == nil {
@@ -40,9 +39,8 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 	}
 	s := &p.Spec
 	s.RestartPolicy, s.NodeName, s.Affinity = corev1.RestartPolicyAlways, "", nil
-	if s.HostNetwork {
-		s.HostNetwork, s.DNSPolicy = false, ""
-		m.reportNotExported("host networking: each pod has its own IP address, and localhost is not the node")
+	if !m.usesNodeNetwork {
+		m.leaveNodeNetwork(s)
 	}
 	s.Tolerations = slices.DeleteFunc(s.Tolerations, func(t corev1.Toleration) bool {
 		return !slices.Contains(m.Tolerations, t.Key) && !m.isPatchToleration(m.spec.SpecID(), t)
@@ -51,17 +49,6 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 		ctr := &s.Containers[i]
 		ctr.Env = m.exportEnv(ctr.Env)
 		m.setLiveness(ctr)
-		for _, probe := range []*corev1.Probe{ctr.StartupProbe, ctr.ReadinessProbe, ctr.LivenessProbe} {
-			if probe == nil {
-				continue
-			}
-			if probe.HTTPGet != nil {
-				probe.HTTPGet.Host = ""
-			}
-			if probe.TCPSocket != nil {
-				probe.TCPSocket.Host = ""
-			}
-		}
 	}
 	return corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: p.Labels, Annotations: p.Annotations}, Spec: *s}
 }
@@ -72,15 +59,21 @@ var perInstanceEnv = map[string]string{"HOST": "status.podIP", "MESOS_TASK_ID": 
 	"MESOS_EXECUTOR_ID": "metadata.name", "MESOS_SLAVE_ID": "spec.nodeName", "MESOS_FRAMEWORK_ID": "",
 	"MESOS_ALLOCATION_ROLE": "", "MARATHON_APP_VERSION": "", "MARATHON_APP_ENFORCE_GROUP_ROLE": ""}
 
-// exportEnv returns the variables with the values of the sample launch replaced according to perInstanceEnv.
+// exportEnv returns the variables with the values of the sample launch replaced according to perInstanceEnv. A variable
+// that the definition overrides keeps its value.
 func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 	for _, v := range env {
 		field, differs := perInstanceEnv[v.Name]
 		if v.Name == m.EnvPrefix+"HOST" {
-			field, differs = perInstanceEnv["HOST"], true
+			field = perInstanceEnv["HOST"]
+			differs = true
 		}
+		if field == perInstanceEnv["HOST"] && m.usesNodeNetwork {
+			field = "status.hostIP"
+		}
+		isSample := v.Value == sampleName || strings.Contains(v.Value, sampleUUID)
 		switch {
-		case !differs:
+		case !differs, !isSample && setsVariable(m.spec, v.Name):
 			out = append(out, v)
 		case field != "":
 			out = append(out, corev1.EnvVar{Name: v.Name,
@@ -88,6 +81,25 @@ func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 		}
 	}
 	return out
+}
+
+// setsVariable reports whether a definition sets a variable for any of its containers.
+func setsVariable(spec core.RunSpec, name string) bool {
+	var names []string
+	switch s := spec.(type) {
+	case *core.App:
+		names = slices.Collect(maps.Keys(s.Env))
+		for _, assignment := range parameterValues(s, "env") {
+			key, _, _ := strings.Cut(assignment, "=")
+			names = append(names, key)
+		}
+	case *core.Pod:
+		names = slices.Collect(maps.Keys(s.Environment))
+		for n := range s.Containers {
+			names = slices.AppendSeq(names, maps.Keys(s.Containers[n].Environment))
+		}
+	}
+	return slices.Contains(names, name)
 }
 
 // setLiveness adds a liveness probe for a health check that the Stadion server would run. The kubelet then kills an

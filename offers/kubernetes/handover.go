@@ -24,6 +24,9 @@ const (
 	handoverPollInterval = 250 * time.Millisecond
 	// steadyTime is how long pods without a health check must run before they count as ready.
 	steadyTime = 15 * time.Second
+	// proxyDelay is the time that kube-proxy gets to open the new ports of the Services. A node rejects connections to
+	// them until then, and Kubernetes does not report when all nodes are done.
+	proxyDelay = 10 * time.Second
 	// outcomeTimeout limits the wait until the server has committed or undone a handover.
 	outcomeTimeout = 3 * time.Minute
 )
@@ -82,13 +85,14 @@ func (h *handover) prepare(ctx context.Context) error {
 	} else if h.job != nil {
 		steps = []func(context.Context) error{h.moveTraffic, h.awaitIdleJob, h.startWorkloads}
 	}
-	for _, step := range steps {
+	// A member of a large group may have waited for a long time, so it is also checked before anything is stopped.
+	for _, step := range slices.Concat([]func(context.Context) error{h.checkUnchanged}, steps) {
 		err := step(ctx)
 		if err != nil {
 			return err
 		}
 	}
-	err := h.options.Server.CheckUnchanged(ctx, h.member)
+	err := h.checkUnchanged(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,13 +102,18 @@ func (h *handover) prepare(ctx context.Context) error {
 	return h.writeFile(h.options.Directory)
 }
 
+func (h *handover) checkUnchanged(ctx context.Context) error {
+	return h.options.Server.CheckUnchanged(ctx, h.member)
+}
+
 // commit deletes the definition from Stadion, and waits until the server has completed the handover.
 func (h *handover) commit(ctx context.Context) error {
 	err := h.guard.renew(ctx, phaseCommitting)
 	if err != nil {
 		return h.undo(ctx, errors.Join(err, h.removeManifests()))
 	}
-	request, cancel := context.WithTimeout(ctx, guardTimeout/2)
+	// The deletion must not arrive after the server has removed the exported objects, even if this process is suspended now.
+	request, cancel := context.WithDeadline(ctx, h.guard.lastRenewal().Add(guardTimeout/2))
 	defer cancel()
 	deleteErr := h.options.Server.Delete(request, h.member)
 	e, ok := errors.AsType[*core.Error](deleteErr)
@@ -167,6 +176,9 @@ func (h *handover) awaitGuardDeletion(ctx context.Context, message string) error
 // create creates objects that the guard owns.
 func (h *handover) create(ctx context.Context, objects ...*unstructured.Unstructured) error {
 	for _, o := range objects {
+		if hasExpired(h.guard.lastRenewal()) {
+			return errGuardExpired
+		}
 		o.SetOwnerReferences(h.guard.ownerReferences())
 		_, err := h.resourceOf(o).Create(ctx, o, metav1.CreateOptions{})
 		if err != nil {
@@ -206,10 +218,18 @@ func (h *handover) moveTraffic(ctx context.Context) error {
 		return err
 	}
 	err = h.create(ctx, append(h.routing, forwarder)...)
-	if err != nil || len(h.ports) == 0 {
+	if err != nil || len(h.ports) == 0 || h.member.Instances == 0 {
 		return err
 	}
 	h.report("Moving the traffic")
+	err = sleep(ctx, proxyDelay)
+	if err != nil {
+		return err
+	}
+	err = h.guard.renew(ctx, phaseForwarding)
+	if err != nil {
+		return err
+	}
 	return sleep(ctx, trafficDelay)
 }
 
@@ -270,6 +290,9 @@ func (h *handover) stopOwnPods(ctx context.Context) error {
 		list, err := pods.List(ctx, metav1.ListOptions{LabelSelector: h.ownSelector()})
 		if err != nil {
 			return err.Error(), nil
+		}
+		if hasExpired(h.guard.lastRenewal()) { // The pods may be those that Stadion has started again.
+			return "", errGuardExpired
 		}
 		pending := ""
 		for n := range list.Items {

@@ -60,6 +60,18 @@ func (g *guard) ownerReferences() []metav1.OwnerReference {
 		BlockOwnerDeletion: new(true)}}
 }
 
+// lastRenewal returns the time at which the last successful renewal began.
+func (g *guard) lastRenewal() time.Time {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.renewedAt
+}
+
+// hasExpired reports whether the server may soon undo a handover whose guard was last renewed at the given time.
+func hasExpired(renewedAt time.Time) bool {
+	return time.Since(renewedAt) > guardTimeout-guardRenewalInterval
+}
+
 // keepRenewing renews the guard until ctx is done or the guard has expired. It returns the reason.
 func (g *guard) keepRenewing(ctx context.Context) error {
 	for {
@@ -80,7 +92,7 @@ func (g *guard) renew(ctx context.Context, phase string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := time.Now().Round(0)
-	if now.Sub(g.renewedAt) > guardTimeout-guardRenewalInterval {
+	if hasExpired(g.renewedAt) {
 		return errGuardExpired
 	}
 	annotations := map[string]string{annotationRenewed: now.UTC().Format(time.RFC3339Nano)}

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,7 +49,7 @@ type HandoverServer interface {
 	Handovers(ctx context.Context) ([]inspect.Handover, error)
 	// IsIdle reports whether a job has no active run and no run that is due within the next seconds.
 	IsIdle(ctx context.Context, job core.JobKey) (bool, error)
-	// CheckUnchanged returns an error if the definition is no longer the one that was exported.
+	// CheckUnchanged returns an error if the definition or the volumes are no longer those that were exported.
 	CheckUnchanged(ctx context.Context, member *HandoverMember) error
 	// Delete deletes the definition. A *core.Error of the kind Conflict, Forbidden or Invalid means that it still exists.
 	Delete(ctx context.Context, member *HandoverMember) error
@@ -155,7 +156,12 @@ func (c *Config) planHandovers(ctx context.Context, members []HandoverMember, op
 			return nil, fmt.Errorf("%s: %w", member.Spec.SpecID(), err)
 		}
 	}
-	e, err := c.newExport(specs, &options.ExportOptions, kept)
+	exportOptions := options.ExportOptions
+	exportOptions.HandedOver, err = c.readCompletedHandovers(ctx, api)
+	if err != nil {
+		return nil, err
+	}
+	e, err := c.newExport(specs, &exportOptions, kept)
 	if err != nil {
 		return nil, err
 	}
@@ -170,6 +176,27 @@ func (c *Config) planHandovers(ctx context.Context, members []HandoverMember, op
 		all = append(all, h)
 	}
 	return all, errors.Join(problems...)
+}
+
+// readCompletedHandovers reads the earlier handovers from the cluster. The server lists only those that the user may view,
+// but the cluster's DNS rules must keep the names of all of them.
+func (c *Config) readCompletedHandovers(ctx context.Context, api kubernetes.Interface) ([]inspect.Handover, error) {
+	list, err := api.CoreV1().Services(c.Namespace).List(ctx, metav1.ListOptions{LabelSelector: labelHandover + "=" + roleForwarder})
+	if err != nil {
+		return nil, fmt.Errorf("list the earlier handovers: %w", err)
+	}
+	forwarders := make(map[string]*corev1.Service)
+	for n := range list.Items {
+		forwarders[list.Items[n].Name] = &list.Items[n]
+	}
+	var completed []inspect.Handover
+	for _, h := range findHandovers(forwarders) {
+		if h.isCommitted() {
+			completed = append(completed, h.describe(nil))
+		}
+	}
+	slices.SortFunc(completed, func(a, b inspect.Handover) int { return cmp.Compare(a.ID, b.ID) })
+	return completed, nil
 }
 
 // readKeptVolumes reads the claims of the given persistent volumes.
@@ -220,7 +247,7 @@ func (h *handover) plan(ctx context.Context) error {
 func (h *handover) findObstacles() []string {
 	obstacles := slices.Clone(h.obstacles)
 	for _, caller := range h.all() {
-		ports := h.calledPorts(caller)
+		ports := h.calledPorts(caller.mentions)
 		if len(ports) > 0 && slices.Contains(h.options.OnMesos, caller.spec.SpecID()) {
 			obstacles = append(obstacles, fmt.Sprintf("%s calls its host port %d from Mesos, and the exported pods have no host "+
 				"ports; move that caller to Kubernetes first", caller.spec.SpecID(), ports[0]))
@@ -234,11 +261,16 @@ func (h *handover) findObstacles() []string {
 
 func (h *handover) newRecord() inspect.HandoverRecord {
 	record := inspect.HandoverRecord{ID: h.spec.SpecID(), Routing: h.member.Routing}
+	for _, called := range h.mentions {
+		if called.port != 0 {
+			record.Calls = append(record.Calls, fmt.Sprintf("%s:%d", called.name, called.port))
+		}
+	}
 	if h.job != nil {
 		record.Job = h.job.Key
 		return record
 	}
-	record.StopsFirst = core.StopsBeforeMoving(h.spec)
+	record.StopsFirst = h.mustStopFirst()
 	if h.hasService {
 		record.Service = h.serviceName
 		record.DNSRules = h.dnsRules()
@@ -249,6 +281,26 @@ func (h *handover) newRecord() inspect.HandoverRecord {
 		}
 	}
 	return record
+}
+
+// mustStopFirst reports whether the exported pods must not run beside Stadion's pods. Unlike in a move between engines,
+// the two kinds of pods can meet on one node, where they would compete for its ports and files.
+func (m *manifest) mustStopFirst() bool {
+	neverOverlaps := core.IsDaemon(m.spec) || m.spec.UpgradePolicy().MaximumOverCapacity == 0
+	return core.StopsBeforeMoving(m.spec) || m.usesNodeNetwork || neverOverlaps && writesToNode(&m.template.Spec)
+}
+
+// writesToNode reports whether a container of a pod has write access to a directory of its node.
+func writesToNode(pod *corev1.PodSpec) bool {
+	for i := range pod.Containers {
+		for _, mount := range pod.Containers[i].VolumeMounts {
+			isHostPath := func(v corev1.Volume) bool { return v.Name == mount.Name && v.HostPath != nil }
+			if !mount.ReadOnly && slices.ContainsFunc(pod.Volumes, isHostPath) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // planObject adds an exported object to the objects to create, unless it may exist already and does.
@@ -266,7 +318,9 @@ func (h *handover) planObject(ctx context.Context, object any) error {
 		return fmt.Errorf("read the %s %s: %w", kind, o.GetName(), err)
 	case kind == "Service" && existing.GetLabels()[labelFramework] != "" && existing.GetLabels()[labelApp] == h.serviceSelector()[labelApp]:
 		return nil // The app's Service is changed and not replaced, so that it keeps its address.
-	case kind == "Secret", kind == "Ingress" && existing.GetLabels()[labelAppName] == h.name:
+	case kind == "Secret":
+		return h.checkPreparedSecret(existing)
+	case kind == "Ingress" && existing.GetLabels()[labelAppName] == h.name:
 		return nil // The operator has prepared the object.
 	default:
 		return fmt.Errorf("the %s %s already exists; delete or rename it", kind, o.GetName())
@@ -292,6 +346,18 @@ func (h *handover) planObject(ctx context.Context, object any) error {
 	_, err = h.resourceOf(o).Create(ctx, o, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {
 		return fmt.Errorf("the cluster rejects the %s %s: %w", kind, o.GetName(), err)
+	}
+	return nil
+}
+
+// checkPreparedSecret checks a Secret that the operator has created. A job does not run during its handover, so a missing
+// value would otherwise go unnoticed.
+func (h *handover) checkPreparedSecret(secret *unstructured.Unstructured) error {
+	for _, key := range slices.Sorted(maps.Keys(h.secretKeys)) {
+		_, exists, _ := unstructured.NestedString(secret.Object, "data", key)
+		if !exists {
+			return fmt.Errorf("the Secret %s exists but lacks the key %s; add the value, or delete the Secret", secret.GetName(), key)
+		}
 	}
 	return nil
 }
@@ -334,6 +400,9 @@ func (h *handover) storeDNSRules(ctx context.Context) error {
 	_, err = api.Update(ctx, rules, metav1.UpdateOptions{})
 	if apierrors.IsNotFound(err) {
 		_, err = api.Create(ctx, rules, metav1.CreateOptions{})
+	}
+	if apierrors.IsAlreadyExists(err) { // Another handover has started at the same time.
+		_, err = api.Update(ctx, rules, metav1.UpdateOptions{})
 	}
 	if err != nil {
 		return fmt.Errorf("write the ConfigMap %s: %w", dnsConfigMapName, err)

@@ -1,13 +1,16 @@
 package kubernetes
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"stadion/core"
+	"stadion/offers"
 	"stadion/offers/inspect"
 )
 
@@ -88,5 +91,62 @@ func TestExportedSchedules(t *testing.T) {
 		if got != want || (err != nil) != (want == "") {
 			t.Errorf("toCronSchedule(%+v) = %q, %v, want %q", timing, got, err, want)
 		}
+	}
+}
+
+// The gateways use a forwarder only after the nodes have had time to open its ports, and until the handover is abandoned.
+func TestGatewaysWaitForForwarder(t *testing.T) {
+	for phase, want := range map[string]bool{"": false, phaseForwarding: true, phaseCommitting: true, phaseCanceled: false} {
+		h := &handoverState{hasDefinition: true,
+			guard:     &corev1.Service{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{annotationPhase: phase}}},
+			forwarder: &corev1.Service{Spec: corev1.ServiceSpec{ClusterIPs: []string{"10.96.0.9"}, Ports: make([]corev1.ServicePort, 1)}}}
+		if got := len(h.describe(nil).ClusterIPs) > 0; got != want {
+			t.Errorf("in the phase %q, the gateways use the forwarder: %t, want %t", phase, got, want)
+		}
+	}
+}
+
+// A command that was suspended for too long creates nothing, because Stadion may run the app again.
+func TestExpiredHandoverCreatesNothing(t *testing.T) {
+	h := &handover{guard: &guard{renewedAt: time.Now().Add(-guardTimeout)}}
+	err := h.create(t.Context(), &unstructured.Unstructured{})
+	if !errors.Is(err, errGuardExpired) {
+		t.Errorf("create() = %v, want %v", err, errGuardExpired)
+	}
+}
+
+func TestPreparedSecretNeedsAllValues(t *testing.T) {
+	h := &handover{manifest: &manifest{secretKeys: map[string]offers.SecretSource{"token": {}}}}
+	for key, isComplete := range map[string]bool{"token": true, "other": false} {
+		err := h.checkPreparedSecret(&unstructured.Unstructured{Object: map[string]any{"data": map[string]any{key: "eA=="}}})
+		if (err == nil) != isComplete {
+			t.Errorf("checkPreparedSecret() with the key %s = %v, want success: %t", key, err, isComplete)
+		}
+	}
+}
+
+// The scheduler may destroy the volume of a handed-over app after the forwarder has been deleted. The claim must survive.
+func TestRealHandedOverClaimIsKept(t *testing.T) {
+	t.Parallel()
+	d := newSubscribedDriver(t)
+	claim := d.newClaim(&offers.Resource{Value: 1, Disk: &offers.DiskInfo{PersistenceID: "db#data#1"}}, "{}")
+	_, err := d.writer.claims().Create(t.Context(), claim, metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := &handoverState{record: inspect.HandoverRecord{ID: "/db", Claims: []string{claim.Name, "deleted"}},
+		guard: &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "guard"}}}
+	err = (&serviceController{d: d.Driver}).commitHandover(t.Context(), h, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.writer.deleteClaim(claim.Name)
+	err = d.writer.flush(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := d.writer.claims().Get(t.Context(), claim.Name, metav1.GetOptions{})
+	if err != nil || got.DeletionTimestamp != nil || got.Labels[labelFramework] != "" {
+		t.Errorf("the claim is %v, %v, want it to be kept and released", got, err)
 	}
 }

@@ -33,13 +33,16 @@ import (
 const (
 	labelHandover      = "stadion.io/handover" // roleGuard or roleForwarder
 	annotationHandover = "stadion.io/handover" // the inspect.HandoverRecord, as JSON
-	// annotationPhase is set on the guard. An empty phase means that the handover is in progress.
+	// annotationPhase is set on the guard. While it is empty, the gateways send the traffic to Stadion's pods.
 	annotationPhase   = "stadion.io/handover-phase"
 	annotationRenewed = "stadion.io/handover-renewed" // changes with each renewal of the guard
+	// annotationHandedOver marks a claim of an exported workload. Stadion never deletes such a claim.
+	annotationHandedOver = "stadion.io/handed-over"
 
 	roleGuard     = "guard"
 	roleForwarder = "forwarder"
 
+	phaseForwarding = "forwarding" // the nodes have had time to set up the forwarder, so the gateways may use it
 	phaseCommitting = "committing" // the command is about to delete the definition
 	phaseCanceled   = "canceled"
 
@@ -116,7 +119,10 @@ func (h *handoverState) isUndoDue() bool {
 func (h *handoverState) describe(existing map[string]*corev1.Service) inspect.Handover {
 	out := inspect.Handover{HandoverRecord: h.record, IsComplete: h.isCommitted(),
 		Forwarder: handoverServiceName(roleForwarder, &h.record)}
-	if h.forwarder == nil || len(h.forwarder.Spec.Ports) == 0 || !out.IsComplete && h.abandonedFor() >= 0 {
+	if h.forwarder == nil || len(h.forwarder.Spec.Ports) == 0 {
+		return out
+	}
+	if !out.IsComplete && (h.abandonedFor() >= 0 || h.guard.Annotations[annotationPhase] == "") {
 		return out
 	}
 	// Prefer the app's own Service, because clients may cache its address for longer than the forwarder exists.
@@ -222,8 +228,21 @@ func (c *serviceController) listHandoverWrites(states map[string]*handoverState,
 	return writes
 }
 
-// commitHandover releases the Services of an app, and then detaches the exported objects from the guard.
+// commitHandover marks the claims of an app, releases its Services, and then detaches the exported objects from the guard.
+// The claims are released when the scheduler destroys their volumes. That waits for an offer, which a full node may not
+// make until after the forwarder has been deleted.
 func (c *serviceController) commitHandover(ctx context.Context, h *handoverState, existing map[string]*corev1.Service) error {
+	mark := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: "true"}}}`, annotationHandedOver)
+	for _, name := range h.record.Claims {
+		cached, exists, _ := c.d.objects.claims.GetByKey(c.d.cfg.Namespace + "/" + name)
+		if exists && cached.(metav1.Object).GetAnnotations()[annotationHandedOver] != "" {
+			continue // An earlier attempt has run out of time after this claim.
+		}
+		_, err := c.d.writer.claims().Patch(ctx, name, types.MergePatchType, mark, metav1.PatchOptions{})
+		if err != nil && !apierrors.IsNotFound(err) {
+			return err
+		}
+	}
 	for name, s := range existing {
 		if h.record.Job != "" || !c.d.ownsForApp(s, h.record.ID) {
 			continue

@@ -92,7 +92,10 @@ func (c Config) Checker() func(core.RunSpec) []string {
 	}
 }
 
-const sampleName = "sample" // placeholder for all names in a sample launch
+const (
+	sampleName = "sample"                               // placeholder for all names in a sample launch
+	sampleUUID = "00000000-0000-0000-0000-000000000000" // the UUID of its instance
+)
 
 // sampleLaunch builds a launch of the definition on an imaginary node with unlimited resources. It returns nil if the
 // definition does not fit even that node.
@@ -100,7 +103,7 @@ func (c *Config) sampleLaunch(spec core.RunSpec) *offers.Operation {
 	cfg := &offers.Config{FrameworkID: sampleName, Principal: sampleName, AcceptedRolesDefault: "any",
 		GPUBehavior: "unrestricted", EnvPrefix: c.EnvPrefix}
 	spec = withoutPlacement(spec)
-	inst := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), "00000000-0000-0000-0000-000000000000"),
+	inst := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), sampleUUID),
 		Spec: spec.SpecID(), Role: spec.SpecRole()}
 	offer := &offers.Offer{Agent: &core.AgentInfo{ID: sampleName, Host: sampleName, HasPrivatePorts: c.Restricted},
 		Role: spec.SpecRole(), Resources: c.unlimitedResources(spec.SpecRole())}

@@ -51,6 +51,8 @@ type Call struct {
 	Definitions *definitions.Config
 	VolumeOwner auth.VolumeOwner
 	Body        func() ([]byte, error)
+	// CheckNewJob returns an error if a job with this key must not be created. It may be nil.
+	CheckNewJob func(core.JobKey) error
 	// ReserveMemory waits until there is memory to encode a response.
 	ReserveMemory func(response any) error
 	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.

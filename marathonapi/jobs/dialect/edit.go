@@ -86,6 +86,12 @@ func (c *Call) checkDefinitions(v *state.View, ch machine.JobChange) error {
 		if err := c.Actor.CheckJob(old, j, c.VolumeOwner); err != nil {
 			return err
 		}
+		if old == nil && c.CheckNewJob != nil {
+			err := c.CheckNewJob(j.Key)
+			if err != nil {
+				return err
+			}
+		}
 		if err := checkSecrets(&c.Offers, v, j); err != nil {
 			return err
 		}

@@ -291,10 +291,8 @@ spec:
   template:
     metadata:
       annotations:
-        MESOS_TASK_ID: shop-web.instance-00000000-0000-0000-0000-000000000000._app.1
         cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
       labels:
-        MESOS_TASK_ID: shop-web.instance-00000000-0000-0000-0000-000000000000._app.1
         app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
         app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
         stadion.io/app: gvmu737xnjbftivx
@@ -739,63 +737,35 @@ data:
     mesos:53 thisdcos.directory:53 {
         errors
         template IN ANY {
-            match ^(shop-web)[.]marathon[.](mesos|slave[.]mesos|autoip[.]dcos[.]thisdcos[.]directory|agentip[.]dcos[.]thisdcos[.]directory|containerip[.]dcos[.]thisdcos[.]directory)[.]$
+            match ^(shop-web)[.]marathon[.]((slave[.])?mesos|[a-z]+ip[.]dcos[.]thisdcos[.]directory)[.]$
             match ^shop[.]marathon[.]l4lb[.]thisdcos[.]directory[.]$
             answer "{{ .Name }} 5 IN CNAME shop-web.marathon.svc.cluster.local."
             fallthrough
         }
         template IN SRV {
-            match ^_shop-web[.]_tcp[.]marathon[.]mesos[.]$
+            match ^_(shop-web)[.]_tcp[.]marathon[.]mesos[.]$
             answer "{{ .Name }} 5 IN SRV 0 1 8080 shop-web.marathon.svc.cluster.local."
             fallthrough
         }
         template IN ANY {
-            match ^(pod-shop|pod[.]shop)[.]marathon[.](mesos|slave[.]mesos|autoip[.]dcos[.]thisdcos[.]directory|agentip[.]dcos[.]thisdcos[.]directory|containerip[.]dcos[.]thisdcos[.]directory)[.]$
+            match ^(pod-shop|pod[.]shop)[.]marathon[.]((slave[.])?mesos|[a-z]+ip[.]dcos[.]thisdcos[.]directory)[.]$
             answer "{{ .Name }} 5 IN CNAME pod-shop.marathon.svc.cluster.local."
             fallthrough
         }
         template IN SRV {
-            match ^_api[.]_pod-shop[.]_tcp[.]marathon[.]mesos[.]$
-            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
-            fallthrough
-        }
-        template IN SRV {
-            match ^_api[.]_pod[.]shop[.]_tcp[.]marathon[.]mesos[.]$
-            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
-            fallthrough
-        }
-        template IN SRV {
-            match ^_pod-shop[.]_tcp[.]marathon[.]mesos[.]$
-            answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
-            fallthrough
-        }
-        template IN SRV {
-            match ^_pod[.]shop[.]_tcp[.]marathon[.]mesos[.]$
+            match ^_(pod-shop|pod[.]shop)[.]_tcp[.]marathon[.]mesos[.]$
+            match ^_api[.]_(pod-shop|pod[.]shop)[.]_tcp[.]marathon[.]mesos[.]$
             answer "{{ .Name }} 5 IN SRV 0 1 90 pod-shop.marathon.svc.cluster.local."
             fallthrough
         }
         template IN ANY {
-            match ^(web-shop|web[.]shop)[.]marathon[.](mesos|slave[.]mesos|autoip[.]dcos[.]thisdcos[.]directory|agentip[.]dcos[.]thisdcos[.]directory|containerip[.]dcos[.]thisdcos[.]directory)[.]$
+            match ^(web-shop|web[.]shop)[.]marathon[.]((slave[.])?mesos|[a-z]+ip[.]dcos[.]thisdcos[.]directory)[.]$
             answer "{{ .Name }} 5 IN CNAME web-shop.marathon.svc.cluster.local."
             fallthrough
         }
         template IN SRV {
-            match ^_http[.]_web-shop[.]_tcp[.]marathon[.]mesos[.]$
-            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
-            fallthrough
-        }
-        template IN SRV {
-            match ^_http[.]_web[.]shop[.]_tcp[.]marathon[.]mesos[.]$
-            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
-            fallthrough
-        }
-        template IN SRV {
-            match ^_web-shop[.]_tcp[.]marathon[.]mesos[.]$
-            answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
-            fallthrough
-        }
-        template IN SRV {
-            match ^_web[.]shop[.]_tcp[.]marathon[.]mesos[.]$
+            match ^_(web-shop|web[.]shop)[.]_tcp[.]marathon[.]mesos[.]$
+            match ^_http[.]_(web-shop|web[.]shop)[.]_tcp[.]marathon[.]mesos[.]$
             answer "{{ .Name }} 5 IN SRV 0 1 10000 web-shop.marathon.svc.cluster.local."
             fallthrough
         }
