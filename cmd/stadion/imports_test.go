@@ -95,7 +95,7 @@ var mayImport = map[string][]string{
 	"cmd/stadion/setup": {"cmd/stadion/installation", "cmd/stadion/flags", "cmd/stadion/packaging", "core/cafile",
 		"marathonapi/auth", "marathonapi/client", "offers/kubernetes"},
 	"cmd/stadion/takeover/latch": {},
-	"cmd/stadion/installation":   {"leader"},
+	"cmd/stadion/installation":   {"core/format", "leader"},
 	"cmd/stadion/version":        {},
 	"cmd/stadion/client":         {"cmd/stadion/cli", "cmd/stadion/version"},
 	"cmd/stadion/server": {"cmd/stadion/installation", "core/cafile", "cmd/stadion/takeover", "core/format", "cmd/stadion/manual",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -91,6 +92,10 @@ func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 		return nil, err
 	}
 	r, command, err := rehearse(ctx, rehearsalFlags)
+	_, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err)
+	if isUnknownCA {
+		return nil, fmt.Errorf("%w; pass the CA of Marathon's certificate as --ssl_ca_file", err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -117,8 +122,9 @@ func setKnownFlags(f *flags.Values, command flags.Command, values map[string]str
 	return f.SetDefaults(known)
 }
 
-// useMachineSettings gives a command the settings of this machine's server, so that the operator need not repeat them. It
-// does nothing if the command has its own --etcd_endpoints or the machine was not set up by "stadion setup".
+// useMachineSettings gives a command the settings of this machine's server, so that the operator need not repeat them. The
+// command then runs as the server's user. It does nothing if the command has its own --etcd_endpoints or the machine was not
+// set up by "stadion setup".
 func useMachineSettings(f *flags.Values, command flags.Command) error {
 	layout := installation.Layout{}
 	if f.IsSet("etcd_endpoints") || !layout.Has(installation.CAFile) {
@@ -127,6 +133,10 @@ func useMachineSettings(f *flags.Values, command flags.Command) error {
 	settings, err := layout.ServerSettings()
 	if err != nil {
 		return exitWith(exitFlag, "read the settings of this machine: %w; run this command with sudo", err)
+	}
+	err = installation.BecomeServerUser()
+	if err != nil {
+		return err
 	}
 	values := map[string]string{"to": settings.Flag("takeover_from"), "to_ca_file": settings.Flag("ssl_ca_file")}
 	for key, value := range settings {

@@ -60,3 +60,63 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 	first.run("rm -r /var/lib/stadion/etcd; stadion setup recover /run/backup --yes")
 	expectNoLoss()
 }
+
+// TestLostMachinesReturnAfterARecovery checks that two machines of the old cluster cannot control the tasks again. One of
+// them boots after the recovery, and the other one has only been disconnected.
+func TestLostMachinesReturnAfterARecovery(t *testing.T) {
+	if !*isLong {
+		t.Skip("this test takes minutes; run it with -setup.long")
+	}
+	startNetwork(t)
+	survivor := startMachine(t)
+	rebooted := startMachine(t)
+	disconnected := startMachine(t)
+	output := survivor.run(create)
+	password := find(t, output, `Password +(\w+)`)
+	disconnected.run(joinCommand(t, rebooted.run(joinCommand(t, output))))
+	const units = " stadion.service stadion-machine.service stadion-etcd.service"
+	rebooted.run("systemctl stop" + units)
+	disconnected.run("ip link set eth0 down")
+	survivor.await("! stadion setup recover 2>&1 </dev/null | grep -q 'has a quorum'")
+	output = survivor.run("stadion setup recover --yes")
+
+	rebooted.expectFailure("timeout 60 stadion etcd-member", "recovered without it")
+	rebooted.run("systemctl start" + units)
+	disconnected.run("ip link set eth0 up")
+	for _, m := range []*machine{rebooted, disconnected} {
+		m.await("for unit in" + units + "; do if systemctl is-enabled $unit || systemctl is-active $unit; then exit 1; fi; done")
+		m.expectFailure("stadion setup", "not a working member")
+	}
+	disconnected.run(joinCommand(t, rebooted.run(joinCommand(t, output))))
+	survivor.await("STADION_USER=admin STADION_PASSWORD=" + password + " stadion cluster --ca-file /var/lib/stadion/ca.crt " +
+		"--server https://" + survivor.host + ":8443")
+}
+
+// TestRecoverAfterLosingAllMachines follows the manual with a copy of a backup and of the shared files.
+func TestRecoverAfterLosingAllMachines(t *testing.T) {
+	if !*isLong {
+		t.Skip("this test takes minutes; run it with -setup.long")
+	}
+	startNetwork(t)
+	lost := startMachine(t)
+	fresh := startMachine(t)
+	saved := t.TempDir()
+	password := find(t, lost.run(create), `Password +(\w+)`)
+	cli := "STADION_USER=admin STADION_PASSWORD=" + password + " stadion --server https://127.0.0.1:8443 --ca-file /var/lib/stadion/ca.crt "
+	lost.await(lost.curl(password, "/v2/apps") + ` -H 'Content-Type: application/json' -d '{"id":"/web","cmd":"sleep 1000","mem":16}'`)
+	lost.await(lost.curl(password, "/v2/tasks") + " | grep TASK_RUNNING")
+	task := lost.run(cli + "task list -o name")
+	lost.run(cli + "backup " + saved + "/backup; cp -r /etc/stadion/shared " + saved)
+	lost.destroy()
+
+	fresh.run(create + " --http_credentials_file " + saved + "/shared/users --http_permissions_file " + saved + "/shared/permissions")
+	fresh.await(fresh.curl(password, "/v2/apps"))
+	fresh.run(cli + "restore " + saved + "/backup --force --yes")
+	fresh.await(cli + "cluster")
+	if restored := fresh.run(cli + "task list -o name"); restored != task {
+		t.Errorf("the tasks are %q, want %q", restored, task)
+	}
+
+	fresh.run("cp " + saved + "/shared/trusted-cas.crt /etc/stadion/shared/")
+	fresh.expectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")
+}

@@ -34,6 +34,9 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 	first.expectFailure(first.curl("wrong", "/v2/apps"), "401")
 	first.expectFailure("curl -fsS --cacert /var/lib/stadion/ca.crt https://"+first.host+":2379/health", "curl")
 	first.expectFailure("setpriv --reuid stadion-gateway --regid stadion-gateway --clear-groups cat /etc/stadion/machine.pem", "denied")
+	// A compromised server can change the settings, so they must not make root read a file.
+	first.expectFailure("MARATHON_ETCD_USERNAME=x MARATHON_ETCD_PASSWORD_FILE=/etc/stadion/ca.key stadion takeover revert",
+		"permission denied")
 
 	join := joinCommand(t, output)
 	checkRejectedJoins(edge, join, usedJoin)

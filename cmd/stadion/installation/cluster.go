@@ -155,7 +155,7 @@ type Record struct {
 	IsServer   bool      `json:"isServer"`
 	HasGateway bool      `json:"hasGateway"`
 	Version    string    `json:"version"`
-	ReportedAt time.Time `json:"reportedAt"` // by the clock of the machine itself
+	ReportedAt time.Time `json:"reportedAt"` // by the clock of a server
 	// Problems describes the tasks of the machine's Service that are failing, each with its remedy.
 	Problems []string `json:"problems,omitempty"`
 	// SecretDigest authenticates the reports of a machine that runs only a gateway.

@@ -14,10 +14,13 @@
 // and admit new machines. etcd accepts every certificate of this CA. The CA therefore signs certificates only for server
 // machines. A gateway has no certificate, and uses a password that allows it to view apps.
 //
+// The server can write every key in etcd, and its user owns the member's data and the backups. Code that runs as root must
+// not trust any of them. The manual's page "Security" has the threat model.
+//
 // # Joining
 //
-// A [Token] holds a server's host, the SHA-256 digest of the CA certificate and a secret. etcd stores only the digest of
-// the secret. The joining machine connects with TLS 1.3 and sends the secret only after it has verified that the server's
+// A [Token] holds a server's host, the SHA-256 digest of the CA certificate and a secret. etcd stores only a keyed digest
+// of the secret. The joining machine connects with TLS 1.3 and sends the secret only after it has verified that the server's
 // certificate is signed by the pinned CA. It first sends a check, which changes nothing. It then claims the token, which
 // binds the token to the machine's host, role and own secret. The same machine can repeat the claim until the token
 // expires, so an interrupted join can continue. The response to a server's claim contains the CA's key.

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
 )
@@ -67,10 +68,14 @@ func EtcdConfig(l Layout, m Machine) *embed.Config {
 }
 
 // RunEtcdMember runs this machine's etcd member until ctx is canceled. The error matches ErrNotMember if the member has
-// lost its data or has been removed from the cluster.
+// lost its data, has been removed from the cluster, or has been left behind by a recovery.
 func RunEtcdMember(ctx context.Context, l Layout) error {
 	m, err := l.Machine()
 	if err != nil {
+		return err
+	}
+	err = l.CheckMembership(ctx, m.Host)
+	if errors.Is(err, ErrNotMember) {
 		return err
 	}
 	cfg := EtcdConfig(l, m)
@@ -91,19 +96,27 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 	if err != nil {
 		return fmt.Errorf("start etcd: %w", err)
 	}
-	select {
-	case <-ctx.Done():
+	for {
 		select {
-		case <-member.Server.ReadyNotify():
-			member.Close() // This hands over etcd's leadership.
-		default: // Close would wait for a quorum. Exiting without it is as safe as a crash.
+		case <-ctx.Done():
+			select {
+			case <-member.Server.ReadyNotify():
+				member.Close() // This hands over etcd's leadership.
+			default: // Close would wait for a quorum. Exiting without it is as safe as a crash.
+			}
+			return nil
+		case err := <-member.Err():
+			return fmt.Errorf("serve etcd: %w", err)
+		case <-member.Server.StopNotify():
+			// etcd stops by itself only after its removal. It exits the process on any other fatal error.
+			return fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
+		case <-time.After(membershipInterval):
+			// The recovery may have happened while the network was partitioned. An unreadable file must not stop the member.
+			err = l.CheckMembership(ctx, m.Host)
+			if errors.Is(err, ErrNotMember) {
+				return err
+			}
 		}
-		return nil
-	case err := <-member.Err():
-		return fmt.Errorf("serve etcd: %w", err)
-	case <-member.Server.StopNotify():
-		// etcd stops by itself only after its removal. It exits the process on any other fatal error.
-		return fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
 	}
 }
 

@@ -14,11 +14,15 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
+
+	"stadion/core/format"
 )
 
 // The routes and limits of JoinPort.
@@ -32,6 +36,10 @@ const (
 	readTimeout        = 5 * time.Second
 	handlerTimeout     = 20 * time.Second
 	dialTimeout        = 5 * time.Second
+
+	// minReportInterval is the time for which further reports of a gateway are not stored.
+	minReportInterval = reportInterval / 3
+	maxReportRunes    = 300 // in each string of a gateway's report
 )
 
 // JoinRequest is the request of a machine that checks or claims a token.
@@ -99,8 +107,9 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 		}
 		return response, err
 	}))
+	limiter := &addressLimiter{open: map[string]int{}}
 	server := &http.Server{Handler: mux, ReadTimeout: readTimeout, WriteTimeout: readTimeout + handlerTimeout,
-		MaxHeaderBytes: maxRequestBytes, ErrorLog: log.New(io.Discard, "", 0)}
+		MaxHeaderBytes: maxRequestBytes, ErrorLog: log.New(io.Discard, "", 0), ConnState: limiter.observe}
 	server.SetKeepAlivesEnabled(false)
 	stop := context.AfterFunc(ctx, func() { _ = server.Close() })
 	defer stop()
@@ -150,11 +159,15 @@ func (c *Cluster) check(ctx context.Context, r JoinRequest) (JoinResponse, error
 // describe verifies the token and returns the parts of the response that contain no secrets.
 func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	var response JoinResponse
-	stored, _, err := c.read(ctx, tokenKey(r.TokenSecret))
+	key, err := c.tokenKey(r.TokenSecret)
+	if err != nil {
+		return response, err
+	}
+	stored, _, err := c.read(ctx, key)
 	if err != nil {
 		return response, fmt.Errorf(`%w; check the cluster with "stadion cluster"`, err)
 	}
-	_, err = claimedRecord(stored, r.claimant())
+	_, err = claimedRecord(stored, r)
 	if err != nil {
 		return response, err
 	}
@@ -196,8 +209,12 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 	if err != nil {
 		return response, err
 	}
-	bind := func(stored []byte) ([]byte, error) { return claimedRecord(stored, r.claimant()) }
-	err = c.update(ctx, tokenKey(r.TokenSecret), bind, clientv3.WithIgnoreLease())
+	key, err := c.tokenKey(r.TokenSecret)
+	if err != nil {
+		return response, err
+	}
+	bind := func(stored []byte) ([]byte, error) { return claimedRecord(stored, r) }
+	err = c.update(ctx, key, bind, clientv3.WithIgnoreLease())
 	if err != nil {
 		return response, err
 	}
@@ -212,17 +229,22 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 	return response, c.AddGatewayUser(ctx, r.Host, r.MachineSecret)
 }
 
-// acceptReport stores the report of a machine that runs only a gateway, and returns the current servers.
+// acceptReport stores the report of a machine that runs only a gateway, and returns the current servers. Such a machine is
+// exposed to the internet, so it can neither fill etcd, nor choose its role or the time, nor control an operator's terminal.
 func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory, error) {
-	record := r.Record
-	record.IsServer = false
-	record.HasGateway = true
-	record.SecretDigest = digest([]byte(r.MachineSecret))
+	record := Record{Host: r.Record.Host, HasGateway: true, Version: printable(r.Record.Version), ReportedAt: time.Now(),
+		SecretDigest: digest([]byte(r.MachineSecret))}
+	if len(r.Record.Problems) > 0 {
+		record.Problems = []string{printable(strings.Join(r.Record.Problems, ". "))}
+	}
 	err := c.update(ctx, machinesPrefix+record.Host, func(stored []byte) ([]byte, error) {
 		var known Record
 		err := json.Unmarshal(stored, &known)
 		if err != nil || subtle.ConstantTimeCompare([]byte(known.SecretDigest), []byte(record.SecretDigest)) != 1 {
 			return nil, errUnknownMachine
+		}
+		if record.ReportedAt.Sub(known.ReportedAt).Abs() < minReportInterval {
+			return stored, nil
 		}
 		return json.Marshal(record)
 	})
@@ -230,4 +252,9 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 		return Directory{}, err
 	}
 	return c.Directory(ctx)
+}
+
+// printable returns the beginning of a string without control characters.
+func printable(s string) string {
+	return format.Truncate(strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }), " "), maxReportRunes)
 }

@@ -2,7 +2,10 @@ package installation
 
 import (
 	"context"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -57,13 +60,24 @@ func ParseToken(s string) (Token, error) {
 // IsValidHost reports whether s is an IP address or a DNS name in lower case.
 func IsValidHost(s string) bool { return net.ParseIP(s) != nil || dnsName.MatchString(s) }
 
-// tokenRecord is the state of a token in etcd. Its key contains the digest of the token's secret.
+// tokenRecord is the state of a token in etcd.
 type tokenRecord struct {
 	ExpiresAt time.Time `json:"expiresAt"`
 	Claimant  string    `json:"claimant,omitempty"` // see JoinRequest.claimant
+	Host      string    `json:"host,omitempty"`     // of the claimant
 }
 
-func tokenKey(secret string) string { return tokensPrefix + digest([]byte(secret)) }
+// tokenKey returns the key of a token's record. It depends on the CA's key, so that a server, which can write to etcd but
+// cannot read the CA's key, cannot create a token and claim that key with it.
+func (c *Cluster) tokenKey(secret string) (string, error) {
+	caKey, err := c.Layout.Read(CAKeyFile)
+	if err != nil {
+		return "", err
+	}
+	mac := hmac.New(sha256.New, caKey)
+	mac.Write([]byte(secret))
+	return tokensPrefix + hex.EncodeToString(mac.Sum(nil)), nil
+}
 
 // CreateToken returns a token with which one machine can join through the server on host, until TokenLifetime after now.
 func (c *Cluster) CreateToken(ctx context.Context, host string, now time.Time) (Token, error) {
@@ -76,25 +90,49 @@ func (c *Cluster) CreateToken(ctx context.Context, host string, now time.Time) (
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
 	token := Token{Host: host, Pin: pin, Secret: rand.Text()}
+	key, err := c.tokenKey(token.Secret)
+	if err != nil {
+		return Token{}, fmt.Errorf("create a join token: %w", err)
+	}
 	create := func([]byte) ([]byte, error) { return json.Marshal(tokenRecord{ExpiresAt: now.Add(TokenLifetime)}) }
-	err = c.update(ctx, tokenKey(token.Secret), create, clientv3.WithLease(lease.ID))
+	err = c.update(ctx, key, create, clientv3.WithLease(lease.ID))
 	if err != nil {
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
 	return token, nil
 }
 
-// claimedRecord returns the stored record of a token after a claim, or the reason why the claimant cannot use the token.
-func claimedRecord(stored []byte, claimant string) ([]byte, error) {
+// claimedRecord returns the stored record of a token after a claim, or the reason why the machine cannot use the token.
+func claimedRecord(stored []byte, r JoinRequest) ([]byte, error) {
 	var record tokenRecord
 	switch {
 	case json.Unmarshal(stored, &record) != nil:
 		return nil, errWrongToken
-	case record.Claimant != "" && record.Claimant != claimant:
+	case record.Claimant != "" && record.Claimant != r.claimant():
 		return nil, errUsedToken
 	case time.Now().After(record.ExpiresAt):
 		return nil, errExpiredToken
 	}
-	record.Claimant = claimant
+	record.Claimant = r.claimant()
+	record.Host = r.Host
 	return json.Marshal(record)
+}
+
+// revokeTokens deletes the tokens that the machine on a host has claimed, so that it cannot repeat its claim.
+func (c *Cluster) revokeTokens(ctx context.Context, host string) error {
+	response, err := c.Etcd.Get(ctx, tokensPrefix, clientv3.WithPrefix())
+	if err != nil {
+		return fmt.Errorf("list the join tokens: %w", err)
+	}
+	for _, kv := range response.Kvs {
+		var record tokenRecord
+		if json.Unmarshal(kv.Value, &record) != nil || record.Host != host {
+			continue
+		}
+		_, err = c.Etcd.Delete(ctx, string(kv.Key))
+		if err != nil {
+			return fmt.Errorf("revoke the join token of %s: %w", host, err)
+		}
+	}
+	return nil
 }

@@ -19,16 +19,16 @@ func TestTokenIsBoundToOneMachineUntilItExpires(t *testing.T) {
 		want    error
 	}{
 		"unused":          {tokenRecord{ExpiresAt: future}, server, nil},
-		"repeated":        {tokenRecord{future, gateway.claimant()}, gateway, nil},
-		"another machine": {tokenRecord{future, gateway.claimant()}, other, errUsedToken},
-		"another role":    {tokenRecord{future, gateway.claimant()}, server, errUsedToken},
+		"repeated":        {tokenRecord{ExpiresAt: future, Claimant: gateway.claimant()}, gateway, nil},
+		"another machine": {tokenRecord{ExpiresAt: future, Claimant: gateway.claimant()}, other, errUsedToken},
+		"another role":    {tokenRecord{ExpiresAt: future, Claimant: gateway.claimant()}, server, errUsedToken},
 		"expired":         {tokenRecord{ExpiresAt: past}, server, errExpiredToken},
 	} {
 		stored, err := json.Marshal(test.record)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = claimedRecord(stored, test.request.claimant())
+		_, err = claimedRecord(stored, test.request)
 		if !errors.Is(err, test.want) {
 			t.Errorf("%s: claimedRecord() returned %v, want %v", name, err, test.want)
 		}

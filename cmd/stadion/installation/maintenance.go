@@ -31,15 +31,6 @@ func (l Layout) RenewCertificate(host string, now time.Time) error {
 	return l.IssueCertificate(host, now)
 }
 
-// stopRemovedServer stops the server of a machine that has been removed, because it could otherwise remain the leader.
-func stopRemovedServer(ctx context.Context, c *Cluster, m Machine) error {
-	member, err := c.Member(ctx, m.Host)
-	if err != nil || member != nil || !m.IsComplete {
-		return err
-	}
-	return Systemctl(ctx, "stop", ServerUnit)
-}
-
 // Defragment shrinks at most one member's database file. It acts only if the member on host is etcd's leader and all
 // members are healthy, so that members are paused one at a time. Unlike a lock, that also works while etcd is full. Once
 // no member is left to shrink, Defragment lets a full etcd accept writes again.

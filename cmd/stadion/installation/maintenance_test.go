@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -103,5 +104,21 @@ func TestFullEtcdIsDefragmentedOneMemberAtATime(t *testing.T) {
 				failOnError(t, c.Defragment(ctx, m.Name))
 			}
 		}
+	}
+}
+
+func TestRebuildDoesNotFollowLinksOfTheServersUser(t *testing.T) {
+	l := layoutWithCertificate(t, time.Now())
+	m := Machine{Host: "127.0.0.1", IsServer: true}
+	addNothing := func(*Cluster) error { return nil }
+	_, err := l.RebuildEtcd(t.Context(), m, addNothing)
+	failOnError(t, err)
+	// etcd opens this file for writing when it prepares its next log.
+	link := l.Path(EtcdDir + "/member/wal/0.tmp")
+	failOnError(t, os.RemoveAll(link))
+	failOnError(t, os.Symlink(l.Path("/victim"), link))
+	_, err = l.RebuildEtcd(t.Context(), m, addNothing)
+	if err == nil || l.Has("/victim") {
+		t.Errorf("RebuildEtcd() returned %v, and the link's target exists = %t; want an error and no target", err, l.Has("/victim"))
 	}
 }

@@ -119,7 +119,7 @@ func (l Layout) copyOldKeys(ctx context.Context, m Machine, dir string, target *
 	if !l.HasEtcdData() {
 		return nil
 	}
-	err := os.CopyFS(dir, os.DirFS(l.Path(EtcdDir)))
+	err := copyWithoutLinks(dir, l.Path(EtcdDir))
 	if err != nil {
 		return fmt.Errorf("copy %s: %w", EtcdDir, err)
 	}
@@ -146,6 +146,27 @@ func (l Layout) copyOldKeys(ctx context.Context, m Machine, dir string, target *
 				return fmt.Errorf("write to the new etcd: %w", err)
 			}
 		}
+	})
+}
+
+// copyWithoutLinks copies the directory source to target, and returns an error if it contains a symbolic link. ServerUser
+// owns the source, and could otherwise make root read or write any file.
+func copyWithoutLinks(target, source string) error {
+	root, err := os.OpenRoot(source)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	err = os.CopyFS(target, root.FS())
+	if err != nil {
+		return err
+	}
+	// The copy is checked, because the source can still change.
+	return fs.WalkDir(os.DirFS(target), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type()&fs.ModeSymlink != 0 {
+			return fmt.Errorf("%s is a symbolic link, which etcd does not create; find out who has created it, and remove it", name)
+		}
+		return err
 	})
 }
 

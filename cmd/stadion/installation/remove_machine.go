@@ -10,8 +10,8 @@ import (
 	"stadion/leader"
 )
 
-// RemoveMachine removes a machine's etcd member, its record and the user of its gateway. It changes nothing and returns an
-// error if the host is unknown or the remaining members would have no quorum. It retries until ctx expires.
+// RemoveMachine removes a machine's etcd member, its join token, its record and the user of its gateway. It changes nothing and
+// returns an error if the host is unknown or the remaining members would have no quorum. It retries until ctx expires.
 func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 	records, err := c.Records(ctx)
 	if err != nil {
@@ -28,6 +28,10 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines`, host)
 		}
 		if n < 0 {
+			err = c.revokeTokens(ctx, host)
+			if err != nil {
+				return err
+			}
 			return c.Forget(ctx, host)
 		}
 		isKnown = true

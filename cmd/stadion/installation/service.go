@@ -73,7 +73,7 @@ func (s *Service) tasks(m Machine) []task {
 	return []task{
 		{"renew the certificate", syncInterval, taskTimeout, s.renewCertificate},
 		{"defragment etcd", time.Minute, defragmentTimeout, s.withCluster(defragment)},
-		{"stop the server after a removal", syncInterval, taskTimeout, s.withCluster(stopRemovedServer)},
+		{"stop the services after a removal", syncInterval, taskTimeout, s.withCluster(retireRemovedMachine)},
 		{"update the list of servers", syncInterval, taskTimeout, s.withCluster(s.updateDirectory)},
 		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},

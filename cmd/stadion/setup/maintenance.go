@@ -157,7 +157,7 @@ func (m Maintenance) rebuild(ctx context.Context, machine installation.Machine, 
 	if err == nil && oldData != "" {
 		fmt.Fprintf(m.Out, "The previous data is in %s. Delete it when the cluster works again.\n", oldData)
 	}
-	return errors.Join(err, installation.Systemctl(context.WithoutCancel(ctx), append([]string{"start"}, units...)...))
+	return errors.Join(err, installation.Systemctl(context.WithoutCancel(ctx), append([]string{"enable", "--now"}, units...)...))
 }
 
 // forgetOtherServers deletes the records of the lost servers. Their gateways keep their users, because they may still run.

@@ -89,6 +89,8 @@ func (r *run) printLogin(d installation.Directory) {
 			fmt.Fprintf(r.Out, "  Password  %s (saved in %s)\n", r.password, installation.PasswordFile)
 		case r.Layout.Has(installation.PasswordFile):
 			fmt.Fprintf(r.Out, "  Password  the initial password is in %s\n", installation.PasswordFile)
+		case r.machine.IsFounder:
+			fmt.Fprintln(r.Out, "  Password  the password that this user already had")
 		default:
 			fmt.Fprintln(r.Out, "  Password  the same as on the first machine")
 		}
@@ -96,6 +98,8 @@ func (r *run) printLogin(d installation.Directory) {
 	}
 	if r.settings.Flag("ssl_cert_file") == installation.CertificateFile {
 		login += " --ca-file " + installation.CAFile
+	} else if strings.Count(string(d.TrustedCAs), "BEGIN CERTIFICATE") > 1 {
+		login += " --ca-file FILE" // The operator has added a private CA.
 	}
 	fmt.Fprintf(r.Out, "  Log in    %s\n", login)
 }

@@ -40,6 +40,13 @@ func (r *run) plan(ctx context.Context) error {
 			return err
 		}
 	}
+	if r.machine.IsServer && r.machine.IsComplete {
+		// Other errors concern missing files, which this run creates again.
+		err = r.Layout.CheckMembership(ctx, r.machine.Host)
+		if errors.Is(err, installation.ErrNotMember) {
+			return err
+		}
+	}
 	err = r.planFiles(ctx)
 	if err != nil {
 		return err

@@ -332,7 +332,7 @@ func ValidateSharedFile(file string) error {
 	case path.Base(installation.PermissionsFile):
 		_, err = auth.ReadRules(file)
 	case path.Base(installation.TrustedCAsFile):
-		err = cafile.Append(x509.NewCertPool(), file)
+		err = checkTrustedCAs(file)
 	case path.Base(installation.SettingsFile):
 		var settings installation.Environment
 		settings, err = installation.Layout{}.ReadEnvironment(file)
@@ -344,4 +344,23 @@ func ValidateSharedFile(file string) error {
 		}
 	}
 	return err
+}
+
+// checkTrustedCAs returns an error unless a file contains the cluster's CA. Without it, gateways and standbys would reject
+// the servers. That happens if an operator copies the file from an earlier cluster.
+func checkTrustedCAs(file string) error {
+	roots := x509.NewCertPool()
+	err := cafile.Append(roots, file)
+	if err != nil {
+		return err
+	}
+	ca, err := installation.Layout{}.CA()
+	if err != nil {
+		return err
+	}
+	_, err = ca.Verify(x509.VerifyOptions{Roots: roots})
+	if err != nil {
+		return fmt.Errorf("it must contain the cluster's CA from %s: %w", installation.CAFile, err)
+	}
+	return nil
 }
