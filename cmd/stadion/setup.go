@@ -17,6 +17,7 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/version"
+	"stadion/core/store"
 	"stadion/offers/mesos"
 )
 
@@ -41,13 +42,26 @@ func runSetup(ctx context.Context, f *flags.Values) error {
 		_, isServerFlag := flags.Server.Lookup(name)
 		return !isServerFlag
 	})
-	return withSetupExitCode(setup.Run(ctx, setup.Options{Token: f.String("join"), HasGateway: f.Bool("gateway"),
+	o := setup.Options{Token: f.String("join"), HasGateway: f.Bool("gateway"),
 		IsGatewayOnly: f.Bool("gateway_only"), IsDryRun: f.Bool("dry_run"), ServerFlags: serverFlags, Out: os.Stdout,
-		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}))
+		Version: version.String(), Inspect: func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) }}
+	if f.IsSet("restore") {
+		if f.IsSet("join") || f.IsSet("takeover_from") {
+			return exitWith(exitFlag, "--restore cannot be used with --join or --takeover_from, which get the state from elsewhere")
+		}
+		archive, err := store.ReadBackupFile(f.String("restore"))
+		if err != nil {
+			return withSetupExitCode(err)
+		}
+		o.Restore = func(ctx context.Context, cluster *installation.Cluster) error {
+			return restoreIntoNewEtcd(ctx, cluster, archive)
+		}
+	}
+	return withSetupExitCode(setup.Run(ctx, o))
 }
 
-// inspectEngines checks the flags of a new cluster as its servers will, and checks that Mesos responds. For a takeover, it
-// runs the rehearsal and returns the Marathon to replace.
+// inspectEngines checks the flags of a new cluster as its servers will, and checks that the engines respond. For a takeover,
+// it runs the rehearsal and returns the Marathon to replace.
 func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
 	var marathon *setup.Marathon
 	if f.Takeover.URL != "" {
@@ -64,6 +78,9 @@ func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, erro
 	// The servers will have users even if the flags name none.
 	f.Access.CredentialsFile = installation.UsersFile
 	_, err := serverOptions(f, zap.NewNop())
+	if err == nil && f.Kubeconfig != "" {
+		err = inspectKubernetes(ctx, f)
+	}
 	if err != nil || f.Mesos.Master == "" {
 		return marathon, err
 	}
@@ -76,6 +93,24 @@ func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, erro
 		return nil, fmt.Errorf("%w; check --master", err)
 	}
 	return marathon, nil
+}
+
+// inspectKubernetes returns an error if the servers could not use the cluster, or would kill the pods of an earlier
+// installation. Unlike on Mesos, a new installation gets the framework ID of its predecessor.
+func inspectKubernetes(ctx context.Context, f *flags.Values) error {
+	config, err := serverKubernetesConfig(f)
+	if err != nil {
+		return err
+	}
+	hasPods, err := config.HasManagedPods(ctx)
+	if err != nil {
+		return fmt.Errorf("%w; check --kubeconfig and the permissions of its user", err)
+	}
+	if hasPods && !f.IsSet("restore") {
+		return fmt.Errorf("the namespace %s has pods of another Stadion cluster, which a new cluster would kill; use --join to add "+
+			"this machine to that cluster, --restore with its backup if it is lost, or another --kubernetes_namespace", config.Namespace)
+	}
+	return nil
 }
 
 // inspectMarathon rehearses the takeover, and applies Marathon's settings to the flags that the operator has not set.

@@ -109,13 +109,17 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	lost.run(cli + "backup " + saved + "/backup; cp -r /etc/stadion/shared " + saved)
 	lost.destroy()
 
-	fresh.run(create + " --http_credentials_file " + saved + "/shared/users --http_permissions_file " + saved + "/shared/permissions")
-	fresh.await(fresh.curl(password, "/v2/apps"))
-	fresh.run(cli + "restore " + saved + "/backup --force --yes")
+	restore := create + " --restore " + saved + "/backup --http_credentials_file " + saved + "/shared/users"
+	fresh.expectFailure(create+" --restore "+saved+"/shared/users", "backup")
+	fresh.run(untouched)
+	runWithKills(fresh, restore+" --http_permissions_file "+saved+"/shared/permissions", func() {})
 	fresh.await(cli + "cluster")
 	if restored := fresh.run(cli + "task list -o name"); restored != task {
 		t.Errorf("the tasks are %q, want %q", restored, task)
 	}
+
+	// Another run must not return to the backup.
+	fresh.run(cli + "scale /web 0; " + restore + "; " + fresh.curl(password, "/v2/apps/web") + ` | grep '"instances":0'`)
 
 	fresh.run("cp " + saved + "/shared/trusted-cas.crt /etc/stadion/shared/")
 	fresh.expectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")

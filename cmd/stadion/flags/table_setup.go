@@ -32,6 +32,7 @@ var Setup = define(func(s *Settings) Command {
 		}
 		others = append(others, rest)
 	}
+	first.Flags = append(first.Flags, String("restore", "", "Backup file of a lost cluster, whose apps and tasks this cluster continues"))
 	return Command{Name: "setup", Summary: "Create a production cluster, or add this machine to one",
 		Groups: []Group{first, own}, ServerGroups: others}
 })

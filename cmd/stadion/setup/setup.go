@@ -33,6 +33,8 @@ type Options struct {
 	ServerFlags map[string]string
 	// Inspect checks the engines before the first machine is changed. It returns the Marathon to replace, or nil.
 	Inspect func(ctx context.Context) (*Marathon, error)
+	// Restore writes a backup to the etcd of a new cluster. It is nil if the cluster starts empty.
+	Restore func(ctx context.Context, cluster *installation.Cluster) error
 	Version string // of this binary
 	Out     io.Writer
 }
@@ -77,6 +79,7 @@ func (r *run) steps() []step {
 		{"Writing certificates, settings and units", true, r.writeFiles},
 		{"Adding the etcd member as a learner", isJoiningServer, r.addLearner},
 		{"Starting etcd", m.IsServer, r.startEtcd},
+		{"Restoring the backup", r.Restore != nil, r.restoreBackup},
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},

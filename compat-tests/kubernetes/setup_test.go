@@ -1,0 +1,33 @@
+package kubernetes
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+// A dry run has the same checks as a real one, and leaves the machine of the test alone.
+func TestSetupRejectsAnUnusableCluster(t *testing.T) {
+	s := startServer(t)
+	s.Must("POST", "/v2/apps", object{"id": "/web", "cmd": "sleep 1000", "cpus": 0.01, "mem": 32})
+	harness.Await(t, quietLimit, "the app has a pod", func() (bool, string) {
+		pods, err := exec.Command("kubectl", "get", "pods", "-n", s.namespace, "-o", "name").Output()
+		return err == nil && len(pods) > 0, string(pods)
+	})
+	valid := os.Getenv("KUBECONFIG")
+	contents, err := os.ReadFile(valid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrongToken := writeFile(t, t.TempDir(), "kubeconfig", strings.Replace(string(contents), "token: admin", "token: wrong", 1))
+	for kubeconfig, want := range map[string]string{valid: "has pods of another Stadion cluster", wrongToken: "Unauthorized"} {
+		output, err := exec.Command(harness.Binary(t), "setup", "--dry-run", "--hostname", "127.0.0.1", "--kubeconfig", kubeconfig,
+			"--kubernetes_namespace", s.namespace).CombinedOutput()
+		if err == nil || !strings.Contains(string(output), want) {
+			t.Errorf("setup returned %v, want a failure with %q:\n%s", err, want, output)
+		}
+	}
+}
