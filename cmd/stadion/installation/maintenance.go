@@ -52,20 +52,19 @@ func (c *Cluster) Defragment(ctx context.Context, host string) error {
 		// The server does not compact a full etcd. An error usually means that the revision is already compacted.
 		_, _ = c.Etcd.Compact(ctx, members[own].Status.Header.Revision, clientv3.WithCompactPhysical())
 	}
+	// A member updates its free space only when it writes, so the free space of a full member is not known.
+	shouldShrink := func(m leader.Member) bool { return isFragmented(m.Status) || len(full) > 0 && isNearlyFull(m.Status) }
 	for _, m := range members {
-		if !m.IsLeader() && isFragmented(m.Status) {
+		if !m.IsLeader() && shouldShrink(m) {
 			return c.defragmentMember(ctx, m)
 		}
 	}
-	if isFragmented(members[own].Status) {
+	if shouldShrink(members[own]) {
 		if len(members) == 1 {
 			return c.defragmentMember(ctx, members[own])
 		}
 		// A paused leader would pause the whole cluster. The next leader defragments this member.
 		return c.moveLeader(ctx, members[own], members[(own+1)%len(members)])
-	}
-	if slices.ContainsFunc(members, func(m leader.Member) bool { return m.Status.DbSize > m.Status.DbSizeQuota/10*9 }) {
-		return nil
 	}
 	for _, alarm := range full {
 		_, err = c.Etcd.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm))
@@ -75,6 +74,8 @@ func (c *Cluster) Defragment(ctx context.Context, host string) error {
 	}
 	return nil
 }
+
+func isNearlyFull(s *clientv3.StatusResponse) bool { return s.DbSize > s.DbSizeQuota/10*9 }
 
 // isFragmented reports whether half of a large database file is free, or a tenth of a file that approaches the quota.
 func isFragmented(s *clientv3.StatusResponse) bool {

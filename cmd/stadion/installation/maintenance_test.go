@@ -89,20 +89,23 @@ func TestFullEtcdIsDefragmentedOneMemberAtATime(t *testing.T) {
 	for shrunk := 0; ; {
 		members, err := leader.ReadMembers(ctx, c.Etcd, time.Minute)
 		failOnError(t, err)
-		isLarge := func(m leader.Member) bool { return m.Status == nil || m.Status.DbSize > quota/2 }
+		own := slices.IndexFunc(members, leader.Member.IsLeader)
+		if own < 0 || slices.ContainsFunc(members, func(m leader.Member) bool { return m.Status == nil }) {
+			continue // An election is in progress.
+		}
+		isLarge := func(m leader.Member) bool { return m.Status.DbSize > quota/2 }
 		small := slices.DeleteFunc(slices.Clone(members), isLarge)
 		if len(small) > shrunk+1 {
 			t.Fatalf("%d members were defragmented in one step, want at most 1", len(small)-shrunk)
 		}
 		shrunk = len(small)
 		_, err = c.Etcd.Put(ctx, "key", "small")
-		if err == nil && shrunk == len(members) {
+		if err == nil && !slices.ContainsFunc(members, func(m leader.Member) bool { return m.Status.DbSize > quota/10*8 }) {
 			return
 		}
-		for _, m := range members {
-			if m.IsLeader() {
-				failOnError(t, c.Defragment(ctx, m.Name))
-			}
+		err = c.Defragment(ctx, members[own].Name)
+		if err != nil {
+			t.Logf("retrying, as the service does: %v", err)
 		}
 	}
 }
