@@ -126,14 +126,16 @@ func (r *run) addLearner(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// etcd rejects the change until its members have been connected for five seconds, such as just after another join.
+	// etcd rejects the change until its members have been connected for five seconds, such as just after another join. It also
+	// derives the ID from the URL and the current second, and reports the ID of a learner that was just removed as not found.
 	const patience = 30 * time.Second
 	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
 		_, err = r.cluster.Etcd.MemberAddAsLearner(ctx, []string{installation.PeerURL(r.machine.Host)})
 		if err == nil {
 			return nil
 		}
-		if !errors.Is(err, rpctypes.ErrUnhealthy) || time.Now().After(deadline) {
+		isTemporary := errors.Is(err, rpctypes.ErrUnhealthy) || errors.Is(err, rpctypes.ErrMemberNotFound)
+		if !isTemporary || time.Now().After(deadline) {
 			return fmt.Errorf(`add the etcd member: %w; check the cluster with "stadion cluster", and remove dead machines first`, err)
 		}
 	}
