@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/core/state"
+	"stadion/marathonapi/assess"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
@@ -27,6 +28,7 @@ var engineRoutes = slices.Concat(engineRoutesAt("/v2/engines", "all apps, pods a
 
 func engineRoutesAt(pattern, subject string) []Route {
 	result := oneOf(schemaOf(reflect.TypeFor[types.EngineResult](), true), ref("DryRun"))
+	query := []string{"force", paramDryRun, paramAnyway}
 	return []Route{
 		{
 			Method: "GET", Pattern: pattern, Produces: jsonOnly, Section: "18",
@@ -34,13 +36,13 @@ func engineRoutesAt(pattern, subject string) []Route {
 			Response: schemaOf(reflect.TypeFor[types.EngineStatus](), true), Needs: needViewBelow, handle: (*Server).getEngine,
 		},
 		{
-			Method: "PUT", Pattern: pattern, Query: queryForce, Consumes: typeJSON, Produces: jsonOnly, Section: "18",
+			Method: "PUT", Pattern: pattern, Query: query, Consumes: typeJSON, Produces: jsonOnly, Section: "18",
 			Summary: "move " + subject + " to an engine and store the choice (extension)",
 			Body:    schemaOf(reflect.TypeFor[types.EngineRequest](), false), Response: result, Needs: needUpdateBelow,
 			handle: (*Server).putEngine,
 		},
 		{
-			Method: "DELETE", Pattern: pattern, Query: queryForce, Produces: jsonOnly, Section: "18",
+			Method: "DELETE", Pattern: pattern, Query: query, Produces: jsonOnly, Section: "18",
 			Summary: "remove the stored engine of " + subject + " (extension)", Response: result, Needs: needUpdateBelow,
 			handle: (*Server).deleteEngine,
 		},
@@ -242,6 +244,12 @@ func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (r
 			return res, err
 		}
 	}
+	if !r.boolParam(paramAnyway) {
+		err = s.checkNoDataErased(r, ids, req.Engine)
+		if err != nil {
+			return res, err
+		}
+	}
 	if slices.ContainsFunc(ids, func(id core.PathID) bool { return isInTree(r.snap, id) }) {
 		return s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
 			return core.Change{GroupID: core.Root, Engines: enginesToStore(tree, ids, req.Engine), Move: move,
@@ -299,6 +307,27 @@ func (s *Server) checkSpecsMovable(r *request, id core.PathID, name string) erro
 		}
 	}
 	return nil
+}
+
+// checkNoDataErased returns an error that lists the selected apps and pods which appear to keep data in an instance
+// that the move would stop. Every client moves through this check, so none of them can erase data by accident.
+func (s *Server) checkNoDataErased(r *request, ids []core.PathID, name string) error {
+	var losses core.Violations
+	for _, id := range ids {
+		for _, spec := range selectSpecs(r.snap, id) {
+			stopped := make(map[string]int)
+			countLaunched(&r.snap.View, spec.SpecID(), stopped)
+			delete(stopped, s.cfg.Offers.EngineOf(core.WithEngine(spec, name)).String())
+			if len(stopped) == 0 || losses.Has(string(spec.SpecID())) {
+				continue
+			}
+			reason := assess.DescribeErasedData(spec)
+			if reason != "" {
+				losses.Add(string(spec.SpecID()), reason)
+			}
+		}
+	}
+	return losses.Err(types.ErasesDataMessage)
 }
 
 // checkMayMove returns an error unless the actor may move a definition to another engine. The actor needs the update

@@ -233,6 +233,52 @@ func TestSuspendedAppStaysOnTheEngineOfItsVolumes(t *testing.T) {
 	}
 }
 
+// No way of moving may erase the data in a container unless the client accepts that.
+func TestMoveThatErasesDataIsRejected(t *testing.T) {
+	for _, engine := range []struct {
+		from core.Engine
+		to   string
+	}{{core.Mesos, "kubernetes"}, {"kubernetes", "mesos"}} {
+		st := twoTeams()
+		app := testApp("/team/postgres", 1)
+		app.Labels = map[string]string{core.LabelEngine: engine.to}
+		instance := runningInstance(app, 1)
+		instance.Agent.Engine = engine.from
+		st.PutSpec(core.WithEngine(app, engine.from.String()))
+		st.PutInstance(instance)
+		st.PutSpec(testApp("/team/mysql", 0))
+		s, _ := staticServer(st)
+		s.cfg.Offers = machine.DefaultConfig().Offers
+		s.cfg.Offers.Engines = append(s.cfg.Offers.Engines, offers.Engine{Name: "kubernetes"})
+		body := `{"engine": "` + engine.to + `"}`
+		for _, c := range []struct{ method, path, body string }{
+			{"PUT", "/v2/engines/team/postgres", body},
+			{"PUT", "/v2/engines/team", body},
+			{"DELETE", "/v2/engines/team/postgres", ""},
+			{"POST", "/v2/changes", `{"verb": "move", "ids": ["/team"], "value": "` + engine.to + `"}`},
+		} {
+			w := send(s, c.method, c.path+"?force=true", c.body)
+			got := w.Body.String()
+			if w.Code != http.StatusUnprocessableEntity || !strings.Contains(got, "/team/postgres") || strings.Contains(got, "mysql") {
+				t.Errorf("%s %s to %s = %d %s, want 422 for the running database only", c.method, c.path, engine.to, w.Code, got)
+			}
+			w = send(s, c.method, c.path+"?dryRun=true&anyway=true", c.body)
+			if w.Code != http.StatusOK {
+				t.Errorf("%s %s to %s with anyway = %d %s, want 200", c.method, c.path, engine.to, w.Code, w.Body)
+			}
+		}
+		if engine.to != "mesos" {
+			continue
+		}
+		page := get(s, "GET", "/ui/apps/team?ask=move&id=/team&value=mesos").Body.String()
+		for _, want := range []string{"/team/postgres may lose data", `name="anyway"`, "--to mesos --anyway"} {
+			if !strings.Contains(page, want) {
+				t.Errorf("the move dialog lacks %q:\n%s", want, page)
+			}
+		}
+	}
+}
+
 // Handing volumes over reveals the data of one app and replaces the data of another, as a shell in both would.
 func TestSwitchToCopiesRequiresExec(t *testing.T) {
 	s, _ := staticServer(twoTeams())

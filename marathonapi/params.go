@@ -15,6 +15,7 @@ import (
 )
 
 const (
+	paramAnyway     = "anyway"
 	paramDryRun     = "dryRun"
 	paramCanary     = "canary"
 	paramRollback   = "rollback"
@@ -23,7 +24,7 @@ const (
 
 // boolParams lists the boolean query parameters of write requests.
 var boolParams = map[string]bool{paramDryRun: true, "force": true, "partialUpdate": true, "scale": true, "wipe": true,
-	paramWithTokens: true}
+	paramWithTokens: true, paramAnyway: true}
 
 // emptyAllowedParams lists the other query parameters of write requests for which an empty value is harmless.
 var emptyAllowedParams = map[string]bool{"arguments": true, "embed": true}

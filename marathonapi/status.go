@@ -82,7 +82,8 @@ var statusRoutes = []Route{
 		Response: schemaOf(reflect.TypeFor[types.Installation](), true), Needs: needSystem, handle: (*Server).getInstallation,
 	},
 	{
-		Method: "POST", Pattern: "/v2/changes", Query: []string{"force", "dryRun", "embed", paramCanary, paramRollback},
+		Method: "POST", Pattern: "/v2/changes",
+		Query:    []string{"force", "dryRun", "embed", paramCanary, paramRollback, paramAnyway},
 		Consumes: typeJSON, Produces: jsonOnly, Section: "18",
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
 		Body:     schemaOf(reflect.TypeFor[types.Change](), false),

@@ -72,6 +72,7 @@ func vip(label string) string {
 
 const (
 	hostNetwork = `"networks": [{"mode": "host"}], "container": {"portMappings": null}`
+	fixedPort   = `"container": {"portMappings": [{"containerPort": 80, "hostPort": 31500}]}`
 	noPorts     = `"container": {"portMappings": []}`
 )
 
@@ -215,7 +216,35 @@ func TestChecks(t *testing.T) {
 		{`"container": {"portMappings": [{"containerPort": 80, "hostPort": 10250}]}`, "", "fixed-host-port! fixed-host-port", same},
 		{`"upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0}`, "", "interruption", same},
 		{`"healthChecks": []`, "", "no-health-check", same},
-		{`"container": {"portMappings": [{"containerPort": 80, "hostPort": 80}]}`, "", "fixed-host-port", same},
+		{`"container": {"portMappings": [{"containerPort": 80, "hostPort": 80}]}`, "", "fixed-host-port! fixed-host-port", same},
+		{fixedPort, "", "fixed-host-port", same},
+		{fixedPort, variable("http://10.1.2.3:31500/"), "agent-address! fixed-host-port", same},
+		{fixedPort, `"env": {"WEB_HOST": "10.1.2.3", "WEB_PORT": "31500"}`, "agent-address! fixed-host-port", same},
+		{fixedPort, variable("http://10.1.2.3:31501/ 8.8.8.8:31500"), "fixed-host-port", same},
+		{`"cmd": "run --advertise $LIBPROCESS_IP:$PORT0"`, "", "agent-address!", same},
+		{hostNetwork + `, "cmd": "run --advertise $LIBPROCESS_IP:$PORT0"`, "", "", same},
+		{`"cmd": "run --metrics $HOST:2003"`, "", "local-service!", same},
+		{`"cmd": "curl 169.254.169.254/latest/meta-data"`, "", "local-service!", same},
+		{hostNetwork + "," + variable("redis://localhost:6379"), "", "local-service!", same},
+		{hostNetwork + "," + variable("localhost:31500"), fixedPort, "local-service!", same},
+		{hostNetwork + `, "env": {"DB_HOST": "127.0.0.1"}`, "", "local-service!", same},
+		{hostNetwork + `, "env": {"BIND_HOST": "127.0.0.1", "SELF": "http://localhost:8080"}`, "", "", same},
+		{`"env": {"VIRTUAL_HOST": "shop.example.com"}`, "", "docker-watcher!", same},
+		{parameter("label", "traefik.enable=true"), "", "docker-watcher!", same},
+		{variable("http://billing/api"), "", "short-name!", same},
+		{variable("amqp://me:secret@queue:5672"), "", "short-name!", same},
+		{`"env": {"DB_HOST": "db01"}`, "", "short-name!", same},
+		{`"env": {"DB_HOST": "db01"},` + parameter("add-host", "db01:10.0.0.1"), "", "", same},
+		{`"env": {"DB_HOST": "db01"},` + parameter("dns-search", "example.com"), "", "", same},
+		{variable("s3://bucket/a http://localhost/ http://api-${ENV}.example.com http://$API/ https://me:secret@a.example"), "", "", same},
+		{`"env": {"OTHER_HOST": "other.marathon.mesos", "OTHER_PORT": "80"}`, "", "mesos-dns-name! container-port!",
+			"container-port! mesos-dns-name"},
+		{variable("http://other.marathon.mesos/"), "", "mesos-dns-name! container-port!", "container-port! mesos-dns-name"},
+		{`"labels": {"HAPROXY_0_VHOST": "web.shop.marathon.mesos"}`, "", "called-by-name! load-balancer", "called-by-name load-balancer"},
+		{`"container": {"docker": {"image": "rocker/rstudio"}}`, "", "ephemeral-data!", same},
+		{hostNetwork + `, "ports": [5432], "requirePorts": true`, "", "ephemeral-data! fixed-host-port", same},
+		{hostPath("uploads") + `, "fetch": [{"uri": "https://example.com/app.conf"}]`, "", "ephemeral-data! fetch", same},
+		{hostPath("app.conf") + `, "fetch": [{"uri": "https://example.com/app.conf"}]`, "", "fetch", same},
 		{`"labels": {"HAPROXY_GROUP": "external"}`, "", "load-balancer", same},
 	} {
 		defs := []Definition{app(t, "/shop/web", c.fields), app(t, "/other", c.other)}
@@ -227,6 +256,27 @@ func TestChecks(t *testing.T) {
 		}
 		if got := summary(Assess(defs, withGateway), "/shop/web"); got != c.wantWithGateway {
 			t.Errorf("Assess(%s; %s) with the gateway found %q, want %q", c.fields, c.other, got, c.wantWithGateway)
+		}
+	}
+}
+
+// An image can call its neighbors in Weave by names that its definition does not show.
+func TestNeighborsOfWeaveNamesNeedAttention(t *testing.T) {
+	a := Assess([]Definition{app(t, "/shop/ui/web", parameter("hostname", "web.weave.local")), app(t, "/shop/edge/router", ""),
+		app(t, "/blog/web", "")}, withGateway)
+	for id, want := range map[string]string{"/shop/edge/router": "weave-name!", "/blog/web": ""} {
+		got := summary(a, id)
+		if got != want {
+			t.Errorf("Assess() found %q for %s, want %q", got, id, want)
+		}
+	}
+}
+
+func TestIDCanRevealData(t *testing.T) {
+	for id, want := range map[string]string{"/influxdb": "ephemeral-data!", "/shop/mongodb": "ephemeral-data!", "/mongo-express": ""} {
+		got := summary(Assess([]Definition{app(t, id, "")}, withGateway), id)
+		if got != want {
+			t.Errorf("Assess() found %q for %s, want %q", got, id, want)
 		}
 	}
 }

@@ -28,10 +28,12 @@ var checks = []check{
 
 	{name: "mesos-api", run: checkMesosAPI},
 	{name: "docker-socket", run: checkDockerSocket},
+	{name: "docker-watcher", run: checkDockerWatchers},
 	{name: "docker-bridge", run: checkDockerBridge},
 	{name: "host-path", run: checkHostPaths},
 	{name: "no-image", run: checkImages},
 	{name: "local-service", run: checkLocalServices},
+	{name: "agent-address", run: checkAgentAddress},
 	{name: "log-driver", run: checkLogDriver},
 
 	{name: "mesos-dns-name", run: checkNames(mesosName)},
@@ -39,6 +41,7 @@ var checks = []check{
 	{name: "dcos-host", run: checkDCOSHosts},
 	{name: "consul-name", run: checkNames(consulName)},
 	{name: "weave-name", run: checkWeaveNames},
+	{name: "short-name", run: checkShortNames},
 	{name: "other-framework", run: checkForeignNames},
 	{name: "registry-name", run: checkRegistryNames},
 	{name: "called-by-name", run: checkCallers},
@@ -57,7 +60,7 @@ var checks = []check{
 
 	{name: "duplicate-id", run: checkDuplicates, needsNoSpec: true},
 	{name: "dropped-setting", run: checkDroppedSettings},
-	{name: ephemeralData, run: checkEphemeralData},
+	{name: "ephemeral-data", run: checkEphemeralData},
 	{name: "interruption", run: checkInterruption},
 	{name: "no-health-check", run: checkHealthChecks},
 	{name: "fixed-host-port", run: checkFixedHostPorts},
@@ -202,6 +205,11 @@ func checkFixedHostPorts(in *inspection) {
 		}
 		if slices.Contains(kubernetesPorts, port) {
 			in.report(attention, "", fmt.Sprintf("Kubernetes itself listens on the host port %d.", port), "Use another port.")
+		}
+		if port == 80 || port == 443 {
+			in.report(attention, "", "It serves the web port of its agent. Outside clients still go to that agent, and an "+
+				"ingress controller or the gateway often holds the port on the nodes.",
+				"Keep the port free on the nodes, and point the DNS records or the load balancer at them.")
 		}
 	}
 	nodes := len(in.usableNodes())

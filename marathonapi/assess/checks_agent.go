@@ -141,36 +141,64 @@ func checkImages(in *inspection) {
 	}
 }
 
-// These patterns match connections to a daemon on the agent. Ports from 10000 belong to services behind a local load
-// balancer. The other ports belong to Consul, StatsD, Fluentd, Linkerd and the metrics agent of DC/OS.
+// These patterns match connections to the agent.
 const (
-	agentPorts   = `:(1\d{4}|8500|8600|8125|8126|24224|4140|61001)\b`
 	loopbackHost = `(?i:localhost)|127\.0\.0\.1|\[::1\]`
 	agentHost    = `\$\{?(?:HOST|LIBPROCESS_IP)\}?`
 )
 
 var (
-	loopbackService = regexp.MustCompile(`(?:` + loopbackHost + `)` + agentPorts)
-	hostService     = regexp.MustCompile(agentHost + agentPorts)
+	loopbackService = regexp.MustCompile(`(?:` + loopbackHost + `):(\d{1,5})\b`)
+	hostService     = regexp.MustCompile(agentHost + `:(\d{1,5})\b`)
 	dcosResolver    = regexp.MustCompile(`\b198\.51\.100\.[123]\b`)
+	loopbackValue   = regexp.MustCompile(`^(?:` + loopbackHost + `)$`)
+	// serviceVariable matches variables that name another service, as opposed to the address on which the task listens.
+	serviceVariable = regexp.MustCompile(`(?i)(^|_)(db|database|mail|memcached?|smtp|statsd|` + strings.Join(storeNames, "|") + `)_host$`)
 )
 
+// daemonPorts lists the ports of Linkerd, StatsD, Consul, Fluentd and the metrics agent of DC/OS.
+var daemonPorts = []int{4140, 8125, 8126, 8500, 8600, 24224, 61001}
+
+// isPortOfNeighbor reports whether another program listens on a port of the agent. A task on the host network can use
+// ports that it does not declare, so only the ports of other apps, of known daemons and of load balancers count for it.
+func (in *inspection) isPortOfNeighbor(port int) bool {
+	if slices.Contains(core.HostPorts(in.spec), port) {
+		return false
+	}
+	isServicePort := port >= 10000 && port < 20000
+	isStorePort := slices.Contains(storePorts, port) && in.findStore() == ""
+	return !in.isHostNetwork || isServicePort || isStorePort || slices.Contains(daemonPorts, port) ||
+		in.graph.byAddress[address{agentAddress, strconv.Itoa(port)}] != nil
+}
+
 func checkLocalServices(in *inspection) {
+	const remedy = "Run the gateway or the daemon on every node, or use a DNS name."
 	for _, t := range in.texts {
 		if address := dcosResolver.FindString(t.value); address != "" {
 			in.report(attention, t.field, fmt.Sprintf("%s is the name server that DC/OS runs on each agent. Nodes do not have it.",
 				address), "Use the name server in /etc/resolv.conf.")
+		}
+		if strings.Contains(t.value, "169.254.169.254") {
+			in.report(attention, t.field, "The program reads the cloud metadata of its agent. A node has another identity, and "+
+				"many clusters block these requests.", "Use the variable HOST for the address, and a service account for credentials.")
+		}
+		if in.isHostNetwork && loopbackValue.MatchString(t.value) && serviceVariable.MatchString(t.variable) {
+			in.report(attention, t.field, "The program connects to a daemon on its agent.", remedy)
+		}
+		if dockerDaemon.MatchString(t.value) {
+			continue // checkDockerSocket reports this address.
 		}
 		matches := hostService.FindAllStringSubmatch(t.value, -1)
 		if in.isHostNetwork {
 			matches = append(matches, loopbackService.FindAllStringSubmatch(t.value, -1)...)
 		}
 		for _, match := range matches {
-			if port, _ := strconv.Atoi(match[1]); slices.Contains(core.HostPorts(in.spec), port) {
-				continue // The task connects to its own fixed port, for example in a health check.
+			port, _ := strconv.Atoi(match[1])
+			if !in.isPortOfNeighbor(port) {
+				continue
 			}
 			in.report(attention, t.field, fmt.Sprintf("The program connects to port %s of its agent, where a load balancer "+
-				"or another daemon listens.", match[1]), "Run the gateway or the daemon on every node, or use a DNS name.")
+				"or another daemon listens.", match[1]), remedy)
 		}
 	}
 }
@@ -180,6 +208,48 @@ func checkLogDriver(in *inspection) {
 		if p.Key == "log-driver" && !strings.EqualFold(p.Value, "json-file") {
 			in.report(attention, parametersField+".log-driver", fmt.Sprintf("Kubernetes has no log drivers, so the output "+
 				"no longer goes to %s.", p.Value), "Run a log collector on the nodes that forwards the logs of pods.")
+		}
+	}
+}
+
+var libprocessAddress = regexp.MustCompile(`\$\{?LIBPROCESS_IP\b`)
+
+// checkAgentAddress reports the uses of an agent's address that stop being valid in a move.
+func checkAgentAddress(in *inspection) {
+	for _, t := range in.texts {
+		if !in.isHostNetwork && !in.isOverlay && libprocessAddress.MatchString(t.value) {
+			in.report(attention, t.field, "LIBPROCESS_IP holds the address of the pod instead of the agent, and the host ports "+
+				"are not open there.", "Use the variable HOST.")
+		}
+	}
+	callers := slices.DeleteFunc(slices.Clone(in.entry.callersByKind[agentAddress]), func(e *entry) bool { return e == in.entry })
+	if len(callers) > 0 {
+		in.report(attention, "", "Its fixed host port moves to a node, but the port appears with a fixed IP address in "+
+			describeEntries(callers)+".", "Let the callers use a DNS name or a VIP.")
+	}
+}
+
+// watchedSetting matches the variables and Docker labels that are meant for nginx-proxy, Traefik, Caddy, metadataproxy,
+// Datadog or Filebeat. These programs read them from the Docker daemon.
+var watchedSetting = regexp.MustCompile(`^(VIRTUAL_HOST=|IAM_ROLE=|traefik\.|caddy[._=]|com\.datadoghq\.ad\.|co\.elastic\.)`)
+
+func checkDockerWatchers(in *inspection) {
+	if !in.isDocker {
+		return
+	}
+	report := func(field string) {
+		in.report(attention, field, "A program that watches the Docker daemon, such as nginx-proxy, reads this setting. That "+
+			"program does not see pods.", "Let the program read Marathon's API or the Kubernetes API, or remove an unused setting.")
+	}
+	for _, t := range in.texts {
+		// The watchers of variables identify a container by its own address.
+		if !in.isHostNetwork && watchedSetting.MatchString(t.variable+"=") {
+			report(t.field)
+		}
+	}
+	for _, p := range in.parameters {
+		if (p.Key == "label" || p.Key == "l") && watchedSetting.MatchString(p.Value) {
+			report(parametersField + "." + p.Key)
 		}
 	}
 }

@@ -8,35 +8,46 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/marathonapi/types"
 	"stadion/offers"
 )
 
-// ephemeralData is the name of the check that finds data inside containers.
-const ephemeralData = "ephemeral-data"
-
 // These patterns and ports recognize a program that stores data.
 var (
-	storeName = regexp.MustCompile(`(^|[^a-z])(activemq|arangodb|artifactory|cassandra|clickhouse|cockroach|consul|couchbase|` +
-		`couchdb|crate|drupal|elasticsearch|etcd|ghost|gitea|gitlab|gogs|grafana|graphite|hbase|influxdb|jenkins|kafka|mariadb|` +
-		`minio|mongo|mssql|mysql|neo4j|nextcloud|nexus|opensearch|orientdb|owncloud|percona|postgis|postgres|postgresql|` +
-		`prometheus|rabbitmq|redis|redmine|rethinkdb|riak|scylla|solr|sonarqube|timescale|valkey|vault|wordpress|zookeeper)` +
-		`(db)?($|[^a-z])|(^|[-_])(db|database)$|^(docker-)?registry$`)
+	storeName = regexp.MustCompile(`(^|[^a-z])(` + strings.Join(storeNames, "|") + `)(db)?($|[^a-z])|^(docker-)?registry$`)
+	// databaseName applies only to images. An ID such as /shop/db says too little, because the app can be a proxy.
+	databaseName = regexp.MustCompile(`(^|[-_])(db|database)$`)
 	// toolName matches the programs that are named after a store but only use it.
-	toolName = regexp.MustCompile(`[-_](admin|agent|backup|cli|client|commander|connect|consumer|exporter|express|manager|` +
-		`mirrormaker|producer|proxy|rest|runner|slave|template|ui|worker)$`)
+	toolName = regexp.MustCompile(`[-_](admin|agent|backup|cli|client|commander|connect|consumer|curator|exporter|express|head|` +
+		`hq|manager|mirrormaker|monitor|producer|proxy|rest|runner|slave|template|ui|worker)$`)
 	storeVariable = regexp.MustCompile(`(?i)^(M(YSQL|ARIADB)_(ROOT_PASSWORD|(ALLOW_EMPTY|RANDOM_ROOT)_\w*PASSWORD)|PGDATA|` +
 		`\w+_INITDB_\w+|RABBITMQ_(ERLANG_COOKIE|DEFAULT_USER)|KAFKA_BROKER_ID|ZOO_MY_ID|(\w+_)?(DATA|STORAGE|UPLOADS?)_?(DIR|PATH))$`)
-	storeText  = regexp.MustCompile(`\b(mongod|mysqld|redis-server)\b|--(data[-_.]?dir|dbpath)\b|sqlite3?:|jdbc:(h2|hsqldb):file`)
-	storePorts = []int{1433, 1521, 2181, 3306, 5432, 5672, 5984, 6379, 7474, 9042, 9200, 26257, 27017}
+	storeText = regexp.MustCompile(`\b(mongod|mysqld|redis-server|initdb|pg_ctl|jupyter[ -](lab|notebook))\b|` +
+		`--(data[-_.]?dir|dbpath)\b|sqlite3?:|\.sqlite3?\b|jdbc:(h2|hsqldb):file`)
+	storePorts = []int{1433, 1521, 2181, 2379, 3306, 5432, 5672, 5984, 6379, 7474, 7687, 8529, 8983, 9042, 9092, 9160, 9200, 9300,
+		26257, 27017, 28015, 61616}
 )
+
+// storeNames lists programs that keep data on their local disk by default: databases, brokers, servers for files and
+// artifacts, monitoring systems, content management systems, and workspaces in which users edit files.
+var storeNames = strings.Fields(`
+	aerospike arango blazegraph cassandra clickhouse cockroach consul couchbase couchdb crate db2 dgraph elasticsearch etcd
+	firebird fuseki graphdb hbase influx janusgraph mariadb meilisearch mongo mssql mysql neo4j openldap opensearch opentsdb
+	oracle-xe orientdb percona postgis postgres postgresql questdb redis rethinkdb riak scylla solr timescale typesense valkey
+	vault virtuoso zookeeper
+	activemq beanstalkd emqx kafka mosquitto nsqd pulsar rabbitmq vernemq
+	artifactory bitbucket chartmuseum datanode gerrit gitea gitlab gogs jenkins minio namenode nexus sftp sonarqube teamcity
+	verdaccio vsftpd
+	elk grafana graphite graylog loki metabase prometheus splunk victoria-metrics
+	confluence dokuwiki drupal etherpad geoserver ghost jira joomla mattermost mediawiki nextcloud owncloud redmine wordpress
+	cloud9 code-server jupyter jupyterhub jupyterlab nifi node-red notebook openrefine rstudio theia vscode zeppelin`)
 
 func isStoreName(name string) bool { return storeName.MatchString(name) && !toolName.MatchString(name) }
 
 // findStore returns the field that suggests that the program stores data, or "" if there is none.
 func (s *subject) findStore() (field string) {
 	for _, image := range s.images {
-		if isStoreName(imageName(image.value)) {
+		name := imageName(image.value)
+		if isStoreName(name) || databaseName.MatchString(name) {
 			return image.field
 		}
 	}
@@ -50,9 +61,12 @@ func (s *subject) findStore() (field string) {
 			return "container.portMappings"
 		}
 	}
-	// An ID such as /shop/db says too little, because the program can keep its data elsewhere.
-	name := s.spec.SpecID().Name()
-	if isStoreName(name) && !strings.HasSuffix(name, "db") {
+	for _, port := range core.HostPorts(s.spec) {
+		if s.isHostNetwork && slices.Contains(storePorts, port) {
+			return "portDefinitions"
+		}
+	}
+	if isStoreName(s.spec.SpecID().Name()) {
 		return "id"
 	}
 	return ""
@@ -66,15 +80,26 @@ func (s *subject) findScratchVolume() (field, target string) {
 		}
 	}
 	app, isApp := s.spec.(*core.App)
-	if !isApp || app.Container == nil || app.IsResident() || len(s.artifacts)+len(s.volumes) > 0 {
+	if !isApp || app.Container == nil || app.IsResident() {
 		return "", ""
 	}
 	for _, v := range app.Container.Volumes {
-		if v.HostPath != nil && !path.IsAbs(*v.HostPath) && v.Mode == "RW" {
+		if v.HostPath != nil && !path.IsAbs(*v.HostPath) && v.Mode == "RW" && !s.isProvided(*v.HostPath) {
 			return "container.volumes", v.ContainerPath
 		}
 	}
 	return "", ""
+}
+
+var archiveName = regexp.MustCompile(`\.(tar(\.\w+)?|tgz|tbz2|txz|zip)($|\?)`)
+
+// isProvided reports whether a path in the sandbox can be a fetched file or an external volume, which a new instance
+// gets again.
+func (s *subject) isProvided(sandboxPath string) bool {
+	first, _, _ := strings.Cut(path.Clean(sandboxPath), "/")
+	return len(s.volumes) > 0 || slices.ContainsFunc(s.artifacts, func(artifact setting) bool {
+		return strings.Contains(artifact.value, first) || archiveName.MatchString(artifact.value)
+	})
 }
 
 // checkEphemeralData reports data that is deleted together with the old instances. A host path does not rule that out,
@@ -97,14 +122,13 @@ func checkEphemeralData(in *inspection) {
 	}
 }
 
-// FindErasedData returns the findings about data that a move to either engine deletes together with the old instances
-// of an app or pod. It returns nil if the definition shows no sign of such data.
-func FindErasedData(spec core.RunSpec) []types.Finding {
+// DescribeErasedData returns sentences about the data that a move to either engine deletes together with the old
+// instances of an app or pod. It returns "" if the definition shows no sign of such data.
+func DescribeErasedData(spec core.RunSpec) string {
 	in := &inspection{subject: newSubject(spec), entry: &entry{Definition: &Definition{}}}
 	checkEphemeralData(in)
-	for n := range in.findings {
-		in.findings[n].Name = ephemeralData
-		in.findings[n].Reason = sanitize(in.findings[n].Reason)
+	if len(in.findings) == 0 {
+		return ""
 	}
-	return in.findings
+	return sanitize(in.findings[0].Reason)
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -69,10 +68,33 @@ func stepsToResolve(kind nameKind, isForwarded bool) []types.SetupStep {
 }
 
 func checkWeaveNames(in *inspection) {
+	const remedy = "Declare the ports of the services, and call them by their Mesos-DNS names or VIPs."
 	for _, r := range in.references {
 		if r.kind == weaveName {
 			in.report(attention, r.field, fmt.Sprintf("%s is a name in Weave's DNS, which pods neither join nor query.",
-				r.displayName()), "Declare the ports of the services, and call them by their Mesos-DNS names or VIPs.")
+				r.displayName()), remedy)
+		}
+	}
+	// Weave attaches every container on the bridge, and images call their neighbors by short names.
+	group := topLevelGroup(in.entry.Path)
+	if len(in.findings) == 0 && in.isDocker && !in.isHostNetwork && group != "" && in.graph.weaveGroups[group] {
+		in.report(attention, "", "Other containers of its group have names in Weave's DNS, so its image probably calls them "+
+			"there. Pods neither join nor query Weave.", remedy)
+	}
+}
+
+// checkShortNames reports host names that only the agent's search domains or its /etc/hosts can resolve.
+func checkShortNames(in *inspection) {
+	if in.parameter("dns-search") != "" {
+		return // Pods get the same search domains.
+	}
+	for _, t := range in.texts {
+		for w := range t.words() {
+			if w.isShortHost() && !in.hasHostAlias(w.name) && !strings.EqualFold(in.parameter("hostname", "h"), w.name) {
+				in.report(attention, t.field, "The program uses a host name without a domain. The agent's search domains or "+
+					"its /etc/hosts resolve that name, and pods have neither.",
+					"Use the full name, or add the Docker parameter dns-search or add-host.")
+			}
 		}
 	}
 }
@@ -145,12 +167,32 @@ func (in *inspection) describeCallers(kinds ...nameKind) string {
 	return " It is called by " + describeEntries(callers) + "."
 }
 
+// hasOwnNameAsVirtualHost reports whether a load balancer serves the app under the app's own DNS name. That name leads
+// to the machines of the app, so the load balancer must run there.
+func (in *inspection) hasOwnNameAsVirtualHost() bool {
+	var hosts []setting
+	for key, value := range in.spec.SpecLabels() {
+		if strings.HasPrefix(key, "HAPROXY_") && strings.HasSuffix(key, "_VHOST") {
+			hosts = append(hosts, setting{value: value})
+		}
+	}
+	return slices.ContainsFunc(findReferences(hosts, in.env.Framework), func(r reference) bool {
+		return slices.Contains(in.graph.byAddress[r.target], in.entry)
+	})
+}
+
 func checkCallers(in *inspection) {
-	switch callers := in.describeCallers(mesosName); {
+	callers := in.describeCallers(mesosName)
+	steps := []types.SetupStep{stepGateway}
+	if in.hasOwnNameAsVirtualHost() {
+		callers += " The name is also its virtual host."
+		steps = append(steps, stepNodeGateways)
+	}
+	switch {
 	case callers == "":
 	case in.env.HasGateway:
 		in.advise("id", "Its DNS name will resolve to a node."+callers,
-			"If callers use a service port with this name, make sure that a gateway runs on every node.", stepGateway)
+			"If callers use a service port with this name, make sure that a gateway runs on every node.", steps...)
 	default:
 		in.report(attention, "id", "Its DNS name stops resolving when it leaves Mesos."+callers, installGateway)
 	}
@@ -319,7 +361,7 @@ func (r *reference) containerPortOf(callee *entry) int {
 		r.target.kind != mesosName && r.target.kind != consulName {
 		return 0
 	}
-	port := r.port()
+	port := r.port
 	if slices.Contains(core.HostPorts(app), port) || r.isProxiedTo(callee) ||
 		!slices.ContainsFunc(app.Container.PortMappings, func(m core.PortMapping) bool { return m.ContainerPort == port }) {
 		return 0
@@ -327,17 +369,11 @@ func (r *reference) containerPortOf(callee *entry) int {
 	return port
 }
 
-// port returns the port that follows the name, or 0 if there is none.
-func (r *reference) port() (port int) {
-	port, _ = strconv.Atoi(strings.TrimPrefix(portSuffix.FindString(r.word.after), ":"))
-	return port
-}
-
 // isProxiedTo reports whether the call reaches the callee through a load balancer on the callee's agent. Such a load
 // balancer listens on the service ports, and serves virtual hosts on ports 80 and 443.
 func (r *reference) isProxiedTo(callee *entry) bool {
 	app, isApp := callee.Specs[0].(*core.App)
-	port := r.port()
+	port := r.port
 	if !isApp || port != 0 && slices.Contains(core.HostPorts(app), port) {
 		return false
 	}

@@ -5,8 +5,10 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/core/redact"
 	"stadion/marathonapi/types"
@@ -34,7 +36,8 @@ const (
 	foreignName                 // a task or VIP of another framework
 	consulName
 	weaveName
-	dcosHost // a machine of a DC/OS cluster
+	dcosHost     // a machine of a DC/OS cluster
+	agentAddress // a private IP address with the fixed host port of an app
 )
 
 // address is the key under which the call graph finds the apps that a name resolves to. An app's Mesos-DNS name and its
@@ -53,6 +56,7 @@ type reference struct {
 	zone    string
 	target  address
 	callees []*entry
+	port    int // the port that the program uses with the name, or 0 if it is unknown
 }
 
 // entry is a definition with its place in the call graph.
@@ -70,15 +74,17 @@ type graph struct {
 	entries   []*entry // sorted by ID
 	byID      map[string][]*entry
 	byAddress map[address][]*entry
+	// weaveGroups holds the top-level groups in which a container has a name in Weave's DNS.
+	weaveGroups map[string]bool
 }
 
 func newGraph(definitions []Definition, framework string) *graph {
-	g := &graph{byID: make(map[string][]*entry), byAddress: make(map[address][]*entry)}
+	g := &graph{byID: make(map[string][]*entry), byAddress: make(map[address][]*entry), weaveGroups: make(map[string]bool)}
 	for n := range definitions {
 		g.entries = append(g.entries, &entry{Definition: &definitions[n]})
 	}
 	slices.SortStableFunc(g.entries, func(a, b *entry) int { return strings.Compare(a.ID, b.ID) })
-	hasAddressVIPs := false
+	hasKind := make(map[nameKind]bool)
 	for _, e := range g.entries {
 		g.byID[e.ID] = append(g.byID[e.ID], e)
 		for _, spec := range e.Specs {
@@ -87,15 +93,25 @@ func newGraph(definitions []Definition, framework string) *graph {
 				continue
 			}
 			for _, a := range s.addresses() {
-				g.byAddress[a], hasAddressVIPs = append(g.byAddress[a], e), hasAddressVIPs || a.kind == vipAddress
+				g.byAddress[a] = append(g.byAddress[a], e)
+				hasKind[a.kind] = true
+				if a.kind == weaveName {
+					g.weaveGroups[topLevelGroup(e.Path)] = true
+				}
 			}
 		}
 	}
 	for _, e := range g.entries {
 		for _, s := range e.subjects {
 			s.references = append(findReferences(s.texts, framework), g.findSearchReferences(e, s, framework)...)
-			if hasAddressVIPs {
+			for n, r := range s.references {
+				s.references[n].port = s.portOf(r.word)
+			}
+			if hasKind[vipAddress] {
 				s.references = append(s.references, g.findAddressVIPs(s.texts)...)
+			}
+			if hasKind[agentAddress] {
+				s.references = append(s.references, g.findAgentAddresses(s)...)
 			}
 			g.linkReferences(e, s.references)
 		}
@@ -162,6 +178,11 @@ func (s *subject) addresses() []address {
 	}
 	if host := strings.ToLower(s.parameter("hostname", "h")); strings.HasSuffix(host, "."+zoneWeave) {
 		list = append(list, address{weaveName, host})
+	}
+	for _, port := range core.HostPorts(s.spec) {
+		if port >= minDistinctivePort {
+			list = append(list, address{agentAddress, strconv.Itoa(port)})
+		}
 	}
 	_, names, tags := s.consulRegistration()
 	if len(names) == 0 && len(s.images) > 0 { // Registrator names a service after its image by default.
@@ -255,6 +276,37 @@ func (g *graph) findAddressVIPs(texts []setting) (references []reference) {
 		}
 	}
 	return references
+}
+
+// minDistinctivePort is the lowest host port that identifies an app. Too many other servers use the lower ports.
+const minDistinctivePort = 1024
+
+// findAgentAddresses returns a reference for each private IP address that the subject uses together with the fixed host
+// port of an app.
+func (g *graph) findAgentAddresses(s *subject) (references []reference) {
+	for _, t := range s.texts {
+		if strings.Count(t.value, ".") < 3 {
+			continue
+		}
+		for w := range t.words() {
+			ip, err := netip.ParseAddr(w.name)
+			if err != nil || !ip.IsPrivate() {
+				continue
+			}
+			port := strconv.Itoa(s.portOf(w))
+			target := address{agentAddress, port}
+			if g.byAddress[target] != nil && g.byAddress[address{vipAddress, w.name + ":" + port}] == nil {
+				references = append(references, reference{setting: t, kind: agentAddress, host: w.name, word: w, target: target})
+			}
+		}
+	}
+	return references
+}
+
+// topLevelGroup returns the name of the outermost group of an ID, or "" if the ID is in the root group.
+func topLevelGroup(id core.PathID) string {
+	group, _, _ := strings.Cut(strings.TrimPrefix(string(id.Parent()), "/"), "/")
+	return group
 }
 
 // cutZone removes a zone from the end of a name. The prefix is empty if the name is the zone itself.

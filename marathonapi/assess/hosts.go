@@ -4,6 +4,7 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -52,6 +53,46 @@ func (w word) mayBeHost() bool {
 func (w word) isHost() bool {
 	return w.mayBeHost() && (strings.HasSuffix(w.before, "://") || strings.HasSuffix(w.before, "@") ||
 		portSuffix.MatchString(w.after) || hostVariable.MatchString(w.variable))
+}
+
+// portOf returns the port that the subject uses with a host name, or 0 if it is unknown. The port can follow the name, be
+// implied by http://, or be in a second variable, as with DB_HOST and DB_PORT.
+func (s *subject) portOf(host word) int {
+	number := portSuffix.FindString(host.after)
+	end := strings.LastIndexAny(host.variable, "_.")
+	switch {
+	case number != "":
+	case strings.HasSuffix(host.before, "http://"):
+		number = "80"
+	case end > 0 && host.before+host.after == "":
+		at := slices.IndexFunc(s.texts, func(t setting) bool { return strings.EqualFold(t.variable, host.variable[:end+1]+"port") })
+		if at >= 0 {
+			number = s.texts[at].value
+		}
+	}
+	port, _ := strconv.Atoi(strings.TrimPrefix(number, ":"))
+	return port
+}
+
+var (
+	// urlStart matches the text before the host of a URL. Schemes such as s3 and hdfs are followed by other names.
+	urlStart = regexp.MustCompile(`\b(https?|wss?|tcp|udp|amqps?|redis|mongodb|postgres(ql)?|mysql|nats|ldaps?|smtps?)://([^\s/]*@)?$`)
+	// singleLabel matches a host name without a domain. A single letter is a placeholder.
+	singleLabel = regexp.MustCompile(`^[a-z][a-z0-9-]+$`)
+	// nonHostWords are common values of variables such as DB_HOST that need no name server.
+	nonHostWords = strings.Fields("localhost any auto default false none null true")
+)
+
+// isShortHost reports whether the word is a host name without a domain, either in a URL or as the value of a variable
+// such as DB_HOST.
+func (w word) isShortHost() bool {
+	isContinued := strings.IndexAny(w.after, "${%`") == 0
+	if isContinued || !singleLabel.MatchString(w.name) || slices.Contains(nonHostWords, w.name) || !w.mayBeHost() {
+		return false
+	}
+	isValue := w.before == "" && w.after == portSuffix.FindString(w.after)
+	return urlStart.MatchString(w.before) ||
+		isValue && strings.HasSuffix(w.variable, "_host") && !strings.HasSuffix(w.variable, "virtual_host")
 }
 
 // dcosMachine matches the usual names of the masters, the agents and the bootstrap machine of DC/OS, and the name with

@@ -68,6 +68,26 @@ func TestReportsShowRequiredSetup(t *testing.T) {
 	}
 }
 
+// The dry run of a move names each kind of advice once, and omits the setup that the servers' flags show to be done.
+func TestAdviceIsNotRepeated(t *testing.T) {
+	caller := variable("api.marathon.mesos") + `, "healthChecks": []`
+	definitions := []Definition{app(t, "/a", caller), app(t, "/b", caller), app(t, "/api", "")}
+	env := withGateway
+	items := Assess(definitions, env).Items
+	advice := FormatNotes(items) + FormatSetup(items)
+	for _, once := range []string{"no-health-check (/a, /b)", stepDNSForward.Action} {
+		if strings.Count(advice, once) != 1 {
+			t.Errorf("the advice does not contain %q exactly once:\n%s", once, advice)
+		}
+	}
+	env.Installed = env.Network
+	items = Assess(definitions, env).Items
+	advice = FormatNotes(items) + FormatSetup(items)
+	if strings.Contains(advice, "gateway") || strings.Contains(advice, "name") {
+		t.Errorf("the advice repeats the setup of an installed gateway:\n%s", advice)
+	}
+}
+
 func TestHTMLReportCanBeShared(t *testing.T) {
 	d := app(t, "/web", hostPath("/srv"))
 	d.Source = "/home/me/web.json"

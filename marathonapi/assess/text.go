@@ -86,9 +86,8 @@ func FormatFindings(item types.AssessedItem, withNotes bool) string {
 	return out.String()
 }
 
-// FormatAdvice returns the notes and the required setup steps of several items, with one line for each kind. It returns
-// "" if there are none.
-func FormatAdvice(items []types.AssessedItem) string {
+// FormatNotes returns the notes of several items, with one line for each kind. It returns "" if there are none.
+func FormatNotes(items []types.AssessedItem) string {
 	var notes []string
 	for _, c := range checks {
 		var ids []string
@@ -103,6 +102,12 @@ func FormatAdvice(items []types.AssessedItem) string {
 	}
 	var out bytes.Buffer
 	writeList(&out, `Notes ("stadion assess --notes" shows the details):`, notes)
+	return out.String()
+}
+
+// FormatSetup returns one line for each setup step that the items require, or "" if there are none.
+func FormatSetup(items []types.AssessedItem) string {
+	var out bytes.Buffer
 	writeList(&out, "Required setup (the verdicts hold only after these steps):", describeSetup(&types.Assessment{Items: items}))
 	return out.String()
 }

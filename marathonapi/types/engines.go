@@ -1,6 +1,11 @@
 package types
 
-import "stadion/core"
+import (
+	"errors"
+	"strings"
+
+	"stadion/core"
+)
 
 // EngineRequest is the body of PUT /v2/engines/{id}.
 type EngineRequest struct {
@@ -10,6 +15,23 @@ type EngineRequest struct {
 	WatchSeconds *int `json:"watchSeconds,omitempty"`
 	// TimeoutSeconds is how long the move may make no progress before it is rolled back. The default is 600.
 	TimeoutSeconds *int `json:"timeoutSeconds,omitempty"`
+}
+
+// ErasesDataMessage is the message of the error that rejects a move because it may erase data. The details of the error
+// give the reason for each app and pod.
+const ErasesDataMessage = "The move may erase data. Save the data, and then repeat the request with anyway=true"
+
+// ListErasedData returns a warning for each app and pod whose data caused a move to be rejected with err. It returns
+// nil for all other errors, and for nil.
+func ListErasedData(err error) (warnings []string) {
+	var rejection *core.Error
+	if !errors.As(err, &rejection) || rejection.Message != ErasesDataMessage {
+		return nil
+	}
+	for _, detail := range rejection.Details {
+		warnings = append(warnings, detail.Path+" may lose data. "+strings.Join(detail.Errors, " "))
+	}
+	return warnings
 }
 
 // EngineResult is the response of PUT and DELETE /v2/engines/{id}.

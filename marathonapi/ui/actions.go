@@ -76,6 +76,7 @@ type dialog struct {
 	ConfirmText               string               // text that the user must type to confirm data loss
 	Assessed                  []types.AssessedItem // the findings that are shown before a move to Kubernetes
 	OmittedCount              int                  // the number of items with findings that are not listed
+	ErasedData                []string             // the warnings about data that a move erases
 	NeedsAcceptance           bool                 // the user must select "Move anyway" to accept the findings
 	Problem                   *problem
 	Rejected                  bool   // retrying will not help

@@ -3,6 +3,7 @@ package ui
 import (
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -24,7 +25,25 @@ func moveAction(p *page, q *dialog, dryRun bool) error {
 			return &core.Error{Kind: core.Invalid, Message: "The move is not possible until the blockers are resolved."}
 		}
 	}
-	return changeAction("move", "")(p, q, dryRun)
+	change := types.Change{Verb: "move", IDs: q.IDs, Value: q.Value}
+	if dryRun {
+		err := p.sendChange("POST", "/v2/changes", change, &q.Plan, true)
+		q.ErasedData = types.ListErasedData(err)
+		if len(q.ErasedData) == 0 {
+			return err
+		}
+		q.requireAcceptance()
+	}
+	// The dialog is not confirmed unless the user has accepted the warnings.
+	return p.sendChange("POST", "/v2/changes?anyway="+strconv.FormatBool(len(q.ErasedData) > 0), change, &q.Plan, dryRun)
+}
+
+// requireAcceptance makes the user select "Move anyway".
+func (q *dialog) requireAcceptance() {
+	if !q.NeedsAcceptance {
+		q.Command = strings.ReplaceAll(q.Command, "\n", " --anyway\n")
+	}
+	q.NeedsAcceptance = true
 }
 
 // setAssessment adds the items that have findings to the dialog, with the worst verdicts first.
@@ -38,7 +57,7 @@ func (q *dialog) setAssessment(a *types.Assessment) {
 	}
 	q.OmittedCount = max(len(q.Assessed)-maxAssessedInDialog, 0)
 	q.Assessed = slices.Clip(q.Assessed[:len(q.Assessed)-q.OmittedCount])
-	if q.NeedsAcceptance = a.Totals.NeedsAttention > 0 && a.Totals.CannotMove == 0; q.NeedsAcceptance {
-		q.Command = strings.ReplaceAll(q.Command, "\n", " --anyway\n")
+	if a.Totals.NeedsAttention > 0 && a.Totals.CannotMove == 0 {
+		q.requireAcceptance()
 	}
 }

@@ -8,12 +8,14 @@ import (
 	"math"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/assess"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -92,8 +94,9 @@ type mover struct {
 type movePlan struct {
 	dependentSpec // for a job, an empty app whose ID is the job's path
 	member        types.EngineMember
-	blocker       string // the reason why it cannot be moved, or empty
-	onTarget      bool   // already on the target engine
+	blocker       string   // the reason why it cannot be moved, or empty
+	onTarget      bool     // already on the target engine
+	erasedData    []string // the server's warnings about data that the move erases
 }
 
 func (p *movePlan) isJob() bool { return p.member.Kind == types.MemberJob }
@@ -192,10 +195,6 @@ func (m *mover) storeEngine(ctx context.Context, id core.PathID) error {
 // and the number of plans that are blocked.
 func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePlan, blocked int, err error) {
 	for _, p := range plans {
-		var erased []types.Finding
-		if !p.isJob() {
-			erased = m.gate.addErasedData(p.RunSpec)
-		}
 		switch err := m.planMove(ctx, p); {
 		case err != nil:
 			return nil, 0, err
@@ -209,8 +208,8 @@ func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePla
 			if m.dryRun {
 				fmt.Fprintf(m.out, "%s would be moved (%s)\n%s", p.SpecID(), p.describe(), m.gate.findings(p.SpecID()))
 			}
-			if len(erased) > 0 && !m.dryRun {
-				fmt.Fprintf(m.log, "Warning: %s may lose data. %s\n", p.SpecID(), erased[0].Reason)
+			for _, warning := range p.erasedData {
+				fmt.Fprintln(m.log, "Warning:", warning)
 			}
 			if p.member.StopsFirst && len(p.member.Instances) > 0 {
 				fmt.Fprintf(m.log, "Warning: %s must never run twice, so it is unavailable until its new instance has "+
@@ -218,8 +217,12 @@ func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePla
 			}
 		}
 	}
+	items := m.gate.itemsOf(todo)
 	if m.dryRun {
-		fmt.Fprint(m.out, m.gate.advice(todo))
+		fmt.Fprint(m.out, assess.FormatNotes(items), assess.FormatSetup(items))
+	} else {
+		// The move breaks callers if one of these steps is missing, so show them before the confirmation.
+		fmt.Fprint(m.log, assess.FormatSetup(items))
 	}
 	return todo, blocked, nil
 }
@@ -247,7 +250,16 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 			Unsupported string `json:"unsupported"`
 		} `json:"changes"`
 	}
-	err := m.api.Do(ctx, http.MethodPut, urlPath("/v2/engines", p.SpecID())+"?dryRun=true", m.request(), &preview)
+	path := urlPath("/v2/engines", p.SpecID()) + "?dryRun=true"
+	err := m.api.Do(ctx, http.MethodPut, path, m.request(), &preview)
+	p.erasedData = types.ListErasedData(err)
+	if len(p.erasedData) > 0 {
+		if !m.gate.anyway {
+			p.blocker = "it needs attention; save its data and use --anyway\n  " + strings.Join(p.erasedData, "\n  ")
+			return nil
+		}
+		err = m.api.Do(ctx, http.MethodPut, path+"&anyway=true", m.request(), &preview)
+	}
 	if isKind(err, core.Invalid) {
 		p.blocker = err.Error()
 		return nil
@@ -319,7 +331,9 @@ func (m *mover) describeStart(p *movePlan) string {
 func (m *mover) move(ctx context.Context, p *movePlan) error {
 	id := p.member.Move
 	if id == "" || p.member.Engine != m.target {
-		result, err := m.api.SetEngine(ctx, p.SpecID(), m.request())
+		var result types.EngineResult
+		path := fmt.Sprintf("%s?anyway=%t", urlPath("/v2/engines", p.SpecID()), m.gate.anyway)
+		err := m.api.Do(ctx, http.MethodPut, path, m.request(), &result)
 		if err != nil || p.isJob() {
 			return err
 		}

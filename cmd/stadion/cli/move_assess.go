@@ -61,26 +61,10 @@ func (g *moveGate) findings(id core.PathID) string {
 	return assess.FormatFindings(g.items[id], false)
 }
 
-// addErasedData makes an app or pod need attention if a move in either direction would erase its data. It returns the
-// findings about that data.
-func (g *moveGate) addErasedData(spec core.RunSpec) []types.Finding {
-	findings := assess.FindErasedData(spec)
-	_, isAssessed := g.items[spec.SpecID()]
-	if len(findings) == 0 || isAssessed {
-		return findings
-	}
-	if g.items == nil {
-		g.items = make(map[core.PathID]types.AssessedItem)
-	}
-	g.items[spec.SpecID()] = types.AssessedItem{Verdict: types.NeedsAttention, Findings: findings}
-	return findings
-}
-
-// advice returns the notes and the setup steps that remain for the planned moves, each only once.
-func (g *moveGate) advice(plans []*movePlan) string {
-	var items []types.AssessedItem
+// itemsOf returns the assessment of each planned move.
+func (g *moveGate) itemsOf(plans []*movePlan) (items []types.AssessedItem) {
 	for _, p := range plans {
 		items = append(items, g.items[p.SpecID()])
 	}
-	return assess.FormatAdvice(items)
+	return items
 }

@@ -34,6 +34,7 @@ type movable struct {
 	resident    bool
 	stopsFirst  bool
 	isJob       bool
+	hasData     bool // the server rejects a move without anyway=true
 	unsupported string
 	fails       bool // instances fail on the target engine
 	isForced    bool // a forced change cancels the move
@@ -61,6 +62,13 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	} else if name, ok := strings.CutPrefix(r.URL.Path, "/v2/status/deployments"); ok && c.apps[core.PathID(name)] != nil {
 		out = c.apps[core.PathID(name)].poll()
 	} else if name, ok := strings.CutPrefix(r.URL.Path, "/v2/engines"); ok {
+		a := c.apps[core.PathID(name)]
+		if a != nil && a.hasData && len(c.order) == 0 && r.Method == http.MethodPut && r.URL.Query().Get("anyway") != "true" {
+			w.WriteHeader(http.StatusUnprocessableEntity)
+			_ = json.NewEncoder(w).Encode(object{"message": types.ErasesDataMessage,
+				"details": []object{{"path": name, "errors": []string{"It has no volume."}}}})
+			return
+		}
 		out = c.serveEngines(r, core.PathID(cmp.Or(name, "/")))
 	} else if id := core.PathID(strings.TrimPrefix(r.URL.Path, "/v2/apps")); c.apps[id] != nil {
 		out = object{"app": c.apps[id].definition(id)}
@@ -238,10 +246,10 @@ func TestMoveThatFails(t *testing.T) {
 
 // A move to Mesos is not assessed, but it must not erase data silently either.
 func TestMoveThatErasesData(t *testing.T) {
-	c := newCluster(map[core.PathID]*movable{"/mysql": {}})
+	c := newCluster(map[core.PathID]*movable{"/mysql": {hasData: true}})
 	c.apps["/mysql"].engine = "kubernetes"
 	out, code := c.move(t, "/mysql", func(m *mover) { m.target = "mesos" })
-	if code != exitFailed || len(c.order) > 0 || !strings.Contains(out, "ephemeral-data") {
+	if code != exitFailed || len(c.order) > 0 || !strings.Contains(out, "/mysql may lose data. It has no volume.") {
 		t.Errorf("move exited with %d after moving %v, want a failure and the finding:\n%s", code, c.order, out)
 	}
 	var log strings.Builder
