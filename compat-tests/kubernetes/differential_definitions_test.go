@@ -264,11 +264,12 @@ var unprobedFields = strings.Fields(`acceptedResourceRoles args dependencies dep
 	readinessChecks resourceLimits role secrets tasks uris version versionInfo`)
 
 // unprobedParameters would replace the probe, need other systems, or give access to the machine that runs the test.
-var unprobedParameters = strings.Fields(`device entrypoint env-file link log-driver log-opt mount pid volume volume-driver
-	volumes-from`)
+var unprobedParameters = strings.Fields(`device entrypoint env-file link log-driver log-opt mount pid privileged volume
+	volume-driver volumes-from`)
 
 // replaceWithProbe changes a normalized definition so that it runs the probe. The names of its VIPs get a prefix. All
-// absolute host paths are replaced with hostDir. Constraints on the attributes of agents are removed.
+// absolute host paths are replaced with hostDir. Constraints on the attributes of agents are removed, and the probe is
+// never privileged.
 func replaceWithProbe(app object, vipPrefix, hostDir string) {
 	for _, name := range unprobedFields {
 		delete(app, name)
@@ -287,7 +288,7 @@ func replaceWithProbe(app object, vipPrefix, hostDir string) {
 			keys = append(keys, fmt.Sprint(p["key"]))
 		}
 	}
-	container["docker"] = object{"image": "busybox", "parameters": parameters, "privileged": docker["privileged"] == true}
+	container["docker"] = object{"image": "busybox", "parameters": parameters}
 	volumes := []any{}
 	for n, volume := range objectsAt(container, "volumes") {
 		source, isHostPath := volume["hostPath"].(string)

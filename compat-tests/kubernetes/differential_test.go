@@ -33,6 +33,8 @@ const (
 	// patience is how long a definition that needs attention may take to work on Kubernetes after it works on Mesos.
 	// It affects only the differences that are logged.
 	patience = 30 * time.Second
+	// fromPod is a part of the name of each fact that holds only for a caller on Kubernetes.
+	fromPod = " from a pod to "
 )
 
 var bothEngines = []string{mesosEngine, kubernetesEngine}
@@ -280,7 +282,9 @@ func (c *comparison) awaitAgreement(o *outcome) {
 		}
 		kubernetes := c.observe(o, kubernetesEngine)
 		o.differences = findDifferences(mesos.facts, kubernetes.facts)
-		if len(o.differences) == 0 || o.verdict != "moves" && (kubernetes.isWorking || time.Since(worksSince) > patience) {
+		// Calls from pods work only after kube-proxy has seen the Service.
+		isSettled := kubernetes.isWorking && !strings.Contains(strings.Join(o.differences, ""), fromPod)
+		if len(o.differences) == 0 || o.verdict != "moves" && (isSettled || time.Since(worksSince) > patience) {
 			c.Logf("%s: %s; %d of %d facts differ%s", o.name, o.verdict, len(o.differences), len(mesos.facts),
 				strings.Join(append([]string{""}, o.differences...), "\n"))
 			return
@@ -354,16 +358,22 @@ func (c *comparison) observe(o *outcome, engine string) observation {
 // if its result differs, so that a move of the caller counts too.
 func (c *comparison) addCalls(facts map[string]string, app object, name string, task probeTask) (isReachable bool) {
 	isReachable = true
+	// On a container network, most names lead to the container's own address, which the callers cannot reach.
+	isOverlay := objectsAt(app, "networks")[0]["mode"] == "container"
 	call := func(fact, protocol string, addressFor func(caller string) string) {
 		results := make(map[string]string)
 		for _, caller := range bothEngines {
 			results[caller] = fetchText(c.callers[caller], "/call/"+protocol+":"+addressFor(caller))
 		}
+		if protocol == "udp" && task.Host == mesosAddress {
+			// Docker loses the UDP replies between two containers on one machine, so only the pod is a useful caller.
+			results[mesosEngine] = results[kubernetesEngine]
+		}
 		isReachable = isReachable && results[mesosEngine] != ""
 		facts[fact] = results[mesosEngine]
 		if results[kubernetesEngine] != results[mesosEngine] {
 			// The name is unique to the engine, so this fact differs even if both copies have it.
-			facts[fact+" from a pod to "+name] = cmp.Or(results[kubernetesEngine], "nothing")
+			facts[fact+fromPod+name] = cmp.Or(results[kubernetesEngine], "nothing")
 		}
 	}
 	for n, port := range portsOf(app) {
@@ -376,7 +386,7 @@ func (c *comparison) addCalls(facts map[string]string, app object, name string, 
 		}
 		callAt("host port", task.Host, task.Ports[n])
 		callAt("agentip name", name+".marathon.agentip.dcos.thisdcos.directory", task.Ports[n])
-		if objectsAt(app, "networks")[0]["mode"] != "container" {
+		if !isOverlay {
 			callAt("Mesos-DNS name", name+".marathon.mesos", task.Ports[n])
 			callAt("autoip name", name+".marathon.autoip.dcos.thisdcos.directory", task.Ports[n])
 		}
@@ -386,7 +396,7 @@ func (c *comparison) addCalls(facts map[string]string, app object, name string, 
 				callAt(key, vip+".marathon.l4lb.thisdcos.directory", number)
 			}
 		}
-		if port["name"] != nil {
+		if port["name"] != nil && !isOverlay {
 			service := fmt.Sprintf("_%s._%s._%s.marathon.mesos.", port["name"], name, protocol)
 			call(fmt.Sprint("SRV record of port ", n), protocol, func(caller string) string { return lookUpService(caller, service) })
 		}
