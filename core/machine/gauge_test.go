@@ -28,7 +28,8 @@ func TestGauges(t *testing.T) {
 			t.Errorf("gauges after one task terminated = %+v, want 1 kill and 2 attempts", got)
 		}
 		r.status(ids[1], "TASK_KILLED")
-		if got := r.m.st.Snapshot(1, 1, r.now).Gauges(); got != (state.Gauges{Ready: 1, WatchedSince: rigStart}) {
+		got := r.m.st.Snapshot(1, 1, r.now).Gauges()
+		if got != (state.Gauges{Ready: 1, WatchedSince: rigStart, TermStartedAt: rigStart, LastStop: got.LastStop}) {
 			t.Errorf("gauges after all tasks terminated = %+v, want only Ready: 1", got)
 		}
 	})

@@ -24,8 +24,8 @@ var NamedPermissions = []NamedPermission{
 	{"leader", Leader, "Calling `DELETE /v2/leader` and changing the compatibility version."},
 	{"logging", Logging, "Changing the log level with `POST /logging`."},
 	{"tokens", Tokens, "Creating API tokens for service accounts, and listing and revoking the tokens of all users."},
-	{"gateway", Gateway, "Registering as a [gateway](gateway.md#gateways-in-the-cluster) for which deployments wait, and " +
-		"removing gateways. This also requires `view` on `/`."},
+	{"gateway", Gateway, "Registering as a [gateway](load-balancing.md#gateways-in-the-cluster) for which deployments wait, " +
+		"and removing gateways. This also requires `view` on `/`."},
 	{"*", All, "On `/`, everything, including [backup and restore](backup.md). On any other ID, all permissions " +
 		"for apps, pods and groups except `privileged`."},
 }
