@@ -21,3 +21,11 @@ func (d *Drain) IsAutomatic() bool { return d.By.User == CapacityUser }
 func (d *Drain) Replaces(existing *Drain) bool {
 	return existing == nil || existing.IsAutomatic() && !d.IsAutomatic()
 }
+
+// LeavesCordonedAgent reports whether the instance of a spec is replaced as soon as its agent is cordoned in the engine.
+// This applies to an only instance that must stay available and can run next to its replacement. Other instances stay
+// until the engine evicts them.
+func LeavesCordonedAgent(spec RunSpec) bool {
+	return spec.InstanceCount() == 1 && spec.UpgradePolicy().MinimumHealthCapacity > 0 && !IsDaemon(spec) &&
+		!spec.IsResident() && !hasExternalVolume(spec)
+}

@@ -121,8 +121,9 @@ type Subscribed struct {
 	FrameworkID string
 	MasterURL   string // http://host:port of the leading master
 	MasterID    string
-	HomeRegion  string // region of the master's domain, empty if unknown
-	Principal   string // principal for reservations, if the engine supplies its own
+	HomeRegion  string   // region of the master's domain, empty if unknown
+	Principal   string   // principal for reservations, if the engine supplies its own
+	Cordoned    []string // the initial list of Cordons
 	// Running lists the framework's running tasks. It is set only for the first subscription after the state was
 	// imported from Marathon, and only if the tasks could be read from the master.
 	Running []RunningTask
@@ -202,9 +203,13 @@ type AccessChecked struct {
 	Access    core.MesosAccess
 }
 
+// Cordons reports all agents that the engine's administrators have cordoned. It replaces the previous report.
+type Cordons struct{ AgentIDs []string }
+
 // PoliciesChanged reports that Config.PolicyOf may return different results from now on.
 type PoliciesChanged struct{}
 
+func (Cordons) event()         {}
 func (Quotas) event()          {}
 func (AccessChecked) event()   {}
 func (PoliciesChanged) event() {}

@@ -79,6 +79,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 	case offers.RoleRejected:
 		m.suspendRejectedRoles(c, e.Roles, e.Message)
 		m.log(true, "", "the master rejected roles %v: %s", e.Roles, e.Message)
+	case offers.Cordons:
+		m.setCordons(c, e.AgentIDs)
 	case offers.Quotas:
 		m.st.SetQuotas(c.engine, e)
 	case offers.AccessChecked:
@@ -113,6 +115,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	}
 	c.resetRoles()
 	m.queue.DelayDaemons(m.now+strayReportMs, m.now+agentReregisterMs)
+	m.setCordons(c, e.Cordoned)
 	m.beginAdoption(c, e.Running)
 	m.reconcileAll(c)
 	m.resendKills(c)

@@ -55,8 +55,20 @@ func (m *Machine) endDrain(c EndDrain) error {
 // marks the specs that have instances on the agent as dirty.
 func (m *Machine) handleDrainChange(agentID string) {
 	m.queue.SetDrained(agentID, m.st.Drain(agentID) != nil)
+	m.recheckInstancesOn(map[string]bool{agentID: true})
+}
+
+// setCordons handles an engine's report of its cordoned agents. The engine itself stops offering them.
+func (m *Machine) setCordons(c *connection, agentIDs []string) {
+	changed := m.st.SetCordons(c.engine, agentIDs, m.now)
+	if len(changed) > 0 {
+		m.recheckInstancesOn(changed)
+	}
+}
+
+func (m *Machine) recheckInstancesOn(agentIDs map[string]bool) {
 	for i := range m.st.Instances() {
-		if i.Agent != nil && i.Agent.ID == agentID {
+		if i.Agent != nil && agentIDs[i.Agent.ID] {
 			m.markDirty(i.Spec)
 			m.queue.Recount(i)
 		}
@@ -96,7 +108,7 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 // such drain. It also returns false if one of the drained agents belongs to an engine in safe mode, so that the
 // instances are moved only after safe mode has ended.
 func (m *Machine) drainedSince(id core.PathID) (since core.Timestamp, found bool) {
-	if m.st.DrainCount() == 0 {
+	if !m.st.HasDrains() {
 		return 0, false
 	}
 	m.batchLimit.Spend(m.st.Counts(id).Instances / instancesPerEffort)

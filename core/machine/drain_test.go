@@ -117,3 +117,29 @@ func TestDrainsAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// K-19: a cordon moves an only instance like a drain, and leaves the instances that the engine can evict.
+func TestCordonMovesOnlyInstance(t *testing.T) {
+	r := newRig(t)
+	only := r.deployRunning(`{"id":"/one"}`)[0]
+	r.deployRunning(`{"id":"/two","instances":2}`)
+	r.deployRunning(`{"id":"/interruptible","upgradeStrategy":{"minimumHealthCapacity":0}}`)
+	cordon := EngineEvent{Event: offers.Cordons{AgentIDs: []string{r.agent("a").ID}}}
+
+	r.do(cordon)
+	r.do(EngineEvent{Event: offers.Cordons{}})
+	if tasks := launches(r.offer("b")); len(tasks) > 0 {
+		t.Fatalf("launched %v after the cordon ended, want nothing", tasks)
+	}
+
+	r.do(cordon)
+	next := r.replacement("c")
+	if goal := r.get(only).Goal; goal != core.GoalRunning {
+		t.Fatalf("goal = %v before the replacement runs, want Running", goal)
+	}
+	r.status(next, "TASK_RUNNING")
+	b := r.wait(5 * time.Second)
+	if len(kills(b)) != 1 || r.get(only).KillReason != "Draining" {
+		t.Errorf("kills = %v, want only %s", kills(b), only)
+	}
+}

@@ -184,7 +184,7 @@ func (m *Machine) resumeAfterSafeMode(c *connection) {
 	for d := range m.st.Deployments() {
 		m.markActionsDirty(d)
 	}
-	if m.st.DrainCount() > 0 {
+	if m.st.HasDrains() {
 		for i := range m.st.Instances() {
 			if m.st.DrainOf(i) != nil {
 				m.markDirty(i.Spec)

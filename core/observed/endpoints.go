@@ -83,7 +83,7 @@ func readinessCheckedSince(st *state.View, id core.PathID) core.Timestamp {
 			return d.StartedAt
 		}
 	}
-	if st.DrainCount() > 0 {
+	if st.HasDrains() {
 		for i := range st.InstancesOf(id) {
 			if drain := st.DrainOf(i); drain != nil {
 				return drain.Since

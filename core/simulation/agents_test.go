@@ -25,6 +25,7 @@ type agent struct {
 	recovering  bool // a new master waits for it to reregister
 	gone        bool // permanently removed
 	wasDrained  bool // a person has drained it at some time
+	isCordoned  bool // Kubernetes places no pods on it
 	isForgiven  bool // a person has killed one of its instances while it was cut off
 	abandoned   bool // it never returns, and the master is never told so
 }
@@ -525,6 +526,7 @@ func (m *master) sendUnexpectedUpdate() {
 // app that needs the port.
 func (m *master) heal() {
 	for _, a := range slices.Clone(m.agents) {
+		m.setCordon(a, false)
 		for _, t := range a.tasks {
 			m.makeHealthy(t)
 			if t.Alive() && !t.dying && m.w.checker.isCorrupted(t.Name.Instance) && t.hasFixedPort() {

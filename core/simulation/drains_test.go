@@ -3,6 +3,8 @@ package simulation
 import (
 	"stadion/core"
 	"stadion/core/machine"
+	"stadion/core/state"
+	"stadion/offers"
 )
 
 // drain starts or ends the drain of a random agent (U-25).
@@ -16,6 +18,41 @@ func (c *client) drain() {
 	} else {
 		c.submit(l, machine.EndDrain{AgentID: id}, nil, nil)
 	}
+}
+
+// cordon cordons or uncordons a random node of Kubernetes.
+func (c *client) cordon() {
+	for _, m := range c.w.masters {
+		if m.api != nil && len(m.agents) > 0 && c.w.faults {
+			a := m.agents[c.w.rnd.IntN(len(m.agents))]
+			m.setCordon(a, !a.isCordoned)
+		}
+	}
+}
+
+func (m *master) setCordon(a *agent, isCordoned bool) {
+	if a.isCordoned == isCordoned {
+		return
+	}
+	a.isCordoned = isCordoned
+	a.wasDrained = true
+	m.rescindAgentOffer(a)
+	m.sendEvent(offers.Cordons{AgentIDs: m.cordonedAgents()})
+}
+
+func (m *master) cordonedAgents() (ids []string) {
+	for _, a := range m.agents {
+		if a.isCordoned {
+			ids = append(ids, a.info.ID)
+		}
+	}
+	return ids
+}
+
+// isLeaving reports whether the agent of an instance is drained, or is cordoned and the instance has no sibling.
+func isLeaving(v *state.View, i *core.Instance) bool {
+	spec, exists := v.Spec(i.Spec)
+	return i.Agent != nil && (v.Drain(i.Agent.ID) != nil || v.Cordon(i.Agent.ID) != nil && exists && spec.InstanceCount() == 1)
 }
 
 // endDrains ends all drains, because some apps need every agent.
@@ -32,7 +69,7 @@ func (c *client) endDrains() {
 func (l *server) isDraining(id core.PathID) bool {
 	now := l.m.State()
 	for i := range now.InstancesOf(id) {
-		if i.Agent != nil && (now.Drain(i.Agent.ID) != nil || l.history.prev.Drain(i.Agent.ID) != nil) {
+		if isLeaving(&now.View, i) || isLeaving(&l.history.prev.View, i) {
 			return true
 		}
 	}
@@ -43,7 +80,7 @@ func (l *server) isDraining(id core.PathID) bool {
 // allows extra capacity, a healthy instance may be killed only when the desired number remains.
 func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 	now := l.m.State()
-	if i.Agent == nil || now.Drain(i.Agent.ID) == nil {
+	if !isLeaving(&now.View, i) {
 		return
 	}
 	spec, exists := now.Spec(i.Spec)
@@ -65,6 +102,9 @@ func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 		return
 	}
 	j.w.Seen["instances moved"]++
+	if now.Drain(i.Agent.ID) == nil {
+		j.w.Seen["instances moved by a cordon"]++
+	}
 	s, _ := now.Spec(i.Spec)
 	left := 0
 	for other := range now.InstancesOf(i.Spec) {

@@ -139,7 +139,7 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			}
 		}
 	}
-	if now.DrainCount() > 0 {
+	if now.HasDrains() {
 		for id := range now.AllCounts() {
 			if l.isDraining(id) {
 				j.launchLimit(l, id)
@@ -425,7 +425,7 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		wanted = deployments.PlannedCanaries(s)
 	}
 	for _, i := range victims {
-		if fresh(i) && left < wanted && now.Drain(i.Agent.ID) == nil && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
+		if fresh(i) && left < wanted && !isLeaving(&now.View, i) && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
 			j.w.fail("D-58: an upgrade of %s stops %s, which already runs the target version", id, describeInstance(i))
 		}
 	}

@@ -106,7 +106,7 @@ func (m *master) subscribe(l *server) bool {
 		a.offer, a.filteredUntil, a.idleUntil = nil, 0, nil
 	}
 	m.w.tracef("server %d is subscribed", l.number)
-	m.sendEvent(offers.Subscribed{FrameworkID: m.framework(), MasterURL: "http://master"})
+	m.sendEvent(offers.Subscribed{FrameworkID: m.framework(), MasterURL: "http://master", Cordoned: m.cordonedAgents()})
 	for _, t := range m.allTasks() {
 		m.flush(t)
 	}
@@ -196,7 +196,7 @@ func (m *master) allocate() {
 	}
 	var list []offers.Offer
 	for _, a := range m.agents {
-		if !a.reachable() || a.lost || a.offer != nil || m.w.clock.now < a.filteredUntil {
+		if !a.reachable() || a.lost || a.isCordoned || a.offer != nil || m.w.clock.now < a.filteredUntil {
 			continue
 		}
 		role := wanting[m.w.rnd.IntN(len(wanting))]

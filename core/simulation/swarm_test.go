@@ -76,7 +76,7 @@ func TestSwarm(t *testing.T) {
 		seenWaitingGate,
 		seenDaemonTask, seenLostAgent, seenDaemonLabel, seenAutomaticWork, seenRejectedWork,
 		seenBoundLaunch, seenBoundKill, "instances moved", "states skipped", "deletions reported", "connections lost",
-		"conflicts over room", "names in use", "refusals", "deletions by others", "pods brought back")
+		"conflicts over room", "names in use", "refusals", "deletions by others", "pods brought back", "instances moved by a cordon")
 	for where := range boundaries { // F1
 		if sum.Deaths[where] == 0 {
 			t.Errorf("no server crashed %s, want at least one crash", where)

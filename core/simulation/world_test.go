@@ -252,6 +252,7 @@ func (w *World) planFaults() {
 		w.planPoolLoss()
 	}
 	w.scheduleRandomly(o.Drains, 8, w.client.drain)
+	w.scheduleRandomly(o.Drains, 8, w.client.cordon)
 	w.scheduleRandomly(o.Drains, 8, w.client.changeGateway)
 	w.scheduleRandomly(o.Rot, 3, w.corruptRow)
 	w.scheduleRandomly(o.Clocks && o.Operations > 0, 1, w.jumpClock)

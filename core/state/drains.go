@@ -18,6 +18,16 @@ func (v *View) Drains() iter.Seq[*core.Drain] { return valuesWithPrefix(&v.drain
 // DrainCount returns the number of drains.
 func (v *View) DrainCount() int { return v.drains.Len() }
 
+// Cordon returns the cordon of an agent, or nil if it has none. A cordon is set in the engine, and acts as a drain for
+// the specs that core.LeavesCordonedAgent selects.
+func (v *View) Cordon(agentID string) *core.Drain {
+	d, _ := v.cordons.Get(agentID)
+	return d
+}
+
+// HasDrains reports whether any agent is drained or cordoned. If not, DrainOf returns nil for every instance.
+func (v *View) HasDrains() bool { return v.drains.Len() > 0 || v.cordons.Len() > 0 }
+
 // IsMovable reports whether an instance would be replaced if its agent were drained. Instances with persistent volumes,
 // daemons and job runs are never replaced.
 func (v *View) IsMovable(i *core.Instance) bool {
@@ -26,14 +36,21 @@ func (v *View) IsMovable(i *core.Instance) bool {
 		(i.Goal == core.GoalRunning && i.IsLaunched() || i.IsTerminating())
 }
 
-// DrainOf returns the drain that is moving an instance off its agent, or nil if there is none.
+// DrainOf returns the drain or cordon that is moving an instance off its agent, or nil if there is none.
 func (v *View) DrainOf(i *core.Instance) *core.Drain {
-	if i.Agent != nil {
-		if d := v.Drain(i.Agent.ID); d != nil && v.IsMovable(i) {
-			return d
-		}
+	if i.Agent == nil {
+		return nil
 	}
-	return nil
+	drain := v.Drain(i.Agent.ID)
+	cordon := v.Cordon(i.Agent.ID)
+	if drain == nil && cordon == nil || !v.IsMovable(i) {
+		return nil
+	}
+	spec, _ := v.Spec(i.Spec)
+	if drain == nil && core.LeavesCordonedAgent(spec) {
+		return cordon
+	}
+	return drain
 }
 
 // IsPlaced reports whether an instance counts toward constraints. An instance that is being moved off a drained agent
@@ -51,4 +68,24 @@ func (s *State) RemoveDrain(agentID string) {
 	if _, had := s.drains.Delete(agentID); had {
 		s.record(TableDrain, agentID, nil)
 	}
+}
+
+// SetCordons replaces the cordons of an engine. It returns the IDs of the agents whose cordon began or ended.
+func (s *State) SetCordons(engine core.Engine, agentIDs []string, now core.Timestamp) (changed map[string]bool) {
+	changed = make(map[string]bool)
+	isCordoned := make(map[string]bool)
+	for _, id := range agentIDs {
+		isCordoned[id] = true
+		if s.Cordon(id) == nil {
+			s.cordons.Set(id, &core.Drain{AgentID: id, Engine: engine, Since: now})
+			changed[id] = true
+		}
+	}
+	for _, d := range s.cordons.Values() {
+		if d.Engine == engine && !isCordoned[d.AgentID] {
+			s.cordons.Delete(d.AgentID)
+			changed[d.AgentID] = true
+		}
+	}
+	return changed
 }

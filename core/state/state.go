@@ -24,6 +24,7 @@ type View struct {
 	finished         btree.Map[core.PathID, string] // deployment IDs; see FinishSpec
 	failures         btree.Map[core.PathID, *core.TaskFailure]
 	drains           btree.Map[string, *core.Drain] // by agent ID
+	cordons          btree.Map[string, *core.Drain] // by agent ID
 	counts           btree.Map[core.PathID, Counts]
 	health           btree.Map[core.InstanceID, *HealthResults]
 	lastAlive        btree.Map[core.InstanceID, bool]
@@ -133,6 +134,7 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 	v.unknownTasks, v.adoption = *s.unknownTasks.Copy(), s.adoption
 	v.secretStatuses, v.secretVersions = *s.secretStatuses.Copy(), *s.secretVersions.Copy()
 	v.compat = s.compat
+	v.cordons = *s.cordons.Copy()
 	v.gateways = *s.gateways.Copy()
 	v.finished = *s.finished.Copy()
 	v.tokens, v.logins = *s.tokens.Copy(), *s.logins.Copy()

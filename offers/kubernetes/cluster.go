@@ -51,10 +51,11 @@ type cluster struct {
 	pods          map[string]*pod // this framework's pods, by name
 	dirtyNodes    map[string]bool // nodes whose offers must be recomputed
 	nodeByOffer   map[string]*node
-	offerCount    int       // number of offers made so far
-	lastSweep     time.Time // time of the last sweep for finished pods
-	firstReadyAt  time.Time // when the first usable node became ready; zero until then
-	offerIDPrefix string    // prefix that makes offer IDs unique to a connection
+	cordons       map[string]time.Time // when this server first saw that a node is cordoned, by name
+	offerCount    int                  // number of offers made so far
+	lastSweep     time.Time            // time of the last sweep for finished pods
+	firstReadyAt  time.Time            // when the first usable node became ready; zero until then
+	offerIDPrefix string               // prefix that makes offer IDs unique to a connection
 
 	reservations map[string]*reservation // by reservation ID
 	claimUsers   map[string]int          // number of active pods per claim name
@@ -75,7 +76,7 @@ func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, s
 	c := cluster{cfg: cfg, emit: emit, framework: framework, nodes: make(map[string]*node),
 		pods: make(map[string]*pod), dirtyNodes: make(map[string]bool), nodeByOffer: make(map[string]*node),
 		reservations: make(map[string]*reservation), claimUsers: make(map[string]int),
-		markedClaims:      make(map[string]time.Time),
+		markedClaims: make(map[string]time.Time), cordons: make(map[string]time.Time),
 		persistentVolumes: make(map[string]*corev1.PersistentVolume), clock: remoteclock.New(cfg.Log)}
 	c.setRoles(roles, suppressed)
 	return c
@@ -102,6 +103,7 @@ func (c *cluster) onNodeUpdate(o *corev1.Node) {
 		clear(n.filters)
 	}
 	n.updateReadiness(o, c.clock, time.Now())
+	c.recordCordon(o.Name, o.Spec.Unschedulable, time.Now())
 	if n.ready && n.schedulable && len(n.taints) == 0 && (c.firstReadyAt.IsZero() || n.readySince.Before(c.firstReadyAt)) {
 		c.firstReadyAt = n.readySince
 	}
@@ -121,6 +123,7 @@ func (c *cluster) checkNodeLost(n *node, now time.Time) {
 func (c *cluster) onNodeDelete(name string) {
 	n := c.ensureNode(name)
 	n.readySince = time.Time{}
+	c.recordCordon(name, false, time.Now())
 	if n.exists = false; !n.unresponsive {
 		n.unresponsiveSince = time.Now()
 	}
@@ -156,7 +159,7 @@ func (c *cluster) onForeignPodDelete(p *corev1.Pod) {
 func (c *cluster) markConnected(url string) {
 	c.offerIDPrefix, c.connected = uuid.NewString(), true
 	c.emit(offers.Subscribed{FrameworkID: c.framework, MasterURL: url, HomeRegion: c.homeRegion(),
-		Principal: principal})
+		Principal: principal, Cordoned: c.cordonedNodes()})
 	for name := range c.nodes {
 		c.dirtyNodes[name] = true
 	}

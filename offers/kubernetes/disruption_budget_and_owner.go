@@ -50,8 +50,9 @@ type appObjects struct {
 	secrets        appSecrets
 	ownerCreations singleflight.Group // lets concurrent launches of an app share one request to create its owner
 
-	mu     sync.Mutex
-	owners map[string]ownerUse // by name
+	mu      sync.Mutex
+	owners  map[string]ownerUse // by name
+	overdue map[string]bool     // see cluster.overdueOwners
 }
 
 // ownerUse tracks the recent use of an owner. It prevents a new pod from getting an owner that is being deleted,
@@ -119,7 +120,7 @@ func (o *appObjects) reconcile(ctx context.Context) {
 // administrator created.
 func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.RunSpec) bool {
 	b := o.budget(spec)
-	if b == nil {
+	if b == nil || spec.InstanceCount() == 1 && o.isOverdue(name) {
 		return false
 	}
 	existing, owned := o.lookup(o.budgets, name, spec)
@@ -132,6 +133,18 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 	err := o.d.writeObject(ctx, o.d.api.PolicyV1().RESTClient(), "poddisruptionbudgets", name, b, owned)
 	o.logWriteError("budget", name, err)
 	return owned || existing == nil
+}
+
+func (o *appObjects) setOverdue(owners map[string]bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.overdue = owners
+}
+
+func (o *appObjects) isOverdue(owner string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.overdue[owner]
 }
 
 // lookup returns the cached object with the given name, or nil if there is none. It also reports whether this
@@ -273,15 +286,17 @@ func (o *appObjects) createOwner(ctx context.Context, name string, app core.Path
 	return t, err
 }
 
-// budget returns the PodDisruptionBudget of a spec, or nil if the spec has fewer than two instances. The budget allows
-// as many unavailable instances as the upgrade strategy does. It always allows at least one unavailable instance, so
-// that administrators can drain nodes.
+// budget returns the PodDisruptionBudget of a spec, or nil if it needs none. The budget allows as many unavailable
+// instances as the upgrade strategy does, and at least one, so that administrators can drain nodes. An only instance is
+// protected only if the scheduler replaces it when its node is cordoned.
 func (o *appObjects) budget(spec core.RunSpec) *applypolicyv1.PodDisruptionBudgetApplyConfiguration {
 	n := spec.InstanceCount()
-	if n < 2 {
+	minAvailable := min(n-1, int(math.Ceil(float64(n)*float64(spec.UpgradePolicy().MinimumHealthCapacity))))
+	if core.LeavesCordonedAgent(spec) {
+		minAvailable = 1
+	} else if n < 2 {
 		return nil
 	}
-	minAvailable := min(n-1, int(math.Ceil(float64(n)*float64(spec.UpgradePolicy().MinimumHealthCapacity))))
 	labels, annotations := o.d.appMetadata(spec.SpecID(), spec.SpecVersion())
 	return applypolicyv1.PodDisruptionBudget(objectName(spec.SpecID(), string(spec.SpecID())), o.d.cfg.Namespace).
 		WithLabels(labels).WithAnnotations(annotations).WithSpec(applypolicyv1.PodDisruptionBudgetSpec().

@@ -213,6 +213,7 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 			d.runQueuedCalls()
 		case <-tick.C:
 			d.tick(time.Now())
+			d.objects.setOverdue(d.overdueOwners(time.Now()))
 		case <-d.ctx.Done():
 			return d.ctx.Err()
 		}

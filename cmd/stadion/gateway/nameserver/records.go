@@ -116,7 +116,8 @@ func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
 
 // selectTasks returns the tasks that are listed under the app's name. These are normally the healthy tasks on reachable
 // agents. If there are none, it returns all tasks, so that the members of a clustered app can find each other before
-// they become healthy. In both cases, it omits draining tasks.
+// they become healthy. Draining tasks are listed only if the app has no others, because they may still serve, and
+// resolvers would cache the absence of an address.
 func selectTasks(tasks []*taskRecords, hasHealthChecks bool) []*taskRecords {
 	var running, healthy []*taskRecords
 	for _, task := range tasks {
@@ -127,6 +128,9 @@ func selectTasks(tasks []*taskRecords, hasHealthChecks bool) []*taskRecords {
 		if (task.Healthy || !hasHealthChecks) && !task.Unreachable {
 			healthy = append(healthy, task)
 		}
+	}
+	if len(running) == 0 {
+		return tasks
 	}
 	if len(healthy) == 0 {
 		return running

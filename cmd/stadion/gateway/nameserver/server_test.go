@@ -245,7 +245,7 @@ func TestTaskSelection(t *testing.T) {
 		"all unhealthy":          {true, unhealthy, unhealthy, "127.0.1.1 127.0.1.2"},
 		"no health checks":       {false, unhealthy, healthy, "127.0.1.1 127.0.1.2"},
 		"draining and unhealthy": {true, draining, unhealthy, "127.0.1.2"},
-		"all draining":           {false, draining, draining, "NOERROR SOA"},
+		"all draining":           {false, draining, draining, "127.0.1.1 127.0.1.2"},
 		"one unreachable":        {false, unreachable, healthy, "127.0.1.2"},
 		"all unreachable":        {false, unreachable, unreachable, "127.0.1.1 127.0.1.2"},
 		"malformed address":      {false, healthy, malformed, "127.0.1.1"},
