@@ -122,10 +122,16 @@ func (m *Machine) updateDaemonTarget(id core.PathID) {
 func (m *Machine) isDaemonVersionWithheld(d *core.Deployment, spec core.RunSpec) bool {
 	id := spec.SpecID()
 	a, isCurrent := d.CurrentActionOn(id)
-	if isCurrent && d.Paused() || hasLaterAction(d, id) {
+	if hasLaterAction(d, id) {
 		return true
 	}
-	if a.Kind != core.ActionRestart || d.IsRecovery() || m.deploys.completedActions[d.ID][id] {
+	if m.deploys.completedActions[d.ID][id] { // Nothing would replace a further instance of the previous version.
+		return false
+	}
+	if isCurrent && d.Paused() {
+		return true
+	}
+	if a.Kind != core.ActionRestart || d.IsRecovery() {
 		return false
 	}
 	for i := range m.st.InstancesOf(id) {
