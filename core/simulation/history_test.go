@@ -510,7 +510,8 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 
 // extraBesideCanaries returns the number of instances by which a spec with waiting canaries may exceed its capacity. The
 // canaries may have used all of the extra capacity. During a restart or drain, the stable version therefore has the
-// whole capacity to itself. The canaries of an earlier candidate do not count while they are being replaced.
+// whole capacity to itself. The canaries of an earlier candidate and those on drained agents do not count while they
+// are being replaced.
 func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
 	c := core.UnpromotedCanary(spec)
 	if c == nil {
@@ -521,7 +522,8 @@ func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
 	}
 	now := l.m.State()
 	for i := range now.InstancesOf(spec.SpecID()) {
-		if own, _ := now.SpecOf(i); core.UnpromotedCanary(own) != nil && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+		own, _ := now.SpecOf(i)
+		if core.UnpromotedCanary(own) != nil && (!spec.SpecVersionInfo().IsUpToDate(i.Version) || isLeaving(&now.View, i)) {
 			extra++
 		}
 	}
