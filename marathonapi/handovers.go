@@ -27,6 +27,16 @@ func (s *Server) knownHandovers() []inspect.Handover {
 	return nil
 }
 
+// handedOverRouting returns the value of ownership.Index.HandedOver.
+func (s *Server) handedOverRouting() (apps []string) {
+	for _, h := range s.knownHandovers() {
+		if len(h.Routing) > 0 {
+			apps = append(apps, string(h.Routing))
+		}
+	}
+	return apps
+}
+
 // forwardingNodes returns the hosts of some reachable nodes of the engine that hands apps over. It prefers nodes that
 // are not being drained.
 func (s *Server) forwardingNodes(ctx context.Context) ([]string, error) {

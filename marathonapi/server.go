@@ -204,6 +204,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.setGauges()
 	s.setStorageGauges()
 	s.setClientGauges()
+	s.names.HandedOver = s.handedOverRouting
 	if s.log == nil {
 		s.log = zap.NewNop()
 	}

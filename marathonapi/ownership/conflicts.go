@@ -113,9 +113,9 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 	x.update(view)
 	var conflicts []Conflict
 	for _, spec := range specs {
-		h := x.holders[spec]
+		h := x.holders[source{spec: spec}]
 		if h == nil {
-			h = newHolder(spec)
+			h = newHolder(source{spec: spec})
 		}
 		isOwn := rules.TeamOf(h.id)
 		limit := len(conflicts) + maxConflicts

@@ -1,6 +1,7 @@
 package ownership
 
 import (
+	"encoding/json"
 	"iter"
 	"slices"
 	"sync"
@@ -14,11 +15,21 @@ import (
 // view, so it never holds more than the definitions of one view. The zero value is ready to use, and its methods are safe
 // for concurrent use.
 type Index struct {
+	// HandedOver returns a routing.AppState in JSON for each app that runs on plain Kubernetes. The gateways still serve such
+	// an app, so it keeps its names. HandedOver may be nil, and it must not block.
+	HandedOver func() []string
+
 	mu       sync.Mutex
-	holders  map[core.RunSpec]*holder
+	holders  map[source]*holder
 	byKey    buckets // by routing.Name.Key
 	enclosed buckets // by routing.Name.EnclosingKeys
 	pass     uint64  // counts the calls of update
+}
+
+// source is the origin of a holder. Exactly one field is set.
+type source struct {
+	spec       core.RunSpec
+	handedOver string // see Index.HandedOver
 }
 
 // holder is one version of an app or pod with its claims.
@@ -26,7 +37,7 @@ type holder struct {
 	id     core.PathID
 	claims []routing.Claim
 	ports  []int // all service ports in claims
-	// labelPorts lists the service ports that only a label claims.
+	// labelPorts lists the service ports that the port allocator cannot see in the definition, such as those of labels.
 	labelPorts []int
 	pass       uint64 // the last pass in which the view contained the version
 	isCurrent  bool
@@ -49,10 +60,22 @@ func (b buckets) remove(key string, h *holder) {
 	}
 }
 
-func newHolder(spec core.RunSpec) *holder {
-	h := &holder{id: spec.SpecID(), claims: routing.Claims(spec)}
+func newHolder(from source) *holder {
+	h := &holder{}
+	if from.spec != nil {
+		h.id = from.spec.SpecID()
+		h.claims = routing.Claims(from.spec)
+	} else {
+		var app routing.AppState
+		err := json.Unmarshal([]byte(from.handedOver), &app)
+		if err != nil || app.Definition == nil {
+			return h // The gateways ignore such a record too.
+		}
+		h.id = app.ID
+		h.claims = routing.ClaimsOfState(&app)
+	}
 	var assigned []int
-	if app, isApp := spec.(*core.App); isApp {
+	if app, isApp := from.spec.(*core.App); isApp {
 		assigned = app.ServicePorts()
 	}
 	for _, claim := range h.claims {
@@ -71,16 +94,16 @@ func newHolder(spec core.RunSpec) *holder {
 // update makes the index match a view. It parses only the versions that are new. The caller holds mu.
 func (x *Index) update(view *state.View) {
 	if x.holders == nil {
-		x.holders = map[core.RunSpec]*holder{}
+		x.holders = map[source]*holder{}
 		x.byKey = buckets{}
 		x.enclosed = buckets{}
 	}
 	x.pass++
 	count := 0
-	for spec, isCurrent := range heldVersions(view) {
-		h := x.holders[spec]
+	keep := func(from source, isCurrent bool) {
+		h := x.holders[from]
 		if h == nil {
-			h = x.add(spec)
+			h = x.add(from)
 		}
 		if h.pass != x.pass {
 			h.pass = x.pass
@@ -89,19 +112,27 @@ func (x *Index) update(view *state.View) {
 		}
 		h.isCurrent = h.isCurrent || isCurrent
 	}
+	for spec, isCurrent := range heldVersions(view) {
+		keep(source{spec: spec}, isCurrent)
+	}
+	if x.HandedOver != nil {
+		for _, app := range x.HandedOver() {
+			keep(source{handedOver: app}, true)
+		}
+	}
 	if count == len(x.holders) {
 		return
 	}
-	for spec, h := range x.holders {
+	for from, h := range x.holders {
 		if h.pass != x.pass {
-			x.remove(spec, h)
+			x.remove(from, h)
 		}
 	}
 }
 
-func (x *Index) add(spec core.RunSpec) *holder {
-	h := newHolder(spec)
-	x.holders[spec] = h
+func (x *Index) add(from source) *holder {
+	h := newHolder(from)
+	x.holders[from] = h
 	for n := range h.claims {
 		claim := &h.claims[n]
 		x.byKey.add(claim.Key(), h, claim)
@@ -112,8 +143,8 @@ func (x *Index) add(spec core.RunSpec) *holder {
 	return h
 }
 
-func (x *Index) remove(spec core.RunSpec, h *holder) {
-	delete(x.holders, spec)
+func (x *Index) remove(from source, h *holder) {
+	delete(x.holders, from)
 	for _, claim := range h.claims {
 		x.byKey.remove(claim.Key(), h)
 		for _, key := range claim.EnclosingKeys() {
@@ -218,7 +249,7 @@ func (h *holder) precedes(other *holder) bool {
 func (x *Index) ReservedPorts(view *state.View, added []core.RunSpec) map[int]bool {
 	var ports []int
 	for _, spec := range added {
-		ports = append(ports, newHolder(spec).labelPorts...)
+		ports = append(ports, newHolder(source{spec: spec}).labelPorts...)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -18,6 +18,9 @@ import (
 // anyDomain represents --domain in a Name, because the server does not know that flag.
 const anyDomain = "*"
 
+// placeholderDomainLength is the length of the result of placeholderDomain.
+const placeholderDomainLength = 32
+
 // The server does not know --vip_network either, so it compares the addresses of VIPs for these prefix lengths of IPv4.
 // Names collide too often in smaller networks to reject them on suspicion.
 const (
@@ -62,8 +65,15 @@ type Claim struct {
 
 // Claims returns the names that any gateway could serve for a normalized definition, whatever its flags are. A service
 // port of 0 claims nothing. The result has no duplicate names.
-func Claims(spec core.RunSpec) []Claim {
-	state, services := parseForAnyGateway(spec)
+func Claims(spec core.RunSpec) []Claim { return listClaims(spec, stateWithoutTasks(spec)) }
+
+// ClaimsOfState is like Claims for an app whose definition is gone, but which the gateways still serve. The state must have
+// a Definition.
+func ClaimsOfState(state *AppState) []Claim { return listClaims(nil, state) }
+
+// listClaims returns the claims of a state. The spec only determines the paths of fields, and it may be nil.
+func listClaims(spec core.RunSpec, state *AppState) []Claim {
+	services := parseForAnyGateway(state)
 	c := claimList{spec: spec, state: state, domain: placeholderDomain(state), isAdded: map[Name]bool{}}
 	c.add(Name{kind: dnsName, value: DNSLabel(state.ID)}, "/id")
 	// A service port is claimed even if no gateway listens on it, because the app keeps it through later changes.
@@ -85,9 +95,9 @@ func Claims(spec core.RunSpec) []Claim {
 // ForeignTargetFields returns the paths of the labels that make a gateway connect to something other than the app's own
 // tasks. These labels name a static server, or a fixed port on the agents.
 func ForeignTargetFields(spec core.RunSpec) []string {
-	state, services := parseForAnyGateway(spec)
+	state := stateWithoutTasks(spec)
 	var fields []string
-	for _, s := range services {
+	for _, s := range parseForAnyGateway(state) {
 		switch {
 		case len(s.servers) == 0 && (s.targetPort == 0 || state.Definition.HasContainerNetwork):
 		case s.kind == traefikService:
@@ -100,29 +110,46 @@ func ForeignTargetFields(spec core.RunSpec) []string {
 	return slices.Compact(fields)
 }
 
-// parseForAnyGateway returns every service that a gateway could derive from a definition. It parses the marathon-lb and
-// Traefik labels separately, because a gateway may read only one kind, and a route of one kind suppresses the default
-// host of the other.
-func parseForAnyGateway(spec core.RunSpec) (*AppState, []*service) {
-	state := stateWithoutTasks(spec)
-	options := Options{Groups: []string{AllGroups}, Domain: placeholderDomain(state), CertDir: "/"}
+// parseForAnyGateway returns every service that a gateway could derive from an app's state.
+//
+// A port's templates depend on whether the port has a host, and a gateway's flags decide which port gets the default host,
+// if any. The function therefore parses each port with and without it. It also parses the marathon-lb and Traefik labels
+// separately, because a gateway may read only one kind, and a route of one kind suppresses the default host of the other.
+func parseForAnyGateway(state *AppState) []*service {
+	options := Options{Groups: []string{AllGroups}, CertDir: "/"}
 	services, _ := parseLabels(state, &options)
+	options.Domain = placeholderDomain(state)
+	options.hasDefaultHostOnEveryPort = true
+	if !hasVHostLabel(state) {
+		more, _ := parseLabels(state, &options)
+		services = append(services, more...)
+	}
 
 	traefikOnly := *state
 	traefikOnly.Labels = maps.Clone(state.Labels)
 	maps.DeleteFunc(traefikOnly.Labels, func(key, _ string) bool { return !strings.HasPrefix(key, traefikPrefix) })
 	if len(traefikOnly.Labels) == 0 {
-		return state, services
+		return services
 	}
 	options.Traefik = true
 	more, _ := parseLabels(&traefikOnly, &options)
-	return state, append(services, slices.DeleteFunc(more, func(s *service) bool { return s.kind != traefikService })...)
+	return append(services, slices.DeleteFunc(more, func(s *service) bool { return s.kind != traefikService })...)
+}
+
+// hasVHostLabel reports whether one of an app's ports names a host, so that no gateway gives the app a default host.
+func hasVHostLabel(state *AppState) bool {
+	for n := range state.Definition.Ports {
+		if strings.TrimSpace(state.Labels[fmt.Sprintf("HAPROXY_%d_VHOST", n)]) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 // placeholderDomain returns a valid value of --domain that the app's labels cannot contain, because it is their hash.
 func placeholderDomain(state *AppState) string {
 	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q", state.ID, state.Labels))
-	return hex.EncodeToString(digest[:16])
+	return hex.EncodeToString(digest[:placeholderDomainLength/2])
 }
 
 func labelField(label string) string { return "/labels/" + label }

@@ -95,12 +95,8 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 	if options.Traefik {
 		p.parseTraefik()
 	}
-	if n := slices.IndexFunc(ports, (*portConfig).canServeHTTP); n >= 0 && !p.hasRule && options.Domain != "" {
-		ports[n].hosts = []string{p.defaultHost()}
-		if host := traefikHost(state.ID, "", options.Domain); options.Traefik && host != p.defaultHost() {
-			ports[n].hosts = append(ports[n].hosts, host)
-			ports[n].aliasHost = host
-		}
+	if !p.hasRule && options.Domain != "" {
+		p.assignDefaultHosts(ports)
 	}
 	for _, port := range ports {
 		p.services = append(p.services, port.finish())
@@ -109,6 +105,24 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 	p.applyClientLimits()
 	p.parseVIPs()
 	return p.services, p.problems
+}
+
+// assignDefaultHosts gives the hosts below --domain to the first port that can serve HTTP.
+func (p *parser) assignDefaultHosts(ports []*portConfig) {
+	alias := traefikHost(p.state.ID, "", p.options.Domain)
+	for _, port := range ports {
+		if !port.canServeHTTP() {
+			continue
+		}
+		port.hosts = []string{p.defaultHost()}
+		if p.options.Traefik && alias != p.defaultHost() {
+			port.hosts = append(port.hosts, alias)
+			port.aliasHost = alias
+		}
+		if !p.options.hasDefaultHostOnEveryPort {
+			return
+		}
+	}
 }
 
 // CheckLabels returns the problems that a gateway would find in the marathon-lb and Traefik labels of a normalized app or

@@ -26,6 +26,9 @@ type Options struct {
 	// them as targets.
 	OwnPorts []uint16
 	OwnAddrs []netip.Addr
+
+	// hasDefaultHostOnEveryPort gives the default host to every port that could get it, and not only to the first one.
+	hasDefaultHostOnEveryPort bool
 }
 
 // Reservation reserves a host or wildcard for the apps whose ID is Owner or is nested under Owner.

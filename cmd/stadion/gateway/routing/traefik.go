@@ -228,6 +228,10 @@ func (p *parser) findTraefikRule(name string, keys map[string]string, mayUseDefa
 		return "", ""
 	}
 	host := traefikHost(p.state.ID, name, domain)
+	// The server and the gateways must agree on whether the segment has a route, whatever the lengths of their domains are.
+	if keys[domainProperty] == "" && len(host)-len(domain)+placeholderDomainLength > maxHostLength {
+		return "", ""
+	}
 	if name == "" && domain == p.options.Domain && host != p.defaultHost() {
 		return "Host:" + host + "," + p.defaultHost(), p.defaultHost()
 	}
