@@ -39,6 +39,8 @@ type gatewayReport struct {
 	isCurrent  bool
 	problem    string
 	submitted  core.EventPosition // the progress that the scheduler knows
+	startedAt  core.Timestamp     // the start of the process that sent the last report
+	sharedAt   core.Timestamp     // when an older process last reported after a newer one; 0 if never
 
 	urls         map[core.PathID][]string
 	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
@@ -117,6 +119,10 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	entry := g.entry(snap, report.ID)
 	entry.receivedAt = now
 	entry.problem = report.Error
+	if report.StartedAt < entry.startedAt {
+		entry.sharedAt = now
+	}
+	entry.startedAt = report.StartedAt
 	entry.isCurrent = report.Error == "" && applied != nil && !applied.IsBefore(snap.Gauges().LastStop)
 	if entry.isCurrent {
 		entry.currentAt = now
@@ -185,6 +191,10 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 	default:
 		g.State = types.GatewayCurrent
 		g.LagSeconds = 0
+	}
+	if g.Problem == "" && report.sharedAt != 0 && now.Sub(report.sharedAt) < gatewaySilence {
+		g.Problem = fmt.Sprintf("Several gateways use the ID %s, so deployments wait for only one of them. Give their machines "+
+			"different host names, or put each machine's own address in --http.", g.ID)
 	}
 	return g
 }

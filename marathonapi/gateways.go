@@ -90,6 +90,8 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	}
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
 	receipt.Gateways = max(1, r.snap.GatewayCount())
+	stored, isKnown = s.loop.Snapshot().Gateway(report.ID) // This report may have shown that the gateway has caught up.
+	receipt.IsLate = isKnown && stored.IsLate
 	return r.respond(http.StatusOK, receipt)
 }
 
@@ -151,7 +153,7 @@ func (s *Server) removeGateway(r *request) error {
 	return r.NoContent(http.StatusNoContent)
 }
 
-// gatewayProblems returns a sentence about the gateways that are stale or unreachable, or "" if there are none.
+// gatewayProblems returns a sentence about the gateways that need attention, or "" if there are none.
 func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count int) {
 	for _, g := range s.gateways.describe(snap, core.NewTimestamp(s.now())) {
 		if g.Problem == "" {
@@ -163,7 +165,7 @@ func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count in
 		}
 	}
 	if count > 1 {
-		problem = format.Count(count, "gateway") + " are not current. " + problem
+		problem = format.Count(count, "gateway") + " need attention. " + problem
 	}
 	return problem, count
 }

@@ -64,3 +64,26 @@ func TestGatewayDetailsAreLimited(t *testing.T) {
 		t.Error("reserve() did not release the bytes of a replaced report")
 	}
 }
+
+func TestSharedGatewayIDIsReported(t *testing.T) {
+	st := twoTeams()
+	st.PutGateway(&core.Gateway{ID: "edge:80"})
+	snap := st.Snapshot(1, 1, start)
+	var reports gatewayReports
+	problemAfter := func(startedAt, now core.Timestamp) string {
+		reports.record(snap, &types.GatewayReport{ID: "edge:80", StartedAt: startedAt}, &core.EventPosition{}, now)
+		return reports.describe(snap, now)[0].Problem
+	}
+	problem := problemAfter(1, start) + problemAfter(2, start)
+	if problem != "" {
+		t.Errorf("problem after a restart = %q, want none", problem)
+	}
+	problem = problemAfter(1, start)
+	if !strings.Contains(problem, "Several gateways") {
+		t.Errorf("problem while both processes report = %q, want the shared ID", problem)
+	}
+	problem = problemAfter(1, start.Add(gatewaySilence))
+	if problem != "" {
+		t.Errorf("problem after one process has exited = %q, want none", problem)
+	}
+}

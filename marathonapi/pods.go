@@ -7,9 +7,9 @@ import (
 
 	"stadion/core"
 	"stadion/core/machine"
-	"stadion/core/state"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/types"
 )
 
 // podID returns the ID in the path of a pod route. Unlike app routes, pod routes reject an invalid ID with 422.
@@ -136,7 +136,7 @@ func (s *Server) listPodStatuses(r *request) error {
 		first := true
 		for p := range r.visiblePods {
 			e.Comma(&first)
-			writePodStatus(e, r.snap, p)
+			writePodStatus(e, r.podStatus(p))
 		}
 		e.Raw("]")
 	})
@@ -147,11 +147,24 @@ func (s *Server) getPodStatus(r *request) error {
 	if err != nil {
 		return err
 	}
-	return r.respondPlainJSON(render.PodStatus(r.snap, p))
+	return r.respondPlainJSON(r.podStatus(p))
 }
 
-func writePodStatus(e *render.Encoder, snap *state.Snapshot, p *core.Pod) {
-	data, err := core.EncodeJSON(render.PodStatus(snap, p))
+// podStatus returns the status of a pod. With embed=stopping, it marks the instances that are about to be killed.
+func (r *request) podStatus(p *core.Pod) types.PodStatus {
+	status := render.PodStatus(r.snap, p)
+	if !r.hasEmbed("stopping") {
+		return status
+	}
+	for n := range status.Instances {
+		i, exists := r.snap.Instance(status.Instances[n].ID)
+		status.Instances[n].Stopping = exists && i.IsTerminating()
+	}
+	return status
+}
+
+func writePodStatus(e *render.Encoder, status types.PodStatus) {
+	data, err := core.EncodeJSON(status)
 	if err != nil {
 		e.Fail(err)
 		return

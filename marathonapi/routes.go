@@ -329,12 +329,12 @@ var podRoutes = []Route{
 		handle: (*Server).createPod,
 	},
 	{
-		Method: "GET", Pattern: "/v2/pods/::status", Produces: jsonOnly, Section: "7.1",
+		Method: "GET", Pattern: "/v2/pods/::status", Query: queryEmbed, Produces: jsonOnly, Section: "7.1",
 		Summary: "get the status of all pods", Final: true, Response: arrayOf(ref("PodStatus")), Needs: needFilter,
 		handle: (*Server).listPodStatuses,
 	},
 	{
-		Method: "GET", Pattern: "/v2/pods/{id+}::status", Produces: jsonOnly, Section: "7.1",
+		Method: "GET", Pattern: "/v2/pods/{id+}::status", Query: queryEmbed, Produces: jsonOnly, Section: "7.1",
 		Summary: "get the status of a pod", Final: true, Response: ref("PodStatus"), Needs: needView,
 		handle: (*Server).getPodStatus,
 	},

@@ -138,7 +138,7 @@ func (g *gateway) readTargets() []map[string]string {
 		for i, column := range records[0] {
 			row[column] = record[i]
 		}
-		if row["svname"] != "BACKEND" {
+		if row["svname"] != "BACKEND" && row["svname"] != "FRONTEND" {
 			rows = append(rows, row)
 		}
 	}

@@ -16,7 +16,9 @@ type ClusterOptions struct {
 	Servers     int
 	MesosFlags  []string // flags of StartMesos, which override the defaults
 	ServerFlags []string // flags of every server, which override the defaults
-	Binary      string   // program of the servers; empty for the binary under test
+	// NodeFlags returns further flags of each server, in the order of Cluster.Nodes. It may be nil.
+	NodeFlags func(c *Cluster) []string
+	Binary    string // program of the servers; empty for the binary under test
 }
 
 // Cluster consists of Mesos, one etcd member and one or more servers.
@@ -57,6 +59,9 @@ func StartCluster(t testing.TB, o ClusterOptions) *Cluster {
 		args := []string{"server", "--master", c.Master, "--etcd_endpoints", c.Etcd.Endpoint,
 			"--http_address", "127.0.0.1", "--hostname", "127.0.0.1", "--http_port", port}
 		n := &Node{API: NewAPI(t, "http://127.0.0.1:"+port), t: t, args: append(args, o.ServerFlags...)}
+		if o.NodeFlags != nil {
+			n.args = append(n.args, o.NodeFlags(c)...)
+		}
 		n.StartBinary(cmp.Or(o.Binary, Binary(t)))
 		c.Nodes = append(c.Nodes, n)
 	}

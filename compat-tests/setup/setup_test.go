@@ -50,10 +50,20 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 		t.Errorf("the servers are %s, want the three machines", servers)
 	}
 
+	// Each gateway is listed once, and none may take the ports of a server.
+	cluster := "STADION_URL=https://" + third.host + ":8443 STADION_USER=admin STADION_PASSWORD=" + password +
+		" stadion cluster --ca-file /var/lib/stadion/ca.crt"
+	third.await(`test "$(` + cluster + ` | grep -c ':80 *current *[0-9]')" = 2`)
+	first.run("grep -q 'RESERVED_PORTS=.*22,2379,2380,8444,8443' /etc/stadion-gateway/gateway.env")
+
 	first.destroy()
 	app := `{"id":"/web","cmd":"sleep 1000","cpus":0.1,"mem":16,"portDefinitions":[{"port":10001}],"labels":{"HAPROXY_GROUP":"external"}}`
 	third.await(third.curl(password, "/v2/apps/web?force=true") + " -X PUT -H 'Content-Type: application/json' -d '" + app + "'")
 	edge.await("ss -tln | grep -q :10001")
+
+	third.run("stadion setup remove " + edge.host)
+	third.await(third.curl(password, "/v2/gateways") + " >/run/gateways && grep -q gateway-" + first.host + " /run/gateways && " +
+		"! grep -q gateway-" + edge.host + " /run/gateways")
 
 	// A member that has lost its data must not start a second cluster.
 	third.run("systemctl stop stadion-etcd.service; rm -r /var/lib/stadion/etcd/member")

@@ -96,14 +96,14 @@ func (c *Client) getTasks(ctx context.Context, path string) ([]types.Task, error
 }
 
 // PodStatuses lists all pods with their definitions and instances.
-func (c *Client) PodStatuses(ctx context.Context) (pods []types.PodStatus, err error) {
-	err = c.Get(ctx, "/v2/pods/::status", &pods)
+func (c *Client) PodStatuses(ctx context.Context, embed ...string) (pods []types.PodStatus, err error) {
+	err = c.Get(ctx, requestURI("/v2/pods/::status", url.Values{"embed": embed}), &pods)
 	return pods, err
 }
 
-// PodStatus returns one pod with its definition and instances.
-func (c *Client) PodStatus(ctx context.Context, id core.PathID) (pod types.PodStatus, err error) {
-	err = c.Get(ctx, requestURI("/v2/pods"+string(id)+"::status", nil), &pod)
+// PodStatus returns one pod with its definition and instances. The embed value "stopping" selects PodInstance.Stopping.
+func (c *Client) PodStatus(ctx context.Context, id core.PathID, embed ...string) (pod types.PodStatus, err error) {
+	err = c.Get(ctx, requestURI("/v2/pods"+string(id)+"::status", url.Values{"embed": embed}), &pod)
 	return pod, err
 }
 

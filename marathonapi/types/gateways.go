@@ -19,13 +19,13 @@ const (
 
 // Gateway is a gateway that the leader knows.
 type Gateway struct {
-	ID      string       `json:"id"` // HOST:PORT, with the gateway's host name and its first port
+	ID      string       `json:"id"` // HOST:PORT or HOST:ADDRESS:PORT, from the gateway's first listener
 	Version string       `json:"version"`
 	User    string       `json:"user,omitempty"` // the user as which the gateway is authenticated
 	State   GatewayState `json:"state"`
 	// LagSeconds is the time since the gateway's routes were last known to be current. It is 0 for a current gateway.
 	LagSeconds int `json:"lagSeconds"`
-	// Problem names the problem and its remedy in full sentences. It is set if the gateway is stale or unreachable.
+	// Problem names the problem and its remedy in full sentences. It is empty if the gateway needs no attention.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -38,6 +38,8 @@ type GatewayList struct {
 type GatewayReport struct {
 	ID      string `json:"id"`
 	Version string `json:"version"`
+	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.
+	StartedAt core.Timestamp `json:"startedAt,omitzero"`
 	// Applied is the ID of the last event that the gateway's routes reflect. It is empty until the apps have been read.
 	Applied string `json:"applied,omitempty"`
 	// Error is the reason why the routes may be outdated, and ErrorSeconds is how long they have been so.
@@ -55,6 +57,7 @@ type GatewayReceipt struct {
 	Expected string `json:"expected"`
 	// Rejection explains why the gateway was not registered. It is empty if deployments wait for the gateway.
 	Rejection string `json:"rejection,omitempty"`
+	IsLate    bool   `json:"late,omitempty"`      // kills have stopped waiting for the gateway, and it has not caught up since
 	NeedsURLs bool   `json:"needsUrls,omitempty"` // the leader does not have the gateway's URLs
 	Gateways  int    `json:"gateways,omitempty"`  // number of registered gateways; 0 after a rejection
 }

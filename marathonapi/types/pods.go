@@ -34,6 +34,8 @@ type PodInstance struct {
 	LastUpdated   core.Timestamp     `json:"lastUpdated"`
 	LastChanged   core.Timestamp     `json:"lastChanged"`
 	Role          string             `json:"role"`
+	// Stopping means that the server has announced that it will kill the instance. It is set only with embed=stopping.
+	Stopping bool `json:"stopping,omitempty"`
 }
 
 // PodCondition is an observation about an instance or container, such as its health.

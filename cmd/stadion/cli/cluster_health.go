@@ -58,7 +58,11 @@ func (c *invocation) showCluster([]string) error {
 	}
 	gateways := &table{header: "GATEWAY STATE VERSION"}
 	for _, g := range health.Gateways {
-		gateways.addRow(g.ID, g.State, g.Version)
+		state := string(g.State)
+		if g.LagSeconds > 0 {
+			state += " for " + format.Duration(time.Duration(g.LagSeconds)*time.Second)
+		}
+		gateways.addRow(g.ID, state, g.Version)
 	}
 	for _, t := range []*table{servers, members, gateways} {
 		if len(t.rows) > 0 {

@@ -57,6 +57,8 @@ var gatewayProxyFlags = Group{Name: "Proxy", Flags: []Flag{
 	String("https", ":443", "Address for HTTPS"),
 	String("appid", ":9091", "Address for requests that select an app with the header X-Marathon-App-Id"),
 	Bool("service_ports", true, "Listen on the service ports of the apps"),
+	String("reserved_ports", "", "Comma-separated ports or ranges, such as 22,31000-32000, that no service port or VIP may use").
+		Repeatable(),
 	String("ssl_certs", "", "Comma-separated PEM files, or directories of them, with certificates and their keys "+
 		"(default: a self-signed certificate)").Repeatable(),
 	String("trusted_proxies", "10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,127.0.0.0/8,fc00::/7,::1/128",

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -161,8 +162,32 @@ func parseProxyConfig(f *flags.Values) (proxy.Config, error) {
 		c.ServesPort = func(routing.ServicePort) bool { return true }
 	}
 	var err error
+	c.ReservedPorts, err = parseReservedPorts(f.List("reserved_ports"))
+	if err != nil {
+		return c, err
+	}
 	c.TrustedProxies, err = parseNetworks(f, "trusted_proxies")
 	return c, err
+}
+
+// parseReservedPorts returns the ports in the values of --reserved_ports.
+func parseReservedPorts(values []string) (map[uint16]bool, error) {
+	ports := map[uint16]bool{}
+	for _, value := range values {
+		from, to, isRange := strings.Cut(value, "-")
+		if !isRange {
+			to = from
+		}
+		first, firstErr := strconv.ParseUint(from, 10, 16)
+		last, lastErr := strconv.ParseUint(to, 10, 16)
+		if firstErr != nil || lastErr != nil || first > last {
+			return nil, fmt.Errorf("invalid value %q of --reserved_ports: expected a port or a range, such as 31000-32000", value)
+		}
+		for port := first; port <= last; port++ {
+			ports[uint16(port)] = true
+		}
+	}
+	return ports, nil
 }
 
 // checkServerNames rejects server URLs whose host name is served by the gateway's own DNS server. The gateway could

@@ -53,9 +53,10 @@ func TestParseConfigErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	for args, want := range map[string]string{
-		"":                           "--group is required",
-		"--http 80":                  "of --http: expected HOST:PORT",
-		"--marathon ann:secret@host": "--marathon: invalid server URL",
+		"":                                  "--group is required",
+		"--http 80":                         "of --http: expected HOST:PORT",
+		"--marathon ann:secret@host":        "--marathon: invalid server URL",
+		"--group a --reserved_ports 22,9-8": "of --reserved_ports",
 		"--marathon_auth_credential_file " + file:                       "expected user:password",
 		"--auth_token_file " + file + ".missing":                        "--auth_token_file: read the token",
 		"--auth_credentials a:b --auth_token_file " + file:              "cannot be used together",

@@ -3,10 +3,12 @@ package gateway
 import (
 	"cmp"
 	"net"
+	"net/netip"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"stadion/cmd/stadion/gateway/proxy"
@@ -29,7 +31,7 @@ var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.-]+`)
 // describer produces the URLs and rates that the gateway reports to the leader. It is not safe for concurrent use.
 type describer struct {
 	gateway   *Gateway
-	host      string         // this machine's name
+	host      string         // this machine's name, or the address on which the gateway listens
 	table     *routing.Table // the table whose URLs were returned last
 	sampledAt time.Time
 	totals    map[trafficKey]trafficTotals // the counters at sampledAt
@@ -43,23 +45,37 @@ type trafficKey struct {
 
 type trafficTotals struct{ requests, errors uint64 }
 
-// newMember returns the identity under which the gateway registers. The ID stays the same across restarts, and differs
-// between gateways on one machine.
+// newMember returns the identity under which the gateway registers.
 func (g *Gateway) newMember() *watch.Member {
 	c := &g.config
-	host, _ := os.Hostname() // An unknown name is replaced below.
-	host = cmp.Or(invalidHostCharacters.ReplaceAllString(host, ""), "localhost")
-	id := host
-	_, port, err := net.SplitHostPort(cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
-	if err == nil {
-		id += ":" + port
-	}
+	hostname, _ := os.Hostname() // identify replaces an unknown name.
+	id, host := identify(hostname, cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
 	if c.IsEmbedded {
 		id = embeddedID
 		host = "localhost"
 	}
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
 	return &watch.Member{ID: id, Version: c.DNS.Version, Describe: d.describe}
+}
+
+// identify returns the ID of a gateway with the given first listener, and the host at which clients reach it. The ID stays
+// the same across restarts, and differs between the gateways of one machine.
+func identify(hostname, address string) (id, host string) {
+	host = cmp.Or(invalidHostCharacters.ReplaceAllString(hostname, ""), "localhost")
+	listenHost, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return host, host
+	}
+	ip, err := netip.ParseAddr(listenHost)
+	switch {
+	case err != nil || ip.IsUnspecified():
+		return host + ":" + port, host
+	case ip == netip.IPv6Loopback() || ip.String() == "127.0.0.1":
+		return host + ":" + port, ip.String()
+	}
+	// The address alone is not unique either, because several machines can listen on one floating address.
+	ip = ip.WithZone("")
+	return host + ":" + ip.String() + ":" + port, ip.String()
 }
 
 func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, traffic map[core.PathID][]types.VersionTraffic) {
@@ -87,6 +103,8 @@ func listURLs(table *routing.Table, host string, httpPort, httpsPort int) map[co
 	add := func(app core.PathID, scheme, host string, port int, path string) {
 		if port != 0 && (scheme != "http" || port != 80) && (scheme != "https" || port != 443) {
 			host = net.JoinHostPort(host, strconv.Itoa(port))
+		} else if strings.Contains(host, ":") {
+			host = "[" + host + "]"
 		}
 		url := scheme + "://" + host + path
 		if app != "" && len(urls[app]) < maxReportedURLs && !slices.Contains(urls[app], url) {

@@ -228,6 +228,13 @@ func (l Layout) Lock(name string, shouldWait bool) (*os.File, error) {
 // address.
 func gatewayUser(host string) string { return "gateway-" + strings.ReplaceAll(host, ":", "-") }
 
+// IsUserOfRemovedGateway reports whether a user name is that of the gateway on a machine for which the cluster has no record.
+// It is false if there are no records, because "stadion setup" has not created such a cluster.
+func IsUserOfRemovedGateway(user string, records []Record) bool {
+	isOwner := func(r Record) bool { return gatewayUser(r.Host) == user }
+	return len(records) > 0 && strings.HasPrefix(user, gatewayUser("")) && !slices.ContainsFunc(records, isOwner)
+}
+
 // gatewayPassword derives the gateway's password from a machine's secret, so that the gateway does not learn the secret.
 func gatewayPassword(secret string) string { return digest([]byte("gateway password " + secret)) }
 

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path"
+	"strings"
 	"time"
 
 	"stadion/cmd/stadion/installation"
@@ -62,12 +63,21 @@ func (r *run) planGatewayFiles() {
 }
 
 func (r *run) defaultGatewaySettings() installation.Environment {
+	const sshPort = "22"
 	settings := installation.Environment{installation.Variable("group"): "external"}
 	// systemd-resolved listens on port 53 of a loopback address, which rules out listening on all addresses.
 	external := net.JoinHostPort(r.machine.Host, "53")
 	if isTaken("udp", ":53") && !isTaken("udp", external) {
 		settings[installation.Variable("dns")] = external
 	}
+	reserved := []string{sshPort}
+	if r.machine.IsServer {
+		for _, p := range r.serverPorts() {
+			_, number, _ := net.SplitHostPort(p.address) // serverPorts builds valid addresses.
+			reserved = append(reserved, number)
+		}
+	}
+	settings[installation.Variable("reserved_ports")] = strings.Join(reserved, ",")
 	return settings
 }
 

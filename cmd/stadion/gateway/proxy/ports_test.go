@@ -270,3 +270,17 @@ func TestServicePortDoesNotRedirectRoot(t *testing.T) {
 	start(t, table)
 	expect(t, "status for /", dial(t, address).sendGet("x", "/").readReply().StatusCode, 200)
 }
+
+func TestReservedPortStaysClosed(t *testing.T) {
+	table, address := servicePortOf(backendOf("db", greetingTarget(t, "a")), routing.TCP)
+	port := table.ServicePorts[0].Port
+	table.VIPs = []*routing.VIP{{Addr: netip.MustParseAddr("127.0.0.2"), Port: port, Protocol: routing.TCP,
+		Backend: table.ServicePorts[0].Backend}}
+	f := start(t, table, func(c *Config, _ *limits) {
+		c.VIPs = true
+		c.ReservedPorts = map[uint16]bool{port: true}
+	})
+	expect(t, "the service port is closed", isRefused(address), true)
+	expect(t, "the VIP is closed", isRefused(fmt.Sprint("127.0.0.2:", port)), true)
+	expect(t, "the port is reported", strings.Contains(fmt.Sprint(f.snapshot.Load().problems), "--reserved_ports"), true)
+}

@@ -32,6 +32,9 @@ type Config struct {
 	ServesPort func(routing.ServicePort) bool
 	// VIPs makes the proxy listen on the addresses of VIPs.
 	VIPs bool
+	// ReservedPorts holds the ports of other programs on this machine. No service port or VIP may use them, because the proxy
+	// would otherwise take such a port while its program restarts.
+	ReservedPorts map[uint16]bool
 
 	// CertPaths lists PEM files or directories of PEM files. Each file holds a certificate chain and its key. CertPEM
 	// is the content of one more such file. If both fields are empty, the proxy generates a self-signed certificate.

@@ -218,6 +218,11 @@ func (b snapshotBuilder) addFrontends() {
 // reports a problem instead. A VIP may have the same port number as a frontend that listens on all addresses, unless
 // the VIP's address is assigned to an interface of this machine.
 func (b snapshotBuilder) addAppFrontend(spec *routing.Backend, f *frontend) {
+	if b.proxy.config.ReservedPorts[f.port] {
+		b.problems = append(b.problems, routing.Problem{App: spec.App, Message: fmt.Sprintf(
+			"The port %d is not served, because --reserved_ports keeps it for another program. Choose another port.", f.port)})
+		return
+	}
 	owner := b.frontends[f.endpoint]
 	for _, shared := range b.proxy.sharedPorts {
 		if f.kind == KindService && f.overlaps(shared.endpoint) {

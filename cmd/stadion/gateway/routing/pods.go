@@ -49,7 +49,8 @@ func NewPodDefinition(pod *core.Pod) *Definition {
 
 func newPodTask(instance *types.PodInstance, spec *core.Pod) TaskState {
 	t := TaskState{ID: string(instance.ID), InstanceID: instance.ID, AgentID: instance.AgentID,
-		Host: instance.AgentHostname, State: podInstanceState(instance), Version: spec.Version, IsReady: true}
+		Host: instance.AgentHostname, State: podInstanceState(instance), Version: spec.Version, IsReady: true,
+		IsStopping: instance.Stopping}
 	_, version, _ := strings.Cut(instance.SpecReference, "::versions/")
 	if parsed, err := core.ParseTimestamp(version); err == nil {
 		t.Version = parsed

@@ -3,7 +3,6 @@ package watch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -146,7 +145,7 @@ func (w *Watcher) onDisconnect(err error) {
 		w.config.Log.Warn("lost the event stream; keeping the current routes", zap.Error(err))
 	}
 	// A read may be waiting for the same server as the stream. A failed attempt to connect says nothing about that.
-	if w.status.IsConnected || errors.Is(err, errStreamBehind) {
+	if w.status.IsConnected {
 		w.abandonRead()
 	}
 	w.status.IsConnected, w.streamErr = false, fmt.Errorf("follow events: %w", err)
@@ -349,7 +348,8 @@ func (w *Watcher) onInstanceHealthChange(e *core.InstanceHealthChanged) {
 
 // onInstanceStopping drains an instance. The server may be stopping the instance because a replacement has become ready
 // or healthy. If the app is a pod or has an unready task, the gateway can learn that only by reading the app. In these
-// cases, the drain is deferred until the read finishes, so that the app is never left without a target.
+// cases, the drain is deferred until the read finishes, so that the app is never left without a target. If the read fails,
+// the drain is deferred further only if the kill waits for this gateway.
 func (w *Watcher) onInstanceStopping(e *instanceStopping) {
 	tasks := w.builder.EditTasks(e.AppID)
 	r := &w.reads
@@ -360,7 +360,8 @@ func (w *Watcher) onInstanceStopping(e *instanceStopping) {
 		w.scheduleList(0)
 	}
 	mayBeStale := tasks != nil && (tasks.HasUnreadyTask() || tasks.App().IsPod)
-	if !hasGap && (!mayBeStale || w.readError != nil) || len(r.pending.stops) >= maxReplayEvents {
+	mayWait := w.readError == nil || w.isAwaited()
+	if !hasGap && (!mayBeStale || !mayWait) || len(r.pending.stops) >= maxReplayEvents {
 		w.applyTaskEvent(e.AppID, func() { w.markStopping(e) })
 		return
 	}

@@ -20,6 +20,7 @@ import (
 const (
 	defaultFramework   = "marathon"
 	concurrentRequests = 4
+	podEmbed           = "stopping"
 )
 
 var embeds = []string{"apps.tasks", "apps.readiness", "apps.stopping", "apps.deployments"}
@@ -91,7 +92,7 @@ func (f *fetcher) fetchList(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list apps: %w", err)
 	}
-	pods, err := f.client.PodStatuses(ctx)
+	pods, err := f.client.PodStatuses(ctx, podEmbed)
 	if err != nil && !isAbsent(err) {
 		return fmt.Errorf("list pods: %w", err)
 	}
@@ -108,10 +109,10 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 	var apps []types.App
 	var pods []types.PodStatus
 	forEach(ids, concurrentRequests, func(id core.PathID) {
-		app, err := f.client.App(ctx, id, embeds...)
+		app, err := f.fetchApp(ctx, id)
 		var pod types.PodStatus
 		if hasKind(err, core.NotFound) {
-			pod, err = f.client.PodStatus(ctx, id)
+			pod, err = f.client.PodStatus(ctx, id, podEmbed)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -131,6 +132,26 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 	if err := f.convert(ctx, apps, pods); err != nil {
 		f.failed, f.err = ids, err
 	}
+}
+
+// fetchApp reads one app. It returns a core.NotFound error if there is no such app.
+//
+// The API takes the URL of an ID such as /a/versions/b or /a/tasks/b for another route and rejects it. Any team can choose
+// such an ID, and a read that keeps failing would make the gateway stale, so the function then searches the list of apps.
+func (f *fetcher) fetchApp(ctx context.Context, id core.PathID) (types.App, error) {
+	app, err := f.client.App(ctx, id, embeds...)
+	if !hasKind(err, core.BadRequest) && !hasKind(err, core.Invalid) {
+		return app, err
+	}
+	list, err := f.client.Apps(ctx, client.AppQuery{ID: string(id), Embed: embeds})
+	if err != nil {
+		return types.App{}, err
+	}
+	n := slices.IndexFunc(list.Apps, func(listed types.App) bool { return listed.ID == id })
+	if n < 0 {
+		return types.App{}, core.Errorf(core.NotFound, "the app %s does not exist", id)
+	}
+	return list.Apps[n], nil
 }
 
 func (f *fetcher) fail(id core.PathID, err error) {

@@ -215,10 +215,14 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	r.hasGap = r.hasGap || r.isClosingGap && !res.hasList
 	r.isClosingGap = false
 	for _, stop := range req.stops {
-		if r.hasGap {
+		isUnread := req.isList && !res.hasList || slices.Contains(res.failed, stop.AppID)
+		switch {
+		case r.hasGap:
 			w.deferStop(stop)
 			w.scheduleList(0)
-		} else {
+		case isUnread && w.isAwaited():
+			w.deferStop(stop)
+		default:
 			w.markStopping(stop)
 		}
 	}
@@ -289,6 +293,11 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 		w.scheduleList(jitter(w.intervals.stadion))
 	}
 	w.hasState, w.status.ListedAt = true, time.Now()
+	// Without a stream, the list replaces the events that it reflects.
+	if !w.status.IsConnected && parsePosition(w.stream.received.eventID).isBefore(listed) {
+		w.stream.received.eventID = res.eventID
+		w.stream.received.stops++
+	}
 	if !r.isStreaming {
 		r.isStreaming, w.holdUntil = true, time.Now().Add(w.intervals.startup)
 		r.unreachableAt = time.Now().Add(w.intervals.unreachable)
@@ -324,8 +333,8 @@ func (w *Watcher) applyApps(res *result, replay []taskEvent) {
 }
 
 // inheritHistory copies WasHealthy, IsReady and IsStopping from the previous state of each task, because the API may no
-// longer report them. After a full listing, IsStopping is copied only for pod instances. For an app's task, the listing
-// takes precedence, because it may come from a new leader that no longer intends to kill the task.
+// longer report them. IsStopping is not copied after a full listing, because the listing may come from a new leader that
+// no longer intends to kill the task.
 func inheritHistory(state, previous *routing.AppState, isList bool) {
 	for n := range state.Tasks {
 		task := &state.Tasks[n]
@@ -333,10 +342,9 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 			old := &previous.Tasks[at]
 			task.WasHealthy = task.WasHealthy || old.WasHealthy
 			task.IsReady = task.IsReady || old.IsReady
-			// A pod's status does not show that an instance is stopping, so the flag must be inherited. An instance
-			// keeps its ID when it is relaunched, so inherit the flag only while the instance stays running.
+			// A pod instance keeps its ID when it is relaunched, so inherit the flag only while the instance stays running.
 			isSameLaunch := !state.IsPod || task.IsRunning() && old.IsRunning()
-			task.IsStopping = task.IsStopping || old.IsStopping && isSameLaunch && (state.IsPod || !isList)
+			task.IsStopping = task.IsStopping || old.IsStopping && isSameLaunch && !isList
 		}
 	}
 }

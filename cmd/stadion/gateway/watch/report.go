@@ -15,7 +15,10 @@ import (
 // leaveTimeout limits how long an exiting gateway tries to deregister.
 const leaveTimeout = 2 * time.Second
 
-var errStreamBehind = errors.New("the event stream does not deliver the leader's events")
+var (
+	errStreamBehind = errors.New("the event stream does not deliver the leader's events")
+	errLate         = errors.New("the leader has killed tasks without waiting for this gateway, which has not caught up yet")
+)
 
 // Member describes a gateway to the leader.
 type Member struct {
@@ -27,15 +30,21 @@ type Member struct {
 
 // reportState holds the conclusions that the Run goroutine has drawn from the leader's receipts.
 type reportState struct {
-	err      error // the error of the last report
-	gateways int   // number of registered gateways; 0 if this gateway is not one of them
+	err      error  // the error of the last report
+	gateways int    // number of registered gateways; 0 if this gateway is not one of them
+	term     uint64 // the leader's term in the last receipt; 0 if there has been none
+	isLate   bool   // see types.GatewayReceipt.IsLate
 	// behindAt is the ID of the last event when a receipt showed that the stream lacks later events. Otherwise, it is empty.
 	behindAt string
 }
 
+// isAwaited reports whether kills wait for this gateway, according to the last receipt.
+func (w *Watcher) isAwaited() bool { return w.reports.gateways > 0 && !w.reports.isLate }
+
 // reporter sends reports. Only the goroutine of sendReports uses it.
 type reporter struct {
 	watcher    *Watcher
+	startedAt  core.Timestamp
 	describeAt time.Time
 	needsURLs  bool
 	rejection  string // the reason why the last report did not register the gateway
@@ -47,7 +56,7 @@ type reporter struct {
 // The reports are also how the gateway notices a frozen or isolated leader. Such a leader keeps its connections open,
 // and its event stream is indistinguishable from the stream of an idle cluster.
 func (w *Watcher) sendReports(ctx context.Context) {
-	r := &reporter{watcher: w}
+	r := &reporter{watcher: w, startedAt: core.NewTimestamp(time.Now())}
 	for ctx.Err() == nil {
 		select {
 		case <-time.After(r.send(ctx)):
@@ -109,7 +118,8 @@ func (r *reporter) build() types.GatewayReport {
 	w := r.watcher
 	member := w.config.Member
 	status := w.Status()
-	report := types.GatewayReport{ID: member.ID, Version: member.Version, Applied: status.Applied, Error: status.Error}
+	report := types.GatewayReport{ID: member.ID, Version: member.Version, StartedAt: r.startedAt, Applied: status.Applied,
+		Error: status.Error}
 	if status.Error != "" {
 		report.ErrorSeconds = int(time.Since(status.ErrorSince).Seconds())
 	}
@@ -137,8 +147,10 @@ func isRejection(err error) bool {
 // are waiting for another server.
 func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	previous := w.reports
-	w.reports = reportState{gateways: receipt.Gateways}
-	if previous.err != nil {
+	expected := parsePosition(receipt.Expected)
+	w.reports = reportState{gateways: receipt.Gateways, term: expected.term, isLate: receipt.IsLate}
+	hasNewLeader := previous.term != 0 && previous.term != expected.term
+	if previous.err != nil || hasNewLeader {
 		w.reads.retryAt = time.Time{}
 		if w.reads.startedAt.Before(sentAt) {
 			w.abandonRead()
@@ -148,11 +160,17 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	if receipt.Expected == "" || stream.cancel == nil {
 		return
 	}
-	expected := parsePosition(receipt.Expected)
 	reached := parsePosition(stream.received.eventID)
 	isSameTerm := reached.term == expected.term
-	if w.status.IsConnected && isSameTerm && !reached.isBefore(expected) {
+	isBehind := !isSameTerm || reached.isBefore(expected)
+	if w.status.IsConnected && !isBehind {
 		return
+	}
+	// A standby forwards reports and reads, but redirects the stream. If the gateway can reach only a standby, it therefore
+	// learns of kills by listing the apps.
+	isListing := w.reads.listAt.IsZero()
+	if !w.status.IsConnected && isBehind && !isListing {
+		w.scheduleList(0)
 	}
 	// An event of the same term may be on its way, so the stream has until the next receipt to deliver it.
 	w.reports.behindAt = stream.received.eventID

@@ -32,3 +32,53 @@ func TestRejectedCredentialsAreReported(t *testing.T) {
 	api.change(func() { api.responses[types.GatewaysPath] = object{"expected": "1-0"} })
 	w.waitUntil("the gateway recovers", func() bool { return w.Status().Error == "" && !w.Status().IsStale })
 }
+
+// A gateway that the leader no longer waits for must not call itself ready, whatever has kept it from catching up.
+func TestLateGatewayIsStale(t *testing.T) {
+	api := newFakeAPI(t, newApp("/a", 1))
+	api.responses[types.GatewaysPath] = object{"expected": "1-0", "late": true}
+	w := startWatcher(t, api, asMember)
+	w.waitUntil("the gateway is stale", func() bool { return w.Status().IsStale })
+	api.change(func() { api.responses[types.GatewaysPath] = object{"expected": "1-0"} })
+	w.waitUntil("the gateway recovers", func() bool { return w.Status().Error == "" && !w.Status().IsStale })
+}
+
+// A gateway that reaches only a standby gets no events, because the standby redirects the stream to the leader.
+func TestKillIsAcknowledgedWithoutStream(t *testing.T) {
+	api := newFakeAPI(t, newApp("/a", 1))
+	api.responses["/v2/events"] = http.StatusBadGateway
+	api.responses[types.GatewaysPath] = object{"expected": "1-0"}
+	w := startWatcher(t, api, asMember)
+	w.waitFor("/a 1")
+	app := newApp("/a", 1, 2)
+	taskOf(app, 0)["stopping"] = true
+	api.change(func() {
+		api.apps = []object{app}
+		api.etag = `W/"1-7"`
+		api.responses[types.GatewaysPath] = object{"expected": "1-7.1"}
+	})
+	w.waitUntil("the list is acknowledged", func() bool { return w.Status().Applied == "1-7" })
+	got := describe(w.latest.Load())
+	if got != "/a 2" {
+		t.Errorf("table = %q, want only the new task", got)
+	}
+}
+
+// If the gateway cannot read whether the replacement is ready, it must keep using the old task, whose kill waits for it.
+func TestFailedReadKeepsOldTask(t *testing.T) {
+	app := newApp("/a", 1)
+	app["readinessChecks"] = []object{{"name": "ready"}}
+	api := newFakeAPI(t, app)
+	api.responses[types.GatewaysPath] = object{"gateways": 1}
+	api.responses["/v2/apps/a"] = http.StatusBadGateway
+	w := startWatcher(t, api, asMember)
+	w.waitFor("/a 1")
+	w.waitUntil("the gateway is registered", func() bool { return api.count(types.GatewaysPath) > 1 })
+	api.sendStatus("/a", 2, "TASK_RUNNING")
+	api.send("instance_stopping_event", object{"appId": "/a", "instanceId": instanceID(1), "taskIds": []string{taskID(1)}})
+	reads := api.count("/v2/apps/a")
+	w.waitUntil("further reads have failed", func() bool { return api.count("/v2/apps/a") > reads+3 })
+	api.change(func() { api.responses["/v2/apps/a"] = object{"app": newApp("/a", 1, 2)} })
+	w.waitFor("/a 2")
+	w.checkNeverPublished("/a")
+}

@@ -50,7 +50,7 @@ func newFakeAPI(t *testing.T, apps ...object) *fakeAPI {
 func (api *fakeAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	api.mu.Lock()
 	api.requests[r.URL.Path]++
-	if r.URL.Path == "/v2/events" {
+	if r.URL.Path == "/v2/events" && api.responses[r.URL.Path] == nil {
 		api.lastID = r.Header.Get("Last-Event-ID")
 		api.mu.Unlock()
 		api.stream(w, r)

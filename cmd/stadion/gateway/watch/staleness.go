@@ -19,7 +19,7 @@ var (
 // checkpoint is a point in the event stream.
 type checkpoint struct {
 	eventID string
-	stops   uint64 // number of instance_stopping_event events up to this point
+	stops   uint64 // increases with each instance_stopping_event, and with each list that replaces events
 }
 
 // isListDue reports whether the next read must be a full listing.
@@ -65,6 +65,8 @@ func (w *Watcher) outdatedReason() (isRejected bool, err error) {
 	err = cmp.Or(w.readError, w.streamErr, w.reports.err)
 	switch {
 	case err != nil:
+	case w.reports.isLate:
+		err = errLate
 	case w.status.RetainedTargets > 0:
 		err = errTargetsOmitted
 	case w.status.ListedAt.IsZero():
@@ -84,7 +86,7 @@ func (w *Watcher) publishStatus(now time.Time) {
 		status.Error = err.Error()
 		status.ErrorSince = cmp.Or(previous.ErrorSince, now)
 		status.IsRejected = isRejected
-		status.IsStale = isRejected || now.Sub(status.ErrorSince) >= w.intervals.stale
+		status.IsStale = isRejected || w.reports.isLate || now.Sub(status.ErrorSince) >= w.intervals.stale
 	}
 	w.published.Store(&status)
 	switch {

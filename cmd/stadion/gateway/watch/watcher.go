@@ -89,7 +89,8 @@ type Status struct {
 	Error       string    // the reason why the table may be out of date; empty if it is current
 	ErrorSince  time.Time // when the table was last current; zero if Error is empty
 	IsRejected  bool      // the server rejects the gateway's credentials
-	// IsStale is set if the credentials are rejected, or if the table has been out of date for longer than a failover takes.
+	// IsStale is set if the credentials are rejected, if the leader has stopped waiting for the gateway, or if the table has
+	// been out of date for longer than a failover takes.
 	IsStale bool
 	Applied string // ID of the last event that the published table reflects
 	// RetainedTargets counts the targets that are kept although the last list omitted them.
