@@ -24,6 +24,9 @@ const (
 	embeddedID = "embedded"
 	// maxReportedURLs limits the URLs per app in a report, because an app can list any number of hosts.
 	maxReportedURLs = 10
+	// These limits keep the labels of a team from making the reports too large or too slow. Further URLs are omitted.
+	maxURLBytes      = 500
+	maxTotalURLBytes = 4 << 20
 )
 
 var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.-]+`)
@@ -100,15 +103,20 @@ func (d *describer) sharedPort(kind proxy.Kind) int {
 // A port is 0 if the gateway does not listen on it. If both are 0, Traefik is assumed to serve the default ports.
 func listURLs(table *routing.Table, host string, httpPort, httpsPort int) map[core.PathID][]string {
 	urls := map[core.PathID][]string{}
+	totalBytes := 0
 	add := func(app core.PathID, scheme, host string, port int, path string) {
 		if port != 0 && (scheme != "http" || port != 80) && (scheme != "https" || port != 443) {
 			host = net.JoinHostPort(host, strconv.Itoa(port))
 		} else if strings.Contains(host, ":") {
 			host = "[" + host + "]"
 		}
+		if len(host)+len(path) > maxURLBytes || totalBytes >= maxTotalURLBytes {
+			return
+		}
 		url := scheme + "://" + host + path
 		if app != "" && len(urls[app]) < maxReportedURLs && !slices.Contains(urls[app], url) {
 			urls[app] = append(urls[app], url)
+			totalBytes += len(url)
 		}
 	}
 	redirects := map[string][]routing.Match{}

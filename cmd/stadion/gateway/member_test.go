@@ -1,6 +1,31 @@
 package gateway
 
-import "testing"
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"stadion/cmd/stadion/gateway/routing"
+	"stadion/core"
+)
+
+func TestReportedURLsAreLimited(t *testing.T) {
+	table := &routing.Table{}
+	addRoute := func(app core.PathID, pathBytes int) {
+		match := routing.Match{Host: "a.example", Path: "/" + strings.Repeat("p", pathBytes)}
+		table.Routes = append(table.Routes, &routing.Route{Match: match, Backend: &routing.Backend{App: app}})
+	}
+	addRoute("/long", maxURLBytes)
+	const pathBytes = maxURLBytes / 2
+	for n := range 2 * maxTotalURLBytes / pathBytes {
+		addRoute(core.PathID(fmt.Sprint("/app", n)), pathBytes)
+	}
+	urls := listURLs(table, "edge", 80, 443)
+	if urls["/long"] != nil || urls["/app0"] == nil || len(urls) > maxTotalURLBytes/pathBytes {
+		t.Errorf("listURLs() has %d apps, with %.40q for /long; want at most %d, without /long", len(urls), urls["/long"],
+			maxTotalURLBytes/pathBytes)
+	}
+}
 
 func TestIdentify(t *testing.T) {
 	for address, want := range map[string][2]string{

@@ -47,7 +47,8 @@ type reporter struct {
 	startedAt  core.Timestamp
 	describeAt time.Time
 	needsURLs  bool
-	rejection  string // the reason why the last report did not register the gateway
+	omitUntil  time.Time // before this time, the reports include no URLs and rates
+	rejection  string    // the reason why the last report did not register the gateway
 }
 
 // sendReports reports to the leader periodically, and whenever a stopping instance has been removed from the routes. When
@@ -99,6 +100,11 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		r.setRejection(receipt.Rejection)
 		w.post(ctx, func() { w.onReceipt(receipt, sentAt) })
 		return w.intervals.report
+	case hasKind(err, core.TooLarge) && (report.URLs != nil || report.Traffic != nil):
+		// Kills wait for the reports, so the details must not keep them from arriving.
+		w.config.Log.Warn("the URLs and rates of the apps exceed the server's request size limit; reporting without them")
+		r.omitUntil = time.Now().Add(w.intervals.stadion)
+		return 0
 	case isRejection(err):
 		// Marathon and older servers have no such route, and a proxy may allow only reads.
 		r.setRejection(err.Error())
@@ -123,7 +129,12 @@ func (r *reporter) build() types.GatewayReport {
 	if status.Error != "" {
 		report.ErrorSeconds = int(time.Since(status.ErrorSince).Seconds())
 	}
-	if r.rejection == "" && (isDue(&r.describeAt, time.Now(), w.intervals.describe) || r.needsURLs) {
+	now := time.Now()
+	if r.rejection != "" || now.Before(r.omitUntil) {
+		return report
+	}
+	isDescriptionDue := isDue(&r.describeAt, now, w.intervals.describe)
+	if isDescriptionDue || r.needsURLs {
 		report.URLs, report.Traffic = member.Describe(r.needsURLs)
 	}
 	return report

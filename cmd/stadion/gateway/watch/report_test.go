@@ -82,3 +82,16 @@ func TestFailedReadKeepsOldTask(t *testing.T) {
 	w.waitFor("/a 2")
 	w.checkNeverPublished("/a")
 }
+
+// The fake rejects every report, so a second report shows that the gateway has not paused after the one with URLs.
+func TestTooLargeReportIsRepeatedWithoutDetails(t *testing.T) {
+	api := newFakeAPI(t, newApp("/a", 1))
+	api.responses[types.GatewaysPath] = http.StatusRequestEntityTooLarge
+	api.responses["/v2/apps"] = http.StatusBadGateway // A stream would trigger reports of its own.
+	w := startWatcher(t, api, asMember, func(w *Watcher) {
+		w.config.Member.Describe = func(bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic) {
+			return map[core.PathID][]string{"/a": {"http://a"}}, nil
+		}
+	})
+	w.waitUntil("the report is repeated", func() bool { return api.count(types.GatewaysPath) == 2 })
+}
