@@ -193,8 +193,8 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 		g.LagSeconds = 0
 	}
 	if g.Problem == "" && report.sharedAt != 0 && now.Sub(report.sharedAt) < gatewaySilence {
-		g.Problem = fmt.Sprintf("Several gateways use the ID %s, so deployments wait for only one of them. Give their machines "+
-			"different host names, or put each machine's own address in --http.", g.ID)
+		g.Problem = fmt.Sprintf("Several gateways use the ID %s, so deployments wait for only one of them. Give each gateway "+
+			"its own --hostname.", g.ID)
 	}
 	return g
 }

@@ -53,6 +53,7 @@ var gatewayRoutingFlags = Group{Name: "Routing", Flags: []Flag{
 }}
 
 var gatewayProxyFlags = Group{Name: "Proxy", Flags: []Flag{
+	String("hostname", "", "Name of this machine in the gateway's ID and in the URLs of service ports (default: the system's)"),
 	String("http", ":80", "Address for HTTP. An empty address disables this or any other listener"),
 	String("https", ":443", "Address for HTTPS"),
 	String("appid", ":9091", "Address for requests that select an app with the header X-Marathon-App-Id"),

@@ -41,6 +41,7 @@ type Config struct {
 	// The addresses of the HTTP listeners. An empty address disables the listener.
 	AdminAddr, DNSHTTPAddr, TraefikAddr string
 
+	Hostname     string // empty for the system's host name
 	StateDir     string
 	AccessLog    string // a file, "-" for standard output, or "" for none
 	DrainTimeout time.Duration
@@ -52,7 +53,7 @@ type Config struct {
 // ParseConfig validates the flags of flags.Gateway. Its errors name the invalid flag.
 func ParseConfig(f *flags.Values, api API) (Config, error) {
 	c := Config{AdminAddr: f.String("admin"), StateDir: f.String("state_dir"), AccessLog: f.String("access_log"),
-		DrainTimeout: f.Duration("drain_timeout"),
+		DrainTimeout: f.Duration("drain_timeout"), Hostname: f.String("hostname"),
 		DNS: nameserver.Config{Addr: f.String("dns"), TTL: f.Duration("dns_ttl"), Resolvers: f.List("resolvers"),
 			ResolvConf: "/etc/resolv.conf", MesosDNS: f.List("mesos_dns"), InCluster: f.Bool("in_cluster")}}
 	for _, name := range listenerFlags {

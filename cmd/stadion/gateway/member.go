@@ -29,7 +29,7 @@ const (
 	maxTotalURLBytes = 4 << 20
 )
 
-var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.-]+`)
+var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.:-]+`)
 
 // describer produces the URLs and rates that the gateway reports to the leader. It is not safe for concurrent use.
 type describer struct {
@@ -52,7 +52,7 @@ type trafficTotals struct{ requests, errors uint64 }
 func (g *Gateway) newMember() *watch.Member {
 	c := &g.config
 	hostname, _ := os.Hostname() // identify replaces an unknown name.
-	id, host := identify(hostname, cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
+	id, host := identify(cmp.Or(c.Hostname, hostname), cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
 	if c.IsEmbedded {
 		id = embeddedID
 		host = "localhost"

@@ -64,7 +64,7 @@ func (r *run) planGatewayFiles() {
 
 func (r *run) defaultGatewaySettings() installation.Environment {
 	const sshPort = "22"
-	settings := installation.Environment{installation.Variable("group"): "external"}
+	settings := installation.Environment{installation.Variable("group"): "external", installation.Variable("hostname"): r.machine.Host}
 	// systemd-resolved listens on port 53 of a loopback address, which rules out listening on all addresses.
 	external := net.JoinHostPort(r.machine.Host, "53")
 	if isTaken("udp", ":53") && !isTaken("udp", external) {
