@@ -2,6 +2,7 @@ package store
 
 import (
 	"archive/tar"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
@@ -67,6 +68,10 @@ func (a *Archive) Size() (bytes int) {
 	return bytes
 }
 
+// trueNameRecord is the PAX record that holds the name of an entry if that name ends with a slash, which tar allows only for
+// a directory. The key of an alert about the whole cluster is an example.
+const trueNameRecord = "STADION.name"
+
 // isRuntimeKey reports whether a key belongs to the running servers rather than to the stored state.
 func isRuntimeKey(key string) bool {
 	return strings.HasPrefix(key, "leader/") || key == keyRuntime || key == keyDefaults
@@ -82,6 +87,10 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) (m Manifest, keys, skip
 	m = Manifest{Format: backupFormat, Prefix: s.opts.Prefix, Created: time.Now().UTC().Truncate(time.Second)}
 	writeEntry := func(name string, data []byte) error {
 		h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(data)), ModTime: m.Created}
+		if strings.HasSuffix(name, "/") {
+			h.Name = name + "_"
+			h.PAXRecords = map[string]string{trueNameRecord: name}
+		}
 		if err := out.WriteHeader(h); err != nil {
 			return err
 		}
@@ -171,7 +180,7 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 		if size += len(h.Name) + len(data) + entryOverhead; size > limit {
 			return nil, fmt.Errorf("%w: its contents exceed %d bytes", ErrBackupTooLarge, limit)
 		}
-		key, isRow := strings.CutPrefix(h.Name, backupRoot)
+		key, isRow := strings.CutPrefix(cmp.Or(h.PAXRecords[trueNameRecord], h.Name), backupRoot)
 		switch {
 		case a.Format == 0 && h.Name != backupManifest:
 			return nil, fmt.Errorf("not a Stadion backup: the first entry is %q", h.Name)
