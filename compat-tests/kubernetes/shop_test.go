@@ -185,6 +185,7 @@ func (s *shop) expectCluster(want string) {
 
 // prepareCluster creates the namespace, and returns a kubeconfig with only the permissions of the shipped roles.
 func (s *shop) prepareCluster() string {
+	kubectl(s.T, "delete", "namespace", shopNamespace, "--ignore-not-found", "--timeout=5m") // waits for an earlier test's cleanup
 	kubectl(s.T, "create", "namespace", shopNamespace)
 	s.Cleanup(func() { kubectl(s.T, "delete", "namespace", shopNamespace, "--wait=false") })
 	kubectl(s.T, "label", "namespace", shopNamespace, "pod-security.kubernetes.io/enforce=privileged")
