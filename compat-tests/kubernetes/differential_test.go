@@ -99,7 +99,7 @@ func startComparison(t *testing.T) *comparison {
 		"--kubeconfig", kubeconfig, "--kubernetes_namespace", c.namespace, "--move_assumes", "gateway")
 	startOnMesosSide(t, "gateway", "--marathon", url, "--group", "internal", "--dns", mesosAddress+":53", "--http=",
 		"--https=", "--appid=", "--service_ports=false", "--state_dir=", "--vip_network", vipNetwork,
-		"--unroutable_networks", podNetwork)
+		"--unroutable_networks", podNetwork, "--admin", ":8122") // leaves the port 9090 to marathon-lb
 	harness.Await(t, moveLimit, "the engines are connected", func() (bool, string) {
 		res, err := c.api.Try("GET", "/v2/status", nil)
 		return err == nil && res.Status == 200 && !strings.Contains(string(res.Body), `"connected":false`), string(res.Body)
@@ -125,7 +125,7 @@ func startComparison(t *testing.T) *comparison {
 func (c *comparison) startMesos(dir string) {
 	resources := "cpus:16;mem:8192;disk:1000;ports:[8500-8501,10000-32000]"
 	if *definitionsDir != "" { // all ports except those of etcd, Mesos, the server and the gateway
-		resources = "cpus:16;mem:8192;disk:1000;ports:[54-2378,2381-5049,5052-8079,8081-8122,8124-9089,9091-32000]"
+		resources = "cpus:16;mem:8192;disk:1000;ports:[54-2378,2381-5049,5052-8079,8081-8121,8124-32000]"
 	}
 	const prepare = `mount --bind "$0/resolv.conf" /etc/resolv.conf; mount -t tmpfs tmpfs "$1"; touch "$1/on-agent"
 		docker import "$2" busybox >&2; docker network create overlay >&2; shift 2; `
