@@ -119,7 +119,8 @@ func (c *containerBuilder) setMesosCommand() {
 
 // usesSandbox reports whether the sandbox contains artifacts or volumes, which a command may address by a relative path.
 func (c *containerBuilder) usesSandbox() bool {
-	return len(c.task.Command.URIs) > 0 || slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool {
+	hasArtifacts := slices.ContainsFunc(c.task.Command.URIs, func(u offers.URI) bool { return !registryCredentials.MatchString(u.Value) })
+	return hasArtifacts || slices.ContainsFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool {
 		return strings.HasPrefix(m.MountPath, sandboxDir+"/")
 	})
 }
