@@ -119,7 +119,9 @@ func startMigration(t *testing.T) *migration {
 	s, dir := startServer(t), t.TempDir()
 	harness.KillLeftovers(t, dir)
 	_, master := harness.Minimesos(t, dir)
-	m := &migration{server: s, withoutMesos: s.args, withMesos: slices.Concat(s.args, []string{"--master", master})}
+	// The server has started with Kubernetes alone, so the cluster would keep that default engine.
+	withMesos := slices.Concat(s.args, []string{"--master", master, "--default_engine", "mesos"})
+	m := &migration{server: s, withoutMesos: s.args, withMesos: withMesos}
 	m.restart(m.withMesos)
 	return m
 }
