@@ -408,7 +408,7 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 		if claim.Labels[labelFramework] != w.d.framework {
 			return errNameTaken("PersistentVolumeClaim", name)
 		}
-		if claim.Annotations[annotationHandedOver] != "" || w.d.handedOverOwner(name) != "" {
+		if w.d.handedOverOwner(name) != "" || claim.Annotations[annotationHandedOver] != "" {
 			_, err = w.claims().Patch(ctx, name, types.MergePatchType, releasePatch(claim.UID), metav1.PatchOptions{})
 			return err
 		}
