@@ -23,8 +23,10 @@ func startMarathonOnlyProxy(t *testing.T, server string) string {
 			proxy.ServeHTTP(w, r)
 			return
 		}
-		if http.NotFound(w, r); r.RequestURI != "/v2/status" {
-			t.Errorf("unexpected request %s %s to Marathon, want only /v2/status", r.Method, r.RequestURI)
+		http.NotFound(w, r)
+		// "stadion cluster" begins with the second route, which works without a leader.
+		if r.RequestURI != "/v2/status" && r.RequestURI != "/v2/status/installation" {
+			t.Errorf("unexpected request %s %s to Marathon, want only the feature detection", r.Method, r.RequestURI)
 		}
 	}))
 	t.Cleanup(front.Close)

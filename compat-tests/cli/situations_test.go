@@ -240,6 +240,6 @@ var situations = map[string]func(*follower){
 		f.follow("stadion why /lost", "Replace now")
 		f.follow("stadion agent list nowhere", "Check the cluster")
 		mesos.Kill()
-		f.follow("stadion why /lost", "Show cluster")
+		f.run(f.suggestion("stadion why /lost", "Show cluster"), 1) // The lost master is a problem.
 	},
 }

@@ -41,4 +41,11 @@ func TestLongDrainOfOnlyInstance(t *testing.T) {
 			t.Errorf("%d requests from %s failed, want 0; the first: %.200s", strings.Count(log, "FAILED"), c.engine, log[at:])
 		}
 	}
+
+	// The callers must stop writing before their directory is removed.
+	s.Must("DELETE", "/v2/groups/caller", nil, 200)
+	harness.Await(t, moveLimit, "the callers have stopped", func() (bool, string) {
+		pods := kubectl(t, "get", "pods", "-A", "-o", "name")
+		return !strings.Contains(pods, "caller"), pods
+	})
 }

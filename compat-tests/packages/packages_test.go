@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,6 +82,9 @@ func (m *machine) startServer() *harness.Process {
 	return harness.StartBinary(m.t, "unshare", nil, m.unshareArgs(startUnit)...)
 }
 
+// units lists the units of a machine in the order in which they start.
+var units = []string{"stadion-etcd.service", "stadion-machine.service", "stadion.service", "stadion-gateway.service"}
+
 // packageManager holds the commands for one package format.
 type packageManager struct{ format, program, install, printVersion, remove string }
 
@@ -109,7 +113,11 @@ func testLifecycle(t *testing.T, manager packageManager) {
 		name := fmt.Sprintf("stadion_%s_linux_%s.%s", version, runtime.GOARCH, manager.format)
 		m.run(manager.install + filepath.Join(harness.BuildRelease(t, version, manager.format), name))
 		m.expect(manager.printVersion, version)
-		m.expectSystemctl("daemon-reload", "try-restart stadion.service")
+		calls := []string{"daemon-reload"}
+		for _, unit := range units {
+			calls = append(calls, "is-active --quiet "+unit, "try-restart "+unit)
+		}
+		m.expectSystemctl(calls...)
 	}
 	install("1.0.0")
 	m.expect("stat -c '%a %U:%G' /etc/default/stadion /etc/stadion", "600 root:root\n750 root:stadion")
@@ -140,5 +148,9 @@ func testLifecycle(t *testing.T, manager packageManager) {
 	server.Stop()
 
 	m.run(manager.remove + "; test ! -e /usr/bin/stadion")
-	m.expectSystemctl("disable --now stadion.service")
+	var calls []string
+	for _, unit := range slices.Backward(units) {
+		calls = append(calls, "cat "+unit, "disable --now "+unit)
+	}
+	m.expectSystemctl(calls...)
 }
