@@ -12,7 +12,10 @@ import (
 	"stadion/cmd/stadion/gateway/routing"
 )
 
-const appIDHeader = "X-Marathon-App-Id"
+const (
+	appIDHeader         = "X-Marathon-App-Id"
+	unappliedRuleReason = `the gateway cannot apply an access rule of this app; "stadion gateway check" names the label`
+)
 
 // serveHTTP handles a request on any HTTP port.
 func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
@@ -75,7 +78,7 @@ func (x *exchange) serveBackend(b *backend) {
 		x.closeAfter = true
 		x.fail(http.StatusServiceUnavailable, errShareExceeded.Error())
 	case pool.DenyAll:
-		x.fail(http.StatusForbidden, `the gateway cannot apply an access rule of this app; "stadion gateway check" names the label`)
+		x.fail(http.StatusForbidden, unappliedRuleReason)
 	case !pool.allowsClient(x.conn.source.Addr()):
 		x.fail(http.StatusForbidden, "this app does not accept requests from your network")
 	case pool.HTTPSRedirect != 0 && !x.isHTTPS():

@@ -140,7 +140,7 @@ func (p *appPasswords) add(password *routing.Password, v *verifier) {
 func (x *exchange) authorize(required requiredPassword) bool {
 	v := required.verifier
 	if required.Invalid || v.err != nil {
-		x.fail(http.StatusForbidden, "the password configuration of this app is invalid")
+		x.fail(http.StatusForbidden, unappliedRuleReason)
 		return false
 	}
 	if user, password, ok := x.request.BasicAuth(); ok {

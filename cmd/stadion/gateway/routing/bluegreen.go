@@ -38,6 +38,16 @@ func startTime(state *AppState) core.Timestamp {
 	return start
 }
 
+// hasKnownOrder reports whether sortOldestFirst has ordered two members by valid times that differ. A member without a start
+// time counts as older than a member that has one.
+func hasKnownOrder(a, b *AppState) bool {
+	if a.Labels[labelNewInstances] != "" || b.Labels[labelNewInstances] != "" {
+		return a.ScaledAt != b.ScaledAt || startTime(a) != startTime(b)
+	}
+	isInvalid := func(state *AppState) bool { return state.Labels[labelStartedAt] != "" && startTime(state) == 0 }
+	return startTime(a) != startTime(b) && !isInvalid(a) && !isInvalid(b)
+}
+
 // selectDrainedTasks returns the IDs of the old app's tasks that should be drained during a blue/green deployment. A
 // task is drained when the new app has a healthy task to replace it. The members must be sorted from oldest to newest.
 func selectDrainedTasks(members []*entry) map[string]bool {

@@ -199,8 +199,12 @@ func (b *Builder) rebuild(members []*entry, now core.Timestamp, changes *patch) 
 				b.addService(e, s, []*entry{e}, nil)
 			case n == 0:
 				b.addService(e, s, members, drained)
+			default:
+				checkNewerMember(members[0], e, s)
 			}
 		}
+	}
+	for _, e := range members {
 		changes.record(before[e], e)
 	}
 }

@@ -31,6 +31,13 @@ func (m Match) Covers(other Match) bool {
 	return m.matchesPath(cmp.Or(other.Path, "/")) && (m.IgnoreCase || !other.IgnoreCase || len(m.Path) <= len("/"))
 }
 
+// overlaps reports whether a request can match both m and other.
+func (m Match) overlaps(other Match) bool {
+	isSameHost := matchesHost(m.Host, other.Host) || matchesHost(other.Host, m.Host)
+	return isSameHost && (m.matchesPath(cmp.Or(other.Path, "/")) || other.matchesPath(cmp.Or(m.Path, "/")) ||
+		m.IgnoreCase && strings.HasPrefix(strings.ToLower(m.Path), strings.ToLower(other.Path)))
+}
+
 // String returns the host and path, such as "shop.example/api". An asterisk represents any host.
 func (m Match) String() string { return cmp.Or(m.Host, "*") + m.Path }
 

@@ -47,6 +47,7 @@ type service struct {
 	isPassthrough bool // the rules select TLS connections instead of HTTP requests
 	redirects     []Match
 	passwords     []Password
+	denials       []rule   // requests that no route of the app may serve; only Match and label are set
 	appIDs        []string // values of X-Marathon-App-Id
 	port          uint16   // the service port; 0 if there is none
 	portLabel     string   // the name of the label that sets the service port, if any
@@ -102,6 +103,7 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 		p.services = append(p.services, port.finish())
 	}
 	limitAppIDs(ports)
+	p.closeBypassingSegments(ports)
 	p.applyClientLimits()
 	p.parseVIPs()
 	return p.services, p.problems

@@ -196,7 +196,8 @@ func (c *portConfig) parse() {
 			c.report(c.label(name), "This label is unknown and has no effect.%s", c.suggestLabel(name))
 		}
 		value := strings.TrimSpace(c.labels[name])
-		if apply == nil || value == "" {
+		// An empty AUTH is usually a secret that a pipeline has failed to fill in, and marathon-lb rejects it.
+		if apply == nil || value == "" && name != "AUTH" {
 			continue
 		}
 		if strings.Contains(value, "\n") && name != "BACKEND_NETWORK_ALLOWED_ACL" {
@@ -504,7 +505,7 @@ func (c *portConfig) isOnSharedPort() bool { return c.port == httpPort || c.port
 
 func (c *portConfig) addPassthroughRules() {
 	for _, name := range []string{"AUTH", "PATH"} {
-		if c.labels[name] != "" {
+		if c.labels[name] != "" || name == "AUTH" && c.password != nil {
 			c.closef(c.label(name), "this label restricts access and cannot be applied in tcp mode. Remove it or %s.", c.label("MODE"))
 		}
 	}

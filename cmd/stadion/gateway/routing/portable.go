@@ -84,6 +84,9 @@ func (a *portableApp) restrictions() (out []restriction) {
 		for _, p := range s.passwords {
 			out = append(out, restriction{Match: p.Match, app: a.state.ID, label: s.label("AUTH"), isPassword: true})
 		}
+		for _, denial := range s.denials {
+			out = append(out, restriction{Match: denial.Match, app: a.state.ID, label: denial.label})
+		}
 		if s.restrictedBy != "" {
 			for _, r := range s.rules {
 				out = append(out, restriction{Match: r.Match, app: a.state.ID, label: s.restrictedBy})
@@ -98,9 +101,7 @@ func (r *restriction) appliesTo(app core.PathID, route Match) bool {
 	if r.app != app && !r.isPassword {
 		return r.Covers(route) // For example, the two apps of a blue/green deployment have the same routes.
 	}
-	isSameHost := matchesHost(r.Host, route.Host) || matchesHost(route.Host, r.Host)
-	return isSameHost && (r.matchesPath(cmp.Or(route.Path, "/")) || route.matchesPath(cmp.Or(r.Path, "/")) ||
-		r.IgnoreCase && strings.HasPrefix(strings.ToLower(r.Path), strings.ToLower(route.Path)))
+	return r.overlaps(route)
 }
 
 func (a *portableApp) portable(restrictions []restriction) (p Portable) {

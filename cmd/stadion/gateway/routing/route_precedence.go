@@ -95,6 +95,9 @@ func (m *merger) add(services []*service) {
 	for _, s := range services {
 		m.table.Redirects = append(m.table.Redirects, s.redirects...)
 		m.table.Passwords = append(m.table.Passwords, s.passwords...)
+		for _, denial := range s.denials {
+			m.table.Passwords = append(m.table.Passwords, Password{Match: denial.Match, App: s.backend.App, Invalid: true})
+		}
 		if s.isSuspended {
 			continue
 		}
@@ -312,7 +315,8 @@ func (m *merger) reportUnprotectedRoutes() {
 		isProtected := false
 		for _, host := range enclosingHosts(route.Host) {
 			for _, password := range byHost[host] {
-				if password.Covers(route.Match) {
+				// An invalid password is reported to its own app, and would not let any client in.
+				if password.Covers(route.Match) && (!password.Invalid || password.App == route.App) {
 					other = password.App
 					isProtected = isProtected || password.App == route.App
 				}

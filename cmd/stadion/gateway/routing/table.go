@@ -110,7 +110,7 @@ type Password struct {
 	Match
 	App               core.PathID
 	Realm, User, Hash string // Hash is in a crypt(3) or bcrypt format
-	Invalid           bool   // the label is malformed, so every matching request is denied with 403
+	Invalid           bool   // the label is malformed or unsupported, so every matching request is denied with 403
 }
 
 // Protocol is the protocol that the proxy speaks on a port.

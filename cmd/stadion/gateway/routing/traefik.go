@@ -31,6 +31,7 @@ const (
 type segment struct {
 	*parser
 	*service
+	ruleText            string
 	priority            int
 	sharedName          string
 	scheme              string
@@ -160,16 +161,18 @@ func (p *parser) parseTraefik() {
 	}
 	first := len(p.services)
 	segments := p.groupLabelsBySegment()
+	var parsed []*segment
 	for _, name := range slices.Sorted(maps.Keys(segments)) {
 		keys := segments[name]
 		ruleText, aliasHost := p.findTraefikRule(name, keys, mayUseDefaultHost)
 		if ruleText != "" {
-			p.parseSegment(name, keys, ruleText, aliasHost)
+			parsed = append(parsed, p.parseSegment(name, keys, ruleText, aliasHost))
 		} else if len(keys) > 0 {
 			p.report(slices.Min(slices.Collect(maps.Values(keys))), "This label has no effect without a rule. Add %s.",
 				traefikPrefix+strings.TrimPrefix(name+"."+ruleProperty, "."))
 		}
 	}
+	denyClosedSegments(parsed)
 	// Several segments can inherit the same rule. The first one gets the route, so a closed segment must come first.
 	slices.SortStableFunc(p.services[first:], func(a, b *service) int { return cmp.Compare(b.restrictedBy, a.restrictedBy) })
 }
@@ -270,9 +273,10 @@ func (s *segment) applyProperty(property, key string) {
 	}
 }
 
-// parseSegment adds the service of one segment. The keys argument maps each property to the name of its label.
-func (p *parser) parseSegment(name string, keys map[string]string, ruleText, aliasHost string) {
-	s := &segment{parser: p, service: p.newService(traefikService, 0)}
+// parseSegment returns one segment, and adds its service if the rule is supported. The keys argument maps each property to
+// the name of its label.
+func (p *parser) parseSegment(name string, keys map[string]string, ruleText, aliasHost string) *segment {
+	s := &segment{parser: p, service: p.newService(traefikService, 0), ruleText: ruleText}
 	for _, property := range slices.Sorted(maps.Keys(keys)) {
 		s.applyProperty(property, keys[property])
 	}
@@ -289,7 +293,7 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 	}
 	if err != nil {
 		p.reportInvalid(label, ruleText, err)
-		return
+		return s
 	}
 	for n := range len(hosts) * len(paths) {
 		r := paths[n%len(paths)]
@@ -320,6 +324,7 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 		s.sharingKey = p.options.sharingKey(p.state.ID, s.backend.Name)
 	}
 	p.services = append(p.services, s.service)
+	return s
 }
 
 // parseTraefikRule returns the hosts and paths of a rule. If the rule has no hosts or no paths, the corresponding
