@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
@@ -199,13 +200,25 @@ type serviceList struct {
 	Handovers []inspect.Handover
 }
 
-// readServices returns the Services and the handovers. Marathon has neither.
+// readServices returns the Services and the handovers. Marathon has neither. A new leader needs a moment to read them from
+// Kubernetes, so the request is repeated for up to 30 seconds.
 func readServices(ctx context.Context, api *client.Client) (list serviceList, err error) {
-	err = api.Get(ctx, "/v2/services", &list)
-	if e, ok := errors.AsType[*core.Error](err); ok && e.Kind == core.NotFound {
-		return list, nil
+	deadline := time.Now().Add(30 * time.Second)
+	for {
+		err = api.Get(ctx, "/v2/services", &list)
+		e, isResponse := errors.AsType[*core.Error](err)
+		if isResponse && e.Kind == core.NotFound {
+			return list, nil
+		}
+		if !isResponse || e.Kind != core.Unavailable || time.Now().After(deadline) {
+			return list, err
+		}
+		select {
+		case <-time.After(250 * time.Millisecond):
+		case <-ctx.Done():
+			return list, ctx.Err()
+		}
 	}
-	return list, err
 }
 
 // selectDefinitions divides the apps, pods and jobs into those that an ID selects and all others. As in stadion move,
