@@ -28,6 +28,7 @@ linters:
         - behaviour # the name of a specification
         - dependencie # "dependencies" without its plural ending, as the suggestions for unknown fields compare names
         - ect # a time zone
+        - mosquitto # a message broker
     staticcheck:
       # QF checks are optional refactorings. revive covers the disabled ST checks of names and comments.
       checks: [all, -QF*, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022]

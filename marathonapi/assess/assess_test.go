@@ -208,7 +208,7 @@ func TestChecks(t *testing.T) {
 		{`"fetch": [{"uri": "file:///etc/docker.tar.gz"}]`, "", "registry-login", same},
 		{`"fetch": [{"uri": "https://example.com/a.zip"}]`, "", "fetch", same},
 		{`"container": {"docker": {"image": "cache/redis:7"}}`, "", "ephemeral-data!", same},
-		{`"container": {"docker": {"image": "shop/catalogue-db"}}`, "", "ephemeral-data!", same},
+		{`"container": {"docker": {"image": "shop/catalog-db"}}`, "", "ephemeral-data!", same},
 		{`"container": {"docker": {"image": "shop/redis-exporter"}}`, "", "", same},
 		{`"env": {"PGDATA": "/x"},` + hostPath("/etc/localtime"), "", "ephemeral-data! host-path", same},
 		{`"container": {"portMappings": [{"containerPort": 5432, "hostPort": 0}]}`, "", "ephemeral-data!", same},
