@@ -42,7 +42,9 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 	checkRejectedJoins(edge, join, usedJoin)
 	edge.run(join + " --gateway_only; test ! -e /etc/stadion/ca.key")
 
-	// A change on any server reaches the others, and another run of setup keeps it.
+	// A change on any server reaches the others, and another run of setup keeps it. The join has changed the same file,
+	// and an edit before that change arrives would be a conflict.
+	second.await("grep -q gateway-" + edge.host + " /etc/stadion/shared/permissions")
 	second.run("echo 'alice view /shop' >>/etc/stadion/shared/permissions; " + usedJoin)
 	first.await("grep -q alice /etc/stadion/shared/permissions")
 	output = first.run(create + " --gateway; grep -q alice /etc/stadion/shared/permissions")
@@ -61,7 +63,8 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 	third.await(third.curl(password, "/v2/apps/web?force=true") + " -X PUT -H 'Content-Type: application/json' -d '" + app + "'")
 	edge.await("ss -tln | grep -q :10001")
 
-	third.run("stadion setup remove " + edge.host)
+	find(t, third.run("stadion setup replace "+edge.host+":8443"), `--join (\S+) --gateway_only$`)
+	third.expectFailure("echo x | stadion setup user bob --allow 'read /shop'", "--allow: unknown")
 	third.await(third.curl(password, "/v2/gateways") + " >/run/gateways && grep -q gateway-" + first.host + " /run/gateways && " +
 		"! grep -q gateway-" + edge.host + " /run/gateways")
 

@@ -146,7 +146,11 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 // reportEmptyLog tells the user that an instance's log is empty. If the instance is starting or unhealthy, it also
 // suggests running the health check's command in the task.
 func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
-	r.log.printLine("%s", joinWords("The", r.stream, "log of", shortName(i), "is empty."))
+	owner := ""
+	if i.ID != "" { // Only the task is known for a job run.
+		owner = "of " + shortName(i)
+	}
+	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
 	if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
 		r.suggest("If a health check fails, try its command in the task: stadion task exec %s COMMAND", taskName(i))
 	}

@@ -56,6 +56,10 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 		out.Problems = append(out.Problems, "etcd has no quorum, so changes are rejected and failed tasks are not replaced. "+
 			"Start the members that are down. If they are lost for good, "+remedy)
 	}
+	if o.hasMemberPerServer() && len(o.members) == 2 {
+		out.Problems = append(out.Problems, `The cluster has two servers, so it stops working if either fails. Run "sudo stadion `+
+			`setup" on one of them, and the join command that it prints on a third machine.`)
+	}
 	for _, m := range o.members {
 		status := types.MemberStatus{Name: m.Name, Role: memberRole(m)}
 		if m.Status != nil {

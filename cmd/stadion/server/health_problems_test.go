@@ -36,6 +36,10 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 			o.servers[2].offset = 2500 * time.Millisecond
 			o.servers[2].latency = 2 * time.Second
 		}, nil},
+		"two servers": {func(o *observations) {
+			o.servers = o.servers[:2]
+			o.members = o.members[:2]
+		}, []string{"has two servers"}},
 		"dead member": {func(o *observations) { o.members[2].Status = nil }, []string{"stadion setup replace c"}},
 		"dead member of an external etcd": {func(o *observations) {
 			o.hostname = "other"
@@ -63,7 +67,7 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 		"removed machine": {func(o *observations) {
 			o.servers[2].err = errors.New("refused")
 			o.members = o.members[:2]
-		}, nil},
+		}, []string{"has two servers"}},
 		"machine service": {func(o *observations) {
 			o.now = time.Now()
 			o.machines = []installation.Record{{Host: "a"}, {Host: "b", ReportedAt: o.now, Problems: []string{"cannot renew"}}}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path"
 	"path/filepath"
@@ -57,23 +58,52 @@ func (m Maintenance) withQuorum(ctx context.Context, change func(context.Context
 	})
 }
 
-// Remove removes a machine from the cluster. If shouldReplace is true, it also prints the command for the new machine.
-func (m Maintenance) Remove(ctx context.Context, host string, shouldReplace bool) error {
+// Remove removes a machine, which is named by its host or by the address of its server. If shouldReplace is true, it also prints
+// the command that gives a new machine the same roles.
+func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool) error {
+	host, _, err := net.SplitHostPort(name)
+	if err != nil {
+		host = name
+	}
 	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, ownHost string) error {
 		if host == ownHost {
 			return errors.New("a machine cannot remove itself; run the command on a server that stays in the cluster")
 		}
-		err := cluster.RemoveMachine(ctx, host)
+		records, err := cluster.Records(ctx)
+		if err != nil {
+			return err
+		}
+		err = cluster.RemoveMachine(ctx, host)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(m.Out, "Removed %s. If it was a server, erase its disk, because it still has the key of the cluster's CA.\n", host)
-		return m.printNextStep(ctx, cluster, ownHost, shouldReplace)
+		roleFlag := gatewayFlagOf(records, host)
+		if roleFlag != "" {
+			fmt.Fprintln(m.Out, "Its gateway no longer receives changes, so stop sending traffic to it.")
+		}
+		return m.printNextStep(ctx, cluster, ownHost, shouldReplace, roleFlag)
 	})
 }
 
-// printNextStep warns if the cluster is too small to survive a failure, and optionally prints a join command.
-func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cluster, host string, shouldInvite bool) error {
+// gatewayFlagOf returns the flag with which a machine got its gateway, with a leading space, or "" if it has none.
+func gatewayFlagOf(records []installation.Record, host string) string {
+	for _, r := range records {
+		switch {
+		case r.Host != host || !r.HasGateway:
+		case r.IsServer:
+			return " --gateway"
+		default:
+			return " --gateway_only"
+		}
+	}
+	return ""
+}
+
+// printNextStep warns if the cluster is too small to survive a failure, and optionally prints a join command that
+// ends with roleFlag.
+func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cluster, host string, shouldInvite bool,
+	roleFlag string) error {
 	d, err := cluster.Directory(ctx)
 	if err != nil {
 		return err
@@ -88,8 +118,11 @@ func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cl
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(m.Out, "\nRun this on the new machine within an hour. Add --gateway or --gateway_only for a gateway.\n\n"+
-		"  sudo stadion setup --join %s\n", token)
+	instruction := "Run this on the new machine within an hour."
+	if roleFlag == "" {
+		instruction += " Add --gateway or --gateway_only for a gateway."
+	}
+	fmt.Fprintf(m.Out, "\n%s\n\n  sudo stadion setup --join %s%s\n", instruction, token, roleFlag)
 	return nil
 }
 
@@ -117,7 +150,7 @@ func (m Maintenance) Recover(ctx context.Context, restore func(*installation.Clu
 	}
 	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, host string) error {
 		fmt.Fprintln(m.Out, `Recovered the cluster. Check it with "stadion cluster".`)
-		return m.printNextStep(ctx, cluster, host, true)
+		return m.printNextStep(ctx, cluster, host, true, "")
 	})
 }
 
@@ -255,5 +288,9 @@ func checkRule(rule string) error {
 	if err != nil {
 		return err
 	}
-	return ValidateSharedFile(file)
+	err = ValidateSharedFile(file)
+	if err != nil { // The temporary file means nothing to the user.
+		return errors.New(strings.TrimPrefix(err.Error(), file+", line 1: "))
+	}
+	return nil
 }
