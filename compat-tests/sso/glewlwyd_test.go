@@ -67,9 +67,23 @@ func startGlewlwyd(t *testing.T) string {
 	return api
 }
 
+// newSigningKey returns a key whose coordinates do not start with a zero byte. About one key in 128 has such a coordinate,
+// and Glewlwyd's tokens then cannot be verified.
+func newSigningKey(t *testing.T) *ecdsa.PrivateKey {
+	const coordinateBytes = 32
+	for {
+		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		must(t, err)
+		point, err := key.PublicKey.Bytes() // a format byte, X and Y
+		must(t, err)
+		if point[1] != 0 && point[1+coordinateBytes] != 0 {
+			return key
+		}
+	}
+}
+
 func configureGlewlwyd(t *testing.T, api string) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
+	key := newSigningKey(t)
 	private, err := x509.MarshalECPrivateKey(key)
 	must(t, err)
 	public, err := x509.MarshalPKIXPublicKey(key.Public())
