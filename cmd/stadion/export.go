@@ -200,16 +200,22 @@ type serviceList struct {
 	Handovers []inspect.Handover
 }
 
-// readServices returns the Services and the handovers. Marathon has neither. A new leader needs a moment to read them from
-// Kubernetes, so the request is repeated for up to 30 seconds.
+// readServices returns the Services and the handovers. Marathon has neither.
 func readServices(ctx context.Context, api *client.Client) (list serviceList, err error) {
+	err = api.Get(ctx, "/v2/services", &list)
+	if e, ok := errors.AsType[*core.Error](err); ok && e.Kind == core.NotFound {
+		return list, nil
+	}
+	return list, err
+}
+
+// awaitServices is like readServices, but retries for up to 30 seconds, because a new leader needs a moment to read the
+// Services from Kubernetes.
+func awaitServices(ctx context.Context, api *client.Client) (serviceList, error) {
 	deadline := time.Now().Add(30 * time.Second)
 	for {
-		err = api.Get(ctx, "/v2/services", &list)
+		list, err := readServices(ctx, api)
 		e, isResponse := errors.AsType[*core.Error](err)
-		if isResponse && e.Kind == core.NotFound {
-			return list, nil
-		}
 		if !isResponse || e.Kind != core.Unavailable || time.Now().After(deadline) {
 			return list, err
 		}
@@ -228,7 +234,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 	if err != nil {
 		return err
 	}
-	list, err := readServices(ctx, e.api)
+	list, err := awaitServices(ctx, e.api)
 	if err != nil {
 		return err
 	}
