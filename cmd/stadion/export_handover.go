@@ -144,15 +144,11 @@ func (e *exportJob) findObstacle(member *kubernetes.HandoverMember, onMesos []co
 
 // routingState returns the ports and labels with which the gateways serve an app or pod after its handover.
 func routingState(spec core.RunSpec) *routing.AppState {
-	version := spec.SpecVersion()
-	state := &routing.AppState{ID: spec.SpecID(), IsPod: spec.IsPod(), Version: version, ConfigChangedAt: version, ScaledAt: version,
-		Labels: spec.SpecLabels()}
-	switch s := spec.(type) {
-	case *core.App:
-		state.Definition = routing.NewAppDefinition(s)
-	case *core.Pod:
-		state.Definition = routing.NewPodDefinition(s)
-	}
+	state := routing.StateWithoutTasks(spec)
+	state.IsPod = spec.IsPod()
+	state.Version = spec.SpecVersion()
+	state.ConfigChangedAt = state.Version
+	state.ScaledAt = state.Version
 	return state
 }
 

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -96,17 +94,9 @@ func confirmTakeover(ctx context.Context, f *flags.Values, cluster *installation
 // promptYes prints a question and reports whether the next line of standard input is "y" or "yes".
 func promptYes(ctx context.Context, question string) bool {
 	fmt.Print(question, " [y/N] ")
-	answers := make(chan string, 1)
-	go func() {
-		line, _ := bufio.NewReader(os.Stdin).ReadString('\n') // The end of the input counts as no.
-		answers <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	select {
-	case <-ctx.Done():
-		return false
-	case answer := <-answers:
-		return answer == "y" || answer == "yes"
-	}
+	line, err := readInputLine(ctx, false)
+	answer := strings.ToLower(strings.TrimSpace(line))
+	return err == nil && (answer == "y" || answer == "yes")
 }
 
 func awaitTakeover(ctx context.Context, state *store.Store) error {

@@ -6,9 +6,7 @@ import (
 
 // TestReplaceRenewAndRecover checks that no acknowledged write is lost and no task restarts while machines come and go.
 func TestReplaceRenewAndRecover(t *testing.T) {
-	if !*isLong {
-		t.Skip("this test takes minutes; run it with -setup.long")
-	}
+	needLong(t)
 	startNetwork(t)
 	first := startMachine(t)
 	second := startMachine(t)
@@ -64,9 +62,7 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 // TestLostMachinesReturnAfterARecovery checks that two machines of the old cluster cannot control the tasks again. One of
 // them boots after the recovery, and the other one has only been disconnected.
 func TestLostMachinesReturnAfterARecovery(t *testing.T) {
-	if !*isLong {
-		t.Skip("this test takes minutes; run it with -setup.long")
-	}
+	needLong(t)
 	startNetwork(t)
 	survivor := startMachine(t)
 	rebooted := startMachine(t)
@@ -94,9 +90,7 @@ func TestLostMachinesReturnAfterARecovery(t *testing.T) {
 
 // TestRecoverAfterLosingAllMachines follows the manual with a copy of a backup and of the shared files.
 func TestRecoverAfterLosingAllMachines(t *testing.T) {
-	if !*isLong {
-		t.Skip("this test takes minutes; run it with -setup.long")
-	}
+	needLong(t)
 	startNetwork(t)
 	lost := startMachine(t)
 	fresh := startMachine(t)

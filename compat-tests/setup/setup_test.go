@@ -8,7 +8,14 @@ import (
 	"time"
 )
 
-var isLong = flag.Bool("setup.long", false, "kill setup at each of its steps")
+var isLong = flag.Bool("setup.long", false, "run the tests that take minutes")
+
+func needLong(t *testing.T) {
+	t.Helper()
+	if !*isLong {
+		t.Skip("this test takes minutes; run it with -setup.long")
+	}
+}
 
 const (
 	create    = "stadion setup --master " + master
@@ -114,9 +121,7 @@ func runWithKills(m *machine, command string, afterKill func()) string {
 }
 
 func TestKilledRunsContinue(t *testing.T) {
-	if !*isLong {
-		t.Skip("this test takes minutes; run it with -setup.long")
-	}
+	needLong(t)
 	startNetwork(t)
 	first := startMachine(t)
 	second := startMachine(t)
@@ -133,9 +138,7 @@ func TestKilledRunsContinue(t *testing.T) {
 }
 
 func TestFailedJoinKeepsTheQuorum(t *testing.T) {
-	if !*isLong {
-		t.Skip("this test takes minutes; run it with -setup.long")
-	}
+	needLong(t)
 	startNetwork(t)
 	first := startMachine(t)
 	second := startMachine(t)

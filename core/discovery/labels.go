@@ -19,6 +19,12 @@ func ToDNSLabel(name string) string {
 	return label[:min(len(label), maxLabelLength)]
 }
 
+// Spellings returns the DNS names for the host name of an app, such as web-shop and web.shop for "web.shop". It returns one
+// name if both are equal.
+func Spellings(hostname string) []string {
+	return slices.Compact([]string{ToDNSLabel(hostname), ToDomain(hostname)})
+}
+
 // ToDomain converts each dot-separated part of a name to a DNS label and omits the empty labels.
 func ToDomain(name string) string {
 	labels := strings.Split(name, ".")

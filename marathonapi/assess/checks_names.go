@@ -76,8 +76,8 @@ func checkWeaveNames(in *inspection) {
 		}
 	}
 	// Weave attaches every container on the bridge, and images call their neighbors by short names.
-	group := topLevelGroup(in.entry.Path)
-	if len(in.findings) == 0 && in.isDocker && !in.isHostNetwork && group != "" && in.graph.weaveGroups[group] {
+	group := in.entry.Path.Parent().TopLevel()
+	if len(in.findings) == 0 && in.isDocker && !in.isHostNetwork && group != core.Root && in.graph.weaveGroups[group] {
 		in.report(attention, "", "Other containers of its group have names in Weave's DNS, so its image probably calls them "+
 			"there. Pods neither join nor query Weave.", remedy)
 	}

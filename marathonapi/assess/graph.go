@@ -75,11 +75,11 @@ type graph struct {
 	byID      map[string][]*entry
 	byAddress map[address][]*entry
 	// weaveGroups holds the top-level groups in which a container has a name in Weave's DNS.
-	weaveGroups map[string]bool
+	weaveGroups map[core.PathID]bool
 }
 
 func newGraph(definitions []Definition, framework string) *graph {
-	g := &graph{byID: make(map[string][]*entry), byAddress: make(map[address][]*entry), weaveGroups: make(map[string]bool)}
+	g := &graph{byID: make(map[string][]*entry), byAddress: make(map[address][]*entry), weaveGroups: make(map[core.PathID]bool)}
 	for n := range definitions {
 		g.entries = append(g.entries, &entry{Definition: &definitions[n]})
 	}
@@ -96,7 +96,7 @@ func newGraph(definitions []Definition, framework string) *graph {
 				g.byAddress[a] = append(g.byAddress[a], e)
 				hasKind[a.kind] = true
 				if a.kind == weaveName {
-					g.weaveGroups[topLevelGroup(e.Path)] = true
+					g.weaveGroups[e.Path.Parent().TopLevel()] = true
 				}
 			}
 		}
@@ -301,12 +301,6 @@ func (g *graph) findAgentAddresses(s *subject) (references []reference) {
 		}
 	}
 	return references
-}
-
-// topLevelGroup returns the name of the outermost group of an ID, or "" if the ID is in the root group.
-func topLevelGroup(id core.PathID) string {
-	group, _, _ := strings.Cut(strings.TrimPrefix(string(id.Parent()), "/"), "/")
-	return group
 }
 
 // cutZone removes a zone from the end of a name. The prefix is empty if the name is the zone itself.

@@ -72,16 +72,11 @@ func findMentions(text string) (found []mention) {
 	return found
 }
 
-// appLabels returns the spellings of an app's name, such as web-shop and web.shop.
-func appLabels(id core.PathID) []string {
-	return slices.Compact([]string{discovery.ToDNSLabel(id.Hostname()), discovery.ToDomain(id.Hostname())})
-}
-
 func (e *export) frameworkDomain() string { return cmp.Or(discovery.ToDomain(e.Framework), "marathon") }
 
 // taskNames returns the names under which the gateway lists the tasks of an app.
 func (m *manifest) taskNames() (names []string) {
-	for _, label := range appLabels(m.spec.SpecID()) {
+	for _, label := range discovery.Spellings(m.spec.SpecID().Hostname()) {
 		for _, zone := range taskZones {
 			names = append(names, label+"."+m.frameworkDomain()+"."+zone)
 		}
@@ -255,7 +250,7 @@ func (m *manifest) reportCalledNames() {
 	for _, called := range m.mentions {
 		isKept := slices.ContainsFunc(m.manifests, func(o *manifest) bool {
 			if strings.HasPrefix(called.name, "_") {
-				return o.hasService && o.srvRecords(appLabels(o.spec.SpecID())...)[called.name] != nil
+				return o.hasService && o.srvRecords(discovery.Spellings(o.spec.SpecID().Hostname())...)[called.name] != nil
 			}
 			return o.hasService && m.callees[called.name] == o
 		})
@@ -317,7 +312,7 @@ func (m *manifest) dnsRules() string {
 		}
 		out.WriteString("        fallthrough\n    }\n")
 	}
-	spellings := "(" + strings.Join(appLabels(m.spec.SpecID()), "|") + ")"
+	spellings := "(" + strings.Join(discovery.Spellings(m.spec.SpecID().Hostname()), "|") + ")"
 	writeRule("ANY", append([]string{spellings + "." + m.frameworkDomain() + "." + taskZonesPattern}, m.vipNames()...), "CNAME")
 	records := m.srvRecords(spellings)
 	names := slices.Sorted(maps.Keys(records))

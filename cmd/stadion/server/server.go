@@ -60,7 +60,8 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	if err := checkTakeoverRecord(ctx, unfenced, o.Takeover); err != nil {
 		return err
 	}
-	if err := o.inheritDefaults(ctx, unfenced); err != nil {
+	err = o.inheritDefaults(ctx, unfenced)
+	if err != nil {
 		return err
 	}
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))

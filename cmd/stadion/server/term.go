@@ -226,10 +226,11 @@ func (t *term) prepare(serving context.Context) error {
 	t.store = store.New(t.client, store.Fence{Key: t.lease.Key, Rev: t.lease.Rev},
 		store.Options{Prefix: t.opts.Store.Prefix, MaxTxnOps: t.opts.Store.MaxTxnOps})
 	t.storeRestoredState(ctx)
-	if err := t.store.PutDefaults(ctx, t.opts.defaults); err != nil {
+	defaultsErr := t.store.PutDefaults(ctx, t.opts.defaults)
+	if defaultsErr != nil {
 		// The record only guards later changes of flags, and the next term writes it again. A full etcd must not keep
 		// the server from leading.
-		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(err))
+		t.log.Warn("cannot record the default engine and provider of secrets", zap.Error(defaultsErr))
 	}
 	if err := t.runRequestedBackupAndRestore(ctx); err != nil {
 		return err

@@ -108,8 +108,8 @@ func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cl
 	if err != nil {
 		return err
 	}
-	if len(d.Hosts) < 3 {
-		fmt.Fprintf(m.Out, "The cluster needs 3 servers to survive the loss of one, and now has %d.\n", len(d.Hosts))
+	if len(d.Hosts) < MinServers {
+		fmt.Fprintf(m.Out, "The cluster needs %d servers to survive the loss of one, and now has %d.\n", MinServers, len(d.Hosts))
 	}
 	if !shouldInvite {
 		return nil

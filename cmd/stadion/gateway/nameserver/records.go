@@ -55,7 +55,7 @@ type endpoint struct {
 // newAppRecords returns the records of an app. It reuses the unchanged tasks of previous, which may be nil.
 func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 	hostname := app.ID.Hostname()
-	records := &appRecords{app: app, names: slices.Compact([]string{discovery.ToDNSLabel(hostname), discovery.ToDomain(hostname)}),
+	records := &appRecords{app: app, names: discovery.Spellings(hostname),
 		tasks: make([]*taskRecords, 0, len(app.Tasks))}
 	var old []*taskRecords
 	if previous != nil {

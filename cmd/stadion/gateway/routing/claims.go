@@ -65,7 +65,7 @@ type Claim struct {
 
 // Claims returns the names that any gateway could serve for a normalized definition, whatever its flags are. A service
 // port of 0 claims nothing. The result has no duplicate names.
-func Claims(spec core.RunSpec) []Claim { return listClaims(spec, stateWithoutTasks(spec)) }
+func Claims(spec core.RunSpec) []Claim { return listClaims(spec, StateWithoutTasks(spec)) }
 
 // ClaimsOfState is like Claims for an app whose definition is gone, but which the gateways still serve. The state must have
 // a Definition.
@@ -95,7 +95,7 @@ func listClaims(spec core.RunSpec, state *AppState) []Claim {
 // ForeignTargetFields returns the paths of the labels that make a gateway connect to something other than the app's own
 // tasks. These labels name a static server, or a fixed port on the agents.
 func ForeignTargetFields(spec core.RunSpec) []string {
-	state := stateWithoutTasks(spec)
+	state := StateWithoutTasks(spec)
 	var fields []string
 	for _, s := range parseForAnyGateway(state) {
 		switch {

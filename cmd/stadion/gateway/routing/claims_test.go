@@ -41,7 +41,7 @@ func TestServerSeesWhatAnyGatewayServes(t *testing.T) {
 func checkServerSeesServices(t *testing.T, app *core.App, options Options) {
 	t.Helper()
 	claims := Claims(app)
-	services, _ := parseLabels(stateWithoutTasks(app), &options)
+	services, _ := parseLabels(StateWithoutTasks(app), &options)
 	for _, s := range services {
 		if (len(s.servers) > 0 || s.targetPort != 0) && len(ForeignTargetFields(app)) == 0 {
 			t.Errorf("labels %q with %+v: the gateway has a foreign target that needs no permission", app.Labels, options)

@@ -130,7 +130,7 @@ func (p *parser) assignDefaultHosts(ports []*portConfig) {
 // CheckLabels returns the problems that a gateway would find in the marathon-lb and Traefik labels of a normalized app or
 // pod, whatever the gateway's flags and the other apps are. The problems are sorted by label and include no notes.
 func CheckLabels(spec core.RunSpec) []Problem {
-	state := stateWithoutTasks(spec)
+	state := StateWithoutTasks(spec)
 	options := &Options{Groups: []string{AllGroups}, Traefik: true, CertDir: "/"}
 	if HasTraefikLabels(state.Labels) {
 		options.Domain = "example" // The gateway may have a domain, so Traefik labels need no rule.
@@ -141,7 +141,8 @@ func CheckLabels(spec core.RunSpec) []Problem {
 	}))
 }
 
-func stateWithoutTasks(spec core.RunSpec) *AppState {
+// StateWithoutTasks returns a state that holds only the ID, the labels and the definition of an app or pod.
+func StateWithoutTasks(spec core.RunSpec) *AppState {
 	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}
 	switch s := spec.(type) {
 	case *core.App:

@@ -74,7 +74,7 @@ func FindPortableRoutes(specs []core.RunSpec) map[core.PathID]Portable {
 }
 
 func parsePortable(spec core.RunSpec) *portableApp {
-	a := &portableApp{state: stateWithoutTasks(spec)}
+	a := &portableApp{state: StateWithoutTasks(spec)}
 	a.services, a.problems = parseLabels(a.state, &Options{Groups: []string{AllGroups}, Traefik: true, CertDir: "/"})
 	return a
 }
