@@ -157,7 +157,9 @@ compat-kubernetes: build
 	bin/compat -test.run TestPrograms
 	STADION_BINARY=$(CURDIR)/bin/stadion .ci/kubernetes bin/compat -test.run TestClients -test.count 1
 
-# The linter that .ci/setup pins takes precedence over one in the PATH.
+# The linter that .ci/setup pins takes precedence over one in the PATH. Each checkout has its own cache, because cached
+# findings keep their absolute paths, and the exclusions in .golangci.yml do not match the paths of another checkout.
+lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/lint-cache
 lint: ## Run golangci-lint on all modules; installs it with micromamba if it is missing
 	.ci/setup lint
 	@export PATH="$${XDG_CACHE_HOME:-$$HOME/.cache}/stadion/golangci-lint/bin:$$PATH"; code=0; \
