@@ -85,7 +85,7 @@ type parser struct {
 	problems         []Problem
 	ruleCount        int
 	allHostRuleCount int
-	hasRule          bool // the app's labels specify a host or path, even if only for another gateway
+	hasRule          bool // the app's marathon-lb labels specify a host, even if only for another gateway
 }
 
 // parseLabels returns the services described by an app's labels, and any problems found in the labels. The services
@@ -96,7 +96,8 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 	if options.Traefik {
 		p.parseTraefik()
 	}
-	if !p.hasRule && options.Domain != "" {
+	// Traefik labels may restrict the app, so they alone decide on its default host, even if the gateway does not read them.
+	if !p.hasRule && !HasTraefikLabels(state.Labels) && options.Domain != "" {
 		p.assignDefaultHosts(ports)
 	}
 	for _, port := range ports {

@@ -460,6 +460,9 @@ func (c *portConfig) finish() *service {
 		c.portLabel = c.label("PORT")
 	}
 	c.applyTemplates()
+	if c.listener.Addr.IsValid() && !c.hasVHost() {
+		c.hosts = nil // A default host would publish the port on all addresses of the shared ports.
+	}
 	if c.hasLine(appIDACLLine) && c.hasLine(appIDRouteLine) {
 		c.appIDs = names
 	}

@@ -146,7 +146,6 @@ func (p *parser) parseTraefik() {
 	tags, hasTags := labels[labelTraefikTags]
 	enable, hasEnable := labels[labelTraefikEnable]
 	mayUseDefaultHost := !p.hasRule && (hasTags || hasEnable || !hasGroup || p.options.servesGroup(group))
-	p.hasRule = true // Only the Traefik labels decide whether the app gets a default host, because they may restrict it.
 	if hasTags && !p.options.servesGroup(tags) {
 		return
 	}

@@ -149,6 +149,22 @@ func TestReportsWhatTraefikCannotHonor(t *testing.T) {
 	}
 }
 
+// An entry point can listen on more addresses than the label allows.
+func TestPortWithBindAddressIsNotServed(t *testing.T) {
+	for _, protocol := range []routing.Protocol{routing.HTTP, routing.TCP} {
+		for addr, wantServed := range map[netip.Addr]bool{{}: true, netip.MustParseAddr("10.0.0.1"): false} {
+			p := NewProvider(newConfig(t, "10001=private"))
+			p.Update(&routing.Table{ServicePorts: []routing.ServicePort{
+				{Addr: addr, Port: 10001, Protocol: protocol, Backend: &routing.Backend{App: "/db", Name: "db", Balance: "roundrobin"}}}})
+			document, problems := p.currentDocument()
+			if strings.Contains(string(document), `"private"`) != wantServed || (len(problems) == 0) != wantServed {
+				t.Errorf("%s port on %v: document = %s, problems = %v, want it served and unreported: %t", protocol, addr,
+					document, problems, wantServed)
+			}
+		}
+	}
+}
+
 // T-75.
 func TestSelectStrategy(t *testing.T) {
 	for want, backends := range map[string][]routing.Backend{

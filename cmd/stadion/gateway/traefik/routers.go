@@ -165,11 +165,12 @@ func (t *translator) addServicePorts(ports []routing.ServicePort) {
 				"another port.", port.Port, entryPoint, owner.App)
 			continue
 		}
-		owners[entryPoint] = port.Backend
 		if port.Addr.IsValid() {
-			t.report(port.Backend.App, "BIND_ADDR has no effect with Traefik. Set the address on the entry point %s.",
-				entryPoint)
+			t.report(port.Backend.App, "Port %d is not served, because Traefik cannot limit it to the address %s. Set that address "+
+				"on the entry point %s and remove BIND_ADDR, or remove the port from --traefik_entrypoints.", port.Port, port.Addr, entryPoint)
+			continue
 		}
+		owners[entryPoint] = port.Backend
 		if port.AcceptProxy {
 			t.report(port.Backend.App, "The option accept-proxy has no effect with Traefik. Enable proxyProtocol on "+
 				"the entry point %s.", entryPoint)
