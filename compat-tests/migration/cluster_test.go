@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -25,7 +26,7 @@ const (
 	exitFlag  = 112
 )
 
-func TestMain(m *testing.M) { harness.Main(m) }
+func TestMain(m *testing.M) { harness.MainWithMachines(m) }
 
 // cluster is an emulated Mesos with real processes, an etcd, and a directory in ZooKeeper for Marathon's election.
 type cluster struct {
@@ -33,6 +34,7 @@ type cluster struct {
 	version  string      // the version that Marathon reports
 	password string      // for Marathon's API and ZooKeeper nodes; empty for none
 	tls      *tls.Config // if set, Marathon serves only HTTPS, as with --disable_http
+	host     string      // the address at which Marathon and its ZooKeeper are reached; loopback by default
 
 	mesosFlags      []string // additional flags of the master
 	credentialFlags []string // flags with which every scheduler authenticates to the master
@@ -51,13 +53,15 @@ type cluster struct {
 // start starts Mesos and etcd, and creates Marathon's nodes in ZooKeeper.
 func (c *cluster) start() *cluster {
 	c.workDir, c.ports = c.TempDir(), harness.NewPorts(c)
+	c.host = cmp.Or(c.host, "127.0.0.1")
 	harness.KillLeftovers(c, c.workDir)
 	_, c.master = harness.Minimesos(c, c.workDir, append(c.mesosFlags, "--allocation_interval", "100")...)
 	c.etcd = harness.StartEtcd(c, c.ports)
 	if c.zooKeeper == "" {
 		return c
 	}
-	c.zkLink, c.zkPath = harness.NewLink(c, c.ports, c.zooKeeper), "/"+strings.ReplaceAll(c.Name(), "/", "-")
+	c.zkLink = harness.NewLinkAt(c, c.nextAddress(), c.zooKeeper)
+	c.zkPath = "/" + strings.ReplaceAll(c.Name(), "/", "-")
 	c.conn = c.connectZooKeeper()
 	for _, node := range []string{"", "/leader-curator", "/state", "/state/group", "/state/group/2",
 		"/state/group/2/root"} {
@@ -66,6 +70,9 @@ func (c *cluster) start() *cluster {
 	}
 	return c
 }
+
+// nextAddress returns an unused host:port.
+func (c *cluster) nextAddress() string { return fmt.Sprint(c.host, ":", c.ports.Next(c)) }
 
 // stop stops the stand-ins. It has to run before the cleanups of the processes that they have started.
 func (c *cluster) stop() {

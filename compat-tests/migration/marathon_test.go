@@ -6,12 +6,12 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
 	"net/url"
+	osuser "os/user"
 	"slices"
 	"strconv"
 	"strings"
@@ -43,7 +43,7 @@ type marathon struct {
 
 // startMarathon starts a stand-in and waits until it serves requests, as the leader or as a standby.
 func (c *cluster) startMarathon() *marathon {
-	m := &marathon{cluster: c, address: fmt.Sprint("127.0.0.1:", c.ports.Next(c)), schedulerPort: c.ports.Next(c),
+	m := &marathon{cluster: c, address: c.nextAddress(), schedulerPort: c.ports.Next(c),
 		conn: c.connectZooKeeper(), abdicate: make(chan struct{}, 1)}
 	m.leader.Store("")
 	m.rejectsApp.Store("")
@@ -244,6 +244,11 @@ func (m *marathon) completeResponse(res *http.Response) error {
 		config := info["marathon_config"].(object)
 		config["master"] = c.master
 		config["reconciliation_initial_delay"] = 15000
+		account, err := osuser.Current()
+		if err != nil {
+			return err
+		}
+		config["mesos_user"] = account.Username // Marathon reports the effective user even if the flag is not set.
 		info["zookeeper_config"] = object{"zk": "zk://" + credentials + c.zkLink.Addr() + c.zkPath}
 		body, err := json.Marshal(info)
 		res.Body = io.NopCloser(bytes.NewReader(body))

@@ -51,6 +51,13 @@ func TestTakeover(t *testing.T) {
 			test.run(c)
 		})
 	}
+	t.Run("setup", func(t *testing.T) {
+		t.Parallel()
+		harness.StartHub(t)
+		c := (&cluster{T: t, version: newVersion, password: "secret", host: harness.HubHost, zooKeeper: zooKeeper}).start()
+		defer c.stop()
+		testTakeoverThroughSetup(c)
+	})
 }
 
 // prepareTakeover starts a Marathon with one app, and returns it with the arguments and address of a server that takes

@@ -1,0 +1,161 @@
+package harness
+
+import (
+	"bufio"
+	_ "embed" // for the script that replaces systemd
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+const (
+	// HubHost is the address at which the machines reach the test process.
+	HubHost = "10.77.0.254"
+	// isolatedVariable is set in the copy of the test process that has its own network.
+	isolatedVariable = "STADION_TEST_ISOLATED"
+	machineTimeout   = 3 * time.Minute
+)
+
+//go:embed testdata/systemctl
+var systemctlScript string
+
+// MainWithMachines is like Main for a package that starts machines. As root, it runs the tests in a network namespace of
+// their own.
+func MainWithMachines(m *testing.M) {
+	if os.Getuid() == 0 && os.Getenv(isolatedVariable) == "" {
+		// Without ip, the loopback interface would stay down.
+		script := `command -v ip >/dev/null || exec "$@"; exec unshare --net sh -ec 'ip link set lo up; exec "$@"' sh "$@"`
+		args := append([]string{"/usr/bin/env", isolatedVariable + "=1", "sh", "-c", script, "sh"}, os.Args...)
+		panic(syscall.Exec(args[0], args, os.Environ()))
+	}
+	Main(m)
+}
+
+func shell(t *testing.T, script string) {
+	t.Helper()
+	output, err := exec.Command("sh", "-ec", script).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, output)
+	}
+}
+
+// StartHub creates the network of the machines. Only one test of a package can use it at a time, and the package must use
+// MainWithMachines.
+func StartHub(t *testing.T) {
+	t.Helper()
+	if os.Getuid() != 0 && os.Getenv("CI") != "true" {
+		t.Skip("only root can create the namespaces of the machines")
+	}
+	RequireProgram(t, "ip")
+	RequireProgram(t, "curl")
+	shell(t, "ip link add hub type bridge; ip address add "+HubHost+"/24 dev hub; ip link set hub up")
+	t.Cleanup(func() { shell(t, "ip link delete hub") })
+}
+
+// Machine has its own network, processes, /etc, /run and /var/lib. A script takes the place of systemd. It runs the real units
+// with their users, capabilities and environment files, but without their sandbox.
+type Machine struct {
+	Host string // the machine's IP address
+	t    *testing.T
+	init *exec.Cmd
+}
+
+// boot is the first process of a machine. Its arguments are an empty directory, the binary and the text of systemctl.
+const boot = `
+mount -t tmpfs tmpfs "$0"
+mkdir "$0/upper" "$0/work"
+mount -t overlay overlay -o "lowerdir=/etc,upperdir=$0/upper,workdir=$0/work" /etc
+for dir in /run /var/lib /var/log /usr/local/bin; do mount -t tmpfs -o mode=755 tmpfs $dir; done
+printf %s "$2" >/usr/local/bin/systemctl
+chmod 755 /usr/local/bin/systemctl
+touch /usr/local/bin/stadion
+mount --bind "$1" /usr/local/bin/stadion
+hostname machine
+echo booted
+while :; do sleep 1000 & wait; done
+`
+
+var machineCount int
+
+// StartMachine boots a machine that has the binary in its PATH and is connected to the hub. It runs until the test ends.
+func StartMachine(t *testing.T) *Machine {
+	t.Helper()
+	machineCount++
+	m := &Machine{t: t, Host: fmt.Sprint("10.77.0.", machineCount)}
+	m.init = exec.Command("unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child",
+		"bash", "-ec", boot, t.TempDir(), Binary(t), systemctlScript)
+	m.init.Stderr = os.Stderr
+	m.init.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	output, err := m.init.StdoutPipe()
+	if err == nil {
+		err = m.init.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			logs, _ := m.Try("tail -n 15 /run/units/*.log")
+			t.Logf("logs of %s:\n%s", m.Host, logs)
+		}
+		m.Destroy()
+	})
+	if !bufio.NewScanner(output).Scan() {
+		t.Fatal("the machine did not boot")
+	}
+	shell(t, fmt.Sprintf("ip link add m%[1]d type veth peer name eth0 netns %[2]d; ip link set m%[1]d master hub up",
+		machineCount, m.init.Process.Pid))
+	m.Run("ip link set lo up; ip address add " + m.Host + "/24 dev eth0; ip link set eth0 up")
+	return m
+}
+
+// Destroy disconnects the machine and kills its processes, so that its peers get no notice, as after a power failure.
+func (m *Machine) Destroy() {
+	if m.init.ProcessState != nil {
+		return
+	}
+	_, _ = m.Try("ip link delete eth0")
+	_ = m.init.Process.Kill()
+	_ = m.init.Wait()
+}
+
+// Try runs a shell script as root and returns its output.
+func (m *Machine) Try(script string) (string, error) {
+	namespaces := fmt.Sprintf("/proc/%d/ns/", m.init.Process.Pid)
+	output, err := exec.Command("nsenter", "--net="+namespaces+"net", "--mount="+namespaces+"mnt", "--uts="+namespaces+"uts",
+		"--pid="+namespaces+"pid_for_children", "env", "-i", "HOME=/run", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+		"bash", "-ec", script).CombinedOutput()
+	return strings.TrimSpace(string(output)), err
+}
+
+// Run is like Try, but stops the test if the script fails.
+func (m *Machine) Run(script string) string {
+	m.t.Helper()
+	output, err := m.Try(script)
+	if err != nil {
+		m.t.Fatalf("on %s, %s: %v\n%s", m.Host, script, err, output)
+	}
+	return output
+}
+
+// ExpectFailure checks that a script fails with a phrase in its output.
+func (m *Machine) ExpectFailure(script, phrase string) {
+	m.t.Helper()
+	output, err := m.Try(script)
+	if err == nil || !strings.Contains(output, phrase) {
+		m.t.Errorf("on %s, %s returned %v, want a failure with %q:\n%s", m.Host, script, err, phrase, output)
+	}
+}
+
+// Await repeats a script until it succeeds.
+func (m *Machine) Await(script string) {
+	m.t.Helper()
+	Await(m.t, machineTimeout, "on "+m.Host+", "+script, func() (bool, string) {
+		output, err := m.Try("sleep 0.2; " + script)
+		return err == nil, output
+	})
+}
