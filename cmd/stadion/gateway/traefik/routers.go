@@ -167,7 +167,8 @@ func (t *translator) addServicePorts(ports []routing.ServicePort) {
 		}
 		if port.Addr.IsValid() {
 			t.report(port.Backend.App, "Port %d is not served, because Traefik cannot limit it to the address %s. Set that address "+
-				"on the entry point %s and remove BIND_ADDR, or remove the port from --traefik_entrypoints.", port.Port, port.Addr, entryPoint)
+				"on the entry point %s and remove BIND_ADDR, or remove the port from --traefik_entrypoints.",
+				port.Port, port.Addr, entryPoint)
 			continue
 		}
 		owners[entryPoint] = port.Backend
