@@ -85,7 +85,6 @@ type parser struct {
 	problems         []Problem
 	ruleCount        int
 	allHostRuleCount int
-	hasRule          bool // the app's marathon-lb labels specify a host, even if only for another gateway
 }
 
 // parseLabels returns the services described by an app's labels, and any problems found in the labels. The services
@@ -97,7 +96,7 @@ func parseLabels(state *AppState, options *Options) ([]*service, []Problem) {
 		p.parseTraefik()
 	}
 	// Traefik labels may restrict the app, so they alone decide on its default host, even if the gateway does not read them.
-	if !p.hasRule && !HasTraefikLabels(state.Labels) && options.Domain != "" {
+	if options.Domain != "" && !hasVHostLabel(state) && !HasTraefikLabels(state.Labels) {
 		p.assignDefaultHosts(ports)
 	}
 	for _, port := range ports {

@@ -122,7 +122,6 @@ func Groups(labels map[string]string) []string {
 func (p *parser) parseMarathonLB() []*portConfig {
 	var configs []*portConfig
 	for n, labels := range p.groupLabelsByPort() {
-		p.hasRule = p.hasRule || strings.TrimSpace(labels["VHOST"]) != ""
 		c := &portConfig{parser: p, service: p.newService(marathonLBService, n), labels: labels, checkIndex: n,
 			balance: "roundrobin"}
 		if c.isServed() {

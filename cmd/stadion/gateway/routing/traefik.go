@@ -145,7 +145,7 @@ func (p *parser) parseTraefik() {
 	group, hasGroup := labels[labelGroup]
 	tags, hasTags := labels[labelTraefikTags]
 	enable, hasEnable := labels[labelTraefikEnable]
-	mayUseDefaultHost := !p.hasRule && (hasTags || hasEnable || !hasGroup || p.options.servesGroup(group))
+	mayUseDefaultHost := !hasVHostLabel(p.state) && (hasTags || hasEnable || !hasGroup || p.options.servesGroup(group))
 	if hasTags && !p.options.servesGroup(tags) {
 		return
 	}
