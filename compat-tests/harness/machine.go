@@ -91,12 +91,8 @@ func StartMachine(t *testing.T) *Machine {
 	m.init.Stderr = os.Stderr
 	m.init.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := m.init.StdoutPipe()
-	if err == nil {
-		err = m.init.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must(t, err)
+	must(t, m.init.Start())
 	t.Cleanup(func() {
 		if t.Failed() {
 			logs, _ := m.Try("tail -n 15 /run/units/*.log")

@@ -10,7 +10,7 @@ import (
 var joinCommandPattern = regexp.MustCompile(`stadion setup --join \S+`)
 
 // testTakeoverThroughSetup follows the README on three machines, and loses the leader before it hands the cluster back. The
-// client uses Marathon's address and password throughout.
+// client sends all its requests through Marathon.
 func testTakeoverThroughSetup(c *cluster) {
 	c.master = harness.NewLinkAt(c, c.nextAddress(), c.master).Addr()
 	m := c.startMarathon()
