@@ -2,6 +2,7 @@ package ownership
 
 import (
 	"fmt"
+	"slices"
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
@@ -12,15 +13,9 @@ import (
 // maxConflicts limits the conflicts that one call returns.
 const maxConflicts = 20
 
-// Request is a claim of an app or pod.
-type Request struct {
-	routing.Claim
-	ID core.PathID
-}
-
 // NewRequests returns the claims of specs that their current definitions in tree do not have.
-func NewRequests(tree core.Tree, specs []core.RunSpec) []Request {
-	var requests []Request
+func NewRequests(tree core.Tree, specs []core.RunSpec) []routing.Claim {
+	var requests []routing.Claim
 	for _, spec := range specs {
 		isHeld := map[routing.Name]bool{}
 		if current, exists := tree.Spec(spec.SpecID()); exists {
@@ -30,7 +25,7 @@ func NewRequests(tree core.Tree, specs []core.RunSpec) []Request {
 		}
 		for _, claim := range routing.Claims(spec) {
 			if !isHeld[claim.Name] {
-				requests = append(requests, Request{Claim: claim, ID: spec.SpecID()})
+				requests = append(requests, claim)
 			}
 		}
 	}
@@ -39,7 +34,7 @@ func NewRequests(tree core.Tree, specs []core.RunSpec) []Request {
 
 // Check returns a *core.Error of kind Invalid if a request would take traffic from an app or pod that the actor may not
 // update. The error names such an app only if the actor may view it.
-func (x *Index) Check(view *state.View, actor *auth.Actor, requests []Request) error {
+func (x *Index) Check(view *state.View, actor *auth.Actor, requests []routing.Claim) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.update(view)
@@ -60,17 +55,16 @@ func (x *Index) Check(view *state.View, actor *auth.Actor, requests []Request) e
 }
 
 // findProblem returns the reason to reject a request, or "". The caller holds mu.
-func (x *Index) findProblem(actor *auth.Actor, request Request) string {
+func (x *Index) findProblem(actor *auth.Actor, request routing.Claim) string {
 	const share = "ask an administrator to share it by deploying this definition"
 	isOwn := func(id core.PathID) bool { return id == request.ID || actor.Allowed(auth.Update, id) }
-	if x.isHeldBy(request.Name, isOwn) {
-		return ""
-	}
-	if request.IsForAllHosts() && !actor.Allowed(auth.Update, core.Root) {
+	own := x.listOwnClaims(request.Name, isOwn)
+	isHeld := func(c *routing.Claim) bool { return c.Name == request.Name }
+	if request.IsForAllHosts() && !slices.ContainsFunc(own, isHeld) && !actor.Allowed(auth.Update, core.Root) {
 		return fmt.Sprintf("%s of %s can affect the hosts of every team; list a few hosts of your own, or %s",
 			request.Name, request.ID, share)
 	}
-	rival := x.findRival(request.Name, isOwn)
+	rival := x.findRival(&request, own, isOwn)
 	if rival == nil {
 		return ""
 	}
@@ -92,7 +86,7 @@ func describe(actor *auth.Actor, id core.PathID) string {
 
 // Conflict is a name of an app or pod that competes with a name of another team.
 type Conflict struct {
-	Request
+	routing.Claim
 	Other core.PathID // the app or pod of the other team
 }
 
@@ -120,9 +114,9 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 		isOwn := rules.TeamOf(h.id)
 		limit := len(conflicts) + maxConflicts
 		for _, claim := range h.claims {
-			rival := x.findRival(claim.Name, isOwn)
+			rival := x.findRival(&claim, nil, isOwn)
 			if rival != nil && rival.isCurrent && len(conflicts) < limit {
-				conflicts = append(conflicts, Conflict{Request: Request{Claim: claim, ID: h.id}, Other: rival.id})
+				conflicts = append(conflicts, Conflict{Claim: claim, Other: rival.id})
 			}
 		}
 	}

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math/big"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
@@ -94,15 +96,22 @@ func TestNamesOfAnotherTeamAreRejected(t *testing.T) {
 		{shop, shop, "/labels/HAPROXY_0_VHOST"},
 		{shop, "1_VHOST=a.test, HTTP://Shop.Example.:80/|1_GROUP=other", "/labels/HAPROXY_1_VHOST"},
 		{shop, api, "/labels/HAPROXY_0_VHOST"},
-		{api, shop, "/labels/HAPROXY_0_VHOST"},
-		{api, shop + "|0_PATH=/a", "/labels/HAPROXY_0_VHOST"},
+		{api, shop, ""},
+		{api, shop + "|0_BACKEND_WEIGHT=2", "/labels/HAPROXY_0_VHOST"},
+		{shop, shop + "|0_BACKEND_WEIGHT=-2", "/labels/HAPROXY_0_VHOST"},
+		{api, shop + "|0_AUTH=realm:user:abcdefghijklm", "/labels/HAPROXY_0_AUTH"},
+		{shop, "0_VHOST=*.example|0_AUTH=invalid", "/labels/HAPROXY_0_AUTH"},
+		{api, shop + "|0_REDIRECT_TO_HTTPS=true", "/labels/HAPROXY_0_REDIRECT_TO_HTTPS"},
+		{shop, "0_VHOST=*.example|0_MODE=tcp", "/labels/HAPROXY_0_VHOST"},
+		{api + "|0_SSL_CERT=b.pem", shop + "|0_PATH=/blog", ""},
+		{api, shop + "|0_PATH=/a", ""},
 		{api, shop + "|0_PATH=-i /API/v2", "/labels/HAPROXY_0_VHOST"},
 		{api, shop + "|0_PATH=/blog|0_MODE=tcp", "/labels/HAPROXY_0_VHOST"},
 		{api, shop + "|0_PATH=/blog|0_SSL_CERT=a.pem", "/labels/HAPROXY_0_SSL_CERT"},
 		{api, shop + "|0_PATH=/blog /API", ""},
-		{shop, "0_VHOST=*.example|0_PATH=/orders", "/labels/HAPROXY_0_VHOST"},
+		{shop, "0_VHOST=*.example|0_PATH=/orders", ""},
 		{"0_VHOST=*.example", "0_VHOST=a.b.example", "/labels/HAPROXY_0_VHOST"},
-		{"0_VHOST=*.b.example", "0_VHOST=*.example", "/labels/HAPROXY_0_VHOST"},
+		{"0_VHOST=*.b.example", "0_VHOST=*.example", ""},
 		{"0_VHOST=*.b.example", "0_VHOST=b.example,*.a.example", ""},
 		{shop, "0_VHOST=a.test|0_HTTP_FRONTEND_ACL=acl host_x hdr(host) -i shop.example\nuse_backend {backend} if host_x",
 			"/labels/HAPROXY_0_VHOST"},
@@ -112,10 +121,10 @@ func TestNamesOfAnotherTeamAreRejected(t *testing.T) {
 		{rule + "Host:shop.example", shop, "/labels/HAPROXY_0_VHOST"},
 		{shop, "traefik.tags=other|traefik.web.frontend.rule=Host:shop.example", "/labels/traefik.web.frontend.rule"},
 		{rule + "Host:shop.example;Path:/a", shop + "|0_PATH=/a/b", ""},
-		{shop, rule + "PathPrefix:/x", "/labels/traefik.frontend.rule"},
+		{shop, rule + "PathPrefix:/x", ""},
 		{rule + "PathPrefix:/x", rule + "PathPrefix:/x/y", "/labels/traefik.frontend.rule"},
 		{rule + "PathPrefix:/x", rule + "PathPrefix:/y", ""},
-		{shop, "0_PORT=80", "/labels/HAPROXY_0_PORT"},
+		{shop, "0_PORT=80", ""},
 		{"0_PORT=80", "port=443", "/portDefinitions(0)/port"},
 		{"0_PORT=80", shop + "|0_PORT=80", ""},
 		{"", allHosts, "/labels/HAPROXY_0_PATH"},
@@ -170,6 +179,10 @@ func TestTeamKeepsSharedNameButCannotExtendIt(t *testing.T) {
 		{"alice", "id=/a/green|" + api, true},
 		{"alice", "id=/a/api|" + api + " /blog", false},
 		{"alice", "id=/a/api|0_VHOST=shop.example", false},
+		{"alice", "id=/a/v2|" + api + "/v2", true},
+		{"alice", "id=/a/api|0_AUTH=realm:user:abcdefghijklm|0_BACKEND_WEIGHT=9|" + api, true},
+		{"bob", "id=/b/web|0_VHOST=shop.example|0_BACKEND_WEIGHT=9", false},
+		{"bob", "id=/b/web|0_VHOST=shop.example|0_AUTH=realm:user:abcdefghijklm", false},
 		{"bob", "id=/b/green|0_VHOST=shop.example", true},
 		{"bob", "id=/b/blog|0_VHOST=shop.example|0_PATH=/blog", true},
 		{"bob", "id=/b/api|" + api + "/v2", false},
@@ -178,6 +191,63 @@ func TestTeamKeepsSharedNameButCannotExtendIt(t *testing.T) {
 			t.Errorf("%s deploys %s: error = %v, want allowed = %v", c.user, c.labels, err, c.isAllowed)
 		}
 	}
+}
+
+// The routing table is the reference: a change is rejected if it moves or locks a request of the other team, and accepted
+// if it only serves new requests.
+func TestOwnershipAgreesWithRoutingTable(t *testing.T) {
+	alice := readRules(t).ActorFor("alice")
+	random := rand.New(rand.NewPCG(1, 2))
+	pick := func(values ...string) string { return values[random.IntN(len(values))] }
+	generate := func(id string) *core.App {
+		return newApp(core.PathID(id), "0_VHOST="+pick("a.example", "*.example")+"|0_PATH="+pick("", "/x", "/x/y", "-i /x", "/z")+
+			"|0_BACKEND_WEIGHT="+pick("0", "0", "1", "5", "-1")+pick("", "", "|0_AUTH=realm:user:abcdefghijklm"))
+	}
+	for range 2000 {
+		foreign := generate("/b/web")
+		shared := generate(pick("/a/shared", "/legacy/shared"))
+		added := generate(pick("/a/new", "/legacy/new"))
+		before := routeRequests(foreign, shared)
+		var isTaken, isServed bool
+		for request, after := range routeRequests(foreign, shared, added) {
+			isTaken = isTaken || before[request].app == foreign.ID && after != before[request]
+			isServed = isServed || after.app == added.ID
+		}
+		// A password that has no effect yet would lock the route as soon as the other team removes its own.
+		isHarmless := !isTaken && isServed && (added.Labels["HAPROXY_0_AUTH"] == "" || foreign.Labels["HAPROXY_0_AUTH"] == "")
+		err := check(&Index{}, stateWith(foreign, shared), alice, added)
+		if isTaken && err == nil || isHarmless && err != nil {
+			t.Fatalf("%s %v beside %s %v and the foreign %v: takes requests = %v, error = %v",
+				added.ID, added.Labels, shared.ID, shared.Labels, foreign.Labels, isTaken, err)
+		}
+	}
+}
+
+type destination struct {
+	app         core.PathID
+	hasPassword bool
+}
+
+func routeRequests(apps ...*core.App) map[string]destination {
+	builder := routing.NewBuilder(routing.Options{Groups: []string{routing.AllGroups}})
+	for _, app := range apps {
+		appState := routing.StateWithoutTasks(app)
+		appState.Instances = 1
+		builder.SetApp(appState)
+	}
+	table := builder.Build(time.Time{})
+	destinations := map[string]destination{}
+	for _, host := range []string{"a.example", "b.example"} {
+		for _, path := range []string{"/", "/x", "/X", "/x/y", "/z"} {
+			n := slices.IndexFunc(table.Routes, func(r *routing.Route) bool { return r.Matches(host, path) })
+			if n >= 0 {
+				app := table.Routes[n].App
+				isRequired := func(p routing.Password) bool { return p.App == app && p.Matches(host, path) }
+				destinations[host+path] = destination{app, slices.ContainsFunc(table.Passwords, isRequired)}
+			}
+		}
+	}
+	return destinations
 }
 
 func TestVersionsThatCanComeBackHoldTheirNames(t *testing.T) {

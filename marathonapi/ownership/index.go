@@ -206,30 +206,38 @@ func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
 	}
 }
 
-// isHeldBy reports whether an app or pod that isOwn accepts has exactly this name. The caller holds mu.
-func (x *Index) isHeldBy(name routing.Name, isOwn func(core.PathID) bool) bool {
-	for h, claims := range x.byKey[name.Key()] {
-		if isOwn(h.id) && slices.ContainsFunc(claims, func(c *routing.Claim) bool { return c.Name == name }) {
-			return true
-		}
-	}
-	return false
-}
-
-// findRival returns a holder that isOwn rejects and from which the name would take traffic, or nil. If there are several,
-// it prefers a current definition and then the lowest ID. The caller holds mu.
-func (x *Index) findRival(name routing.Name, isOwn func(core.PathID) bool) *holder {
+// relatedBuckets returns the buckets whose claims may compete with a name. The caller holds mu.
+func (x *Index) relatedBuckets(name routing.Name) []map[*holder][]*routing.Claim {
 	related := []map[*holder][]*routing.Claim{x.byKey[name.Key()], x.enclosed[name.Key()]}
 	for _, key := range name.EnclosingKeys() {
 		related = append(related, x.byKey[key])
 	}
+	return related
+}
+
+// listOwnClaims returns the claims in the related buckets whose holder isOwn accepts. The caller holds mu.
+func (x *Index) listOwnClaims(name routing.Name, isOwn func(core.PathID) bool) []*routing.Claim {
+	var own []*routing.Claim
+	for _, bucket := range x.relatedBuckets(name) {
+		for h, claims := range bucket {
+			if isOwn(h.id) {
+				own = append(own, claims...)
+			}
+		}
+	}
+	return own
+}
+
+// findRival returns a holder that isOwn rejects and from which the claim would take more traffic than the claims in own
+// do, or nil. If there are several, it prefers a current definition and then the lowest ID. The caller holds mu.
+func (x *Index) findRival(claim *routing.Claim, own []*routing.Claim, isOwn func(core.PathID) bool) *holder {
 	var rival *holder
-	for _, bucket := range related {
+	for _, bucket := range x.relatedBuckets(claim.Name) {
 		for h, claims := range bucket {
 			if rival != nil && !h.precedes(rival) || isOwn(h.id) {
 				continue
 			}
-			if slices.ContainsFunc(claims, func(c *routing.Claim) bool { return name.TakesFrom(c.Name) }) {
+			if slices.ContainsFunc(claims, func(c *routing.Claim) bool { return claim.TakesFrom(c, own) }) {
 				rival = h
 			}
 		}

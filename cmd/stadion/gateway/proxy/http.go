@@ -83,7 +83,11 @@ func (x *exchange) serveBackend(b *backend) {
 		x.fail(http.StatusForbidden, "this app does not accept requests from your network")
 	case pool.HTTPSRedirect != 0 && !x.isHTTPS():
 		x.Header().Set("Location", x.httpsURL())
-		x.WriteHeader(pool.HTTPSRedirect)
+		status := pool.HTTPSRedirect
+		if pool.MethodRedirect != 0 && x.request.Method != http.MethodGet {
+			status = pool.MethodRedirect
+		}
+		x.WriteHeader(status)
 	case !b.rateLimiter.allow(x.clientIP, pool.RateLimit):
 		x.fail(http.StatusTooManyRequests, "the rate limit of this app is exceeded")
 	case pool.MaxBodyBytes > 0 && x.request.ContentLength > pool.MaxBodyBytes:

@@ -12,8 +12,8 @@ import (
 	"stadion/cmd/stadion/gateway/routing"
 )
 
-// T-18: The password of one app neither opens nor closes the route of another app.
-func TestPasswordAppliesOnlyToItsApp(t *testing.T) {
+// T-18: The routing table decides which passwords the routes of an app have.
+func TestPasswordAppliesOnlyToListedApp(t *testing.T) {
 	table := tableOf(backendOf("shop", echoTarget(t, "a")), backendOf("open", echoTarget(t, "b")))
 	table.Passwords = []routing.Password{
 		{Match: routing.Match{Path: "/broken"}, App: "/thief", Invalid: true},

@@ -1,11 +1,14 @@
 package proxy
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"stadion/cmd/stadion/gateway/routing"
 )
@@ -21,6 +24,9 @@ func (x *exchange) rewriteRequest(out *http.Request) {
 	out.URL = &url.URL{RawQuery: x.request.URL.RawQuery, ForceQuery: x.request.URL.ForceQuery}
 	setRawPath(out.URL, x.forwardedPath())
 	x.setForwardedHeaders(out.Header)
+	if x.pool.HasTraefikHeaders {
+		x.setTraefikHeaders(out.Header)
+	}
 	// Block upgrades to h2c. The client could use the upgraded connection to send requests that bypass routing and
 	// password checks.
 	if upgrade := out.Header.Get("Upgrade"); upgrade != "" &&
@@ -125,6 +131,20 @@ func (x *exchange) setForwardedHeaders(header http.Header) {
 		}
 	}
 	header["X-Forwarded-For"] = []string{forwardedFor}
+}
+
+var readHostname = sync.OnceValues(os.Hostname)
+
+// setTraefikHeaders sets the headers that Traefik 1 adds and marathon-lb does not. It must follow setForwardedHeaders,
+// which removes the values of untrusted clients.
+func (x *exchange) setTraefikHeaders(header http.Header) {
+	header.Set("X-Real-Ip", cmp.Or(header.Get("X-Real-Ip"), x.clientIP.String()))
+	header.Set("X-Forwarded-Host", cmp.Or(header.Get("X-Forwarded-Host"), x.request.Host))
+	hostname, _ := readHostname()
+	header.Set("X-Forwarded-Server", cmp.Or(hostname, "localhost"))
+	if x.route != nil && x.route.ForwardedPrefix != "" {
+		header.Set("X-Forwarded-Prefix", x.route.ForwardedPrefix)
+	}
 }
 
 // takeCookie removes a cookie from the request headers and returns its value. The other cookies stay as they are.

@@ -51,6 +51,11 @@ type Name struct {
 
 	path          Match // the path of a route; the Host field is not set
 	isForAllHosts bool
+	weight        int
+	scheme        string // see Route.Scheme
+	// guard names a setting, such as "password", that affects all requests for the host and path, whichever route
+	// receives them. It is empty for the route itself.
+	guard string
 
 	// hostParts holds the host part of an address in the VIP network, for each prefix length.
 	hostParts [maxVIPNetworkBits - minVIPNetworkBits + 1]uint32
@@ -60,7 +65,8 @@ type Name struct {
 // Claim is a Name that a definition asks for.
 type Claim struct {
 	Name
-	Field string // the path of the responsible field, such as /labels/HAPROXY_0_VHOST
+	ID    core.PathID // the app or pod
+	Field string      // the path of the responsible field, such as /labels/HAPROXY_0_VHOST
 }
 
 // Claims returns the names that any gateway could serve for a normalized definition, whatever its flags are. A service
@@ -178,7 +184,7 @@ type claimList struct {
 func (c *claimList) add(name Name, field string) {
 	if !c.isAdded[name] {
 		c.isAdded[name] = true
-		c.claims = append(c.claims, Claim{Name: name, Field: field})
+		c.claims = append(c.claims, Claim{Name: name, ID: c.state.ID, Field: field})
 	}
 }
 
@@ -207,7 +213,19 @@ func (c *claimList) servicePortField(index int) string {
 
 func (c *claimList) addService(s *service) {
 	for _, r := range s.rules {
-		c.addRule(s, r)
+		c.addRule(s, r, "")
+		if s.isPassthrough {
+			c.addRule(s, rule{Match: r.Match, label: r.label}, "TLS passthrough")
+		}
+		if s.backend.CertFile != "" && r.Host != "" {
+			c.addRule(s, rule{Match: Match{Host: r.Host}, label: s.label("SSL_CERT")}, "certificate")
+		}
+	}
+	for _, password := range s.passwords {
+		c.addRule(s, rule{Match: password.Match, isForAllHosts: password.Host == "", label: s.label("AUTH")}, "password")
+	}
+	for _, match := range s.redirects {
+		c.addRule(s, rule{Match: match, label: s.label("REDIRECT_TO_HTTPS")}, "redirect")
 	}
 	for _, listener := range s.listeners {
 		c.add(Name{kind: portName, port: listener.Port}, labelField(s.label("PORT")))
@@ -228,8 +246,9 @@ func (c *claimList) addService(s *service) {
 	}
 }
 
-func (c *claimList) addRule(s *service, r rule) {
-	name := Name{kind: routeName, value: r.Host, path: r.Match, isForAllHosts: r.isForAllHosts}
+func (c *claimList) addRule(s *service, r rule, guard string) {
+	name := Name{kind: routeName, value: r.Host, path: r.Match, isForAllHosts: r.isForAllHosts, weight: r.weight, scheme: r.scheme,
+		guard: guard}
 	name.path.Host = ""
 	if prefix, isDefault := strings.CutSuffix(r.Host, c.domain); isDefault {
 		name.value = prefix + anyDomain
@@ -244,9 +263,6 @@ func (c *claimList) addRule(s *service, r rule) {
 		field = c.servicePortField(s.portIndex)
 	}
 	c.add(name, field)
-	if s.backend.CertFile != "" && r.Host != "" { // A certificate applies to all paths of its host.
-		c.add(Name{kind: routeName, value: name.value}, labelField(s.label("SSL_CERT")))
-	}
 }
 
 // addUnreadRoutes adds a claim if the app has reached a limit on its routes. A gateway that serves only some of the app's
@@ -331,18 +347,51 @@ func (n Name) EnclosingKeys() []string {
 	return keys
 }
 
-// TakesFrom reports whether an app with the name n could receive traffic that is meant for an app with the name held.
-// The keys of the two names must be related as Key describes.
-func (n Name) TakesFrom(held Name) bool {
-	switch n.kind {
+// TakesFrom reports whether c would receive or restrict traffic that now reaches held. The keys of the two claims must be
+// related as Key describes. The argument own lists the claims that the team of c already has with related keys.
+func (c *Claim) TakesFrom(held *Claim, own []*Claim) bool {
+	return c.competesWith(held) && !slices.ContainsFunc(own, func(o *Claim) bool { return c.addsNothingTo(o, held) })
+}
+
+func (c *Claim) competesWith(held *Claim) bool {
+	switch c.kind {
 	case routeName:
 		// A route without a host is a fallback, so it does not keep other apps from naming a host.
-		return (held.value != "" || n.value == "") && hasCommonPath(n.path, held.path)
+		if held.guard != "" || held.value == "" && c.value != "" || !hasCommonPath(c.path, held.path) {
+			return false
+		}
+		// A route that held hides completely can only ever receive the requests of held, for example while that app is
+		// suspended.
+		isHidden := hostRank(held.value) <= hostRank(c.value) && held.path.Covers(c.path)
+		return c.guard != "" || c.precedes(held) || isHidden
 	case addressName:
-		return n.value == held.value || (n.isHashed || held.isHashed) && n.hasCommonHostPart(held)
+		return c.value == held.value || (c.isHashed || held.isHashed) && c.hasCommonHostPart(held.Name)
 	}
 	return true
 }
+
+// addsNothingTo reports whether own already takes all the traffic from held that c would take.
+func (c *Claim) addsNothingTo(own, held *Claim) bool {
+	switch c.kind {
+	case routeName:
+		isCovered := (matchesHost(own.value, c.value) || matchesHost(own.value, held.value)) &&
+			(own.path.Covers(c.path) || own.path.Covers(held.path))
+		if !isCovered || own.scheme != "" && own.scheme != c.scheme {
+			return false
+		}
+		if own.guard != "" {
+			return own.guard == c.guard
+		}
+		return own.precedes(held) || c.guard == "" && !c.precedes(held)
+	case portName:
+		return own.precedes(held) || !c.precedes(held)
+	}
+	return own.Name == c.Name
+}
+
+func (c *Claim) rank() rank { return rank{hostRank(c.value), c.weight, len(c.path.Path), c.ID} }
+
+func (c *Claim) precedes(other *Claim) bool { return c.rank().compare(other.rank()) < 0 }
 
 func (n Name) hasCommonHostPart(other Name) bool {
 	for i, part := range n.hostParts {
@@ -353,16 +402,11 @@ func (n Name) hasCommonHostPart(other Name) bool {
 	return false
 }
 
-// hasCommonPath reports whether a request path exists that both a and b match.
-func hasCommonPath(a, b Match) bool {
-	a.IgnoreCase = a.IgnoreCase || b.IgnoreCase
-	b.IgnoreCase = a.IgnoreCase
-	return a.matchesPath(cmp.Or(b.Path, "/")) || b.matchesPath(cmp.Or(a.Path, "/"))
-}
-
 // String describes the name for a message, such as "the route shop.example/api".
 func (n Name) String() string {
 	switch {
+	case n.guard != "":
+		return "the " + n.guard + " for " + Name{kind: routeName, value: n.value, path: n.path}.String()
 	case n.kind == unreadRoutesName:
 		return "the number of routes, which reaches the limit for one app,"
 	case n.isDefaultHost():

@@ -34,8 +34,14 @@ func (m Match) Covers(other Match) bool {
 // overlaps reports whether a request can match both m and other.
 func (m Match) overlaps(other Match) bool {
 	isSameHost := matchesHost(m.Host, other.Host) || matchesHost(other.Host, m.Host)
-	return isSameHost && (m.matchesPath(cmp.Or(other.Path, "/")) || other.matchesPath(cmp.Or(m.Path, "/")) ||
-		m.IgnoreCase && strings.HasPrefix(strings.ToLower(m.Path), strings.ToLower(other.Path)))
+	return isSameHost && hasCommonPath(m, other)
+}
+
+// hasCommonPath reports whether a request path exists that both a and b match.
+func hasCommonPath(a, b Match) bool {
+	a.IgnoreCase = a.IgnoreCase || b.IgnoreCase
+	b.IgnoreCase = a.IgnoreCase
+	return a.matchesPath(cmp.Or(b.Path, "/")) || b.matchesPath(cmp.Or(a.Path, "/"))
 }
 
 // String returns the host and path, such as "shop.example/api". An asterisk represents any host.

@@ -94,12 +94,29 @@ func TestFixedPortOfContainerNetworkExcludesAgent(t *testing.T) {
 	}
 }
 
-// T-18: marathon-lb would require the password of /web on the route of /api.
-func TestRouteBelowPasswordOfAnotherAppIsReported(t *testing.T) {
-	const password = "0_AUTH=realm:user:abcdefghijklm"
-	checkProblems(t, build(Options{}, newApp("/web", 1, "0_VHOST=*.example", password),
-		newApp("/api", 2, "0_VHOST=a.example", "0_PATH=/api"), newApp("/locked", 3, "0_VHOST=b.example", password),
-		newApp("/open", 4, "0_VHOST=open.test")), "/api : The route a.example/api has no password")
+// T-18: A password also protects the routes of other apps, but it replaces no password and respects --hosts.
+func TestPasswordProtectsRoutesOfOtherApps(t *testing.T) {
+	table := build(Options{Domain: "example", Reservations: []Reservation{{"/", "*.example"}, {"/team", "team.example"}}},
+		newApp("/default-host", 6), newApp("/web", 1, "0_VHOST=*.example", "0_PATH=/api", "0_AUTH=web:user:abcdefghijklm"),
+		newApp("/api", 2, "0_VHOST=a.example"), newApp("/locked", 3, "0_VHOST=b.example", "0_AUTH=own:user:abcdefghijklm"),
+		newApp("/open", 4, "0_VHOST=open.test"), newApp("/team/web", 5, "0_VHOST=team.example"))
+	realms := map[core.PathID][]string{}
+	for _, password := range table.Passwords {
+		realms[password.App] = append(realms[password.App], password.Realm)
+	}
+	if got, want := fmt.Sprint(realms), "map[/api:[web] /locked:[own web] /web:[web own]]"; got != want {
+		t.Errorf("realms in order of precedence = %s, want %s", got, want)
+	}
+}
+
+// T-12: Traefik orders all routes by their priority, whose default is the length of the rule.
+func TestOrderThatDiffersFromTraefikIsReported(t *testing.T) {
+	const rule = "traefik.frontend.rule="
+	options := Options{Traefik: true}
+	api := newApp("/api", 1, rule+"Host:a;PathPrefix:/api")
+	checkProblems(t, build(options, api, newApp("/web", 2, rule+"Host:a")))
+	checkProblems(t, build(options, api, newApp("/web", 2, rule+"Host:a,www.a-long-name.example")), "Set frontend.priority")
+	checkProblems(t, build(options, api, newApp("/web", 2, rule+"PathPrefix:/", "traefik.frontend.priority=99")), "Add the hosts")
 }
 
 // T-13: The first VIP gets a contested address.

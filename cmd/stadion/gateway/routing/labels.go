@@ -66,6 +66,9 @@ type rule struct {
 	weight        int
 	isForAllHosts bool // the rule is ranked together with host-specific rules instead of after them
 	label         string
+
+	forwardedPrefix string // see Route.ForwardedPrefix
+	traefikPriority int    // the priority that Traefik 1 gives the rule; 0 if Traefik has no such rule
 }
 
 // staticServer is a server outside the cluster.

@@ -128,7 +128,7 @@ func TestRules(t *testing.T) {
 		{Options{Traefik: true}, []string{"traefik.frontend.rule=Host:a", "traefik.tags=internal"}, "", ""},
 		{Options{Traefik: true}, []string{"traefik.frontend.rule=Host:a;Method:GET"}, "", "only Host"},
 		{Options{Traefik: true}, []string{"traefik.x.frontend.rule=Host:x", "traefik.y.frontend.rule=PathPrefix:/y",
-			"traefik.protocol=h2c"}, "x */y", ""},
+			"traefik.protocol=h2c"}, "x */y", "Add the hosts"},
 		{Options{Traefik: true}, []string{"traefik.backend=b"}, "", "without a rule"},
 		{Options{Traefik: true}, []string{"traefik.frontend.rule=Host:a", "traefik.backend.maxconn.amount=1"}, "a", "no effect"},
 		{Options{Traefik: true, Domain: "d"}, nil, "shop-web.x.d web-x-shop.d", ""},
@@ -191,8 +191,8 @@ func TestListenerTemplates(t *testing.T) {
 func TestPasswords(t *testing.T) {
 	table := build(Options{}, newApp("/a", 1, "0_VHOST=a", "0_AUTH=Staff Only:ann:abcdefghijklm"),
 		newApp("/b", 2, "0_VHOST=a", "0_PATH=/b", "0_AUTH=realm:bob:hunter2"))
-	if p := table.Passwords; len(p) != 2 || !p[0].Invalid || p[1].Invalid || p[1].Realm != "Staff Only" {
-		t.Errorf("Passwords = %+v, want the invalid one of /b before the valid one of /a", p)
+	if p := table.Passwords; len(p) != 4 || !p[0].Invalid || p[1].Invalid || p[1].Realm != "Staff Only" {
+		t.Errorf("Passwords = %+v, want the invalid one of /b before the valid one of /a, and a copy of each", p)
 	}
 	if checkProblems(t, table, "returns 403"); strings.Contains(fmt.Sprint(table.Problems), "hunter2") {
 		t.Errorf("Problems = %v, want no password in them", table.Problems)

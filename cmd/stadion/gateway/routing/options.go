@@ -81,6 +81,14 @@ func (o *Options) mayClaim(app core.PathID, host string) bool {
 	return isOwner || narrowest == "" && !includesForeignHosts
 }
 
+// mayProtect reports whether a password may apply to the routes of another app. It may not if it covers a host that is
+// reserved for that app and not for its own.
+func (o *Options) mayProtect(password Password, app core.PathID) bool {
+	return !slices.ContainsFunc(o.Reservations, func(r Reservation) bool {
+		return app.IsWithin(r.Owner) && matchesHost(password.Host, r.Host) && !o.mayClaim(password.App, r.Host)
+	})
+}
+
 // sharingKey returns the key that groups apps with the same deployment group or backend name. The key includes the
 // Owner of each reservation that the app belongs to, so apps with different owners are never grouped. Otherwise, any
 // app could receive the traffic of a reserved host by joining the owner's deployment group or backend.

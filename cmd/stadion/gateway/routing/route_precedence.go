@@ -43,6 +43,21 @@ type candidate struct {
 	isCopy  bool // the route is a per-host copy of a rule that applies to all hosts
 }
 
+// rank holds the properties that decide which of two routes receives a request that both of them match.
+type rank struct {
+	host, weight, pathLength int
+	app                      core.PathID
+}
+
+// compare returns a negative number if r takes precedence. The routing table and the ownership of names both use it.
+func (r rank) compare(other rank) int {
+	return cmp.Or(other.host-r.host, cmp.Compare(other.weight, r.weight), other.pathLength-r.pathLength, cmp.Compare(r.app, other.app))
+}
+
+func (c candidate) rank() rank {
+	return rank{hostRank(c.Host), c.weight, len(c.Path), c.service.backend.App}
+}
+
 // merger combines the services of all apps into a table and resolves their conflicts.
 type merger struct {
 	*Builder
@@ -52,6 +67,7 @@ type merger struct {
 	routes       map[string][]candidate // by host
 	passthroughs map[string][]candidate
 	allHosts     []candidate
+	passwords    []Password // of AUTH labels
 	ports        map[uint16][]ServicePort
 }
 
@@ -94,7 +110,7 @@ func (m *merger) add(services []*service) {
 	}
 	for _, s := range services {
 		m.table.Redirects = append(m.table.Redirects, s.redirects...)
-		m.table.Passwords = append(m.table.Passwords, s.passwords...)
+		m.passwords = append(m.passwords, s.passwords...)
 		for _, denial := range s.denials {
 			m.table.Passwords = append(m.table.Passwords, Password{Match: denial.Match, App: s.backend.App, Invalid: true})
 		}
@@ -190,9 +206,8 @@ func (m *merger) finish() {
 	for _, port := range slices.Sorted(maps.Keys(m.ports)) {
 		t.ServicePorts = append(t.ServicePorts, m.ports[port]...)
 	}
-	slices.SortStableFunc(t.Passwords, func(a, b Password) int {
-		return cmp.Or(len(b.Path)-len(a.Path), hostRank(b.Host)-hostRank(a.Host))
-	})
+	// An app's own passwords come first, so that the password of another app never opens a route that they protect.
+	t.Passwords = append(sortPasswords(append(t.Passwords, m.passwords...)), sortPasswords(m.inheritPasswords())...)
 	slices.SortFunc(t.VIPs, func(a, b *VIP) int {
 		// The first VIP gets a contested address. Named VIPs come first, because a label can name any address at will.
 		if (a.Name == "") != (b.Name == "") {
@@ -201,7 +216,6 @@ func (m *merger) finish() {
 		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr),
 			cmp.Compare(a.Backend.Name, b.Backend.Name))
 	})
-	m.reportUnprotectedRoutes()
 	m.reportVIPCollisions()
 	t.Problems = SortProblems(t.Problems)
 }
@@ -225,15 +239,19 @@ func (m *merger) orderRoutes(byHost map[string][]candidate) []*Route {
 	for _, host := range slices.SortedFunc(maps.Keys(byHost), compareHosts) {
 		candidates := byHost[host]
 		slices.SortStableFunc(candidates, func(a, b candidate) int {
-			return cmp.Or(cmp.Compare(b.weight, a.weight), len(b.Path)-len(a.Path),
-				cmp.Compare(a.service.backend.App, b.service.backend.App), cmp.Compare(a.service.port, b.service.port))
+			return cmp.Or(a.rank().compare(b.rank()), cmp.Compare(a.service.port, b.service.port))
 		})
 		reachable := candidates[:0]
 		for _, c := range candidates {
 			if m.isReachable(c, reachable) {
 				reachable = append(reachable, c)
 				routes = append(routes, &Route{Match: c.Match, App: c.service.backend.App, Scheme: c.scheme,
-					StripPrefix: c.stripPrefix, Backend: c.backend})
+					StripPrefix: c.stripPrefix, ForwardedPrefix: c.forwardedPrefix, Backend: c.backend})
+			}
+			if host != "" && c.service.kind == traefikService {
+				for _, withoutHost := range byHost[""] {
+					m.reportTraefikOrder(c, withoutHost)
+				}
 			}
 		}
 	}
@@ -278,6 +296,7 @@ func (m *merger) guardReservedHosts(routes []*Route) []*Route {
 func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 	for _, other := range earlier {
 		m.noteLongerPath(other, c)
+		m.reportTraefikOrder(other, c)
 		if !other.Covers(c.Match) || other.scheme != "" && other.scheme != c.scheme {
 			continue
 		}
@@ -303,30 +322,68 @@ func (m *merger) noteLongerPath(winner, loser candidate) {
 			winner.Match, loser.service.backend.App)})
 }
 
-// reportUnprotectedRoutes reports each route that has no password of its own, but lies within the host and path of
-// another app's password. marathon-lb would require that password.
-func (m *merger) reportUnprotectedRoutes() {
-	byHost := make(map[string][]Password)
-	for _, password := range m.table.Passwords {
-		byHost[password.Host] = append(byHost[password.Host], password)
+// reportTraefikOrder reports two Traefik routes that Traefik would try in the opposite order.
+func (m *merger) reportTraefikOrder(winner, loser candidate) {
+	if winner.service.kind != traefikService || loser.traefikPriority <= winner.traefikPriority || !winner.overlaps(loser.Match) {
+		return
 	}
-	for _, route := range m.table.Routes {
-		var other core.PathID
-		isProtected := false
-		for _, host := range enclosingHosts(route.Host) {
-			for _, password := range byHost[host] {
-				// An invalid password is reported to its own app, and would not let any client in.
-				if password.Covers(route.Match) && (!password.Invalid || password.App == route.App) {
-					other = password.App
-					isProtected = isProtected || password.App == route.App
-				}
+	if winner.Host != loser.Host {
+		m.report(loser.service.backend.App, loser.label, "Unlike in Traefik, the route %s does not take precedence over routes "+
+			"that name a host. Add the hosts to the rule.", loser.Match)
+		return
+	}
+	m.report(loser.service.backend.App, loser.label, "Unlike in Traefik, the route %s does not take precedence over the route %s "+
+		"of %s. Set frontend.priority for both routes.", loser.Match, winner.Match, winner.service.backend.App)
+}
+
+// sortPasswords sorts passwords from the most to the least specific, and returns them.
+func sortPasswords(passwords []Password) []Password {
+	slices.SortStableFunc(passwords, func(a, b Password) int {
+		return cmp.Or(len(b.Path)-len(a.Path), hostRank(b.Host)-hostRank(a.Host))
+	})
+	return passwords
+}
+
+// inheritPasswords returns a copy of each password for every other app that has a route within its host and path.
+// marathon-lb checks passwords before it selects a backend, and such apps rely on that.
+func (m *merger) inheritPasswords() []Password {
+	byHost := make(map[string][]Password)
+	byEnclosingHost := make(map[string][]Password)
+	for _, password := range m.passwords {
+		byHost[password.Host] = append(byHost[password.Host], password)
+		for _, host := range enclosingHosts(password.Host)[1:] {
+			byEnclosingHost[host] = append(byEnclosingHost[host], password)
+		}
+	}
+	var inherited []Password
+	isInherited := make(map[Password]bool)
+	inherit := func(route *Route, passwords []Password) {
+		for _, password := range passwords {
+			if password.App == route.App || !password.overlaps(route.Match) || !m.options.mayProtect(password, route.App) {
+				continue
+			}
+			password.App = route.App
+			if !isInherited[password] {
+				isInherited[password] = true
+				inherited = append(inherited, password)
 			}
 		}
-		if other != "" && !isProtected && route.App != "" {
-			m.report(route.App, "", "The route %s has no password, because the password of %s protects only that app. If "+
-				"the route needs a password, set HAPROXY_n_AUTH.", route.Match, other)
+	}
+	for _, route := range m.table.Routes {
+		if route.App == "" {
+			continue
+		}
+		hosts := enclosingHosts(route.Host)
+		// The server does not know --domain, so it cannot keep the wildcard of another team off a default host.
+		if strings.HasSuffix(route.Host, "."+m.options.Domain) && !hasVHostLabel(m.entries[route.App].state) {
+			hosts = hosts[:1]
+		}
+		inherit(route, byEnclosingHost[route.Host])
+		for _, host := range hosts {
+			inherit(route, byHost[host])
 		}
 	}
+	return inherited
 }
 
 func (m *merger) reportVIPCollisions() {

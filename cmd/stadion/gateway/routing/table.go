@@ -21,7 +21,7 @@ type Table struct {
 	// Redirects apply to every request on the shared ports that matches their host and path, regardless of which route
 	// serves the request.
 	Redirects []Match
-	// Passwords apply only to the requests that a route of the same app serves. They are sorted by descending path length.
+	// Passwords lists the passwords of each app's routes in order of precedence, including those of other apps' labels.
 	Passwords []Password
 	// Passthroughs lists the hosts whose TLS connections are forwarded by SNI, in order of precedence.
 	Passthroughs []*Route
@@ -96,7 +96,9 @@ type Route struct {
 	// StripPrefix is removed from the start of the path before the request is forwarded. It equals Backend.StripPrefix if
 	// that is set.
 	StripPrefix string
-	Backend     *Backend
+	// ForwardedPrefix is the value of the header X-Forwarded-Prefix, or "" if the route does not set that header.
+	ForwardedPrefix string
+	Backend         *Backend
 }
 
 // The values of Route.Scheme.
@@ -172,6 +174,10 @@ type Backend struct {
 	DenyAll         bool
 	RateLimit       float64 // requests per second from one client address; 0 means no limit
 	MaxBodyBytes    int64   // 0 means no limit
+
+	HasTraefikHeaders bool // requests get X-Real-Ip, X-Forwarded-Host and X-Forwarded-Server
+	// MethodRedirect replaces HTTPSRedirect for methods other than GET, so that the client repeats its body. It may be 0.
+	MethodRedirect int
 
 	HSTS              bool
 	CertFile          string   // certificate for the backend's hosts

@@ -10,8 +10,10 @@ import (
 
 // The statuses of redirects.
 const (
-	statusMovedPermanently = 301
-	statusFound            = 302
+	statusMovedPermanently  = 301
+	statusFound             = 302
+	statusTemporaryRedirect = 307
+	statusPermanentRedirect = 308
 )
 
 // condition is the set of requests that an ACL, or a list of ACLs, selects.
@@ -353,7 +355,7 @@ func (c *portConfig) addRedirects() {
 	}
 }
 
-// addPasswords protects every route of the port with the password of the AUTH label.
+// addPasswords applies the AUTH label to every route of the port, and to the other requests that the templates select.
 func (c *portConfig) addPasswords() {
 	if c.password == nil {
 		return
@@ -368,8 +370,17 @@ func (c *portConfig) addPasswords() {
 		isStricter = isStricter || isOpenOnHTTP || isOpenOnHTTPS
 	}
 	for _, f := range []*frontend{&c.http, &c.https} {
-		if slices.ContainsFunc(f.passwords.list, func(match Match) bool { return !f.routes.covers(match) }) {
-			c.note(c.label("AUTH"), "The password protects only the routes of this port. The templates also require it for other requests.")
+		for _, match := range f.passwords.list {
+			if f.routes.covers(match) {
+				continue
+			}
+			c.note(c.label("AUTH"), "The templates also require the password outside the routes of this port. The gateway "+
+				"requires it there for both HTTP and HTTPS, except on hosts that --hosts reserves for other apps.")
+			if match.Host == "" || c.options.mayClaim(c.state.ID, match.Host) {
+				password := *c.password
+				password.Match = match
+				c.passwords = append(c.passwords, password)
+			}
 		}
 	}
 	if isStricter && !c.backend.DenyAll {

@@ -20,6 +20,7 @@ const (
 	labelTraefikTags   = traefikPrefix + "tags"
 	ruleProperty       = "frontend.rule"
 	domainProperty     = "domain"
+	stickyProperty     = "backend.loadbalancer.stickiness"
 	// maxInheritedTraefikLabels limits the product of the named segments and the labels that they inherit.
 	maxInheritedTraefikLabels = 10000
 	maxTraefikWeight          = 10000
@@ -51,7 +52,7 @@ var traefikProperties = map[string]func(s *segment, value string) error{
 	"protocol":  func(s *segment, v string) error { return harmless(assign(&s.backend.Scheme, parseScheme, v)) },
 	"weight":    func(s *segment, v string) error { return harmless(assign(&s.targetWeight, parseTargetWeight, v)) },
 	"backend":   (*segment).setSharedName,
-	"backend.loadbalancer.stickiness": func(s *segment, v string) error {
+	stickyProperty: func(s *segment, v string) error {
 		return harmless(assign(&s.backend.Sticky, parseTraefikBool, v))
 	},
 
@@ -282,9 +283,14 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 	switch {
 	case s.isRedirected && !s.isRedirectPermanent:
 		s.backend.HTTPSRedirect = statusFound
-	case s.isRedirected || s.hasSSLRedirect:
+		s.backend.MethodRedirect = statusTemporaryRedirect
+	case s.isRedirected:
+		s.backend.HTTPSRedirect = statusMovedPermanently
+		s.backend.MethodRedirect = statusPermanentRedirect
+	case s.hasSSLRedirect:
 		s.backend.HTTPSRedirect = statusMovedPermanently
 	}
+	s.backend.HasTraefikHeaders = true
 	label := cmp.Or(keys[ruleProperty], keys[domainProperty])
 	hosts, paths, err := parseTraefikRule(ruleText)
 	if err == nil && s.targetPort == 0 && len(p.state.Definition.Ports) == 0 {
@@ -294,14 +300,25 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 		p.reportInvalid(label, ruleText, err)
 		return s
 	}
+	if s.backend.Sticky {
+		p.note(keys[stickyProperty], "The cookie has another name and value than in Traefik, so sessions move once when you switch.")
+	}
+	if paths[0].ExactPath {
+		p.note(label, "Path matches only the given spelling. Traefik redirects a path that differs by a trailing slash.")
+	}
+	if slices.ContainsFunc(hosts, func(host string) bool { return strings.HasPrefix(host, "*") }) {
+		p.note(label, "The gateway accepts wildcards. Traefik compares the Host header with the value literally.")
+	}
 	for n := range len(hosts) * len(paths) {
 		r := paths[n%len(paths)]
 		r.Host = hosts[n/len(paths)]
 		r.scheme = s.scheme
 		r.label = label
-		r.weight = cmp.Or(s.priority, min(len(r.Path), 1))
+		r.weight = cmp.Or(max(s.priority, 0), min(len(r.Path), 1))
+		r.traefikPriority = s.traefikPriority()
 		if aliasHost != "" && r.Host == aliasHost {
 			r.weight = aliasHostWeight
+			r.traefikPriority = 0
 		}
 		if !p.addRule(s.service, r) {
 			break
@@ -350,7 +367,7 @@ func parseTraefikRule(text string) (hosts []string, paths []rule, err error) {
 			case !isPath || !pathPattern.MatchString(value):
 				return nil, nil, fmt.Errorf("%s is not a valid value of %s", quote(value), matcher)
 			case matcher == "PathPrefixStrip":
-				paths = append(paths, rule{Match: Match{Path: value}, stripPrefix: strings.TrimRight(value, "/")})
+				paths = append(paths, rule{Match: Match{Path: value}, stripPrefix: strings.TrimRight(value, "/"), forwardedPrefix: value})
 			default:
 				paths = append(paths, rule{Match: Match{Path: value, ExactPath: matcher == "Path"}})
 			}

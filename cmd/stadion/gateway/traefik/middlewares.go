@@ -1,6 +1,7 @@
 package traefik
 
 import (
+	"cmp"
 	"math"
 	"net/http"
 	"regexp"
@@ -61,7 +62,7 @@ func (t *translator) routeMiddlewares(backend httpBackend, route *routing.Route)
 	case prefix == "":
 	case !ignoreCase && isPrintableASCII(prefix) && !strings.ContainsAny(prefix, "%"+listSeparators):
 		middlewares = append(middlewares,
-			t.addMiddleware(routing.HTTP, "stripPrefix", object{"prefixes": []string{prefix}}))
+			t.addMiddleware(routing.HTTP, "stripPrefix", object{"prefixes": []string{cmp.Or(route.ForwardedPrefix, prefix)}}))
 	case isPrintableASCII(prefix):
 		pattern := "^" + regexp.QuoteMeta(prefix) + "/?"
 		if ignoreCase {
