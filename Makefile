@@ -221,6 +221,11 @@ soak-churn: build
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test ./soak -run TestChurn -count=1 -v -timeout 0 \
 		-soak.duration $(DURATION) -soak.apps $(APPS) -soak.report $(CURDIR)/bin/soak
 
+# Makes random good and bad releases under traffic for DURATION. Set SEED to repeat the actions of an earlier run.
+SEED ?= $(shell date +%s)
+soak-releases: build
+	$(BLACK_BOX) ./availability -v -timeout 0 -availability.for $(DURATION) -availability.seed $(SEED)
+
 # Runs 300 apps and 50 jobs on both engines with all features enabled, while leaders are killed and agents are lost. The
 # report is written to bin/everything.svg and bin/everything.txt.
 soak-everything: build
