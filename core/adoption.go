@@ -1,18 +1,23 @@
 package core
 
-// Adoption is stored when the state was imported from Marathon. Marathon may launch more tasks between the import and
-// this scheduler's first subscription to Mesos. That subscription therefore begins an adoption period. During the
-// period, unknown tasks are adopted or left running instead of being killed.
+// Adoption is stored when the state may lack running tasks, as after an import from Marathon, a restore or a recovery.
+// The next subscription begins an adoption period. During the period, unknown tasks are adopted or left running instead
+// of being killed.
 type Adoption struct {
-	// Until is the end of the period. It is zero before the first subscription.
+	// Until is the end of the period. It is zero between an import and the first subscription to Mesos.
 	Until Timestamp `json:"until,omitzero"`
 }
 
-// UnknownTask is a task of the framework that was running at the time of a takeover and belongs to no instance. It
-// keeps running until it terminates or an operator kills it.
+// ReasonUnknownVolume is the KillReason of an orphaned instance whose volumes were missing from the state. Such volumes
+// never expire, because no user has removed their app.
+const ReasonUnknownVolume = "UnknownVolume"
+
+// UnknownTask is a task of the framework that belongs to no instance and was found during an adoption period. It keeps
+// running until it terminates or an operator kills it.
 type UnknownTask struct {
 	ID      TaskID    `json:"id"`
 	Spec    PathID    `json:"runSpecId,omitempty"` // derived from the ID; the app or pod need not exist
+	Engine  Engine    `json:"engine,omitempty"`    // empty for Mesos
 	AgentID string    `json:"agentId,omitempty"`   // empty until Mesos has reported the task
 	Host    string    `json:"host,omitempty"`      // empty if it is not known
 	Since   Timestamp `json:"since,omitzero"`      // when the task was found

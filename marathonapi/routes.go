@@ -458,7 +458,7 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, Section: "18",
-		Summary:  "list the unknown tasks that a takeover left running (extension)",
+		Summary:  "list the unknown tasks that a takeover or restore left running (extension)",
 		Response: objectWith("tasks", arrayOf(ref("UnknownTask"))), Needs: needFilter, handle: (*Server).listUnknownTasks,
 	},
 	{

@@ -64,7 +64,7 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 			info.State = volumeRetained
 		case i.IsOrphaned():
 			info.State = volumeOrphaned
-			if s.cfg.OrphanRetention > 0 {
+			if s.cfg.OrphanRetention > 0 && i.KillReason != core.ReasonUnknownVolume {
 				info.FreedAt = max(i.Reservation.OrphanedAt, snap.Gauges().WatchedSince).Add(s.cfg.OrphanRetention)
 			}
 		}

@@ -124,8 +124,12 @@ type Subscribed struct {
 	HomeRegion  string   // region of the master's domain, empty if unknown
 	Principal   string   // principal for reservations, if the engine supplies its own
 	Cordoned    []string // the initial list of Cordons
-	// Running lists the framework's running tasks. It is set only for the first subscription after the state was
-	// imported from Marathon, and only if the tasks could be read from the master.
+	// IsUnfamiliar is set if the state may lack tasks of the engine, because it is empty, restored or recovered, or because
+	// another installation has controlled the engine.
+	IsUnfamiliar bool
+	// IsColdStart is set if the server has just been started, and so cannot rule out that etcd was rolled back.
+	IsColdStart bool
+	// Running lists the framework's active tasks if IsUnfamiliar is set and the engine could list them.
 	Running []RunningTask
 }
 
@@ -185,8 +189,12 @@ type Message struct {
 // FatalError means that the framework cannot continue with its current identity.
 type FatalError struct {
 	Message  string
-	ExitCode int // exit code of the server: 106, 108 or 110
+	ExitCode int // exit code of the server: 106, 108, 110 or ExitOccupied
 }
+
+// ExitOccupied is the exit code of a server whose engine is controlled by another installation. The systemd units do not
+// restart a server after it.
+const ExitOccupied = 112
 
 // RoleRejected reports that the master has rejected roles of the framework.
 type RoleRejected struct {

@@ -15,6 +15,12 @@ type RunningTask struct {
 	Allocated []int
 	// Announced holds the ports of the task's discovery info, in their order.
 	Announced []AnnouncedPort
+	// HostPorts is the task's entry in Match.HostPorts, or nil if the engine has not recorded it.
+	HostPorts []int
+	// DiffersFrom reports whether the task visibly runs another configuration than a spec. It is a pure function or nil.
+	DiffersFrom func(core.RunSpec) bool
+	// IsUnreachable is set if the engine has lost the task's agent. Only the IDs of the task and the agent are then known.
+	IsUnreachable bool
 }
 
 // AnnouncedPort is a port in the discovery info of a task. A port with two protocols appears twice.
@@ -51,8 +57,15 @@ func portSlotsOf(spec core.RunSpec) (slots []portSlot) {
 // the assignment is ambiguous or the tasks do not match the spec.
 func RecoverHostPorts(spec core.RunSpec, tasks map[string]RunningTask) (ports map[string][]int, ok bool) {
 	var unassigned []int
-	for _, t := range tasks {
+	recorded := map[string][]int{}
+	for container, t := range tasks {
 		unassigned = append(unassigned, t.Allocated...)
+		if t.HostPorts != nil {
+			recorded[container] = t.HostPorts
+		}
+	}
+	if len(recorded) > 0 {
+		return recorded, len(recorded) == len(tasks)
 	}
 	slices.Sort(unassigned)
 	unassigned = slices.Compact(unassigned)

@@ -13,6 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/machine"
 	"stadion/offers"
+	"stadion/offers/fence"
 	"stadion/offers/kubernetes"
 	"stadion/offers/mesos"
 )
@@ -80,9 +81,11 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 			return nil, exitWith(exitFlag, "invalid value of --master or a related flag: %w", err)
 		}
 		out = append(out, server.Engine{Name: core.Mesos,
+			HolderReader: func(id string) fence.Reader { return mesos.HolderReader(cfg, id) },
 			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
 				cfg := cfg
 				cfg.Log, cfg.Framework.WebUIURL = l.Log, cmp.Or(cfg.Framework.WebUIURL, "http://"+l.Address)
+				cfg.Gate = l.Gate
 				return mesos.New(cfg, sink)
 			}})
 	}
@@ -100,9 +103,10 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 		out = append(out, server.Engine{Name: kubernetes.EngineName,
 			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(),
 			PolicyOf: cfg.Patches.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
+			HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
 			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
 				cfg := cfg
-				cfg.Log, cfg.Address, cfg.Store, cfg.Extend, cfg.Specs = l.Log, l.Address, l.Store, l.Extend, l.Specs
+				cfg.Log, cfg.Address, cfg.Gate, cfg.Extend, cfg.Specs = l.Log, l.Address, l.Gate, l.Extend, l.Specs
 				cfg.Waiting, cfg.MesosEndpoints = l.Waiting, l.MesosEndpoints
 				cfg.Revisions = l.Revisions
 				cfg.HasDefinition = l.HasDefinition

@@ -72,6 +72,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	if o.Engines, err = enabledEngines(f, o.Hostname, &o.Machine, patches); err != nil {
 		return o, err
 	}
+	o.RecoversFramework = f.Mesos.Recover
 	if o.Takeover, err = takeoverOptions(f, o.Hostname); err != nil {
 		return o, err
 	}

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -92,6 +93,11 @@ func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
 	standby.wantCommand("restore --yes "+file, 0, "Restored the backup")
 	standby.wantApps("/deleted", "/kept", "/scaled")
 	standby.wantCommand("restore --dry-run "+file, 0, "match the current ones")
+	eventually(t, atMost, "later tasks keep running and the missing task is replaced", func() bool { return c.activeTaskCount() == 8 })
+	_, _, list := lead.call("GET", "/v2/unknowntasks", "")
+	for _, id := range regexp.MustCompile(`"id":"(.*?)"`).FindAllStringSubmatch(list, -1) {
+		lead.mustCall("DELETE", "/v2/unknowntasks/"+id[1], "")
+	}
 	eventually(t, atMost, "later tasks are killed and the missing task is replaced", func() bool {
 		return c.activeTaskCount() == 4 && len(lead.tasks("/deleted")) == 1
 	})

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"flag"
 	"fmt"
 	"maps"
@@ -122,8 +123,8 @@ func TestLongStadionRestored(t *testing.T) {
 
 	s.args = append(s.args, "--etcd_endpoints", second)
 	twin := harness.Start(t, append(s.args, "--http_port", fmt.Sprint(ports.Next(t)))...)
-	if code := twin.AwaitExit(quietLimit); code != 106 || !strings.Contains(twin.Stderr(), "different etcd") {
-		t.Errorf("the second server exited with code %d, want 106: %s", code, twin.Stderr())
+	if code := twin.AwaitExit(quietLimit); code != 112 || !strings.Contains(twin.Stderr(), "different etcd") {
+		t.Errorf("the second server exited with code %d, want 112: %s", code, twin.Stderr())
 	}
 	if now := s.awaitDesiredState(); !maps.Equal(before, now) {
 		t.Errorf("the copy has changed pods: %v, were %v", now, before)
@@ -131,6 +132,14 @@ func TestLongStadionRestored(t *testing.T) {
 
 	s.Kill()
 	s.start()
+	var unknown struct{ Tasks []struct{ ID string } }
+	harness.Await(t, quietLimit, "the newer tasks are listed", func() (bool, string) {
+		body := s.Must("GET", "/v2/unknowntasks", nil).Body
+		return json.Unmarshal(body, &unknown) == nil && len(unknown.Tasks) > 0, string(body)
+	})
+	for _, task := range unknown.Tasks {
+		s.Must("DELETE", "/v2/unknowntasks/"+task.ID, nil)
+	}
 	delete(s.deployed, "/team/newer")
 	s.expectUnaffected(pods, claims)
 }

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -192,6 +193,14 @@ func TestRestoredState(t *testing.T) {
 	}
 	_, api = start()
 
+	var unknown struct{ Tasks []struct{ ID string } }
+	err := json.Unmarshal(api.Must(http.MethodGet, "/v2/unknowntasks", nil).Body, &unknown)
+	if err != nil || len(unknown.Tasks) != 2 {
+		t.Fatalf("unknown tasks = %v, %v; want the two tasks of /young", unknown.Tasks, err)
+	}
+	for _, task := range unknown.Tasks {
+		api.Must(http.MethodDelete, "/v2/unknowntasks/"+task.ID, nil, 200)
+	}
 	databaseContents(t, api, dir, 1)
 	kept := orphans(t, api, 2)
 	gone := kept[0]

@@ -42,7 +42,7 @@ var owned = []mutation{
 	{"allow host paths in restricted mode", "Kubernetes", "offers/kubernetes/restricted.go",
 		"if v.HostPath != nil {", "if false {", []string{kubernetes}},
 	{"keep leading after losing the Lease", "Kubernetes", "offers/kubernetes/lease.go",
-		"return &replacedError{other}", "return nil", []string{kubernetes}},
+		"return &replacedError{leaseHolder(current)}", "return nil", []string{kubernetes}},
 }
 
 // transferred lists bugs in the takeover and its revert that lose tasks or volumes, or that cut off Marathon's clients.

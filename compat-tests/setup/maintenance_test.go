@@ -78,6 +78,8 @@ func TestLostMachinesReturnAfterARecovery(t *testing.T) {
 	survivor.Await("! stadion setup recover 2>&1 </dev/null | grep -q 'has a quorum'")
 	output = survivor.Run("stadion setup recover --yes")
 
+	// The recovered cluster has precedence only after it has taken the framework.
+	survivor.Await(curl(survivor, password, "/v2/info") + ` | grep '"mesos_leader_ui_url":"http'`)
 	rebooted.ExpectFailure("timeout 60 stadion etcd-member", "recovered without it")
 	rebooted.Run("systemctl start" + units)
 	disconnected.Run("ip link set eth0 up")

@@ -12,27 +12,34 @@ import (
 type runningLaunch struct {
 	idParts core.TaskIDParts              // parsed ID of any one of the tasks
 	tasks   map[string]offers.RunningTask // by container
+	// isImported is set if Marathon started the launch just after an import, so the definition is known to be current.
+	isImported bool
 }
 
-// beginAdoption starts the adoption period at the first subscription after an import. It adopts the tasks that Marathon
-// has launched since the import read Marathon's state, and records all other tasks as unknown tasks.
-func (m *Machine) beginAdoption(c *connection, running []offers.RunningTask) {
-	if c.engine != core.Mesos || !m.st.IsAdoptionPending() {
+// beginAdoption starts the adoption period if the state may lack tasks of an engine. It adopts the tasks that were
+// launched after the state was imported or saved, and records all other tasks as unknown tasks.
+func (m *Machine) beginAdoption(c *connection, e offers.Subscribed) {
+	isImport := c.engine == core.Mesos && m.st.IsAdoptionPending()
+	if !isImport && !e.IsUnfamiliar {
 		return
 	}
-	m.st.SetAdoption(core.Adoption{Until: m.now + adoptionPeriodMs})
-	alive := map[core.InstanceID]bool{} // instances whose imported tasks still run
+	if isImport || !m.st.IsAdoptionPending() {
+		m.st.SetAdoption(core.Adoption{Until: m.now + adoptionPeriodMs})
+	}
+	running := e.Running
+	alive := map[core.InstanceID]bool{} // instances whose stored tasks still run
 	launches := map[core.InstanceID]*runningLaunch{}
 	for _, t := range running {
 		name, err := core.ParseTaskID(t.ID)
-		// If the import listed this task as unknown, it told the operator that the task would keep running.
+		// If the import or restore listed this task as unknown, it told the operator that the task would keep running.
 		_, reported := m.st.UnknownTask(t.ID)
 		switch l := launches[name.Instance]; {
-		case err != nil || reported:
+		case err != nil || reported || t.IsUnreachable:
 		case m.hasTask(name.Instance, t.ID):
 			alive[name.Instance] = true
+		case name.Spec.IsRun(): // The run does not know this attempt.
 		case l == nil || l.idParts.Incarnation < name.Incarnation:
-			launches[name.Instance] = &runningLaunch{name, map[string]offers.RunningTask{name.Container: t}}
+			launches[name.Instance] = &runningLaunch{name, map[string]offers.RunningTask{name.Container: t}, isImport}
 		case l.idParts.Incarnation == name.Incarnation:
 			l.tasks[name.Container] = t
 		}
@@ -50,11 +57,25 @@ func (m *Machine) beginAdoption(c *connection, running []offers.RunningTask) {
 		}
 	}
 	for _, l := range replacements {
-		alive[l.idParts.Instance] = m.adoptReplacement(l, alive)
+		alive[l.idParts.Instance] = m.adoptReplacement(c, l, alive)
 	}
 	for _, t := range running {
-		if name, _ := core.ParseTaskID(t.ID); !m.hasTask(name.Instance, t.ID) {
-			m.recordUnknownTask(t.ID, t.Agent.ID, t.Agent.Host)
+		name, _ := core.ParseTaskID(t.ID)
+		_, isExpunged := m.st.EndedTask(t.ID)
+		if !m.hasTask(name.Instance, t.ID) && !isExpunged && (!isImport || !t.IsUnreachable) {
+			m.recordUnknownTask(c, t.ID, t.Agent.ID, t.Agent.Host)
+		}
+	}
+	if !isImport {
+		m.skipUsedTaskNumbers(c, alive)
+	}
+}
+
+// skipUsedTaskNumbers ensures that an instance without a running task does not repeat the ID of a launch that the state lacks.
+func (m *Machine) skipUsedTaskNumbers(c *connection, alive map[core.InstanceID]bool) {
+	for _, i := range slices.Collect(m.st.Instances()) {
+		if !alive[i.ID] && len(i.Tasks) > 0 && !i.Spec.IsRun() && m.connectionOf(i) == c {
+			m.continueAfterTask(core.TaskIDParts{Instance: i.ID, Incarnation: core.IncarnationAt(m.now)})
 		}
 	}
 }
@@ -70,8 +91,8 @@ func (m *Machine) hasTask(id core.InstanceID, task core.TaskID) bool {
 // Marathon 1.7 and older replace a failed task with a new instance.
 //
 // A running deployment also launches instances that replace none, so its spec needs no such vacancy. The deployment
-// stops any surplus.
-func (m *Machine) adoptReplacement(l *runningLaunch, alive map[core.InstanceID]bool) bool {
+// stops any surplus. A deployment from a backup adopts no such launch, because it might kill it as a surplus.
+func (m *Machine) adoptReplacement(c *connection, l *runningLaunch, alive map[core.InstanceID]bool) bool {
 	spec, ok := m.st.Spec(l.idParts.Spec)
 	if !ok {
 		return false
@@ -87,9 +108,9 @@ func (m *Machine) adoptReplacement(l *runningLaunch, alive map[core.InstanceID]b
 	default:
 		return false
 	}
-	replaced := m.findReplaceableInstance(spec.SpecID(), alive)
+	replaced := m.findReplaceableInstance(c, spec.SpecID(), alive)
 	_, isDeploying := m.st.DeploymentOf(spec.SpecID())
-	if replaced == nil && !isDeploying || !m.adoptLaunch(i, l) {
+	if replaced == nil && !isDeploying || isDeploying && !l.isImported || !m.adoptLaunch(i, l) {
 		return false
 	}
 	if replaced == nil {
@@ -105,13 +126,13 @@ func (m *Machine) adoptReplacement(l *runningLaunch, alive map[core.InstanceID]b
 
 // findReplaceableInstance returns an instance of a spec that should be running but is not, or nil if there is none. It
 // prefers an instance whose task has disappeared to an instance that is waiting for an offer.
-func (m *Machine) findReplaceableInstance(spec core.PathID, alive map[core.InstanceID]bool) (waiting *core.Instance) {
+func (m *Machine) findReplaceableInstance(c *connection, spec core.PathID, alive map[core.InstanceID]bool) (waiting *core.Instance) {
 	for i := range m.st.InstancesOf(spec) {
 		switch {
 		case alive[i.ID] || i.Goal != core.GoalRunning || i.Condition == core.UnreachableInactive:
 		case i.IsScheduled():
 			waiting = i
-		case i.Condition != core.Unreachable:
+		case i.Condition != core.Unreachable && m.connectionOf(i) == c:
 			return i
 		}
 	}
@@ -119,13 +140,16 @@ func (m *Machine) findReplaceableInstance(spec core.PathID, alive map[core.Insta
 }
 
 // adoptLaunch replaces an instance's tasks with those of a newer launch. It returns false if the launch does not match
-// the definition or if its host ports cannot be determined. The adopted tasks count as staging until Mesos reports
+// the definition or if its host ports cannot be determined. The adopted tasks count as staging until the engine reports
 // their state.
 func (m *Machine) adoptLaunch(i *core.Instance, l *runningLaunch) bool {
 	spec, ok := m.specFor(i)
 	containers := containerNames(spec)
 	if !ok || len(containers) != len(l.tasks) || l.idParts.Incarnation <= lastIncarnation(i) {
 		return false
+	}
+	if _, isBound := core.TargetOf(spec); isBound {
+		return false // The target task is unknown, so the instance would be killed.
 	}
 	ports, ok := offers.RecoverHostPorts(spec, l.tasks)
 	if !ok {
@@ -136,6 +160,9 @@ func (m *Machine) adoptLaunch(i *core.Instance, l *runningLaunch) bool {
 	for _, container := range containers {
 		t, isRunning := l.tasks[container]
 		if !isRunning || i.Reservation != nil && t.Agent.ID != i.Agent.ID {
+			return false
+		}
+		if !l.isImported && t.DiffersFrom != nil && t.DiffersFrom(spec) {
 			return false
 		}
 		adopted.Agent = t.Agent
@@ -153,7 +180,7 @@ func (m *Machine) adoptLaunch(i *core.Instance, l *runningLaunch) bool {
 	m.putInstance(adopted)
 	m.markDirty(adopted.Spec)
 	m.publishInstanceChanged(adopted)
-	m.log(false, adopted.Spec, "adopted task %s, which Marathon launched after the import", adopted.Tasks[0].ID)
+	m.log(false, adopted.Spec, "adopted task %s, which was launched after the state was imported or saved", adopted.Tasks[0].ID)
 	return true
 }
 
@@ -183,14 +210,14 @@ func containerNames(spec core.RunSpec) (names []string) {
 // Adoption therefore succeeds only if the task has fixed ports or exactly one reserved port. The task must also be on
 // the instance's previous agent.
 func (m *Machine) adoptFromStatus(c *connection, i *core.Instance, name core.TaskIDParts, u offers.StatusUpdate) bool {
-	if !m.isAdopting(c, u.TaskID) || i.Goal != core.GoalRunning || i.Agent == nil || i.Agent.ID != u.AgentID {
+	if !m.isAdopting(c, u.TaskID) || i.Spec.IsRun() || i.Goal != core.GoalRunning || i.Agent == nil || i.Agent.ID != u.AgentID {
 		return false
 	}
 	task := offers.RunningTask{ID: u.TaskID, Agent: i.Agent}
 	if i.Reservation != nil && len(i.Tasks) == 1 {
 		task.Allocated = nonZeroPorts(i.Tasks[0].HostPorts)
 	}
-	if !m.adoptLaunch(i, &runningLaunch{name, map[string]offers.RunningTask{name.Container: task}}) {
+	if !m.adoptLaunch(i, &runningLaunch{name, map[string]offers.RunningTask{name.Container: task}, false}) {
 		return false
 	}
 	adopted, _ := m.st.Instance(i.ID)

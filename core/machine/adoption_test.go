@@ -254,3 +254,36 @@ func TestTaskThatADeploymentLaunchedAfterImportIsAdopted(t *testing.T) {
 		t.Errorf("killed %v, want the old tasks %v", got, old)
 	}
 }
+
+func TestUnfamiliarTasksAreAdoptedOrListed(t *testing.T) {
+	r := newRig(t)
+	ids := r.deployRunning(twoPorts)
+	relaunched := r.runningTask(ids[0].TaskID(core.AppContainer, 2), "a", 3, 4)
+	changed := r.runningTask("web."+strangerUUID, "a", 5, 6)
+	changed.DiffersFrom = func(core.RunSpec) bool { return true }
+	unreachable := offers.RunningTask{ID: stranger, Agent: r.agent("b"), IsUnreachable: true}
+	running := []offers.RunningTask{relaunched, changed, unreachable}
+	r.reload()
+	b := r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsUnfamiliar: true, Running: running}})
+	b.add(r.reportTask(relaunched.ID, "TASK_RUNNING"))
+	b.add(r.wait(time.Hour))
+	for _, task := range running {
+		b.add(r.reportTask(task.ID, "TASK_RUNNING"))
+	}
+	if len(kills(b)) > 0 || !r.m.hasTask(ids[0], relaunched.ID) || !slices.Equal(r.unknownTasks(), []core.TaskID{stranger, changed.ID}) {
+		t.Errorf("kills %v, unknown %v, instance %+v", kills(b), r.unknownTasks(), r.get(ids[0]))
+	}
+	if n := r.get(ids[1]).Incarnation; n < 1000 {
+		t.Errorf("the instance without a task continues at number %d, which a lost launch may have used", n)
+	}
+}
+
+func TestColdStartListsTasksThatTheStateNeverHad(t *testing.T) {
+	r := newRig(t)
+	r.reload()
+	r.do(EngineEvent{Event: offers.Subscribed{FrameworkID: "fw", IsColdStart: true}})
+	b := r.reportTask(stranger, "TASK_RUNNING")
+	if len(kills(b)) > 0 || len(r.unknownTasks()) != 1 {
+		t.Errorf("kills %v, unknown %v", kills(b), r.unknownTasks())
+	}
+}

@@ -13,6 +13,7 @@ import (
 type connection struct {
 	engine       core.Engine
 	connected    bool
+	isColdStart  bool           // see offers.Subscribed
 	registeredAt core.Timestamp // time of the last registration
 	matchConfig  offers.Config  // includes the framework ID and home region from the engine
 	strayCheckAt core.Timestamp // time of the most recent or the next check that RequestUnknownTasks has scheduled
@@ -116,7 +117,8 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	c.resetRoles()
 	m.queue.DelayDaemons(m.now+strayReportMs, m.now+agentReregisterMs)
 	m.setCordons(c, e.Cordoned)
-	m.beginAdoption(c, e.Running)
+	c.isColdStart = e.IsColdStart
+	m.beginAdoption(c, e)
 	m.reconcileAll(c)
 	m.resendKills(c)
 }

@@ -10,24 +10,33 @@ const (
 	// Mesos gives an agent to register again. An unknown task that appears later has already been replaced by this
 	// scheduler, so it is killed as usual.
 	adoptionPeriodMs = 15 * minuteMs
+	// coldStartMs is the time after a cold start in which a task that the state has never had counts as a sign of a
+	// rolled-back etcd. The fence misses a rollback to a point after the last heartbeat.
+	coldStartMs = minuteMs
 	// maxUnknownTasks limits the number of stored unknown tasks. Tasks over the limit also keep running, but are not
 	// listed until other records have been removed.
 	maxUnknownTasks = 10000
 )
 
-// KillUnknownTask kills a task that a takeover left running. It has no result.
+// KillUnknownTask kills a task from the list of unknown tasks. It has no result.
 type KillUnknownTask struct{ ID core.TaskID }
 
 func (KillUnknownTask) command() {}
 
-// isAdopting reports whether an unknown task may have been launched by the Marathon that was taken over.
+// isAdopting reports whether an unknown task may have been launched by a scheduler whose changes the state lacks.
 func (m *Machine) isAdopting(c *connection, task core.TaskID) bool {
-	period := m.st.Adoption()
-	if period == nil || m.now >= period.Until || c.engine != core.Mesos {
+	if _, expunged := m.st.EndedTask(task); expunged {
 		return false
 	}
-	_, expunged := m.st.EndedTask(task)
-	return !expunged
+	if period := m.st.Adoption(); period != nil && (period.Until == 0 || m.now < period.Until) {
+		return true
+	}
+	if !c.isColdStart || m.now >= c.registeredAt+coldStartMs {
+		return false
+	}
+	name, _ := core.ParseTaskID(task)
+	i, isKnown := m.st.Instance(name.Instance)
+	return !isKnown || name.Incarnation > lastIncarnation(i)
 }
 
 // leaveRunning records the task of a status update as an unknown task that may keep running, and returns true. Outside
@@ -36,7 +45,10 @@ func (m *Machine) leaveRunning(c *connection, u offers.StatusUpdate) bool {
 	if !m.isAdopting(c, u.TaskID) {
 		return false
 	}
-	m.recordUnknownTask(u.TaskID, u.AgentID, "")
+	if m.st.Adoption() == nil {
+		m.st.SetAdoption(core.Adoption{Until: m.now + adoptionPeriodMs})
+	}
+	m.recordUnknownTask(c, u.TaskID, u.AgentID, "")
 	return true
 }
 
@@ -51,7 +63,7 @@ func (m *Machine) continueAfterTask(name core.TaskIDParts) {
 }
 
 // recordUnknownTask stores and logs a task that keeps running without an instance.
-func (m *Machine) recordUnknownTask(id core.TaskID, agentID, host string) {
+func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host string) {
 	name, _ := core.ParseTaskID(id)
 	m.continueAfterTask(name)
 	old, recorded := m.st.UnknownTask(id)
@@ -63,9 +75,9 @@ func (m *Machine) recordUnknownTask(id core.TaskID, agentID, host string) {
 		}
 		return
 	}
-	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, AgentID: agentID, Host: host, Since: m.now,
+	m.st.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now,
 		KillRequested: recorded && old.KillRequested})
-	m.log(true, name.Spec, "task %s belongs to no instance and is left running after the takeover; "+
+	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
 		`run "stadion task unknown" to review it`, id)
 }
 
@@ -97,14 +109,16 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 // terminated tasks are removed. If an operator has requested the kill of a task that is still alive, the kill is sent
 // again.
 func (m *Machine) reconcileUnknownTasks(c *connection) {
-	if c.engine != core.Mesos || m.st.UnknownTaskCount() == 0 {
-		return
-	}
+	count := 0
 	for t := range m.st.UnknownTasks() {
-		c.reconciling.pending.Set(t.ID, t.AgentID)
+		if t.Engine == c.engine {
+			c.reconciling.pending.Set(t.ID, t.AgentID)
+			count++
+		}
 	}
-	m.log(true, "", `%d unknown tasks are still running after the takeover; run "stadion task unknown" to list them`,
-		m.st.UnknownTaskCount())
+	if count > 0 {
+		m.log(true, "", `%d unknown tasks are still running; run "stadion task unknown" to list them`, count)
+	}
 }
 
 // killUnknownTask stores an operator's decision to kill an unknown task, and sends the kill.
@@ -116,7 +130,7 @@ func (m *Machine) killUnknownTask(id core.TaskID) error {
 	requested := *t
 	requested.KillRequested = true
 	m.st.PutUnknownTask(requested)
-	if c := m.connection(core.Mesos); c.connected {
+	if c := m.connection(t.Engine); c.connected {
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: t.AgentID})
 	}
 	m.measure(UnknownTaskKilled, 0)

@@ -98,6 +98,9 @@ func (m *Machine) createOrphan(o *offers.Offer, r *core.Reservation, role string
 		Reservation: r, KillReason: "Orphaned",
 		Incarnation: core.IncarnationAt(m.now)}
 	i.Spec = i.ID.Spec()
+	if m.st.Adoption() != nil {
+		i.KillReason = core.ReasonUnknownVolume
+	}
 	spec, exists := m.st.Spec(i.Spec)
 	if exists {
 		i.Pod, i.Version = spec.IsPod(), spec.SpecVersion()
@@ -194,7 +197,7 @@ func (m *Machine) indexOrphan(id core.InstanceID, i *core.Instance) {
 	newCount := len(i.Reservation.Volumes)
 	m.orphaned.volumeCounts[id] = newCount
 	m.orphaned.totalVolumes += newCount - oldCount
-	if m.cfg.OrphanRetentionMs > 0 {
+	if m.cfg.OrphanRetentionMs > 0 && i.KillReason != core.ReasonUnknownVolume {
 		m.startCountdown(timerOrphan, string(id), m.cfg.OrphanRetentionMs, m.connectionOf(i).engine)
 	}
 }

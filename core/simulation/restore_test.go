@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/machine"
 	"stadion/core/state"
 	"stadion/core/store"
 	"stadion/offers"
@@ -107,12 +108,15 @@ func (j *checker) acceptRestoredState(st *state.State) {
 }
 
 // wipeMissingVolumes wipes the instances whose volumes were destroyed between a backup and its restore. Only a person
-// may decide that their data is lost.
+// may decide that their data is lost. It also kills the tasks that the restore has left running.
 func (c *client) wipeMissingVolumes() {
 	c.w.clock.after(20_000, c.wipeMissingVolumes)
 	l := c.w.leader
 	if !l.isServing() {
 		return
+	}
+	for t := range l.snap.UnknownTasks() {
+		c.submit(l, machine.KillUnknownTask{ID: t.ID}, nil, nil)
 	}
 	for i := range l.snap.Instances() {
 		if i.Reservation == nil || i.Goal == core.GoalDecommissioned || !i.HoldsData() {

@@ -8,7 +8,7 @@ import (
 
 const adoptionKey = "period"
 
-// TableAdoption has one row if the state was imported from Marathon.
+// TableAdoption has one row if an adoption period is pending or has ever begun.
 var TableAdoption = declareTable("adoption", schema[*core.Adoption]{
 	key:  func(*core.Adoption) string { return adoptionKey },
 	load: func(s *State, _ string, a *core.Adoption) { s.adoption = a },
@@ -19,14 +19,14 @@ var TableAdoption = declareTable("adoption", schema[*core.Adoption]{
 	},
 })
 
-// TableUnknownTask holds the unknown tasks that a takeover left running, by task ID.
+// TableUnknownTask holds the unknown tasks that were left running, by task ID.
 var TableUnknownTask = declareTable("unknown-tasks", schema[*core.UnknownTask]{
 	key:  func(t *core.UnknownTask) string { return string(t.ID) },
 	load: func(s *State, _ string, t *core.UnknownTask) { s.unknownTasks.Set(t.ID, t) },
 	rows: func(v *View, add func(string, *core.UnknownTask)) { addAll(&v.unknownTasks, add) },
 })
 
-// Adoption returns the adoption period, or nil if the state was not imported.
+// Adoption returns the adoption period, or nil if there has been none.
 func (v *View) Adoption() *core.Adoption { return v.adoption }
 
 // IsAdoptionPending reports whether the state was imported and the scheduler has not subscribed to Mesos since.

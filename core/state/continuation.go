@@ -13,6 +13,7 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 	for _, spec := range slices.Collect(s.SpecsBelow(core.Root)) {
 		s.adoptInstances(spec, current)
 	}
+	s.listUnknownTasks(current, now)
 	// The current state cannot say which numbers were used, because it may be lost or outdated too. It only protects
 	// against a clock that is behind the clock of an earlier restore.
 	last := max(core.IncarnationAt(now), s.highestIncarnation(), current.highestIncarnation())
@@ -28,6 +29,32 @@ func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 			s.PutRun(&skipped)
 		}
 	}
+}
+
+// listUnknownTasks records the current tasks that were not adopted, so that they keep running until an operator kills them.
+// A backup's requests to kill unknown tasks remain valid, because task IDs are never reused.
+func (s *State) listUnknownTasks(current *View, now core.Timestamp) {
+	isSameFramework := func(e core.Engine) bool { return current.Connection(e).FrameworkID == s.Connection(e).FrameworkID }
+	for t := range current.UnknownTasks() {
+		if isSameFramework(t.Engine) && !s.hasLiveTask(t.ID) {
+			s.PutUnknownTask(*t)
+		}
+	}
+	for i := range current.Instances() {
+		for _, t := range i.Tasks {
+			if i.IsLaunched() && !t.Condition.IsTerminal() && isSameFramework(i.Agent.Engine) && !s.hasLiveTask(t.ID) {
+				s.PutUnknownTask(core.UnknownTask{ID: t.ID, Spec: i.Spec, Engine: i.Agent.Engine, AgentID: i.Agent.ID,
+					Host: i.Agent.Host, Since: now, KillRequested: i.Goal != core.GoalRunning})
+			}
+		}
+	}
+}
+
+// hasLiveTask reports whether a task belongs to an instance and has not terminated.
+func (v *View) hasLiveTask(task core.TaskID) bool {
+	name, _ := core.ParseTaskID(task)
+	i, ok := v.Instance(name.Instance)
+	return ok && slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.ID == task && !t.Condition.IsTerminal() })
 }
 
 func (v *View) highestIncarnation() (highest int) {

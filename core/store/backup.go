@@ -74,7 +74,7 @@ const trueNameRecord = "STADION.name"
 
 // isRuntimeKey reports whether a key belongs to the running servers rather than to the stored state.
 func isRuntimeKey(key string) bool {
-	return strings.HasPrefix(key, "leader/") || key == keyRuntime || key == keyDefaults
+	return strings.HasPrefix(key, "leader/") || strings.HasPrefix(key, dirInstallation) || key == keyRuntime || key == keyDefaults
 }
 
 // Backup writes a consistent copy of all keys below the prefix to w. It needs no fence. It returns the manifest and the
@@ -327,6 +327,10 @@ func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error
 	}
 	pairs, volumes := keepVolumes(a.pairsToRestore(current), current, now)
 	pairs, err = continueAfterRestore(ctx, pairs, current, now)
+	if err != nil {
+		return 0, fmt.Errorf("restore: %w", err)
+	}
+	err = s.markRestored(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("restore: %w", err)
 	}

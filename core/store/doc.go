@@ -25,6 +25,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	gateways/<id>                a gateway that kills wait for
 	alerts/<name>:<subject>  alert-deliveries/<receiver>        firing alerts and the messages that were sent about them
 	takeover/record  takeover/baseline/<n>      the takeover from Marathon; not part of the state (takeover.go)
+	installation/record  installation/restored  the identity at the engines; not part of a backup (installation.go)
 	parts/<key>/<n>              the parts of a value that is too large for one key (compress.go)
 	redo, redo/<batch>/<n>       a batch that is too large for one transaction (redo.go)
 

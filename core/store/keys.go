@@ -34,7 +34,8 @@ const (
 )
 
 // reservedKeys lists the keys and directories that hold bookkeeping data rather than state rows.
-var reservedKeys = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime, keyDefaults, dirTakeover}
+var reservedKeys = []string{keySchema, keySeq, keyRedo, dirRedo, dirParts, "leader/", keyRuntime, keyDefaults, dirTakeover,
+	dirInstallation}
 
 // rootName is the key name of the root group, whose safe path is empty.
 const rootName = "_"

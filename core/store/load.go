@@ -48,6 +48,7 @@ func (s *Store) Load(ctx context.Context) (*state.State, error) {
 		s.quarantine(dirSpecs+toKeyName(id), errors.New("the current version is missing"))
 	}
 	s.seq, s.seqValue, s.pendingLog, s.loaded = seq, l.seq, nil, true
+	s.storedSeq.Store(seq)
 	return l.st, nil
 }
 

@@ -83,6 +83,8 @@ type Quarantined struct {
 // Store loads and writes the rows of one leader's term. Call Load before Commit. The methods are safe for concurrent
 // use, but commits run one at a time.
 type Store struct {
+	storedSeq atomic.Uint64 // a copy of seq that can be read during a commit
+
 	db    backend
 	opts  Options
 	root  string
@@ -110,9 +112,7 @@ func newStore(db backend, fence Fence, o Options) *Store {
 
 // Seq returns the number of the last committed batch, or 0 if there is none.
 func (s *Store) Seq() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.seq
+	return s.storedSeq.Load()
 }
 
 // Term returns the number of the leader's term. It is the create revision of the leader key, so it only increases.
@@ -235,6 +235,7 @@ func (s *Store) applyFenced(ctx context.Context, seq uint64, ops []op) (done boo
 // recordCommit updates the store's bookkeeping after a batch has been committed.
 func (s *Store) recordCommit(seq uint64, b *encodedBatch) {
 	s.seq, s.seqValue, s.pendingLog = seq, formatSeq(seq, s.fence.Rev), nil
+	s.storedSeq.Store(seq)
 	s.bytesSinceCompaction.Add(int64(b.size))
 	for k, n := range b.parts {
 		s.parts[k] = n

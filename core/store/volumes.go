@@ -59,7 +59,13 @@ func markOrphaned(i *core.Instance, framework string, now core.Timestamp) *core.
 	}
 	c.Reservation = &r
 	if c.Goal != core.GoalDecommissioned && r.OrphanedAt == 0 {
-		r.OrphanedAt, c.Goal, c.KillReason = now, core.GoalStopped, "Orphaned"
+		r.OrphanedAt = now
+		r.IsUnused = false
+		c.Goal = core.GoalStopped
+		c.KillReason = core.ReasonUnknownVolume
+		// A stopped instance would kill its tasks. Without the instance, they are listed as unknown tasks.
+		c.Tasks = nil
+		c.Condition = core.Killed
 	}
 	return c
 }

@@ -19,14 +19,15 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/fence"
 )
 
 // Config holds the connection settings and the operator's policies for a Kubernetes cluster.
 type Config struct {
-	Kubeconfig string // path of a kubeconfig; empty uses the in-cluster configuration
-	Address    string // address of this server, as host:port
-	Store      string // identifies the store, so that a server with a copy of it cannot lead at the same time
-	Recover    bool   // register again, instead of exiting, if the stored framework is from another cluster
+	Kubeconfig string      // path of a kubeconfig; empty uses the in-cluster configuration
+	Address    string      // address of this server, as host:port
+	Gate       *fence.Gate // decides whether the driver may take the Lease; if nil, it replaces any other server
+	Recover    bool        // register again, instead of exiting, if the stored framework is from another cluster
 	// Extend renews the leader's etcd lease and returns the earliest time at which another server could become the
 	// leader. Pods are created only before that time.
 	Extend    func(context.Context) (until time.Time, err error)

@@ -105,6 +105,11 @@ func (o *appObjects) reconcile(ctx context.Context) {
 	for name := range owners {
 		wanted["owner "+name] = true
 	}
+	for _, obj := range o.budgets.List() {
+		if budget := obj.(metav1.Object); o.d.isInherited(budget) {
+			wanted["budget "+budget.GetName()] = true
+		}
+	}
 	o.deleteUnwanted(ctx, "budget", o.budgets.List(), wanted, o.d.api.PolicyV1().PodDisruptionBudgets(namespace).Delete)
 	o.syncPlaceholders(ctx)
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -124,7 +129,7 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 		return false
 	}
 	existing, owned := o.lookup(o.budgets, name, spec)
-	if owned && isCurrent(existing, spec) {
+	if owned && o.d.isCurrent(existing, spec) {
 		return true
 	}
 	if owned {
@@ -234,15 +239,17 @@ func (o *appObjects) logWriteError(kind, name string, err error) {
 	o.lastErrors[kind+name] = err.Error()
 }
 
-// isCurrent reports whether an object was written for this version of the definition.
-func isCurrent(object metav1.Object, spec core.RunSpec) bool {
-	return object.GetAnnotations()[annotationVersion] == spec.SpecVersion().String()
+// isCurrent reports whether this installation has written an object for this version of the definition.
+func (d *Driver) isCurrent(object metav1.Object, spec core.RunSpec) bool {
+	return object.GetAnnotations()[annotationVersion] == spec.SpecVersion().String() &&
+		object.GetAnnotations()[annotationInstallation] == d.cfg.Gate.Installation()
 }
 
 // appMetadata returns the labels that select the objects of an app, and the annotations that give its ID and version.
 func (d *Driver) appMetadata(app core.PathID, version core.Timestamp) (labels, annotations map[string]string) {
 	return map[string]string{labelFramework: d.framework, labelApp: shortHash(string(app))},
-		map[string]string{annotationApp: string(app), annotationVersion: version.String()}
+		map[string]string{annotationApp: string(app), annotationVersion: version.String(),
+			annotationInstallation: d.cfg.Gate.Installation()}
 }
 
 // ownerReference returns the controller reference for the pods of an app. Draining a node requires every pod to have a

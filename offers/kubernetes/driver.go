@@ -15,6 +15,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/fence"
 	"stadion/offers/inspect"
 	"stadion/offers/remoteclock"
 )
@@ -37,6 +38,8 @@ type Driver struct {
 	ctx        context.Context
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when all goroutines have exited
+
+	lease *leaseKeeper
 
 	inputs chan func() // cluster changes and API responses, executed by run
 
@@ -64,6 +67,7 @@ type Driver struct {
 func New(cfg Config, sink func(offers.Event)) *Driver {
 	d := &Driver{cfg: cfg, sink: sink, done: make(chan struct{}), inputs: make(chan func(), maxInputs),
 		wake: make(chan struct{}, 1)}
+	d.lease = &leaseKeeper{d: d}
 	d.ctx, d.cancel = context.WithCancel(cfg.withLogger(context.Background()))
 	return d
 }
@@ -83,7 +87,11 @@ func (d *Driver) Start(frameworkID string, roles, suppressed []string) {
 		var wg sync.WaitGroup
 		if err := d.run(&wg); err != nil && d.ctx.Err() == nil {
 			d.cfg.Log.Error("Kubernetes driver stopped after a fatal error", zap.Error(err))
-			d.emit(offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError})
+			fatal := offers.FatalError{Message: err.Error(), ExitCode: exitSchedulerError}
+			if errors.Is(err, fence.ErrOccupied) {
+				fatal.ExitCode = offers.ExitOccupied
+			}
+			d.emit(fatal)
 		}
 		d.cancel()
 		wg.Wait()
@@ -168,7 +176,7 @@ func (d *Driver) Close() {
 	}
 }
 
-// StopReconnecting is part of the server's Driver interface. This driver acquires the Lease only once, so it has no
+// StopReconnecting is part of the server's Driver interface. Only a confirmed leader takes the Lease back, so there is no
 // reconnection to stop, and the method only reports whether the driver is connected. If another server takes over, the
 // driver notices when it next renews the Lease.
 func (d *Driver) StopReconnecting() bool { return d.online.Load() }
@@ -193,14 +201,13 @@ func (d *Driver) run(wg *sync.WaitGroup) error {
 		return fmt.Errorf("create Kubernetes client: %w", err)
 	}
 	d.restConfig = rest
-	lease := &leaseKeeper{d: d}
-	if err := d.register(lease); err != nil {
+	if err := d.register(); err != nil {
 		return err
 	}
 	d.writer, d.objects = newWriter(d), newAppObjects(d)
 	d.cluster.writer = d.writer
 	wg.Go(d.writer.run)
-	wg.Go(func() { lease.renewLoop(d.ctx) })
+	wg.Go(func() { d.lease.renewLoop(d.ctx) })
 	wg.Go(func() { d.startInformers(wg) })
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
@@ -241,11 +248,11 @@ func (t clockTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func (t clockTransport) WrappedRoundTripper() http.RoundTripper { return t.next }
 
 // register identifies the cluster and acquires the Lease. It retries while the errors are transient.
-func (d *Driver) register(lease *leaseKeeper) error {
+func (d *Driver) register() error {
 	for {
 		err := d.identifyCluster(d.ctx)
 		if err == nil {
-			err = lease.acquire(d.ctx)
+			err = d.lease.acquire(d.ctx)
 		}
 		if err == nil || !isTransient(err) || d.ctx.Err() != nil {
 			return err
@@ -313,7 +320,7 @@ func (d *Driver) onConnected() {
 func (d *Driver) onLeaseRenewal(err error) {
 	var replaced *replacedError
 	switch {
-	case errors.As(err, &replaced):
+	case errors.As(err, &replaced), errors.Is(err, fence.ErrOccupied):
 		d.fatalErr = err
 	case err == nil:
 		d.lastResponse = time.Now()

@@ -34,7 +34,7 @@ func newRealDriver(t *testing.T, edit func(*Config)) *realDriver {
 	ctx, api := realCluster(t)
 	c := testConfig()
 	c.Kubeconfig, c.Namespace, c.DefaultImage = os.Getenv("KUBECONFIG"), strings.ToLower(t.Name()), "busybox"
-	c.Address, c.Store = "here:8080", "etcd1"
+	c.Address = "here:8080"
 	c.Specs = func() iter.Seq[core.RunSpec] { return func(func(core.RunSpec) bool) {} }
 	c.Revisions = func() iter.Seq2[core.RunSpec, uint64] { return func(func(core.RunSpec, uint64) bool) {} }
 	c.MesosEndpoints = func(core.PathID) []offers.Endpoint { return nil }
@@ -176,8 +176,7 @@ func TestRealKillsDoNotWait(t *testing.T) {
 	}
 }
 
-// K-25: a server that takes over terminates its predecessor. A server that uses another etcd does not start while the
-// first is alive, and neither does one whose state belongs to another cluster.
+// K-25: a second server replaces the first, unless its state belongs to another cluster.
 func TestRealRegistration(t *testing.T) {
 	t.Parallel()
 	first := newRealDriver(t, nil)
@@ -187,10 +186,10 @@ func TestRealRegistration(t *testing.T) {
 		n.Labels["pod-security.kubernetes.io/enforce"] != "privileged" {
 		t.Errorf("namespace = %+v, %v; want the privileged pod security level, which host ports need", n, err)
 	}
-	fatal := func(store, framework, says string) {
+	fatal := func(framework, says string) {
 		t.Helper()
 		c := first.cfg
-		c.Address, c.Store = "there:8080", store
+		c.Address = "there:8080"
 		events := make(chan offers.Event, 1000)
 		d := New(c, func(e offers.Event) { events <- e })
 		defer d.Close()
@@ -207,8 +206,7 @@ func TestRealRegistration(t *testing.T) {
 			}
 		}
 	}
-	fatal("etcd1", "another-cluster.x", "belongs to a different cluster")
-	fatal("etcd2", id, "its state in a different etcd")
+	fatal("another-cluster.x", "belongs to a different cluster")
 	second := &realDriver{t: t, events: make(chan offers.Event, 1000)}
 	c := first.cfg
 	c.Address = "there:8080"
@@ -233,7 +231,8 @@ func TestRealLeaseIsRecreated(t *testing.T) {
 	t.Parallel()
 	ctx, api := realCluster(t)
 	c := testConfig()
-	c.Namespace, c.Address, c.Store = "lease", "here:8080", "etcd1"
+	c.Namespace = "lease"
+	c.Address = "here:8080"
 	namespace := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: c.Namespace}}
 	must := func(err error) {
 		t.Helper()

@@ -2,20 +2,24 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+
+	"stadion/offers/fence"
 )
 
 const (
 	leaseName = "stadion"
-	// annotationStore is the Lease annotation that identifies the holder's store. It prevents a server that runs on a
-	// copy of the store from leading at the same time.
-	annotationStore = "stadion.io/store"
-	renewInterval   = 10 * time.Second
+	// verifyInterval is how long writes may rely on one reading of the Lease.
+	verifyInterval = time.Second
+	renewInterval  = fence.HeartbeatInterval
 	// connectionTimeout is how long the API server may be unresponsive before the connection counts as lost. The same timeout
 	// applies to a Mesos master.
 	connectionTimeout = 75 * time.Second
@@ -30,6 +34,9 @@ type leaseKeeper struct {
 	// the cluster was restored from a backup, so the next successful renewal makes all informers list their objects
 	// again.
 	needsRelist bool
+
+	verifyMu   sync.Mutex
+	verifiedAt time.Time // start of the last request that showed no other holder
 }
 
 // replacedError means that another server has registered this framework.
@@ -39,51 +46,118 @@ func (e *replacedError) Error() string {
 	return "the framework failed over: " + e.holder + " has taken over"
 }
 
-// acquire makes this server the holder of the Lease. It fails if the current holder stores its state in a different
-// etcd and is still renewing the Lease.
-func (r *leaseKeeper) acquire(ctx context.Context) error {
-	api, cfg := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace), &r.d.cfg
-	for {
-		old, err := api.Get(ctx, leaseName, metav1.GetOptions{})
-		if apierrors.IsNotFound(err) {
-			return r.create(ctx)
-		}
+// HolderReader returns a function that reads the holder of the namespace's Lease without changing anything.
+func HolderReader(cfg Config) fence.Reader {
+	return func(ctx context.Context) (fence.Holder, error) {
+		rest, err := cfg.restConfig()
 		if err != nil {
-			return fmt.Errorf("get Lease %s: %w", leaseName, err)
+			return fence.Holder{}, err
 		}
-		if _, ours := old.Annotations[annotationStore]; !ours && leaseHolder(old) != "" {
-			return fmt.Errorf("the Lease %s in the namespace %s was not created by Stadion and is held by %s; "+
-				"delete it or use another --kubernetes_namespace", leaseName, cfg.Namespace, leaseHolder(old))
+		api, err := kubernetes.NewForConfig(rest)
+		if err != nil {
+			return fence.Holder{}, fmt.Errorf("create Kubernetes client: %w", err)
 		}
-		if other := old.Annotations[annotationStore]; other != cfg.Store && r.isHolderAlive(ctx, old) {
-			return fmt.Errorf("the server %s already manages the namespace %s and stores its state in a different "+
-				"etcd (%s, while this server uses %s); stop that server or use another --kubernetes_namespace",
-				leaseHolder(old), cfg.Namespace, other, cfg.Store)
+		lease, err := getLease(ctx, api, cfg.Namespace)
+		return holderOf(lease), err
+	}
+}
+
+// getLease returns the Lease, or nil if there is none. It returns an error if another program holds the Lease.
+func getLease(ctx context.Context, api kubernetes.Interface, namespace string) (*coordinationv1.Lease, error) {
+	ctx, cancel := context.WithTimeout(ctx, renewInterval)
+	defer cancel()
+	l, err := api.CoordinationV1().Leases(namespace).Get(ctx, leaseName, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return nil, nil
+	case err != nil:
+		return nil, fmt.Errorf("get Lease %s: %w", leaseName, err)
+	case l.Annotations[fence.Key] == "" && leaseHolder(l) != "":
+		return nil, fmt.Errorf("the Lease %s in the namespace %s was not created by Stadion and is held by %s; "+
+			"delete it or use another --kubernetes_namespace", leaseName, namespace, leaseHolder(l))
+	}
+	return l, nil
+}
+
+func holderOf(l *coordinationv1.Lease) fence.Holder {
+	if l == nil || leaseHolder(l) == "" {
+		return fence.Holder{Presence: fence.Vacant}
+	}
+	return fence.Holder{Claim: fence.ParseClaim(l.Annotations[fence.Key]), Presence: fence.Connected}
+}
+
+// acquire makes this server the holder of the Lease if the fence admits it. It replaces only the version of the Lease
+// that the fence has judged.
+func (r *leaseKeeper) acquire(ctx context.Context) error {
+	cfg := &r.d.cfg
+	for {
+		var old *coordinationv1.Lease
+		err := cfg.Gate.Admit(ctx, func(ctx context.Context) (h fence.Holder, err error) {
+			old, err = getLease(ctx, r.d.api, cfg.Namespace)
+			return holderOf(old), err
+		})
+		if err == nil {
+			err = r.replace(ctx, old)
 		}
-		r.setHolder(old)
-		if r.last, err = api.Update(ctx, old, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
+		if err == nil {
+			return cfg.Gate.Enter(ctx, nil)
+		}
+		if !apierrors.IsConflict(err) && !apierrors.IsAlreadyExists(err) {
 			return err
 		}
 	}
 }
 
-// isHolderAlive reports whether the holder of a Lease is still renewing it. It waits up to two and a half renewal
-// intervals for the Lease to change.
-func (r *leaseKeeper) isHolderAlive(ctx context.Context, old *coordinationv1.Lease) bool {
-	watch, err := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace).Watch(ctx, metav1.ListOptions{
-		FieldSelector: "metadata.name=" + leaseName, ResourceVersion: old.ResourceVersion})
+// replace writes this server's claim to a Lease, or creates the Lease if old is nil.
+func (r *leaseKeeper) replace(ctx context.Context, old *coordinationv1.Lease) error {
+	if old == nil {
+		return r.create(ctx)
+	}
+	r.setHolder(old)
+	updated, err := r.d.api.CoordinationV1().Leases(r.d.cfg.Namespace).Update(ctx, old, metav1.UpdateOptions{})
+	if err == nil {
+		r.last = updated
+	}
+	return err
+}
+
+// isHeldByOther reports whether another server or another term holds a Lease, which may be nil.
+func (r *leaseKeeper) isHeldByOther(l *coordinationv1.Lease) bool {
+	h := holderOf(l)
+	return h.Presence != fence.Vacant && (leaseHolder(l) != r.d.cfg.Address || h.Term != r.d.cfg.Gate.NextClaim().Term)
+}
+
+// verify returns an error if another server holds the Lease. Unlike Mesos, Kubernetes accepts the writes of a displaced
+// scheduler, so writers must call it first. The error is always retryable. verify is safe for concurrent use.
+func (r *leaseKeeper) verify(ctx context.Context) error {
+	r.verifyMu.Lock()
+	defer r.verifyMu.Unlock()
+	start := time.Now()
+	if r.d.cfg.Gate == nil || start.Sub(r.verifiedAt) < verifyInterval {
+		return nil
+	}
+	l, err := getLease(ctx, r.d.api, r.d.cfg.Namespace)
 	if err != nil {
-		return true // assume that the holder is alive rather than risk two leaders
+		return errors.New(err.Error()) // The status code of this request says nothing about the write.
 	}
-	defer watch.Stop()
-	select {
-	case _, changed := <-watch.ResultChan():
-		return changed
-	case <-time.After(2*renewInterval + renewInterval/2):
-		return false
-	case <-ctx.Done():
-		return true
+	if r.isHeldByOther(l) {
+		return &replacedError{leaseHolder(l)}
 	}
+	r.verifiedAt = start
+	return nil
+}
+
+// reacquire lets the fence settle the loss of the Lease. It returns nil if the Lease has been taken back.
+func (r *leaseKeeper) reacquire(ctx context.Context, loss error) error {
+	r.d.enqueue(func() {
+		r.d.online.Store(false)
+		r.d.markDisconnected(loss.Error())
+	})
+	err := r.acquire(ctx)
+	if errors.Is(err, fence.ErrSuperseded) {
+		return loss
+	}
+	return err
 }
 
 func (r *leaseKeeper) create(ctx context.Context) error {
@@ -97,7 +171,7 @@ func (r *leaseKeeper) create(ctx context.Context) error {
 }
 
 func (r *leaseKeeper) setHolder(l *coordinationv1.Lease) {
-	l.Annotations = map[string]string{annotationStore: r.d.cfg.Store}
+	l.Annotations = map[string]string{fence.Key: r.d.cfg.Gate.NextClaim().String()}
 	l.Spec = coordinationv1.LeaseSpec{HolderIdentity: &r.d.cfg.Address, RenewTime: new(metav1.NowMicro()),
 		LeaseDurationSeconds: new(int32(connectionTimeout.Seconds()))}
 }
@@ -119,9 +193,8 @@ func (r *leaseKeeper) renew(ctx context.Context) error {
 	r.needsRelist = r.needsRelist || err != nil && !apierrors.IsNotFound(err)
 	if apierrors.IsConflict(err) { // the Lease was changed or deleted, or a renewal's response was lost
 		current, err = api.Get(ctx, leaseName, metav1.GetOptions{})
-		if other := leaseHolder(current); err == nil && other != "" &&
-			(other != r.d.cfg.Address || current.Annotations[annotationStore] != r.d.cfg.Store) {
-			return &replacedError{other}
+		if err == nil && r.isHeldByOther(current) {
+			return &replacedError{leaseHolder(current)}
 		}
 	}
 	switch {
@@ -139,19 +212,28 @@ func (r *leaseKeeper) renew(ctx context.Context) error {
 	return nil
 }
 
-// renewLoop renews the Lease until the driver stops, and reports each result to the driver.
+// renewLoop renews the Lease until the driver stops, and reports each result to the driver. It renews early after
+// the state has changed, so that an outdated copy of the store is recognized.
 func (r *leaseKeeper) renewLoop(ctx context.Context) {
-	tick := time.NewTicker(renewInterval)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
+	renewedAt := time.Now()
 	for {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
 			return
 		}
+		if time.Since(renewedAt) < renewInterval-tickInterval/2 && r.d.cfg.Gate.NextClaim().Seq == holderOf(r.last).Seq {
+			continue
+		}
+		renewedAt = time.Now()
 		request, cancel := context.WithTimeout(ctx, renewInterval)
 		err := r.renew(request)
 		cancel()
+		if _, isReplaced := errors.AsType[*replacedError](err); isReplaced && r.d.cfg.Gate != nil {
+			err = r.reacquire(ctx, err)
+		}
 		if err == nil && r.needsRelist {
 			r.needsRelist = false
 			r.d.enqueue(r.d.relistAll)

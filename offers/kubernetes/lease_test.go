@@ -1,31 +1,38 @@
 package kubernetes
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
+	"go.uber.org/zap"
 	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
+
+	"stadion/core"
+	"stadion/offers/fence"
 )
 
-// After a conflict, a server continues only if the Lease still names its own address and store.
+// After a conflict, a server continues only if the Lease still names its own address and term.
 func TestRenewalDetectsAnotherHolder(t *testing.T) {
 	for name, test := range map[string]struct {
-		holder, store string
-		isReplaced    bool
+		holder, term string
+		isReplaced   bool
 	}{
-		"lost response":     {"s1:8080", "original", false},
-		"another server":    {"s2:8080", "original", true},
+		"lost response":     {"s1:8080", "", false},
+		"another server":    {"s2:8080", "", true},
 		"copy of the store": {"s1:8080", "copy", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			stored := &coordinationv1.Lease{
-				ObjectMeta: metav1.ObjectMeta{Name: leaseName, Annotations: map[string]string{annotationStore: test.store}},
+				ObjectMeta: metav1.ObjectMeta{Name: leaseName, Annotations: map[string]string{fence.Key: fence.Claim{Term: test.term}.String()}},
 				Spec:       coordinationv1.LeaseSpec{HolderIdentity: &test.holder},
 			}
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -39,7 +46,6 @@ func TestRenewalDetectsAnotherHolder(t *testing.T) {
 			defer server.Close()
 			c := testConfig()
 			c.Address = "s1:8080"
-			c.Store = "original"
 			d := New(*c, nil)
 			d.api = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
 			keeper := &leaseKeeper{d: d, last: stored.DeepCopy()}
@@ -50,5 +56,67 @@ func TestRenewalDetectsAnotherHolder(t *testing.T) {
 				t.Errorf("renew() = %v, want a failover: %t", err, test.isReplaced)
 			}
 		})
+	}
+}
+
+// newGate returns the gate of a new installation.
+func newGate(t *testing.T) *fence.Gate {
+	t.Helper()
+	f, err := fence.Begin(t.Context(), fence.Config{Log: zap.NewNop(),
+		Save:    func(context.Context, []byte) error { return nil },
+		Confirm: func(context.Context) error { return nil },
+		Seq:     func() uint64 { return 0 },
+		Quorum:  func() (time.Duration, bool) { return time.Hour, true },
+	}, fence.ParseRecord(nil, "etcd"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f.NewGate("kubernetes")
+}
+
+// K-25: while another installation renews the Lease, a server neither takes it nor deletes a pod, even if the API server
+// closes all watches.
+func TestLiveHolderIsLeftAlone(t *testing.T) {
+	holder := newGate(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			t.Errorf("unexpected request %s %s", r.Method, r.URL)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if !r.URL.Query().Has("watch") {
+			_ = json.NewEncoder(w).Encode(coordinationv1.Lease{Spec: coordinationv1.LeaseSpec{HolderIdentity: new("live:8080")},
+				ObjectMeta: metav1.ObjectMeta{Name: leaseName, Annotations: map[string]string{fence.Key: holder.NextClaim().String()}}})
+		}
+	}))
+	defer server.Close()
+	c := testConfig()
+	c.Gate = newGate(t)
+	d := New(*c, nil)
+	d.api = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL})
+	err := d.lease.acquire(t.Context())
+	if !errors.Is(err, fence.ErrOccupied) {
+		t.Errorf("acquire() = %v, want %v", err, fence.ErrOccupied)
+	}
+	err = (&writer{d: d}).deletePod(t.Context(), "web", deletion{uid: "1"})
+	if err == nil || !isRetryable(err) {
+		t.Errorf("deletePod() = %v, want a retryable error", err)
+	}
+}
+
+// A Service without a definition is deleted only if this installation has had the definition.
+func TestServiceOfAnotherInstallationIsKept(t *testing.T) {
+	c := testConfig()
+	c.Gate = newGate(t)
+	c.HasDefinition = func(core.PathID, core.JobKey) bool { return false }
+	d := New(*c, nil)
+	d.api = kubernetes.NewForConfigOrDie(&rest.Config{})
+	existing := map[string]*corev1.Service{"removed": {}, "inherited": {}}
+	for _, s := range existing {
+		s.Labels, s.Annotations = d.appMetadata("/shop", 0)
+	}
+	existing["inherited"].Annotations[annotationInstallation] = "earlier"
+	writes := (&serviceController{d: d}).listWrites(nil, existing)
+	if len(writes) != 1 || writes[0].name != "removed" {
+		t.Errorf("listWrites() = %v, want only the deletion of the removed app's Service", writes)
 	}
 }

@@ -113,6 +113,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 			continue
 		}
 		c.applyClaimLayouts(wanted)
+		wanted.Annotations[annotationLaunch] = encodeLaunch(op)
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		c.pods[p.name], n.ownPods[p.name], p.claims = p, p, claimsOf(wanted)
 		c.setClaimsInUse(p, true)

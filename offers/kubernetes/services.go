@@ -158,7 +158,7 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 			}
 			isKept[name] = true
 			// A handover that was undone leaves a selector that also matches the exported pods.
-			if old == nil || !isCurrent(old, p.spec) || !hasPorts(old, portsOfService(p.spec)) ||
+			if old == nil || !c.d.isCurrent(old, p.spec) || !hasPorts(old, portsOfService(p.spec)) ||
 				old.Spec.Selector[labelFramework] != c.d.framework {
 				writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 					return c.write(ctx, name, p.spec, old)
@@ -169,7 +169,7 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 	api := c.d.api.CoreV1().Services(c.d.cfg.Namespace)
 	for name, s := range existing {
 		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[annotationApp])) != nil
-		if !isKept[name] && !hasHandover && c.d.owns(s) && s.DeletionTimestamp == nil {
+		if !isKept[name] && !hasHandover && c.d.owns(s) && !c.d.isInherited(s) && s.DeletionTimestamp == nil {
 			writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
 				return deleteObject(ctx, s, api.Delete)
 			}})

@@ -148,6 +148,10 @@ func (c *sliceController) watchRevisions(ctx context.Context) {
 
 // sync creates, updates and deletes the slices of one Service. An error causes a retry.
 func (c *sliceController) sync(ctx context.Context, service string) error {
+	found, _, _ := c.services.GetByKey(c.d.cfg.Namespace + "/" + service)
+	if s, ok := found.(*corev1.Service); ok && c.d.owns(s) && c.d.isInherited(s) {
+		return nil
+	}
 	objects, _ := c.slices.ByIndex(indexParent, service)
 	existing := make(map[string]*discoveryv1.EndpointSlice)
 	for _, o := range objects {

@@ -234,6 +234,10 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 // deletePod deletes a pod of this installation. If the UID is not known yet, it reads the pod first, and returns
 // NotFound if the pod does not belong to this installation.
 func (w *writer) deletePod(ctx context.Context, name string, del deletion) error {
+	err := w.d.lease.verify(ctx)
+	if err != nil {
+		return err
+	}
 	pods := w.d.api.CoreV1().Pods(w.d.cfg.Namespace)
 	if del.uid == "" {
 		found, err := pods.Get(ctx, name, metav1.GetOptions{})
@@ -282,8 +286,9 @@ func (w *writer) deleteOne(name string) error {
 // checkLeadership returns an error unless this server is certain to remain the leader for the duration of a request.
 // Without this check, a pod could be created after the next leader has already listed the pods.
 func (w *writer) checkLeadership(ctx context.Context) error {
-	if w.d.cfg.Extend == nil {
-		return nil
+	err := w.d.lease.verify(ctx)
+	if err != nil || w.d.cfg.Extend == nil {
+		return err
 	}
 	w.leaseMu.Lock()
 	defer w.leaseMu.Unlock()

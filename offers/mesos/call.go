@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/fence"
 )
 
 // encode returns the request body of a call. It does not handle UpdateFramework, because that call also needs the
@@ -198,11 +199,14 @@ func (c *Config) frameworkInfo(sub subscription) *mesos.FrameworkInfo {
 		kind := mesos.FrameworkInfo_Capability_Type(mesos.FrameworkInfo_Capability_Type_value[name])
 		out.Capabilities = append(out.Capabilities, mesos.FrameworkInfo_Capability{Type: kind})
 	}
-	if len(f.Labels) > 0 {
-		list := make([]offers.Label, 0, len(f.Labels))
-		for k, v := range f.Labels {
-			list = append(list, offers.Label{Key: k, Value: v})
-		}
+	var list []offers.Label
+	for k, v := range f.Labels {
+		list = append(list, offers.Label{Key: k, Value: v})
+	}
+	if c.Gate != nil {
+		list = append(list, offers.Label{Key: fence.Key, Value: c.Gate.NextClaim().String()})
+	}
+	if len(list) > 0 {
 		sort.Slice(list, func(i, j int) bool { return list[i].Key < list[j].Key })
 		out.Labels = toLabels(list)
 	}

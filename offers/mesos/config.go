@@ -10,6 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"stadion/offers/fence"
 )
 
 // Limits and timeouts of the driver.
@@ -95,6 +97,9 @@ type Config struct {
 	TLS *tls.Config
 	// AllowsDowngrade permits plain HTTP to a master or an agent that does not support TLS.
 	AllowsDowngrade bool
+
+	// Gate decides whether the driver may subscribe. If it is nil, the driver replaces any other scheduler.
+	Gate *fence.Gate
 
 	// Recover makes the driver register as a new framework if the master has removed the framework with the stored ID.
 	Recover bool

@@ -273,7 +273,8 @@ func (d *Driver) run() {
 		if d.ctx.Err() != nil {
 			return
 		}
-		if time.Since(start) >= d.cfg.BackoffMax || errors.Is(err, ErrUpdateRejected) || errors.Is(err, errRolesRejected) {
+		if time.Since(start) >= d.cfg.BackoffMax || errors.Is(err, ErrUpdateRejected) || errors.Is(err, errRolesRejected) ||
+			errors.Is(err, errDisplaced) || errors.Is(err, ErrStaleStream) {
 			backoff = d.cfg.BackoffMin // the master is available
 		}
 		delay := jitter(backoff)
@@ -307,7 +308,7 @@ func (d *Driver) connect(det *detector) error {
 		if err != nil {
 			return err
 		}
-		err = d.runStream(base, changed)
+		err = d.runFencedStream(base, changed)
 		if hasNext := (*det).markFailed(base); hasNext && d.ctx.Err() == nil && shouldTryNextMaster(err) {
 			continue
 		}

@@ -1,7 +1,10 @@
 package mesos
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"math"
 	"slices"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -11,7 +14,7 @@ import (
 	"stadion/offers"
 )
 
-// RunningTasks returns the framework's staging, starting and running tasks on registered agents. It queries the
+// RunningTasks returns the framework's staging, starting, running and unreachable tasks. It queries the
 // operator API of the master that the framework is subscribed to.
 func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error) {
 	m, framework, err := d.leadingMaster()
@@ -49,12 +52,41 @@ func (d *Driver) RunningTasks(ctx context.Context) ([]offers.RunningTask, error)
 		}
 		task := offers.RunningTask{ID: core.TaskID(t.TaskID.Value), Agent: agent,
 			Allocated: append(portsIn(t.Resources), executorPorts[[2]string{agent.ID, t.ExecutorID.GetValue()}]...)}
+		task.DiffersFrom = func(spec core.RunSpec) bool { return differsFrom(&t, spec) }
 		for _, p := range t.GetDiscovery().GetPorts().GetPorts() {
 			task.Announced = append(task.Announced, offers.AnnouncedPort{Name: p.GetName(), Number: int(p.Number)})
 		}
 		running = append(running, task)
 	}
+	for _, t := range tasks.GetTasks.GetUnreachableTasks() {
+		if t.FrameworkID.Value == framework {
+			running = append(running, offers.RunningTask{ID: core.TaskID(t.TaskID.Value), Agent: &core.AgentInfo{ID: t.AgentID.Value},
+				IsUnreachable: true})
+		}
+	}
 	return running, nil
+}
+
+// differsFrom reports whether the task of an app has other resources, other labels or another image than a definition.
+// The master shows neither the command nor the environment.
+func differsFrom(t *mesos.Task, spec core.RunSpec) bool {
+	app, isApp := spec.(*core.App)
+	if !isApp {
+		return false
+	}
+	image := ""
+	if app.Container != nil && app.Container.Docker != nil {
+		image = app.Container.Docker.Image
+	}
+	labels := map[string]string{}
+	for _, label := range t.Labels.GetLabels() {
+		labels[label.Key] = label.GetValue()
+	}
+	const precision = 0.001 // Mesos rounds scalar resources.
+	used := amountOf(t.Resources)
+	usedImage := cmp.Or(t.Container.GetDocker().GetImage(), t.Container.GetMesos().GetImage().GetDocker().GetName())
+	return math.Abs(used.CPUs-float64(app.CPUs)) > precision || math.Abs(used.Mem-float64(app.Mem)) > precision ||
+		!maps.Equal(labels, app.SpecLabels()) || usedImage != image && t.ExecutorID == nil
 }
 
 // portsIn returns the host ports in a list of resources.

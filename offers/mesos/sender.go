@@ -96,7 +96,7 @@ func (s *session) nextCalls() []offers.Call {
 // isSentAlone reports whether the calls after a call depend on its response.
 func isSentAlone(c offers.Call) bool {
 	switch c.(type) {
-	case teardown, offers.UpdateFramework:
+	case teardown, heartbeat, offers.UpdateFramework:
 		return true
 	}
 	return false
@@ -126,6 +126,8 @@ func (s *session) sendCalls(p *pipeline, calls []offers.Call) error {
 	switch c := calls[0].(type) {
 	case teardown:
 		return s.sendTeardown(c)
+	case heartbeat:
+		return s.sendHeartbeat(p)
 	case offers.UpdateFramework:
 		return s.updateRoles(p, c)
 	}

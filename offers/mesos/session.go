@@ -190,6 +190,10 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	s.subscription.id = id
 	s.encoder = encoder{frameworkID: id, refinement: slices.Contains(s.d.cfg.Framework.Capabilities,
 		"RESERVATION_REFINEMENT")}
+	err := s.d.cfg.Gate.Enter(s.ctx, s.verifyStream)
+	if err != nil {
+		return err
+	}
 	s.subscribed = true
 
 	d := s.d
@@ -200,6 +204,7 @@ func (s *session) handleSubscribed(e *scheduler.Event_Subscribed) error {
 	d.mu.Unlock()
 	d.cfg.Log.Info("subscribed to Mesos", zap.String("master", base), zap.String("framework", id))
 	s.startSenders()
+	s.scheduleHeartbeat()
 	d.emit(offers.Subscribed{FrameworkID: id, MasterURL: base, MasterID: e.GetMasterInfo().GetID(), HomeRegion: region})
 	return nil
 }

@@ -173,9 +173,9 @@ give its full ID, such as /shop/web.`},
 		hasOutput: true, needs: onlyStadion, complete: completeTasks},
 	{use: "download TASK FILE", short: "Write a file from a task's sandbox to stdout",
 		bind: withOptions((*invocation).download), needs: onlyStadion, complete: completeTasks},
-	{use: "unknown", short: "List the tasks that a takeover left running", run: (*invocation).listUnknownTasks,
+	{use: "unknown", short: "List the tasks that a takeover or restore left running", run: (*invocation).listUnknownTasks,
 		hasOutput: true, needs: onlyStadion},
-	{use: "kill-unknown TASK…", short: "Kill tasks that a takeover left running",
+	{use: "kill-unknown TASK…", short: "Kill tasks that a takeover or restore left running",
 		bind: withOptions((*invocation).killUnknownTasks), needs: onlyStadion},
 }
 

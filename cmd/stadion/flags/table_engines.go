@@ -10,7 +10,7 @@ func mesosFlags(s *Settings) Group {
 			"Seconds that Mesos keeps tasks running while no server is connected"),
 		BoolVar(&s.Mesos.Recover, "recover_framework", false,
 			"Register as a new framework and relaunch all tasks, instead of exiting, if Mesos has removed the "+
-				"framework or the Kubernetes cluster is a different one"),
+				"framework or the Kubernetes cluster is a different one. Also resume an installation that has yielded to another one"),
 		BoolVar(&s.Mesos.Framework.Checkpoint, "checkpoint", true,
 			"Enable task checkpointing, so that tasks survive a restart of the Mesos agent"),
 		StringVar(&s.Mesos.Framework.User, "mesos_user", "",

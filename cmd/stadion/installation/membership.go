@@ -1,9 +1,11 @@
 package installation
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -11,6 +13,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"stadion/core/store"
+	"stadion/offers/fence"
 )
 
 // membershipInterval is the time between two calls of CheckMembership by a running member.
@@ -21,7 +26,8 @@ const membershipInterval = 5 * time.Second
 // ignored, so that a whole cluster can start.
 //
 // It queries each server separately. The machines that a recovery has left behind can still form a quorum, and would confirm
-// each other's membership.
+// each other's membership. A cluster counts only while it controls its engine, and one that has this member takes precedence.
+// A healthy majority therefore ignores a machine that was recovered while it was cut off.
 func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	config, err := l.ClientTLS()
 	if err != nil {
@@ -31,32 +37,66 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	endpoints := slices.DeleteFunc(strings.Fields(string(contents)), func(e string) bool { return e == ClientURL(host) })
-	isExcluded := make([]bool, len(endpoints))
+	settings, err := l.ServerSettings()
+	if err != nil {
+		return err
+	}
+	endpoints := strings.Fields(string(contents))
+	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
 	for n, endpoint := range endpoints {
-		queries.Go(func() { isExcluded[n] = isExcludedBy(ctx, endpoint, config, host) })
+		queries.Go(func() { verdicts[n] = queryMembership(ctx, endpoint, config, host, settings.etcdPrefix()) })
 	}
 	queries.Wait()
-	n := slices.Index(isExcluded, true)
-	if n < 0 {
+	n := slices.Index(verdicts, excluded)
+	if n < 0 || slices.Contains(verdicts, included) {
 		return nil
 	}
 	return fmt.Errorf(`%w, because the cluster at %s has removed it or has been recovered without it; %s, and run that `+
 		"command on this machine", ErrNotMember, endpoints[n], NewTokenAdvice)
 }
 
-// isExcludedBy reports whether the member at an endpoint has a quorum, and its cluster has no member on the host.
-func isExcludedBy(ctx context.Context, endpoint string, config *tls.Config, host string) bool {
+// verdict is a cluster's view of a machine.
+type verdict int
+
+const (
+	undecided verdict = iota // the cluster has no quorum or does not control an engine
+	included
+	excluded
+)
+
+// etcdPrefix returns the prefix below which a server with these settings stores its state.
+func (e Environment) etcdPrefix() string {
+	_, zooKeeperPath, _ := strings.Cut(strings.TrimPrefix(e.Flag("zk"), "zk://"), "/")
+	return cmp.Or(e.Flag("etcd_prefix"), path.Clean("/"+cmp.Or(zooKeeperPath, "marathon")))
+}
+
+// queryMembership returns whether the cluster of the member at an endpoint has a member on the host.
+func queryMembership(ctx context.Context, endpoint string, config *tls.Config, host, prefix string) verdict {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), statusTimeout)
 	defer cancel()
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: config, Logger: zap.NewNop()})
 	if err != nil {
-		return false
+		return undecided
 	}
 	defer client.Close()
+	list, err := client.MemberList(ctx)
+	if err != nil {
+		return undecided
+	}
+	data, _, err := store.New(client, store.Fence{}, store.Options{Prefix: prefix}).Installation(ctx)
+	record := fence.ParseRecord(data, store.Name(list.Header.ClusterId, prefix))
+	if err != nil || !record.IsInControl() {
+		return undecided
+	}
 	member, err := (&Cluster{Etcd: client}).Member(ctx, host)
-	return err == nil && member == nil
+	switch {
+	case err != nil:
+		return undecided
+	case member == nil:
+		return excluded
+	}
+	return included
 }
 
 // retireRemovedMachine stops and disables the server, the member and the Service of a machine that is no longer a member. The

@@ -61,6 +61,10 @@ func (c *currentTerm) Submit(ctx context.Context, cmd machine.Command) (any, err
 		return nil, &core.Error{Kind: core.Unavailable,
 			Message: "etcd is not responding. Changes are rejected until it recovers."}
 	}
+	err := t.fence.AwaitSettled(ctx)
+	if err != nil {
+		return nil, core.Errorf(core.Unavailable, "The change was not applied: %v.", err)
+	}
 	return c.submit(ctx, t.loop, cmd)
 }
 

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"stadion/core/observed"
 	"stadion/core/state"
 	"stadion/offers"
+	"stadion/offers/fence"
 	"stadion/offers/inspect"
 )
 
@@ -31,6 +31,8 @@ type Engine struct {
 	// changes, and must keep the previous policies if it fails.
 	PolicyFile   string
 	LoadPolicies func(file string) error
+	// HolderReader returns a function that reads which scheduler controls the framework with the stored ID, which may be empty.
+	HolderReader func(frameworkID string) fence.Reader
 	// New creates the driver for one term. The driver reports events by calling the function in the second argument.
 	New func(Leadership, func(offers.Event)) Driver
 }
@@ -64,8 +66,8 @@ func nonMesosEngineNames(all []Engine) (names []string) {
 // Leadership gives a driver access to the term that it belongs to.
 type Leadership struct {
 	Log     *zap.Logger
-	Address string // host:port of this server
-	Store   string // identifies the etcd cluster and the key prefix that hold the state
+	Address string      // host:port of this server
+	Gate    *fence.Gate // decides whether the driver may take the engine
 	// Extend renews the lease and returns its expiry time. No other server can become the leader before then.
 	Extend func(context.Context) (until time.Time, err error)
 	Specs  func() iter.Seq[core.RunSpec] // returns all current apps and pods
@@ -140,7 +142,7 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 		l := Leadership{Log: t.log.Named(e.Name.String()), Address: t.address, Extend: t.lease.Extend,
 			Specs:   func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
 			Waiting: func() iter.Seq2[core.RunSpec, int] { return t.specsWithoutCapacity(e.Name) },
-			Store:   fmt.Sprintf("%x%s", t.lease.Cluster, t.opts.Store.Prefix)}
+			Gate:    t.gates[e.Name]}
 		l.Revisions = func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) }
 		l.HasDefinition = func(id core.PathID, job core.JobKey) bool {
 			if job != "" {

@@ -20,6 +20,8 @@ import (
 // frontend handles HTTP requests. It serves the API while this server is the leader, and forwards requests to the
 // leader otherwise.
 type frontend struct {
+	quorum quorumWatch
+
 	current  *currentTerm
 	api      *marathonapi.Server
 	standby  *forward.Handler

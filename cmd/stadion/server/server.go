@@ -76,6 +76,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
 	background.Go(func() { election.Observe(backgroundCtx) })
+	background.Go(func() { front.quorum.run(backgroundCtx, client, o.Store.Prefix) })
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
 	background.Go(func() { backups.run(backgroundCtx) })
 	background.Go(func() { health.publishReports(backgroundCtx, ctx.Done()) })
@@ -158,5 +159,5 @@ func campaign(ctx context.Context, e *leader.Election, identity string, log *zap
 // must exit, because tasks may still be running that etcd has no record of.
 func rolledBackError(err error) error {
 	return Errorf(ExitStoreLost, "%w. If etcd was restored on purpose, start this server again. "+
-		"It will continue with the restored state and lose track of tasks that are not in that state", err)
+		"It will continue with the restored state and adopt or list the tasks that are not in that state", err)
 }

@@ -22,6 +22,7 @@ import (
 	"stadion/core/state"
 	"stadion/core/store"
 	"stadion/leader"
+	"stadion/offers/fence"
 )
 
 const (
@@ -49,6 +50,9 @@ type term struct {
 	store         *store.Store
 	loop          *loop.Loop
 	drivers       drivers
+	fence         *fence.Fence
+	isColdStart   bool // see offers.Subscribed
+	gates         map[core.Engine]*fence.Gate
 	address       string // host:port at which other hosts reach this server
 	prober        *probe.Prober
 	secrets       *secrets.Cache   // nil if no provider is configured
@@ -270,6 +274,10 @@ func (t *term) prepare(serving context.Context) error {
 		return Errorf(ExitNoFrameworkID, "the framework ID for %s is missing, but %d instances run on that engine. "+
 			"A new ID would orphan their tasks. Restore the key %s/v1/framework-id", e, n, t.opts.Store.Prefix)
 	}
+	err = t.checkEnginesVacant(serving, st)
+	if err != nil {
+		return err
+	}
 	t.prober = probe.New(func(e machine.Input) { t.loop.Post(e) }, t.opts.MaxProbes)
 	t.secrets = t.newSecretCache()
 	t.capacity = t.newCapacityController()
@@ -300,9 +308,14 @@ func instancesWithoutFrameworkID(st *state.State) (engine core.Engine, instances
 func (t *term) load(ctx context.Context) (*state.State, error) {
 	for {
 		st, err := t.store.Load(ctx)
+		if err == nil {
+			err = t.beginFence(ctx)
+		}
 		switch {
 		case err == nil:
 			return st, nil
+		case errors.Is(err, fence.ErrOccupied):
+			return nil, &Error{ExitFlag, err}
 		case errors.Is(err, store.ErrFenced):
 			return nil, Errorf(ExitLeadershipLost, "load the state: %w", err)
 		case !errors.Is(err, store.ErrUnavailable):

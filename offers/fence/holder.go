@@ -1,0 +1,140 @@
+package fence
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Key is the name of the framework label and of the Lease annotation that hold a Claim.
+const Key = "stadion.io/claim"
+
+// HeartbeatInterval is the maximum time between two renewals of a claim.
+const HeartbeatInterval = 10 * time.Second
+
+const (
+	pollInterval = 500 * time.Millisecond
+	// failoverTimeout is the time that a disconnected installation gets to connect its next leader.
+	failoverTimeout = 5 * time.Second
+	// silenceTimeout is the time after which a connected scheduler without a heartbeat counts as dead.
+	silenceTimeout = HeartbeatInterval * 5 / 2
+	// reconnectTimeout exceeds the longest backoff with which a scheduler returns to a restarted master.
+	reconnectTimeout = 35 * time.Second
+)
+
+// ErrOccupied means that another installation controls the engine. A server must not be restarted automatically after it.
+var ErrOccupied = errors.New("another installation controls the framework or namespace")
+
+// Claim identifies the leader that controls an engine. The zero value means that there is no claim.
+type Claim struct {
+	Installation string `json:"installation"` // see Record.ID
+	Address      string `json:"address"`      // host:port of the leader
+	Term         string `json:"term"`         // random ID of the leader's term
+	Seq          uint64 `json:"seq"`          // number of the last durable batch
+	Heartbeat    uint64 `json:"heartbeat"`    // increases with each renewal while etcd has a quorum
+	// Seniority is how long etcd has had a quorum without interruption. It is 0 until the installation has controlled the engine.
+	Seniority time.Duration `json:"seniorityNanos"`
+}
+
+// ParseClaim is the inverse of Claim.String. It returns the zero value if the string is not a claim.
+func ParseClaim(value string) Claim {
+	var c Claim
+	err := json.Unmarshal([]byte(value), &c)
+	if err != nil {
+		return Claim{}
+	}
+	return c
+}
+
+// String returns the claim as JSON.
+func (c Claim) String() string {
+	encoded, _ := json.Marshal(c) // Plain values cannot fail.
+	return string(encoded)
+}
+
+// Presence is an engine's view of the scheduler.
+type Presence int
+
+// The values of Presence.
+const (
+	Vacant       Presence = iota // the framework or Lease does not exist
+	Unknown                      // the engine does not show the framework, because of an ACL or a recent restart
+	Recovering                   // no scheduler has connected since the engine was restarted
+	Disconnected                 // the scheduler has closed its connection
+	Connected                    // the connection is open, although the scheduler's machine may be dead
+)
+
+// Holder is the scheduler that controlled an engine last. The claim of a Marathon is empty.
+type Holder struct {
+	Claim
+	Presence Presence
+}
+
+// Reader reads the holder of an engine without disturbing it.
+type Reader func(context.Context) (Holder, error)
+
+// timeout returns how long the holder must be silent before it counts as dead.
+func (h Holder) timeout() time.Duration {
+	switch {
+	case h.Presence == Vacant, h.Presence == Disconnected && h.Term == "":
+		return 0
+	case h.Presence == Connected:
+		return silenceTimeout
+	case h.Presence == Recovering:
+		return reconnectTimeout
+	}
+	return failoverTimeout
+}
+
+func (h Holder) occupiedError() error {
+	if h.Term == "" {
+		return fmt.Errorf("%w: a scheduler that may be Marathon is connected", ErrOccupied)
+	}
+	return fmt.Errorf("%w: the scheduler at %s is running and stores its state in a different etcd", ErrOccupied, h.Address)
+}
+
+// CheckVacant watches an engine for up to 35 seconds, and returns an error that wraps ErrOccupied if its scheduler is
+// alive. Any other error means that the engine could not be read. A leader without a quorum does not count as alive.
+func CheckVacant(ctx context.Context, read Reader) error {
+	first, err := read(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = awaitSilence(ctx, read, first, Holder.timeout)
+	return err
+}
+
+// awaitSilence returns the holder once it has been silent for its timeout. Only successful reads count as silence.
+func awaitSilence(ctx context.Context, read Reader, first Holder, timeout func(Holder) time.Duration) (Holder, error) {
+	start := time.Now()
+	h := first
+	for readAt := start; readAt.Sub(start) < timeout(h); {
+		err := sleep(ctx, pollInterval)
+		if err != nil {
+			return h, err
+		}
+		readAt = time.Now()
+		h, err = read(ctx)
+		if err != nil {
+			return h, err
+		}
+		if h.Presence == Connected && (h.Term != first.Term || h.Heartbeat != first.Heartbeat) {
+			return h, h.occupiedError()
+		}
+	}
+	if h.Presence == Connected && h.Term == "" { // Marathon has no heartbeat.
+		return h, h.occupiedError()
+	}
+	return h, nil
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

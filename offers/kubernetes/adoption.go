@@ -1,0 +1,112 @@
+package kubernetes
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+const (
+	annotationLaunch = "stadion.io/launch" // a launchRecord as JSON
+	// annotationInstallation holds the ID of the last installation that had a definition for an object's app.
+	annotationInstallation = "stadion.io/installation"
+	podsPerPage            = 500
+)
+
+// launchRecord holds the facts that a server with an older state needs to adopt a pod.
+type launchRecord struct {
+	Config    string           `json:"config"`    // see configDigest
+	HostPorts map[string][]int `json:"hostPorts"` // by task ID
+}
+
+// encodeLaunch returns the value of annotationLaunch.
+func encodeLaunch(op *offers.Operation) string {
+	record := launchRecord{Config: configDigest(op.Spec), HostPorts: map[string][]int{}}
+	for _, t := range op.Tasks() {
+		for _, p := range t.Ports {
+			record.HostPorts[t.TaskID] = append(record.HostPorts[t.TaskID], p.Host)
+		}
+	}
+	encoded, _ := json.Marshal(record) // Plain values cannot fail.
+	return string(encoded)
+}
+
+// configDigest returns a hash of a definition that neither scaling nor a restart changes.
+func configDigest(spec core.RunSpec) string {
+	var config any
+	switch s := spec.(type) {
+	case *core.App:
+		app := *s
+		app.Instances = 0
+		app.Version = 0
+		app.VersionInfo = nil
+		config = &app
+	case *core.Pod:
+		pod := *s.WithInstances(0).(*core.Pod)
+		pod.Version = 0
+		config = &pod
+	}
+	encoded, _ := core.EncodeJSON(config) // The definition has been stored in this encoding.
+	return shortHash(string(encoded))
+}
+
+// RunningTasks returns the tasks of the framework's pods that have not terminated and are not being deleted. It reads
+// the API server, because the cached pods lack annotationLaunch. The driver must be connected.
+func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask, err error) {
+	nodes, err := d.api.CoreV1().Nodes().List(ctx, metav1.ListOptions{ResourceVersion: "0"})
+	if err != nil {
+		return nil, fmt.Errorf("list the nodes: %w", err)
+	}
+	agents := make(map[string]*core.AgentInfo)
+	for i := range nodes.Items {
+		var n node
+		n.update(&d.cfg, &nodes.Items[i])
+		agents[n.agent.ID] = n.agent
+	}
+	options := metav1.ListOptions{LabelSelector: labelFramework + "=" + d.framework, Limit: podsPerPage}
+	for {
+		page, err := d.api.CoreV1().Pods(d.cfg.Namespace).List(ctx, options)
+		if err != nil {
+			return nil, fmt.Errorf("list the pods: %w", err)
+		}
+		for i := range page.Items {
+			o := &page.Items[i]
+			agent := agents[cmp.Or(o.Spec.NodeName, chosenNode(o))]
+			if agent != nil && d.owns(o) && !isTerminated(o) && o.DeletionTimestamp == nil {
+				running = append(running, runningTasksOf(o, agent)...)
+			}
+		}
+		if page.Continue == "" {
+			return running, nil
+		}
+		options.Continue = page.Continue
+	}
+}
+
+func runningTasksOf(o metav1.Object, agent *core.AgentInfo) (tasks []offers.RunningTask) {
+	var record launchRecord
+	_ = json.Unmarshal([]byte(o.GetAnnotations()[annotationLaunch]), &record) // Without a record, no definition matches.
+	for name, id := range o.GetAnnotations() {
+		if strings.HasPrefix(name, annotationTask) {
+			tasks = append(tasks, offers.RunningTask{ID: core.TaskID(id), Agent: agent,
+				HostPorts:   append([]int{}, record.HostPorts[id]...),
+				DiffersFrom: func(spec core.RunSpec) bool { return configDigest(spec) != record.Config }})
+		}
+	}
+	return tasks
+}
+
+// isInherited reports whether an object belongs to an app that the current state has never had. Such an object is kept
+// until an operator deletes it or defines the app again, because a missing definition is not a request to delete.
+func (d *Driver) isInherited(o metav1.Object) bool {
+	annotations := o.GetAnnotations()
+	return annotations[annotationInstallation] != d.cfg.Gate.Installation() &&
+		!d.cfg.HasDefinition(core.PathID(annotations[annotationApp]), "")
+}
