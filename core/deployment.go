@@ -88,6 +88,7 @@ const DeploymentFormat = 1
 type RollbackPolicy struct {
 	Failures       int `json:"failures,omitempty"` // number of failures of new instances
 	TimeoutSeconds int `json:"timeout,omitempty"`  // time that the deployment may take, including the wait for a promotion
+	HealthySeconds int `json:"healthy,omitempty"`  // time that a new instance must stay healthy before it counts
 }
 
 // Rollout holds a deployment's state for the rollout extensions: pausing and automatic rollback.

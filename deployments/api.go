@@ -88,6 +88,11 @@ type SpecView struct {
 	// ObservedSince is the time since which the scheduler has been observing the engine that is the destination of a
 	// move. The scheduler may have missed failures of new instances before that time.
 	ObservedSince core.Timestamp
+	// HealthyTimeMs is the minimum healthy time of new instances, or 0 if there is none. See HealthyTimeOf.
+	HealthyTimeMs core.Timestamp
+	// HealthySince returns the time since which a healthy instance has been observed without a failure. It returns false
+	// while evidence is missing. It is called only if HealthyTimeMs is set.
+	HealthySince func(*core.Instance) (core.Timestamp, bool)
 	// Daemon is used only if the target is a daemon.
 	Daemon DaemonView
 

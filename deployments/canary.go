@@ -153,6 +153,7 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 		return &part
 	}
 	stable = emptyView(v.Canary.StableSpec)
+	stable.HealthyTimeMs = 0
 	canaries = emptyView(v.Target)
 	obsolete = emptyView(v.Target)
 	info := v.Target.SpecVersionInfo()

@@ -152,7 +152,7 @@ func nextDaemon(a core.Action, v *SpecView) Decision {
 	r.recheckNoLaterThan(r.minReady.recheckAt)
 	r.recheckNoLaterThan(r.watch.recheckAt)
 	d.RecheckAt = r.recheckAt
-	r.progress.unstable = max(r.ready-r.available, r.watch.pending)
+	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
 	switch {
 	case len(d.Stop)+d.Start > 0:
 	case isHalted:

@@ -13,6 +13,12 @@ import (
 // there is nothing to start or stop and the action is not done, Waiting and Missing describe what the action is waiting
 // for.
 func Next(a core.Action, v *SpecView) Decision {
+	d := decideAction(a, v)
+	v.recheckAfterHealthyTime(&d)
+	return d
+}
+
+func decideAction(a core.Action, v *SpecView) Decision {
 	if (a.Kind == core.ActionScale || a.Kind == core.ActionRestart) && core.IsDaemon(v.Target) {
 		return nextDaemon(a, v)
 	}
@@ -83,7 +89,8 @@ type progress struct {
 	stopping  int // being stopped, and possibly still occupying their agents
 }
 
-// add counts one instance whose goal is Running, and reports whether it is healthy and ready.
+// add counts one instance whose goal is Running, and reports whether it is healthy and ready, and has been so for
+// the minimum healthy time.
 func (p *progress) add(v *SpecView, i *core.Instance) bool {
 	switch {
 	case i.IsScheduled():
@@ -92,6 +99,8 @@ func (p *progress) add(v *SpecView, i *core.Instance) bool {
 		p.unhealthy++
 	case !v.isReady(i):
 		p.unready++
+	case !v.hasStayedHealthy(i):
+		p.unstable++
 	default:
 		return true
 	}

@@ -30,7 +30,7 @@ import (
 //     volume.
 //   - Once the desired number of new instances are healthy and ready, all remaining old instances may be stopped at
 //     once.
-//   - A new instance counts toward the kill budget only once it is stable. See minReady.
+//   - A new instance counts toward the kill budget only once it is stable. See minReady and HealthyTimeOf.
 //   - A move to another engine uses MoveLimits. If the spec has no health checks, no old instance is stopped until a
 //     new instance has run for the watch period (see watchCounts). The move is done only when all new instances have
 //     run for that period.
@@ -124,7 +124,7 @@ func countRollout(v *SpecView) *rolloutCounts {
 	if r.watch.passed == 0 && r.watch.pending > 0 {
 		r.available = 0
 	}
-	r.progress.unstable = max(r.ready-r.available, r.watch.pending)
+	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
 	r.progress.stopping = r.stopping
 	r.keepFormerDaemon(v)
 	return r
@@ -211,6 +211,7 @@ func (r *rolloutCounts) isStuck() bool {
 func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequested func(core.InstanceID) bool,
 	out []core.InstanceID) []core.InstanceID {
 	sel := v.Target.KillPolicy()
+	proven := v.lastProvenConfig()
 	oldVictims, newVictims := newVictimSelector(kill, sel), newVictimSelector(surplus, sel)
 	for _, i := range v.Instances {
 		switch {
@@ -227,7 +228,11 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 			}
 		case i.Condition.IsActive() && i.Condition != core.Unreachable:
 			if kill > 0 {
-				oldVictims.add(rankCandidate(v, i, killRequested, nil))
+				c := rankCandidate(v, i, killRequested, nil)
+				if proven != 0 && v.configOf(i) > proven {
+					c.rank = min(c.rank, rankUnready) // The instance of an unfinished release may be about to crash.
+				}
+				oldVictims.add(c)
 			}
 		}
 	}

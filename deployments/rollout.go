@@ -28,38 +28,68 @@ const (
 // defaultRollbackFailures is the number of failures of a policy that does not state one.
 const defaultRollbackFailures = 3
 
+// defaultHealthySeconds is the minimum healthy time of a policy that does not state one. It equals Nomad's default.
+const defaultHealthySeconds = 10
+
 // ErrInvalidRollbackPolicy is the error of ParseRollbackPolicy. Its text follows the name of a label, flag or parameter.
-var ErrInvalidRollbackPolicy = errors.New(`must be true, false, or conditions such as "failures=3 timeout=10m"`)
+var ErrInvalidRollbackPolicy = errors.New(`must be true, false, or conditions such as "failures=3 timeout=10m healthy=10s", ` +
+	`where healthy is shorter than timeout`)
 
 // ParseRollbackPolicy parses the value of LabelRollback, of the query parameter rollback, or of the flag --rollback. The
-// value is "true", "false", or a list of the conditions failures=N and timeout=DURATION, separated by spaces or commas.
-// Unless the value is "false", the default is 3 failures and no timeout.
+// value is "true", "false", or a list of failures=N, timeout=DURATION and healthy=DURATION, separated by spaces or
+// commas. The last occurrence of a name applies. Unless the value is "false", the defaults are 3 failures, no timeout
+// and the healthy time of withDefaultHealthyTime. Durations are rounded up to seconds.
 func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	policy := core.RollbackPolicy{Failures: defaultRollbackFailures}
 	conditions := strings.Fields(strings.ReplaceAll(value, ",", " "))
 	switch {
 	case value == "true":
-		return policy, nil
+		return withDefaultHealthyTime(policy), nil
 	case value == "false":
 		return core.RollbackPolicy{}, nil
 	case len(conditions) == 0:
 		return core.RollbackPolicy{}, ErrInvalidRollbackPolicy
 	}
+	hasHealthyTime := false
 	for _, condition := range conditions {
 		isValid := false
 		switch name, limit, _ := strings.Cut(condition, "="); name {
 		case "failures":
 			policy.Failures, isValid = ParseRolloutLabel(limit)
 		case "timeout":
-			timeout, err := time.ParseDuration(limit)
-			isValid = err == nil && timeout >= 0 && timeout <= math.MaxInt32*time.Second
-			policy.TimeoutSeconds = int(math.Ceil(timeout.Seconds()))
+			policy.TimeoutSeconds, isValid = parseSeconds(limit)
+		case "healthy":
+			policy.HealthySeconds, isValid = parseSeconds(limit)
+			hasHealthyTime = true
 		}
 		if !isValid {
 			return core.RollbackPolicy{}, ErrInvalidRollbackPolicy
 		}
 	}
+	if !hasHealthyTime {
+		return withDefaultHealthyTime(policy), nil
+	}
+	if policy.TimeoutSeconds > 0 && policy.HealthySeconds >= policy.TimeoutSeconds {
+		return core.RollbackPolicy{}, ErrInvalidRollbackPolicy
+	}
 	return policy, nil
+}
+
+func parseSeconds(value string) (seconds int, ok bool) {
+	duration, err := time.ParseDuration(value)
+	return int(math.Ceil(duration.Seconds())), err == nil && duration >= 0 && duration <= math.MaxInt32*time.Second
+}
+
+// withDefaultHealthyTime adds the default healthy time to a policy that has a condition. That time is at most half of the
+// timeout, so that a working release can finish.
+func withDefaultHealthyTime(policy core.RollbackPolicy) core.RollbackPolicy {
+	switch {
+	case policy.TimeoutSeconds > 0:
+		policy.HealthySeconds = min(defaultHealthySeconds, policy.TimeoutSeconds/2)
+	case policy.Failures > 0:
+		policy.HealthySeconds = defaultHealthySeconds
+	}
+	return policy
 }
 
 // RollbackPolicyOf returns the policy that applies to a spec in a deployment. A policy that was requested with the change
@@ -67,15 +97,38 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 // would delete them.
 func RollbackPolicyOf(d *core.Deployment, spec core.RunSpec) core.RollbackPolicy {
 	policy, isCurrentLabel := labeledRollbackPolicy(spec)
-	isRequested := d.Rollout != nil && d.Rollout.Policy != (core.RollbackPolicy{})
+	isRequested := hasRequestedPolicy(d)
 	if isRequested {
 		policy = d.Rollout.Policy
 	}
-	changesExistingSpec := func(c core.SpecChange) bool { return c.From != 0 }
 	if (isRequested || isCurrentLabel) && !slices.ContainsFunc(d.Specs, changesExistingSpec) {
 		return core.RollbackPolicy{}
 	}
 	return policy
+}
+
+func changesExistingSpec(c core.SpecChange) bool { return c.From != 0 }
+
+func hasRequestedPolicy(d *core.Deployment) bool {
+	return d.Rollout != nil && d.Rollout.Policy != core.RollbackPolicy{}
+}
+
+// InheritedPolicy returns the policy that was requested for a replaced deployment, if the update continues one of that
+// deployment's releases. For example, a forced scaling must not leave the rest of a release unprotected. Otherwise, the
+// result is zero.
+func InheritedPolicy(replaced *core.Deployment, u *Update, current Cluster) core.RollbackPolicy {
+	if !hasRequestedPolicy(replaced) {
+		return core.RollbackPolicy{}
+	}
+	for _, c := range u.Changes {
+		holder, isHeld := current.DeploymentOf(c.ID)
+		from, existed := current.Spec(c.ID)
+		to, exists := u.Target.Spec(c.ID)
+		if isHeld && holder.ID == replaced.ID && existed && exists && HasSameConfig(from, to) {
+			return replaced.Rollout.Policy
+		}
+	}
+	return core.RollbackPolicy{}
 }
 
 // labeledRollbackPolicy returns the policy in a spec's labels, and whether it comes from LabelRollback.
@@ -89,7 +142,7 @@ func labeledRollbackPolicy(spec core.RunSpec) (policy core.RollbackPolicy, isCur
 	}
 	policy.Failures, _ = ParseRolloutLabel(labels[LabelFailures])
 	policy.TimeoutSeconds, _ = ParseRolloutLabel(labels[LabelDeadline])
-	return policy, false
+	return withDefaultHealthyTime(policy), false
 }
 
 // RolloutSettings holds the values of a spec's rollout labels. Zero disables a setting.

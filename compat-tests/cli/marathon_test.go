@@ -57,8 +57,7 @@ func TestMarathon(t *testing.T) {
 	s.run("stadion why web", 1, "`why` requires Stadion, but the server is Marathon 1.11", "stadion takeover --help")
 	s.run("stadion scale /shop/web 2", 5, `--force`)
 	s.run("stadion task retry /shop/web && stadion rollback $(stadion deployment list -o name)"+wait, 0)
-	s.run("stadion set /shop/web cmd=false --rollback --steady 1m", 1, `3 times`,
-		`The change was rolled back`)
+	s.run("stadion set /shop/web cmd=false --rollback", 1, `requires Stadion`)
 	for _, line := range []string{"logs web", "task exec /shop/web", "agent list", "list is:failing", "move /shop --to x",
 		"list --watch"} {
 		s.run("stadion "+line, 1, `requires Stadion`)

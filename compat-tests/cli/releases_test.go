@@ -17,15 +17,15 @@ func TestDeployReportsOnlyWhatItChecked(t *testing.T) {
 	s.run(failsOrIsUnfinished, 0, noSuccess, `!Done`)
 }
 
-// --rollback undoes a failed release even if the app was scaled in the meantime, and keeps the new instance count.
-func TestAutomaticRollbackKeepsLaterScaling(t *testing.T) {
+// The server undoes a release that crashes after its start, even if the command that requested the rollback has exited.
+func TestAutomaticRollbackNeedsNoClient(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("web.json", app("/web", ""))
 	s.run("stadion deploy web.json"+wait, 0)
-	release := s.start(`stadion set /web cmd="until [ -e $PWD/crash ]; do sleep 0.1; done; exit 1" --rollback --steady 2m`).
-		await("must stay up")
-	s.run("stadion scale /web 2"+wait, 0)
+	s.terminal(`exec stadion set /web cmd="until [ -e $PWD/crash ]; do sleep 0.1; done; exit 1" -y --rollback=failures=1 --steady 2m`).
+		await("1 of 1").press(ctrlC).expectExit(130)
+	s.until("stadion why /web", `must stay healthy for 2 min`)
 	s.write("crash", "")
-	release.expectExit(1, `The change was rolled back`)
-	s.run("stadion deploy web.json --diff && stadion list", 0, ` of 2 +v3 `)
+	s.until("stadion list", `Running +1 of 1 +v3 `)
+	s.run("stadion deploy web.json --diff", 0)
 }

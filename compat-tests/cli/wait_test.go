@@ -11,8 +11,7 @@ import (
 
 const nowhere = `,"constraints":[["rack","IS","none"]]`
 
-// U-31: a deployment counts as failed if an app without health checks crashes shortly after it finishes. --rollback
-// reverts such a deployment, and also one that times out.
+// U-31: with --rollback, the server reverts a release that crashes within --steady or exceeds --timeout.
 func TestWaitSeesLateCrash(t *testing.T) {
 	s, _ := startServerAndShell(t)
 	s.write("web.json", app("/web", ""))
@@ -20,7 +19,7 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run(`stadion set /web cmd='sleep 1; exit 9' --rollback --steady 1m`, 1, `exited with code 9`,
 		`The change was rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
-	s.run(`stadion set /web mem=9999999 --rollback --timeout 1s`, 1, `Timed out after 1 s`,
+	s.run(`stadion set /web mem=9999999 --rollback --timeout 1s`, 1, `deadline has passed`,
 		`The change was rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
 }
@@ -70,7 +69,7 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.run("stadion deploy a.json --diff", 1)
 
 	s.write("c.json", app("/c", ""))
-	s.run("stadion deploy . --rollback --steady 0s --timeout 5s", 1, `Deployed /a\.`, `/b: Timed out`, `was rolled back`)
+	s.run("stadion deploy . --rollback --steady 0s --timeout 5s", 1, `Deployed /a\.`, `of /b did not complete`, `was rolled back`)
 	s.run("stadion deploy a.json c.json --diff && ! stadion deploy b.json --diff", 0)
 
 	s.write("a.json", app("/a", `,"env":{"V":"3"}`))
@@ -95,7 +94,7 @@ func TestRollbackKeepsData(t *testing.T) {
 
 	s = newShell(t, startMarathonOnlyProxy(t, server))
 	s.write("db.json", app("/stateful/other", resident+nowhere))
-	s.run("stadion deploy db.json --rollback --timeout 1s", 1, `Marathon would destroy its persistent volumes`)
+	s.run("stadion deploy db.json --rollback --timeout 1s", 1, `requires Stadion`)
 }
 
 // U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting

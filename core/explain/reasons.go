@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/deployments"
@@ -412,11 +413,16 @@ func (s *situation) notReady() string {
 	return text
 }
 
-// notStableYet reports that a deployment is waiting for new instances that have no health checks. A deployment treats
-// such instances as healthy only after they have run for backoffSeconds.
+// notStableYet reports that a deployment is waiting for new instances to complete the minimum healthy time of its rollback
+// policy. Without a policy, instances that have no health checks must run for backoffSeconds.
 func (s *situation) notStableYet() string {
 	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
 		return ""
+	}
+	action, _ := s.deployment.CurrentActionOn(s.Spec)
+	if required := deployments.HealthyTimeOf(s.deployment, action, s.spec); required > 0 {
+		return fmt.Sprintf("%s must stay healthy for %s, because the release has an automatic rollback",
+			format.Count(s.next.Missing, "new instance"), format.Duration(millis(int64(required))))
 	}
 	return fmt.Sprintf("%d new instances have no health check and must stay up for backoffSeconds "+
 		"before old instances are stopped", s.next.Missing)

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/deployments"
 )
 
@@ -90,6 +91,34 @@ func (m *Machine) countRolloutFailure(i *core.Instance) {
 	m.st.PutDeployment(&updated)
 	if rollout.Failures >= limit {
 		m.rollBackAutomatically(&updated, strconv.Itoa(rollout.Failures)+" new instances failed")
+	}
+}
+
+// trackHealthyTime handles a successful probe of an instance that may be in its minimum healthy time. If the next regular
+// probe would come after the end of that time, it is moved forward, so that a long interval does not delay the release.
+func (m *Machine) trackHealthyTime(i *core.Instance, app *core.App, check int, before, after state.HealthResult) {
+	d, isHeld := m.st.HolderOf(i.Spec)
+	if !isHeld {
+		return
+	}
+	a, isCurrent := d.CurrentActionOn(i.Spec)
+	target, exists := m.st.Spec(i.Spec)
+	if !isCurrent || !exists || !a.CountsTowardTarget(target, i) {
+		return
+	}
+	requiredMs := deployments.HealthyTimeOf(d, a, target)
+	remainingMs := int64(requiredMs - after.PassedForMs())
+	switch {
+	case before.PassedForMs() >= requiredMs:
+	case remainingMs <= 0:
+		m.markDirty(i.Spec)
+	case remainingMs < 1000*int64(app.HealthChecks[check].IntervalSeconds):
+		first := len(m.b.Probes)
+		delete(m.activeProbes, probeKey{instance: i.ID, check: check})
+		m.startHealthProbes(i)
+		for n := range m.b.Probes[first:] {
+			m.b.Probes[first+n].InitialDelayMs = remainingMs
+		}
 	}
 }
 

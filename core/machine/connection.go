@@ -103,6 +103,7 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	m.queue.RescindAll(c.engine)
 	storedID := m.st.Connection(c.engine).FrameworkID
 	m.st.SetConnection(c.engine, true, e.MasterURL, e.HomeRegion)
+	m.st.SetObservedSince(c.engine, m.now)
 	m.setAccess(c, nil) // The master may have been restarted with other flags.
 	c.matchConfig.HomeRegion, c.matchConfig.FrameworkID = e.HomeRegion, e.FrameworkID
 	c.matchConfig.Principal = cmp.Or(e.Principal, m.cfg.Offers.Principal)

@@ -93,6 +93,11 @@ func (m *Machine) advanceClock(now core.Timestamp) {
 		return
 	}
 	m.countdowns.restartedAt = now
+	for _, c := range m.connections {
+		if c.connected {
+			m.st.SetObservedSince(c.engine, now)
+		}
+	}
 	for t, c := range m.countdowns.byTimer {
 		c.remainingMs = c.durationMs
 		m.resumeCountdown(t, c)

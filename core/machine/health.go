@@ -221,6 +221,7 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 		if r.FirstSuccess == 0 {
 			r.FirstSuccess = m.now
 		}
+		r.PassingSince = min(cmp.Or(r.PassingSince, m.now), m.now)
 		r.LastSuccess, r.ConsecutiveFailures, r.GraceCause, r.Alive = m.now, 0, "", true
 	case outcome == ProbeIgnored, r.FirstSuccess == 0 && !(seeded && prev.Alive) &&
 		m.now < i.ActiveSince.Add(ms(int64(hc.GracePeriodSeconds)*1000)):
@@ -234,11 +235,15 @@ func (m *Machine) recordHealthResult(i *core.Instance, app *core.App, check int,
 			core.HealthCheckFailed{AppID: i.Spec, TaskID: i.ID, HealthCheck: hc})
 		r.LastFailure, r.LastFailureCause, r.GraceCause, r.Alive = m.now, cause, "", false
 		r.ConsecutiveFailures++
+		r.PassingSince = 0
 	}
 	r.Reported, r.ByEngine = true, !hc.IsRunByServer()
 	results.Results[check] = r
 	before := old.Aggregate()
 	m.st.PutHealth(i.ID, results)
+	if healthy && hc.IsRunByServer() {
+		m.trackHealthyTime(i, app, check, prev, r)
+	}
 	if prev.Alive != r.Alive {
 		m.publish("health_status_changed_event", i.Spec,
 			core.HealthStatusChanged{AppID: i.Spec, InstanceID: i.ID, Version: i.Version, Alive: r.Alive})

@@ -66,7 +66,7 @@ func (m *Machine) handleReadinessReport(r ReadinessReport) {
 	if !ok || !m.activeProbes[key] || len(i.Tasks) == 0 || i.Tasks[0].ID != r.Task {
 		return
 	}
-	m.st.SetReadiness(state.Readiness{Name: r.Name, Task: r.Task, Instance: r.Instance, Ready: r.Ready,
+	m.st.SetReadiness(state.Readiness{Name: r.Name, Task: r.Task, Instance: r.Instance, Ready: r.Ready, At: m.now,
 		LastStatus: r.Status, ContentType: r.ContentType, Body: r.Body})
 	if r.Ready {
 		m.stopProbe(key)

@@ -51,7 +51,8 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 	}
 	best.running, best.ready = max(best.running, current.running), max(best.ready, current.ready)
 	best.remaining = min(best.remaining, current.remaining)
-	stalled := !dec.Done && (m.now >= best.since.Add(ms(m.cfg.StallTimeoutMs)) || dec.Waiting == deployments.ForPromotion)
+	stallsAt := best.since.Add(ms(m.cfg.StallTimeoutMs)) + v.HealthyTimeMs
+	stalled := !dec.Done && (m.now >= stallsAt || dec.Waiting == deployments.ForPromotion)
 	prev, reported := m.st.Stall(d.ID)
 	switch {
 	case stalled && (!reported || prev.Spec == a.Spec || best.since < prev.Since): // report the action that has waited longest

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -49,6 +50,12 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		return UpdateResult{}, err
 	}
 	u := prepared.Update
+	var canceled []*core.Deployment
+	for _, id := range prepared.conflicts {
+		other, _ := m.st.Deployment(id)
+		canceled = append(canceled, other)
+		ch.RollbackPolicy = cmp.Or(ch.RollbackPolicy, deployments.InheritedPolicy(other, u, &m.st.View))
+	}
 	d := &core.Deployment{ID: m.newUUID(), Version: u.Version, Steps: u.Steps, Specs: u.Changes, Groups: u.GroupChanges,
 		KillRequested: ch.KillRequested, StartedAt: m.now, By: ch.By, Move: ch.Move, Format: core.DeploymentFormat,
 		DestroyRequest: ch.DestroyRequest}
@@ -73,11 +80,6 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	if err != nil {
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
-	}
-	var canceled []*core.Deployment
-	for _, id := range prepared.conflicts {
-		other, _ := m.st.Deployment(id)
-		canceled = append(canceled, other)
 	}
 	m.abandonDeployment(reverts.deploymentID, deploymentOutcome{core.ResultRolledBack, ch.By, d.ID, reverts.reason})
 	m.supersedeDeployments(ch, prepared, d.ID)

@@ -28,6 +28,7 @@ func ActionView(st *state.View, now core.Timestamp, a core.Action, d *core.Deplo
 		addWithdrawnWeight(st, v)
 	}
 	if d != nil {
+		addHealthyTime(st, v, d, a)
 		v.Move = deployments.MoveOf(d, st, a)
 		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.
 			v.Daemon.DiscoverySince = d.StepStartedAt

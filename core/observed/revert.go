@@ -22,7 +22,7 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 	adjusted.Specs = slices.Clone(d.Specs)
 	for n := range adjusted.Specs {
 		if c := &adjusted.Specs[n]; c.From != 0 {
-			c.From = rollbackVersion(st, *c, d.By.Client)
+			c.From = rollbackVersion(st, *c, d)
 		}
 	}
 	ch, err := deployments.Revert(&adjusted, st)
@@ -34,9 +34,10 @@ func Revert(st *state.View, d *core.Deployment) (core.Change, error) {
 // c.To was never promoted, it is their stable version. An earlier version is also used if c.From was never fully rolled
 // out and one of the following is true:
 //   - c.From has a label for canaries or for automatic rollback.
+//   - The deployment has a rollback policy.
 //   - c.From has the same configuration as c.To.
 //   - The client that made the change is the command line, which replaces failing deployments without being forced.
-func rollbackVersion(st *state.View, c core.SpecChange, client core.Client) core.Timestamp {
+func rollbackVersion(st *state.View, c core.SpecChange, d *core.Deployment) core.Timestamp {
 	from, known := st.SpecAt(c.ID, c.From)
 	to, exists := st.SpecAt(c.ID, c.To)
 	if canary := cmp.Or(core.UnpromotedCanary(from), core.UnpromotedCanary(to)); canary != nil {
@@ -46,7 +47,8 @@ func rollbackVersion(st *state.View, c core.SpecChange, client core.Client) core
 		return c.From
 	}
 	repeated := core.ConfigRefOf(from) == core.ConfigRefOf(to)
-	if !repeated && client != core.ClientCommand && deployments.RolloutOf(from) == (deployments.RolloutSettings{}) {
+	hasPolicy := deployments.RollbackPolicyOf(d, to) != core.RollbackPolicy{}
+	if !repeated && !hasPolicy && d.By.Client != core.ClientCommand && deployments.RolloutOf(from) == (deployments.RolloutSettings{}) {
 		return c.From
 	}
 	oldest := OldestRunningVersion(st, c.ID, c.From) // identifies the last configuration that was not fully replaced

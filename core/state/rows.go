@@ -24,11 +24,20 @@ type HealthResult struct {
 	Alive               bool
 	ConsecutiveFailures int
 	FirstSuccess        core.Timestamp
+	PassingSince        core.Timestamp // first of the latest consecutive successes in this term; 0 after a failure
 	LastSuccess         core.Timestamp
 	LastFailure         core.Timestamp
 	LastFailureCause    string
 	ByEngine            bool   // the check runs on the agent instead of in the server
 	GraceCause          string // cause of a failure during the grace period; not in Marathon's API
+}
+
+// PassedForMs returns the time between the first and the last of the latest consecutive successes in this term.
+func (r HealthResult) PassedForMs() core.Timestamp {
+	if r.PassingSince == 0 {
+		return 0
+	}
+	return r.LastSuccess - r.PassingSince
 }
 
 // HealthResults holds one result for each health check of an instance's version, in the order of the definition. Seeded
@@ -179,7 +188,8 @@ type Readiness struct {
 	Task        core.TaskID
 	Instance    core.InstanceID
 	Ready       bool
-	LastStatus  int // HTTP status code; 0 if no response was kept
+	At          core.Timestamp // time of the result
+	LastStatus  int            // HTTP status code; 0 if no response was kept
 	ContentType string
 	Body        string
 }
@@ -189,6 +199,7 @@ type Connection struct {
 	Engine        core.Engine
 	FrameworkID   string // empty before the first registration
 	Connected     bool
+	ObservedSince core.Timestamp // time of the last registration or jump of the clock
 	MasterURL     string
 	HomeRegion    string
 	Quotas        map[string][]core.QuotaLimit // by role; replaced, never modified

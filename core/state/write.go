@@ -290,6 +290,11 @@ func (s *State) SetConnection(e core.Engine, connected bool, masterURL, homeRegi
 	c.Connected, c.MasterURL, c.HomeRegion = connected, masterURL, homeRegion
 }
 
+// SetObservedSince records the time since which an engine has been observed without a gap. The value is volatile.
+func (s *State) SetObservedSince(e core.Engine, since core.Timestamp) {
+	s.mutableConnection(e).ObservedSince = since
+}
+
 // SetQuotas records the quota limits of an engine by role. The value is volatile.
 func (s *State) SetQuotas(e core.Engine, quotas map[string][]core.QuotaLimit) {
 	s.mutableConnection(e).Quotas = quotas

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
@@ -28,7 +29,7 @@ type changeOptions struct {
 	replacesInstances bool
 	// Only releaseOptions has flags for these fields.
 	canaries int
-	rollback string              // the policy as the user wrote it
+	rollback string              // the policy as the server receives it
 	policy   core.RollbackPolicy // the parsed policy; zero for no automatic rollback
 }
 
@@ -65,8 +66,33 @@ func (o *releaseOptions) validate(f *pflag.FlagSet) error {
 		}
 		o.policy = policy
 	}
+	if o.rollsBack() {
+		if err := o.addWaitFlagsToPolicy(f); err != nil {
+			return err
+		}
+	}
 	o.wait = o.wait || o.rollsBack() // --rollback implies --wait.
 	return o.waitOptions.validate(f)
+}
+
+// addWaitFlagsToPolicy passes --timeout and --steady to the server, unless the policy states these times itself.
+func (o *releaseOptions) addWaitFlagsToPolicy(f *pflag.FlagSet) error {
+	if o.rollback == "true" {
+		o.rollback = fmt.Sprint("failures=", o.policy.Failures)
+	}
+	if f.Changed("timeout") {
+		o.rollback = fmt.Sprintf("timeout=%s,%s", o.timeout, o.rollback)
+	}
+	if f.Changed("steady") {
+		o.rollback = fmt.Sprintf("healthy=%s,%s", o.steady, o.rollback)
+	}
+	policy, err := deployments.ParseRollbackPolicy(o.rollback)
+	if err != nil {
+		return exitErrorf(exitUsage, "The healthy time (--steady) must be shorter than the timeout, and neither may be negative.")
+	}
+	o.policy = policy
+	o.steady = time.Duration(policy.HealthySeconds) * time.Second
+	return nil
 }
 
 // change describes a modification that a command is about to request.
@@ -171,10 +197,10 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	} else if o.canaries > 0 {
 		ch.query += fmt.Sprint("&canary=", o.canaries)
 	}
-	if o.policy.TimeoutSeconds > 0 && c.isMarathon() {
-		return unsupportedError("--rollback=" + o.rollback)
+	if o.rollsBack() && c.isMarathon() {
+		return unsupportedError("--rollback")
 	}
-	if o.rollsBack() && !c.isMarathon() {
+	if o.rollsBack() {
 		ch.query += "&rollback=" + url.QueryEscape(o.rollback)
 	}
 	p, err := c.previewUnlessBlocked(o, ch)

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
-	"github.com/tidwall/gjson"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -89,45 +87,11 @@ func (c *invocation) listVolumes(args []string) error {
 
 // reportOrphans reports the orphaned volumes of the watched apps and pods, which a rollback may have left behind.
 func (w *changeWatcher) reportOrphans() {
-	if w.isMarathon() {
-		return
-	}
 	// Ignore an error, because the command is already reporting a more important failure.
 	orphans, _ := w.fetchVolumes(func(v volume) bool { return v.State == volumeOrphaned && w.specs[v.Spec] != nil })
 	if len(orphans) > 0 {
 		w.suggest("%s kept as orphaned. List the volumes: stadion volume list", countWithVerb(len(orphans), "persistent volume"))
 	}
-}
-
-// checkRollbackKeepsData returns an error if canceling the watched deployment could destroy data. Unlike Stadion,
-// Marathon destroys the volumes of the apps and pods that a rollback removes.
-func (w *changeWatcher) checkRollbackKeepsData() error {
-	if !w.isMarathon() {
-		return nil
-	}
-	for _, id := range w.ids() {
-		detail, err := w.backend.getDetail(id, "")
-		if err != nil {
-			return err
-		}
-		if !hasPersistentVolume(detail.Definition) {
-			continue
-		}
-		previous, _, err := w.previousDefinition(id)
-		if err != nil {
-			return err
-		}
-		if previous == nil {
-			return fmt.Errorf("%s has no earlier version, and Marathon would destroy its persistent volumes", id)
-		}
-	}
-	return nil
-}
-
-// hasPersistentVolume reports whether the JSON definition of an app or pod has a persistent volume.
-func hasPersistentVolume(definition []byte) bool {
-	return gjson.GetBytes(definition, "container.volumes.#.persistent|0").Exists() ||
-		gjson.GetBytes(definition, "volumes.#.persistent|0").Exists()
 }
 
 func (c *invocation) deleteVolume(o *confirmation, args []string) error {

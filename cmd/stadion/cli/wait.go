@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
-	"github.com/tidwall/sjson"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -26,6 +24,8 @@ const (
 	briefWait    = 8 * time.Second
 	briefSteady  = 5 * time.Second
 	maxAddresses = 10
+	// deadlineMargin is how long the command waits for the server to act on the timeout of a rollback policy.
+	deadlineMargin = 10 * time.Second
 )
 
 // changeWatcher follows a change until it has taken effect. It polls the current state instead of reading events, so it
@@ -34,8 +34,8 @@ type changeWatcher struct {
 	*invocation
 	*changeOptions
 	title      string
-	deployment string         // empty if the change needed no deployment
-	version    core.Timestamp // version created by the change
+	deployment string // empty if the change needed no deployment
+	rollbackID string // the deployment that rolls the change back, if any
 	since      core.Timestamp
 	created    bool // the change only creates apps or pods
 	unchanged  bool
@@ -49,6 +49,7 @@ type changeWatcher struct {
 
 	parts []*watchedPart // set if the change consists of several independent parts
 
+	isProven bool // the server has verified the --steady time
 	running  bool // the deployment was running at the last poll
 	specs    map[core.PathID]*watchedSpec
 	reported map[core.TaskID]bool // failures that were already printed
@@ -79,10 +80,10 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 	return w
 }
 
-// recordResponse records the deployment ID and the version from the response to the change.
+// recordResponse records the deployment ID from the response to the change.
 func (w *changeWatcher) recordResponse(res *client.Response) {
 	if !w.unchanged {
-		w.deployment, w.version = deploymentIDOf(res), parseTimestamp(gjson.GetBytes(res.Body, "version"))
+		w.deployment = deploymentIDOf(res)
 	}
 }
 
@@ -167,18 +168,11 @@ func (w *changeWatcher) await() error {
 	if w.parts != nil {
 		return w.awaitParts()
 	}
-	err := w.poll(w.waitTimeout(w.timeout), w.resumeCommand(), w.checkProgress)
+	err := w.poll(w.resultTimeout(), w.resumeCommand(), w.checkProgress)
 	if err == nil {
 		return w.printSuccess()
 	}
-	if e := toError(err); w.rollsBack() && w.deployment != "" && (e.Code == exitFailed || e.Code == exitTimeout) {
-		if refusal := w.checkRollbackKeepsData(); refusal != nil {
-			e.Code = exitFailed
-			return e.withHint("Nothing was rolled back: %v", refusal)
-		}
-		return w.rollBack(e)
-	}
-	return err
+	return w.awaitRollback(toError(err))
 }
 
 // checkProgress returns the progress of the change, or nil if the change is complete.
@@ -200,7 +194,12 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 				w.canaryDiagnosis = d.Diagnosis
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {
+			if d.Status == core.Status(core.ResultRolledBack) {
+				w.rollbackID = d.Successor
+			}
 			return nil, w.explainIncomplete(d)
+		} else if err == nil {
+			w.isProven = w.isProtected() && d.Ended.Sub(d.Started.At) >= w.steady
 		}
 	}
 	for _, id := range ids {
@@ -225,7 +224,7 @@ func (w *changeWatcher) canaryProgress() *progress {
 	if w.canariesReadyAt.IsZero() {
 		w.canariesReadyAt = time.Now()
 	}
-	if time.Since(w.canariesReadyAt) >= w.steady {
+	if w.isProtected() || time.Since(w.canariesReadyAt) >= w.steady {
 		return nil
 	}
 	return &progress{text: "the canaries are ready and must stay up for " + format.Duration(w.steady), isSettling: true}
@@ -296,8 +295,10 @@ func progressOf(d *types.DeploymentStatus) *progress {
 		// reports instance counts either.
 		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
 	}
-	if d.Diagnosis != nil && d.Diagnosis.HasProblem {
+	if d.Diagnosis != nil && (d.Diagnosis.HasProblem || d.Diagnosis.Reason == "health" && d.Ready == d.Desired) {
 		p.reason = d.Diagnosis.Sentence
+	}
+	if d.Diagnosis != nil && d.Diagnosis.HasProblem {
 		p.fix = suggestionOf(cmp.Or(d.Diagnosis.FindAdvice(core.AdvicePromote), d.Diagnosis.FindAdvice(core.AdviceRollback)))
 	}
 	return p
@@ -346,7 +347,7 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 }
 
 // checkFailures prints each new failure. It returns an error once an instance has failed maxInstanceFailures times. If
-// isBrief is set, it returns an error at the first failure. With --rollback, the limit of the policy applies instead.
+// isBrief is set, it returns an error at the first failure. With --rollback, the server decides while the deployment runs.
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
@@ -373,10 +374,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		}
 		w.log.printLine("%s", text)
 		isFatal := failureCount >= maxInstanceFailures || w.isBrief
-		if w.rollsBack() {
-			isFatal = w.policy.Failures > 0 && s.failures >= w.policy.Failures
-		}
-		if isFatal {
+		if isFatal && !(w.isProtected() && w.running) {
 			return w.startFailureError(s.StatusDetail, i)
 		}
 	}
@@ -409,7 +407,7 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	case s.servingSince.IsZero():
 		return &progress{text: fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
 			reason: s.Sentence, fix: suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback))}
-	case s.Desired > 0 && time.Since(s.servingSince) < w.steady:
+	case s.Desired > 0 && !w.isProven && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),
 			isSettling: true}
 	}
@@ -491,121 +489,37 @@ func schemeFromHealthChecks(definition []byte) string {
 	return ""
 }
 
-// rollBack undoes a failed change. The command fails even if the rollback succeeds.
-func (w *changeWatcher) rollBack(cause *Error) error {
-	return w.awaitRollback(w.startRollback(cause), cause)
+// isProtected reports whether the command has requested an automatic rollback that the server can perform.
+func (w *changeWatcher) isProtected() bool { return w.rollsBack() && w.deployment != "" && !w.created }
+
+// resultTimeout returns how long to wait for the result, or 0 for no limit. If the server enforces a timeout, the
+// command waits long enough to report the rollback.
+func (w *changeWatcher) resultTimeout() time.Duration {
+	timeout := w.waitTimeout(w.timeout)
+	deadline := time.Duration(w.policy.TimeoutSeconds) * time.Second
+	endsEarlier := w.timeout > 0 && w.timeout+time.Second <= deadline
+	if !w.isProtected() || timeout == 0 || deadline == 0 || endsEarlier {
+		return timeout
+	}
+	return max(timeout, deadline+deadlineMargin)
 }
 
-// startRollback starts to undo a failed change, and returns the watcher of the rollback. It returns nil if nothing is
-// rolled back. If the request fails, it adds that failure to cause.
-func (w *changeWatcher) startRollback(cause *Error) *changeWatcher {
-	cause.Code = exitFailed
-	if w.created { // canceling the deployment would remove the new apps
+// awaitRollback waits for the server's rollback of a failed change, if there is one. It returns cause with the outcome as
+// its hint, so the command fails even if the rollback succeeds.
+func (w *changeWatcher) awaitRollback(cause *Error) error {
+	if w.rollsBack() && w.created && (cause.Code == exitFailed || cause.Code == exitTimeout) {
+		cause.Code = exitFailed
 		w.log.printLine("Nothing was rolled back, because there is no earlier version.")
-		return nil
 	}
-	res, err := w.send(request{method: http.MethodDelete, path: "/v2/deployments/" + w.deployment}, "")
-	if isNotFound(err) {
-		// The server applies the same policy, so it may have been faster.
-		if d, err := w.backend.getDeployment(w.deployment); err == nil && d.Status == core.Status(core.ResultRolledBack) {
-			return w.watchRollback(d.Successor)
-		}
-		res, err = w.deployPrevious()
+	if w.rollbackID == "" || !w.rollsBack() {
+		return cause
 	}
-	if err != nil {
-		addRollbackFailure(cause, err)
-		return nil
-	}
-	if res == nil {
-		w.log.printLine("Nothing was rolled back, because there is no earlier version or the change was superseded.")
-		return nil
-	}
-	return w.watchRollback(deploymentIDOf(res))
-}
-
-func (w *changeWatcher) watchRollback(deployment string) *changeWatcher {
 	rollback := w.newWatcher(&changeOptions{}, change{ids: w.ids()}, &preview{})
-	rollback.deployment = deployment
+	rollback.deployment = w.rollbackID
 	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
-	return rollback
-}
-
-// awaitRollback waits for a rollback, which may be nil, and returns cause with the outcome as its hint.
-func (w *changeWatcher) awaitRollback(rollback *changeWatcher, cause *Error) error {
-	if rollback == nil {
-		return cause
-	}
-	if err := w.poll(max(w.waitTimeout(w.timeout), nonInteractiveTimeout), "", rollback.checkProgress); err != nil {
-		addRollbackFailure(cause, err)
-		return cause
+	err := w.poll(max(w.waitTimeout(w.timeout), nonInteractiveTimeout), "", rollback.checkProgress)
+	if err != nil {
+		return cause.withHint("The rollback also failed: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
 	}
 	return cause.withHint("The change was rolled back. Details: stadion history %s", w.ids()[0])
-}
-
-func addRollbackFailure(cause *Error, err error) {
-	cause.Hint = fmt.Sprintf("The rollback also failed: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
-}
-
-// deployPrevious redeploys the definitions from before the change. It is used when the deployment has finished or been
-// replaced, and so can no longer be canceled. It returns a nil response if there is nothing to restore.
-func (w *changeWatcher) deployPrevious() (*client.Response, error) {
-	ch, isScaled := types.Change{Verb: "deploy"}, false
-	for _, id := range w.ids() {
-		if s := w.specs[id]; s.StatusDetail == nil || s.Definition == nil {
-			continue
-		}
-		previous, scaled, err := w.previousDefinition(id)
-		if err != nil {
-			return nil, err
-		}
-		if previous != nil {
-			ch.Definitions, isScaled = append(ch.Definitions, previous), isScaled || scaled
-		}
-	}
-	if len(ch.Definitions) == 0 {
-		return nil, nil
-	}
-	r, err := w.backend.buildRequest(ch)
-	if err != nil {
-		return nil, err
-	}
-	res, err := w.send(r, "")
-	// If the app has been scaled since the change, that scaling deployment may still be starting instances of the
-	// failed version. Force the rollback to replace that deployment.
-	if isScaled && isKind(err, core.Locked) {
-		return w.send(r, "force=true")
-	}
-	return res, err
-}
-
-// previousDefinition returns the definition that an app or pod had before the watched change. It returns nil if the
-// configuration has been changed again since the watched change.
-//
-// If the app has only been scaled since then, isScaled is true. The definition then omits the instance count, so that
-// deploying it keeps the current count.
-func (w *changeWatcher) previousDefinition(id core.PathID) (previous []byte, isScaled bool, err error) {
-	h, err := w.backend.getHistory(id, 0)
-	if err != nil {
-		return nil, false, err
-	}
-	versions := slices.DeleteFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp == 0 })
-	n := slices.IndexFunc(versions, func(e types.HistoryEvent) bool { return e.Stamp == w.version })
-	// On Stadion, a later version with the same version number means that the app was only scaled. Marathon has no
-	// version numbers, so treat any later version there as a configuration change.
-	if n < 0 || versions[n].Before == 0 || n > 0 && (w.isMarathon() || versions[0].Version != versions[n].Version) {
-		return nil, false, nil
-	}
-	before, err := w.backend.getDetail(id, versions[n].Before.String())
-	if err != nil {
-		return nil, false, err
-	}
-	if n == 0 {
-		return before.Definition, false, nil
-	}
-	count := "instances"
-	if before.Kind == types.KindPod {
-		count = "scaling"
-	}
-	previous, err = sjson.DeleteBytes(before.Definition, count)
-	return previous, true, err
 }

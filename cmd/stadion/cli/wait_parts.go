@@ -19,10 +19,9 @@ import (
 // were. Each part succeeds, fails and is rolled back on its own.
 type watchedPart struct {
 	changeWatcher
-	progress *progress      // from the last poll
-	isDone   bool           // the part has succeeded or failed
-	failure  *Error         // nil unless the part has failed or timed out
-	rollback *changeWatcher // nil unless a rollback has been started
+	progress *progress // from the last poll
+	isDone   bool      // the part has succeeded or failed
+	failure  *Error    // nil unless the part has failed or timed out
 }
 
 // recordParts divides the watch if the response to the change lists separate deployments.
@@ -89,7 +88,7 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		part.progress = current
 		part.isDone = current == nil
 		if err != nil {
-			part.fail(toError(err))
+			part.failure = toError(err)
 		}
 		if part.isDone {
 			continue
@@ -124,26 +123,17 @@ func urgencyOf(p *progress) int {
 	return 2
 }
 
-// fail records the failure of a part. With --rollback, it starts the rollback without waiting for the other parts.
-func (part *watchedPart) fail(cause *Error) {
-	part.failure = cause
-	if part.rollsBack() && part.deployment != "" {
-		part.log.printLine("The deployment of %s has failed.", part.title)
-		part.rollback = part.startRollback(cause)
-	}
-}
-
 // awaitParts waits until every part has succeeded, failed or timed out, and then waits for the rollbacks. The error
 // describes all parts that did not succeed. Its exit code is exitTimeout only if none of them has failed.
 func (w *changeWatcher) awaitParts() error {
-	timeout := w.waitTimeout(w.timeout)
+	timeout := w.resultTimeout()
 	err := w.poll(timeout, w.resumeCommand(), w.checkParts)
 	if err != nil && toError(err).Code != exitTimeout {
 		return err
 	}
 	for _, part := range w.parts {
 		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
-			part.fail(timeoutError(timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand()))
+			part.failure = timeoutError(timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
 		}
 	}
 	var failures []string
@@ -152,7 +142,7 @@ func (w *changeWatcher) awaitParts() error {
 		if part.failure == nil {
 			continue
 		}
-		text := part.awaitRollback(part.rollback, part.failure).Error()
+		text := part.awaitRollback(part.failure).Error()
 		if !strings.Contains(part.failure.Err.Error(), part.title) {
 			text = part.title + ": " + text
 		}

@@ -25,7 +25,8 @@ var labelGroups = []labelGroup{
 					"`--kill_delay`."},
 			{"STADION_ROLLBACK", "`true`, `false`, or conditions such as `failures=5 timeout=10m`",
 				"The server [rolls a deployment back](deployments.md#roll-back-automatically) when a condition is met. " +
-					"The default is 3 failures of new instances and no timeout. It replaces the labels " +
+					"The default is 3 failures of new instances and no timeout. A new instance counts after it has " +
+					"stayed healthy for 10 seconds, or for the time in `healthy=DURATION`. The label replaces the labels " +
 					"`STADION_ROLLBACK_ON_FAILURES` and `STADION_DEPLOYMENT_DEADLINE_SECONDS`. Those still work in an " +
 					"app without this label, and they also roll back its first deployment, which deletes the app."},
 			{"STADION_SECRETS_CHANGED", "`restart`",

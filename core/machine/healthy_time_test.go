@@ -1,0 +1,147 @@
+package machine
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/offers"
+)
+
+const rollbackLabel = `"labels":{"STADION_ROLLBACK":"true"}`
+
+func (r *rig) wantKept(when string, id core.InstanceID, want bool) {
+	r.t.Helper()
+	if got := r.get(id).Goal == core.GoalRunning; got != want {
+		r.t.Fatalf("%s: the old instance is kept = %t, want %t", when, got, want)
+	}
+}
+
+// crashEarly lets the new instances of /web fail three times, each time shortly before the minimum healthy time ends.
+func (r *rig) crashEarly(old []core.InstanceID) {
+	for range 3 {
+		r.launchAndRun("/web", "b")
+		r.wait(9 * time.Second)
+		for _, id := range r.otherInstances("/web", old) {
+			if r.get(id).IsLaunched() {
+				r.status(id, "TASK_FAILED")
+			}
+		}
+		r.wait(5 * time.Second)
+	}
+}
+
+func TestEarlyCrashIsRolledBackWithoutOutage(t *testing.T) {
+	for name, define := range map[string]func(fields string) core.RunSpec{
+		"app": func(fields string) core.RunSpec { return testApp(t, `{"id":"/web",`+fields+`}`) },
+		"pod": func(fields string) core.RunSpec {
+			return testPod(t, `{"id":"/web","containers":[{"name":"c","resources":{"cpus":1,"mem":32}}],`+fields+`}`)
+		},
+	} {
+		r := newRig(t)
+		r.change(core.Change{Put: []core.RunSpec{define(`"labels":{}`)}})
+		old := r.launchAndRun("/web", "a")
+		r.change(core.Change{Put: []core.RunSpec{define(`"user":"new",` + rollbackLabel)}})
+		r.crashEarly(old)
+		r.wantKept(name, old[0], true)
+		if spec, _ := r.m.st.Spec("/web"); len(spec.SpecLabels()) > 0 || r.m.st.DeploymentCount() > 0 {
+			t.Errorf("%s: the rollback has not finished", name)
+		}
+	}
+}
+
+func TestReplacedReleaseStaysProtected(t *testing.T) {
+	policy := core.RollbackPolicy{Failures: 3, HealthySeconds: 10}
+	define := func(cmd string) core.RunSpec {
+		return testApp(t, `{"id":"/web","killSelection":"OLDEST_FIRST","cmd":"`+cmd+`"}`)
+	}
+	for name, change := range map[string]core.Change{
+		"by scaling":         {Put: []core.RunSpec{define("bad").WithInstances(2)}, Force: true},
+		"by another release": {Put: []core.RunSpec{define("worse")}, Force: true, RollbackPolicy: policy},
+	} {
+		r := newRig(t)
+		old := r.deployRunning(`{"id":"/web","cmd":"good"}`)
+		r.wait(time.Second)
+		r.change(core.Change{Put: []core.RunSpec{define("bad")}, RollbackPolicy: policy})
+		r.launchAndRun("/web", "b")
+		r.change(change)
+		r.crashEarly(old)
+		r.crashEarly(old)
+		r.wantKept(name, old[0], true)
+		if got := *r.currentApp("/web").Cmd; got != "good" {
+			t.Errorf("%s: command = %s, want good", name, got)
+		}
+	}
+}
+
+func TestHealthyTimeCountsOnlyObservedTime(t *testing.T) {
+	for name, interrupt := range map[string]func(*rig){
+		"failover": func(r *rig) { r.crash() },
+		"disconnection": func(r *rig) {
+			r.do(EngineEvent{Event: offers.Disconnected{}})
+			r.wait(time.Minute)
+			r.subscribe()
+		},
+		"jump of the clock": func(r *rig) {
+			r.now = r.now.Add(time.Hour)
+			r.do(Tick{})
+		},
+	} {
+		r := newRig(t)
+		old := r.deployRunning(`{"id":"/web"}`)
+		r.put(`{"id":"/web","cmd":"new",` + rollbackLabel + `}`)
+		r.launchAndRun("/web", "b")
+		r.wait(8 * time.Second)
+		interrupt(r)
+		r.wait(9 * time.Second)
+		r.wantKept("9 s after the "+name, old[0], true)
+		r.wait(time.Second)
+		r.wantKept("10 s after the "+name, old[0], false)
+	}
+}
+
+func TestHealthyTimeNeedsConsecutiveSuccesses(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web"}`)
+	r.put(`{"id":"/web","cmd":"new","healthChecks":[{"intervalSeconds":60}],` + rollbackLabel + `}`)
+	r.launchAndRun("/web", "b")
+	id := r.otherInstances("/web", old)[0]
+	probes := r.probe(id, ProbeHealthy).Probes
+	if len(probes) != 1 || probes[0].InitialDelayMs != 10000 {
+		t.Errorf("probes = %+v, want one at the end of the healthy time", probes)
+	}
+	r.wait(20 * time.Second)
+	r.wantKept("after a single result", old[0], true)
+	r.probe(id, ProbeFailed)
+	r.probe(id, ProbeHealthy)
+	r.wantKept("after a failure", old[0], true)
+	r.wait(10 * time.Second)
+	r.probe(id, ProbeHealthy)
+	r.wantKept("after the healthy time", old[0], false)
+}
+
+func TestEarlyCrashOfDaemonReachesOneAgent(t *testing.T) {
+	const labels = `,"labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"true"}`
+	c := newDaemonCluster(t, 3)
+	c.deploy(daemonApp(""))
+	c.run(10)
+	c.deploy(daemonApp(`,"cmd":"v2"` + labels))
+	for range 60 {
+		c.run(1)
+		if hosts := c.runningHosts("v1"); len(hosts) < 2 {
+			t.Fatalf("v1 runs on %v, want at least two agents", hosts)
+		}
+		for _, i := range slices.Collect(c.m.st.InstancesOf(shipper)) {
+			app, _ := c.m.appFor(i)
+			if *app.Cmd == "v2" && i.Condition == core.Running && c.now.Sub(i.ActiveSince) >= 8*time.Second {
+				c.report(i.ID, "TASK_FAILED")
+			}
+		}
+	}
+	c.checkCount("v1", 3)
+	c.deploy(daemonApp(`,"cmd":"v3"` + labels))
+	c.run(60)
+	c.checkCount("v3", 3)
+	c.checkDeployments(0)
+}

@@ -1,0 +1,50 @@
+package observed
+
+import (
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+)
+
+// addHealthyTime sets the fields of v for the minimum healthy time, if the action has one.
+//
+// Only the time that this leader has observed counts. The period therefore starts again after a failover, a restore, a
+// reconnection to the engine and a jump of the clock. A check that the server runs must have passed at both ends of such
+// a period, because a single result says nothing about the time after it.
+func addHealthyTime(st *state.View, v *deployments.SpecView, d *core.Deployment, a core.Action) {
+	if v.Target == nil {
+		return
+	}
+	v.HealthyTimeMs = deployments.HealthyTimeOf(d, a, v.Target)
+	if v.HealthyTimeMs == 0 {
+		return
+	}
+	v.HealthySince = func(i *core.Instance) (since core.Timestamp, isKnown bool) {
+		connection := st.Connection(i.Agent.Engine)
+		spec, _ := v.SpecOf(i)
+		if !connection.Connected || st.IsUnconfirmed(i.Tasks[0].ID) || !hasPassedChecksFor(spec, st.Health(i.ID), v.HealthyTimeMs) {
+			return 0, false
+		}
+		readiness, _ := st.Readiness(i.Tasks[0].ID)
+		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At} {
+			if at <= v.Now { // A future time was recorded by a clock that was ahead.
+				since = max(since, at)
+			}
+		}
+		return since, true
+	}
+}
+
+// hasPassedChecksFor reports whether the latest consecutive successes of each check that the server runs span durationMs.
+func hasPassedChecksFor(spec core.RunSpec, health *state.HealthResults, durationMs core.Timestamp) bool {
+	app, isApp := spec.(*core.App)
+	if !isApp {
+		return true
+	}
+	for n, check := range app.HealthChecks {
+		if check.IsRunByServer() && (health == nil || n >= len(health.Results) || health.Results[n].PassedForMs() < durationMs) {
+			return false
+		}
+	}
+	return true
+}
