@@ -181,7 +181,7 @@ const (
 	AdviceShowAgent   AdviceVerb = "agent"    // host, or empty for all agents
 	AdviceShowCluster AdviceVerb = "cluster"
 	AdviceRevert      AdviceVerb = "revert"  // deployment (rolls back all of its changes)
-	AdvicePromote     AdviceVerb = "promote" // deployment
+	AdvicePromote     AdviceVerb = "promote" // app or pod
 	AdviceResume      AdviceVerb = "resume"  // deployment
 	AdviceKill        AdviceVerb = "kill"    // instance
 	AdviceWipe        AdviceVerb = "wipe"    // instance (expunges it and destroys its volumes)

@@ -85,10 +85,8 @@ func nextCanary(v *SpecView) Decision {
 	obsoleteCount := max(0, min(oldNeeded-stableServing, countInstances(obsolete, isServing)))
 	obsoleteStops = append(obsoleteStops, ScaleCheck(obsoleteCount, obsolete).Stop...)
 
-	// A resident spec cannot start extra instances, so it restarts one version at a time.
-	mayRestart := areAvailable || !v.Target.IsResident()
 	stable.minHealthy = oldNeeded - obsoleteCount
-	stableDecision := maintainStable(stable, stableCount, mayRestart)
+	stableDecision := maintainStable(stable, stableCount)
 
 	isTerminating := func(i *core.Instance) bool { return isStopping(i) && !v.isReleased(i) }
 	r.progress.stopping = countInstances(v, isTerminating)
@@ -171,11 +169,11 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 }
 
 // maintainStable returns the decision that brings the stable instances in v to the given count. Instances on drained
-// agents are replaced as in a rolling upgrade. If mayRestart is set, so are those that predate a requested restart.
-func maintainStable(v *SpecView, count int, mayRestart bool) Decision {
+// agents are replaced as in a rolling upgrade. So are those that predate a requested restart.
+func maintainStable(v *SpecView, count int) Decision {
 	restartedAt := v.Canary.RestartedAt
 	// The version of a restart is ahead of the time if the clock has gone back. Every replacement would then predate it.
-	isRestartDue := mayRestart && restartedAt <= v.Now
+	isRestartDue := restartedAt <= v.Now
 	mustLeave := func(i *core.Instance) bool {
 		return v.Canary.IsDrained(i) || isRestartDue && i.IsLaunched() && i.Tasks[0].StagedAt < restartedAt
 	}

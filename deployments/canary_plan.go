@@ -133,6 +133,10 @@ func (p *preparer) joinsRelease(kind core.ActionKind, s core.RunSpec) bool {
 	return isSameCandidate && (kind == "" || !d.Paused())
 }
 
+// ResidentCanaryMessage explains why an app or pod with persistent volumes cannot have canaries.
+const ResidentCanaryMessage = "canaries cannot be combined with persistent volumes, because a canary would change the data " +
+	"of the stable version; release it without canaries"
+
 // checkCanaries rejects the changes that cannot be combined with canaries.
 func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 	for _, s := range changed {
@@ -144,6 +148,8 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 		switch {
 		case p.change.Move != nil:
 			return core.Errorf(core.Conflict, "%s cannot move while its canaries are waiting; promote them or roll back first", id)
+		case s.IsResident() || old.IsResident():
+			return core.NewValidationError("/", fmt.Sprintf("%s: %s", id, ResidentCanaryMessage))
 		case core.IsDaemon(old) != core.IsDaemon(s):
 			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be added to or removed from %s "+
 				"in a release with canaries; change it in a release without canaries", id))

@@ -444,7 +444,6 @@ func TestCanaryWaitsForPromotion(t *testing.T) {
 		"room for one":     {upgrade(10, 1, 0.1), "old 9 new 2"},
 		"no over capacity": {upgrade(10, 0.5, 0), "old 8 new 2"},
 		"one above":        {upgrade(10, 1, 0), "old 8 new 2"},
-		"resident":         {persistent(upgrade(10, 0.5, 0)), "old 8 new 2"},
 	} {
 		k := newCluster(c.spec)
 		k.hold = 2

@@ -82,7 +82,11 @@ func controlDeployment(action string) func(*Server, *request) error {
 		if err := r.authorizeDeployment(id, false); err != nil {
 			return err
 		}
-		if _, err := submit[any](s, r, machine.ControlDeployment{ID: id, Action: action, By: r.author()}); err != nil {
+		app, err := r.namedApp()
+		if err != nil {
+			return err
+		}
+		if _, err := submit[any](s, r, machine.ControlDeployment{ID: id, App: app, Action: action, By: r.author()}); err != nil {
 			return err
 		}
 		return s.respondWithDeployment(r, id, false)

@@ -16,6 +16,7 @@ import (
 
 const (
 	paramAnyway     = "anyway"
+	paramApp        = "app"
 	paramDryRun     = "dryRun"
 	paramCanary     = "canary"
 	paramRollback   = "rollback"
@@ -45,6 +46,19 @@ func (r *request) canaryCount() (int, error) {
 		return 0, invalidQuery("The number of canaries must be a whole number of at least 1, not %q.", value)
 	}
 	return n, nil
+}
+
+// namedApp returns the app or pod in the app parameter, or "" if the request has none.
+func (r *request) namedApp() (core.PathID, error) {
+	values := r.QueryParams()[paramApp]
+	if len(values) == 0 {
+		return "", nil
+	}
+	id, err := core.ParsePath(values[0], core.Root)
+	if err != nil || len(values) > 1 {
+		return "", invalidQuery("The query parameter app must be the ID of one app or pod, not %q.", strings.Join(values, ", "))
+	}
+	return id, nil
 }
 
 // rollbackPolicy returns the value of the rollback parameter, which is zero if the request has none.

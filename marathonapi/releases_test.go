@@ -103,3 +103,48 @@ func TestFixTakesOverUnchangedDependents(t *testing.T) {
 	r.must(200, "POST", "/v2/changes?force=true", deploy("fixed"))
 	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#.affectedApps", `[["/a","/b"]]`)
 }
+
+func TestPromotionAndWeightOfOneApp(t *testing.T) {
+	r := uiRig(t)
+	release := func(fields string) string {
+		const canary = `"labels":{"STADION_CANARY":"1"},`
+		apps := `[{"id":"/web",` + canary + fields + `},{"id":"/pay",` + canary + fields + `},{"id":"/ui","dependencies":["/web"],` + fields + `}]`
+		return "/deployments/" + gjson.Get(r.must(200, "PUT", "/v2/apps?force=true", apps).body, "deploymentId").Str
+	}
+	release(`"cmd":"old"`)
+	release(`"cmd":"new"`)
+	d := release(`"cmd":"new","mem":77`)
+	r.must(200, "GET", "/v2/status"+d, "").expectField(t, "candidates", `["/pay","/web"]`).expectField(t, "held", `["/ui"]`).
+		expectField(t, "steps.0.text", "v1 → v3").expectField(t, "steps.0.fields.#", "2")
+	r.must(200, "POST", "/v2"+d+"/weight?app=/web", `{"percent":5}`).expectField(t, "weights", `{"/web":5}`)
+	for query, status := range map[string]int{"app=/ui": 409, "app=/": 409, "app=": 400, "appId=/web": 400, "app=/web&app=/pay": 400} {
+		r.must(status, "POST", "/v2"+d+"/promote?"+query, "")
+	}
+	r.must(200, "POST", "/v2"+d+"/pause", "")
+	r.must(409, "POST", "/v2"+d+"/promote?app=/web", "")
+	r.must(200, "POST", "/v2"+d+"/resume", "")
+	r.must(200, "POST", "/v2"+d+"/promote?app=/web", "")
+	r.must(200, "GET", "/v2/status"+d, "").expectField(t, "candidates", `["/pay"]`)
+}
+
+func TestCanariesWithPersistentVolumesAreRejected(t *testing.T) {
+	r := uiRig(t)
+	const (
+		label = `,"labels":{"STADION_CANARY":"1"}`
+		app   = `{"id":"/db/app","role":"db","cmd":"old","container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`
+		pod   = `{"id":"/db/pod","role":"db","volumes":[{"name":"data","persistent":{"size":1}}],"containers":[{"name":"c","resources":{"cpus":1,"mem":32},"volumeMounts":[{"name":"data","mountPath":"data"}]}]`
+	)
+	reject := func(method, path, body string) {
+		t.Helper()
+		r.must(422, method, path, body).expectText(t, "canaries cannot be combined with persistent volumes")
+	}
+	reject("POST", "/v2/apps", app+label+"}")
+	reject("POST", "/v2/pods", pod+label+"}")
+	reject("POST", "/v2/groups", `{"id":"/db","apps":[`+app+label+"}]}")
+	r.must(201, "POST", "/v2/apps", app+"}")
+	r.must(201, "POST", "/v2/pods", pod+"}")
+	reject("PATCH", "/v2/apps/db/app?force=true", `{"cmd":"new"`+label+"}")
+	reject("PUT", "/v2/apps/db/app?force=true&canary=1", `{"cmd":"new"}`)
+	reject("PUT", "/v2/pods/db/pod?force=true&canary=1", pod+`,"environment":{"A":"1"}}`)
+	reject("POST", "/v2/changes?force=true&canary=1&dryRun=true", `{"verb":"restart","ids":["/db/app"]}`)
+}

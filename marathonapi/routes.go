@@ -400,12 +400,12 @@ var otherRoutes = []Route{
 		Needs: needAny, handle: controlDeployment("resume"),
 	},
 	{
-		Method: "POST", Pattern: "/v2/deployments/{id}/promote", Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: "/v2/deployments/{id}/promote", Query: []string{paramApp}, Produces: jsonOnly, Section: "18",
 		Summary: "promote a canary deployment to all instances (extension)", Response: controlSchema,
 		Needs: needAny, handle: controlDeployment("promote"),
 	},
 	{
-		Method: "POST", Pattern: "/v2/deployments/{id}/weight", Produces: jsonOnly, Section: "18",
+		Method: "POST", Pattern: "/v2/deployments/{id}/weight", Query: []string{paramApp}, Produces: jsonOnly, Section: "18",
 		Summary: "set the percentage of the traffic for the canaries (extension)", Response: controlSchema,
 		Body: object{"type": "object", "required": []string{"percent"},
 			"properties": object{"percent": object{"type": "integer", "minimum": 0, "maximum": 100}}},

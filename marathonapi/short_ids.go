@@ -71,7 +71,7 @@ func (s *Server) expandDeploymentID(r *request, ref string) string {
 	if _, isFull := r.snap.Deployment(ref); isFull || len(ref) < format.ShortIDLength {
 		return ref
 	}
-	d, err := s.statusReader(r).Deployment(ref)
+	d, err := s.statusReader(r).Deployment(ref, "")
 	if err != nil {
 		return ref
 	}

@@ -65,8 +65,12 @@ var statusRoutes = []Route{
 		"offset", "limit"),
 	statusRoute("/deployments/{id}", "get the steps and progress of a deployment",
 		func(_ *Server, r *request, in *status.Reader) (*types.DeploymentStatus, error) {
-			return in.Deployment(r.vars["id"])
-		}),
+			app, err := r.namedApp()
+			if err != nil {
+				return nil, err
+			}
+			return in.Deployment(r.vars["id"], app)
+		}, paramApp),
 	statusRoute("/diff", "compare two versions, apps or groups",
 		func(_ *Server, r *request, in *status.Reader) (*types.Diff, error) {
 			return in.Diff(r.QueryParam("a"), r.QueryParam("b"))

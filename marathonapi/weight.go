@@ -23,7 +23,11 @@ func (s *Server) setCanaryWeight(r *request) error {
 	if err != nil || !ok {
 		return core.NewValidationError("/percent", `must be an integer between 0 and 100, as in {"percent": 5}`)
 	}
-	if _, err := submit[any](s, r, machine.SetCanaryWeight{ID: id, Percent: percent, By: r.author()}); err != nil {
+	app, err := r.namedApp()
+	if err != nil {
+		return err
+	}
+	if _, err := submit[any](s, r, machine.SetCanaryWeight{ID: id, App: app, Percent: percent, By: r.author()}); err != nil {
 		return err
 	}
 	return s.respondWithDeployment(r, id, true)

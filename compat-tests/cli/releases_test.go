@@ -29,3 +29,16 @@ func TestAutomaticRollbackNeedsNoClient(t *testing.T) {
 	s.until("stadion list", `Running +1 of 1 +v3 `)
 	s.run("stadion deploy web.json --diff", 0)
 }
+
+// A weight or a promotion that names an app leaves the other canaries of its deployment waiting.
+func TestPromotionOfOneApp(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	s.write("web.json", app("/shop/web", ""))
+	s.write("pay.json", app("/shop/pay", ""))
+	s.run("stadion deploy ."+wait, 0)
+	s.run("stadion restart /shop --canary 1"+wait, 0, `Promote all of /shop/pay, /shop/web`)
+	s.until("stadion why /shop/web", `stadion deployment promote /shop/web`)
+	s.run("stadion deployment weight /shop/web 100", 0, `weight of /shop/web is 100%`)
+	s.run("stadion deployment promote /shop/web"+wait, 0, `The canaries of /shop/pay keep waiting`, `1 instance of /shop/web running`)
+	s.run("stadion deployment show /shop/pay", 0, `1 canary instance, no weight`)
+}

@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/observed"
 	"stadion/deployments"
 )
 
@@ -245,10 +246,13 @@ func (s *situation) diagnoseDeployment() core.Diagnosis {
 func (s *situation) diagnosePromotion() core.Diagnosis {
 	a := core.Diagnosis{
 		Sentence: fmt.Sprintf("%s %s ready to promote.", format.Count(s.updated, "canary instance"), format.IsAre(s.updated)),
-		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: s.deployment.ID}}, s.rollbackAdvice()...),
+		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: string(s.Spec)}}, s.rollbackAdvice()...),
 	}
 	if deployments.PlannedCanaries(s.spec) == 0 {
 		a.Sentence = "The new version needs a promotion, but the instance count and maximumOverCapacity leave no room for a canary."
+	}
+	if held := observed.HeldByCanaries(s.view, s.deployment); len(held) > 0 {
+		a.Sentence += fmt.Sprintf(" After this step, the deployment continues with %s.", format.Count(len(held), "other app"))
 	}
 	return a
 }

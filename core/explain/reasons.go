@@ -432,8 +432,8 @@ func (s *situation) notPromoted() string {
 	if !s.inCurrentStep || s.next.Waiting != deployments.ForPromotion {
 		return ""
 	}
-	return fmt.Sprintf("its canary instances are running; promote them with POST /v2/deployments/%s/promote, "+
-		"or roll back with DELETE /v2/deployments/%[1]s", s.deployment.ID)
+	return fmt.Sprintf("its canary instances are running; promote them with POST /v2/deployments/%s/promote?app=%s, "+
+		"or roll back with DELETE /v2/deployments/%[1]s", s.deployment.ID, s.Spec)
 }
 
 func (s *situation) notTerminated() string {

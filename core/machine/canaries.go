@@ -2,7 +2,7 @@ package machine
 
 import (
 	"cmp"
-	"fmt"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/observed"
@@ -14,6 +14,7 @@ import (
 // deployment. The command returns no value.
 type SetCanaryWeight struct {
 	ID      string
+	App     core.PathID // limits the command to one app or pod; empty for all candidates
 	Percent int
 	By      core.Author
 }
@@ -25,10 +26,9 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 	if !ok {
 		return DeploymentNotFound(cmd.ID)
 	}
-	candidates := m.candidatesOf(d)
+	candidates := observed.Candidates(&m.st.View, d, cmd.App)
 	if len(candidates) == 0 {
-		return &core.Error{Kind: core.Conflict, Message: fmt.Sprintf("deployment %s has no canaries awaiting "+
-			"promotion; to use canaries, deploy with the STADION_CANARY label or the canary query parameter", d.ID)}
+		return noCandidatesError(d, cmd.App)
 	}
 	size := 0
 	for _, spec := range candidates {
@@ -48,19 +48,27 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 	return nil
 }
 
-// candidatesOf returns the unpromoted current versions of the specs in the current step of a deployment.
-func (m *Machine) candidatesOf(d *core.Deployment) (candidates []core.RunSpec) {
-	for _, a := range d.CurrentActions() {
-		if spec, _ := m.st.Spec(a.Spec); core.UnpromotedCanary(spec) != nil {
-			candidates = append(candidates, spec)
-		}
+func noCandidatesError(d *core.Deployment, app core.PathID) error {
+	if app != "" {
+		return core.Errorf(core.Conflict, "%s has no canaries awaiting promotion in the current step of deployment %s; "+
+			"check the deployment's steps", app, d.ID)
 	}
-	return candidates
+	return core.Errorf(core.Conflict, "deployment %s has no canaries awaiting promotion; to use canaries, "+
+		"deploy with the STADION_CANARY label or the canary query parameter", d.ID)
 }
 
-// promote releases the candidates in the current step of a deployment. No other function releases a candidate.
-func (m *Machine) promote(d *core.Deployment, by core.Author) {
-	for _, spec := range m.candidatesOf(d) {
+// promote releases the candidates in the current step of a deployment, or only the candidate of app if that is set. No
+// other function releases a candidate. On an error, it changes nothing.
+func (m *Machine) promote(d *core.Deployment, app core.PathID, by core.Author) error {
+	candidates := observed.Candidates(&m.st.View, d, app)
+	hasOthers := app != "" && slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return c.ID != app })
+	switch {
+	case hasOthers && len(candidates) == 0:
+		return noCandidatesError(d, app)
+	case hasOthers && d.Paused():
+		return core.Errorf(core.Conflict, "deployment %s is paused and also changes other apps; resume it before promoting %s", d.ID, app)
+	}
+	for _, spec := range candidates {
 		m.updateCanary(spec, func(version core.RunSpec) *core.Canary {
 			c := *cmp.Or(core.UnpromotedCanary(version), core.UnpromotedCanary(spec))
 			c.PromotedBy = by
@@ -69,6 +77,7 @@ func (m *Machine) promote(d *core.Deployment, by core.Author) {
 		})
 		m.publishWeightChange(spec.SpecID(), spec)
 	}
+	return nil
 }
 
 // updateCanary replaces the canary state of the current version of a spec, and of the earlier versions that have the

@@ -30,7 +30,11 @@ func (m *Machine) controlDeployment(id uint64, cmd ControlDeployment) {
 		rollout.Paused = false
 	case "promote":
 		rollout.Paused = false
-		m.promote(d, cmd.By)
+		err := m.promote(d, cmd.App, cmd.By)
+		if err != nil {
+			m.reply(id, nil, err)
+			return
+		}
 	default:
 		m.reply(id, nil, &core.Error{Kind: core.Invalid,
 			Message: fmt.Sprintf("unknown deployment action %q; valid actions are pause, resume and promote", cmd.Action)})

@@ -136,7 +136,8 @@ type ResetDelay struct{ Spec core.PathID }
 // ControlDeployment pauses, resumes or promotes a deployment. It has no result.
 type ControlDeployment struct {
 	ID     string
-	Action string // pause, resume or promote
+	Action string      // pause, resume or promote
+	App    core.PathID // limits a promotion to one app or pod; empty for all candidates of the current step
 	By     core.Author
 }
 

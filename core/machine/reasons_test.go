@@ -68,7 +68,7 @@ var inDeployments = []situationCase{
 				r.status(id, "TASK_KILLED")
 			}
 		}
-	}, "promotion", "/promote, or roll back with DELETE"},
+	}, "promotion", "/promote?app=/web, or roll back with DELETE"},
 	{"an earlier step", func(r *rig) {
 		r.change(core.Change{Put: []core.RunSpec{testApp(r.t, `{"id":"/db"}`),
 			testApp(r.t, `{"id":"/web","dependencies":["/db"]}`)}})

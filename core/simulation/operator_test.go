@@ -137,7 +137,7 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 	r := c.w.rnd
 	spec := c.nextVersion(current)
 	ch := core.Change{Put: []core.RunSpec{spec}, Force: r.IntN(3) > 0, GroupID: spec.SpecID().Parent()}
-	if c.w.opt.Canaries && r.IntN(4) > 0 {
+	if c.w.opt.Canaries && r.IntN(4) > 0 && !spec.IsResident() {
 		canaries := 1 + r.IntN(2)
 		if r.IntN(4) == 0 {
 			canaries = max(1, spec.InstanceCount()) // a blue/green release

@@ -77,6 +77,17 @@ func rulePodRotationLabel(_ *Config, p *core.Pod, v *violations) {
 	}
 }
 
+// checkCanaryLabel rejects the canary label on a spec with persistent volumes. Otherwise, the spec could be created, but
+// deployments.Prepare would reject its next release.
+func checkCanaryLabel(spec core.RunSpec, v *violations) {
+	if !spec.IsResident() {
+		return
+	}
+	if canaries, _ := deployments.ParseRolloutLabel(spec.SpecLabels()[deployments.LabelCanary]); canaries > 0 {
+		v.Add("/labels/"+deployments.LabelCanary, deployments.ResidentCanaryMessage)
+	}
+}
+
 // checkControlLabels rejects invalid values of the labels in controlLabels and of the engine label. An invalid value
 // would otherwise be silently ignored. Other labels are not checked, because they belong to other tools such as load
 // balancers.

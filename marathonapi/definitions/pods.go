@@ -357,4 +357,7 @@ func rulePodPersistentVolumes(_ *Config, p *core.Pod, v *violations) {
 	}
 }
 
-func rulePodControlLabels(c *Config, p *core.Pod, v *violations) { c.checkControlLabels(p.Labels, v) }
+func rulePodControlLabels(c *Config, p *core.Pod, v *violations) {
+	c.checkControlLabels(p.Labels, v)
+	checkCanaryLabel(p, v)
+}

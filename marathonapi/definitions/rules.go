@@ -282,5 +282,6 @@ func ruleOperatorCase(_ *Config, a appUnderCheck, v *violations) {
 func ruleControlLabels(c *Config, a appUnderCheck, v *violations) {
 	if !a.keepsLabels {
 		c.checkControlLabels(a.Labels, v)
+		checkCanaryLabel(a.App, v)
 	}
 }

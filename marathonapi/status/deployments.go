@@ -100,8 +100,9 @@ func (r *Reader) Deployments() *types.DeploymentList {
 }
 
 // Deployment returns the details of the deployment with the given ID or unique ID prefix. It returns a NotFound error
-// unless exactly one deployment matches.
-func (r *Reader) Deployment(id string) (*types.DeploymentStatus, error) {
+// unless exactly one deployment matches. If app is one of the deployment's specs, the diagnosis describes that spec, and
+// the steps include it.
+func (r *Reader) Deployment(id string, app core.PathID) (*types.DeploymentStatus, error) {
 	found := slices.DeleteFunc(r.deploymentsIn(core.Root), func(d *deployment) bool {
 		return !strings.HasPrefix(d.ID, id)
 	})
@@ -111,6 +112,9 @@ func (r *Reader) Deployment(id string) (*types.DeploymentStatus, error) {
 	}
 	d := found[0]
 	r.setStatus(d)
+	if d.running != nil && slices.ContainsFunc(d.changes, func(c core.SpecChange) bool { return c.ID == app }) {
+		d.WaitsOn = app
+	}
 	r.setProgress(d)
 	d.Steps = r.deploymentSteps(d)
 	d.Events = r.deploymentEvents(d)
@@ -154,7 +158,7 @@ func (r *Reader) setStatus(d *deployment) {
 // setProgress fills in a deployment's description and, if it is running, its instance counts and diagnosis.
 func (r *Reader) setProgress(d *deployment) {
 	if d.Text = format.Count(d.Apps, "app"); d.Apps == 1 {
-		d.Text = r.describeChange(d.changes[0])
+		d.Text = r.describeChange(r.releasedChange(d, d.changes[0]))
 	}
 	if d.running == nil {
 		return
@@ -163,9 +167,31 @@ func (r *Reader) setProgress(d *deployment) {
 		s := r.countStep(d, c)
 		d.Ready, d.Desired = d.Ready+min(s.New.Serving, s.Desired), d.Desired+s.Desired
 	}
+	var names []string
+	for _, spec := range observed.Candidates(r.View, d.running, "") {
+		if r.CanView(spec.SpecID()) {
+			d.Candidates = append(d.Candidates, spec.SpecID())
+			names = append(names, string(spec.SpecID()))
+		}
+	}
+	d.Held = slices.DeleteFunc(observed.HeldByCanaries(r.View, d.running), func(id core.PathID) bool { return !r.CanView(id) })
+	if d.Apps > 1 && len(names) > 0 {
+		d.Text += ", with canaries of " + format.List(names, MaxSteps)
+	}
 	if spec, ok := r.lastKnownSpec(d.WaitsOn); ok {
 		d.Diagnosis = r.diagnose(spec)
 	}
+}
+
+// releasedChange returns the change to display for a spec. While canaries wait, it leads from the stable version to the
+// current one, because a promotion also releases the changes of the candidates in between.
+func (r *Reader) releasedChange(d *deployment, c core.SpecChange) core.SpecChange {
+	spec, _ := r.View.Spec(c.ID)
+	if canary := core.UnpromotedCanary(spec); canary != nil && d.running != nil {
+		c.From = canary.Stable
+		c.To = spec.SpecVersion()
+	}
+	return c
 }
 
 // countStep returns the DeploymentStep for a change, with the counts of its new and old instances.
@@ -271,6 +297,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 	first := max(0, min(middle-MaxSteps/2, len(changes)-MaxSteps))
 	for _, c := range changes[first:min(len(changes), first+MaxSteps)] {
 		s := r.countStep(d, c)
+		c = r.releasedChange(d, c)
 		s.Text, s.State = r.describeChange(c), string(d.Status)
 		if d.running != nil {
 			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]

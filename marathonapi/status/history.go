@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/core/format"
+	"stadion/core/observed"
 	"stadion/marathonapi/types"
 )
 
@@ -112,7 +113,12 @@ func (r *Reader) lastConfigChange(spec core.RunSpec) *types.HistoryEvent {
 	versions := r.View.SpecVersions(spec.SpecID())
 	for n := len(versions) - 1; n > 0; n-- {
 		if !versions[n-1].SameConfig(versions[n]) {
-			return new(r.changeEvent(versions[n-1], versions[n]))
+			before := versions[n-1]
+			// A promotion releases all changes since the stable version.
+			if stable, ok := observed.StableVersion(r.View, spec); ok && core.UnpromotedCanary(spec) != nil {
+				before = stable
+			}
+			return new(r.changeEvent(before, versions[n]))
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/explain"
 	"stadion/core/format"
+	"stadion/core/observed"
 	"stadion/deployments"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -73,6 +74,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	p := &types.Plan{}
 	var t planTotals
 	var title core.PathID
+	var earlierCandidates []string
 	touched, digest := map[core.PathID]bool{}, sha256.New()
 	for _, e := range effects {
 		touched[e.ID], title = true, commonAncestor(title, e.ID)
@@ -80,6 +82,9 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		fmt.Fprintln(digest, e.digestInput(from))
 		p.Title = string(e.ID)
 		if exists && e.To != nil && r.CanView(e.ID) && len(p.Differences) < MaxSteps {
+			if earlier := r.describeEarlierCandidate(from, e.To); earlier != "" {
+				earlierCandidates = append(earlierCandidates, earlier)
+			}
 			if fields := r.changedFields(from, e.To); len(fields) > 0 {
 				p.Title += " " + describeTransition(from, e.To)
 				p.Differences = append(p.Differences, types.Difference{A: e.ID, B: e.ID, Fields: fields})
@@ -92,6 +97,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		p.Title = fmt.Sprintf("%s in %s", format.Count(len(effects), "app"), title)
 	}
 	p.Effects, p.Stops, p.Destroys = t.sentences(), t.replaced+t.stopped, t.destroyed
+	p.Effects = append(p.Effects, earlierCandidates...)
 	if len(p.Effects) == 0 {
 		p.Effects = r.groupSentences(groups)
 	}
@@ -110,6 +116,23 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		}
 	}
 	return p
+}
+
+// describeEarlierCandidate returns a sentence with all fields that a promotion would release, if a new candidate replaces
+// another one. Otherwise, it returns "".
+func (r *Reader) describeEarlierCandidate(from, to core.RunSpec) string {
+	stable, isStored := observed.StableVersion(r.View, to)
+	if !isStored || core.UnpromotedCanary(from) == nil || core.UnpromotedCanary(to) == nil || from.SameConfig(to) {
+		return ""
+	}
+	var names []string
+	for _, field := range r.changedFields(stable, to) {
+		names = append(names, field.Name)
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Promoting %s releases all changes since %s: %s.", to.SpecID(), format.Version(stable), strings.Join(names, ", "))
 }
 
 func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {

@@ -204,9 +204,28 @@ type DeploymentStatus struct {
 	Desired   int             `json:"desired"`
 	WaitsOn   core.PathID     `json:"waitsOn,omitempty"` // the spec that Diagnosis describes
 	Diagnosis *core.Diagnosis `json:"diagnosis,omitempty"`
+	// Candidates lists all apps and pods that a promotion of the whole deployment releases. Held lists those in later steps
+	// that then follow without a promotion of their own.
+	Candidates []core.PathID `json:"candidates,omitempty"`
+	Held       []core.PathID `json:"held,omitempty"`
 	// Steps has at most 30 entries, chosen around the entry for WaitsOn. It is omitted in lists of deployments.
 	Steps  []DeploymentStep `json:"steps,omitempty"`
 	Events []HistoryEvent   `json:"events,omitempty"` // omitted in lists; newest first
+}
+
+// Promotion returns the IDs and the listed steps of everything that a promotion of app releases. An empty app stands for
+// the whole deployment.
+func (d *DeploymentStatus) Promotion(app core.PathID) (ids []core.PathID, steps []DeploymentStep) {
+	ids = []core.PathID{app}
+	if app == "" || slices.Equal(d.Candidates, ids) {
+		ids = slices.Concat(d.Candidates, d.Held)
+	}
+	for _, step := range d.Steps {
+		if slices.Contains(ids, step.Spec) {
+			steps = append(steps, step)
+		}
+	}
+	return ids, steps
 }
 
 // DeploymentStep describes the effect of a deployment on one app or pod.

@@ -43,9 +43,8 @@ var actions = map[string]action{
 		requestAction("POST", "/v2/deployments/ID/pause", "No instances are started or stopped until you resume.")},
 	"resume": {"Resume", "update", "deployment resume ID", "",
 		requestAction("POST", "/v2/deployments/ID/resume", "Continues the deployment from where it was paused.")},
-	"promote": {"Promote", "update", "deployment promote ID", "",
-		deploymentAction("POST", "/v2/deployments/ID/promote", "Keeps %d new and replaces %d old instances.")},
-	"weight": {"Set weight", "update", "deployment weight ID VALUE", "Percent of the traffic", setCanaryWeight},
+	"promote": {"Promote", "update", "deployment promote ID", "", promoteCanaries},
+	"weight":  {"Set weight", "update", "deployment weight ID VALUE", "Percent of the traffic", setCanaryWeight},
 	"stop": {"Stop", "force", "deployment stop ID", "",
 		deploymentAction("DELETE", "/v2/deployments/ID?force=true", "Leaves %d new and %d old instances as they are.")},
 	"revert":     {"Roll back", "update", "deployment rollback ID", "", rollBackDeployment},
@@ -238,23 +237,6 @@ func deploymentAction(method, path, effect string) func(*page, *dialog, bool) er
 		}
 		return requestAction(method, path, fmt.Sprintf(effect, updated, old))(p, q, dryRun)
 	}
-}
-
-func setCanaryWeight(p *page, q *dialog, dryRun bool) error {
-	d, err := p.loadDeployment(q)
-	if err != nil {
-		return err
-	}
-	q.Heading = "Set the canary weight of " + string(d.Title)
-	percent, isValid := core.ParsePercent(strings.TrimSuffix(q.Value, "%"))
-	if !isValid {
-		return &core.Error{Kind: core.BadRequest, Message: "The weight must be a whole percentage from 0 to 100."}
-	}
-	if dryRun {
-		q.Effects = []string{fmt.Sprintf("The gateway sends %d%% of the traffic to the canaries. No instance is replaced.", percent)}
-		return nil
-	}
-	return p.api.Do(p.r.Context(), "POST", "/v2/deployments/"+d.ID+"/weight", map[string]int{"percent": percent}, nil)
 }
 
 func rollBackDeployment(p *page, q *dialog, dryRun bool) error {

@@ -190,7 +190,7 @@ var deploymentCommands = []command{
 		needs: onlyStadion, complete: completeDeployments},
 	{use: "resume DEPLOYMENT", short: "Resume a paused deployment", bind: withOptions((*invocation).resumeDeployment),
 		needs: onlyStadion, complete: completeDeployments},
-	{use: "promote DEPLOYMENT", short: "Promote the canaries and continue the deployment",
+	{use: "promote DEPLOYMENT", short: "Promote the canaries of one app or a deployment",
 		bind: withOptions((*invocation).promoteDeployment), needs: onlyStadion, complete: completeDeployments},
 	{use: "weight DEPLOYMENT N", short: "Send N percent of the traffic to the canaries",
 		run: (*invocation).setCanaryWeight, needs: onlyStadion, complete: completeDeployments},

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -218,49 +217,6 @@ func (c *invocation) resumeDeployment(o *resumeOptions, args []string) error {
 		return err
 	}
 	return c.controlDeployment(o.waitOptions, d, "resume")
-}
-
-type promoteOptions struct {
-	confirmation
-	resumeOptions
-	force bool
-}
-
-func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
-	o.resumeOptions.addFlags(f)
-	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
-}
-
-func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
-	d, err := c.findRunningDeployment(args[0])
-	if err == nil && !o.force {
-		err = c.checkCanariesReady(d)
-	}
-	if err != nil {
-		return err
-	}
-	c.log.printTable(stepTable(d))
-	if err := o.confirm(c, "Promote", ""); err != nil {
-		return err
-	}
-	return c.controlDeployment(o.waitOptions, d, "promote")
-}
-
-func (c *invocation) setCanaryWeight(args []string) error {
-	percent, isValid := core.ParsePercent(strings.TrimSuffix(args[1], "%"))
-	if !isValid {
-		return exitErrorf(exitUsage, "The weight must be a whole percentage from 0 to 100, not %q.", args[1])
-	}
-	d, err := c.findRunningDeployment(args[0])
-	if err != nil {
-		return err
-	}
-	err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/weight", map[string]int{"percent": percent}, nil)
-	if err != nil {
-		return err
-	}
-	c.log.printLine("%s: the canary weight of %s is %d%%.", c.clusterName(), d.Title, percent)
-	return nil
 }
 
 func (c *invocation) rollBackDeployment(o *changeOptions, id string) error {

@@ -45,7 +45,10 @@ type changeWatcher struct {
 
 	stopsAtCanaries bool            // the wait ends when canaries are ready to promote
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
+	candidates      []core.PathID   // the apps and pods that need a promotion
 	canariesReadyAt time.Time       // when the canaries became ready; reset by a failure
+
+	onlyApp core.PathID // set if the other apps of the deployment keep waiting for a promotion
 
 	parts []*watchedPart // set if the change consists of several independent parts
 
@@ -183,7 +186,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 	ids := w.ids()
 	w.canaryDiagnosis = nil
 	if w.deployment != "" {
-		d, err := w.backend.getDeployment(w.deployment)
+		d, err := w.getWatchedDeployment()
 		// If the server no longer knows the deployment, the state of its apps decides the result.
 		if err != nil && !isNotFound(err) {
 			return nil, err
@@ -192,6 +195,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 			current, ids = progressOf(d), w.watchSteps(d)
 			if w.stopsAtCanaries && d.Status == core.StatusCanary {
 				w.canaryDiagnosis = d.Diagnosis
+				w.candidates = d.Candidates
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {
 			if d.Status == core.Status(core.ResultRolledBack) {
@@ -325,7 +329,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 			withHint("See who changed it: stadion history %s", id)
 	}
 	s.StatusDetail = d
-	if d.Serving < d.Attainable() || d.Deployment != "" {
+	if d.Serving < d.Attainable() || d.Deployment != "" && (w.onlyApp == "" || w.running) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {
 		s.servingSince = time.Now()
@@ -422,6 +426,9 @@ func (w *changeWatcher) printSuccess() error {
 	}
 	if a := w.canaryDiagnosis; a != nil {
 		w.log.printLine("%s: %s", w.title, a.Sentence)
+		if len(w.candidates) > 1 {
+			w.suggest("Promote all of %s: stadion deployment promote %s", strings.Join(toStrings(w.candidates), ", "), w.deployment)
+		}
 		for _, advice := range a.Advice {
 			w.suggest("%s", suggestionOf(&advice))
 		}

@@ -100,25 +100,3 @@ func (c *invocation) checkNotSuperseded(d *types.DeploymentStatus) error {
 	}
 	return nil
 }
-
-// checkCanariesReady returns an error if a promotion would continue a deployment whose new instances are not ready.
-func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
-	if d.Diagnosis.FindAdvice(core.AdvicePromote) != nil {
-		return nil
-	}
-	// The diagnosis of a paused deployment never suggests a promotion, even if the canaries are ready. Check the
-	// instance counts too.
-	for _, s := range d.Steps {
-		if s.State != "Now" || s.Desired == 0 || s.New.Serving >= max(1, s.New.Total()) {
-			continue
-		}
-		reason := ""
-		if d.Diagnosis != nil {
-			reason = d.Diagnosis.Sentence
-		}
-		return exitErrorf(exitFailed, "%s", joinWords("The new instances of "+string(s.Spec)+" are not ready.", reason,
-			"Nothing was changed.")).
-			withHint("Details: stadion why %s   Promote anyway: %s --force", s.Spec, c.commandLine())
-	}
-	return nil
-}

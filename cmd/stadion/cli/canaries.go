@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+// findCanaries looks up a running deployment like findRunningDeployment. It also returns the app or pod that name refers
+// to, or "" if name is the ID of the deployment.
+func (c *invocation) findCanaries(name string) (d *types.DeploymentStatus, app core.PathID, err error) {
+	name = c.addLeadingSlash(name)
+	d, err = c.findRunningDeployment(name)
+	if err != nil || name[0] != '/' {
+		return d, "", err
+	}
+	app, err = parseID(name)
+	if err != nil {
+		return nil, "", err
+	}
+	d, err = c.getDeploymentOf(d.ID, app)
+	return d, app, err
+}
+
+// getDeploymentOf returns a deployment whose diagnosis and steps cover the given app or pod.
+func (c *invocation) getDeploymentOf(id string, app core.PathID) (*types.DeploymentStatus, error) {
+	d := &types.DeploymentStatus{}
+	return d, c.api.Get(c.ctx, "/v2/status/deployments/"+id+appQuery(app), d)
+}
+
+func appQuery(app core.PathID) string {
+	if app == "" {
+		return ""
+	}
+	return "?app=" + url.QueryEscape(string(app))
+}
+
+type promoteOptions struct {
+	confirmation
+	resumeOptions
+	force bool
+}
+
+func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
+	o.resumeOptions.addFlags(f)
+	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
+}
+
+func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
+	d, app, err := c.findCanaries(args[0])
+	if err != nil {
+		return err
+	}
+	hasLaterCanaries := slices.ContainsFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Canary != nil && s.State == "Next" })
+	released, steps := d.Promotion(app)
+	d.Steps = steps
+	if !o.force {
+		if err := c.checkCanariesReady(d); err != nil {
+			return err
+		}
+	}
+	c.log.printTable(stepTable(d))
+	if len(released) > 1 {
+		c.log.printLine("The promotion releases %s.", strings.Join(toStrings(released), ", "))
+	}
+	if err := o.confirm(c, "Promote", ""); err != nil {
+		return err
+	}
+	err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/promote"+appQuery(app), nil, nil)
+	if err != nil {
+		return err
+	}
+	c.log.printLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(app, d.Title))
+	waiting := slices.DeleteFunc(d.Candidates, func(id core.PathID) bool { return slices.Contains(released, id) })
+	if len(waiting) > 0 {
+		c.log.printLine("The canaries of %s keep waiting.", strings.Join(toStrings(waiting), ", "))
+	}
+	switch {
+	case !o.wait:
+		return nil
+	case app == "" || len(waiting) == 0 && !hasLaterCanaries:
+		return c.awaitDeployment(o.waitOptions, d.ID)
+	}
+	w := c.newWatcher(&changeOptions{waitOptions: o.waitOptions}, change{ids: []core.PathID{app}}, &preview{})
+	w.deployment = d.ID
+	w.onlyApp = app
+	return w.await()
+}
+
+// getWatchedDeployment returns the watched deployment. If onlyApp is set, the result is reduced to that app's part, and
+// counts as finished when that part has finished.
+func (w *changeWatcher) getWatchedDeployment() (*types.DeploymentStatus, error) {
+	if w.onlyApp == "" {
+		return w.backend.getDeployment(w.deployment)
+	}
+	d, err := w.getDeploymentOf(w.deployment, w.onlyApp)
+	d.Steps = slices.DeleteFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Spec != w.onlyApp })
+	for _, s := range d.Steps {
+		d.Ready = min(s.New.Serving, s.Desired)
+		d.Desired = s.Desired
+		if s.State == "Done" {
+			d.Ended = w.now()
+			d.Status = core.Status(core.ResultDone)
+		}
+	}
+	return d, err
+}
+
+// checkCanariesReady returns an error if a promotion would continue a step whose new instances are not ready.
+func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
+	for _, s := range d.Steps {
+		isAdvised := s.Spec == d.WaitsOn && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
+		hasNoRoom := s.Canary != nil && s.Canary.Desired == 0
+		// The diagnosis describes one app, and suggests no promotion during a pause. Check the instance counts too.
+		if isAdvised || hasNoRoom || s.State != "Now" || s.Desired == 0 || s.New.Serving >= max(1, s.New.Total()) {
+			continue
+		}
+		reason := ""
+		if d.Diagnosis != nil && s.Spec == d.WaitsOn {
+			reason = d.Diagnosis.Sentence
+		}
+		return exitErrorf(exitFailed, "%s", joinWords("The new instances of "+string(s.Spec)+" are not ready.", reason,
+			"Nothing was changed.")).
+			withHint("Details: stadion why %s   Promote anyway: %s --force", s.Spec, c.commandLine())
+	}
+	return nil
+}
+
+func (c *invocation) setCanaryWeight(args []string) error {
+	percent, isValid := core.ParsePercent(strings.TrimSuffix(args[1], "%"))
+	if !isValid {
+		return exitErrorf(exitUsage, "The weight must be a whole percentage from 0 to 100, not %q.", args[1])
+	}
+	d, app, err := c.findCanaries(args[0])
+	if err != nil {
+		return err
+	}
+	err = c.api.Do(c.ctx, http.MethodPost, "/v2/deployments/"+d.ID+"/weight"+appQuery(app), map[string]int{"percent": percent}, nil)
+	if err != nil {
+		return err
+	}
+	affected := cmp.Or(string(app), strings.Join(toStrings(d.Candidates), ", "))
+	c.log.printLine("%s: the canary weight of %s is %d%%.", c.clusterName(), affected, percent)
+	return nil
+}

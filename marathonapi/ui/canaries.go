@@ -1,0 +1,77 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+// loadCanaries fetches the deployment for a dialog whose ID names an app, a pod or a deployment. The app result is empty
+// in the last case.
+func (p *page) loadCanaries(q *dialog) (d types.DeploymentStatus, app core.PathID, err error) {
+	id := q.IDs[0]
+	if strings.HasPrefix(id, "/") {
+		var detail types.StatusDetail
+		err = p.get("/v2/status/apps"+id, &detail)
+		if err != nil {
+			return d, "", err
+		}
+		if detail.Deployment == "" {
+			return d, "", core.Errorf(core.Conflict, "%s has no canaries awaiting promotion.", id)
+		}
+		app = detail.ID
+		id = detail.Deployment
+	}
+	err = p.get("/v2/status/deployments/"+id, &d, "app", string(app))
+	return d, app, err
+}
+
+func (p *page) postToCanaries(deployment, action string, app core.PathID, body any) error {
+	query := encodeQuery(url.Values{}, []string{"app", string(app)})
+	return p.api.Do(p.r.Context(), "POST", "/v2/deployments/"+deployment+"/"+action+query, body, nil)
+}
+
+func promoteCanaries(p *page, q *dialog, dryRun bool) error {
+	d, app, err := p.loadCanaries(q)
+	if err != nil {
+		return err
+	}
+	if !dryRun {
+		return p.postToCanaries(d.ID, "promote", app, nil)
+	}
+	ids, steps := d.Promotion(app)
+	q.Heading = fmt.Sprintf("Promote %s?", cmp.Or(app, d.Title))
+	q.Digest = fmt.Sprint(d.ID, ids) // A newer candidate needs a new confirmation.
+	details := make(map[core.PathID]string)
+	for _, s := range steps {
+		details[s.Spec] = fmt.Sprintf(" (%s). Keeps %d new and replaces %d old instances", s.Text, s.New.Total(), s.Old.Total())
+		if len(s.Fields) > 0 {
+			q.Differences = append(q.Differences, types.Difference{A: s.Spec, B: s.Spec, Fields: s.Fields})
+		}
+	}
+	for _, id := range ids {
+		q.Effects = append(q.Effects, fmt.Sprintf("Releases %s%s.", id, details[id]))
+	}
+	return nil
+}
+
+func setCanaryWeight(p *page, q *dialog, dryRun bool) error {
+	d, app, err := p.loadCanaries(q)
+	if err != nil {
+		return err
+	}
+	q.Heading = "Set the canary weight of " + string(cmp.Or(app, d.Title))
+	percent, isValid := core.ParsePercent(strings.TrimSuffix(q.Value, "%"))
+	if !isValid {
+		return &core.Error{Kind: core.BadRequest, Message: "The weight must be a whole percentage from 0 to 100."}
+	}
+	if dryRun {
+		q.Effects = []string{fmt.Sprintf("The gateway sends %d%% of the traffic to the canaries. No instance is replaced.", percent)}
+		return nil
+	}
+	return p.postToCanaries(d.ID, "weight", app, map[string]int{"percent": percent})
+}
