@@ -159,6 +159,7 @@ func (b *bench) suites() []suite {
 		{[]string{"PG5"}, b.growthOfAgents},
 		{[]string{"PG6"}, b.growthOfPending},
 		{[]string{"P10", "P23", "P24", "P27", "P28", "PG7"}, b.measureStoredState},
+		{[]string{"P33"}, b.measureAgedFailover},
 		{[]string{"P13"}, b.measureLargestValue},
 		{[]string{"P29"}, b.measureAgentLoss},
 		{[]string{"P17"}, b.deploymentsAndQueue},

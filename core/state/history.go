@@ -122,7 +122,8 @@ func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
 		if !ok || n > d.Number-MaxEndedDeployments && s.history.changes.Len()+len(d.Specs) <= MaxEndedChanges {
 			break
 		}
-		s.dropEndedDeployment(oldest)
+		s.unsetEndedDeployment(oldest)
+		s.record(TableEndedDeployment, EndedDeploymentKey(oldest), nil)
 	}
 	s.setEndedDeployment(d)
 	s.record(TableEndedDeployment, EndedDeploymentKey(d), d)
@@ -138,7 +139,7 @@ func (s *State) setEndedDeployment(d *core.EndedDeployment) {
 	}
 }
 
-func (s *State) dropEndedDeployment(d *core.EndedDeployment) {
+func (s *State) unsetEndedDeployment(d *core.EndedDeployment) {
 	s.history.deployments.Delete(d.Number)
 	for _, c := range d.Specs {
 		s.history.changes.Delete(changeKey(c.ID, d))
@@ -146,7 +147,6 @@ func (s *State) dropEndedDeployment(d *core.EndedDeployment) {
 			s.addHistoryRef(versionRef{c.ID, c.From}, -1)
 		}
 	}
-	s.record(TableEndedDeployment, EndedDeploymentKey(d), nil)
 }
 
 // AddEndedInstance assigns e.Number and adds e to its spec's history, replacing the oldest entry if the history is

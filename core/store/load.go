@@ -22,7 +22,11 @@ const maxQuarantined = 1000
 //
 // Load returns ErrFenced if another leader has taken over, ErrNewerSchema if a later release wrote the data, and
 // ErrUnavailable if etcd does not respond. It never returns a partial state.
-func (s *Store) Load(ctx context.Context) (*state.State, error) {
+func (s *Store) Load(ctx context.Context) (*state.State, error) { return s.LoadWith(ctx, nil) }
+
+// LoadWith is like Load, but takes the history from a running Preloader if its copy is current. The Preloader may be nil,
+// and stops after its first use.
+func (s *Store) LoadWith(ctx context.Context, p *Preloader) (*state.State, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.parts, s.unknown, s.quarantined = map[string]int{}, map[string]unknownFields{}, nil
@@ -33,7 +37,14 @@ func (s *Store) Load(ctx context.Context) (*state.State, error) {
 		return nil, fmt.Errorf("load: %w", err)
 	}
 	l := &loader{s: s, st: state.New(), parts: map[string][]byte{}, caches: make([]decodeCache, runtime.GOMAXPROCS(0))}
-	if err := l.read(ctx); err != nil {
+	l.ranges = []keyRange{{s.root, prefixEnd(s.root)}}
+	if p != nil {
+		history := p.take(ctx, s)
+		if history != nil {
+			l.startFrom(history)
+		}
+	}
+	if err := l.read(ctx, l.addRow); err != nil {
 		return nil, fmt.Errorf("load: %w", err)
 	}
 	seq, err := parseSeq(l.seq)
@@ -88,11 +99,16 @@ func (s *Store) checkSchema(ctx context.Context) error {
 type loader struct {
 	s         *Store
 	st        *state.State
+	ranges    []keyRange // the keys to read
+	rev       int64      // revision to read at; 0 means the current one, and requires a single range
 	seq       string
 	parts     map[string][]byte // parts of split values, by relative key
 	splitRows []keyValue        // rows whose value is split
 	caches    []decodeCache     // one cache of shared values per decoding goroutine
 }
+
+// keyRange holds the full keys in [from, end).
+type keyRange struct{ from, end string }
 
 // loadedRow is a key that has been read but not yet added to the state.
 type loadedRow struct {
@@ -103,27 +119,34 @@ type loadedRow struct {
 	err     error
 }
 
-// read scans all keys page by page at one revision. It fetches the next page while it decodes the current one.
-func (l *loader) read(ctx context.Context) error {
+// read passes the rows in l.ranges to add. It fetches the next page while it decodes the current one.
+func (l *loader) read(ctx context.Context, add func(*loadedRow)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	pages := make(chan []loadedRow, 1)
 	failed := make(chan error, 1)
 	go func() {
 		defer close(pages)
-		failed <- l.fetch(ctx, pages)
+		for _, keys := range l.ranges {
+			err := l.fetch(ctx, keys, pages)
+			if err != nil {
+				failed <- err
+				return
+			}
+		}
+		failed <- nil
 	}()
 	for rows := range pages {
 		l.decodeAll(rows)
 		for i := range rows {
-			l.addRow(&rows[i])
+			add(&rows[i])
 		}
 	}
 	return <-failed
 }
 
-func (l *loader) fetch(ctx context.Context, pages chan<- []loadedRow) error {
-	return l.s.scanPages(ctx, l.s.root, prefixEnd(l.s.root), 0, func(pairs []keyValue) error {
+func (l *loader) fetch(ctx context.Context, keys keyRange, pages chan<- []loadedRow) error {
+	return l.s.scanPages(ctx, keys.from, keys.end, l.rev, func(pairs []keyValue) error {
 		rows := make([]loadedRow, len(pairs))
 		for i, kv := range pairs {
 			rows[i] = loadedRow{key: strings.TrimPrefix(kv.key, l.s.root), raw: kv.value}

@@ -94,6 +94,9 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	}
 	defer background.Wait()
 	defer stopBackground()
+	preloadCtx, stopPreloader := context.WithCancel(ctx)
+	defer stopPreloader()
+	preloader := startPreloader(preloadCtx, &background, client, o)
 	l.serve(election.Handler(access.guard(o, front)), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
@@ -103,7 +106,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 		return err
 	}
 	t := &term{opts: o, failpoint: failpoint, client: client, lease: lease, front: front, log: o.Log, listeners: l,
-		address: identity, access: access, id: lease.Rev}
+		address: identity, access: access, id: lease.Rev, preloader: preloader}
 	err = t.lead(ctx)
 	if rollbackErr := election.RolledBack(); rollbackErr != nil {
 		return rolledBackError(rollbackErr)

@@ -48,6 +48,7 @@ type term struct {
 	listeners     *Listeners
 	log           *zap.Logger
 	store         *store.Store
+	preloader     *store.Preloader // nil except in the first term of the process
 	loop          *loop.Loop
 	drivers       drivers
 	fence         *fence.Fence
@@ -307,7 +308,7 @@ func instancesWithoutFrameworkID(st *state.State) (engine core.Engine, instances
 // is unavailable, until the lease expires or ctx is done.
 func (t *term) load(ctx context.Context) (*state.State, error) {
 	for {
-		st, err := t.store.Load(ctx)
+		st, err := t.store.LoadWith(ctx, t.preloader)
 		if err == nil {
 			err = t.beginFence(ctx)
 		}
