@@ -104,11 +104,11 @@ func TestHealthyTimeCountsOnlyObservedTime(t *testing.T) {
 func TestHealthyTimeNeedsConsecutiveSuccesses(t *testing.T) {
 	r := newRig(t)
 	old := r.deployRunning(`{"id":"/web"}`)
-	r.put(`{"id":"/web","cmd":"new","healthChecks":[{"intervalSeconds":60}],` + rollbackLabel + `}`)
+	r.put(`{"id":"/web","cmd":"new","healthChecks":[{}],"labels":{"STADION_ROLLBACK":"healthy=4s"}}`)
 	r.launchAndRun("/web", "b")
 	id := r.otherInstances("/web", old)[0]
 	probes := r.probe(id, ProbeHealthy).Probes
-	if len(probes) != 1 || probes[0].InitialDelayMs != 10000 {
+	if len(probes) != 1 || probes[0].InitialDelayMs != 4000 {
 		t.Errorf("probes = %+v, want one at the end of the healthy time", probes)
 	}
 	r.wait(20 * time.Second)
@@ -116,7 +116,7 @@ func TestHealthyTimeNeedsConsecutiveSuccesses(t *testing.T) {
 	r.probe(id, ProbeFailed)
 	r.probe(id, ProbeHealthy)
 	r.wantKept("after a failure", old[0], true)
-	r.wait(10 * time.Second)
+	r.wait(4 * time.Second)
 	r.probe(id, ProbeHealthy)
 	r.wantKept("after the healthy time", old[0], false)
 }

@@ -378,7 +378,8 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		}
 		w.log.printLine("%s", text)
 		isFatal := failureCount >= maxInstanceFailures || w.isBrief
-		if isFatal && !(w.isProtected() && w.running) {
+		isLeftToServer := w.isProtected() && w.running
+		if isFatal && !isLeftToServer {
 			return w.startFailureError(s.StatusDetail, i)
 		}
 	}
