@@ -9,6 +9,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -35,12 +36,29 @@ func openZooKeeper(servers []string, user, password string) (ZooKeeper, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to ZooKeeper %s: %w", strings.Join(servers, ","), err)
 	}
-	if user != "" {
-		// The error can be ignored. It only means that the client is not connected yet, and the client resends the
-		// credentials whenever it connects.
-		go func() { _ = conn.AddAuth("digest", []byte(user+":"+password)) }()
+	if user == "" {
+		return conn, nil
 	}
-	return conn, nil
+	return &digestSession{Conn: conn, credentials: []byte(user + ":" + password)}, nil
+}
+
+// digestSession sends its credentials before each listing until ZooKeeper has accepted them. The client resends credentials
+// after a reconnection only if they were accepted once.
+type digestSession struct {
+	*zk.Conn
+	credentials []byte
+	isAccepted  atomic.Bool
+}
+
+func (s *digestSession) ChildrenW(path string) ([]string, *zk.Stat, <-chan zk.Event, error) {
+	if !s.isAccepted.Load() {
+		err := s.AddAuth("digest", s.credentials)
+		if err != nil {
+			return nil, nil, nil, fmt.Errorf("authenticate: %w", err)
+		}
+		s.isAccepted.Store(true)
+	}
+	return s.Conn.ChildrenW(path)
 }
 
 // dialWithDeadline returns a dialer whose connections cap every read and write deadline at the given limit from now.

@@ -14,11 +14,14 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"stadion/offers"
 )
+
+const setAuth = 100 // the operation that sends credentials
 
 // zooKeeperServer implements enough of the ZooKeeper protocol for the real client: sessions, credentials, one node with
 // children, and child watches.
@@ -31,6 +34,8 @@ type zooKeeperServer struct {
 	watch map[net.Conn]bool
 	conns map[net.Conn]bool
 	done  sync.WaitGroup
+
+	authsToDrop atomic.Int32 // number of times that the server disconnects instead of accepting credentials
 }
 
 func newZooKeeperServer(t *testing.T) *zooKeeperServer {
@@ -109,6 +114,9 @@ func (k *zooKeeperServer) serve(conn net.Conn) {
 		if err != nil || len(b) < 8 {
 			return
 		}
+		if binary.BigEndian.Uint32(b[4:]) == setAuth && k.authsToDrop.Add(-1) >= 0 {
+			return
+		}
 		reply := k.respond(conn, binary.BigEndian.Uint32(b), int32(binary.BigEndian.Uint32(b[4:])), b[8:])
 		if _, err := conn.Write(reply); err != nil {
 			return
@@ -117,7 +125,7 @@ func (k *zooKeeperServer) serve(conn net.Conn) {
 }
 
 func (k *zooKeeperServer) respond(conn net.Conn, xid uint32, op int32, body []byte) []byte {
-	const getData, getChildren2, setAuth, noNode, statSize = 4, 12, 100, 0xFFFFFF9B, 68
+	const getData, getChildren2, noNode, statSize = 4, 12, 0xFFFFFF9B, 68
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	text := func(b []byte) string { return string(b[4 : 4+binary.BigEndian.Uint32(b)]) }
@@ -157,9 +165,11 @@ func (k *zooKeeperServer) set(nodes map[string]string) {
 	}
 }
 
-// F15 with the real ZooKeeper client: the driver authenticates, finds the leader, and detects a leader change.
+// F15 with the real ZooKeeper client: the driver authenticates, finds the leader, and detects a leader change. Its
+// first attempt to authenticate fails.
 func TestF15RealZooKeeperClient(t *testing.T) {
 	keeper := newZooKeeperServer(t)
+	keeper.authsToDrop.Store(1)
 	first, second := newFakeMaster(t), newFakeMaster(t)
 	keeper.set(map[string]string{"json.info_0000000002": announcement(first.URL), "info_0000000001": "older form"})
 	h := start(t, testConfig("zk://user:secret@"+keeper.Addr().String()+"/mesos"), "")
