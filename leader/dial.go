@@ -72,7 +72,7 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 	cfg := clientv3.Config{Endpoints: e.Endpoints, TLS: e.TLS, Username: e.Username, Password: e.Password,
 		Logger:      e.Log,
 		DialTimeout: e.Timeout, DialKeepAliveTime: keepAliveTime, DialKeepAliveTimeout: keepAliveTimeout,
-		PermitWithoutStream: true, DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnectParams),
+		PermitWithoutStream: true, DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnectParams), grpc.WithNoProxy(),
 			grpc.WithChainUnaryInterceptor(requireLeaderUnary), grpc.WithChainStreamInterceptor(requireLeaderStream),
 			grpc.WithInitialWindowSize(streamWindow), grpc.WithInitialConnWindowSize(connWindow)}}
 	endpoints := strings.Join(e.Endpoints, ", ")
@@ -95,6 +95,13 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 			return nil, fmt.Errorf("etcd at %s is not responding: %w", endpoints, e.addCause(lastErr))
 		}
 	}
+}
+
+// NewClient returns a client without waiting for a member or a quorum, for callers that examine a broken cluster. Like Dial,
+// it ignores the proxy of the environment.
+func NewClient(endpoints []string, config *tls.Config) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{Endpoints: endpoints, TLS: config, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithNoProxy()}})
 }
 
 // addCause adds the underlying cause to the client's "deadline exceeded" error, such as a closed port or a rejected

@@ -15,6 +15,7 @@ var mayImport = map[string][]string{
 	"core":           {"core/calendar"},
 	"core/cafile":    {},
 	"core/calendar":  {},
+	"core/envproxy":  {},
 	"core/fair":      {"core"},
 	"core/redact":    {},
 	"core/discovery": {},
@@ -131,7 +132,7 @@ var mayImport = map[string][]string{
 }
 
 // utilities are small packages without state or I/O that every package may import.
-var utilities = []string{"core/discovery", "core/fair", "core/redact"}
+var utilities = []string{"core/discovery", "core/envproxy", "core/fair", "core/redact"}
 
 var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
 	"marathonapi/definitions", "marathonapi/jobs/dialect", "marathonapi/jobs", "offers"}

@@ -17,6 +17,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/version"
+	"stadion/core/envproxy"
 	"stadion/offers/fetch"
 	"stadion/offers/minimesos/agent"
 )
@@ -37,6 +38,7 @@ func main() {
 	if len(os.Args) > 1 && hiddenCommands[os.Args[1]] != nil {
 		os.Exit(hiddenCommands[os.Args[1]](os.Args[2:]))
 	}
+	envproxy.Exempt(installation.Layout{}.ServerHosts()...)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := commandFor(os.Args[1:]).ExecuteContext(ctx)
 	stop()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"stadion/core/cafile"
+	"stadion/core/envproxy"
 	"stadion/marathonapi/types"
 )
 
@@ -38,6 +39,8 @@ type Options struct {
 	// ignored.
 	HTTP   *http.Client
 	Dialer *net.Dialer // default: the dialer of http.DefaultTransport
+	// IsInCluster makes the default HTTP client ignore the proxy of the environment.
+	IsInCluster bool
 
 	// StreamTimeout is how long an event stream may receive no data before it fails. The default is one minute.
 	StreamTimeout time.Duration
@@ -91,6 +94,9 @@ func New(urls []string, opts Options) (*Client, error) {
 		transport, err := newTransport(opts.CAFile)
 		if err != nil {
 			return nil, err
+		}
+		if opts.IsInCluster {
+			transport.Proxy = envproxy.Never
 		}
 		if opts.Dialer != nil {
 			transport.DialContext = opts.Dialer.DialContext

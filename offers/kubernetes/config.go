@@ -10,14 +10,14 @@ import (
 
 	"github.com/go-logr/logr"
 	"github.com/go-logr/logr/funcr"
+	"go.uber.org/zap"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
-	"go.uber.org/zap"
-
 	"stadion/core"
+	"stadion/core/envproxy"
 	"stadion/offers"
 	"stadion/offers/fence"
 )
@@ -96,6 +96,9 @@ func (c *Config) restConfig() (*rest.Config, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load Kubernetes client configuration: %w", err)
+	}
+	if out.Proxy == nil { // The kubeconfig has no proxy-url.
+		out.Proxy = envproxy.Never
 	}
 	out.QPS = -1
 	out.ContentType = "application/vnd.kubernetes.protobuf"

@@ -248,7 +248,7 @@ func NewClient(f *flags.Values, api API) (*client.Client, error) {
 	}
 	c, err := client.New(api.URLs, client.Options{User: api.User, Password: api.Password, Token: api.Token,
 		CAFile: cmp.Or(f.String("marathon_ca_cert"), api.CAFile), UserAgent: "stadion-gateway",
-		StreamTimeout: watch.StreamTimeout, Dialer: apiDialer})
+		StreamTimeout: watch.StreamTimeout, Dialer: apiDialer, IsInCluster: true})
 	if err != nil {
 		return nil, fmt.Errorf("--marathon: %w", err)
 	}

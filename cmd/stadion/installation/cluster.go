@@ -46,6 +46,19 @@ func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
 	return &Cluster{Etcd: client, Layout: l}, nil
 }
 
+// ServerHosts returns the hosts in EndpointsFile. It returns nil if this machine is not a server, or if the user may not read
+// the file.
+func (l Layout) ServerHosts() (hosts []string) {
+	contents, _ := l.Read(EndpointsFile)
+	for endpoint := range strings.FieldsSeq(string(contents)) {
+		u, err := url.Parse(endpoint)
+		if err == nil {
+			hosts = append(hosts, u.Hostname())
+		}
+	}
+	return hosts
+}
+
 // Close closes the connection.
 func (c *Cluster) Close() { _ = c.Etcd.Close() }
 

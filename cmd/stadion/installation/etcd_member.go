@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"stadion/core/envproxy"
 )
 
 // maxLearners is above etcd's default of one, so that an abandoned join does not block the next join.
@@ -70,6 +72,7 @@ func EtcdConfig(l Layout, m Machine) *embed.Config {
 // RunEtcdMember runs this machine's etcd member until ctx is canceled. The error matches ErrNotMember if the member has
 // lost its data, has been removed from the cluster, or has been left behind by a recovery.
 func RunEtcdMember(ctx context.Context, l Layout) error {
+	envproxy.Exempt("*") // The transport between etcd's members has no option for this.
 	m, err := l.Machine()
 	if err != nil {
 		return err

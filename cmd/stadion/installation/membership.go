@@ -12,9 +12,9 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 
 	"stadion/core/store"
+	"stadion/leader"
 	"stadion/offers/fence"
 )
 
@@ -75,7 +75,7 @@ func (e Environment) etcdPrefix() string {
 func queryMembership(ctx context.Context, endpoint string, config *tls.Config, host, prefix string) verdict {
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), statusTimeout)
 	defer cancel()
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: config, Logger: zap.NewNop()})
+	client, err := leader.NewClient([]string{endpoint}, config)
 	if err != nil {
 		return undecided
 	}

@@ -13,7 +13,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
-	"go.uber.org/zap"
 
 	"stadion/leader"
 )
@@ -38,7 +37,7 @@ func (l Layout) CheckRecovery(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Fields(string(endpoints)), TLS: config, Logger: zap.NewNop()})
+	client, err := leader.NewClient(strings.Fields(string(endpoints)), config)
 	if err != nil {
 		return err
 	}

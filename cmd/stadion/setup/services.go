@@ -141,7 +141,8 @@ func (r *run) startServer(ctx context.Context) error {
 		// The operator may have changed the settings since the server was started.
 		return r.start(ctx, installation.ServerUnit, false, func(context.Context) error { return nil })
 	}
-	api, err := client.New([]string{"https://" + address}, client.Options{CAFile: r.Layout.Path(installation.TrustedCAsFile)})
+	api, err := client.New([]string{"https://" + address},
+		client.Options{CAFile: r.Layout.Path(installation.TrustedCAsFile), IsInCluster: true})
 	if err != nil {
 		return err
 	}

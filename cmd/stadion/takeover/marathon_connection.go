@@ -62,7 +62,7 @@ func (i marathonInfo) forwardingScheme() string {
 
 // newClient returns a client for the given URL with the source's credentials and CAs.
 func (s Source) newClient(address string) (*client.Client, error) {
-	o := client.Options{CAFile: s.CAFile}
+	o := client.Options{CAFile: s.CAFile, IsInCluster: true}
 	if u, err := url.Parse(s.URL); err == nil && u.User != nil {
 		o.User = u.User.Username()
 		o.Password, _ = u.User.Password()
@@ -89,7 +89,7 @@ func (s Source) Validate() error {
 
 // requiresPassword reports whether Marathon rejects requests that have no credentials.
 func (s Source) requiresPassword(ctx context.Context) (bool, error) {
-	anonymous, err := client.New([]string{WithoutCredentials(s.URL)}, client.Options{CAFile: s.CAFile})
+	anonymous, err := client.New([]string{WithoutCredentials(s.URL)}, client.Options{CAFile: s.CAFile, IsInCluster: true})
 	if err != nil {
 		return false, err
 	}

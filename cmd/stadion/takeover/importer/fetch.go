@@ -66,7 +66,7 @@ type Fetcher struct {
 
 // NewFetcher returns a Fetcher. It does not connect, so an error means that the options are invalid.
 func NewFetcher(o Options) (*Fetcher, error) {
-	marathon, err := client.New([]string{o.From}, client.Options{CAFile: o.CAFile})
+	marathon, err := client.New([]string{o.From}, client.Options{CAFile: o.CAFile, IsInCluster: true})
 	if err != nil {
 		return nil, err
 	}

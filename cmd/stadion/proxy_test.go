@@ -1,0 +1,41 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestProxyIsDecidedForEveryClient finds the clients that would use the proxy of the environment by default. Tests on loopback
+// cannot find them, because no proxy applies to loopback. Package envproxy has the rule.
+func TestProxyIsDecidedForEveryClient(t *testing.T) {
+	readsEnvironment := regexp.MustCompile(`http\.(DefaultClient|DefaultTransport|ProxyFromEnvironment|(Get|Head|Post)\()|` +
+		`clientv3\.New\(|\bclient\.New\(|BuildConfigFromFlags|api\.DefaultConfig\(`)
+	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
+	outside := []string{"cmd/stadion/cli/contexts.go", "cmd/stadion/controllers/autoscale/queries.go",
+		"cmd/stadion/gateway/consul/registrar.go", "core/secrets/vault.go", "core/store/etcdtest/etcd.go",
+		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go"}
+	comments := regexp.MustCompile(`(?m)^\s*//.*`)
+	root := os.DirFS("../..")
+	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, _ error) error {
+		if slices.Contains([]string{".ci", "bin", "compat-tests"}, name) {
+			return fs.SkipDir
+		}
+		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
+			return nil
+		}
+		source, err := fs.ReadFile(root, name)
+		source = comments.ReplaceAll(source, nil)
+		usesProxy := readsEnvironment.Match(source) && !optsOut.Match(source)
+		if usesProxy != slices.Contains(outside, name) {
+			t.Errorf("%s uses the proxy of the environment: %t, want %t", name, usesProxy, !usesProxy)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
