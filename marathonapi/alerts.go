@@ -50,6 +50,7 @@ func (s *Server) listAlertConditions(r *request) error {
 	apps := s.statusReader(r)
 	runs := jobs.Reader{View: apps.View, CanView: apps.CanView}
 	conditions := append(apps.AlertConditions(), runs.AlertConditions()...)
+	conditions = s.appendProblemConditions(r, conditions)
 	return r.respond(http.StatusOK, types.AlertConditions{Stale: apps.IsStoreUnavailable,
 		Conditions: append(conditions, s.clientConditions(r)...)})
 }

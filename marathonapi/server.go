@@ -127,8 +127,10 @@ type Deps struct {
 	Autoscaler  Autoscaler
 	// Installation checks the servers and the etcd members. If it is nil, types.InstallationPath lists none.
 	Installation func(context.Context) types.Installation
-	Log          *zap.Logger
-	Now          func() time.Time
+	// LastInstallation returns a recent result of Installation without waiting. It may be nil.
+	LastInstallation func() types.Installation
+	Log              *zap.Logger
+	Now              func() time.Time
 }
 
 // Server is the HTTP API of one process. It serves requests as the leader. A standby wraps it in a
@@ -162,6 +164,8 @@ type Server struct {
 	autoscaler   Autoscaler                               // may be nil
 	installation func(context.Context) types.Installation // may be nil
 
+	lastInstallation func() types.Installation // may be nil
+
 	backups    Backups
 	backupSlot chan struct{} // held by the backup or restore in progress
 
@@ -185,6 +189,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.backups, s.backupSlot = deps.Backups, make(chan struct{}, 1)
 	s.autoscaler = deps.Autoscaler
 	s.installation = deps.Installation
+	s.lastInstallation = deps.LastInstallation
 	s.stats.registry = deps.Metrics
 	s.capacity = deps.Capacity
 	if s.stats.registry == nil {
@@ -204,6 +209,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.setGauges()
 	s.setStorageGauges()
 	s.setClientGauges()
+	s.setProblemGauges()
 	s.names.HandedOver = s.handedOverRouting
 	if s.log == nil {
 		s.log = zap.NewNop()

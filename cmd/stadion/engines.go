@@ -80,7 +80,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 		if err := cfg.Validate(); err != nil {
 			return nil, exitWith(exitFlag, "invalid value of --master or a related flag: %w", err)
 		}
-		out = append(out, server.Engine{Name: core.Mesos,
+		out = append(out, server.Engine{Name: core.Mesos, Probe: cfg.Probe,
 			HolderReader: func(id string) fence.Reader { return mesos.HolderReader(cfg, id) },
 			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
 				cfg := cfg
@@ -101,7 +101,7 @@ func enabledEngines(f *flags.Values, host string, m *machine.Config, patches *ku
 			return nil, exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 		}
 		out = append(out, server.Engine{Name: kubernetes.EngineName,
-			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(),
+			Unsupported: cfg.Checker(), DryRun: cfg.DryRunner(), Probe: cfg.Prober(),
 			PolicyOf: cfg.Patches.PolicyOf, PolicyFile: f.Kubernetes.PatchFile, LoadPolicies: cfg.Patches.Load,
 			HolderReader: func(string) fence.Reader { return kubernetes.HolderReader(cfg) },
 			New: func(l server.Leadership, sink func(offers.Event)) server.Driver {

@@ -16,8 +16,10 @@ import (
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/version"
 	"stadion/core/envproxy"
+	"stadion/marathonapi/types"
 	"stadion/offers/fetch"
 	"stadion/offers/minimesos/agent"
 )
@@ -35,19 +37,32 @@ var hiddenCommands = map[string]func(args []string) (code int){
 }
 
 func main() {
+	installation.RecordCrashes()
 	if len(os.Args) > 1 && hiddenCommands[os.Args[1]] != nil {
 		os.Exit(hiddenCommands[os.Args[1]](os.Args[2:]))
 	}
 	envproxy.Exempt(installation.Layout{}.ServerHosts()...)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := commandFor(os.Args[1:]).ExecuteContext(ctx)
+	err := commandFor(os.Args[1:]).ExecuteContext(withLocalCheck(ctx))
 	stop()
+	installation.RecordExit(err)
 	if e, ok := errors.AsType[*cli.Error](err); ok {
 		e.Print(os.Stderr)
 	} else if err != nil {
 		fmt.Fprintln(os.Stderr, "stadion:", err)
 	}
 	os.Exit(exitCodeOf(err))
+}
+
+// withLocalCheck lets "stadion cluster" work without a login if root runs it on a server of "stadion setup".
+func withLocalCheck(ctx context.Context) context.Context {
+	layout := installation.Layout{}
+	machine, err := layout.Machine()
+	if err != nil || !machine.IsServer || os.Geteuid() != 0 {
+		return ctx
+	}
+	return cli.WithLocalCheck(ctx, cli.LocalCheck{Hosts: append([]string{machine.Host}, layout.ServerHosts()...),
+		Run: func() (types.Installation, types.Cluster) { return server.CheckLocally(ctx, layout, machine) }})
 }
 
 // commandFor returns the command that executes the program's arguments.

@@ -191,6 +191,7 @@ func serviceMain(run func(context.Context) error) func(args []string) int {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		defer stop()
 		err := run(ctx)
+		installation.RecordExit(err)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "stadion:", err)
 		}

@@ -26,7 +26,7 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 		`'{"id":"/g'$n'"}' && echo '"/g'$n'"' >>/run/acknowledged; done; touch /run/stopped) >/dev/null 2>&1 &`)
 	expectNoLoss := func() {
 		t.Helper()
-		first.Await(cli + "cluster" + trust)
+		first.Await(cli + "cluster" + trust + " >/run/health || grep -A1 '^Only one server' /run/health | grep '^  server'")
 		first.Run(curl(first, password, "/v2/groups") + " >/run/groups; test -s /run/acknowledged; " +
 			"while read -r id; do grep -qF $id /run/groups; done </run/acknowledged")
 		first.Run(cli + "task list -o name" + trust + " | diff - /run/tasks")

@@ -180,6 +180,16 @@ var table = []Metric{
 	{"stadion.autoscale.blocked.gauge", GaugeKind, "Number of apps whose autoscaler is restricted by a safeguard."},
 	{"stadion.files.refused.gauge", GaugeKind,
 		"Number of credentials, permissions and TLS configurations whose files failed to reload."},
+	{"stadion.problems.redundancy.gauge", GaugeKind, "Number of problems of servers and etcd members that are down or cut off."},
+	{"stadion.problems.too-few-servers.gauge", GaugeKind, "Number of problems caused by too few servers."},
+	{"stadion.problems.disk.gauge", GaugeKind, "Number of servers whose disk is almost full."},
+	{"stadion.problems.clone.gauge", GaugeKind, "Number of signs that two machines use the same identity."},
+	{"stadion.problems.backup.gauge", GaugeKind, "Number of servers whose scheduled backups fail or are overdue."},
+	{"stadion.problems.certificate.gauge", GaugeKind, "Number of certificates of servers that expire soon or have expired."},
+	{"stadion.problems.configuration.gauge", GaugeKind, "Number of differences between the servers, and of invalid configuration files."},
+	{"stadion.problems.machine.gauge", GaugeKind, "Number of problems of machine services."},
+	{"stadion.problems.vault.gauge", GaugeKind, "Number of problems of this server's connection to Vault."},
+	{"stadion.problems.scheduler.gauge", GaugeKind, "Number of problems of the leader's engines, tasks and storage."},
 }
 
 // taskStates lists the values of <state> in mesos.task-updates.<state>.counter.

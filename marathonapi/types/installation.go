@@ -10,6 +10,45 @@ type Installation struct {
 	Servers  []ServerStatus `json:"servers,omitempty"`
 	Members  []MemberStatus `json:"members,omitempty"`
 	Problems []string       `json:"problems,omitempty"` // sentences that name a problem and its remedy
+	// ByAlert holds the same sentences by the alert that reports them.
+	ByAlert map[core.AlertName][]string `json:"-"`
+}
+
+// AddProblems adds problems that one of the alerts in ProblemGauges reports.
+func (i *Installation) AddProblems(alert core.AlertName, sentences ...string) {
+	if i.ByAlert == nil {
+		i.ByAlert = map[core.AlertName][]string{}
+	}
+	i.Problems = append(i.Problems, sentences...)
+	i.ByAlert[alert] = append(i.ByAlert[alert], sentences...)
+}
+
+// The alerts for the problems that "stadion cluster" reports.
+const (
+	AlertRedundancyLost      core.AlertName = "RedundancyLost"
+	AlertTooFewServers       core.AlertName = "TooFewServers"
+	AlertDiskSpaceLow        core.AlertName = "DiskSpaceLow"
+	AlertMachineCloned       core.AlertName = "MachineCloned"
+	AlertBackupFailing       core.AlertName = "BackupFailing"
+	AlertCertificateExpiring core.AlertName = "CertificateExpiring"
+	AlertServersDiffer       core.AlertName = "ServersDiffer"
+	AlertMachineProblem      core.AlertName = "MachineProblem"
+	AlertVaultUnavailable    core.AlertName = "VaultUnavailable"
+	AlertClusterProblem      core.AlertName = "ClusterProblem"
+)
+
+// ProblemGauges maps each of these alerts to the metric that counts its problems.
+var ProblemGauges = map[core.AlertName]string{
+	AlertRedundancyLost:      "stadion.problems.redundancy.gauge",
+	AlertTooFewServers:       "stadion.problems.too-few-servers.gauge",
+	AlertDiskSpaceLow:        "stadion.problems.disk.gauge",
+	AlertMachineCloned:       "stadion.problems.clone.gauge",
+	AlertBackupFailing:       "stadion.problems.backup.gauge",
+	AlertCertificateExpiring: "stadion.problems.certificate.gauge",
+	AlertServersDiffer:       "stadion.problems.configuration.gauge",
+	AlertMachineProblem:      "stadion.problems.machine.gauge",
+	AlertVaultUnavailable:    "stadion.problems.vault.gauge",
+	AlertClusterProblem:      "stadion.problems.scheduler.gauge",
 }
 
 // The roles of servers and etcd members.

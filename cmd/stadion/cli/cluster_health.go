@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -31,7 +32,7 @@ type clusterHealth struct {
 
 // showCluster prints the health of the installation. It fails if there is a problem.
 func (c *invocation) showCluster([]string) error {
-	health, err := c.awaitHealth()
+	health, err := c.checkHealth()
 	if err != nil {
 		return err
 	}
@@ -92,6 +93,44 @@ func (c *invocation) clusterFacts(health clusterHealth) []types.Fact {
 	}
 	facts = append(facts, storageFacts(health.Storage)...)
 	return slices.DeleteFunc(facts, func(f types.Fact) bool { return f.Text == "" })
+}
+
+// LocalCheck checks the cluster to which this machine belongs, without a login and without the API.
+type LocalCheck struct {
+	Hosts []string // the hosts of the cluster's servers, beginning with this machine
+	Run   func() (types.Installation, types.Cluster)
+}
+
+type localCheckKey struct{}
+
+// WithLocalCheck returns a context in which "stadion cluster" uses the check, unless the user selects another cluster.
+func WithLocalCheck(ctx context.Context, check LocalCheck) context.Context {
+	return context.WithValue(ctx, localCheckKey{}, check)
+}
+
+// checkHealth uses the local check if there is one and the user has not selected a server. A current context with an unknown
+// address may be another cluster or this cluster's load balancer, so the local check runs only if that address fails.
+func (c *invocation) checkHealth() (clusterHealth, error) {
+	local, isAvailable := c.ctx.Value(localCheckKey{}).(LocalCheck)
+	if !isAvailable || cmp.Or(c.servers.urls, c.servers.context, serverFromEnv()) != "" {
+		return c.awaitHealth()
+	}
+	var problems []string
+	current, _ := c.servers.resolve() // awaitHealth returns the same error.
+	first, _, _ := strings.Cut(current.Server, ",")
+	address, err := url.Parse(first)
+	if err != nil || !slices.Contains(append([]string{"127.0.0.1", "localhost"}, local.Hosts...), address.Hostname()) {
+		health, err := c.awaitHealth()
+		if err == nil {
+			return health, nil
+		}
+		problems = append(problems, format.Sentence("showing this machine's cluster, because the current context failed: "+err.Error()))
+	}
+	installation, cluster := local.Run()
+	c.endpoint = endpoint{Server: local.Hosts[0]}
+	c.cluster = cluster
+	cluster.Problems = slices.Concat(problems, installation.Problems, cluster.Problems)
+	return clusterHealth{Cluster: cluster, Servers: installation.Servers, Members: installation.Members}, nil
 }
 
 // awaitHealth reads the health of the installation. It retries while only the leader could report it and there is none.

@@ -140,7 +140,8 @@ deployment affects, such as /shop/web. To undo a deployment, give its ID to
 	{use: "cluster", short: "Check the health of servers, etcd and gateways", run: (*invocation).showCluster, hasOutput: true,
 		needs: manualConnect,
 		long: `The command names each problem and its remedy, and exits with code 1 if there is
-one. The servers and the etcd members are shown only with the system permission.`,
+one. The servers and the etcd members are shown only with the system permission.
+On a server, "sudo stadion cluster" needs neither a login nor a quorum.`,
 		subcommands: []command{
 			alertsCommand,
 			capacityCommand,

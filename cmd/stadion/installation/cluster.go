@@ -173,6 +173,27 @@ type Record struct {
 	Problems []string `json:"problems,omitempty"`
 	// SecretDigest authenticates the reports of a machine that runs only a gateway.
 	SecretDigest string `json:"secretDigest,omitempty"`
+	// Process identifies the process that has sent the report. Earlier lists up to maxEarlierProcesses of its predecessors.
+	Process string   `json:"process,omitempty"`
+	Earlier []string `json:"earlier,omitempty"`
+	// ClonedAt is the last time at which a process reported after its successor, which means that both are running.
+	ClonedAt time.Time `json:"clonedAt,omitzero"`
+}
+
+const maxEarlierProcesses = 8
+
+// following returns the record that replaces the stored record of the same machine.
+func (r Record) following(stored Record) Record {
+	r.Earlier = stored.Earlier
+	r.ClonedAt = stored.ClonedAt
+	if r.Process == stored.Process || stored.Process == "" {
+		return r
+	}
+	if slices.Contains(stored.Earlier, r.Process) {
+		r.ClonedAt = r.ReportedAt
+	}
+	r.Earlier = append([]string{stored.Process}, stored.Earlier[:min(len(stored.Earlier), maxEarlierProcesses-1)]...)
+	return r
 }
 
 // Records returns the records of all machines, sorted by host.
@@ -193,7 +214,11 @@ func (c *Cluster) Records(ctx context.Context) ([]Record, error) {
 
 // Register creates or replaces the record of a machine.
 func (c *Cluster) Register(ctx context.Context, r Record) error {
-	return c.update(ctx, machinesPrefix+r.Host, func([]byte) ([]byte, error) { return json.Marshal(r) })
+	return c.update(ctx, machinesPrefix+r.Host, func(value []byte) ([]byte, error) {
+		var stored Record
+		_ = json.Unmarshal(value, &stored) // A missing or damaged record is replaced.
+		return json.Marshal(r.following(stored))
+	})
 }
 
 // Forget deletes the user of a machine's gateway and the record of the machine. It does not remove the etcd member.

@@ -95,6 +95,11 @@ func RunEtcdMember(ctx context.Context, l Layout) error {
 			return err
 		}
 	}
+	log, err := newEtcdLogger()
+	if err != nil {
+		return err
+	}
+	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(log)
 	member, err := embed.StartEtcd(cfg)
 	if err != nil {
 		return fmt.Errorf("start etcd: %w", err)

@@ -234,6 +234,7 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory, error) {
 	record := Record{Host: r.Record.Host, HasGateway: true, Version: printable(r.Record.Version), ReportedAt: time.Now(),
 		SecretDigest: digest([]byte(r.MachineSecret))}
+	record.Process = digest([]byte(r.Record.Process))
 	if len(r.Record.Problems) > 0 {
 		record.Problems = []string{printable(strings.Join(r.Record.Problems, ". "))}
 	}
@@ -243,10 +244,14 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 		if err != nil || subtle.ConstantTimeCompare([]byte(known.SecretDigest), []byte(record.SecretDigest)) != 1 {
 			return nil, errUnknownMachine
 		}
-		if record.ReportedAt.Sub(known.ReportedAt).Abs() < minReportInterval {
+		interval := minReportInterval
+		if record.Process != known.Process {
+			interval = time.Second // A clone may always report shortly after the original.
+		}
+		if record.ReportedAt.Sub(known.ReportedAt).Abs() < interval {
 			return stored, nil
 		}
-		return json.Marshal(record)
+		return json.Marshal(record.following(known))
 	})
 	if err != nil {
 		return Directory{}, err

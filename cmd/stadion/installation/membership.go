@@ -45,7 +45,7 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	verdicts := make([]verdict, len(endpoints))
 	var queries sync.WaitGroup
 	for n, endpoint := range endpoints {
-		queries.Go(func() { verdicts[n] = queryMembership(ctx, endpoint, config, host, settings.etcdPrefix()) })
+		queries.Go(func() { verdicts[n] = queryMembership(ctx, endpoint, config, host, settings.EtcdPrefix()) })
 	}
 	queries.Wait()
 	n := slices.Index(verdicts, excluded)
@@ -65,8 +65,8 @@ const (
 	excluded
 )
 
-// etcdPrefix returns the prefix below which a server with these settings stores its state.
-func (e Environment) etcdPrefix() string {
+// EtcdPrefix returns the prefix below which a server with these settings stores its state.
+func (e Environment) EtcdPrefix() string {
 	_, zooKeeperPath, _ := strings.Cut(strings.TrimPrefix(e.Flag("zk"), "zk://"), "/")
 	return cmp.Or(e.Flag("etcd_prefix"), path.Clean("/"+cmp.Or(zooKeeperPath, "marathon")))
 }

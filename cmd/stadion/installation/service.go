@@ -2,6 +2,7 @@ package installation
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -64,11 +65,15 @@ func (s *Service) withCluster(run func(context.Context, *Cluster, Machine) error
 	}
 }
 
+// processID distinguishes this process from the Service of a cloned machine.
+var processID = rand.Text()
+
 var errNotConnected = errors.New("not connected to etcd yet")
 
 func (s *Service) tasks(m Machine) []task {
 	if !m.IsServer {
-		return []task{{"report to the cluster", reportInterval, 2 * reportInterval, s.reportGateway}}
+		return []task{{"report to the cluster", reportInterval, 2 * reportInterval, s.reportGateway},
+			{"rely on the disk", reportInterval, taskTimeout, s.checkGatewayDisk}}
 	}
 	return []task{
 		{"renew the certificate", syncInterval, taskTimeout, s.renewCertificate},
@@ -177,7 +182,7 @@ func (s *Service) record(m Machine) Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Record{Host: m.Host, IsServer: m.IsServer, HasGateway: m.HasGateway, Version: s.Version, ReportedAt: time.Now(),
-		Problems: slices.Sorted(maps.Values(s.problems))}
+		Problems: slices.Sorted(maps.Values(s.problems)), Process: processID}
 }
 
 func (s *Service) reportGateway(ctx context.Context, m Machine) error {

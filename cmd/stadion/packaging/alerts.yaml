@@ -123,3 +123,63 @@ groups:
         annotations:
           summary: '{{ $value }} API tokens that are in use expire within 14 days. Run "stadion cluster" to see the next one.'
           runbook: /docs/troubleshooting#stadiontokenexpiring
+      - alert: StadionRedundancyLost
+        expr: max by (job) (marathon_stadion_problems_redundancy_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'A server or an etcd member is down or cut off. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionredundancylost
+      - alert: StadionTooFewServers
+        expr: max by (job) (marathon_stadion_problems_too_few_servers_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'The cluster has too few servers to survive the failure of one. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadiontoofewservers
+      - alert: StadionDiskSpaceLow
+        expr: max by (job) (marathon_stadion_problems_disk_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'The disk of a server is almost full. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadiondiskspacelow
+      - alert: StadionMachineCloned
+        expr: max by (job) (marathon_stadion_problems_clone_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'Two machines use the same identity. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionmachinecloned
+      - alert: StadionBackupFailing
+        expr: max by (job) (marathon_stadion_problems_backup_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'A scheduled backup has failed or is overdue. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionbackupfailing
+      - alert: StadionCertificateExpiring
+        expr: max by (job) (marathon_stadion_problems_certificate_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'A certificate of a server expires soon or has expired. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadioncertificateexpiring
+      - alert: StadionServersDiffer
+        expr: max by (job) (marathon_stadion_problems_configuration_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'The clocks, versions or settings of the servers differ, or a file is invalid. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionserversdiffer
+      - alert: StadionMachineProblem
+        expr: max by (job) (marathon_stadion_problems_machine_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'A machine service is silent or reports a problem. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionmachineproblem
+      - alert: StadionVaultUnavailable
+        expr: max by (job) (marathon_stadion_problems_vault_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'Vault is sealed or unreachable, or rejects the login. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionvaultunavailable
+      - alert: StadionClusterProblem
+        expr: max by (job) (marathon_stadion_problems_scheduler_gauge) > 0
+        for: 1m
+        annotations:
+          summary: 'The leader reports a problem of its engines, tasks or storage. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadionclusterproblem

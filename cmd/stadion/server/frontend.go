@@ -30,6 +30,7 @@ type frontend struct {
 	notifier *notify.Notifier
 	metrics  *metrics.Registry
 	log      *zap.Logger
+	health   *healthCheck
 
 	autoscaling autoscaling
 
@@ -37,7 +38,7 @@ type frontend struct {
 }
 
 func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a *accessControl, health *healthCheck) *frontend {
-	f := &frontend{metrics: metrics.New(o.Metrics.Prefix, nonMesosEngineNames(o.Engines)...), log: o.Log}
+	f := &frontend{metrics: metrics.New(o.Metrics.Prefix, nonMesosEngineNames(o.Engines)...), log: o.Log, health: health}
 	f.notifier = notify.New(o.Notifications, func(err error) {
 		o.Log.Warn("cannot deliver a job notification; dropping it", zap.Error(err))
 	})
@@ -52,7 +53,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *leader.Election, a
 		Tokens:  f.tokens,
 		Engines: f.current.engines, Etcd: f.current.etcdStatus, MemoryLimit: f.memoryLimit, Usage: f.current.usageSource,
 		Logging: &logLevel{level: o.LogLevel}, Log: o.Log, Metrics: f.metrics, Backups: f.current, Capacity: f.current,
-		Autoscaler: &f.autoscaling, Installation: health.check})
+		Autoscaler: &f.autoscaling, Installation: health.check, LastInstallation: health.lastResult})
 	// A request for a stream is authorized only once, when the stream is opened. Close all streams when users or
 	// permissions change, so that their clients must reconnect and be authorized again.
 	a.users.onReload = func() { f.api.CloseStreams("the users have changed") }

@@ -1,14 +1,20 @@
 package server
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,6 +29,8 @@ const (
 	healthTimeout = 2 * time.Second
 	// healthCacheTime is how long a result is reused, which limits the load that callers can cause.
 	healthCacheTime = 500 * time.Millisecond
+	// healthInterval is the time between the checks from which the metrics and alerts are derived.
+	healthInterval = 10 * time.Second
 )
 
 // healthCheck checks the whole installation from this server. It needs neither a leader nor a quorum in etcd.
@@ -37,14 +45,22 @@ type healthCheck struct {
 	credentials  func() string // returns the digest of --http_credentials
 	invalidFiles atomic.Int64  // number of watched files whose new contents are invalid
 
+	key string // see serverReport.Key
+
+	reach    atomic.Pointer[reachability] // nil while there is no other candidate
+	handicap atomic.Pointer[handicap]     // why another server should lead; nil if none is better
+	clonedAt atomic.Int64                 // Unix time at which another process was last seen to use this server's identity
+	result   atomic.Pointer[types.Installation]
+
+	hasRecordedRedundancy bool // used only by watchReachability
+
 	mu        sync.Mutex // held during a check
-	result    types.Installation
 	checkedAt time.Time
 }
 
 func newHealthCheck(o Options, identity string, client *clientv3.Client, l *Listeners, e *leader.Election,
 	backups *backupScheduler) *healthCheck {
-	return &healthCheck{opts: o, identity: identity, client: client, listeners: l, election: e, backups: backups,
+	return &healthCheck{opts: o, identity: identity, client: client, listeners: l, election: e, backups: backups, key: rand.Text(),
 		settings:    digestSettings(o.API.Flags),
 		credentials: sync.OnceValue(func() string { return digestCredentials(o.Access.Credentials) })}
 }
@@ -59,14 +75,19 @@ type observations struct {
 	vaultErr   error
 	machines   []installation.Record // empty unless "stadion setup" has created the cluster
 	now        time.Time
+	// redundancyKey is the key in etcd that records that the cluster has had several servers, or "" if it never had.
+	redundancyKey string
+	// upHosts lists the hosts of silent members that accept or refuse connections, which proves that they still exist.
+	upHosts []string
 }
 
 type observedServer struct {
-	address string
-	report  *serverReport // nil if the server has published none, for example because it is older
-	err     error         // why the server did not respond
-	offset  time.Duration // the server's clock minus the local clock
-	latency time.Duration // duration of the request that measured the offset
+	address  string
+	report   *serverReport // nil if the server has published none, for example because it is older
+	err      error         // why the server did not respond
+	offset   time.Duration // the server's clock minus the local clock
+	latency  time.Duration // duration of the request that measured the offset
+	isHostUp bool          // the host has accepted or refused the connection
 }
 
 // check returns the status of the servers and the etcd members, and their problems.
@@ -74,12 +95,37 @@ func (h *healthCheck) check(ctx context.Context) types.Installation {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if time.Since(h.checkedAt) < healthCacheTime {
-		return h.result
+		return h.lastResult()
 	}
-	ctx = context.WithoutCancel(ctx) // Other callers share the result.
+	seen := h.observe(context.WithoutCancel(ctx)) // Other callers share the result.
+	seen.leader, _ = h.election.Current()
+	h.result.Store(new(seen.diagnose()))
+	h.checkedAt = time.Now()
+	return h.lastResult()
+}
+
+// lastResult returns the result of the latest check, which is empty before the first one.
+func (h *healthCheck) lastResult() types.Installation {
+	return *cmp.Or(h.result.Load(), &types.Installation{})
+}
+
+// checkPeriodically keeps lastResult current until ctx is canceled.
+func (h *healthCheck) checkPeriodically(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(healthInterval):
+			h.check(ctx)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// observe collects all observations except the leader.
+func (h *healthCheck) observe(ctx context.Context) observations {
 	seen := observations{hostname: h.opts.Hostname, now: time.Now()}
 	var checks sync.WaitGroup
-	checks.Go(func() { seen.servers = h.observeServers(ctx) })
+	checks.Go(func() { seen.servers, seen.redundancyKey = h.observeServers(ctx) })
 	checks.Go(func() { seen.members, seen.membersErr = leader.ReadMembers(ctx, h.client, healthTimeout) })
 	checks.Go(func() {
 		recordsCtx, cancel := context.WithTimeout(ctx, healthTimeout)
@@ -95,16 +141,15 @@ func (h *healthCheck) check(ctx context.Context) types.Installation {
 		})
 	}
 	checks.Wait()
-	seen.leader, _ = h.election.Current()
-	h.result = seen.diagnose()
-	h.checkedAt = time.Now()
-	return h.result
+	return seen
 }
 
 // observeServers returns the servers that have published a report or take part in the election, sorted by address.
-func (h *healthCheck) observeServers(ctx context.Context) []observedServer {
-	reports := h.readReports(ctx)
-	reports[h.identity] = new(h.ownReport(time.Now()))
+func (h *healthCheck) observeServers(ctx context.Context) (_ []observedServer, redundancyKey string) {
+	reports, redundancyKey := h.readReports(ctx)
+	if h.identity != "" { // CheckLocally has no identity.
+		reports[h.identity] = new(h.ownReport(time.Now()))
+	}
 	addresses := slices.Sorted(maps.Keys(reports))
 	servers := make([]observedServer, len(addresses))
 	var probes sync.WaitGroup
@@ -115,13 +160,13 @@ func (h *healthCheck) observeServers(ctx context.Context) []observedServer {
 		}
 	}
 	probes.Wait()
-	return servers
+	return servers, redundancyKey
 }
 
 // readReports returns the reports by address, with a nil entry for each candidate that has none. The map is empty if no
-// etcd member responds, which the check of the members reports.
-func (h *healthCheck) readReports(ctx context.Context) map[string]*serverReport {
-	reports := make(map[string]*serverReport)
+// etcd member responds, which the check of the members reports. The second result is observations.redundancyKey.
+func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serverReport, redundancyKey string) {
+	reports = make(map[string]*serverReport)
 	candidates, _ := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.LastKnownCandidates)
 	for _, address := range candidates {
 		reports[address] = nil
@@ -131,15 +176,17 @@ func (h *healthCheck) readReports(ctx context.Context) map[string]*serverReport 
 		return h.client.Get(ctx, dir, clientv3.WithPrefix(), clientv3.WithSerializable())
 	})
 	if err != nil {
-		return reports
+		return reports, ""
 	}
 	for _, kv := range stored.Kvs {
 		report := new(serverReport)
-		if json.Unmarshal(kv.Value, report) == nil {
+		if string(kv.Key) == h.redundancyKey() {
+			redundancyKey = string(kv.Key)
+		} else if json.Unmarshal(kv.Value, report) == nil {
 			reports[strings.TrimPrefix(string(kv.Key), dir)] = report
 		}
 	}
-	return reports
+	return reports, redundancyKey
 }
 
 // probe records whether a server responds, and the offset of its clock. Any status counts as a response, so the request
@@ -147,14 +194,13 @@ func (h *healthCheck) readReports(ctx context.Context) map[string]*serverReport 
 func (h *healthCheck) probe(ctx context.Context, s *observedServer) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodHead, h.listeners.scheme+"://"+s.address+"/ping", nil)
-	if err != nil {
-		s.err = err
-		return
-	}
-	transport := &http.Transport{TLSClientConfig: h.listeners.leaderTLS().Clone(), DisableKeepAlives: true}
+	var isHostUp atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) {
+		isHostUp.Store(err == nil || errors.Is(err, syscall.ECONNREFUSED))
+	}})
 	start := time.Now()
-	response, err := transport.RoundTrip(request)
+	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodHead, h.listeners.scheme+"://"+s.address+"/ping", nil)
+	s.isHostUp = isHostUp.Load()
 	if err != nil {
 		s.err = err
 		return
@@ -166,4 +212,16 @@ func (h *healthCheck) probe(ctx context.Context, s *observedServer) {
 		// The header is rounded down to a second.
 		s.offset = remote.Add(time.Second / 2).Sub(start.Add(s.latency / 2))
 	}
+}
+
+// sendDirectly sends one request to another machine of the cluster, over a new connection.
+func sendDirectly(ctx context.Context, config *tls.Config, method, url string, header http.Header) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(request.Header, header)
+	transport := &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}
+	defer transport.CloseIdleConnections() // This cancels a dial or handshake that has outlived the request.
+	return transport.RoundTrip(request)
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -17,20 +18,23 @@ import (
 // maxClockSkew is the largest accepted difference between the clocks of two servers.
 const maxClockSkew = 2 * time.Second
 
+// cloneMemory is how long a clone is reported after its last sign. It covers several reports of a machine service.
+const cloneMemory = 90 * time.Second
+
 // diagnose returns the status of each server and member, and all problems. Causes come before their effects.
 func (o observations) diagnose() types.Installation {
 	var out types.Installation
 	o.diagnoseMembers(&out)
 	o.diagnoseServers(&out)
-	out.Problems = append(out.Problems, o.machineProblems()...)
+	o.diagnoseMachines(&out)
 	running := slices.DeleteFunc(slices.Clone(o.servers), func(s observedServer) bool { return s.err != nil })
-	out.Problems = append(out.Problems, clockProblems(running)...)
+	out.AddProblems(types.AlertServersDiffer, clockProblems(running)...)
 	reporting := slices.DeleteFunc(running, func(s observedServer) bool { return s.report == nil })
-	out.Problems = append(out.Problems, differences(reporting)...)
+	out.AddProblems(types.AlertServersDiffer, differences(reporting)...)
 	if errors.Is(o.vaultErr, secrets.ErrSealed) {
-		out.Problems = append(out.Problems, `Vault is sealed, so secrets cannot be read. Run "vault operator unseal".`)
+		out.AddProblems(types.AlertVaultUnavailable, `Vault is sealed, so secrets cannot be read. Run "vault operator unseal".`)
 	} else if o.vaultErr != nil {
-		out.Problems = append(out.Problems, fmt.Sprintf("Secrets cannot be read from Vault: %v. Check VAULT_ADDR and the "+
+		out.AddProblems(types.AlertVaultUnavailable, fmt.Sprintf("Secrets cannot be read from Vault: %v. Check VAULT_ADDR and the "+
 			"server's credentials for Vault.", o.vaultErr))
 	}
 	return out
@@ -44,21 +48,16 @@ func (o observations) hasMemberPerServer() bool {
 
 func (o observations) diagnoseMembers(out *types.Installation) {
 	if o.membersErr != nil {
-		out.Problems = append(out.Problems, fmt.Sprintf("The server on %s reaches no etcd member. Start etcd, and check "+
+		out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf("The server on %s reaches no etcd member. Start etcd, and check "+
 			"the network and --etcd_endpoints.", o.hostname))
 		return
 	}
 	if !leader.HasQuorum(o.members) {
-		remedy := "restore a backup into a new etcd cluster."
-		if o.hasMemberPerServer() {
-			remedy = `run "sudo stadion setup recover" on a remaining machine.`
-		}
-		out.Problems = append(out.Problems, "etcd has no quorum, so changes are rejected and failed tasks are not replaced. "+
-			"Start the members that are down. If they are lost for good, "+remedy)
+		out.AddProblems(types.AlertRedundancyLost, o.quorumProblem())
 	}
 	if o.hasMemberPerServer() && len(o.members) == 2 {
-		out.Problems = append(out.Problems, `The cluster has two servers, so it stops working if either fails. Run "sudo stadion `+
-			`setup" on one of them, and the join command that it prints on a third machine.`)
+		out.AddProblems(types.AlertTooFewServers, `The cluster has two servers, so it stops working if either fails. `+
+			`Run "sudo stadion setup" on one of them, and the join command that it prints on a third machine.`)
 	}
 	for _, m := range o.members {
 		status := types.MemberStatus{Name: m.Name, Role: memberRole(m)}
@@ -69,9 +68,38 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 		out.Members = append(out.Members, status)
 		problem := o.memberProblem(m)
 		if problem != "" {
-			out.Problems = append(out.Problems, "The etcd member "+m.Name+" "+problem)
+			out.AddProblems(types.AlertRedundancyLost, "The etcd member "+m.Name+" "+problem)
 		}
 	}
+}
+
+// quorumProblem describes the situation in which no majority of the members is known to be healthy. Silence does not prove that
+// a machine is lost, so a recovery is mentioned only if the members that respond confirm that they have no leader, and if too few
+// machines show any sign of life to form a majority.
+func (o observations) quorumProblem() string {
+	isResponding := func(m leader.Member) bool { return m.Status != nil }
+	if !slices.ContainsFunc(o.members, isResponding) || slices.ContainsFunc(o.members, leader.Member.IsHealthy) {
+		return "Most etcd members do not respond to " + o.hostname + ", so it is unknown whether etcd has a quorum. Check the " +
+			"network, and repeat this check on the other servers."
+	}
+	problem := "etcd has no quorum as seen from " + o.hostname + ". Without a quorum, changes are rejected and failed tasks are " +
+		"not replaced. This machine may only be cut off, so check the network and the other machines, and start the members that are down."
+	up := 0
+	for _, m := range o.members {
+		isServerUp := func(s observedServer) bool { return s.isHostUp && s.host() == m.Name }
+		if isResponding(m) || slices.Contains(o.upHosts, m.Name) || slices.ContainsFunc(o.servers, isServerUp) {
+			up++
+		}
+	}
+	if !o.hasMemberPerServer() || 2*up > len(o.members) {
+		return problem
+	}
+	return problem + ` If you have confirmed that most machines are destroyed, read how to recover under "Lost quorum" in the manual.`
+}
+
+func (s observedServer) host() string {
+	host, _, _ := net.SplitHostPort(s.address)
+	return host
 }
 
 func memberRole(m leader.Member) string {
@@ -94,6 +122,8 @@ func (o observations) memberProblem(m leader.Member) string {
 	case m.IsLearner && o.hasMemberPerServer():
 		return fmt.Sprintf(`has not finished joining. Repeat "stadion setup --join" on that machine, or run `+
 			`"sudo stadion setup remove %s" on another.`, m.Name)
+	case m.Status == nil && o.hasMemberPerServer() && !leader.HasQuorum(o.members):
+		return `is not responding. Run "sudo stadion cluster" on that machine to see why.`
 	case m.Status == nil && o.hasMemberPerServer():
 		return fmt.Sprintf(`is not responding. Run "sudo systemctl start stadion-etcd" on that machine. If the machine is `+
 			`lost, run "sudo stadion setup replace %s" on another.`, m.Name)
@@ -109,7 +139,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	var hosts []string
 	hasLeader := false
 	for _, s := range o.servers {
-		host, _, _ := net.SplitHostPort(s.address)
+		host := s.host()
 		isMember := slices.ContainsFunc(o.members, func(m leader.Member) bool { return m.Name == host })
 		if s.err != nil && o.hasMemberPerServer() && !isMember {
 			continue // The machine has been removed.
@@ -118,7 +148,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		status := types.ServerStatus{Address: s.address, Role: types.RoleStandby}
 		if s.err != nil {
 			status.Role = types.RoleDown
-			out.Problems = append(out.Problems, fmt.Sprintf("The server %s is not responding: %v. Start it, or read its log "+
+			out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf("The server %s is not responding: %v. Start it, or read its log "+
 				"to see why it has exited. A server that is gone for good is forgotten within an hour.", s.address, s.err))
 		} else if s.address == o.leader {
 			status.Role = types.RoleLeader
@@ -129,39 +159,70 @@ func (o observations) diagnoseServers(out *types.Installation) {
 			status.LastBackup = s.report.LastBackup
 		}
 		if s.report != nil && s.err == nil {
-			for _, problem := range s.report.Problems {
-				out.Problems = append(out.Problems, "Server "+s.address+": "+problem)
+			for _, alert := range slices.Sorted(maps.Keys(s.report.Problems)) {
+				out.AddProblems(alert, "Server "+s.address+": "+s.report.Problems[alert])
 			}
 		}
 		out.Servers = append(out.Servers, status)
 	}
 	for _, m := range o.members {
-		if o.hasMemberPerServer() && !m.IsLearner && !slices.Contains(hosts, m.Name) {
+		// Without any report, as when no member serves reads, the servers are unknown.
+		if (len(o.servers) > 0 || leader.HasQuorum(o.members)) && o.hasMemberPerServer() && !m.IsLearner &&
+			!slices.Contains(hosts, m.Name) {
 			out.Servers = append(out.Servers, types.ServerStatus{Address: m.Name, Role: types.RoleDown})
-			out.Problems = append(out.Problems, fmt.Sprintf(`No server is running on %s. Run "sudo systemctl start stadion" `+
+			out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf(`No server is running on %s. Run "sudo systemctl start stadion" `+
 				`on that machine.`, m.Name))
 		}
 	}
-	if !hasLeader {
-		out.Problems = append(out.Problems, "No server is the leader. Tasks keep running, and a standby takes over within "+
+	if !hasLeader && len(o.servers) > 0 {
+		out.AddProblems(types.AlertRedundancyLost, "No server is the leader. Tasks keep running, and a standby takes over within "+
 			"seconds if etcd has a quorum.")
+	}
+	out.AddProblems(types.AlertRedundancyLost, o.reachabilityProblems()...)
+	if o.redundancyKey != "" && len(out.Servers) == 1 {
+		remedy := fmt.Sprintf(`Start another server. If one server is enough, run "etcdctl del %s".`, o.redundancyKey)
+		if o.hasMemberPerServer() {
+			remedy = `Run "sudo stadion setup" on it, and add two machines with the join command that it prints.`
+		}
+		out.AddProblems(types.AlertTooFewServers, "Only one server is left, so the cluster stops working if it fails. "+remedy)
 	}
 }
 
-// machineProblems returns the problems that the machine services of "stadion setup" report, and names the silent ones.
-func (o observations) machineProblems() (problems []string) {
-	const maxSilence = 5 * time.Minute
-	for _, m := range o.machines {
-		if o.now.Sub(m.ReportedAt) > maxSilence {
-			problems = append(problems, fmt.Sprintf(`The machine %s has not reported for %s. Run "sudo systemctl start stadion-machine" `+
-				`there, or run "sudo stadion setup remove %[1]s" on a server.`, m.Host, format.Duration(o.now.Sub(m.ReportedAt))))
-			continue
+// reachabilityProblems names the running servers that could not lead as well as another server.
+func (o observations) reachabilityProblems() (problems []string) {
+	all := map[string]reachability{}
+	for _, s := range o.servers {
+		if s.err == nil && s.report != nil && s.report.Reach != nil {
+			all[s.address] = reachability{Engines: s.report.Reach.Engines} // This check has just probed the servers itself.
 		}
-		for _, problem := range m.Problems {
-			problems = append(problems, "Machine "+m.Host+": "+format.Sentence(problem))
+	}
+	for _, s := range o.servers {
+		handicap := findHandicap(all, s.address)
+		if handicap != "" {
+			problems = append(problems, "Server "+s.address+": "+format.Sentence(handicap)+" Check its network and its credentials.")
 		}
 	}
 	return problems
+}
+
+// diagnoseMachines adds the problems that the machine services of "stadion setup" report, and names the silent and cloned ones.
+func (o observations) diagnoseMachines(out *types.Installation) {
+	const maxSilence = 5 * time.Minute
+	for _, m := range o.machines {
+		if o.now.Sub(m.ReportedAt) > maxSilence {
+			out.AddProblems(types.AlertMachineProblem, fmt.Sprintf(`The machine %s has not reported for %s. Run "sudo systemctl `+
+				`start stadion-machine" there, or run "sudo stadion setup remove %[1]s" on a server.`, m.Host,
+				format.Duration(o.now.Sub(m.ReportedAt))))
+			continue
+		}
+		if o.now.Sub(m.ClonedAt) < cloneMemory {
+			out.AddProblems(types.AlertMachineCloned, "Two machines report as "+m.Host+", so one of them is a clone. Shut down the "+
+				`copy. To add a machine, run "stadion setup --join" on a fresh one.`)
+		}
+		for _, problem := range m.Problems {
+			out.AddProblems(types.AlertMachineProblem, "Machine "+m.Host+": "+format.Sentence(problem))
+		}
+	}
 }
 
 // clockProblems names the servers whose clocks differ from the median clock.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,8 +11,10 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/pkitest"
+	"stadion/core"
 	"stadion/core/secrets"
 	"stadion/leader"
+	"stadion/marathonapi/types"
 )
 
 func healthyObservations() observations {
@@ -51,7 +54,24 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 			o.members[0].Status.Leader = 0
 			o.members[1].Status = nil
 			o.members[2].Status = nil
-		}, []string{"stadion setup recover", "b is not responding", "c is not responding"}},
+		}, []string{"how to recover", "b is not responding", "c is not responding"}},
+		"single server": {func(o *observations) {
+			o.servers = o.servers[:1]
+			o.members = o.members[:1]
+		}, nil},
+		"single remaining server": {func(o *observations) {
+			o.servers = o.servers[:1]
+			o.members = o.members[:1]
+			o.redundancyKey = "key"
+		}, []string{"Only one server is left"}},
+		"standby without Mesos": {func(o *observations) {
+			o.servers[0].report.Reach = &reachability{Engines: map[string]bool{"mesos": true}}
+			o.servers[1].report.Reach = &reachability{Engines: map[string]bool{"mesos": false}}
+		}, []string{"b:8443: This server cannot reach mesos"}},
+		"clone": {func(o *observations) {
+			o.now = time.Now()
+			o.machines = []installation.Record{{Host: "b", ReportedAt: o.now, ClonedAt: o.now}}
+		}, []string{"Two machines report as b"}},
 		"stopped server": {func(o *observations) { o.servers = o.servers[:2] }, []string{"No server is running on c"}},
 		"dead leader": {func(o *observations) { o.servers[0].err = errors.New("refused") },
 			[]string{"a:8443 is not responding", "No server is the leader"}},
@@ -72,12 +92,22 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 			o.now = time.Now()
 			o.machines = []installation.Record{{Host: "a"}, {Host: "b", ReportedAt: o.now, Problems: []string{"cannot renew"}}}
 		}, []string{"a has not reported", "Machine b: Cannot renew."}},
-		"own problem": {func(o *observations) { o.servers[1].report.Problems = []string{"Old."} }, []string{"Server b:8443: Old."}},
-		"sealed":      {func(o *observations) { o.vaultErr = secrets.ErrSealed }, []string{"vault operator unseal"}},
+		"own problem": {func(o *observations) {
+			o.servers[1].report.Problems = map[core.AlertName]string{types.AlertBackupFailing: "Old."}
+		},
+			[]string{"Server b:8443: Old."}},
+		"sealed": {func(o *observations) { o.vaultErr = secrets.ErrSealed }, []string{"vault operator unseal"}},
 	} {
 		o := healthyObservations()
 		c.edit(&o)
 		got := o.diagnose().Problems
+		alerted := 0
+		for alert := range types.ProblemGauges {
+			alerted += len(o.diagnose().ByAlert[alert])
+		}
+		if alerted != len(got) {
+			t.Errorf("%s: %d of %d problems have an alert", name, alerted, len(got))
+		}
 		isExpected := len(got) == len(c.want)
 		for n := 0; isExpected && n < len(got); n++ {
 			isExpected = strings.Contains(got[n], c.want[n])
@@ -104,6 +134,37 @@ func TestCertificateIsReportedBeforeItExpires(t *testing.T) {
 		got := checkExpiry(ca.Issue("server", c.lifetime), time.Now().Add(c.age))
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("checkExpiry() after %s of %s = %q, want %q", c.age, c.lifetime, got, c.want)
+		}
+	}
+}
+
+func TestTimeoutsDoNotSuggestRecovery(t *testing.T) {
+	for name, edit := range map[string]func(*observations){
+		"no member responds":            func(o *observations) { o.members[0].Status = nil },
+		"the local member has a leader": func(o *observations) { o.members[0].Status.Leader = 2 },
+		"another server's host is up":   func(o *observations) { o.servers[1].isHostUp = true },
+		"another member's host is up":   func(o *observations) { o.upHosts = []string{"c"} },
+	} {
+		o := healthyObservations()
+		o.members[0].Status.Leader = 0
+		o.members[1].Status = nil
+		o.members[2].Status = nil
+		edit(&o)
+		got := strings.Join(o.diagnose().Problems, " ")
+		if !strings.Contains(got, "quorum") || strings.Contains(got, "recover") {
+			t.Errorf("%s: problems = %s, want the quorum without a recovery", name, got)
+		}
+	}
+}
+
+func TestEveryKindOfProblemHasAShippedRule(t *testing.T) {
+	rules, err := os.ReadFile("../packaging/alerts.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for alert, gauge := range types.ProblemGauges {
+		if !strings.Contains(string(rules), strings.NewReplacer(".", "_", "-", "_").Replace(gauge)) {
+			t.Errorf("alerts.yaml has no rule for %s", alert)
 		}
 	}
 }

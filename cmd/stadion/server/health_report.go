@@ -16,8 +16,10 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/core"
 	"stadion/leader"
+	"stadion/marathonapi/types"
 )
 
 // Each server publishes a report about itself in etcd, so that any server can check all others without credentials for
@@ -44,16 +46,26 @@ type serverReport struct {
 	Users       string            `json:"users"`       // digest of the users and their passwords
 	Permissions string            `json:"permissions"` // digest of the permissions file
 	LastBackup  core.Timestamp    `json:"lastBackup,omitzero"`
-	Problems    []string          `json:"problems,omitempty"`
+	Reach       *reachability     `json:"reach,omitempty"`
+	// Key is a random secret of the process. It lets a reader of etcd request the cluster's status; see serveLocalChecks.
+	Key      string                    `json:"key"`
+	Problems map[core.AlertName]string `json:"problems,omitempty"`
 }
 
 // publishReports keeps this server's report in etcd current until ctx is canceled. If stopRequested is closed by then,
 // the server was stopped on purpose, and its report is deleted.
 func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan struct{}) {
 	var published string
-	var publishedAt time.Time
+	var publishedAt, verifiedAt time.Time
 	lease := clientv3.NoLease
 	for ctx.Err() == nil {
+		if published != "" && time.Since(verifiedAt) > reachInterval {
+			verifiedAt = time.Now()
+			isReplaced := h.detectReplacedReport(ctx)
+			if isReplaced {
+				published = ""
+			}
+		}
 		encoded, _ := json.Marshal(h.ownReport(time.Now())) // cannot fail for strings and numbers
 		if string(encoded) != published || time.Since(publishedAt) > reportRefreshInterval {
 			var err error
@@ -75,6 +87,22 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 		_, _ = h.client.Revoke(deleteCtx, lease) // If this fails, the lease expires by itself.
 	default:
 	}
+}
+
+// detectReplacedReport reports whether the report that this process has published is no longer in etcd. If another process
+// has overwritten the report, it records a clone.
+func (h *healthCheck) detectReplacedReport(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	stored, err := h.client.Get(ctx, leader.ReportsDir(h.opts.Store.Prefix)+h.identity)
+	if err != nil || len(stored.Kvs) == 0 {
+		return err == nil
+	}
+	if strings.Contains(string(stored.Kvs[0].Value), h.key) {
+		return false
+	}
+	h.clonedAt.Store(time.Now().Unix())
+	return true
 }
 
 // writeReport extends the lease or grants a new one, writes the report with it, and returns the lease.
@@ -101,22 +129,31 @@ func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, r
 // ownReport returns the current report of this server. Its problems contain dates instead of ages, so that the report
 // rarely changes.
 func (h *healthCheck) ownReport(now time.Time) serverReport {
-	report := serverReport{Version: h.opts.API.BuildRef, Settings: h.settings,
+	report := serverReport{Version: h.opts.API.BuildRef, Settings: h.settings, Key: h.key, Reach: h.reach.Load(),
 		Users:       digestOf(h.credentials() + significantLines(h.opts.Access.CredentialsFile)),
 		Permissions: digestOf(significantLines(h.opts.Access.PermissionsFile))}
 	newest, problem := h.backups.status(now)
 	if !newest.IsZero() {
 		report.LastBackup = core.NewTimestamp(newest)
 	}
-	problems := []string{problem}
+	report.Problems = map[core.AlertName]string{}
+	add := func(alert core.AlertName, problem string) {
+		if problem != "" {
+			report.Problems[alert] = strings.TrimSpace(report.Problems[alert] + " " + problem)
+		}
+	}
+	add(types.AlertBackupFailing, problem)
+	add(types.AlertDiskSpaceLow, installation.DiskProblem(installation.EtcdDir, h.opts.Backups.Dir))
 	for _, file := range slices.Compact(slices.Sorted(slices.Values(h.opts.Certificates))) {
-		problems = append(problems, checkExpiry(file, now))
+		add(types.AlertCertificateExpiring, checkExpiry(file, now))
 	}
 	if h.invalidFiles.Load() > 0 {
-		problems = append(problems, "A changed configuration file is invalid, so its previous contents are still in use. "+
+		add(types.AlertServersDiffer, "A changed configuration file is invalid, so its previous contents are still in use. "+
 			"Correct the file that the server's log names.")
 	}
-	report.Problems = slices.DeleteFunc(problems, func(p string) bool { return p == "" })
+	if now.Sub(time.Unix(h.clonedAt.Load(), 0)) < cloneMemory {
+		add(types.AlertMachineCloned, "Another server uses the same --hostname and port, as a cloned machine does. Stop the copy.")
+	}
 	return report
 }
 

@@ -80,6 +80,9 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
 	background.Go(func() { backups.run(backgroundCtx) })
 	background.Go(func() { health.publishReports(backgroundCtx, ctx.Done()) })
+	// The shutdown does not wait for these two, because a probe of a dead dependency would delay it.
+	go health.watchReachability(backgroundCtx)
+	go health.checkPeriodically(backgroundCtx)
 	background.Go(func() { front.notifier.Run(backgroundCtx) })
 	background.Go(func() {
 		files := slices.Concat(l.files, policies, alertFiles, o.Capacity.reloaders(),
@@ -97,7 +100,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	preloadCtx, stopPreloader := context.WithCancel(ctx)
 	defer stopPreloader()
 	preloader := startPreloader(preloadCtx, &background, client, o)
-	l.serve(election.Handler(access.guard(o, front)), o.Log)
+	l.serve(election.Handler(front.serveLocalChecks(access.guard(o, front))), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))

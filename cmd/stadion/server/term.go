@@ -115,6 +115,7 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 		_ = t.store.Compact(ctx) // The first call compacts nothing. It only records the revision for the next call.
 	}
 	t.compactedAt = time.Now()
+	leadingSince := time.Now()
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 	expired, lost := t.lease.Expired(), false
@@ -124,6 +125,12 @@ func (t *term) run(ctx context.Context) (*restoreRequest, error) {
 		case <-ticker.C:
 			t.checkStoreOutage()
 			t.compactIfDue(ctx)
+			handicap := t.front.health.handicap.Load()
+			// A finding from before the election may compare this server with a leader that is gone.
+			if handicap != nil && !lost && handicap.checkedAt.After(leadingSince) {
+				err = Errorf(ExitLeadershipLost, "leadership resigned: %s", handicap.reason)
+				break
+			}
 			if stalledFor := time.Since(t.loop.LastIteration()); stalledFor < t.opts.Store.LeaseTTL {
 				continue
 			}

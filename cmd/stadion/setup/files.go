@@ -171,6 +171,7 @@ func (r *run) makeDirectories() error {
 	}{
 		{installation.ConfigDir, 0o750, "", server, true},
 		{installation.StateDir, 0o755, "", "", true},
+		{installation.ExitsDir, 0o755, "", "", true},
 		{installation.PrivateDir, 0o700, "", "", true},
 		{installation.SharedDir, 0o750, "", server, m.IsServer},
 		{installation.BackupDir, 0o700, server, server, m.IsServer},

@@ -48,11 +48,16 @@ UMask=0077
 WantedBy=multi-user.target
 `
 
+// exitFileSettings lets a unit record why it has exited. The name of the unit must follow.
+const exitFileSettings = `ReadWritePaths=-` + installation.ExitsDir + `
+Environment=` + installation.ExitFileVariable + `=` + installation.ExitsDir + `/`
+
 // The settings of the services. Each takes the path of the binary.
 const (
 	etcdService = `ExecStart=%s ` + installation.EtcdCommand + `
 User=` + installation.ServerUser + `
 ReadWritePaths=` + installation.EtcdDir + `
+` + exitFileSettings + installation.EtcdUnit + `
 CapabilityBoundingSet=
 # If the machine runs out of memory, the kernel kills the server first.
 OOMScoreAdjust=-900
@@ -60,6 +65,7 @@ LimitNOFILE=65536`
 
 	machineService = `ExecStart=%s ` + installation.MachineCommand + `
 ReadWritePaths=` + installation.ConfigDir + ` ` + installation.StateDir + ` ` + installation.GatewayDir + `
+` + exitFileSettings + installation.MachineUnit + `
 CapabilityBoundingSet=CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER`
 
 	gatewayService = `EnvironmentFile=` + installation.GatewayEnvFile + `
@@ -69,6 +75,7 @@ Environment=MARATHON_MARATHON_AUTH_CREDENTIAL_FILE=` + installation.GatewayCrede
 ExecStart=%s gateway
 User=` + installation.GatewayUser + `
 ReadWritePaths=` + installation.GatewayStateDir + `
+` + exitFileSettings + installation.GatewayUnit + `
 AmbientCapabilities=CAP_NET_BIND_SERVICE
 CapabilityBoundingSet=CAP_NET_BIND_SERVICE
 LimitNOFILE=262144`
@@ -81,6 +88,7 @@ ConditionPathExists=!` + installation.TakeoverHoldFile + `
 
 [Service]
 ReadWritePaths=-` + installation.BackupDir + `
+` + exitFileSettings + installation.ServerUnit + `
 # Later files take precedence.
 EnvironmentFile=
 EnvironmentFile=-` + installation.PackageEnvFile + `
@@ -104,13 +112,17 @@ func (r *run) planUnits() error {
 	unit := func(description, service string) string {
 		return fmt.Sprintf(unitTemplate, description, fmt.Sprintf(service, binary))
 	}
+	r.planExitFile(installation.MachineUnit, "")
 	add(installation.MachineUnit, unit("Stadion's machine service, which admits machines and shares settings", machineService))
 	if r.machine.IsServer {
+		r.planExitFile(installation.EtcdUnit, installation.ServerUser)
+		r.planExitFile(installation.ServerUnit, installation.ServerUser)
 		add(installation.EtcdUnit, unit("Stadion's etcd member", etcdService))
 		add(installation.ServerUnit, strings.ReplaceAll(packaging.ServerUnit, "/usr/local/bin/stadion", binary))
 		r.add(file{name: serverDropIn, access: installation.Public, contents: []byte(serverDropInText)})
 	}
 	if r.machine.HasGateway {
+		r.planExitFile(installation.GatewayUnit, installation.GatewayUser)
 		add(installation.GatewayUnit, unit("Stadion's gateway", gatewayService))
 	}
 	isMissing := func(f file) bool { return filepath.Dir(f.name) == unitDir && !r.Layout.Has(f.name) }
@@ -119,6 +131,12 @@ func (r *run) planUnits() error {
 			"to /usr/local/bin and run it from there", binary)
 	}
 	return nil
+}
+
+// planExitFile adds the file in which a unit that runs as the user records why it has exited.
+func (r *run) planExitFile(unit, user string) {
+	r.add(file{name: installation.ExitsDir + "/" + unit, access: installation.Access{Mode: 0o600, User: user, Group: user},
+		contents: installation.ExitRecord(""), preview: "(the reason for the unit's last exit)"})
 }
 
 // hasUnit reports whether a package, the operator or an earlier run has installed a unit.

@@ -15,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"stadion/core"
+	"stadion/marathonapi/types"
 )
 
 // The payload formats of webhooks.
@@ -50,7 +51,7 @@ type Config struct {
 	flags  Flags
 	file   file
 	routes map[core.PathID][]core.Receiver
-	ops    core.Receiver // receiver of ClusterOutage; may be empty
+	ops    core.Receiver // receiver of ClusterOutage and of the alerts in types.ProblemGauges; may be empty
 }
 
 // ParseConfig parses the contents of --alerts_file, which may be empty. Errors never quote a value from the file,
@@ -175,6 +176,9 @@ func (c *Config) receiversOf(a *core.Alert) []core.Receiver {
 		if c.ops == "" {
 			return nil
 		}
+		return []core.Receiver{c.ops}
+	}
+	if types.ProblemGauges[a.Name] != "" && c.ops != "" {
 		return []core.Receiver{c.ops}
 	}
 	usable := slices.DeleteFunc(slices.Clone(a.Receivers), func(r core.Receiver) bool { return c.Check(r) != nil })

@@ -1,0 +1,140 @@
+package installation
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"stadion/core/format"
+)
+
+// Each unit records why it has exited in a file, because systemd knows only the exit code, and the journal may be rotated or
+// out of space. Setup creates the file and the unit overwrites it in place, which also works on a full disk.
+
+const (
+	// ExitsDir holds one file for each unit, with the name of the unit. Only root can create or rename files in it.
+	ExitsDir = StateDir + "/exits"
+	// ExitFileVariable is the environment variable that names a unit's file.
+	ExitFileVariable = "STADION_EXIT_FILE"
+
+	exitRecordBytes = 1024
+	// exitMemory is how long a unit must run before its last exit is forgotten. It exceeds a server's wait for etcd.
+	exitMemory = 30 * time.Second
+)
+
+// ExitRecord returns the contents of a unit's file for a reason, which is empty if there is none.
+func ExitRecord(reason string) []byte {
+	return []byte(strings.ReplaceAll(reason, "\n", " ") + strings.Repeat("\n", exitRecordBytes))[:exitRecordBytes]
+}
+
+// RecordExit records why this process is about to exit, or clears the record if reason is nil. It does nothing outside a unit.
+// It ignores failures, because the reason is also logged.
+func RecordExit(reason error) {
+	file, err := os.OpenFile(os.Getenv(ExitFileVariable), os.O_WRONLY, 0)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	text := ""
+	if reason != nil {
+		text = reason.Error()
+	}
+	_, _ = file.Write(ExitRecord(text))
+}
+
+// RecordCrashes makes a panic of this process appear in its unit's file, and clears the file once the process has proved to run.
+func RecordCrashes() {
+	file, err := os.OpenFile(os.Getenv(ExitFileVariable), os.O_WRONLY, 0)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	_ = debug.SetCrashOutput(file, debug.CrashOptions{}) // The panic also goes to the log.
+	time.AfterFunc(exitMemory, func() { RecordExit(nil) })
+}
+
+// exitHook records the log entry with which etcd terminates the process.
+type exitHook struct{}
+
+func (exitHook) OnWrite(entry *zapcore.CheckedEntry, fields []zap.Field) {
+	reason := entry.Message
+	for _, field := range fields {
+		if field.Type == zapcore.ErrorType {
+			reason += fmt.Sprint(": ", field.Interface)
+		}
+	}
+	RecordExit(fmt.Errorf("etcd: %s", reason))
+	os.Exit(1)
+}
+
+// newEtcdLogger returns a logger like etcd's own, which also records fatal errors.
+func newEtcdLogger() (*zap.Logger, error) {
+	config := zap.NewProductionConfig()
+	config.Level.SetLevel(zap.WarnLevel)
+	config.EncoderConfig.EncodeTime = zapcore.ISO8601TimeEncoder
+	return config.Build(zap.WithFatalHook(exitHook{}), zap.WithPanicHook(exitHook{}))
+}
+
+// UnitExit describes a unit that is not running or has exited recently.
+type UnitExit struct {
+	Name     string
+	IsActive bool   // the unit has been started again
+	Problem  string // sentences with the reason and the remedy
+}
+
+// InspectUnits returns the units of a server machine that are not running or have exited recently. It requires root.
+func (l Layout) InspectUnits(ctx context.Context, m Machine) (exits []UnitExit) {
+	units := []string{EtcdUnit, ServerUnit, MachineUnit}
+	if m.HasGateway {
+		units = append(units, GatewayUnit)
+	}
+	for _, unit := range units {
+		err := Systemctl(ctx, "is-active", unit)
+		exit := UnitExit{Name: unit, IsActive: err == nil}
+		reason := l.exitReason(ctx, unit)
+		switch {
+		case unit == ServerUnit && l.Has(TakeoverHoldFile):
+			exit.Problem = unit + ` waits until you run "sudo stadion takeover start".`
+		case reason != "":
+			exit.Problem = fmt.Sprintf(`%s has exited on this machine: %s See "journalctl -u %[1]s".`, unit, format.Sentence(reason))
+			if strings.Contains(reason, "raft log corrupted") {
+				exit.Problem += ` The disk has lost data. Run "sudo stadion setup replace ` + m.Host + `" on another server.`
+			} else if !exit.IsActive {
+				exit.Problem += ` After fixing the cause, run "sudo systemctl start ` + unit + `".`
+			}
+		case !exit.IsActive:
+			exit.Problem = unit + ` is stopped on this machine and has recorded no error. Run "sudo systemctl start ` + unit + `".`
+		default:
+			continue
+		}
+		exits = append(exits, exit)
+	}
+	return exits
+}
+
+// exitReason returns the first line of a unit's file, or else a failure that only systemd has seen, such as "oom-kill".
+func (l Layout) exitReason(ctx context.Context, unit string) string {
+	file, err := os.Open(l.Path(ExitsDir + "/" + unit))
+	if err == nil {
+		defer file.Close()
+		record, _ := io.ReadAll(io.LimitReader(file, exitRecordBytes))
+		reason, _, _ := strings.Cut(string(record), "\n")
+		if reason != "" {
+			return reason
+		}
+	}
+	output, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Result", "--value", unit).Output()
+	result := strings.TrimSpace(string(output))
+	if err != nil || result == "" || result == "success" {
+		return ""
+	}
+	return "its result in systemd is " + result
+}

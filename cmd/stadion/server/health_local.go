@@ -1,0 +1,191 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/cmd/stadion/installation"
+	"stadion/core/format"
+	"stadion/leader"
+	"stadion/marathonapi/types"
+)
+
+const (
+	localCheckPath   = "/v2/status"
+	localCheckHeader = "X-Stadion-Report-Key"
+	maxStatusBytes   = 16 << 20
+)
+
+// serveLocalChecks sends the leader's status to a caller that presents the key from this server's report, and passes all other
+// requests to next. Such a caller has read etcd, which holds more than the status reveals. The key permits nothing else.
+func (f *frontend) serveLocalChecks(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != localCheckPath || !f.current.Leading() ||
+			subtle.ConstantTimeCompare([]byte(r.Header.Get(localCheckHeader)), []byte(f.health.key)) != 1 {
+			next.ServeHTTP(w, r)
+			return
+		}
+		status, err := f.api.ClusterStatus(r.Context(), "details")
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		// The caller has no credentials for Vault.
+		status.Problems = append(status.Problems, f.health.lastResult().ByAlert[types.AlertVaultUnavailable]...)
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(status) // An error means that the caller has disconnected.
+	})
+}
+
+// CheckLocally checks the installation from a server machine of "stadion setup". It needs no login, no running unit and no
+// quorum. The cluster is empty if the leader does not respond. Every failure becomes a problem in the result.
+//
+// The process must run as root, and runs as the server's user afterwards.
+func CheckLocally(ctx context.Context, l installation.Layout, m installation.Machine) (types.Installation, types.Cluster) {
+	units := l.InspectUnits(ctx, m)
+	var result types.Installation
+	var cluster types.Cluster
+	err := installation.BecomeServerUser()
+	if err == nil {
+		result, cluster, err = checkFromMachine(ctx, l, m.Host)
+	}
+	if err != nil {
+		result.Problems = append(result.Problems, format.Sentence(err.Error()))
+	}
+	isResponding := map[string]bool{
+		installation.ServerUnit: slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool {
+			return s.Role != types.RoleDown && observedServer{address: s.Address}.host() == m.Host
+		}),
+		installation.EtcdUnit: slices.ContainsFunc(result.Members, func(s types.MemberStatus) bool {
+			return s.Role != types.RoleDown && s.Name == m.Host
+		}),
+	}
+	var causes []string
+	disk := installation.DiskProblem(l.Path(installation.EtcdDir), l.Path(installation.BackupDir))
+	if disk != "" && len(result.ByAlert[types.AlertDiskSpaceLow]) == 0 {
+		causes = append(causes, disk)
+	}
+	for _, unit := range units {
+		if !unit.IsActive || !isResponding[unit.Name] {
+			causes = append(causes, unit.Problem)
+		}
+	}
+	result.Problems = append(causes, result.Problems...)
+	return result, cluster
+}
+
+func checkFromMachine(ctx context.Context, l installation.Layout, host string) (_ types.Installation, cluster types.Cluster, _ error) {
+	etcdTLS, err := l.ClientTLS()
+	if err != nil {
+		return types.Installation{}, cluster, err
+	}
+	h, err := newLocalCheck(l, host, etcdTLS)
+	if err != nil {
+		return types.Installation{}, cluster, err
+	}
+	defer h.client.Close()
+	seen := h.observe(ctx)
+	if seen.membersErr != nil {
+		seen.observePeerPorts(ctx, l.ServerHosts(), etcdTLS)
+	}
+	if leader.HasQuorum(seen.members) {
+		candidates, _ := leader.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.Candidates)
+		if len(candidates) > 0 {
+			seen.leader = candidates[0]
+		}
+	}
+	err = errors.New("no leader responds")
+	for _, s := range seen.servers {
+		if s.address == seen.leader && s.err == nil && s.report != nil {
+			cluster, err = h.readLeaderStatus(ctx, s)
+		}
+	}
+	if err != nil {
+		err = fmt.Errorf("the engines and gateways were not checked: %w", err)
+	}
+	return seen.diagnose(), cluster, err
+}
+
+// newLocalCheck returns a check that connects as this machine's server does. It reads single settings instead of parsing all
+// flags, because an invalid flag may be the reason why the server has exited.
+func newLocalCheck(l installation.Layout, host string, etcdTLS *tls.Config) (*healthCheck, error) {
+	settings, err := l.ServerSettings()
+	if err != nil {
+		return nil, err
+	}
+	cert := settings.Flag("ssl_cert_file")
+	apiTLS, err := leaderTLS(cert, cmp.Or(settings.Flag("ssl_key_file"), cert), settings.Flag("ssl_ca_file"),
+		strings.EqualFold(settings.Flag("leader_proxy_ssl_ignore_hostname"), "true"))
+	if err != nil {
+		return nil, err
+	}
+	listeners := &Listeners{scheme: "http", leaderTLS: func() *tls.Config { return apiTLS }}
+	if strings.EqualFold(settings.Flag("http"), "false") {
+		listeners.scheme = "https"
+	}
+	client, err := leader.NewClient(strings.Fields(string(installation.Directory{Hosts: l.ServerHosts()}.Endpoints())), etcdTLS)
+	if err != nil {
+		return nil, fmt.Errorf("connect to the members in %s: %w", installation.EndpointsFile, err)
+	}
+	prefix := settings.EtcdPrefix()
+	return &healthCheck{opts: Options{Hostname: host, Store: Store{Prefix: prefix}}, client: client, listeners: listeners,
+		election: leader.New(client, leader.Options{Prefix: prefix})}, nil
+}
+
+// observePeerPorts finds the running members when none serves clients. A member that starts without a quorum responds only on
+// its peer port.
+func (o *observations) observePeerPorts(ctx context.Context, hosts []string, config *tls.Config) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	errs := make([]error, len(hosts))
+	var probes sync.WaitGroup
+	for n, host := range hosts {
+		probes.Go(func() {
+			response, err := sendDirectly(ctx, config, http.MethodGet, installation.PeerURL(host)+"/version", nil)
+			errs[n] = err
+			if err == nil {
+				_ = response.Body.Close()
+			}
+		})
+	}
+	probes.Wait()
+	o.membersErr = nil
+	for n, host := range hosts {
+		member := leader.Member{ID: uint64(n + 1), Name: host}
+		if errs[n] == nil {
+			member.Status = &clientv3.StatusResponse{}
+		} else if errors.Is(errs[n], syscall.ECONNREFUSED) {
+			o.upHosts = append(o.upHosts, host)
+		}
+		o.members = append(o.members, member)
+	}
+}
+
+func (h *healthCheck) readLeaderStatus(ctx context.Context, s observedServer) (cluster types.Cluster, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*healthTimeout)
+	defer cancel()
+	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodGet, h.listeners.scheme+"://"+s.address+localCheckPath,
+		http.Header{localCheckHeader: {s.report.Key}})
+	if err != nil {
+		return cluster, err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return cluster, fmt.Errorf("%s is not serving as the leader yet; repeat the command in a few seconds", s.address)
+	}
+	err = json.NewDecoder(io.LimitReader(response.Body, maxStatusBytes)).Decode(&cluster)
+	return cluster, err
+}

@@ -1,0 +1,161 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"stadion/leader"
+)
+
+// A leader that cannot work makes way for a standby that can. Every candidate probes the engines and the other candidates, and
+// publishes the results in its report. A leader resigns only for a standby that has all of its abilities and one more. All
+// servers are measured in the same way, whether they lead or not, so leadership cannot circle while the network stays the same.
+
+const (
+	reachInterval = 5 * time.Second // between two rounds of probes, and the timeout of a probe of an engine
+	// reachPatience is how long a standby must be better. It exceeds the time in which all servers notice an engine's return.
+	reachPatience = 3 * reachInterval
+)
+
+// reachability holds the results of one server's probes. A missing entry means that the result is unknown.
+type reachability struct {
+	Engines map[string]bool `json:"engines,omitempty"` // by name
+	Servers map[string]bool `json:"servers,omitempty"` // by address
+}
+
+// handicap is the finding that another candidate has been the better leader for reachPatience.
+type handicap struct {
+	reason    string
+	checkedAt time.Time // start of the latest round that has confirmed the finding
+}
+
+// watchReachability keeps h.reach and h.handicap current until ctx is canceled. It also runs on a standby, so that a server that
+// cannot work resigns within a round of its election.
+func (h *healthCheck) watchReachability(ctx context.Context) {
+	tick := time.NewTicker(reachInterval)
+	defer tick.Stop()
+	lastFit := time.Now()
+	for {
+		start := time.Now()
+		reason := h.compareCandidates(ctx)
+		if reason == "" {
+			lastFit = time.Now()
+			h.handicap.Store(nil)
+		} else if time.Since(lastFit) > reachPatience {
+			h.handicap.Store(&handicap{reason: reason, checkedAt: start})
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// compareCandidates runs one round of probes. It returns why another candidate would be a better leader, or "".
+func (h *healthCheck) compareCandidates(ctx context.Context) string {
+	candidates, err := h.election.Candidates(ctx)
+	if err != nil || len(candidates) < 2 {
+		h.reach.Store(nil)
+		return ""
+	}
+	h.recordRedundancy(ctx)
+	own := h.measureReachability(ctx, candidates)
+	h.reach.Store(&own)
+	all := map[string]reachability{}
+	reports, _ := h.readReports(ctx)
+	for address, report := range reports {
+		if report != nil && report.Reach != nil && slices.Contains(candidates, address) {
+			all[address] = *report.Reach
+		}
+	}
+	all[h.identity] = own
+	return findHandicap(all, h.identity)
+}
+
+// recordRedundancy notes in etcd that the cluster has had several servers. After a failure, the next round tries again.
+func (h *healthCheck) recordRedundancy(ctx context.Context) {
+	if h.hasRecordedRedundancy {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+	_, err := h.client.Put(ctx, h.redundancyKey(), "")
+	h.hasRecordedRedundancy = err == nil
+}
+
+// redundancyKey returns the key that exists once the cluster has had several servers at the same time.
+func (h *healthCheck) redundancyKey() string {
+	return leader.ReportsDir(h.opts.Store.Prefix) + "several"
+}
+
+func (h *healthCheck) measureReachability(ctx context.Context, candidates []string) reachability {
+	ctx, cancel := context.WithTimeout(ctx, reachInterval)
+	defer cancel()
+	result := reachability{Engines: map[string]bool{}, Servers: map[string]bool{}}
+	var mu sync.Mutex
+	record := func(results map[string]bool, name string, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		results[name] = err == nil
+	}
+	var probes sync.WaitGroup
+	for _, engine := range h.opts.Engines {
+		probes.Go(func() { record(result.Engines, engine.Name.String(), engine.Probe(ctx)) })
+	}
+	for _, address := range candidates {
+		if address == h.identity {
+			continue
+		}
+		probes.Go(func() {
+			s := observedServer{address: address}
+			h.probe(ctx, &s)
+			// A server that accepts the connection and responds late may be overloaded. That load would follow the leadership.
+			if !s.isHostUp || !errors.Is(s.err, context.DeadlineExceeded) {
+				record(result.Servers, address, s.err)
+			}
+		})
+	}
+	probes.Wait()
+	return result
+}
+
+// abilitiesOf returns the known abilities of a candidate. Each key completes the sentence "The server can".
+func abilitiesOf(all map[string]reachability, address string) map[string]bool {
+	const beReached = "be reached by other servers"
+	abilities := map[string]bool{}
+	for engine, isReached := range all[address].Engines {
+		abilities["reach "+engine] = isReached
+	}
+	for _, other := range all {
+		isReached, isKnown := other.Servers[address]
+		if isKnown {
+			abilities[beReached] = abilities[beReached] || isReached
+		}
+	}
+	return abilities
+}
+
+// findHandicap returns why another candidate would be a better leader than self, or "" if none is known to be better.
+func findHandicap(all map[string]reachability, self string) string {
+	own := abilitiesOf(all, self)
+	for _, address := range slices.Sorted(maps.Keys(all)) {
+		other := abilitiesOf(all, address)
+		gain := ""
+		hasLoss := false
+		for _, ability := range slices.Sorted(maps.Keys(own)) {
+			hasLoss = hasLoss || own[ability] && !other[ability]
+			if !own[ability] && other[ability] {
+				gain = ability
+			}
+		}
+		if gain != "" && !hasLoss {
+			return "this server cannot " + gain + ", but " + address + " can"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,51 @@
+package server
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestLeaderMakesWayOnlyForABetterServer(t *testing.T) {
+	type results = map[string]bool
+	up := results{"mesos": true}
+	down := results{"mesos": false}
+	for name, c := range map[string]struct {
+		a, b, c     reachability
+		wantResigns bool
+	}{
+		"only the leader lacks Mesos": {a: reachability{Engines: down}, b: reachability{Engines: up}, wantResigns: true},
+		"all lack Mesos":              {a: reachability{Engines: down}, b: reachability{Engines: down}},
+		"the standbys have no result": {a: reachability{Engines: down}},
+		"each lacks another engine": {a: reachability{Engines: results{"mesos": false, "kubernetes": true}},
+			b: reachability{Engines: results{"mesos": true, "kubernetes": false}}},
+		"the leader is unreachable": {a: reachability{up, results{"b": true}}, b: reachability{up, results{"a": false}},
+			wantResigns: true},
+		"one standby reaches the leader": {a: reachability{up, results{"b": true}}, b: reachability{up, results{"a": false}},
+			c: reachability{up, results{"a": true}}},
+		"all are unreachable":                   {a: reachability{up, results{"b": false}}, b: reachability{up, results{"a": false}}},
+		"the standby with Mesos is unreachable": {a: reachability{down, results{"b": false}}, b: reachability{up, results{"a": true}}},
+	} {
+		got := findHandicap(map[string]reachability{"a": c.a, "b": c.b, "c": c.c}, "a")
+		if (got != "") != c.wantResigns {
+			t.Errorf("%s: findHandicap() = %q, want a reason: %t", name, got, c.wantResigns)
+		}
+	}
+}
+
+// Leadership passes through the candidates in turn, so it stops moving if any candidate would keep it.
+func TestLeadershipCannotCircle(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		addresses := []string{"a", "b", "c"}
+		all := map[string]reachability{}
+		for _, address := range addresses {
+			all[address] = reachability{
+				Engines: rapid.MapOf(rapid.SampledFrom([]string{"mesos", "kubernetes"}), rapid.Bool()).Draw(t, "engines"),
+				Servers: rapid.MapOf(rapid.SampledFrom(addresses), rapid.Bool()).Draw(t, "servers")}
+		}
+		if !slices.ContainsFunc(addresses, func(address string) bool { return findHandicap(all, address) == "" }) {
+			t.Fatal("every server would resign")
+		}
+	})
+}

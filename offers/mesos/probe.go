@@ -1,0 +1,46 @@
+package mesos
+
+import (
+	"context"
+	"net/http"
+)
+
+// Probe returns an error unless this machine reaches a leading master that accepts its credentials. It does not subscribe,
+// so a standby can call it.
+//
+// The request is a GET of the scheduler endpoint. A master checks the credentials and its own leadership before it rejects
+// the method.
+func (c Config) Probe(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	det, err := newDetector(&c)
+	if err != nil {
+		return err
+	}
+	defer det.close()
+	// The masters of a list are probed together, because a dead one would use up the whole timeout.
+	addresses := []string{c.Master}
+	list, isList := det.(*masterList)
+	if isList {
+		addresses = list.urls
+	}
+	results := make(chan error, len(addresses))
+	for _, address := range addresses {
+		single := c
+		single.Master = address
+		go func() {
+			response, err := requestMaster(ctx, single, http.MethodGet, schedulerPath, nil)
+			if err == nil && (response.status >= http.StatusInternalServerError || response.status == http.StatusForbidden) {
+				err = response.err()
+			}
+			results <- err
+		}()
+	}
+	for range addresses {
+		err = <-results
+		if err == nil {
+			break
+		}
+	}
+	return err
+}
