@@ -9,14 +9,13 @@ SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct)
 endif
 VERSION ?= $(RELEASE)$(if $(IS_TAG),,$(COMMIT:%=+%))
 LDFLAGS := -s -w -X stadion/cmd/stadion/version.linked=$(VERSION)
-# These packages start goroutines, so they are also tested with the race detector. The slowest two come first, so that
-# the others run alongside them.
-RACY    := ./marathonapi ./core/store/... ./cmd/stadion/controllers/... ./cmd/stadion/gateway \
-	./cmd/stadion/gateway/nameserver ./cmd/stadion/gateway/proxy ./cmd/stadion/gateway/traefik \
-	./cmd/stadion/gateway/watch ./cmd/stadion/server ./core/loop/... ./core/probe/... ./core/secrets \
-	./leader/... ./marathonapi/auth/... ./marathonapi/client ./marathonapi/events ./marathonapi/forward \
-	./marathonapi/jobs/chronos ./marathonapi/metrics/... ./marathonapi/notify ./marathonapi/sso \
-	./offers/kubernetes ./offers/mesos/... ./offers/minimesos/...
+# The packages that start goroutines or share memory between them are also tested with the race detector. Of these, the
+# tests of SLOW_RACY take too long for every change, so only test-long runs them.
+CONCURRENCY := ^[[:space:]]*(go [[:alnum:]_.]+[([]|"sync(/atomic)?"$$)|\.(Go|AfterFunc)\(
+CONCURRENT = $(sort $(patsubst %/,./%,$(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' '$(CONCURRENCY)' \
+	cmd core deployments leader marathonapi offers))))
+SLOW_RACY := ./cmd/stadion
+RACY    ?= $(filter-out $(SLOW_RACY),$(CONCURRENT))
 ARGS    ?=
 
 # The binary and the tests use the same compiler options, so that each dependency is compiled only once. "go test"
@@ -35,7 +34,8 @@ BLACK_BOX  := STADION_BINARY=$(CURDIR)/bin/stadion $(GO) test -C compat-tests -c
 .PHONY: help run build docs install test-unit test test-e2e test-long test-race test-docker test-kubernetes test-compat \
 	lint bench bench-micro soak soak-processes soak-kubernetes mutation fuzz clean compat compat-kubernetes soak-churn overload \
 	overload-budgets release image check-clients vulncheck test-interop gateway-traffic soak-everything \
-	compile-race test-tools test-containers test-reproducible FORCE
+	compile-race test-tools test-containers test-reproducible test-dependencies test-race-binary test-cover-binary \
+	test-race-slow test-setup-long FORCE
 
 run: build ## Start etcd, an emulated Mesos and the server on this machine
 	bin/stadion dev $(ARGS)
@@ -106,12 +106,44 @@ test-containers: build
 	nice -n 19 $(MAKE) bin/platforms/windows/amd64/stadion compile-race & \
 		$(MAKE) test-docker test-kubernetes; code=$$?; wait $$! && exit $$code
 
+# .github/workflows/long.yml runs each of these targets in its own job.
+LONG ?= test-dependencies test-setup-long test-race-slow test-race-binary test-cover-binary test-reproducible soak soak-processes \
+	soak-kubernetes soak-churn soak-everything overload overload-budgets gateway-traffic fuzz mutation
 test-long: ## Run the soak, overload, fuzz and mutation tests; takes hours
 	.ci/setup long
-	$(MAKE) test-reproducible soak soak-processes soak-kubernetes soak-churn soak-everything overload overload-budgets \
-		gateway-traffic fuzz mutation
-	$(MAKE) build
-	$(BLACK_BOX) ./setup -setup.long
+	$(MAKE) $(LONG)
+
+test-setup-long: build
+	$(BLACK_BOX) -timeout 2h ./setup -setup.long
+
+# Starts every dependency late, restarts it, and cuts off its responses.
+test-dependencies: build
+	$(GO) test -C compat-tests -c -o ../bin/dependencies ./dependencies
+	STADION_BINARY=$(CURDIR)/bin/stadion KUBERNETES_PARTS=api .ci/kubernetes bin/dependencies -dependencies.long -test.v \
+		-test.parallel 8 -test.timeout 30m $(ARGS)
+
+test-race-slow:
+	$(MAKE) test-race RACY='$(SLOW_RACY)'
+
+# The next two targets run black-box tests against an instrumented binary. SUITES omits the tests that measure memory or
+# time, and those that build their own binary or start it without the environment.
+SUITES ?= badinput cli cluster crash e2e gateway jobs launch metrics migration placement rolling scenarios sso stateful zookeeper
+INSTRUMENTED = STADION_BINARY=$(CURDIR)/bin/$(1)/stadion $(GO) test -C compat-tests -count=1 -p 1 -timeout 2h $(SUITES:%=./%) $(ARGS)
+
+# The tests kill most processes and ignore their output, so the race detector writes its reports to files.
+test-race-binary:
+	rm -rf bin/race
+	CGO_ENABLED=1 $(GO) build -race -ldflags '$(LDFLAGS)' -o bin/race/stadion ./cmd/stadion
+	GORACE='log_path=$(CURDIR)/bin/race/report atexit_sleep_ms=0' $(call INSTRUMENTED,race); code=$$?; \
+		if cat bin/race/report.* 2>/dev/null; then exit 1; fi; exit $$code
+
+# Writes bin/cover/index.html, which shows the code that no black-box test runs.
+test-cover-binary:
+	rm -rf bin/cover && mkdir -p bin/cover/data
+	$(GO) build -cover -covermode=atomic -tags cover -ldflags '$(LDFLAGS)' -o bin/cover/stadion ./cmd/stadion
+	GOCOVERDIR=$(CURDIR)/bin/cover/data $(call INSTRUMENTED,cover); code=$$?; \
+		$(GO) tool covdata percent -i bin/cover/data && $(GO) tool covdata textfmt -i bin/cover/data -o bin/cover/profile && \
+		$(GO) tool cover -html bin/cover/profile -o bin/cover/index.html && exit $$code
 
 # Builds the binary twice, from two directories and with two empty build caches.
 test-reproducible:

@@ -15,12 +15,13 @@ type Link struct {
 	addr   string
 	target string
 
-	mu       sync.Mutex
-	flowing  *sync.Cond
-	frozen   bool
-	muted    bool
-	listener net.Listener // nil while the link is cut
-	conns    map[net.Conn]bool
+	mu         sync.Mutex
+	flowing    *sync.Cond
+	frozen     bool
+	muted      bool
+	truncation *truncation  // applies to the next response; nil if there is none
+	listener   net.Listener // nil while the link is cut
+	conns      map[net.Conn]bool
 }
 
 // NewLink opens a link to target (host:port). The link is closed when the test finishes.
@@ -72,6 +73,20 @@ func (l *Link) Mute() {
 	l.muted = true
 }
 
+type truncation struct {
+	isSilent bool
+	done     chan struct{}
+}
+
+// Truncate delivers only half of the next data from the server. It then closes that connection or, if isSilent is true, leaves
+// it open and drops all further responses on it. The returned channel is closed when that has happened.
+func (l *Link) Truncate(isSilent bool) <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.truncation = &truncation{isSilent: isSilent, done: make(chan struct{})}
+	return l.truncation.done
+}
+
 // Restore restores a link that was cut, frozen or muted.
 func (l *Link) Restore() {
 	l.t.Helper()
@@ -109,21 +124,34 @@ func (l *Link) accept(listener net.Listener) {
 		}
 		l.conns[client], l.conns[server] = true, true
 		l.mu.Unlock()
-		go l.forward(client, server, func() bool { return l.frozen })
-		go l.forward(server, client, func() bool { return l.frozen || l.muted })
+		go l.forward(client, server, false)
+		go l.forward(server, client, true)
 	}
 }
 
-// forward copies traffic in one direction, pausing while held returns true. On an error or EOF it closes both connections.
-func (l *Link) forward(from, to net.Conn, isHeld func() bool) {
+// forward copies traffic in one direction, pausing while it is held. On an error or EOF it closes both connections.
+func (l *Link) forward(from, to net.Conn, isResponse bool) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
 		l.mu.Lock()
-		for isHeld() {
+		for l.frozen || l.muted && isResponse {
 			l.flowing.Wait()
 		}
+		var cut *truncation
+		if isResponse && n > 1 {
+			cut = l.truncation
+			l.truncation = nil
+		}
 		l.mu.Unlock()
+		if cut != nil {
+			_, _ = to.Write(buf[:n/2])
+			close(cut.done)
+			if cut.isSilent {
+				return
+			}
+			break
+		}
 		if n > 0 {
 			if _, werr := to.Write(buf[:n]); werr != nil {
 				err = werr
