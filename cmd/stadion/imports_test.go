@@ -12,6 +12,8 @@ import (
 
 // mayImport maps each package to the packages of this module that it may import (design.md 3). "" means none.
 var mayImport = map[string][]string{
+	"core/atomicfile": {},
+
 	"core":           {"core/calendar"},
 	"core/cafile":    {},
 	"core/calendar":  {},
@@ -131,8 +133,8 @@ var mayImport = map[string][]string{
 		"cmd/stadion/gateway/proxy", "cmd/stadion/gateway/nameserver"},
 }
 
-// utilities are small packages without state or I/O that every package may import.
-var utilities = []string{"core/discovery", "core/envproxy", "core/fair", "core/redact"}
+// utilities are small packages without state that every package may import.
+var utilities = []string{"core/atomicfile", "core/discovery", "core/envproxy", "core/fair", "core/redact"}
 
 var ofDialects = []string{"core", "core/calendar", "core/state", "core/machine", "marathonapi/auth",
 	"marathonapi/definitions", "marathonapi/jobs/dialect", "marathonapi/jobs", "offers"}
@@ -178,7 +180,7 @@ var pure = []string{"core", "core/state", "core/machine", "core/observed", "core
 	"deployments", "cmd/stadion/gateway/routing", "marathonapi/assess"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
-	"go.uber.org/zap"}
+	"go.uber.org/zap", "stadion/core/atomicfile"}
 
 type listed struct {
 	ImportPath string

@@ -3,6 +3,7 @@ package store
 import (
 	"archive/tar"
 	"bufio"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -10,35 +11,19 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-)
 
-// tempBackupPattern is the name pattern of a backup file that is still being written.
-const tempBackupPattern = ".stadion-backup-*"
+	"stadion/core/atomicfile"
+)
 
 // BackupFile writes a backup to a file, replacing any existing file, and returns the manifest and the number of keys.
 // It writes to a temporary file and renames it, so the named file is always complete. Only the owner may read the file,
 // because environment variables in a backup can contain secrets.
 func (s *Store) BackupFile(ctx context.Context, file string) (m Manifest, keys int, err error) {
-	out, err := os.CreateTemp(filepath.Dir(file), tempBackupPattern)
-	if err != nil {
-		return m, 0, fmt.Errorf("backup to %s: %w", file, err)
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(out.Name())
-		}
-	}()
-	w := bufio.NewWriter(out)
-	m, keys, _, err = s.Backup(ctx, w)
-	if err == nil {
-		err = w.Flush()
-	}
-	if err == nil {
-		err = out.Sync()
-	}
-	if err = errors.Join(err, out.Close()); err == nil {
-		err = os.Rename(out.Name(), file)
-	}
+	err = atomicfile.Replace(file, func(out *os.File) error {
+		w := bufio.NewWriter(out)
+		m, keys, _, err = s.Backup(ctx, w)
+		return cmp.Or(err, w.Flush())
+	})
 	if err != nil {
 		return m, 0, fmt.Errorf("backup to %s: %w", file, err)
 	}
@@ -48,7 +33,7 @@ func (s *Store) BackupFile(ctx context.Context, file string) (m Manifest, keys i
 // RemoveIncompleteBackups deletes the temporary files in dir that were last written before the given time. A process that
 // is killed during a backup leaves such a file behind. Errors are ignored, because the files only take up space.
 func RemoveIncompleteBackups(dir string, before time.Time) {
-	files, _ := filepath.Glob(filepath.Join(dir, tempBackupPattern))
+	files, _ := filepath.Glob(filepath.Join(dir, atomicfile.TempPattern))
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err == nil && info.ModTime().Before(before) {
@@ -62,7 +47,7 @@ func CheckBackupFile(file string) error {
 	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("backup to %s: not a regular file", file)
 	}
-	probe, err := os.CreateTemp(filepath.Dir(file), tempBackupPattern)
+	probe, err := os.CreateTemp(filepath.Dir(file), atomicfile.TempPattern)
 	if err == nil {
 		err = errors.Join(probe.Close(), os.Remove(probe.Name()))
 	}

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"stadion/core"
+	"stadion/core/atomicfile"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
@@ -68,7 +68,7 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 		_, err := c.out.Write(backup)
 		return err
 	}
-	if err := replaceFile(file, backup); err != nil {
+	if err := atomicfile.Write(file, backup); err != nil {
 		return exitErrorf(exitFailed, "Cannot write the backup to %s: %w", file, err)
 	}
 	c.out.printLine("Saved a backup of %s to %s (%s). It may contain secrets.", c.clusterName(), file,
@@ -93,20 +93,6 @@ func (c *invocation) checkBackupTarget(o *backupOptions, file string) error {
 		return exitErrorf(exitUsage, "%s already exists.", file).withHint("Overwrite it: %s --force", c.commandLine())
 	}
 	return nil
-}
-
-// replaceFile atomically and durably writes a file that only its owner can read.
-func replaceFile(file string, data []byte) error {
-	temporary, err := os.CreateTemp(filepath.Dir(file), ".stadion-backup-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temporary.Name()) // This fails harmlessly after the rename.
-	_, err = temporary.Write(data)
-	if err = errors.Join(err, temporary.Sync(), temporary.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temporary.Name(), file)
 }
 
 type restoreOptions struct {

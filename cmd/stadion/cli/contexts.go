@@ -17,6 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"stadion/core"
+	"stadion/core/atomicfile"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
@@ -142,16 +143,7 @@ func (cfg *config) write() error {
 	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(cfg.file), 0o700)); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(filepath.Dir(cfg.file), ".config-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if err = cmp.Or(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), cfg.file)
+	return atomicfile.Write(cfg.file, data)
 }
 
 func (cfg *config) names() []string { return slices.Sorted(maps.Keys(cfg.Contexts)) }

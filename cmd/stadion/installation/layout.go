@@ -7,9 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
-	"path/filepath"
 	"strconv"
 	"syscall"
+
+	"stadion/core/atomicfile"
 )
 
 // The files and directories of a machine.
@@ -103,7 +104,10 @@ func (l Layout) Write(name string, contents []byte, access Access) error {
 	if err == nil && string(current) == string(contents) {
 		return nil
 	}
-	err = l.replace(l.Path(name), contents, access)
+	err = atomicfile.Replace(l.Path(name), func(file *os.File) error {
+		_, err := file.Write(contents)
+		return errors.Join(err, l.setAccess(file.Name(), access))
+	})
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("write %s: %w; free up space on that disk", name, err)
 	}
@@ -111,28 +115,6 @@ func (l Layout) Write(name string, contents []byte, access Access) error {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	return nil
-}
-
-func (l Layout) replace(path string, contents []byte, access Access) error {
-	temporary, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temporary.Name())
-	_, err = temporary.Write(contents)
-	err = errors.Join(err, l.setAccess(temporary.Name(), access), temporary.Sync(), temporary.Close())
-	if err != nil {
-		return err
-	}
-	err = os.Rename(temporary.Name(), path)
-	if err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // MakeDir creates a directory and its parents, and sets the access to the directory itself.

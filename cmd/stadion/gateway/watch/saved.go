@@ -16,6 +16,7 @@ import (
 
 	"stadion/cmd/stadion/gateway/routing"
 	"stadion/core"
+	"stadion/core/atomicfile"
 )
 
 const (
@@ -136,14 +137,5 @@ func writeStateFile(dir string, saved *savedState) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	file := filepath.Join(dir, stateFile)
-	f, err := os.OpenFile(file+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), file)
+	return atomicfile.Write(filepath.Join(dir, stateFile), data)
 }
