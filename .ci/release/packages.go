@@ -79,6 +79,7 @@ func (r *release) packageInfo(b binary, unitPath string) *nfpm.Info {
 			Scripts: nfpm.Scripts{
 				PostInstall: r.packagingPath("scripts/postinstall.sh"),
 				PreRemove:   r.packagingPath("scripts/preremove.sh"),
+				PostRemove:  r.packagingPath("scripts/postremove.sh"),
 			},
 			RPM: nfpm.RPM{BuildHost: "localhost"}, // The default is the machine's name, which is not reproducible.
 		},

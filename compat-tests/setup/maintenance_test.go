@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"path/filepath"
 	"testing"
 
 	"stadion/compat-tests/harness"
@@ -121,4 +122,28 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 
 	fresh.Run("cp " + saved + "/shared/trusted-cas.crt /etc/stadion/shared/")
 	fresh.ExpectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")
+}
+
+func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
+	needLong(t)
+	startNetwork(t)
+	first := harness.StartMachine(t)
+	second := harness.StartMachine(t)
+	edge := harness.StartMachine(t)
+	edge.Run(joinCommand(t, second.Run(joinCommand(t, first.Run(create))+" --gateway")) + " --gateway_only")
+	const erased = `test ! -e /etc/stadion/machine.json; test ! -e /var/lib/stadion/setup; test ! -e /etc/stadion-gateway/credentials
+		test -z "$(grep -rlsE 'PRIVATE KEY|AGE-SECRET|admin:' /etc/stadion* /var/lib/stadion)"`
+	first.Run("stadion setup remove " + edge.Host + "; stadion setup remove " + second.Host)
+	second.Await(erased)
+	edge.Await(erased)
+
+	purge, err := filepath.Abs("../../cmd/stadion/packaging/scripts/postremove.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	first.Run("systemctl disable --now stadion.service stadion-machine.service stadion-etcd.service")
+	first.Run("sh " + purge + " remove; test -e /etc/stadion/ca.key; sh " + purge + " purge; " + erased)
+
+	// The machines form another cluster, in other roles.
+	second.Run(joinCommand(t, first.Run(joinCommand(t, edge.Run(create)))) + " --gateway_only")
 }

@@ -49,7 +49,9 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 
 	join := joinCommand(t, output)
 	checkRejectedJoins(edge, join, usedJoin)
-	edge.Run(join + " --gateway_only; test ! -e /etc/stadion/ca.key")
+	gatewayJoin := find(t, output, `sudo (stadion setup --join \S+) --gateway_only`)
+	edge.ExpectFailure(gatewayJoin, "admits only a gateway")
+	edge.Run(gatewayJoin + " --gateway_only; test ! -e /etc/stadion/ca.key")
 
 	// A change on any server reaches the others, and another run of setup keeps it. The join has changed the same file,
 	// and an edit before that change arrives would be a conflict.

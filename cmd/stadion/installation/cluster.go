@@ -22,6 +22,7 @@ const (
 	filesPrefix    = keyPrefix + "files/"
 	machinesPrefix = keyPrefix + "machines/"
 	tokensPrefix   = keyPrefix + "join-tokens/"
+	removedPrefix  = keyPrefix + "removed/" // followed by the host of a machine that an operator has removed
 	takeoverKey    = keyPrefix + "takeover-confirmed"
 )
 

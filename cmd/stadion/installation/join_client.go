@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
 )
 
 const maxResponseBytes = 2 << 20
@@ -78,6 +79,9 @@ func (c JoinClient) post(ctx context.Context, path string, in, out any) error {
 	}
 	rejection := errorResponse{Message: response.Status}
 	_ = decoder.Decode(&rejection) // The status remains if the body has no message.
+	if rejection.IsRemoved {
+		return errRemoved
+	}
 	return fmt.Errorf("%s rejected the request: %s", c.Address, rejection.Message)
 }
 
@@ -126,7 +130,7 @@ func (l Layout) ReportGateway(ctx context.Context, record Record) (Directory, er
 			continue
 		}
 		err = NewJoinClient(parsed.Hostname(), pin).post(ctx, reportPath, reportRequest{string(secret), record}, &d)
-		if err == nil {
+		if err == nil || errors.Is(err, errRemoved) {
 			break
 		}
 	}

@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"crypto/tls"
@@ -77,7 +78,8 @@ type reportRequest struct {
 
 // errorResponse is the body of every response other than 200.
 type errorResponse struct {
-	Message string `json:"message"`
+	Message   string `json:"message"`
+	IsRemoved bool   `json:"isRemoved,omitempty"` // the error is errRemoved
 }
 
 var errUnknownMachine = errors.New(`the cluster does not know this machine; add it again with "stadion setup --join"`)
@@ -135,7 +137,7 @@ func handleJSON[Request, Response any](logger *zap.Logger, handle func(context.C
 		if err != nil {
 			logger.Warn("rejected a request", zap.String("path", r.URL.Path), zap.String("from", r.RemoteAddr), zap.Error(err))
 			w.WriteHeader(http.StatusForbidden)
-			response = errorResponse{Message: err.Error()}
+			response = errorResponse{Message: err.Error(), IsRemoved: errors.Is(err, errRemoved)}
 		}
 		_ = json.NewEncoder(w).Encode(response) // The client repeats a request whose response is lost.
 	})
@@ -218,6 +220,10 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 	if err != nil {
 		return response, err
 	}
+	err = c.setRemoved(ctx, r.Host, false)
+	if err != nil {
+		return response, err
+	}
 	if r.IsServer {
 		response.CAKey, err = c.Layout.Read(CAKeyFile)
 		return response, err
@@ -242,7 +248,7 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 		var known Record
 		err := json.Unmarshal(stored, &known)
 		if err != nil || subtle.ConstantTimeCompare([]byte(known.SecretDigest), []byte(record.SecretDigest)) != 1 {
-			return nil, errUnknownMachine
+			return nil, cmp.Or(c.checkNotRemoved(ctx, record.Host), errUnknownMachine)
 		}
 		interval := minReportInterval
 		if record.Process != known.Process {

@@ -20,7 +20,7 @@ func startCluster(t *testing.T) *Cluster {
 
 // joinGateway claims a new token for the gateway on the host "edge", and returns the request.
 func joinGateway(t *testing.T, c *Cluster) JoinRequest {
-	token, err := c.CreateToken(t.Context(), "127.0.0.1", time.Now())
+	token, err := c.CreateToken(t.Context(), "127.0.0.1", true, time.Now())
 	failOnError(t, err)
 	request := JoinRequest{TokenSecret: token.Secret, MachineSecret: "secret", Host: "edge"}
 	response, err := c.claim(t.Context(), request)
@@ -34,7 +34,7 @@ func joinGateway(t *testing.T, c *Cluster) JoinRequest {
 func TestAccessToEtcdDoesNotGiveTheCAKey(t *testing.T) {
 	c := startCluster(t)
 	attacker := &Cluster{Etcd: c.Etcd, Layout: layoutWithCertificate(t, time.Now())}
-	forged, err := attacker.CreateToken(t.Context(), "127.0.0.1", time.Now())
+	forged, err := attacker.CreateToken(t.Context(), "127.0.0.1", false, time.Now())
 	failOnError(t, err)
 	_, err = c.claim(t.Context(), JoinRequest{TokenSecret: forged.Secret, MachineSecret: "secret", Host: "evil", IsServer: true})
 	if !errors.Is(err, errWrongToken) {
@@ -50,9 +50,30 @@ func TestRemovedGatewayCannotReturn(t *testing.T) {
 	if !errors.Is(err, errWrongToken) {
 		t.Errorf("the repeated claim returned %v, want %v", err, errWrongToken)
 	}
-	_, err = c.acceptReport(t.Context(), reportRequest{request.MachineSecret, Record{Host: request.Host}})
+	report := reportRequest{request.MachineSecret, Record{Host: request.Host}}
+	_, err = c.acceptReport(t.Context(), report)
+	if !errors.Is(err, errRemoved) {
+		t.Errorf("the report returned %v, want %v", err, errRemoved)
+	}
+
+	// A machine that has joined again and is missing from a restored backup must not erase itself.
+	joinGateway(t, c)
+	failOnError(t, c.DeleteRecord(t.Context(), request.Host))
+	_, err = c.acceptReport(t.Context(), report)
 	if !errors.Is(err, errUnknownMachine) {
 		t.Errorf("the report returned %v, want %v", err, errUnknownMachine)
+	}
+}
+
+func TestGatewayTokenCannotAddAServer(t *testing.T) {
+	c := startCluster(t)
+	token, err := c.CreateToken(t.Context(), "127.0.0.1", true, time.Now())
+	failOnError(t, err)
+	for secret, want := range map[string]error{token.Secret: errGatewayToken, token.Secret[len(gatewayPrefix):]: errWrongToken} {
+		_, err = c.claim(t.Context(), JoinRequest{TokenSecret: secret, MachineSecret: "secret", Host: "evil", IsServer: true})
+		if !errors.Is(err, want) {
+			t.Errorf("the claim returned %v, want %v", err, want)
+		}
 	}
 }
 

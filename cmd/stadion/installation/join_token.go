@@ -22,6 +22,9 @@ const (
 	TokenLifetime = time.Hour
 	// tokenRetention is the time for which etcd keeps a token, so that an expired token is distinguished from a wrong one.
 	tokenRetention = 7 * 24 * time.Hour
+	// gatewayPrefix begins the secret of a token that admits only a gateway. The role is part of the secret, so that neither
+	// the token's holder nor a writer of etcd can change it.
+	gatewayPrefix = "GATEWAY"
 )
 
 // NewTokenAdvice explains how to get a join token.
@@ -30,6 +33,7 @@ const NewTokenAdvice = `run "stadion setup" on a server of the cluster to get a 
 var (
 	errWrongToken   = errors.New("the cluster does not know this join token; check that it was copied completely, or " + NewTokenAdvice)
 	errUsedToken    = errors.New("the join token has already been used for another machine or role; " + NewTokenAdvice)
+	errGatewayToken = errors.New("the join token admits only a gateway; add --gateway_only, or " + NewTokenAdvice)
 	errExpiredToken = errors.New("the join token has expired; " + NewTokenAdvice)
 )
 
@@ -80,7 +84,8 @@ func (c *Cluster) tokenKey(secret string) (string, error) {
 }
 
 // CreateToken returns a token with which one machine can join through the server on host, until TokenLifetime after now.
-func (c *Cluster) CreateToken(ctx context.Context, host string, now time.Time) (Token, error) {
+// If isGatewayOnly is true, the token cannot add a server, and so does not give access to the CA's key.
+func (c *Cluster) CreateToken(ctx context.Context, host string, isGatewayOnly bool, now time.Time) (Token, error) {
 	pin, err := c.Layout.Pin()
 	if err != nil {
 		return Token{}, err
@@ -90,6 +95,9 @@ func (c *Cluster) CreateToken(ctx context.Context, host string, now time.Time) (
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
 	token := Token{Host: host, Pin: pin, Secret: rand.Text()}
+	if isGatewayOnly {
+		token.Secret = gatewayPrefix + token.Secret
+	}
 	key, err := c.tokenKey(token.Secret)
 	if err != nil {
 		return Token{}, fmt.Errorf("create a join token: %w", err)
@@ -108,6 +116,8 @@ func claimedRecord(stored []byte, r JoinRequest) ([]byte, error) {
 	switch {
 	case json.Unmarshal(stored, &record) != nil:
 		return nil, errWrongToken
+	case r.IsServer && strings.HasPrefix(r.TokenSecret, gatewayPrefix):
+		return nil, errGatewayToken
 	case record.Claimant != "" && record.Claimant != r.claimant():
 		return nil, errUsedToken
 	case time.Now().After(record.ExpiresAt):

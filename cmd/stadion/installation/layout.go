@@ -22,6 +22,9 @@ const (
 	CertificateFile = ConfigDir + "/machine.pem"    // one file for certificate and key, so that a renewal is atomic
 	EndpointsFile   = ConfigDir + "/etcd-endpoints" // the client URLs of the voting members, one per line
 	PasswordFile    = ConfigDir + "/admin-password" // only on the first machine
+	// OwnCertificateFile and OwnKeyFile are the copies of the operator's own certificate for the API.
+	OwnCertificateFile = ConfigDir + "/api.crt"
+	OwnKeyFile         = ConfigDir + "/api.key"
 	// TakeoverHoldFile prevents systemd from starting the server while the file exists.
 	TakeoverHoldFile = ConfigDir + "/takeover-unconfirmed"
 
@@ -47,6 +50,9 @@ const (
 	SecretFile      = PrivateDir + "/secret" // identifies this machine to the servers
 	syncStateFile   = PrivateDir + "/synced.json"
 	syncLockFile    = PrivateDir + "/sync.lock"
+
+	// SetupLockFile is locked by the process that sets up, recovers or erases the machine.
+	SetupLockFile = "/run/stadion-setup.lock"
 
 	// PackageEnvFile is the configuration that the package installs. MachineEnvFile and SettingsFile override it.
 	PackageEnvFile = "/etc/default/stadion"

@@ -100,13 +100,18 @@ func queryMembership(ctx context.Context, endpoint string, config *tls.Config, h
 }
 
 // retireRemovedMachine stops and disables the server, the member and the Service of a machine that is no longer a member. The
-// server could otherwise remain the leader, and the Service would keep exchanging users and settings with the cluster.
+// server could otherwise remain the leader, and the Service would keep exchanging users and settings with the cluster. If an
+// operator has removed the machine, it returns errRemoved instead of stopping the Service.
 func retireRemovedMachine(ctx context.Context, c *Cluster, m Machine) error {
 	member, err := c.Member(ctx, m.Host)
 	if err != nil || member != nil || !m.IsComplete {
 		return err
 	}
 	err = Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit)
+	if err != nil {
+		return err
+	}
+	err = c.checkNotRemoved(ctx, m.Host)
 	if err != nil {
 		return err
 	}

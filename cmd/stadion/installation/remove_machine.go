@@ -2,6 +2,7 @@ package installation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines`, host)
 		}
 		if n < 0 {
-			err = c.revokeTokens(ctx, host)
+			err = errors.Join(c.revokeTokens(ctx, host), c.setRemoved(ctx, host, true))
 			if err != nil {
 				return err
 			}
@@ -38,6 +39,10 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 		err = checkRemainingQuorum(slices.Delete(slices.Clone(members), n, n+1))
 		if err != nil {
 			return fmt.Errorf("cannot remove %s: %w", host, err)
+		}
+		err = c.setRemoved(ctx, host, true)
+		if err != nil {
+			return err
 		}
 		// etcd rejects the change just after a member has connected, and the removed member may exit before it responds.
 		// The next round therefore checks the outcome.

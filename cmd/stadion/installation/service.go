@@ -35,6 +35,8 @@ type Service struct {
 	Validate func(path string) error
 	Log      *zap.Logger
 
+	stop context.CancelCauseFunc // stops all tasks
+
 	mu       sync.Mutex
 	cluster  *Cluster          // nil until etcd has responded, and on a machine that runs only a gateway
 	problems map[string]string // the latest error of each failing task
@@ -87,8 +89,21 @@ func (s *Service) tasks(m Machine) []task {
 	}
 }
 
-// Run runs the service until ctx is canceled. It returns an error only if it cannot read the Machine or serve JoinPort.
+// Run runs the service until ctx is canceled, or until it has erased the machine after its removal from the cluster. It returns
+// an error only if it cannot read the Machine, serve JoinPort or erase the machine.
 func (s *Service) Run(ctx context.Context) error {
+	tasksCtx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	s.stop = stop
+	err := s.runTasks(tasksCtx)
+	if !errors.Is(context.Cause(tasksCtx), errRemoved) {
+		return err
+	}
+	s.Log.Warn("this machine has been removed from the cluster; erasing its keys and data")
+	return s.Layout.erase(ctx)
+}
+
+func (s *Service) runTasks(ctx context.Context) error {
 	m, err := s.Layout.Machine()
 	if err != nil {
 		return err
@@ -146,6 +161,9 @@ func (s *Service) repeat(ctx context.Context, t task) {
 			err = t.run(runCtx, m)
 		}
 		cancel()
+		if errors.Is(err, errRemoved) {
+			s.stop(err)
+		}
 		wait := t.interval
 		if errors.Is(err, errNotConnected) {
 			wait = syncInterval

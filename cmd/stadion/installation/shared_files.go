@@ -208,7 +208,7 @@ func (s *fileSync) publish(ctx context.Context, name string, contents []byte) er
 // Lock takes an exclusive lock on a file, which it creates if necessary. Closing the result releases the lock. Unless
 // shouldWait is true, the error matches syscall.EWOULDBLOCK if another process holds the lock.
 func (l Layout) Lock(name string, shouldWait bool) (*os.File, error) {
-	file, err := os.OpenFile(l.Path(name), os.O_CREATE|os.O_RDWR, 0o600)
+	file, err := os.OpenFile(l.Path(name), os.O_CREATE|os.O_RDONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}

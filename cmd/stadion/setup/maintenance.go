@@ -19,7 +19,10 @@ import (
 	"stadion/cmd/stadion/installation"
 )
 
-const maintenanceTimeout = time.Minute
+const (
+	maintenanceTimeout = time.Minute
+	gatewayOnlyFlag    = " --gateway_only"
+)
 
 // Maintenance changes a cluster from one of its server machines.
 type Maintenance struct {
@@ -51,7 +54,7 @@ func (m Maintenance) withQuorum(ctx context.Context, change func(context.Context
 		defer cancel()
 		cluster, err := m.Layout.Connect(ctx)
 		if err != nil {
-			return fmt.Errorf(`%w; start the machines that are down, or run "stadion setup recover" if most are lost`, err)
+			return fmt.Errorf(`%w; check the network between the servers, and run "sudo stadion cluster" on each of them`, err)
 		}
 		defer cluster.Close()
 		return change(ctx, cluster, machine.Host)
@@ -77,7 +80,8 @@ func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(m.Out, "Removed %s. If it was a server, erase its disk, because it still has the key of the cluster's CA.\n", host)
+		fmt.Fprintf(m.Out, "Removed %s. It erases its keys when it next reaches the cluster.\nIf a server cannot do that, erase its "+
+			"disk, or follow \"Lock out a stolen machine\" in the manual.\n", host)
 		roleFlag := gatewayFlagOf(records, host)
 		if roleFlag != "" {
 			fmt.Fprintln(m.Out, "Its gateway no longer receives changes, so stop sending traffic to it.")
@@ -94,7 +98,7 @@ func gatewayFlagOf(records []installation.Record, host string) string {
 		case r.IsServer:
 			return " --gateway"
 		default:
-			return " --gateway_only"
+			return gatewayOnlyFlag
 		}
 	}
 	return ""
@@ -114,13 +118,13 @@ func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cl
 	if !shouldInvite {
 		return nil
 	}
-	token, err := cluster.CreateToken(ctx, host, time.Now())
+	token, err := cluster.CreateToken(ctx, host, roleFlag == gatewayOnlyFlag, time.Now())
 	if err != nil {
 		return err
 	}
 	instruction := "Run this on the new machine within an hour."
 	if roleFlag == "" {
-		instruction += " Add --gateway or --gateway_only for a gateway."
+		instruction += " Add --gateway to also run a gateway there."
 	}
 	fmt.Fprintf(m.Out, "\n%s\n\n  sudo stadion setup --join %s%s\n", instruction, token, roleFlag)
 	return nil

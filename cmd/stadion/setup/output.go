@@ -55,7 +55,11 @@ func (r *run) printSummary(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	token, err := r.cluster.CreateToken(ctx, r.machine.Host, time.Now())
+	token, err := r.cluster.CreateToken(ctx, r.machine.Host, false, time.Now())
+	if err != nil {
+		return err
+	}
+	gatewayToken, err := r.cluster.CreateToken(ctx, r.machine.Host, true, time.Now())
 	if err != nil {
 		return err
 	}
@@ -69,9 +73,10 @@ func (r *run) printSummary(ctx context.Context) error {
 	if r.settings.Flag("ssl_cert_file") != installation.CertificateFile {
 		ownFlags = " --ssl_cert_file FILE --ssl_key_file FILE"
 	}
-	fmt.Fprintf(r.Out, "\nTo add a machine, run this command on it within an hour. The token works for one machine.\n"+
-		"Add --gateway to also run a gateway there, or --gateway_only to run nothing else.\n\n  sudo stadion setup --join %s%s\n",
-		token, ownFlags)
+	fmt.Fprintf(r.Out, "\nTo add a server, run this command on it within an hour. The token works for one machine.\n"+
+		"Add --gateway to also run a gateway there.\n\n  sudo stadion setup --join %s%s\n", token, ownFlags)
+	fmt.Fprintf(r.Out, "\nFor a machine that runs only a gateway, use this command. Its token cannot add a server.\n\n"+
+		"  sudo stadion setup --join %s%s\n", gatewayToken, gatewayOnlyFlag)
 	if r.Layout.Has(installation.TakeoverHoldFile) {
 		fmt.Fprint(r.Out, "\nMarathon is still in charge. When all servers have joined, start the takeover on any of them:\n\n"+
 			"  sudo stadion takeover start\n")

@@ -160,6 +160,13 @@ func (r *run) startGateway(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !r.machine.IsComplete {
+		// The gateway of a removed machine still runs with the credentials and the CA of its former cluster.
+		err = installation.Systemctl(ctx, "stop", installation.GatewayUnit)
+		if err != nil {
+			return err
+		}
+	}
 	address := cmp.Or(flagValue(flags.Gateway, settings, "admin"), flagValue(flags.Gateway, settings, "http"))
 	return r.start(ctx, installation.GatewayUnit, r.HasGateway, func(ctx context.Context) error {
 		if address == "" {

@@ -21,12 +21,6 @@ import (
 	"stadion/offers/kubernetes"
 )
 
-// The copies of the operator's own certificate for the API.
-const (
-	ownCertificateFile = installation.ConfigDir + "/api.crt"
-	ownKeyFile         = installation.ConfigDir + "/api.key"
-)
-
 var (
 	etcdConnectionFlags = []string{"etcd_endpoints", "etcd_username", "etcd_password_file", "etcd_ca_file", "etcd_cert_file",
 		"etcd_key_file"}
@@ -86,10 +80,10 @@ func (r *run) planMachineSettings() (installation.Environment, error) {
 		"ssl_key_file":   installation.CertificateFile,
 	}
 	if r.ServerFlags["ssl_cert_file"] != "" {
-		values["ssl_cert_file"] = ownCertificateFile
-		values["ssl_key_file"] = ownKeyFile
+		values["ssl_cert_file"] = installation.OwnCertificateFile
+		values["ssl_key_file"] = installation.OwnKeyFile
 		certificate, key := r.ownCertificate()
-		err := errors.Join(r.planCopy(certificate, ownCertificateFile), r.planCopy(key, ownKeyFile))
+		err := errors.Join(r.planCopy(certificate, installation.OwnCertificateFile), r.planCopy(key, installation.OwnKeyFile))
 		if err != nil {
 			return nil, fmt.Errorf("--ssl_cert_file and --ssl_key_file: %w", err)
 		}

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	lockFile = "/run/stadion-setup.lock"
+	// lockTimeout is long enough for a removed machine to finish erasing itself.
+	lockTimeout = 3 * time.Second
 	// stepTimeout limits each step. It includes the time in which a learner copies a full database.
 	stepTimeout     = 3 * time.Minute
 	rollbackTimeout = 30 * time.Second
@@ -134,7 +135,11 @@ func Lock(l installation.Layout) (io.Closer, error) {
 	if err != nil {
 		return nil, errors.New(`this command requires systemd; without it, follow "Set up a cluster manually" in the manual`)
 	}
-	lock, err := l.Lock(lockFile, false)
+	lock, err := l.Lock(installation.SetupLockFile, false)
+	for deadline := time.Now().Add(lockTimeout); errors.Is(err, syscall.EWOULDBLOCK) && time.Now().Before(deadline); {
+		time.Sleep(pollInterval)
+		lock, err = l.Lock(installation.SetupLockFile, false)
+	}
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		return nil, errors.New(`another "stadion setup" is running on this machine; wait for it to finish`)
 	}

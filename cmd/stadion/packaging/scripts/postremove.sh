@@ -1,0 +1,22 @@
+#!/bin/sh
+# Runs after the package is removed. "apt purge" erases the keys, the data and the units that "stadion setup" has created, so
+# that the machine can be set up again. Backups are kept. rpm has no purge.
+set -e
+
+[ "$1" = purge ] || exit 0
+
+rm -rf /etc/stadion /etc/stadion-gateway
+if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.service ]; then
+	for name in /var/lib/stadion/*; do
+		case $name in
+		*/etcd* | */ca.crt | */gateway | */recovery | */setup) rm -rf "$name" ;;
+		*/backups) echo "Keeping $name. Delete it when you no longer need it." ;;
+		esac
+	done
+	for name in stadion-etcd.service stadion-gateway.service stadion-machine.service stadion.service.d/setup.conf; do
+		rm -f /etc/systemd/system/$name
+	done
+fi
+if [ -d /run/systemd/system ]; then
+	systemctl daemon-reload || true
+fi
